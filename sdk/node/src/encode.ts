@@ -1,3 +1,5 @@
+import { types } from "node:util";
+
 import { rawID } from "./json.js";
 import { fieldKinds, type components } from "./requests_gen.js";
 import type { AnyID, Duration } from "./scalars.js";
@@ -72,6 +74,10 @@ function encode(value: unknown, kind: string | undefined): string | undefined {
 	const kinds = fieldKinds[kind]!;
 	const fields: string[] = [];
 	for (const [name, field] of Object.entries(value)) {
+		// JSON would encode these values as null, which selects the field's default.
+		if ((typeof field === "number" || types.isDate(field)) && !Number.isFinite(Number(field))) {
+			throw new RangeError(`${name} is ${field}; use a finite number or a valid date, or omit the field`);
+		}
 		const json = encode(field, Object.hasOwn(kinds, name) ? kinds[name] : undefined);
 		if (json !== undefined) {
 			fields.push(`${JSON.stringify(name)}:${json}`);

@@ -1,5 +1,6 @@
 import { inspect } from "node:util";
 
+import { checkOptions } from "./check-options.js";
 import { submissionBody } from "./encode.js";
 import type { Submission } from "./types.js";
 
@@ -25,7 +26,9 @@ const tableName = /^([a-z_][a-z0-9_]{0,62}\.)?[a-z_][a-z0-9_]{0,62}$/;
  *
  * @throws TypeError if `connection` is a pool, or the submission or table name is invalid.
  */
-export async function enqueue(connection: Connection, submission: Submission, { table = "orrery_outbox" }: Options = {}): Promise<void> {
+export async function enqueue(connection: Connection, submission: Submission, options: Options = {}): Promise<void> {
+	checkOptions(options, ["table"]);
+	const { table = "orrery_outbox" } = options;
 	if (typeof connection?.query !== "function") {
 		throw new TypeError("the connection has no query method: pass a pg client, or use outbox.encode with another driver");
 	}

@@ -24,3 +24,22 @@ export function mayIgnore<T>(operation: () => Promise<T>): Promise<T> {
 	});
 	return result;
 }
+
+/**
+ * Returns a promise that settles like `source`, and keeps it in `unawaited` until user code awaits it
+ * or attaches a callback. As with `mayIgnore`, it never causes an unhandled rejection.
+ *
+ * `await`, `then` and the combinators all read a promise's `constructor`, so a getter detects them. A
+ * subclass would cut off async stack traces and could change the winner of Promise.race.
+ */
+export function trackUnawaited<T>(source: Promise<T>, unawaited: Set<Promise<unknown>>): Promise<T> {
+	const result: Promise<T> = source.catch((error: unknown) => {
+		if (unawaited.has(result)) {
+			catchRejection(result);
+			unawaited.add(result); // catchRejection has triggered the getter
+		}
+		throw error;
+	});
+	unawaited.add(result);
+	return Object.defineProperty(result, "constructor", { get: () => (unawaited.delete(result), Promise) });
+}

@@ -131,3 +131,10 @@ it("aborts many waits with one signal and one listener", async () => {
 	await Promise.all(waits);
 	assert.equal(getEventListeners(signal, "abort").length, 0);
 });
+
+it("rejects an unknown option, or sends it for the node to validate, in every method", async () => {
+	const sentToNode = /\.(enqueue|list|summary|items|start|plan|approve|reject|backfill|redrive|purge)$|Runs.retry|(Queues|Schedules).pause/;
+	for (const { label, args, call } of methods) {
+		await assert.rejects(call(...args, { misspelled: 1 }), sentToNode.test(label) ? /misspelled|OrreryError/ : /unknown option "misspelled"/, label);
+	}
+});

@@ -120,7 +120,7 @@ describe("Client", () => {
 		assert.deepEqual([error.status, error.kind, error.errors[0]?.pointer], [400, "invalid", "/priority"]);
 		await assert.rejects(client.get(123456), { code: "job_not_found", kind: "not_found" });
 		await assert.rejects(client.get("../queues"), /invalid ID/);
-		await assert.rejects(client.submit({ type: "x", delay: NaN }), /invalid duration/);
+		await assert.rejects(client.submit({ type: "x", delay: NaN }), /delay is NaN/);
 		assert.throws(() => new Client({ addrs: "http://10.0.0.1:7700", token: "t" }), /sent unencrypted/);
 		new Client({ addrs: "http://10.0.0.1:7700", token: "t", insecure: true });
 	});

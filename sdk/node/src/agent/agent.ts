@@ -3,6 +3,7 @@ import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { MessageChannel, type MessagePort } from "node:worker_threads";
 
+import { checkOptions } from "../check-options.js";
 import { withEnvironment } from "../environment.js";
 import { RejectedError } from "../errors.js";
 import type { Task } from "../task.js";
@@ -12,7 +13,7 @@ import { entryFile, startThread } from "./entry-files.js";
 import { compose, loadMiddleware, type Handler, type Middleware, type Parser } from "./host/handlers.js";
 import { Host } from "./host/host.js";
 import type { CoreConfig, Modules, ToApplication, ToCore } from "./messages.js";
-import { checkName, resolveOptions, type AgentOptions, type Settings } from "./options.js";
+import { checkName, optionNames, resolveOptions, type AgentOptions, type Settings } from "./options.js";
 import { describe } from "./outcomes.js";
 import { Peer, unbatched } from "./peer.js";
 
@@ -76,6 +77,7 @@ export class Agent {
 
 	/** Creates an agent without connecting it. Throws TypeError or RangeError for an invalid option. */
 	constructor(options: AgentOptions = {}) {
+		checkOptions(options, optionNames);
 		options = withEnvironment(options);
 		this.#settings = resolveOptions(options);
 		this.#addsTaskQueues = !options.queues?.length;
@@ -105,8 +107,10 @@ export class Agent {
 	handle<Payload = unknown, Result = unknown>(
 		task: string | Task<Payload, Result, never>,
 		handler: Handler<Payload, Result> | ModuleLocation,
-		{ parse, version }: HandlerOptions<Payload> = {},
+		options: HandlerOptions<Payload> = {},
 	): this {
+		checkOptions(options, ["parse", "version"]);
+		const { parse, version } = options;
 		this.#checkNotStarted("handle");
 		const { type, parse: taskParse } = typeof task === "string" ? { type: task, parse: undefined } : task;
 		checkName("job type", type);
@@ -188,6 +192,7 @@ export class Agent {
 	 * @throws Error if `run` or `close` has already been called, or a module cannot be loaded.
 	 */
 	async run(options: RunOptions = {}): Promise<void> {
+		checkOptions(options, ["signal", "handleSignals", "handleRejections"]);
 		if (this.#started) {
 			throw new Error("run can be called only once, and not after close");
 		}

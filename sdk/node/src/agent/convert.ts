@@ -74,7 +74,7 @@ export class TooLargeError extends Error {}
  *
  * @throws TooLargeError if the JSON would have more than `limit` characters, or if the value has more
  * than `limit` properties, including those that JSON omits.
- * @throws TypeError if the value is nested too deeply, or contains a promise or a bigint.
+ * @throws TypeError if the value is nested too deeply, or contains a promise, bigint, Map, Set or generator.
  */
 export function toJSON(root: unknown, limit: number): string | undefined {
 	let [json, properties, hasPromise] = ["", 0, false];
@@ -111,6 +111,8 @@ export function toJSON(root: unknown, limit: number): string | undefined {
 				write(resolve(value[i], i), depth + 1);
 			}
 			json += "]";
+		} else if (types.isMap(value) || types.isSet(value) || types.isGeneratorObject(value)) {
+			throw new TypeError("it contains a Map, Set or generator, whose items would be lost; use an array or a plain object");
 		} else {
 			reserve(types.isTypedArray(value) ? 5 * value.length : 0); // every index is a key
 			const keys = Reflect.ownKeys(value);

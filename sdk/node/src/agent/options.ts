@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 import { availableParallelism, hostname } from "node:os";
 
 import { checkSecure, checkToken, isLoopback, isSecure, normalizeAddresses } from "../address.js";
+import { checkMilliseconds } from "../check-options.js";
 import type { ConnectOptions } from "../client/transport.js";
 import type { Logger } from "./logger.js";
 
@@ -58,6 +59,12 @@ export interface AgentOptions extends ConnectOptions {
 	/** Receives the agent's own log. By default, warnings go to stderr. */
 	logger?: Logger;
 }
+
+/** The keys of {@link AgentOptions}. */
+export const optionNames: readonly (keyof AgentOptions)[] = [
+	"addrs", "token", "namespace", "insecure", "tls", "id", "name", "group", "labels", "queues", "slots", "version", "drainTimeout",
+	"stopGrace", "maxJobsPerWorker", "maxWorkerMemory", "workerExecArgv", "exitOnStuckHandler", "gauges", "hooks", "logger",
+];
 
 /** Callbacks for an agent's events. They run on the application's thread. Their errors are logged as warnings. */
 export interface AgentHooks {
@@ -121,6 +128,9 @@ export function resolveOptions(o: AgentOptions): Settings {
 	};
 	checkName("agent ID", resolved.id);
 	checkName("agent name", resolved.name);
+	if (!Array.isArray(resolved.queues)) {
+		throw new TypeError(`queues is ${JSON.stringify(o.queues)}; it must be an array of names`);
+	}
 	resolved.queues.forEach((queue) => checkName("queue name", queue));
 	if (resolved.group) {
 		checkName("group name", resolved.group);
@@ -129,6 +139,7 @@ export function resolveOptions(o: AgentOptions): Settings {
 	checkInteger("stopGrace", resolved.stopGrace, 0, 3_600_000);
 	checkInteger("maxJobsPerWorker", o.maxJobsPerWorker, 1);
 	checkInteger("maxWorkerMemory", o.maxWorkerMemory, 1 << 20);
+	checkMilliseconds("drainTimeout", o.drainTimeout);
 	checkTLS(o.tls);
 	if (token !== "") {
 		checkToken(typeof token === "string" ? token : "");

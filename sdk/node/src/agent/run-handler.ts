@@ -1,3 +1,4 @@
+import { checkOptions } from "../check-options.js";
 import type { Progress } from "../types.js";
 import { Execution } from "./host/execution.js";
 import { compose, type Handler, type Middleware, type Parser } from "./host/handlers.js";
@@ -56,6 +57,7 @@ export interface HandlerRun<Result = unknown> {
  * job if it has no timeout.
  */
 export async function runHandler<Payload, Result>(handler: Handler<Payload, Result>, payload?: Payload, options: RunHandlerOptions<Payload> = {}): Promise<HandlerRun<Awaited<Result>>> {
+	checkOptions(options, ["job", "steps", "signals", "input", "signal", "parse", "middleware"]);
 	const { signal, parse, middleware = [] } = options;
 	const recorder = new Recorder(options);
 	const { data, bytes } = encodeValue(payload);

@@ -1,5 +1,6 @@
 import { inspect } from "node:util";
 
+import { checkOptions } from "../check-options.js";
 import { formatDuration } from "../encode.js";
 import { OrreryError } from "../errors.js";
 import { Backoff, sleep } from "../timers.js";
@@ -54,11 +55,13 @@ export class API {
 	constructor(readonly transport: Transport) {}
 
 	get<T>(path: string, options: ReadOptions, query: QueryValues = {}): Promise<T> {
+		checkOptions(options, ["signal", "linearizable"]);
 		return this.transport.json({ method: "GET", path, query: readQuery(options, query), signal: options.signal });
 	}
 
 	/** Sends a write that is safe to retry, because it is idempotent or deduplicated by its request ID. */
 	write<T>(method: string, path: string, options: PutOptions, content: Content = {}): Promise<T> {
+		checkOptions(options, ["signal", "ifRevision", "ifAbsent"]);
 		const headers = { ...content.headers, ...preconditions(options) };
 		return this.transport.json({ ...content, method, path, headers, retryable: true, signal: options.signal });
 	}
@@ -67,8 +70,8 @@ export class API {
 		return this.write("POST", path, options, { body });
 	}
 
-	postReason<T>(path: string, options: ReasonOptions): Promise<T> {
-		return this.post(path, options, JSON.stringify({ reason: options.reason }));
+	postReason<T>(path: string, { reason, ...options }: ReasonOptions): Promise<T> {
+		return this.post(path, options, JSON.stringify({ reason }));
 	}
 
 	/** Posts `count` submissions, and checks that the response has a result for each. */
@@ -85,7 +88,9 @@ export class API {
 	}
 
 	/** Long-polls `path` until `ended` returns true, retrying transient errors. */
-	async pollUntil<T>(path: string, ended: (document: T) => boolean, signal: AbortSignal | undefined): Promise<T> {
+	async pollUntil<T>(path: string, ended: (document: T) => boolean, options: Abortable): Promise<T> {
+		checkOptions(options, ["signal"]);
+		const { signal } = options;
 		let backoff = new Backoff();
 		let poll = longPollTimeout;
 		for (;;) {
@@ -121,7 +126,7 @@ export class API {
 		let cursor: string | number | undefined;
 		for (let remaining = options.limit ?? Infinity; remaining > 0; ) {
 			const limit = Math.min(options.pageSize ?? 100, remaining);
-			const page = await this.get<Record<string, unknown>>(path, options, { ...query, limit, [cursorName]: cursor });
+			const page = await this.get<Record<string, unknown>>(path, { signal: options.signal, linearizable: options.linearizable }, { ...query, limit, [cursorName]: cursor });
 			for (const item of (page[field] ?? []) as T[]) {
 				options.signal?.throwIfAborted();
 				remaining--;

@@ -4,6 +4,7 @@ import { rename, rm, stat, writeFile } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { types } from "node:util";
 
+import { checkOptions } from "../check-options.js";
 import { OrreryError } from "../errors.js";
 import type { Duration } from "../scalars.js";
 import type { Artifact } from "../types.js";
@@ -44,7 +45,9 @@ export class Artifacts {
 	 * "artifact_too_large", "artifact_quota_exceeded" and, if the content changes during the call,
 	 * "checksum_mismatch".
 	 */
-	async upload(source: string | Uint8Array, { name, retention, signal }: UploadOptions = {}): Promise<Artifact> {
+	async upload(source: string | Uint8Array, options: UploadOptions = {}): Promise<Artifact> {
+		checkOptions(options, ["name", "retention", "signal"]);
+		const { name, retention, signal } = options;
 		const isFile = typeof source === "string";
 		const upload = isFile ? await fileUpload(source) : bytesUpload(source);
 		const hash = createHash("sha256");
@@ -75,9 +78,10 @@ export class Artifacts {
 	 * Corrupt content throws an error with the code "checksum_mismatch" after the last chunk, so do not
 	 * trust the data until the loop has finished.
 	 */
-	async *stream(digest: string, { signal }: Abortable = {}): AsyncGenerator<Buffer> {
+	async *stream(digest: string, options: Abortable = {}): AsyncGenerator<Buffer> {
+		checkOptions(options, ["signal"]);
 		const hash = createHash("sha256");
-		for await (const chunk of readResumable(this.#api.transport, { method: "GET", path: `${path(digest)}/content`, signal })) {
+		for await (const chunk of readResumable(this.#api.transport, { method: "GET", path: `${path(digest)}/content`, signal: options.signal })) {
 			hash.update(chunk);
 			yield chunk;
 		}
@@ -94,6 +98,7 @@ export class Artifacts {
 
 	/** Yields the namespace's artifacts, ordered by digest. */
 	async *list(options: ListOptions = {}): AsyncGenerator<Artifact> {
+		checkOptions(options, ["limit", "pageSize", "linearizable", "signal"]);
 		yield* this.#api.paginate<Artifact>("/v1/artifacts", "artifacts", options);
 	}
 

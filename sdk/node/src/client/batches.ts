@@ -24,16 +24,16 @@ export class Batches {
 	}
 
 	/** Atomically creates a batch and its initial jobs, and resolves when they are stored durably. */
-	async create(definition: BatchDefinition = {}, options: Abortable & { from?: FromAttempt } = {}): Promise<Batch> {
-		return this.#api.write("POST", "/v1/batches", options, { query: toQuery(fromQuery(options.from)), body: requestBody("BatchDefinition", definition) });
+	async create(definition: BatchDefinition = {}, { from, ...options }: Abortable & { from?: FromAttempt } = {}): Promise<Batch> {
+		return this.#api.write("POST", "/v1/batches", options, { query: toQuery(fromQuery(from)), body: requestBody("BatchDefinition", definition) });
 	}
 
 	/**
 	 * Adds jobs to an open batch. `atomic` and the result have the same meaning as in `submitBatch`. By
 	 * passing `from`, a running job can add jobs to its own batch even after the batch is closed.
 	 */
-	async add(id: AnyID, jobs: readonly Submission[], options: Abortable & { atomic?: boolean; from?: FromAttempt } = {}): Promise<BatchResult> {
-		const query = toQuery({ ...fromQuery(options.from), atomic: options.atomic });
+	async add(id: AnyID, jobs: readonly Submission[], { atomic, from, ...options }: Abortable & { atomic?: boolean; from?: FromAttempt } = {}): Promise<BatchResult> {
+		const query = toQuery({ ...fromQuery(from), atomic });
 		return this.#api.postJobs(`${path(id)}/jobs`, jobs.length, options, { query, body: submissionsBody(jobs) });
 	}
 
@@ -54,7 +54,7 @@ export class Batches {
 
 	/** Resolves with the batch when it has finished. Check its `state` to see whether it succeeded. */
 	async wait(id: AnyID, options: Abortable = {}): Promise<Batch> {
-		return this.#api.pollUntil<Batch>(path(id), (batch) => ["succeeded", "failed", "cancelled"].includes(batch.state), options.signal);
+		return this.#api.pollUntil<Batch>(path(id), (batch) => ["succeeded", "failed", "cancelled"].includes(batch.state), options);
 	}
 
 	/** Yields the batches that match a filter, newest first. */

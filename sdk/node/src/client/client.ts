@@ -1,3 +1,4 @@
+import { checkMilliseconds, checkOptions } from "../check-options.js";
 import { submissionBody, submissionsBody, toMilliseconds } from "../encode.js";
 import { withEnvironment } from "../environment.js";
 import { CallError, OrreryError } from "../errors.js";
@@ -67,6 +68,8 @@ export class Client {
 	 * sent unencrypted.
 	 */
 	constructor(options: ClientOptions = {}) {
+		checkOptions(options, ["addrs", "token", "namespace", "insecure", "tls", "timeout"]);
+		checkMilliseconds("timeout", options.timeout);
 		this.#transport = new Transport(withEnvironment(options));
 		this.#api = new API(this.#transport);
 		this.artifacts = new Artifacts(this.#api);
@@ -111,6 +114,7 @@ export class Client {
 	 * of kind "unknown" instead.
 	 */
 	async request<T = unknown>(method: string, path: string, options: Abortable & { query?: Record<string, string>; body?: unknown } = {}): Promise<T> {
+		checkOptions(options, ["query", "body", "signal"]);
 		if (!/^\/[\x21-\x7e]*$/.test(path)) {
 			throw new TypeError(`invalid path ${JSON.stringify(path)}: start it with "/" and escape names with encodeURIComponent`);
 		}
@@ -135,10 +139,11 @@ export class Client {
 	 * invalid, none is created. Each item has a `payload` and any job options. To accept or reject jobs
 	 * individually, or to mix tasks, use {@link submitBatch}.
 	 */
-	async enqueueMany<P, R, Input>(task: Task<P, R, Input>, jobs: Iterable<JobOptions & { payload: NoInfer<Input> }>, { signal }: Abortable = {}): Promise<JobHandle<R, Serialized<Input>>[]> {
+	async enqueueMany<P, R, Input>(task: Task<P, R, Input>, jobs: Iterable<JobOptions & { payload: NoInfer<Input> }>, options: Abortable = {}): Promise<JobHandle<R, Serialized<Input>>[]> {
+		checkOptions(options, ["signal"]);
 		checkTask(task);
-		const submissions = await Promise.all(Array.from(jobs, async ({ payload, ...options }) => task.submission(payload, options)));
-		const { items } = await this.submitBatch(submissions, { atomic: true, signal });
+		const submissions = await Promise.all(Array.from(jobs, async ({ payload, ...fields }) => task.submission(payload, fields)));
+		const { items } = await this.submitBatch(submissions, { atomic: true, signal: options.signal });
 		return items.map((item) => new JobHandle(this, task.type, item.id!, !item.existing));
 	}
 
@@ -155,6 +160,7 @@ export class Client {
 	 * @throws {@link OrreryError} of kind "invalid" if the submission fails validation, or of kind "unknown" if the job may have been created.
 	 */
 	async submit<P>(submission: Submission<P>, options: Abortable = {}): Promise<Job<P>> {
+		checkOptions(options, ["signal"]);
 		return this.#batcher.submit(submissionBody(submission), options.signal) as Promise<Job<P>>;
 	}
 
@@ -172,12 +178,12 @@ export class Client {
 	 * is rejected, its item has `problem` set. With `atomic`, one rejected job fails the whole
 	 * request and no jobs are created.
 	 */
-	async submitBatch(jobs: readonly Submission[], options: Abortable & { atomic?: boolean } = {}): Promise<BatchResult> {
+	async submitBatch(jobs: readonly Submission[], { atomic, ...options }: Abortable & { atomic?: boolean } = {}): Promise<BatchResult> {
 		options.signal?.throwIfAborted();
 		if (jobs.length === 0) {
 			return { items: [], accepted: 0, rejected: 0 };
 		}
-		const query = new URLSearchParams(options.atomic ? { atomic: "true" } : {});
+		const query = new URLSearchParams(atomic ? { atomic: "true" } : {});
 		return this.#api.postJobs("/v1/jobs/batch", jobs.length, options, { query, body: submissionsBody(jobs) });
 	}
 
@@ -198,7 +204,7 @@ export class Client {
 	 * timeout. To set a timeout, use `signal`.
 	 */
 	async wait<P = unknown, R = unknown>(id: AnyID, options: Abortable = {}): Promise<Job<P, R>> {
-		return this.#api.pollUntil<Job<P, R>>(jobPath(id), (job) => hasEnded(job.state), options.signal);
+		return this.#api.pollUntil<Job<P, R>>(jobPath(id), (job) => hasEnded(job.state), options);
 	}
 
 	/**
@@ -246,6 +252,7 @@ export class Client {
 	 * connection breaks, the client tries for up to a minute to reconnect and resume the stream.
 	 */
 	async *watch(id: AnyID, options: Abortable = {}): AsyncGenerator<JobPart> {
+		checkOptions(options, ["signal"]);
 		const r: Request = { method: "GET", path: `${jobPath(id)}/stream`, signal: options.signal };
 		for await (const event of followEvents(this.#transport, r)) {
 			yield decodeResponse(event.data, r) as JobPart;
@@ -257,6 +264,7 @@ export class Client {
 	 * finishes.
 	 */
 	async *logs(id: AnyID, options: LogOptions & Abortable = {}): AsyncGenerator<LogLine> {
+		checkOptions(options, ["attempt", "after", "tail", "follow", "signal"]);
 		const query = logQuery(options);
 		const r: Request = { method: "GET", path: `${jobPath(id)}/logs`, query, signal: options.signal };
 		if (options.follow) {
@@ -294,6 +302,7 @@ export class Client {
 	 * @throws {@link OrreryError} with code "events_trimmed" if `after` is older than the retained events.
 	 */
 	async *events(options: EventOptions & Abortable = {}): AsyncGenerator<Event> {
+		checkOptions(options, ["after", "types", "kind", "subject", "queue", "job", "job_type", "schedule", "stored", "signal"]);
 		const query = eventQuery(options);
 		const r: Request = { method: "GET", path: "/v1/events", query, signal: options.signal };
 		if (options.after === undefined) {
@@ -320,6 +329,7 @@ export class Client {
 	 * @param data - Any JSON value of up to 16 KiB.
 	 */
 	async emitEvent(type: string, data?: unknown, options: Abortable & { subject?: string } = {}): Promise<string> {
+		checkOptions(options, ["subject", "signal"]);
 		const body = JSON.stringify({ type, subject: options.subject, data });
 		const emitted = await this.#transport.json<{ id: string }>({ method: "POST", path: "/v1/events", body, retryable: true, signal: options.signal });
 		return emitted.id;
@@ -334,6 +344,7 @@ export class Client {
 	 * @throws {@link OrreryError} with code "no_response" if the connection breaks before the call ends. The call is not retried.
 	 */
 	async *call(type: string, payload?: unknown, options: CallOptions & Abortable = {}): AsyncGenerator<CallPart> {
+		checkOptions(options, ["agent", "selector", "target", "placement", "offline", "maxReplies", "sentinel", "timeout", "idleTimeout", "fireAndForget", "signal"]);
 		const prefix = options.agent === undefined ? "/v1/call/" : `/v1/agents/${segment(options.agent)}/call/`;
 		const r: Request = { method: "POST", path: prefix + segment(type), query: callQuery(options), signal: options.signal };
 		r.wait = toMilliseconds(options.timeout ?? 30_000);
@@ -374,6 +385,7 @@ export class Client {
 	 * "env=prod,group!=web", only the matching agents are returned.
 	 */
 	async agents(options: Abortable & { selector?: string } = {}): Promise<AgentInfo[]> {
+		checkOptions(options, ["selector", "signal"]);
 		const query = new URLSearchParams(options.selector ? { selector: options.selector } : {});
 		const { agents } = await this.#transport.json<{ agents: AgentInfo[] }>({ method: "GET", path: "/v1/agents", query, signal: options.signal });
 		return agents;

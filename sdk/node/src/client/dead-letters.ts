@@ -41,7 +41,7 @@ export class DeadLetters {
 	/** Counts the dead letters that match a filter, and groups them by error. */
 	async summary(filter: JobFilter & ReadOptions = {}): Promise<DeadLetterSummary> {
 		type Page = DeadLetterSummary & { jobs: Job[]; next_cursor?: string };
-		const { jobs, next_cursor, ...summary } = await this.#api.get<Page>("/v1/dead-letters", filter, { ...jobQuery(filter), limit: 1 });
+		const { jobs, next_cursor, ...summary } = await this.#api.get<Page>("/v1/dead-letters", { signal: filter.signal, linearizable: filter.linearizable }, { ...jobQuery(filter), limit: 1 });
 		return summary;
 	}
 

@@ -40,13 +40,13 @@ export class Runs {
 	}
 
 	/** Returns the current state of a run. With `graph`, it includes the workflow's step graph. */
-	async get<Output = unknown>(id: AnyID, options: ReadOptions & { graph?: boolean } = {}): Promise<Run<Output>> {
-		return this.#api.get(path(id), options, { graph: options.graph });
+	async get<Output = unknown>(id: AnyID, { graph, ...options }: ReadOptions & { graph?: boolean } = {}): Promise<Run<Output>> {
+		return this.#api.get(path(id), options, { graph });
 	}
 
 	/** Resolves with the run when it has finished, even if it failed. To limit the wait, use `signal`. */
 	async wait<Output = unknown>(id: AnyID, options: Abortable = {}): Promise<Run<Output>> {
-		return this.#api.pollUntil<Run<Output>>(path(id), (run) => terminalStates.includes(run.state), options.signal);
+		return this.#api.pollUntil<Run<Output>>(path(id), (run) => terminalStates.includes(run.state), options);
 	}
 
 	/** Yields the runs that match a filter, newest first. */
@@ -110,8 +110,8 @@ export class Runs {
 	}
 
 	/** Returns the target agents of a rollout. `step` selects one of the run's `agents` steps. */
-	async targets(id: AnyID, options: ReadOptions & { step?: string } = {}): Promise<RolloutTargets> {
-		return this.#api.get(`${path(id)}/targets`, options, { step: options.step });
+	async targets(id: AnyID, { step, ...options }: ReadOptions & { step?: string } = {}): Promise<RolloutTargets> {
+		return this.#api.get(`${path(id)}/targets`, options, { step });
 	}
 
 	/** Deletes a finished run. */

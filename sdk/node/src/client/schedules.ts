@@ -1,3 +1,4 @@
+import { checkOptions } from "../check-options.js";
 import { requestBody } from "../encode.js";
 import type { Time } from "../scalars.js";
 import type { BackfillRequest, BackfillResult, Job, NextTicks, PauseRequest, Run, Schedule, ScheduleDefinition, SchedulePreview, SchedulePreviewRequest, Tick } from "../types.js";
@@ -35,8 +36,8 @@ export class Schedules {
 	}
 
 	/** Changes part of a definition. The fields listed in `replace` are replaced instead of merged. */
-	async patch(name: string, patch: MergePatch<ScheduleDefinition>, options: UpdateOptions & { replace?: readonly string[] } = {}): Promise<Schedule> {
-		return this.#api.write("PATCH", path(name), options, { query: toQuery({ replace: options.replace }), body: requestBody("ScheduleDefinition", patch) });
+	async patch(name: string, patch: MergePatch<ScheduleDefinition>, { replace, ...options }: UpdateOptions & { replace?: readonly string[] } = {}): Promise<Schedule> {
+		return this.#api.write("PATCH", path(name), options, { query: toQuery({ replace }), body: requestBody("ScheduleDefinition", patch) });
 	}
 
 	/** Returns a schedule by name. */
@@ -75,8 +76,8 @@ export class Schedules {
 	}
 
 	/** Returns a schedule's next `n` ticks after `from`, which defaults to now. */
-	async next(name: string, options: ReadOptions & { n?: number; from?: Time } = {}): Promise<NextTicks> {
-		return this.#api.get(`${path(name)}/next`, options, { n: options.n, from: options.from });
+	async next(name: string, { n, from, ...options }: ReadOptions & { n?: number; from?: Time } = {}): Promise<NextTicks> {
+		return this.#api.get(`${path(name)}/next`, options, { n, from });
 	}
 
 	/** Validates a definition and returns its next ticks, without storing it. */
@@ -86,6 +87,7 @@ export class Schedules {
 
 	/** Yields a schedule's past ticks, newest first. */
 	async *ticks(name: string, options: ListOptions = {}): AsyncGenerator<Tick> {
+		checkOptions(options, ["limit", "pageSize", "linearizable", "signal"]);
 		yield* this.#api.paginate<Tick>(`${path(name)}/ticks`, "ticks", options);
 	}
 }

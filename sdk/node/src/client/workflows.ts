@@ -31,13 +31,13 @@ export class Workflows {
 	 * Checks a definition without storing it. It resolves even if the definition is invalid, so check
 	 * `valid` and `problems`. With `input`, the result includes a plan.
 	 */
-	async validate(source: WorkflowSource, options: Abortable & { input?: unknown } = {}): Promise<WorkflowValidation> {
-		return this.#api.write("POST", "/v1/workflows/validate", options, { ...content(source), query: toQuery({ input: JSON.stringify(options.input) }) });
+	async validate(source: WorkflowSource, { input, ...options }: Abortable & { input?: unknown } = {}): Promise<WorkflowValidation> {
+		return this.#api.write("POST", "/v1/workflows/validate", options, { ...content(source), query: toQuery({ input: JSON.stringify(input) }) });
 	}
 
 	/** Returns a workflow. `version` defaults to the latest. */
-	async get(name: string, options: ReadOptions & { version?: number } = {}): Promise<Workflow> {
-		return this.#api.get(path(name), options, { version: options.version });
+	async get(name: string, { version, ...options }: ReadOptions & { version?: number } = {}): Promise<Workflow> {
+		return this.#api.get(path(name), options, { version });
 	}
 
 	/** Yields all workflows, or those whose names start with `prefix`. */
@@ -51,8 +51,8 @@ export class Workflows {
 	}
 
 	/** Compares two versions, by default the latest and the one before it. */
-	async diff(name: string, options: ReadOptions & { from?: number; to?: number } = {}): Promise<WorkflowDiff> {
-		return this.#api.get(`${path(name)}/diff`, options, { from: options.from, to: options.to });
+	async diff(name: string, { from, to, ...options }: ReadOptions & { from?: number; to?: number } = {}): Promise<WorkflowDiff> {
+		return this.#api.get(`${path(name)}/diff`, options, { from, to });
 	}
 
 	/** Returns the steps that a run would execute, without starting it. */

@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 
+import { checkOptions } from "../check-options.js";
 import { onAbort } from "../client/abort.js";
 import { Client } from "../client/client.js";
 
@@ -39,6 +40,7 @@ const maxLog = 8192;
  * this process alive. It is stopped when this process exits, unless a signal kills the process.
  */
 export async function startTestNode(options: TestNodeOptions = {}): Promise<TestNode> {
+	checkOptions(options, ["binary", "args", "signal"]);
 	const { binary = process.env["ORRERY_BINARY"] || "orrery", args = [], signal = AbortSignal.timeout(60_000) } = options;
 	signal.throwIfAborted();
 	const { child, stop } = spawnNode(binary, args);

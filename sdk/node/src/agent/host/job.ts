@@ -1,6 +1,6 @@
 import type { Writable } from "node:stream";
 
-import { mayIgnore } from "../../promises.js";
+import { mayIgnore, trackUnawaited } from "../../promises.js";
 import type { Duration, ID } from "../../scalars.js";
 import type { Progress } from "../../types.js";
 import { toNumber, toText } from "../convert.js";
@@ -92,6 +92,7 @@ export class RunningJob<Payload = unknown> {
 	/** Set once a chunk was dropped because too many were waiting. No later chunk is sent. */
 	#overflow: BacklogFullError | undefined;
 	readonly #pendingSends = new Set<Promise<void>>();
+	readonly #unawaitedSteps = new Set<Promise<unknown>>();
 	/** When the job last yielded to the event loop, as returned by `performance.now`. */
 	#yieldedAt = performance.now();
 
@@ -101,8 +102,8 @@ export class RunningJob<Payload = unknown> {
 	}
 
 	/**
-	 * Calls a handler, encodes its result, and waits for the sends that it did not await. It also
-	 * logs the partial lines of the output streams. Rejects if the handler throws, or if it has
+	 * Calls a handler, encodes its result, and waits for the steps and sends that it did not await. It also
+	 * logs the partial lines of the output streams. Rejects if the handler or such a step throws, or if the handler has
 	 * filled its backlog of chunks.
 	 *
 	 * @internal
@@ -110,6 +111,9 @@ export class RunningJob<Payload = unknown> {
 	static async callHandler(handler: (job: RunningJob) => unknown, job: RunningJob): Promise<Outcome> {
 		try {
 			const outcome = outcomeFromValue(await handler(job));
+			if (job.#unawaitedSteps.size > 0) {
+				await Promise.all(job.#unawaitedSteps);
+			}
 			if (job.#pendingSends.size > 0) {
 				await Promise.allSettled(job.#pendingSends);
 			}
@@ -237,7 +241,7 @@ export class RunningJob<Payload = unknown> {
 	 * @throws {@link StopError} if the handler is aborted.
 	 */
 	step<T>(name: string, fn: () => T | PromiseLike<T>): Promise<T> {
-		return this.#perform(() => this.#sink.steps.run(name, fn, false)) as Promise<T>;
+		return trackUnawaited(this.#perform(() => this.#sink.steps.run(name, fn, false)), this.#unawaitedSteps) as Promise<T>;
 	}
 
 	/**
@@ -246,7 +250,7 @@ export class RunningJob<Payload = unknown> {
 	 * @throws {@link StepError} if `fn` throws, in this attempt and in all later ones.
 	 */
 	tryStep<T>(name: string, fn: () => T | PromiseLike<T>): Promise<T> {
-		return this.#perform(() => this.#sink.steps.run(name, fn, true)) as Promise<T>;
+		return trackUnawaited(this.#perform(() => this.#sink.steps.run(name, fn, true)), this.#unawaitedSteps) as Promise<T>;
 	}
 
 	/**

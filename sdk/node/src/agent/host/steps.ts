@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 
+import { checkOptions } from "../../check-options.js";
 import { toMilliseconds } from "../../encode.js";
 import type { Duration } from "../../scalars.js";
 import { sleep } from "../../timers.js";
@@ -100,23 +101,26 @@ export class Steps {
 		return result ?? null;
 	}
 
-	async sleep(name: string, duration: Duration, { signal }: SleepOptions): Promise<void> {
+	async sleep(name: string, duration: Duration, options: SleepOptions): Promise<void> {
+		checkOptions(options, ["signal"]);
 		const timeout_ms = this.#milliseconds(duration);
-		const { error } = await this.#once(name, () => this.#poll(name, { timeout_ms }, signal));
+		const { error } = await this.#once(name, () => this.#poll(name, { timeout_ms }, options.signal));
 		if (error?.kind === cancelled.kind) {
 			throw new StepError(name, error);
 		}
 	}
 
-	async waitFor(name: string, signalName: string, { timeout, signal }: WaitOptions): Promise<unknown> {
+	async waitFor(name: string, signalName: string, options: WaitOptions): Promise<unknown> {
 		if (!this.dispatch) {
 			throw new Error("a call cannot wait for signals; submit a job instead");
 		}
 		try {
 			checkName("signal name", signalName);
+			checkOptions(options, ["timeout", "signal"]);
 		} catch (error) {
 			this.#failJob(describe(error));
 		}
+		const { timeout, signal } = options;
 		const timeout_ms = timeout === undefined ? undefined : Math.max(1, this.#milliseconds(timeout));
 		const { result, error } = await this.#once(name, () => this.#poll(name, { signal: signalName, timeout_ms }, signal));
 		if (error) {
