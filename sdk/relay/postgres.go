@@ -18,7 +18,13 @@ import (
 const (
 	pollInterval       = 100 * time.Millisecond
 	maxIdentifierBytes = 63
-	undefinedTable     = "42P01" // an SQLSTATE code
+)
+
+// SQLSTATE codes.
+const (
+	undefinedTable        = "42P01"
+	undefinedColumn       = "42703"
+	insufficientPrivilege = "42501"
 )
 
 //go:embed schema.sql
@@ -86,13 +92,10 @@ func (s *postgresSource) Fetch(ctx context.Context) ([]*message, error) {
 		m.receipt = id
 		return m, err
 	})
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == undefinedTable {
-		return nil, fmt.Errorf("%w; create the table with: orrery-relay schema --table %s | psql", err, s.cfg.name)
-	}
 	if len(batch) == 0 {
 		sleep(ctx, pollInterval)
 	}
-	return batch, err
+	return batch, s.withAdvice(err)
 }
 
 // Settle leaves pending rows claimed until their lease expires. It compares message_id as well as
@@ -107,8 +110,37 @@ func (s *postgresSource) Settle(ctx context.Context, batch []*message) error {
 	for _, m := range withOutcome(batch, accepted) {
 		ids, messageIDs = append(ids, m.receipt.(int64)), append(messageIDs, m.id)
 	}
-	statements.Queue("DELETE FROM "+s.table+" WHERE id = ANY ($1) AND message_id = ANY ($2)", ids, messageIDs)
-	return s.conn.SendBatch(ctx, &statements).Close()
+	submitted := s.table + " WHERE id = ANY ($1) AND message_id = ANY ($2)"
+	var deleted int64
+	statements.Queue("DELETE FROM "+submitted, ids, messageIDs).Exec(func(tag pgconn.CommandTag) error {
+		deleted = tag.RowsAffected()
+		return nil
+	})
+	if err := s.conn.SendBatch(ctx, &statements).Close(); err != nil || deleted == int64(len(ids)) {
+		return s.withAdvice(err)
+	}
+	// Either another relay deleted the other rows, or DELETE skipped them without an error. A skipped
+	// row would create another job each time its idempotency key expires.
+	var remaining int
+	if err := s.conn.QueryRow(ctx, "SELECT count(*) FROM "+submitted, ids, messageIDs).Scan(&remaining); err != nil || remaining == 0 {
+		return err
+	}
+	return fmt.Errorf("DELETE left %d of the submitted rows in %s; make sure that the table's row-level security policies and triggers let the relay delete rows", remaining, s.cfg.name)
+}
+
+// withAdvice adds the fix to an error that is caused by the table's setup.
+func (s *postgresSource) withAdvice(err error) error {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		switch e.Code {
+		case undefinedTable:
+			return fmt.Errorf("%w; check --url and --table, or create the table with: orrery-relay schema --table %s | psql YOUR_DATABASE_URL", err, s.cfg.name)
+		case undefinedColumn:
+			return fmt.Errorf("%w; check --table, or compare the columns of %s with the output of: orrery-relay schema", err, s.cfg.name)
+		case insufficientPrivilege:
+			return fmt.Errorf("%w; grant the relay's role SELECT, UPDATE and DELETE on %s, and USAGE on its schema", err, s.cfg.name)
+		}
+	}
+	return err
 }
 
 func (s *postgresSource) Close() {
