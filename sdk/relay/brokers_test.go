@@ -22,8 +22,8 @@ type broker struct {
 	args      []string
 	// publish sends messages in one transaction, and commits or rolls back.
 	publish func(commit bool, bodies ...string)
-	// drained reports whether all messages are acknowledged. RabbitMQ does not count the messages
-	// that a connected relay holds.
+	// drained reports whether all messages are acknowledged. For RabbitMQ, it can be true while a
+	// connected relay still holds unacknowledged messages.
 	drained func() bool
 	// rejected maps the bodies of the messages that were set aside to their reasons.
 	rejected func() map[string]string

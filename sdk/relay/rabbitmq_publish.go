@@ -74,7 +74,7 @@ func (p *rabbitPublisher) publish(ctx context.Context, batch []*message, queue s
 		confirmations = append(confirmations, c)
 	}
 	for i, c := range confirmations {
-		// The broker also confirms an unroutable message, but returns it first.
+		// A confirmation is not enough: the broker sends an unroutable message to p.returns and then confirms it.
 		if ok, _ := c.WaitContext(ctx); ok && len(p.returns) == 0 {
 			stored = append(stored, batch[i])
 		}

@@ -285,7 +285,7 @@ class Executor:
         self.pool.stop(attempt.run, StopReason.LEASE_LOST, grace=self.lease.terms.stop_grace)
 
     def _reject(self, attempt: AttemptState, reason: str) -> None:
-        """Hands an attempt that has not started back to the cluster."""
+        """Returns an unstarted attempt to the cluster."""
         self.send_queue.send("reject", **attempt.key, reason=reason)
         self._revoke(attempt)
 

@@ -24,7 +24,7 @@ export class SuspensionTimer {
 
 	constructor(
 		earlierWaits: readonly string[],
-		/** When the attempt times out, as returned by `performance.now`. */
+		/** The attempt's deadline, in milliseconds on the `performance.now` clock. */
 		private readonly timeoutAt: number,
 		private readonly suspend: (waits: string[]) => void,
 	) {

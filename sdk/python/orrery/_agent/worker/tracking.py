@@ -108,7 +108,7 @@ def track_executors() -> None:
             if isinstance(executor, ProcessPoolExecutor):
                 _process_pools.add(executor)
             future = original(executor, function, *args, **kwargs)
-            # Invocation.executor_calls already has the calls of _call_unless_cancelled.
+            # Skip _call_unless_cancelled, which is already tracked in Invocation.executor_calls.
             if function is not _call_unless_cancelled and (invocation := current_invocation()):
                 _track(invocation.submitted, future)
             return future
