@@ -36,6 +36,21 @@ export function toMilliseconds(d: Duration): number {
 	return sum;
 }
 
+/** Like JSON.stringify, but throws TypeError for a Map, Set or promise, which would be encoded as `{}`. */
+export function encodeData(data: unknown): string {
+	const json = JSON.stringify(data);
+	// A replacer is slow, so it runs only if the output contains an empty object.
+	return json?.includes("{}") ? JSON.stringify(data, rejectOpaque) : json;
+}
+
+function rejectOpaque(key: string, value: unknown): unknown {
+	if (types.isMap(value) || types.isSet(value) || types.isPromise(value)) {
+		const problem = types.isPromise(value) ? "a promise; await it first" : "a Map or Set, whose items would be lost; use an array or a plain object";
+		throw new TypeError(`${key ? `the field "${key}"` : "the value"} is ${problem}`);
+	}
+	return value;
+}
+
 /**
  * Encodes a value as JSON, converting IDs, durations and binary data to the API's formats. `kind`
  * is the value's type: "id", "duration", "bytes", or a key of `fieldKinds` such as "Submission". If
@@ -46,7 +61,7 @@ export function toMilliseconds(d: Duration): number {
  */
 function encode(value: unknown, kind: string | undefined): string | undefined {
 	if (kind === undefined || value === undefined || value === null) {
-		return JSON.stringify(value);
+		return encodeData(value);
 	}
 	if (Array.isArray(value)) {
 		// For depends_on, an array of job IDs is shorthand for `{ jobs: [...] }`.

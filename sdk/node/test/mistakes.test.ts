@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { setImmediate } from "node:timers/promises";
 
-import { Agent, Client, outbox, type RunningJob } from "orrery";
+import { Agent, Client, defineTask, JobError, outbox, Snooze, type RunningJob } from "orrery";
 import { runHandler } from "orrery/testing";
 
 const charge = (job: RunningJob) => job.step("charge", () => Promise.reject(new Error("declined")));
@@ -40,4 +40,31 @@ it("rejects unknown and mistyped options", async () => {
 	assert.throws(() => new Agent({ concurrency: 1 } as never), /unknown option "concurrency"/);
 	await assert.rejects(outbox.enqueue({ query: async () => {} }, { type: "t" }, { delay: 1 } as never), /unknown option/);
 	assert.match((await runHandler((job) => job.waitFor("a", "b", "1h" as never))).error!.message, /must be an object/);
+});
+
+it("describes a thrown plain object", async () => {
+	const message = async (thrown: object) => (await runHandler(() => Promise.reject(thrown))).error?.message;
+	assert.equal(await message({ code: 42 }), '{"code":42}');
+	assert.equal(await message({ message: "declined", request: { token: "secret" } }), "declined");
+});
+
+it("rejects payloads that would be sent empty", async () => {
+	const client = new Client({ addrs: "http://127.0.0.1:1", timeout: 100 });
+	for (const ids of [new Set([1]), new Map([[1, 2]]), Promise.resolve(1)]) {
+		await assert.rejects(client.submit({ type: "t", payload: { ids } }), /"ids" is a/);
+		await assert.rejects(client.signal(1, "s", { ids }), /"ids" is a/);
+		await assert.rejects(client.invoke("t", { ids }), /"ids" is a/);
+		await assert.rejects(client.twins.putDesired("a", { ids }), /"ids" is a/);
+	}
+	await assert.rejects(client.enqueueMany(defineTask("t"), [1, 2] as never), /\{ payload/);
+});
+
+it("rejects a schema in place of a parse function", () => {
+	assert.throws(() => new Agent().handle("t", () => {}, { parse: {} as never }), /must be a function/);
+});
+
+it("does not complete a job whose handler returns a Snooze or JobError", async () => {
+	for (const value of [new Snooze("1m"), new JobError("declined")]) {
+		assert.match((await runHandler(() => value)).error!.message, /throw it instead/);
+	}
 });

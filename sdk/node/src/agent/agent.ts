@@ -117,6 +117,9 @@ export class Agent {
 		if (this.#handlers.some((other) => other.type === type)) {
 			throw new Error(`job type ${type} already has a handler`);
 		}
+		if (parse && typeof parse !== "function") {
+			throw new TypeError(`the parse option of ${type} must be a function, such as (payload) => schema.parse(payload)`);
+		}
 		if (parse && typeof handler !== "function") {
 			throw new TypeError(`the parse option of ${type} cannot be passed to a worker process; export parse from the handler's module instead`);
 		}

@@ -117,6 +117,9 @@ export const maxResultBytes = 1 << 20;
  */
 export function outcomeFromValue(value: unknown): Outcome {
 	try {
+		if (value instanceof Snooze || value instanceof JobError) {
+			throw new JobError(`the handler returned a ${value.name} (${describe(value)}); throw it instead`, { kind: "bad_result", permanent: true });
+		}
 		return { outcome: "completed", ...encodeResult(value) };
 	} catch (error) {
 		return outcomeFromError(error, undefined)!;
@@ -222,10 +225,20 @@ export const toWireInteger = (n: number): number => Math.min(Math.max(Math.ceil(
 /** Returns the message of any thrown value. It never throws. */
 export function describe(error: unknown): string {
 	try {
-		return truncate(error instanceof Error ? error.message || error.name : error, maxErrorMessageBytes);
+		return truncate(error instanceof Error ? error.message || error.name : describeNonError(error), maxErrorMessageBytes);
 	} catch {
 		return `a thrown ${typeof error} that cannot be converted to a string`;
 	}
+}
+
+/** Like `toText`, but describes a plain object by its `message` or, if it has none, as JSON. */
+function describeNonError(value: unknown): string {
+	const text = toText(value);
+	if (text !== "[object Object]") {
+		return text;
+	}
+	const { message } = value as { message?: unknown };
+	return typeof message === "string" && message ? message : (toJSON(value, maxErrorMessageBytes) ?? text);
 }
 
 /** Converts a thrown value to the protocol's error object. */

@@ -1,5 +1,5 @@
 import { checkMilliseconds, checkOptions } from "../check-options.js";
-import { submissionBody, submissionsBody, toMilliseconds } from "../encode.js";
+import { encodeData, submissionBody, submissionsBody, toMilliseconds } from "../encode.js";
 import { withEnvironment } from "../environment.js";
 import { CallError, OrreryError } from "../errors.js";
 import { rawID } from "../json.js";
@@ -118,7 +118,7 @@ export class Client {
 		if (!/^\/[\x21-\x7e]*$/.test(path)) {
 			throw new TypeError(`invalid path ${JSON.stringify(path)}: start it with "/" and escape names with encodeURIComponent`);
 		}
-		const body = options.body === undefined ? undefined : JSON.stringify(options.body);
+		const body = options.body === undefined ? undefined : encodeData(options.body);
 		return this.#transport.json({ method, path, query: new URLSearchParams(options.query), body, retryable: method === "GET" || !ignoresRequestID.test(path), signal: options.signal });
 	}
 
@@ -142,7 +142,11 @@ export class Client {
 	async enqueueMany<P, R, Input>(task: Task<P, R, Input>, jobs: Iterable<JobOptions & { payload: NoInfer<Input> }>, options: Abortable = {}): Promise<JobHandle<R, Serialized<Input>>[]> {
 		checkOptions(options, ["signal"]);
 		checkTask(task);
-		const submissions = await Promise.all(Array.from(jobs, async ({ payload, ...fields }) => task.submission(payload, fields)));
+		const list = Array.from(jobs);
+		if (list.some((job) => typeof job !== "object")) {
+			throw new TypeError("each job must be an object, such as { payload: ... }");
+		}
+		const submissions = await Promise.all(list.map(async ({ payload, ...fields }) => task.submission(payload, fields)));
 		const { items } = await this.submitBatch(submissions, { atomic: true, signal: options.signal });
 		return items.map((item) => new JobHandle(this, task.type, item.id!, !item.existing));
 	}
@@ -231,7 +235,7 @@ export class Client {
 	 * @throws {@link OrreryError} of kind "conflict" if the job has finished.
 	 */
 	async signal(id: AnyID, name: string, payload?: unknown, options: UpdateOptions = {}): Promise<Job> {
-		return this.#api.post(`${jobPath(id)}/signals/${segment(name)}`, options, JSON.stringify(payload));
+		return this.#api.post(`${jobPath(id)}/signals/${segment(name)}`, options, encodeData(payload));
 	}
 
 	/**
@@ -330,7 +334,7 @@ export class Client {
 	 */
 	async emitEvent(type: string, data?: unknown, options: Abortable & { subject?: string } = {}): Promise<string> {
 		checkOptions(options, ["subject", "signal"]);
-		const body = JSON.stringify({ type, subject: options.subject, data });
+		const body = encodeData({ type, subject: options.subject, data });
 		const emitted = await this.#transport.json<{ id: string }>({ method: "POST", path: "/v1/events", body, retryable: true, signal: options.signal });
 		return emitted.id;
 	}
@@ -352,7 +356,7 @@ export class Client {
 			r.body = payload;
 			r.headers = { "content-type": "application/octet-stream" };
 		} else if (payload !== undefined) {
-			r.body = JSON.stringify(payload);
+			r.body = encodeData(payload);
 		}
 		for await (const part of readNDJSON(this.#transport, r) as AsyncGenerator<CallPart>) {
 			yield part;

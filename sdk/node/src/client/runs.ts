@@ -1,4 +1,4 @@
-import { requestBody } from "../encode.js";
+import { encodeData, requestBody } from "../encode.js";
 import { rawID } from "../json.js";
 import type { AnyID } from "../scalars.js";
 import type { RetryRunRequest, RolloutTargets, Run, RunExplanation, RunItem, RunRequest, StartRunResult, VoteRequest } from "../types.js";
@@ -101,7 +101,7 @@ export class Runs {
 
 	/** Sends a signal with a JSON payload. The run stores it until a step waits for that name. */
 	async signal(id: AnyID, name: string, payload?: unknown, options: Abortable = {}): Promise<Run> {
-		return this.#api.post(`${path(id)}/signals/${segment(name)}`, options, JSON.stringify(payload));
+		return this.#api.post(`${path(id)}/signals/${segment(name)}`, options, encodeData(payload));
 	}
 
 	/** Yields the items of a loop step that have started. */

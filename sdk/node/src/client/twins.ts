@@ -1,3 +1,4 @@
+import { encodeData } from "../encode.js";
 import type { AgentActionResult, Twin, TwinSummary } from "../types.js";
 import type { Abortable } from "./abort.js";
 import { segment, type API, type PutOptions } from "./api.js";
@@ -25,22 +26,22 @@ export class Twins {
 
 	/** Replaces the desired state. An offline agent receives it when it connects. */
 	async putDesired(agent: string, state: object, options: PutOptions = {}): Promise<Twin> {
-		return this.#api.write("PUT", `${path(agent)}/desired`, options, { body: JSON.stringify(state) });
+		return this.#api.write("PUT", `${path(agent)}/desired`, options, { body: encodeData(state) });
 	}
 
 	/** Merges a patch into the desired state. Omitted fields are unchanged, and null removes a field. */
 	async patchDesired(agent: string, patch: object, options: PutOptions = {}): Promise<Twin> {
-		return this.#api.write("PATCH", `${path(agent)}/desired`, options, { body: JSON.stringify(patch) });
+		return this.#api.write("PATCH", `${path(agent)}/desired`, options, { body: encodeData(patch) });
 	}
 
 	/** Replaces the reported state on behalf of an agent. */
 	async putReported(agent: string, state: object, options: PutOptions = {}): Promise<Twin> {
-		return this.#api.write("PUT", `${path(agent)}/reported`, options, { body: JSON.stringify(state) });
+		return this.#api.write("PUT", `${path(agent)}/reported`, options, { body: encodeData(state) });
 	}
 
 	/** Merges a patch into the reported state on behalf of an agent. */
 	async patchReported(agent: string, patch: object, options: PutOptions = {}): Promise<Twin> {
-		return this.#api.write("PATCH", `${path(agent)}/reported`, options, { body: JSON.stringify(patch) });
+		return this.#api.write("PATCH", `${path(agent)}/reported`, options, { body: encodeData(patch) });
 	}
 
 	/**
@@ -48,7 +49,7 @@ export class Twins {
 	 * With `dry_run`, it only lists the agents.
 	 */
 	async patchMany(selector: string, patch: object, { dry_run, ...options }: Abortable & { dry_run?: boolean } = {}): Promise<AgentActionResult> {
-		return this.#api.write("PATCH", "/v1/twins", options, { query: toQuery({ selector, dry_run }), body: JSON.stringify(patch) });
+		return this.#api.write("PATCH", "/v1/twins", options, { query: toQuery({ selector, dry_run }), body: encodeData(patch) });
 	}
 
 	/** Deletes both states. The agent's next report creates a new twin. */
