@@ -72,8 +72,7 @@ type twinState struct {
 //
 // The agent never calls fn concurrently. If several changes arrive while fn is running, the agent
 // calls fn once more, with the latest state. The context passed to fn is cancelled when the agent
-// stops.
-// Run then waits up to 10 seconds for fn to return.
+// stops. Run then waits up to 10 seconds for fn to return.
 //
 // HandleTwin panics in these cases:
 //
@@ -369,11 +368,12 @@ func (a *Agent) callTwinHandler(ctx context.Context, desired job.JSON) error {
 	case <-ctx.Done():
 	}
 	select {
-	case <-done:
+	case err := <-done:
+		return err
 	case <-time.After(handlerStopTimeout):
 		a.log.Warn("abandoning a twin handler that did not return after cancellation")
+		return ErrStopped
 	}
-	return ErrStopped
 }
 
 // applyDesired calls the twin handler and stores its result in t.reported.
