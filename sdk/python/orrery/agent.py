@@ -167,8 +167,9 @@ class Agent:
             max_worker_memory=max_worker_memory,
             max_blocking_calls=max_blocking_calls,
         )
-        if not stop_grace >= 0:
-            raise ValueError(f"stop_grace must be zero or more seconds, not {stop_grace!r}")
+        for option, seconds in ("stop_grace", stop_grace), ("drain_timeout", drain_timeout):
+            if not (isinstance(seconds, (int, float)) and seconds >= 0):
+                raise ValueError(f"{option} must be zero or more seconds, not {seconds!r}")
         for option, seconds in ("start", worker_start_timeout), ("drain", worker_drain_timeout):
             if not seconds > 0:
                 raise ValueError(f"worker_{option}_timeout must be a positive number of seconds, not {seconds!r}")

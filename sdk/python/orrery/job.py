@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import contextvars
 import inspect
 import logging
+import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
@@ -17,7 +19,7 @@ from ._agent.log_buffer import MAX_PROGRESS_BYTES
 from ._agent.worker.backend import Backend
 from ._agent.worker.offline import OfflineBackend
 from ._agent.worker.steps import Steps, describe_failure
-from .outcomes import Failure, StepError, Stopped, StopReason, to_seconds
+from .outcomes import Failure, StepError, Stopped, StopReason
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -157,13 +159,13 @@ class Attempt:
             raise
 
     async def _durable_sleep(self, name: str, duration: float | timedelta) -> None:
-        seconds = float(to_seconds(duration) or 0)
+        seconds = _wait_seconds(duration)
         await (self._call("sleep", seconds) if self.is_call else self._steps.sleep(self._call, name, seconds))
 
     async def _wait_for(self, name: str, signal: str, timeout: float | timedelta | None) -> Any:
         if self.is_call:
             raise Failure("a call cannot wait for a signal; submit a job instead", permanent=True)
-        return await self._steps.wait_for(self._call, name, signal, to_seconds(timeout))
+        return await self._steps.wait_for(self._call, name, signal, None if timeout is None else _wait_seconds(timeout))
 
 
 class Job(Attempt):
@@ -375,6 +377,15 @@ class BlockingJob(Attempt):
     def desired_state(self) -> dict[str, Any] | None:
         """Returns the twin's desired state. This is the blocking version of Job.desired_state."""
         return cast("dict[str, Any] | None", self._backend.call("desired_state"))
+
+
+def _wait_seconds(duration: float | timedelta) -> float:
+    if isinstance(duration, timedelta):
+        return duration.total_seconds()
+    with contextlib.suppress(TypeError, ValueError):
+        if not math.isnan(seconds := float(duration)):
+            return seconds
+    raise Failure(f"invalid duration {duration!r:.100}; use a number of seconds or a timedelta", permanent=True)
 
 
 def _complete(coroutine: Coroutine[Any, Any, T]) -> T:

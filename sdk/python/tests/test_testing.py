@@ -85,3 +85,40 @@ def test_any_middleware_wraps_any_handler() -> None:
     for handler, *middleware in itertools.product(handlers, layers, layers):
         assert contextvars.Context().run(run_handler, handler, 1, middleware=middleware).result == [[2]]
         assert isinstance(run_handler(handler, 0, middleware=middleware).error, ZeroDivisionError)
+
+
+async def decline() -> None:
+    await asyncio.sleep(0.01)
+    raise ValueError("declined")
+
+
+@pytest.mark.parametrize("pause", [None, 0, 0.05])
+def test_step_failure_in_an_unawaited_task_fails_the_attempt(pause: float | None) -> None:
+    async def handler(job: orrery.Job) -> None:
+        asyncio.create_task(job.step("charge", decline))
+        if pause is not None:
+            await asyncio.sleep(pause)
+
+    assert str(run_handler(handler).error) == "declined"
+
+
+def test_handled_or_cancelled_steps_do_not_fail_the_attempt() -> None:
+    async def handler(job: orrery.Job) -> None:
+        loser = asyncio.create_task(job.step("loser", asyncio.sleep, 60))
+        await asyncio.gather(job.step("a", decline), job.try_step("b", decline), return_exceptions=True)
+        with pytest.raises(ValueError):
+            await asyncio.create_task(job.step("c", decline))
+        with pytest.raises(ZeroDivisionError):
+            await asyncio.gather(job.step("d", decline), job.step("e", lambda: 1 / 0))
+        loser.cancel()
+
+    assert run_handler(handler).outcome == "completed"
+
+
+@pytest.mark.parametrize("duration", [float("nan"), None, "1h"])
+def test_invalid_duration_is_rejected(duration: Any) -> None:
+    assert "timedelta" in str(run_handler(lambda job: job.durable_sleep("a", duration)).error)
+    if duration is not None:
+        assert "timedelta" in str(run_handler(lambda job: job.wait_for("a", "b", duration)).error)
+        with pytest.raises(ValueError, match="drain_timeout"):
+            orrery.Agent(drain_timeout=duration)

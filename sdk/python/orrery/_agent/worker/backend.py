@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Any
 
 from ...outcomes import Stopped, StopReason
@@ -31,6 +31,10 @@ class Backend:
             return self.call(method, *args)
         except Stopped:
             raise asyncio.CancelledError from None
+
+    def other_tasks(self) -> Collection[asyncio.Future[Any]]:
+        """Returns the unfinished tasks that an async handler may have started."""
+        return asyncio.all_tasks() - {asyncio.current_task()}
 
     def check(self) -> None:
         if self.stop_cause is not None:

@@ -243,6 +243,9 @@ class Invocation(Backend):
         with self._request(method, args) as future:
             return await asyncio.wrap_future(future)
 
+    def other_tasks(self) -> set[asyncio.Future[Any]]:
+        return self.tasks
+
     def check(self) -> None:
         if self.stop_cause is not None:
             if self.main_branch in (current_branch(), threading.get_ident()):

@@ -22,6 +22,7 @@ from .backend import Backend, current_branch, current_task
 
 _MAX_NAME_BYTES = 200
 _MAX_RESULT_BYTES = 256 << 10
+_JOIN_POLL_INTERVAL = 0.01  # seconds
 _SIGNAL_NAME = re.compile(r"[A-Za-z0-9._:/@-]{1,200}")
 # The error kind of a step that was cancelled by the recorded failure of another step.
 _CANCELLED_KIND = "step_cancelled"
@@ -45,9 +46,29 @@ class Steps:
         self._used: set[str] = set()
         self._failure: Failure | None = None
         self._failed_tasks: list[StepError] = []  # recorded failures that have ended a task
+        self._step_tasks: dict[str, asyncio.Task[Any]] = {}  # by step name
+        self._running: set[str] = set()
+
+    async def join(self) -> None:
+        """Waits for the steps that an async handler left running, and raises an error that it ignored."""
+        if self._backend.stop_cause is None and any(map(_is_active, self._backend.other_tasks())):
+            await asyncio.sleep(0)  # a new task has not reached its step yet
+            while any(_is_active(self._step_tasks[name]) for name in list(self._running)):
+                await asyncio.sleep(_JOIN_POLL_INTERVAL)
+        if self._ignored_failure():
+            await asyncio.sleep(0)  # asyncio.gather retrieves exceptions in a callback
+            if task := self._ignored_failure():
+                task.result()
+
+    def _ignored_failure(self) -> asyncio.Task[Any] | None:
+        # asyncio has no public way to find out whether a task's exception was retrieved.
+        return next((task for task in list(self._step_tasks.values()) if getattr(task, "_log_traceback", False)), None)
 
     async def run(self, call: Call, name: str, function: Callable[[], Awaitable[Any]], records_failure: bool) -> Any:
         with self._claim(name) as name:
+            if (task := current_task()) and task is not self._backend.main_branch:
+                self._step_tasks[name] = task
+                self._running.add(name)
             if name in self._recorded:
                 return self._unwrap(name, self._recorded[name])
             failures, encoded = len(self._failed_tasks), None
@@ -137,6 +158,7 @@ class Steps:
         try:
             yield name
         finally:
+            self._running.discard(name)
             if not recorded:
                 self._backend.notify("steps.finish", name)
 
@@ -185,6 +207,10 @@ class Steps:
             return None
         message = _cancelled_by(self._failed_tasks[earlier_failures].step)
         return _text.encode_json({"error": {"kind": _CANCELLED_KIND, "message": message}})
+
+
+def _is_active(task: asyncio.Future[Any]) -> bool:
+    return not task.done() and not getattr(task, "cancelling", bool)()  # Python 3.10 has no Task.cancelling
 
 
 def _cancelled_by(step: str) -> str:
