@@ -50,6 +50,7 @@ type sdkFault struct {
 
 func sdkFaults() []sdkFault {
 	lost := []job.Outcome{job.OutcomeLost}
+	lostOrRevoked := []job.Outcome{job.OutcomeLost, job.OutcomeRevoked}
 	// Signals go only to the agent's main process, not to its workers.
 	send := func(s syscall.Signal) func(context.Context, *sdkCase) error {
 		return func(_ context.Context, c *sdkCase) error { return c.agents[0].Signal(s) }
@@ -68,10 +69,11 @@ func sdkFaults() []sdkFault {
 		{name: "agent-kill", outcomes: lost, disablesAgent: true, inject: send(syscall.SIGKILL)},
 		{name: "agent-pause", outcomes: lost, disablesAgent: true, inject: send(syscall.SIGSTOP)},
 		{
-			name: "agent-drain", outcomes: []job.Outcome{job.OutcomeLost, job.OutcomeRevoked},
+			name: "agent-drain", outcomes: lostOrRevoked,
 			disablesAgent: true, fullRunOnly: true, inject: send(syscall.SIGTERM),
 		},
-		{name: "agent-restart", outcomes: lost, disablesAgent: true, fullRunOnly: true, inject: func(_ context.Context, c *sdkCase) error {
+		// A new leader revokes the attempt if the old leader was killed before it recorded the start.
+		{name: "agent-restart", outcomes: lostOrRevoked, disablesAgent: true, fullRunOnly: true, inject: func(_ context.Context, c *sdkCase) error {
 			c.agents[0].kill()
 			return c.startAgent(c.name)
 		}},
