@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import contextvars
 import dataclasses
 import itertools
@@ -113,6 +114,21 @@ def test_handled_or_cancelled_steps_do_not_fail_the_attempt() -> None:
         loser.cancel()
 
     assert run_handler(handler).outcome == "completed"
+
+
+def test_recorded_cancellation_is_replayed_as_a_cancellation(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def handler(job: orrery.Job) -> None:
+        optional = asyncio.create_task(job.step("optional", asyncio.sleep, 60))
+        await asyncio.gather(job.try_step("card", decline), return_exceptions=True)
+        if job.payload == "cancel":
+            optional.cancel()
+        with contextlib.suppress(asyncio.CancelledError):
+            await optional
+
+    steps = run_handler(handler, "cancel").steps
+    assert run_handler(handler, "cancel", steps=steps).outcome == "completed"
+    monkeypatch.setattr("orrery._agent.worker.steps._CANCELLATION_TIMEOUT", 0)
+    assert isinstance(run_handler(handler, "keep", steps=steps).error, orrery.StepError)
 
 
 @pytest.mark.parametrize("duration", [float("nan"), None, "1h"])

@@ -23,6 +23,8 @@ from .backend import Backend, current_branch, current_task
 _MAX_NAME_BYTES = 200
 _MAX_RESULT_BYTES = 256 << 10
 _JOIN_POLL_INTERVAL = 0.01  # seconds
+# Seconds that a replayed step waits to be cancelled again. It is below the agent's suspension delay.
+_CANCELLATION_TIMEOUT = 1.0
 _SIGNAL_NAME = re.compile(r"[A-Za-z0-9._:/@-]{1,200}")
 # The error kind of a step that was cancelled by the recorded failure of another step.
 _CANCELLED_KIND = "step_cancelled"
@@ -61,7 +63,8 @@ class Steps:
                 task.result()
 
     def _ignored_failure(self) -> asyncio.Task[Any] | None:
-        # asyncio has no public way to find out whether a task's exception was retrieved.
+        # asyncio has no public way to find out whether a task's exception was retrieved. Python 3.10
+        # to 3.15 have this attribute. Without it, ignored failures go undetected.
         return next((task for task in list(self._step_tasks.values()) if getattr(task, "_log_traceback", False)), None)
 
     async def run(self, call: Call, name: str, function: Callable[[], Awaitable[Any]], records_failure: bool) -> Any:
@@ -70,7 +73,7 @@ class Steps:
                 self._step_tasks[name] = task
                 self._running.add(name)
             if name in self._recorded:
-                return self._unwrap(name, self._recorded[name])
+                return self._unwrap(name, await self._replay(name))
             failures, encoded = len(self._failed_tasks), None
             try:
                 await call("steps.confirm")
@@ -132,7 +135,7 @@ class Steps:
     async def _wait(self, call: Call, name: str, wait: dict[str, Any]) -> StepOutcome:
         with self._claim(name) as name:
             if name in self._recorded:
-                return self._recorded[name]
+                return await self._replay(name)
             failures = len(self._failed_tasks)
             try:
                 return self._accepted(name, await call("steps.wait", name, wait))
@@ -145,6 +148,16 @@ class Steps:
                     return self._accepted(name, outcome)  # the signal is consumed, so it must not be lost
                 raise
 
+    async def _replay(self, name: str) -> StepOutcome:
+        """Returns a recorded outcome. For a cancelled step, it raises CancelledError or StepError."""
+        recorded = self._recorded[name]
+        if (error := recorded.get("error")) and error.get("kind") == _CANCELLED_KIND:
+            if current_task():  # the handler expects CancelledError, as in the original attempt
+                await asyncio.sleep(_CANCELLATION_TIMEOUT)
+            cause = next((other for other in self._recorded if _cancelled_by(other) == error.get("message")), name)
+            self._unwrap(cause, self._recorded[cause])
+        return recorded
+
     @contextlib.contextmanager
     def _claim(self, name: str) -> Iterator[str]:
         """Registers a step for the duration of the block, and yields its name as a plain str."""
@@ -152,9 +165,6 @@ class Steps:
         self._used.add(name)
         recorded = self._recorded.get(name)
         self._backend.notify("steps.reach", name, current_branch() != self._backend.main_branch, bool(recorded))
-        if recorded and (error := recorded.get("error")) and error.get("kind") == _CANCELLED_KIND:
-            cause = next((other for other in self._recorded if _cancelled_by(other) == error.get("message")), name)
-            self._unwrap(cause, self._recorded[cause])
         try:
             yield name
         finally:
