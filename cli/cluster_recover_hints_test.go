@@ -99,9 +99,11 @@ func TestRecoverHintForMissingBackupFlag(t *testing.T) {
 	for _, flag := range []string{"--pause-schedules", "--allow-diverged", "--from-backup="} {
 		dir := filepath.Join(t.TempDir(), "rebuilt")
 		args := []string{"cluster", "recover", "--data", dir, "--yes", flag}
-		f.expectExit(exit.Usage, "pass one with --from-backup FILE", args...)
 		if flag == "--from-backup=" {
+			f.expectExit(exit.Usage, "--from-backup is empty\nhint: give it a value", args...)
 			args = args[:len(args)-1] // the flag cannot be repeated
+		} else {
+			f.expectExit(exit.Usage, "pass one with --from-backup FILE", args...)
 		}
 		f.expectExit(exit.OK, "", append(args, "--from-backup", f.backup)...)
 		f.checkRecovered(dir)
