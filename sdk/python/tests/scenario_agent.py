@@ -255,6 +255,19 @@ async def order_async(job: orrery.Job) -> Any:
     return [invoice, await job.wait_for("packing", "packed")]
 
 
+@agent.handler("pool.wait")
+def fail_while_a_thread_waits(job: orrery.BlockingJob) -> None:
+    def wait() -> None:
+        try:
+            job.wait_for("approval", "approved")
+        finally:
+            time.sleep(0.3)  # the interruption arrives before this thread ends
+
+    with ThreadPoolExecutor() as executor:
+        executor.submit(wait)
+        job.step("request approval", lambda: 1 / 0)
+
+
 @agent.handler("duplicate")
 def duplicate(job: orrery.BlockingJob) -> None:
     for _ in range(2):

@@ -33,6 +33,15 @@ from .loops import run_until_done, thread_loop
 _REPLY_POLL_MS = 20
 
 
+def _executor_delays_error() -> bool:
+    """Reports whether this thread is leaving an executor's `with` block because of an exception."""
+    return any(
+        frame.f_code is concurrent.futures.Executor.__exit__.__code__
+        and isinstance(frame.f_locals.get("exc_val"), Exception)
+        for frame, _ in traceback.walk_stack(inspect.currentframe())
+    )
+
+
 class _SignalGate:
     """A signal handler that is deferred while the main thread is inside a `with` block."""
 
@@ -182,6 +191,8 @@ class ProcessWorker(Worker):
         invocation = current_invocation()
         if invocation is None or invocation.stop_cause is None or not invocation.interruptible:
             return
+        if invocation.stop_cause is StopReason.SUSPENDED and _executor_delays_error():
+            return  # the suspension ends the threads' waits, and Stopped would replace the error
         if self._loop is None or current_task() is invocation.main_branch:
             invocation.interruptible, invocation.interrupted = False, True
             raise asyncio.CancelledError if self._loop else Stopped(invocation.stop_cause)
