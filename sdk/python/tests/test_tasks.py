@@ -88,6 +88,27 @@ def test_values_survive_a_round_trip(annotation: Any, value: Any) -> None:
         assert identity_task(annotation, app).enqueue(value).wait() == value
 
 
+class Group(pydantic.BaseModel):
+    members: set[int]
+    ranking: list[int] = [8, 0]
+
+
+@pytest.mark.parametrize(
+    "annotation, wrap, expected",
+    [
+        (set[int], lambda members: members, [0, 8]),
+        (dict[int, list[set[int]]], lambda members: {1: [members, set()]}, {"1": [[0, 8], []]}),
+        (set[frozenset[int]], lambda members: {frozenset(members), frozenset([1])}, [[0, 8], [1]]),
+        (Group, lambda members: Group(members=members), {"members": [0, 8], "ranking": [8, 0]}),
+        (pydantic.RootModel[set[int]], pydantic.RootModel[set[int]], [0, 8]),
+    ],
+)
+def test_equal_sets_have_equal_payloads(annotation: Any, wrap: Callable[[set[int]], Any], expected: Any) -> None:
+    # 0 and 8 collide in a small hash table, so the insertion order determines the iteration order.
+    for order in ([0, 8], [8, 0]):
+        assert identity_task(annotation).submission(wrap(set(order))).payload == {"value": expected}
+
+
 def test_options_override_without_changing_the_task() -> None:
     job = repeat.options(delay=5).options(priority=None).submission(ORDER, times=1)
     assert (job.queue, job.delay, job.priority) == ("orders", 5, None)

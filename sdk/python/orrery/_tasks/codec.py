@@ -7,13 +7,14 @@ from __future__ import annotations
 
 import dataclasses
 import inspect
+import json
 import typing
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from inspect import Parameter
 from types import GenericAlias
 from typing import Any
 
-from pydantic import BaseModel, ConfigDict, PydanticSchemaGenerationError, TypeAdapter, ValidationError
+from pydantic import BaseModel, ConfigDict, PydanticSchemaGenerationError, RootModel, TypeAdapter, ValidationError
 from typing_extensions import TypedDict
 
 from .. import _text
@@ -112,6 +113,7 @@ class _ObjectCodec:
         if _MASKED_SECRET in text and decoded != values:
             raise TypeError("Pydantic replaces secret values with asterisks; load the secret inside the task instead")
         _check_classes(validated, decoded)
+        _sort_sets(values, encoded)
         return encoded
 
     def decode(self, encoded: dict[str, Any]) -> dict[str, Any]:
@@ -142,6 +144,31 @@ def _check_classes(sent: Any, received: Any) -> None:
         )
     for pair in pairs:
         _check_classes(*pair)
+
+
+def _sort_sets(value: Any, encoded: Any) -> None:
+    """Sorts, in place, the arrays in encoded that represent sets in value.
+
+    A set's iteration order differs between processes, but idempotency keys and unique jobs need
+    equal arguments to produce equal payloads.
+    """
+    if not isinstance(encoded, (list, dict)):
+        return
+    if isinstance(value, RootModel):
+        _sort_sets(value.root, encoded)
+    elif isinstance(encoded, list):
+        if isinstance(value, Collection):
+            for pair in zip(value, encoded):
+                _sort_sets(*pair)
+        if isinstance(value, (set, frozenset)):
+            encoded.sort(key=lambda item: json.dumps(item, sort_keys=True))
+    elif isinstance(value, Mapping):
+        # Keys that are not strings change in JSON, but keep their positions.
+        for (key, item), same_position in zip(value.items(), encoded.values()):
+            _sort_sets(item, encoded.get(key, same_position))
+    else:
+        for name in _field_names(value) or ():
+            _sort_sets(getattr(value, name, None), encoded.get(name))
 
 
 def _field_names(value: Any) -> list[str] | None:
