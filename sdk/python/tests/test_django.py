@@ -14,7 +14,7 @@ from django.test import override_settings
 import orrery
 from nodes import TIMEOUT, binary
 from orrery import Submission
-from orrery.testing import JobRecorder
+from orrery.testing import JobRecorder, run_handler, run_handler_async
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -97,3 +97,11 @@ def test_recorded_jobs_share_the_connection_of_the_test(orrery_jobs: JobRecorder
         handles = use.enqueue("default"), use_async.enqueue("default")
         run()
         assert [handle.wait() for handle in handles] == [before + 1, before + 2]
+
+
+def test_run_handler_shares_the_connection_of_the_test() -> None:
+    from django_project.tasks import count_uses, use, use_async
+
+    for run in run_handler, async_to_sync(run_handler_async):
+        before = count_uses("default")
+        assert [run(task, {"alias": "default"}).result for task in (use, use_async)] == [before + 1, before + 2]

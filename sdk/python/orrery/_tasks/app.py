@@ -45,7 +45,7 @@ class App:
         add.enqueue(1, 2).wait(timeout=10)
     """
 
-    # A framework's own adapters between synchronous and async functions. JobRecorder uses them to
+    # A framework's own adapters between synchronous and async functions. run_handler uses them to
     # run a task of either kind on the test's database connection.
     _async_to_sync: Callable[..., Any] | None = None
     _sync_to_async: Callable[..., Any] | None = None
@@ -135,6 +135,7 @@ class App:
 
         def register(function: Callable[..., Any]) -> Task[..., Any]:
             definition = Definition(function, name)
+            definition.adapter = self._async_to_sync if definition.is_async else self._sync_to_async
             if existing := self._tasks.get(definition.name):
                 raise ValueError(
                     f"task {existing.name} is already registered by the module {existing.__module__}; "

@@ -22,6 +22,9 @@ _VALID_NAME = re.compile(r"[A-Za-z0-9._:/@-]+")
 class Definition:
     """The part of a task that does not depend on job options or on a cluster."""
 
+    # The app's adapter for calling this function from the other kind of code, such as async_to_sync.
+    adapter: Callable[..., Any] | None = None
+
     def __init__(self, function: Callable[..., Any], name: str | None) -> None:
         if not inspect.isroutine(function):
             raise TypeError(f'a task must be a function, not {function!r}; to set a name, use @app.task(name="...")')

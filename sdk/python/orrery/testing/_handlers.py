@@ -7,7 +7,7 @@ import contextlib
 import logging
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, cast
 
 from .. import _text
 from .._agent import result
@@ -86,6 +86,8 @@ def run_handler(handler: Callable[..., Any], payload: Any = None, **options: Any
         TypeError: An option is unknown, or the payload is not a JSON value.
     """
     if is_async(handler):
+        if isinstance(handler, Task) and (adapt := handler._definition.adapter):
+            return cast(HandlerResult, adapt(run_handler_async)(handler, payload, **options))
         return asyncio.run(run_handler_async(handler, payload, **options))
     attempt = _TestAttempt(handler, payload, **options)
     with attempt.running():
@@ -96,6 +98,8 @@ def run_handler(handler: Callable[..., Any], payload: Any = None, **options: Any
 async def run_handler_async(handler: Callable[..., Any], payload: Any = None, **options: Any) -> HandlerResult:
     """Like run_handler, but uses the current event loop. A synchronous handler runs in a thread."""
     if not is_async(handler):
+        if isinstance(handler, Task) and (adapt := handler._definition.adapter):
+            return cast(HandlerResult, await adapt(run_handler)(handler, payload, **options))
         return await asyncio.to_thread(run_handler, handler, payload, **options)
     attempt = _TestAttempt(handler, payload, **options)
     with attempt.running():

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import copy
-import inspect
 import threading
 import traceback
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from .. import _text
 from .._tasks.app import App
+from .._tasks.task import Task
 from ..errors import NotFound, TooLarge
 from ..outcomes import Failure
 from ..records import JobRecord, Submission
@@ -107,28 +107,24 @@ class _JobStore:
 
     def run(self, id: int) -> BaseException | None:
         """Runs a job, and returns the exception that failed it, if any."""
-        handler, fields = self._start(id)
-        if self._app._async_to_sync and inspect.iscoroutinefunction(handler):
-            return self._finish(id, self._app._async_to_sync(run_handler_async)(handler, **fields))
-        return self._finish(id, run_handler(handler, **fields))
+        task, fields = self._start(id)
+        return self._finish(id, run_handler(task, **fields))
 
     async def run_async(self, id: int) -> BaseException | None:
-        handler, fields = self._start(id)
-        if self._app._sync_to_async and not inspect.iscoroutinefunction(handler):
-            return self._finish(id, await self._app._sync_to_async(run_handler)(handler, **fields))
-        return self._finish(id, await run_handler_async(handler, **fields))
+        task, fields = self._start(id)
+        return self._finish(id, await run_handler_async(task, **fields))
 
     def _job(self, id: int) -> dict[str, Any]:
         if not 1 <= id <= len(self._jobs):
             raise NotFound(f"job {id} was not recorded", code="job_not_found")
         return self._jobs[id - 1]
 
-    def _start(self, id: int) -> tuple[Callable[[Any], Any], dict[str, Any]]:
+    def _start(self, id: int) -> tuple[Task[..., Any], dict[str, Any]]:
         job = self._job(id)
         if not (task := self._app.tasks.get(job["type"])):
             raise LookupError(f"cannot run job {id}: the app has no task named {job['type']}")
         job["state"] = "running"
-        return task._definition.handler(), {name: job[name] for name in _JOB_FIELDS if name in job}
+        return task, {name: job[name] for name in _JOB_FIELDS if name in job}
 
     def _finish(self, id: int, attempt: HandlerResult) -> BaseException | None:
         job, error = self._job(id), attempt.error
