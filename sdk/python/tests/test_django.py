@@ -9,7 +9,7 @@ import pytest
 from asgiref.sync import async_to_sync
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connection, connections, transaction
-from django.test import override_settings
+from django.test import TestCase, override_settings
 
 import orrery
 from nodes import TIMEOUT, binary
@@ -105,3 +105,23 @@ def test_run_handler_shares_the_connection_of_the_test() -> None:
     for run in run_handler, async_to_sync(run_handler_async):
         before = count_uses("default")
         assert [run(task, {"alias": "default"}).result for task in (use, use_async)] == [before + 1, before + 2]
+
+
+def test_step_inside_a_transaction_fails_before_it_runs() -> None:
+    def handler(job: orrery.BlockingJob) -> None:
+        job.step("outside", transaction.atomic(lambda: 1))
+        with transaction.atomic("persistent"):
+            job.step("inside", lambda: 2)
+
+    class Case(TestCase):
+        databases = {"default", "persistent"}
+
+    Case.setUpClass()  # the transactions of a TestCase do not count
+    try:
+        run = run_handler(handler)
+    finally:
+        Case.tearDownClass()
+        Case.doClassCleanups()
+    assert run.steps == {"outside": 1}
+    assert isinstance(run.error, orrery.Failure) and run.error.permanent
+    assert "'inside' is inside transaction.atomic()" in str(run.error)

@@ -10,6 +10,7 @@ from asgiref.sync import async_to_sync, sync_to_async
 from django.apps import apps
 from django.utils.module_loading import autodiscover_modules
 
+from .._agent.worker.steps import step_checks
 from .._tasks.app import App
 from .._tasks.task import AsyncTask, Task
 from ..agent import Agent
@@ -42,3 +43,4 @@ class DjangoApp(App):
 
 
 app: App = DjangoApp(**_settings.app_arguments())
+step_checks.append(_connections.check_step)

@@ -56,6 +56,18 @@ def _discard_open_transactions() -> None:
             connection.close()
 
 
+def check_step() -> str | None:
+    """Rejects a step inside atomic(). A rollback would discard its writes, but it would stay recorded."""
+    for connection in connections.all(initialized_only=True):
+        # Like atomic(durable=True), ignore the transactions that TestCase opens.
+        if any(not getattr(block, "_from_testcase", False) for block in connection.atomic_blocks):
+            return (
+                "is inside transaction.atomic(), so it would stay recorded after a rollback; "
+                "open the transaction inside the step's function"
+            )
+    return None
+
+
 def prepare_for_fork() -> None:
     """Closes the connections opened at startup, and makes forked processes open their own."""
     connections.close_all()

@@ -38,6 +38,10 @@ StepOutcome = dict[str, Any]  # has a "result", an "error" or neither
 
 _enclosing_step: contextvars.ContextVar[tuple[Steps, str] | None] = contextvars.ContextVar("step", default=None)
 
+# Checks that framework integrations add. Each runs on the step's thread before the step's function,
+# and returns the reason why the step must not run, or None.
+step_checks: list[Callable[[], str | None]] = []
+
 
 class Steps:
     """The steps, sleeps and waits of one attempt."""
@@ -74,6 +78,9 @@ class Steps:
                 self._running.add(name)
             if name in self._recorded:
                 return self._unwrap(name, await self._replay(name))
+            for check in step_checks:
+                if problem := check():
+                    raise self._fail(f"step {name!r} {problem}")
             failures, encoded = len(self._failed_tasks), None
             try:
                 await call("steps.confirm")
