@@ -31,6 +31,10 @@ export async function accepted(tree: Tree) {
 		typeOf(payload.at).is<string | undefined>(true);
 		return { sent: new Date() };
 	});
+	agent.handle(ping, async (job) => {
+		typeOf(await job.step("now", () => new Date())).is<string>(true);
+		typeOf(await job.tryStep("send", async () => ({ at: new Date() }))).is<{ at: string }>(true);
+	});
 	agent.handle(render, ({ payload }) => Buffer.from((payload satisfies Tree).name));
 	const handler: HandlerOf<typeof count> = ({ payload }) => payload;
 	typeOf(handler).is<Handler<number, number>>(true);

@@ -1,5 +1,6 @@
 import type { Writable } from "node:stream";
 
+import type { Serialized } from "../../payload.js";
 import { mayIgnore, trackUnawaited } from "../../promises.js";
 import type { Duration, ID } from "../../scalars.js";
 import type { Progress } from "../../types.js";
@@ -240,8 +241,8 @@ export class RunningJob<Payload = unknown> {
 	 * @param name - 1 to 200 bytes, unique among the job's steps, sleeps and waits.
 	 * @throws {@link StopError} if the handler is aborted.
 	 */
-	step<T>(name: string, fn: () => T | PromiseLike<T>): Promise<T> {
-		return trackUnawaited(this.#perform(() => this.#sink.steps.run(name, fn, false)), this.#unawaitedSteps) as Promise<T>;
+	step<T>(name: string, fn: () => T | PromiseLike<T>): Promise<Serialized<T>> {
+		return trackUnawaited(this.#perform(() => this.#sink.steps.run(name, fn, false)), this.#unawaitedSteps) as Promise<Serialized<T>>;
 	}
 
 	/**
@@ -249,8 +250,8 @@ export class RunningJob<Payload = unknown> {
 	 *
 	 * @throws {@link StepError} if `fn` throws, in this attempt and in all later ones.
 	 */
-	tryStep<T>(name: string, fn: () => T | PromiseLike<T>): Promise<T> {
-		return trackUnawaited(this.#perform(() => this.#sink.steps.run(name, fn, true)), this.#unawaitedSteps) as Promise<T>;
+	tryStep<T>(name: string, fn: () => T | PromiseLike<T>): Promise<Serialized<T>> {
+		return trackUnawaited(this.#perform(() => this.#sink.steps.run(name, fn, true)), this.#unawaitedSteps) as Promise<Serialized<T>>;
 	}
 
 	/**
