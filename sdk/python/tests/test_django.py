@@ -113,7 +113,7 @@ def test_step_inside_a_transaction_fails_before_it_runs() -> None:
         with transaction.atomic("persistent"):
             job.step("inside", lambda: 2)
 
-    class Case(TestCase):
+    class Case(TestCase):  # type: ignore[misc, unused-ignore]
         databases = {"default", "persistent"}
 
     Case.setUpClass()  # the transactions of a TestCase do not count

@@ -65,7 +65,7 @@ class HandlerResult:
         return self._value
 
 
-def run_handler(handler: Callable[..., Any], payload: Any = None, **options: Any) -> HandlerResult:
+def run_handler(handler: Callable[..., Any] | Task[..., Any], payload: Any = None, **options: Any) -> HandlerResult:
     """Runs one attempt of a synchronous or async handler on the current thread.
 
     The payload, the result and the results of steps pass through JSON, as they do in a cluster.
@@ -85,7 +85,7 @@ def run_handler(handler: Callable[..., Any], payload: Any = None, **options: Any
     Raises:
         TypeError: An option is unknown, or the payload is not a JSON value.
     """
-    if is_async(handler):
+    if _is_async(handler):
         if isinstance(handler, Task) and (adapt := handler._definition.adapter):
             return cast(HandlerResult, adapt(run_handler_async)(handler, payload, **options))
         return asyncio.run(run_handler_async(handler, payload, **options))
@@ -95,9 +95,11 @@ def run_handler(handler: Callable[..., Any], payload: Any = None, **options: Any
     return attempt.summarize()
 
 
-async def run_handler_async(handler: Callable[..., Any], payload: Any = None, **options: Any) -> HandlerResult:
+async def run_handler_async(
+    handler: Callable[..., Any] | Task[..., Any], payload: Any = None, **options: Any
+) -> HandlerResult:
     """Like run_handler, but uses the current event loop. A synchronous handler runs in a thread."""
-    if not is_async(handler):
+    if not _is_async(handler):
         if isinstance(handler, Task) and (adapt := handler._definition.adapter):
             return cast(HandlerResult, await adapt(run_handler)(handler, payload, **options))
         return await asyncio.to_thread(run_handler, handler, payload, **options)
@@ -107,10 +109,14 @@ async def run_handler_async(handler: Callable[..., Any], payload: Any = None, **
     return attempt.summarize()
 
 
+def _is_async(handler: Callable[..., Any] | Task[..., Any]) -> bool:
+    return handler._definition.is_async if isinstance(handler, Task) else is_async(handler)
+
+
 class _TestAttempt:
     def __init__(
         self,
-        handler: Callable[..., Any],
+        handler: Callable[..., Any] | Task[..., Any],
         payload: Any,
         *,
         signals: Mapping[str, list[Any]] | None = None,
