@@ -53,6 +53,10 @@ func parseConfig(command string, args []string) (*config, error) {
 		nameVariables(flags, "ORRERY_", variables)
 	}
 	if err := flags.Parse(args); err != nil {
+		if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && unknown.GetSpecifiedShortnames() != "" {
+			// pflag's error would quote the flag's value.
+			return nil, errors.New("flags must start with two dashes, as in --url; see --help")
+		}
 		return nil, err
 	}
 	for f, variable := range variables {

@@ -29,6 +29,37 @@ func TestInvalidURLIsNotQuoted(t *testing.T) {
 	}
 }
 
+func TestMalformedConnectionStringIsRejected(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, args := range [][]string{
+		{"--url", "postgresql+psycopg://u:hunter2@host/db?sslmode=require"},
+		{"--url", "jdbc:postgresql://u:hunter2@host/db?sslmode=require"},
+		{"--url", `"postgres://u:hunter2@host/db?sslmode=require"`},
+		{"--url", " postgres://u:hunter2@host/db?sslmode=require"},
+		{"--url", "postgres://host/db&password=hunter2"},
+		{"--url", "host=host;password=hunter2"},
+		{"--url", "host=host,password=hunter2"},
+		{"--url", "user=u;Password=hunter2"},
+		{"--url", "password=my hunter2 host=host"},
+		{"-url=postgres://u:hunter2@host"},
+		{"--url", "postgres://host", "--addr", "postgres://u:hunter2@host"},
+		{"--url", "postgres://host", "--addr", "http://u:hunter2/x@host"},
+	} {
+		if err := run(ctx, append([]string{"postgres"}, args...)); err == nil || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%q: %v", args, err)
+		}
+	}
+	for _, valid := range []string{
+		"postgresql://u:p@a,b/db?application_name=a%20b&app.tenant=1",
+		"host=/run/postgresql password='a b;password=c' options='-c search_path=app'",
+	} {
+		if _, err := postgresConnector(&config{name: "outbox", endpoint: endpoint{url: valid}}); err != nil {
+			t.Errorf("%s: %v", valid, err)
+		}
+	}
+}
+
 func testCertificate(t *testing.T) (_ *tls.Config, caFile string) {
 	server := httptest.NewTLSServer(nil)
 	defer server.Close()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"regexp"
 	"strings"
 	"time"
 
@@ -63,6 +64,10 @@ func postgresConnector(cfg *config) (connector, error) {
 	if err != nil || cfg.endpoint.hasStrayAt() {
 		return nil, errInvalidURL
 	}
+	if isMisparsed(options) {
+		return nil, errors.New("invalid --url (not shown, because it may contain a password); " +
+			"use a URL that starts with postgres:// or postgresql://, or KEY=VALUE pairs separated by spaces")
+	}
 	// Avoid prepared statements. Some connection poolers do not support them, and a plan that was
 	// cached for an empty table is slow for a backlog.
 	options.DefaultQueryExecMode = pgx.QueryExecModeExec
@@ -71,6 +76,24 @@ func postgresConnector(cfg *config) (connector, error) {
 		conn, err := pgx.ConnectConfig(ctx, options)
 		return &postgresSource{cfg: cfg, conn: conn, table: table}, err
 	}, nil
+}
+
+var settingName = regexp.MustCompile(`^[\w.$]+$`)
+
+// isMisparsed reports whether pgx has put text that may include a password in a field that
+// connection errors quote. pgx reads a URL with an unknown scheme, such as postgresql+psycopg, as
+// the name of a setting, and does not split KEY=VALUE pairs at semicolons.
+func isMisparsed(options *pgx.ConnConfig) bool {
+	quoted := options.Host + " " + options.User + " " + options.Database
+	for _, fallback := range options.Fallbacks {
+		quoted += " " + fallback.Host
+	}
+	for name := range options.RuntimeParams {
+		if !settingName.MatchString(name) {
+			return true
+		}
+	}
+	return strings.Contains(strings.ToLower(quoted), "password=")
 }
 
 const claimRows = `
