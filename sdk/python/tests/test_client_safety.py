@@ -126,3 +126,14 @@ def test_corrupt_download_leaves_no_file(connect: Connect, proxy: Proxy, tmp_pat
 def test_dead_letter_actions_reject_a_single_id(method: str, id: object) -> None:
     with pytest.raises(TypeError, match=rf"use {method}\(\[id\]\)"):
         getattr(orrery.Client("127.0.0.1:1"), method)(id)
+
+
+def test_insecure_must_be_a_bool() -> None:
+    for create in (orrery.Client, orrery.AsyncClient, orrery.Agent):
+        with pytest.raises(TypeError, match="insecure must be True or False"):
+            create("http://192.0.2.1", token="secret", insecure="false")  # type: ignore[arg-type]
+
+
+def test_empty_metadata_filter_does_not_match_all_dead_letters(connect: Connect, proxy: Proxy) -> None:
+    with pytest.raises(ValueError, match="metadata"):
+        connect(proxy.address).purge({"metadata": {}})

@@ -44,6 +44,8 @@ def resolve_settings(
     """Replaces each argument that is None with the value of its environment variable."""
     if token and token_file:
         raise ValueError("pass either token or token_file, not both")
+    if not isinstance(insecure, (bool, type(None))):  # the string "false" would disable the TLS check
+        raise TypeError(f"insecure must be True or False, not {insecure!r}")
     if token is None and token_file is None:
         token, token_file = os.getenv("ORRERY_TOKEN"), os.getenv("ORRERY_TOKEN_FILE")
     if ca_file is None and ssl_context is None:

@@ -91,6 +91,6 @@ class QueueMethods(BaseClient):
 
 
 def _filter_value(name: str, value: Any) -> Any:
-    if value in (None, ""):
+    if value in (None, "", {}):
         raise ValueError(f"the filter's {name} is {value!r}: set a value, or omit it to match all")
     return value if name == "metadata" else to_query_value(name, value)
