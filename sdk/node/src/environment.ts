@@ -4,6 +4,10 @@ import type { ConnectOptions } from "./client/transport.js";
 
 /** Fills in omitted connection options from the CLI's environment variables. Throws if one names an unreadable or invalid file. */
 export function withEnvironment<T extends ConnectOptions>(options: T): T {
+	// The string "false" would disable the TLS check.
+	if (typeof (options.insecure ?? false) !== "boolean") {
+		throw new TypeError(`insecure has the type ${typeof options.insecure}; it must be true or false`);
+	}
 	const { env } = process;
 	const ca = options.tls?.ca ?? readFileNamedBy("ORRERY_CA_FILE");
 	return {

@@ -36,3 +36,9 @@ it("takes omitted connection options from the environment", { timeout: 120_000 }
 	process.env["ORRERY_TOKEN_FILE"] = join(dir, "missing");
 	assert.throws(() => new Agent(), /cannot read ORRERY_TOKEN_FILE/);
 });
+
+it("rejects an insecure option that is not a boolean", () => {
+	const options = { addrs: "http://192.0.2.1", token: "secret", insecure: "false" as never };
+	assert.throws(() => new Client(options), /insecure .* must be true or false/);
+	assert.throws(() => new Agent(options), /insecure .* must be true or false/);
+});
