@@ -1,3 +1,6 @@
+/** The longest delay that setTimeout supports, in milliseconds (about 24 days). */
+export const maxTimerDelay = 2 ** 31 - 1;
+
 /** Waits for `ms` milliseconds. Rejects with the signal's reason if it is aborted first. */
 export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
 	return new Promise((resolve, reject) => {
@@ -32,7 +35,7 @@ export async function withTimeout(ms: number, promise: Promise<void>): Promise<v
  */
 export function deadline(ms: number, onTimeout: () => void): () => void {
 	let over = false;
-	const timer = setTimeout(() => setImmediate(() => setImmediate(() => over || onTimeout())), ms);
+	const timer = setTimeout(() => setImmediate(() => setImmediate(() => over || onTimeout())), Math.min(ms, maxTimerDelay));
 	return () => {
 		over = true;
 		clearTimeout(timer);

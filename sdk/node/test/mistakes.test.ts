@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { setImmediate } from "node:timers/promises";
+import { setImmediate, setTimeout } from "node:timers/promises";
 
 import { Agent, Client, defineTask, JobError, outbox, Snooze, type RunningJob } from "orrery";
-import { runHandler } from "orrery/testing";
+import { runHandler, startTestNode } from "orrery/testing";
+
+import { binary } from "./cluster.js";
 
 const charge = (job: RunningJob) => job.step("charge", () => Promise.reject(new Error("declined")));
 
@@ -67,4 +69,19 @@ it("does not complete a job whose handler returns a Snooze or JobError", async (
 	for (const value of [new Snooze("1m"), new JobError("declined")]) {
 		assert.match((await runHandler(() => value)).error!.message, /throw it instead/);
 	}
+});
+
+it("lets running jobs finish if drainTimeout exceeds the range of a timer", { timeout: 120_000 }, async (t) => {
+	const node = await startTestNode({ binary: binary() });
+	t.after(() => node.stop());
+	const agent = new Agent({ addrs: node.addr, drainTimeout: Infinity });
+	agent.handle("t", async (job) => {
+		void agent.stop();
+		await setTimeout(500);
+		return job.signal.aborted;
+	});
+	const client = new Client({ addrs: node.addr });
+	const { id } = await client.submit({ type: "t" });
+	await agent.run({ handleSignals: false });
+	assert.equal(await client.result(id), false);
 });

@@ -45,3 +45,14 @@ it("resends a generic request only if that is safe", async (t) => {
 		assert.equal(received, tries, `${method} ${path}`);
 	}
 });
+
+it("does not time out immediately if the timeout exceeds the range of a timer", async (t) => {
+	const server = http.createServer((_, res) => setTimeout(() => res.end("{}"), 100));
+	await once(server.listen(0, "127.0.0.1"), "listening");
+	const client = new Client({ addrs: `127.0.0.1:${(server.address() as AddressInfo).port}`, timeout: Infinity });
+	t.after(() => {
+		client.close();
+		server.close();
+	});
+	assert.deepEqual(await client.request("GET", "/v1/cluster"), {});
+});

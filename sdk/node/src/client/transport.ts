@@ -6,7 +6,7 @@ import type { ConnectionOptions } from "node:tls";
 import { checkSecure, checkToken, isSecure, normalizeAddresses, tokenSource } from "../address.js";
 import { OrreryError } from "../errors.js";
 import { parseResponse } from "../json.js";
-import { deadline, sleep } from "../timers.js";
+import { deadline, maxTimerDelay, sleep } from "../timers.js";
 import type { Problem } from "../types.js";
 import { onAbort } from "./abort.js";
 import { sendUpload, type Upload } from "./upload.js";
@@ -93,7 +93,7 @@ export class Transport {
 				this.addrs.forEach(checkSecure);
 			}
 		}
-		this.timeout = options.timeout ?? 30_000;
+		this.timeout = Math.min(options.timeout ?? 30_000, maxTimerDelay);
 		this.#headers = { "user-agent": "orrery-node", accept: "application/json" };
 		if (options.namespace) {
 			if (!/^[\x21-\x7e]+$/.test(options.namespace)) {

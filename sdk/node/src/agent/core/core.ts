@@ -1,7 +1,7 @@
 import type { ClientOptions } from "ws";
 
 import { RejectedError } from "../../errors.js";
-import { withTimeout } from "../../timers.js";
+import { maxTimerDelay, withTimeout } from "../../timers.js";
 import { LeaseClock } from "../clock.js";
 import type { Logger } from "../logger.js";
 import type { CoreConfig, ToApplication, ToCore } from "../messages.js";
@@ -422,7 +422,7 @@ export class Core implements ToCore {
 	/** Resolves when `condition` is true, or after `timeout` milliseconds. */
 	#waitUntil(condition: () => boolean, timeout?: number): Promise<void> {
 		return new Promise((resolve) => {
-			const timer = timeout === undefined ? undefined : setTimeout(resolve, timeout);
+			const timer = timeout === undefined ? undefined : setTimeout(resolve, Math.min(timeout, maxTimerDelay));
 			this.#waiters.push({
 				condition,
 				resolve: () => {

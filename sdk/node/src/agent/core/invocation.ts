@@ -1,8 +1,6 @@
+import { maxTimerDelay } from "../../timers.js";
 import type { Assignment, FromHost, LeaseDeadline, Reporter } from "../messages.js";
 import { outcomeFromError, StopError, type Outcome, type StopReason } from "../outcomes.js";
-
-/** The longest delay that setTimeout supports, in milliseconds (about 24 days). */
-const maxTimerDelay = 2 ** 31 - 1;
 
 /** Passes invocations to a host, and calls their `finish` method once none of their code can run. */
 export interface Runner {
