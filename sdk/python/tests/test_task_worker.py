@@ -87,11 +87,13 @@ def test_flags_configure_the_agent(orrery_node: str) -> None:
         ("absent:app", "cannot find the module 'absent'"),
         ("json:app", "no orrery.App named 'app'"),
         ("broken", "No module named 'dependency'"),
+        ("exits", "the module 'exits' called sys.exit(0) during import"),
         ("broken --max-worker-memory 512", "such as 512MiB"),
     ],
 )
 def test_usage_errors(arguments: str, message: str) -> None:
     Path("broken.py").write_text("import dependency")
+    Path("exits.py").write_text("import sys; sys.exit(0)")
     result = subprocess.run([sys.executable, "-m", "orrery", *arguments.split()], capture_output=True, text=True)
     assert result.returncode != 0 and message in result.stderr
 

@@ -119,6 +119,11 @@ def load_app(path: str) -> App:
         if not f"{module_name}.".startswith(f"{exc.name}."):
             raise
         raise AppNotFound(f"cannot find the module {module_name!r} in {os.getcwd()} or on PYTHONPATH") from None
+    except SystemExit as exc:
+        if exc.code not in (0, None):
+            raise
+        # A service manager would treat status 0 as a clean shutdown.
+        raise AppNotFound(f"the module {module_name!r} called sys.exit(0) during import; remove that call") from None
     app = getattr(module, attribute, None)
     if not isinstance(app, App):
         raise AppNotFound(f"{module_name} has no orrery.App named {attribute!r}; specify it as {module_name}:NAME")
