@@ -8,6 +8,10 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
+// maxPropertyBytes bounds a copy's header frame, apart from the original headers and the reason:
+// six strings of up to 256 bytes each, and the fixed fields.
+const maxPropertyBytes = 6*256 + 128
+
 // rabbitPublisher copies messages to queues. It has its own connection, because the broker can block
 // or close a connection that publishes. Losing the consumer's connection would requeue its messages,
 // and a quorum queue drops a message that is requeued too often.
@@ -67,7 +71,7 @@ func (p *rabbitPublisher) publish(ctx context.Context, batch []*message, queue s
 	defer closeRabbitWhenDone(ctx, p.conn)()
 	var confirmations []*amqp.DeferredConfirmation
 	for _, m := range batch {
-		c, err := p.channel.PublishWithDeferredConfirmWithContext(ctx, "", queue, true, false, copyDelivery(m))
+		c, err := p.channel.PublishWithDeferredConfirmWithContext(ctx, "", queue, true, false, copyDelivery(m, p.conn.Config.FrameSize))
 		if err != nil {
 			break
 		}
@@ -95,12 +99,17 @@ func (p *rabbitPublisher) close() {
 }
 
 // copyDelivery omits the properties that would make the broker reject, expire or reroute the copy.
-func copyDelivery(m *message) amqp.Publishing {
+// It also omits the original headers if they might not fit in frameSize bytes (0 means no limit),
+// because the broker closes a connection that sends a larger frame.
+func copyDelivery(m *message, frameSize int) amqp.Publishing {
 	d := m.receipt.(*amqp.Delivery)
 	headers := amqp.Table{}
 	maps.Copy(headers, d.Headers)
 	delete(headers, "CC")
 	delete(headers, "x-delivery-count")
+	if frameSize > 0 && fieldSize(headers)+len(m.reason)+maxPropertyBytes > frameSize {
+		clear(headers)
+	}
 	if m.outcome == rejected {
 		headers[reasonField] = m.reason
 	}
@@ -109,4 +118,24 @@ func copyDelivery(m *message) amqp.Publishing {
 		ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, CorrelationId: d.CorrelationId,
 		Timestamp: d.Timestamp, Type: d.Type, AppId: d.AppId,
 	}
+}
+
+// fieldSize returns an upper bound for the encoded size of an AMQP field value, in bytes.
+func fieldSize(value any) int {
+	size := 9 // a type tag, and a length or a number
+	switch v := value.(type) {
+	case string:
+		size += len(v)
+	case []byte:
+		size += len(v)
+	case []any:
+		for _, item := range v {
+			size += fieldSize(item)
+		}
+	case amqp.Table:
+		for name, item := range v {
+			size += 1 + len(name) + fieldSize(item)
+		}
+	}
+	return size
 }

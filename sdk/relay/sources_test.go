@@ -90,6 +90,28 @@ func TestRabbitKeepsMessagesThatCannotBeMoved(t *testing.T) {
 	}
 }
 
+func TestRabbitSetsAsideMessageWhoseHeadersFillAFrame(t *testing.T) {
+	b, c, ch := newRabbit(t), startCluster(t, 1), rabbitChannel(t)
+	// These headers fit in the default frame size of 128 KiB, but not together with the reason.
+	headers := amqp.Table{"trace": []any{amqp.Table{"stack": strings.Repeat("x", 128<<10-100)}}}
+	check(t, ch.Publish("", b.name, false, false, amqp.Publishing{MessageId: "1", Headers: headers, Body: []byte("large")}))
+	check(t, ch.Publish("", b.name, false, false, amqp.Publishing{MessageId: "2", Headers: amqp.Table{"trace": "short"}, Body: []byte("small")}))
+	startRelay(t, os.Args[0], b, c.Addrs()[0]).waitForLog(t, "connected")
+	for _, want := range []struct {
+		body  string
+		trace any
+	}{{"large", nil}, {"small", "short"}} {
+		waitFor(t, "the "+want.body+" rejection", func() bool {
+			d, ok, err := ch.Get(b.name+".rejected", true)
+			check(t, err)
+			if ok && (string(d.Body) != want.body || d.Headers["trace"] != want.trace || d.Headers[reasonField] == nil) {
+				t.Fatalf("got %q with headers %.100v, want %v and a reason", d.Body, d.Headers, want)
+			}
+			return ok
+		})
+	}
+}
+
 func TestRedisAcknowledgesJobsIfSettingAsideFails(t *testing.T) {
 	b, c, server := newRedis(t), startCluster(t, 1), redisClient(t)
 	check(t, server.Set(t.Context(), b.name+".rejected", "not a stream", 0).Err())
