@@ -94,9 +94,10 @@ func (f format) encode(m *message) ([]byte, error) {
 	return json.Marshal(fields, jsontext.PreserveRawStrings(true), allowSurrogates)
 }
 
-// mergingOption returns the option that can merge a submission into an existing job, or "". The
-// cluster records no idempotency key for a merged submission. A request ID is no substitute, because
-// it expires after ten minutes and an outage can last longer.
+// mergingOption returns the name of the option that can merge a submission into an existing job, or
+// "" if there is none. The cluster records no idempotency key for a merged submission, so it cannot
+// detect a redelivery. The relay cannot deduplicate by request ID instead, because a request ID
+// expires after ten minutes and an outage can last longer.
 func mergingOption(fields map[string]jsontext.Value) string {
 	var unique struct {
 		OnConflict string `json:"on_conflict"`

@@ -2,7 +2,10 @@ import { readFileSync } from "node:fs";
 
 import type { ConnectOptions } from "./client/transport.js";
 
-/** Fills in omitted connection options from the CLI's environment variables. Throws if one names an unreadable or invalid file. */
+/**
+ * Fills in omitted connection options from the CLI's environment variables. Throws if
+ * ORRERY_CA_FILE or ORRERY_TOKEN_FILE names an unreadable file, or if the token file is invalid.
+ */
 export function withEnvironment<T extends ConnectOptions>(options: T): T {
 	// The string "false" would disable the TLS check.
 	if (typeof (options.insecure ?? false) !== "boolean") {

@@ -88,7 +88,7 @@ export function toJSON(root: unknown, limit: number): string | undefined {
 	const resolve = (value: unknown, key: string | number): unknown => {
 		const method = isObject(value) || typeof value === "bigint" ? (value as { toJSON?: unknown }).toJSON : undefined;
 		if (typeof method === "function") {
-			reserve(method === Buffer.prototype.toJSON ? 2 * (value as Buffer).length : 0); // this method copies the bytes into an array
+			reserve(method === Buffer.prototype.toJSON ? 2 * (value as Buffer).length : 0); // Buffer's toJSON copies every byte into an array
 			value = method.call(value, String(key));
 		}
 		return typeof value === "function" || typeof value === "symbol" ? undefined : value;

@@ -93,7 +93,7 @@ class Channel:
             self._loop.remove_writer(self._socket)
 
     def _write(self) -> bool:
-        """Writes as much as possible, and reports whether nothing is left."""
+        """Writes as much buffered data as the socket accepts. Returns True if the buffer is now empty."""
         try:
             del self._unsent[: self._socket.send(self._unsent)]
         except BlockingIOError:

@@ -54,9 +54,9 @@ class Clients:
         return AsyncClient(**self.settings)
 
     @property
-    def jobs(self) -> JobClient:
+    def job_client(self) -> JobClient:
         return self.substitutes[0] if self.substitutes else self.client
 
     @property
-    def async_jobs(self) -> AsyncJobClient:
+    def async_job_client(self) -> AsyncJobClient:
         return self.substitutes[1] if self.substitutes else self.async_client

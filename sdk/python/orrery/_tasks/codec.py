@@ -112,7 +112,7 @@ class _ObjectCodec:
             raise TypeError(_describe(exc)) from None
         if _MASKED_SECRET in text and decoded != values:
             raise TypeError("Pydantic replaces secret values with asterisks; load the secret inside the task instead")
-        _check_classes(validated, decoded)
+        _check_union_round_trip(validated, decoded)
         _sort_sets(values, encoded)
         return encoded
 
@@ -125,7 +125,7 @@ class _ObjectCodec:
         return values
 
 
-def _check_classes(sent: Any, received: Any) -> None:
+def _check_union_round_trip(sent: Any, received: Any) -> None:
     """Rejects an object that is decoded as another member of its union, because their JSON is the same."""
     if isinstance(received, (str, int, float)):
         return
@@ -143,7 +143,7 @@ def _check_classes(sent: Any, received: Any) -> None:
             f'give each class a field such as kind: Literal["{type(sent).__name__}"]'
         )
     for pair in pairs:
-        _check_classes(*pair)
+        _check_union_round_trip(*pair)
 
 
 def _sort_sets(value: Any, encoded: Any) -> None:

@@ -75,31 +75,31 @@ class JobHandle(Generic[R]):
             TimeoutError: The job has not finished in time. It is not cancelled.
             TypeError: The stored result does not match the task's return annotation.
         """
-        return self._result(self._clients.jobs.wait(self.id, timeout=to_seconds(timeout)))
+        return self._result(self._clients.job_client.wait(self.id, timeout=to_seconds(timeout)))
 
     async def wait_async(self, timeout: float | timedelta | None = None) -> R:
         """The async version of wait()."""
-        return self._result(await self._clients.async_jobs.wait(self.id, timeout=to_seconds(timeout)))
+        return self._result(await self._clients.async_job_client.wait(self.id, timeout=to_seconds(timeout)))
 
     def state(self) -> str:
         """Returns the job's current state, such as "pending", "running" or "completed"."""
-        return self._check_type(self._clients.jobs.get(self.id)).state
+        return self._check_type(self._clients.job_client.get(self.id)).state
 
     async def state_async(self) -> str:
         """The async version of state()."""
-        return self._check_type(await self._clients.async_jobs.get(self.id)).state
+        return self._check_type(await self._clients.async_job_client.get(self.id)).state
 
     def cancel(self, reason: str = "") -> None:
         """Cancels the job, unless it has finished. It does not wait for a running job to stop."""
         self.state()  # checks the job's type
         with contextlib.suppress(Conflict):
-            self._clients.jobs.cancel(self.id, reason)
+            self._clients.job_client.cancel(self.id, reason)
 
     async def cancel_async(self, reason: str = "") -> None:
         """The async version of cancel()."""
         await self.state_async()  # checks the job's type
         with contextlib.suppress(Conflict):
-            await self._clients.async_jobs.cancel(self.id, reason)
+            await self._clients.async_job_client.cancel(self.id, reason)
 
     def _result(self, job: JobRecord) -> R:
         if not self._check_type(job).completed:

@@ -88,11 +88,11 @@ class Task(Generic[P, R]):
             TypeError: The arguments do not match the function's signature or annotations.
             orrery.Error: The request failed. See Client.submit.
         """
-        return self.handle(self._clients.jobs.submit(self.submission(*args, **kwargs)).id)
+        return self.handle(self._clients.job_client.submit(self.submission(*args, **kwargs)).id)
 
     async def enqueue_async(self, /, *args: P.args, **kwargs: P.kwargs) -> JobHandle[R]:
         """The async version of enqueue()."""
-        return self.handle((await self._clients.async_jobs.submit(self.submission(*args, **kwargs))).id)
+        return self.handle((await self._clients.async_job_client.submit(self.submission(*args, **kwargs))).id)
 
     def enqueue_many(self, submissions: Iterable[Submission]) -> list[JobHandle[R]]:
         """Atomically creates up to 10,000 jobs (4 MiB in total), and returns their handles in order.
@@ -105,11 +105,12 @@ class Task(Generic[P, R]):
                 options(). Each job has only the options of its submission.
             orrery.Error: The request failed. If one job is rejected, no job is created.
         """
-        return self._handles(self._clients.jobs.submit_many(self._check_jobs(submissions), atomic=True))
+        return self._handles(self._clients.job_client.submit_many(self._check_jobs(submissions), atomic=True))
 
     async def enqueue_many_async(self, submissions: Iterable[Submission]) -> list[JobHandle[R]]:
         """The async version of enqueue_many()."""
-        return self._handles(await self._clients.async_jobs.submit_many(self._check_jobs(submissions), atomic=True))
+        client = self._clients.async_job_client
+        return self._handles(await client.submit_many(self._check_jobs(submissions), atomic=True))
 
     def handle(self, id: int) -> JobHandle[R]:
         """Returns a handle for an existing job of this task. It sends no request."""

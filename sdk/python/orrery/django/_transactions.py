@@ -26,7 +26,7 @@ def enqueue_on_commit(submission: Submission, *, using: str | None = None, robus
             commit, and Django skips the transaction's remaining on_commit callbacks.
     """
     job = copy.deepcopy(_check(submission))
-    transaction.on_commit(lambda: app._clients.jobs.submit(job), using=using, robust=robust)
+    transaction.on_commit(lambda: app._clients.job_client.submit(job), using=using, robust=robust)
 
 
 def enqueue_in_outbox(submission: Submission, *, using: str | None = None) -> None:

@@ -78,9 +78,8 @@ export class SendQueue {
 	 * The results that are waiting to be sent.
 	 *
 	 * A result must be sent after the job's output, because the node accepts no output after the
-	 * result. Output is queued in `#control`. So each entry's `after` field stores the value that
-	 * `#controlSent` will have once all earlier control messages are sent. The result is not sent
-	 * until then.
+	 * result. Output is queued in `#control`, so a result waits for the control messages that were
+	 * queued before it. It can be sent once `#controlSent` reaches the entry's `after` value.
 	 */
 	#results: { attempt: Attempt; after: number }[] = [];
 	readonly #pendingLogs = new Set<Attempt>();

@@ -38,7 +38,10 @@ export class SuspensionTimer {
 		this.#restart();
 	}
 
-	/** Records that the cluster has stored a pending wait. Call it from the async function that the handler awaits. */
+	/**
+	 * Records that the cluster has stored a pending wait. This method inspects the async stack trace
+	 * to detect concurrent branches, so call it from the async function that the handler awaits.
+	 */
 	markWaiting(name: string, remaining: number, cancel: AbortSignal | undefined): void {
 		if (!this.#waits.has(name)) {
 			this.concurrent ||= !isAwaitedByHandler();
