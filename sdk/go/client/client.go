@@ -155,15 +155,15 @@ func baseURL(addr string) (string, error) {
 	}
 	u, err := url.Parse(text)
 	switch {
-	case err != nil && strings.Contains(text, "@"), err == nil && u.User != nil:
-		// This case is first because the other errors quote the address.
+	// The first two cases may hold credentials, so their errors do not quote the address.
+	case strings.Contains(text, "@"):
 		return "", fmt.Errorf("a node address must not contain a username or password; use a token instead")
+	case strings.ContainsAny(text, "?#"):
+		return "", fmt.Errorf("a node address must not contain a query or fragment")
 	case err != nil, u.Host == "", u.Hostname() == "":
 		return "", fmt.Errorf("invalid node address %q; use an address such as %s", addr, DefaultAddr)
 	case u.Scheme != "http" && u.Scheme != "https":
 		return "", fmt.Errorf("invalid node address %q: the scheme must be http or https, not %q", addr, u.Scheme)
-	case u.RawQuery != "" || u.Fragment != "":
-		return "", fmt.Errorf("invalid node address %q: it must not contain a query or fragment", addr)
 	}
 	return u.Scheme + "://" + u.Host + strings.TrimRight(u.EscapedPath(), "/"), nil
 }

@@ -8,6 +8,7 @@ export const defaultAddress = "http://127.0.0.1:7700";
 /** Validates a node address and returns it in the form scheme://host[:port][/prefix]. */
 export function normalizeAddress(raw: string): string {
 	const text = raw.trim();
+	rejectCredentials(text);
 	let url: URL;
 	try {
 		url = new URL(text.includes("://") ? text : `http://${text}`);
@@ -18,17 +19,24 @@ export function normalizeAddress(raw: string): string {
 	if (scheme === undefined || url.hostname === "") {
 		throw new TypeError(`invalid node address "${raw}": use a URL such as ${defaultAddress}`);
 	}
-	if (url.username !== "" || url.password !== "") {
+	return `${scheme}://${url.host}${url.pathname.replace(/\/+$/, "")}`;
+}
+
+/** Rejects the parts of a URL that can hold credentials. Call it before an error quotes the URL. */
+function rejectCredentials(text: string): void {
+	if (text.includes("@")) {
 		throw new TypeError("a node address must not contain a user name or password; use a token instead");
 	}
-	if (url.search !== "" || url.hash !== "") {
-		throw new TypeError(`invalid node address "${raw}": remove the query string and fragment`);
+	if (/[?#]/.test(text)) {
+		throw new TypeError("a node address must not contain a query string or fragment");
 	}
-	return `${scheme}://${url.host}${url.pathname.replace(/\/+$/, "")}`;
 }
 
 /** Normalizes and deduplicates an array or comma-separated string of addresses. */
 export function normalizeAddresses(addresses: string | readonly string[] | undefined): string[] {
+	if (typeof addresses === "string") {
+		rejectCredentials(addresses); // before splitting, because a password can contain a comma
+	}
 	const list = typeof addresses === "string" ? addresses.split(",") : (addresses ?? []);
 	const all = new Set(list.filter((address) => address.trim() !== "").map(normalizeAddress));
 	return all.size > 0 ? [...all] : [defaultAddress];

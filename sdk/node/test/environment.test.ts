@@ -42,3 +42,9 @@ it("rejects an insecure option that is not a boolean", () => {
 	assert.throws(() => new Client(options), /insecure .* must be true or false/);
 	assert.throws(() => new Agent(options), /insecure .* must be true or false/);
 });
+
+it("omits credentials from address errors", () => {
+	for (const addrs of ["http://u:hunter2,x@host", "ftp://host?token=hunter2", "http://host/#hunter2"]) {
+		assert.throws(() => new Client({ addrs }), /^(?!.*hunter2).*must not contain/);
+	}
+});

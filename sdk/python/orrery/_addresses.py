@@ -22,8 +22,7 @@ _SCHEMES = {"http": "http", "https": "https", "ws": "http", "wss": "https"}
 def normalize(address: str) -> str:
     """Validates a node address and returns its base URL, such as http://10.0.0.1:7700."""
     text = address.strip()
-    if "@" in text:  # checked first, because the other errors include the address
-        raise ValueError("a node address must not contain a user name or password; use a token instead")
+    _reject_credentials(text)
     if " " in text or not text.isprintable():
         raise ValueError(f"invalid node address {address!r}: remove the spaces and control characters")
     if "://" not in text:
@@ -37,16 +36,24 @@ def normalize(address: str) -> str:
         raise ValueError(f"invalid node address {address!r}: use a URL such as {DEFAULT_ADDRESS}")
     if url.scheme not in _SCHEMES:
         raise ValueError(f"invalid node address {address!r}: the scheme must be http or https, not {url.scheme!r}")
-    if url.query or url.fragment:
-        raise ValueError(f"invalid node address {address!r}: remove the query string and fragment")
     return f"{_SCHEMES[url.scheme]}://{url.netloc}{url.path.rstrip('/')}"
 
 
 def normalize_all(addresses: str | Iterable[str]) -> list[str]:
     """Normalizes and deduplicates a list or comma-separated string of addresses."""
+    if isinstance(addresses, str):
+        _reject_credentials(addresses)  # before splitting, because a password can contain a comma
     items = addresses.split(",") if isinstance(addresses, str) else list(addresses)
     normalized = list(dict.fromkeys(normalize(item) for item in items if item.strip()))
     return normalized or [DEFAULT_ADDRESS]
+
+
+def _reject_credentials(text: str) -> None:
+    """Rejects the parts of a URL that can hold credentials. Call it before an error quotes the URL."""
+    if "@" in text:
+        raise ValueError("a node address must not contain a user name or password; use a token instead")
+    if "?" in text or "#" in text:
+        raise ValueError("a node address must not contain a query string or fragment")
 
 
 def is_loopback(host: str) -> bool:

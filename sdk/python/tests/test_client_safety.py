@@ -137,3 +137,10 @@ def test_insecure_must_be_a_bool() -> None:
 def test_empty_metadata_filter_does_not_match_all_dead_letters(connect: Connect, proxy: Proxy) -> None:
     with pytest.raises(ValueError, match="metadata"):
         connect(proxy.address).purge({"metadata": {}})
+
+
+@pytest.mark.parametrize("address", ["http://u:hunter2,x@host", "ftp://host?token=hunter2", "http://host/#hunter2"])
+def test_address_errors_omit_credentials(address: str) -> None:
+    with pytest.raises(ValueError, match="must not contain") as caught:
+        orrery.Client(address)
+    assert "hunter2" not in str(caught.value)
