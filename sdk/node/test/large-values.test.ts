@@ -118,3 +118,13 @@ it("queues no text in an output stream whose backpressure is ignored", () => {
 	assert.equal(lines.length, 3000);
 	assert.ok(output.writableLength <= 1024);
 });
+
+it("appends an error's causes to its stack, even if they form a cycle", () => {
+	const stackOf = (error: Error) => outcomeFromError(error, undefined)?.error?.stack ?? "";
+	// fetch throws this error if no address of a host accepts the connection.
+	const refused = new AggregateError([new Error("connect ECONNREFUSED 127.0.0.1:80")]);
+	assert.match(stackOf(new TypeError("fetch failed", { cause: refused })), /^TypeError: fetch failed\n.*\nCaused by: Error: connect ECONNREFUSED/s);
+	const cycle = new Error("cycle");
+	cycle.cause = cycle;
+	assert.equal(stackOf(cycle), cycle.stack);
+});

@@ -241,6 +241,18 @@ function describeNonError(value: unknown): string {
 	return typeof message === "string" && message ? message : (toJSON(value, maxErrorMessageBytes) ?? text);
 }
 
+/** Joins the stacks of an error and its causes. The cause of an AggregateError defaults to its first error. */
+function stackWithCauses(error: unknown): string {
+	const stacks = new Map<Error, string>();
+	let e = error;
+	// The first read of `stack` may convert the name and message to strings.
+	while (e instanceof Error && !stacks.has(e) && stacks.size < 10 && typeof e.name === "string" && typeof e.message === "string" && e.stack) {
+		stacks.set(e, truncate(e.stack, maxStackBytes));
+		e = e.cause ?? (e instanceof AggregateError ? e.errors[0] : undefined);
+	}
+	return truncate([...stacks.values()].join("\nCaused by: "), maxStackBytes);
+}
+
 /** Converts a thrown value to the protocol's error object. */
 function toWireFailure(error: unknown): Failure {
 	const details = findCause(error, JobError);
@@ -248,9 +260,9 @@ function toWireFailure(error: unknown): Failure {
 		kind: truncate(details?.kind.trim() || "error", maxErrorKindBytes),
 		message: describe(error),
 	};
-	// The first read of `stack` may convert the name and message to strings.
-	if (error instanceof Error && !details && typeof error.name === "string" && typeof error.message === "string" && error.stack) {
-		failure.stack = truncate(error.stack, maxStackBytes);
+	const stack = details ? "" : stackWithCauses(error);
+	if (stack) {
+		failure.stack = stack;
 	}
 	if (details?.permanent) {
 		failure.permanent = true;
