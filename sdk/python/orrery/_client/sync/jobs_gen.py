@@ -11,7 +11,7 @@ from typing_extensions import Unpack
 
 from ... import _text
 from ..._submission_gen import Duration, JobFilter
-from ...errors import Error, error_from_problem
+from ...errors import Error, OutcomeUnknown, error_from_problem
 from ...records import Explanation, JobRecord, LogLine, Submission
 from ..request import api_path
 from ..submission import as_submission
@@ -48,7 +48,9 @@ class JobMethods(BaseClient):
 
         Returns:
             One item for each submission, in order: the created job, or the Error with which
-            it was rejected.
+            it was rejected. If a job was stored but could not be read back, its item is an
+            OutcomeUnknown whose `job` is the job's ID. With `atomic`, that error is raised, and
+            all the jobs were stored.
         """
         return self._submit_many("/v1/jobs/batch", jobs, atomic)
 
@@ -58,12 +60,21 @@ class JobMethods(BaseClient):
         body = [job.body() for job in jobs]
         headers = {"Prefer": "return=representation"}
         response = self._send("POST", path, body, query={"atomic": atomic}, headers=headers)
-        return [self._batch_item_result(item) for item in response["items"]]
+        return [self._batch_item_result(item, atomic) for item in response["items"]]
 
-    def _batch_item_result(self, item: Mapping[str, Any]) -> JobRecord | Error:
+    def _batch_item_result(self, item: Mapping[str, Any], atomic: bool) -> JobRecord | Error:
         if item.get("problem"):
             return error_from_problem(item["problem"])
-        return JobRecord(item["job"]) if item.get("job") else self.get(item["id"])
+        if item.get("job"):
+            return JobRecord(item["job"])
+        try:
+            return self.get(item["id"])
+        except Error as exc:  # NotFound or Unavailable would wrongly mean that no job was created
+            detail = f"job {item['id']} was stored, but reading it failed: {exc}"
+            error = OutcomeUnknown(detail, code=exc.code, job=item["id"])
+        if atomic:
+            raise error
+        return error
 
     def get(self, id: int) -> JobRecord:
         """Returns the current state of a job. Raises NotFound if the job does not exist."""
