@@ -193,3 +193,24 @@ describe("Client", () => {
 		await assert.rejects(new Client({ addrs: "http://127.0.0.1:1" }).get(1), { code: "unreachable", kind: "unavailable" });
 	});
 });
+
+describe("a stored job that cannot be read", () => {
+	it("is not reported as rejected", async (t) => {
+		const server = http.createServer((req, res) => {
+			const items = [{ index: 0, status: 201, id: 7 }, { index: 1, status: 201, id: 8 }];
+			const [status, body] = req.url!.startsWith("/v1/jobs/batch") ? [200, { items, accepted: 2, rejected: 0 }] : [404, { status: 404, code: "job_not_found" }];
+			req.resume().on("end", () => res.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body)));
+		});
+		await once(server.listen(0, "127.0.0.1"), "listening");
+		t.after(() => server.close().closeAllConnections());
+		const client = new Client({ addrs: `http://127.0.0.1:${(server.address() as AddressInfo).port}` });
+		await Promise.all(["7", "8"].map((job) => assert.rejects(client.submit({ type: "t" }), { kind: "unknown", job, message: /was stored/ })));
+	});
+});
+
+describe("deadLetters.redrive", () => {
+	it("rejects a binary payload", async () => {
+		const client = new Client({ addrs: "http://127.0.0.1:1" });
+		await assert.rejects(client.deadLetters.redrive({ ids: ["1"] }, { payload: new Uint8Array(2) }), TypeError);
+	});
+});

@@ -141,7 +141,13 @@ export class SubmissionBatcher {
 		try {
 			submission.resolve(await (id ? this.submitter.get(id, submission.signal) : this.#submitOne(submission.body, submission.signal)));
 		} catch (error) {
-			submission.reject(error);
+			if (id && error instanceof OrreryError) {
+				// The read's own error, such as "unavailable", would wrongly mean that no job was created.
+				const detail = `job ${id} was stored, but reading it failed: ${error.message}`;
+				submission.reject(new OrreryError({ code: "outcome_unknown", detail, job: id }, { cause: error }));
+			} else {
+				submission.reject(error);
+			}
 		}
 	}
 

@@ -21,7 +21,7 @@ export interface PurgeOptions extends Abortable {
 export interface RedriveOptions extends PurgeOptions {
 	/** Moves the jobs to this queue. */
 	queue?: string;
-	/** Replaces the payload of every selected job. */
+	/** Replaces the payload of every selected job with a JSON value. `null` leaves the payloads unchanged. */
 	payload?: unknown;
 }
 
@@ -50,6 +50,9 @@ export class DeadLetters {
 	 * continues in the background.
 	 */
 	async redrive(selection: DeadLetterSelection, options: RedriveOptions = {}): Promise<DeadLetterResult> {
+		if (options.payload instanceof Uint8Array) {
+			throw new TypeError("redrive cannot set a binary payload: pass a JSON value, or submit a new job");
+		}
 		return this.#apply("redrive", selection, options);
 	}
 
