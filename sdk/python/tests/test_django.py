@@ -87,6 +87,7 @@ def test_worker_manages_connections(orrery_app: orrery.App) -> None:
     run("leave_transaction_open")
     assert run("use") == 1
     assert [run("use_async"), run("use_async")] == [1, 1]
+    assert run("use_in_thread") == 1
 
 
 def test_recorded_jobs_share_the_connection_of_the_test(orrery_jobs: JobRecorder) -> None:

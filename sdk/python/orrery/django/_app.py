@@ -11,6 +11,7 @@ from django.apps import apps
 from django.utils.module_loading import autodiscover_modules
 
 from .._agent.worker.steps import step_checks
+from .._agent.worker.tracking import thread_cleanups
 from .._tasks.app import App
 from .._tasks.task import AsyncTask, Task
 from ..agent import Agent
@@ -35,6 +36,7 @@ class DjangoApp(App):
     def agent(self, **options: Any) -> Agent:
         agent = super().agent(**options)
         _connections.prepare_for_fork()
+        thread_cleanups.add(_connections.close_thread_connections)
         return agent
 
     def _handler(self, task: Task[..., Any]) -> Callable[[Any], Any]:

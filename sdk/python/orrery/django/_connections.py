@@ -45,6 +45,15 @@ def wrap_async(handler: Callable[[Job], Awaitable[Any]]) -> Callable[[Job], Awai
     return run
 
 
+def close_thread_connections() -> None:
+    """Closes the connections of a thread that jobs share, such as a thread of asyncio.to_thread.
+
+    Otherwise, the thread would never replace a broken connection or return one to its pool.
+    """
+    _discard_open_transactions()
+    connections.close_all()
+
+
 def _discard_open_transactions() -> None:
     """Replaces connections that were left inside atomic(), which Django would never reopen.
 

@@ -1,3 +1,4 @@
+import asyncio
 import multiprocessing
 
 from asgiref.sync import sync_to_async
@@ -26,6 +27,12 @@ def use(alias: str) -> int:
 @app.task(max_attempts=1)
 async def use_async(alias: str) -> int:
     return await sync_to_async(count_uses)(alias)
+
+
+@app.task(max_attempts=1)
+async def use_in_thread(alias: str) -> int:
+    """Makes more calls than the default executor has threads, so that a thread is reused."""
+    return max([await asyncio.to_thread(count_uses, alias) for _ in range(33)])
 
 
 @app.task(max_attempts=1)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
+import contextlib
 import functools
 import importlib
 import multiprocessing.process
@@ -27,6 +28,10 @@ from .invocation import Invocation, current_invocation
 
 _tracked_loops: weakref.WeakSet[asyncio.AbstractEventLoop] = weakref.WeakSet()
 _process_pools: weakref.WeakSet[ProcessPoolExecutor] = weakref.WeakSet()
+
+# Functions that framework integrations add. Each runs on a shared thread after a handler's call to
+# asyncio.to_thread, anyio.to_thread or the default executor, to release thread-local resources.
+thread_cleanups: set[Callable[[], None]] = set()
 
 
 def track_branches(loop: asyncio.AbstractEventLoop) -> None:
@@ -70,10 +75,11 @@ def _run_in_executor(original: Callable[..., Any], executor: Any, func: Callable
 def _call_unless_cancelled(running: concurrent.futures.Future[None], function: Callable[..., Any], *args: Any) -> Any:
     if not running.set_running_or_notify_cancel():
         return None
-    try:
+    with contextlib.ExitStack() as stack:
+        stack.callback(running.set_result, None)
+        for cleanup in thread_cleanups:
+            stack.callback(cleanup)
         return function(*args)
-    finally:
-        running.set_result(None)
 
 
 @functools.cache
