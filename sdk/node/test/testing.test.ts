@@ -4,7 +4,7 @@ import { it } from "node:test";
 import { promisify } from "node:util";
 
 import { Client, defineTask } from "orrery";
-import { assertEnqueued, enqueuedJobs, startTestNode } from "orrery/testing";
+import { assertEnqueued, enqueuedJobs, runHandler, startTestNode } from "orrery/testing";
 
 import { binary, packageDir, until } from "./cluster.js";
 
@@ -20,6 +20,13 @@ it("asserts on the jobs of one namespace", async (t) => {
 	await assert.rejects(assertEnqueued(client, task, 2), /found 2/);
 	await assert.rejects(assertEnqueued(client, task, 1, { queue: "mail" }), /found 0\n.*queue default/);
 	await node.stop();
+});
+
+it("accepts a payload of another type than the output of parse", async () => {
+	const double = (job: { payload: number }) => job.payload * 2;
+	assert.equal((await runHandler(double, "21", { parse: Number })).result, 42);
+	// @ts-expect-error Without parse, the payload must match the handler.
+	await runHandler(double, "21");
 });
 
 it("explains why a node did not start", async () => {

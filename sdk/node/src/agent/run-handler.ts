@@ -24,7 +24,7 @@ export interface RunHandlerOptions<Payload = unknown> {
 	input?: readonly unknown[];
 	/** Cancels the job. To simulate another reason, abort with a StopError, such as `new StopError("timeout")`. */
 	signal?: AbortSignal;
-	parse?: Parser<Payload>;
+	parse?: Parser<Payload> | undefined;
 	middleware?: readonly Middleware[];
 }
 
@@ -56,7 +56,14 @@ export interface HandlerRun<Result = unknown> {
  * Durable sleeps end immediately. A wait that finds no signal times out immediately, or suspends the
  * job if it has no timeout.
  */
-export async function runHandler<Payload, Result>(handler: Handler<Payload, Result>, payload?: Payload, options: RunHandlerOptions<Payload> = {}): Promise<HandlerRun<Awaited<Result>>> {
+export function runHandler<Payload, Result>(handler: Handler<Payload, Result>, payload?: Payload, options?: RunHandlerOptions<Payload>): Promise<HandlerRun<Awaited<Result>>>;
+/** With `parse`, the payload is the producer's input, and the handler receives the output of `parse`. */
+export function runHandler<Payload, Result>(
+	handler: Handler<Payload, Result>,
+	payload: unknown,
+	options: RunHandlerOptions<Payload> & { parse: Parser<Payload> | undefined },
+): Promise<HandlerRun<Awaited<Result>>>;
+export async function runHandler<Payload, Result>(handler: Handler<Payload, Result>, payload?: unknown, options: RunHandlerOptions<Payload> = {}): Promise<HandlerRun<Awaited<Result>>> {
 	checkOptions(options, ["job", "steps", "signals", "input", "signal", "parse", "middleware"]);
 	const { signal, parse, middleware = [] } = options;
 	const recorder = new Recorder(options);
