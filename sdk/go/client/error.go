@@ -51,7 +51,8 @@ type Error struct {
 	Code string `json:"code,omitempty"`
 	// Hint suggests how to fix the problem. It may be empty.
 	Hint string `json:"hint,omitempty"`
-	// Job is the ID of the existing job that the request conflicts with, or zero.
+	// Job is the ID of the existing job that the request conflicts with, or of a job that was
+	// stored but could not be read back. Otherwise it is zero.
 	Job job.ID `json:"job,omitempty"`
 	// Errors lists the validation errors for individual fields of the request.
 	Errors []job.FieldError `json:"errors,omitempty"`

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"runtime"
 	"sync"
@@ -211,11 +212,22 @@ func (s *submitBatcher) sendBatch(batch []*pendingSubmit) {
 // job already exists and is fetched. Otherwise the job is submitted by itself.
 func (s *submitBatcher) sendUnbatched(submit *pendingSubmit, id job.ID) {
 	if id != 0 {
-		submit.job, submit.err = s.client.Get(submit.ctx, id)
+		submit.job, submit.err = s.readStoredJob(submit.ctx, id)
 	} else {
 		submit.job, submit.err = s.client.submitUnbatched(submit.ctx, submit.body)
 	}
 	close(submit.done)
+}
+
+// readStoredJob fetches a job that a batch stored. It reports a failed read as an unknown outcome,
+// because an error such as job.NotFound would wrongly mean that the job is safe to submit again.
+func (s *submitBatcher) readStoredJob(ctx context.Context, id job.ID) (*job.Job, error) {
+	j, err := s.client.Get(ctx, id)
+	if err != nil {
+		detail := fmt.Sprintf("job %d was stored, but reading it failed: %v", id, err)
+		return nil, &Error{Code: job.ErrOutcomeUnknown.Code, Detail: detail, Job: id, cause: ctx.Err()}
+	}
+	return j, nil
 }
 
 // isRequestRejected reports whether err is a 4xx response that a single bad submission in the batch

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -34,7 +35,7 @@ type fakeSubmitTransport struct {
 // RoundTrip implements http.RoundTripper.
 func (b *fakeSubmitTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	b.requestCount.Add(1)
-	body, err := io.ReadAll(r.Body)
+	body, err := io.ReadAll(cmp.Or[io.ReadCloser](r.Body, http.NoBody))
 	if err != nil {
 		return nil, err
 	}
@@ -54,6 +55,8 @@ func (b *fakeSubmitTransport) RoundTrip(r *http.Request) (*http.Response, error)
 		} else {
 			_ = json.NewEncoder(w).Encode(item.Job)
 		}
+	case r.Method == http.MethodGet:
+		w.WriteHeader(http.StatusNotFound)
 	case b.rejectBatches:
 		w.WriteHeader(http.StatusBadRequest)
 	default:
@@ -93,6 +96,8 @@ func (b *fakeSubmitTransport) resultForSubmission(raw []byte, shared bool) api.B
 		return api.BatchItem{Status: 400, Problem: &api.Problem{Status: 400, Code: "bad", Detail: s.Type}}
 	case strings.HasPrefix(s.Type, "busy") && shared:
 		return api.BatchItem{Status: 429, Problem: &api.Problem{Status: 429, Code: "overloaded"}}
+	case s.Type == "deleted" && shared:
+		return api.BatchItem{Status: 201, ID: job.ID(b.lastJobID.Add(1))}
 	}
 	j := &job.Job{ID: job.ID(b.lastJobID.Add(1)), Spec: &job.Spec{Type: s.Type}, State: job.Pending}
 	return api.BatchItem{Status: 201, ID: j.ID, Job: j}
@@ -187,4 +192,25 @@ func (b *fakeSubmitTransport) newClient() *client.Client {
 		b.t.Fatal(err)
 	}
 	return c
+}
+
+func TestStoredJobThatCannotBeReadIsNotReportedAsRejected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &fakeSubmitTransport{t: t, responsesAllowed: make(chan struct{})}
+		c := n.newClient()
+		var wg sync.WaitGroup
+		wg.Go(func() { _, _ = c.Submit(t.Context(), api.Submission{Type: "first"}) })
+		synctest.Wait()
+		for range 2 {
+			wg.Go(func() {
+				_, err := c.Submit(t.Context(), api.Submission{Type: "deleted"})
+				if e, ok := errors.AsType[*client.Error](err); !ok || e.Kind() != job.Unknown || e.Job == 0 {
+					t.Errorf("got %v, want an unknown outcome with the job's ID", err)
+				}
+			})
+		}
+		synctest.Wait()
+		close(n.responsesAllowed)
+		wg.Wait()
+	})
 }
