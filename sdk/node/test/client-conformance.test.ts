@@ -41,6 +41,10 @@ it("manages dead letters", async () => {
 	for (const filter of [{ type: [] }, { queue: undefined }, { queue: "" }, { metadata: {} }]) {
 		await assert.rejects(deadLetters.purge({ filter }), /is empty/);
 	}
+	// JSON.stringify would omit these conditions, and an empty filter matches every job.
+	for (const filter of [new URLSearchParams("queue=mail"), Object.create({ queue: "mail" }), { queue: () => "mail" }, { metadata: { n: Symbol() } }]) {
+		await assert.rejects(deadLetters.purge({ filter }), TypeError);
+	}
 	await assert.rejects(deadLetters.purge({ filter: {}, dry_run: true } as never), /second argument/);
 	assert.equal((await deadLetters.purge({ ids: [] })).matched, 0);
 	assert.equal((await deadLetters.purge({ filter: {} }, { dry_run: true })).matched, 2);

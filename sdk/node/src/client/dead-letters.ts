@@ -75,11 +75,20 @@ export class DeadLetters {
 	}
 }
 
+/** Rejects a filter whose conditions JSON.stringify would omit, because it would match too many jobs. */
 function filterBody(filter: JobFilter): JobFilter {
+	// Object.prototype differs between realms, such as Jest's, so recognize it by its own properties.
+	const prototype = Object.getPrototypeOf(filter);
+	if (prototype !== null && !Object.hasOwn(prototype, "isPrototypeOf")) {
+		throw new TypeError('the filter is not a plain object: pass its fields directly, as in { filter: { queue: "mail" } }');
+	}
 	for (const [name, value] of Object.entries(filter)) {
 		const values = name === "metadata" ? Object.values(value ?? {}) : [value].flat();
 		if (values.length === 0 || values.some((item) => String(item ?? "").trim() === "")) {
 			throw new TypeError(`the filter field ${name} is empty: set a value, or omit the field to match every job`);
+		}
+		if (values.some((item) => typeof item === "function" || typeof item === "symbol")) {
+			throw new TypeError(`the filter field ${name} is a function or symbol: pass a JSON value`);
 		}
 	}
 	return filter.batch === undefined ? filter : { ...filter, batch: idList(filter.batch) };
