@@ -34,6 +34,8 @@ func redisConnector(cfg *config) (connector, error) {
 		secure.ServerName = u.Hostname()
 		options.TLSConfig = secure
 	}
+	// A large batch can exceed the default timeout on every attempt, and would never be delivered.
+	options.ReadTimeout = cmp.Or(options.ReadTimeout, sourceTimeout)
 	logging.Disable() // the relay logs the same errors
 	return func(ctx context.Context) (source, error) {
 		s := &redisSource{cfg: cfg, client: redis.NewClient(new(*options)), consumer: "relay-" + rand.Text(), claimCursor: "0"}

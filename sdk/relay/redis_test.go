@@ -1,0 +1,57 @@
+package main
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// A large batch can take longer to transfer than go-redis's default read timeout of five seconds.
+func TestRedisReclaimsOverSlowNetwork(t *testing.T) {
+	b, c := newRedis(t), redisClient(t)
+	b.publish(true, jobMessage("slow"))
+	check(t, c.XGroupCreate(t.Context(), b.name, "orrery-relay", "0").Err())
+	check(t, c.XReadGroup(t.Context(), &redis.XReadGroupArgs{Streams: []string{b.name, ">"}, Group: "orrery-relay", Consumer: "crashed"}).Err())
+
+	proxy, err := net.Listen("tcp", "127.0.0.1:0")
+	check(t, err)
+	defer proxy.Close()
+	go func() {
+		conn, err := proxy.Accept()
+		if err != nil {
+			return
+		}
+		proxy.Close() // a retry on another connection fails
+		defer conn.Close()
+		server, err := net.Dial("tcp", c.Options().Addr)
+		if err != nil {
+			return
+		}
+		go func() { _, _ = io.Copy(server, conn); server.Close() }()
+		for buf := make([]byte, 64<<10); err == nil; {
+			var n int
+			if n, err = server.Read(buf); bytes.Contains(buf[:n], []byte("correlation_id")) {
+				time.Sleep(6 * time.Second)
+			}
+			_, _ = conn.Write(buf[:n])
+		}
+	}()
+
+	cfg, err := parseConfig("redis", []string{"--url", "redis://" + proxy.Addr().String(), "--stream", b.name})
+	check(t, err)
+	cfg.claimTimeout = 0
+	connect, err := redisConnector(cfg)
+	check(t, err)
+	src, err := connect(t.Context())
+	check(t, err)
+	defer src.Close()
+	batch, err := src.Fetch(t.Context())
+	check(t, err)
+	if len(batch) != 1 {
+		t.Fatalf("got %d messages, want 1", len(batch))
+	}
+}
