@@ -193,6 +193,15 @@ def test_recorder_runs_jobs_and_the_jobs_that_they_enqueue(orrery_jobs: JobRecor
     assert add.handle(first.wait()).wait() == 2
 
 
+def test_recorder_accepts_ids_from_urls(orrery_jobs: JobRecorder) -> None:
+    id: Any = str(add.enqueue(2, 3).id)
+    assert add.handle(id).state() == "pending"
+    assert add.handle(id).wait() == 5
+    id = "abc"
+    with pytest.raises(orrery.Invalid, match="not a job ID"):
+        add.handle(id).state()
+
+
 def test_recorder_reports_failures(orrery_jobs: JobRecorder) -> None:
     with pytest.raises(orrery.JobFailed, match="return x / y"):
         divide.enqueue(1, 0).wait()

@@ -11,7 +11,7 @@ from typing import Any
 from .. import _text
 from .._tasks.app import App
 from .._tasks.task import Task
-from ..errors import NotFound, TooLarge
+from ..errors import Invalid, NotFound, TooLarge
 from ..outcomes import Failure
 from ..records import JobRecord, Submission
 from ._handlers import HandlerResult, run_handler, run_handler_async
@@ -115,9 +115,12 @@ class _JobStore:
         return self._finish(id, await run_handler_async(task, **fields))
 
     def _job(self, id: int) -> dict[str, Any]:
-        if not 1 <= id <= len(self._jobs):
+        # Like a node, accept an ID that a web framework took from a URL and left as a string.
+        if not str(id).isdecimal():
+            raise Invalid(f"{id!r} is not a job ID; IDs are positive integers such as 42")
+        if not 1 <= int(id) <= len(self._jobs):
             raise NotFound(f"job {id} was not recorded", code="job_not_found")
-        return self._jobs[id - 1]
+        return self._jobs[int(id) - 1]
 
     def _start(self, id: int) -> tuple[Task[..., Any], dict[str, Any]]:
         job = self._job(id)
