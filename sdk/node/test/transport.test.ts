@@ -56,3 +56,16 @@ it("does not time out immediately if the timeout exceeds the range of a timer", 
 	});
 	assert.deepEqual(await client.request("GET", "/v1/cluster"), {});
 });
+
+it("sends later requests to the next node after a timeout", async (t) => {
+	const servers = [http.createServer(() => {}), http.createServer((_, res) => res.end("{}"))];
+	await Promise.all(servers.map((server) => once(server.listen(0, "127.0.0.1"), "listening")));
+	t.after(() => servers.forEach((server) => server.close().closeAllConnections()));
+	const addrs = servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`);
+	for (const method of ["GET", "POST"] as const) {
+		const client = new Client({ addrs, timeout: 1000 });
+		t.after(() => client.close());
+		await assert.rejects(client.request(method, "/v1/jobs"), { code: "no_response" });
+		assert.deepEqual(await client.request(method, "/v1/jobs"), {});
+	}
+});

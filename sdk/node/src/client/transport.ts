@@ -80,7 +80,7 @@ export class Transport {
 	readonly #headers: Record<string, string>;
 	readonly timeout: number;
 	readonly #nodes: readonly NodeConnection[];
-	/** The index of the node to try first. It advances when a failed request is retried. */
+	/** The index of the node to try first. It advances when a request is retried or gets no response. */
 	#current = 0;
 
 	constructor(options: ClientOptions) {
@@ -166,11 +166,14 @@ export class Transport {
 					n--;
 					continue;
 				}
-				if (n >= tries || !canRetry(error, r)) {
-					throw outcome ?? error;
-				}
-				if (this.#current === index) {
+				const retry = n < tries && canRetry(error, r);
+				// A frozen node still accepts connections, so later requests must avoid a node that
+				// did not respond, even if this request is not retried.
+				if ((retry || error.code === "no_response") && this.#current === index) {
 					this.#current = (index + 1) % this.#nodes.length;
+				}
+				if (!retry) {
+					throw outcome ?? error;
 				}
 				if (this.#nodes.length === 1 || (error.status !== 0 && error.code !== "shutting_down")) {
 					await sleep(Math.min(Math.max(error.retryAfter, 200), 2000), r.signal);
