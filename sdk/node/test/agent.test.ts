@@ -54,7 +54,7 @@ describe("Agent", () => {
 					.handle("unawaited", fail)
 					.handle("async-parse", () => 1, { parse: fail }),
 			async () => {
-				assert.equal((await client.wait((await client.submit({ type: "unawaited" })).id)).state, "completed");
+				assert.equal((await client.wait((await client.submit({ type: "unawaited", max_attempts: 1 })).id)).error?.message, "failed");
 				assert.equal((await client.wait((await client.submit({ type: "async-parse" })).id)).error?.kind, "bad_payload");
 			},
 			{ gauges: fail, hooks: { recorded: fail, disconnected: fail }, logger: { info: fail, warn: fail } },

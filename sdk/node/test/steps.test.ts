@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { Agent, Client, JobError, NoSignalError, StepError, StopError, type Handler, type RunningJob } from "orrery";
+import { Agent, Client, JobError, NoSignalError, StepError, StopError, type Handler, type Middleware, type RunningJob } from "orrery";
 import { runHandler } from "orrery/testing";
 
 import { run, startNode, until, type Node } from "./cluster.js";
@@ -117,6 +117,24 @@ describe("runHandler", () => {
 		assert.equal(outcome, "suspended");
 		assert(timers.mock.calls.some((call) => call.arguments[1] === 50));
 		assert.deepEqual([(await runHandler(handler, null, { steps, signals: [{ name: "go", payload: 5 }] })).result, calls], [5, 1]);
+	});
+
+	it("uses the handler's outcome if middleware does not wait for next", async () => {
+		const decline = () => Promise.reject(new Error("declined"));
+		const careless: Middleware[] = [(_, next) => void next(), (_, next) => void next().then(Boolean, Boolean), (_, next) => (next(), sleep(20))];
+		for (const middleware of careless) {
+			assert.equal((await runHandler(() => sleep(5).then(decline), null, { middleware: [middleware] })).error?.message, "declined");
+			assert.equal((await runHandler(() => sleep(5, 7), null, { middleware: [middleware] })).result, 7);
+		}
+		assert.equal((await runHandler(decline, null, { middleware: [(_, next) => (next(), true)] })).outcome, "failed");
+	});
+
+	it("lets middleware handle the handler's error", async () => {
+		const decline = () => sleep(5).then(() => Promise.reject(new Error("declined")));
+		const deliberate: Middleware[] = [(_, next) => next().catch(() => {}), (_, next) => Promise.race([next(), "fallback"])];
+		for (const middleware of deliberate) {
+			assert.equal((await runHandler(decline, null, { middleware: [middleware] })).outcome, "completed");
+		}
 	});
 
 	it("aborts the handler", async () => {

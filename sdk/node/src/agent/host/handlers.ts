@@ -1,7 +1,7 @@
 import { pathToFileURL } from "node:url";
 
 import type { Task } from "../../task.js";
-import { mayIgnore } from "../../promises.js";
+import { mayIgnore, trackUnawaited } from "../../promises.js";
 import { describe, JobError } from "../outcomes.js";
 import type { RunningJob } from "./job.js";
 
@@ -18,7 +18,9 @@ export type HandlerOf<T> = T extends Task<infer Payload, infer Result, never> ? 
 /**
  * Wraps every handler. Middleware can inspect the job and change the handler's result or error. To
  * skip the handler, return without calling `next`. If the middleware returns while the handler is
- * still running, the attempt ends only when the handler has returned too.
+ * still running, the attempt ends only when the handler has returned too. If the middleware
+ * ignores the promise from `next`, or returns nothing before that promise settles, the handler's result
+ * or error applies.
  */
 export type Middleware = (job: RunningJob, next: () => Promise<unknown>) => unknown;
 
@@ -44,14 +46,34 @@ function withParser(handler: Handler, parse: Parser): Handler {
 function withMiddleware(handler: Handler, middleware: Middleware): Handler {
 	return async (job) => {
 		const started: Promise<unknown>[] = [];
+		const unawaited = new Set<Promise<unknown>>();
+		let running = 0;
 		let returned = false;
+		const run = async () => {
+			running++;
+			try {
+				return await handler(job);
+			} finally {
+				running--;
+			}
+		};
 		const next = () => {
-			const result = mayIgnore(async () => (returned ? Promise.reject(new Error("next was called after the middleware returned")) : handler(job)));
+			if (returned) {
+				return mayIgnore(() => Promise.reject(new Error("next was called after the middleware returned")));
+			}
+			const result = run();
 			started.push(result);
-			return result;
+			return trackUnawaited(result, unawaited);
 		};
 		try {
-			return await middleware(job, next);
+			const value = await middleware(job, next);
+			returned = true;
+			// Express-style middleware calls next() without awaiting it. That must not hide a failure.
+			if (unawaited.size > 0 || (running > 0 && value === undefined)) {
+				const result = await started.at(-1);
+				return value === undefined ? result : value;
+			}
+			return value;
 		} finally {
 			returned = true;
 			await Promise.allSettled(started);
