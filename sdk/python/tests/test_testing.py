@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import contextvars
 import dataclasses
+import functools
 import itertools
 import logging
 from typing import Any
@@ -86,6 +87,18 @@ def test_any_middleware_wraps_any_handler() -> None:
     for handler, *middleware in itertools.product(handlers, layers, layers):
         assert contextvars.Context().run(run_handler, handler, 1, middleware=middleware).result == [[2]]
         assert isinstance(run_handler(handler, 0, middleware=middleware).error, ZeroDivisionError)
+
+
+@pytest.mark.parametrize("handler", [lambda job: 1, functools.partial(asyncio.sleep, 0)])
+def test_middleware_that_omits_await_fails_the_attempt(handler: Any) -> None:
+    async def careless(job: orrery.Job, handler: Any) -> None:
+        handler(job)
+
+    async def skip(job: orrery.Job, handler: Any) -> str:
+        return "skipped"
+
+    assert "return await handler(job)" in str(run_handler(handler, middleware=[careless]).error)
+    assert run_handler(handler, middleware=[skip]).result == "skipped"
 
 
 async def decline() -> None:

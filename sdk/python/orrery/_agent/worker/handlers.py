@@ -42,6 +42,8 @@ def build_handler(function: Function, middleware: Sequence[Function]) -> Handler
     if asynchronous:
         function = functools.partial(_join_steps, function)
     for layer in reversed(middleware):
+        if is_async(layer):
+            layer = functools.partial(_require_await, layer)
         if is_async(layer) == asynchronous:
             function = functools.partial(_wrap, layer, function)
         else:
@@ -88,6 +90,22 @@ def _view(cls: type[J], job: Attempt) -> J:
 
 def _wrap(middleware: Function, inner: Function, job: Attempt) -> Any:
     return middleware(job, inner)
+
+
+async def _require_await(middleware: Function, job: Job, inner: Function) -> Any:
+    """Runs async middleware, and fails the attempt if the middleware calls the handler without await."""
+    calls: list[Any] = []
+
+    def handler(job: Job) -> Any:
+        calls.append(inner(job))
+        return calls[-1]
+
+    value = await middleware(job, handler)
+    for call in calls:
+        if inspect.iscoroutine(call) and inspect.getcoroutinestate(call) == inspect.CORO_CREATED:
+            call.close()
+            raise TypeError("middleware called the handler but never awaited it; use: return await handler(job)")
+    return value
 
 
 def _capture(function: Function, *args: Any) -> concurrent.futures.Future[Any]:
