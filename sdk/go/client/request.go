@@ -179,6 +179,10 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 			unreachable++
 		}
 		if try >= tries || !canRetry(e, r.idempotent) {
+			if e.Code == CodeNoResponse {
+				// A frozen node still accepts connections, so later requests must start at the next node.
+				c.currentAddrIndex.CompareAndSwap(at, (at+1)%int64(len(c.nodeAddrs)))
+			}
 			if n := len(c.nodeAddrs); n > 1 && unreachable == n {
 				e.Detail = fmt.Sprintf("all nodes are unreachable (%s): %s", strings.Join(c.nodeAddrs, ", "), e.Detail)
 			}

@@ -1,0 +1,36 @@
+package client_test
+
+import (
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+func TestLaterRequestsUseNextNodeAfterTimeout(t *testing.T) {
+	// The kernel accepts connections for a frozen node, but the node never reads them.
+	frozen, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer frozen.Close()
+	healthy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		io.WriteString(w, "{}")
+	}))
+	defer healthy.Close()
+	c, err := client.New(client.Config{Addrs: []string{"http://" + frozen.Addr().String(), healthy.URL}, Timeout: time.Second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Signal(t.Context(), 1, "go", nil); err == nil {
+		t.Fatal("the request to the frozen node succeeded")
+	}
+	if _, err := c.Signal(t.Context(), 1, "go", nil); err != nil {
+		t.Fatalf("the request after the timeout failed: %v", err)
+	}
+}
