@@ -11,6 +11,7 @@ from orrery import _text
 from orrery._addresses import NodeList, is_trusted, read_token_file
 from orrery._agent.lease import Lease, LeaseTerms
 from orrery._agent.log_buffer import LogUsage, LogBuffer
+from orrery._client.request import Request
 from orrery.client import AsyncClient
 
 
@@ -28,6 +29,13 @@ class TokenFileTest(unittest.TestCase):
             file.write_bytes(b"abc\x7fdef\n")
             with self.assertRaisesRegex(ValueError, "printable ASCII"):
                 read_token_file(file)
+
+
+class ResponseTest(unittest.TestCase):
+    def test_long_integer_does_not_fail_the_response(self) -> None:
+        digits = "9" * 5000
+        decoded = Request("GET", "/v1/jobs").decode(f"[1,{digits}]".encode())
+        self.assertEqual(decoded, [1, 10**5000 - 1])
 
 
 class LogPagingTest(unittest.IsolatedAsyncioTestCase):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 import secrets
 from collections.abc import Mapping
@@ -56,7 +55,7 @@ class Request:
     def decode(self, response: bytes) -> Any:
         """Decodes a JSON response to this request. An empty response is None."""
         try:
-            return json.loads(response) if response else None
+            return _text.decode_json(response) if response else None
         except ValueError as exc:
             raise Internal(
                 f"cannot decode the response to {self.method} {self.target}: {exc}",
