@@ -16,6 +16,7 @@ it("takes omitted connection options from the environment", { timeout: 120_000 }
 	const node = await startTestNode({ binary: binary(), args: ["--token-file", file] });
 	t.after(() => (rmSync(dir, { recursive: true }), node.stop()));
 
+	t.after(() => ["ADDR", "NAMESPACE", "TOKEN", "TOKEN_FILE"].forEach((name) => delete process.env[`ORRERY_${name}`]));
 	Object.assign(process.env, { ORRERY_ADDR: node.addr, ORRERY_TOKEN: token });
 	await new Client().request("PUT", "/v1/namespaces/team", { body: {} });
 
