@@ -35,7 +35,10 @@ func (a *entryApplier) saveDurableStep(c *command.SaveStep) error {
 			// The clock is truncated to milliseconds, so add one. Otherwise, a sleep could end early.
 			wait.Until = a.leaderClock.Add(c.Timeout + min(c.Timeout, 1))
 		}
-		if model.IsWaitOver(steps, wait, a.leaderClock) {
+		// An attempt that started before a restore may already have received the stored signal at an
+		// earlier wait. Leave the wait pending, so that the job suspends and replays its waits in order.
+		mayRepeatSignal := uint64(c.Fence) < a.activeSettings.RestoreIndex && model.SignalForWait(steps, wait, a.leaderClock) >= 0
+		if model.IsWaitOver(steps, wait, a.leaderClock) && !mayRepeatSignal {
 			a.endWait(steps, wait)
 		} else {
 			steps.Waits = append(steps.Waits, wait)

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"sync"
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -162,4 +163,24 @@ func TestStepAndSignalLimits(t *testing.T) {
 	}
 	f.mustReject(&command.SaveStep{Job: f.id, Fence: fence, Name: "one more", IsWait: true}, "too_many_steps")
 	f.wantWait("w", "go", 0, "1")
+}
+
+// The attempt consumed signal A at w1 after the backup was taken, so w2 must not receive A again.
+func TestAttemptThatOutlivesRestoreReplaysBeforeConsumingSignals(t *testing.T) {
+	var id job.ID
+	var once sync.Once
+	afterHistoryLoss(t, func(h *harness) {
+		f := stepsFixture{h, h.mustApply(submitCommand(nil)).Job}
+		once.Do(func() { id = f.id })
+		f.dispatch()
+		f.signal("go", `"A"`)
+		f.signal("go", `"B"`)
+	}, func(_ *testing.T, h *harness) {
+		f := stepsFixture{h, id}
+		f.wantWait("w2", "go", 0, "pending")
+		f.suspend("w2")
+		f.dispatch()
+		f.wantWait("w1", "go", 0, `"A"`)
+		f.wantWait("w2", "go", 0, `"B"`)
+	})
 }
