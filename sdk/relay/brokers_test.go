@@ -39,7 +39,11 @@ func forEachBroker(t *testing.T, test func(*testing.T, *broker)) {
 }
 
 func newPostgres(t *testing.T) *broker {
-	ctx, b := context.Background(), &broker{url: requireEnv(t, "ORRERY_TEST_POSTGRES"), name: "public." + uniqueName()}
+	return newPostgresAt(t, requireEnv(t, "ORRERY_TEST_POSTGRES"))
+}
+
+func newPostgresAt(t *testing.T, address string) *broker {
+	ctx, b := context.Background(), &broker{url: address, name: "public." + uniqueName()}
 	b.args = []string{"postgres", "--table", b.name, "--claim-timeout=1s"}
 	conn, err := pgx.Connect(ctx, b.url)
 	check(t, err)

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -126,7 +127,7 @@ func (s *postgresSource) Fetch(ctx context.Context) ([]*message, error) {
 func (s *postgresSource) Settle(ctx context.Context, batch []*message) error {
 	var statements pgx.Batch
 	for _, m := range withOutcome(batch, rejected) {
-		statements.Queue("UPDATE "+s.table+" SET error = $3, next_try = now() WHERE id = $1 AND message_id = $2", m.receipt, m.id, m.reason)
+		statements.Queue("UPDATE "+s.table+" SET error = $3, next_try = now() WHERE id = $1 AND message_id = $2", m.receipt, m.id, s.storable(m.reason))
 	}
 	var ids []int64
 	var messageIDs []string
@@ -149,6 +150,23 @@ func (s *postgresSource) Settle(ctx context.Context, batch []*message) error {
 		return err
 	}
 	return fmt.Errorf("DELETE left %d of the submitted rows in %s; make sure that the table's row-level security policies and triggers let the relay delete rows", remaining, s.cfg.name)
+}
+
+// storable escapes non-ASCII characters unless the database uses UTF-8. PostgreSQL rejects a
+// character that its encoding lacks, which would roll back the acknowledgment of the whole batch.
+func (s *postgresSource) storable(text string) string {
+	if s.conn.PgConn().ParameterStatus("server_encoding") == "UTF8" {
+		return text
+	}
+	var escaped strings.Builder
+	for _, r := range text {
+		if r < utf8.RuneSelf {
+			escaped.WriteRune(r)
+		} else {
+			escaped.WriteString(strings.Trim(fmt.Sprintf("%+q", r), "'"))
+		}
+	}
+	return escaped.String()
 }
 
 // withAdvice adds the fix to an error that is caused by the table's setup.

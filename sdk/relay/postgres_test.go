@@ -44,3 +44,28 @@ func TestOutboxSetupErrorsStateTheFix(t *testing.T) {
 		t.Errorf("the row created %d jobs, want 1", n)
 	}
 }
+
+func TestOutboxStoresAReasonThatTheDatabaseEncodingCannotRepresent(t *testing.T) {
+	ctx, server, database := context.Background(), requireEnv(t, "ORRERY_TEST_POSTGRES"), uniqueName()
+	conn, err := pgx.Connect(ctx, server)
+	check(t, err)
+	_, err = conn.Exec(ctx, "CREATE DATABASE "+database+" ENCODING 'LATIN1' LOCALE 'C' TEMPLATE template0")
+	check(t, err)
+	t.Cleanup(func() {
+		_, err := conn.Exec(ctx, "DROP DATABASE "+database+" WITH (FORCE)")
+		conn.Close(ctx)
+		check(t, err)
+	})
+	address, err := url.Parse(server)
+	check(t, err)
+	address.Path = "/" + database
+	b, c := newPostgresAt(t, address.String()), startCluster(t, 1)
+	invalid := `{"type":"a","\u4e2d":1}`
+	b.publish(true, invalid, jobMessage("a"))
+	startRelay(t, os.Args[0], b, c.Addrs()[0])
+
+	waitFor(t, "an empty outbox", b.drained)
+	if reason := b.rejected()[invalid]; !strings.Contains(reason, `\u4e2d`) {
+		t.Errorf("the reason is %q, want it to contain the escaped field name", reason)
+	}
+}
