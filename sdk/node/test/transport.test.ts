@@ -69,3 +69,15 @@ it("sends later requests to the next node after a timeout", async (t) => {
 		assert.deepEqual(await client.request(method, "/v1/jobs"), {});
 	}
 });
+
+it("leaves a frozen node even if every request is aborted before the timeout", async (t) => {
+	const servers = [http.createServer(() => {}), http.createServer((_, res) => res.end("{}"))];
+	await Promise.all(servers.map((server) => once(server.listen(0, "127.0.0.1"), "listening")));
+	t.after(() => servers.forEach((server) => server.close().closeAllConnections()));
+	const client = new Client({ addrs: servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`) });
+	t.after(() => client.close());
+	for (let i = 0; i < 2; i++) {
+		await client.request("GET", "/v1/cluster", { signal: AbortSignal.timeout(600) }).catch((error: Error) => assert.equal(error.name, "TimeoutError"));
+	}
+	assert.deepEqual(await client.request("GET", "/v1/cluster", { signal: AbortSignal.timeout(10_000) }), {});
+});

@@ -70,6 +70,8 @@ const dialTimeout = 5000;
  * after which a node closes an idle connection.
  */
 const idleTimeout = 60_000;
+/** How long a node may send no response, in milliseconds, before an aborted request makes the client switch nodes. */
+const maxSilence = 1000;
 /** The maximum number of bytes to read from an error response. */
 const maxErrorBody = 1 << 20;
 
@@ -143,12 +145,22 @@ export class Transport {
 		let outcome: OrreryError | undefined; // set if a failed try may have taken effect; later errors must not hide this error
 		for (let n = 1; ; n++) {
 			const index = this.#current;
+			const node = this.#nodes[index]!;
+			node.silentSince ??= performance.now();
 			try {
-				return await this.#nodes[index]!.send(r, headers, this.timeout + (r.wait ?? 0));
+				const response = await node.send(r, headers, this.timeout + (r.wait ?? 0));
+				node.silentSince = undefined;
+				return response;
 			} catch (error) {
 				if (!(error instanceof OrreryError)) {
+					// If the caller's deadlines are shorter than the timeout, no request to a frozen node times out.
+					if (this.#current === index && performance.now() - (node.silentSince ?? Infinity) > maxSilence + (r.wait ?? 0)) {
+						node.silentSince = undefined;
+						this.#current = (index + 1) % this.#nodes.length;
+					}
 					throw error;
 				}
+				node.silentSince = undefined;
 				if (r.method !== "GET" && !hadNoEffect(error)) {
 					outcome = error;
 				}
@@ -207,6 +219,8 @@ const timeoutError = new Error("timed out waiting for a response");
 /** A pool of connections to one node. */
 class NodeConnection {
 	readonly agent: http.Agent;
+	/** When the first request since the node's last response was sent, according to `performance.now`. */
+	silentSince: number | undefined;
 	readonly #options: http.RequestOptions;
 	readonly #request: typeof http.request;
 	readonly #prefix: string;
