@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+import time
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -18,12 +19,15 @@ from .batcher_gen import Batcher
 if TYPE_CHECKING:
     from .pool_gen import Pool, Response
 
+_MAX_SILENCE = 1.0  # seconds without a response before a cancelled request makes the client switch nodes
+
 
 @dataclass
 class CurrentNode:
     """The node to which all of a client's transports send their next request."""
 
     index: int = 0
+    silent_since: float | None = None  # when the first request since the last response was sent
 
 
 class Transport:
@@ -56,7 +60,7 @@ class Transport:
         retries, index = Retries(request, self._config), self._current.index
         while True:
             try:
-                response = _send_once(self._pools[index], request)
+                response = self._send_to(index, request)
                 return response if stream else response.read_all()
             except Error as exc:
                 if is_node_failure(exc):
@@ -65,6 +69,25 @@ class Transport:
                         self._current.index = index
                 delay = retries.delay_or_raise(exc)
             runtime.sleep(delay)
+
+    def _send_to(self, index: int, request: Request) -> Response:
+        """Sends a request once. If it is cancelled while the node is silent, later requests go to the next node."""
+        current = self._current
+        if current.silent_since is None:
+            current.silent_since = time.monotonic()
+        try:
+            response = _send_once(self._pools[index], request)
+        except Exception:
+            current.silent_since = None
+            raise
+        except BaseException:
+            # If the caller's deadlines are shorter than the timeout, no request to a frozen node times out.
+            since = current.silent_since
+            if current.index == index and since is not None and time.monotonic() - since > _MAX_SILENCE + request.wait:
+                current.index, current.silent_since = (index + 1) % len(self._pools), None
+            raise
+        current.silent_since = None
+        return response
 
 
 def _send_once(pool: Pool, request: Request) -> Response:
