@@ -173,6 +173,8 @@ class Agent:
         for option, seconds in ("start", worker_start_timeout), ("drain", worker_drain_timeout):
             if not seconds > 0:
                 raise ValueError(f"worker_{option}_timeout must be a positive number of seconds, not {seconds!r}")
+        if isinstance(queues, str):
+            raise ValueError(f"queues must be a list of names, not a string; use queues={queues.split(',')!r}")
         hello: dict[str, Any] = {
             "protocol": 1,
             "id": self.id,

@@ -87,6 +87,8 @@ class App:
         }
         self._clients = Clients(settings)
         self._agent_options = dict(agent_options or {})
+        if isinstance(queues := self._agent_options.get("queues"), str):
+            raise ValueError(f"queues must be a list of names, not a string; use {{'queues': {queues.split(',')!r}}}")
         self._agent_hooks: list[Callable[[Agent], object]] = []
         self._tasks: dict[str, Task[..., Any]] = {}
 
