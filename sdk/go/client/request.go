@@ -150,10 +150,13 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 	start := time.Now()
 	unreachable := 0
 	for try := 1; ; try++ {
-		at := c.currentAddrIndex.Load()
+		at, sentAt := c.currentAddrIndex.Load(), time.Now()
 		resp, err := c.sendOnce(ctx, c.nodeAddrs[at], r, body)
 		if err == nil {
 			return resp, nil
+		}
+		if ctx.Err() != nil && time.Since(sentAt) >= minSilenceBeforeFailover+r.longPollWait {
+			c.failOverFrom(at)
 		}
 		e, ok := errors.AsType[*Error](err)
 		if !ok || r.bodyConsumed != nil && r.bodyConsumed() {
@@ -181,14 +184,14 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 		if try >= tries || !canRetry(e, r.idempotent) {
 			if e.Code == CodeNoResponse {
 				// A frozen node still accepts connections, so later requests must start at the next node.
-				c.currentAddrIndex.CompareAndSwap(at, (at+1)%int64(len(c.nodeAddrs)))
+				c.failOverFrom(at)
 			}
 			if n := len(c.nodeAddrs); n > 1 && unreachable == n {
 				e.Detail = fmt.Sprintf("all nodes are unreachable (%s): %s", strings.Join(c.nodeAddrs, ", "), e.Detail)
 			}
 			return nil, cmp.Or(outcome, err)
 		}
-		c.currentAddrIndex.CompareAndSwap(at, (at+1)%int64(len(c.nodeAddrs)))
+		c.failOverFrom(at)
 		if len(c.nodeAddrs) > 1 && (e.Status == 0 || e.Code == job.ErrClosed.Code) {
 			continue
 		}
@@ -196,6 +199,17 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 			return nil, err
 		}
 	}
+}
+
+// minSilenceBeforeFailover applies to a request that the caller cancels. If the node has not
+// responded for this long, it may be frozen, so later requests go to the next node. Otherwise, a
+// caller whose deadline is shorter than the client's timeout would never leave a frozen node.
+const minSilenceBeforeFailover = time.Second
+
+// failOverFrom selects the node after the one at index, unless another request has already failed
+// over.
+func (c *Client) failOverFrom(index int64) {
+	c.currentAddrIndex.CompareAndSwap(index, (index+1)%int64(len(c.nodeAddrs)))
 }
 
 // validatePathName rejects a path that contains an invalid queue, schedule or agent name. A name

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"context"
 	"io"
 	"net"
 	"net/http"
@@ -23,14 +24,23 @@ func TestLaterRequestsUseNextNodeAfterTimeout(t *testing.T) {
 		io.WriteString(w, "{}")
 	}))
 	defer healthy.Close()
-	c, err := client.New(client.Config{Addrs: []string{"http://" + frozen.Addr().String(), healthy.URL}, Timeout: time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Signal(t.Context(), 1, "go", nil); err == nil {
-		t.Fatal("the request to the frozen node succeeded")
-	}
-	if _, err := c.Signal(t.Context(), 1, "go", nil); err != nil {
-		t.Fatalf("the request after the timeout failed: %v", err)
+	for name, limit := range map[string]struct{ client, caller time.Duration }{
+		"client timeout":  {time.Second, time.Minute},
+		"caller deadline": {time.Minute, 1500 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, err := client.New(client.Config{Addrs: []string{"http://" + frozen.Addr().String(), healthy.URL}, Timeout: limit.client})
+			if err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), limit.caller)
+			defer cancel()
+			if _, err := c.Signal(ctx, 1, "go", nil); err == nil {
+				t.Fatal("the request to the frozen node succeeded")
+			}
+			if _, err := c.Signal(t.Context(), 1, "go", nil); err != nil {
+				t.Fatalf("the request after the timeout failed: %v", err)
+			}
+		})
 	}
 }
