@@ -21,6 +21,7 @@ type reportProposer struct {
 
 	attempts               *attemptTable
 	store                  reportStore
+	restoreIndex           uint64 // log index of the last restore or recovery, or zero
 	log                    *slog.Logger
 	droppedLogLinesCounter prometheus.Counter
 }

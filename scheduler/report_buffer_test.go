@@ -40,3 +40,16 @@ func TestReportBufferRequestsMissingLogLines(t *testing.T) {
 		t.Errorf("accepted lines through %d with responses %+v, want line 1 and a resend request", att.acceptedLogSeq, fx.envelopes)
 	}
 }
+
+func TestStepOfAttemptThatOutlivesRestoreIsNotStored(t *testing.T) {
+	t.Parallel()
+	m := newTestMatcher()
+	tb, a := newAttemptTable(timerq.New(), m), addDefaultAgent(m, "a", 1)
+	att := tb.add(a, testJob(1, model.Spec{}))
+	buf := &reportProposer{maxBytes: 1500, attempts: tb, restoreIndex: uint64(att.fence) + 1}
+	var fx deferredEffects
+	buf.handleStep(a, &wire.Step{Job: att.jobID, Fence: att.fence, Name: "charge", Seq: 7, Result: job.JSON(`1`)}, &fx)
+	if len(fx.proposals) != 0 || len(fx.envelopes) != 1 || fx.envelopes[0].Messages[0].StepAck.Seq != 7 {
+		t.Errorf("got %d proposals and the responses %+v, want only an acknowledgment", len(fx.proposals), fx.envelopes)
+	}
+}

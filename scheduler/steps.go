@@ -16,6 +16,13 @@ func (buf *reportProposer) handleStep(a *agent, m *wire.Step, fx *deferredEffect
 	if att == nil || att.phase.finishingOrFinished() {
 		return
 	}
+	if m.Wait == nil && uint64(m.Fence) < buf.restoreIndex {
+		// The restore may have discarded steps that this attempt recorded earlier. Storing a later
+		// step would leave a gap: a replay would repeat the earlier step, and skip this one, which
+		// used the earlier step's first result. So let the attempt continue without storing the step.
+		fx.sendToAgent(a, wire.Message{StepAck: &wire.StepAck{Job: m.Job, Fence: m.Fence, Name: m.Name, Seq: m.Seq}})
+		return
+	}
 	c := &command.SaveStep{Job: m.Job, Fence: m.Fence, Name: m.Name, Result: m.Result}
 	c.Error, _ = failureFromWire(m.Error)
 	if m.Wait != nil {

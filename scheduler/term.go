@@ -181,6 +181,7 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 	t.setSettings(m.Settings())
 	t.holdDispatchAfterRestore(m.Settings())
 	t.attempts.foreignRestoreIndex = m.Settings().ForeignRestoreIndex
+	t.reportProposer.restoreIndex = m.Settings().RestoreIndex
 	if t.scheduler.cfg.DiskCritical != nil {
 		t.gates.installDiskGate()
 		t.pollDiskSpace(t.clock.now())
