@@ -24,9 +24,11 @@ const (
 
 // SQLSTATE codes.
 const (
-	undefinedTable        = "42P01"
-	undefinedColumn       = "42703"
-	insufficientPrivilege = "42501"
+	invalidByteSequence     = "22021"
+	untranslatableCharacter = "22P05"
+	undefinedTable          = "42P01"
+	undefinedColumn         = "42703"
+	insufficientPrivilege   = "42501"
 )
 
 //go:embed schema.sql
@@ -107,19 +109,56 @@ WITH claimed AS (
 SELECT id, message_id::text, left(job::text, $3) FROM claimed ORDER BY id`
 
 func (s *postgresSource) Fetch(ctx context.Context) ([]*message, error) {
+	batch, err := s.claim(ctx, maxMessageBytes+1)
+	if isEncodingError(err) {
+		batch, err = s.claimAndReadEach(ctx)
+	}
+	if len(batch) == 0 {
+		sleep(ctx, pollInterval)
+	}
+	return batch, s.withAdvice(err)
+}
+
+// claim claims a batch of rows and reads up to maxLength characters of each job.
+func (s *postgresSource) claim(ctx context.Context, maxLength int) ([]*message, error) {
 	// CollectRows returns the query's error.
-	rows, _ := s.conn.Query(ctx, fmt.Sprintf(claimRows, s.table), s.cfg.claimTimeout.Seconds(), s.cfg.batchSize, maxMessageBytes+1)
-	batch, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (*message, error) {
+	rows, _ := s.conn.Query(ctx, fmt.Sprintf(claimRows, s.table), s.cfg.claimTimeout.Seconds(), s.cfg.batchSize, maxLength)
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (*message, error) {
 		var id int64
 		m := &message{origin: "postgres"}
 		err := row.Scan(&id, &m.id, &m.body)
 		m.receipt = id
 		return m, err
 	})
-	if len(batch) == 0 {
-		sleep(ctx, pollInterval)
+}
+
+// claimAndReadEach reads each job with a separate query, so that a job that PostgreSQL cannot
+// convert to UTF-8 does not block the others. SQL_ASCII and WIN1252 databases can store such text.
+func (s *postgresSource) claimAndReadEach(ctx context.Context) ([]*message, error) {
+	claimed, err := s.claim(ctx, 0)
+	if err != nil {
+		return nil, err
 	}
-	return batch, s.withAdvice(err)
+	var batch []*message
+	query := "SELECT left(job::text, $3) FROM " + s.table + " WHERE id = $1 AND message_id = $2"
+	for _, m := range claimed {
+		err := s.conn.QueryRow(ctx, query, m.receipt, m.id, maxMessageBytes+1).Scan(&m.body)
+		switch {
+		case errors.Is(err, pgx.ErrNoRows):
+			continue // The row was deleted after the claim.
+		case isEncodingError(err):
+			m.reject(fmt.Sprintf("the job cannot be converted to UTF-8: %v; correct the text in the job column", err))
+		case err != nil:
+			return nil, err
+		}
+		batch = append(batch, m)
+	}
+	return batch, nil
+}
+
+func isEncodingError(err error) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && (e.Code == invalidByteSequence || e.Code == untranslatableCharacter)
 }
 
 // Settle leaves pending rows claimed until their lease expires. It compares message_id as well as

@@ -45,11 +45,12 @@ func TestOutboxSetupErrorsStateTheFix(t *testing.T) {
 	}
 }
 
-func TestOutboxStoresAReasonThatTheDatabaseEncodingCannotRepresent(t *testing.T) {
+// createDatabase creates a temporary database with the given encoding and returns its URL.
+func createDatabase(t *testing.T, encoding string) string {
 	ctx, server, database := context.Background(), requireEnv(t, "ORRERY_TEST_POSTGRES"), uniqueName()
 	conn, err := pgx.Connect(ctx, server)
 	check(t, err)
-	_, err = conn.Exec(ctx, "CREATE DATABASE "+database+" ENCODING 'LATIN1' LOCALE 'C' TEMPLATE template0")
+	_, err = conn.Exec(ctx, "CREATE DATABASE "+database+" ENCODING '"+encoding+"' LOCALE 'C' TEMPLATE template0")
 	check(t, err)
 	t.Cleanup(func() {
 		_, err := conn.Exec(ctx, "DROP DATABASE "+database+" WITH (FORCE)")
@@ -59,7 +60,36 @@ func TestOutboxStoresAReasonThatTheDatabaseEncodingCannotRepresent(t *testing.T)
 	address, err := url.Parse(server)
 	check(t, err)
 	address.Path = "/" + database
-	b, c := newPostgresAt(t, address.String()), startCluster(t, 1)
+	return address.String()
+}
+
+func TestOutboxSetsAsideARowThatCannotBeConvertedToUTF8(t *testing.T) {
+	for _, encoding := range []string{"SQL_ASCII", "WIN1252"} {
+		t.Run(encoding, func(t *testing.T) { testUnconvertibleRow(t, createDatabase(t, encoding)) })
+	}
+}
+
+func testUnconvertibleRow(t *testing.T, address string) {
+	ctx := context.Background()
+	b, c := newPostgresAt(t, address), startCluster(t, 1)
+	conn, err := pgx.Connect(ctx, address)
+	check(t, err)
+	defer conn.Close(ctx)
+	_, err = conn.Exec(ctx, "INSERT INTO "+b.name+` (job) VALUES (('{"type":"a","payload":"' || chr(129) || '"}')::json)`)
+	check(t, err)
+	b.publish(true, jobMessage("a"))
+	startRelay(t, os.Args[0], b, c.Addrs()[0])
+
+	waitFor(t, "an empty outbox", b.drained)
+	var reasons []string
+	check(t, conn.QueryRow(ctx, "SELECT array_agg(error) FROM "+b.name).Scan(&reasons))
+	if len(reasons) != 1 || !strings.Contains(reasons[0], "UTF-8") {
+		t.Errorf("the reasons are %q, want one that mentions UTF-8", reasons)
+	}
+}
+
+func TestOutboxStoresAReasonThatTheDatabaseEncodingCannotRepresent(t *testing.T) {
+	b, c := newPostgresAt(t, createDatabase(t, "LATIN1")), startCluster(t, 1)
 	invalid := `{"type":"a","\u4e2d":1}`
 	b.publish(true, invalid, jobMessage("a"))
 	startRelay(t, os.Args[0], b, c.Addrs()[0])
