@@ -151,6 +151,7 @@ describe("runHandler", () => {
 			[/signal name/, (job) => job.waitFor("a", "a b")],
 			[/invalid duration/, (job) => job.sleep("a", "3 days")],
 			[/cannot be recorded/, (job) => job.step("a", () => 1n)],
+			[/"a" is larger than the limit of 262144 bytes; store it elsewhere/, (job) => job.step("a", () => "x".repeat(300_000))],
 		];
 		for (const [message, mistake] of mistakes) {
 			const { error } = await runHandler((job) => mistake(job).catch(() => {}));

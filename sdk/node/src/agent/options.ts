@@ -152,7 +152,8 @@ export function resolveOptions(o: AgentOptions): Settings {
 
 function checkInteger(name: string, value: number | undefined, min: number, max = Infinity): void {
 	if (value !== undefined && (!Number.isInteger(value) || value < min || value > max)) {
-		throw new RangeError(`${name} is ${value}; it must be an integer ${max < Infinity ? `from ${min} to ${max}` : `of at least ${min}`}`);
+		const actual = typeof value === "string" ? `the string ${JSON.stringify(value)}` : value;
+		throw new RangeError(`${name} is ${actual}; it must be an integer ${max < Infinity ? `from ${min} to ${max}` : `of at least ${min}`}`);
 	}
 }
 

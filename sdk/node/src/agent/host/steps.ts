@@ -4,7 +4,7 @@ import { checkOptions } from "../../check-options.js";
 import { toMilliseconds } from "../../encode.js";
 import type { Duration } from "../../scalars.js";
 import { sleep } from "../../timers.js";
-import { toJSON } from "../convert.js";
+import { toJSON, TooLargeError } from "../convert.js";
 import { checkName } from "../options.js";
 import { describe, findCause, JobError, outcomeFromError, Snooze, StopError, toWireInteger, truncate, type Failure, type Outcome } from "../outcomes.js";
 import type { Dispatch, Step, StepAck, StepOutcome } from "../protocol.js";
@@ -212,6 +212,9 @@ export class Steps {
 		try {
 			return JSON.parse(toJSON(value, maxResultBytes) ?? "null");
 		} catch (error) {
+			if (error instanceof TooLargeError) {
+				this.#failJob(`the result of step "${name}" ${error.message}; store it elsewhere and return a reference`);
+			}
 			this.#failJob(`the result of step "${name}" cannot be recorded: ${describe(error)}`);
 		}
 	}
