@@ -14,6 +14,7 @@ from typing import Any
 import orrery
 import pydantic
 import pytest
+from orrery._agent import result
 from orrery.testing import run_handler
 
 
@@ -151,3 +152,19 @@ def test_invalid_duration_is_rejected(duration: Any) -> None:
         assert "timedelta" in str(run_handler(lambda job: job.wait_for("a", "b", duration)).error)
         with pytest.raises(ValueError, match="drain_timeout"):
             orrery.Agent(drain_timeout=duration)
+
+
+def test_failure_with_a_numeric_kind_stays_permanent() -> None:
+    kind: Any = 404
+    outcome = result.build_outcome(None, orrery.Failure("gone", kind=kind, permanent=True), None, "")
+    assert outcome is not None
+    assert outcome.fields["error"] == {"kind": "404", "message": "gone", "permanent": True}
+
+
+@pytest.mark.parametrize("size", [500_000, 2_000_000])
+def test_large_step_result_reports_the_step_limit(size: int) -> None:
+    def handler(job: orrery.BlockingJob) -> None:
+        job.step("fetch", lambda: "x" * size)
+
+    with pytest.raises(orrery.Failure, match="262144.*store it elsewhere"):
+        _ = run_handler(handler, None).result

@@ -173,7 +173,9 @@ def _encode_error(error: BaseException) -> dict[str, Any]:
     if isinstance(error, Snooze):
         return {"kind": "snoozed", "message": message}
     if isinstance(error, Failure):
-        details: dict[str, Any] = {"kind": _text.truncate(error.kind.strip(), _MAX_KIND) or "error", "message": message}
+        # An untyped caller may pass a status code or None, which must not discard `permanent`.
+        kind = error.kind if isinstance(error.kind, str) else describe.safe_repr(error.kind) if error.kind else ""
+        details: dict[str, Any] = {"kind": _text.truncate(kind.strip(), _MAX_KIND) or "error", "message": message}
         if error.permanent:
             details["permanent"] = True
         for name, number in ("exit_code", error.exit_code), ("http_status", error.http_status):

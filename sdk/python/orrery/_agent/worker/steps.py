@@ -116,6 +116,11 @@ class Steps:
         try:
             encoded = result.encode_result(value)
         except Failure as exc:
+            if exc.kind == "result_too_large":  # its message has the higher limit of a job's result
+                raise self._fail(
+                    f"the result of step {name!r} is larger than the limit of {_MAX_RESULT_BYTES} bytes; "
+                    "store it elsewhere and return a reference"
+                ) from None
             hint = _CONVERSION_HINT if isinstance(exc.__cause__, TypeError) else ""
             raise self._fail(f"step {name!r}: {exc}{hint}") from exc
         if len(encoded) > _MAX_RESULT_BYTES:
