@@ -80,7 +80,13 @@ func (buf *reportProposer) storedWaitAck(m *wire.Step) (ack *wire.StepAck, mayEn
 		return nil, false
 	}
 	now := wallNow()
-	if ack.Pending = true; w.Until != 0 {
+	ack.Pending = true
+	if uint64(m.Fence) < buf.restoreIndex && model.SignalForWait(row.Steps, w, now) >= 0 {
+		// An attempt that started before a restore receives no signals, so this wait cannot end until
+		// the job is suspended. Omit the deadline, because agents do not suspend a wait that ends soon.
+		return ack, w.Signal != m.Wait.Signal
+	}
+	if w.Until != 0 {
 		ack.RemainingMillis = max(1, int64(w.Until.Sub(now)))
 	}
 	return ack, w.Signal != m.Wait.Signal || model.IsWaitOver(row.Steps, w, now)

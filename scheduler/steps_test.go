@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -40,4 +41,29 @@ func TestPollingAWaitWritesNothing(t *testing.T) {
 			t.Errorf("got %d proposals and steps %+v; want one proposal to start the wait and one to end it", proposed, steps)
 		}
 	})
+}
+
+// singleJobStore is a reportStore that contains one job.
+type singleJobStore struct {
+	reportStore
+	row *model.Job
+}
+
+func (s singleJobStore) Job(context.Context, job.ID) (*model.Job, error) { return s.row, nil }
+
+// Agents do not suspend a job whose wait is about to end, so a deadline would make them poll forever.
+func TestWaitWhoseSignalIsWithheldAfterRestoreHasNoDeadline(t *testing.T) {
+	t.Parallel()
+	row := &model.Job{State: job.Running, Steps: &job.Steps{
+		Waits:   []job.StepWait{{Step: "w", Signal: "go", Until: 2}},
+		Signals: []job.Signal{{Name: "go", At: 1}},
+	}}
+	buf := &reportProposer{store: singleJobStore{row: row}, restoreIndex: 10}
+	ack, mayEnd := buf.storedWaitAck(&wire.Step{Fence: 9, Name: "w", Wait: &wire.StepWait{Signal: "go"}})
+	if !ack.Pending || ack.RemainingMillis != 0 || mayEnd {
+		t.Errorf("got %+v and mayEnd %t, want a pending wait that has no deadline and needs no proposal", ack, mayEnd)
+	}
+	if _, mayEnd := buf.storedWaitAck(&wire.Step{Fence: 11, Name: "w", Wait: &wire.StepWait{Signal: "go"}}); !mayEnd {
+		t.Error("the wait cannot end in an attempt that started after the restore")
+	}
 }
