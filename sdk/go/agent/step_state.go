@@ -182,15 +182,15 @@ func (s *stepState) waitForFuncs() {
 	s.runningFuncs.Wait()
 }
 
-// markWaiting records that the cluster has stored a pending wait. Only the first call for a name has
-// an effect.
+// markWaiting records that the cluster has stored a pending wait. A later call for the same name has
+// an effect only if it removes the deadline, as the cluster does after a restore to suspend the job.
 func (s *stepState) markWaiting(ctx context.Context, name string, wakeAt time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.pendingWaits == nil {
 		s.pendingWaits = make(map[string]pendingWait)
 	}
-	if _, ok := s.pendingWaits[name]; !ok {
+	if known, ok := s.pendingWaits[name]; !ok || wakeAt.IsZero() && !known.wakeAt.IsZero() {
 		s.pendingWaits[name] = pendingWait{wakeAt, ctx.Err}
 		s.restartGracePeriod()
 	}

@@ -103,7 +103,8 @@ class StepTracker:
             await self._exchange(name, step, {"wait": wait})
             if step.outcome is not None:
                 return step.outcome
-            if step.wake_at is None:
+            # After a restore, the cluster can remove the deadline so that the job is suspended.
+            if step.wake_at is None or (math.isinf(step.remaining) and not math.isinf(step.wake_at)):
                 step.wake_at = clock.now() + step.remaining
                 self._restart_grace_period()
             await asyncio.sleep(min(step.remaining, _POLL_INTERVAL))

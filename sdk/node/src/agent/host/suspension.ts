@@ -43,7 +43,9 @@ export class SuspensionTimer {
 	 * to detect concurrent branches, so call it from the async function that the handler awaits.
 	 */
 	markWaiting(name: string, remaining: number, cancel: AbortSignal | undefined): void {
-		if (!this.#waits.has(name)) {
+		const known = this.#waits.get(name);
+		// After a restore, the cluster can remove the deadline so that the job is suspended.
+		if (!known || (remaining === Infinity && known.wakeAt !== Infinity)) {
 			this.concurrent ||= !isAwaitedByHandler();
 			this.#waits.set(name, { wakeAt: performance.now() + remaining, cancel });
 			this.#restart();
