@@ -128,3 +128,8 @@ it("appends an error's causes to its stack, even if they form a cycle", () => {
 	cycle.cause = cycle;
 	assert.equal(stackOf(cycle), cycle.stack);
 });
+
+it("keeps a JobError with a numeric kind permanent", () => {
+	const outcome = outcomeFromError(new JobError("gone", { kind: 404 as never, permanent: true }), undefined);
+	assert.deepEqual(outcome?.error, { kind: "404", message: "gone", permanent: true });
+});

@@ -257,7 +257,7 @@ function stackWithCauses(error: unknown): string {
 function toWireFailure(error: unknown): Failure {
 	const details = findCause(error, JobError);
 	const failure: Failure = {
-		kind: truncate(details?.kind.trim() || "error", maxErrorKindBytes),
+		kind: truncate(toText(details?.kind ?? "").trim() || "error", maxErrorKindBytes),
 		message: describe(error),
 	};
 	const stack = details ? "" : stackWithCauses(error);
