@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/httpapi/dashboard"
-	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/auth"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
 )
 
 // registerDashboard registers the dashboard's page, assets and session routes. These routes are

@@ -5,9 +5,9 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/docs"
-	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/docsite"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
 )
 
 // registerDocs registers the documentation pages under /docs/. The pages need no token and are

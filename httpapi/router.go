@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/textutil"

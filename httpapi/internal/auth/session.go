@@ -7,8 +7,8 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
 )
 
 // SessionHandler serves the dashboard's sign-in and sign-out requests.

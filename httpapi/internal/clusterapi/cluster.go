@@ -16,9 +16,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
 )
 
 // Handler serves /v1/cluster.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/memory"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/httpapi/internal/access"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/httpapi/internal/access"
+	"github.com/orrery-io/orrery/internal/access"
 )
 
 // Route describes one endpoint. The router, the check for unknown parameters and the OpenAPI document
