@@ -38,6 +38,7 @@ type entryApplier struct {
 	schedulesReadyToFire []model.Key // schedules that can fire a queued tick now that their jobs have finished
 
 	deferredReadErr    error // a row could not be read, so the node must stop
+	accessChanged      bool  // the entry changed an identity or revoked a token
 	verifyRequested    bool  // the entry contains a VerifyState command
 	eventOnlySpecBytes int   // size of the job specs that this entry replaced but that its events still reference
 }

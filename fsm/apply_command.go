@@ -86,6 +86,10 @@ var commandHandlers = [...]commandHandler{
 	command.KindAppendUpload:         handlerWithoutResult((*entryApplier).appendUpload),
 	command.KindDeleteArtifact:       handlerWithoutResult((*entryApplier).deleteArtifact),
 	command.KindExpireArtifact:       handlerWithoutResult((*entryApplier).expireArtifact),
+	command.KindSetIdentity:          handlerWithResult((*entryApplier).setIdentity),
+	command.KindDeleteIdentity:       handlerWithoutResult((*entryApplier).deleteIdentity),
+	command.KindCreateToken:          handlerWithoutResult((*entryApplier).createToken),
+	command.KindRevokeToken:          handlerWithoutResult((*entryApplier).revokeToken),
 }
 
 // handlerWithResult adapts a function that fills in the result to a commandHandler.

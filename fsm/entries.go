@@ -59,6 +59,9 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	decoded.Release()
 	m.feed.Publish(events, a.feedTrimmedIndex, m.flusher.flushedIndex.Load())
 	m.appliedSignal.Broadcast()
+	if a.accessChanged {
+		m.accessSignal.Broadcast()
+	}
 	clear(a.events.events)
 	m.eventBuf = a.events.events[:0]
 	m.metrics.appliedEntries.Inc()

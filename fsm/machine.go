@@ -47,6 +47,7 @@ type Machine struct {
 	stateLoadCount atomic.Uint64
 	digests        digestHistory
 	appliedSignal  notify.Broadcaster // signaled when appliedIndex advances
+	accessSignal   notify.Broadcaster // see AccessChanged
 
 	eventBuf []model.Event // reused by Apply for each entry
 
@@ -149,6 +150,7 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 	id := s.clusterID // use a copy, because Apply may later modify s.clusterID
 	m.clusterID.Store(&id)
 	m.stateLoadCount.Add(1)
+	m.accessSignal.Broadcast()
 	m.feed.Reset(s.appliedIndex, s.feedTrimmedIndex, feedBytes)
 	m.flusher.flushDone.Broadcast()
 	return nil

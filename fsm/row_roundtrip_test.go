@@ -45,6 +45,8 @@ func (ha *harness) checkRowsRoundTrip() {
 	checkDirtyRowsRoundTrip(ha.t, "artifacts", s.Artifacts)
 	checkDirtyRowsRoundTrip(ha.t, "artifactChunks", s.ArtifactChunks)
 	checkDirtyRowsRoundTrip(ha.t, "artifactUsage", s.ArtifactUsage)
+	checkDirtyRowsRoundTrip(ha.t, "identities", s.Identities)
+	checkDirtyRowsRoundTrip(ha.t, "tokens", s.Tokens)
 }
 
 func checkDirtyRowsRoundTrip[K comparable, V any](t testing.TB, name string, table *rowcache.Table[K, V]) {

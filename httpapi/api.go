@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
 	"github.com/orrery-io/orrery/httpapi/internal/auth"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/batchapi"
 	"github.com/orrery-io/orrery/httpapi/internal/callapi"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/limitapi"
@@ -22,6 +23,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/outputapi"
 	"github.com/orrery-io/orrery/httpapi/internal/queueapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/runapi"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
 	"github.com/orrery-io/orrery/internal/token"
@@ -127,6 +129,8 @@ type API struct {
 	nodeHandler  *nodeapi.Handler
 	agentHandler *agentapi.Handler
 	callHandler  *callapi.Handler
+	runHandler   *runapi.Handler
+	batchHandler *batchapi.Handler
 }
 
 // New returns an API. It starts no goroutines. Call Close to end open streams.
@@ -136,7 +140,7 @@ func New(cfg Config) *API {
 		restServer:    rest.NewServer(cfg.MemoryBudget, cfg.Log),
 		backend:       backend.New(cfg.Machine, cfg.Node, cfg.Log),
 		machine:       cfg.Machine,
-		authenticator: auth.New(cfg.Tokens, cfg.AllowedHosts),
+		authenticator: auth.New(cfg.Tokens, cfg.Machine, cfg.AllowedHosts),
 		log:           cfg.Log,
 		mux:           http.NewServeMux(),
 	}
@@ -185,6 +189,7 @@ func (cfg *Config) setDefaults() {
 func (a *API) Close() {
 	a.restServer.Close()
 	a.backend.Close()
+	a.authenticator.Close()
 }
 
 // MatchingAgentIDs implements the method of workflow.Env for a namespace.

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/callapi"
 	"github.com/orrery-io/orrery/httpapi/internal/clusterapi"
 	"github.com/orrery-io/orrery/httpapi/internal/eventapi"
+	"github.com/orrery-io/orrery/httpapi/internal/identityapi"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/limitapi"
 	"github.com/orrery-io/orrery/httpapi/internal/namespaceapi"
@@ -70,6 +71,9 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 		ServeDocs: a.registerDocs(),
 	}
 
+	identities := &identityapi.Handler{Backend: b, Machine: m}
+	a.runHandler, a.batchHandler = runs, batches
+
 	// These two resources combine the routes of several handlers.
 	jobResource := jobs.Resource()
 	jobResource.Routes = slices.Concat(submissions.Routes(), jobResource.Routes, output.Routes())
@@ -82,6 +86,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 		schedules.Resource(), operations.DeadLetterResource(), operations.Resource(),
 		a.agentHandler.Resource(), a.agentHandler.TwinResource(), a.callHandler.Resource(), events.Resource(),
 		artifactapi.New(b, m).Resource(),
+		identities.Resource(),
 		namespaces.Resource(), settings.Resource(), cluster.Resource(), a.nodeHandler.Resource(),
 	}
 }

@@ -20,9 +20,8 @@ func namespaceParams() []rest.Param {
 	}
 }
 
-// resolveNamespace returns the namespace of a request, or "" for the default one. It fails if the
-// namespace does not exist.
-func (a *API) resolveNamespace(ctx context.Context, r *http.Request, q *rest.Query) (string, error) {
+// requestNamespace returns the namespace that a request names, or "" for the default one.
+func requestNamespace(r *http.Request, q *rest.Query) (string, error) {
 	name, given := q.String("namespace")
 	for _, header := range r.Header.Values(job.NamespaceHeader) {
 		if given && header != name {
@@ -36,17 +35,22 @@ func (a *API) resolveNamespace(ctx context.Context, r *http.Request, q *rest.Que
 	if problem := model.ValidateNamespace(name); problem != "" {
 		return "", rest.BadRequest("invalid_name", "%q is not a valid namespace name: it %s", textutil.Excerpt(name), problem)
 	}
-	if a.machine.HasNamespace(name) {
-		return name, nil
+	return name, nil
+}
+
+// checkNamespaceExists returns an error if there is no namespace with the given name.
+func (a *API) checkNamespaceExists(ctx context.Context, name string) error {
+	if name == "" || a.machine.HasNamespace(name) {
+		return nil
 	}
 	// The namespace may have just been created through another node, so catch up and check again.
 	if err := a.backend.CatchUpWithLeader(ctx); err != nil {
-		return "", err
+		return err
 	}
 	if !a.machine.HasNamespace(name) {
-		return "", fsm.ErrNoNamespace(name)
+		return fsm.ErrNoNamespace(name)
 	}
-	return name, nil
+	return nil
 }
 
 // addNamespaceParams sets Route.Namespaced on the routes of r that operate within a namespace. For

@@ -33,7 +33,7 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		}
 	}()
 	response.Header().Set("X-Content-Type-Options", "nosniff")
-	if !a.authenticator.IsAuthenticated(r) {
+	if a.identify(response, r); response.AuthError != nil {
 		a.serveAnonymous(response, r, a.mux)
 		return
 	}
@@ -84,18 +84,18 @@ func (a *API) serveHTTP2WithinBudget(response *rest.Response, r *http.Request) {
 }
 
 // registerRoutes adds routes to the mux. It wraps each handler in these steps:
-//   - Authorize the request, and check that the route is available on this node.
+//   - Authenticate the request, and check that the route is available on this node.
 //   - Parse the query, and reject an Idempotency-Key header that the route would ignore.
-//   - If the route is namespaced, resolve the namespace.
+//   - Resolve the namespace, if the route has one, and check the route's permission.
 //   - If the route returns a list, reserve memory for the response.
 func (a *API) registerRoutes(routes []rest.Route) {
 	for i := range routes {
 		rt := &routes[i]
 		names := rt.QueryParamNames()
-		reserves := rt.ReservesListMemory()
+		reserves, checkTarget := rt.ReservesListMemory(), a.targetCheckFor(rt)
 		a.mux.HandleFunc(rt.MuxPattern(), func(rw http.ResponseWriter, r *http.Request) {
 			response := unwrapResponseWriter(rw)
-			if err := a.authenticator.Authorize(response, r, rt.Permission); err != nil {
+			if err := a.authenticate(response, r, rt); err != nil {
 				response.WriteError(r, err)
 				return
 			}
@@ -110,9 +110,8 @@ func (a *API) registerRoutes(routes []rest.Route) {
 			if err == nil {
 				err = rt.CheckIdempotencyKey(r)
 			}
-			if err == nil && rt.Namespaced {
-				response.Namespace, err = a.resolveNamespace(r.Context(), r, q)
-				q.Namespace = response.Namespace
+			if err == nil {
+				err = a.authorize(response, r, q, rt, checkTarget)
 			}
 			if err == nil && reserves {
 				err = response.WaitForResponseMemory(r.Context(), rest.ListMemoryBytes)
@@ -132,7 +131,7 @@ func (a *API) registerRoutes(routes []rest.Route) {
 func (a *API) unmatchedRouteError(response *rest.Response, r *http.Request) error {
 	// Authorize first so that the error does not reveal which routes exist to an unauthorized
 	// client.
-	if err := a.authenticator.Authorize(response, r, access.View); err != nil {
+	if err := a.authenticator.Authorize(response, r, access.Authenticated); err != nil {
 		return err
 	}
 	var allow []string
@@ -181,10 +180,10 @@ func unwrapResponseWriter(rw http.ResponseWriter) *rest.Response {
 // tokenNameAttr returns the log attribute with the name of the request's token. The token itself is never
 // logged.
 func tokenNameAttr(principal access.Principal) slog.Attr {
-	if principal.Kind != access.TokenHolder {
+	if principal.Name == "" {
 		return slog.Attr{}
 	}
-	return obs.TokenName(principal.TokenName)
+	return obs.TokenName(principal.Name)
 }
 
 func statusAttr(s int) slog.Attr { return slog.Int("status", s) }

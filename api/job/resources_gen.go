@@ -247,6 +247,54 @@ func (e Event) EndsJob() bool {
 	}
 }
 
+// Identity is a person or program that holds roles. It authenticates with tokens.
+type Identity struct {
+	// Name is unique in the cluster. See package access for the reserved prefixes.
+	Name        string `json:"name"`
+	Description string `json:"description,omitempty"`
+	// Roles lists the identity's own roles.
+	Roles []RoleBinding `json:"roles,omitempty"`
+	// Groups lists the groups that the identity provider reported at the last single sign-on. For
+	// each group G, the identity also holds the roles of the identity "group:G".
+	Groups []string `json:"groups,omitempty"`
+	// Rev is the log index of the latest change.
+	Rev       uint64 `json:"revision"`
+	CreatedAt Time   `json:"created_at"`
+	CreatedBy string `json:"created_by,omitempty"`
+}
+
+// RoleBinding grants a role in a namespace, optionally only for some queues, job types or workflows.
+type RoleBinding struct {
+	// Role is admin, operator, submitter, approver, viewer, agent or metrics.
+	Role string `json:"role"`
+	// Namespace is the name of a namespace, or "*" for all namespaces and the cluster itself.
+	Namespace string `json:"namespace"`
+	// Queues and Types narrow the role to the jobs that match both lists. If one of the two lists is
+	// empty, only the other applies.
+	Queues []string `json:"queues,omitempty"`
+	Types  []string `json:"types,omitempty"`
+	// Workflows narrows the role to these workflows and their runs.
+	Workflows []string `json:"workflows,omitempty"`
+}
+
+// Token describes a credential of an identity. The cluster stores only a hash of the token itself.
+type Token struct {
+	// ID is the start of Hash in hexadecimal. It is not secret.
+	ID string `json:"id"`
+	// Kind is the token's purpose. It also appears in the token's prefix, as in "orr_api_".
+	Kind string `json:"kind"`
+	// Identity is the name of the identity that the token authenticates.
+	Identity    string `json:"identity"`
+	Description string `json:"description,omitempty"`
+	CreatedAt   Time   `json:"created_at"`
+	CreatedBy   string `json:"created_by,omitempty"`
+	// ExpiresAt is when the token stops working. Zero means never.
+	ExpiresAt Time `json:"expires_at,omitempty,omitzero"`
+}
+
+// ExpiredAt reports whether the token has expired at the given time.
+func (t *Token) ExpiredAt(now Time) bool { return t.ExpiresAt != 0 && t.ExpiresAt <= now }
+
 // Spec is a validated submission with its defaults filled in.
 type Spec struct {
 	Type  string `json:"type"`
@@ -296,6 +344,9 @@ type Spec struct {
 	DependsOn *DependsOn `json:"depends_on,omitempty"`
 	// Batch is the ID of the batch that the job belongs to, or zero.
 	Batch ID `json:"batch,omitempty"`
+	// CreatedBy is the identity that is responsible for the job: its submitter, or the identity that
+	// its schedule or workflow runs as. It is "" on a node without tokens.
+	CreatedBy string `json:"created_by,omitempty"`
 }
 
 // Job is a unit of work, with its state and its attempts. The embedded Spec is nil only in the zero

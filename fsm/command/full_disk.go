@@ -38,13 +38,14 @@ func AllowedOnFullDisk(c Command, from Origin) bool {
 // later. Such a command does one of the following:
 //   - It changes the cluster settings or a retention policy.
 //   - It starts a bulk deletion.
+//   - It changes an identity or creates a token, which an operator may need in order to delete data.
 //   - It replaces a workflow with a version that has no triggers.
 //
 // These commands are allowed while the disk is full. A client could send any number of them, so the
 // leader limits their total size.
 func MayFreeDiskSpace(c Command) bool {
 	switch c := c.(type) {
-	case *SetSettings, *SetRetention:
+	case *SetSettings, *SetRetention, *SetIdentity, *CreateToken:
 		return true
 	case *SetJobType:
 		return c.Spec.Retention != nil

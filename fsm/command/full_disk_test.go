@@ -16,7 +16,7 @@ func TestFullDiskAllowList(t *testing.T) {
 		KindDeleteQueue, KindDeleteNamespace, KindDeleteBatches, KindDeleteJobType, KindSetRetention, KindStopOperation,
 		KindPruneOperations, KindDeleteLimit, KindPruneRateLimiters, KindDeleteTwin, KindDeleteWorkflow, KindDeleteRuns,
 		KindPruneStickyKeys, KindFinishAttempt, KindCancel, KindCancelBatch, KindAdvanceRun,
-		KindDeleteArtifact, KindExpireArtifact,
+		KindDeleteArtifact, KindExpireArtifact, KindSetIdentity, KindDeleteIdentity, KindCreateToken, KindRevokeToken,
 	}
 	for _, k := range Kinds() {
 		if got := AllowedOnFullDisk(New(k), Origin{}); got != slices.Contains(allowed, k) {

@@ -86,6 +86,10 @@ const (
 	KindAppendUpload
 	KindDeleteArtifact
 	KindExpireArtifact
+	KindSetIdentity
+	KindDeleteIdentity
+	KindCreateToken
+	KindRevokeToken
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -187,6 +191,10 @@ var kindTable = [kindEnd]kindInfo{
 	KindAppendUpload:         {"append_upload", newCommand[AppendUpload], createsNoRows, schema.VersionArtifacts, allowNever},
 	KindDeleteArtifact:       {"delete_artifact", newCommand[DeleteArtifact], createsNoRows, schema.VersionArtifacts, allowAlways},
 	KindExpireArtifact:       {"expire_artifact", newCommand[ExpireArtifact], createsNoRows, schema.VersionArtifacts, allowAlways},
+	KindSetIdentity:          {"set_identity", newCommand[SetIdentity], createsNoRows, schema.VersionAccess, allowCleanupConfig},
+	KindDeleteIdentity:       {"delete_identity", newCommand[DeleteIdentity], createsNoRows, schema.VersionAccess, allowAlways},
+	KindCreateToken:          {"create_token", newCommand[CreateToken], createsNoRows, schema.VersionAccess, allowCleanupConfig},
+	KindRevokeToken:          {"revoke_token", newCommand[RevokeToken], createsNoRows, schema.VersionAccess, allowAlways},
 }
 
 func newCommand[T any, P interface {

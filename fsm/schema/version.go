@@ -29,4 +29,6 @@ const (
 	VersionCustomEvents = 13 // custom events in the feed
 
 	VersionArtifacts = 15 // artifacts and their uploads
+
+	VersionAccess = 16 // identities, tokens, secrets and the audit log
 )

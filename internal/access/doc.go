@@ -1,10 +1,15 @@
-// Package access decides which requests a client may make.
+// Package access defines roles and decides what an identity may do. It does no I/O and denies by
+// default.
 //
-// Every client is a [Principal], and every API route requires one [Permission]. Before a request is
-// served or forwarded, [Principal.HasPermission] checks that the client has the route's permission.
-// The check depends only on its arguments. It denies access by default, so nobody can use a route
-// that declares no permission.
+// An identity holds role bindings (model.RoleBinding). A binding grants the permissions of one role
+// in one namespace, and may be narrowed to queues, job types and workflows. A [Principal] is an
+// identity together with its current bindings.
 //
-// There are no roles yet. A valid token grants every permission. On a node that has no tokens,
-// every local client has every permission.
+// The router checks each route's [Permission]. Job admission then checks the final job with
+// [Principal.CheckJob], whichever route, schedule or workflow it came from.
+//
+//   - permission.go: permissions and roles
+//   - principal.go: the checks
+//   - binding.go: matching and validating role bindings
+//   - names.go: identity names and their reserved prefixes
 package access

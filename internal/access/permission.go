@@ -1,45 +1,85 @@
 package access
 
-import "strconv"
+import (
+	"slices"
+	"strconv"
+)
 
-// Permission is the right to use a group of routes. The zero Permission is never granted to any
-// principal.
+// Permission is the right to perform a group of actions. The zero Permission is never granted.
 type Permission uint8
 
 const (
 	// Public is granted to everyone, including anonymous clients. It covers health checks and
 	// documentation.
 	Public Permission = iota + 1
-	// View allows reading jobs (including payloads and logs), schedules, agents, events and
-	// metrics.
+	// Authenticated is granted to every client with a valid token. A route that requires it returns
+	// nothing sensitive, or filters its response by the client's other permissions.
+	Authenticated
+	// View allows reading jobs (including payloads and logs), runs, definitions, agents and events.
 	View
-	// Submit allows submitting jobs and acting on single jobs, for example to cancel, retry or
-	// promote them.
+	// Submit allows submitting jobs and starting runs, and acting on those that you created.
 	Submit
-	// Operate allows changes that affect many jobs, such as managing queues, schedules and the
-	// dead-letter queue.
+	// Approve allows voting on the approval steps of runs.
+	Approve
+	// Operate allows acting on anyone's jobs and runs, and managing definitions and agents.
 	Operate
-	// Admin allows managing the cluster's settings, members and backups.
+	// Admin allows managing a namespace's credentials. For all namespaces, it also allows managing
+	// identities, settings, members and backups.
 	Admin
 	// ConnectAgent allows connecting as an agent.
 	ConnectAgent
+	// Metrics allows reading Prometheus metrics.
+	Metrics
+	// Download allows reading an artifact whose digest you know.
+	Download
+	// Upload allows storing artifacts.
+	Upload
 )
+
+var permissionNames = [...]string{
+	Public: "public", Authenticated: "authenticated", View: "view", Submit: "submit", Approve: "approve", Operate: "operate",
+	Admin: "admin", ConnectAgent: "connect", Metrics: "metrics", Download: "download", Upload: "upload",
+}
 
 // String returns the name of the permission.
 func (p Permission) String() string {
-	switch p {
-	case Public:
-		return "public"
-	case View:
-		return "view"
-	case Submit:
-		return "submit"
-	case Operate:
-		return "operate"
-	case Admin:
-		return "admin"
-	case ConnectAgent:
-		return "connect"
+	if p == 0 || int(p) >= len(permissionNames) {
+		return "permission " + strconv.Itoa(int(p))
 	}
-	return "permission " + strconv.Itoa(int(p))
+	return permissionNames[p]
 }
+
+// Permissions returns the permissions that roles can grant.
+func Permissions() []Permission {
+	return []Permission{View, Submit, Approve, Operate, Admin, ConnectAgent, Metrics, Download, Upload}
+}
+
+// The names of the roles.
+const (
+	RoleAdmin     = "admin"
+	RoleOperator  = "operator"
+	RoleSubmitter = "submitter"
+	RoleApprover  = "approver"
+	RoleViewer    = "viewer"
+	RoleAgent     = "agent"
+	RoleMetrics   = "metrics"
+)
+
+// Roles returns the names of all roles.
+func Roles() []string {
+	return []string{RoleAdmin, RoleOperator, RoleSubmitter, RoleApprover, RoleViewer, RoleAgent, RoleMetrics}
+}
+
+// rolePermissions lists the permissions of each role. The state machine depends on this table, so a
+// change needs a new cluster version.
+var rolePermissions = map[string][]Permission{
+	RoleAdmin:     Permissions(),
+	RoleOperator:  {View, Submit, Operate, Metrics, Download, Upload},
+	RoleSubmitter: {View, Submit, Download, Upload},
+	RoleApprover:  {View, Approve, Download},
+	RoleViewer:    {View, Download},
+	RoleAgent:     {ConnectAgent, Download, Upload},
+	RoleMetrics:   {Metrics},
+}
+
+func roleGrants(role string, p Permission) bool { return slices.Contains(rolePermissions[role], p) }

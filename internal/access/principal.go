@@ -1,35 +1,152 @@
 package access
 
-// PrincipalKind specifies how a principal was authenticated.
-type PrincipalKind uint8
+import (
+	"cmp"
+	"slices"
 
-const (
-	// Anonymous is a client without valid credentials.
-	Anonymous PrincipalKind = iota
-	// LocalWithoutToken is a client of a node that has no tokens. Such a node accepts only clients
-	// on the same machine.
-	LocalWithoutToken
-	// TokenHolder is a client that presented a valid token.
-	TokenHolder
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
-// Principal identifies the client that sent a request. The zero Principal is anonymous.
-type Principal struct {
-	Kind PrincipalKind
-	// TokenName is the name of the client's token, or "" if the client has none. Each command that
-	// the client proposes records this name as its actor.
-	TokenName string
+// CodeDenied is the code of the error that every failed check returns.
+const CodeDenied = "permission_denied"
+
+// IdentityStore looks up stored identities. *fsm.Machine implements it.
+type IdentityStore interface {
+	// Identity returns nil if there is no identity with the given name.
+	Identity(name string) *model.Identity
 }
 
-// HasPermission reports whether the principal has a permission.
-func (p Principal) HasPermission(required Permission) bool {
-	if required == 0 {
-		return false
+// Principal is an identity with the role bindings that it had when it was resolved. The zero
+// Principal is anonymous, and has only the Public permission.
+type Principal struct {
+	// Name is the identity's name, which is recorded with everything that the principal creates or
+	// changes. It is "" for anonymous clients, and for the clients of a node without tokens.
+	Name string
+	// Bindings includes the bindings of the identity's groups. Do not modify it.
+	Bindings []model.RoleBinding
+}
+
+var everyPermission = []model.RoleBinding{{Role: RoleAdmin, Namespace: AllNamespaces}}
+
+// Local returns the principal of the clients of a node without tokens. It has every permission.
+func Local() Principal { return Principal{Bindings: everyPermission} }
+
+// Resolve returns the principal for an authenticated or recorded identity name. A deleted identity
+// has no roles. The empty name and names that start with FilePrefix have every permission.
+func Resolve(store IdentityStore, name string) Principal {
+	p := Principal{Name: name}
+	if isUnrestricted(name) {
+		p.Bindings = everyPermission
+	} else if identity := store.Identity(name); identity != nil {
+		p.Bindings = identity.Roles
+		for _, group := range identity.Groups {
+			if g := store.Identity(GroupPrefix + group); g != nil {
+				p.Bindings = slices.Concat(p.Bindings, g.Roles)
+			}
+		}
 	}
-	switch p.Kind {
-	case LocalWithoutToken, TokenHolder:
-		return true
-	case Anonymous:
+	return p
+}
+
+// IsAnonymous reports whether the principal has not authenticated.
+func (p Principal) IsAnonymous() bool { return p.Name == "" && len(p.Bindings) == 0 }
+
+// HasStoredIdentity reports whether the principal's roles come from an identity that is stored in
+// the cluster.
+func (p Principal) HasStoredIdentity() bool { return !isUnrestricted(p.Name) }
+
+// anyBinding reports whether a binding that grants the permission satisfies the condition.
+func (p Principal) anyBinding(required Permission, condition func(*model.RoleBinding) bool) bool {
+	for i := range p.Bindings {
+		if b := &p.Bindings[i]; roleGrants(b.Role, required) && condition(b) {
+			return true
+		}
 	}
-	return required == Public
+	return false
+}
+
+// Can reports whether the principal has a permission for all of the target.
+func (p Principal) Can(required Permission, t Target) bool {
+	return required == Public || required == Authenticated && !p.IsAnonymous() ||
+		p.anyBinding(required, func(b *model.RoleBinding) bool { return covers(b, t) })
+}
+
+// CanInPartOf reports whether the principal has a permission for at least some of a namespace's
+// queues, job types or workflows.
+func (p Principal) CanInPartOf(required Permission, namespace string) bool {
+	return p.anyBinding(required, func(b *model.RoleBinding) bool { return appliesIn(b, namespace) })
+}
+
+// CanInAnyNamespace reports whether any of the principal's roles grants a permission.
+func (p Principal) CanInAnyNamespace(required Permission) bool {
+	return p.anyBinding(required, func(*model.RoleBinding) bool { return true })
+}
+
+// Check is like Can, but returns an error that names the missing permission.
+func (p Principal) Check(required Permission, t Target) *job.Error {
+	if p.Can(required, t) {
+		return nil
+	}
+	return p.Denied(required, t)
+}
+
+// Denied returns the error for a missing permission.
+func (p Principal) Denied(required Permission, t Target) *job.Error {
+	return job.Errorf(job.Forbidden, CodeDenied, "%s lacks the %q permission for %s", cmp.Or(p.Name, "an anonymous client"), required, t).
+		WithHint("`orrery whoami` shows your roles; an administrator can add a role with `orrery identity grant`")
+}
+
+// CheckJob returns an error unless the principal may submit the job. Pass the final job, after
+// defaults and expressions have been applied.
+func (p Principal) CheckJob(namespace string, s *model.Spec) *job.Error {
+	t := JobTarget(namespace, s)
+	if Matches(privilegedTypes, s.Type) {
+		return p.checkPrivileged(t, "this job type controls an agent's machine")
+	}
+	return p.Check(Submit, t)
+}
+
+// CheckCall returns an error unless the principal may call a handler on agents. A call has no queue
+// and can reach any agent in the namespace, so a role that is narrowed to queues never allows it.
+func (p Principal) CheckCall(namespace, jobType string) *job.Error {
+	return p.checkPrivileged(Target{Namespace: namespace, Type: jobType}, "a call can reach any agent in the namespace")
+}
+
+// checkPrivileged requires the Operate permission, or a submitter role that lists the target's job
+// type explicitly.
+func (p Principal) checkPrivileged(t Target, reason string) *job.Error {
+	if p.Can(Operate, t) || p.anyBinding(Submit, func(b *model.RoleBinding) bool { return covers(b, t) && namesType(b, t.Type) }) {
+		return nil
+	}
+	return p.Denied(Operate, t).WithHint("%s, so it needs the operator role, or a submitter role that lists the type explicitly", reason)
+}
+
+// CheckOwned returns an error unless the principal may act on a job, run or batch that the identity
+// named creator created. Its creator needs the Submit permission, and anyone else needs Operate.
+func (p Principal) CheckOwned(t Target, creator string) *job.Error {
+	if creator == p.Name {
+		return p.Check(Submit, t)
+	}
+	if p.Can(Operate, t) {
+		return nil
+	}
+	return p.Denied(Operate, t).WithHint("you can act on what another identity created only with the operator role")
+}
+
+// CheckRunAs returns an error unless the principal may save a definition in the namespace that runs
+// as the named identity. Only an administrator may name another identity, and nobody may name a
+// token from a token file.
+func (p Principal) CheckRunAs(store IdentityStore, namespace, name string) *job.Error {
+	if name == p.Name {
+		return nil
+	}
+	if t := (Target{Namespace: namespace}); !p.Can(Admin, t) {
+		return p.Denied(Admin, t).WithHint("only an administrator can set run_as to another identity; remove run_as to run as yourself")
+	}
+	if store.Identity(name) == nil {
+		return job.Errorf(job.Invalid, "unknown_identity", "run_as names the identity %q, which does not exist", name).
+			WithHint("create it with `orrery identity grant`")
+	}
+	return nil
 }

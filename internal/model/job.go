@@ -69,6 +69,9 @@ type Spec struct {
 	DependsOn *job.DependsOn `json:"depends_on,omitempty" msg:"do,omitempty"`
 	// Batch is the ID of the batch that the job belongs to, or zero.
 	Batch job.ID `json:"batch,omitempty" msg:"ba,omitempty"`
+	// CreatedBy is the identity that is responsible for the job: its submitter, or the identity that
+	// its schedule or workflow runs as. It is "" on a node without tokens.
+	CreatedBy string `json:"created_by,omitempty" msg:"by,omitempty"`
 }
 
 // Job is a unit of work, with its state and its attempts. The embedded Spec is nil only in the zero

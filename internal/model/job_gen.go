@@ -1111,8 +1111,8 @@ func (z *Queue) Msgsize() (s int) {
 func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(28)
-	var zb0001Mask uint32 /* 28 bits */
+	zb0001Len := uint32(29)
+	var zb0001Mask uint32 /* 29 bits */
 	_ = zb0001Mask
 	if len(z.Payload) == 0 {
 		zb0001Len--
@@ -1209,6 +1209,10 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Batch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
+	}
+	if z.CreatedBy == "" {
+		zb0001Len--
+		zb0001Mask |= 0x10000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1406,6 +1410,11 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "ba"
 			o = append(o, 0xa2, 0x62, 0x61)
 			o = msgp.AppendInt64(o, int64(z.Batch))
+		}
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+			// string "by"
+			o = append(o, 0xa2, 0x62, 0x79)
+			o = msgp.AppendString(o, z.CreatedBy)
 		}
 	}
 	return
@@ -1721,6 +1730,12 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Batch = job.ID(zb0012)
 			}
+		case "by":
+			z.CreatedBy, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "CreatedBy")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1775,6 +1790,6 @@ func (z *Spec) Msgsize() (s int) {
 	} else {
 		s += z.DependsOn.Msgsize()
 	}
-	s += 3 + msgp.Int64Size
+	s += 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy)
 	return
 }

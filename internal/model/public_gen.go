@@ -208,6 +208,64 @@ func (r *Event) publicValue() job.Event {
 }
 
 // Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
+func (r *Identity) Public() *job.Identity {
+	if r == nil {
+		return nil
+	}
+	return new(r.publicValue())
+}
+
+func (r *Identity) publicValue() job.Identity {
+	return job.Identity{
+		Name:        r.Name,
+		Description: r.Description,
+		Roles:       convertSlice(r.Roles, (*RoleBinding).publicValue),
+		Groups:      r.Groups,
+		Rev:         r.Rev,
+		CreatedAt:   r.CreatedAt,
+		CreatedBy:   r.CreatedBy,
+	}
+}
+
+// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
+func (r *RoleBinding) Public() *job.RoleBinding {
+	if r == nil {
+		return nil
+	}
+	return new(r.publicValue())
+}
+
+func (r *RoleBinding) publicValue() job.RoleBinding {
+	return job.RoleBinding{
+		Role:      r.Role,
+		Namespace: r.Namespace,
+		Queues:    r.Queues,
+		Types:     r.Types,
+		Workflows: r.Workflows,
+	}
+}
+
+// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
+func (r *Token) Public() *job.Token {
+	if r == nil {
+		return nil
+	}
+	return new(r.publicValue())
+}
+
+func (r *Token) publicValue() job.Token {
+	return job.Token{
+		ID:          r.ID,
+		Kind:        r.Kind,
+		Identity:    r.Identity,
+		Description: r.Description,
+		CreatedAt:   r.CreatedAt,
+		CreatedBy:   r.CreatedBy,
+		ExpiresAt:   r.ExpiresAt,
+	}
+}
+
+// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
 func (r *Spec) Public() *job.Spec {
 	if r == nil {
 		return nil
@@ -244,6 +302,7 @@ func (r *Spec) publicValue() job.Spec {
 		Collect:        r.Collect,
 		DependsOn:      r.DependsOn,
 		Batch:          r.Batch,
+		CreatedBy:      r.CreatedBy,
 	}
 }
 

@@ -22,6 +22,8 @@ type Set struct {
 
 // Grant represents a valid token. It stores a hash of the secret, not the secret itself.
 type Grant struct {
+	// ID is the ID of a token that the cluster issued. It is "" for a token from a token file.
+	ID string
 	Name string
 	// RevocationCtx is cancelled with the cause ErrRevoked when the token is revoked.
 	RevocationCtx context.Context //nolint:containedctx // the context represents the token's lifetime

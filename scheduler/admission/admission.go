@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/internal/memory"
@@ -86,10 +87,23 @@ type Rejection struct {
 	Code string
 	// Fields has at least one entry. Its JSON pointers are relative to the job.
 	Fields []job.FieldError
+	// Denied is set if the responsible identity lacks a permission. Code is then access.CodeDenied.
+	Denied *job.Error
+}
+
+// denial converts a failed permission check to a rejection. It returns nil if err is nil.
+func denial(err *job.Error) *Rejection {
+	if err == nil {
+		return nil
+	}
+	return &Rejection{Code: err.Code, Fields: []job.FieldError{{Detail: err.Message}}, Denied: err}
 }
 
 // Error describes the first invalid field.
 func (r *Rejection) Error() string {
+	if r.Denied != nil {
+		return r.Denied.Message
+	}
 	text := strings.TrimPrefix(r.Fields[0].Pointer, "/") + " " + r.Fields[0].Detail
 	if n := len(r.Fields) - 1; n > 0 {
 		text += fmt.Sprintf(" (and %d more)", n)
@@ -106,25 +120,26 @@ func newRejection(code string, fields []job.FieldError) *Rejection {
 
 // AdmitJob validates the job that the template t describes and returns the command that submits the
 // job. It does not modify t. It checks the job's delay and deadline against the given current time.
+// It rejects a job that the principal may not submit, and records the principal as the job's creator.
 //
 // AdmitJob returns both a command and a rejection if the only problem is the job's start time, its
 // deadline or a schema violation. Such a request may be a retry that was valid at first, before the
 // deadline passed or the schema changed. The caller can then propose the command to look up the
 // result of the original request.
-func (a *Admitter) AdmitJob(namespace string, t *model.Template, now job.Time) (*command.Submit, *Rejection) {
-	return a.admit(a.jobTypeOrEmpty(namespace, t), t, now)
+func (a *Admitter) AdmitJob(by access.Principal, namespace string, t *model.Template, now job.Time) (*command.Submit, *Rejection) {
+	return a.admit(by, namespace, a.jobTypeOrEmpty(namespace, t), t, now)
 }
 
 // AdmitSimpleJob is like AdmitJob, but never evaluates a schema, expression or selector. This makes
 // it cheap enough for the Raft proposer to call. It returns nil if the job needs such an
 // evaluation. It also returns nil if the job would be rejected.
-func (a *Admitter) AdmitSimpleJob(namespace string, t *model.Template, now job.Time) *command.Submit {
+func (a *Admitter) AdmitSimpleJob(by access.Principal, namespace string, t *model.Template, now job.Time) *command.Submit {
 	typ := a.jobTypeOrEmpty(namespace, t)
 	spec, fairness := specWithTypeDefaults(typ, t)
 	if len(typ.Schema) > 0 || spec.Requires != "" || hasKeyExpressions(&spec, fairness) {
 		return nil
 	}
-	c, rejection := a.admit(typ, t, now)
+	c, rejection := a.admit(by, namespace, typ, t, now)
 	if rejection != nil {
 		return nil
 	}
@@ -132,26 +147,33 @@ func (a *Admitter) AdmitSimpleJob(namespace string, t *model.Template, now job.T
 }
 
 // AdmitTemplate validates the job that the template t would create at the given time. If the job is
-// valid, AdmitTemplate stores its computed limit keys and uniqueness digest in t. The state machine
+// valid, AdmitTemplate stores its creator, limit keys and uniqueness digest in t. The state machine
 // can then create the job without evaluating any expressions.
 //
 // You may pass a shallow copy of a stored template. AdmitTemplate replaces the slices and pointers
 // in t, and never modifies the data that they point to.
-func (a *Admitter) AdmitTemplate(namespace string, t *model.Template, now job.Time) *Rejection {
+func (a *Admitter) AdmitTemplate(by access.Principal, namespace string, t *model.Template, now job.Time) *Rejection {
 	typ := a.jobTypeOrEmpty(namespace, t)
-	c, rejection := a.admit(typ, t, now)
+	c, rejection := a.admit(by, namespace, typ, t, now)
 	if rejection != nil {
 		return rejection
 	}
 	copyKeysToTemplate(t, typ, &c.Spec)
-	t.Unique = c.Spec.Unique
+	t.Unique, t.CreatedBy = c.Spec.Unique, by.Name
 	return nil
 }
 
-// AdmitPayload admits a payload that is not part of a job, such as the payload of a call to an
-// agent. At most one of the payload and raw arguments may be set.
-func (a *Admitter) AdmitPayload(namespace, jobType string, payload job.JSON, raw []byte) *Rejection {
-	_, rejection := a.AdmitJob(namespace, &model.Template{Spec: model.Spec{Type: jobType, Payload: payload, PayloadBytes: raw}}, 0)
+// AdmitCall admits a call to agents. At most one of the payload and raw arguments may be set.
+func (a *Admitter) AdmitCall(by access.Principal, namespace, jobType string, payload job.JSON, raw []byte) *Rejection {
+	if err := by.CheckCall(namespace, jobType); err != nil {
+		return denial(err)
+	}
+	return a.validatePayload(namespace, jobType, payload, raw)
+}
+
+// validatePayload validates the payload of a call or an edit. It checks no permissions.
+func (a *Admitter) validatePayload(namespace, jobType string, payload job.JSON, raw []byte) *Rejection {
+	_, rejection := a.AdmitJob(access.Local(), namespace, &model.Template{Spec: model.Spec{Type: jobType, Payload: payload, PayloadBytes: raw}}, 0)
 	return rejection
 }
 
@@ -197,13 +219,17 @@ func specWithTypeDefaults(typ *model.Type, t *model.Template) (spec model.Spec, 
 
 // admit implements AdmitJob. The Admitter's other methods for admitting a job or a payload call it
 // too.
-func (a *Admitter) admit(typ *model.Type, t *model.Template, now job.Time) (*command.Submit, *Rejection) {
+func (a *Admitter) admit(by access.Principal, namespace string, typ *model.Type, t *model.Template, now job.Time) (*command.Submit, *Rejection) {
 	if a.workBudget.Err() != nil {
 		return nil, workLimitRejection()
 	}
 	c := &command.Submit{Delay: t.Delay, ExpiresIn: t.ExpiresIn}
 	var fairness string
 	c.Spec, fairness = specWithTypeDefaults(typ, t)
+	c.Spec.CreatedBy = by.Name
+	if err := by.CheckJob(namespace, &c.Spec); err != nil {
+		return nil, denial(err)
+	}
 	computed := slices.Concat(setUniqueDigest(&c.Spec), a.computeLimitKeys(&c.Spec, fairness), a.validateSelector(c.Spec.Requires))
 
 	// ValidateSpec checks absolute times, so convert the relative delay and expiry using this

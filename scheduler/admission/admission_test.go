@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -29,10 +30,10 @@ func TestSimpleJobEvaluatesNothing(t *testing.T) {
 		"fairness key":   {fixedTypeStore{Defaults: &job.Defaults{FairnessKeyFrom: "queue"}}, false},
 	} {
 		a, template := New(tt.typ), &model.Template{Spec: model.Spec{Type: "t"}, OmittedFields: ^model.FieldSet(0)}
-		if _, rejection := a.AdmitJob("", template, 1); rejection != nil {
+		if _, rejection := a.AdmitJob(access.Local(), "", template, 1); rejection != nil {
 			t.Errorf("%s: %v", name, rejection)
 		}
-		if got := a.AdmitSimpleJob("", template, 1) != nil; got != tt.want {
+		if got := a.AdmitSimpleJob(access.Local(), "", template, 1) != nil; got != tt.want {
 			t.Errorf("%s: admitted = %t, want %t", name, got, tt.want)
 		}
 	}
@@ -44,11 +45,11 @@ func TestTemplateDigestIncludesDefaults(t *testing.T) {
 	a := New(fixedTypeStore{Defaults: &job.Defaults{Queue: "mail"}})
 	spec := model.Spec{Type: "t", Unique: &model.Unique{By: []string{"queue"}}}
 	template := &model.Template{Spec: spec, OmittedFields: model.FieldQueue}
-	if rejection := a.AdmitTemplate("", template, 1); rejection != nil {
+	if rejection := a.AdmitTemplate(access.Local(), "", template, 1); rejection != nil {
 		t.Fatal(rejection)
 	}
 	spec.Queue = "mail"
-	c, rejection := a.AdmitJob("", &model.Template{Spec: spec}, 1)
+	c, rejection := a.AdmitJob(access.Local(), "", &model.Template{Spec: spec}, 1)
 	if rejection != nil || c.Spec.Unique.Digest != template.Unique.Digest {
 		t.Errorf("job digest = %q, template digest = %q, rejection = %v; want equal digests and no rejection", c.Spec.Unique.Digest, template.Unique.Digest, rejection)
 	}
@@ -78,7 +79,7 @@ func TestEditIgnoresStoredValues(t *testing.T) {
 }
 
 func TestUnreadableSchemaRejects(t *testing.T) {
-	if New(fixedTypeStore{Schema: job.JSON(`{"type":5}`)}).AdmitPayload("", "t", job.JSON(`1`), nil) == nil {
+	if New(fixedTypeStore{Schema: job.JSON(`{"type":5}`)}).AdmitCall(access.Local(), "", "t", job.JSON(`1`), nil) == nil {
 		t.Error("a payload was admitted without being validated")
 	}
 }
@@ -109,14 +110,14 @@ func TestJobsShareABudget(t *testing.T) {
 		for ; admitted < 1000; admitted++ {
 			template.Spec = tt.spec(strconv.Itoa(admitted))
 			template.Type = "t"
-			if _, rejection = limited.AdmitJob("", &template, 1); rejection != nil {
+			if _, rejection = limited.AdmitJob(access.Local(), "", &template, 1); rejection != nil {
 				break
 			}
 		}
 		if admitted == 0 || rejection == nil || !strings.Contains(rejection.Error(), "work limit") {
 			t.Errorf("%s: admitted %d jobs and then got %v, want at least one job and then a work limit error", name, admitted, rejection)
 		}
-		if _, rejection := a.AdmitJob("", &template, 1); rejection != nil {
+		if _, rejection := a.AdmitJob(access.Local(), "", &template, 1); rejection != nil {
 			t.Errorf("%s: the exhausted budget affects another request: %v", name, rejection)
 		}
 	}
@@ -136,7 +137,7 @@ func TestOrdinaryBatchFitsTheRequestBudget(t *testing.T) {
 			Type: "t", Payload: payload, Requires: `labels.host == "h` + strconv.Itoa(i) + `" && labels.env in ["dev", "test"]`,
 			Concurrency: []job.Concurrency{{KeyFrom: `"tenant:" + payload.tenant`, Limit: 1}},
 		}
-		if _, rejection := a.WithBudget(b).AdmitJob("", &model.Template{Spec: spec}, 1); rejection != nil {
+		if _, rejection := a.WithBudget(b).AdmitJob(access.Local(), "", &model.Template{Spec: spec}, 1); rejection != nil {
 			t.Fatal(rejection)
 		}
 	}
@@ -165,8 +166,8 @@ func TestEditCannotChangeKeys(t *testing.T) {
 	} {
 		a, template := New(fixedTypeStore{Defaults: tt.defaults}), &tt.template
 		template.Type, template.Payload = "t", job.JSON(`{"tenant":"a","n":1}`)
-		submit, rejection := a.AdmitJob("", template, 1)
-		if rejection != nil || a.AdmitTemplate("", template, 1) != nil {
+		submit, rejection := a.AdmitJob(access.Local(), "", template, 1)
+		if rejection != nil || a.AdmitTemplate(access.Local(), "", template, 1) != nil {
 			t.Fatalf("%s: %v", name, rejection)
 		}
 		for origin, spec := range map[string]model.Spec{"submission": submit.Spec, "template": model.InstantiateTemplate(template, 1, tt.defaults)} {

@@ -1,6 +1,6 @@
 // Package admission is the single path by which new and edited jobs enter the cluster.
 //
-// [Admitter.AdmitJob] applies the defaults of the job's type, computes limit keys and the
+// [Admitter.AdmitJob] applies the defaults of the job's type, checks permissions, computes limit keys and the
 // uniqueness digest, validates the result and checks the payload against the type's schema.
 // Templates, edits and calls go through the same function.
 //

@@ -104,7 +104,7 @@ func (e *EditAdmitter) admit(j *model.Job) *Rejection {
 	}
 	typ := e.admitter.jobTypes.Type(model.KeyOf(j.Namespace, j.Type))
 	if j.Collect == nil || typ == nil || len(typ.Schema) == 0 {
-		return e.admitter.AdmitPayload(j.Namespace, j.Type, c.Payload, c.PayloadBytes)
+		return e.admitter.validatePayload(j.Namespace, j.Type, c.Payload, c.PayloadBytes)
 	}
 	// The job was submitted with the collect option, so its payload is an array of submitted
 	// payloads. Validate each element against the schema.
@@ -116,7 +116,7 @@ func (e *EditAdmitter) admit(j *model.Job) *Rejection {
 		if i == job.MaxCollectedPayloads {
 			return newRejection(CodeInvalidPayload, []job.FieldError{{Pointer: "/payload", Detail: "has more than " + strconv.Itoa(job.MaxCollectedPayloads) + " payloads, which is the limit for collect"}})
 		}
-		if rejection := e.admitter.AdmitPayload(j.Namespace, j.Type, item, nil); rejection != nil {
+		if rejection := e.admitter.validatePayload(j.Namespace, j.Type, item, nil); rejection != nil {
 			for k := range rejection.Fields {
 				f := &rejection.Fields[k]
 				f.Pointer = "/payload/" + strconv.Itoa(i) + strings.TrimPrefix(f.Pointer, "/payload")

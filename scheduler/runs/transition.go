@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/disk"
@@ -447,14 +448,15 @@ func (t *leaderTerm) addCancellation(c *command.AdvanceRun, x *workflow.Cancella
 // evaluate schemas, expressions or selectors. If the job needs any of these, admitStepJob returns
 // errNeedsStorage, and the run's shard computes the whole transition later.
 func (t *leaderTerm) admitStepJob(r *model.Run, template *model.Template, e *runEnv, work *budget.Budget) (*command.Submit, error) {
+	by := access.Resolve(t.Machine, r.CreatedBy)
 	if e.memoryOnly {
-		if c := t.Admitter.AdmitSimpleJob(r.Namespace, template, e.now); c != nil {
+		if c := t.Admitter.AdmitSimpleJob(by, r.Namespace, template, e.now); c != nil {
 			return c, nil
 		}
 		e.recordFirstErr(errNeedsStorage)
 		return nil, errNeedsStorage
 	}
-	c, rejection := t.Admitter.WithBudget(work).AdmitJob(r.Namespace, template, e.now)
+	c, rejection := t.Admitter.WithBudget(work).AdmitJob(by, r.Namespace, template, e.now)
 	if rejection != nil {
 		return nil, rejection
 	}

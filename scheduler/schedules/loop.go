@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/cron"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/due"
@@ -220,7 +221,7 @@ func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *model.Schedule, now
 	a := new(jobOrRunAdmission)
 	if row.Workflow == "" {
 		template := row.Template
-		if rejection := t.admitter.AdmitTemplate(row.Namespace, &template, now); rejection != nil {
+		if rejection := t.admitter.AdmitTemplate(access.Resolve(t.machine, template.CreatedBy), row.Namespace, &template, now); rejection != nil {
 			a.rejectReason = "the job was rejected: " + rejection.Error() + "; update the schedule's template or its job type"
 		}
 		a.templateKeys = command.TemplateKeysIfChanged(&row.Template, &template)

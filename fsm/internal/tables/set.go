@@ -42,6 +42,8 @@ type Set struct {
 	Artifacts               *rowcache.Table[model.Key, model.Artifact]
 	ArtifactChunks          *rowcache.Table[record.ChunkKey, model.ArtifactChunk] // holds only unflushed chunks
 	ArtifactUsage           *rowcache.Table[model.Key, model.ArtifactUsage]       // by namespace
+	Identities              *rowcache.Table[model.Key, model.Identity]
+	Tokens                  *rowcache.Table[model.Key, model.Token] // by ID
 
 	allTables []stateTable // in the order of Specs
 
@@ -183,4 +185,16 @@ func (s *Set) HasNamespace(name string) bool {
 	}
 	row, _ := s.Namespaces.Peek(model.Key(name))
 	return row != nil
+}
+
+// Identity returns the identity with the given name, or nil if there is none.
+func (s *Set) Identity(name string) *model.Identity {
+	row, _ := s.Identities.Peek(model.Key(name))
+	return row
+}
+
+// Token returns the token with the given ID, or nil if there is none.
+func (s *Set) Token(id string) *model.Token {
+	row, _ := s.Tokens.Peek(model.Key(id))
+	return row
 }

@@ -72,6 +72,12 @@ var Specs = [...]Spec{
 	{"artifact_usage", "name", "", schema.VersionArtifacts, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.ArtifactUsage, k, m, func(*model.ArtifactUsage) int { return 200 })
 	}},
+	{"identities", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.Identities, k, m, func(x *model.Identity) int { return 200 + 2*x.Msgsize() })
+	}},
+	{"tokens", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.Tokens, k, m, func(x *model.Token) int { return 200 + x.Msgsize() })
+	}},
 }
 
 // tableEnv holds the dependencies of the table constructors.

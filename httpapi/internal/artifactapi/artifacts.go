@@ -57,7 +57,7 @@ func (h *Handler) Resource() rest.Resource {
 				Handle:           h.list,
 			},
 			{
-				Method: http.MethodPut, Path: path, OperationID: "uploadArtifact", Tag: "artifacts", Permission: access.Submit,
+				Method: http.MethodPut, Path: path, OperationID: "uploadArtifact", Tag: "artifacts", Permission: access.Upload,
 				Summary: "Upload an artifact",
 				Description: "The body is the content, and its SHA-256 hash must match the digest. The Content-Length header is required. " +
 					"A failed upload stores nothing, and the request is safe to repeat. " +
@@ -76,7 +76,7 @@ func (h *Handler) Resource() rest.Resource {
 				Handle:        rest.WithPathParam(pathDigest, h.upload),
 			},
 			{
-				Method: http.MethodGet, Path: path, OperationID: "getArtifact", Tag: "artifacts", Permission: access.View,
+				Method: http.MethodGet, Path: path, OperationID: "getArtifact", Tag: "artifacts", Permission: access.Download,
 				Summary:          "Get an artifact's metadata",
 				Params:           backend.ConsistencyParams(),
 				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The artifact.", JSONBodyType: artifact}},
@@ -84,7 +84,7 @@ func (h *Handler) Resource() rest.Resource {
 				Handle:           rest.WithPathParam(pathDigest, h.get),
 			},
 			{
-				Method: http.MethodGet, Path: path + "/content", OperationID: "downloadArtifact", Tag: "artifacts", Permission: access.View,
+				Method: http.MethodGet, Path: path + "/content", OperationID: "downloadArtifact", Tag: "artifacts", Permission: access.Download,
 				Summary:     "Download an artifact",
 				Description: "Send a Range header to get part of the content or to resume a download.",
 				Params: append([]rest.Param{

@@ -10,19 +10,29 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// Authenticator identifies clients and checks their permissions. A node with tokens requires a
-// token for every route that is not public.
+// Store is the replicated state that an Authenticator reads. *fsm.Machine implements it.
+type Store interface {
+	access.IdentityStore
+	Token(id string) *model.Token
+	AccessChanged() <-chan struct{}
+}
+
+// Authenticator identifies clients. A node with a token file requires a token for every route that
+// is not public. The token may come from that file, or be one that the cluster issued.
 //
-// A node without tokens listens only on loopback. A remote web page could still attack such a node
-// by making the local browser send requests. To reject these requests, the Authenticator checks the
-// origin headers. It also checks the Host header to prevent DNS rebinding.
+// A node without a token file listens only on loopback, and gives every permission to a client that
+// sends no issued token. A remote web page could still attack such a node by making the local
+// browser send requests. To reject these requests, the Authenticator checks the origin headers. It
+// also checks the Host header to prevent DNS rebinding.
 type Authenticator struct {
 	tokens *token.Set // nil if the node has no tokens
+	issued *issuedTokens
 	// allowedHosts applies only if the node has no tokens. It lists the host names that the node
 	// accepts in addition to loopback addresses.
 	allowedHosts          []string
@@ -30,46 +40,52 @@ type Authenticator struct {
 }
 
 // New returns an Authenticator. If tokens is nil, the Authenticator accepts only requests that are
-// addressed to loopback or to one of the given hosts.
-func New(tokens *token.Set, hosts []string) *Authenticator {
-	return &Authenticator{tokens: tokens, allowedHosts: hosts}
+// addressed to loopback or to one of the given hosts. Call Close when you are done with it.
+func New(tokens *token.Set, store Store, hosts []string) *Authenticator {
+	return &Authenticator{tokens: tokens, issued: newIssuedTokens(store), allowedHosts: hosts}
 }
 
-// Authorize identifies the client and stores the client's identity in response. It returns an error
-// unless the client has the required permission.
+// Close stops watching for revoked tokens. It is idempotent.
+func (a *Authenticator) Close() { a.issued.close() }
+
+// ErrUnknownToken means that this node has no record of a token that looks like an issued one. The
+// token may have just been created through another node.
+var ErrUnknownToken = job.Errorf(job.Unauthorized, "invalid_token", "the token was revoked, or this cluster did not issue it").
+	WithHint("ask an administrator for a new token")
+
+// Identify authenticates a request. It sets response.Principal and response.TokenGrant if the
+// request has valid credentials, and response.AuthError otherwise.
+func (a *Authenticator) Identify(response *rest.Response, r *http.Request) {
+	if a.tokens == nil {
+		if response.AuthError = a.checkHostAndOrigin(r); response.AuthError != nil {
+			return
+		}
+	}
+	response.Principal, response.TokenGrant, response.AuthError = a.lookupToken(requestToken(r))
+}
+
+// Authorize returns an error unless the client may send the request and has the required permission
+// for all of the request's namespace. Call it after Identify.
 func (a *Authenticator) Authorize(response *rest.Response, r *http.Request, required access.Permission) error {
+	if err := a.checkHostAndOrigin(r); err != nil || required == access.Public {
+		return err
+	}
+	if response.AuthError != nil {
+		return response.AuthError
+	}
+	return response.Require(required, access.Target{Namespace: response.Namespace})
+}
+
+func (a *Authenticator) checkHostAndOrigin(r *http.Request) error {
 	if a.tokens == nil && !a.isLoopbackOrAllowedHost(r.Host) {
-		return &rest.HTTPError{Cause: job.Errorf(job.Forbidden, "host_not_allowed", "host %q is not allowed on a node without a token", textutil.Excerpt(r.Host)).
-			WithHint("use 127.0.0.1 or localhost, or start the node with a token to allow other host names")}
+		return job.Errorf(job.Forbidden, "host_not_allowed", "host %q is not allowed on a node without a token", textutil.Excerpt(r.Host)).
+			WithHint("use 127.0.0.1 or localhost, or start the node with a token to allow other host names")
 	}
 	if err := a.checkOrigin(r); err != nil {
-		return &rest.HTTPError{Cause: job.Errorf(job.Forbidden, "cross_origin", "cross-origin browser requests are not allowed").
-			WithHint("send the request from a program, or from a page that this node serves")}
+		return job.Errorf(job.Forbidden, "cross_origin", "cross-origin browser requests are not allowed").
+			WithHint("send the request from a program, or from a page that this node serves")
 	}
-	var tokenErr error
-	if a.tokens == nil {
-		response.Principal = access.Principal{Kind: access.LocalWithoutToken}
-	} else if response.TokenGrant, tokenErr = a.lookupRequestToken(r); tokenErr == nil {
-		response.Principal = access.Principal{Kind: access.TokenHolder, TokenName: response.TokenGrant.Name}
-	}
-	switch {
-	case response.Principal.HasPermission(required):
-		return nil
-	case tokenErr != nil:
-		return tokenErr
-	}
-	return &rest.HTTPError{Cause: job.Errorf(job.Forbidden, "permission_denied", "this request requires the %q permission", required)}
-}
-
-// IsAuthenticated reports whether a request has a valid token. If the node has no tokens, it
-// instead reports whether the request passes the Host and origin checks. Unlike Authorize,
-// IsAuthenticated does not check the route's permission.
-func (a *Authenticator) IsAuthenticated(r *http.Request) bool {
-	if a.tokens == nil {
-		return a.isLoopbackOrAllowedHost(r.Host) && a.checkOrigin(r) == nil
-	}
-	_, err := a.lookupRequestToken(r)
-	return err == nil
+	return nil
 }
 
 // checkOrigin rejects cross-origin browser requests.
@@ -88,27 +104,36 @@ func (a *Authenticator) checkOrigin(r *http.Request) error {
 	return a.crossOriginProtection.Check(r)
 }
 
-// lookupRequestToken returns the grant for the request's token, or an error if the token is missing
-// or invalid. The Authorization header takes precedence over the cookie.
-func (a *Authenticator) lookupRequestToken(r *http.Request) (*token.Grant, error) {
+// requestToken returns the request's token, or "". The Authorization header takes precedence over
+// the cookie.
+func requestToken(r *http.Request) string {
 	scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") || secret == "" {
-		secret = tokenFromCookie(r)
+		return tokenFromCookie(r)
 	}
-	if secret == "" {
-		return nil, &rest.HTTPError{Cause: job.Errorf(job.Unauthorized, "missing_token", "this node requires a token").
-			WithHint("send the header \"Authorization: Bearer …\" with a token from the node's token file")}
-	}
-	return a.lookupToken(secret)
+	return secret
 }
 
-// lookupToken returns the grant for a token, or an error if the token is not valid.
-func (a *Authenticator) lookupToken(secret string) (*token.Grant, error) {
-	if grant := a.tokens.Find(strings.TrimSpace(secret)); grant != nil {
-		return grant, nil
+// lookupToken returns the principal and grant for a token, which may be empty. The grant is nil if
+// the node requires no token and secret is not an issued token.
+func (a *Authenticator) lookupToken(secret string) (access.Principal, *token.Grant, error) {
+	secret = strings.TrimSpace(secret)
+	if a.tokens != nil {
+		if grant := a.tokens.Find(secret); grant != nil {
+			return access.Resolve(a.issued.store, access.FilePrefix+grant.Name), grant, nil
+		}
 	}
-	return nil, &rest.HTTPError{Cause: job.Errorf(job.Unauthorized, "invalid_token", "the token is not valid for this node").
-		WithHint("use a token from the node's token file")}
+	switch {
+	case token.IsIssued(secret):
+		return a.issued.lookup(secret)
+	case a.tokens == nil:
+		return access.Local(), nil, nil
+	case secret == "":
+		return access.Principal{}, nil, job.Errorf(job.Unauthorized, "missing_token", "this node requires a token").
+			WithHint("send the header \"Authorization: Bearer …\" with your token")
+	}
+	return access.Principal{}, nil, job.Errorf(job.Unauthorized, "invalid_token", "the token is not valid for this node").
+		WithHint("use a token from `orrery token create` or from the node's token file")
 }
 
 // isLoopbackOrAllowedHost reports whether a Host header is a loopback address or one of

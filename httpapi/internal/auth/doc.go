@@ -3,5 +3,6 @@
 // Main files:
 //
 //   - auth.go: bearer tokens, and the origin and Host checks
+//   - issued.go: tokens that the cluster issued, and their revocation
 //   - session.go: the dashboard's token cookie
 package auth

@@ -57,9 +57,9 @@ func SignOut(r *rest.Response) {
 
 // WriteSession responds with the client's Session.
 func (h *SessionHandler) WriteSession(r *rest.Response) error {
-	s := Session{SignedIn: r.Principal.Kind != access.Anonymous, TokenName: r.Principal.TokenName, Permissions: []string{}, NodeVersion: h.NodeVersion}
-	for p := access.Public; p <= access.ConnectAgent; p++ {
-		if r.Principal.HasPermission(p) {
+	s := Session{SignedIn: !r.Principal.IsAnonymous(), TokenName: r.Principal.Name, Permissions: []string{}, NodeVersion: h.NodeVersion}
+	for _, p := range access.Permissions() {
+		if r.Principal.CanInAnyNamespace(p) {
 			s.Permissions = append(s.Permissions, p.String())
 		}
 	}
@@ -77,11 +77,9 @@ func (h *SessionHandler) SignIn(response *rest.Response, r *http.Request) error 
 	if h.Auth.tokens == nil {
 		return h.WriteSession(response) // the node has no tokens, so a local client already has every permission
 	}
-	grant, err := h.Auth.lookupToken(secret)
-	if err != nil {
+	if response.Principal, _, err = h.Auth.lookupToken(secret); err != nil {
 		return err
 	}
-	response.Principal = access.Principal{Kind: access.TokenHolder, TokenName: grant.Name}
 	name := insecureCookieName
 	if isSecureContext(r) {
 		name = SecureCookieName

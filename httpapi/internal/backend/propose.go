@@ -51,11 +51,11 @@ func (b *Backend) awaitResult(ctx context.Context, r *rest.Response, res *comman
 }
 
 // ProposeItems proposes items in the request's namespace and returns one result per item. It
-// records the name of the client's token as the actor of each item. If the proposal takes longer
+// records the client's identity as the actor of each item. If the proposal takes longer
 // than ProposeTimeout, ProposeItems returns job.ErrOutcomeUnknown.
 func (b *Backend) ProposeItems(ctx context.Context, r *rest.Response, items ...command.Item) ([]command.Result, error) {
 	for i := range items {
-		items[i].Actor, items[i].Namespace = r.Principal.TokenName, r.Namespace
+		items[i].Actor, items[i].Namespace = r.Principal.Name, r.Namespace
 		if err := b.CheckCommandSupported(ctx, items[i].Command); err != nil {
 			return nil, err
 		}

@@ -115,15 +115,15 @@ func (h *Handler) batchFromRequest(response *rest.Response, r *http.Request, q *
 	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return nil, err
 	}
-	return h.findBatch(r.Context(), response, id)
+	return h.FindBatch(r.Context(), response, id)
 }
 
 // pathBatchID parses the batch ID in the path.
 func pathBatchID(r *http.Request) (job.ID, error) { return rest.ParsePathID(r, "a batch ID") }
 
-// findBatch returns a batch in the request's namespace. If the batch is missing, this node may be
-// lagging, so findBatch catches up with the leader and looks once more.
-func (h *Handler) findBatch(ctx context.Context, r *rest.Response, id job.ID) (*model.Batch, error) {
+// FindBatch returns a batch in the request's namespace. If the batch is missing, this node may be
+// lagging, so FindBatch catches up with the leader and looks once more.
+func (h *Handler) FindBatch(ctx context.Context, r *rest.Response, id job.ID) (*model.Batch, error) {
 	for caughtUp := false; ; caughtUp = true {
 		b, err := h.Machine.Batch(ctx, id)
 		if err == nil && b.Namespace != r.Namespace {
@@ -145,7 +145,7 @@ func (h *Handler) findBatch(ctx context.Context, r *rest.Response, id job.ID) (*
 
 // writeBatch responds with the current state of a batch.
 func (h *Handler) writeBatch(response *rest.Response, r *http.Request, id job.ID) error {
-	b, err := h.findBatch(r.Context(), response, id)
+	b, err := h.FindBatch(r.Context(), response, id)
 	if err != nil {
 		return err
 	}

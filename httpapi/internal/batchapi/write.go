@@ -123,7 +123,7 @@ func (h *Handler) createBatch(response *rest.Response, r *http.Request, q *rest.
 	if err != nil {
 		return err
 	}
-	row, err := h.findBatch(r.Context(), response, res.Job)
+	row, err := h.FindBatch(r.Context(), response, res.Job)
 	if err != nil {
 		return err
 	}
@@ -276,7 +276,7 @@ func (h *Handler) deleteBatch(response *rest.Response, r *http.Request, _ *rest.
 		return err
 	}
 	if res.AffectedCount == 0 {
-		b, err := h.findBatch(r.Context(), response, id)
+		b, err := h.FindBatch(r.Context(), response, id)
 		if err != nil {
 			return err
 		}

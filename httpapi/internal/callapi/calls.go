@@ -205,7 +205,7 @@ func (h *Handler) readCallRequest(response *rest.Response, r *http.Request, q *r
 	if err != nil {
 		return nil, err
 	}
-	return c, h.admitCallPayload(response.Namespace, &c.callMessage)
+	return c, h.admitCall(response.Principal, response.Namespace, &c.callMessage)
 }
 
 // readCallPayload reads the request body, if there is one, into the payload of c.
@@ -279,8 +279,8 @@ func (h *Handler) callAgents(response *rest.Response, r *http.Request, q *rest.Q
 	return h.callAndCollectReplies(response, r, c)
 }
 
-// admitCallPayload validates a call's payload. The rules are the same as for a job's payload,
+// admitCall authorizes a call and validates its payload. The rules are the same as for a job's payload,
 // because an agent uses the same handler for calls and for jobs.
-func (h *Handler) admitCallPayload(namespace string, c *wire.Call) error {
-	return submission.RejectionError(rest.FieldPath{}, h.Admitter.AdmitPayload(namespace, c.Type, c.Payload, c.PayloadBytes))
+func (h *Handler) admitCall(by access.Principal, namespace string, c *wire.Call) error {
+	return submission.RejectionError(rest.FieldPath{}, h.Admitter.AdmitCall(by, namespace, c.Type, c.Payload, c.PayloadBytes))
 }

@@ -263,7 +263,7 @@ func (cs *multiplexSession) runCall(ctx context.Context, cancelCall context.Canc
 	}}
 	var last *api.CallReply
 	var err error
-	rejection := cs.h.admitCallPayload(cs.w.Namespace, &one.callMessage)
+	rejection := cs.h.admitCall(cs.w.Principal, cs.w.Namespace, &one.callMessage)
 	if rejection == nil {
 		_, err = cs.h.executeCall(ctx, cancelCall, &one, func(p *api.CallPart) error {
 			if p.Reply != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -43,7 +44,7 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 		return nil, &job.RunError{Kind: "invalid", Message: err.Error()}
 	}
 	call := wire.Call{Type: step.Type, Payload: step.Payload, TimeoutMillis: int64(step.Timeout)}
-	if err := h.admitCallPayload(namespace, &call); err != nil {
+	if err := h.admitCall(access.Local(), namespace, &call); err != nil {
 		return nil, toRunError(err)
 	}
 	found, err := h.callCandidates(ctx, namespace, step.Type, s, true, false)

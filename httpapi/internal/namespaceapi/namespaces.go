@@ -35,16 +35,17 @@ func (h *Handler) Resource() rest.Resource {
 		}},
 		Routes: append([]rest.Route{
 			{
-				Method: http.MethodGet, Path: "/v1/namespaces", OperationID: "listNamespaces", Tag: "namespaces", Permission: access.View,
+				Method: http.MethodGet, Path: "/v1/namespaces", OperationID: "listNamespaces", Tag: "namespaces", Permission: access.Authenticated,
 				Summary:          "List namespaces",
 				Params:           backend.ConsistencyParams(),
-				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All namespaces, with their resource counts.", JSONBodyType: reflect.TypeFor[api.NamespaceList]()}},
+				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The namespaces that you may view, with their resource counts. If your role in a namespace is narrowed, you get only its name.", JSONBodyType: reflect.TypeFor[api.NamespaceList]()}},
 				CurlExample:      `$ORRERY/v1/namespaces`,
 				Handle:           h.listNamespaces,
 			},
 			{
-				Method: http.MethodGet, Path: "/v1/namespaces/{name}", OperationID: "getNamespace", Tag: "namespaces", Permission: access.View,
+				Method: http.MethodGet, Path: "/v1/namespaces/{name}", OperationID: "getNamespace", Tag: "namespaces", Permission: access.Authenticated,
 				Summary:          "Get a namespace",
+				Description:      "Requires the view permission in that namespace.",
 				Params:           backend.ConsistencyParams(),
 				SuccessResponses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
 				CurlExample: `$ORRERY/v1/namespaces/default`,
@@ -92,12 +93,20 @@ func (h *Handler) listNamespaces(response *rest.Response, r *http.Request, q *re
 	}
 	list := api.NamespaceList{Namespaces: []api.Namespace{}}
 	for _, n := range h.Machine.Namespaces() {
-		list.Namespaces = append(list.Namespaces, namespaceView(&n))
+		switch p := response.Principal; {
+		case p.Can(access.View, access.Target{Namespace: n.Name}):
+			list.Namespaces = append(list.Namespaces, namespaceView(&n))
+		case p.CanInPartOf(access.View, n.Name):
+			list.Namespaces = append(list.Namespaces, api.Namespace{Namespace: job.Namespace{Name: n.Name}, Jobs: map[job.State]int64{}})
+		}
 	}
 	return response.WriteJSON(http.StatusOK, &list)
 }
 
 func (h *Handler) getNamespace(response *rest.Response, r *http.Request, q *rest.Query, name string) error {
+	if err := response.Require(access.View, access.Target{Namespace: name}); err != nil {
+		return err
+	}
 	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}

@@ -75,7 +75,7 @@ func (h *Handler) nodeRoutes() []rest.Route {
 			Handle:      h.serveReadiness,
 		},
 		{
-			Method: http.MethodGet, Path: "/metrics", OperationID: "metrics", Tag: "node", Permission: access.View, ServedWithoutCluster: true,
+			Method: http.MethodGet, Path: "/metrics", OperationID: "metrics", Tag: "node", Permission: access.Metrics, ServedWithoutCluster: true,
 			Summary:          "Get Prometheus metrics",
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The node's metrics.", DocsByMediaType: map[string]string{rest.MediaText: "The Prometheus text exposition format."}}},
 			CurlExample:      `$ORRERY/metrics`,

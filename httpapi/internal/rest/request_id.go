@@ -63,6 +63,9 @@ func (re *Response) RequestIDAndDigest(r *http.Request) (*command.IdempotentRequ
 			parts = append(parts, []byte(name), []byte(strings.Join(values, ",")))
 		}
 	}
+	if re.Principal.HasStoredIdentity() { // keep one identity from reading another's result by repeating its request
+		parts = append(parts, []byte("identity"), []byte(re.Principal.Name))
+	}
 	return command.NewIdempotentRequest(string(re.NamespacedKey(id)), parts...), nil
 }
 

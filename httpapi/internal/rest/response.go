@@ -34,6 +34,8 @@ type Response struct {
 	requestBodyDigest [32]byte
 	// Principal is the authenticated client.
 	Principal access.Principal
+	// AuthError explains why the client is not authenticated. It is nil if the client is.
+	AuthError error
 	// Namespace is the request's namespace. It is "" for the default one.
 	Namespace string
 	// TokenGrant represents the client's validated token and signals its revocation. It is nil if
@@ -61,6 +63,14 @@ type Response struct {
 // statusClientGone is the status recorded in metrics and logs if the client disconnects before the
 // response is written. This status is never sent to a client.
 const statusClientGone = 499
+
+// Require returns an error that names the permission unless the client has it for the target.
+func (re *Response) Require(required access.Permission, t access.Target) error {
+	if err := re.Principal.Check(required, t); err != nil {
+		return err
+	}
+	return nil
+}
 
 // WriteHeader implements http.ResponseWriter.
 func (re *Response) WriteHeader(status int) {

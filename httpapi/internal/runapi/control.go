@@ -106,14 +106,14 @@ func (h *Handler) runControlRoutes() []rest.Route {
 
 func (h *Handler) approvalRoute(verb string, approve bool, summary string) rest.Route {
 	return rest.Route{
-		Method: http.MethodPost, Path: "/v1/runs/{id}/steps/{step}/" + verb, OperationID: verb + "Step", Tag: "runs", Permission: access.Submit,
+		Method: http.MethodPost, Path: "/v1/runs/{id}/steps/{step}/" + verb, OperationID: verb + "Step", Tag: "runs", Permission: access.Approve,
 		Description: "If the step is inside a loop, the vote goes to the iteration that is waiting for approval. " +
 			"Returns 409 (ambiguous_approval) if several iterations are waiting. Each iteration is a separate run, so send the vote to that iteration's run ID instead.",
 		Summary: summary, Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.VoteRequest](), BodyOptional: true,
 		SuccessResponses: runResponseSpecs(), ErrorStatuses: []int{http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
 		CurlExample: `$ORRERY/v1/runs/42/steps/verify/` + verb + ` --json '{"reason":"looks good"}'`,
 		Handle: func(response *rest.Response, r *http.Request, _ *rest.Query) error {
-			m := &model.RunMessage{Kind: model.RunVote, Step: r.PathValue("step"), Approve: approve, By: response.Principal.TokenName}
+			m := &model.RunMessage{Kind: model.RunVote, Step: r.PathValue("step"), Approve: approve, By: response.Principal.Name}
 			err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{rest.StringField("reason", &m.Text), rest.RawJSONField("form", &m.Payload)})
 			if err != nil {
 				return err
@@ -196,7 +196,7 @@ func (h *Handler) sendRunMessage(response *rest.Response, r *http.Request, m *mo
 // it therefore catches up with the leader and validates the message again.
 func (h *Handler) routeRunMessage(ctx context.Context, r *rest.Response, id job.ID, m *model.RunMessage) (job.ID, error) {
 	for {
-		run, err := h.findRun(ctx, r, id)
+		run, err := h.FindRun(ctx, r, id)
 		if err != nil {
 			return 0, err
 		}

@@ -135,9 +135,9 @@ func StepsWithoutOutputs(steps []model.RunStep) []model.RunStep {
 // pathRunID parses the run ID in the path.
 func pathRunID(r *http.Request) (job.ID, error) { return rest.ParsePathID(r, "a run ID") }
 
-// findRun returns a workflow run in the request's namespace. If the run is missing, this node may
-// be lagging, so findRun catches up with the leader and looks once more.
-func (h *Handler) findRun(ctx context.Context, r *rest.Response, id job.ID) (*model.Run, error) {
+// FindRun returns a workflow run in the request's namespace. If the run is missing, this node may
+// be lagging, so FindRun catches up with the leader and looks once more.
+func (h *Handler) FindRun(ctx context.Context, r *rest.Response, id job.ID) (*model.Run, error) {
 	for caughtUp := false; ; caughtUp = true {
 		run, err := h.Machine.WorkflowRun(ctx, id)
 		if err == nil && run.Namespace != r.Namespace {
@@ -161,7 +161,7 @@ func (h *Handler) runFromRequest(response *rest.Response, r *http.Request, q *re
 	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return nil, err
 	}
-	return h.findRun(r.Context(), response, id)
+	return h.FindRun(r.Context(), response, id)
 }
 
 func (h *Handler) getRun(response *rest.Response, r *http.Request, q *rest.Query) error {

@@ -234,7 +234,7 @@ func (h *Handler) deleteRun(response *rest.Response, r *http.Request, _ *rest.Qu
 		return err
 	}
 	if res.AffectedCount == 0 {
-		run, err := h.findRun(r.Context(), response, id)
+		run, err := h.FindRun(r.Context(), response, id)
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/cron"
 	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/internal/model"
@@ -111,7 +112,7 @@ func (h *Handler) scheduleWarnings(rule *cron.Rule, s *model.Schedule, now job.T
 	} else if text := scheduler.ExplainMissingHandler(h.Machine.Agents(), s.Namespace, &s.Template.Spec); text != "" {
 		list = append(list, text)
 	}
-	if _, rejection := h.Admitter.AdmitJob(s.Namespace, &s.Template, now); rejection != nil {
+	if _, rejection := h.Admitter.AdmitJob(access.Resolve(h.Machine, s.Template.CreatedBy), s.Namespace, &s.Template, now); rejection != nil {
 		problem := "the schedule's job template is no longer valid: "
 		if rejection.Code == admission.CodeInvalidPayload {
 			problem = "the payload no longer matches the schema of job type " + s.Template.Type + ": "

@@ -36,7 +36,7 @@ func httpRequestLimits() []job.SystemLimit {
 
 func (h *Handler) systemLimitRoutes() []rest.Route {
 	return []rest.Route{{
-		Method: http.MethodGet, Path: "/v1/limits/system", OperationID: "getSystemLimits", Tag: "settings", Permission: access.View,
+		Method: http.MethodGet, Path: "/v1/limits/system", OperationID: "getSystemLimits", Tag: "settings", Permission: access.Authenticated,
 		Summary:          "List system limits",
 		Description:      "Returns the fixed limits on the work that one request can cause. For configurable values, see GET /v1/settings.",
 		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All system limits, sorted by name.", JSONBodyType: reflect.TypeFor[api.SystemLimits]()}},

@@ -14,6 +14,9 @@ func RejectionError(p rest.FieldPath, r *admission.Rejection) error {
 	if r == nil {
 		return nil
 	}
+	if r.Denied != nil {
+		return r.Denied
+	}
 	return rest.InvalidFields(r.Code, rest.PrefixFieldErrorPointers(p, r.Fields))
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/resttest"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
@@ -23,7 +24,7 @@ func (noTypes) Type(model.Key) *model.Type { return nil }
 // admitUntyped admits a submission whose type has no definition.
 func admitUntyped(s *Submission, now job.Time) (*command.Submit, error) {
 	t := s.Template()
-	c, rejection := admission.New(noTypes{}).AdmitJob("", &t, now)
+	c, rejection := admission.New(noTypes{}).AdmitJob(access.Local(), "", &t, now)
 	return c, RejectionError(rest.FieldPath{}, rejection)
 }
 

@@ -119,7 +119,7 @@ func (h *Handler) admitSingleSubmission(ctx context.Context, r *rest.Response, s
 // client receives that job. See backend.Backend.JobAlreadySubmitted.
 func (h *Handler) AdmitSubmission(r *rest.Response, s *submission.Submission, p rest.FieldPath, now job.Time) (*command.Submit, error) {
 	t := s.Template()
-	c, rejection := h.Admitter.WithBudget(r.AdmissionWorkBudget).AdmitJob(r.Namespace, &t, now)
+	c, rejection := h.Admitter.WithBudget(r.AdmissionWorkBudget).AdmitJob(r.Principal, r.Namespace, &t, now)
 	if c != nil && s.Spec.IdempotencyKey != "" {
 		c.BodyHash = s.IdempotencyHash()
 	}

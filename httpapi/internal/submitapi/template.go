@@ -19,5 +19,5 @@ func (h *Handler) AdmitTemplate(r *rest.Response, t *model.Template, p rest.Fiel
 	if h.Machine.SchemaVersion() < typePoliciesSchemaVersion {
 		t.OmittedFields = 0
 	}
-	return submission.RejectionError(p, h.Admitter.AdmitTemplate(r.Namespace, t, job.TimeOf(time.Now())))
+	return submission.RejectionError(p, h.Admitter.AdmitTemplate(r.Principal, r.Namespace, t, job.TimeOf(time.Now())))
 }

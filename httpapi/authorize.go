@@ -1,0 +1,231 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/auth"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/connlimit"
+)
+
+// tokenCatchUpTimeout limits how long a request with an unknown token waits for this node to catch up
+// with the leader.
+const tokenCatchUpTimeout = 2 * time.Second
+
+var errTokenUnverifiable = job.Errorf(job.Unavailable, "token_unverifiable", "this node does not know the token, and cannot reach the leader to check whether it is new").
+	WithHint("try again, or use another node; a token from the node's token file works without a leader")
+
+// identify authenticates a request. It accepts a token that was just created through another node.
+func (a *API) identify(response *rest.Response, r *http.Request) {
+	a.authenticator.Identify(response, r)
+	if response.AuthError != auth.ErrUnknownToken { //nolint:errorlint // errors.Is would match every error with the same code
+		return
+	}
+	share, ok := connlimit.ReserveRequest(r)
+	defer share.Release()
+	ctx, cancel := context.WithTimeout(r.Context(), tokenCatchUpTimeout)
+	defer cancel()
+	if !ok || a.backend.CatchUpWithLeader(ctx) != nil {
+		response.AuthError = errTokenUnverifiable
+		return
+	}
+	a.authenticator.Identify(response, r)
+}
+
+// authenticate rejects a cross-origin request, and an anonymous request for a route that is not public.
+func (a *API) authenticate(response *rest.Response, r *http.Request, rt *rest.Route) error {
+	if rt.Permission == access.Public {
+		return a.authenticator.Authorize(response, r, access.Public)
+	}
+	return a.authenticator.Authorize(response, r, access.Authenticated)
+}
+
+// authorize resolves the request's namespace and checks the route's permission. A client without the
+// permission cannot find out whether the namespace exists.
+func (a *API) authorize(response *rest.Response, r *http.Request, q *rest.Query, rt *rest.Route, checkTarget targetCheck) (err error) {
+	if !rt.Namespaced {
+		return response.Require(rt.Permission, access.Cluster())
+	}
+	if response.Namespace, err = requestNamespace(r, q); err != nil {
+		return err
+	}
+	q.Namespace = response.Namespace
+	p, whole := response.Principal, access.Target{Namespace: response.Namespace}
+	allowed := p.Can(rt.Permission, whole)
+	if !allowed && (checkTarget == nil || !p.CanInPartOf(rt.Permission, response.Namespace)) {
+		return p.Denied(rt.Permission, whole)
+	}
+	if err := a.checkNamespaceExists(r.Context(), response.Namespace); err != nil {
+		return err
+	}
+	// Submit alone does not cover the jobs, runs and batches of other identities.
+	if checkTarget == nil || allowed && (rt.Permission != access.Submit || p.Can(access.Operate, whole)) {
+		return nil
+	}
+	return checkTarget(response, r, q, rt.Permission)
+}
+
+// targetCheck checks a permission for the resource that a request names.
+type targetCheck func(response *rest.Response, r *http.Request, q *rest.Query, required access.Permission) error
+
+// checkedByHandler lists the routes that a narrowed role may use, although their URLs name no
+// resource to check. Their handlers authorize the final job or call, or access no stored jobs or runs.
+var checkedByHandler = []string{
+	"submitJob", "submitBatch", "createBatch", "explainSubmission", "callAgent", "callAgents", "multiplexCalls",
+	"connectAgent", "previewSchedule", "validateWorkflow", "getWorkflowSchema", "getArtifact", "downloadArtifact", "uploadArtifact",
+}
+
+// targetCheckFor returns a route's targetCheck. It returns nil if the route needs a permission for
+// the whole namespace, which is the default.
+func (a *API) targetCheckFor(rt *rest.Route) targetCheck {
+	under := func(prefix string) bool { return strings.HasPrefix(rt.Path, prefix) }
+	switch {
+	case slices.Contains(checkedByHandler, rt.OperationID):
+		return func(*rest.Response, *http.Request, *rest.Query, access.Permission) error { return nil }
+	case rt.OperationID == "listJobs":
+		return checkJobFilter
+	case rt.OperationID == "listRuns":
+		return checkRunFilter
+	case under("/v1/jobs/{id}"):
+		return a.checkJob
+	case under("/v1/runs/{id}"):
+		return a.checkRun
+	case under("/v1/batches/{id}"):
+		return a.checkBatch
+	case under("/v1/schedules/{name}"):
+		return a.checkSchedule(rt.Method == http.MethodPut)
+	case under("/v1/queues/{name}"):
+		return checkNamed(func(name string) access.Target { return access.Target{Queue: name} })
+	case under("/v1/types/{name}"):
+		return checkNamed(func(name string) access.Target { return access.Target{Type: name} })
+	case under("/v1/workflows/{name}"):
+		return checkNamed(func(name string) access.Target { return access.Target{Workflow: name} })
+	}
+	return nil
+}
+
+func checkNamed(target func(name string) access.Target) targetCheck {
+	return func(response *rest.Response, r *http.Request, _ *rest.Query, required access.Permission) error {
+		t := target(r.PathValue("name"))
+		t.Namespace = response.Namespace
+		return response.Require(required, t)
+	}
+}
+
+// checkCreated checks a permission for a job or run that the identity named creator created.
+func checkCreated(response *rest.Response, required access.Permission, t access.Target, creator string) error {
+	if required != access.Submit {
+		return response.Require(required, t)
+	}
+	if err := response.Principal.CheckOwned(t, creator); err != nil {
+		return err
+	}
+	return nil
+}
+
+func (a *API) checkJob(response *rest.Response, r *http.Request, _ *rest.Query, required access.Permission) error {
+	id, err := rest.PathJobID(r)
+	if err != nil {
+		return err
+	}
+	j, err := a.backend.FindJobWithCatchUp(r.Context(), response, id)
+	if err != nil {
+		return backend.WrapJobNotFound(id, err)
+	}
+	err = checkCreated(response, required, access.JobTarget(j.Namespace, j.Spec), j.CreatedBy)
+	if err != nil && required == access.View && j.RunStep != nil { // a client that may view a run may view its jobs
+		run, runErr := a.machine.WorkflowRun(r.Context(), j.RunStep.Run)
+		if runErr == nil && response.Principal.Can(access.View, access.Target{Namespace: run.Namespace, Workflow: run.Workflow}) {
+			return nil
+		}
+	}
+	return err
+}
+
+func (a *API) checkRun(response *rest.Response, r *http.Request, _ *rest.Query, required access.Permission) error {
+	id, err := rest.ParsePathID(r, "a run ID")
+	if err != nil {
+		return err
+	}
+	run, err := a.runHandler.FindRun(r.Context(), response, id)
+	if err != nil {
+		return err
+	}
+	return checkCreated(response, required, access.Target{Namespace: run.Namespace, Workflow: run.Workflow}, run.CreatedBy)
+}
+
+// checkBatch allows a batch's creator to use it. A batch can hold jobs of any queue and type, so
+// anyone else needs a permission for the whole namespace.
+func (a *API) checkBatch(response *rest.Response, r *http.Request, _ *rest.Query, required access.Permission) error {
+	id, err := rest.ParsePathID(r, "a batch ID")
+	if err != nil {
+		return err
+	}
+	b, err := a.batchHandler.FindBatch(r.Context(), response, id)
+	if err != nil || b.CreatedBy == response.Principal.Name && required != access.Operate {
+		return err
+	}
+	return checkCreated(response, required, access.Target{Namespace: b.Namespace}, b.CreatedBy)
+}
+
+// checkSchedule checks the job or workflow that a stored schedule starts. If mayCreate is set, it
+// allows a schedule that does not exist yet. The handler admits the new definition.
+func (a *API) checkSchedule(mayCreate bool) targetCheck {
+	return func(response *rest.Response, r *http.Request, _ *rest.Query, required access.Permission) error {
+		if err := a.backend.CatchUpOnce(r.Context(), response); err != nil {
+			return err
+		}
+		s, err := a.machine.Schedule(response.NamespacedKey(r.PathValue("name")))
+		switch {
+		case mayCreate && errors.Is(err, job.ErrScheduleNotFound):
+			return nil
+		case err != nil:
+			return err
+		case s.Workflow != "":
+			return response.Require(required, access.Target{Namespace: s.Namespace, Workflow: s.Workflow})
+		}
+		return response.Require(required, access.JobTarget(s.Namespace, &s.Template.Spec))
+	}
+}
+
+// maxFilterCombinations limits the work of checkJobFilter.
+const maxFilterCombinations = 100
+
+// checkJobFilter allows a narrowed role to list jobs if the filter selects only jobs that the role
+// covers.
+func checkJobFilter(response *rest.Response, _ *http.Request, q *rest.Query, required access.Permission) error {
+	orAny := func(names []string) []string {
+		if len(names) == 0 {
+			return []string{""}
+		}
+		return names
+	}
+	queues, types := orAny(q.List("queue")), orAny(q.List("type"))
+	if len(queues)*len(types) > maxFilterCombinations {
+		return rest.BadRequest("invalid_value", "the filter has more than %d combinations of queue and type, which is the limit for a narrowed role", maxFilterCombinations)
+	}
+	for _, queue := range queues {
+		for _, jobType := range types {
+			if err := response.Principal.Check(required, access.Target{Namespace: response.Namespace, Queue: queue, Type: jobType}); err != nil {
+				return err.WithHint("your role is narrowed, so filter the list by the queues and job types that it covers")
+			}
+		}
+	}
+	return nil
+}
+
+func checkRunFilter(response *rest.Response, _ *http.Request, q *rest.Query, required access.Permission) error {
+	workflow, _ := q.String("workflow")
+	if err := response.Principal.Check(required, access.Target{Namespace: response.Namespace, Workflow: workflow}); err != nil {
+		return err.WithHint("your role is narrowed, so filter the list by a workflow that it covers")
+	}
+	return nil
+}

@@ -1,0 +1,135 @@
+package auth
+
+import (
+	"context"
+	"crypto/subtle"
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/token"
+)
+
+// sweepInterval is the minimum time between two checks of all grants. It limits the cost of a burst
+// of changes, such as the enrollment of many agents.
+const sweepInterval = 100 * time.Millisecond
+
+// issuedTokens authenticates the tokens that the cluster issued. Every lookup reads the replicated
+// state. It also keeps one grant for each stored token that has been used on this node, in order to
+// end the token's streams and agent connections when the token or its roles change.
+type issuedTokens struct {
+	store     Store
+	closed    chan struct{}
+	closeOnce sync.Once
+	watchOnce sync.Once
+
+	mu     sync.Mutex
+	grants map[string]*issuedGrant // by token ID
+}
+
+type issuedGrant struct {
+	token.Grant
+	principal access.Principal // as it was when the grant was created
+	revoke    context.CancelCauseFunc
+	expiry    *time.Timer // nil if the token does not expire
+}
+
+func newIssuedTokens(store Store) *issuedTokens {
+	return &issuedTokens{store: store, closed: make(chan struct{}), grants: map[string]*issuedGrant{}}
+}
+
+func (s *issuedTokens) close() { s.closeOnce.Do(func() { close(s.closed) }) }
+
+func (s *issuedTokens) lookup(secret string) (access.Principal, *token.Grant, error) {
+	id, hash := token.Hash(secret)
+	if row := s.store.Token(id); row == nil || subtle.ConstantTimeCompare(row.Hash, hash) != 1 {
+		return access.Principal{}, nil, ErrUnknownToken
+	}
+	s.watchOnce.Do(func() { go s.watch(s.store.AccessChanged()) })
+
+	// Read the token again while holding the lock. A sweep then cannot miss a grant that is based on
+	// older state.
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	row, principal, err := s.resolve(id)
+	if err != nil {
+		return access.Principal{}, nil, err
+	}
+	g := s.grants[id]
+	if g == nil || g.RevocationCtx.Err() != nil || !sameRoles(g.principal, principal) {
+		s.remove(id)
+		g = newIssuedGrant(row, principal)
+		s.grants[id] = g
+	}
+	return principal, &g.Grant, nil
+}
+
+// resolve returns a token and its principal, or an error if the token is no longer valid.
+func (s *issuedTokens) resolve(id string) (*model.Token, access.Principal, error) {
+	row := s.store.Token(id)
+	if row == nil {
+		return nil, access.Principal{}, ErrUnknownToken
+	}
+	if row.ExpiredAt(job.TimeOf(time.Now())) {
+		return nil, access.Principal{}, job.Errorf(job.Unauthorized, "token_expired", "the token expired at %s", row.ExpiresAt).
+			WithHint("sign in again, or ask an administrator for a new token")
+	}
+	return row, access.Resolve(s.store, row.Identity), nil
+}
+
+func newIssuedGrant(row *model.Token, principal access.Principal) *issuedGrant {
+	g := &issuedGrant{Grant: token.Grant{ID: row.ID, Name: row.Identity}, principal: principal}
+	g.RevocationCtx, g.revoke = context.WithCancelCause(context.Background())
+	if row.ExpiresAt != 0 {
+		g.expiry = time.AfterFunc(time.Until(time.UnixMilli(int64(row.ExpiresAt))), func() { g.revoke(token.ErrRevoked) })
+	}
+	return g
+}
+
+func sameRoles(a, b access.Principal) bool {
+	// Rows are immutable, so the common case needs only a comparison of addresses.
+	return len(a.Bindings) == len(b.Bindings) &&
+		(len(a.Bindings) == 0 || &a.Bindings[0] == &b.Bindings[0] || reflect.DeepEqual(a.Bindings, b.Bindings))
+}
+
+// remove revokes and deletes a grant, if it exists. The caller must hold s.mu.
+func (s *issuedTokens) remove(id string) {
+	if g := s.grants[id]; g != nil {
+		g.revoke(token.ErrRevoked)
+		if g.expiry != nil {
+			g.expiry.Stop()
+		}
+		delete(s.grants, id)
+	}
+}
+
+// watch removes outdated grants after each change, until s is closed.
+func (s *issuedTokens) watch(changed <-chan struct{}) {
+	for {
+		select {
+		case <-changed:
+		case <-s.closed:
+			return
+		}
+		changed = s.store.AccessChanged()
+		s.sweep()
+		select {
+		case <-time.After(sweepInterval):
+		case <-s.closed:
+			return
+		}
+	}
+}
+
+func (s *issuedTokens) sweep() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id, g := range s.grants {
+		if _, principal, err := s.resolve(id); err != nil || !sameRoles(g.principal, principal) {
+			s.remove(id)
+		}
+	}
+}

@@ -1,0 +1,44 @@
+package access
+
+import (
+	"fmt"
+	"strings"
+)
+
+// The reserved prefixes of identity names. Other names cannot contain a colon.
+const (
+	// FilePrefix starts the name of a token from a node's token file. Such a token has every
+	// permission, and has no stored identity.
+	FilePrefix = "file:"
+	// GroupPrefix starts the name of an identity that holds the roles of a single sign-on group.
+	GroupPrefix = "group:"
+)
+
+// MaxNameBytes is the maximum length of an identity's name.
+const MaxNameBytes = 200
+
+// isUnrestricted reports whether a recorded identity name has every permission. The empty name
+// belongs to the clients of a node without tokens.
+func isUnrestricted(name string) bool { return name == "" || strings.HasPrefix(name, FilePrefix) }
+
+// ValidateName describes why an administrator cannot create an identity with the given name. It
+// returns "" if the name is valid.
+func ValidateName(name string) string {
+	rest, isGroup := strings.CutPrefix(name, GroupPrefix)
+	switch {
+	case rest == "" || rest == "." || rest == "..":
+		return "must contain a letter or digit"
+	case len(name) > MaxNameBytes:
+		return fmt.Sprintf("is %d bytes long; the limit is %d", len(name), MaxNameBytes)
+	}
+	punctuation := "._-@"
+	if isGroup {
+		punctuation += " :/"
+	}
+	for _, c := range rest {
+		if !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.ContainsRune(punctuation, c)) {
+			return fmt.Sprintf("contains the invalid character %q; use only letters, digits and . _ - @", c)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,67 @@
+package model
+
+import "github.com/orrery-io/orrery/api/job"
+
+//go:generate go run ../../internal/msgpgen identity.go
+
+//msgp:replace job.Time with:int64
+
+// Identity is a person or program that holds roles. It authenticates with tokens.
+//
+//apigen:public
+type Identity struct {
+	// Name is unique in the cluster. See package access for the reserved prefixes.
+	Name        string `json:"name" msg:"n"`
+	Description string `json:"description,omitempty" msg:"d,omitempty"`
+	// Roles lists the identity's own roles.
+	Roles []RoleBinding `json:"roles,omitempty" msg:"r,omitempty"`
+	// Groups lists the groups that the identity provider reported at the last single sign-on. For
+	// each group G, the identity also holds the roles of the identity "group:G".
+	Groups []string `json:"groups,omitempty" msg:"g,omitempty"`
+	// Rev is the log index of the latest change.
+	Rev       uint64   `json:"revision" msg:"rv"`
+	CreatedAt job.Time `json:"created_at" msg:"ca"`
+	CreatedBy string   `json:"created_by,omitempty" msg:"cb,omitempty"`
+}
+
+// RoleBinding grants a role in a namespace, optionally only for some queues, job types or workflows.
+//
+// Each list holds names, or prefixes that end with "*".
+//
+//apigen:public
+type RoleBinding struct {
+	// Role is admin, operator, submitter, approver, viewer, agent or metrics.
+	Role string `json:"role" msg:"r"`
+	// Namespace is the name of a namespace, or "*" for all namespaces and the cluster itself.
+	Namespace string `json:"namespace" msg:"ns"`
+	// Queues and Types narrow the role to the jobs that match both lists. If one of the two lists is
+	// empty, only the other applies.
+	Queues []string `json:"queues,omitempty" msg:"q,omitempty"`
+	Types  []string `json:"types,omitempty" msg:"t,omitempty"`
+	// Workflows narrows the role to these workflows and their runs.
+	Workflows []string `json:"workflows,omitempty" msg:"w,omitempty"`
+}
+
+// Token describes a credential of an identity. The cluster stores only a hash of the token itself.
+//
+//apigen:public
+type Token struct {
+	// ID is the start of Hash in hexadecimal. It is not secret.
+	ID string `json:"id" msg:"id"`
+	// Kind is the token's purpose. It also appears in the token's prefix, as in "orr_api_".
+	Kind string `json:"kind" msg:"k"`
+	// Identity is the name of the identity that the token authenticates.
+	Identity    string `json:"identity" msg:"i"`
+	Description string `json:"description,omitempty" msg:"d,omitempty"`
+	// Hash is the SHA-256 hash of the token.
+	Hash      []byte   `json:"-" msg:"h"`
+	CreatedAt job.Time `json:"created_at" msg:"ca"`
+	CreatedBy string   `json:"created_by,omitempty" msg:"cb,omitempty"`
+	// ExpiresAt is when the token stops working. Zero means never.
+	ExpiresAt job.Time `json:"expires_at,omitempty,omitzero" msg:"ex,omitempty"`
+}
+
+// ExpiredAt reports whether the token has expired at the given time.
+//
+//apigen:public
+func (t *Token) ExpiredAt(now job.Time) bool { return t.ExpiresAt != 0 && t.ExpiresAt <= now }

@@ -1,0 +1,31 @@
+package token
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"strings"
+)
+
+// Prefix starts every token that a cluster issues, so that secret scanners can recognize it. The
+// token's kind and an underscore follow.
+const Prefix = "orr_"
+
+// KindAPI is the kind of a token that an administrator creates for an identity.
+const KindAPI = "api"
+
+// idBytes is the number of bytes of a token's hash that form its ID.
+const idBytes = 10
+
+// Generate returns a new token of the given kind, with at least 128 random bits.
+func Generate(kind string) string { return Prefix + kind + "_" + strings.ToLower(rand.Text()) }
+
+// IsIssued reports whether secret has the form of a token that a cluster issues.
+func IsIssued(secret string) bool { return strings.HasPrefix(secret, Prefix) }
+
+// Hash returns the ID and the hash under which a cluster stores a token. The token is random, so a
+// fast hash without a salt is enough.
+func Hash(secret string) (id string, hash []byte) {
+	sum := sha256.Sum256([]byte(secret))
+	return hex.EncodeToString(sum[:idBytes]), sum[:]
+}

@@ -1,0 +1,96 @@
+package client
+
+import (
+	"context"
+	"iter"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// WhoAmI returns the client's identity and roles.
+func (c *Client) WhoAmI(ctx context.Context) (*api.WhoAmI, error) {
+	return requestAndDecodeNew[api.WhoAmI](ctx, c, request{method: http.MethodGet, path: "/v1/auth/whoami"})
+}
+
+// PermissionQuery is the question that [Client.CheckPermission] asks.
+type PermissionQuery struct {
+	// Permission is the name of a permission, such as "submit".
+	Permission string
+	// Cluster checks the permission for the cluster instead of the client's namespace.
+	Cluster bool
+	// Queue, Type and Workflow are optional. They limit the check to one part of the namespace.
+	Queue, Type, Workflow string
+}
+
+// CheckPermission reports whether the client has a permission.
+func (c *Client) CheckPermission(ctx context.Context, p PermissionQuery) (*api.PermissionCheck, error) {
+	q := listQuery(false, map[string]string{"permission": p.Permission, "queue": p.Queue, "type": p.Type, "workflow": p.Workflow})
+	if p.Cluster {
+		q.Set("namespace", "*")
+	}
+	return requestAndDecodeNew[api.PermissionCheck](ctx, c, request{method: http.MethodGet, path: "/v1/auth/can-i", query: q})
+}
+
+// Identities iterates over all identities, sorted by name.
+func (c *Client) Identities(ctx context.Context) iter.Seq2[*job.Identity, error] {
+	return paginate(0, 0, listQuery(true, nil), func(q url.Values) ([]*job.Identity, string, error) {
+		var page api.IdentityList
+		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/identities", query: q}, &page)
+		return page.Identities, page.NextCursor, err
+	})
+}
+
+// Identity returns an identity. The read is linearizable. If the identity does not exist, the
+// error's code is "identity_not_found".
+func (c *Client) Identity(ctx context.Context, name string) (*job.Identity, error) {
+	return requestAndDecodeNew[job.Identity](ctx, c, request{method: http.MethodGet, path: identityPath(name), query: listQuery(true, nil)})
+}
+
+// SetIdentity creates an identity, or replaces its description and roles.
+func (c *Client) SetIdentity(ctx context.Context, name string, body api.IdentityRequest) (*job.Identity, error) {
+	return c.putIdentity(ctx, name, body, nil)
+}
+
+// UpdateIdentity is like [Client.SetIdentity], but only if the identity has the given revision.
+// Revision zero means that it must not exist. Otherwise, the error's code is "precondition_failed".
+func (c *Client) UpdateIdentity(ctx context.Context, name string, revision uint64, body api.IdentityRequest) (*job.Identity, error) {
+	if revision == 0 {
+		return c.putIdentity(ctx, name, body, http.Header{"If-None-Match": {"*"}})
+	}
+	return c.putIdentity(ctx, name, body, http.Header{"If-Match": {`"` + strconv.FormatUint(revision, 10) + `"`}})
+}
+
+func (c *Client) putIdentity(ctx context.Context, name string, body api.IdentityRequest, header http.Header) (*job.Identity, error) {
+	return requestAndDecodeNew[job.Identity](ctx, c, request{method: http.MethodPut, path: identityPath(name), header: header, body: body, idempotent: true})
+}
+
+// DeleteIdentity deletes an identity and revokes its tokens.
+func (c *Client) DeleteIdentity(ctx context.Context, name string) error {
+	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: identityPath(name), idempotent: true}, nil)
+}
+
+func identityPath(name string) string { return "/v1/identities/" + url.PathEscape(name) }
+
+// CreateToken creates a token for an identity. The result holds the only copy of the token.
+func (c *Client) CreateToken(ctx context.Context, body api.TokenRequest) (*api.CreatedToken, error) {
+	return requestAndDecodeNew[api.CreatedToken](ctx, c, request{method: http.MethodPost, path: "/v1/tokens", body: body})
+}
+
+// Tokens iterates over the unexpired tokens of an identity. If identity is "", it iterates over all
+// tokens that the client may see.
+func (c *Client) Tokens(ctx context.Context, identity string) iter.Seq2[*job.Token, error] {
+	return paginate(0, 0, listQuery(true, map[string]string{"identity": identity}), func(q url.Values) ([]*job.Token, string, error) {
+		var page api.TokenList
+		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/tokens", query: q}, &page)
+		return page.Tokens, page.NextCursor, err
+	})
+}
+
+// RevokeToken revokes the token with the given ID.
+func (c *Client) RevokeToken(ctx context.Context, id string) error {
+	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: "/v1/tokens/" + url.PathEscape(id), idempotent: true}, nil)
+}
