@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -35,6 +36,10 @@ type app struct {
 	caFileFlag    string
 	pinsFlag      []string
 	insecureFlag  bool
+	contextFlag   string
+
+	// contextName and contextToken are set by applyContext if the command uses a saved context.
+	contextName, contextToken string
 }
 
 func newApp(env Env) *app {
@@ -49,6 +54,10 @@ func (a *app) newClient() (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	return a.newClientWithToken(token)
+}
+
+func (a *app) newClientWithToken(token string) (*client.Client, error) {
 	c, err := client.New(client.Config{Addrs: a.nodeAddrs(), Token: token, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure(), Namespace: a.activeNamespace(), UserAgent: "orrery/" + version()})
 	if err != nil {
 		return nil, exit.Usagef("%s", err)
@@ -83,8 +92,8 @@ func (a *app) activeNamespace() string { return cmp.Or(a.namespaceFlag, a.getenv
 // tokenPath returns the token file from --token-file or ORRERY_TOKEN_FILE, or "".
 func (a *app) tokenPath() string { return cmp.Or(a.tokenFileFlag, a.getenv("ORRERY_TOKEN_FILE")) }
 
-// loadToken returns the token from the token file, or else from ORRERY_TOKEN. The token may be
-// empty.
+// loadToken returns the token from the token file, or else from ORRERY_TOKEN, or else from the
+// saved context. The token may be empty.
 func (a *app) loadToken() (string, error) {
 	if file := a.tokenPath(); file != "" {
 		secret, err := token.ReadFirstSecret(file)
@@ -94,7 +103,7 @@ func (a *app) loadToken() (string, error) {
 		}
 		return secret, nil
 	}
-	return strings.TrimSpace(a.getenv("ORRERY_TOKEN")), nil
+	return cmp.Or(strings.TrimSpace(a.getenv("ORRERY_TOKEN")), a.contextToken), nil
 }
 
 // loadTokenWithCreateHint is like loadToken, but is meant for commands that start a node. If the
@@ -121,4 +130,16 @@ func (a *app) keyPins() []string {
 func (a *app) isInsecure() bool {
 	on, err := strconv.ParseBool(a.getenv("ORRERY_INSECURE"))
 	return a.insecureFlag || err == nil && on
+}
+
+// configFilePath returns the path of a file in the user's configuration directory.
+func (a *app) configFilePath(name string) (string, error) {
+	dir := a.getenv("XDG_CONFIG_HOME")
+	if home := a.getenv("HOME"); dir == "" && home != "" {
+		dir = filepath.Join(home, ".config")
+	}
+	if dir == "" {
+		return "", exit.Failuref("set HOME or XDG_CONFIG_HOME", "cannot determine the configuration directory for %s", name)
+	}
+	return filepath.Join(dir, "orrery", name), nil
 }

@@ -20,6 +20,7 @@ Get started:
 
 Environment variables:
   ORRERY_ADDR             Node addresses (same as --addr)
+  ORRERY_CONTEXT          Saved context (same as --context)
   ORRERY_NAMESPACE        Namespace (same as --namespace)
   ORRERY_TOKEN_FILE       Token file (same as --token-file)
   ORRERY_TOKEN            Token, used if no token file is set
@@ -50,6 +51,7 @@ Exit codes:
 	flags.StringSliceVar(&a.pinsFlag, "pin", nil, "trust a node or CA by its public key `hash` (sha256/…, as shown in the node's log), "+
 		"without needing a CA file; may be repeated")
 	flags.BoolVar(&a.insecureFlag, "insecure", false, "allow sending the token over the network without TLS")
+	flags.StringVar(&a.contextFlag, "context", "", "`name` of the saved context to use (default: the current one, unless an address is set)")
 	flags.BoolVar(&a.out.JSONMode, "json", false, "print JSON instead of human-readable output")
 	for _, group := range []struct {
 		title    string
@@ -61,6 +63,10 @@ Exit codes:
 		{"Configuration:", []*cobra.Command{newQueueCmd(a), newTypeCmd(a), newLimitCmd(a), newTwinCmd(a)}},
 		{"Monitoring:", []*cobra.Command{newTopCmd(a), newStatsCmd(a), newAgentsCmd(a), newEventsCmd(a)}},
 		{"Remote execution:", []*cobra.Command{newCallCmd(a), newExecCmd(a), newCpCmd(a), newArtifactCmd(a)}},
+		{"Access control:", []*cobra.Command{
+			newLoginCmd(a), newLogoutCmd(a), newContextCmd(a), newWhoAmICmd(a), newAuthCmd(a),
+			newIdentityCmd(a), newTokenCmd(a),
+		}},
 		{"Cluster administration:", []*cobra.Command{newNamespaceCmd(a), newSettingsCmd(a), newClusterCmd(a), newBackupCmd(a), newRestoreCmd(a), newBenchCmd(a)}},
 	} {
 		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})
@@ -73,6 +79,11 @@ Exit codes:
 	registerSuggestions(root)
 	a.registerCompletions(root)
 	flagtypes.RejectRepeatedFlags(root)
-	root.PersistentPreRunE = rejectEmptyFlags
+	root.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
+		if err := rejectEmptyFlags(cmd, args); err != nil {
+			return err
+		}
+		return a.applyContext(cmd)
+	}
 	return root
 }

@@ -25,20 +25,9 @@ import (
 // A saved search is a named job filter, used by `orrery job ls @NAME` and --filter @NAME. Saved
 // searches are stored in the user's configuration directory, as a YAML mapping from name to filter.
 
-func (a *app) savedSearchesPath() (string, error) {
-	dir := a.getenv("XDG_CONFIG_HOME")
-	if home := a.getenv("HOME"); dir == "" && home != "" {
-		dir = filepath.Join(home, ".config")
-	}
-	if dir == "" {
-		return "", exit.Failuref("set HOME or XDG_CONFIG_HOME", "cannot determine the configuration directory for saved searches")
-	}
-	return filepath.Join(dir, "orrery", "searches.yaml"), nil
-}
-
 // loadSearches returns the saved searches by name, or nil if the file does not exist.
 func (a *app) loadSearches() (map[string]string, error) {
-	file, err := a.savedSearchesPath()
+	file, err := a.configFilePath("searches.yaml")
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +47,7 @@ func (a *app) loadSearches() (map[string]string, error) {
 
 // saveSearches atomically replaces the file of saved searches.
 func (a *app) saveSearches(all map[string]string) error {
-	file, err := a.savedSearchesPath()
+	file, err := a.configFilePath("searches.yaml")
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,207 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/yamldoc"
+	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v3"
+)
+
+const contextsFile = "contexts.yaml"
+
+// savedContext holds the connection settings and token for one cluster.
+type savedContext struct {
+	Addrs     []string `yaml:"addrs"`
+	Identity  string   `yaml:"identity,omitempty"`
+	Token     string   `yaml:"token,omitempty"`
+	Namespace string   `yaml:"namespace,omitempty"`
+	CAFile    string   `yaml:"ca_file,omitempty"`
+	Pins      []string `yaml:"pins,omitempty"`
+	Insecure  bool     `yaml:"insecure,omitempty"`
+}
+
+// savedContexts is the content of contextsFile.
+type savedContexts struct {
+	Current  string                  `yaml:"current,omitempty"`
+	Contexts map[string]savedContext `yaml:"contexts,omitempty"`
+}
+
+// loadContexts returns the saved contexts. There are none if the file or the configuration directory
+// does not exist.
+func (a *app) loadContexts() (all savedContexts, _ error) {
+	file, err := a.configFilePath(contextsFile)
+	if err != nil {
+		return all, nil //nolint:nilerr // commands must work without a home directory
+	}
+	text, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return all, nil
+	}
+	if err != nil {
+		return all, exit.Failuref("to ignore saved contexts, pass --addr", "%s", err)
+	}
+	if yamldoc.Unmarshal(text, &all) != nil { // omit the parser's error, which could quote a token
+		return all, exit.Failuref("fix the file, or delete it and run `orrery login` again", "%s is not a valid file of contexts", file)
+	}
+	return all, nil
+}
+
+// updateContexts applies a change to the saved contexts. Only the user can read the file.
+func (a *app) updateContexts(change func(*savedContexts) error) error {
+	file, err := a.configFilePath(contextsFile)
+	if err != nil {
+		return err
+	}
+	all, err := a.loadContexts()
+	if err != nil {
+		return err
+	}
+	if all.Contexts == nil {
+		all.Contexts = map[string]savedContext{}
+	}
+	if err := change(&all); err != nil {
+		return err
+	}
+	text, err := yaml.Marshal(all)
+	if err == nil {
+		err = atomicfs.MkdirAll(filepath.Dir(file))
+	}
+	if err == nil {
+		err = atomicfs.WriteFile(file, text)
+	}
+	if err != nil {
+		return exit.Failuref("", "save %s: %s", file, err)
+	}
+	return nil
+}
+
+func errNoContext(name string) error {
+	return exit.Failuref("`orrery context ls` lists the saved contexts, and `orrery login` creates one", "context %q not found", name)
+}
+
+// ignoresContexts reports whether a command never uses a saved context. In particular, a node or an
+// agent must not start with the token of the user who happens to be logged in.
+func ignoresContexts(cmd *cobra.Command) bool {
+	for cmd.HasParent() && cmd.Parent().HasParent() {
+		cmd = cmd.Parent()
+	}
+	return slices.Contains([]string{"server", "dev", "demo", "demo-agent", "agent", "bench", "login", "context", "version", "help", "completion"}, cmd.Name())
+}
+
+// applyContext takes the connection settings that the user has not set from a saved context. It uses
+// the current context only if no address is set, so that a saved token never goes to another cluster.
+func (a *app) applyContext(cmd *cobra.Command) error {
+	name := cmp.Or(a.contextFlag, a.getenv("ORRERY_CONTEXT"))
+	switch {
+	case ignoresContexts(cmd):
+		if a.contextFlag != "" && cmd.Name() != "login" {
+			return exit.Usagef("`%s` does not use saved contexts; remove --context", cmd.CommandPath())
+		}
+		return nil
+	case a.contextFlag != "" && len(a.addrsFlag) > 0:
+		return exit.Usagef("--context and --addr cannot be combined, because a context has its own addresses")
+	case len(a.addrsFlag) > 0, a.contextFlag == "" && a.getenv("ORRERY_ADDR") != "":
+		return nil
+	}
+	all, err := a.loadContexts()
+	if name = cmp.Or(name, all.Current); err != nil || name == "" {
+		return err
+	}
+	saved, ok := all.Contexts[name]
+	if !ok || len(saved.Addrs) == 0 {
+		return errNoContext(name)
+	}
+	a.contextName, a.contextToken = name, saved.Token
+	a.useSettingsOf(&saved)
+	return nil
+}
+
+// useSettingsOf selects the addresses of a context, and its other settings except for the token
+// unless the user has set them.
+func (a *app) useSettingsOf(saved *savedContext) {
+	a.addrsFlag, a.insecureFlag = saved.Addrs, a.insecureFlag || saved.Insecure
+	a.namespaceFlag, a.caFileFlag = cmp.Or(a.activeNamespace(), saved.Namespace), cmp.Or(a.caFilePath(), saved.CAFile)
+	if len(a.keyPins()) == 0 {
+		a.pinsFlag = saved.Pins
+	}
+}
+
+func newContextCmd(a *app) *cobra.Command {
+	cmd := asCommandGroup(&cobra.Command{
+		Use:     "context",
+		Aliases: []string{"contexts"},
+		Short:   "Switch between saved clusters",
+		Long: `A context is a cluster's addresses, together with your token, namespace and TLS settings.
+"orrery login" saves one in ~/.config/orrery/contexts.yaml.
+
+Client commands use the current context unless you set --addr or ORRERY_ADDR. Nodes, agents, the
+demo and benchmarks never use a context.`,
+	})
+	change := func(use, short, done string, args cobra.PositionalArgs, edit func(all *savedContexts, name string)) *cobra.Command {
+		return &cobra.Command{Use: use, Short: short, Args: args, RunE: func(_ *cobra.Command, args []string) error {
+			name := strings.Join(args, "")
+			err := a.updateContexts(func(all *savedContexts) error {
+				if _, ok := all.Contexts[name]; !ok && len(args) > 0 {
+					return errNoContext(name)
+				}
+				edit(all, name)
+				return nil
+			})
+			if err == nil {
+				a.out.PrintfUnlessJSON("%s\n", strings.Replace(done, "NAME", name, 1))
+			}
+			return err
+		}}
+	}
+	oneName, setCurrent := requireArgCount(1, 1, "a context name"), func(all *savedContexts, name string) { all.Current = name }
+	cmd.AddCommand(newContextLsCmd(a),
+		change("use NAME", "Make a context the current one", "using context NAME", oneName, setCurrent),
+		change("unset", "Stop using the current context", "no context is current", noArgs(), setCurrent),
+		change("rm NAME", "Delete a context, without revoking its token", "context NAME deleted", oneName, func(all *savedContexts, name string) {
+			if delete(all.Contexts, name); all.Current == name {
+				all.Current = ""
+			}
+		}))
+	return cmd
+}
+
+func newContextLsCmd(a *app) *cobra.Command {
+	type row struct {
+		Name      string   `json:"name"`
+		Current   bool     `json:"current"`
+		Addrs     []string `json:"addrs"`
+		Identity  string   `json:"identity,omitempty"`
+		Namespace string   `json:"namespace,omitempty"`
+	}
+	return &cobra.Command{
+		Use: "ls", Aliases: []string{"list"}, Short: "List the saved contexts", Args: noArgs(),
+		RunE: func(*cobra.Command, []string) error {
+			all, err := a.loadContexts()
+			var rows []row
+			for _, name := range slices.Sorted(maps.Keys(all.Contexts)) {
+				c := all.Contexts[name]
+				rows = append(rows, row{name, name == all.Current, c.Addrs, c.Identity, c.Namespace})
+			}
+			return output.ListFormat[row]{
+				Header: []string{"CONTEXT", "ADDRESSES", "IDENTITY", "NAMESPACE"},
+				RowCells: func(r row) []any {
+					if r.Current {
+						r.Name += " (current)"
+					}
+					return []any{r.Name, strings.Join(r.Addrs, ","), r.Identity, r.Namespace}
+				},
+			}.Print(a.out, output.SliceSeq(rows, err))
+		},
+	}
+}

@@ -1,0 +1,181 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/spf13/cobra"
+)
+
+func newIdentityCmd(a *app) *cobra.Command {
+	cmd := asCommandGroup(&cobra.Command{
+		Use:     "identity",
+		Aliases: []string{"identities"},
+		Short:   "Manage identities and their roles",
+		Long: `Manage identities and their roles. An identity is a person or a program. It holds roles in
+namespaces, and authenticates with tokens from "orrery token create".
+
+Roles:
+  admin       Everything in the namespace; in all namespaces, also the cluster and identities
+  operator    Manage definitions, agents and anyone's jobs; run commands on agents
+  submitter   Submit jobs and start runs, and manage your own
+  approver    Vote on approval steps
+  viewer      Read jobs, runs, definitions and events
+  agent       Connect as an agent
+  metrics     Read Prometheus metrics`,
+	})
+	cmd.AddCommand(newIdentityLsCmd(a), newIdentityGrantCmd(a), newIdentityRevokeCmd(a),
+		&cobra.Command{
+			Use: "show NAME", Short: "Show an identity and its roles", Args: requireArgCount(1, 1, "an identity name"),
+			RunE: runEShowByName(a, (*client.Client).Identity, a.showIdentity),
+		},
+		&cobra.Command{
+			Use: "rm NAME...", Aliases: []string{"delete"}, Short: "Delete identities and revoke their tokens",
+			Args: requireArgCount(1, -1, "one or more identity names"),
+			RunE: a.runEForEachName("identity %s deleted\n", (*client.Client).DeleteIdentity),
+		})
+	return cmd
+}
+
+// describeBinding returns text such as "submitter in billing (queues mail)".
+func describeBinding(b *job.RoleBinding) string {
+	text := b.Role + " in " + strings.Replace(b.Namespace, access.AllNamespaces, "all namespaces", 1)
+	var details []string
+	add := func(label string, patterns []string) {
+		if len(patterns) > 0 {
+			details = append(details, label+" "+strings.Join(patterns, ","))
+		}
+	}
+	add("queues", b.Queues)
+	add("types", b.Types)
+	add("workflows", b.Workflows)
+	if len(details) > 0 {
+		text += " (" + strings.Join(details, "; ") + ")"
+	}
+	return text
+}
+
+func (a *app) showIdentity(identity *job.Identity, _ time.Time) error {
+	a.out.Printf("identity %s\n", output.Sanitize(identity.Name))
+	if identity.Description != "" {
+		a.out.Printf("  %s\n", output.Sanitize(identity.Description))
+	}
+	for i := range identity.Roles {
+		a.out.Printf("  %s\n", describeBinding(&identity.Roles[i]))
+	}
+	if len(identity.Groups) > 0 {
+		a.out.Printf("  member of %s\n", output.Sanitize(strings.Join(identity.Groups, ", ")))
+	} else if len(identity.Roles) == 0 {
+		a.out.Printf("  no roles\n")
+	}
+	return nil
+}
+
+func newIdentityLsCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use: "ls", Aliases: []string{"list"}, Short: "List identities", Args: noArgs(),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			return output.ListFormat[*job.Identity]{
+				Header: []string{"IDENTITY", "ROLES", "DESCRIPTION"},
+				RowCells: func(identity *job.Identity) []any {
+					var roles []string
+					for i := range identity.Roles {
+						roles = append(roles, describeBinding(&identity.Roles[i]))
+					}
+					return []any{identity.Name, strings.Join(roles, ", "), identity.Description}
+				},
+			}.Print(a.out, c.Identities(ctx))
+		}),
+	}
+}
+
+// roleCommand returns a command that takes an identity and a role, and saves the edited identity. The
+// binding that edit receives has only its role and namespace set.
+func (a *app) roleCommand(cmd *cobra.Command, edit func(*job.Identity, job.RoleBinding) error) *cobra.Command {
+	var allNamespaces bool
+	cmd.Flags().BoolVar(&allNamespaces, "all-namespaces", false, "the role applies to every namespace and to the cluster itself")
+	cmd.Args = requireArgCount(2, 2, "an identity name and a role")
+	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		b := job.RoleBinding{Role: args[1], Namespace: cmp.Or(a.activeNamespace(), job.DefaultNamespace)}
+		switch {
+		case !slices.Contains(access.Roles(), b.Role):
+			return exit.Usagef("%q is not a role; use one of %s", b.Role, strings.Join(access.Roles(), ", "))
+		case allNamespaces && cmd.Flags().Changed("namespace"):
+			return exit.Usagef("--all-namespaces and --namespace cannot be combined")
+		case allNamespaces:
+			b.Namespace = access.AllNamespaces
+		}
+		identity, err := c.Identity(ctx, args[0])
+		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "identity_not_found" {
+			identity, err = &job.Identity{Name: args[0]}, nil
+		}
+		if err == nil {
+			err = edit(identity, b)
+		}
+		if err == nil {
+			identity, err = c.UpdateIdentity(ctx, identity.Name, identity.Rev, api.IdentityRequest{Description: identity.Description, Roles: identity.Roles})
+		}
+		switch {
+		case err != nil:
+			return err
+		case a.out.JSONMode:
+			return a.out.PrintJSONLine(identity)
+		}
+		return a.showIdentity(identity, time.Now())
+	})
+	return cmd
+}
+
+func newIdentityGrantCmd(a *app) *cobra.Command {
+	var scope job.RoleBinding
+	var description string
+	cmd := a.roleCommand(&cobra.Command{
+		Use:   "grant NAME ROLE",
+		Short: "Add a role to an identity, and create the identity if necessary",
+		Long: `Add a role to an identity, in the namespace set by --namespace. The identity is created if it does
+not exist. It keeps its other roles, so to narrow a role, first remove it with "orrery identity revoke".
+
+--queue, --type and --workflow narrow the role. A name that ends with * matches by prefix.`,
+		Example: `  orrery identity grant ann admin --all-namespaces
+  orrery identity grant shop submitter --namespace billing --queue mail --type 'email.*'`,
+	}, func(identity *job.Identity, b job.RoleBinding) error {
+		scope.Role, scope.Namespace = b.Role, b.Namespace
+		if !slices.ContainsFunc(identity.Roles, func(held job.RoleBinding) bool { return reflect.DeepEqual(held, scope) }) {
+			identity.Roles = append(identity.Roles, scope)
+		}
+		identity.Description = cmp.Or(description, identity.Description)
+		return nil
+	})
+	cmd.Flags().StringSliceVar(&scope.Queues, "queue", nil, "narrow the role to this `queue`; may be repeated")
+	cmd.Flags().StringSliceVar(&scope.Types, "type", nil, "narrow the role to this job `type`; may be repeated")
+	cmd.Flags().StringSliceVar(&scope.Workflows, "workflow", nil, "narrow the role to this `workflow`; may be repeated")
+	cmd.Flags().StringVar(&description, "description", "", "what the identity is used for")
+	return cmd
+}
+
+func newIdentityRevokeCmd(a *app) *cobra.Command {
+	return a.roleCommand(&cobra.Command{
+		Use:     "revoke NAME ROLE",
+		Short:   "Remove a role from an identity",
+		Long:    `Remove a role from an identity, in the namespace set by --namespace. This includes every narrowed grant of that role.`,
+		Example: `  orrery identity revoke shop submitter --namespace billing`,
+	}, func(identity *job.Identity, b job.RoleBinding) error {
+		before := len(identity.Roles)
+		identity.Roles = slices.DeleteFunc(identity.Roles, func(held job.RoleBinding) bool { return held.Role == b.Role && held.Namespace == b.Namespace })
+		if len(identity.Roles) == before {
+			return exit.Failuref("`orrery identity ls` shows each role and its namespace", "identity %s has no role %s", identity.Name, describeBinding(&b))
+		}
+		return nil
+	})
+}

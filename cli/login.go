@@ -1,0 +1,144 @@
+package cli
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+)
+
+// defaultContextName is the context that `orrery login` saves if you name none.
+const defaultContextName = "default"
+
+func newLoginCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "login",
+		Short: "Check a token and save it with the cluster's address",
+		Long: `Check a token, save it as a context, and make that context the current one. The context also stores
+--addr, --namespace and the TLS flags. --context sets its name. Without an address, the command
+logs in again to the named or current context.
+
+The token comes from --token-file, ORRERY_TOKEN_FILE or ORRERY_TOKEN, or else from standard input.`,
+		Example: `  orrery login --context prod --addr https://orrery.example.com --namespace billing`,
+		Args:    noArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			name, err := a.chooseLoginContext()
+			if err != nil {
+				return err
+			}
+			secret, err := a.loadToken()
+			if err == nil && secret == "" {
+				secret, err = a.promptForToken(cmd.Context())
+			}
+			if err != nil {
+				return err
+			}
+			return a.saveLogin(cmd.Context(), name, secret)
+		},
+	}
+}
+
+// chooseLoginContext returns the name of the context to save. If the user set no address, it selects
+// the settings that this context already has.
+func (a *app) chooseLoginContext() (string, error) {
+	all, err := a.loadContexts()
+	name := cmp.Or(a.contextFlag, a.getenv("ORRERY_CONTEXT"))
+	if len(a.addrsFlag) == 0 && a.getenv("ORRERY_ADDR") == "" {
+		name = cmp.Or(name, all.Current)
+		if saved, ok := all.Contexts[name]; ok {
+			a.useSettingsOf(&saved)
+		}
+	}
+	return cmp.Or(name, defaultContextName), err
+}
+
+// promptForToken reads one line from standard input. A terminal does not echo it.
+func (a *app) promptForToken(ctx context.Context) (string, error) {
+	read := func() ([]byte, error) { return bufio.NewReader(io.LimitReader(a.stdin, 4<<10)).ReadBytes('\n') }
+	if f, ok := a.stdin.(*os.File); ok {
+		fd := int(f.Fd()) //nolint:gosec // a file descriptor
+		if state, err := term.GetState(fd); err == nil {
+			defer term.Restore(fd, state) //nolint:errcheck // turns the echo back on after Ctrl-C
+			defer a.out.StderrPrintf("\n")
+			a.out.StderrPrintf("Token for %s: ", a.nodeAddrs()[0])
+			read = func() ([]byte, error) { return term.ReadPassword(fd) }
+		}
+	}
+	var line []byte
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		line, err = read()
+		done <- err
+	}()
+	select {
+	case <-ctx.Done():
+		return "", context.Cause(ctx)
+	case err := <-done:
+		if secret := strings.TrimSpace(string(line)); secret != "" && (err == nil || errors.Is(err, io.EOF)) {
+			return secret, nil
+		}
+		return "", exit.Usagef("no token was given; enter it on standard input, or pass --token-file")
+	}
+}
+
+// saveLogin checks a token, and saves it in the named context with the current connection settings.
+func (a *app) saveLogin(ctx context.Context, name, secret string) error {
+	c, err := a.newClientWithToken(secret)
+	if err != nil {
+		return err
+	}
+	me, err := c.WhoAmI(ctx)
+	if err != nil {
+		return err
+	}
+	saved := savedContext{Addrs: c.Addrs(), Identity: me.Identity, Token: secret, Namespace: a.activeNamespace(), Pins: a.keyPins(), Insecure: a.isInsecure()}
+	if file := a.caFilePath(); file != "" {
+		if saved.CAFile, err = filepath.Abs(file); err != nil {
+			return err
+		}
+	}
+	err = a.updateContexts(func(all *savedContexts) error {
+		all.Current, all.Contexts[name] = name, saved
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if a.getenv("ORRERY_ADDR") != "" {
+		a.out.StderrPrintf("ORRERY_ADDR is set, so commands ignore this context; unset the variable, or pass --context %s\n", name)
+	}
+	return a.out.PrintResult(me, "logged in as %s; the current context is %s\n", identityLabel(me.Identity), name)
+}
+
+func newLogoutCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "logout",
+		Short: "Remove your token from the current context",
+		Long:  `Remove your token from the current context. An API token stays valid until you revoke it with "orrery token revoke".`,
+		Args:  noArgs(),
+		RunE: func(*cobra.Command, []string) error {
+			if a.contextName == "" {
+				return exit.Failuref("name one with --context", "no context is in use")
+			}
+			err := a.updateContexts(func(all *savedContexts) error {
+				saved := all.Contexts[a.contextName]
+				saved.Identity, saved.Token = "", ""
+				all.Contexts[a.contextName] = saved
+				return nil
+			})
+			if err == nil {
+				a.out.PrintfUnlessJSON("logged out of context %s\n", a.contextName)
+			}
+			return err
+		},
+	}
+}
