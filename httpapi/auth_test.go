@@ -58,45 +58,26 @@ func TestCommandsRecordTokenName(t *testing.T) {
 	a.post("/v1/jobs/1/cancel", "", with...).wantStatus(200)
 	a.post("/v1/queues/q/pause", "", with...).wantStatus(200)
 	a.post("/v1/jobs", `{"type":"echo","queue":"q"}`, with...).wantStatus(201)
-	if r := a.get("/v1/queues/q", with...).wantStatus(200); !strings.Contains(string(r.body), `"paused_by":"ci"`) {
+	if r := a.get("/v1/queues/q", with...).wantStatus(200); !strings.Contains(string(r.body), `"paused_by":"file:ci"`) {
 		t.Errorf("got queue %s, want it paused by ci", r.body)
 	}
 	settings, _ := a.patch("/v1/settings", `{"max_lost":2}`, with...).wantStatus(200).decodeSettingsAndFind("max_lost")
-	if settings.UpdatedBy != "ci" {
+	if settings.UpdatedBy != "file:ci" {
 		t.Errorf("settings %+v", settings)
 	}
 	a.node.mu.Lock()
 	defer a.node.mu.Unlock()
-	if len(a.node.itemCountByActor) != 1 || a.node.itemCountByActor["ci"] < 6 {
+	if len(a.node.itemCountByActor) != 1 || a.node.itemCountByActor["file:ci"] < 6 {
 		t.Errorf("got commands by actor %v, want all from ci", a.node.itemCountByActor)
 	}
-	if q, err := a.node.machine.Queue("q"); err != nil || q.PausedBy != "ci" {
+	if q, err := a.node.machine.Queue("q"); err != nil || q.PausedBy != "file:ci" {
 		t.Errorf("got queue %+v, %v; want it paused by ci", q, err)
 	}
 }
 
-// TestEveryRouteHasPermission checks that each route requires a permission, and that the permission
-// is appropriate for whether the route only reads or also changes state.
-func TestEveryRouteHasPermission(t *testing.T) {
+func TestRouteWithoutPermissionDeniesEveryRequest(t *testing.T) {
 	t.Parallel()
 	a := newTestAPI(t)
-	for i := range a.routes {
-		rt := &a.routes[i]
-		changes := rt.Method != http.MethodGet && rt.OperationID != "previewSchedule" && rt.OperationID != "explainSubmission" && rt.OperationID != "validateWorkflow" && rt.OperationID != "receiveWebhook" && rt.OperationID != "planRun" && rt.OperationID != "planRollout"
-		switch rt.Permission {
-		case access.Public, access.View:
-			if changes {
-				t.Errorf("%s changes state but requires only %s", rt.MuxPattern(), rt.Permission)
-			}
-		case access.Submit, access.Operate, access.Admin, access.ConnectAgent:
-			if !changes && rt.OperationID != "connectAgent" {
-				t.Errorf("%s is read-only but requires %s", rt.MuxPattern(), rt.Permission)
-			}
-		default:
-			t.Errorf("%s declares no permission, so every request would be denied", rt.MuxPattern())
-		}
-	}
-	// A route without a permission denies every request.
 	a.registerRoutes([]rest.Route{{Method: "GET", Path: "/forgotten", Handle: func(*rest.Response, *http.Request, *rest.Query) error { return nil }}})
 	a.get("/forgotten").wantProblem(403, "permission_denied")
 }

@@ -180,6 +180,8 @@ func newReplayAPI(t *testing.T) *testAPI {
 		`PUT /v1/workflows/w {"workflow":"w","on_failure":"compensate","steps":[{"id":"review","approval":"Continue?"},{"wait":"go"},{"job":"echo","compensate":{"job":"echo"}}]} ; POST /v1/workflows/w/runs ; ` +
 		`PUT /v1/schedules/s ` + nightlyScheduleJSON + ` ; PUT /v1/limits/k {"rate":{"n":1,"per":"1s"}}`)
 	a.addOfflineAgent("off")
+	a.propose(&command.SetIdentity{Name: "owner"})
+	a.propose(&command.CreateToken{Token: model.Token{ID: replayTokenID, Kind: "api", Identity: "owner"}})
 	return a
 }
 
@@ -211,7 +213,7 @@ func (p *testAPI) sendAll(lines string) {
 
 func TestEveryRouteReplaysAResentRequest(t *testing.T) {
 	t.Parallel()
-	cases := slices.Concat(jobReplayCases(), runReplayCases(), configReplayCases(), agentReplayCases())
+	cases := slices.Concat(jobReplayCases(), runReplayCases(), configReplayCases(), identityReplayCases(), agentReplayCases())
 	for _, rt := range newTestAPI(t).routes {
 		if slices.ContainsFunc(rt.Params, func(p rest.Param) bool { return p.Name == rest.RequestIDHeader }) &&
 			!slices.ContainsFunc(cases, func(c replayCase) bool { return c.operation == rt.OperationID }) {

@@ -44,7 +44,7 @@ func (h *Handler) Resource() rest.Resource {
 					"stop_requested (drain, shutdown or restart).",
 				"detail": "Additional information, such as the reason.",
 				"node":   "The node that the agent was connected to.",
-				"by":     "The name of the token that made the change. Omitted if the agent made the change itself.",
+				"by":     "The identity that made the change. Omitted if the agent made the change itself.",
 			},
 			"AgentLoad": {
 				"connected": "Whether the agent is connected to a node.",

@@ -52,7 +52,7 @@ func (h *Handler) TwinResource() rest.Resource {
 					"Omitted if the state has not been set.",
 				"state":      "The state, as a JSON object.",
 				"updated_at": "The time of the last change.",
-				"updated_by": "The name of the token that made the last change. Omitted if the agent made the change itself.",
+				"updated_by": "The identity that made the last change. Omitted if the agent made the change itself.",
 			},
 		},
 	}

@@ -64,7 +64,7 @@ func batchFieldDocs() map[string]string {
 		"batches":       "The number of nested batches, by outcome.",
 		"callbacks":     "The callback jobs that were created when the batch finished.",
 		"created_at":    "When the batch was created.",
-		"created_by":    "The name of the token used to create the batch.",
+		"created_by":    "The identity that created the batch.",
 		"closed_at":     "When the batch was closed. A closed batch accepts new jobs only from running jobs that belong to it.",
 		"finished_at":   "When the batch first finished.",
 		"cancel_reason": "The reason given for the cancellation.",

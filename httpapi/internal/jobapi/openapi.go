@@ -7,6 +7,8 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 )
 
+const createdByDoc = "The identity that is responsible for the job: its submitter, or the identity that its schedule or workflow runs as. Omitted on a node without tokens."
+
 // jobFieldDocs documents the fields of a job.
 func jobFieldDocs() rest.FieldDocs {
 	docs := rest.FieldDocs{
@@ -43,9 +45,10 @@ func jobFieldDocs() rest.FieldDocs {
 			"steps":            "The state of the handler's steps. Omitted if the handler does not use steps.",
 			"waiting_for":      "The dependencies that the job is still waiting for, or was waiting for when it finished.",
 			"collected":        "The payloads that the job's collect policy has gathered so far. When collection ends, they become the job's payload.",
+			"created_by":       createdByDoc,
 			"callback_of":      "The batch that created this job as a callback.",
 		}),
-		"Spec":      submission.FieldDocs(false, map[string]string{"expires_at": "The job would expire if it had not started by this time."}),
+		"Spec":      submission.FieldDocs(false, map[string]string{"expires_at": "The job would expire if it had not started by this time.", "created_by": createdByDoc}),
 		"Collected": {"payloads": "The collected payloads, in submission order."},
 		"Attempt": {
 			"number":        "The attempt number, starting at 1.",
@@ -108,7 +111,7 @@ func stepFieldDocs() rest.FieldDocs {
 			"name":    "The name of the signal.",
 			"payload": "The JSON value sent with the signal.",
 			"at":      "When the signal was received.",
-			"by":      "The name of the token used to send the signal.",
+			"by":      "The identity that sent the signal.",
 		},
 	}
 }
@@ -116,7 +119,7 @@ func stepFieldDocs() rest.FieldDocs {
 func pauseFieldDocs() map[string]string {
 	return map[string]string{
 		"at":     "When the pause started.",
-		"by":     "The name of the token used to request the pause. Omitted if no token was used.",
+		"by":     "The identity that requested the pause. Omitted if no token was used.",
 		"reason": "The reason given for the pause.",
 		"until":  "When the pause expires. Omitted if it is indefinite.",
 	}

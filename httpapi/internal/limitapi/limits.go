@@ -51,7 +51,7 @@ func (h *Handler) Resource() rest.Resource {
 				"paused":      "Details of the pause that blocks jobs with this key. Omitted if the key is not paused.",
 				"revision":    "A number that increases with every change. It is the first part of the ETag.",
 				"updated_at":  "When the limit was declared or last changed. Omitted if no limit is declared.",
-				"updated_by":  "The name of the token used to declare or last change the limit.",
+				"updated_by":  "The identity that declared or last changed the limit.",
 			},
 			"RateLimit": {
 				"n":     "The number of units available in each period. A job consumes its units when it starts.",

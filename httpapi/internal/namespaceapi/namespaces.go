@@ -30,7 +30,7 @@ func (h *Handler) Resource() rest.Resource {
 		Doc: "Manage namespaces, which isolate jobs, queues, schedules and agents from those of other namespaces.",
 		FieldDocs: rest.FieldDocs{"Namespace": {
 			"created_at": "The time at which the namespace was created. Omitted for the default namespace.",
-			"created_by": "The name of the token that created the namespace.",
+			"created_by": "The identity that created the namespace.",
 			"retention":  "How long finished jobs in the namespace are retained. Omitted values default to the cluster settings.",
 		}},
 		Routes: append([]rest.Route{

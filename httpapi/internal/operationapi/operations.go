@@ -46,7 +46,7 @@ func (h *Handler) Resource() rest.Resource {
 				"state":                "The operation's current state.",
 				"revision":             "Increases each time the operation makes progress.",
 				"created_at":           "The time at which the operation was started.",
-				"created_by":           "The name of the token that started the operation.",
+				"created_by":           "The identity that started the operation.",
 				"finished_at":          "The time at which the operation finished.",
 				"max_job_id":           "The highest job ID at the time the operation started. The operation ignores jobs with a higher ID.",
 				"position":             "The ID of the last job that the operation has examined.",

@@ -63,7 +63,7 @@ func (h *Handler) Resource() rest.Resource {
 				"paused":         "Whether the schedule is paused.",
 				"pause_reason":   "The reason that the schedule was paused.",
 				"paused_at":      "The time at which the schedule was paused.",
-				"paused_by":      "The name of the token that paused the schedule. Omitted if no token was used.",
+				"paused_by":      "The identity that paused the schedule. Omitted if no token was used.",
 				"paused_until":   "The time at which the schedule resumes automatically. Omitted if the pause is indefinite.",
 				"next_at":        "The planned time of the next tick. Omitted if there are no more ticks or the schedule is paused indefinitely.",
 				"queued":         "The planned time of the tick that is waiting for earlier jobs or runs to finish.",

@@ -70,7 +70,7 @@ func (h *Handler) Resource() rest.Resource {
 				"revision":     "Changes with every new version. The ETag starts with this value.",
 				"created_at":   "The time at which the first version was saved.",
 				"updated_at":   "The time at which the latest version was saved.",
-				"updated_by":   "The name of the token that saved the latest version. Omitted if no token was used.",
+				"updated_by":   "The identity that saved the latest version. Omitted if no token was used.",
 				"has_triggers": "Whether the workflow has triggers that start runs automatically.",
 				"runs":         "The number of runs in each state. States with no runs are omitted.",
 			},
@@ -79,7 +79,7 @@ func (h *Handler) Resource() rest.Resource {
 				"name":       "The workflow's name.",
 				"version":    "The version number. Versions start at 1. After a restore or recovery, some version numbers are skipped.",
 				"created_at": "The time at which the version was saved.",
-				"created_by": "The name of the token that saved the version. Omitted if no token was used.",
+				"created_by": "The identity that saved the version. Omitted if no token was used.",
 			},
 			"WorkflowProblem": {
 				"line":    "The line number of the problem, starting at 1.",
