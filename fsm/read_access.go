@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -42,3 +43,14 @@ func (m *Machine) Tokens() (list []*model.Token) {
 // AccessChanged returns a channel that is closed when an identity next changes, a token is revoked or
 // the whole state is replaced.
 func (m *Machine) AccessChanged() <-chan struct{} { return m.accessSignal.WaitChan() }
+
+// NamespaceCreatedAt returns when a namespace was created. It returns zero for the default namespace
+// and for one that does not exist.
+func (m *Machine) NamespaceCreatedAt(name string) job.Time {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	if row, _ := m.liveStore.Tables.Namespaces.Peek(model.Key(name)); row != nil {
+		return row.CreatedAt
+	}
+	return 0
+}

@@ -41,14 +41,16 @@ const (
 
 func (h *Handler) changesRoute() rest.Route {
 	return rest.Route{
-		Method: http.MethodGet, Path: "/v1/changes", OperationID: "followChanges", Tag: "events", Permission: access.View,
+		Method: http.MethodGet, Path: "/v1/changes", OperationID: "followChanges", Tag: "events", Permission: access.Authenticated,
 		Summary: "Stream change summaries",
 		Description: "Use this stream to keep a user interface up to date. It sends at most one message per interval. Each message lists the changed " +
 			"resources and counts the events. The first message is sent immediately and has no changes. Even if nothing changes, a message arrives " +
 			"every 5 seconds, so you can tell how fresh your data is. After a reconnect, assume that everything has changed. " +
-			"If you request JSON instead of a stream, the response is a single message with no changes.",
+			"If you request JSON instead of a stream, the response is a single message with no changes. " +
+			"Messages cover only the events that your roles allow you to view.",
 		Params: []rest.Param{
 			{Name: "namespace", Kind: "string", Doc: "Omit changes in namespaces other than this one. Changes to cluster-wide resources are still included."},
+			namespaceHeaderParam(),
 			{Name: "interval", Kind: "duration", DefaultValue: "1s", Doc: "The minimum time between messages, from 100ms to 1m."},
 		},
 		SuccessResponses: []rest.ResponseSpec{{
@@ -65,7 +67,17 @@ func (h *Handler) followChanges(response *rest.Response, r *http.Request, q *res
 	if err != nil {
 		return err
 	}
-	namespace, _ := q.String("namespace")
+	var namespaces []string
+	if name, _ := q.String("namespace"); name != "" {
+		namespaces = []string{name}
+	}
+	if namespaces, err = namespacesOrHeader(r, namespaces); err != nil {
+		return err
+	}
+	visible, err := h.visibilityFor(response.Principal, namespaces)
+	if err != nil {
+		return err
+	}
 	interval := time.Second
 	if text, ok := q.String("interval"); ok {
 		d, err := job.ParseDuration(text)
@@ -78,7 +90,7 @@ func (h *Handler) followChanges(response *rest.Response, r *http.Request, q *res
 	}
 	// Subscribe before the response starts. The client can then rely on being told about every
 	// change that happens after it sees the response.
-	aggregator := &changeAggregator{namespaceFilter: namespace, sub: h.Machine.Feed().SubscribeWithoutRows(h.Machine.Feed().LastEvent())}
+	aggregator := &changeAggregator{namespaces: namespaces, visible: visible, sub: h.Machine.Feed().SubscribeWithoutRows(h.Machine.Feed().LastEvent())}
 	if format == rest.MediaJSON {
 		return response.WriteJSON(http.StatusOK, h.takeChangesMessage(aggregator))
 	}
@@ -154,7 +166,8 @@ func (h *Handler) takeChangesMessage(aggregator *changeAggregator) *api.ChangeSu
 
 // changeAggregator counts events and collects the resources that they refer to.
 type changeAggregator struct {
-	namespaceFilter   string // "" for all namespaces
+	namespaces        []string // empty for all namespaces
+	visible           visibility
 	sub               *feed.Subscription
 	eventCountsByCode [256]int64 // indexed by model.EventTypeCode
 	changedByKind     map[string]*changedResourceSet
@@ -199,7 +212,7 @@ func (c *changeAggregator) readEvents(ctx context.Context, until time.Time) erro
 }
 
 func (c *changeAggregator) addEvent(e *model.Event) {
-	if c.namespaceFilter != "" && e.Subject.Namespace != "" && e.Subject.Namespace != c.namespaceFilter {
+	if !c.visible.includes(e) || len(c.namespaces) > 0 && e.Subject.Namespace != "" && !slices.Contains(c.namespaces, e.Subject.Namespace) {
 		return
 	}
 	c.eventCountsByCode[model.EventTypeCode(e.Type)]++
@@ -243,6 +256,6 @@ func (c *changeAggregator) takeChanges() *api.ChangeSummary {
 		}
 	}
 	slices.Sort(changes.TruncatedKinds)
-	*c = changeAggregator{namespaceFilter: c.namespaceFilter, sub: c.sub, hasBacklog: c.hasBacklog}
+	*c = changeAggregator{namespaces: c.namespaces, visible: c.visible, sub: c.sub, hasBacklog: c.hasBacklog}
 	return changes
 }

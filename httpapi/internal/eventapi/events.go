@@ -64,16 +64,17 @@ func (h *Handler) Resource() rest.Resource {
 
 func (h *Handler) eventRoutes() []rest.Route {
 	return []rest.Route{{
-		Method: http.MethodGet, Path: "/v1/events", OperationID: "listEvents", Tag: "events", Permission: access.View,
+		Method: http.MethodGet, Path: "/v1/events", OperationID: "listEvents", Tag: "events", Permission: access.Authenticated,
 		Summary: "List or stream events",
 		Description: "Events have the same order and IDs on every node, so you can resume on any node. To get a stream, send " +
 			"Accept: text/event-stream or application/x-ndjson. Without the `after` parameter, a request with follow enabled starts at the next new event, " +
-			"and any other request starts at the oldest retained event.",
+			"and any other request starts at the oldest retained event. The response has only the events that your roles allow you to view.",
 		Params: slices.Concat([]rest.Param{
 			{Name: "after", Kind: "string", Doc: "Start after the event with this ID. Use the keyword oldest to start at the oldest retained event, or latest to start at the next new event.", Example: "1234.0"},
 			{Name: "types", Kind: "list", Doc: "Only events of these built-in or custom types. A trailing * matches by prefix, as in job.*.", Example: "job.completed,job.failed"},
 			{Name: "kind", Kind: "list", Doc: "Only events about resources of these kinds.", Enum: job.EventKinds()},
 			{Name: "namespace", Kind: "list", Doc: "Only events about resources in these namespaces. You can name a deleted namespace. Excludes events about cluster-wide resources."},
+			namespaceHeaderParam(),
 			{Name: "subject", Kind: "list", Doc: "Only events about the resources with these names or IDs.", Example: "nightly"},
 			{Name: "queue", Kind: "list", Doc: "Only events about these queues and their jobs."},
 			{Name: "job", Kind: "list", Doc: "Only events about the jobs with these IDs."},
@@ -136,6 +137,12 @@ func (h *Handler) listOrFollowEvents(response *rest.Response, r *http.Request, q
 		q.AddErrorf("invalid_value", "follow", "requires Accept: %s or %s", rest.MediaSSE, rest.MediaNDJSON)
 	}
 	filter := parseEventFilter(q)
+	if filter.namespaces, err = namespacesOrHeader(r, filter.namespaces); err != nil {
+		return err
+	}
+	if filter.visible, err = h.visibilityFor(response.Principal, filter.namespaces); err != nil {
+		return err
+	}
 	limit := int(q.Integer("limit", 100, 1, 5000))
 	_, limited := q.Values["limit"]
 	if follow && limited {

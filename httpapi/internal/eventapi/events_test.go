@@ -17,7 +17,7 @@ import (
 
 func TestChangesAreTruncated(t *testing.T) {
 	t.Parallel()
-	c := &changeAggregator{}
+	c := &changeAggregator{visible: visibility{all: true}}
 	for id := range job.ID(3 * maxChangedPerKind) {
 		c.addEvent(&model.Event{Type: job.JobSubmitted, Subject: model.Subject{Kind: job.KindJob, ID: id + 1}})
 	}

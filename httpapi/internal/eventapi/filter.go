@@ -11,8 +11,9 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// eventFilter selects events. The zero eventFilter selects all events.
+// eventFilter selects among the visible events. An empty list does not filter.
 type eventFilter struct {
+	visible      visibility
 	types        []string // event types; a trailing * matches any suffix
 	kinds        []string
 	namespaces   []string
@@ -25,7 +26,8 @@ type eventFilter struct {
 }
 
 func (f *eventFilter) matches(e *model.Event) bool {
-	return (len(f.types) == 0 || slices.ContainsFunc(f.types, func(pattern string) bool { return typeMatches(pattern, string(e.Type)) })) &&
+	return f.visible.includes(e) &&
+		(len(f.types) == 0 || slices.ContainsFunc(f.types, func(pattern string) bool { return typeMatches(pattern, string(e.Type)) })) &&
 		(len(f.kinds) == 0 || slices.Contains(f.kinds, e.Subject.Kind)) &&
 		(len(f.jobIDs) == 0 || slices.Contains(f.jobIDs, e.Job)) &&
 		(len(f.jobTypes) == 0 || slices.Contains(f.jobTypes, e.JobType)) &&

@@ -19,7 +19,6 @@ import (
 	"github.com/orrery-io/orrery/internal/remedy"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
 // Handler serves health checks, metrics and the API documentation.
@@ -52,7 +51,6 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) nodeRoutes() []rest.Route {
-	metrics := promhttp.HandlerFor(h.MetricsGatherer, promhttp.HandlerOpts{MaxRequestsInFlight: maxConcurrentScrapes})
 	return []rest.Route{
 		{
 			Method: http.MethodGet, Path: "/healthz", OperationID: "health", Tag: "node", Permission: access.Public, ServedWithoutCluster: true,
@@ -75,14 +73,12 @@ func (h *Handler) nodeRoutes() []rest.Route {
 			Handle:      h.serveReadiness,
 		},
 		{
-			Method: http.MethodGet, Path: "/metrics", OperationID: "metrics", Tag: "node", Permission: access.Metrics, ServedWithoutCluster: true,
+			Method: http.MethodGet, Path: "/metrics", OperationID: "metrics", Tag: "node", Permission: access.Authenticated, ServedWithoutCluster: true,
 			Summary:          "Get Prometheus metrics",
+			Description:      "With the metrics permission in all namespaces (*), you get every metric. With it in some namespaces, you get only the series of their queues.",
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The node's metrics.", DocsByMediaType: map[string]string{rest.MediaText: "The Prometheus text exposition format."}}},
 			CurlExample:      `$ORRERY/metrics`,
-			Handle: func(response *rest.Response, r *http.Request, _ *rest.Query) error {
-				metrics.ServeHTTP(response, r)
-				return nil
-			},
+			Handle:           h.newMetricsHandler(),
 		},
 		{
 			Method: http.MethodGet, Path: "/openapi.json", OperationID: "openapi", Tag: "node", Permission: access.Public, ServedWithoutCluster: true,
@@ -217,7 +213,3 @@ func formatInstallProgress(in *api.SnapshotProgress) string {
 	}
 	return fmt.Sprintf("%s of %s (%d %%)", textutil.FormatBytes(in.Bytes), textutil.FormatBytes(in.Size), 100*in.Bytes/in.Size)
 }
-
-// maxConcurrentScrapes limits the number of concurrent requests for /metrics, because each request
-// reads all queues. Requests over the limit get status 503.
-const maxConcurrentScrapes = 4

@@ -1,0 +1,72 @@
+package nodeapi
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
+)
+
+// maxConcurrentScrapes limits the number of concurrent requests for /metrics, because each request
+// reads all queues. Requests over the limit get status 503. Clients with a role in all namespaces
+// have a separate limit, so that other clients cannot block them.
+const maxConcurrentScrapes = 4
+
+// namespacedLabels maps each metric whose series belong to namespaces to the label that holds a
+// model.Key. Every other metric describes the node or the cluster. That includes the metrics by job
+// type, which add up all namespaces.
+var namespacedLabels = map[string]string{
+	"orrery_scheduler_queue_jobs":                   "queue",
+	"orrery_scheduler_queue_oldest_waiting_seconds": "queue",
+}
+
+// overflowLabel is the label value of a series that sums up queues of all namespaces.
+const overflowLabel = "_other"
+
+func (h *Handler) newMetricsHandler() rest.HandlerFunc {
+	everything := promhttp.HandlerFor(h.MetricsGatherer, promhttp.HandlerOpts{MaxRequestsInFlight: maxConcurrentScrapes})
+	filteredScrapes := make(chan struct{}, maxConcurrentScrapes)
+	return func(response *rest.Response, r *http.Request, _ *rest.Query) error {
+		p := response.Principal
+		switch {
+		case p.Can(access.Metrics, access.Cluster()):
+			everything.ServeHTTP(response, r)
+			return nil
+		case !p.CanInAnyNamespace(access.Metrics):
+			return p.Denied(access.Metrics, access.Target{})
+		}
+		select {
+		case filteredScrapes <- struct{}{}:
+			defer func() { <-filteredScrapes }()
+		default:
+			return job.Errorf(job.Unavailable, "too_many_scrapes", "this node is already serving %d requests for metrics", maxConcurrentScrapes).WithHint("retry in a second")
+		}
+		families, err := h.MetricsGatherer.Gather()
+		if err != nil {
+			return err
+		}
+		visible := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return visibleSeries(families, p), nil })
+		promhttp.HandlerFor(visible, promhttp.HandlerOpts{}).ServeHTTP(response, r)
+		return nil
+	}
+}
+
+// visibleSeries returns the series of the namespaces in which p may read metrics. It modifies families.
+func visibleSeries(families []*dto.MetricFamily, p access.Principal) []*dto.MetricFamily {
+	return slices.DeleteFunc(families, func(family *dto.MetricFamily) bool {
+		label := namespacedLabels[family.GetName()]
+		family.Metric = slices.DeleteFunc(family.Metric, func(series *dto.Metric) bool {
+			return !slices.ContainsFunc(series.GetLabel(), func(l *dto.LabelPair) bool {
+				namespace, _ := model.Key(l.GetValue()).Split()
+				return l.GetName() == label && l.GetValue() != overflowLabel && p.Can(access.Metrics, access.Target{Namespace: namespace})
+			})
+		})
+		return len(family.Metric) == 0
+	})
+}
