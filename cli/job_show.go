@@ -74,6 +74,7 @@ func (a *app) showJob(j *job.Job, now time.Time, reasons []string) error {
 		"priority", j.Priority,
 		"attempts", attemptSummaryText(j),
 		"created", output.FormatTimestampWithAge(j.CreatedAt, now),
+		"created by", j.CreatedBy,
 		"ready", readyAtText(j, now),
 		"started", output.FormatTimestampWithAge(j.StartedAt, now),
 		"finished", output.FormatTimestampWithAge(j.FinishedAt, now),

@@ -128,6 +128,7 @@ func (a *app) showRun(r *api.Run, reasons []string, now time.Time) error {
 		"tick", output.FormatTimestampWithAge(r.Tick, now),
 		"concurrency key", r.ConcurrencyKey,
 		"created", output.FormatTimestampWithAge(r.CreatedAt, now),
+		"created by", r.CreatedBy,
 		"finished", output.FormatTimestampWithAge(r.FinishedAt, now),
 		"deadline", output.FormatTimestampWithAge(r.Deadline, now),
 		"paused", output.FormatTimestampWithAge(r.PausedAt, now),
