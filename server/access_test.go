@@ -49,7 +49,7 @@ func readRouteRules(t *testing.T) map[string]routeRule {
 
 // allows reports whether a role in the given namespace may use the route in the namespace "own".
 func (r routeRule) allows(role, namespace string) bool {
-	return r.scope == "any" || slices.Contains(r.roles, role) && (namespace == "*" || namespace == "own" && r.scope == "namespace")
+	return r.scope == "any" || slices.Contains(r.roles, role) && (namespace == "*" || r.scope == "filtered" || namespace == "own" && r.scope == "namespace")
 }
 
 func createToken(t *testing.T, admin *client.Client, identity string, roles ...job.RoleBinding) *api.CreatedToken {
