@@ -27,6 +27,9 @@ type entryApplier struct {
 	// actor and namespace are copied from the current command. An empty actor means that the actor
 	// is unknown. An empty namespace means the default namespace.
 	actor, namespace string
+	// auditClient is the current item's Audit field. auditGrew is set if the entry added to the audit log.
+	auditClient *model.AuditEntry
+	auditGrew   bool
 
 	events      eventBuffer
 	batches     batchEditor
@@ -75,6 +78,11 @@ func (a *entryApplier) applyItems(items []command.Item) ([]command.Result, error
 		}
 	}
 	a.batches.storeEditedBatch()
+	if a.auditGrew {
+		if err := a.pruneAudit(job.MaxAuditEntries); err != nil {
+			return nil, fmt.Errorf("apply entry %d: prune the audit log: %w", a.index, err)
+		}
+	}
 	return results, nil
 }
 
@@ -87,7 +95,7 @@ func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
 		}
 	}
 	r.Index = a.index
-	a.actor, a.namespace = it.Actor, it.Namespace
+	a.actor, a.namespace, a.auditClient = it.Actor, it.Namespace, it.Audit
 	err := a.applyCommand(it, r)
 	if sideEffectErr := a.applyCommandSideEffects(); sideEffectErr != nil {
 		return sideEffectErr
@@ -99,6 +107,7 @@ func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
 		}
 		*r = command.Result{Index: a.index, Err: no.cause}
 	}
+	a.auditItem(it, r)
 	// Do not store an "overloaded" rejection. The client will retry with the same request ID, and
 	// every retry would get the stored rejection.
 	if it.Request != nil && (r.Err == nil || r.Err.Kind != job.Overloaded) {

@@ -90,6 +90,7 @@ var commandHandlers = [...]commandHandler{
 	command.KindDeleteIdentity:       handlerWithoutResult((*entryApplier).deleteIdentity),
 	command.KindCreateToken:          handlerWithoutResult((*entryApplier).createToken),
 	command.KindRevokeToken:          handlerWithoutResult((*entryApplier).revokeToken),
+	command.KindRecordAudit:          handlerWithoutResult((*entryApplier).recordAudit),
 }
 
 // handlerWithResult adapts a function that fills in the result to a commandHandler.

@@ -47,6 +47,10 @@ func (a *entryApplier) setIdentity(c *command.SetIdentity, r *command.Result) er
 func (a *entryApplier) storeIdentity(next *model.Identity) {
 	next.Rev, a.accessChanged = a.index, true
 	a.tables.Identities.Put(model.Key(next.Name), next)
+	if state := a.tables.AccessState(); !state.HadIdentities {
+		state.HadIdentities = true
+		a.tables.SetAccessState(state)
+	}
 }
 
 func (a *entryApplier) deleteIdentity(c *command.DeleteIdentity) error {

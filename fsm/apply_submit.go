@@ -259,6 +259,7 @@ func (a *entryApplier) newJob(namespace string, spec *model.Spec) *model.Job {
 	a.lastIssuedID++
 	j := a.newJobWithoutID(namespace, spec)
 	j.ID, j.EventIndexes = a.lastIssuedID, appendEventIndex(nil, a.index)
+	a.auditNewJob(j)
 	return j
 }
 

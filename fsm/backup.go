@@ -86,7 +86,7 @@ func (m *Machine) checkBackupSpace(path string) error {
 
 // backupToSnapshot converts a backup file, in place, into a snapshot at the log position given by
 // "at". After the restore, IDs, revisions and other counters continue from at.Index (see
-// NextCounterBase).
+// NextCounterBase). The caller must hold the flush lock.
 func (m *Machine) backupToSnapshot(ctx context.Context, path string, at SnapshotMarker) error {
 	now := job.TimeOf(time.Now())
 	hold, err := m.longestActiveLease(ctx)
@@ -101,8 +101,14 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 		Index: at.Index, Term: at.Term, ConfigurationIndex: at.ConfigurationIndex, Configuration: at.Configuration,
 		ClusterID: s.clusterID, SchemaVersion: s.schemaVersion, LastID: s.lastIssuedID, LastLogChunkID: s.lastLogChunkID, LastEntryTime: s.lastEntryTime,
 		Now: now, LongestLease: s.activeSettings.LongestLease, RestoreHoldDuration: hold, FormerClusterIDs: settings.FormerClusterIDs,
+		AccessState: s.tables.AccessState(), Database: m.liveStore.DB,
 	}
 	m.liveStore.ApplyMu.Unlock()
+	if target.AccessState != (model.AccessState{}) {
+		if err := m.flushLocked(flushOptions{}); err != nil {
+			return err
+		}
+	}
 	return backupfile.ConvertToSnapshot(ctx, path, target)
 }
 

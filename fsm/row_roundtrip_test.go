@@ -44,6 +44,7 @@ func (ha *harness) checkRowsRoundTrip() {
 	checkDirtyRowsRoundTrip(ha.t, "sticky", s.StickyKeys)
 	checkDirtyRowsRoundTrip(ha.t, "artifacts", s.Artifacts)
 	checkDirtyRowsRoundTrip(ha.t, "artifactChunks", s.ArtifactChunks)
+	checkDirtyRowsRoundTrip(ha.t, "audit", s.Audit)
 	checkDirtyRowsRoundTrip(ha.t, "artifactUsage", s.ArtifactUsage)
 	checkDirtyRowsRoundTrip(ha.t, "identities", s.Identities)
 	checkDirtyRowsRoundTrip(ha.t, "tokens", s.Tokens)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
 	"github.com/orrery-io/orrery/httpapi/internal/artifactapi"
+	"github.com/orrery-io/orrery/httpapi/internal/auditapi"
 	"github.com/orrery-io/orrery/httpapi/internal/batchapi"
 	"github.com/orrery-io/orrery/httpapi/internal/callapi"
 	"github.com/orrery-io/orrery/httpapi/internal/clusterapi"
@@ -86,7 +87,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 		schedules.Resource(), operations.DeadLetterResource(), operations.Resource(),
 		a.agentHandler.Resource(), a.agentHandler.TwinResource(), a.callHandler.Resource(), events.Resource(),
 		artifactapi.New(b, m).Resource(),
-		identities.Resource(),
+		identities.Resource(), (&auditapi.Handler{Backend: b, Machine: m}).Resource(),
 		namespaces.Resource(), settings.Resource(), cluster.Resource(), a.nodeHandler.Resource(),
 	}
 }

@@ -19,7 +19,9 @@ import (
 func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	response := a.restServer.NewResponse(rw)
+	response.Audit.Request = r
 	defer response.ReleaseAllMemory()
+	defer a.auditRequest(response, r)
 	a.metrics.requestsInFlight.Inc()
 	defer a.metrics.requestsInFlight.Dec()
 	defer func() {
@@ -95,6 +97,7 @@ func (a *API) registerRoutes(routes []rest.Route) {
 		reserves, checkTarget := rt.ReservesListMemory(), a.targetCheckFor(rt)
 		a.mux.HandleFunc(rt.MuxPattern(), func(rw http.ResponseWriter, r *http.Request) {
 			response := unwrapResponseWriter(rw)
+			response.Audit.Route = rt
 			if err := a.authenticate(response, r, rt); err != nil {
 				response.WriteError(r, err)
 				return

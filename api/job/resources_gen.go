@@ -102,6 +102,30 @@ type PendingStop struct {
 	Reason string `json:"reason,omitempty"`
 }
 
+// AuditEntry is an entry in the audit log. It never holds a request body, a payload or a secret.
+type AuditEntry struct {
+	// ID increases with each entry. It is unrelated to the IDs of jobs.
+	ID   ID   `json:"id"`
+	Time Time `json:"time"`
+	// Category is admin, change, execution or denial.
+	Category string `json:"category"`
+	// Identity is "" for anonymous clients, and for the clients of a node without tokens.
+	Identity string `json:"identity,omitempty"`
+	// TokenID and Address describe the client. They are "" if the cluster acted for the identity.
+	TokenID string `json:"token_id,omitempty"`
+	Address string `json:"address,omitempty"`
+	// Namespace is the name of a namespace, or "" for a cluster-wide action.
+	Namespace string `json:"namespace,omitempty"`
+	// Action is usually the ID of an API operation, such as "deleteQueue".
+	Action string `json:"action"`
+	// Target is the URL path of the resource.
+	Target string `json:"target"`
+	// Result is ok, failed, denied, started or unknown.
+	Result string `json:"result"`
+	// Detail is human-readable text, such as an error code or the roles that were granted.
+	Detail string `json:"detail,omitempty"`
+}
+
 // BatchSpec is the validated definition of a batch with its defaults filled in.
 type BatchSpec struct {
 	// Description is a human-readable description.

@@ -57,6 +57,10 @@ type RestoreTarget struct {
 	// RestoreHoldDuration is how long to suspend dispatching after the restore. During that time,
 	// agents may still be running attempts that the backup does not record.
 	RestoreHoldDuration job.Duration
+	// AccessState and Database are the cluster's own. If AccessState is not the zero value, Database
+	// must have all of the cluster's changes.
+	AccessState model.AccessState
+	Database    *database.DB
 }
 
 // ConvertToSnapshot turns a backup file into a snapshot of the target cluster, in place.
@@ -76,7 +80,7 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 			return err
 		}
 		foreign := sourceClusterID != to.ClusterID
-		return errors.Join(clearDigest(ctx, tx, version), bumpRowVersions(ctx, tx, version, to.Index, foreign), editSettings(ctx, tx, version, to.SchemaVersion, func(row *model.SettingsRow) {
+		err = errors.Join(clearDigest(ctx, tx, version), bumpRowVersions(ctx, tx, version, to.Index, foreign), editSettings(ctx, tx, version, to.SchemaVersion, func(row *model.SettingsRow) {
 			own := row.EffectiveSettings().LongestLease
 			if foreign { // the backup is from another cluster, whose agents may still be running its jobs
 				to.RestoreHoldDuration = max(to.RestoreHoldDuration, own)
@@ -95,6 +99,10 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 			}
 			row.RestoreIndex, row.RestoredAt, row.RestoreHoldDuration = to.Index, to.Now, to.RestoreHoldDuration
 		}))
+		if err != nil {
+			return err
+		}
+		return keepClusterAccess(ctx, tx, &to, foreign)
 	})
 	if err != nil {
 		return fmt.Errorf("convert the backup to a snapshot: %w", database.ExplainError(path, err))

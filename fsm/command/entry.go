@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -30,7 +31,11 @@ type Item struct {
 	// is the name of the token that authorized the request. It is "" for anonymous requests and for
 	// commands that the cluster generates.
 	Namespace, Actor string
-	Command          Command
+	// Audit, if not nil, is added to the audit log atomically with the command. The state machine
+	// sets its ID, time, result and detail. If its Action is "", it only identifies the client, for
+	// the entries of the jobs that the command creates.
+	Audit   *model.AuditEntry
+	Command Command
 }
 
 // Entry is the decoded content of one Raft log entry.
@@ -70,7 +75,7 @@ var errMalformedEntry = errors.New("entry: truncated or malformed")
 
 // Append appends the encoding of e to b. The encoding starts with the format byte. The time, the
 // writer version and the number of items follow, in MessagePack. Each item then has these parts:
-//   - The namespace and actor (see Item.appendNamespaceAndActor).
+//   - The namespace, actor and audit entry (see Item.appendNamespaceAndActor).
 //   - The kind of command.
 //   - The request (see Item.appendRequest).
 //   - The command, encoded as a map.

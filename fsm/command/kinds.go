@@ -90,6 +90,7 @@ const (
 	KindDeleteIdentity
 	KindCreateToken
 	KindRevokeToken
+	KindRecordAudit
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -195,6 +196,7 @@ var kindTable = [kindEnd]kindInfo{
 	KindDeleteIdentity:       {"delete_identity", newCommand[DeleteIdentity], createsNoRows, schema.VersionAccess, allowAlways},
 	KindCreateToken:          {"create_token", newCommand[CreateToken], createsNoRows, schema.VersionAccess, allowCleanupConfig},
 	KindRevokeToken:          {"revoke_token", newCommand[RevokeToken], createsNoRows, schema.VersionAccess, allowAlways},
+	KindRecordAudit:          {"record_audit", newCommand[RecordAudit], createsNoRows, schema.VersionAccess, allowNever},
 }
 
 func newCommand[T any, P interface {

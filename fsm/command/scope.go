@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -19,18 +20,24 @@ func (it *Item) encodedNamespace() string {
 }
 
 // namespaceAndActorSize returns an upper bound on the bytes that appendNamespaceAndActor appends.
-func (it *Item) namespaceAndActorSize() int { return 1 + 2*(2+2) + len(it.Namespace) + len(it.Actor) }
+func (it *Item) namespaceAndActorSize() int {
+	n := 1 + 2*(2+2) + len(it.Namespace) + len(it.Actor)
+	if it.Audit != nil {
+		n += 2 + it.Audit.Msgsize()
+	}
+	return n
+}
 
 // appendNamespaceAndActor appends the item's namespace and actor to b, encoded as a map. To save
 // space, it appends nothing if both values are unchanged from the previous item. The "before"
 // argument is that previous item. For the first item it is nil, which stands for the default
-// namespace and no actor.
+// namespace and no actor. The map also holds the audit entry, which later items do not inherit.
 func (it *Item) appendNamespaceAndActor(b []byte, before *Item) ([]byte, error) {
 	if before == nil {
 		before = &Item{}
 	}
 	name := it.encodedNamespace()
-	if it.Actor == before.Actor && name == before.encodedNamespace() {
+	if it.Audit == nil && it.Actor == before.Actor && name == before.encodedNamespace() {
 		return b, nil
 	}
 	if len(name) > MaxNameBytes || len(it.Actor) > MaxNameBytes {
@@ -43,6 +50,9 @@ func (it *Item) appendNamespaceAndActor(b []byte, before *Item) ([]byte, error) 
 	if it.Actor != "" {
 		n++
 	}
+	if it.Audit != nil {
+		n++
+	}
 	b = msgp.AppendMapHeader(b, n)
 	if name != "" {
 		b = msgp.AppendString(b, "n")
@@ -51,6 +61,9 @@ func (it *Item) appendNamespaceAndActor(b []byte, before *Item) ([]byte, error) 
 	if it.Actor != "" {
 		b = msgp.AppendString(b, "a")
 		b = msgp.AppendString(b, it.Actor)
+	}
+	if it.Audit != nil {
+		return it.Audit.MarshalMsg(msgp.AppendString(b, "u"))
 	}
 	return b, nil
 }
@@ -78,6 +91,9 @@ func (it *Item) decodeNamespaceAndActor(b []byte, before *Item) ([]byte, error) 
 			it.Namespace = it.encodedNamespace()
 		case "a":
 			it.Actor, b, err = readName(b)
+		case "u":
+			it.Audit = new(model.AuditEntry)
+			b, err = it.Audit.UnmarshalMsg(b)
 		default:
 			b, err = msgp.Skip(b)
 		}

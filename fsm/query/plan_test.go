@@ -48,6 +48,8 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "oldest ready job of a lower priority", SQL: sqlOldestReady},
 		{Name: "due jobs", SQL: sqlDueJobs},
 		{Name: "artifacts of a namespace", SQL: sqlListArtifacts},
+		{Name: "audit log", SQL: sqlAudit},
+		{Name: "audit log of a namespace", SQL: sqlAuditOfNamespace},
 		{Name: "due artifacts", SQL: sqlDueArtifacts},
 		{Name: "jobs, for artifact references", SQL: sqlJobDocsAfterID},
 		{Name: "expiring jobs", SQL: sqlExpiringJobs},

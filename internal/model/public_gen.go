@@ -55,6 +55,30 @@ func (r *PendingStop) publicValue() job.PendingStop {
 }
 
 // Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
+func (r *AuditEntry) Public() *job.AuditEntry {
+	if r == nil {
+		return nil
+	}
+	return new(r.publicValue())
+}
+
+func (r *AuditEntry) publicValue() job.AuditEntry {
+	return job.AuditEntry{
+		ID:        r.ID,
+		Time:      r.Time,
+		Category:  r.Category,
+		Identity:  r.Identity,
+		TokenID:   r.TokenID,
+		Address:   r.Address,
+		Namespace: r.Namespace,
+		Action:    r.Action,
+		Target:    r.Target,
+		Result:    r.Result,
+		Detail:    r.Detail,
+	}
+}
+
+// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
 func (r *BatchSpec) Public() *job.BatchSpec {
 	if r == nil {
 		return nil

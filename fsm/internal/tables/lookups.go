@@ -24,6 +24,7 @@ const (
 	sqlRunSize            = "SELECT length(doc) FROM runs WHERE id = ?"
 	sqlGetWorkflowVersion = "SELECT doc FROM workflow_versions WHERE name = ?"
 	sqlGetRunItem         = "SELECT doc FROM run_items WHERE run = ? AND step = ? AND item = ?"
+	sqlGetAuditEntry      = "SELECT doc FROM audit WHERE name = ?"
 	sqlGetArtifact        = "SELECT doc FROM artifacts WHERE name = ?"
 	sqlGetArtifactChunk   = "SELECT doc FROM artifact_chunks WHERE upload = ? AND seq = ?"
 )

@@ -44,6 +44,9 @@ type Set struct {
 	ArtifactUsage           *rowcache.Table[model.Key, model.ArtifactUsage]       // by namespace
 	Identities              *rowcache.Table[model.Key, model.Identity]
 	Tokens                  *rowcache.Table[model.Key, model.Token] // by ID
+	Audit                   *rowcache.Table[model.Key, model.AuditEntry]
+	AuditStreams            *rowcache.Table[model.Key, model.AuditStream]
+	accessState             *rowcache.Table[model.Key, model.AccessState]
 
 	allTables []stateTable // in the order of Specs
 

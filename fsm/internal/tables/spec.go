@@ -78,6 +78,13 @@ var Specs = [...]Spec{
 	{"tokens", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Tokens, k, m, func(x *model.Token) int { return 200 + x.Msgsize() })
 	}},
+	{"audit", "name", "id, namespace, doc", schema.VersionAccess, newAuditTable},
+	{"audit_streams", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.AuditStreams, k, m, func(*model.AuditStream) int { return 200 })
+	}},
+	{"access_state", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.accessState, k, m, func(*model.AccessState) int { return 100 })
+	}},
 }
 
 // tableEnv holds the dependencies of the table constructors.

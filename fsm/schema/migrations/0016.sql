@@ -10,3 +10,26 @@ CREATE TABLE tokens (
 	name TEXT PRIMARY KEY,
 	doc BLOB NOT NULL
 ) WITHOUT ROWID;
+
+-- The audit log. The name column holds the name of the entry's stream and its sequence number.
+CREATE TABLE audit (
+	name TEXT PRIMARY KEY,
+	id INTEGER NOT NULL,
+	namespace TEXT NOT NULL,
+	doc BLOB NOT NULL
+) WITHOUT ROWID;
+
+CREATE INDEX audit_id ON audit (id);
+CREATE INDEX audit_namespace ON audit (namespace, id);
+
+-- One row for each identity and category that has audit entries.
+CREATE TABLE audit_streams (
+	name TEXT PRIMARY KEY,
+	doc BLOB NOT NULL
+) WITHOUT ROWID;
+
+-- At most one row.
+CREATE TABLE access_state (
+	name TEXT PRIMARY KEY,
+	doc BLOB NOT NULL
+) WITHOUT ROWID;

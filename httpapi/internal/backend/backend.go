@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // Backend connects request handlers to the replicated state. It is safe for concurrent use.
@@ -14,12 +15,16 @@ type Backend struct {
 	machine  *fsm.Machine
 	node     Node
 	watchers *watcherSet
+	log      *slog.Logger
+
+	denials        windowCounter[string] // by identity
+	remoteCommands windowCounter[model.AuditEntry]
 }
 
 // New returns a Backend that reads from machine and proposes commands through node.
 func New(machine *fsm.Machine, node Node, log *slog.Logger) *Backend {
 	subscribe := func() EventSubscription { return machine.Feed().Subscribe(machine.Feed().LastEvent()) }
-	return &Backend{machine: machine, node: node, watchers: &watcherSet{subscribeToFeed: subscribe, log: log}}
+	return &Backend{machine: machine, node: node, log: log, watchers: &watcherSet{subscribeToFeed: subscribe, log: log}}
 }
 
 // Close stops the goroutine that notifies watchers. It is idempotent.

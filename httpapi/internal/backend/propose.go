@@ -66,6 +66,9 @@ func (b *Backend) ProposeItems(ctx context.Context, r *rest.Response, items ...c
 	if size := b.startedRunAndJobBytes(items); size > rest.UnmeteredBodyBytes && !r.TryReserveBodyMemory(size) {
 		return nil, rest.ErrNoMemory
 	}
+	for i := range items {
+		attachAudit(r, &items[i])
+	}
 	timeoutCtx, cancel := context.WithTimeout(ctx, ProposeTimeout)
 	defer cancel()
 	results, err := b.node.Propose(timeoutCtx, items...)

@@ -149,6 +149,8 @@ func mergeMaps(a, b map[string]string) map[string]string {
 
 // activeCall holds the parameters and state of a call in progress.
 type activeCall struct {
+	// audit identifies the caller in the audit log.
+	audit               *model.AuditEntry
 	callMessage         wire.Call
 	targetAgents        []*model.Agent
 	timeout             time.Duration
@@ -181,6 +183,7 @@ func (h *Handler) readCallRequest(response *rest.Response, r *http.Request, q *r
 		return nil, err
 	}
 	c := &activeCall{callMessage: wire.Call{Type: typ, FireAndForget: parseFireAndForget(q), Traceparent: r.Header.Get("traceparent")}}
+	c.audit = response.NewAuditEntry()
 	input := q.Boolean("input", false)
 	defaultTimeout := defaultCallTimeout
 	if input {

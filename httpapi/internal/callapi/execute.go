@@ -29,6 +29,7 @@ var (
 //
 // When a timeout expires, executeCall calls stop(), which must cancel ctx.
 func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc, c *activeCall, each func(p *api.CallPart) error) (api.CallEnd, error) {
+	h.auditCall(ctx, c)
 	start := time.Now()
 	total := time.AfterFunc(c.timeout+callTimeoutGracePeriod, func() { stop(errCallTimedOut) })
 	defer total.Stop()
@@ -114,6 +115,7 @@ func (h *Handler) callNow(ctx context.Context, c *activeCall, onMessage func(mod
 			return err
 		}
 		c.targetAgents, c.spareAgents = c.spareAgents[:1], c.spareAgents[1:]
+		h.auditCall(ctx, c)
 		agents = c.targetAgents
 	}
 }

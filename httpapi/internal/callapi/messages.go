@@ -82,6 +82,11 @@ func (h *Handler) sendMessage(response *rest.Response, r *http.Request, q *rest.
 	if err != nil {
 		return agentapi.WrapAgentNotFound(id, err)
 	}
+	entry := response.NewAuditEntry()
+	if p.Topic != "" {
+		entry.Detail = "topic " + p.Topic
+	}
+	h.Backend.RecordRemoteCommand(r.Context(), entry, true)
 	ctx, cancel := context.WithTimeout(r.Context(), backend.ProposeTimeout)
 	defer cancel()
 	if err := h.Hub.SendUserMessage(ctx, agent, p); err != nil {

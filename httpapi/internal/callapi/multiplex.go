@@ -258,7 +258,7 @@ func (cs *multiplexSession) startCall(ctx context.Context, line []byte) error {
 
 // runCall sends one call to an agent and queues the reply.
 func (cs *multiplexSession) runCall(ctx context.Context, cancelCall context.CancelCauseFunc, c *api.MultiplexedCall, row *model.Agent) {
-	one := activeCall{targetAgents: []*model.Agent{row}, timeout: c.Timeout.Duration(), callMessage: wire.Call{
+	one := activeCall{audit: cs.w.NewAuditEntry(), targetAgents: []*model.Agent{row}, timeout: c.Timeout.Duration(), callMessage: wire.Call{
 		Type: c.Type, Payload: c.Payload, PayloadBytes: c.PayloadBytes, TimeoutMillis: c.Timeout.Duration().Milliseconds(),
 	}}
 	var last *api.CallReply
@@ -279,6 +279,9 @@ func (cs *multiplexSession) runCall(ctx context.Context, cancelCall context.Canc
 	switch {
 	case rejection != nil:
 		e := toRunError(rejection)
+		if e.Kind == access.CodeDenied {
+			cs.h.Backend.RecordDenial(ctx, one.audit, e.Kind)
+		}
 		cs.queueErrorReply(c, e.Kind, e.Message)
 	case last != nil && len(last.Result)+len(last.ResultBytes) > MaxCallLineBytes:
 		cs.queueErrorReply(c, "too_large", "the result exceeds the limit of 32 KiB; send this call as a separate request")

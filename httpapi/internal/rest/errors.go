@@ -246,7 +246,7 @@ const retryAfterSeconds = "1"
 func (re *Response) WriteError(r *http.Request, err error) {
 	if r.Context().Err() != nil && errors.Is(err, context.Canceled) {
 		// The client has disconnected, so there is no need to write a response.
-		re.Status = statusClientGone
+		re.Status = StatusClientGone
 		return
 	}
 	if re.Status != 0 {
@@ -261,6 +261,7 @@ func (re *Response) WriteError(r *http.Request, err error) {
 	if !ok {
 		p = re.logAndHideInternalError(r.Context(), err, MethodAttr(r.Method), URLPathAttr(r.URL.Path))
 	}
+	re.Audit.ErrorCode = p.Code
 	h := re.Header()
 	switch p.Status {
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:

@@ -34,6 +34,8 @@ type Response struct {
 	requestBodyDigest [32]byte
 	// Principal is the authenticated client.
 	Principal access.Principal
+	// Audit holds what the audit log needs to know about the request.
+	Audit AuditState
 	// AuthError explains why the client is not authenticated. It is nil if the client is.
 	AuthError error
 	// Namespace is the request's namespace. It is "" for the default one.
@@ -60,9 +62,9 @@ type Response struct {
 	AdmissionWorkBudget *budget.Budget
 }
 
-// statusClientGone is the status recorded in metrics and logs if the client disconnects before the
+// StatusClientGone is the status recorded in metrics and logs if the client disconnects before the
 // response is written. This status is never sent to a client.
-const statusClientGone = 499
+const StatusClientGone = 499
 
 // Require returns an error that names the permission unless the client has it for the target.
 func (re *Response) Require(required access.Permission, t access.Target) error {

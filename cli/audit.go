@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/spf13/cobra"
+)
+
+func newAuditCmd(a *app) *cobra.Command {
+	var opts client.AuditOptions
+	var limit int
+	cmd := &cobra.Command{
+		Use:   "audit",
+		Short: "Show the audit log",
+		Long: `Show who changed something, ran a command or was denied access, newest first.
+
+With a namespace, the command shows that namespace's entries and needs the admin role there.
+Otherwise it shows all entries and needs the admin role in all namespaces.`,
+		Example: `  orrery audit --identity ann --since 24h
+  orrery audit --result denied --namespace billing
+  orrery audit --limit 0 --json > audit.jsonl`,
+		Args: noArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := a.checkLimitAndNewClient(limit)
+			if err != nil {
+				return err
+			}
+			opts.Namespace, opts.Limit = a.activeNamespace(), output.LimitPlusOne(limit)
+			return output.ListFormat[*job.AuditEntry]{
+				Header:       []string{"TIME", "IDENTITY", "ADDRESS", "NAMESPACE", "ACTION", "TARGET", "RESULT", "DETAIL"},
+				EmptyMessage: "no audit entries", MaxItems: limit,
+				RowCells: func(e *job.AuditEntry) []any {
+					return []any{e.Time.String(), e.Identity, e.Address, e.Namespace, e.Action, e.Target, e.Result, e.Detail}
+				},
+			}.Print(a.out, c.AuditEntries(cmd.Context(), opts))
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&opts.Identity, "identity", "", "filter by the identity's `name`")
+	flags.StringVar(&opts.Action, "action", "", "filter by `action`, such as deleteQueue")
+	flags.StringVar(&opts.Result, "result", "", "filter by `result`: ok, failed, denied, started or unknown")
+	flags.StringVar(&opts.Category, "category", "", "filter by `category`: admin, change, execution or denial")
+	flags.StringVar(&opts.TargetPrefix, "target", "", "filter by the start of the target's `path`, such as /v1/queues/")
+	flags.Var(flagtypes.PastTime(&opts.Since), "since", "include only entries at or after this `time`, in RFC 3339 format or as an age such as 1h")
+	flags.Var(flagtypes.PastTime(&opts.Until), "until", "include only entries before this `time`")
+	flags.IntVar(&limit, "limit", 50, "maximum number of entries to list, or 0 for all")
+	return cmd
+}

@@ -1,0 +1,94 @@
+package backupfile
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// accessTables lists the tables that a restore takes from the running cluster instead of the backup.
+// Add every table whose old rows could grant access that has since been revoked.
+var accessTables = []string{"identities", "tokens", "audit", "audit_streams", "access_state"}
+
+// keepClusterAccess replaces a backup's identities, tokens and audit log with those of the running
+// cluster. Only the backup of another cluster keeps its own, and only if the running cluster has never
+// had an identity.
+func keepClusterAccess(ctx context.Context, tx *sql.Tx, to *RestoreTarget, foreign bool) error {
+	var version int
+	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
+		return err
+	}
+	switch {
+	case !to.AccessState.HadIdentities && (foreign || to.AccessState.LastAuditID == 0):
+		return nil
+	case version < schema.VersionTypesBatchesLimits:
+		// Only the leader can migrate such a backup, because that migration also changes rows. The
+		// backup has no credentials to revive.
+		return nil
+	case version < schema.VersionAccess:
+		exec := func(query string) error { _, err := tx.ExecContext(ctx, query); return err }
+		if err := schema.Migrate(exec, schema.Migrations(), version, schema.VersionAccess); err != nil {
+			return err
+		}
+	}
+	for _, table := range accessTables {
+		if err := replaceTable(ctx, tx, to.Database, table); err != nil {
+			return fmt.Errorf("copy table %s: %w", table, err)
+		}
+	}
+	return removeRolesInMissingNamespaces(ctx, tx, to.Index)
+}
+
+// replaceTable replaces all rows of a table with those of the same table in another database.
+func replaceTable(ctx context.Context, tx *sql.Tx, from *database.DB, table string) error {
+	if _, err := tx.ExecContext(ctx, "DELETE FROM "+table); err != nil { //nolint:gosec // a constant table name
+		return err
+	}
+	return from.ForEachRow(ctx, "SELECT * FROM "+table, func(r database.RowScanner) error {
+		columns, err := r.Columns()
+		if err != nil {
+			return err
+		}
+		values, pointers := make([]any, len(columns)), make([]any, len(columns))
+		for i := range values {
+			pointers[i] = &values[i]
+		}
+		if err := r.Scan(pointers...); err != nil {
+			return err
+		}
+		_, err = tx.ExecContext(ctx, "INSERT INTO "+table+" VALUES (?"+strings.Repeat(", ?", len(values)-1)+")", values...) //nolint:gosec // a constant table name
+		return err
+	})
+}
+
+// removeRolesInMissingNamespaces removes the role bindings for namespaces that the backup lacks, so
+// that they do not apply to later namespaces with the same names. Changed identities get revision rev.
+func removeRolesInMissingNamespaces(ctx context.Context, tx *sql.Tx, rev uint64) error {
+	exists := map[string]bool{access.AllNamespaces: true, job.DefaultNamespace: true}
+	err := database.ForEachRow(ctx, tx, "SELECT name FROM namespaces", func(r database.RowScanner) error {
+		var name string
+		err := r.Scan(&name)
+		exists[name] = true
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return editDocs(ctx, tx, "identities", "name", func(x *model.Identity) {
+		before := len(x.Roles)
+		if x.Roles = slices.DeleteFunc(x.Roles, func(b model.RoleBinding) bool { return !exists[b.Namespace] }); len(x.Roles) == before {
+			return
+		}
+		if x.Rev = rev; len(x.Roles) == 0 {
+			x.Roles = nil
+		}
+	})
+}

@@ -1,0 +1,62 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+const (
+	sqlAudit            = `SELECT doc FROM audit INDEXED BY audit_id WHERE id < ? ORDER BY id DESC LIMIT ?`
+	sqlAuditOfNamespace = `SELECT doc FROM audit INDEXED BY audit_namespace WHERE id < ? AND namespace = ? ORDER BY id DESC LIMIT ?`
+)
+
+// auditScanRows limits the rows that one query reads, because a query blocks snapshot installation.
+const auditScanRows = 2000
+
+// AuditFilter selects audit entries. A field with the zero value does not filter.
+type AuditFilter struct {
+	Namespace, Identity, Action, Result, Category, TargetPrefix string
+	// Since is inclusive, and Until is exclusive.
+	Since, Until job.Time
+}
+
+func (f *AuditFilter) matches(e *model.AuditEntry) bool {
+	is := func(want, got string) bool { return want == "" || want == got }
+	return is(f.Identity, e.Identity) && is(f.Action, e.Action) && is(f.Result, e.Result) && is(f.Category, e.Category) &&
+		strings.HasPrefix(e.Target, f.TargetPrefix) && e.Time >= f.Since && (f.Until == 0 || e.Time < f.Until)
+}
+
+// AuditEntries returns up to limit matching entries as of the last flush, newest first. If before is
+// not zero, it returns only entries with lower IDs.
+func (rd *Reader) AuditEntries(ctx context.Context, f *AuditFilter, before job.ID, limit int) (list []*model.AuditEntry, err error) {
+	before = cmp.Or(before, math.MaxInt64)
+	for more := rd.live.SchemaVersion() >= schema.VersionAccess; more; {
+		query, args := sqlAudit, []any{int64(before), auditScanRows}
+		if f.Namespace != "" {
+			query, args = sqlAuditOfNamespace, []any{int64(before), f.Namespace, auditScanRows}
+		}
+		more = false
+		err := rd.live.QueryRows(ctx, query, args, func(r database.RowScanner) (bool, error) {
+			e, err := database.DecodeRow[model.AuditEntry](r)
+			if err != nil {
+				return false, err
+			}
+			if f.matches(e) {
+				list = append(list, e)
+			}
+			before, more = e.ID, len(list) < limit && e.Time >= f.Since
+			return more, nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return list, nil
+}

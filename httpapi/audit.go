@@ -1,0 +1,42 @@
+package httpapi
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
+)
+
+// unauditedRejections lists the codes of the 401 and 403 errors that involve no wrong credential or
+// missing permission.
+var unauditedRejections = []string{"missing_token", "cross_origin", "host_not_allowed"}
+
+// auditRequest records what a finished request has not recorded with a command: a denial, or an
+// administrative action without a command, such as a backup.
+func (a *API) auditRequest(response *rest.Response, r *http.Request) {
+	status, state := response.Status, &response.Audit
+	if status == http.StatusUnauthorized || status == http.StatusForbidden {
+		if !slices.Contains(unauditedRejections, state.ErrorCode) {
+			a.backend.RecordDenial(r.Context(), response.NewAuditEntry(), state.ErrorCode)
+		}
+		return
+	}
+	if state.Recorded || response.Committed || r.Method == http.MethodGet || r.Method == http.MethodHead {
+		return
+	}
+	if state.Route == nil || state.Route.Permission != access.Admin {
+		return
+	}
+	e := response.NewAuditEntry()
+	switch {
+	case status >= http.StatusOK && status < http.StatusBadRequest:
+		e.Result = job.AuditOK
+	case status == 0 || status >= rest.StatusClientGone && status != http.StatusServiceUnavailable:
+		e.Result, e.Detail = job.AuditUnknown, state.ErrorCode
+	default:
+		return // the request had no effect
+	}
+	a.backend.RecordAudit(r.Context(), e)
+}

@@ -1,0 +1,81 @@
+package httpapi
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// wantAudit checks the entries that a query of the audit log returns, oldest first.
+func (a *testAPI) wantAudit(query string, headers []string, want ...string) *api.AuditList {
+	a.t.Helper()
+	var list api.AuditList
+	if err := json.Unmarshal(a.get("/v1/audit?"+query, headers...).wantStatus(200).body, &list); err != nil {
+		a.t.Fatal(err)
+	}
+	var got []string
+	for _, e := range slices.Backward(list.Entries) {
+		got = append(got, strings.Join([]string{e.Action, e.Target, e.Result}, " "))
+	}
+	if !slices.Equal(got, want) {
+		a.t.Fatalf("%s: got entries %q, want %q", query, got, want)
+	}
+	return &list
+}
+
+func TestAuditRecordsChangesButNotSubmissions(t *testing.T) {
+	t.Parallel()
+	a := newTestAPI(t)
+	ops := a.signInAs("ops", "operator")
+	a.post("/v1/jobs", `{"type":"echo","payload":"canary"}`, ops...).wantStatus(201)
+	a.get("/v1/jobs/1", ops...).wantStatus(200)
+	a.post("/v1/jobs", `{"type":"exec","payload":{"command":"canary"}}`, ops...).wantStatus(201)
+	for range 2 { // the second request is replayed
+		a.post("/v1/jobs/1/cancel", `{"reason":"canary"}`, slices.Concat(ops, []string{"Orrery-Request-Id", "r1"})...).wantStatus(200)
+	}
+	a.put("/v1/namespaces/team", `{}`, ops...).wantStatus(403)
+	want := []string{"createPrivilegedJob /v1/jobs/2 ok", "cancelJob /v1/jobs/1/cancel ok", "setNamespace /v1/namespaces/team denied"}
+	for _, e := range a.wantAudit("identity=ops", nil, want...).Entries {
+		if e.TokenID == "" || e.Address == "" || e.Time == 0 {
+			t.Errorf("entry %+v lacks a token ID, address or time", e)
+		}
+	}
+	first := a.wantAudit("identity=ops&limit=2", nil, want[1:]...)
+	a.wantAudit("identity=ops&limit=2&cursor="+first.NextCursor, nil, want[0])
+	a.wantAudit("category=admin", nil, "putIdentity /v1/identities/ops ok", "createToken /v1/tokens ok")
+	a.wantAudit("until=1h", nil)
+	export := string(a.get("/v1/audit", "Accept", "application/x-ndjson").wantStatus(200).body)
+	if strings.Count(export, "\n") != 5 || strings.Contains(export, "canary") || strings.Contains(export, strings.TrimPrefix(ops[1], "Bearer ")) {
+		t.Errorf("got export %s, want 5 lines without bodies or tokens", export)
+	}
+}
+
+func TestNamespaceAdminReadsOnlyOwnAuditEntries(t *testing.T) {
+	t.Parallel()
+	a := newTestAPI(t)
+	a.put("/v1/namespaces/team", `{}`).wantStatus(201)
+	admin := a.signInAs("admin", `{"role":"admin","namespace":"team"}`)
+	a.put("/v1/types/other", `{}`)
+	a.put("/v1/types/own?namespace=team", `{}`)
+	a.wantAudit("namespace=team", admin, "putType /v1/types/own ok")
+	a.wantAudit("", slices.Concat(admin, []string{job.NamespaceHeader, "team"}), "putType /v1/types/own ok")
+	for _, query := range []string{"", "?namespace=*", "?namespace=default"} {
+		a.get("/v1/audit"+query, admin...).wantProblem(403, "permission_denied")
+	}
+	a.get("/v1/audit?namespace=default", a.signInAs("ops", "operator")...).wantProblem(403, "permission_denied")
+}
+
+func TestAuditLimitsDenials(t *testing.T) {
+	t.Parallel()
+	a := newTestAPI(t)
+	ann, bob := a.signInAs("ann", "viewer"), a.signInAs("bob", "viewer")
+	for range 30 {
+		a.post("/v1/jobs", `{"type":"echo"}`, ann...).wantStatus(403)
+	}
+	a.post("/v1/jobs", `{"type":"echo"}`, bob...).wantStatus(403)
+	a.wantAudit("result=denied", nil, slices.Repeat([]string{"submitJob /v1/jobs denied"}, 11)...)
+}

@@ -1,0 +1,171 @@
+package auditapi
+
+import (
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// Handler serves /v1/audit.
+type Handler struct {
+	Backend *backend.Backend
+	Machine *fsm.Machine
+}
+
+// exportChunkEntries is the number of entries that an export holds in memory.
+const exportChunkEntries = 100
+
+var (
+	results    = []string{job.AuditOK, job.AuditFailed, job.AuditDenied, job.AuditStarted, job.AuditUnknown}
+	categories = []string{job.AuditAdmin, job.AuditChange, job.AuditExecution, job.AuditDenial}
+)
+
+// Resource returns the route and documentation for the audit log.
+func (h *Handler) Resource() rest.Resource {
+	return rest.Resource{
+		Tag: "audit", Clusterwide: true,
+		Doc: "Find out who changed something, ran a command or was denied access.",
+		FieldDocs: rest.FieldDocs{"AuditEntry": {
+			"id":        "The entry's ID, which increases with each entry.",
+			"time":      "When the entry was recorded, according to the leader's clock.",
+			"category":  "One of admin, change, execution and denial.",
+			"identity":  "The responsible identity. Omitted for anonymous clients and on a node without tokens.",
+			"token_id":  "The ID of the client's token. Omitted for a token from the token file, and if the cluster acted for the identity.",
+			"address":   "The IP address that the request came from. Omitted if the cluster acted for the identity.",
+			"namespace": "The namespace of the action. Omitted for a cluster-wide action.",
+			"action":    "The action, which is usually the ID of an API operation, such as deleteQueue.",
+			"target":    "The URL path of the resource.",
+			"result":    "One of ok, failed, denied, started and unknown.",
+			"detail":    "Human-readable details, such as an error code or the roles that were granted.",
+		}},
+		Routes: []rest.Route{{
+			Method: http.MethodGet, Path: "/v1/audit", OperationID: "listAuditEntries", Tag: "audit", Permission: access.Authenticated,
+			Summary: "List or export audit entries",
+			Description: "Returns the newest entries first. You need the admin permission in the namespace that you name, or in all namespaces (*) " +
+				"if you name none. To export all matching entries, send Accept: application/x-ndjson.",
+			Params: slices.Concat([]rest.Param{
+				{Name: "namespace", Kind: "string", Doc: "Only entries of this namespace. By default, the list has all namespaces and cluster-wide actions."},
+				{Name: job.NamespaceHeader, In: "header", Kind: "string", Doc: "The default for the namespace query parameter. To override it with all namespaces, use namespace=*."},
+				{Name: "identity", Kind: "string", Doc: "Only entries of this identity."},
+				{Name: "action", Kind: "string", Doc: "Only entries with this action.", Example: "deleteQueue"},
+				{Name: "result", Kind: "string", Doc: "Only entries with this result.", Enum: results},
+				{Name: "category", Kind: "string", Doc: "Only entries in this category.", Enum: categories},
+				{Name: "target", Kind: "string", Doc: "Only entries whose target starts with this path.", Example: "/v1/queues/"},
+				{Name: "since", Kind: "moment", Doc: "Only entries at or after this time."},
+				{Name: "until", Kind: "moment", Doc: "Only entries before this time."},
+			}, rest.PageParams(), backend.ConsistencyParams()),
+			SuccessResponses: []rest.ResponseSpec{{
+				Status: http.StatusOK, Doc: "A page of entries.", JSONBodyType: reflect.TypeFor[api.AuditList](),
+				DocsByMediaType: map[string]string{rest.MediaNDJSON: "All matching entries, one per line. The limit parameter does not apply."},
+			}},
+			CurlExample: `"$ORRERY/v1/audit?result=denied&since=24h"`,
+			Handle:      h.listEntries,
+		}},
+	}
+}
+
+// parseFilter returns the request's filter, if the client may read the entries that it selects.
+func (h *Handler) parseFilter(response *rest.Response, r *http.Request, q *rest.Query) (*query.AuditFilter, error) {
+	now := job.TimeOf(time.Now())
+	text := func(name string, allowed ...string) string {
+		value := q.NonEmptyString(name, job.MaxAuditTextBytes)
+		if value != "" && len(allowed) > 0 && !slices.Contains(allowed, value) {
+			q.AddErrorf("invalid_value", name, "is %q; use one of %s", textutil.Excerpt(value), strings.Join(allowed, ", "))
+		}
+		return value
+	}
+	f := &query.AuditFilter{
+		Namespace: text("namespace"), Identity: text("identity"), Action: text("action"), TargetPrefix: text("target"),
+		Result: text("result", results...), Category: text("category", categories...),
+		Since: max(q.Timestamp("since", now), now.Add(-job.AuditRetention)), Until: q.Timestamp("until", now),
+	}
+	if f.Namespace == "" {
+		f.Namespace = r.Header.Get(job.NamespaceHeader)
+	}
+	if f.Namespace == "" || f.Namespace == access.AllNamespaces {
+		f.Namespace = ""
+		return f, response.Require(access.Admin, access.Cluster())
+	}
+	if problem := model.ValidateNamespace(f.Namespace); problem != "" {
+		return nil, rest.BadRequest("invalid_name", "%q is not a valid namespace name: it %s", textutil.Excerpt(f.Namespace), problem)
+	}
+	if !response.Principal.Can(access.Admin, access.Cluster()) {
+		f.Since = max(f.Since, h.Machine.NamespaceCreatedAt(f.Namespace)) // hide a deleted namespace that had the same name
+	}
+	return f, response.Require(access.Admin, access.Target{Namespace: f.Namespace})
+}
+
+func (h *Handler) listEntries(response *rest.Response, r *http.Request, q *rest.Query) error {
+	f, err := h.parseFilter(response, r, q)
+	if err != nil {
+		return err
+	}
+	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaNDJSON)
+	if err != nil {
+		return err
+	}
+	page := q.ParsePage("audit/" + f.Namespace)
+	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
+		return err
+	}
+	if err := q.Err(); err != nil {
+		return err
+	}
+	if err := h.Machine.WaitFlushed(r.Context()); err != nil {
+		return err
+	}
+	if format == rest.MediaNDJSON {
+		return h.export(response, r, f, page.AfterID)
+	}
+	rows, err := h.Machine.Query().AuditEntries(r.Context(), f, page.AfterID, page.Limit+1)
+	if err != nil {
+		return err
+	}
+	list := api.AuditList{Entries: []*job.AuditEntry{}}
+	if len(rows) > page.Limit {
+		rows = rows[:page.Limit]
+		list.NextCursor = response.LinkNextPage(r, rows[len(rows)-1].ID, page.CursorScope)
+	}
+	for _, e := range rows {
+		list.Entries = append(list.Entries, e.Public())
+	}
+	return response.WriteJSON(http.StatusOK, &list)
+}
+
+// export streams all matching entries. It aborts the response if it cannot finish, so that a partial
+// export does not look complete.
+func (h *Handler) export(response *rest.Response, r *http.Request, f *query.AuditFilter, before job.ID) error {
+	ctx, stop, err := response.RegisterStream(r, rest.EventStreamMemoryBytes)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	s := rest.NewStream(response, r, rest.MediaNDJSON)
+	if s == nil {
+		return nil
+	}
+	for {
+		rows, err := h.Machine.Query().AuditEntries(ctx, f, before, exportChunkEntries)
+		for i := 0; i < len(rows) && err == nil; i++ {
+			before, err = rows[i].ID, s.WriteEvent("", "", rows[i])
+		}
+		if err != nil {
+			panic(http.ErrAbortHandler)
+		}
+		if len(rows) < exportChunkEntries {
+			return s.Flush()
+		}
+	}
+}

@@ -1,0 +1,119 @@
+package backend
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/obs"
+)
+
+const (
+	// auditTimeout limits how long a request waits for an audit entry that has no command of its own.
+	auditTimeout = time.Second
+	// auditWindow is the period of the limits on denials and repeated calls.
+	auditWindow = time.Minute
+	// maxDenialsPerWindow applies to each identity on each node. Anonymous clients share one limit.
+	maxDenialsPerWindow = 10
+	// maxWindowKeys limits the memory of a windowCounter.
+	maxWindowKeys = 4096
+)
+
+// attachAudit sets an item's audit entry, so that the entry is committed atomically with the command.
+func attachAudit(r *rest.Response, item *command.Item) {
+	switch {
+	case r.IsAudited():
+		item.Audit, r.Audit.Recorded = r.NewAuditEntry(), true
+	case submitsAuditedJob(item.Command):
+		e := r.NewAuditEntry()
+		item.Audit = &model.AuditEntry{Identity: e.Identity, TokenID: e.TokenID, Address: e.Address}
+	}
+}
+
+func submitsAuditedJob(c command.Command) bool {
+	var jobs []command.Submit
+	switch c := c.(type) {
+	case *command.Submit:
+		return access.IsAuditedType(c.Spec.Type)
+	case *command.SubmitAll:
+		jobs = c.Jobs
+	case *command.CreateBatch:
+		jobs = c.Jobs
+	}
+	return slices.ContainsFunc(jobs, func(s command.Submit) bool { return access.IsAuditedType(s.Spec.Type) })
+}
+
+// RecordAudit commits the entry of an action that has no command, even if ctx is cancelled. If the
+// cluster cannot commit the entry, RecordAudit writes it to this node's log instead. Operators can
+// therefore still use calls and cluster administration to repair a cluster.
+func (b *Backend) RecordAudit(ctx context.Context, e *model.AuditEntry) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), auditTimeout)
+	defer cancel()
+	c := &command.RecordAudit{Entry: *e}
+	err := error(command.ErrTooNew(c.Kind()))
+	if b.machine.SchemaVersion() >= schema.VersionAccess {
+		var results []command.Result
+		if results, err = b.node.Propose(ctx, command.Item{Command: c}); err == nil {
+			err = results[0].Error()
+		}
+	}
+	if err != nil {
+		b.log.WarnContext(ctx, "an audit entry may be missing from the audit log", auditAttr(e), obs.Err(err))
+	}
+}
+
+func auditAttr(e *model.AuditEntry) slog.Attr {
+	return slog.Group("audit", "identity", e.Identity, "token_id", e.TokenID, "address", e.Address, "namespace", e.Namespace,
+		"action", e.Action, "target", e.Target, "result", e.Result, "detail", e.Detail)
+}
+
+// RecordDenial records a denied request, unless its identity has reached maxDenialsPerWindow.
+func (b *Backend) RecordDenial(ctx context.Context, e *model.AuditEntry, code string) {
+	n := b.denials.add(e.Identity)
+	if n == 0 || n > maxDenialsPerWindow {
+		return
+	}
+	e.Category, e.Result, e.Detail = job.AuditDenial, job.AuditDenied, code
+	if n == maxDenialsPerWindow {
+		e.Detail += "; further denials are omitted for up to a minute"
+	}
+	b.RecordAudit(ctx, e)
+}
+
+// RecordRemoteCommand records a call or message before it is sent. If mayOmitRepeats is set, it
+// records identical entries only once in each auditWindow.
+func (b *Backend) RecordRemoteCommand(ctx context.Context, e *model.AuditEntry, mayOmitRepeats bool) {
+	e.Category, e.Result, e.Detail = job.AuditExecution, job.AuditStarted, rest.AuditText(e.Detail)
+	if !mayOmitRepeats || b.remoteCommands.add(*e) <= 1 {
+		b.RecordAudit(ctx, e)
+	}
+}
+
+// windowCounter counts the occurrences of keys in fixed windows of length auditWindow.
+type windowCounter[K comparable] struct {
+	mu     sync.Mutex
+	start  time.Time
+	counts map[K]int
+}
+
+// add counts a key and returns its count in the current window. It returns 0 for a new key if the
+// window already has maxWindowKeys keys.
+func (w *windowCounter[K]) add(key K) int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.counts == nil || time.Since(w.start) >= auditWindow {
+		w.start, w.counts = time.Now(), map[K]int{}
+	}
+	if w.counts[key] > 0 || len(w.counts) < maxWindowKeys {
+		w.counts[key]++
+	}
+	return w.counts[key]
+}

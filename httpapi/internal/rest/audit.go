@@ -1,0 +1,68 @@
+package rest
+
+import (
+	"cmp"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// AuditState is the part of a Response that the audit log uses.
+type AuditState struct {
+	// Request is the request that is being served.
+	Request *http.Request
+	// Route is nil if the request is not for a route of the API, such as a dashboard sign-in.
+	Route *Route
+	// Recorded is set once the request has an audit entry, or has proposed a command with one.
+	Recorded bool
+	// ErrorCode is the code of the error response, if any.
+	ErrorCode string
+}
+
+// unauditedOperations lists the routes that do not only read, and still are not in the audit log.
+// They make ordinary submissions. The state machine records the privileged jobs among them, and
+// package callapi records calls.
+var unauditedOperations = []string{
+	"submitJob", "submitBatch", "createBatch", "addToBatch", "closeBatch", "startRun", "startRuns", "emitEvent", "receiveWebhook", "uploadArtifact",
+	"callAgent", "callAgents", "multiplexCalls", "sendMessage",
+}
+
+// IsAudited reports whether the request's commands belong in the audit log. That is the default.
+func (re *Response) IsAudited() bool {
+	rt := re.Audit.Route
+	return rt == nil || rt.Permission != access.View && !slices.Contains(unauditedOperations, rt.OperationID)
+}
+
+// NewAuditEntry returns an entry without a result that describes the request and its client. Unlike
+// other methods, it may be called concurrently.
+func (re *Response) NewAuditEntry() *model.AuditEntry {
+	e := &model.AuditEntry{Category: job.AuditAdmin, Identity: re.Principal.Name}
+	if re.TokenGrant != nil && re.Principal.HasStoredIdentity() {
+		e.TokenID = re.TokenGrant.ID
+	}
+	if r := re.Audit.Request; r != nil {
+		e.Action, e.Target = r.Pattern, AuditText(r.URL.Path)
+		e.Address, _, _ = net.SplitHostPort(r.RemoteAddr)
+	}
+	if rt := re.Audit.Route; rt != nil {
+		e.Action = rt.OperationID
+		if rt.Namespaced {
+			e.Namespace = cmp.Or(re.Namespace, job.DefaultNamespace)
+		}
+		if rt.Namespaced && rt.Permission != access.Admin {
+			e.Category = job.AuditChange
+		}
+	}
+	return e
+}
+
+// AuditText makes text from a client fit for an audit entry.
+func AuditText(s string) string {
+	return textutil.Truncate(strings.ToValidUTF8(s, "?"), job.MaxAuditTextBytes)
+}

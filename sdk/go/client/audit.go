@@ -1,0 +1,45 @@
+package client
+
+import (
+	"context"
+	"iter"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// AuditOptions selects the entries that [Client.AuditEntries] returns. A field with the zero value
+// does not filter.
+type AuditOptions struct {
+	// Namespace overrides the client's namespace. Use "*" for all namespaces and cluster-wide actions,
+	// which is also the default if the client has no namespace.
+	Namespace                          string
+	Identity, Action, Result, Category string
+	// TargetPrefix selects entries whose target starts with this URL path.
+	TargetPrefix string
+	// Since is inclusive, and Until is exclusive.
+	Since, Until time.Time
+	// Limit is the maximum number of entries.
+	Limit int
+}
+
+// AuditEntries iterates over the audit log, newest first. The client needs the admin permission in the
+// selected namespace. The read is linearizable.
+func (c *Client) AuditEntries(ctx context.Context, o AuditOptions) iter.Seq2[*job.AuditEntry, error] {
+	q := listQuery(true, map[string]string{
+		"namespace": o.Namespace, "identity": o.Identity, "action": o.Action, "result": o.Result, "category": o.Category, "target": o.TargetPrefix,
+	})
+	for name, t := range map[string]time.Time{"since": o.Since, "until": o.Until} {
+		if !t.IsZero() {
+			q.Set(name, job.TimeOf(t).String())
+		}
+	}
+	return paginate(o.Limit, 500, q, func(q url.Values) ([]*job.AuditEntry, string, error) {
+		var page api.AuditList
+		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/audit", query: q}, &page)
+		return page.Entries, page.NextCursor, err
+	})
+}
