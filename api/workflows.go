@@ -80,10 +80,12 @@ type WorkflowStep struct {
 
 // Approval specifies who can approve a step and the form that they fill in.
 type Approval struct {
-	// By and Roles list the identities and roles that may vote. If both are empty, anyone with
-	// write access to the run may vote.
+	// By lists the identities that may vote. Roles lists roles and single sign-on groups, of which a
+	// voter needs one. A voter must satisfy both lists, and always needs the approve permission.
 	By    []string `json:"by,omitempty"`
 	Roles []string `json:"roles,omitempty"`
+	// AllowSelf lets the identity that started the run approve the step.
+	AllowSelf bool `json:"allow_self,omitempty"`
 	// Count is the number of approvals required.
 	Count int `json:"count"`
 	// Form is the JSON Schema of the form that approvers fill in, or nil if there is no form.

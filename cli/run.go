@@ -129,6 +129,7 @@ func (a *app) showRun(r *api.Run, reasons []string, now time.Time) error {
 		"concurrency key", r.ConcurrencyKey,
 		"created", output.FormatTimestampWithAge(r.CreatedAt, now),
 		"created by", r.CreatedBy,
+		"runs as", r.RunAs,
 		"finished", output.FormatTimestampWithAge(r.FinishedAt, now),
 		"deadline", output.FormatTimestampWithAge(r.Deadline, now),
 		"paused", output.FormatTimestampWithAge(r.PausedAt, now),

@@ -89,7 +89,7 @@ func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
 		return err
 	}
 	run := a.newRun(&c.Spec, c.IdempotencyKey)
-	run.Chain = link
+	run.Chain, run.CreatedBy = link, cmp.Or(c.CreatedBy, a.actor)
 	if c.IdempotencyKey != "" {
 		a.tables.IdempotencyAndDedupKeys.Put(key, &record.KeyOwnerRow{JobOrRunID: run.ID, BodyHashOrExpiry: c.BodyHash})
 	}

@@ -219,7 +219,7 @@ func (a *entryApplier) newChildRuns(parent *model.Run, c *command.AdvanceRun) (c
 			continue
 		}
 		child := a.newRun(spec, "")
-		child.Chain = link
+		child.Chain, child.CreatedBy = link, parent.CreatedBy
 		child.InheritSchedule(parent)
 		children = append(children, child)
 		a.events.emitRun(job.RunSubmitted, child, child.Workflow)

@@ -44,8 +44,8 @@ func (a *entryApplier) workflowIfMatch(name string, cond command.Precondition) (
 	}
 }
 
-// setWorkflow creates a new version of a workflow, unless the source is identical to the latest
-// version.
+// setWorkflow creates a new version of a workflow, unless the latest version has the same source
+// and runs as the same identity.
 func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) error {
 	old, err := a.workflowIfMatch(c.Name, c.Precondition)
 	if err != nil {
@@ -57,7 +57,7 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 		if err != nil {
 			return err
 		}
-		if newest != nil && bytes.Equal(newest.Source, c.Source) {
+		if newest != nil && bytes.Equal(newest.Source, c.Source) && newest.RunAs == c.RunAs {
 			return nil
 		}
 		*next = *old
@@ -72,7 +72,7 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 	next.Description, next.HasTriggers, next.TriggerMemoryBytes = c.Description, c.HasTriggers, c.TriggerMemoryBytes
 	next.Rev, next.UpdatedAt, next.UpdatedBy = a.index, a.now, a.actor
 	a.tables.Workflows.Put(next.Key(), next)
-	v := &model.WorkflowVersion{Namespace: a.namespace, Name: c.Name, Version: next.Version, Source: c.Source, CreatedAt: a.now, CreatedBy: a.actor, LogIndex: a.index}
+	v := &model.WorkflowVersion{Namespace: a.namespace, Name: c.Name, Version: next.Version, Source: c.Source, CreatedAt: a.now, CreatedBy: a.actor, RunAs: c.RunAs, LogIndex: a.index}
 	a.tables.WorkflowVersions.Put(v.Key(), v)
 	a.events.emit(job.WorkflowSet, next.Key(), fmt.Sprintf("version %d", next.Version))
 	return nil

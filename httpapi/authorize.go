@@ -63,6 +63,9 @@ func (a *API) authorize(response *rest.Response, r *http.Request, q *rest.Query,
 	if !allowed && (checkTarget == nil || !p.CanInPartOf(rt.Permission, response.Namespace)) {
 		return p.Denied(rt.Permission, whole)
 	}
+	if rt.OperationID == "receiveWebhook" && !p.CanInPartOf(access.Submit, response.Namespace) {
+		return nil // the handler treats an unknown namespace like an unknown webhook
+	}
 	if err := a.checkNamespaceExists(r.Context(), response.Namespace); err != nil {
 		return err
 	}

@@ -47,9 +47,9 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 
 	runs := &runapi.Handler{
 		Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, SubmitHandler: submissions,
-		Auth: a.authenticator, LookupWebhookSecret: cfg.WebhookSecret, DiskLow: cfg.DiskLow,
+		LookupWebhookSecret: cfg.WebhookSecret, DiskLow: cfg.DiskLow,
 	}
-	workflows := &workflowapi.Handler{Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, RunHandler: runs, MatchingAgentIDs: a.MatchingAgentIDs}
+	workflows := &workflowapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, Definitions: cfg.WorkflowDefinitions, RunHandler: runs, MatchingAgentIDs: a.MatchingAgentIDs}
 	schedules := &scheduleapi.Handler{
 		Backend: b, Machine: m, Admitter: cfg.Admitter, Definitions: cfg.WorkflowDefinitions, SubmitHandler: submissions, RunHandler: runs,
 	}

@@ -640,8 +640,8 @@ type Run struct {
 	// compensation steps, whose IDs start with CompensationPrefix.
 	Steps []RunStep `json:"steps"`
 
-	// CreatedAt and the other timestamps use the leader's clock. CreatedBy is the name of the token
-	// that started the run, or "" if there was none.
+	// CreatedAt and the other timestamps use the leader's clock. CreatedBy is the identity that
+	// started the run, or "" on a node without tokens. A run that a step starts inherits it.
 	CreatedAt Time   `json:"created_at"`
 	CreatedBy string `json:"created_by,omitempty"`
 	// IdempotencyKey is the key with which the run was started, or "".
@@ -654,6 +654,8 @@ type RunSpec struct {
 	// updated.
 	Workflow string `json:"workflow"`
 	Version  int    `json:"version"`
+	// RunAs is the identity whose permissions the run's steps use. See WorkflowVersion.RunAs.
+	RunAs string `json:"run_as,omitempty"`
 	// LoopStep is set if the run is one iteration of a loop. It is the ID of the loop step, and the
 	// run executes that step's body once. LoopStep is "" for a run of the whole workflow.
 	LoopStep string `json:"loop_step,omitempty"`
@@ -1008,4 +1010,8 @@ type WorkflowVersion struct {
 	Version   int    `json:"version"`
 	CreatedAt Time   `json:"created_at"`
 	CreatedBy string `json:"created_by,omitempty"`
+	// RunAs is the identity whose permissions the version's steps and triggers use: the definition's
+	// run_as field, or else CreatedBy. It is "", which has every permission, if the version was
+	// saved without a token or before the cluster supported identities.
+	RunAs string `json:"run_as,omitempty"`
 }

@@ -9,6 +9,7 @@ package command
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -25,6 +26,13 @@ type SetWorkflow struct {
 	TriggerMemoryBytes int  `msg:"tb,omitempty"`
 	// Precondition is checked against the workflow's revision.
 	Precondition Precondition `msg:"w,omitempty"`
+	// RunAs is copied to model.WorkflowVersion.RunAs.
+	RunAs string `msg:"ru,omitempty"`
+}
+
+// MinSchemaVersion implements VersionGated.
+func (s *SetWorkflow) MinSchemaVersion() int {
+	return schemaVersionIf(s.RunAs != "", schema.VersionAccess)
 }
 
 // Kind implements Command.
@@ -59,6 +67,8 @@ type StartRun struct {
 	// FirstTransition is the run's first transition. The state machine fills in the run ID. If
 	// FirstTransition is nil, a later entry advances the run.
 	FirstTransition *AdvanceRun `msg:"f,omitempty"`
+	// CreatedBy, if set, is recorded as the run's creator instead of the command's actor.
+	CreatedBy string `msg:"cb,omitempty"`
 }
 
 // Kind implements Command.

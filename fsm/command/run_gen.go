@@ -1122,8 +1122,8 @@ func (z *SendRunMessage) Msgsize() (s int) {
 func (z *SetWorkflow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
 	if z.Description == "" {
 		zb0001Len--
@@ -1136,6 +1136,10 @@ func (z *SetWorkflow) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.TriggerMemoryBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
+	}
+	if z.RunAs == "" {
+		zb0001Len--
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1169,6 +1173,11 @@ func (z *SetWorkflow) MarshalMsg(b []byte) (o []byte, err error) {
 		if err != nil {
 			err = msgp.WrapError(err, "Precondition")
 			return
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "ru"
+			o = append(o, 0xa2, 0x72, 0x75)
+			o = msgp.AppendString(o, z.RunAs)
 		}
 	}
 	return
@@ -1228,6 +1237,12 @@ func (z *SetWorkflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Precondition")
 				return
 			}
+		case "ru":
+			z.RunAs, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RunAs")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1242,7 +1257,7 @@ func (z *SetWorkflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *SetWorkflow) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.BytesPrefixSize + len(z.Source) + 2 + msgp.BoolSize + 3 + msgp.IntSize + 2 + z.Precondition.Msgsize()
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.BytesPrefixSize + len(z.Source) + 2 + msgp.BoolSize + 3 + msgp.IntSize + 2 + z.Precondition.Msgsize() + 3 + msgp.StringPrefixSize + len(z.RunAs)
 	return
 }
 
@@ -1250,8 +1265,8 @@ func (z *SetWorkflow) Msgsize() (s int) {
 func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
 	if z.IdempotencyKey == "" {
 		zb0001Len--
@@ -1272,6 +1287,10 @@ func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.FirstTransition == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if z.CreatedBy == "" {
+		zb0001Len--
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1317,6 +1336,11 @@ func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 					return
 				}
 			}
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "cb"
+			o = append(o, 0xa2, 0x63, 0x62)
+			o = msgp.AppendString(o, z.CreatedBy)
 		}
 	}
 	return
@@ -1391,6 +1415,12 @@ func (z *StartRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "cb":
+			z.CreatedBy, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "CreatedBy")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1411,6 +1441,7 @@ func (z *StartRun) Msgsize() (s int) {
 	} else {
 		s += z.FirstTransition.Msgsize()
 	}
+	s += 3 + msgp.StringPrefixSize + len(z.CreatedBy)
 	return
 }
 

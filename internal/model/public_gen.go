@@ -544,6 +544,7 @@ func (r *RunSpec) publicValue() job.RunSpec {
 	return job.RunSpec{
 		Workflow:       r.Workflow,
 		Version:        r.Version,
+		RunAs:          r.RunAs,
 		LoopStep:       r.LoopStep,
 		Input:          r.Input,
 		Parent:         r.Parent,
@@ -838,5 +839,6 @@ func (r *WorkflowVersion) publicValue() job.WorkflowVersion {
 		Version:   r.Version,
 		CreatedAt: r.CreatedAt,
 		CreatedBy: r.CreatedBy,
+		RunAs:     r.RunAs,
 	}
 }

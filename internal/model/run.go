@@ -87,8 +87,8 @@ type Run struct {
 	Chain       *RunChain    `json:"-" msg:"ch,omitempty"`
 	ChainTotals *ChainTotals `json:"-" msg:"cd,omitempty"`
 
-	// CreatedAt and the other timestamps use the leader's clock. CreatedBy is the name of the token
-	// that started the run, or "" if there was none.
+	// CreatedAt and the other timestamps use the leader's clock. CreatedBy is the identity that
+	// started the run, or "" on a node without tokens. A run that a step starts inherits it.
 	CreatedAt job.Time `json:"created_at" msg:"ca"`
 	CreatedBy string   `json:"created_by,omitempty" msg:"cb,omitempty"`
 	// IdempotencyKey is the key with which the run was started, or "".
@@ -147,6 +147,13 @@ type RunSpec struct {
 	// updated.
 	Workflow string `json:"workflow" msg:"w"`
 	Version  int    `json:"version" msg:"v"`
+	// RunAs is the identity whose permissions the run's steps use. See WorkflowVersion.RunAs.
+	RunAs string `json:"run_as,omitempty" msg:"ru,omitempty"`
+	// InputAuthors lists the identities of the workflows that led to this run, which can choose its
+	// input. ExternalInput is set if an event or a signed webhook started this run or one of those
+	// workflows. Both fields restrict the steps whose job type, queue or call type is computed.
+	InputAuthors  []string `json:"-" msg:"ia,omitempty"`
+	ExternalInput bool     `json:"-" msg:"xi,omitempty"`
 	// LoopStep is set if the run is one iteration of a loop. It is the ID of the loop step, and the
 	// run executes that step's body once. LoopStep is "" for a run of the whole workflow.
 	LoopStep string `json:"loop_step,omitempty" msg:"b,omitempty"`

@@ -2292,64 +2292,76 @@ func (z RunMessageKind) Msgsize() (s int) {
 func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(17)
-	var zb0001Mask uint32 /* 17 bits */
+	zb0001Len := uint32(20)
+	var zb0001Mask uint32 /* 20 bits */
 	_ = zb0001Mask
-	if z.LoopStep == "" {
+	if z.RunAs == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.LoopIndex == 0 {
+	if len(z.InputAuthors) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.EventCursor == nil {
+	if z.ExternalInput == false {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if len(z.Input) == 0 {
+	if z.LoopStep == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Parent == nil {
+	if z.LoopIndex == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Agent == nil {
+	if z.EventCursor == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.StepCount == 0 {
+	if len(z.Input) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	if z.Parent == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Cause == (RunCause{}) {
+	if z.Agent == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Schedule == "" {
-		zb0001Len--
-		zb0001Mask |= 0x800
-	}
-	if z.Tick == 0 {
+	if z.StepCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.ScheduledAt == 0 {
+	if z.Cause == (RunCause{}) {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.ConcurrencyKey == "" {
+	if z.Schedule == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if len(z.Tags) == 0 {
+	if z.Tick == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.Retention == 0 {
+	if z.ScheduledAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
+	}
+	if z.ConcurrencyKey == "" {
+		zb0001Len--
+		zb0001Mask |= 0x20000
+	}
+	if len(z.Tags) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40000
+	}
+	if z.Retention == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2363,16 +2375,34 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x76)
 		o = msgp.AppendInt(o, z.Version)
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "ru"
+			o = append(o, 0xa2, 0x72, 0x75)
+			o = msgp.AppendString(o, z.RunAs)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "ia"
+			o = append(o, 0xa2, 0x69, 0x61)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.InputAuthors)))
+			for za0001 := range z.InputAuthors {
+				o = msgp.AppendString(o, z.InputAuthors[za0001])
+			}
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "xi"
+			o = append(o, 0xa2, 0x78, 0x69)
+			o = msgp.AppendBool(o, z.ExternalInput)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "b"
 			o = append(o, 0xa1, 0x62)
 			o = msgp.AppendString(o, z.LoopStep)
 		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "x"
 			o = append(o, 0xa1, 0x78)
 			o = msgp.AppendInt64(o, z.LoopIndex)
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "ec"
 			o = append(o, 0xa2, 0x65, 0x63)
 			if z.EventCursor == nil {
@@ -2402,12 +2432,12 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "i"
 			o = append(o, 0xa1, 0x69)
 			o = msgp.AppendBytes(o, []byte(z.Input))
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "p"
 			o = append(o, 0xa1, 0x70)
 			if z.Parent == nil {
@@ -2420,7 +2450,7 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "ag"
 			o = append(o, 0xa2, 0x61, 0x67)
 			if z.Agent == nil {
@@ -2436,12 +2466,12 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "d"
 		o = append(o, 0xa1, 0x64)
 		o = msgp.AppendInt(o, z.Depth)
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "sc"
 			o = append(o, 0xa2, 0x73, 0x63)
 			o = msgp.AppendInt64(o, z.StepCount)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
 			// check for omitted fields
@@ -2482,35 +2512,35 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "sn"
 			o = append(o, 0xa2, 0x73, 0x6e)
 			o = msgp.AppendString(o, z.Schedule)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "tk"
 			o = append(o, 0xa2, 0x74, 0x6b)
 			o = msgp.AppendInt64(o, int64(z.Tick))
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "sa"
 			o = append(o, 0xa2, 0x73, 0x61)
 			o = msgp.AppendInt64(o, int64(z.ScheduledAt))
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "k"
 			o = append(o, 0xa1, 0x6b)
 			o = msgp.AppendString(o, z.ConcurrencyKey)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "tg"
 			o = append(o, 0xa2, 0x74, 0x67)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Tags)))
-			for za0001 := range z.Tags {
-				o = msgp.AppendString(o, z.Tags[za0001])
+			for za0002 := range z.Tags {
+				o = msgp.AppendString(o, z.Tags[za0002])
 			}
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "re"
 			o = append(o, 0xa2, 0x72, 0x65)
 			o = msgp.AppendInt64(o, int64(z.Retention))
@@ -2549,6 +2579,37 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Version")
 				return
 			}
+		case "ru":
+			z.RunAs, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RunAs")
+				return
+			}
+		case "ia":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "InputAuthors")
+				return
+			}
+			if cap(z.InputAuthors) >= int(zb0002) {
+				z.InputAuthors = (z.InputAuthors)[:zb0002]
+			} else {
+				z.InputAuthors = make([]string, zb0002)
+			}
+			for za0001 := range z.InputAuthors {
+				z.InputAuthors[za0001], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "InputAuthors", za0001)
+					return
+				}
+			}
+		case "xi":
+			z.ExternalInput, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ExternalInput")
+				return
+			}
 		case "b":
 			z.LoopStep, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -2572,14 +2633,14 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.EventCursor == nil {
 					z.EventCursor = new(EventCursor)
 				}
-				var zb0002 uint32
-				zb0002, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0003 uint32
+				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "EventCursor")
 					return
 				}
-				for zb0002 > 0 {
-					zb0002--
+				for zb0003 > 0 {
+					zb0003--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "EventCursor")
@@ -2609,13 +2670,13 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "i":
 			{
-				var zb0003 []byte
-				zb0003, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Input))
+				var zb0004 []byte
+				zb0004, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Input))
 				if err != nil {
 					err = msgp.WrapError(err, "Input")
 					return
 				}
-				z.Input = job.JSON(zb0003)
+				z.Input = job.JSON(zb0004)
 			}
 		case "p":
 			if msgp.IsNil(bts) {
@@ -2664,14 +2725,14 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "c":
-			var zb0004 uint32
-			zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Cause")
 				return
 			}
-			for zb0004 > 0 {
-				zb0004--
+			for zb0005 > 0 {
+				zb0005--
 				field, bts, err = msgp.ReadMapKeyZC(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Cause")
@@ -2712,23 +2773,23 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "tk":
 			{
-				var zb0005 int64
-				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0006 int64
+				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Tick")
 					return
 				}
-				z.Tick = job.Time(zb0005)
+				z.Tick = job.Time(zb0006)
 			}
 		case "sa":
 			{
-				var zb0006 int64
-				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0007 int64
+				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "ScheduledAt")
 					return
 				}
-				z.ScheduledAt = job.Time(zb0006)
+				z.ScheduledAt = job.Time(zb0007)
 			}
 		case "k":
 			z.ConcurrencyKey, bts, err = msgp.ReadStringBytes(bts)
@@ -2737,33 +2798,33 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "tg":
-			var zb0007 uint32
-			zb0007, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0008 uint32
+			zb0008, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Tags")
 				return
 			}
-			if cap(z.Tags) >= int(zb0007) {
-				z.Tags = (z.Tags)[:zb0007]
+			if cap(z.Tags) >= int(zb0008) {
+				z.Tags = (z.Tags)[:zb0008]
 			} else {
-				z.Tags = make([]string, zb0007)
+				z.Tags = make([]string, zb0008)
 			}
-			for za0001 := range z.Tags {
-				z.Tags[za0001], bts, err = msgp.ReadStringBytes(bts)
+			for za0002 := range z.Tags {
+				z.Tags[za0002], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Tags", za0001)
+					err = msgp.WrapError(err, "Tags", za0002)
 					return
 				}
 			}
 		case "re":
 			{
-				var zb0008 int64
-				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0009 int64
+				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Retention")
 					return
 				}
-				z.Retention = job.Duration(zb0008)
+				z.Retention = job.Duration(zb0009)
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -2779,7 +2840,11 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunSpec) Msgsize() (s int) {
-	s = 3 + 2 + msgp.StringPrefixSize + len(z.Workflow) + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.LoopStep) + 2 + msgp.Int64Size + 3
+	s = 3 + 2 + msgp.StringPrefixSize + len(z.Workflow) + 2 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.RunAs) + 3 + msgp.ArrayHeaderSize
+	for za0001 := range z.InputAuthors {
+		s += msgp.StringPrefixSize + len(z.InputAuthors[za0001])
+	}
+	s += 3 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.LoopStep) + 2 + msgp.Int64Size + 3
 	if z.EventCursor == nil {
 		s += msgp.NilSize
 	} else {
@@ -2798,8 +2863,8 @@ func (z *RunSpec) Msgsize() (s int) {
 		s += z.Agent.Msgsize()
 	}
 	s += 2 + msgp.IntSize + 3 + msgp.Int64Size + 2 + 1 + 2 + msgp.StringPrefixSize + len(z.Cause.Kind) + 2 + msgp.StringPrefixSize + len(z.Cause.Name) + 2 + msgp.StringPrefixSize + len(z.Cause.ID) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.ConcurrencyKey) + 3 + msgp.ArrayHeaderSize
-	for za0001 := range z.Tags {
-		s += msgp.StringPrefixSize + len(z.Tags[za0001])
+	for za0002 := range z.Tags {
+		s += msgp.StringPrefixSize + len(z.Tags[za0002])
 	}
 	s += 3 + msgp.Int64Size
 	return

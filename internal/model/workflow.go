@@ -108,6 +108,10 @@ type WorkflowVersion struct {
 	Source    []byte   `json:"-" msg:"s"`
 	CreatedAt job.Time `json:"created_at" msg:"ca"`
 	CreatedBy string   `json:"created_by,omitempty" msg:"cb,omitempty"`
+	// RunAs is the identity whose permissions the version's steps and triggers use: the definition's
+	// run_as field, or else CreatedBy. It is "", which has every permission, if the version was
+	// saved without a token or before the cluster supported identities.
+	RunAs string `json:"run_as,omitempty" msg:"ru,omitempty"`
 	// LogIndex is the log index at which the version was stored. The version's triggers apply to
 	// the events after that index, up to and including the LogIndex of the next version.
 	LogIndex uint64 `json:"-" msg:"li,omitempty"`

@@ -429,8 +429,8 @@ func (z *Workflow) Msgsize() (s int) {
 func (z *WorkflowVersion) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(8)
+	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -440,9 +440,13 @@ func (z *WorkflowVersion) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.LogIndex == 0 {
+	if z.RunAs == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40
+	}
+	if z.LogIndex == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -472,6 +476,11 @@ func (z *WorkflowVersion) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.CreatedBy)
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "ru"
+			o = append(o, 0xa2, 0x72, 0x75)
+			o = msgp.AppendString(o, z.RunAs)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "li"
 			o = append(o, 0xa2, 0x6c, 0x69)
 			o = msgp.AppendUint64(o, z.LogIndex)
@@ -538,6 +547,12 @@ func (z *WorkflowVersion) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "CreatedBy")
 				return
 			}
+		case "ru":
+			z.RunAs, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RunAs")
+				return
+			}
 		case "li":
 			z.LogIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
@@ -558,6 +573,6 @@ func (z *WorkflowVersion) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *WorkflowVersion) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.IntSize + 2 + msgp.BytesPrefixSize + len(z.Source) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Uint64Size
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.IntSize + 2 + msgp.BytesPrefixSize + len(z.Source) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.StringPrefixSize + len(z.RunAs) + 3 + msgp.Uint64Size
 	return
 }

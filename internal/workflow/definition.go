@@ -18,6 +18,8 @@ type Definition struct {
 	Triggers    []Trigger
 	// AllowOldVersions, if set in a workflow's latest version, lets new runs use earlier versions.
 	AllowOldVersions bool
+	// RunAs is the "run_as" field, or "" if the workflow runs as the identity that saves it.
+	RunAs string
 
 	inputSchema            *compiledSchema
 	outputTemplate         *template

@@ -49,7 +49,7 @@ type parser struct {
 // topLevelFields are the fields allowed at the top level of a definition.
 var topLevelFields = []string{
 	"workflow", "description", "input", "output", "timeout", "retention", "concurrency", "on_failure", "defaults", "triggers", "steps", "finally",
-	"allow_old_versions",
+	"allow_old_versions", "run_as",
 }
 
 // Parse parses and validates a definition in YAML or JSON. If the definition is invalid, Parse
@@ -168,6 +168,10 @@ func (p *parser) readDefinition(n *yaml.Node) {
 			d.Retention = p.readDuration(v, path)
 		case "allow_old_versions":
 			d.AllowOldVersions = p.readBool(v, path)
+		case "run_as":
+			if d.RunAs = p.readString(v, path); d.RunAs == "" && v.Tag == "!!str" {
+				p.errorf(v, path, "run_as is empty; name an identity, or remove the field to run as yourself")
+			}
 		case "concurrency":
 			p.readConcurrency(v, path, beforeStart)
 		case "on_failure":

@@ -26,6 +26,9 @@ const maxNamedAgents = 10
 
 // startRollout evaluates the options of s, and records them with its targets.
 func (ev *evaluator) startRollout(s *step, st *model.RunStep) *evalError {
+	if evalErr := ev.authorize(s, Effect{Kind: SelectsAgents}); evalErr != nil {
+		return evalErr
+	}
 	targets, r, evalErr := chooseTargets(ev.scopeFor(s), s, ev.env)
 	if evalErr != nil {
 		return evalErr

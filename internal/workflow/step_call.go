@@ -27,15 +27,19 @@ type callStep struct {
 	timeout                             job.Duration
 }
 
-// The start method only checks that the step's templates can be evaluated; it does not call the
+// The start method only checks that the call can be built and is allowed; it does not call the
 // agent. Later, the leader gets the call from RenderAction and sends it to the agent.
-func (s *callStep) start(_ *evaluator, _ *step, sc *evalScope, _ *model.RunStep) *evalError {
-	_, evalErr := s.buildCall(sc)
-	return evalErr
+func (s *callStep) start(ev *evaluator, of *step, sc *evalScope, _ *model.RunStep) *evalError {
+	c, evalErr := s.buildCall(sc)
+	if evalErr != nil {
+		return evalErr
+	}
+	_, isConstant := s.handlerType.constantValue()
+	return ev.authorize(of, Effect{Kind: CallsAgent, Name: c.Type, Computed: !isConstant})
 }
 
 func (s *callStep) buildCall(sc *evalScope) (*Call, *evalError) {
-	c := &Call{Timeout: s.timeout}
+	c := &Call{Timeout: s.timeout, RunAs: sc.run.RunAs}
 	var evalErr *evalError
 	if c.Type, evalErr = s.handlerType.renderName(sc, "the handler type"); evalErr != nil {
 		return nil, evalErr
@@ -87,9 +91,11 @@ type headerTemplate struct {
 	value *template
 }
 
-func (s *notifyStep) start(_ *evaluator, _ *step, sc *evalScope, _ *model.RunStep) *evalError {
-	_, evalErr := s.buildRequest(sc)
-	return evalErr
+func (s *notifyStep) start(ev *evaluator, of *step, sc *evalScope, _ *model.RunStep) *evalError {
+	if _, evalErr := s.buildRequest(sc); evalErr != nil {
+		return evalErr
+	}
+	return ev.authorize(of, Effect{Kind: SendsRequest})
 }
 
 func (s *notifyStep) buildRequest(sc *evalScope) (*NotifyRequest, *evalError) {

@@ -11,6 +11,9 @@ import (
 type emitStep struct{ eventType, subject, data *template }
 
 func (a *emitStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep) (evalErr *evalError) {
+	if evalErr = ev.authorize(s, Effect{Kind: EmitsEvent}); evalErr != nil {
+		return evalErr
+	}
 	var e model.CustomEvent
 	if e.Type, evalErr = a.eventType.renderText(sc); evalErr != nil {
 		return evalErr

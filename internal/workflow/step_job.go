@@ -32,6 +32,8 @@ type jobStep struct {
 	retryDefaults *template
 	// computedOptions lists the job fields that contain an expression, except for dataFields.
 	computedOptions []string
+	// computesTypeOrQueue is set if the job's type or queue contains an expression.
+	computesTypeOrQueue bool
 }
 
 func (j *jobStep) start(e *evaluator, s *step, sc *evalScope, st *model.RunStep) *evalError {
@@ -77,7 +79,7 @@ func (j *jobStep) start(e *evaluator, s *step, sc *evalScope, st *model.RunStep)
 		tmpl.Requires, tmpl.Placement = selector.RestrictToAgent(requires, agent.ID), ""
 		tmpl.OmittedFields &^= model.FieldRequires | model.FieldPlacement // the job type's defaults must not choose another agent
 	}
-	e.submitJob(s, sc, tmpl)
+	e.submitJob(s, sc, tmpl, j.computesTypeOrQueue)
 	return nil
 }
 
@@ -217,6 +219,9 @@ func (p *parser) parseStaticSubmission(n *yaml.Node, path string, s *jobStep) {
 	fixed := *n
 	fixed.Content = nil
 	for i := 0; i+1 < len(n.Content); i += 2 {
+		if name := n.Content[i].Value; (name == "type" || name == "queue") && hasExpression(n.Content[i+1]) {
+			s.computesTypeOrQueue = true
+		}
 		switch {
 		case !hasExpression(n.Content[i+1]):
 			fixed.Content = append(fixed.Content, n.Content[i], n.Content[i+1])

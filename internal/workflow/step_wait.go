@@ -95,6 +95,11 @@ type waitStep struct {
 }
 
 func (w *waitStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep) *evalError {
+	if w.event != nil {
+		if evalErr := ev.authorize(s, Effect{Kind: ReadsEvents}); evalErr != nil {
+			return evalErr
+		}
+	}
 	st.State = job.StepWaiting
 	if w.timeout > 0 {
 		st.Until = ev.now.Add(w.timeout)
@@ -233,12 +238,14 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 		}
 		return all
 	}
-	p.forEachField(v, path, "approval", []string{"by", "roles", "count", "form", "message", "timeout", "on_timeout"}, func(name string, v *yaml.Node, path string) bool {
+	p.forEachField(v, path, "approval", []string{"by", "roles", "allow_self", "count", "form", "message", "timeout", "on_timeout"}, func(name string, v *yaml.Node, path string) bool {
 		switch name {
 		case "by":
 			a.By = names(name, v, path)
 		case "roles":
 			a.Roles = names(name, v, path)
+		case "allow_self":
+			a.AllowSelf = p.readBool(v, path)
 		case "count":
 			a.Count = p.readInt(v, path, 100)
 		case "form":

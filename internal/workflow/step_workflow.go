@@ -19,6 +19,9 @@ func (w *workflowStep) start(e *evaluator, s *step, sc *evalScope, _ *model.RunS
 	if e.run.Depth >= job.MaxRunDepth && !w.detached {
 		return evalErrorf("child runs are nested more than %d levels deep; check whether a workflow starts itself", job.MaxRunDepth)
 	}
+	if evalErr := e.authorize(s, Effect{Kind: StartsWorkflow, Name: w.workflow}); evalErr != nil {
+		return evalErr
+	}
 	var in job.JSON
 	if w.input != nil {
 		var evalErr *evalError

@@ -80,6 +80,8 @@ type StepJob struct {
 	Item int64
 	// Template is shared with other runs and must not be modified.
 	Template *model.Template
+	// Computed is set if an expression chose the job's type or queue.
+	Computed bool
 }
 
 // ChildRun is a run to start for a step or a loop item.
@@ -199,6 +201,8 @@ type Call struct {
 	// AgentSelector selects the candidate agents, one of which is called. If it is "", any agent
 	// that handles Type is a candidate.
 	AgentSelector string
+	// RunAs is the identity that makes the call.
+	RunAs string
 	// Timeout is never zero.
 	Timeout job.Duration
 }

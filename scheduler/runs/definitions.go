@@ -32,6 +32,8 @@ type cachedDefinition struct {
 	// equals this field. The workflow's name and version number are not enough. They can refer to
 	// different text after a restore, or after the workflow is deleted and recreated.
 	source []byte
+	// runAs is a copy of model.WorkflowVersion.RunAs.
+	runAs string
 	// usesRunID is set if the definition may refer to the ID of its run.
 	usesRunID bool
 	// parseErr is set if the stored source does not parse, for example because it exceeds newer
@@ -127,7 +129,7 @@ func (d *DefinitionCache) getCacheEntry(ctx context.Context, name model.Key, ver
 	if read == nil {
 		err = job.Errorf(job.Unavailable, codeDefinitionUnreadable, "this node cannot parse version %d of workflow %s: %s", version, row.Name, problems[0].Message)
 	}
-	x := &cachedDefinition{read, row.Source, runIDReferencePattern.Match(row.Source), err}
+	x := &cachedDefinition{read, row.Source, row.RunAs, runIDReferencePattern.Match(row.Source), err}
 	d.cache.Put(key, x, x.memoryBytes())
 	return x, err
 }
@@ -135,7 +137,7 @@ func (d *DefinitionCache) getCacheEntry(ctx context.Context, name model.Key, ver
 // matchesSource reports whether d was parsed from the source in the given row. It returns false if
 // d is nil or the row is nil.
 func (d *cachedDefinition) matchesSource(row *model.WorkflowVersion) bool {
-	return d != nil && row != nil && bytes.Equal(d.source, row.Source)
+	return d != nil && row != nil && d.runAs == row.RunAs && bytes.Equal(d.source, row.Source)
 }
 
 // peekCached returns the parsed form of a version if it is in memory, and nil otherwise.
@@ -191,6 +193,13 @@ func (d *DefinitionCache) NewRunSpec(ctx context.Context, namespace, name string
 // NewRunSpecWithin is like NewRunSpec, but charges its work to b, which may be nil. Check b.Err()
 // after the call. If the budget was exhausted, the result is meaningless.
 func (d *DefinitionCache) NewRunSpecWithin(ctx context.Context, namespace, name string, version int, input job.JSON, b *budget.Budget) (*model.RunSpec, error) {
+	if err := checkNotGenerated(name); err != nil {
+		return nil, err
+	}
+	return d.newRunSpec(ctx, namespace, name, version, input, b)
+}
+
+func (d *DefinitionCache) newRunSpec(ctx context.Context, namespace, name string, version int, input job.JSON, b *budget.Budget) (*model.RunSpec, error) {
 	key := model.KeyOf(namespace, name)
 	row := d.machine.Workflow(key)
 	if row == nil {
@@ -205,11 +214,11 @@ func (d *DefinitionCache) NewRunSpecWithin(ctx context.Context, namespace, name 
 	if err := d.checkVersionAllowed(ctx, row, version); err != nil {
 		return nil, err
 	}
-	def, err := d.Get(ctx, key, version)
+	def, err := d.getCacheEntry(ctx, key, version)
 	if err != nil {
 		return nil, err
 	}
-	spec := &model.RunSpec{Workflow: name, Version: version, Depth: 1, Retention: def.Retention, StepCount: def.StepCount()}
+	spec := &model.RunSpec{Workflow: name, Version: version, RunAs: def.runAs, Depth: 1, Retention: def.Retention, StepCount: def.StepCount()}
 	if def.IsRollout() {
 		spec.Tags = []string{api.RolloutTag}
 	}

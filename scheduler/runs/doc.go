@@ -24,5 +24,6 @@
 //   - actions.go executes call and notify steps. targets.go handles unreachable agents.
 //   - event_waits.go and event_matcher.go deliver events to waiting steps.
 //   - triggers.go starts runs in response to events.
+//   - authorize.go checks the permissions of definitions, steps, triggers and votes.
 //   - definitions.go caches parsed definitions. messages.go validates users' messages to runs.
 package runs

@@ -241,6 +241,9 @@ func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *model.E
 			return nil, err
 		}
 		w.lastComparedEvent = e.ID
+		if matches && failed == nil {
+			failed = t.checkEventDelivery(w.run)
+		}
 		switch {
 		case failed != nil:
 			t.resolveWait(m, w, nil, nil, failed)

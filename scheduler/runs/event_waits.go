@@ -56,6 +56,7 @@ type waitingRun struct {
 	ID                  job.ID
 	Namespace, Workflow string
 	Version             int
+	RunAs               string
 }
 
 // eventWait represents a workflow step that is waiting for an event. It must not point to the run's
@@ -115,7 +116,7 @@ func (w *eventWaitRegistry) setRunWaits(r *model.Run, want []workflow.LeaderActi
 		st := find(want[i].Step)
 		wait := w.find(r.ID, st)
 		if wait == nil {
-			wait = &eventWait{run: waitingRun{r.ID, r.Namespace, r.Workflow, r.Version}, stepID: st.ID, stepAttempt: st.AttemptID, startLogIndex: st.WaitStartLogIndex, fromEarlierLeader: inherited}
+			wait = &eventWait{run: waitingRun{r.ID, r.Namespace, r.Workflow, r.Version, r.RunAs}, stepID: st.ID, stepAttempt: st.AttemptID, startLogIndex: st.WaitStartLogIndex, fromEarlierLeader: inherited}
 			wait.lastComparedEvent = job.EventID{Index: st.WaitStartLogIndex, N: math.MaxUint32}
 			if st.EventCursor != nil {
 				wait.lastComparedEvent = job.EventID(*st.EventCursor)

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -57,7 +58,7 @@ func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, erro
 		switch c := items[i].Command.(type) {
 		case *command.StartRun:
 			if c.FirstTransition = nil; size < maxSize {
-				x = t.firstTransition(items[i].Namespace, &c.Spec, b)
+				x = t.firstTransition(items[i].Namespace, cmp.Or(c.CreatedBy, items[i].Actor), &c.Spec, b)
 			}
 			if x != nil {
 				c.FirstTransition = x.command
@@ -93,11 +94,11 @@ func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, erro
 
 // firstTransition computes the first transition of a new run in advance. It returns nil if that is
 // not possible. The run's shard then computes the transition later.
-func (t *leaderTerm) firstTransition(namespace string, spec *model.RunSpec, b *budget.Budget) *transition {
+func (t *leaderTerm) firstTransition(namespace, creator string, spec *model.RunSpec, b *budget.Budget) *transition {
 	if spec.ConcurrencyKey != "" {
 		return nil
 	}
-	r := &model.Run{Namespace: namespace, RunSpec: *spec, RunStatus: model.RunStatus{State: job.RunRunning}}
+	r := &model.Run{Namespace: namespace, CreatedBy: creator, RunSpec: *spec, RunStatus: model.RunStatus{State: job.RunRunning}}
 	if t.Definitions.usesRunID(model.KeyOf(namespace, spec.Workflow), spec.Version) {
 		return nil // the definition may need the run's ID, which is not assigned until the entry is applied
 	}

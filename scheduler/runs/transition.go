@@ -21,6 +21,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
@@ -359,8 +360,8 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 			return err
 		}
 		submit, err := t.admitStepJob(r, j.Template, env, limit.admissionWork)
-		if err != nil {
-			fail(j.Step, j.Item, &job.RunError{Kind: "invalid", Message: err.Error()})
+		if e := t.stepJobError(r, j, submit, err); e != nil {
+			fail(j.Step, j.Item, e)
 			continue
 		}
 		submit.RunStep = &job.StepRef{Run: r.ID, Step: j.Step, Item: j.Item}
@@ -448,7 +449,7 @@ func (t *leaderTerm) addCancellation(c *command.AdvanceRun, x *workflow.Cancella
 // evaluate schemas, expressions or selectors. If the job needs any of these, admitStepJob returns
 // errNeedsStorage, and the run's shard computes the whole transition later.
 func (t *leaderTerm) admitStepJob(r *model.Run, template *model.Template, e *runEnv, work *budget.Budget) (*command.Submit, error) {
-	by := access.Resolve(t.Machine, r.CreatedBy)
+	by := access.Resolve(t.Machine, r.RunAs)
 	if e.memoryOnly {
 		if c := t.Admitter.AdmitSimpleJob(by, r.Namespace, template, e.now); c != nil {
 			return c, nil
@@ -463,6 +464,21 @@ func (t *leaderTerm) admitStepJob(r *model.Run, template *model.Template, e *run
 	return c, nil
 }
 
+// stepJobError returns the error that fails a step, given the results of admitStepJob. It returns nil
+// if the job was admitted, and is also allowed for the authors of the run's input where that is required.
+func (t *leaderTerm) stepJobError(r *model.Run, j *workflow.StepJob, c *command.Submit, err error) *job.RunError {
+	var denied *job.Error
+	switch rejection, _ := errors.AsType[*admission.Rejection](err); {
+	case rejection != nil && rejection.Denied != nil:
+		denied = explainDenial(rejection.Denied, stepDeniedMessage)
+	case err != nil:
+		return &job.RunError{Kind: "invalid", Message: err.Error()}
+	case j.Computed:
+		denied = t.checkInputAuthors(r, func(p access.Principal) *job.Error { return p.CheckJob(r.Namespace, &c.Spec) })
+	}
+	return deniedRunError(denied)
+}
+
 // childRunSpec returns the spec of the child run that c describes. The parent run is r.
 func (t *leaderTerm) childRunSpec(ctx context.Context, r *model.Run, c *workflow.ChildRun, work *budget.Budget) (*model.RunSpec, *job.RunError) {
 	spec := &model.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: c.LoopBodyStepID, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Retention: r.Retention, Agent: c.Agent}
@@ -473,7 +489,8 @@ func (t *leaderTerm) childRunSpec(ctx context.Context, r *model.Run, c *workflow
 	}
 	if c.LoopBodyStepID != "" {
 		spec.Depth, spec.StepCount, spec.LoopIndex, spec.EventCursor = r.Depth, c.BodyStepCount, c.LoopIndex, c.EventCursor
-		spec.ConcurrencyKey = c.Lock
+		spec.ConcurrencyKey, spec.RunAs = c.Lock, r.RunAs
+		inheritInputAuthors(spec, r)
 		return spec, nil
 	}
 	resolved, err := t.Definitions.NewRunSpecWithin(ctx, r.Namespace, c.Workflow, c.Version, c.Input, work)
@@ -481,7 +498,8 @@ func (t *leaderTerm) childRunSpec(ctx context.Context, r *model.Run, c *workflow
 		return nil, &job.RunError{Kind: "run", Message: err.Error()}
 	}
 	spec.Workflow, spec.Version, spec.Input, spec.ConcurrencyKey, spec.Retention = resolved.Workflow, resolved.Version, resolved.Input, resolved.ConcurrencyKey, resolved.Retention
-	spec.StepCount = resolved.StepCount
+	spec.StepCount, spec.RunAs = resolved.StepCount, resolved.RunAs
+	inheritInputAuthors(spec, r)
 	if slices.Contains(resolved.Tags, api.RolloutTag) && !slices.Contains(spec.Tags, api.RolloutTag) {
 		spec.Tags = append(slices.Clip(spec.Tags), api.RolloutTag)
 	}

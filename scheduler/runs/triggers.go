@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/feed"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
@@ -50,6 +51,7 @@ type eventTrigger struct {
 	namespace       string
 	startLogIndex   uint64
 	workflowVersion int
+	runAs           string // the identity of workflowVersion
 	name            string
 	eventTypes      []job.EventType
 	// definition is the parsed workflow definition. If keeping it in memory would exceed
@@ -98,7 +100,7 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 			}
 			trigger := eventTrigger{
 				workflow: w.Key(), namespace: cmp.Or(w.Namespace, job.DefaultNamespace), startLogIndex: w.TriggerCursor,
-				workflowVersion: version, name: strings.Clone(of.Name), definition: held,
+				workflowVersion: version, runAs: d.runAs, name: strings.Clone(of.Name), definition: held,
 			}
 			for _, name := range of.Event.Types {
 				trigger.eventTypes = append(trigger.eventTypes, job.EventType(strings.Clone(name)))
@@ -310,6 +312,7 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *m
 			spec.Cause = model.RunCause{Kind: "event", Name: trigger.name, ID: e.ID.String()}
 			out.addStart(f, &command.StartRun{
 				Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + trigger.name + "/" + e.ID.String(), TriggeringRunID: f.originRunID, AfterTriggerError: f.causedByTriggerError,
+				CreatedBy: trigger.runAs,
 			})
 		}
 		if out.sizeBytes > maxBatchBytes && !out.flush(ctx, 0) {
@@ -333,6 +336,10 @@ func (t *leaderTerm) triggerRunSpec(ctx context.Context, trigger *eventTrigger, 
 		return nil, nil //nolint:nilnil // the workflow was deleted and created again without the trigger
 	}
 	of := &d.Triggers[i]
+	namespace, name := trigger.workflow.Split()
+	if err := checkTrigger(access.Resolve(t.Machine, trigger.runAs), namespace, name, of); err != nil {
+		return nil, explainDenial(err, triggerDeniedMessage)
+	}
 	fits, failed := of.Event.Matches(event, b)
 	if failed != nil {
 		return nil, errors.New(failed.Message)
@@ -340,7 +347,6 @@ func (t *leaderTerm) triggerRunSpec(ctx context.Context, trigger *eventTrigger, 
 	if !fits {
 		return nil, nil //nolint:nilnil // the event does not match
 	}
-	namespace, name := trigger.workflow.Split()
 	return t.Definitions.TriggeredRunSpec(ctx, namespace, name, of, workflow.TriggerData{Payload: event}, b)
 }
 
@@ -352,8 +358,12 @@ func (d *DefinitionCache) TriggeredRunSpec(ctx context.Context, namespace, name 
 		return nil, errors.New(failed.Message)
 	}
 	spec, err := d.NewRunSpecWithin(ctx, namespace, name, 0, input, b)
-	if err == nil && spec.Retention > 0 {
+	if err != nil {
+		return nil, err
+	}
+	if spec.Retention > 0 {
 		spec.Retention = max(spec.Retention, minTriggeredRunRetention)
 	}
-	return spec, err
+	spec.ExternalInput = spec.RunAs != "" && (of.Event != nil || of.Webhook.SecretName != "")
+	return spec, nil
 }

@@ -192,7 +192,7 @@ func exerciseWorkflows(t *testing.T, c *client.Client) {
 const releaseWorkflow = `workflow: release
 steps:
   - {id: build, foreach: [1, 2], job: ok}
-  - {id: review, approval: {message: "Release?"}}
+  - {id: review, approval: {message: "Release?", allow_self: true}}
   - {id: window, wait: {signal: open}}
   - {id: deploy, agents: id=a1, steps: [{job: ok, compensate: {job: ok}}]}
 `

@@ -21,7 +21,7 @@ import (
 func (h *Handler) messageRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Method: http.MethodPost, Path: "/v1/agents/{id}/messages", OperationID: "sendMessage", Tag: "calls", Permission: access.Submit,
+			Method: http.MethodPost, Path: "/v1/agents/{id}/messages", OperationID: "sendMessage", Tag: "calls", Permission: access.Operate,
 			Summary: "Send a message to an agent",
 			Description: "Sends a one-way message, as JSON or raw bytes of up to 1 MiB. Messages are not stored, and the agent does not reply. " +
 				"A 202 response means that the message was queued on the agent's connection. " +

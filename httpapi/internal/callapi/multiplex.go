@@ -236,6 +236,10 @@ func (cs *multiplexSession) startCall(ctx context.Context, line []byte) error {
 		cs.queueErrorReply(&c, "invalid_call", err.Error())
 		return nil
 	}
+	if err := cs.w.Principal.CheckCall(cs.w.Namespace, c.Type); err != nil { // before the lookup, which reveals whether the agent exists
+		cs.queueErrorReply(&c, err.Code, err.Message)
+		return nil
+	}
 	row, err := cs.h.Machine.Agent(cs.w.NamespacedKey(c.Agent))
 	if err != nil {
 		cs.queueErrorReply(&c, "agent_not_found", "agent "+textutil.Excerpt(c.Agent)+" not found")

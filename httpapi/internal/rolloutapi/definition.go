@@ -35,7 +35,7 @@ func (req *request) definition() (name string, source []byte, err error) {
 		return "", nil, fmt.Errorf("encode the rollout's workflow: %w", err)
 	}
 	hash := sha256.Sum256(body)
-	name = fmt.Sprintf("rollout-%x", hash[:6])
+	name = fmt.Sprintf("rollout-%x", hash[:6]) // package runs reserves names of this form
 	return name, append([]byte("workflow: "+name+"\n"), body...), nil
 }
 
@@ -104,7 +104,9 @@ func (req *request) gates() (steps []object) {
 		})
 	}
 	if req.approval {
-		steps = append(steps, object{"id": "approval", "approval": "Batch ${{ batch.number }} has finished. Start the next batch?"})
+		// The creator may approve, because the creator could have started the rollout without this gate.
+		approval := object{"message": "Batch ${{ batch.number }} has finished. Start the next batch?", "allow_self": true}
+		steps = append(steps, object{"id": "approval", "approval": approval})
 	}
 	return steps
 }

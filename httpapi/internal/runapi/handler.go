@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/httpapi/internal/auth"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
@@ -17,7 +16,6 @@ type Handler struct {
 	Machine       *fsm.Machine
 	Definitions   *runs.DefinitionCache
 	SubmitHandler *submitapi.Handler
-	Auth          *auth.Authenticator
 	// LookupWebhookSecret returns the signing key with the given name.
 	LookupWebhookSecret func(name string) ([]byte, error)
 	// DiskLow reports whether disk space is low. It may be nil.
@@ -63,7 +61,8 @@ func runFieldDocs() rest.FieldDocs {
 			"signals":         "Signals that the run has received but no step has consumed yet.",
 			"steps":           "The steps that have started or were skipped, in chronological order. A compensation has the ID of the step that it rolls back, prefixed with ~.",
 			"created_at":      "The time at which the run was created.",
-			"created_by":      "The identity that created the run.",
+			"created_by":      "The identity that started the run. A run that a step starts inherits it. For an event trigger or a signed webhook, it is the workflow's identity.",
+			"run_as":          "The identity whose permissions the run's steps use. Omitted if the workflow was saved without a token.",
 			"idempotency_key": "The idempotency key with which the run was created.",
 			"output_omitted":  "True if the output was discarded because it is too large.",
 		},

@@ -3,6 +3,7 @@ package runapi
 import (
 	"bytes"
 	"context"
+	"errors"
 	"net/http"
 	"reflect"
 	"time"
@@ -29,7 +30,8 @@ func (h *Handler) webhookRoute() rest.Route {
 		Method: http.MethodPost, Path: "/v1/hooks/{name}", OperationID: "receiveWebhook", Tag: "runs", Permission: access.Public,
 		Summary: "Start a run from a webhook",
 		Description: "Starts the workflow that has a trigger for this webhook, and passes it the request body. " +
-			"If the webhook has a secret, sign the request with the scheme that the trigger specifies: github, stripe, standard or svix. Otherwise, an API token is required. " +
+			"If the webhook has a secret, sign the request with the scheme that the trigger specifies: github, stripe, standard or svix. Otherwise, send a token that may start the workflow. " +
+			"Without a valid signature or such a token, every request gets the same error, whether or not the webhook exists. " +
 			"Repeated deliveries start only one run. To detect them, the github scheme compares the body, the stripe scheme compares the body's id field, and the standard and svix schemes compare the signed ID header. " +
 			"Without a secret, repeated deliveries are detected by the webhook-id, svix-id, X-GitHub-Delivery or Idempotency-Key header. " +
 			"With the github scheme, the JSON can also be sent in a form field named payload.",
@@ -46,7 +48,7 @@ func (h *Handler) webhookRoute() rest.Route {
 			{Status: http.StatusAccepted, Doc: "The run was created, or it already exists because the delivery is a duplicate.", JSONBodyType: reflect.TypeFor[api.WebhookResult]()},
 			{Status: http.StatusOK, Doc: "No run was started, because the trigger's condition is false or the delivery is a GitHub ping.", JSONBodyType: reflect.TypeFor[api.WebhookResult]()},
 		},
-		ErrorStatuses: []int{http.StatusUnauthorized, http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+		ErrorStatuses: []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
 		CurlExample:   `$ORRERY/v1/hooks/github --json '{"ref":"refs/heads/main"}'`,
 		Handle:        h.receiveWebhook,
 	}
@@ -58,15 +60,20 @@ func (h *Handler) receiveWebhook(response *rest.Response, r *http.Request, _ *re
 		return err
 	}
 	owner, trigger := h.findWebhookTrigger(r.Context(), response.Namespace, name)
-	if trigger == nil || trigger.Webhook.SecretName == "" {
-		if err := h.Auth.Authorize(response, r, access.Submit); err != nil {
-			return err // checked before "not found", so that unauthorized clients cannot learn which webhooks exist
+	// For an unknown webhook, owner is "", so the target is the whole namespace.
+	permitted := response.Principal.Can(access.Submit, access.Target{Namespace: response.Namespace, Workflow: owner})
+	signed := trigger != nil && trigger.Webhook.SecretName != ""
+	if !permitted && !signed {
+		b, err := response.ReadBody(r, rest.MaxSubmissionBodyBytes) // as for a signed webhook, because a client can tell whether its body was read
+		if err == nil {
+			rest.PutBuffer(b)
 		}
-		if trigger == nil {
-			return job.Errorf(job.NotFound, "webhook_not_found", "webhook %q not found; no workflow has a trigger with that name", name)
-		}
+		return concealWebhookError(response, err)
 	}
-	body, delivery, err := h.readDelivery(response, r, trigger.Webhook)
+	if trigger == nil {
+		return job.Errorf(job.NotFound, "webhook_not_found", "webhook %q not found; no workflow has a trigger with that name", name)
+	}
+	body, delivery, err := h.readDelivery(response, r, trigger.Webhook, permitted)
 	if err != nil {
 		return err
 	}
@@ -91,12 +98,32 @@ func (h *Handler) receiveWebhook(response *rest.Response, r *http.Request, _ *re
 	default:
 		c.Spec = *spec
 		c.Spec.Cause = model.RunCause{Kind: "webhook", Name: name, ID: textutil.Excerpt(delivery.ID)}
+		if signed {
+			if err := h.Definitions.AuthorizeWebhook(response.Namespace, spec, trigger); err != nil {
+				return err
+			}
+			c.CreatedBy = spec.RunAs
+		}
 	}
 	res, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), response, command.Item{Command: c})
 	if err != nil {
 		return err
 	}
 	return response.WriteJSON(http.StatusAccepted, &api.WebhookResult{Run: res.Job, Existing: res.Existing})
+}
+
+// concealWebhookError returns the error for a client that has neither the permission to start a
+// webhook's workflow nor a valid signature. The error does not depend on whether the webhook or its
+// namespace exists. cause may be nil.
+func concealWebhookError(response *rest.Response, cause error) error {
+	const hint = "check the webhook's name, namespace and signature; to get the exact reason, repeat the request with a token that may start the workflow"
+	switch {
+	case errors.Is(cause, rest.ErrNoMemory): // the sender should retry
+		return cause
+	case response.AuthError == nil:
+		return response.Principal.Denied(access.Submit, access.Target{Namespace: response.Namespace}).WithHint(hint)
+	}
+	return job.Errorf(job.Unauthorized, "webhook_rejected", "the request has no valid signature or token for this webhook, or the webhook does not exist").WithHint(hint)
 }
 
 // webhookRunSpec returns the spec of the run that a delivery starts, or nil if the trigger's
@@ -114,23 +141,28 @@ func (h *Handler) webhookRunSpec(ctx context.Context, namespace, owner string, t
 	return spec, nil
 }
 
-// readDelivery reads a webhook request and checks its signature. It returns the JSON payload.
-func (h *Handler) readDelivery(response *rest.Response, r *http.Request, hook *workflow.WebhookTrigger) (payload job.JSON, delivery webhook.Delivery, err error) {
+// readDelivery reads a webhook request and checks its signature. It returns the JSON payload. Unless
+// the client is permitted to start the workflow, it conceals every error until the signature is verified.
+func (h *Handler) readDelivery(response *rest.Response, r *http.Request, hook *workflow.WebhookTrigger, permitted bool) (payload job.JSON, delivery webhook.Delivery, err error) {
+	var body []byte
+	b, err := response.ReadBody(r, rest.MaxSubmissionBodyBytes)
+	if err == nil {
+		defer rest.PutBuffer(b)
+		body = b.Bytes()
+		delivery, err = h.identifyDelivery(hook, r.Header, body)
+	}
+	if err != nil && !permitted {
+		err = concealWebhookError(response, err)
+	}
+	if err != nil {
+		return nil, delivery, err
+	}
 	accepted := []string{rest.MediaJSON}
 	if hook.Scheme == webhook.GitHub { // GitHub can send form data; other schemes reject it, because any web page could post a form to an unsigned webhook
 		accepted = append(accepted, mediaForm)
 	}
 	media, err := rest.CheckContentType(r, accepted...)
 	if err != nil {
-		return nil, delivery, err
-	}
-	b, err := response.ReadBody(r, rest.MaxSubmissionBodyBytes)
-	if err != nil {
-		return nil, delivery, err
-	}
-	defer rest.PutBuffer(b)
-	body := b.Bytes()
-	if delivery, err = h.identifyDelivery(hook, r.Header, body); err != nil {
 		return nil, delivery, err
 	}
 	if media == mediaForm {
@@ -166,13 +198,17 @@ func (h *Handler) findWebhookTrigger(ctx context.Context, namespace, name string
 
 // CheckWebhooksUnique returns an error if another workflow in the namespace already uses one of the
 // webhook names in the definition d.
-func (h *Handler) CheckWebhooksUnique(ctx context.Context, namespace string, d *workflow.Definition) error {
+func (h *Handler) CheckWebhooksUnique(ctx context.Context, by access.Principal, namespace string, d *workflow.Definition) error {
 	for _, t := range d.Triggers {
 		if t.Webhook == nil {
 			continue
 		}
 		if owner, trigger := h.findWebhookTrigger(ctx, namespace, t.Webhook.Name); trigger != nil && owner != d.Name {
-			return job.Errorf(job.Conflict, "webhook_taken", "workflow %s already uses the webhook name %q", owner, t.Webhook.Name).
+			user := "another workflow"
+			if by.Can(access.View, access.Target{Namespace: namespace, Workflow: owner}) {
+				user = "workflow " + owner
+			}
+			return job.Errorf(job.Conflict, "webhook_taken", "%s already uses the webhook name %q", user, t.Webhook.Name).
 				WithHint("choose a different webhook name")
 		}
 	}

@@ -55,12 +55,12 @@ func (h *Handler) planRun(response *rest.Response, r *http.Request, _ *rest.Quer
 	if err != nil {
 		return err
 	}
-	return response.WriteJSON(http.StatusOK, &api.WorkflowPlan{Version: c.Spec.Version, Input: api.JSONObject(c.Spec.Input), Steps: h.plannedSteps(r.Context(), response.Namespace, d, c.Spec.Input)})
+	return response.WriteJSON(http.StatusOK, &api.WorkflowPlan{Version: c.Spec.Version, Input: api.JSONObject(c.Spec.Input), Steps: h.plannedSteps(r.Context(), response, d, c.Spec.Input)})
 }
 
 // planForInput validates rawInput and returns the steps that the workflow definition d would
 // execute for that input.
-func (h *Handler) planForInput(ctx context.Context, namespace string, d *workflow.Definition, rawInput []byte) ([]api.PlannedStep, error) {
+func (h *Handler) planForInput(ctx context.Context, response *rest.Response, d *workflow.Definition, rawInput []byte) ([]api.PlannedStep, error) {
 	if e := rest.CheckJSON("the input", rawInput); e != nil {
 		return nil, e
 	}
@@ -68,11 +68,16 @@ func (h *Handler) planForInput(ctx context.Context, namespace string, d *workflo
 	if len(fieldErrs) > 0 {
 		return nil, rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt("", "input"), fieldErrs))
 	}
-	return h.plannedSteps(ctx, namespace, d, input), nil
+	return h.plannedSteps(ctx, response, d, input), nil
 }
 
-func (h *Handler) plannedSteps(ctx context.Context, namespace string, d *workflow.Definition, input job.JSON) []api.PlannedStep {
-	return append([]api.PlannedStep{}, d.Plan(ctx, input, agentDirectory{h, namespace})...) // never nil, so that it encodes as []
+// plannedSteps plans a run. The plan lists target agents only if the client may view all agents.
+func (h *Handler) plannedSteps(ctx context.Context, response *rest.Response, d *workflow.Definition, input job.JSON) []api.PlannedStep {
+	var agents workflow.AgentDirectory
+	if response.Principal.Can(access.View, access.Target{Namespace: response.Namespace}) {
+		agents = agentDirectory{h, response.Namespace}
+	}
+	return append([]api.PlannedStep{}, d.Plan(ctx, input, agents)...) // never nil, so that it encodes as []
 }
 
 // agentDirectory implements workflow.AgentDirectory.

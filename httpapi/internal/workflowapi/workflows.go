@@ -21,7 +21,10 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/runapi"
 	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
@@ -29,6 +32,7 @@ import (
 type Handler struct {
 	Backend     *backend.Backend
 	Machine     *fsm.Machine
+	Admitter    *admission.Admitter
 	Definitions *runs.DefinitionCache
 	RunHandler  *runapi.Handler
 	// MatchingAgentIDs implements the method of workflow.AgentDirectory for a namespace.
@@ -80,6 +84,7 @@ func (h *Handler) Resource() rest.Resource {
 				"version":    "The version number. Versions start at 1. After a restore or recovery, some version numbers are skipped.",
 				"created_at": "The time at which the version was saved.",
 				"created_by": "The identity that saved the version. Omitted if no token was used.",
+				"run_as":     "The identity whose permissions the version's steps and triggers use. If it is omitted, they have every permission.",
 			},
 			"WorkflowProblem": {
 				"line":    "The line number of the problem, starting at 1.",
@@ -108,10 +113,11 @@ func (h *Handler) Resource() rest.Resource {
 				"approval":         "The approval that the step requires.",
 			},
 			"Approval": {
-				"by":    "The names of the tokens that may vote.",
-				"roles": "The roles that may vote. If both `by` and `roles` are empty, anyone with the submit permission may vote.",
-				"count": "The number of approvals required.",
-				"form":  "The JSON Schema of the form that voters fill in.",
+				"by":         "The identities that may vote.",
+				"allow_self": "Whether the identity that started the run may approve the step.",
+				"roles":      "Roles and single sign-on groups, of which a voter needs one. If both `by` and `roles` are empty, anyone with the approve permission may vote.",
+				"count":      "The number of approvals required.",
+				"form":       "The JSON Schema of the form that voters fill in.",
 			},
 		},
 	}
@@ -170,7 +176,8 @@ func (h *Handler) workflowWriteRoutes() []rest.Route {
 		{
 			Method: http.MethodPut, Path: "/v1/workflows/{name}", OperationID: "putWorkflow", Tag: "workflows", Permission: access.Operate,
 			Summary: "Create or update a workflow",
-			Description: "Saves the definition as the workflow's next version. Sending an identical definition has no effect. " +
+			Description: "Saves the definition as the workflow's next version. Sending an identical definition has no effect, unless it would run as another identity. " +
+				"The version runs as its `run_as` identity, or else as you. Returns 403 if that identity lacks a permission that a step or trigger needs. " +
 				"Runs in progress keep the version with which they started.",
 			Params: []rest.Param{
 				match,
@@ -262,15 +269,15 @@ func (h *Handler) writeWorkflow(response *rest.Response, r *http.Request, status
 	if err != nil {
 		return err
 	}
-	workflow := &api.Workflow{Workflow: *row.Public(), Source: string(v.Source)}
-	workflow.Version = version
+	body := &api.Workflow{Workflow: *row.Public(), Source: string(v.Source)}
+	body.Version = version
 	if d, err := h.Definitions.Get(r.Context(), row.Key(), version); err == nil {
-		workflow.Steps, workflow.Input = d.Graph(), api.JSONObject(d.InputSchema())
+		body.Steps, body.Input = d.Graph(), api.JSONObject(d.InputSchema())
 	}
 	applied, _ := h.Machine.AppliedPosition()
 	response.RaiseIndexHeader(applied)
 	response.SetETagRevision(row.Rev)
-	return response.WriteJSON(status, workflow)
+	return response.WriteJSON(status, body)
 }
 
 func (h *Handler) listVersions(response *rest.Response, r *http.Request, q *rest.Query) error {
@@ -319,7 +326,7 @@ func (h *Handler) validateWorkflow(response *rest.Response, r *http.Request, q *
 		check.Steps, check.Input = d.Graph(), api.JSONObject(d.InputSchema())
 	}
 	if d != nil && dryRun {
-		if check.Plan, err = h.planForInput(r.Context(), response.Namespace, d, []byte(input)); err != nil {
+		if check.Plan, err = h.planForInput(r.Context(), response, d, []byte(input)); err != nil {
 			return err
 		}
 	}
@@ -365,10 +372,13 @@ func (h *Handler) putWorkflow(response *rest.Response, r *http.Request, _ *rest.
 	if d.Name != "" && d.Name != name {
 		return rest.InvalidField("invalid_workflow", "workflow", fmt.Sprintf("%q differs from the name in the URL, %q; the names must match", d.Name, name))
 	}
-	rejection := h.RunHandler.CheckWebhooksUnique(r.Context(), response.Namespace, d)
+	runAs, rejection := h.authorizeDefinition(r.Context(), response, d)
 	set := command.SetWorkflow{
 		Name: name, Description: d.Description, Source: source, HasTriggers: len(d.Triggers) > 0, TriggerMemoryBytes: d.HeapBytesIfEventTriggered(),
-		Precondition: precondition,
+		Precondition: precondition, RunAs: runAs,
+	}
+	if d.RunAs == "" && !response.Principal.HasStoredIdentity() && h.Backend.CheckCommandSupported(r.Context(), &set) != nil {
+		set.RunAs = "" // some nodes cannot store an identity yet, and "" has the same permissions
 	}
 	res, err := h.proposeWorkflowChange(response, r, name, precondition, new(set), rejection)
 	if errors.Is(err, command.ErrDiskFull) && !set.HasTriggers && !precondition.MustExist && !precondition.MustNotExist {
@@ -393,6 +403,23 @@ func (h *Handler) putWorkflow(response *rest.Response, r *http.Request, _ *rest.
 		return fsm.ErrNoWorkflow(name)
 	}
 	return h.writeWorkflow(response, r, status, row, 0)
+}
+
+// authorizeDefinition returns an error unless the client may save d. It returns the identity that the
+// new version runs as.
+func (h *Handler) authorizeDefinition(ctx context.Context, response *rest.Response, d *workflow.Definition) (string, error) {
+	for {
+		runAs, denied := h.Definitions.AuthorizeDefinition(response.Principal, response.Namespace, d, h.Admitter.WithBudget(budget.New(ctx, admission.MaxRequestCost)))
+		if denied == nil {
+			return runAs, h.RunHandler.CheckWebhooksUnique(ctx, response.Principal, response.Namespace, d)
+		}
+		if response.CaughtUpWithLeader {
+			return "", denied
+		}
+		if err := h.Backend.CatchUpOnce(ctx, response); err != nil { // the identity may have just changed through another node
+			return "", err
+		}
+	}
 }
 
 func (h *Handler) deleteWorkflow(response *rest.Response, r *http.Request, _ *rest.Query) error {
@@ -421,9 +448,9 @@ func (h *Handler) deleteWorkflow(response *rest.Response, r *http.Request, _ *re
 // addOpenRunsHint returns e with a hint that lists the IDs of a few active runs of the workflow. A
 // user may be unable to find these runs otherwise, because GET /v1/runs omits child runs by
 // default. If no active run is found, addOpenRunsHint returns e unchanged.
-func (h *Handler) addOpenRunsHint(ctx context.Context, e *job.Error, workflow model.Key) *job.Error {
+func (h *Handler) addOpenRunsHint(ctx context.Context, e *job.Error, key model.Key) *job.Error {
 	const examples = 5
-	open, err := h.Machine.Query().OpenRunSummaries(ctx, workflow, examples)
+	open, err := h.Machine.Query().OpenRunSummaries(ctx, key, examples)
 	if err != nil || len(open) == 0 {
 		return e
 	}

@@ -22,6 +22,9 @@ type WorkflowDefinition struct {
 	// Name and Steps are required.
 	Name        string `workflow:"workflow"`
 	Description string `workflow:"description"`
+	// RunAs is the identity whose permissions the steps and triggers use. It defaults to the identity
+	// that saves the workflow. Only an administrator can name another identity.
+	RunAs string `workflow:"run_as"`
 	// Input maps the name of each input field to its JSON Schema.
 	Input map[string]any `workflow:"input"`
 	// Output is the value that a run returns. If it is nil, the run returns the output of its last
@@ -218,10 +221,12 @@ type WaitDefinition struct {
 // ApprovalDefinition configures an approval step.
 type ApprovalDefinition struct {
 	Message string `workflow:"message"`
-	// By lists the names of the API tokens that may vote. If it is empty, anyone may vote. Roles
-	// lists labels that are shown to approvers. Roles does not restrict who may vote.
+	// By lists the identities that may vote. Roles lists roles and single sign-on groups, of which a
+	// voter needs one. A voter must satisfy both lists, and always needs the approve permission.
 	By    []string `workflow:"by"`
 	Roles []string `workflow:"roles"`
+	// AllowSelf lets the identity that started the run approve the step.
+	AllowSelf bool `workflow:"allow_self"`
 	// Count is the number of approvals required, 1 by default.
 	Count int `workflow:"count"`
 	// Form maps each field that an approver fills in to its JSON Schema.

@@ -83,7 +83,7 @@ function RunDetails({ run, step, reload }) {
   }, [polls]);
   return html`<${PageHeader}
       title=${html`${run.workflow} <span class="dim">#${run.id}</span>`}
-      note=${html`<${StateBadge} of=${run.state} /> ${run.paused_at && run.state !== "paused" && html`<${StateBadge} of="paused" /> `}${run.reason && html`${run.reason} · `}started <${Time} at=${run.created_at} ago />${run.created_by && ` by ${run.created_by}`}`}
+      note=${html`<${StateBadge} of=${run.state} /> ${run.paused_at && run.state !== "paused" && html`<${StateBadge} of="paused" /> `}${run.reason && html`${run.reason} · `}started <${Time} at=${run.created_at} ago />${run.created_by && ` by ${run.created_by}`}${run.run_as && run.run_as !== run.created_by && ` · runs as ${run.run_as}`}`}
     >
       <${RunActions} run=${run} open=${open} />
     </>
@@ -197,13 +197,14 @@ function RunActions({ run, open }) {
           cli: ["run", "retry", run.id, "--input", JSON.stringify(run.input ?? {})],
           run: () => void retryWithInput(run),
         },
-      !run.parent && {
-        label: "Run again",
-        needs: "submit",
-        call: { method: "POST", path: path`/v1/workflows/${run.workflow}/runs`, body: { input: run.input } },
-        cli: ["workflow", "run", run.workflow, ...cliFlags({ input: run.input })],
-        run: () => void startRun(run.workflow, run.input),
-      },
+      !run.parent &&
+        !/^rollout-[0-9a-f]{12}$/.test(run.workflow) && {
+          label: "Run again",
+          needs: "submit",
+          call: { method: "POST", path: path`/v1/workflows/${run.workflow}/runs`, body: { input: run.input } },
+          cli: ["workflow", "run", run.workflow, ...cliFlags({ input: run.input })],
+          run: () => void startRun(run.workflow, run.input),
+        },
       open &&
         (run.outcome === undefined || (run.state === "stopping" && run.outcome === "failed")) && {
           label: "Cancel",

@@ -1,0 +1,219 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/admission"
+)
+
+// checkEffect returns an error unless p may cause an effect. Jobs go through package admission instead.
+func checkEffect(p access.Principal, namespace string, e workflow.Effect) *job.Error {
+	whole := access.Target{Namespace: namespace}
+	switch e.Kind {
+	case workflow.CallsAgent:
+		return p.CheckCall(namespace, e.Name)
+	case workflow.StartsWorkflow:
+		return p.Check(access.Submit, access.Target{Namespace: namespace, Workflow: e.Name})
+	case workflow.SendsRequest: // as powerful as an http job
+		return p.CheckCall(namespace, "http")
+	case workflow.EmitsEvent:
+		return p.Check(access.Submit, whole)
+	case workflow.SelectsAgents, workflow.ReadsEvents:
+		return p.Check(access.View, whole)
+	default:
+		return p.Denied(access.Submit, whole)
+	}
+}
+
+// explainDenial returns a copy of err whose message starts with an explanation. It returns nil if err is nil.
+func explainDenial(err *job.Error, format string, args ...any) *job.Error {
+	if err == nil {
+		return nil
+	}
+	explained := *err
+	explained.Message = fmt.Sprintf(format, args...) + ": " + err.Message
+	return &explained
+}
+
+// AuthorizeDefinition returns an error unless the principal may save def. It returns the identity that
+// the new version runs as. The admitter applies the defaults of job types.
+func (d *DefinitionCache) AuthorizeDefinition(by access.Principal, namespace string, def *workflow.Definition, admitter *admission.Admitter) (runAs string, err *job.Error) {
+	if err := checkNotGenerated(def.Name); err != nil {
+		return "", err
+	}
+	runAs = cmp.Or(def.RunAs, by.Name)
+	if err := by.CheckRunAs(d.machine, namespace, runAs); err != nil {
+		return "", err
+	}
+	if def.AllowOldVersions {
+		if err := by.Check(access.Operate, access.Target{Namespace: namespace}); err != nil {
+			return "", explainDenial(err, "allow_old_versions enables versions that may run as other identities")
+		}
+	}
+	p := access.Resolve(d.machine, runAs)
+	if !p.HasStoredIdentity() {
+		return runAs, nil
+	}
+	for i := range def.Triggers {
+		if err := checkTrigger(p, namespace, def.Name, &def.Triggers[i]); err != nil {
+			return "", explainDenial(err, "trigger %s is not allowed", def.Triggers[i].Name)
+		}
+	}
+	for _, e := range def.Effects() {
+		if e.Kind != workflow.SubmitsJob {
+			err = checkEffect(p, namespace, e)
+		} else if _, rejection := admitter.AdmitJob(p, namespace, e.Job, 0); rejection != nil {
+			err = rejection.Denied // other problems may be fixed by the time the step starts
+		}
+		if err != nil {
+			return "", explainDenial(err, "%s is not allowed", model.DescribeStep(e.Step))
+		}
+	}
+	return runAs, nil
+}
+
+// checkTrigger returns an error unless p, the identity of the named workflow, may use a trigger.
+func checkTrigger(p access.Principal, namespace, name string, of *workflow.Trigger) *job.Error {
+	if of.Event != nil {
+		if err := p.Check(access.View, access.Target{Namespace: namespace}); err != nil {
+			return err
+		}
+	} else if of.Webhook.SecretName == "" {
+		return nil // the client that sends the request starts the run
+	}
+	return p.Check(access.Submit, access.Target{Namespace: namespace, Workflow: name})
+}
+
+// AuthorizeWebhook returns an error unless a signed webhook may start a run with the given spec.
+func (d *DefinitionCache) AuthorizeWebhook(namespace string, spec *model.RunSpec, of *workflow.Trigger) *job.Error {
+	return explainDenial(checkTrigger(access.Resolve(d.machine, spec.RunAs), namespace, spec.Workflow, of), triggerDeniedMessage)
+}
+
+// Authorize implements workflow.AuthorizingEnv.
+func (e *runEnv) Authorize(r *model.Run, effect workflow.Effect) *job.Error {
+	check := func(p access.Principal) *job.Error { return checkEffect(p, r.Namespace, effect) }
+	if err := check(access.Resolve(e.term.Machine, r.RunAs)); err != nil || !effect.Computed {
+		return explainDenial(err, stepDeniedMessage)
+	}
+	return e.term.checkInputAuthors(r, check)
+}
+
+var _ workflow.AuthorizingEnv = (*runEnv)(nil)
+
+const (
+	stepDeniedMessage    = "the workflow's identity may not run this step"
+	triggerDeniedMessage = "the workflow's identity may not use this trigger"
+)
+
+// checkEventDelivery returns an error if a waiting run has lost the permission to read events.
+func (t *leaderTerm) checkEventDelivery(r waitingRun) *job.RunError {
+	err := checkEffect(access.Resolve(t.Machine, r.RunAs), r.Namespace, workflow.Effect{Kind: workflow.ReadsEvents})
+	return deniedRunError(explainDenial(err, stepDeniedMessage))
+}
+
+// deniedRunError converts a failed permission check to the error of a step. It returns nil if err is nil.
+func deniedRunError(err *job.Error) *job.RunError {
+	if err == nil {
+		return nil
+	}
+	return &job.RunError{Kind: err.Code, Message: err.Message}
+}
+
+// checkInputAuthors applies a check to everyone who could choose the input of r. Call it for a step
+// whose type or queue is computed.
+func (t *leaderTerm) checkInputAuthors(r *model.Run, check func(access.Principal) *job.Error) *job.Error {
+	err := check(access.Resolve(t.Machine, r.CreatedBy))
+	for _, name := range r.InputAuthors {
+		err = cmp.Or(err, check(access.Resolve(t.Machine, name)))
+	}
+	if err == nil && r.ExternalInput {
+		// Any submitter can emit an event, and the sender of a signed webhook has no identity.
+		err = check(access.Principal{
+			Name:     "the sender of the event or webhook",
+			Bindings: []model.RoleBinding{{Role: access.RoleSubmitter, Namespace: access.AllNamespaces}},
+		})
+	}
+	return explainDenial(err, "the step's type or queue is computed, so it must also be allowed for the source of the run's input")
+}
+
+// inheritInputAuthors records in a child's spec that its parent, and the authors of the parent's
+// input, could choose the child's input.
+func inheritInputAuthors(child *model.RunSpec, parent *model.Run) {
+	child.InputAuthors, child.ExternalInput = parent.InputAuthors, parent.ExternalInput
+	if name := parent.RunAs; name != "" && name != child.RunAs && !slices.Contains(child.InputAuthors, name) {
+		child.InputAuthors = append(slices.Clip(child.InputAuthors), name)
+	}
+}
+
+// AuthorizeMessage applies the rules for a message to r that go beyond the permission of its route.
+// Call it after RouteMessage has accepted the message.
+func (d *DefinitionCache) AuthorizeMessage(ctx context.Context, by access.Principal, r *model.Run, m *model.RunMessage) error {
+	changesInput := m.Kind == model.RunRetry && m.Payload != nil
+	if m.Kind != model.RunVote && !changesInput {
+		return nil
+	}
+	def, err := d.ForRun(ctx, r)
+	if err != nil {
+		return err
+	}
+	var denied *job.Error
+	if !changesInput {
+		denied = d.checkVoter(by, r, def, m)
+	} else if by.Name != r.CreatedBy && def.ComputesTypeOrQueue() {
+		// Computed steps are checked against the run's creator, so anyone else must be allowed to run any step.
+		denied = explainDenial(by.Check(access.Operate, access.Target{Namespace: r.Namespace}), "the new input could choose the type or queue of a step in another identity's run")
+	}
+	if denied != nil {
+		return denied
+	}
+	return nil
+}
+
+// checkVoter enforces the "roles" and "allow_self" fields of an approval step. The engine enforces
+// "by" and "count".
+func (d *DefinitionCache) checkVoter(by access.Principal, r *model.Run, def *workflow.Definition, m *model.RunMessage) *job.Error {
+	if by.Name == "" {
+		return nil // a node without tokens has only one user
+	}
+	a := def.ApprovalSettings(m.Step)
+	target := access.Target{Namespace: r.Namespace, Workflow: r.Workflow}
+	if len(a.Roles) > 0 && !slices.ContainsFunc(a.Roles, func(role string) bool { return by.HasRoleOrGroup(d.machine, role, target) }) {
+		return job.Errorf(job.Forbidden, "not_an_approver", "%s has none of the roles or groups that may vote on this step: %.500q", by.Name, a.Roles)
+	}
+	if m.Approve && !a.AllowSelf && by.Name == r.CreatedBy {
+		return job.Errorf(job.Forbidden, "self_approval", "%s started this run, and so cannot approve it", by.Name).
+			WithHint("ask another approver, or add `allow_self: true` to the approval step")
+	}
+	return nil
+}
+
+// generatedName matches the names of the workflows that are generated for rollouts.
+var generatedName = regexp.MustCompile(`^rollout-[0-9a-f]{12}$`)
+
+// checkNotGenerated rejects the name of a rollout's workflow. The rollouts of all identities share such
+// a workflow, and its input contains the command to run.
+func checkNotGenerated(name string) *job.Error {
+	if !generatedName.MatchString(name) {
+		return nil
+	}
+	return job.Errorf(job.Conflict, "workflow_reserved", "the workflow name %s is reserved for rollouts; use `orrery rollout start` or POST /v1/rollouts", name)
+}
+
+// NewRolloutSpec is like NewRunSpecWithin, for the generated workflow of a rollout. The run uses the
+// permissions of the given principal.
+func (d *DefinitionCache) NewRolloutSpec(ctx context.Context, by access.Principal, namespace, name string, input job.JSON, b *budget.Budget) (*model.RunSpec, error) {
+	spec, err := d.newRunSpec(ctx, namespace, name, 0, input, b)
+	if err == nil {
+		spec.RunAs = by.Name
+	}
+	return spec, err
+}
