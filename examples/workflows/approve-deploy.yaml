@@ -1,5 +1,6 @@
-# Deploys to staging immediately, and to production after an operator approves. The deployment is
-# rejected if there is no approval within three days.
+# Deploys to staging immediately, and to production after an operator approves. The operator also needs
+# the approver role, and must not have started the run. The deployment is rejected if there is no
+# approval within three days.
 workflow: approve-deploy
 input:
   version: {type: string}
