@@ -42,6 +42,9 @@ type attemptTracker struct {
 	// confirm as the agent's own. An attempt is confirmed only if it was dispatched in this
 	// session, or if the agent's hello message listed it as held.
 	unverifiedClaims map[attemptKey]struct{}
+	// masks has an entry for each attempt whose secrets have been determined. The entry is nil if the
+	// attempt has no secrets.
+	masks map[attemptKey]*attemptMask
 	// recentlyReleased is a ring buffer of the attempts that the agent released most recently. The
 	// agent may resend the results of these attempts without a penalty. nextReleasedRingIndex is
 	// the next slot to overwrite.
@@ -184,6 +187,7 @@ func (t *attemptTracker) untrack(list ...wire.HeldAttempt) {
 			t.rememberReleased(a)
 		}
 		delete(t.states, a)
+		delete(t.masks, a)
 		delete(t.unverifiedClaims, a)
 	}
 }

@@ -56,6 +56,7 @@
 //	session.go         the reader and the end of a session; writer.go has the send queue
 //	route.go           where each message goes; validate.go checks and truncates it
 //	attempts.go        the attempts that an agent holds
+//	mask.go            masking the values of secrets in an attempt's messages
 //	undeliverable.go   dispatches that cannot be delivered; rejects.go repeats rejects
 //	log_batcher.go     batching and rate limiting of job logs; log_subscriber.go streams them live
 //	job_output.go      streamed job output and its flow control

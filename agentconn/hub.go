@@ -27,9 +27,13 @@ type Config struct {
 	SendToLeader func([]wire.Envelope)
 	// NodeURLs returns the URLs of all nodes that accept agents, in a stable order. If it is nil,
 	// agents receive no URLs. Call Hub.BroadcastNodeURLsIfChanged when the result may have changed.
-	NodeURLs   func() []string
-	Log        *slog.Logger
-	Registerer prometheus.Registerer
+	NodeURLs func() []string
+	// AttemptSecrets returns the values of the secrets that an attempt received on another connection.
+	// It returns ErrSecretsUnknown if they cannot be determined. After any other error, the hub closes
+	// the session, and the agent resends its messages. If it is nil, such attempts have no secrets.
+	AttemptSecrets func(ctx context.Context, namespace string, id job.ID, fence job.Fence) (map[string]string, error)
+	Log            *slog.Logger
+	Registerer     prometheus.Registerer
 
 	// MaxSessions is the maximum number of agent connections to this node. The default is 20,000.
 	MaxSessions int

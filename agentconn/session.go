@@ -174,6 +174,9 @@ func (s *session) readLoop(ctx context.Context) {
 			msgs = msgs[1:]
 		}
 		if r == nil {
+			msgs, r = s.maskSecrets(ctx, msgs)
+		}
+		if r == nil {
 			r = s.handleMessages(msgs)
 		}
 		s.throttleAndReleaseFrame(ctx)

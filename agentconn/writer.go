@@ -140,6 +140,7 @@ func (s *session) takeSendQueue() ([]wire.Message, *closeReason) {
 		case m.Dispatch != nil:
 			s.sendQueue.unwrittenBytes += m.Msgsize()
 			s.attempts.markDispatched(attemptKey{m.Dispatch.Job, m.Dispatch.Fence})
+			s.attempts.recordSecrets(m.Dispatch)
 		case m.Call != nil, m.AgentMessage != nil:
 			s.sendQueue.unwrittenBytes += m.Msgsize()
 		}

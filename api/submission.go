@@ -53,6 +53,7 @@ type Submission struct {
 	Collect         *CollectPolicy    `json:"collect,omitempty" doc:"Merges submissions into one job whose payload is the list of their payloads. The other fields come from the first submission." template:"-"`
 	DependsOn       *job.DependsOn    `json:"depends_on,omitempty" doc:"Makes the job wait for other jobs to finish. You can pass just a list of job IDs." template:"-"`
 	Batch           job.ID            `json:"batch,omitempty" doc:"The ID of the batch that the job belongs to. The batch must be open when the job is submitted." template:"-"`
+	Secrets         []string          `json:"secrets,omitempty" doc:"The names of the secrets that the handler needs. Only the agent that executes the job receives their values." maxItems:"16"`
 }
 
 // ScheduleTemplate describes a job that is submitted later, when a schedule fires or a batch

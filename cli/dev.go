@@ -46,7 +46,13 @@ which runs commands. See "orrery agent --help" for their payloads.`,
 				return err
 			}
 			cfg.TokenFile = a.tokenPath()
-			cfg.WebhookSecrets = cmp.Or(cfg.WebhookSecrets, a.getenv(config.EnvVarForFlag("webhook-secrets")))
+			if cfg.SecretsKeyFile = cmp.Or(cfg.SecretsKeyFile, a.getenv(config.EnvVarForFlag("secrets-key-file"))); cfg.SecretsKeyFile == "" {
+				data, err := filepath.Abs(cfg.Data)
+				if err != nil {
+					return err
+				}
+				cfg.SecretsKeyFile, cfg.CreateSecretsKey = data+".secrets-key", true
+			}
 			cfg.Version = version()
 			cfg.NotifyAllow = []string{"127.0.0.0/8", "::1"} // let workflows notify local services during development
 			return a.runWithLocalNode(cmd.Context(), cfg, func(ctx context.Context, s *server.Server) error {

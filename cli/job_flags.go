@@ -53,6 +53,7 @@ var submissionFlagsByField = map[string]submissionFlag{
 	"collect":           {"collect", "combine the payloads of submissions with the same key into one job: `KEY,wait=30s`"},
 	"depends_on":        {"depends-on", "start only after the jobs with these comma-separated `ids` have finished"},
 	"batch":             {"batch", "`id` of an open batch to add the job to"},
+	"secrets":           {"secret", "comma-separated `names` of the secrets that the handler needs"},
 	"type":              {},
 	"payload_bytes":     {},
 	"retry":             {}, // see registerRetryFlags

@@ -83,6 +83,7 @@ func (a *app) showJob(j *job.Job, now time.Time, reasons []string) error {
 		"lease", output.DurationOrEmpty(j.Lease),
 		"expires", output.FormatTimestampWithAge(j.ExpiresAt, now),
 		"tags", strings.Join(j.Tags, ", "),
+		"secrets", strings.Join(j.Secrets, ", "),
 		"metadata", labelsText(j.Metadata),
 		"correlation ID", j.CorrelationID,
 		"idempotency key", j.IdempotencyKey,

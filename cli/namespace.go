@@ -134,7 +134,8 @@ func newNamespaceRmCmd(a *app) *cobra.Command {
 		Aliases: []string{"delete"},
 		Short:   "Delete empty namespaces",
 		Long: `Delete namespaces that contain no jobs, schedules, workflows, job types, artifacts or
-connected agents. Finished jobs also prevent deletion until their retention period ends.`,
+connected agents. Finished jobs also prevent deletion until their retention period ends.
+A namespace's secrets are deleted with it.`,
 		Args: requireArgCount(1, -1, "one or more namespace names"),
 		RunE: a.runEForEachName("namespace %s deleted\n", (*client.Client).DeleteNamespace),
 	}

@@ -69,6 +69,7 @@ func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Ti
 		"expires in", output.DurationOrEmpty(t.ExpiresIn),
 		"retention", output.DurationOrEmpty(t.Retention),
 		"tags", strings.Join(t.Tags, ", "),
+		"secrets", strings.Join(t.Secrets, ", "),
 		"metadata", labelsText(t.Metadata),
 		"ticks", tickCountsText(s.Ticks),
 		"queued tick", output.FormatTimestampWithAge(s.Queued, now),

@@ -172,6 +172,6 @@ func registerNodeFlags(cmd *cobra.Command, cfg *server.Config) {
 	cmd.Flags().StringVar(&cfg.Data, "data", defaultDataDir, "`directory` in which the node stores its data")
 	cmd.Flags().StringVar(&cfg.HTTP, "http", "127.0.0.1:7700", "HTTP `address` to listen on; port 0 selects a free port")
 	cmd.Flags().StringVar(&cfg.PprofAddr, "pprof-addr", "", "loopback `address` on which to serve /debug/pprof, such as 127.0.0.1:6060 (default: disabled)")
-	cmd.Flags().StringVar(&cfg.WebhookSecrets, "webhook-secrets", "", "`file` with webhook signing secrets, one NAME=SECRET per line")
+	cmd.Flags().StringVar(&cfg.SecretsKeyFile, "secrets-key-file", "", "`file` with the keys that encrypt secrets, one per line; see \"orrery secret keygen\"")
 	_ = cmd.MarkFlagDirname("data")
 }

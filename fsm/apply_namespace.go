@@ -87,7 +87,7 @@ func (a *entryApplier) setNamespace(c *command.SetNamespace, r *command.Result) 
 }
 
 // deleteNamespace deletes an empty namespace, along with its empty queues, offline agents, limits,
-// twins, operations and role bindings.
+// twins, secrets, operations and role bindings.
 func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	key := model.Key(c.Name)
 	row, _ := a.tables.Namespaces.Peek(key)
@@ -111,6 +111,7 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	tables.RemoveWhere(a.tables.Operations, func(x *model.Operation) bool { return x.Namespace == c.Name })
 	tables.RemoveWhere(a.tables.Limits, func(x *model.Limit) bool { return x.Namespace == c.Name })
 	tables.RemoveWhere(a.tables.Twins, func(x *model.Twin) bool { return x.Namespace == c.Name })
+	tables.RemoveWhere(a.tables.Secrets, func(x *model.Secret) bool { return x.Namespace == c.Name })
 	a.removeRolesInNamespace(c.Name)
 	a.pausedLimitKeys = nil
 	a.tables.Namespaces.Remove(key)

@@ -46,6 +46,7 @@ func (ha *harness) checkRowsRoundTrip() {
 	checkDirtyRowsRoundTrip(ha.t, "artifactChunks", s.ArtifactChunks)
 	checkDirtyRowsRoundTrip(ha.t, "audit", s.Audit)
 	checkDirtyRowsRoundTrip(ha.t, "artifactUsage", s.ArtifactUsage)
+	checkDirtyRowsRoundTrip(ha.t, "secrets", s.Secrets)
 	checkDirtyRowsRoundTrip(ha.t, "identities", s.Identities)
 	checkDirtyRowsRoundTrip(ha.t, "tokens", s.Tokens)
 }

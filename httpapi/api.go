@@ -3,7 +3,6 @@ package httpapi
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"net/http"
 	"sync"
@@ -26,6 +25,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/runapi"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
+	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/admission"
@@ -91,9 +91,8 @@ type Config struct {
 	// If Tokens is nil, no token is required. Instead, the Host header must contain a loopback
 	// address or one of AllowedHosts.
 	Tokens *token.Set
-	// WebhookSecret looks up a webhook signing key by name. If WebhookSecret is nil, every lookup
-	// fails.
-	WebhookSecret func(name string) ([]byte, error)
+	// SecretKeys encrypts and decrypts secrets. It is nil if the node has no key file.
+	SecretKeys *secret.Keyring
 	// AllowedHosts applies only to a node that has no tokens. It lists the host names that the node
 	// accepts in the Host header, in addition to loopback addresses.
 	AllowedHosts []string
@@ -166,9 +165,6 @@ func New(cfg Config) *API {
 func (cfg *Config) setDefaults() {
 	cfg.Admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
 	cfg.WorkflowDefinitions = cmp.Or(cfg.WorkflowDefinitions, runs.NewDefinitionCache(cfg.Machine, workflow.ParseOptions{ParseSubmission: submission.DecodeStepTemplate}, 0))
-	if cfg.WebhookSecret == nil {
-		cfg.WebhookSecret = func(string) ([]byte, error) { return nil, errNoWebhookSecrets }
-	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
@@ -202,6 +198,3 @@ func (a *API) MatchingAgentIDs(namespace, selector string) (ids, undecided []str
 func (a *API) ExecuteCallStep(ctx context.Context, namespace string, call *workflow.Call) (job.JSON, *job.RunError) {
 	return a.callHandler.ExecuteCallStep(ctx, namespace, call)
 }
-
-// errNoWebhookSecrets is the result of every secret lookup if Config.WebhookSecret is nil.
-var errNoWebhookSecrets = errors.New("no webhook secrets are configured on this node")

@@ -208,6 +208,7 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 		*fakeKeyAndTenantUsage
 	}{a.agentLoads, a.explainer, a.keyUsage}
 	cfg := Config{Machine: m, Node: a.node, Scheduler: sched, Hub: localHub{a.hub}, Version: "1.2.3", MetricsGatherer: a.metricsRegistry, MetricsRegisterer: a.metricsRegistry}
+	cfg.SecretKeys = newTestKeyring(t)
 	for _, c := range change {
 		c(&cfg)
 	}

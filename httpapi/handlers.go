@@ -23,6 +23,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rolloutapi"
 	"github.com/orrery-io/orrery/httpapi/internal/runapi"
 	"github.com/orrery-io/orrery/httpapi/internal/scheduleapi"
+	"github.com/orrery-io/orrery/httpapi/internal/secretapi"
 	"github.com/orrery-io/orrery/httpapi/internal/settingsapi"
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
 	"github.com/orrery-io/orrery/httpapi/internal/typeapi"
@@ -47,7 +48,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 
 	runs := &runapi.Handler{
 		Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, SubmitHandler: submissions,
-		LookupWebhookSecret: cfg.WebhookSecret, DiskLow: cfg.DiskLow,
+		SecretKeys: cfg.SecretKeys, DiskLow: cfg.DiskLow,
 	}
 	workflows := &workflowapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, Definitions: cfg.WorkflowDefinitions, RunHandler: runs, MatchingAgentIDs: a.MatchingAgentIDs}
 	schedules := &scheduleapi.Handler{
@@ -61,6 +62,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	events := &eventapi.Handler{Backend: b, Machine: m, Node: cfg.Node}
 	overview := &overviewapi.Handler{Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, CertificateExpiry: cfg.CertificateExpiry}
 	namespaces := &namespaceapi.Handler{Backend: b, Machine: m}
+	secrets := &secretapi.Handler{Backend: b, Machine: m, Keys: cfg.SecretKeys}
 	settings := &settingsapi.Handler{Backend: b, Machine: m}
 	cluster := &clusterapi.Handler{
 		Machine: m, Node: cfg.Node, Cluster: cfg.Cluster, Version: cfg.Version, Log: cfg.Log,
@@ -75,19 +77,21 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	identities := &identityapi.Handler{Backend: b, Machine: m}
 	a.runHandler, a.batchHandler = runs, batches
 
-	// These two resources combine the routes of several handlers.
+	// These resources combine the routes of several handlers.
 	jobResource := jobs.Resource()
 	jobResource.Routes = slices.Concat(submissions.Routes(), jobResource.Routes, output.Routes())
 	statsResource := queues.StatsResource()
 	statsResource.Routes = append(statsResource.Routes, overview.Route())
+	clusterResource := cluster.Resource()
+	clusterResource.Routes = append(clusterResource.Routes, secrets.RotationRoute())
 
 	return []rest.Resource{
 		jobResource, batches.Resource(), workflows.Resource(), runs.Resource(), rollouts.Resource(),
 		queues.Resource(), limits.Resource(), types.Resource(), statsResource,
 		schedules.Resource(), operations.DeadLetterResource(), operations.Resource(),
 		a.agentHandler.Resource(), a.agentHandler.TwinResource(), a.callHandler.Resource(), events.Resource(),
-		artifactapi.New(b, m).Resource(),
+		artifactapi.New(b, m).Resource(), secrets.Resource(),
 		identities.Resource(), (&auditapi.Handler{Backend: b, Machine: m}).Resource(),
-		namespaces.Resource(), settings.Resource(), cluster.Resource(), a.nodeHandler.Resource(),
+		namespaces.Resource(), settings.Resource(), clusterResource, a.nodeHandler.Resource(),
 	}
 }

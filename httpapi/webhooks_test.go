@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
-	"errors"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -19,17 +18,11 @@ import (
 
 // newWebhookAPI returns an API with one workflow, named "w". The trigger argument holds the fields
 // of that workflow's trigger. The API has one webhook secret, with the name "s" and the value
-// "hush".
+// "hush-hush".
 func newWebhookAPI(t *testing.T, trigger string) *testAPI {
 	t.Helper()
-	a := newTestAPI(t, func(c *Config) {
-		c.WebhookSecret = func(name string) ([]byte, error) {
-			if name != "s" {
-				return nil, errors.New("no such secret")
-			}
-			return []byte("hush"), nil
-		}
-	})
+	a := newTestAPI(t)
+	a.put("/v1/secrets/s", `{"value":"hush-hush"}`).wantStatus(http.StatusNoContent)
 	source := "workflow: w\ninput: {ref: {type: string}}\ntriggers: [{" + trigger + "}]\nsteps: [{id: a, job: one}]\n"
 	a.sendRequest(http.MethodPut, "/v1/workflows/w", source, "Content-Type", "application/yaml").wantStatus(http.StatusCreated)
 	return a
@@ -70,14 +63,14 @@ func TestTimestampedWebhooks(t *testing.T) {
 	const body = `{"id":"evt_1","ref":"main"}`
 	standard := func(prefix string) func(string) []string {
 		return func(at string) []string {
-			sum := hmacSHA256([]byte("hush"), []byte("evt_1."+at+"."+body))
+			sum := hmacSHA256([]byte("hush-hush"), []byte("evt_1."+at+"."+body))
 			return []string{prefix + "Id", "evt_1", prefix + "Timestamp", at, prefix + "Signature", "v1," + base64.StdEncoding.EncodeToString(sum)}
 		}
 	}
 	for scheme, sign := range map[string]func(at string) []string{
 		"standard": standard("Webhook-"), "svix": standard("Svix-"),
 		"stripe": func(at string) []string {
-			return []string{"Stripe-Signature", "t=" + at + ",v1=" + hex.EncodeToString(hmacSHA256([]byte("hush"), []byte(at+"."+body)))}
+			return []string{"Stripe-Signature", "t=" + at + ",v1=" + hex.EncodeToString(hmacSHA256([]byte("hush-hush"), []byte(at+"."+body)))}
 		},
 	} {
 		a := newWebhookAPI(t, `webhook: {name: hook, secret: s, signature: `+scheme+`}, input: {ref: "${{ body.ref }}"}`)
@@ -130,7 +123,7 @@ func TestGitHubWebhookFilter(t *testing.T) {
 }
 
 func gitHubSignature(body string) string {
-	return "sha256=" + hex.EncodeToString(hmacSHA256([]byte("hush"), []byte(body)))
+	return "sha256=" + hex.EncodeToString(hmacSHA256([]byte("hush-hush"), []byte(body)))
 }
 
 // hmacSHA256 returns the HMAC-SHA256 of the concatenated parts.

@@ -175,6 +175,10 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 		}
 		startWithinMillis = rateLimitedStartWithinMillis(att, row, now)
 	}
+	secrets, ok := t.decryptSecretsOrFail(att, row, fx)
+	if !ok {
+		return
+	}
 	att.advancePhase(onDispatchSent)
 	att.unsentJob, att.dispatchSessionID, att.dispatchSentAt, att.agentJobsAtDispatch = nil, a.sessionID, max(now, 1), a.inflightJobs()
 	att.dispatchSeq, att.expiresIfUnlistedAt = t.sequencer.nextAwaitingSeen(a, now), 0
@@ -191,7 +195,7 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 		CorrelationID: row.CorrelationID, Traceparent: row.Traceparent, Schedule: row.Schedule, PlannedTickMillis: int64(row.Tick),
 		Batch: row.Batch, CallbackOfBatch: row.CallbackOf,
 		SnoozeCount: row.Snoozed, Checkpoint: row.CheckpointData(), CompletedSteps: completedStepsToWire(row), PendingWaits: pendingWaitNames(row),
-		DispatchSeq: att.dispatchSeq, StartWithinMillis: startWithinMillis,
+		DispatchSeq: att.dispatchSeq, StartWithinMillis: startWithinMillis, Secrets: secrets,
 	}})
 	if att.cancelRequested {
 		t.sendCancel(att, now, fx)

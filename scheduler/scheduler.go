@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/prometheus/client_golang/prometheus"
@@ -37,6 +38,8 @@ type Config struct {
 	// DiskCritical reports whether dispatching must stop for lack of disk space. It must not block.
 	// If the field is nil, dispatching never stops for this reason.
 	DiskCritical func() bool
+	// SecretKeys decrypts the secrets of jobs. If it is nil, the attempts of jobs with secrets fail.
+	SecretKeys *secret.Keyring
 	// Log receives the scheduler's log messages. Nil discards them.
 	Log *slog.Logger
 	// Registerer registers the scheduler's metrics. If it is nil, they are not registered.

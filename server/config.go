@@ -21,9 +21,14 @@ type Config struct {
 	// reloaded when it changes. If Token and TokenFile are both empty, the HTTP field must be a
 	// loopback address.
 	Token, TokenFile string
-	// WebhookSecrets is the optional path of a file of secrets for verifying the signatures of
-	// incoming webhooks, with one NAME=SECRET per line. The file is read for each webhook request.
-	WebhookSecrets string
+	// SecretsKeyFile is the path of the file with the keys that encrypt secrets, one per line. The
+	// first key encrypts, and all keys decrypt. Every node needs the same keys. The file must be
+	// outside the data directory, and is reloaded when it changes. Without it, the node cannot store
+	// or use secrets.
+	SecretsKeyFile string
+	// CreateSecretsKey makes the node create a missing SecretsKeyFile when the first secret is set.
+	// Use it only for a single node.
+	CreateSecretsKey bool
 	// NotifyAllow lists the non-public addresses and networks that a workflow's "notify" steps may
 	// send requests to. By default, these steps can reach only public addresses.
 	NotifyAllow []string

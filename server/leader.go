@@ -123,6 +123,7 @@ func (s *Server) newRunService() (*runs.Service, error) {
 			return s.httpAPI.ExecuteCallStep(ctx, namespace, c)
 		},
 		SendNotification:  sender.Send,
+		SecretKeys:        s.secrets.Keys,
 		MaxNotifyRequests: s.socketLimits.MaxNotifyRequests,
 	})), nil
 }

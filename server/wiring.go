@@ -33,7 +33,8 @@ func (s *Server) computeSocketLimits(ctx context.Context) (err error) {
 
 func (s *Server) loadSecrets(ctx context.Context) (err error) {
 	s.secrets, err = secrets.Load(ctx, secrets.Config{
-		Token: s.cfg.Token, TokenFile: s.cfg.TokenFile, TLSCert: s.cfg.TLSCert, TLSKey: s.cfg.TLSKey, WebhookSecrets: s.cfg.WebhookSecrets,
+		Token: s.cfg.Token, TokenFile: s.cfg.TokenFile, TLSCert: s.cfg.TLSCert, TLSKey: s.cfg.TLSKey,
+		SecretsKeyFile: s.cfg.SecretsKeyFile, CreateSecretsKey: s.cfg.CreateSecretsKey, DataDir: s.cfg.Data,
 		Reloader: s.configReloader, Log: s.log, Registerer: s.metricsRegistry,
 	})
 	return err
@@ -114,6 +115,7 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 		SendToAgents:      s.agentRelay.Deliver,
 		DiskCritical:      s.diskCriticalFunc(),
 		OnAuditRepair:     s.cfg.OnRepair,
+		SecretKeys:        s.secrets.Keys,
 		MaxMetricLabels:   s.cfg.MetricsLabelLimit,
 		Log:               s.log,
 		Registerer:        s.metricsRegistry,
@@ -207,6 +209,7 @@ func (s *Server) openAgentHub(context.Context) error {
 		NodeID:          s.dataDir.NodeID(),
 		SendToLeader:    s.agentRelay.SendToLeader,
 		LeaderCongested: s.resultsCongested,
+		AttemptSecrets:  s.attemptSecrets,
 		// Let agents use at most three quarters of the connections, so that a quarter remains for
 		// clients.
 		MaxSessions: min(20_000, s.socketLimits.MaxClientConns/4*3),
@@ -275,7 +278,7 @@ func (s *Server) newAPI() *httpapi.API {
 		Hub:                 s.agentRelay,
 		Caller:              s.agentRelay,
 		Tokens:              s.secrets.Tokens,
-		WebhookSecret:       secrets.WebhookLookup(s.cfg.WebhookSecrets),
+		SecretKeys:          s.secrets.Keys,
 		Version:             s.cfg.Version,
 		Draining:            s.draining.Load,
 		BootstrapStatus:     bootstrapStatus,

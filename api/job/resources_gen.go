@@ -299,6 +299,9 @@ type RoleBinding struct {
 	Types  []string `json:"types,omitempty"`
 	// Workflows narrows the role to these workflows and their runs.
 	Workflows []string `json:"workflows,omitempty"`
+	// Secrets lists the secrets that the role's jobs and workflows may use. It adds a permission, and
+	// does not narrow the role.
+	Secrets []string `json:"secrets,omitempty"`
 }
 
 // Token describes a credential of an identity. The cluster stores only a hash of the token itself.
@@ -368,6 +371,8 @@ type Spec struct {
 	DependsOn *DependsOn `json:"depends_on,omitempty"`
 	// Batch is the ID of the batch that the job belongs to, or zero.
 	Batch ID `json:"batch,omitempty"`
+	// Secrets names the secrets whose values the job's agent receives with each attempt.
+	Secrets []string `json:"secrets,omitempty"`
 	// CreatedBy is the identity that is responsible for the job: its submitter, or the identity that
 	// its schedule or workflow runs as. It is "" on a node without tokens.
 	CreatedBy string `json:"created_by,omitempty"`
@@ -936,6 +941,19 @@ type Tick struct {
 	// of several ticks, the ID belongs to the first job or run.
 	Job ID `json:"job,omitempty"`
 	Run ID `json:"run,omitempty"`
+}
+
+// Secret describes a named value that the cluster stores encrypted. The API never returns the value.
+type Secret struct {
+	// Namespace is "" for the default namespace.
+	Namespace string `json:"namespace,omitempty"`
+	Name      string `json:"name"`
+	// KeyID identifies the key that the value is encrypted with.
+	KeyID string `json:"key_id"`
+	// UpdatedAt and UpdatedBy record when the value was set, and by which identity. Key rotation does
+	// not change them.
+	UpdatedAt Time   `json:"updated_at"`
+	UpdatedBy string `json:"updated_by,omitempty"`
 }
 
 // Twin holds an agent's desired state and the state that the agent reports. A twin can exist before

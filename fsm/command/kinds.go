@@ -91,6 +91,9 @@ const (
 	KindCreateToken
 	KindRevokeToken
 	KindRecordAudit
+	KindSetSecret
+	KindDeleteSecret
+	KindReencryptSecret
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -192,6 +195,9 @@ var kindTable = [kindEnd]kindInfo{
 	KindAppendUpload:         {"append_upload", newCommand[AppendUpload], createsNoRows, schema.VersionArtifacts, allowNever},
 	KindDeleteArtifact:       {"delete_artifact", newCommand[DeleteArtifact], createsNoRows, schema.VersionArtifacts, allowAlways},
 	KindExpireArtifact:       {"expire_artifact", newCommand[ExpireArtifact], createsNoRows, schema.VersionArtifacts, allowAlways},
+	KindSetSecret:            {"set_secret", newCommand[SetSecret], createsNoRows, schema.VersionAccess, allowNever},
+	KindDeleteSecret:         {"delete_secret", newCommand[DeleteSecret], createsNoRows, schema.VersionAccess, allowAlways},
+	KindReencryptSecret:      {"reencrypt_secret", newCommand[ReencryptSecret], createsNoRows, schema.VersionAccess, allowNever},
 	KindSetIdentity:          {"set_identity", newCommand[SetIdentity], createsNoRows, schema.VersionAccess, allowCleanupConfig},
 	KindDeleteIdentity:       {"delete_identity", newCommand[DeleteIdentity], createsNoRows, schema.VersionAccess, allowAlways},
 	KindCreateToken:          {"create_token", newCommand[CreateToken], createsNoRows, schema.VersionAccess, allowCleanupConfig},

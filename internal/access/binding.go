@@ -103,6 +103,8 @@ func ValidateBinding(b *model.RoleBinding) (problems []job.FieldError) {
 		bad("/role", "is %q; use one of %s", textutil.Excerpt(b.Role), strings.Join(Roles(), ", "))
 	case isNarrowed(b) && (b.Role == RoleAdmin || b.Role == RoleMetrics):
 		bad("/role", "is %s, which cannot be narrowed to queues, types or workflows", b.Role)
+	case len(b.Secrets) > 0 && !roleGrants(b.Role, Submit):
+		bad("/secrets", "does not apply to the %s role, which cannot submit jobs", b.Role)
 	case b.Role == RoleAgent && len(b.Workflows) > 0:
 		bad("/workflows", "does not apply to the agent role; narrow the role to queues or types")
 	case b.Role == RoleApprover && isNarrowed(b) && len(b.Workflows) == 0:
@@ -126,5 +128,6 @@ func ValidateBinding(b *model.RoleBinding) (problems []job.FieldError) {
 	checkPatterns("queues", b.Queues)
 	checkPatterns("types", b.Types)
 	checkPatterns("workflows", b.Workflows)
+	checkPatterns("secrets", b.Secrets)
 	return problems
 }

@@ -101,10 +101,30 @@ func (p Principal) Denied(required Permission, t Target) *job.Error {
 // defaults and expressions have been applied.
 func (p Principal) CheckJob(namespace string, s *model.Spec) *job.Error {
 	t := JobTarget(namespace, s)
+	if err := p.CheckSecrets(t, s.Secrets); err != nil {
+		return err
+	}
 	if Matches(privilegedTypes, s.Type) {
 		return p.checkPrivileged(t, "this job type controls an agent's machine")
 	}
 	return p.Check(Submit, t)
+}
+
+// CheckSecrets returns an error unless the principal may use the named secrets in the target, which is
+// a job or a workflow. That needs the Operate permission for the whole namespace, or a role that covers
+// the target and lists the secret.
+func (p Principal) CheckSecrets(t Target, names []string) *job.Error {
+	whole := Target{Namespace: t.Namespace}
+	if len(names) == 0 || p.Can(Operate, whole) {
+		return nil
+	}
+	for _, name := range names {
+		if !p.anyBinding(Submit, func(b *model.RoleBinding) bool { return covers(b, t) && Matches(b.Secrets, name) }) {
+			return p.Denied(Operate, whole).
+				WithHint("using the secret %.100q for %s needs the operator role for the whole namespace, or a role that lists the secret", name, t)
+		}
+	}
+	return nil
 }
 
 // CheckCall returns an error unless the principal may call a handler on agents. A call has no queue

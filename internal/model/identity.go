@@ -40,6 +40,9 @@ type RoleBinding struct {
 	Types  []string `json:"types,omitempty" msg:"t,omitempty"`
 	// Workflows narrows the role to these workflows and their runs.
 	Workflows []string `json:"workflows,omitempty" msg:"w,omitempty"`
+	// Secrets lists the secrets that the role's jobs and workflows may use. It adds a permission, and
+	// does not narrow the role.
+	Secrets []string `json:"secrets,omitempty" msg:"s,omitempty"`
 }
 
 // Token describes a credential of an identity. The cluster stores only a hash of the token itself.

@@ -198,8 +198,8 @@ func (z *Identity) Msgsize() (s int) {
 func (z *RoleBinding) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(5)
-	var zb0001Mask uint8 /* 5 bits */
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
 	if len(z.Queues) == 0 {
 		zb0001Len--
@@ -212,6 +212,10 @@ func (z *RoleBinding) MarshalMsg(b []byte) (o []byte, err error) {
 	if len(z.Workflows) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
+	}
+	if len(z.Secrets) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x20
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -246,6 +250,14 @@ func (z *RoleBinding) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Workflows)))
 			for za0003 := range z.Workflows {
 				o = msgp.AppendString(o, z.Workflows[za0003])
+			}
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Secrets)))
+			for za0004 := range z.Secrets {
+				o = msgp.AppendString(o, z.Secrets[za0004])
 			}
 		}
 	}
@@ -339,6 +351,25 @@ func (z *RoleBinding) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "s":
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Secrets")
+				return
+			}
+			if cap(z.Secrets) >= int(zb0005) {
+				z.Secrets = (z.Secrets)[:zb0005]
+			} else {
+				z.Secrets = make([]string, zb0005)
+			}
+			for za0004 := range z.Secrets {
+				z.Secrets[za0004], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Secrets", za0004)
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -364,6 +395,10 @@ func (z *RoleBinding) Msgsize() (s int) {
 	s += 2 + msgp.ArrayHeaderSize
 	for za0003 := range z.Workflows {
 		s += msgp.StringPrefixSize + len(z.Workflows[za0003])
+	}
+	s += 2 + msgp.ArrayHeaderSize
+	for za0004 := range z.Secrets {
+		s += msgp.StringPrefixSize + len(z.Secrets[za0004])
 	}
 	return
 }

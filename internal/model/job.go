@@ -69,6 +69,8 @@ type Spec struct {
 	DependsOn *job.DependsOn `json:"depends_on,omitempty" msg:"do,omitempty"`
 	// Batch is the ID of the batch that the job belongs to, or zero.
 	Batch job.ID `json:"batch,omitempty" msg:"ba,omitempty"`
+	// Secrets names the secrets whose values the job's agent receives with each attempt.
+	Secrets []string `json:"secrets,omitempty" msg:"sx,omitempty"`
 	// CreatedBy is the identity that is responsible for the job: its submitter, or the identity that
 	// its schedule or workflow runs as. It is "" on a node without tokens.
 	CreatedBy string `json:"created_by,omitempty" msg:"by,omitempty"`

@@ -1111,8 +1111,8 @@ func (z *Queue) Msgsize() (s int) {
 func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(29)
-	var zb0001Mask uint32 /* 29 bits */
+	zb0001Len := uint32(30)
+	var zb0001Mask uint32 /* 30 bits */
 	_ = zb0001Mask
 	if len(z.Payload) == 0 {
 		zb0001Len--
@@ -1210,9 +1210,13 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.CreatedBy == "" {
+	if len(z.Secrets) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
+	}
+	if z.CreatedBy == "" {
+		zb0001Len--
+		zb0001Mask |= 0x20000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1412,6 +1416,14 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.Batch))
 		}
 		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+			// string "sx"
+			o = append(o, 0xa2, 0x73, 0x78)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Secrets)))
+			for za0005 := range z.Secrets {
+				o = msgp.AppendString(o, z.Secrets[za0005])
+			}
+		}
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "by"
 			o = append(o, 0xa2, 0x62, 0x79)
 			o = msgp.AppendString(o, z.CreatedBy)
@@ -1730,6 +1742,25 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Batch = job.ID(zb0012)
 			}
+		case "sx":
+			var zb0013 uint32
+			zb0013, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Secrets")
+				return
+			}
+			if cap(z.Secrets) >= int(zb0013) {
+				z.Secrets = (z.Secrets)[:zb0013]
+			} else {
+				z.Secrets = make([]string, zb0013)
+			}
+			for za0005 := range z.Secrets {
+				z.Secrets[za0005], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Secrets", za0005)
+					return
+				}
+			}
 		case "by":
 			z.CreatedBy, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -1790,6 +1821,10 @@ func (z *Spec) Msgsize() (s int) {
 	} else {
 		s += z.DependsOn.Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy)
+	s += 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	for za0005 := range z.Secrets {
+		s += msgp.StringPrefixSize + len(z.Secrets[za0005])
+	}
+	s += 3 + msgp.StringPrefixSize + len(z.CreatedBy)
 	return
 }

@@ -266,6 +266,7 @@ func (r *RoleBinding) publicValue() job.RoleBinding {
 		Queues:    r.Queues,
 		Types:     r.Types,
 		Workflows: r.Workflows,
+		Secrets:   r.Secrets,
 	}
 }
 
@@ -326,6 +327,7 @@ func (r *Spec) publicValue() job.Spec {
 		Collect:        r.Collect,
 		DependsOn:      r.DependsOn,
 		Batch:          r.Batch,
+		Secrets:        r.Secrets,
 		CreatedBy:      r.CreatedBy,
 	}
 }
@@ -776,6 +778,24 @@ func (r *Tick) publicValue() job.Tick {
 		Reason:            r.Reason,
 		Job:               r.Job,
 		Run:               r.Run,
+	}
+}
+
+// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
+func (r *Secret) Public() *job.Secret {
+	if r == nil {
+		return nil
+	}
+	return new(r.publicValue())
+}
+
+func (r *Secret) publicValue() job.Secret {
+	return job.Secret{
+		Namespace: r.Namespace,
+		Name:      r.Name,
+		KeyID:     r.KeyID,
+		UpdatedAt: r.UpdatedAt,
+		UpdatedBy: r.UpdatedBy,
 	}
 }
 

@@ -64,6 +64,9 @@ func AdjustRunCount(w *Workflow, r *Run, n int64) {
 
 // MinSchemaVersion returns the lowest schema version that supports every field set in the spec.
 func MinSchemaVersion(s *Spec) int {
+	if len(s.Secrets) > 0 {
+		return 16
+	}
 	if s.Placement != "" {
 		return 11
 	}

@@ -25,6 +25,7 @@ func NormalizeSpec(s *Spec) {
 	if s.Placement == string(LeastLoaded) {
 		s.Placement = ""
 	}
+	s.Secrets = nilIfEmpty(s.Secrets)
 	if len(s.Retry.On) == 0 {
 		s.Retry.On = nil
 	}
@@ -102,6 +103,7 @@ func ValidateSpec(s *Spec) []job.FieldError {
 		bad("/placement", "%s", problem)
 	}
 	errs = append(errs, ValidateTags(s.Tags)...)
+	errs = append(errs, validateSecrets(s)...)
 	errs = append(errs, ValidateLabels("/metadata", s.Metadata)...)
 	if len(s.IdempotencyKey) > job.MaxKeyBytes || !isPrintable(s.IdempotencyKey) {
 		bad("/idempotency_key", "must be at most %d bytes of printable text", job.MaxKeyBytes)

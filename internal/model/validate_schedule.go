@@ -105,6 +105,7 @@ func validateLocalSchedule(s *ScheduleSpec) []job.FieldError {
 		{len(t.Concurrency) > 0, "/template/concurrency"},
 		{len(t.Rate) > 0, "/template/rate"},
 		{t.Unique != nil, "/template/unique"},
+		{len(t.Secrets) > 0, "/template/secrets"},
 		{t.Delay != 0, "/template/delay"},
 		{t.ExpiresIn != 0, "/template/expires_in"},
 	} {

@@ -185,6 +185,8 @@ type Dispatch struct {
 	// acknowledged heartbeat. The deadline is the time at which the agent sent that heartbeat, plus
 	// StartWithinMillis. The value is negative if the deadline passed before that heartbeat.
 	StartWithinMillis int64 `json:"start_within_ms,omitempty" msg:"start_within_ms,omitempty"`
+	// Secrets holds the values of the secrets that the job requested, by name. Never log or store them.
+	Secrets map[string]string `json:"secrets,omitempty" msg:"secrets,omitempty"`
 	// Checkpoint is the latest checkpoint that an earlier attempt saved.
 	Checkpoint []byte `json:"checkpoint,omitempty" msg:"checkpoint,omitempty"`
 	// CompletedSteps are the durable steps that earlier attempts completed.

@@ -1414,8 +1414,8 @@ func (z *Credit) Msgsize() (s int) {
 func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(26)
-	var zb0001Mask uint32 /* 26 bits */
+	zb0001Len := uint32(27)
+	var zb0001Mask uint32 /* 27 bits */
 	_ = zb0001Mask
 	if z.Priority == 0 {
 		zb0001Len--
@@ -1477,21 +1477,25 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.Checkpoint == nil {
+	if z.Secrets == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.CompletedSteps == nil {
+	if z.Checkpoint == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.PendingWaits == nil {
+	if z.CompletedSteps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.DispatchSeq == 0 {
+	if z.PendingWaits == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
+	}
+	if z.DispatchSeq == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1602,31 +1606,40 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.StartWithinMillis)
 		}
 		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+			// string "secrets"
+			o = append(o, 0xa7, 0x73, 0x65, 0x63, 0x72, 0x65, 0x74, 0x73)
+			o = msgp.AppendMapHeader(o, uint32(len(z.Secrets)))
+			for za0004, za0005 := range z.Secrets {
+				o = msgp.AppendString(o, za0004)
+				o = msgp.AppendString(o, za0005)
+			}
+		}
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "checkpoint"
 			o = append(o, 0xaa, 0x63, 0x68, 0x65, 0x63, 0x6b, 0x70, 0x6f, 0x69, 0x6e, 0x74)
 			o = msgp.AppendBytes(o, z.Checkpoint)
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "steps"
 			o = append(o, 0xa5, 0x73, 0x74, 0x65, 0x70, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.CompletedSteps)))
-			for za0004 := range z.CompletedSteps {
-				o, err = z.CompletedSteps[za0004].MarshalMsg(o)
+			for za0006 := range z.CompletedSteps {
+				o, err = z.CompletedSteps[za0006].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "CompletedSteps", za0004)
+					err = msgp.WrapError(err, "CompletedSteps", za0006)
 					return
 				}
 			}
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "waits"
 			o = append(o, 0xa5, 0x77, 0x61, 0x69, 0x74, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.PendingWaits)))
-			for za0005 := range z.PendingWaits {
-				o = msgp.AppendString(o, z.PendingWaits[za0005])
+			for za0007 := range z.PendingWaits {
+				o = msgp.AppendString(o, z.PendingWaits[za0007])
 			}
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "dispatch_seq"
 			o = append(o, 0xac, 0x64, 0x69, 0x73, 0x70, 0x61, 0x74, 0x63, 0x68, 0x5f, 0x73, 0x65, 0x71)
 			o = msgp.AppendUint64(o, z.DispatchSeq)
@@ -1840,6 +1853,34 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "StartWithinMillis")
 				return
 			}
+		case "secrets":
+			var zb0009 uint32
+			zb0009, bts, err = msgp.ReadMapHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Secrets")
+				return
+			}
+			if z.Secrets == nil {
+				z.Secrets = make(map[string]string, zb0009)
+			} else if len(z.Secrets) > 0 {
+				clear(z.Secrets)
+			}
+			for zb0009 > 0 {
+				var za0005 string
+				zb0009--
+				var za0004 string
+				za0004, bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Secrets")
+					return
+				}
+				za0005, bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Secrets", za0004)
+					return
+				}
+				z.Secrets[za0004] = za0005
+			}
 		case "checkpoint":
 			z.Checkpoint, bts, err = msgp.ReadBytesBytes(bts, z.Checkpoint)
 			if err != nil {
@@ -1847,40 +1888,40 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "steps":
-			var zb0009 uint32
-			zb0009, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0010 uint32
+			zb0010, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "CompletedSteps")
 				return
 			}
-			if cap(z.CompletedSteps) >= int(zb0009) {
-				z.CompletedSteps = (z.CompletedSteps)[:zb0009]
+			if cap(z.CompletedSteps) >= int(zb0010) {
+				z.CompletedSteps = (z.CompletedSteps)[:zb0010]
 			} else {
-				z.CompletedSteps = make([]CompletedStep, zb0009)
+				z.CompletedSteps = make([]CompletedStep, zb0010)
 			}
-			for za0004 := range z.CompletedSteps {
-				bts, err = z.CompletedSteps[za0004].UnmarshalMsg(bts)
+			for za0006 := range z.CompletedSteps {
+				bts, err = z.CompletedSteps[za0006].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "CompletedSteps", za0004)
+					err = msgp.WrapError(err, "CompletedSteps", za0006)
 					return
 				}
 			}
 		case "waits":
-			var zb0010 uint32
-			zb0010, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0011 uint32
+			zb0011, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "PendingWaits")
 				return
 			}
-			if cap(z.PendingWaits) >= int(zb0010) {
-				z.PendingWaits = (z.PendingWaits)[:zb0010]
+			if cap(z.PendingWaits) >= int(zb0011) {
+				z.PendingWaits = (z.PendingWaits)[:zb0011]
 			} else {
-				z.PendingWaits = make([]string, zb0010)
+				z.PendingWaits = make([]string, zb0011)
 			}
-			for za0005 := range z.PendingWaits {
-				z.PendingWaits[za0005], bts, err = msgp.ReadStringBytes(bts)
+			for za0007 := range z.PendingWaits {
+				z.PendingWaits[za0007], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "PendingWaits", za0005)
+					err = msgp.WrapError(err, "PendingWaits", za0007)
 					return
 				}
 			}
@@ -1915,13 +1956,20 @@ func (z *Dispatch) Msgsize() (s int) {
 	for za0003 := range z.Tags {
 		s += msgp.StringPrefixSize + len(z.Tags[za0003])
 	}
-	s += 15 + msgp.StringPrefixSize + len(z.CorrelationID) + 12 + msgp.StringPrefixSize + len(z.Traceparent) + 9 + msgp.StringPrefixSize + len(z.Schedule) + 8 + msgp.Int64Size + 6 + msgp.Int64Size + 12 + msgp.Int64Size + 8 + msgp.IntSize + 16 + msgp.Int64Size + 11 + msgp.BytesPrefixSize + len(z.Checkpoint) + 6 + msgp.ArrayHeaderSize
-	for za0004 := range z.CompletedSteps {
-		s += z.CompletedSteps[za0004].Msgsize()
+	s += 15 + msgp.StringPrefixSize + len(z.CorrelationID) + 12 + msgp.StringPrefixSize + len(z.Traceparent) + 9 + msgp.StringPrefixSize + len(z.Schedule) + 8 + msgp.Int64Size + 6 + msgp.Int64Size + 12 + msgp.Int64Size + 8 + msgp.IntSize + 16 + msgp.Int64Size + 8 + msgp.MapHeaderSize
+	if z.Secrets != nil {
+		for za0004, za0005 := range z.Secrets {
+			_ = za0005
+			s += msgp.StringPrefixSize + len(za0004) + msgp.StringPrefixSize + len(za0005)
+		}
+	}
+	s += 11 + msgp.BytesPrefixSize + len(z.Checkpoint) + 6 + msgp.ArrayHeaderSize
+	for za0006 := range z.CompletedSteps {
+		s += z.CompletedSteps[za0006].Msgsize()
 	}
 	s += 6 + msgp.ArrayHeaderSize
-	for za0005 := range z.PendingWaits {
-		s += msgp.StringPrefixSize + len(z.PendingWaits[za0005])
+	for za0007 := range z.PendingWaits {
+		s += msgp.StringPrefixSize + len(z.PendingWaits[za0007])
 	}
 	s += 13 + msgp.Uint64Size
 	return

@@ -83,7 +83,10 @@ type notifyStep struct {
 	url, body *template
 	method    string
 	headers   []headerTemplate
-	timeout   job.Duration
+	// secretHeaders and signingSecret hold the names of secrets; see NotifyRequest.
+	secretHeaders job.Labels
+	signingSecret string
+	timeout       job.Duration
 }
 
 type headerTemplate struct {
@@ -99,7 +102,10 @@ func (s *notifyStep) start(ev *evaluator, of *step, sc *evalScope, _ *model.RunS
 }
 
 func (s *notifyStep) buildRequest(sc *evalScope) (*NotifyRequest, *evalError) {
-	r := &NotifyRequest{Method: s.method, Timeout: s.timeout}
+	r := &NotifyRequest{
+		Method: s.method, Timeout: s.timeout,
+		SecretHeaders: s.secretHeaders, SigningSecret: s.signingSecret, Workflow: sc.run.Workflow, RunAs: sc.run.RunAs,
+	}
 	var evalErr *evalError
 	if r.URL, evalErr = s.url.renderText(sc); evalErr != nil {
 		return nil, evalErr
@@ -139,7 +145,7 @@ func (p *parser) readNotify(s *step, _, v *yaml.Node, path string) stepHandler {
 		a.url = p.readTemplate(v, at, path)
 		return a
 	}
-	p.forEachField(v, path, "notify", []string{"url", "method", "headers", "body"}, func(name string, v *yaml.Node, path string) bool {
+	p.forEachField(v, path, "notify", []string{"url", "method", "headers", "body", "secret_headers", "signing_secret"}, func(name string, v *yaml.Node, path string) bool {
 		switch name {
 		case "url":
 			a.url = p.readTemplate(v, at, path)
@@ -150,6 +156,10 @@ func (p *parser) readNotify(s *step, _, v *yaml.Node, path string) stepHandler {
 			for i := 0; i+1 < len(v.Content); i += 2 {
 				a.headers = append(a.headers, headerTemplate{v.Content[i].Value, p.readTemplate(yamldoc.StringifyScalars(v.Content[i+1]), at, path)})
 			}
+		case "secret_headers":
+			a.secretHeaders = p.readSecretHeaders(v, path)
+		case "signing_secret":
+			a.signingSecret = p.readSecretName(v, path)
 		case "body":
 			a.body = p.readTemplate(v, at, path)
 		}
@@ -157,6 +167,8 @@ func (p *parser) readNotify(s *step, _, v *yaml.Node, path string) stepHandler {
 	})
 	if a.url == nil {
 		p.errorf(v, path, `notify requires a "url" field`)
+	} else if url := mappingValue(v, "url"); url != nil && (len(a.secretHeaders) > 0 || a.signingSecret != "") {
+		p.checkLiteralHost(url, joinPath(path, "url"))
 	}
 	return a
 }

@@ -225,6 +225,8 @@ func (p *parser) parseStaticSubmission(n *yaml.Node, path string, s *jobStep) {
 		switch {
 		case !hasExpression(n.Content[i+1]):
 			fixed.Content = append(fixed.Content, n.Content[i], n.Content[i+1])
+		case n.Content[i].Value == "secrets":
+			p.errorf(n.Content[i+1], joinPath(path, "secrets"), "secrets cannot contain an expression, because a run's input must not choose a secret; list the names literally")
 		case n.Content[i].Value == "type":
 			fixed.Content = append(fixed.Content, n.Content[i], &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: "computed"})
 		case n.Content[i].Value == "retry" && isComputedRetry(n.Content[i+1]):

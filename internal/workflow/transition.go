@@ -213,6 +213,14 @@ type NotifyRequest struct {
 	Method  string
 	Headers job.Labels
 	Body    job.JSON
+	// SecretHeaders maps the names of further headers to the secrets that hold their values.
+	// SigningSecret names the secret that signs the body, or is "".
+	SecretHeaders job.Labels
+	SigningSecret string
+	// SecretValues holds the values of those secrets by name. The leader sets it after it has checked
+	// that RunAs, the identity of the named Workflow, may use them.
+	SecretValues    map[string]string
+	Workflow, RunAs string
 	// Timeout is never zero.
 	Timeout job.Duration
 }

@@ -214,7 +214,7 @@ func (p *parser) readWebhook(n *yaml.Node, path string) *WebhookTrigger {
 		case "secret":
 			w.SecretName = p.readString(v, path)
 			if v.Tag == "!!str" && w.SecretName == "" && !p.options.AlreadyStored {
-				p.errorf(v, path, "the webhook secret is empty; name a secret in the --webhook-secrets file, or remove the field to require an API token")
+				p.errorf(v, path, "the webhook secret is empty; name one of the namespace's secrets, or remove the field to require an API token")
 			}
 		case "signature":
 			scheme := p.readString(v, path)
@@ -229,7 +229,7 @@ func (p *parser) readWebhook(n *yaml.Node, path string) *WebhookTrigger {
 	if w.SecretName != "" {
 		w.Scheme = cmp.Or(w.Scheme, webhook.GitHub)
 	} else if w.Scheme != "" {
-		p.errorf(n, path, `the webhook has a signature scheme but no secret; add "secret" with the name of a secret in the --webhook-secrets file`)
+		p.errorf(n, path, `the webhook has a signature scheme but no secret; add "secret" with the name of one of the namespace's secrets`)
 	}
 	if problem := job.ValidateName(w.Name); problem != "" {
 		p.errorf(n, path, "the webhook name %s", problem)

@@ -10,9 +10,11 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -163,12 +165,26 @@ func (t *leaderTerm) executeAction(ctx context.Context, a *leaderAction, rendere
 	case rendered.Call != nil && t.CallAgent != nil:
 		output, failed = t.CallAgent(ctx, a.namespace, rendered.Call)
 	case rendered.Notify != nil && t.SendNotification != nil:
-		output, failed = t.SendNotification(ctx, rendered.Notify)
+		output, failed = t.sendNotification(ctx, a.namespace, rendered.Notify)
 	}
 	if ctx.Err() != nil {
 		return // either the action was cancelled and needs no result, or the term ended and the next leader will report the result
 	}
 	t.proposeActionResults(ctx, a.resultCommand(output, failed))
+}
+
+// sendNotification sends the request of a notify step, with the secrets that the step names.
+func (t *leaderTerm) sendNotification(ctx context.Context, namespace string, n *workflow.NotifyRequest) (job.JSON, *job.RunError) {
+	if names := n.SecretNames(); len(names) > 0 {
+		if err := access.Resolve(t.Machine, n.RunAs).CheckSecrets(access.Target{Namespace: namespace, Workflow: n.Workflow}, names); err != nil {
+			return nil, deniedRunError(explainDenial(err, "the workflow's identity may not use the step's secrets"))
+		}
+		var err error
+		if n.SecretValues, err = t.SecretKeys.Values(t.Machine, namespace, names...); err != nil {
+			return nil, &job.RunError{Kind: secret.ErrorKind, Message: err.Error()}
+		}
+	}
+	return t.SendNotification(ctx, n)
 }
 
 // resultCommand returns the command that records the result of the step. The error message can

@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/admission"
@@ -40,6 +41,8 @@ type Config struct {
 	// SendNotification sends the HTTP request of a notify step. If it is nil, all notify steps
 	// fail.
 	SendNotification func(ctx context.Context, n *workflow.NotifyRequest) (job.JSON, *job.RunError)
+	// SecretKeys decrypts the secrets of notify steps. It may be nil.
+	SecretKeys *secret.Keyring
 	// DiskLevel returns the disk space level of the cluster. If it is nil, the level is always
 	// disk.OK.
 	DiskLevel func() disk.SpaceLevel

@@ -42,6 +42,7 @@ type Set struct {
 	Artifacts               *rowcache.Table[model.Key, model.Artifact]
 	ArtifactChunks          *rowcache.Table[record.ChunkKey, model.ArtifactChunk] // holds only unflushed chunks
 	ArtifactUsage           *rowcache.Table[model.Key, model.ArtifactUsage]       // by namespace
+	Secrets                 *rowcache.Table[model.Key, model.Secret]
 	Identities              *rowcache.Table[model.Key, model.Identity]
 	Tokens                  *rowcache.Table[model.Key, model.Token] // by ID
 	Audit                   *rowcache.Table[model.Key, model.AuditEntry]

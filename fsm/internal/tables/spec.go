@@ -72,6 +72,9 @@ var Specs = [...]Spec{
 	{"artifact_usage", "name", "", schema.VersionArtifacts, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.ArtifactUsage, k, m, func(*model.ArtifactUsage) int { return 200 })
 	}},
+	{"secrets", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.Secrets, k, m, func(x *model.Secret) int { return 200 + x.Msgsize() })
+	}},
 	{"identities", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Identities, k, m, func(x *model.Identity) int { return 200 + 2*x.Msgsize() })
 	}},

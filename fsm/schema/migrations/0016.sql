@@ -1,5 +1,10 @@
 -- Version 16: access control.
 
+CREATE TABLE secrets (
+	name TEXT PRIMARY KEY,
+	doc BLOB NOT NULL
+) WITHOUT ROWID;
+
 CREATE TABLE identities (
 	name TEXT PRIMARY KEY,
 	doc BLOB NOT NULL

@@ -38,6 +38,7 @@ func (h *Handler) Resource() rest.Resource {
 				"queues":    "Narrows the role to the jobs in these queues. A trailing * matches by prefix.",
 				"types":     "Narrows the role to the jobs of these types. A trailing * matches by prefix.",
 				"workflows": "Narrows the role to these workflows and their runs. A trailing * matches by prefix.",
+				"secrets":   "The secrets that the role's jobs and workflows may use. A trailing * matches by prefix. This field adds a permission, and does not narrow the role.",
 			},
 			"Token": {
 				"id":         "The token's ID, which is not secret.",
@@ -163,6 +164,7 @@ func decodeBinding(d *rest.Decoder, p rest.FieldPath, raw []byte) (b model.RoleB
 	d.Object(p, raw, rest.Fields{
 		rest.StringField("role", &b.Role), rest.StringField("namespace", &b.Namespace),
 		patterns("queues", &b.Queues), patterns("types", &b.Types), patterns("workflows", &b.Workflows),
+		patterns("secrets", &b.Secrets),
 	})
 	if len(d.FieldErrors) == before {
 		for _, e := range rest.PrefixFieldErrorPointers(p, access.ValidateBinding(&b)) {

@@ -90,6 +90,10 @@ func (re *Response) storeRequestBodyDigest(r *http.Request, body []byte) {
 	re.requestBodyDigest = sha256.Sum256(text)
 }
 
+// ReplaceBodyDigest sets the digest that stands for the body in RequestIDAndDigest. The cluster stores
+// the request's digest, so a body that holds a secret needs a keyed one.
+func (re *Response) ReplaceBodyDigest(digest [sha256.Size]byte) { re.requestBodyDigest = digest }
+
 // SetReplayedHeader marks the response as the stored result of an earlier request with the same ID.
 func (re *Response) SetReplayedHeader() { re.Header().Set(ReplayedRequestHeader, "true") }
 

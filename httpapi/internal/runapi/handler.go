@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
+	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
@@ -16,8 +17,8 @@ type Handler struct {
 	Machine       *fsm.Machine
 	Definitions   *runs.DefinitionCache
 	SubmitHandler *submitapi.Handler
-	// LookupWebhookSecret returns the signing key with the given name.
-	LookupWebhookSecret func(name string) ([]byte, error)
+	// SecretKeys decrypts the secrets of webhooks. It may be nil.
+	SecretKeys *secret.Keyring
 	// DiskLow reports whether disk space is low. It may be nil.
 	DiskLow func() bool
 }

@@ -149,7 +149,7 @@ func (h *Handler) readDelivery(response *rest.Response, r *http.Request, hook *w
 	if err == nil {
 		defer rest.PutBuffer(b)
 		body = b.Bytes()
-		delivery, err = h.identifyDelivery(hook, r.Header, body)
+		delivery, err = h.identifyDelivery(response.Namespace, hook, r.Header, body)
 	}
 	if err != nil && !permitted {
 		err = concealWebhookError(response, err)
@@ -217,16 +217,16 @@ func (h *Handler) CheckWebhooksUnique(ctx context.Context, by access.Principal, 
 
 // identifyDelivery returns the identity of a webhook request. If the webhook has a secret, it
 // returns an error unless the body is signed with that secret.
-func (h *Handler) identifyDelivery(hook *workflow.WebhookTrigger, header http.Header, body []byte) (webhook.Delivery, error) {
+func (h *Handler) identifyDelivery(namespace string, hook *workflow.WebhookTrigger, header http.Header, body []byte) (webhook.Delivery, error) {
 	if hook.SecretName == "" {
 		return webhook.UnsignedDelivery(header), nil
 	}
-	secret, err := h.LookupWebhookSecret(hook.SecretName)
+	values, err := h.SecretKeys.Values(h.Machine, namespace, hook.SecretName)
 	if err != nil {
-		return webhook.Delivery{}, job.Errorf(job.Unavailable, "no_secret", "the webhook's secret is not configured on this node").
-			WithHint("start every node with --webhook-secrets FILE, where FILE contains the line %s=SECRET", hook.SecretName)
+		return webhook.Delivery{}, job.Errorf(job.Unavailable, "no_secret", "the webhook's secret does not exist, or this node cannot decrypt it").
+			WithHint("create it with `orrery secret set`, and start every node with the same --secrets-key-file")
 	}
-	delivery, err := hook.Scheme.Verify(secret, header, body, time.Now())
+	delivery, err := hook.Scheme.Verify([]byte(values[hook.SecretName]), header, body, time.Now())
 	if err != nil {
 		return delivery, job.Errorf(job.Unauthorized, "bad_signature", "invalid webhook signature: %s", err)
 	}

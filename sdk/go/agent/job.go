@@ -3,6 +3,7 @@ package agent
 import (
 	"fmt"
 	"log/slog"
+	"maps"
 	"math"
 	"time"
 
@@ -66,6 +67,8 @@ type RawJob struct {
 	// completes. CallbackOf is the ID of the completed batch.
 	Batch, CallbackOf job.ID
 
+	// secrets is a pointer, so that printing the job shows only an address.
+	secrets *map[string]string
 	attempt *attempt    // nil for calls, local schedules and tests
 	sink    handlerSink // nil in tests
 }
@@ -87,6 +90,10 @@ type handlerSink interface {
 }
 
 func newRawJob(d *wire.Dispatch, at *attempt) RawJob {
+	var secrets *map[string]string
+	if len(d.Secrets) > 0 {
+		secrets = new(d.Secrets)
+	}
 	return RawJob{
 		ID: d.Job, Fence: d.Fence, Type: d.Type, Queue: d.Queue,
 		Attempt: d.Attempt, MaxAttempts: d.MaxAttempts, Snoozed: d.SnoozeCount, Priority: d.Priority,
@@ -94,8 +101,20 @@ func newRawJob(d *wire.Dispatch, at *attempt) RawJob {
 		CreatedAt: job.Time(d.CreatedUnixMillis).Time(), Timeout: durationFromMillis(d.TimeoutMillis),
 		Metadata: d.Metadata, Tags: d.Tags, CorrelationID: d.CorrelationID, Traceparent: d.Traceparent,
 		Schedule: d.Schedule, Tick: job.Time(d.PlannedTickMillis).Time(), Batch: d.Batch, CallbackOf: d.CallbackOfBatch,
-		attempt: at, sink: at,
+		secrets: secrets, attempt: at, sink: at,
 	}
+}
+
+// Secret returns the value of a secret that the job lists in its secrets field, or "" if the job does
+// not list it. To supply secrets in a test, use package agenttest.
+func (j *RawJob) Secret(name string) string { return j.Secrets()[name] }
+
+// Secrets returns a copy of the values of all of the job's secrets, by name.
+func (j *RawJob) Secrets() map[string]string {
+	if j == nil || j.secrets == nil {
+		return nil
+	}
+	return maps.Clone(*j.secrets)
 }
 
 // hasAttempt reports whether j belongs to an attempt that the cluster dispatched. j may be nil.

@@ -182,7 +182,7 @@ type EventFilter struct {
 // WebhookTrigger starts a run for each request to POST /v1/hooks/NAME.
 type WebhookTrigger struct {
 	Name string `workflow:"name"`
-	// Secret is the name of a secret in the nodes' --webhook-secrets file, not the secret itself.
+	// Secret is the name of one of the namespace's secrets, not the secret itself.
 	// Signature is the scheme: "github" (the default), "stripe", "standard" or "svix".
 	Secret    string `workflow:"secret"`
 	Signature string `workflow:"signature"`
@@ -198,6 +198,10 @@ type NotifyDefinition struct {
 	Headers map[string]string `workflow:"headers"`
 	// Body is sent as JSON.
 	Body any `workflow:"body"`
+	// SecretHeaders maps header names to the names of the secrets that hold their values.
+	SecretHeaders map[string]string `workflow:"secret_headers"`
+	// SigningSecret names the secret that signs the body, in the X-Hub-Signature-256 header.
+	SigningSecret string `workflow:"signing_secret"`
 }
 
 // SwitchBranch is one branch of a switch step. Set its If and Steps fields. To add a default

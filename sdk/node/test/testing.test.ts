@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { it } from "node:test";
-import { promisify } from "node:util";
+import { inspect, promisify } from "node:util";
 
 import { Client, defineTask } from "orrery";
 import { assertEnqueued, enqueuedJobs, runHandler, startTestNode } from "orrery/testing";
@@ -50,4 +50,9 @@ it("lets a process exit with an idle client and a running test node", async () =
 	const { stdout } = await promisify(execFile)(process.execPath, ["-e", script], options);
 	assert.match(stdout, /^http:/);
 	await until("the node has stopped", () => new Client({ addrs: stdout }).agents().then(() => false, () => true));
+});
+
+it("gives a handler its secrets without printing them", async () => {
+	const run = await runHandler((job) => [job.secrets.KEY, (inspect(job) + JSON.stringify(job)).includes("hunter2")], undefined, { job: { secrets: { KEY: "hunter2" } } });
+	assert.deepEqual(run.result, ["hunter2", false]);
 });

@@ -76,6 +76,8 @@ class Attempt:
     callback_of: int = 0
     # True if the handler is serving a call instead of a job. Calls are not stored.
     is_call: bool = False
+    # The values of the secrets that the job requested, by name. Printing the job does not show them.
+    secrets: dict[str, str] = field(default_factory=dict, repr=False)
 
     _backend: Backend = field(default_factory=OfflineBackend, repr=False)
     _undrained_bytes = 0

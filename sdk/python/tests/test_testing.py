@@ -168,3 +168,10 @@ def test_large_step_result_reports_the_step_limit(size: int) -> None:
 
     with pytest.raises(orrery.Failure, match="262144.*store it elsewhere"):
         _ = run_handler(handler, None).result
+
+
+def test_secrets_are_available_but_not_printed() -> None:
+    def handler(job: orrery.BlockingJob) -> Any:
+        return [job.secrets["KEY"], "hunter2" in repr(job)]
+
+    assert run_handler(handler, secrets={"KEY": "hunter2"}).result == ["hunter2", False]

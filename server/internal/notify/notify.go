@@ -3,6 +3,9 @@ package notify
 import (
 	"bytes"
 	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 )
@@ -55,10 +59,14 @@ func (s *Sender) Send(ctx context.Context, n *workflow.NotifyRequest) (job.JSON,
 	if err == nil {
 		return output, nil
 	}
-	if e, ok := errors.AsType[*statusError](err); ok {
-		return nil, &job.RunError{Kind: "rejected", Message: e.message, HTTPStatus: e.status}
+	message := err.Error()
+	if len(n.SecretValues) > 0 { // an error can quote the response's status line or headers
+		message = new(secret.Masker).With(n.SecretValues).Text(message, secret.Edges{})
 	}
-	return nil, &job.RunError{Kind: "unreachable", Message: err.Error()}
+	if e, ok := errors.AsType[*statusError](err); ok {
+		return nil, &job.RunError{Kind: "rejected", Message: message, HTTPStatus: e.status}
+	}
+	return nil, &job.RunError{Kind: "unreachable", Message: message}
 }
 
 // newSingleUseClient returns a client for a single request. The client's sockets are closed when
@@ -109,6 +117,14 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyReque
 	for _, l := range n.Headers {
 		req.Header.Set(l.Key, l.Value)
 	}
+	for _, l := range n.SecretHeaders {
+		req.Header.Set(l.Key, n.SecretValues[l.Value])
+	}
+	if n.SigningSecret != "" {
+		mac := hmac.New(sha256.New, []byte(n.SecretValues[n.SigningSecret]))
+		_, _ = mac.Write(n.Body)
+		req.Header.Set("X-Hub-Signature-256", "sha256="+hex.EncodeToString(mac.Sum(nil)))
+	}
 	resp, err := client.Do(req)
 	if err != nil {
 		return nil, err
@@ -118,6 +134,9 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyReque
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err != nil {
 		return nil, err
+	}
+	if len(n.SecretValues) > 0 {
+		body = new(secret.Masker).With(n.SecretValues).JSON(body) // also masks a body that is not JSON
 	}
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
 		return nil, &statusError{resp.StatusCode, fmt.Sprintf("the request was rejected with status %s: %.200s", resp.Status, body)}

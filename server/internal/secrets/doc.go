@@ -4,5 +4,5 @@
 //
 //	secrets.go      loading the API tokens and the certificate at startup
 //	certificate.go  the reloadable TLS certificate and its metrics
-//	webhook.go      the secrets that sign incoming webhooks
+//	keys.go         the keys that encrypt the secrets of namespaces
 package secrets

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/internal/trust"
 	"github.com/orrery-io/orrery/server/internal/configerr"
@@ -13,12 +14,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Config specifies the secrets to load. Token, TokenFile, TLSCert, TLSKey and WebhookSecrets are
-// documented in server.Config.
+// Config specifies the secrets to load. Token, TokenFile, TLSCert, TLSKey and the fields of the secrets
+// key are documented in server.Config.
 type Config struct {
 	Token, TokenFile string
 	TLSCert, TLSKey  string
-	WebhookSecrets   string
+	SecretsKeyFile   string
+	CreateSecretsKey bool
+	DataDir          string
 	Reloader         *reload.Registry
 	Log              *slog.Logger
 	Registerer       prometheus.Registerer
@@ -26,6 +29,8 @@ type Config struct {
 
 // Secrets holds the credentials of the HTTP API. They are reloaded when their files change.
 type Secrets struct {
+	// Keys is nil if the node has no secrets key file.
+	Keys *secret.Keyring
 	// Tokens is nil if the API requires no token.
 	Tokens *token.Set
 	// Certificate is nil if the API uses plain HTTP.
@@ -36,12 +41,10 @@ type Secrets struct {
 
 // Load reads the secrets. Its errors are written for the operator.
 func Load(ctx context.Context, cfg Config) (*Secrets, error) {
-	if cfg.WebhookSecrets != "" {
-		if err := checkWebhookSecrets(ctx, cfg.WebhookSecrets); err != nil {
-			return nil, err
-		}
-	}
 	s := &Secrets{cfg: cfg}
+	if err := s.loadKeys(ctx); err != nil {
+		return nil, err
+	}
 	if err := s.load(ctx); err != nil {
 		return nil, err
 	}

@@ -56,6 +56,8 @@ type Job struct {
 	Tags          []string
 	CorrelationID string
 	Traceparent   string
+	// Secrets holds the values of the job's secrets, by name. Only a real node masks them in the output.
+	Secrets map[string]string
 	// Schedule and Tick simulate a job created by a schedule. They are the schedule's name and the
 	// planned time.
 	Schedule string
@@ -323,7 +325,7 @@ func (j *Job) toDispatch() (*wire.Dispatch, error) {
 		Job: cmp.Or(j.ID, 1), Fence: cmp.Or(j.Fence, 1), Type: cmp.Or(j.Type, "test"),
 		Queue: cmp.Or(j.Queue, job.DefaultQueue), Attempt: cmp.Or(j.Attempt, 1), MaxAttempts: cmp.Or(j.MaxAttempts, 5),
 		SnoozeCount: j.Snoozed, Checkpoint: j.LastCheckpoint, Priority: j.Priority, PayloadBytes: j.PayloadBytes, CreatedUnixMillis: int64(job.TimeOf(time.Now())),
-		TimeoutMillis: int64(job.DurationOf(j.Timeout)), Metadata: j.Metadata, Tags: j.Tags,
+		TimeoutMillis: int64(job.DurationOf(j.Timeout)), Metadata: j.Metadata, Tags: j.Tags, Secrets: j.Secrets,
 		CorrelationID: j.CorrelationID, Traceparent: j.Traceparent, Schedule: j.Schedule, Batch: j.Batch, CallbackOfBatch: j.CallbackOf,
 	}
 	if !j.Tick.IsZero() {

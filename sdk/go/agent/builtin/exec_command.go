@@ -190,9 +190,10 @@ func matchesEnvPattern(pattern, name string) bool {
 	return pattern == name
 }
 
-// buildEnv returns the program's environment. It merges three sources, and a later source overrides
+// buildEnv returns the program's environment. It merges four sources, and a later source overrides
 // an earlier one:
 //   - The inherited variables, from the "own" parameter.
+//   - The job's secrets.
 //   - The variables that describe the job.
 //   - The payload's variables, from the "added" parameter.
 func buildEnv(own []string, dir string, added map[string]scalarText, j *agent.RawJob) []string {
@@ -201,6 +202,7 @@ func buildEnv(own []string, dir string, added map[string]scalarText, j *agent.Ra
 		key, value, _ := strings.Cut(kv, "=")
 		env[key] = value
 	}
+	maps.Copy(env, j.Secrets())
 	env["PWD"] = dir
 	if !j.IsCall() {
 		env["ORRERY_ATTEMPT"] = strconv.Itoa(j.Attempt)

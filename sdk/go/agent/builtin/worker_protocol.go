@@ -23,12 +23,13 @@ type workerJob struct {
 	Timeout  job.Duration      `json:"timeout,omitempty"`
 	Tags     []string          `json:"tags,omitempty"`
 	Metadata map[string]string `json:"metadata,omitempty"`
+	Secrets  map[string]string `json:"secrets,omitempty"`
 }
 
 func encodeWorkerJob(j *agent.RawJob) ([]byte, error) {
 	line, err := json.Marshal(map[string]workerJob{"job": {
 		ID: j.ID, Type: j.Type, Attempt: j.Attempt, Fence: j.Fence, Payload: j.Payload, Bytes: j.PayloadBytes,
-		Timeout: job.DurationOf(j.Timeout), Tags: j.Tags, Metadata: j.Metadata,
+		Timeout: job.DurationOf(j.Timeout), Tags: j.Tags, Metadata: j.Metadata, Secrets: j.Secrets(),
 	}})
 	return append(line, '\n'), err
 }

@@ -38,6 +38,7 @@ export interface Dispatch {
 	timeout_ms?: number;
 	lease_ms?: number;
 	metadata?: Record<string, string>;
+	secrets?: Record<string, string>;
 	tags?: string[];
 	correlation_id?: string;
 	traceparent?: string;

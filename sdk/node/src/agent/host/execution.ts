@@ -178,6 +178,7 @@ function jobDetails({ dispatch, call }: Assignment): JobDetails<unknown> {
 		timeout: d.timeout_ms || undefined,
 		metadata: d.metadata ?? {},
 		tags: d.tags ?? [],
+		secrets: d.secrets ?? {},
 		correlationId: d.correlation_id,
 		traceparent: d.traceparent,
 		schedule: d.schedule,

@@ -63,6 +63,8 @@ export interface JobDetails<Payload> {
 	timeout: number | undefined;
 	metadata: Record<string, string>;
 	tags: readonly string[];
+	/** The values of the secrets that the job requested, by name. Printing or serializing the job does not show them. */
+	secrets: Readonly<Record<string, string>>;
 	correlationId: string | undefined;
 	/** The W3C trace context of the submission or call. */
 	traceparent: string | undefined;
@@ -99,6 +101,7 @@ export class RunningJob<Payload = unknown> {
 
 	constructor(details: JobDetails<Payload>, sink: HandlerSink) {
 		Object.assign(this, details);
+		Object.defineProperty(this, "secrets", { enumerable: false });
 		this.#sink = sink;
 	}
 

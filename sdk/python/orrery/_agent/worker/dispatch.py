@@ -47,5 +47,6 @@ def build_job(cls: type[J], d: dict[str, Any], backend: Backend) -> J:
         batch=d.get("batch", 0),
         callback_of=d.get("callback_of", 0),
         is_call="job" not in d,
+        secrets=d.get("secrets") or {},
         _backend=backend,
     )

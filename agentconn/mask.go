@@ -1,0 +1,202 @@
+package agentconn
+
+import (
+	"bytes"
+	"context"
+	"errors"
+
+	"github.com/coder/websocket"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/secret"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// ErrSecretsUnknown means that a node cannot determine the values that an attempt received, for example
+// because a secret has changed since then. The hub then withholds all of the attempt's output.
+var ErrSecretsUnknown = errors.New("the values of the attempt's secrets are unknown")
+
+// withheldText replaces the text of an attempt whose secrets are unknown.
+const withheldText = "[withheld, because a secret of this job has changed or cannot be decrypted]"
+
+// attemptMask masks the messages of one attempt. Only the session's reader uses it.
+type attemptMask struct {
+	// masker is nil if the values are unknown.
+	masker *secret.Masker
+	// hasPartialLines is set if a log line may continue an earlier one.
+	hasPartialLines bool
+}
+
+func (t *attemptTracker) setMask(a attemptKey, mask *attemptMask) {
+	if t.masks == nil {
+		t.masks = make(map[attemptKey]*attemptMask)
+	}
+	t.masks[a] = mask
+}
+
+// recordSecrets remembers the secrets in a dispatch that is about to be written. A repeated dispatch
+// can have newer values than the one that the agent runs, so it only adds values.
+func (t *attemptTracker) recordSecrets(d *wire.Dispatch) {
+	a := attemptKey{d.Job, d.Fence}
+	switch old := t.masks[a]; {
+	case len(d.Secrets) == 0:
+		t.setMask(a, nil)
+	case old == nil:
+		t.setMask(a, &attemptMask{masker: new(secret.Masker).With(d.Secrets)})
+	case old.masker != nil:
+		t.setMask(a, &attemptMask{masker: old.masker.With(d.Secrets), hasPartialLines: true})
+	}
+}
+
+// attemptWithOutput returns the attempt whose handler produced the content of m, if there is one.
+func attemptWithOutput(m *wire.Message) (a attemptKey, ok bool) {
+	switch {
+	case m.Result != nil:
+		a = attemptKey{m.Result.Job, m.Result.Fence}
+	case m.Log != nil:
+		a = attemptKey{m.Log.Job, m.Log.Fence}
+	case m.Progress != nil:
+		a = attemptKey{m.Progress.Job, m.Progress.Fence}
+	case m.Chunk != nil:
+		a = attemptKey{m.Chunk.Job, m.Chunk.Fence}
+	case m.Step != nil:
+		a = attemptKey{m.Step.Job, m.Step.Fence}
+	case m.Checkpoint != nil:
+		a = attemptKey{m.Checkpoint.Job, m.Checkpoint.Fence}
+	case m.Reject != nil:
+		a = attemptKey{m.Reject.Job, m.Reject.Fence}
+	}
+	return a, isValidAttempt(a.jobID, a.fence)
+}
+
+// maskSecrets masks the messages in place, and returns those that were not rejected. It must run before
+// validation, because a truncated value would no longer match.
+func (s *session) maskSecrets(ctx context.Context, msgs []wire.Message) ([]wire.Message, *closeReason) {
+	kept := msgs[:0]
+	for i := range msgs {
+		if a, ok := attemptWithOutput(&msgs[i]); ok {
+			mask, err := s.maskFor(ctx, a)
+			if err != nil {
+				return nil, protocolViolationReason("state_unavailable", "the node cannot look up the secrets of a job: "+err.Error(), websocket.StatusTryAgainLater, false)
+			}
+			if rejection := mask.apply(&msgs[i]); rejection != nil {
+				s.sendToAgent([]wire.Message{*rejection})
+				continue
+			}
+		}
+		kept = append(kept, msgs[i])
+	}
+	return kept, nil
+}
+
+// maskFor returns the mask of an attempt, or nil if the attempt has no secrets.
+func (s *session) maskFor(ctx context.Context, a attemptKey) (*attemptMask, error) {
+	s.mu.Lock()
+	mask, known := s.attempts.masks[a]
+	s.mu.Unlock()
+	if known || s.hub.cfg.AttemptSecrets == nil {
+		return mask, nil
+	}
+	switch values, err := s.hub.cfg.AttemptSecrets(ctx, s.namespace, a.jobID, a.fence); {
+	case errors.Is(err, ErrSecretsUnknown):
+		mask = new(attemptMask)
+	case err != nil:
+		return nil, err
+	case len(values) > 0:
+		mask = &attemptMask{masker: new(secret.Masker).With(values), hasPartialLines: true}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, dispatched := s.attempts.masks[a]; !dispatched && s.attempts.isAssigned(a) {
+		s.attempts.setMask(a, mask)
+	}
+	return mask, nil
+}
+
+// apply masks m in place. If masking would corrupt the state that a later attempt resumes from, it
+// returns the acknowledgement that rejects m.
+func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
+	switch {
+	case k == nil:
+	case m.Result != nil:
+		m.Result.Result = k.maskJSON(m.Result.Result)
+		k.maskBytes(m.Result.ResultBytes, secret.Edges{})
+		k.maskFailure(m.Result.Error)
+	case m.Log != nil:
+		for i := range m.Log.Lines {
+			l := &m.Log.Lines[i]
+			l.Text = k.maskText(l.Text, secret.Edges{Start: k.hasPartialLines, End: l.Continued})
+			k.hasPartialLines = k.hasPartialLines || l.Continued
+		}
+	case m.Progress != nil:
+		m.Progress.Message = k.maskText(m.Progress.Message, secret.Edges{})
+	case m.Reject != nil:
+		m.Reject.Reason = k.maskText(m.Reject.Reason, secret.Edges{})
+	case m.Chunk != nil:
+		k.maskChunk(m.Chunk)
+	case m.Step != nil:
+		if k.masker == nil && len(m.Step.Result) > 0 {
+			name := m.Step.Name[:min(len(m.Step.Name), maxRejectedNameBytes)]
+			return &wire.Message{StepAck: &wire.StepAck{Job: m.Step.Job, Fence: m.Step.Fence, Name: name, Seq: m.Step.Seq, RejectionReason: "step.result is " + withheldText}}
+		}
+		m.Step.Result = k.maskJSON(m.Step.Result)
+		k.maskFailure(m.Step.Error)
+	case m.Checkpoint != nil:
+		ack := &wire.CheckpointAck{Job: m.Checkpoint.Job, Fence: m.Checkpoint.Fence, Seq: m.Checkpoint.Seq, RejectionReason: "checkpoint is " + withheldText}
+		if k.masker != nil {
+			if !k.masker.Contains(m.Checkpoint.Data) {
+				return nil
+			}
+			ack.RejectionReason = "checkpoint contains the value of a secret; leave it out, because every attempt receives the job's secrets"
+		}
+		return &wire.Message{CheckpointAck: ack}
+	}
+	return nil
+}
+
+// maskChunk keeps the chunk's length, on which output offsets and flow control depend.
+func (k *attemptMask) maskChunk(c *wire.Chunk) {
+	k.maskBytes(c.Bytes, secret.Edges{Start: c.OutputOffset > 0, End: true})
+	if masked := k.maskJSON(c.Data); len(masked) <= len(c.Data) {
+		c.Data = append(masked, bytes.Repeat([]byte{' '}, len(c.Data)-len(masked))...)
+	}
+}
+
+func (k *attemptMask) maskFailure(f *wire.Failure) {
+	if f == nil {
+		return
+	}
+	f.Message, f.Stack = k.maskText(f.Message, secret.Edges{}), k.maskText(f.Stack, secret.Edges{})
+	if k.masker == nil {
+		f.Kind = "error"
+	} else {
+		f.Kind = k.masker.Text(f.Kind, secret.Edges{})
+	}
+}
+
+func (k *attemptMask) maskText(s string, cut secret.Edges) string {
+	switch {
+	case s == "":
+		return ""
+	case k.masker == nil:
+		return withheldText
+	}
+	return k.masker.Text(s, cut)
+}
+
+func (k *attemptMask) maskJSON(doc job.JSON) job.JSON {
+	switch {
+	case len(doc) < job.MinSecretBytes:
+		return doc
+	case k.masker == nil:
+		return job.JSON(`"` + secret.Mask + `"`)
+	}
+	return k.masker.JSON(doc)
+}
+
+func (k *attemptMask) maskBytes(b []byte, cut secret.Edges) {
+	if k.masker == nil {
+		copy(b, bytes.Repeat([]byte{'*'}, len(b)))
+	} else {
+		k.masker.Overwrite(b, cut)
+	}
+}

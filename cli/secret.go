@@ -1,0 +1,153 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/secret"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/spf13/cobra"
+)
+
+func newSecretCmd(a *app) *cobra.Command {
+	cmd := asCommandGroup(&cobra.Command{
+		Use:     "secret",
+		Aliases: []string{"secrets"},
+		Short:   "Store credentials for jobs and workflows",
+		Long: `Store credentials for jobs and workflows. A job requests a secret with --secret NAME, and
+only the agent that executes the job receives the value. No command prints a value.`,
+	})
+	cmd.AddCommand(newSecretSetCmd(a), newSecretLsCmd(a), newSecretRmCmd(a), newSecretKeygenCmd(a), newSecretRotateCmd(a))
+	return cmd
+}
+
+func newSecretSetCmd(a *app) *cobra.Command {
+	var file string
+	cmd := &cobra.Command{
+		Use:   "set NAME",
+		Short: "Create a secret or replace its value",
+		Long: `Create a secret or replace its value. The value is read from standard input or a file, so
+that it stays out of your shell history and the process list. The final newline of a
+one-line value is removed.`,
+		Example: `  orrery secret set DB_PASSWORD < password.txt
+  orrery secret set DEPLOY_KEY --file id_ed25519`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) != 1 || job.ValidateSecretName(args[0]) != "" { // do not quote the arguments, which may include the value
+				return exit.Usagef("specify one name of letters, digits and underscores, and pass the value on standard input or with --file")
+			}
+			return nil
+		},
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			value, err := a.readSecretValue(file)
+			if err != nil {
+				return err
+			}
+			if problem := job.ValidateSecretValue(value); problem != "" {
+				return exit.Usagef("the value %s", problem)
+			}
+			if err := c.SetSecret(ctx, args[0], value); err != nil {
+				return err
+			}
+			a.out.PrintfUnlessJSON("secret %s set\n", args[0])
+			return nil
+		}),
+	}
+	cmd.Flags().StringVar(&file, "file", "", "`file` that contains the value (default: standard input)")
+	return cmd
+}
+
+// readSecretValue reads a value from a file, or from standard input if path is empty.
+func (a *app) readSecretValue(path string) (string, error) {
+	in := a.stdin
+	if path != "" {
+		f, err := os.Open(path)
+		if err != nil {
+			return "", err
+		}
+		defer f.Close()
+		in = f
+	}
+	data, err := io.ReadAll(io.LimitReader(in, 2*job.MaxSecretBytes))
+	if line, rest, found := strings.Cut(string(data), "\n"); found && rest == "" {
+		return strings.TrimSuffix(line, "\r"), err
+	}
+	return string(data), err
+}
+
+func newSecretLsCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:     "ls",
+		Aliases: []string{"list"},
+		Short:   "List secrets without their values",
+		Args:    noArgs(),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			return output.ListFormat[*job.Secret]{
+				Header: []string{"SECRET", "KEY", "AGE", "SET BY"},
+				RowCells: func(s *job.Secret) []any {
+					return []any{s.Name, s.KeyID, output.FormatAge(s.UpdatedAt, time.Now()), s.UpdatedBy}
+				},
+			}.Print(a.out, output.SliceSeq(c.Secrets(ctx)))
+		}),
+	}
+}
+
+func newSecretRmCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:     "rm NAME...",
+		Aliases: []string{"delete"},
+		Short:   "Delete secrets",
+		Long:    "Delete secrets. Later attempts of the jobs that request them fail.",
+		Args:    requireArgCount(1, -1, "one or more secret names"),
+		RunE:    a.runEForEachName("secret %s deleted\n", (*client.Client).DeleteSecret),
+	}
+}
+
+func newSecretKeygenCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "keygen",
+		Short: "Print a new key for encrypting secrets",
+		Long: `Print a new key for encrypting secrets. Put it in the file that you pass to every node with
+--secrets-key-file. Backups do not contain the key, so keep a copy in a safe place.`,
+		Example: `  (umask 077; orrery secret keygen > secrets.key)`,
+		Args:    noArgs(),
+		RunE: func(*cobra.Command, []string) error {
+			if a.out.JSONMode {
+				return a.out.PrintJSONLine(map[string]string{"key": secret.GenerateKey()})
+			}
+			a.out.Printf("%s\n", secret.GenerateKey())
+			return nil
+		},
+	}
+}
+
+func newSecretRotateCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "rotate",
+		Short: "Re-encrypt all secrets with the first key in the key file",
+		Long: `Re-encrypt the secrets of all namespaces with the first key in the node's key file. Every
+node must already have that key. The values do not change.`,
+		Args: noArgs(),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			r, err := c.RotateSecrets(ctx)
+			if err != nil {
+				return err
+			}
+			if a.out.JSONMode {
+				err = a.out.PrintJSONLine(r)
+			}
+			a.out.PrintfUnlessJSON("re-encrypted %s with key %s\n", textutil.FormatCount(r.Reencrypted, "secret"), r.KeyID)
+			if len(r.Remaining) > 0 {
+				return fmt.Errorf("these secrets still use another key: %s; add that key to the key file and try again, or set them again", strings.Join(r.Remaining, ", "))
+			}
+			return err
+		}),
+	}
+}

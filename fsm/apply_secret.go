@@ -1,0 +1,46 @@
+package fsm
+
+import (
+	"bytes"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+func (a *entryApplier) setSecret(c *command.SetSecret, r *command.Result) error {
+	next := &model.Secret{Namespace: a.namespace, Name: c.Name, KeyID: c.KeyID, Ciphertext: c.Ciphertext, UpdatedAt: a.now, UpdatedBy: a.actor}
+	old, _ := a.tables.Secrets.Peek(next.Key())
+	if r.Existing = old != nil; !r.Existing {
+		count := 0
+		a.tables.Secrets.Each(func(_ model.Key, x *model.Secret) {
+			if x.Namespace == a.namespace {
+				count++
+			}
+		})
+		if count >= job.MaxSecretsPerNamespace {
+			return reject(job.Errorf(job.Conflict, "too_many_secrets", "the namespace already has %d secrets, which is the limit", count).
+				WithHint("delete a secret that you no longer need"))
+		}
+	}
+	a.tables.Secrets.Put(next.Key(), next)
+	return nil
+}
+
+func (a *entryApplier) deleteSecret(c *command.DeleteSecret) error {
+	key := model.KeyOf(a.namespace, c.Name)
+	if old, _ := a.tables.Secrets.Peek(key); old == nil {
+		return reject(job.Errorf(job.NotFound, "secret_not_found", "secret %q not found", c.Name))
+	}
+	a.tables.Secrets.Remove(key)
+	return nil
+}
+
+func (a *entryApplier) reencryptSecret(c *command.ReencryptSecret) error {
+	if old, _ := a.tables.Secrets.Peek(model.KeyOf(c.Namespace, c.Name)); old != nil && bytes.Equal(old.Ciphertext, c.OldCiphertext) {
+		next := new(*old)
+		next.KeyID, next.Ciphertext = c.KeyID, c.Ciphertext
+		a.tables.Secrets.Put(next.Key(), next)
+	}
+	return nil
+}

@@ -1,0 +1,51 @@
+package model
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+//go:generate go run ../../internal/msgpgen secret.go
+
+//msgp:replace job.Time with:int64
+
+// Secret describes a named value that the cluster stores encrypted. The API never returns the value.
+//
+//apigen:public
+type Secret struct {
+	// Namespace is "" for the default namespace.
+	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
+	Name      string `json:"name" msg:"n"`
+	// KeyID identifies the key that the value is encrypted with.
+	KeyID      string `json:"key_id" msg:"k"`
+	Ciphertext []byte `json:"-" msg:"c"`
+	// UpdatedAt and UpdatedBy record when the value was set, and by which identity. Key rotation does
+	// not change them.
+	UpdatedAt job.Time `json:"updated_at" msg:"ua"`
+	UpdatedBy string   `json:"updated_by,omitempty" msg:"ub,omitempty"`
+}
+
+// Key returns the secret's storage key.
+func (s *Secret) Key() Key { return KeyOf(s.Namespace, s.Name) }
+
+// validateSecrets returns the validation errors of a job's secrets field.
+func validateSecrets(s *Spec) (errs []job.FieldError) {
+	switch {
+	case len(s.Secrets) > job.MaxSecretsPerJob:
+		return []job.FieldError{{Pointer: "/secrets", Detail: fmt.Sprintf("has %d entries; the limit is %d", len(s.Secrets), job.MaxSecretsPerJob)}}
+	case len(s.Secrets) > 0 && s.Collect != nil:
+		return []job.FieldError{{Pointer: "/secrets", Detail: "cannot be combined with collect, because other submitters can add payloads to the job"}}
+	}
+	for i, name := range s.Secrets {
+		problem := job.ValidateSecretName(name)
+		if slices.Contains(s.Secrets[:i], name) {
+			problem = "is listed twice"
+		}
+		if problem != "" {
+			errs = append(errs, job.FieldError{Pointer: fmt.Sprintf("/secrets/%d", i), Detail: problem})
+		}
+	}
+	return errs
+}

@@ -1,0 +1,50 @@
+package workflow
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"go.yaml.in/yaml/v3"
+)
+
+// SecretNames returns the names of the secrets that the request needs.
+func (n *NotifyRequest) SecretNames() (names []string) {
+	for _, h := range n.SecretHeaders {
+		names = append(names, h.Value)
+	}
+	if n.SigningSecret != "" {
+		names = append(names, n.SigningSecret)
+	}
+	return names
+}
+
+// readSecretName parses the literal name of a secret.
+func (p *parser) readSecretName(n *yaml.Node, path string) string {
+	if problem := job.ValidateSecretName(n.Value); problem != "" {
+		p.errorf(n, path, "the name of a secret cannot contain an expression, and %s", problem)
+	}
+	return n.Value
+}
+
+func (p *parser) readSecretHeaders(n *yaml.Node, path string) job.Labels {
+	if n.Kind != yaml.MappingNode || len(n.Content) > 2*job.MaxSecretsPerJob {
+		p.errorf(n, path, "secret_headers must map at most %d header names to the names of secrets", job.MaxSecretsPerJob)
+		return nil
+	}
+	headers := make(map[string]string)
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		headers[n.Content[i].Value] = p.readSecretName(n.Content[i+1], path)
+	}
+	return job.LabelsOf(headers)
+}
+
+// completeHost matches the start of a URL, up to the slash that follows the host.
+var completeHost = regexp.MustCompile(`^https?://[^/]+/`)
+
+// checkLiteralHost rejects a URL whose host an expression can change.
+func (p *parser) checkLiteralHost(url *yaml.Node, path string) {
+	if literal, _, _ := strings.Cut(url.Value, "${{"); hasExpression(url) && !completeHost.MatchString(literal) {
+		p.errorf(url, path, "a request that uses a secret needs a literal host, because a run's input must not choose who receives the secret; use expressions only after the host and a slash")
+	}
+}

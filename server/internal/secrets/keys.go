@@ -1,0 +1,37 @@
+package secrets
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/orrery-io/orrery/internal/secret"
+	"github.com/orrery-io/orrery/server/internal/configerr"
+)
+
+// loadKeys reads the secrets key file, if there is one, and registers it for reloading.
+func (s *Secrets) loadKeys(ctx context.Context) (err error) {
+	path := s.cfg.SecretsKeyFile
+	if path == "" {
+		return nil
+	}
+	if rel, err := filepath.Rel(resolvePath(s.cfg.DataDir), resolvePath(path)); err == nil && filepath.IsLocal(rel) {
+		return configerr.Errorf("the secrets key file %s is in the data directory, so a copy of that directory would reveal the secrets; move the file elsewhere", path)
+	}
+	if s.Keys, err = secret.Load(path, s.cfg.CreateSecretsKey); err != nil {
+		return configerr.Errorf("%v", err)
+	}
+	s.warnIfWorldAccessible(ctx, "the secrets key file", path)
+	s.cfg.Reloader.AddPolled("secrets key file", s.Keys.Reload, path)
+	return nil
+}
+
+// resolvePath makes a path absolute and resolves its symbolic links, as far as possible.
+func resolvePath(path string) string {
+	if abs, err := filepath.Abs(path); err == nil {
+		path = abs
+	}
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		return resolved
+	}
+	return path
+}
