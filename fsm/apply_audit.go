@@ -79,6 +79,9 @@ func auditDetail(c command.Command, r *command.Result) string {
 			if narrowedTo := slices.Concat(b.Queues, b.Types, b.Workflows); len(narrowedTo) > 0 {
 				roles[i] += " (" + strings.Join(narrowedTo, " ") + ")"
 			}
+			if len(b.Secrets) > 0 {
+				roles[i] += " with secrets " + strings.Join(b.Secrets, " ")
+			}
 		}
 		return "roles: " + cmp.Or(strings.Join(roles, ", "), "none")
 	case *command.CreateToken:
@@ -94,10 +97,18 @@ func auditDetail(c command.Command, r *command.Result) string {
 	return text
 }
 
-// auditNewJob records the creation of a job of a privileged type, wherever the job comes from.
+// auditNewJob records the creation of a job of a privileged type or with secrets, wherever the job comes from.
 func (a *entryApplier) auditNewJob(j *model.Job) {
+	a.auditSecretUse(j)
 	if access.IsAuditedType(j.Type) {
 		a.auditJob("createPrivilegedJob", j, "type "+j.Type+" in queue "+j.Queue)
+	}
+}
+
+// auditSecretUse records which secrets a new or replaced job requests.
+func (a *entryApplier) auditSecretUse(j *model.Job) {
+	if len(j.Secrets) > 0 {
+		a.auditJob("useSecrets", j, strings.Join(j.Secrets, " "))
 	}
 }
 

@@ -132,6 +132,7 @@ func (a *entryApplier) replaceJob(old *model.Job, c *command.Submit) {
 		a.makeReadyUnlessPaused(j)
 	}
 	a.storeJob(old, j)
+	a.auditSecretUse(j)
 	e := a.events.emitJob(job.JobMerged, j)
 	e.Detail = "replaced by a newer submission"
 	if j.Queue != old.Queue {

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -191,14 +190,8 @@ func TestApprovalRules(t *testing.T) {
 
 func TestWebhooksDoNotRevealNames(t *testing.T) {
 	t.Parallel()
-	a := newTestAPI(t, func(c *Config) {
-		c.WebhookSecret = func(name string) ([]byte, error) {
-			if name != "s" {
-				return nil, errors.New("no such secret")
-			}
-			return []byte("hush"), nil
-		}
-	})
+	a := newTestAPI(t)
+	a.put("/v1/secrets/s", `{"value":"hush-hush"}`).wantStatus(204)
 	ops, ann, bob := a.signInAs("ops", "operator"), a.signInAs("ann", workflowRole("submitter", "w")), a.signInAs("bob", workflowRole("submitter", "other"))
 	a.saveWorkflowAs(ops, "w", `steps: [{job: exec}], triggers: [{webhook: {name: open}}, {webhook: {name: signed, secret: s}}, {webhook: {name: broken, secret: gone}}]`).wantStatus(201)
 	a.propose(&command.SetNamespace{Name: "known"})

@@ -163,7 +163,8 @@ func TestCanarySecretAppearsNowhere(t *testing.T) {
 	n.wantResponse("/v1/jobs/"+leak.String()+"/stream", "raw ********"+strings.Repeat("*", len(canary)-8), "application/octet-stream")
 	n.wantJob(n.submit("leak", "CANARY", "MISSING"), "secret MISSING does not exist", "")
 	n.wantJob(n.submit("leak"), "the value is wrong", "")
-	for _, path := range []string{"/v1/secrets", "/v1/audit", "/v1/jobs", "/v1/events", "/v1/dead-letters", "/v1/agents", "/metrics"} {
+	n.wantResponse("/v1/audit", "useSecrets")
+	for _, path := range []string{"/v1/secrets", "/v1/jobs", "/v1/events", "/v1/dead-letters", "/v1/agents", "/metrics"} {
 		n.wantResponse(path, "")
 	}
 
@@ -247,6 +248,7 @@ func TestNotifyStepUsesSecrets(t *testing.T) {
 		n.must(err)
 		n.wantResponse("/v1/runs/"+run.ID.String(), want)
 	}
+	n.wantResponse("/v1/audit", "useSecrets")
 	n.stop()
 	n.wantNoCanaryInFiles()
 }

@@ -1,10 +1,12 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -165,7 +167,7 @@ func (t *leaderTerm) executeAction(ctx context.Context, a *leaderAction, rendere
 	case rendered.Call != nil && t.CallAgent != nil:
 		output, failed = t.CallAgent(ctx, a.namespace, rendered.Call)
 	case rendered.Notify != nil && t.SendNotification != nil:
-		output, failed = t.sendNotification(ctx, a.namespace, rendered.Notify)
+		output, failed = t.sendNotification(ctx, a, rendered.Notify)
 	}
 	if ctx.Err() != nil {
 		return // either the action was cancelled and needs no result, or the term ended and the next leader will report the result
@@ -174,15 +176,23 @@ func (t *leaderTerm) executeAction(ctx context.Context, a *leaderAction, rendere
 }
 
 // sendNotification sends the request of a notify step, with the secrets that the step names.
-func (t *leaderTerm) sendNotification(ctx context.Context, namespace string, n *workflow.NotifyRequest) (job.JSON, *job.RunError) {
-	if names := n.SecretNames(); len(names) > 0 {
-		if err := access.Resolve(t.Machine, n.RunAs).CheckSecrets(access.Target{Namespace: namespace, Workflow: n.Workflow}, names); err != nil {
-			return nil, deniedRunError(explainDenial(err, "the workflow's identity may not use the step's secrets"))
-		}
-		var err error
-		if n.SecretValues, err = t.SecretKeys.Values(t.Machine, namespace, names...); err != nil {
-			return nil, &job.RunError{Kind: secret.ErrorKind, Message: err.Error()}
-		}
+func (t *leaderTerm) sendNotification(ctx context.Context, a *leaderAction, n *workflow.NotifyRequest) (job.JSON, *job.RunError) {
+	names := n.SecretNames()
+	if len(names) == 0 {
+		return t.SendNotification(ctx, n)
+	}
+	if err := access.Resolve(t.Machine, n.RunAs).CheckSecrets(access.Target{Namespace: a.namespace, Workflow: n.Workflow}, names); err != nil {
+		return nil, deniedRunError(explainDenial(err, "the workflow's identity may not use the step's secrets"))
+	}
+	var err error
+	if n.SecretValues, err = t.SecretKeys.Values(t.Machine, a.namespace, names...); err == nil {
+		_, err = t.Propose(ctx, command.Item{Command: &command.RecordAudit{Entry: model.AuditEntry{
+			Category: job.AuditExecution, Identity: n.RunAs, Namespace: cmp.Or(a.namespace, job.DefaultNamespace),
+			Action: "useSecrets", Target: "/v1/runs/" + a.run.String(), Result: job.AuditStarted, Detail: strings.Join(names, " "),
+		}}})
+	}
+	if err != nil {
+		return nil, &job.RunError{Kind: secret.ErrorKind, Message: err.Error()}
 	}
 	return t.SendNotification(ctx, n)
 }

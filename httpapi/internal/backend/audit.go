@@ -42,14 +42,16 @@ func submitsAuditedJob(c command.Command) bool {
 	var jobs []command.Submit
 	switch c := c.(type) {
 	case *command.Submit:
-		return access.IsAuditedType(c.Spec.Type)
+		return isAuditedJob(&c.Spec)
 	case *command.SubmitAll:
 		jobs = c.Jobs
 	case *command.CreateBatch:
 		jobs = c.Jobs
 	}
-	return slices.ContainsFunc(jobs, func(s command.Submit) bool { return access.IsAuditedType(s.Spec.Type) })
+	return slices.ContainsFunc(jobs, func(s command.Submit) bool { return isAuditedJob(&s.Spec) })
 }
+
+func isAuditedJob(s *model.Spec) bool { return access.IsAuditedType(s.Type) || len(s.Secrets) > 0 }
 
 // RecordAudit commits the entry of an action that has no command, even if ctx is cancelled. If the
 // cluster cannot commit the entry, RecordAudit writes it to this node's log instead. Operators can
