@@ -28,11 +28,11 @@ func TestSecretsBelongToTheirNamespace(t *testing.T) {
 	a.put("/v1/secrets/S?namespace=n", `{"value":"hunter3"}`, rest.RequestIDHeader, "r").wantProblem(http.StatusUnprocessableEntity, "request_id_reused")
 	a.put("/v1/secrets/S", `{"value":"short"}`).wantProblem(http.StatusBadRequest, "invalid_value")
 	a.put("/v1/secrets/a-b", `{"value":"hunter2"}`).wantProblem(http.StatusBadRequest, "invalid_name")
-	if body := a.sendLine("GET /v1/secrets").wantStatus(http.StatusOK).body; strings.Contains(string(body), `"S"`) {
+	if body := a.sendRequest(http.MethodGet, "/v1/secrets", "").wantStatus(http.StatusOK).body; strings.Contains(string(body), `"S"`) {
 		t.Errorf("the default namespace lists %s", body)
 	}
-	a.sendLine("DELETE /v1/secrets/S").wantProblem(http.StatusNotFound, "secret_not_found")
-	a.sendLine("DELETE /v1/namespaces/n").wantStatus(http.StatusNoContent)
+	a.sendRequest(http.MethodDelete, "/v1/secrets/S", "").wantProblem(http.StatusNotFound, "secret_not_found")
+	a.sendRequest(http.MethodDelete, "/v1/namespaces/n", "").wantStatus(http.StatusNoContent)
 	if left := a.machine.Secrets(); len(left) > 0 {
 		t.Errorf("%s outlived its namespace", left[0].Name)
 	}
@@ -87,7 +87,8 @@ func TestSecretsAreRejectedWhereTheyWouldLeak(t *testing.T) {
 		`PUT /v1/workflows/w {"workflow":"w","steps":[{"notify":{"url":"https://a.example${{ '.b' }}/","signing_secret":"S"}}]}`:    "needs a literal host",
 		`PUT /v1/workflows/w {"workflow":"w","steps":[{"notify":{"url":"https://a.example","secret_headers":{"A":"${{ 'S' }}"}}}]}`: "cannot contain an expression",
 	} {
-		if r := a.sendLine(line); r.status < http.StatusBadRequest || !strings.Contains(string(r.body), want) {
+		part := strings.SplitN(line, " ", 3)
+		if r := a.sendRequest(part[0], part[1], part[2], "Content-Type", "application/json"); r.status < http.StatusBadRequest || !strings.Contains(string(r.body), want) {
 			t.Errorf("%s: status %d: %s", line, r.status, r.body)
 		}
 	}

@@ -71,6 +71,12 @@ func (n *canaryNode) must(err error) {
 	}
 }
 
+// shortenLease shortens the pause in dispatching that follows a restore.
+func (n *canaryNode) shortenLease() {
+	n.t.Helper()
+	n.must(setLease(timeoutContext(n.t), client.Config{Addr: n.node.URL()}, 3*time.Second))
+}
+
 func (n *canaryNode) submit(jobType string, secrets ...string) job.ID {
 	n.t.Helper()
 	j, err := n.Submit(timeoutContext(n.t), api.Submission{Type: jobType, Secrets: secrets, MaxAttempts: 1})
@@ -151,6 +157,7 @@ func TestCanarySecretAppearsNowhere(t *testing.T) {
 	keyFile, oldKey, newKey := filepath.Join(t.TempDir(), "key"), secret.GenerateKey(), secret.GenerateKey()
 	writeFile(t, keyFile, oldKey)
 	n, ctx := newCanaryNode(t, keyFile), t.Context()
+	n.shortenLease()
 	n.must(n.SetSecret(ctx, "CANARY", canary))
 	n.runLeakingAgent()
 	leak, fail := n.submit("leak", "CANARY"), n.submit("fail", "CANARY")
@@ -183,6 +190,7 @@ func TestCanarySecretAppearsNowhere(t *testing.T) {
 	// Completed jobs are compressed, so also check the backup's rows as a new cluster decodes them.
 	for file, want := range map[string]string{keyFile: `{"leak":"***"}`, "": "which the node does not have"} {
 		restored := newCanaryNode(t, file)
+		restored.shortenLease()
 		_, err := restored.Restore(ctx, backup, client.RestoreOptions{})
 		n.must(err)
 		checkJobs(restored)
