@@ -71,7 +71,7 @@ func TestUsingASecretNeedsAGrant(t *testing.T) {
 		a.post("/v1/jobs", `{"type":"echo","secrets":["DB_URL"]}`, auth...).wantStatus(c.status)
 		if c.status == http.StatusForbidden {
 			a.post("/v1/batches", `{"jobs":[{"type":"echo"}],"on_success":{"type":"echo","secrets":["DB_URL"]}}`, auth...).wantStatus(c.status)
-			a.put("/v1/schedules/s", `{"cron":"@daily","template":{"type":"echo","secrets":["DB_URL"]}}`, auth...).wantStatus(c.status)
+			a.put("/v1/schedules/s", `{"expressions":["@daily"],"template":{"type":"echo","secrets":["DB_URL"]}}`, auth...).wantStatus(c.status)
 		}
 	}
 }
@@ -81,7 +81,7 @@ func TestSecretsAreRejectedWhereTheyWouldLeak(t *testing.T) {
 	a := newTestAPI(t)
 	for line, want := range map[string]string{
 		`POST /v1/jobs {"type":"echo","secrets":["S"],"collect":{"wait":"1s"}}`:                                                     "cannot be combined with collect",
-		`PUT /v1/schedules/s {"cron":"@daily","agent":"a","template":{"type":"echo","secrets":["S"]}}`:                              "cannot be combined with agent",
+		`PUT /v1/schedules/s {"expressions":["@daily"],"agent":"a","template":{"type":"echo","secrets":["S"]}}`:                     "cannot be combined with agent",
 		`PUT /v1/workflows/w {"workflow":"w","steps":[{"job":"echo","secrets":["${{ 'S' }}"]}]}`:                                    "cannot contain an expression",
 		`PUT /v1/workflows/w {"workflow":"w","defaults":{"secrets":"${{ ['S'] }}"},"steps":[{"job":"echo"}]}`:                       "cannot contain an expression",
 		`PUT /v1/workflows/w {"workflow":"w","steps":[{"notify":{"url":"https://a.example${{ '.b' }}/","signing_secret":"S"}}]}`:    "needs a literal host",
