@@ -79,3 +79,31 @@ func TestAuditLimitsDenials(t *testing.T) {
 	a.post("/v1/jobs", `{"type":"echo"}`, bob...).wantStatus(403)
 	a.wantAudit("result=denied", nil, slices.Repeat([]string{"submitJob /v1/jobs denied"}, 11)...)
 }
+
+func TestAuditOmitsTokenInURL(t *testing.T) {
+	t.Parallel()
+	a := newTestAPI(t)
+	ann := a.signInAs("ann", "viewer")
+	a.get("/v1/identities/"+strings.TrimPrefix(ann[1], "Bearer "), ann...).wantStatus(403)
+	a.wantAudit("identity=ann", nil, "getIdentity /v1/identities/(token) denied")
+}
+
+func TestAuditRecordsClusterActions(t *testing.T) {
+	t.Parallel()
+	a := newTestAPI(t, func(c *Config) { c.Cluster = newFakeCluster() })
+	a.post("/v1/cluster/snapshot", "").wantStatus(200)
+	a.wantAudit("", nil, "takeSnapshot /v1/cluster/snapshot ok")
+}
+
+func TestAuditRecordsCalls(t *testing.T) {
+	t.Parallel()
+	a := newCallTestAPI(t)
+	ops := a.signInAs("ops", "operator")
+	for _, path := range []string{"agents/a1/call/echo", "agents/a1/call/echo", "agents/a2/call/exec", "agents/a2/call/exec", "call/exec?target=all"} {
+		a.post("/v1/"+path, `{"command":"true"}`, ops...).wantStatus(200)
+	}
+	a.wantAudit("identity=ops", nil, "call /v1/agents/a1 started", "call /v1/agents/a2 started", "call /v1/agents/a2 started", "call /v1/agents started")
+
+	a.node.failProposals(job.ErrNotLeader)
+	a.post("/v1/agents/a1/call/exec", `{"command":"true"}`, ops...).wantStatus(200)
+}

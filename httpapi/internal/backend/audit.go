@@ -32,6 +32,9 @@ func attachAudit(r *rest.Response, item *command.Item) {
 	switch {
 	case r.IsAudited():
 		item.Audit, r.Audit.Recorded = r.NewAuditEntry(), true
+		if c, ok := item.Command.(*command.CreateToken); ok && r.Audit.Route == nil { // the client has no identity until the session exists
+			item.Audit.Action, item.Audit.Identity, item.Audit.TokenID = "signIn", c.Token.Identity, ""
+		}
 	case submitsAuditedJob(item.Command):
 		e := r.NewAuditEntry()
 		item.Audit = &model.AuditEntry{Identity: e.Identity, TokenID: e.TokenID, Address: e.Address}

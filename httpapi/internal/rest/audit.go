@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/token"
 )
 
 // AuditState is the part of a Response that the audit log uses.
@@ -62,7 +63,15 @@ func (re *Response) NewAuditEntry() *model.AuditEntry {
 	return e
 }
 
-// AuditText makes text from a client fit for an audit entry.
+// AuditText makes text from a client fit for an audit entry. It removes a token that the client has
+// put in a URL by mistake.
 func AuditText(s string) string {
+	segments := strings.Split(textutil.Truncate(s, 2*job.MaxAuditTextBytes), "/")
+	for i, segment := range segments {
+		if token.IsIssued(segment) {
+			segments[i] = "(token)"
+		}
+	}
+	s = strings.Join(segments, "/")
 	return textutil.Truncate(strings.ToValidUTF8(s, "?"), job.MaxAuditTextBytes)
 }
