@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/internal/workflow"
@@ -51,7 +52,7 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 	if err != nil {
 		return nil, toRunError(err)
 	}
-	c := &activeCall{callMessage: call, timeout: step.Timeout.Duration()}
+	c := &activeCall{audit: &model.AuditEntry{Identity: step.RunAs}, callMessage: call, timeout: step.Timeout.Duration()}
 	shuffle(found.Matching)
 	c.chooseTargets(found.Matching, 1)
 	if a := c.targetAgents[0]; a.Status.Offline() {
