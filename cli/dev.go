@@ -101,8 +101,12 @@ func (a *app) printDevBanner(url string, cfg server.Config, opts devOptions) {
 	default:
 		auth = ` -H "Authorization: Bearer $ORRERY_TOKEN"`
 	}
+	warning := ""
+	if opts.enableExec && cfg.Token == "" {
+		warning = "\nWarning: with --exec and no token, any user of this machine can run commands as you.\nOn a shared machine, add --token-file FILE.\n"
+	}
 	a.out.Printf(`Orrery is ready at %s
-
+%s
 Submit a job and wait for its result:
 
   curl -s %s/v1/jobs%s -H 'Content-Type: application/json' -H 'Prefer: wait=30' -d '%s'
@@ -110,5 +114,5 @@ Submit a job and wait for its result:
 Docs    %s/docs
 Data    %s
 Stop    Ctrl-C
-`, url, url, auth, body, url, data)
+`, url, warning, url, auth, body, url, data)
 }

@@ -19,20 +19,30 @@ import (
 const defaultContextName = "default"
 
 func newLoginCmd(a *app) *cobra.Command {
-	return &cobra.Command{
+	var useSSO bool
+	cmd := &cobra.Command{
 		Use:   "login",
 		Short: "Check a token and save it with the cluster's address",
 		Long: `Check a token, save it as a context, and make that context the current one. The context also stores
 --addr, --namespace and the TLS flags. --context sets its name. Without an address, the command
 logs in again to the named or current context.
 
-The token comes from --token-file, ORRERY_TOKEN_FILE or ORRERY_TOKEN, or else from standard input.`,
-		Example: `  orrery login --context prod --addr https://orrery.example.com --namespace billing`,
-		Args:    noArgs(),
+The token comes from --token-file, ORRERY_TOKEN_FILE or ORRERY_TOKEN, or else from standard input.
+With --sso, you sign in through a browser on this machine instead, and get a session for 12 hours.`,
+		Example: `  orrery login --context prod --addr https://orrery.example.com --namespace billing
+  orrery login --sso --addr https://orrery.example.com`,
+		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			name, err := a.chooseLoginContext()
 			if err != nil {
 				return err
+			}
+			if useSSO {
+				session, err := a.signInWithSSO(cmd.Context())
+				if err != nil {
+					return err
+				}
+				return a.saveLogin(cmd.Context(), name, session)
 			}
 			secret, err := a.loadToken()
 			if err == nil && secret == "" {
@@ -44,6 +54,8 @@ The token comes from --token-file, ORRERY_TOKEN_FILE or ORRERY_TOKEN, or else fr
 			return a.saveLogin(cmd.Context(), name, secret)
 		},
 	}
+	cmd.Flags().BoolVar(&useSSO, "sso", false, "sign in at the cluster's identity provider instead of entering a token")
+	return cmd
 }
 
 // chooseLoginContext returns the name of the context to save. If the user set no address, it selects
@@ -123,9 +135,10 @@ func newLogoutCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "logout",
 		Short: "Remove your token from the current context",
-		Long:  `Remove your token from the current context. An API token stays valid until you revoke it with "orrery token revoke".`,
-		Args:  noArgs(),
-		RunE: func(*cobra.Command, []string) error {
+		Long: `Remove your token from the current context. This also revokes a session from "orrery login --sso".
+An API token stays valid until you revoke it with "orrery token revoke".`,
+		Args: noArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
 			if a.contextName == "" {
 				return exit.Failuref("name one with --context", "no context is in use")
 			}
@@ -135,6 +148,9 @@ func newLogoutCmd(a *app) *cobra.Command {
 				all.Contexts[a.contextName] = saved
 				return nil
 			})
+			if err == nil {
+				err = a.revokeSavedSession(cmd.Context())
+			}
 			if err == nil {
 				a.out.PrintfUnlessJSON("logged out of context %s\n", a.contextName)
 			}

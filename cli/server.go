@@ -92,6 +92,7 @@ override environment variables, which override the file.`,
 	}
 	registerNodeFlags(cmd, &cfg)
 	registerServerFlags(cmd, &cfg)
+	registerOIDCFlags(cmd.Flags(), &cfg.OIDC)
 	cmd.Flags().StringVar(&file, "config", "", "YAML configuration `file` that uses the flag names as keys")
 	_ = cmd.MarkFlagFilename("config", "yaml", "yml")
 	_ = cmd.MarkFlagFilename("cluster-key-file")
@@ -130,6 +131,16 @@ func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 	flagtypes.RestrictRange(cmd, "max-connections", &cfg.MaxConnections, 16, 1_000_000, strconv.Itoa)
 	flagtypes.RestrictRange(cmd, "metrics-label-limit", &cfg.MetricsLabelLimit, 0, 100_000, strconv.Itoa)
 	flagtypes.RestrictRange(cmd, "backup-keep", &cfg.BackupKeep, 1, 1000, strconv.Itoa)
+}
+
+func registerOIDCFlags(flags *pflag.FlagSet, cfg *server.OIDCConfig) {
+	flags.StringVar(&cfg.Issuer, "oidc-issuer", "", "`URL` of the OpenID Connect provider for single sign-on; see /docs/operations/single-sign-on")
+	flags.StringVar(&cfg.ClientID, "oidc-client-id", "", "client `ID` that the OpenID Connect provider assigned to Orrery")
+	flags.StringVar(&cfg.ClientSecretFile, "oidc-client-secret-file", "", "`file` with the OpenID Connect client secret; omit it for a public client")
+	flags.StringVar(&cfg.RedirectURL, "oidc-redirect-url", "", "redirect `URL` that is registered with the provider: the dashboard's URL followed by /sso/callback")
+	flags.StringVar(&cfg.UsernameClaim, "oidc-username-claim", "", "`claim` that names the user (default: email)")
+	flags.StringVar(&cfg.GroupsClaim, "oidc-groups-claim", "", "`claim` that lists the user's groups (default: groups)")
+	flags.StringSliceVar(&cfg.Scopes, "oidc-scopes", nil, "comma-separated `scopes` to request besides openid (default: email, profile, and groups if the provider lists it)")
 }
 
 // loadServerConfig reads flag values from the environment and the configuration file. It does not

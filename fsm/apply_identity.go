@@ -84,6 +84,8 @@ func (a *entryApplier) createToken(c *command.CreateToken) error {
 	switch {
 	case a.tables.Token(next.ID) != nil:
 		return nil
+	case next.Kind == model.TokenKindSession:
+		return a.createSession(c)
 	case a.tables.Identity(next.Identity) == nil:
 		return reject(ErrNoIdentity(next.Identity))
 	}
@@ -111,6 +113,7 @@ func (a *entryApplier) revokeToken(c *command.RevokeToken) error {
 		return reject(ErrNoToken(c.ID))
 	}
 	a.tables.Tokens.Remove(model.Key(c.ID))
+	tables.RemoveWhere(a.tables.Tokens, func(t *model.Token) bool { return t.Parent == c.ID })
 	a.accessChanged = true
 	return nil
 }

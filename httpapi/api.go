@@ -26,6 +26,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
 	"github.com/orrery-io/orrery/internal/secret"
+	"github.com/orrery-io/orrery/internal/sso"
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/admission"
@@ -93,6 +94,8 @@ type Config struct {
 	Tokens *token.Set
 	// SecretKeys encrypts and decrypts secrets. It is nil if the node has no key file.
 	SecretKeys *secret.Keyring
+	// SSO is the provider for single sign-on. It may be nil, and requires Tokens.
+	SSO *sso.Provider
 	// AllowedHosts applies only to a node that has no tokens. It lists the host names that the node
 	// accepts in the Host header, in addition to loopback addresses.
 	AllowedHosts []string
@@ -153,7 +156,7 @@ func New(cfg Config) *API {
 		a.routes, a.apiTags = append(a.routes, r.Routes...), append(a.apiTags, r.Tag)
 	}
 	a.registerRoutes(a.routes)
-	a.registerDashboard(&auth.SessionHandler{Auth: a.authenticator, NodeVersion: cfg.Version})
+	a.registerDashboard(&auth.SessionHandler{Auth: a.authenticator, Backend: a.backend, CheckWritable: cfg.CheckWritable, SSO: cfg.SSO, NodeVersion: cfg.Version})
 	a.mux.HandleFunc("/", func(rw http.ResponseWriter, r *http.Request) {
 		response := unwrapResponseWriter(rw)
 		response.WriteError(r, a.unmatchedRouteError(response, r))

@@ -103,7 +103,15 @@ func TestAuthRejectsCrossOrigin(t *testing.T) {
 		// following a link.
 		a.get("/v1/jobs", headers...).wantProblem(403, "cross_origin")
 		a.get("/v1/events", headers...).wantProblem(403, "cross_origin")
-		a.get("/v1/queues", append([]string{"Sec-Fetch-Mode", "navigate"}, headers...)...).wantStatus(200)
+		a.get("/metrics", headers...).wantProblem(403, "cross_origin")
+		navigate := func(dest string, more ...string) []string {
+			return append(append([]string{"Sec-Fetch-Mode", "navigate", "Sec-Fetch-Dest", dest}, more...), headers...)
+		}
+		a.get("/v1/queues", navigate("document")...).wantStatus(200)
+		a.get("/v1/queues", navigate("document", "Sec-Purpose", "prefetch")...).wantProblem(403, "cross_origin")
+		for _, dest := range []string{"iframe", "frame", "embed", "object", "fencedframe", ""} {
+			a.get("/v1/queues", navigate(dest)...).wantProblem(403, "cross_origin")
+		}
 		a.get("/healthz", headers...).wantStatus(200)
 		// A browser sends a text/plain request without a CORS preflight, so the API itself must
 		// reject it.

@@ -26,7 +26,7 @@ var errTokenUnverifiable = job.Errorf(job.Unavailable, "token_unverifiable", "th
 // identify authenticates a request. It accepts a token that was just created through another node.
 func (a *API) identify(response *rest.Response, r *http.Request) {
 	a.authenticator.Identify(response, r)
-	if response.AuthError != auth.ErrUnknownToken { //nolint:errorlint // errors.Is would match every error with the same code
+	if response.AuthError != auth.ErrUnknownToken || ignoresCredentials(r) { //nolint:errorlint // errors.Is would match every error with the same code
 		return
 	}
 	share, ok := connlimit.ReserveRequest(r)

@@ -41,10 +41,19 @@ func (a *API) registerDashboard(sessions *auth.SessionHandler) {
 		}
 		return nil
 	}))
-	a.mux.HandleFunc("GET "+auth.SessionPath, public(func(response *rest.Response, _ *http.Request) error { return sessions.WriteSession(response) }))
+	a.mux.HandleFunc("GET "+auth.SessionPath, public(sessions.WriteSession))
 	a.mux.HandleFunc("PUT "+auth.SessionPath, public(sessions.SignIn))
-	a.mux.HandleFunc("DELETE "+auth.SessionPath, public(func(response *rest.Response, _ *http.Request) error {
-		auth.SignOut(response)
-		return nil
-	}))
+	a.mux.HandleFunc("DELETE "+auth.SessionPath, public(sessions.SignOut))
+	for pattern, serve := range sessions.SSORoutes() {
+		a.mux.HandleFunc(pattern, public(serve))
+	}
+}
+
+// ignoresCredentials reports whether r is a dashboard request whose response does not depend on who
+// sent it. Such a request must not wait for the leader because of an old cookie.
+func ignoresCredentials(r *http.Request) bool {
+	if r.URL.Path == auth.SessionPath {
+		return r.Method != http.MethodGet
+	}
+	return r.URL.Path == "/" || strings.HasPrefix(r.URL.Path, dashboard.AssetPrefix)
 }

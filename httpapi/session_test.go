@@ -3,10 +3,15 @@ package httpapi
 import (
 	"encoding/json"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/auth"
 	"github.com/orrery-io/orrery/internal/token"
 )
@@ -57,8 +62,8 @@ func TestSession(t *testing.T) {
 		}
 		return s
 	}
-	if s := getSession(); s.SignedIn || !slices.Equal(s.Permissions, []string{"public"}) {
-		t.Errorf("got anonymous session %+v, want only the public permission", s)
+	if s := getSession(); s.SignedIn || len(s.Permissions) != 0 {
+		t.Errorf("got anonymous session %+v, want no permissions", s)
 	}
 	a.put(auth.SessionPath, `{"token":"wrong"}`).wantProblem(401, "invalid_token")
 
@@ -67,7 +72,7 @@ func TestSession(t *testing.T) {
 	if !strings.HasPrefix(cookie, auth.SecureCookieName+"=") {
 		t.Errorf("got cookie %s on loopback, want the secure cookie", cookie)
 	}
-	if s := getSession("Cookie", cookie); !s.SignedIn || s.TokenName != "ci" || !slices.Contains(s.Permissions, "admin") {
+	if s := getSession("Cookie", cookie); !s.SignedIn || s.TokenName != "file:ci" || !slices.Contains(s.Permissions, "admin") {
 		t.Errorf("got session %+v, want it signed in as ci with the admin permission", s)
 	}
 	a.get("/v1/jobs", "Cookie", cookie).wantStatus(200)
@@ -90,6 +95,7 @@ func TestSession(t *testing.T) {
 			t.Errorf("signing out did not expire the cookie %s", line)
 		}
 	}
+	a.get("/v1/jobs", "Cookie", cookie).wantProblem(401, "invalid_token")
 }
 
 // TestSessionWithoutTokens checks that a node without tokens treats every client as signed in, and
@@ -100,4 +106,98 @@ func TestSessionWithoutTokens(t *testing.T) {
 	if r := a.put(auth.SessionPath, `{"token":"any"}`).wantStatus(200); r.header.Get("Set-Cookie") != "" || !strings.Contains(string(r.body), `"signed_in":true`) {
 		t.Errorf("got headers %v and body %s, want signed_in without a cookie", r.header, r.body)
 	}
+	a.get("/v1/jobs", "Cookie", auth.SecureCookieName+"=orr_session_fromanothernode").wantStatus(200)
+}
+
+const testOrigin = "http://127.0.0.1:7700"
+
+// newSessionTestAPI returns an API with a token file, the file's token, and a function that replaces
+// that token with another one of the same name.
+func newSessionTestAPI(t *testing.T) (a *testAPI, secret string, rotate func()) {
+	t.Helper()
+	secret, path := "0123456789abcdef", filepath.Join(t.TempDir(), "tokens")
+	write := func(secret string) {
+		if err := os.WriteFile(path, []byte("ops: "+secret), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write(secret)
+	tokens, err := token.Load(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return newTestAPI(t, func(c *Config) { c.Tokens = tokens }), secret, func() {
+		write(secret + "2")
+		if _, err := tokens.Reload(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestSessionEndsWithFileToken(t *testing.T) {
+	t.Parallel()
+	a, secret, rotate := newSessionTestAPI(t)
+	cookie := signInCookie(a, secret, testOrigin)
+	a.reconfigure(func(*Config) {}) // another node
+	a.get("/v1/jobs", "Cookie", cookie).wantStatus(200)
+	a.put(auth.SessionPath, `{"token":"`+strings.TrimPrefix(cookie, auth.SecureCookieName+"=")+`"}`).wantProblem(403, "wrong_token_kind")
+	rotate()
+	a.get("/v1/jobs", "Cookie", cookie).wantProblem(401, "invalid_token")
+}
+
+func TestSessionEndsWithIssuedToken(t *testing.T) {
+	t.Parallel()
+	a, secret, _ := newSessionTestAPI(t)
+	admin := []string{"Authorization", "Bearer " + secret}
+	a.put("/v1/identities/ann", `{"roles":[{"role":"viewer","namespace":"default"}]}`, admin...).wantStatus(201)
+	var parent api.CreatedToken
+	if err := json.Unmarshal(a.post("/v1/tokens", `{"identity":"ann","expires_in":"1h"}`, admin...).wantStatus(201).body, &parent); err != nil {
+		t.Fatal(err)
+	}
+	a.get("/v1/jobs", "Cookie", auth.SecureCookieName+"="+parent.Secret).wantProblem(401, "missing_token")
+	cookie := signInCookie(a, parent.Secret, testOrigin)
+	if r := a.get(auth.SessionPath, "Cookie", cookie); !strings.Contains(string(r.body), `"roles":[{"role":"viewer","namespace":"default"}],"sso":false`) {
+		t.Errorf("got session %s, want ann's roles", r.body)
+	}
+	for _, row := range a.machine.Tokens() {
+		if row.ExpiresAt != parent.ExpiresAt {
+			t.Errorf("the session expires at %s, want %s", row.ExpiresAt, parent.ExpiresAt)
+		}
+	}
+	a.sendRequest("DELETE", "/v1/tokens/"+parent.ID, "", admin...).wantStatus(204)
+	a.get("/v1/jobs", "Cookie", cookie).wantProblem(401, "invalid_token")
+	if left := a.machine.Tokens(); len(left) != 0 {
+		t.Errorf("got tokens %v, want none", left)
+	}
+}
+
+func TestOldestSessionIsEvicted(t *testing.T) {
+	t.Parallel()
+	a, secret, _ := newSessionTestAPI(t)
+	first := signInCookie(a, secret, testOrigin)
+	time.Sleep(2 * time.Millisecond) // timestamps have millisecond precision
+	for range 100 {
+		signInCookie(a, secret, testOrigin)
+	}
+	a.get("/v1/jobs", "Cookie", first).wantProblem(401, "invalid_token")
+	if n := len(a.machine.Tokens()); n != 100 {
+		t.Errorf("got %d sessions, want 100", n)
+	}
+}
+
+func TestSessionsWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	a, secret, rotate := newSessionTestAPI(t)
+	stored := signInCookie(a, secret, testOrigin)
+	a.node.failProposals(job.ErrNotLeader)
+	first, second := signInCookie(a, secret, testOrigin), signInCookie(a, secret, testOrigin)
+	for _, cookie := range []string{stored, first, second} {
+		a.get("/v1/queues", "Cookie", cookie).wantStatus(200)
+	}
+	a.sendRequest("DELETE", auth.SessionPath, "", "Cookie", stored, "Origin", testOrigin).wantProblem(503, "session_not_revoked")
+	a.sendRequest("DELETE", auth.SessionPath, "", "Cookie", first, "Origin", testOrigin).wantStatus(204)
+	a.node.failProposals(nil)
+	a.get("/v1/queues", "Cookie", first).wantProblem(401, "invalid_token")
+	rotate()
+	a.get("/v1/queues", "Cookie", second).wantProblem(401, "invalid_token")
 }

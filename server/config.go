@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/sso"
 	"github.com/orrery-io/orrery/server/internal/configerr"
 	"github.com/orrery-io/orrery/server/internal/seam"
 )
@@ -18,8 +19,8 @@ type Config struct {
 	HTTP string
 	// Token and TokenFile set the bearer tokens that the API requires. Token is a single token.
 	// TokenFile is the path of a file of tokens, and takes precedence over Token. The file is
-	// reloaded when it changes. If Token and TokenFile are both empty, the HTTP field must be a
-	// loopback address.
+	// reloaded when it changes. If Token and TokenFile are both empty, the HTTP field and the
+	// advertised addresses must be loopback addresses.
 	Token, TokenFile string
 	// SecretsKeyFile is the path of the file with the keys that encrypt secrets, one per line. The
 	// first key encrypts, and all keys decrypt. Every node needs the same keys. The file must be
@@ -29,6 +30,8 @@ type Config struct {
 	// CreateSecretsKey makes the node create a missing SecretsKeyFile when the first secret is set.
 	// Use it only for a single node.
 	CreateSecretsKey bool
+	// OIDC configures single sign-on, which requires Token or TokenFile. The zero value disables it.
+	OIDC OIDCConfig
 	// NotifyAllow lists the non-public addresses and networks that a workflow's "notify" steps may
 	// send requests to. By default, these steps can reach only public addresses.
 	NotifyAllow []string
@@ -114,6 +117,9 @@ type Config struct {
 
 	simulationOverrides seam.Overrides // set by NewSimulated
 }
+
+// OIDCConfig configures single sign-on through an OpenID Connect provider.
+type OIDCConfig = sso.Config
 
 // ErrConfig identifies errors from New that are caused by an invalid Config, rather than by the
 // state of the machine. Test for it with errors.Is.

@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/internal/logqueue"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/sso"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/leader"
@@ -39,7 +40,8 @@ type Server struct {
 	newClusterErr   error // why the node must not form a new cluster, or nil if it may
 	httpListener    net.Listener
 	secrets         *secrets.Secrets
-	profileListener net.Listener // nil unless Config.PprofAddr is set
+	ssoProvider     *sso.Provider // nil unless Config.OIDC is set
+	profileListener net.Listener  // nil unless Config.PprofAddr is set
 	stateMachine    *fsm.Machine
 	admitter        *admission.Admitter
 	// workflowDefinitionCache caches parsed workflows for the API and the runs service.
@@ -87,7 +89,7 @@ func New(cfg Config) (_ *Server, err error) {
 		}
 	}()
 	ctx := context.Background()
-	for _, open := range []func(context.Context) error{s.computeSocketLimits, s.loadSecrets, s.openHTTPListeners, s.openDataDir, s.openDiskBudget, s.openStateMachine, s.openClusterComponents, s.openAgentHub, s.openBackups} {
+	for _, open := range []func(context.Context) error{s.computeSocketLimits, s.loadSecrets, s.configureSSO, s.openHTTPListeners, s.openDataDir, s.openDiskBudget, s.openStateMachine, s.openClusterComponents, s.openAgentHub, s.openBackups} {
 		if err = open(ctx); err != nil {
 			return nil, err
 		}

@@ -12,7 +12,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/sso"
 	"github.com/orrery-io/orrery/scheduler"
+	"github.com/orrery-io/orrery/server/internal/configerr"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 	"github.com/orrery-io/orrery/server/internal/fdbudget"
 	"github.com/orrery-io/orrery/server/internal/httpserver"
@@ -38,6 +40,19 @@ func (s *Server) loadSecrets(ctx context.Context) (err error) {
 		Reloader: s.configReloader, Log: s.log, Registerer: s.metricsRegistry,
 	})
 	return err
+}
+
+func (s *Server) configureSSO(context.Context) (err error) {
+	if s.cfg.OIDC.IsZero() {
+		return nil
+	}
+	if s.secrets.Tokens == nil {
+		return configerr.Errorf("single sign-on needs --token-file, because a node without tokens lets every local client in without signing in")
+	}
+	if s.ssoProvider, err = sso.New(s.cfg.OIDC, s.log); err != nil {
+		return configerr.Errorf("%v", err)
+	}
+	return nil
 }
 
 // openHTTPListeners opens the port for clients and agents, and the profiling port if it is
@@ -105,6 +120,11 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 	}
 	if s.advertisedURL, err = httpserver.AdvertisedURL(s.cfg.HTTPAdvertise, s.Addr(), s.ClusterAddr(), s.secrets.Certificate != nil); err != nil {
 		return err
+	}
+	if s.secrets.Tokens == nil {
+		if err = httpserver.CheckAdvertisedWithoutToken(s.cfg.HTTPAdvertise, s.ClusterAddr()); err != nil {
+			return err
+		}
 	}
 	s.agentRelay = s.newRelay()
 	s.scheduler = scheduler.New(withSchedulerMemoryLimits(s.memoryBudget, scheduler.Config{
@@ -279,6 +299,7 @@ func (s *Server) newAPI() *httpapi.API {
 		Caller:              s.agentRelay,
 		Tokens:              s.secrets.Tokens,
 		SecretKeys:          s.secrets.Keys,
+		SSO:                 s.ssoProvider,
 		Version:             s.cfg.Version,
 		Draining:            s.draining.Load,
 		BootstrapStatus:     bootstrapStatus,

@@ -35,6 +35,9 @@ type CreateToken struct {
 	Token model.Token `msg:"t"`
 	// ExpiresIn sets the token's expiry relative to the time of the log entry. Zero means never.
 	ExpiresIn job.Duration `msg:"x,omitempty"`
+	// Groups applies to a session from single sign-on. Creating such a session also creates its
+	// identity if necessary, and replaces the identity's groups.
+	Groups []string `msg:"g,omitempty"`
 }
 
 // Kind implements Command.

@@ -18,12 +18,16 @@ const (
 func (z *CreateToken) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(2)
-	var zb0001Mask uint8 /* 2 bits */
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
 	if z.ExpiresIn == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
+	}
+	if len(z.Groups) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -41,6 +45,17 @@ func (z *CreateToken) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "x"
 			o = append(o, 0xa1, 0x78)
 			o = msgp.AppendInt64(o, int64(z.ExpiresIn))
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "g"
+			o = append(o, 0xa1, 0x67)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Groups)))
+			if uint32(len(z.Groups)) > z562da559limitArrays {
+				return nil, msgp.ErrLimitExceeded
+			}
+			for za0001 := range z.Groups {
+				o = msgp.AppendString(o, z.Groups[za0001])
+			}
 		}
 	}
 	return
@@ -84,6 +99,29 @@ func (z *CreateToken) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.ExpiresIn = job.Duration(zb0002)
 			}
+		case "g":
+			var zb0003 uint32
+			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Groups")
+				return
+			}
+			if zb0003 > z562da559limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Groups) >= int(zb0003) {
+				z.Groups = (z.Groups)[:zb0003]
+			} else {
+				z.Groups = make([]string, zb0003)
+			}
+			for za0001 := range z.Groups {
+				z.Groups[za0001], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Groups", za0001)
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -98,7 +136,10 @@ func (z *CreateToken) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *CreateToken) Msgsize() (s int) {
-	s = 1 + 2 + z.Token.Msgsize() + 2 + msgp.Int64Size
+	s = 1 + 2 + z.Token.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
+	for za0001 := range z.Groups {
+		s += msgp.StringPrefixSize + len(z.Groups[za0001])
+	}
 	return
 }
 

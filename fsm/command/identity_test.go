@@ -8,6 +8,6 @@ var _ = registerSamples(
 		Roles: []model.RoleBinding{{Role: "submitter", Namespace: "default", Queues: []string{"q"}, Types: []string{"t"}, Workflows: []string{"w"}}},
 	},
 	&DeleteIdentity{Name: "ci"},
-	&CreateToken{Token: model.Token{ID: "00", Kind: "api", Identity: "ci", Hash: []byte{0}}, ExpiresIn: 1},
+	&CreateToken{Token: model.Token{ID: "00", Kind: "api", Identity: "ci", Hash: []byte{0}}, ExpiresIn: 1, Groups: []string{"g"}},
 	&RevokeToken{ID: "00"},
 )

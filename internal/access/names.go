@@ -12,6 +12,8 @@ const (
 	FilePrefix = "file:"
 	// GroupPrefix starts the name of an identity that holds the roles of a single sign-on group.
 	GroupPrefix = "group:"
+	// OIDCPrefix starts the name of an identity that single sign-on created.
+	OIDCPrefix = "oidc:"
 )
 
 // MaxNameBytes is the maximum length of an identity's name.

@@ -62,7 +62,14 @@ type Token struct {
 	CreatedBy string   `json:"created_by,omitempty" msg:"cb,omitempty"`
 	// ExpiresAt is when the token stops working. Zero means never.
 	ExpiresAt job.Time `json:"expires_at,omitempty,omitzero" msg:"ex,omitempty"`
+	// Parent is the ID of the issued token that created this session, if any.
+	Parent string `json:"-" msg:"pa,omitempty"`
+	// FileProof ties a session to the token from a token file that created it. See token.Grant.Proof.
+	FileProof []byte `json:"-" msg:"fp,omitempty"`
 }
+
+// TokenKindSession is the kind of a token that signing in creates. A session always expires.
+const TokenKindSession = "session"
 
 // ExpiredAt reports whether the token has expired at the given time.
 //

@@ -407,8 +407,8 @@ func (z *RoleBinding) Msgsize() (s int) {
 func (z *Token) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(8)
-	var zb0001Mask uint8 /* 8 bits */
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
 	_ = zb0001Mask
 	if z.Description == "" {
 		zb0001Len--
@@ -421,6 +421,14 @@ func (z *Token) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.ExpiresAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if z.Parent == "" {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	if len(z.FileProof) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -456,6 +464,16 @@ func (z *Token) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "ex"
 			o = append(o, 0xa2, 0x65, 0x78)
 			o = msgp.AppendInt64(o, int64(z.ExpiresAt))
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "pa"
+			o = append(o, 0xa2, 0x70, 0x61)
+			o = msgp.AppendString(o, z.Parent)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "fp"
+			o = append(o, 0xa2, 0x66, 0x70)
+			o = msgp.AppendBytes(o, z.FileProof)
 		}
 	}
 	return
@@ -535,6 +553,18 @@ func (z *Token) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.ExpiresAt = job.Time(zb0003)
 			}
+		case "pa":
+			z.Parent, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Parent")
+				return
+			}
+		case "fp":
+			z.FileProof, bts, err = msgp.ReadBytesBytes(bts, z.FileProof)
+			if err != nil {
+				err = msgp.WrapError(err, "FileProof")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -549,6 +579,6 @@ func (z *Token) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Token) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Identity) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.BytesPrefixSize + len(z.Hash) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Identity) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.BytesPrefixSize + len(z.Hash) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Parent) + 3 + msgp.BytesPrefixSize + len(z.FileProof)
 	return
 }

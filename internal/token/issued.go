@@ -23,6 +23,9 @@ func Generate(kind string) string { return Prefix + kind + "_" + strings.ToLower
 // IsIssued reports whether secret has the form of a token that a cluster issues.
 func IsIssued(secret string) bool { return strings.HasPrefix(secret, Prefix) }
 
+// HasKind reports whether secret has the form of an issued token of the given kind.
+func HasKind(secret, kind string) bool { return strings.HasPrefix(secret, Prefix+kind+"_") }
+
 // Hash returns the ID and the hash under which a cluster stores a token. The token is random, so a
 // fast hash without a salt is enough.
 func Hash(secret string) (id string, hash []byte) {

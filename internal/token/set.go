@@ -2,6 +2,7 @@ package token
 
 import (
 	"context"
+	"crypto/hmac"
 	"crypto/sha256"
 	"crypto/subtle"
 	"errors"
@@ -23,7 +24,7 @@ type Set struct {
 // Grant represents a valid token. It stores a hash of the secret, not the secret itself.
 type Grant struct {
 	// ID is the ID of a token that the cluster issued. It is "" for a token from a token file.
-	ID string
+	ID   string
 	Name string
 	// RevocationCtx is cancelled with the cause ErrRevoked when the token is revoked.
 	RevocationCtx context.Context //nolint:containedctx // the context represents the token's lifetime
@@ -117,6 +118,25 @@ func (s *Set) Find(secret string) *Grant {
 		}
 	}
 	return found
+}
+
+// Proof returns a value that ties a session to the token from a token file that created it. The
+// session's secret is the key, so someone who has only the stored proof cannot use it to guess a weak
+// token.
+func (g *Grant) Proof(sessionSecret string) []byte {
+	mac := hmac.New(sha256.New, []byte(sessionSecret))
+	mac.Write(g.secretHash[:])
+	return mac.Sum(nil)
+}
+
+// FindByProof returns the grant whose Proof for sessionSecret is proof, or nil if there is none.
+func (s *Set) FindByProof(sessionSecret string, proof []byte) *Grant {
+	for _, g := range *s.grants.Load() {
+		if hmac.Equal(g.Proof(sessionSecret), proof) {
+			return g
+		}
+	}
+	return nil
 }
 
 // Names returns the names of the valid tokens.

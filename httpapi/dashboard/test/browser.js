@@ -32,7 +32,11 @@ export async function openTab(browser, url, namespace) {
   });
   context.setDefaultTimeout(defaultTimeout);
   await context.addInitScript(`if (origin !== "null") localStorage["orrery.namespace"] ??= '"${namespace}"'`);
-  const value = Buffer.from(token).toString("base64url");
+  const value = await until(async () => {
+    const headers = { "Content-Type": "application/json" };
+    const r = await fetch(url + "/dashboard/session", { method: "PUT", headers, body: JSON.stringify({ token }) });
+    return r.headers.get("Set-Cookie")?.match(/=(\w+)/)?.[1];
+  });
   await context.addCookies([
     { name: "__Host-orrery", value, domain: "127.0.0.1", path: "/", secure: true, httpOnly: true },
   ]);

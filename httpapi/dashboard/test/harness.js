@@ -2,7 +2,9 @@
 
 import { execFileSync, spawn } from "node:child_process";
 import { createHash, randomUUID } from "node:crypto";
+import { once } from "node:events";
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
@@ -57,14 +59,33 @@ export function planCluster(dir, size) {
   return lines.map((line) => line.split("\t")).map(([url = "", ...args]) => ({ url, args }));
 }
 
+/**
+ * Opens a port for an identity provider, and returns the flags that make a node use it. The test of
+ * single sign-on handles the port's requests.
+ * @param {string} dir
+ * @param {string} url  The node that receives the callback.
+ */
+async function planSso(dir, url) {
+  const server = createServer().listen(0, "127.0.0.1").unref();
+  await once(server, "listening");
+  const issuer = "http://localhost:" + /** @type {import("node:net").AddressInfo} */ (server.address()).port;
+  const [clientSecret, secretFile, redirectUrl] = [randomUUID(), join(dir, "client-secret"), url + "/sso/callback"];
+  writeFileSync(secretFile, clientSecret, { mode: 0o600 });
+  const flags = ["--oidc-issuer", issuer, "--oidc-client-id", "orrery"];
+  flags.push("--oidc-client-secret-file", secretFile, "--oidc-redirect-url", redirectUrl);
+  return { server, issuer, clientSecret, redirectUrl, flags };
+}
+
 /** Starts a three-node cluster that requires token authentication. */
 export async function startCluster() {
   const data = mkdtempSync(join(tmpdir(), "orrery-dashboard-"));
   const tokenFile = join(data, "tokens");
   writeFileSync(tokenFile, `ann: ${token}\n`, { mode: 0o600 });
+  const plan = planCluster(data, 3);
+  const sso = await planSso(data, plan[0]?.url ?? "");
   const nodes = await Promise.all(
-    planCluster(data, 3).map(async ({ url, args }) => {
-      args.push("--token-file", tokenFile);
+    plan.map(async ({ url, args }) => {
+      args.push("--token-file", tokenFile, ...sso.flags);
       let kill = await start(args, url);
       await until(async () => (await fetch(url + "/readyz")).ok);
       const id = String((await apiClient(url)("GET", "/v1/cluster")).node);
@@ -74,6 +95,8 @@ export async function startCluster() {
   const addresses = nodes.map((n) => n.url).join(",");
   return {
     nodes,
+    data,
+    sso,
     /**
      * Replaces the token file atomically, because concurrent tests start agents that read it.
      * @param {string} text
@@ -92,6 +115,7 @@ export async function startCluster() {
         XDG_CACHE_HOME: data, // agents cache artifacts there
       }),
     stop: async () => {
+      sso.server.closeAllConnections();
       children.forEach((c) => c.kill("SIGKILL"));
       await Promise.all(nodes.map((n) => n.kill()));
       rmSync(data, { recursive: true, force: true });

@@ -33,6 +33,7 @@ type Store interface {
 type Authenticator struct {
 	tokens *token.Set // nil if the node has no tokens
 	issued *issuedTokens
+	local  localSessions
 	// allowedHosts applies only if the node has no tokens. It lists the host names that the node
 	// accepts in addition to loopback addresses.
 	allowedHosts          []string
@@ -42,7 +43,7 @@ type Authenticator struct {
 // New returns an Authenticator. If tokens is nil, the Authenticator accepts only requests that are
 // addressed to loopback or to one of the given hosts. Call Close when you are done with it.
 func New(tokens *token.Set, store Store, hosts []string) *Authenticator {
-	return &Authenticator{tokens: tokens, issued: newIssuedTokens(store), allowedHosts: hosts}
+	return &Authenticator{tokens: tokens, issued: newIssuedTokens(store, tokens), allowedHosts: hosts}
 }
 
 // Close stops watching for revoked tokens. It is idempotent.
@@ -61,7 +62,7 @@ func (a *Authenticator) Identify(response *rest.Response, r *http.Request) {
 			return
 		}
 	}
-	response.Principal, response.TokenGrant, response.AuthError = a.lookupToken(requestToken(r))
+	response.Principal, response.TokenGrant, response.AuthError = a.lookupToken(a.requestToken(r))
 }
 
 // Authorize returns an error unless the client may send the request and has the required permission
@@ -92,10 +93,11 @@ func (a *Authenticator) checkHostAndOrigin(r *http.Request) error {
 //
 // The standard library's check allows all GET and HEAD requests, but the API must protect those
 // too: a WebSocket upgrade changes state, and lists, long polls and streams are expensive.
-// checkOrigin therefore checks them as if they were POST requests. Browser navigation, such as
-// following a link, is still allowed.
+// checkOrigin therefore checks them as if they were POST requests. Following a link is still
+// allowed, but loading the API in a frame is not.
 func (a *Authenticator) checkOrigin(r *http.Request) error {
-	needsCheck := r.URL.Path == wire.ConnectPath || strings.HasPrefix(r.URL.Path, "/v1/") && r.Header.Get("Sec-Fetch-Mode") != "navigate"
+	isAPI := strings.HasPrefix(r.URL.Path, "/v1/") || r.URL.Path == "/metrics"
+	needsCheck := r.URL.Path == wire.ConnectPath || isAPI && !isTopLevelNavigation(r)
 	if needsCheck && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
 		c := *r
 		c.Method = http.MethodPost
@@ -104,14 +106,22 @@ func (a *Authenticator) checkOrigin(r *http.Request) error {
 	return a.crossOriginProtection.Check(r)
 }
 
+// isTopLevelNavigation reports whether a browser will show the response in its own tab. Frames,
+// embedded objects and prefetches also count as navigations, but the user does not see them.
+func isTopLevelNavigation(r *http.Request) bool {
+	return r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document" && r.Header.Get("Sec-Purpose") == ""
+}
+
 // requestToken returns the request's token, or "". The Authorization header takes precedence over
 // the cookie.
-func requestToken(r *http.Request) string {
-	scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	if !strings.EqualFold(scheme, "Bearer") || secret == "" {
-		return tokenFromCookie(r)
+func (a *Authenticator) requestToken(r *http.Request) string {
+	if scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") && secret != "" {
+		return secret
 	}
-	return secret
+	if a.tokens == nil {
+		return "" // this node sets no cookie, but receives those of nodes on other ports of its host
+	}
+	return sessionFromCookie(r)
 }
 
 // lookupToken returns the principal and grant for a token, which may be empty. The grant is nil if
@@ -121,6 +131,9 @@ func (a *Authenticator) lookupToken(secret string) (access.Principal, *token.Gra
 	if a.tokens != nil {
 		if grant := a.tokens.Find(secret); grant != nil {
 			return access.Resolve(a.issued.store, access.FilePrefix+grant.Name), grant, nil
+		}
+		if session := a.local.find(secret); session != nil {
+			return access.Resolve(a.issued.store, access.FilePrefix+session.Name), &session.Grant, nil
 		}
 	}
 	switch {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/subtle"
 	"reflect"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,6 +23,7 @@ const sweepInterval = 100 * time.Millisecond
 // end the token's streams and agent connections when the token or its roles change.
 type issuedTokens struct {
 	store     Store
+	file      *token.Set // nil if the node has no token file
 	closed    chan struct{}
 	closeOnce sync.Once
 	watchOnce sync.Once
@@ -37,16 +39,44 @@ type issuedGrant struct {
 	expiry    *time.Timer // nil if the token does not expire
 }
 
-func newIssuedTokens(store Store) *issuedTokens {
-	return &issuedTokens{store: store, closed: make(chan struct{}), grants: map[string]*issuedGrant{}}
+func newIssuedTokens(store Store, file *token.Set) *issuedTokens {
+	return &issuedTokens{store: store, file: file, closed: make(chan struct{}), grants: map[string]*issuedGrant{}}
 }
 
 func (s *issuedTokens) close() { s.closeOnce.Do(func() { close(s.closed) }) }
 
-func (s *issuedTokens) lookup(secret string) (access.Principal, *token.Grant, error) {
+// find returns the stored token with the given secret, or nil. The token may no longer be valid.
+func (s *issuedTokens) find(secret string) *model.Token {
 	id, hash := token.Hash(secret)
-	if row := s.store.Token(id); row == nil || subtle.ConstantTimeCompare(row.Hash, hash) != 1 {
+	if row := s.store.Token(id); row != nil && subtle.ConstantTimeCompare(row.Hash, hash) == 1 {
+		return row
+	}
+	return nil
+}
+
+// fileTokenLifetime returns a context that ends when the token that created a session leaves the token
+// file. For all other tokens, the context never ends.
+func (s *issuedTokens) fileTokenLifetime(row *model.Token, secret string) (context.Context, error) {
+	if !strings.HasPrefix(row.Identity, access.FilePrefix) {
+		return context.Background(), nil
+	}
+	if s.file != nil {
+		if g := s.file.FindByProof(secret, row.FileProof); g != nil {
+			return g.RevocationCtx, nil
+		}
+	}
+	return nil, job.Errorf(job.Unauthorized, "invalid_token", "the token that started this session is not in this node's token file").WithHint("sign in again")
+}
+
+func (s *issuedTokens) lookup(secret string) (access.Principal, *token.Grant, error) {
+	found := s.find(secret)
+	if found == nil {
 		return access.Principal{}, nil, ErrUnknownToken
+	}
+	id := found.ID
+	lifetime, err := s.fileTokenLifetime(found, secret)
+	if err != nil {
+		return access.Principal{}, nil, err
 	}
 	s.watchOnce.Do(func() { go s.watch(s.store.AccessChanged()) })
 
@@ -61,7 +91,7 @@ func (s *issuedTokens) lookup(secret string) (access.Principal, *token.Grant, er
 	g := s.grants[id]
 	if g == nil || g.RevocationCtx.Err() != nil || !sameRoles(g.principal, principal) {
 		s.remove(id)
-		g = newIssuedGrant(row, principal)
+		g = newIssuedGrant(lifetime, row, principal)
 		s.grants[id] = g
 	}
 	return principal, &g.Grant, nil
@@ -70,7 +100,7 @@ func (s *issuedTokens) lookup(secret string) (access.Principal, *token.Grant, er
 // resolve returns a token and its principal, or an error if the token is no longer valid.
 func (s *issuedTokens) resolve(id string) (*model.Token, access.Principal, error) {
 	row := s.store.Token(id)
-	if row == nil {
+	if row == nil || row.Parent != "" && s.store.Token(row.Parent) == nil {
 		return nil, access.Principal{}, ErrUnknownToken
 	}
 	if row.ExpiredAt(job.TimeOf(time.Now())) {
@@ -80,9 +110,9 @@ func (s *issuedTokens) resolve(id string) (*model.Token, access.Principal, error
 	return row, access.Resolve(s.store, row.Identity), nil
 }
 
-func newIssuedGrant(row *model.Token, principal access.Principal) *issuedGrant {
+func newIssuedGrant(lifetime context.Context, row *model.Token, principal access.Principal) *issuedGrant {
 	g := &issuedGrant{Grant: token.Grant{ID: row.ID, Name: row.Identity}, principal: principal}
-	g.RevocationCtx, g.revoke = context.WithCancelCause(context.Background())
+	g.RevocationCtx, g.revoke = context.WithCancelCause(lifetime)
 	if row.ExpiresAt != 0 {
 		g.expiry = time.AfterFunc(time.Until(time.UnixMilli(int64(row.ExpiresAt))), func() { g.revoke(token.ErrRevoked) })
 	}

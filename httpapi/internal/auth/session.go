@@ -1,73 +1,90 @@
 package auth
 
 import (
-	"cmp"
-	"encoding/base64"
+	"context"
+	"errors"
 	"net/http"
-	"net/url"
 	"strings"
+	"time"
 
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sso"
+	"github.com/orrery-io/orrery/internal/token"
 )
 
-// SessionHandler serves the dashboard's sign-in and sign-out requests.
+// SessionPath is the URL path of the dashboard's session routes. These routes are not part of the
+// public API, because other programs send their token in the Authorization header.
+const SessionPath = "/dashboard/session"
+
+const (
+	sessionLifetime = 12 * time.Hour
+	// sessionWriteTimeout limits how long signing in or out waits for the cluster.
+	sessionWriteTimeout = 5 * time.Second
+)
+
+var (
+	errSessionNotStored = job.Errorf(job.Unavailable, "session_not_stored", "the cluster did not store the session in time, and may have lost its quorum").
+				WithHint("try again, or sign in with a token from the node's token file, which works without a quorum")
+	errSessionNotRevoked = job.Errorf(job.Unavailable, "session_not_revoked", "this browser is signed out, but the cluster could not revoke the session").
+				WithHint("a copy of the cookie stays valid until the session expires; when the cluster is available, end it with `orrery token revoke`")
+)
+
+// SessionHandler serves sign-in and sign-out requests. A session is an issued token with an expiry.
+// The dashboard keeps it in an HttpOnly cookie.
 type SessionHandler struct {
-	Auth        *Authenticator
+	Auth    *Authenticator
+	Backend *backend.Backend
+	// CheckWritable returns an error while this node must reject writes. It may be nil.
+	CheckWritable func() error
+	// SSO is nil unless single sign-on is configured.
+	SSO         *sso.Provider
 	NodeVersion string
 }
-
-// The dashboard stores the token in an HttpOnly cookie. Any node accepts the cookie, and there is
-// no server-side session state.
-//
-// A browser sends the cookie automatically, even with a request that the user did not intend. The
-// cookie therefore needs more checks than an Authorization header does. See tokenFromCookie.
-
-// The names of the cookie that holds the token.
-const (
-	// SecureCookieName has the __Host- prefix. With this prefix, a browser accepts the cookie only
-	// from the exact host, and only over a secure connection (TLS or loopback).
-	SecureCookieName = "__Host-orrery"
-	// insecureCookieName is used for nodes that are reached without TLS.
-	insecureCookieName = "orrery"
-)
 
 // Session tells the dashboard who the client is and which permissions the client has.
 type Session struct {
 	// SignedIn is true if the client has a valid token or the node does not require one.
 	SignedIn  bool   `json:"signed_in"`
 	TokenName string `json:"name,omitempty"`
-	// Permissions lists the client's permissions, named as in the x-permission fields of the
-	// OpenAPI document.
+	// Permissions lists the permissions that the client has in at least one namespace, named as in
+	// the x-permission fields of the OpenAPI document.
 	Permissions []string `json:"permissions"`
-	NodeVersion string   `json:"version"`
-}
-
-// SessionPath is the URL path of the dashboard's session routes. These routes are not part of the
-// public API, because other programs send their token in the Authorization header.
-const SessionPath = "/dashboard/session"
-
-// SignOut deletes the token cookie.
-func SignOut(r *rest.Response) {
-	for _, name := range []string{SecureCookieName, insecureCookieName} {
-		http.SetCookie(r, newTokenCookie(name, "", -1))
-	}
-	r.WriteHeader(http.StatusNoContent)
+	// Roles lists the client's role bindings, including those of its groups.
+	Roles []*job.RoleBinding `json:"roles"`
+	// SSO reports whether single sign-on is configured. If so, it starts at SSOURL.
+	SSO         bool   `json:"sso"`
+	SSOURL      string `json:"sso_url,omitempty"`
+	NodeVersion string `json:"version"`
 }
 
 // WriteSession responds with the client's Session.
-func (h *SessionHandler) WriteSession(r *rest.Response) error {
-	s := Session{SignedIn: !r.Principal.IsAnonymous(), TokenName: r.Principal.Name, Permissions: []string{}, NodeVersion: h.NodeVersion}
+func (h *SessionHandler) WriteSession(r *rest.Response, _ *http.Request) error {
+	s := Session{
+		SignedIn: !r.Principal.IsAnonymous(), TokenName: r.Principal.Name, NodeVersion: h.NodeVersion,
+		Permissions: []string{}, Roles: []*job.RoleBinding{},
+	}
 	for _, p := range access.Permissions() {
 		if r.Principal.CanInAnyNamespace(p) {
 			s.Permissions = append(s.Permissions, p.String())
 		}
 	}
+	for i := range r.Principal.Bindings {
+		s.Roles = append(s.Roles, r.Principal.Bindings[i].Public())
+	}
+	if h.SSO != nil {
+		s.SSO, s.SSOURL = true, h.SSO.BaseURL()+SSOStartPath
+	}
 	r.Header().Set("Cache-Control", "no-store")
 	return r.WriteJSON(http.StatusOK, &s)
 }
 
-// SignIn checks the token in the request body and stores it in a cookie.
+// SignIn exchanges the token in the request body for a session, and stores the session in a cookie.
 func (h *SessionHandler) SignIn(response *rest.Response, r *http.Request) error {
 	var secret string
 	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{rest.StringField("token", &secret)})
@@ -75,60 +92,98 @@ func (h *SessionHandler) SignIn(response *rest.Response, r *http.Request) error 
 		return err
 	}
 	if h.Auth.tokens == nil {
-		return h.WriteSession(response) // the node has no tokens, so a local client already has every permission
+		return h.WriteSession(response, r) // the node has no tokens, so a local client already has every permission
 	}
-	if response.Principal, _, err = h.Auth.lookupToken(secret); err != nil {
+	secret = strings.TrimSpace(secret)
+	principal, grant, err := h.Auth.lookupToken(secret)
+	if err == ErrUnknownToken && h.Backend.CatchUpWithLeader(r.Context()) == nil { //nolint:errorlint // errors.Is would match every error with the same code
+		principal, grant, err = h.Auth.lookupToken(secret)
+	}
+	if err != nil {
 		return err
 	}
-	name := insecureCookieName
-	if isSecureContext(r) {
-		name = SecureCookieName
-	}
-	http.SetCookie(response, newTokenCookie(name, base64.RawURLEncoding.EncodeToString([]byte(strings.TrimSpace(secret))), 0))
-	return h.WriteSession(response)
-}
-
-func newTokenCookie(name, value string, maxAge int) *http.Cookie {
-	return &http.Cookie{
-		Name: name, Value: value, Path: "/", MaxAge: maxAge,
-		Secure: name == SecureCookieName, HttpOnly: true, SameSite: http.SameSiteStrictMode,
-	}
-}
-
-// isSecureContext reports whether the browser will accept a Secure cookie.
-//
-// If a proxy has terminated TLS, the request arrives unencrypted even though the browser used
-// HTTPS. To detect this case, isSecureContext checks the scheme of the Origin header. Browsers send
-// that header with every state-changing request.
-func isSecureContext(r *http.Request) bool {
-	origin, err := url.Parse(r.Header.Get("Origin"))
-	return r.TLS != nil || err == nil && origin.Scheme == "https" || isLoopback(stripPort(r.Host))
-}
-
-// tokenFromCookie returns the token in the request's cookie. It returns "" if the cookie is missing
-// or cannot be trusted.
-//
-// Three checks stop other web pages from using the cookie:
-//   - The cookie's SameSite attribute blocks requests from other sites.
-//   - checkOrigin rejects requests from pages on other ports of this host.
-//   - tokenFromCookie ignores the cookie if a state-changing request has
-//     neither a Sec-Fetch-Site header nor an Origin header. checkOrigin
-//     cannot verify where such a request came from.
-func tokenFromCookie(r *http.Request) string {
-	c, err := r.Cookie(SecureCookieName)
-	if err != nil && r.TLS == nil {
-		c, err = r.Cookie(insecureCookieName)
-	}
+	response.Principal = principal
+	session, err := h.createSessionFrom(r.Context(), response, secret, grant)
 	if err != nil {
-		return ""
+		return err
 	}
-	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
-	if !isRead && cmp.Or(r.Header.Get("Sec-Fetch-Site"), r.Header.Get("Origin")) == "" {
-		return ""
+	http.SetCookie(response, newCookie(sessionCookieName(r), session, 0))
+	return h.WriteSession(response, r)
+}
+
+// createSessionFrom returns a new session that ends no later than the given token does.
+func (h *SessionHandler) createSessionFrom(ctx context.Context, response *rest.Response, secret string, grant *token.Grant) (string, error) {
+	session, c := newSession(response.Principal.Name)
+	if h.Auth.tokens.Find(secret) == grant {
+		c.Token.FileProof = grant.Proof(session)
+		if h.propose(ctx, response, c) != nil {
+			return h.Auth.local.create(grant), nil //nolint:nilerr // an operator needs the dashboard most when the cluster is unavailable
+		}
+		return session, nil
 	}
-	secret, err := base64.RawURLEncoding.DecodeString(c.Value)
-	if err != nil {
-		return ""
+	if !token.HasKind(secret, token.KindAPI) {
+		return "", job.Errorf(job.Forbidden, "wrong_token_kind", "this kind of token cannot be used to sign in").
+			WithHint("use a token from `orrery token create` or from the node's token file")
 	}
-	return string(secret)
+	c.Token.Parent = grant.ID
+	return session, h.propose(ctx, response, c)
+}
+
+// newSession returns a session's secret and the command that stores it.
+func newSession(identity string) (string, *command.CreateToken) {
+	secret := token.Generate(model.TokenKindSession)
+	c := &command.CreateToken{Token: model.Token{Kind: model.TokenKindSession, Identity: identity}, ExpiresIn: job.Duration(sessionLifetime)}
+	c.Token.ID, c.Token.Hash = token.Hash(secret)
+	return secret, c
+}
+
+func (h *SessionHandler) propose(ctx context.Context, response *rest.Response, c command.Command) error {
+	if h.CheckWritable != nil {
+		if err := h.CheckWritable(); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, sessionWriteTimeout)
+	defer cancel()
+	_, err := h.Backend.ProposeItemAndAwaitApply(ctx, response, command.Item{Command: c})
+	if err != nil && ctx.Err() != nil {
+		return errSessionNotStored
+	}
+	return err
+}
+
+// SignOut deletes the cookie and revokes its session on every node.
+func (h *SessionHandler) SignOut(response *rest.Response, r *http.Request) error {
+	deleteSessionCookies(response)
+	if err := h.revokeSession(r.Context(), response, sessionFromCookie(r)); err != nil {
+		return errSessionNotRevoked
+	}
+	response.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// revokeSession also revokes a session that this node does not accept, because a node with another
+// token file may accept it.
+func (h *SessionHandler) revokeSession(ctx context.Context, response *rest.Response, secret string) error {
+	if secret == "" {
+		return nil
+	}
+	if session := h.Auth.local.find(secret); session != nil {
+		session.revoke()
+		return nil
+	}
+	row := h.Auth.issued.find(secret)
+	if row == nil {
+		if err := h.Backend.CatchUpWithLeader(ctx); err != nil {
+			return err
+		}
+		if row = h.Auth.issued.find(secret); row == nil {
+			return nil
+		}
+	}
+	response.Principal = access.Resolve(h.Auth.issued.store, row.Identity)
+	if err := h.propose(ctx, response, &command.RevokeToken{ID: row.ID}); !errors.Is(err, fsm.ErrNoToken(row.ID)) {
+		return err
+	}
+	return nil
 }

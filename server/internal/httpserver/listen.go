@@ -81,6 +81,22 @@ func LimitConnections(inner net.Listener, cfg connlimit.Config, r prometheus.Reg
 	return l
 }
 
+// CheckAdvertisedWithoutToken returns an error if a node without tokens advertises an address other
+// than loopback. Either argument may be "".
+//
+// An advertised URL suggests a proxy, whose requests the node would treat as local. A cluster address
+// suggests nodes on other machines, whose tokens would not apply to the users of this machine.
+func CheckAdvertisedWithoutToken(httpURL, clusterAddr string) error {
+	const fix = "Create a token file, for example with head -c 24 /dev/urandom | base64 > token, and start the node with --token-file token"
+	if u, err := url.Parse(httpURL); httpURL != "" && (err != nil || !trust.IsLoopback(u.Hostname())) {
+		return configerr.Errorf("this node advertises %s to other machines and no token is set, so anyone could run jobs. %s", httpURL, fix)
+	}
+	if host, _, _ := net.SplitHostPort(clusterAddr); clusterAddr != "" && !trust.IsLoopback(host) {
+		return configerr.Errorf("this node advertises the cluster address %s to other machines and no token is set, so any user of this machine would control the whole cluster. %s", clusterAddr, fix)
+	}
+	return nil
+}
+
 // AdvertisedURL returns the URL at which other nodes and agents reach the API. It uses the explicit
 // URL if one is given, and otherwise derives a URL from the listen and cluster addresses. An
 // explicit URL may use HTTPS even if tls is false, because a proxy may terminate TLS.

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"net/url"
 	"runtime"
 	"time"
 
@@ -40,6 +41,21 @@ func ListenPprof(ctx context.Context, addr string) (net.Listener, error) {
 	return connlimit.NewListener(l, connlimit.Config{MaxAuthenticatedConns: maxProfileConnections, MaxAnonymousConns: maxProfileConnections, MaxAnonymousBytes: 2 << 20}), nil
 }
 
+// rejectForeignPages keeps web pages from using a local browser to reach next. The Host check prevents
+// DNS rebinding.
+func rejectForeignPages(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch site := r.Header.Get("Sec-Fetch-Site"); {
+		case !trust.IsLoopback((&url.URL{Host: r.Host}).Hostname()):
+			http.Error(w, "this host name is not allowed; use 127.0.0.1 or localhost", http.StatusForbidden)
+		case site == "cross-site" || site == "same-site":
+			http.Error(w, "cross-origin browser requests are not allowed; enter the address directly", http.StatusForbidden)
+		default:
+			next.ServeHTTP(w, r)
+		}
+	})
+}
+
 // ServePprof serves /debug/pprof on l until ctx ends.
 func ServePprof(ctx context.Context, l net.Listener, readTimeout time.Duration) error {
 	runtime.SetMutexProfileFraction(mutexProfileFraction)
@@ -48,7 +64,7 @@ func ServePprof(ctx context.Context, l net.Listener, readTimeout time.Duration) 
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
-	srv := newServer(mux, readTimeout)
+	srv := newServer(rejectForeignPages(mux), readTimeout)
 	defer context.AfterFunc(ctx, func() { _ = srv.Close() })()
 	err := srv.Serve(l)
 	if ctx.Err() != nil {

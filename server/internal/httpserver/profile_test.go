@@ -2,6 +2,8 @@ package httpserver
 
 import (
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 
 	"github.com/orrery-io/orrery/internal/connlimit"
@@ -28,5 +30,26 @@ func TestProfilingPortEvictsIdleConnections(t *testing.T) {
 	}
 	if s := l.(*connlimit.Listener).Stats(); s.OpenConns != maxProfileConnections || s.EvictedConns != 4 {
 		t.Errorf("%+v", s)
+	}
+}
+
+func TestProfilingPortRejectsForeignPages(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		host, site string
+		want       int
+	}{
+		{"127.0.0.1:6060", "", 200},
+		{"[::1]:6060", "none", 200},
+		{"localhost", "same-origin", 200},
+		{"evil.example:6060", "same-origin", 403},
+		{"127.0.0.1:6060", "cross-site", 403},
+	} {
+		r, w := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+tt.host+"/debug/pprof/", nil), httptest.NewRecorder()
+		r.Header.Set("Sec-Fetch-Site", tt.site)
+		rejectForeignPages(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, r)
+		if w.Code != tt.want {
+			t.Errorf("%+v: got status %d", tt, w.Code)
+		}
 	}
 }

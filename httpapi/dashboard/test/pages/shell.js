@@ -16,12 +16,12 @@ export async function sign_in_sign_out_and_revocation({ page, context, url, clus
   await signIn("not the token at all");
   await page.getByRole("alert").waitFor();
   await signIn(token);
-  await expectText("Sign out ann");
+  await expectText("Sign out file:ann");
   const cookies = (await context.cookies()).map((c) => [c.name, c.httpOnly, c.secure, c.sameSite]);
   assert.deepEqual(cookies, [["__Host-orrery", true, true, "Strict"]]);
   assert.equal(await page.evaluate("document.cookie"), "");
   assert.ok(!String(await page.evaluate("JSON.stringify([localStorage, sessionStorage])")).includes(token));
-  await page.getByText("Sign out ann").click();
+  await page.getByText("Sign out file:ann").click();
   await field.waitFor();
   assert.deepEqual(await context.cookies(), []);
 

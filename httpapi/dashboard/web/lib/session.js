@@ -2,8 +2,9 @@
 
 import { computed, effect, loadPreference, savePreference, signal } from "./ui.js";
 import { get, namespace, unauthorizedCount, send } from "./api.js";
+import { toastError } from "./toast.js";
 
-/** @typedef {{signed_in: boolean, name?: string, permissions: string[], version: string}} Session */
+/** @typedef {{signed_in: boolean, name?: string, permissions: string[], sso: boolean, sso_url?: string, version: string}} Session */
 
 /** The current session, or null until it has loaded. */
 export const session = signal(/** @type {Session | null} */ (null));
@@ -53,6 +54,6 @@ export async function signIn(token) {
 }
 
 export async function signOut() {
-  await send({ method: "DELETE", path: "/dashboard/session" });
+  await send({ method: "DELETE", path: "/dashboard/session" }).catch((err) => toastError(err, "Sign out"));
   await loadSession();
 }

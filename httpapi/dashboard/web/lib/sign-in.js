@@ -1,7 +1,7 @@
-// The sign-in page, which prompts for a token.
+// The sign-in page, which prompts for a token and offers single sign-on.
 
 import { html, useState } from "./ui.js";
-import { signIn } from "./session.js";
+import { session, signIn } from "./session.js";
 
 export function SignIn() {
   const [token, setToken] = useState("");
@@ -20,6 +20,7 @@ export function SignIn() {
   return html`<main class="sign-in">
     <form class="card" onSubmit=${submit}>
       <h1>Orrery</h1>
+      ${session.value?.sso && html`<a class="button" href=${session.value.sso_url}>Sign in with SSO</a>`}
       <div class="field">
         <label for="token">Token</label>
         <input
@@ -33,7 +34,7 @@ export function SignIn() {
           value=${token}
           onInput=${(/** @type {any} */ e) => setToken(e.target.value)}
         />
-        <small id="token-about">You can find it in the node's --token-file.</small>
+        <small id="token-about">Use a token from an administrator or from the node's --token-file.</small>
       </div>
       ${error && html`<p class="wrong" role="alert">${error.message}</p>`}
       ${!isSecureContext && html`<p class="wrong">This connection is not encrypted. Others on the network could read your token.</p>`}

@@ -1,0 +1,68 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// createSession stores a session. A session belongs to an issued token, to a token from a token file,
+// or to a single sign-on.
+func (a *entryApplier) createSession(c *command.CreateToken) error {
+	next := new(c.Token)
+	next.CreatedAt, next.CreatedBy, next.ExpiresAt = a.now, a.actor, a.now.Add(c.ExpiresIn)
+	switch {
+	case strings.HasPrefix(next.Identity, access.FilePrefix):
+		// Each node checks the session's proof against its own token file.
+	case strings.HasPrefix(next.Identity, access.OIDCPrefix):
+		a.setGroups(next.Identity, c.Groups)
+	default:
+		parent := a.tables.Token(next.Parent)
+		if parent == nil || parent.ExpiredAt(a.now) || parent.Identity != next.Identity {
+			return reject(ErrNoToken(next.Parent))
+		}
+		if parent.ExpiresAt != 0 {
+			next.ExpiresAt = min(next.ExpiresAt, parent.ExpiresAt)
+		}
+	}
+	tables.RemoveWhere(a.tables.Tokens, func(t *model.Token) bool { return t.ExpiredAt(a.now) })
+	a.evictOldestSession(next.Identity)
+	a.tables.Tokens.Put(model.Key(next.ID), next)
+	return nil
+}
+
+// setGroups replaces the groups of an identity, and creates the identity if it does not exist.
+func (a *entryApplier) setGroups(name string, groups []string) {
+	next := &model.Identity{Name: name, CreatedAt: a.now, CreatedBy: a.actor}
+	if old := a.tables.Identity(name); old != nil {
+		if slices.Equal(old.Groups, groups) {
+			return
+		}
+		*next = *old
+	}
+	next.Groups = groups
+	a.storeIdentity(next)
+}
+
+// evictOldestSession makes room for a new session if the identity is at its limit.
+func (a *entryApplier) evictOldestSession(identity string) {
+	var sessions []*model.Token
+	a.tables.Tokens.Each(func(_ model.Key, t *model.Token) {
+		if t.Identity == identity && t.Kind == model.TokenKindSession {
+			sessions = append(sessions, t)
+		}
+	})
+	if len(sessions) < maxTokensPerIdentity {
+		return
+	}
+	oldest := slices.MinFunc(sessions, func(x, y *model.Token) int {
+		return cmp.Or(cmp.Compare(x.CreatedAt, y.CreatedAt), cmp.Compare(x.ID, y.ID))
+	})
+	a.tables.Tokens.Remove(model.Key(oldest.ID))
+	a.accessChanged = true
+}

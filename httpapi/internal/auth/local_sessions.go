@@ -1,0 +1,63 @@
+package auth
+
+import (
+	"context"
+	"crypto/subtle"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/token"
+)
+
+const (
+	localSessionLifetime = 15 * time.Minute
+	// maxLocalSessions limits a node's local sessions. A new session evicts the oldest one.
+	maxLocalSessions = 100
+)
+
+// localSessions holds sessions that exist only in this node's memory. They let an operator with a
+// token from the token file open the dashboard while the cluster cannot store a session.
+type localSessions struct {
+	mu   sync.Mutex
+	list []*localSession // oldest first
+}
+
+type localSession struct {
+	token.Grant
+	hash   []byte
+	revoke context.CancelFunc
+}
+
+// create returns the secret of a new session, which ends no later than fileToken does.
+func (s *localSessions) create(fileToken *token.Grant) string {
+	secret := token.Generate(model.TokenKindSession)
+	session := &localSession{Grant: token.Grant{Name: fileToken.Name}}
+	_, session.hash = token.Hash(secret)
+	session.RevocationCtx, session.revoke = context.WithTimeoutCause(fileToken.RevocationCtx, localSessionLifetime, token.ErrRevoked)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.list) == maxLocalSessions {
+		s.list[0].revoke()
+		s.list = slices.Delete(s.list, 0, 1)
+	}
+	s.list = append(s.list, session)
+	return secret
+}
+
+// find returns the session with the given secret, or nil if there is none or it has ended.
+func (s *localSessions) find(secret string) *localSession {
+	if !token.HasKind(secret, model.TokenKindSession) {
+		return nil
+	}
+	_, hash := token.Hash(secret)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, session := range s.list {
+		if subtle.ConstantTimeCompare(session.hash, hash) == 1 && session.RevocationCtx.Err() == nil {
+			return session
+		}
+	}
+	return nil
+}

@@ -1,0 +1,212 @@
+package auth
+
+import (
+	"cmp"
+	"context"
+	"crypto/subtle"
+	"errors"
+	"fmt"
+	"html"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/sso"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// The URL paths of single sign-on, besides sso.CallbackPath.
+//
+// A browser opens SSOStartPath and keeps the flow's secret in a cookie. The CLI posts to SSOStartPath
+// and keeps the secret in memory. Its state parameter ends with a port, to which the callback
+// forwards the authorization code on 127.0.0.1. The CLI then redeems the code at SSOTokenPath. The
+// provider therefore needs only one redirect URL, and a session never appears in a URL.
+const (
+	SSOStartPath = "/sso/start"
+	SSOTokenPath = "/sso/token" //nolint:gosec // a path, not a credential
+)
+
+const (
+	flowCookieName    = "__Host-orrery-sso"
+	flowCookieSeconds = 600
+	// maxGroups limits the groups stored with an identity, because every request resolves them.
+	maxGroups = 100
+)
+
+var errNoSSO = job.Errorf(job.NotFound, "sso_not_configured", "single sign-on is not configured on this node").
+	WithHint("sign in with a token, or start the node with --oidc-issuer")
+
+// HandlerFunc serves a request, or returns the error to respond with.
+type HandlerFunc = func(response *rest.Response, r *http.Request) error
+
+// SSORoutes returns the handlers for single sign-on by their http.ServeMux patterns.
+func (h *SessionHandler) SSORoutes() map[string]HandlerFunc {
+	configured := func(serve HandlerFunc) HandlerFunc {
+		return func(response *rest.Response, r *http.Request) error {
+			if h.SSO == nil {
+				return errNoSSO
+			}
+			response.Header().Set("Cache-Control", "no-store")
+			response.Header().Set("Referrer-Policy", "no-referrer")
+			return serve(response, r)
+		}
+	}
+	return map[string]HandlerFunc{
+		"GET " + SSOStartPath:     configured(h.withErrorPage(h.startInBrowser)),
+		"GET " + sso.CallbackPath: configured(h.withErrorPage(h.callback)),
+		"POST " + SSOStartPath:    configured(h.startInCLI),
+		"POST " + SSOTokenPath:    configured(h.finishInCLI),
+	}
+}
+
+const errorPage = `<!doctype html><html lang="en"><meta name="color-scheme" content="light dark"><title>Sign-in failed</title>
+<h1>Sign-in failed</h1><p>Error: %s.</p><p>Hint: %s.</p><p><a href="%s/">Back to Orrery</a></p></html>
+`
+
+// withErrorPage shows the errors of a handler as HTML, because a person reads them.
+func (h *SessionHandler) withErrorPage(serve HandlerFunc) HandlerFunc {
+	return func(response *rest.Response, r *http.Request) error {
+		err := serve(response, r)
+		e, ok := errors.AsType[*job.Error](err)
+		if !ok {
+			return err
+		}
+		response.Audit.ErrorCode = e.Code
+		status := http.StatusServiceUnavailable
+		if e.Kind == job.Unauthorized || e.Kind == job.Forbidden {
+			status = http.StatusForbidden
+		}
+		response.Header().Set("Content-Type", "text/html; charset=utf-8")
+		response.Header().Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
+		response.WriteHeader(status)
+		_, _ = fmt.Fprintf(response, errorPage, html.EscapeString(e.Message), html.EscapeString(cmp.Or(e.Hint, "try again")), html.EscapeString(h.SSO.BaseURL()))
+		return nil
+	}
+}
+
+func setFlowCookie(w http.ResponseWriter, flow sso.Flow, maxAge int) {
+	c := newCookie(flowCookieName, string(flow), maxAge)
+	c.SameSite = http.SameSiteLaxMode // the provider's site redirects to the callback
+	http.SetCookie(w, c)
+}
+
+func (h *SessionHandler) startInBrowser(response *rest.Response, r *http.Request) error {
+	flow := sso.NewFlow()
+	to, err := h.SSO.AuthorizationURL(r.Context(), flow, flow.State())
+	if err != nil {
+		return err
+	}
+	setFlowCookie(response, flow, flowCookieSeconds)
+	http.Redirect(response, r, to, http.StatusSeeOther)
+	return nil
+}
+
+func (h *SessionHandler) callback(response *rest.Response, r *http.Request) error {
+	query := r.URL.Query()
+	state := query.Get("state")
+	if _, suffix, ok := strings.Cut(state, "."); ok {
+		if port, err := strconv.ParseUint(suffix, 10, 16); err == nil && port >= minCLIPort {
+			forwarded := url.Values{"state": {state}, "code": {query.Get("code")}, "error": {query.Get("error")}}
+			http.Redirect(response, r, fmt.Sprintf("http://127.0.0.1:%d%s?%s", port, sso.CallbackPath, forwarded.Encode()), http.StatusSeeOther)
+			return nil
+		}
+	}
+	cookie, err := r.Cookie(flowCookieName)
+	if err != nil || subtle.ConstantTimeCompare([]byte(sso.Flow(cookie.Value).State()), []byte(state)) != 1 {
+		return sso.Rejected("this sign-in has expired, or did not start in this browser").WithHint("sign in again")
+	}
+	setFlowCookie(response, "", -1)
+	if code := query.Get("error"); code != "" {
+		return sso.Rejected("the identity provider returned the error %q", textutil.Excerpt(code)).WithHint("sign in again, or ask the provider's administrator for access")
+	}
+	session, err := h.createSSOSession(r.Context(), response, sso.Flow(cookie.Value), query.Get("code"))
+	if err != nil {
+		return err
+	}
+	http.SetCookie(response, newCookie(SecureCookieName, session, 0)) // the redirect URL uses HTTPS or loopback
+	http.Redirect(response, r, h.SSO.BaseURL()+"/", http.StatusSeeOther)
+	return nil
+}
+
+// minCLIPort keeps the callback from forwarding a code to a system service.
+const minCLIPort = 1024
+
+func (h *SessionHandler) startInCLI(response *rest.Response, r *http.Request) error {
+	var text string
+	if err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{rest.StringField("port", &text)}); err != nil {
+		return err
+	}
+	if port, err := strconv.ParseUint(text, 10, 16); err != nil || port < minCLIPort {
+		return rest.InvalidField("invalid_value", "/port", "must be a port from 1024 to 65535")
+	}
+	flow := sso.NewFlow()
+	state := flow.State() + "." + text
+	to, err := h.SSO.AuthorizationURL(r.Context(), flow, state)
+	if err != nil {
+		return err
+	}
+	return response.WriteJSON(http.StatusOK, map[string]string{"url": to, "state": state, "secret": string(flow)})
+}
+
+func (h *SessionHandler) finishInCLI(response *rest.Response, r *http.Request) error {
+	var code, flow string
+	if err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{rest.StringField("code", &code), rest.StringField("secret", &flow)}); err != nil {
+		return err
+	}
+	session, err := h.createSSOSession(r.Context(), response, sso.Flow(flow), code)
+	if err != nil {
+		return err
+	}
+	row := h.Auth.issued.find(session)
+	if row == nil {
+		return ErrUnknownToken
+	}
+	return response.WriteJSON(http.StatusCreated, &api.CreatedToken{Token: *row.Public(), Secret: session})
+}
+
+// createSSOSession redeems an authorization code, records the user's groups and returns a new session.
+func (h *SessionHandler) createSSOSession(ctx context.Context, response *rest.Response, flow sso.Flow, code string) (string, error) {
+	user, err := h.SSO.Exchange(ctx, flow, code)
+	if err != nil {
+		return "", err
+	}
+	if h.Backend.CatchUpWithLeader(ctx) != nil {
+		return "", errSessionNotStored
+	}
+	response.Principal = access.Principal{Name: user.Identity}
+	hasRoles := func(name string) bool {
+		identity := h.Auth.issued.store.Identity(name)
+		return identity != nil && len(identity.Roles) > 0
+	}
+	withRoles := slices.DeleteFunc(slices.Clone(user.Groups), func(g string) bool { return !hasRoles(access.GroupPrefix + g) })
+	if len(withRoles) == 0 && !hasRoles(user.Identity) {
+		return "", h.rejectUserWithoutRoles(ctx, response, user)
+	}
+	session, c := newSession(user.Identity)
+	if c.Groups = user.Groups; len(c.Groups) > maxGroups {
+		c.Groups = withRoles[:min(len(withRoles), maxGroups)]
+	}
+	return session, h.propose(ctx, response, c)
+}
+
+// rejectUserWithoutRoles returns the error for a user who has no roles. It deletes the identity from
+// an earlier sign-in, whose sessions would otherwise keep the roles of the user's former groups.
+func (h *SessionHandler) rejectUserWithoutRoles(ctx context.Context, response *rest.Response, user sso.User) error {
+	if h.Auth.issued.store.Identity(user.Identity) != nil {
+		err := h.propose(ctx, response, &command.DeleteIdentity{Name: user.Identity})
+		if err != nil && !errors.Is(err, fsm.ErrNoIdentity(user.Identity)) {
+			return err
+		}
+	}
+	groups := cmp.Or(strings.Join(user.Groups[:min(len(user.Groups), 10)], ", "), "none")
+	return job.Errorf(job.Forbidden, "no_roles", "%s has no roles in this cluster (groups: %s)", user.Identity, groups).
+		WithHint("ask an administrator to grant a role to one of your groups with `orrery identity grant group:NAME ROLE`")
+}
