@@ -237,6 +237,7 @@ func (cs *multiplexSession) startCall(ctx context.Context, line []byte) error {
 		return nil
 	}
 	if err := cs.w.Principal.CheckCall(cs.w.Namespace, c.Type); err != nil { // before the lookup, which reveals whether the agent exists
+		cs.h.Backend.RecordDenial(ctx, cs.w.NewAuditEntry(), err.Code)
 		cs.queueErrorReply(&c, err.Code, err.Message)
 		return nil
 	}
@@ -283,9 +284,6 @@ func (cs *multiplexSession) runCall(ctx context.Context, cancelCall context.Canc
 	switch {
 	case rejection != nil:
 		e := toRunError(rejection)
-		if e.Kind == access.CodeDenied {
-			cs.h.Backend.RecordDenial(ctx, one.audit, e.Kind)
-		}
 		cs.queueErrorReply(c, e.Kind, e.Message)
 	case last != nil && len(last.Result)+len(last.ResultBytes) > MaxCallLineBytes:
 		cs.queueErrorReply(c, "too_large", "the result exceeds the limit of 32 KiB; send this call as a separate request")
