@@ -53,6 +53,7 @@
 //
 //	hub.go             Hub, its configuration and the session registry; drain.go redirects agents
 //	upgrade.go         the WebSocket handshake; hello.go validates the first message
+//	authorize.go       what an agent may claim
 //	session.go         the reader and the end of a session; writer.go has the send queue
 //	route.go           where each message goes; validate.go checks and truncates it
 //	attempts.go        the attempts that an agent holds

@@ -258,12 +258,17 @@ func (h *Hub) startSession(ctx context.Context, s *session) bool {
 	return true
 }
 
-// indexSession makes s available for lookup by session ID and by agent.
-func (h *Hub) indexSession(s *session) {
+// indexSession makes s available for lookup by session ID and by agent. It returns false if another
+// identity is connected with the same agent ID.
+func (h *Hub) indexSession(s *session) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if old := h.sessionsByAgent[s.agentKey]; old != nil && old.authorization.Identity != s.authorization.Identity {
+		return false
+	}
 	h.sessionsByID[s.id] = s
 	h.sessionsByAgent[s.agentKey] = s
+	return true
 }
 
 func (h *Hub) removeSession(s *session) {

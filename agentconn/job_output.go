@@ -44,6 +44,7 @@ type outputRegistry struct {
 // attemptOutput buffers the output of one attempt. It is guarded by outputRegistry.mu.
 type attemptOutput struct {
 	attemptKey
+	agentKey string // the agent that wrote the output, or "" if there is no output yet
 
 	// The session field is the session that sent the latest chunk, or nil if that session has
 	// ended.
@@ -89,13 +90,10 @@ func (r *outputRegistry) getOrCreate(a attemptKey) *attemptOutput {
 // handleOutputChunk stores a chunk of job output and wakes its readers.
 func (s *session) handleOutputChunk(c *wire.Chunk) *closeReason {
 	a := attemptKey{c.Job, c.Fence}
-	s.mu.Lock()
-	assigned := s.attempts.isAssigned(a)
-	s.mu.Unlock()
 	if c.OutputLength() == 0 {
 		return nil
 	}
-	if !assigned {
+	if !s.holdsAttempt(a) {
 		s.hub.metrics.unexpectedMessages.WithLabelValues("chunk").Inc()
 		return nil
 	}
@@ -107,6 +105,7 @@ func (s *session) handleOutputChunk(c *wire.Chunk) *closeReason {
 	defer r.mu.Unlock()
 	o := r.getOrCreate(a)
 	if o.session != s {
+		o.agentKey = s.agentKey
 		o.session, o.creditUsedBytes, o.creditWindowBytes, o.firstUncreditedChunk = s, 0, wire.InitialOutputCredit, o.endChunkIndex()
 	}
 	if o.creditUsedBytes > o.creditWindowBytes {
@@ -178,11 +177,23 @@ func (r *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
 	}
 }
 
-// markAttemptEnded marks the end of an attempt's output and schedules its removal.
-func (r *outputRegistry) markAttemptEnded(a attemptKey) {
+// endOutput handles a result. It ignores the result of another agent's attempt.
+func (s *session) endOutput(a attemptKey) {
+	r := &s.hub.jobOutputs
 	if r.outputCount.Load() == 0 {
 		return
 	}
+	r.mu.Lock()
+	o := r.byAttempt[a]
+	wrote := o != nil && o.agentKey == s.agentKey // possibly in an earlier session
+	r.mu.Unlock()
+	if s.holdsAttempt(a) || wrote && s.mayUseAgentID() {
+		r.markAttemptEnded(a)
+	}
+}
+
+// markAttemptEnded marks the end of an attempt's output and schedules its removal.
+func (r *outputRegistry) markAttemptEnded(a attemptKey) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	o := r.byAttempt[a]

@@ -57,7 +57,7 @@ func (s *session) routeMessages(msgs []wire.Message) (forLeader []wire.Message, 
 		}
 		forSubscribers = forSubscribers || to&wire.ToJobSubscribers != 0
 		if kind == wire.KindResult {
-			s.hub.jobOutputs.markAttemptEnded(attemptKey{m.Result.Job, m.Result.Fence})
+			s.endOutput(attemptKey{m.Result.Job, m.Result.Fence})
 		}
 		if n < i {
 			msgs[n] = *m

@@ -83,7 +83,8 @@ type sessionIdentity struct {
 type sessionRequestInfo struct {
 	remoteAddr string
 	// namespace is the agent's namespace, or "" for the default namespace.
-	namespace string
+	namespace     string
+	authorization Authorization
 }
 
 // heartbeatState tracks the agent's heartbeats.
@@ -203,10 +204,16 @@ func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason 
 	if r := validateHello(m.Hello); r != nil {
 		return r
 	}
+	if r := s.authorizeHello(m.Hello); r != nil {
+		return r
+	}
 	s.id, s.agentKey, s.agentSlots = rand.Text(), string(model.KeyOf(s.namespace, m.Hello.ID)), m.Hello.Slots
 	s.pauseForPenalty(ctx) // the agent may have a penalty from an earlier connection
 	s.trackAttempts([]wire.Message{m})
-	s.hub.indexSession(s)
+	if !s.hub.indexSession(s) {
+		s.agentKey = "" // do not penalize the agent that has this ID
+		return protocolViolationReason("agent_id_taken", "another identity is connected with this agent ID; use another ID", websocket.StatusPolicyViolation, false)
+	}
 	s.upstreamMu.Lock()
 	s.announcedHello = m.Hello
 	s.upstreamMu.Unlock()
@@ -233,7 +240,7 @@ func (s *session) announceToLeader() {
 // sendToLeader fills in the envelope's session, node and agent, and sends it to the leader.
 // s.upstreamMu must be held.
 func (s *session) sendToLeader(env wire.Envelope) {
-	env.Session, env.Node, env.Agent = s.id, s.hub.cfg.NodeID, s.agentKey
+	env.Session, env.Node, env.Agent, env.Identity = s.id, s.hub.cfg.NodeID, s.agentKey, s.authorization.Identity
 	s.hub.cfg.SendToLeader([]wire.Envelope{env})
 }
 
@@ -345,7 +352,7 @@ func (s *session) cleanUp(ctx context.Context) {
 		s.sendBufferedLogs()
 		s.takeAndTrackQueuedRejects()
 		last := wire.Envelope{
-			Session: s.id, Node: s.hub.cfg.NodeID, Agent: s.agentKey,
+			Session: s.id, Node: s.hub.cfg.NodeID, Agent: s.agentKey, Identity: s.authorization.Identity,
 			Messages: s.unackedRejects.unackedMessages(), CloseSessionError: &wire.Error{Code: r.code, Message: r.reason}, UnackedDispatches: s.listTrackedAttempts(),
 		}
 		s.hub.closedSessions.add(last, time.Now())

@@ -20,7 +20,8 @@ import (
 // background until it is closed or Run stops. Cross-origin browser requests are rejected.
 //
 // The caller must first authenticate the request for the agent's namespace. The namespace is taken
-// from the job.NamespaceHeader header. If the header is absent, the default namespace is used.
+// from the job.NamespaceHeader header. If the header is absent, the default namespace is used. To
+// limit what the agent may claim, see WithAuthorization.
 func (h *Hub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if code, reason := h.upgradeRejectionReason(); code != "" {
 		w.Header().Set("Retry-After", "2")
@@ -42,7 +43,7 @@ func (h *Hub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.delayAbusiveHost(r.RemoteAddr)
 	s := &session{
 		hub:                h,
-		sessionRequestInfo: sessionRequestInfo{remoteAddr: r.RemoteAddr, namespace: r.Header.Get(job.NamespaceHeader)},
+		sessionRequestInfo: sessionRequestInfo{remoteAddr: r.RemoteAddr, namespace: r.Header.Get(job.NamespaceHeader), authorization: authorizationOf(r.Context())},
 		writerDone:         make(chan struct{}),
 		readerDone:         make(chan struct{}),
 		heartbeats:         heartbeatState{silenceTimeout: welcomeTimeout},

@@ -150,7 +150,7 @@ func (h *Hub) StopListening(l *UserMessageListener) {
 // handleUserMessage delivers a message from the agent to its listeners. If there are none, the
 // message is discarded.
 func (s *session) handleUserMessage(p *wire.AgentMessage) {
-	if s.hub.userMessageRegistry.listenerCount.Load() == 0 {
+	if s.hub.userMessageRegistry.listenerCount.Load() == 0 || !s.mayUseAgentID() {
 		return
 	}
 	p.Topic = sanitizeText(p.Topic, maxReasonBytes)

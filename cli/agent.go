@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/spf13/cobra"
 )
@@ -82,6 +83,10 @@ func newAgentCmd(a *app) *cobra.Command {
 			if cfg.Token, err = a.loadToken(); err != nil {
 				return err
 			}
+			if token.HasKind(cfg.Token, token.KindJoin) && len(watch.dirs) > 0 {
+				return exit.Usagef("--watch emits events, which an enrolled agent may not do").
+					WithHint("use an API token whose identity has the agent role and may emit events")
+			}
 			cfg.TokenFile, cfg.CAFile, cfg.Pins, cfg.Insecure = a.tokenPath(), a.caFilePath(), a.keyPins(), a.isInsecure()
 			cfg.Addrs, cfg.Version, cfg.DrainTimeout = a.nodeAddrs(), version(), drain
 			cfg.Name, cfg.Namespace = cmp.Or(cfg.Name, cfg.ID), a.activeNamespace()
@@ -111,6 +116,7 @@ func newAgentCmd(a *app) *cobra.Command {
 	flags.StringSliceVar(&cfg.Queues, "queues", nil, "comma-separated `queues` to take jobs from (default \"default\")")
 	flags.IntVar(&cfg.Slots, "slots", 0, "maximum number of jobs to run concurrently (default: the number of CPUs)")
 	flags.StringVar(&cfg.ID, "id", "", "agent `id` that stays the same across restarts (default: the hostname plus a random suffix)")
+	flags.StringVar(&cfg.KeyFile, "key-file", "", "`file` in which an agent that starts with a join token keeps its own key; requires --id (default: keep the key in memory)")
 	flags.StringVar(&cfg.Name, "name", "", "display `name` (default: the value of --id, or the hostname)")
 	flags.StringVar(&cfg.Group, "group", "", "`group` that the agent belongs to")
 	flags.Var(flagtypes.KeyValues(&cfg.Labels), "label", "agent label as `key=value`; may be repeated")

@@ -62,7 +62,8 @@ backoff, run "orrery agents show".`,
 
 An agent started with "orrery agent" restarts from the executable that is on disk at
 that time, so you can use this command to upgrade agents.`),
-		newAgentsDrainCmd(a), newAgentsHistoryCmd(a), newAgentsRmCmd(a), newAgentsSendCmd(a), newAgentsListenCmd(a))
+		newAgentsDrainCmd(a), newAgentsHistoryCmd(a), newAgentsRmCmd(a), newAgentsSendCmd(a), newAgentsListenCmd(a),
+		newJoinTokenCmd(a), newEnrollmentCmd(a))
 	return cmd
 }
 

@@ -125,6 +125,7 @@ func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 	flags.IntVar(&cfg.BackupKeep, "backup-keep", 3, "number of automatic backups to keep")
 	flags.StringVar(&cfg.TLSCert, "tls-cert", "", "PEM `file` with the TLS certificate chain for the HTTP API; reloaded when the file changes")
 	flags.StringSliceVar(&cfg.NotifyAllow, "notify-allow", nil, "non-public `addresses` that workflow steps may send requests to, such as 10.1.0.0/16,127.0.0.1:9000")
+	flags.BoolVar(&cfg.TLSAuto, "tls-auto", false, "serve HTTPS with a certificate from a CA that is derived from --cluster-key-file; see \"orrery cluster ca\"")
 	flags.StringVar(&cfg.TLSKey, "tls-key", "", "PEM `file` with the private key for --tls-cert")
 	flagtypes.RestrictRange(cmd, "bootstrap-expect", &cfg.BootstrapExpect, 0, maxBootstrapExpect, strconv.Itoa)
 	flagtypes.RestrictRange(cmd, "election-timeout", &cfg.ElectionTimeout, 50*time.Millisecond, time.Minute, flagtypes.FormatDuration)
@@ -170,7 +171,7 @@ func checkClusterFlags(cmd *cobra.Command, cfg *server.Config) error {
 		return nil
 	}
 	for _, name := range []string{"join", "bootstrap-expect", "advertise", "cluster-key-file"} {
-		if cmd.Flags().Changed(name) {
+		if cmd.Flags().Changed(name) && (name != "cluster-key-file" || !cfg.TLSAuto) {
 			return exit.Usagef("--%s requires --cluster", name).
 				WithHint("add --cluster :7701 to set the address on which this node listens for other nodes")
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -21,6 +22,9 @@ func (a *entryApplier) setAgent(c *command.SetAgent) error {
 	old, err := a.tables.Agents.Get(context.Background(), c.Agent.Key())
 	if err != nil {
 		return err
+	}
+	if err := access.CheckAgentID(c.Agent.Identity, c.Agent.Key(), old, a.tables.Enrollment(c.Agent.Key())); err != nil {
+		return reject(err)
 	}
 	next := c.Agent
 	next.SessionLogIndex = a.index

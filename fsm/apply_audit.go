@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/token"
 )
 
 const (
@@ -84,6 +85,10 @@ func auditDetail(c command.Command, r *command.Result) string {
 			}
 		}
 		return "roles: " + cmp.Or(strings.Join(roles, ", "), "none")
+	case *command.CreateJoinToken:
+		return "join token " + c.Token.ID
+	case *command.EnrollAgent:
+		return "key " + token.IDOfHash(c.KeyHash) + " with join token " + token.IDOfHash(c.JoinTokenHash)
 	case *command.CreateToken:
 		return c.Token.Kind + " token " + c.Token.ID + " for " + c.Token.Identity
 	}

@@ -94,6 +94,13 @@ var commandHandlers = [...]commandHandler{
 	command.KindCreateToken:          handlerWithoutResult((*entryApplier).createToken),
 	command.KindRevokeToken:          handlerWithoutResult((*entryApplier).revokeToken),
 	command.KindRecordAudit:          handlerWithoutResult((*entryApplier).recordAudit),
+	command.KindCreateJoinToken:      handlerWithoutResult((*entryApplier).createJoinToken),
+	command.KindRevokeJoinToken:      handlerWithoutResult((*entryApplier).revokeJoinToken),
+	command.KindEnrollAgent:          handlerWithoutResult((*entryApplier).enrollAgent),
+	command.KindApproveEnrollment:    handlerWithoutResult((*entryApplier).approveEnrollment),
+	command.KindRevokeEnrollment:     handlerWithoutResult((*entryApplier).revokeEnrollment),
+	command.KindDeleteEnrollment:     handlerWithoutResult((*entryApplier).deleteEnrollment),
+	command.KindPruneEnrollments:     handlerWithoutResult((*entryApplier).pruneEnrollments),
 }
 
 // handlerWithResult adapts a function that fills in the result to a commandHandler.

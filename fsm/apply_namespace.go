@@ -112,6 +112,7 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	tables.RemoveWhere(a.tables.Limits, func(x *model.Limit) bool { return x.Namespace == c.Name })
 	tables.RemoveWhere(a.tables.Twins, func(x *model.Twin) bool { return x.Namespace == c.Name })
 	tables.RemoveWhere(a.tables.Secrets, func(x *model.Secret) bool { return x.Namespace == c.Name })
+	a.removeEnrollmentsInNamespace(c.Name)
 	a.removeRolesInNamespace(c.Name)
 	a.pausedLimitKeys = nil
 	a.tables.Namespaces.Remove(key)

@@ -49,6 +49,8 @@ func (ha *harness) checkRowsRoundTrip() {
 	checkDirtyRowsRoundTrip(ha.t, "secrets", s.Secrets)
 	checkDirtyRowsRoundTrip(ha.t, "identities", s.Identities)
 	checkDirtyRowsRoundTrip(ha.t, "tokens", s.Tokens)
+	checkDirtyRowsRoundTrip(ha.t, "joinTokens", s.JoinTokens)
+	checkDirtyRowsRoundTrip(ha.t, "enrollments", s.Enrollments)
 }
 
 func checkDirtyRowsRoundTrip[K comparable, V any](t testing.TB, name string, table *rowcache.Table[K, V]) {

@@ -77,6 +77,9 @@ type Config struct {
 	CheckWritable func() error
 	// CertificateExpiry returns when the node's TLS certificate expires. It is nil without TLS.
 	CertificateExpiry func() time.Time
+	// ClusterCAs returns the DER certificates of the CAs that issue the nodes' HTTPS certificates,
+	// starting with the CA in use. It is nil unless the cluster issues the certificates itself.
+	ClusterCAs func() [][]byte
 	// TempDir is the directory for request bodies that are too large for memory. It should be on
 	// the same disk as the data directory. Its contents may be deleted at startup. If TempDir is
 	// "", the system default is used.

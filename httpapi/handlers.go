@@ -59,6 +59,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	a.callHandler = &callapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, AgentHandler: a.agentHandler, Hub: cfg.Hub, Caller: cfg.Caller}
 	rollouts := &rolloutapi.Handler{Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, RunHandler: runs, AgentHandler: a.agentHandler}
 
+	enrollment := &identityapi.EnrollmentHandler{Backend: b, Machine: m, ClusterCAs: cfg.ClusterCAs}
 	events := &eventapi.Handler{Backend: b, Machine: m, Node: cfg.Node}
 	overview := &overviewapi.Handler{Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, CertificateExpiry: cfg.CertificateExpiry}
 	namespaces := &namespaceapi.Handler{Backend: b, Machine: m}
@@ -93,5 +94,6 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 		artifactapi.New(b, m).Resource(), secrets.Resource(),
 		identities.Resource(), (&auditapi.Handler{Backend: b, Machine: m}).Resource(),
 		namespaces.Resource(), settings.Resource(), clusterResource, a.nodeHandler.Resource(),
+		enrollment.Resource(),
 	}
 }

@@ -166,6 +166,7 @@ func agentReplayCases() []replayCase {
 //   - run 5 of workflow w, which waits for an approval and then for a signal
 //   - limit k, and schedule s, whose ID is 6
 //   - the connected agent a1 and the offline agent off
+//   - join token 00, and the pending enrollment of the agent new
 func newReplayAPI(t *testing.T) *testAPI {
 	a := newTestAPI(t)
 	var wg sync.WaitGroup
@@ -182,6 +183,7 @@ func newReplayAPI(t *testing.T) *testAPI {
 		`PUT /v1/workflows/w {"workflow":"w","on_failure":"compensate","steps":[{"id":"review","approval":"Continue?"},{"wait":"go"},{"job":"echo","compensate":{"job":"echo"}}]} ; POST /v1/workflows/w/runs ; ` +
 		`PUT /v1/schedules/s ` + nightlyScheduleJSON + ` ; PUT /v1/limits/k {"rate":{"n":1,"per":"1s"}}`)
 	a.addOfflineAgent("off")
+	a.addPendingEnrollment()
 	a.propose(&command.SetIdentity{Name: "owner"})
 	a.propose(&command.CreateToken{Token: model.Token{ID: replayTokenID, Kind: "api", Identity: "owner"}})
 	return a
@@ -215,7 +217,7 @@ func (p *testAPI) sendAll(lines string) {
 
 func TestEveryRouteReplaysAResentRequest(t *testing.T) {
 	t.Parallel()
-	cases := slices.Concat(jobReplayCases(), runReplayCases(), configReplayCases(), identityReplayCases(), agentReplayCases())
+	cases := slices.Concat(jobReplayCases(), runReplayCases(), configReplayCases(), identityReplayCases(), agentReplayCases(), enrollmentReplayCases())
 	for _, rt := range newTestAPI(t).routes {
 		if slices.ContainsFunc(rt.Params, func(p rest.Param) bool { return p.Name == rest.RequestIDHeader }) &&
 			!slices.ContainsFunc(cases, func(c replayCase) bool { return c.operation == rt.OperationID }) {

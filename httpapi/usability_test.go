@@ -216,7 +216,7 @@ func TestOpenAPIWorksWithCodeGenerators(t *testing.T) {
 func checkErrorStatusesDocumented(t *testing.T, at, path string, op *openAPIOperation) {
 	t.Helper()
 	want := []string{"400", "403", "default"}
-	if !regexp.MustCompile(`^/(healthz|readyz|openapi.json|docs)$`).MatchString(path) {
+	if !regexp.MustCompile(`^/(healthz|readyz|openapi.json|docs|v1/ca)$`).MatchString(path) {
 		want = append(want, "401")
 	}
 	if strings.Contains(path, "{") && !strings.Contains(path, "/queues/") {

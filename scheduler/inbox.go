@@ -39,6 +39,10 @@ func (t *leaderTerm) inboxLoop(ctx context.Context) error {
 }
 
 func (t *leaderTerm) handleEnvelope(env *wire.Envelope, now time.Duration, fx *deferredEffects) {
+	if err := t.checkAgentOwner(env); err != nil {
+		t.rejectEnvelope(env, err, fx)
+		return
+	}
 	if env.OpenSessionHello != nil {
 		t.openSession(*env, now, fx)
 	}

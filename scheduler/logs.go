@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/scheduler/leader"
@@ -87,7 +88,9 @@ func (t *leaderTerm) handleLateLog(a *agent, m *wire.Log, fx *deferredEffects) {
 		}
 		recent := false
 		if err == nil && !t.attempts.predatesForeignRestore(m.Fence) {
-			i := slices.IndexFunc(row.Attempts, func(attempt job.Attempt) bool { return attempt.Fence == m.Fence && attempt.Agent == a.id })
+			i := slices.IndexFunc(row.Attempts, func(attempt job.Attempt) bool {
+				return attempt.Fence == m.Fence && model.KeyOf(row.Namespace, attempt.Agent) == a.key
+			})
 			if i >= 0 && row.Attempts[i].FinishedAt == 0 {
 				return // the stored attempt is still unfinished; send no acknowledgment, so that the agent resends the lines
 			}

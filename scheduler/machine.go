@@ -32,6 +32,7 @@ type stateMachineReader interface {
 	JobCountsByType() []record.QueueInfo
 	Agents() []*model.Agent
 	Agent(key model.Key) (*model.Agent, error)
+	Enrollment(agent model.Key) *model.Enrollment
 	Settings() *model.SettingsRow
 	Limits() []*model.Limit
 	RateLimiter(key model.Key) record.RateLimiterRow

@@ -38,6 +38,9 @@ type Config struct {
 	// TLSCert and TLSKey are the paths of PEM files with the certificate chain and its private key.
 	// The files are reloaded when they change. If both are empty, the API uses plain HTTP.
 	TLSCert, TLSKey string
+	// TLSAuto serves HTTPS with a certificate from a CA that is derived from the cluster key. It
+	// requires ClusterKeyFile, even on a standalone node, and excludes TLSCert and TLSKey.
+	TLSAuto bool
 	// Insecure allows plain HTTP on an address other than loopback. A token is still required, and
 	// is sent unencrypted.
 	Insecure bool

@@ -37,6 +37,7 @@ func (s *Server) loadSecrets(ctx context.Context) (err error) {
 	s.secrets, err = secrets.Load(ctx, secrets.Config{
 		Token: s.cfg.Token, TokenFile: s.cfg.TokenFile, TLSCert: s.cfg.TLSCert, TLSKey: s.cfg.TLSKey,
 		SecretsKeyFile: s.cfg.SecretsKeyFile, CreateSecretsKey: s.cfg.CreateSecretsKey, DataDir: s.cfg.Data,
+		TLSAuto: s.cfg.TLSAuto, ClusterKeyFile: s.cfg.ClusterKeyFile, Addresses: []string{s.cfg.HTTP, s.cfg.HTTPAdvertise, s.cfg.Advertise},
 		Reloader: s.configReloader, Log: s.log, Registerer: s.metricsRegistry,
 	})
 	return err
@@ -305,6 +306,7 @@ func (s *Server) newAPI() *httpapi.API {
 		BootstrapStatus:     bootstrapStatus,
 		CheckWritable:       readOnly,
 		CertificateExpiry:   expiry,
+		ClusterCAs:          s.secrets.ClusterCAs,
 		TempDir:             s.dataDir.EntryPath(datadir.ScratchDir),
 		DiskReserveBytes:    s.diskBudget.ReserveBytes,
 		DiskLow:             s.diskLow,

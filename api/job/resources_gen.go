@@ -23,6 +23,9 @@ type Agent struct {
 	Slots int `json:"slots"`
 	// Version is the version of the agent's program.
 	Version string `json:"version,omitempty"`
+	// Identity is the identity that owns the agent's ID. It is "" for an agent that uses a token from
+	// the token file, or no token.
+	Identity string `json:"identity,omitempty"`
 
 	Status AgentStatus `json:"status"`
 	// Session identifies the agent's latest connection. Node is the node that holds that
@@ -217,6 +220,58 @@ type Unique struct {
 type Collected struct {
 	// Payloads holds the collected payloads in submission order.
 	Payloads []JSON `json:"payloads"`
+}
+
+// AgentGrant lists what an enrolled agent may claim.
+type AgentGrant struct {
+	// Labels and Group are assigned to the agent. It cannot claim other labels or another group.
+	Labels Labels `json:"labels,omitempty"`
+	Group  string `json:"group,omitempty"`
+	// Queues and Types narrow the agent's role. An empty list allows any queue or type.
+	Queues []string `json:"queues,omitempty"`
+	Types  []string `json:"types,omitempty"`
+}
+
+// JoinToken describes a credential with which agents enroll in a namespace. It authenticates no other
+// request. The cluster stores only a hash of the token itself.
+type JoinToken struct {
+	// ID is the start of Hash in hexadecimal. It is not secret.
+	ID string `json:"id"`
+	// Namespace is "" for the default namespace.
+	Namespace   string     `json:"namespace,omitempty"`
+	Description string     `json:"description,omitempty"`
+	Grant       AgentGrant `json:"grant"`
+	// RequireApproval keeps each agent pending until an administrator approves it.
+	RequireApproval bool `json:"require_approval,omitempty"`
+	// Uses counts the agents that have enrolled, up to MaxUses.
+	Uses      int    `json:"uses"`
+	MaxUses   int    `json:"max_uses"`
+	CreatedAt Time   `json:"created_at"`
+	CreatedBy string `json:"created_by,omitempty"`
+	ExpiresAt Time   `json:"expires_at"`
+}
+
+// Enrollment binds an agent ID to the key that the agent generated.
+type Enrollment struct {
+	// Agent is the agent's ID.
+	Agent string `json:"agent"`
+	// Namespace is "" for the default namespace.
+	Namespace string `json:"namespace,omitempty"`
+	// State is pending, approved or revoked.
+	State string `json:"state"`
+	// KeyID is the token ID of the agent's key, and KeyHash is the key's SHA-256 hash.
+	KeyID string `json:"key_id"`
+	// JoinToken is the ID of the join token that the agent used.
+	JoinToken string     `json:"join_token"`
+	Grant     AgentGrant `json:"grant"`
+	// Ephemeral is set if the agent keeps its key only in memory. The enrollment is then deleted
+	// after the agent's record, unless it was revoked.
+	Ephemeral bool `json:"ephemeral,omitempty"`
+	// Address is the network address from which the agent enrolled.
+	Address   string `json:"address,omitempty"`
+	CreatedAt Time   `json:"created_at"`
+	// DecidedBy is the identity that last approved or revoked the enrollment.
+	DecidedBy string `json:"decided_by,omitempty"`
 }
 
 // Subject identifies the resource that an event refers to, by either name or ID. If the event is

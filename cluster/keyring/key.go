@@ -38,6 +38,7 @@ type clusterKey struct {
 	gossipKey    []byte
 	caCert       *x509.Certificate
 	caPrivateKey ed25519.PrivateKey
+	https        *httpsCA
 }
 
 // parseKey parses a key in the format of GenerateKey. Its error messages are sentence fragments,
@@ -72,6 +73,7 @@ func deriveClusterKey(secret []byte) (*clusterKey, error) {
 	}
 	id, gossip := expand("id", 4), expand("gossip", keySizeBytes)
 	seed, serial := expand("ca", ed25519.SeedSize), expand("ca serial", 16)
+	httpsSeed, httpsSerial := expand("https ca", 32), expand("https ca serial", 16)
 	if firstErr != nil {
 		return nil, firstErr
 	}
@@ -95,6 +97,9 @@ func deriveClusterKey(secret []byte) (*clusterKey, error) {
 	}
 	if k.caCert, err = x509.ParseCertificate(der); err != nil {
 		return nil, fmt.Errorf("parse CA certificate: %w", err)
+	}
+	if k.https, err = deriveHTTPSCA(k.id, httpsSeed, httpsSerial); err != nil {
+		return nil, err
 	}
 	return k, nil
 }

@@ -1,8 +1,10 @@
 package backupfile
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,7 +18,7 @@ import (
 
 // accessTables lists the tables that a restore takes from the running cluster instead of the backup.
 // Add every table whose old rows could grant access that has since been revoked.
-var accessTables = []string{"identities", "tokens", "audit", "audit_streams", "access_state"}
+var accessTables = []string{"identities", "tokens", "join_tokens", "enrollments", "audit", "audit_streams", "access_state"}
 
 // keepClusterAccess replaces a backup's identities, tokens and audit log with those of the running
 // cluster. Only the backup of another cluster keeps its own, and only if the running cluster has never
@@ -82,6 +84,9 @@ func removeRolesInMissingNamespaces(ctx context.Context, tx *sql.Tx, rev uint64)
 	if err != nil {
 		return err
 	}
+	if err := removeEnrollmentsInMissingNamespaces(ctx, tx, exists); err != nil {
+		return err
+	}
 	return editDocs(ctx, tx, "identities", "name", func(x *model.Identity) {
 		before := len(x.Roles)
 		if x.Roles = slices.DeleteFunc(x.Roles, func(b model.RoleBinding) bool { return !exists[b.Namespace] }); len(x.Roles) == before {
@@ -91,4 +96,35 @@ func removeRolesInMissingNamespaces(ctx context.Context, tx *sql.Tx, rev uint64)
 			x.Roles = nil
 		}
 	})
+}
+
+// removeEnrollmentsInMissingNamespaces deletes the join tokens, enrollments, agent identities and agent
+// keys of the namespaces that are not in exists.
+func removeEnrollmentsInMissingNamespaces(ctx context.Context, tx *sql.Tx, exists map[string]bool) error {
+	var rows [][2]string // table and name
+	missing := func(namespace string) bool { return !exists[cmp.Or(namespace, job.DefaultNamespace)] }
+	identities := map[string]bool{}
+	err := errors.Join(
+		editDocs(ctx, tx, "join_tokens", "name", func(t *model.JoinToken) {
+			if missing(t.Namespace) {
+				rows = append(rows, [2]string{"join_tokens", t.ID})
+			}
+		}),
+		editDocs(ctx, tx, "enrollments", "name", func(e *model.Enrollment) {
+			if name := access.AgentIdentity(e.Namespace, e.Agent); missing(e.Namespace) {
+				rows, identities[name] = append(rows, [2]string{"enrollments", string(e.Key())}, [2]string{"identities", name}), true
+			}
+		}),
+		editDocs(ctx, tx, "tokens", "name", func(t *model.Token) {
+			if identities[t.Identity] {
+				rows = append(rows, [2]string{"tokens", t.ID})
+			}
+		}),
+	)
+	for _, row := range rows {
+		if err == nil {
+			_, err = tx.ExecContext(ctx, "DELETE FROM "+row[0]+" WHERE name = ?", row[1]) //nolint:gosec // a constant table name
+		}
+	}
+	return err
 }

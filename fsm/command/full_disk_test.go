@@ -16,6 +16,7 @@ func TestFullDiskAllowList(t *testing.T) {
 		KindDeleteQueue, KindDeleteNamespace, KindDeleteBatches, KindDeleteJobType, KindSetRetention, KindStopOperation,
 		KindPruneOperations, KindDeleteLimit, KindPruneRateLimiters, KindDeleteTwin, KindDeleteWorkflow, KindDeleteRuns,
 		KindPruneStickyKeys, KindFinishAttempt, KindCancel, KindCancelBatch, KindAdvanceRun, KindDeleteSecret,
+		KindRevokeJoinToken, KindRevokeEnrollment, KindDeleteEnrollment, KindPruneEnrollments,
 		KindDeleteArtifact, KindExpireArtifact, KindSetIdentity, KindDeleteIdentity, KindCreateToken, KindRevokeToken,
 	}
 	for _, k := range Kinds() {

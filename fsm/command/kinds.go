@@ -94,6 +94,13 @@ const (
 	KindSetSecret
 	KindDeleteSecret
 	KindReencryptSecret
+	KindCreateJoinToken
+	KindRevokeJoinToken
+	KindEnrollAgent
+	KindApproveEnrollment
+	KindRevokeEnrollment
+	KindDeleteEnrollment
+	KindPruneEnrollments
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -203,6 +210,13 @@ var kindTable = [kindEnd]kindInfo{
 	KindCreateToken:          {"create_token", newCommand[CreateToken], createsNoRows, schema.VersionAccess, allowCleanupConfig},
 	KindRevokeToken:          {"revoke_token", newCommand[RevokeToken], createsNoRows, schema.VersionAccess, allowAlways},
 	KindRecordAudit:          {"record_audit", newCommand[RecordAudit], createsNoRows, schema.VersionAccess, allowNever},
+	KindCreateJoinToken:      {"create_join_token", newCommand[CreateJoinToken], createsNoRows, schema.VersionAccess, allowNever},
+	KindRevokeJoinToken:      {"revoke_join_token", newCommand[RevokeJoinToken], createsNoRows, schema.VersionAccess, allowAlways},
+	KindEnrollAgent:          {"enroll_agent", newCommand[EnrollAgent], createsNoRows, schema.VersionAccess, allowNever},
+	KindApproveEnrollment:    {"approve_enrollment", newCommand[ApproveEnrollment], createsNoRows, schema.VersionAccess, allowNever},
+	KindRevokeEnrollment:     {"revoke_enrollment", newCommand[RevokeEnrollment], createsNoRows, schema.VersionAccess, allowAlways},
+	KindDeleteEnrollment:     {"delete_enrollment", newCommand[DeleteEnrollment], createsNoRows, schema.VersionAccess, allowAlways},
+	KindPruneEnrollments:     {"prune_enrollments", newCommand[PruneEnrollments], createsNoRows, schema.VersionAccess, allowAlways},
 }
 
 func newCommand[T any, P interface {

@@ -100,6 +100,10 @@ func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 	case *command.PauseLimit:
 		old, _ := t.Limits.Peek(model.KeyOf(it.Namespace, c.Key))
 		return old == nil
+	case *command.CreateJoinToken:
+		return true
+	case *command.EnrollAgent:
+		return e.agentMemoryFull()
 	case *command.SetAgent:
 		old, _ := t.Agents.Peek(c.Agent.Key())
 		return old == nil && e.agentMemoryFull()
@@ -115,8 +119,8 @@ func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 //   - Total resident memory is below 125% of the limit.
 //   - Agents use less than 25% of the limit.
 func (e *Estimator) agentMemoryFull() bool {
-	limit := int64(e.maxResidentBytes)
-	return e.liveStore.Tables.Agents.Stats.Bytes() >= limit/4 && e.liveStore.Tables.ResidentBytes() >= limit+limit/4
+	limit, t := int64(e.maxResidentBytes), e.liveStore.Tables
+	return t.Agents.Stats.Bytes()+t.Enrollments.Stats.Bytes() >= limit/4 && t.ResidentBytes() >= limit+limit/4
 }
 
 // createsQueue reports whether any of the jobs is for a new queue.

@@ -12,4 +12,5 @@
 //   - principal.go: the checks
 //   - binding.go: matching and validating role bindings
 //   - names.go: identity names and their reserved prefixes
+//   - agent.go: the identities of enrolled agents, and who owns an agent ID
 package access

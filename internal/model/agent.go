@@ -28,6 +28,9 @@ type Agent struct {
 	Slots int `json:"slots" msg:"s"`
 	// Version is the version of the agent's program.
 	Version string `json:"version,omitempty" msg:"v,omitempty"`
+	// Identity is the identity that owns the agent's ID. It is "" for an agent that uses a token from
+	// the token file, or no token.
+	Identity string `json:"identity,omitempty" msg:"idn,omitempty"`
 
 	Status job.AgentStatus `json:"status" msg:"st"`
 	// Session identifies the agent's latest connection. Node is the node that holds that

@@ -11,8 +11,8 @@ import (
 func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(20)
-	var zb0001Mask uint32 /* 20 bits */
+	zb0001Len := uint32(21)
+	var zb0001Mask uint32 /* 21 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -26,33 +26,37 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Session == "" {
+	if z.Identity == "" {
 		zb0001Len--
-		zb0001Mask |= 0x400
+		zb0001Mask |= 0x200
 	}
-	if z.Node == "" {
+	if z.Session == "" {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.SessionLogIndex == 0 {
+	if z.Node == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.Cordoned == nil {
+	if z.SessionLogIndex == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x4000
+		zb0001Mask |= 0x2000
 	}
-	if z.PendingStop == nil {
+	if z.Cordoned == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if len(z.History) == 0 {
+	if z.PendingStop == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
+	if len(z.History) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x20000
+	}
 	if z.DisconnectedAt == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x80000
+		zb0001Mask |= 0x100000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -106,20 +110,25 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendString(o, z.Version)
 		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "idn"
+			o = append(o, 0xa3, 0x69, 0x64, 0x6e)
+			o = msgp.AppendString(o, z.Identity)
+		}
 		// string "st"
 		o = append(o, 0xa2, 0x73, 0x74)
 		o = msgp.AppendUint8(o, uint8(z.Status))
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "se"
 			o = append(o, 0xa2, 0x73, 0x65)
 			o = msgp.AppendString(o, z.Session)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "no"
 			o = append(o, 0xa2, 0x6e, 0x6f)
 			o = msgp.AppendString(o, z.Node)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "si"
 			o = append(o, 0xa2, 0x73, 0x69)
 			o = msgp.AppendUint64(o, z.SessionLogIndex)
@@ -131,7 +140,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "ServerLabels")
 			return
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "co"
 			o = append(o, 0xa2, 0x63, 0x6f)
 			if z.Cordoned == nil {
@@ -144,7 +153,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "or"
 			o = append(o, 0xa2, 0x6f, 0x72)
 			if z.PendingStop == nil {
@@ -157,7 +166,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "hi"
 			o = append(o, 0xa2, 0x68, 0x69)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.History)))
@@ -175,7 +184,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "ca"
 		o = append(o, 0xa2, 0x63, 0x61)
 		o = msgp.AppendInt64(o, int64(z.ConnectedAt))
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "da"
 			o = append(o, 0xa2, 0x64, 0x61)
 			o = msgp.AppendInt64(o, int64(z.DisconnectedAt))
@@ -280,6 +289,12 @@ func (z *Agent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.Version, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Version")
+				return
+			}
+		case "idn":
+			z.Identity, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Identity")
 				return
 			}
 		case "st":
@@ -421,7 +436,7 @@ func (z *Agent) Msgsize() (s int) {
 	for za0002 := range z.Queues {
 		s += msgp.StringPrefixSize + len(z.Queues[za0002])
 	}
-	s += 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Version) + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Session) + 3 + msgp.StringPrefixSize + len(z.Node) + 3 + msgp.Uint64Size + 3 + z.ServerLabels.Msgsize() + 3
+	s += 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Version) + 4 + msgp.StringPrefixSize + len(z.Identity) + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Session) + 3 + msgp.StringPrefixSize + len(z.Node) + 3 + msgp.Uint64Size + 3 + z.ServerLabels.Msgsize() + 3
 	if z.Cordoned == nil {
 		s += msgp.NilSize
 	} else {

@@ -23,6 +23,7 @@ func (r *Agent) publicValue() job.Agent {
 		Queues:         r.Queues,
 		Slots:          r.Slots,
 		Version:        r.Version,
+		Identity:       r.Identity,
 		Status:         r.Status,
 		Session:        r.Session,
 		Node:           r.Node,
@@ -183,6 +184,69 @@ func (r *Collected) Public() *job.Collected {
 func (r *Collected) publicValue() job.Collected {
 	return job.Collected{
 		Payloads: r.Payloads,
+	}
+}
+
+// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
+func (r *AgentGrant) Public() *job.AgentGrant {
+	if r == nil {
+		return nil
+	}
+	return new(r.publicValue())
+}
+
+func (r *AgentGrant) publicValue() job.AgentGrant {
+	return job.AgentGrant{
+		Labels: r.Labels,
+		Group:  r.Group,
+		Queues: r.Queues,
+		Types:  r.Types,
+	}
+}
+
+// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
+func (r *JoinToken) Public() *job.JoinToken {
+	if r == nil {
+		return nil
+	}
+	return new(r.publicValue())
+}
+
+func (r *JoinToken) publicValue() job.JoinToken {
+	return job.JoinToken{
+		ID:              r.ID,
+		Namespace:       r.Namespace,
+		Description:     r.Description,
+		Grant:           r.Grant.publicValue(),
+		RequireApproval: r.RequireApproval,
+		Uses:            r.Uses,
+		MaxUses:         r.MaxUses,
+		CreatedAt:       r.CreatedAt,
+		CreatedBy:       r.CreatedBy,
+		ExpiresAt:       r.ExpiresAt,
+	}
+}
+
+// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
+func (r *Enrollment) Public() *job.Enrollment {
+	if r == nil {
+		return nil
+	}
+	return new(r.publicValue())
+}
+
+func (r *Enrollment) publicValue() job.Enrollment {
+	return job.Enrollment{
+		Agent:     r.Agent,
+		Namespace: r.Namespace,
+		State:     r.State,
+		KeyID:     r.KeyID,
+		JoinToken: r.JoinToken,
+		Grant:     r.Grant.publicValue(),
+		Ephemeral: r.Ephemeral,
+		Address:   r.Address,
+		CreatedAt: r.CreatedAt,
+		DecidedBy: r.DecidedBy,
 	}
 }
 

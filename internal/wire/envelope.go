@@ -9,6 +9,9 @@ type Envelope struct {
 	Node string `msg:"n"`
 	// Agent is the agent's key: its ID, qualified by its namespace.
 	Agent string `msg:"a"`
+	// Identity is the stored identity that authenticated the connection, or "" if there is none. It is
+	// set only in envelopes to the leader.
+	Identity string `msg:"i,omitempty"`
 	// OpenSessionHello opens the session at the leader. It is set in the first envelope of a
 	// session. It is set again whenever the node reannounces the session to a leader. The Hello
 	// lists the attempts that the agent holds at that time.

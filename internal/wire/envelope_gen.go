@@ -10,28 +10,32 @@ import (
 func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(8)
-	var zb0001Mask uint8 /* 8 bits */
+	zb0001Len := uint32(9)
+	var zb0001Mask uint16 /* 9 bits */
 	_ = zb0001Mask
-	if z.OpenSessionHello == nil {
+	if z.Identity == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Reannounced == false {
+	if z.OpenSessionHello == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.UnackedDispatches == nil {
+	if z.Reannounced == false {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.CloseSessionError == nil {
+	if z.UnackedDispatches == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Messages == nil {
+	if z.CloseSessionError == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if z.Messages == nil {
+		zb0001Len--
+		zb0001Mask |= 0x100
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -48,6 +52,11 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x61)
 		o = msgp.AppendString(o, z.Agent)
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "i"
+			o = append(o, 0xa1, 0x69)
+			o = msgp.AppendString(o, z.Identity)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
 			if z.OpenSessionHello == nil {
@@ -60,12 +69,12 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "g"
 			o = append(o, 0xa1, 0x67)
 			o = msgp.AppendBool(o, z.Reannounced)
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.UnackedDispatches)))
@@ -77,7 +86,7 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "d"
 			o = append(o, 0xa1, 0x64)
 			if z.CloseSessionError == nil {
@@ -90,7 +99,7 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "m"
 			o = append(o, 0xa1, 0x6d)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Messages)))
@@ -140,6 +149,12 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.Agent, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Agent")
+				return
+			}
+		case "i":
+			z.Identity, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Identity")
 				return
 			}
 		case "u":
@@ -234,7 +249,7 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Envelope) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Session) + 2 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.StringPrefixSize + len(z.Agent) + 2
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Session) + 2 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + msgp.StringPrefixSize + len(z.Identity) + 2
 	if z.OpenSessionHello == nil {
 		s += msgp.NilSize
 	} else {

@@ -53,6 +53,9 @@ func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
 		if err := s.pruneAgents(ctx); err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "failed to prune offline agents", obs.Err(err))
 		}
+		if err := s.pruneEnrollments(ctx); err != nil && ctx.Err() == nil {
+			s.log.ErrorContext(ctx, "failed to prune the enrollments of departed agents", obs.Err(err))
+		}
 		if err := runs.sweep(ctx, s); err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "failed to delete expired runs", obs.Err(err))
 		}
@@ -132,6 +135,17 @@ func (s *Service) pruneAgents(ctx context.Context) error {
 		return nil
 	}
 	_, err := s.propose(ctx, command.Item{Command: &command.PruneAgents{IDs: ids}})
+	return err
+}
+
+// pruneEnrollments deletes the enrollments of agents without a key file, once pruneAgents has deleted
+// the agents. An agent that never connected keeps its enrollment for the agent retention period.
+func (s *Service) pruneEnrollments(ctx context.Context) error {
+	ids := s.machine.AbandonedEnrollments(job.TimeOf(time.Now()).Add(-s.machine.Settings().EffectiveSettings().AgentRetention))
+	if len(ids) == 0 {
+		return nil
+	}
+	_, err := s.propose(ctx, command.Item{Command: &command.PruneEnrollments{IDs: ids[:min(len(ids), maxDeletesPerCommand)]}})
 	return err
 }
 

@@ -24,6 +24,7 @@ type Machine interface {
 	Flush(ctx context.Context) error
 	HasNamespace(name string) bool
 	Agents() []*model.Agent
+	AbandonedEnrollments(before job.Time) []string
 	Settings() *model.SettingsRow
 	Types() []*model.Type
 	Queues() []record.QueueInfo

@@ -48,6 +48,8 @@ type Set struct {
 	Audit                   *rowcache.Table[model.Key, model.AuditEntry]
 	AuditStreams            *rowcache.Table[model.Key, model.AuditStream]
 	accessState             *rowcache.Table[model.Key, model.AccessState]
+	JoinTokens              *rowcache.Table[model.Key, model.JoinToken]  // by ID
+	Enrollments             *rowcache.Table[model.Key, model.Enrollment] // by agent
 
 	allTables []stateTable // in the order of Specs
 
@@ -200,5 +202,22 @@ func (s *Set) Identity(name string) *model.Identity {
 // Token returns the token with the given ID, or nil if there is none.
 func (s *Set) Token(id string) *model.Token {
 	row, _ := s.Tokens.Peek(model.Key(id))
+	return row
+}
+
+// JoinToken returns the join token with the given ID, or nil if there is none.
+func (s *Set) JoinToken(id string) *model.JoinToken {
+	row, _ := s.JoinTokens.Peek(model.Key(id))
+	return row
+}
+
+// Enrollment returns an agent's enrollment, or nil if there is none. An approved enrollment is
+// reported as revoked once its key is gone, regardless of which command deleted the key.
+func (s *Set) Enrollment(agent model.Key) *model.Enrollment {
+	row, _ := s.Enrollments.Peek(agent)
+	if row != nil && row.State == job.EnrollmentApproved && s.Token(row.KeyID) == nil {
+		row = new(*row)
+		row.State, row.DecidedBy = job.EnrollmentRevoked, ""
+	}
 	return row
 }

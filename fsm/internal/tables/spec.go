@@ -88,6 +88,12 @@ var Specs = [...]Spec{
 	{"access_state", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.accessState, k, m, func(*model.AccessState) int { return 100 })
 	}},
+	{"join_tokens", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.JoinTokens, k, m, func(x *model.JoinToken) int { return 300 + x.Msgsize() })
+	}},
+	{"enrollments", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.Enrollments, k, m, func(x *model.Enrollment) int { return 300 + x.Msgsize() })
+	}},
 }
 
 // tableEnv holds the dependencies of the table constructors.

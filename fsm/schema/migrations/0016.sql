@@ -38,3 +38,15 @@ CREATE TABLE access_state (
 	name TEXT PRIMARY KEY,
 	doc BLOB NOT NULL
 ) WITHOUT ROWID;
+
+-- The name column holds the join token's ID.
+CREATE TABLE join_tokens (
+	name TEXT PRIMARY KEY,
+	doc BLOB NOT NULL
+) WITHOUT ROWID;
+
+-- The name column holds the agent's key.
+CREATE TABLE enrollments (
+	name TEXT PRIMARY KEY,
+	doc BLOB NOT NULL
+) WITHOUT ROWID;

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
@@ -15,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // Scheduler is the part of the scheduler that this package uses.
@@ -254,7 +256,12 @@ func WrapAgentNotFound(id string, err error) error {
 func (h *Handler) connectAgent(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	response.IsLongRunning = true
 	r.Header.Set(job.NamespaceHeader, response.Namespace)
-	h.WebSocketHandler.ServeHTTP(response, r)
+	principal, namespace := response.Principal, response.Namespace
+	ctx := agentconn.WithAuthorization(r.Context(), agentconn.Authorization{
+		Identity:   principal.AgentOwner(),
+		AdmitHello: func(hello *wire.Hello) *job.Error { return h.admitHello(principal, namespace, hello) },
+	})
+	h.WebSocketHandler.ServeHTTP(response, r.WithContext(ctx))
 	return nil
 }
 

@@ -3,6 +3,7 @@
 // Main files:
 //
 //   - agents.go: list, get and the WebSocket endpoint
+//   - hello.go: the IDs, labels, queues and job types that an agent may claim
 //   - actions.go: labels, cordon, drain, restart and shutdown
 //   - groups.go: fleet summaries
 //   - selector.go: selects agents

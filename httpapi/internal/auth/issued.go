@@ -43,6 +43,9 @@ func newIssuedTokens(store Store, file *token.Set) *issuedTokens {
 	return &issuedTokens{store: store, file: file, closed: make(chan struct{}), grants: map[string]*issuedGrant{}}
 }
 
+var errJoinToken = job.Errorf(job.Unauthorized, "invalid_token", "a join token can only enroll an agent").
+	WithHint("start an agent with it, or use a token from `orrery token create`")
+
 func (s *issuedTokens) close() { s.closeOnce.Do(func() { close(s.closed) }) }
 
 // find returns the stored token with the given secret, or nil. The token may no longer be valid.
@@ -69,6 +72,9 @@ func (s *issuedTokens) fileTokenLifetime(row *model.Token, secret string) (conte
 }
 
 func (s *issuedTokens) lookup(secret string) (access.Principal, *token.Grant, error) {
+	if token.HasKind(secret, token.KindJoin) {
+		return access.Principal{}, nil, errJoinToken
+	}
 	found := s.find(secret)
 	if found == nil {
 		return access.Principal{}, nil, ErrUnknownToken

@@ -150,21 +150,22 @@ func descriptionField(to *string) rest.Field {
 	})
 }
 
+// patternsField decodes a list that narrows a role. It rejects an empty list, which would widen the role
+// to the whole namespace. That is rarely what a program that computed the list intended.
+func patternsField(name string, to *[]string) rest.Field {
+	return rest.FuncField(name, func(d *rest.Decoder, p rest.FieldPath, value []byte) {
+		if *to = d.Strings(p, value, access.MaxPatternsPerBinding); len(*to) == 0 && value[0] == '[' {
+			d.AddErrorf("invalid_value", p, "is empty; list at least one name, or omit the field")
+		}
+	})
+}
+
 func decodeBinding(d *rest.Decoder, p rest.FieldPath, raw []byte) (b model.RoleBinding) {
-	// An empty list would widen the role to the whole namespace, which is rarely what a program that
-	// computed the list intended.
-	patterns := func(name string, to *[]string) rest.Field {
-		return rest.FuncField(name, func(d *rest.Decoder, p rest.FieldPath, value []byte) {
-			if *to = d.Strings(p, value, access.MaxPatternsPerBinding); len(*to) == 0 && value[0] == '[' {
-				d.AddErrorf("invalid_value", p, "is empty; list at least one name, or omit the field")
-			}
-		})
-	}
 	before := len(d.FieldErrors)
 	d.Object(p, raw, rest.Fields{
 		rest.StringField("role", &b.Role), rest.StringField("namespace", &b.Namespace),
-		patterns("queues", &b.Queues), patterns("types", &b.Types), patterns("workflows", &b.Workflows),
-		patterns("secrets", &b.Secrets),
+		patternsField("queues", &b.Queues), patternsField("types", &b.Types), patternsField("workflows", &b.Workflows),
+		patternsField("secrets", &b.Secrets),
 	})
 	if len(d.FieldErrors) == before {
 		for _, e := range rest.PrefixFieldErrorPointers(p, access.ValidateBinding(&b)) {

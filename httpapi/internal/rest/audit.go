@@ -53,7 +53,8 @@ func (re *Response) NewAuditEntry() *model.AuditEntry {
 	}
 	if rt := re.Audit.Route; rt != nil {
 		e.Action = rt.OperationID
-		if rt.Namespaced {
+		// An enrollment has a namespace and an identity only once its join token has been accepted.
+		if rt.Namespaced || rt.OperationID == "enrollAgent" && e.Identity != "" {
 			e.Namespace = cmp.Or(re.Namespace, job.DefaultNamespace)
 		}
 		if rt.Namespaced && rt.Permission != access.Admin {

@@ -39,6 +39,11 @@ type Agent struct {
 	nodeAddrs    *nodeList
 	logQueue     *logqueue.Queue
 	tokenSource  *tokenSource
+	// joinCredentials is nil until the agent has read a join token. joinMu is held while it is replaced.
+	joinCredentials  atomic.Pointer[credentials]
+	joinMu           sync.Mutex
+	enrolled         bool // owned by reconnectLoop; reset when a node rejects the agent's key
+	usesDefaultTrust bool // the Config has no TLS settings, so the CA in a join token applies
 	// localSchedules is nil unless Config.Outbox is set.
 	localSchedules *local.Runner
 	// outboxLockFileWatcher detects whether the lock file in Config.Outbox has been removed or
@@ -74,6 +79,7 @@ type Agent struct {
 // New validates cfg and returns an agent. The agent does not connect until you call [Agent.Run]. If
 // cfg is invalid, the error lists every problem.
 func New(cfg Config) (*Agent, error) {
+	usesDefaultTrust := cfg.HTTP == nil && cfg.CAFile == "" && len(cfg.Pins) == 0
 	cfg, err := cfg.validateWithDefaults()
 	if err != nil {
 		return nil, err
@@ -91,6 +97,7 @@ func New(cfg Config) (*Agent, error) {
 		runReturned:    make(chan struct{}),
 		handlers:       make(map[string]HandlerFunc),
 	}
+	a.usesDefaultTrust = usesDefaultTrust
 	a.dial, a.isLeaderless = a.dialWebSocket, a.probeLeaderless
 	a.executor = &executor{
 		slotCount: cfg.Slots, sendQueue: newSendQueue(), now: newLeaseClock(totalSuspendedTime).now, triggerTick: a.triggerTick, log: a.log,
@@ -105,8 +112,14 @@ func New(cfg Config) (*Agent, error) {
 // ID returns Config.ID, or the generated ID if Config.ID was empty.
 func (a *Agent) ID() string { return a.cfg.ID }
 
-// Namespace returns Config.Namespace. An empty string means the default namespace.
-func (a *Agent) Namespace() string { return a.cfg.Namespace }
+// Namespace returns Config.Namespace, or the namespace of the agent's join token once the agent has
+// read the token. An empty string means the default namespace.
+func (a *Agent) Namespace() string {
+	if c := a.joinCredentials.Load(); c != nil {
+		return c.namespace
+	}
+	return a.cfg.Namespace
+}
 
 // Addrs returns a copy of the configured node addresses, normalized to URLs. It does not include
 // addresses learned from the cluster.

@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"crypto/rand"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -39,11 +40,20 @@ type Config struct {
 	// a time and discovers the other nodes from it.
 	Addrs []string
 	// Token is the bearer token that authenticates the agent. If it is empty, no token is sent.
+	//
+	// If the token is a join token ("orr_join_…"), the agent enrolls and then uses its own key. The
+	// join token also provides the namespace, and the CA unless you set CAFile, Pins or HTTP.
 	Token string
 	// TokenFile is the path of a file that contains the bearer token. If TokenFile is set, the
 	// agent uses the first token in the file and ignores Token. The agent reads the file again for
 	// each connection, so you can rotate the token without a restart.
 	TokenFile string
+	// KeyFile is the path of the file in which an agent with a join token keeps its own key. The agent
+	// creates the file with mode 600. If you set KeyFile, you must also set ID.
+	//
+	// If KeyFile is empty, the key is kept only in memory, so the agent must enroll under a new ID
+	// each time it starts.
+	KeyFile string
 	// CAFile is a PEM file with the certificate authorities (CAs) to trust for HTTPS. By default,
 	// the agent trusts the system's CAs.
 	//
@@ -140,6 +150,9 @@ func (c Config) validateWithDefaults() (Config, error) {
 	if c.Outbox != "" && c.ID == "" {
 		bad("Outbox requires an ID, because a restarted agent needs the same ID to deliver its stored results")
 	}
+	if c.KeyFile != "" && c.ID == "" {
+		bad("KeyFile requires an ID, because the key is valid only for the ID under which the agent enrolled")
+	}
 	if c.OutboxSize < 0 {
 		bad("OutboxSize must not be negative")
 	}
@@ -222,13 +235,17 @@ func (c *Config) buildHTTPClient() (*http.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	return newHTTPClient(secure), nil
+}
+
+func newHTTPClient(secure *tls.Config) *http.Client {
 	t, ok := http.DefaultTransport.(*http.Transport)
 	if !ok {
 		t = &http.Transport{Proxy: http.ProxyFromEnvironment}
 	}
 	t = t.Clone()
 	t.TLSClientConfig = secure
-	return trust.WithoutRedirects(&http.Client{Transport: t}), nil
+	return trust.WithoutRedirects(&http.Client{Transport: t})
 }
 
 // trustsAdvertisedAddr reports whether the agent may connect to an address that a node advertised.

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -67,7 +66,7 @@ func (a *Agent) probeReadiness(ctx context.Context, addr string) (status int, co
 		return 0, ""
 	}
 	req.Close = true // don't keep the connection alive; thousands of agents may be probing this node
-	resp, err := cmp.Or(a.cfg.HTTP, http.DefaultClient).Do(req)
+	resp, err := a.httpClient().Do(req)
 	if err != nil {
 		return 0, ""
 	}

@@ -58,8 +58,9 @@ func (s *tokenSource) currentToken(ctx context.Context, log *slog.Logger) (strin
 }
 
 // Credentials returns the current token and the HTTP client with which the agent connects to nodes.
-// A handler can use them to call the cluster's API. The token is "" if the agent has none.
+// A handler can use them to call the cluster's API. The token is "" if the agent has none. An
+// enrolled agent returns its own key, never the join token.
 func (a *Agent) Credentials(ctx context.Context) (secret string, httpClient *http.Client, err error) {
-	secret, err = a.tokenSource.currentToken(ctx, a.log)
-	return secret, a.cfg.HTTP, err
+	c, err := a.currentCredentials(ctx)
+	return c.secret, c.http, err
 }

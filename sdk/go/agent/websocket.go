@@ -53,7 +53,14 @@ type webSocketConn struct {
 // dialWebSocket connects to the node at addr. If the node rejects this agent, the returned error
 // wraps a *RejectedError.
 func (a *Agent) dialWebSocket(ctx context.Context, addr string) (frameConn, error) {
-	secret, err := a.tokenSource.currentToken(ctx, a.log)
+	c, err := a.currentCredentials(ctx)
+	if rejected, ok := errors.AsType[*RejectedError](err); ok {
+		rejected.Addr = addr
+	}
+	if err == nil && c.joinToken != "" && !a.enrolled {
+		err = a.enroll(ctx, addr, c)
+		a.enrolled = err == nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -64,13 +71,13 @@ func (a *Agent) dialWebSocket(ctx context.Context, addr string) (frameConn, erro
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	header := http.Header{}
-	if secret != "" {
-		header.Set("Authorization", "Bearer "+secret)
+	if c.secret != "" {
+		header.Set("Authorization", "Bearer "+c.secret)
 	}
-	if a.cfg.Namespace != "" {
-		header.Set(job.NamespaceHeader, a.cfg.Namespace)
+	if c.namespace != "" {
+		header.Set(job.NamespaceHeader, c.namespace)
 	}
-	client := *cmp.Or(a.cfg.HTTP, http.DefaultClient)
+	client := *cmp.Or(c.http, http.DefaultClient)
 	corked := coalesce.NewTransport(client.Transport)
 	client.Transport = corked
 	ws, resp, err := websocket.Dial(ctx, addr+wire.ConnectPath, &websocket.DialOptions{
@@ -80,6 +87,9 @@ func (a *Agent) dialWebSocket(ctx context.Context, addr string) (frameConn, erro
 		CompressionMode: websocket.CompressionDisabled,
 	})
 	if err != nil {
+		if resp != nil && resp.StatusCode == http.StatusUnauthorized {
+			a.enrolled = false // the next attempt enrolls again, or reports that the enrollment was revoked
+		}
 		return nil, explainHandshakeError(addr, resp, err)
 	}
 	format, ok := wire.FormatForSubprotocol(ws.Subprotocol())

@@ -124,6 +124,15 @@ class TlsConfig:
             raise ValueError(f"the CA file {ca_file} does not exist")
         self._ca_file = ca_file
         self._context = context
+        self.is_custom = bool(ca_file or context)
+
+    def trust_cluster_ca(self, der: bytes) -> None:
+        """Trusts only the given CA. Host names are not checked, because a cluster's CA issues
+        certificates only to the cluster's own nodes.
+        """
+        context = ssl.create_default_context(cadata=der)
+        context.check_hostname = False
+        self._context = context
 
     def context(self, address: str) -> ssl.SSLContext | None:
         """Returns the SSL context for an HTTPS address, or None for plain HTTP."""

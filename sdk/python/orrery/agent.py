@@ -16,6 +16,7 @@ from typing import Any, TypeVar
 
 from . import _addresses
 from ._agent.connection import ConnectConfig
+from ._agent.enrollment import Enrollment
 from ._agent.log import log
 from ._agent.pool import Pool, PoolConfig
 from ._agent.run import TWIN_TYPE
@@ -84,6 +85,7 @@ class Agent:
         version: str = "",
         token: str | None = None,
         token_file: str | os.PathLike[str] | None = None,
+        key_file: str | os.PathLike[str] | None = None,
         ca_file: str | None = None,
         ssl_context: ssl.SSLContext | None = None,
         insecure: bool | None = None,
@@ -116,9 +118,13 @@ class Agent:
             queues: The queues from which the agent receives jobs.
             slots: The maximum number of concurrent jobs. Defaults to the number of CPUs.
             version: Your application's version, which is shown with the agent.
-            token: A bearer token for authentication.
+            token: A bearer token for authentication. With a join token, the agent enrolls and
+                then uses its own key. The join token also provides the namespace and the CA.
             token_file: A file that contains the token. It is read again
                 for each connection, so you can rotate the token without a restart.
+            key_file: The file in which an agent with a join token keeps its own key. It is
+                created with mode 600, and requires `id`. By default, the key is kept in memory,
+                so the agent must enroll under a new ID each time it starts.
             ca_file: A PEM file with the CA certificates to trust instead of the system's.
             ssl_context: A custom TLS context. It cannot be combined with ca_file.
             insecure: Allows the token to be sent over plain HTTP to other machines.
@@ -157,9 +163,11 @@ class Agent:
             ssl_context=ssl_context,
             insecure=insecure,
         )
-        connect = _connect_config(settings)
+        if key_file and not id:
+            raise ValueError("key_file requires id, because the key is valid only for the ID under which it enrolled")
         host = re.sub(r"[^A-Za-z0-9._:/@-]", "-", socket.gethostname())[:100] or "agent"
         self.id = id or f"{host}-{secrets.token_hex(4)}"
+        connect = _connect_config(settings, Enrollment(self.id, key_file or None))
         slots = slots if slots is not None else os.cpu_count() or 1
         _check_limits(
             slots=slots,
@@ -433,7 +441,7 @@ class Agent:
         return None
 
 
-def _connect_config(settings: Settings) -> ConnectConfig:
+def _connect_config(settings: Settings, enrollment: Enrollment) -> ConnectConfig:
     token, token_file = settings["token"], settings["token_file"]
     has_token = bool(token or token_file)
     _addresses.check_token(token)
@@ -448,6 +456,7 @@ def _connect_config(settings: Settings) -> ConnectConfig:
         insecure=settings["insecure"],
         namespace=settings["namespace"],
         tls=_addresses.TlsConfig(settings["ca_file"], settings["ssl_context"]),
+        enrollment=enrollment,
     )
 
 

@@ -17,6 +17,7 @@ import (
 // Certificate is the reloadable TLS certificate of the HTTP API. It is safe for concurrent use.
 type Certificate struct {
 	certFile, keyFile string
+	issue             func() (*tls.Certificate, error) // nil if the certificate comes from files
 	mu                sync.Mutex
 	keyPair           atomic.Pointer[tls.Certificate]
 	reloadFailures    prometheus.Counter
@@ -77,7 +78,7 @@ func (c *Certificate) TLSConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion:     tls.VersionTLS12,
 		NextProtos:     []string{"h2", "http/1.1"},
-		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.keyPair.Load(), nil },
+		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.current(), nil },
 	}
 }
 

@@ -5,4 +5,5 @@
 //	secrets.go      loading the API tokens and the certificate at startup
 //	certificate.go  the reloadable TLS certificate and its metrics
 //	keys.go         the keys that encrypt the secrets of namespaces
+//	auto_tls.go     the certificate that is issued from the cluster key
 package secrets

@@ -22,6 +22,9 @@ type Config struct {
 	SecretsKeyFile   string
 	CreateSecretsKey bool
 	DataDir          string
+	TLSAuto          bool
+	ClusterKeyFile   string
+	Addresses        []string // the addresses and URLs that an automatic certificate must cover
 	Reloader         *reload.Registry
 	Log              *slog.Logger
 	Registerer       prometheus.Registerer
@@ -35,6 +38,8 @@ type Secrets struct {
 	Tokens *token.Set
 	// Certificate is nil if the API uses plain HTTP.
 	Certificate *Certificate
+	// ClusterCAs returns the CA certificates of automatic TLS. It is nil unless TLSAuto is set.
+	ClusterCAs func() [][]byte
 
 	cfg Config
 }
@@ -65,6 +70,8 @@ func (s *Secrets) load(ctx context.Context) (err error) {
 		s.Tokens = token.NewSet(token.Token{Name: "default", Secret: cfg.Token})
 	}
 	switch {
+	case cfg.TLSAuto:
+		return s.loadAutoTLS(ctx)
 	case cfg.TLSCert == "" && cfg.TLSKey == "":
 		return nil
 	case cfg.TLSCert == "" || cfg.TLSKey == "":

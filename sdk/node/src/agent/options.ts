@@ -13,6 +13,12 @@ export interface AgentOptions extends ConnectOptions {
 	 * Defaults to the host name with a random suffix.
 	 */
 	id?: string;
+	/**
+	 * The file in which an agent keeps its own key, if `token` is a join token. It is created with mode
+	 * 600, and requires `id`. By default, the key is kept in memory, so the agent must enroll under a
+	 * new ID each time it starts.
+	 */
+	keyFile?: string;
 	/** A display name. Defaults to the host name. */
 	name?: string;
 	/** A group name for selecting several agents together. */
@@ -62,7 +68,7 @@ export interface AgentOptions extends ConnectOptions {
 
 /** The keys of {@link AgentOptions}. */
 export const optionNames: readonly (keyof AgentOptions)[] = [
-	"addrs", "token", "namespace", "insecure", "tls", "id", "name", "group", "labels", "queues", "slots", "version", "drainTimeout",
+	"addrs", "token", "namespace", "insecure", "tls", "id", "keyFile", "name", "group", "labels", "queues", "slots", "version", "drainTimeout",
 	"stopGrace", "maxJobsPerWorker", "maxWorkerMemory", "workerExecArgv", "exitOnStuckHandler", "gauges", "hooks", "logger",
 ];
 
@@ -127,6 +133,9 @@ export function resolveOptions(o: AgentOptions): Settings {
 		hasToken: token !== "",
 	};
 	checkName("agent ID", resolved.id);
+	if (o.keyFile && o.id === undefined) {
+		throw new TypeError("keyFile requires id, because the key is valid only for the ID under which it enrolled");
+	}
 	checkName("agent name", resolved.name);
 	if (!Array.isArray(resolved.queues)) {
 		throw new TypeError(`queues is ${JSON.stringify(o.queues)}; it must be an array of names`);

@@ -13,6 +13,7 @@ from typing import Any
 from .._addresses import NodeList, TlsConfig, is_trusted, normalize
 from .._timeout import with_timeout
 from .calls import CallRegistry
+from .enrollment import JOIN_PREFIX, Enrollment
 from .executor import Executor
 from .heartbeats import Heartbeats
 from .log import log
@@ -47,6 +48,7 @@ class ConnectConfig:
     insecure: bool
     namespace: str
     tls: TlsConfig
+    enrollment: Enrollment  # used only if the token is a join token
 
 
 class Connection:
@@ -189,17 +191,22 @@ class Connection:
         raise AssertionError("Session.serve returned without raising an exception")
 
     async def _dial(self, address: str) -> WebSocket:
-        headers = {}
-        if token := self._config.token():
-            headers["Authorization"] = f"Bearer {token}"
-        if self._config.namespace:
-            headers[_NAMESPACE_HEADER] = self._config.namespace
+        config, headers = self._config, {}
+        token, namespace = config.token(), config.namespace
         timeout = _FAILOVER_DIAL_TIMEOUT if len(self._nodes) > 1 else _DIAL_TIMEOUT
         try:
-            return await with_timeout(timeout, WebSocket.connect(address, headers, self._config.tls.context(address)))
+            if token.startswith(JOIN_PREFIX):
+                token, namespace = await config.enrollment.credentials(address, token, namespace, config.tls)
+            if token:
+                headers["Authorization"] = f"Bearer {token}"
+            if namespace:
+                headers[_NAMESPACE_HEADER] = namespace
+            return await with_timeout(timeout, WebSocket.connect(address, headers, config.tls.context(address)))
         except asyncio.TimeoutError:
             raise ConnectionError("the handshake timed out") from None
         except HandshakeRejected as exc:
+            if exc.status == 401:
+                config.enrollment.enrolled = False
             if exc.status in (401, 403):
                 raise FatalError(exc.code, str(exc)) from None
             if exc.status == 503:

@@ -81,7 +81,7 @@ class WebSocket:
             await self._receive()
         exc = self._protocol.handshake_exc
         if isinstance(exc, InvalidStatus):
-            raise _handshake_error(exc.response.status_code, exc.response.body)
+            raise handshake_error(exc.response.status_code, exc.response.body)
         if exc is not None:
             raise ConnectionError(f"the WebSocket handshake failed: {exc}")
         if self._protocol.subprotocol != _SUBPROTOCOL:
@@ -153,7 +153,7 @@ class WebSocket:
         self._writer.transport.abort()
 
 
-def _handshake_error(status: int, body: bytes | bytearray | None) -> HandshakeRejected:
+def handshake_error(status: int, body: bytes | bytearray | None) -> HandshakeRejected:
     """Builds an error from the problem document in the response to a rejected handshake."""
     try:
         problem = json.loads(body or b"")

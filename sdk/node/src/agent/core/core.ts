@@ -13,6 +13,7 @@ import type { Attempt } from "./attempt.js";
 import { CallbackCache } from "./callback-cache.js";
 import { CallRegistry } from "./calls.js";
 import { endProcess } from "./end-process.js";
+import { Enrollment } from "./enrollment.js";
 import { Executor } from "./executor.js";
 import { Heartbeats } from "./heartbeats.js";
 import { Lease } from "./lease.js";
@@ -49,6 +50,7 @@ export class Core implements ToCore {
 	readonly #token = new CallbackCache(() => this.application.request("token"));
 	readonly #gauges = new CallbackCache(() => this.application.request("gauges"));
 	readonly #sendQueue = new SendQueue();
+	readonly #enrollment: Enrollment;
 	readonly #executor: Executor;
 	readonly #heartbeats: Heartbeats;
 	readonly #calls: CallRegistry;
@@ -86,6 +88,7 @@ export class Core implements ToCore {
 		});
 		this.#heartbeats = new Heartbeats(this.#executor, () => this.#sampleGauges(), () => void this.#closeIfUnresponsive(this.#session));
 		this.#calls = new CallRegistry(this.#executor.runners, () => this.#executor.draining, send, () => this.#notifyWaiters());
+		this.#enrollment = new Enrollment(s, this.#logger);
 		this.#nodes = new NodeList(s.addrs);
 		this.#twin = new Twin(send, (desired) => this.application.request("applyTwin", desired), this.#logger);
 		this.#pool = new WorkerPool(config, clock, this.#logger);
@@ -257,19 +260,21 @@ export class Core implements ToCore {
 		let session: Session;
 		try {
 			const headers: Record<string, string> = {};
-			const token = s.hasToken ? await this.#token.get(tokenTimeout) : "";
+			const configured = s.hasToken ? await this.#token.get(tokenTimeout) : "";
+			const { token, namespace } = await this.#enrollment.credentials(addr, configured, lifetime);
 			lifetime.throwIfAborted();
 			if (token !== "") {
 				headers["authorization"] = `Bearer ${token}`;
 			}
-			if (s.namespace) {
-				headers["orrery-namespace"] = s.namespace;
+			if (namespace) {
+				headers["orrery-namespace"] = namespace;
 			}
 			// If there are other nodes to try, use a shorter timeout. The agent needs to reconnect
 			// quickly, because its leases are not renewed while it is disconnected.
 			const timeout = this.#nodes.count > 1 ? 3000 : 10_000;
-			session = new Session(addr, await dial(addr, timeout, lifetime, { ...(s.tls as ClientOptions), headers }));
+			session = new Session(addr, await dial(addr, timeout, lifetime, { ...(this.#enrollment.tls as ClientOptions), headers }));
 		} catch (error) {
+			this.#enrollment.enrolled &&= !(error instanceof RejectedError);
 			return { welcomed: false, reason: error as Error };
 		}
 		const disconnect = () => session.fail(new Error("the agent has stopped"));
@@ -398,7 +403,7 @@ export class Core implements ToCore {
 		}
 		this.#unresponsiveSession = session;
 		const unresponsive = () => this.#session === session && this.#heartbeats.ackOverdue;
-		await waitWhileLeaderless(this.#nodes, this.#settings.tls ?? {}, unresponsive);
+		await waitWhileLeaderless(this.#nodes, this.#enrollment.tls, unresponsive);
 		this.#unresponsiveSession = undefined;
 		if (unresponsive()) {
 			session.fail(new Error("the node is not acknowledging heartbeats"));

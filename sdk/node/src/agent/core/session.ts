@@ -62,7 +62,7 @@ export function dial(addr: string, timeout: number, lifetime: AbortSignal, optio
 }
 
 /** Builds an error from the problem document in the response to a rejected handshake. */
-function handshakeError(addr: string, status: number, text: string): Error {
+export function handshakeError(addr: string, status: number, text: string): Error {
 	let problem: { code?: string; title?: string; detail?: string; hint?: string } = {};
 	try {
 		problem = (JSON.parse(text) as typeof problem | null) ?? {};

@@ -1,0 +1,57 @@
+package agentconn
+
+import (
+	"context"
+
+	"github.com/coder/websocket"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// Authorization limits what the agent on a connection may claim.
+type Authorization struct {
+	// Identity is the stored identity that authenticated the connection, or "" if there is none.
+	Identity string
+	// AdmitHello returns an error unless the agent may make the claims in a valid hello. It may
+	// modify the hello. If AdmitHello is nil, the agent may claim anything.
+	AdmitHello func(*wire.Hello) *job.Error
+}
+
+type authorizationKey struct{}
+
+// WithAuthorization returns the context for a request to Hub.ServeHTTP.
+func WithAuthorization(ctx context.Context, a Authorization) context.Context {
+	return context.WithValue(ctx, authorizationKey{}, a)
+}
+
+func authorizationOf(ctx context.Context) Authorization {
+	a, _ := ctx.Value(authorizationKey{}).(Authorization)
+	return a
+}
+
+// authorizeHello returns the reason for closing the session if the hello is not allowed.
+func (s *session) authorizeHello(h *wire.Hello) *closeReason {
+	if s.authorization.AdmitHello == nil {
+		return nil
+	}
+	if err := s.authorization.AdmitHello(h); err != nil {
+		return protocolViolationReason(err.Code, err.Message+"; "+err.Hint, websocket.StatusPolicyViolation, true)
+	}
+	return nil
+}
+
+// holdsAttempt reports whether the leader has confirmed that the attempt belongs to this agent. Until
+// the welcome arrives, the attempts in the hello are only claims.
+func (s *session) holdsAttempt(a attemptKey) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.welcomeSent && s.attempts.isAssigned(a)
+}
+
+// mayUseAgentID reports whether the session may act under its agent ID without the leader. Until the
+// welcome arrives, a restricted identity may be claiming another identity's ID.
+func (s *session) mayUseAgentID() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.welcomeSent || s.authorization.Identity == ""
+}

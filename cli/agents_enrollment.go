@@ -1,0 +1,168 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/token"
+	"github.com/orrery-io/orrery/internal/trust"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/spf13/cobra"
+)
+
+func newJoinTokenCmd(a *app) *cobra.Command {
+	cmd := asCommandGroup(&cobra.Command{
+		Use:   "join-token",
+		Short: "Manage the tokens with which agents enroll",
+		Long: `Manage join tokens. An agent that starts with a join token enrolls, and then uses its
+own key. See /docs/operations/agent-enrollment.`,
+	})
+	cmd.AddCommand(newJoinTokenCreateCmd(a), &cobra.Command{
+		Use:     "ls",
+		Aliases: []string{"list"},
+		Short:   "List unexpired join tokens",
+		Args:    noArgs(),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			return output.ListFormat[*job.JoinToken]{
+				Header: []string{"ID", "USES", "EXPIRES", "GRANT", "DESCRIPTION"},
+				RowCells: func(t *job.JoinToken) []any {
+					return []any{t.ID, fmt.Sprintf("%d/%d", t.Uses, t.MaxUses), t.ExpiresAt.String(), grantText(&t.Grant), t.Description}
+				},
+				EmptyMessage: "no join tokens; create one with `orrery agents join-token create`",
+			}.Print(a.out, c.JoinTokens(ctx))
+		}),
+	}, &cobra.Command{
+		Use:   "revoke ID...",
+		Short: "Revoke join tokens",
+		Long:  "Revoke join tokens, given their IDs or the tokens themselves. Enrolled agents stay enrolled.",
+		Args:  requireArgCount(1, -1, "one or more join token IDs"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			for i, arg := range args {
+				if token.IsIssued(arg) {
+					args[i], _ = token.Hash(arg)
+				}
+			}
+			return a.runEForEachName("join token %s revoked\n", (*client.Client).RevokeJoinToken)(cmd, args)
+		},
+	})
+	return cmd
+}
+
+func newJoinTokenCreateCmd(a *app) *cobra.Command {
+	var req api.JoinTokenRequest
+	var labels map[string]string
+	expiresIn := time.Hour
+	cmd := &cobra.Command{
+		Use:   "create",
+		Short: "Create a join token",
+		Long: `Create a join token and print it. The command that starts an agent with the token goes to
+standard error. You cannot read the token again.`,
+		Example: `  orrery agents join-token create --label env=prod
+  orrery agents join-token create --queues build --uses 1000 --expires-in 30d`,
+		Args: noArgs(),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			req.Grant.Labels, req.ExpiresIn = job.LabelsOf(labels), job.Duration(expiresIn.Milliseconds())
+			t, err := c.CreateJoinToken(ctx, req)
+			if err != nil {
+				return err
+			}
+			if a.out.JSONMode {
+				return a.out.PrintJSONLine(t)
+			}
+			a.out.Printf("%s\n", t.Secret)
+			a.printJoinCommand(t)
+			return nil
+		}),
+	}
+	flags := cmd.Flags()
+	flags.Var(flagtypes.KeyValues(&labels), "label", "label of the agents as `key=value`; may be repeated")
+	flags.StringVar(&req.Grant.Group, "group", "", "`group` of the agents")
+	flags.StringSliceVar(&req.Grant.Queues, "queues", nil, "comma-separated `queues` that the agents may use (default: any)")
+	flags.StringSliceVar(&req.Grant.Types, "types", nil, "comma-separated job `types` that the agents may handle (default: any)")
+	flags.IntVar(&req.MaxUses, "uses", 1, "`number` of agents that can enroll")
+	flags.Var(flagtypes.Duration(&expiresIn), "expires-in", "`duration` for which agents can enroll")
+	flags.BoolVar(&req.RequireApproval, "require-approval", false, "keep each agent waiting until an administrator approves it")
+	flags.StringVar(&req.Description, "description", "", "what the join token is used for")
+	return cmd
+}
+
+// printJoinCommand prints the command that starts an agent with a new join token.
+func (a *app) printJoinCommand(t *api.CreatedJoinToken) {
+	addrs := a.nodeAddrs()
+	line := fmt.Sprintf(`ORRERY_TOKEN=%s orrery agent --addr %s --id "$(hostname)" --key-file agent.key`, t.Secret, strings.Join(addrs, ","))
+	if queues := slices.DeleteFunc(slices.Clone(t.Grant.Queues), func(q string) bool { return strings.HasSuffix(q, "*") }); len(queues) > 0 {
+		line += " --queues " + strings.Join(queues, ",")
+	}
+	if a.isInsecure() {
+		line += " --insecure"
+	}
+	a.out.StderrPrintf("join token %s can enroll %s until %s; on the new machine, run:\n\n  %s\n\n", t.ID, textutil.FormatCount(t.MaxUses, "agent"), t.ExpiresAt, line)
+	if u, err := url.Parse(addrs[0]); err == nil && trust.IsLoopback(u.Hostname()) {
+		a.out.StderrPrintf("replace %s with an address that the new machine can reach\n", u.Hostname())
+	}
+}
+
+func grantText(g *job.AgentGrant) string {
+	var parts []string
+	for _, l := range g.Labels {
+		parts = append(parts, l.Key+"="+l.Value)
+	}
+	for _, p := range [][2]string{{"group", g.Group}, {"queues", strings.Join(g.Queues, ",")}, {"types", strings.Join(g.Types, ",")}} {
+		if p[1] != "" {
+			parts = append(parts, p[0]+":"+p[1])
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
+func newEnrollmentCmd(a *app) *cobra.Command {
+	cmd := asCommandGroup(&cobra.Command{
+		Use:     "enrollment",
+		Aliases: []string{"enrollments"},
+		Short:   "Approve and revoke enrolled agents",
+	})
+	ids := requireArgCount(1, -1, "one or more agent IDs")
+	cmd.AddCommand(&cobra.Command{
+		Use:     "ls",
+		Aliases: []string{"list"},
+		Short:   "List enrollments",
+		Args:    noArgs(),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			return output.ListFormat[*job.Enrollment]{
+				Header: []string{"AGENT", "STATE", "KEY", "ADDRESS", "JOIN TOKEN", "GRANT", "AGE"},
+				RowCells: func(e *job.Enrollment) []any {
+					return []any{e.Agent, e.State, e.KeyID, e.Address, e.JoinToken, grantText(&e.Grant), output.FormatAge(e.CreatedAt, time.Now())}
+				},
+				EmptyMessage: "no agents have enrolled; start with `orrery agents join-token create`",
+			}.Print(a.out, c.Enrollments(ctx))
+		}),
+	}, &cobra.Command{
+		Use:   "approve ID...",
+		Short: "Approve pending agents",
+		Long:  `Approve pending agents. First compare the key in "orrery agents enrollment ls" with the key in the agent's log.`,
+		Args:  ids,
+		RunE:  a.runEForEachName("agent %s approved\n", (*client.Client).ApproveEnrollment),
+	}, &cobra.Command{
+		Use:   "revoke ID...",
+		Short: "Disconnect agents and revoke their keys",
+		Long: `Disconnect agents and revoke their keys, or reject pending agents. A machine that still has
+a usable join token can enroll under another ID, so also revoke that token.`,
+		Args: ids,
+		RunE: a.runEForEachName("agent %s revoked\n", (*client.Client).RevokeEnrollment),
+	}, &cobra.Command{
+		Use:   "rm ID...",
+		Short: "Delete revoked enrollments, so that their IDs can enroll again",
+		Args:  ids,
+		RunE:  a.runEForEachName("enrollment of agent %s deleted\n", (*client.Client).DeleteEnrollment),
+	})
+	return cmd
+}

@@ -1,0 +1,223 @@
+package fsm
+
+import (
+	"bytes"
+	"crypto/subtle"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/token"
+)
+
+// maxJoinTokensPerNamespace limits the unexpired join tokens, because they stay in memory.
+const maxJoinTokensPerNamespace = 1000
+
+// CodeInvalidJoinToken is the code of the error for a join token that is unknown, expired or used up.
+const CodeInvalidJoinToken = "invalid_join_token" //nolint:gosec // an error code, not a credential
+
+var errKeyInUse = job.Errorf(job.Forbidden, "key_in_use", "the agent's key already belongs to another agent or identity").
+	WithHint("give each agent its own key file")
+
+// ErrNoEnrollment returns the error for an agent that is not enrolled.
+func ErrNoEnrollment(agent string) *job.Error {
+	return job.Errorf(job.NotFound, "enrollment_not_found", "agent %q is not enrolled", agent)
+}
+
+func (a *entryApplier) createJoinToken(c *command.CreateJoinToken) error {
+	switch {
+	case a.tables.JoinToken(c.Token.ID) != nil:
+		return nil
+	case !a.tables.HasNamespace(a.namespace):
+		return reject(ErrNoNamespace(a.namespace))
+	}
+	count := 0
+	a.tables.JoinTokens.Each(func(_ model.Key, t *model.JoinToken) {
+		if t.Namespace == a.namespace && t.ExpiresAt > a.now {
+			count++
+		}
+	})
+	if count >= maxJoinTokensPerNamespace {
+		return reject(job.Errorf(job.Conflict, "too_many_tokens", "the namespace already has %d join tokens, which is the limit", count).
+			WithHint("revoke a join token that you no longer need"))
+	}
+	tables.RemoveWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool { return t.ExpiresAt <= a.now })
+	next := new(c.Token)
+	next.Namespace, next.CreatedAt, next.CreatedBy, next.ExpiresAt = a.namespace, a.now, a.actor, a.now.Add(c.ExpiresIn)
+	a.tables.JoinTokens.Put(model.Key(next.ID), next)
+	return nil
+}
+
+func (a *entryApplier) revokeJoinToken(c *command.RevokeJoinToken) error {
+	if t := a.tables.JoinToken(c.ID); t == nil || t.Namespace != a.namespace {
+		return reject(ErrNoToken(c.ID))
+	}
+	a.tables.JoinTokens.Remove(model.Key(c.ID))
+	return nil
+}
+
+// checkEnrollment returns the existing enrollment if c repeats an earlier command, nil if c would
+// create an enrollment, or the error that rejects c. A repeated command needs no valid join token, so
+// an agent can restart, or wait for approval, after its join token has expired.
+func checkEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, now job.Time) (*model.Enrollment, *job.Error) {
+	key := model.KeyOf(namespace, c.Agent)
+	old := s.Enrollment(key)
+	if old != nil && subtle.ConstantTimeCompare(old.KeyHash, c.KeyHash) == 1 {
+		if old.State == job.EnrollmentRevoked {
+			return nil, errEnrollmentRevoked(c.Agent)
+		}
+		return old, nil
+	}
+	invalid := func(format string, args ...any) *job.Error {
+		return job.Errorf(job.Unauthorized, CodeInvalidJoinToken, format, args...).
+			WithHint("ask an administrator to run `orrery agents join-token create`")
+	}
+	row, _ := s.Agents.Peek(key)
+	switch t := s.JoinToken(token.IDOfHash(c.JoinTokenHash)); {
+	case t == nil || t.Namespace != namespace || subtle.ConstantTimeCompare(t.Hash, c.JoinTokenHash) != 1:
+		return nil, invalid("the join token has expired or was revoked, or this cluster did not issue it")
+	case t.ExpiresAt <= now:
+		return nil, invalid("the join token expired at %s", t.ExpiresAt)
+	case old != nil && old.State == job.EnrollmentRevoked:
+		return nil, errEnrollmentRevoked(c.Agent)
+	case old != nil:
+		return nil, job.Errorf(job.Forbidden, "agent_id_taken", "agent %q is already enrolled with another key", c.Agent).
+			WithHint("start the agent with its key file, or use another ID; if the key is lost, an administrator can run " +
+				"`orrery agents enrollment revoke` and then `orrery agents enrollment rm`")
+	case row != nil && row.Identity != access.AgentIdentity(namespace, c.Agent):
+		return nil, access.ErrAgentIDTaken(c.Agent)
+	case t.Uses >= t.MaxUses:
+		return nil, invalid("the join token has reached its limit of %d uses", t.MaxUses)
+	case s.Token(token.IDOfHash(c.KeyHash)) != nil || bytes.Equal(c.KeyHash, c.JoinTokenHash):
+		return nil, errKeyInUse
+	}
+	return nil, nil
+}
+
+func errEnrollmentRevoked(agent string) *job.Error {
+	return job.Errorf(job.Forbidden, "enrollment_revoked", "the enrollment of agent %q was revoked", agent).
+		WithHint("to let it enroll again, an administrator can run `orrery agents enrollment rm`")
+}
+
+func (a *entryApplier) enrollAgent(c *command.EnrollAgent) error {
+	if old, err := checkEnrollment(a.tables, a.namespace, c, a.now); err != nil {
+		return reject(err)
+	} else if old != nil {
+		return nil
+	}
+	t := new(*a.tables.JoinToken(token.IDOfHash(c.JoinTokenHash)))
+	t.Uses++
+	a.tables.JoinTokens.Put(model.Key(t.ID), t)
+	next := &model.Enrollment{
+		Agent: c.Agent, Namespace: a.namespace, State: job.EnrollmentPending, KeyID: token.IDOfHash(c.KeyHash), KeyHash: c.KeyHash,
+		JoinToken: t.ID, Grant: t.Grant, Ephemeral: c.Ephemeral, Address: c.Address, CreatedAt: a.now,
+	}
+	if !t.RequireApproval {
+		a.createAgentIdentity(next)
+	}
+	a.tables.Enrollments.Put(next.Key(), next)
+	return nil
+}
+
+// createAgentIdentity marks e as approved, and stores its identity and key.
+func (a *entryApplier) createAgentIdentity(e *model.Enrollment) {
+	e.State = job.EnrollmentApproved
+	name := access.AgentIdentity(e.Namespace, e.Agent)
+	a.storeIdentity(&model.Identity{Name: name, Roles: []model.RoleBinding{access.AgentBinding(e.Namespace, &e.Grant)}, CreatedAt: a.now, CreatedBy: a.actor})
+	a.tables.Tokens.Put(model.Key(e.KeyID), &model.Token{ID: e.KeyID, Kind: token.KindAgent, Identity: name, Hash: e.KeyHash, CreatedAt: a.now, CreatedBy: a.actor})
+}
+
+// deleteAgentIdentity deletes the identity and key of an enrollment, if they exist.
+func (a *entryApplier) deleteAgentIdentity(e *model.Enrollment) {
+	name := access.AgentIdentity(e.Namespace, e.Agent)
+	if a.tables.Identity(name) != nil {
+		a.tables.Identities.Remove(model.Key(name))
+	}
+	// The agent chose KeyID, so the token with that ID may belong to someone else.
+	if t := a.tables.Token(e.KeyID); t != nil && t.Identity == name {
+		a.tables.Tokens.Remove(model.Key(e.KeyID))
+	}
+	a.accessChanged = true
+}
+
+func (a *entryApplier) approveEnrollment(c *command.ApproveEnrollment) error {
+	old := a.tables.Enrollment(model.KeyOf(a.namespace, c.Agent))
+	switch {
+	case old == nil:
+		return reject(ErrNoEnrollment(c.Agent))
+	case old.State == job.EnrollmentApproved:
+		return nil
+	case old.State == job.EnrollmentRevoked:
+		return reject(job.Errorf(job.Conflict, "enrollment_revoked", "the enrollment of agent %q was revoked, so it cannot be approved", c.Agent).
+			WithHint("run `orrery agents enrollment rm`, and enroll the agent again"))
+	case a.tables.Token(old.KeyID) != nil:
+		return reject(errKeyInUse)
+	}
+	next := new(*old)
+	next.DecidedBy = a.actor
+	a.createAgentIdentity(next)
+	a.tables.Enrollments.Put(next.Key(), next)
+	return nil
+}
+
+func (a *entryApplier) revokeEnrollment(c *command.RevokeEnrollment) error {
+	old := a.tables.Enrollment(model.KeyOf(a.namespace, c.Agent))
+	if old == nil {
+		return reject(ErrNoEnrollment(c.Agent))
+	}
+	next := new(*old)
+	next.State, next.DecidedBy = job.EnrollmentRevoked, a.actor
+	a.deleteAgentIdentity(next)
+	a.tables.Enrollments.Put(next.Key(), next)
+	return nil
+}
+
+func (a *entryApplier) deleteEnrollment(c *command.DeleteEnrollment) error {
+	old := a.tables.Enrollment(model.KeyOf(a.namespace, c.Agent))
+	switch {
+	case old == nil:
+		return reject(ErrNoEnrollment(c.Agent))
+	case old.State != job.EnrollmentRevoked:
+		return reject(job.Errorf(job.Conflict, "enrollment_active", "the enrollment of agent %q is %s, and only a revoked enrollment can be deleted", c.Agent, old.State).
+			WithHint("run `orrery agents enrollment revoke` first"))
+	}
+	a.removeEnrollment(old)
+	return nil
+}
+
+func (a *entryApplier) removeEnrollment(e *model.Enrollment) {
+	a.deleteAgentIdentity(e)
+	a.tables.Enrollments.Remove(e.Key())
+}
+
+// isAbandoned reports whether e belongs to an agent that cannot keep its key across a restart and
+// has no record. A revoked enrollment is never abandoned, because it keeps the agent out.
+func isAbandoned(s *tables.Set, e *model.Enrollment) bool {
+	row, _ := s.Agents.Peek(e.Key())
+	return e.Ephemeral && e.State != job.EnrollmentRevoked && row == nil
+}
+
+func (a *entryApplier) pruneEnrollments(c *command.PruneEnrollments) error {
+	for _, id := range c.IDs {
+		if e := a.tables.Enrollment(model.Key(id)); e != nil && isAbandoned(a.tables, e) {
+			a.removeEnrollment(e)
+		}
+	}
+	return nil
+}
+
+// removeEnrollmentsInNamespace deletes a namespace's join tokens, enrollments and agent identities.
+func (a *entryApplier) removeEnrollmentsInNamespace(namespace string) {
+	tables.RemoveWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool { return t.Namespace == namespace })
+	var all []*model.Enrollment
+	a.tables.Enrollments.Each(func(_ model.Key, e *model.Enrollment) {
+		if e.Namespace == namespace {
+			all = append(all, e)
+		}
+	})
+	for _, e := range all {
+		a.removeEnrollment(e)
+	}
+}

@@ -1,0 +1,27 @@
+package fsm
+
+import (
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+func TestRestoreDoesNotReviveJoinTokensOrEnrollments(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	h.mustApply(&command.InitCluster{ClusterID: "source"})
+	h.mustApply(&command.CreateJoinToken{Token: model.JoinToken{ID: "00", Hash: []byte{0}, MaxUses: 2}, ExpiresIn: job.Day})
+	h.mustApply(&command.EnrollAgent{Agent: "w", JoinTokenHash: []byte{0}, KeyHash: []byte{1}})
+	backup := h.writeBackupFile()
+	h.mustApply(&command.RevokeEnrollment{Agent: "w"})
+	h.mustApply(&command.RevokeJoinToken{ID: "00"})
+	h.lastIndex += 1000
+	if _, err := h.machine.InstallSnapshot(t.Context(), backup, SnapshotMarker{Index: h.lastIndex, Term: 1, Configuration: []byte("conf")}); err != nil {
+		t.Fatal(err)
+	}
+	if e := h.machine.Enrollment("w"); e == nil || e.State != job.EnrollmentRevoked || h.machine.JoinToken("00") != nil || len(h.machine.Tokens()) > 0 {
+		t.Errorf("got enrollment %+v and join token %+v, want both revoked", e, h.machine.JoinToken("00"))
+	}
+}

@@ -1,0 +1,84 @@
+package agentapi
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// alwaysOfferedTypes lists the job types that `orrery agent` always offers. If a narrowed role does
+// not cover one of them, the type is ignored instead of rejecting the agent.
+var alwaysOfferedTypes = []string{"echo", "sleep", "fail"}
+
+// admitHello returns an error unless the principal may make the claims in a hello. The leader checks
+// the ID again, because this node's state may be out of date.
+func (h *Handler) admitHello(p access.Principal, namespace string, hello *wire.Hello) *job.Error {
+	key := model.KeyOf(namespace, hello.ID)
+	row, _ := h.Machine.Agent(key)
+	enrollment := h.Machine.Enrollment(key)
+	if err := access.CheckAgentID(p.AgentOwner(), key, row, enrollment); err != nil {
+		return err
+	}
+	if enrollment != nil {
+		if err := applyGrant(p, &enrollment.Grant, hello); err != nil {
+			return err
+		}
+	}
+	if p.Can(access.ConnectAgent, access.Target{Namespace: namespace}) {
+		return nil
+	}
+	return admitQueuesAndTypes(p, namespace, hello)
+}
+
+// applyGrant sets the fields of an enrolled agent that selectors can match.
+func applyGrant(p access.Principal, g *model.AgentGrant, hello *wire.Hello) *job.Error {
+	const hint = "remove it from the agent's configuration, or enroll the agent with a join token that grants it"
+	granted := make(map[string]string, len(g.Labels))
+	for _, l := range g.Labels {
+		granted[l.Key] = l.Value
+	}
+	for _, key := range slices.Sorted(maps.Keys(hello.Labels)) {
+		if value, ok := granted[key]; !ok || value != hello.Labels[key] {
+			return job.Errorf(job.Forbidden, access.CodeDenied, "%s was not granted the label %q", p.Name, key+"="+hello.Labels[key]).WithHint(hint)
+		}
+	}
+	if hello.Group != "" && hello.Group != g.Group {
+		return job.Errorf(job.Forbidden, access.CodeDenied, "%s was not granted the group %q", p.Name, hello.Group).WithHint(hint)
+	}
+	hello.Labels, hello.Group, hello.Name = granted, g.Group, hello.ID
+	return nil
+}
+
+// admitQueuesAndTypes checks every combination of queue and job type that the agent could receive.
+func admitQueuesAndTypes(p access.Principal, namespace string, hello *wire.Hello) *job.Error {
+	var admitted []job.Capability
+	for _, c := range hello.Capabilities {
+		target := func(queue string) access.Target {
+			return access.Target{Namespace: namespace, Queue: queue, Type: c.Type}
+		}
+		i := slices.IndexFunc(hello.Queues, func(queue string) bool { return !p.Can(access.ConnectAgent, target(queue)) })
+		switch {
+		case i < 0:
+			admitted = append(admitted, c)
+		case !slices.Contains(alwaysOfferedTypes, c.Type):
+			return errNarrowedAgent(p, target(hello.Queues[i]))
+		}
+	}
+	if len(admitted) == 0 {
+		t := access.Target{Namespace: namespace, Queue: hello.Queues[0]}
+		if len(hello.Capabilities) > 0 {
+			t.Type = hello.Capabilities[0].Type
+		}
+		return errNarrowedAgent(p, t)
+	}
+	hello.Capabilities = admitted
+	return nil
+}
+
+func errNarrowedAgent(p access.Principal, t access.Target) *job.Error {
+	return p.Denied(access.ConnectAgent, t).WithHint("configure the agent with only the queues and job types that its role covers")
+}

@@ -1,0 +1,133 @@
+package agent
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/token"
+	"github.com/orrery-io/orrery/internal/trust"
+)
+
+// credentials holds what the agent needs to send a request to a node.
+type credentials struct {
+	secret, namespace string
+	http              *http.Client
+	// joinToken is set if secret is the agent's own key, which is enrolled with this token.
+	joinToken string
+}
+
+// currentCredentials returns the credentials for the current token. If it is a join token, they hold
+// the agent's key instead, and the namespace and CA that the join token names.
+func (a *Agent) currentCredentials(ctx context.Context) (*credentials, error) {
+	secret, err := a.tokenSource.currentToken(ctx, a.log)
+	join, isJoin := token.ParseJoin(secret)
+	if err != nil || !isJoin {
+		return &credentials{secret: secret, namespace: a.cfg.Namespace, http: a.cfg.HTTP}, err
+	}
+	a.joinMu.Lock()
+	defer a.joinMu.Unlock()
+	old := a.joinCredentials.Load()
+	if old != nil && old.joinToken == secret {
+		return old, nil
+	}
+	c := &credentials{namespace: cmp.Or(a.cfg.Namespace, join.Namespace), http: a.cfg.HTTP, joinToken: secret}
+	if c.namespace != join.Namespace {
+		return c, &RejectedError{Code: "invalid_join_token", Message: fmt.Sprintf("the join token is for namespace %q, not %q; remove the namespace setting", join.Namespace, c.namespace)}
+	}
+	if old != nil {
+		c.secret = old.secret
+	} else if c.secret, err = loadOrCreateKey(a.cfg.KeyFile); err != nil {
+		return c, &RejectedError{Code: "invalid_key_file", Message: "cannot use the key file: " + err.Error()}
+	}
+	if join.CAFingerprint != "" && a.usesDefaultTrust {
+		c.http = newHTTPClient(trust.ClusterTLS(join.CAFingerprint))
+	}
+	a.joinCredentials.Store(c)
+	return c, nil
+}
+
+// httpClient returns the client for connecting to nodes.
+func (a *Agent) httpClient() *http.Client {
+	if c := a.joinCredentials.Load(); c != nil {
+		return c.http
+	}
+	return cmp.Or(a.cfg.HTTP, http.DefaultClient)
+}
+
+// loadOrCreateKey returns the key in a file. If the file does not exist, it stores a new key there. If
+// path is "", it returns a new key.
+func loadOrCreateKey(path string) (string, error) {
+	key := token.Generate(token.KindAgent)
+	if path == "" {
+		return key, nil
+	}
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return key, writeKeyFile(path, key)
+	}
+	if key = string(bytes.TrimSpace(text)); err == nil && !token.HasKind(key, token.KindAgent) {
+		err = fmt.Errorf("%s does not contain an agent's key; use a path that does not exist yet", path)
+	}
+	return key, err
+}
+
+// writeKeyFile creates the file atomically, with mode 600.
+func writeKeyFile(path, key string) error {
+	f, err := os.CreateTemp(filepath.Dir(path), ".orrery-key-*")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name())
+	_, err = f.WriteString(key + "\n")
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), path)
+}
+
+// enroll enrolls the agent's key at the node at addr. It returns an error while approval is pending.
+// It is safe to repeat.
+func (a *Agent) enroll(ctx context.Context, addr string, c *credentials) error {
+	keyID, hash := token.Hash(c.secret)
+	body, err := json.Marshal(api.EnrollRequest{JoinToken: c.joinToken, Agent: a.cfg.ID, KeyHash: hex.EncodeToString(hash), Ephemeral: a.cfg.KeyFile == ""})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, addr+"/v1/enrollments", bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	req.Close = true // the agent sends no further requests on this connection
+	resp, err := c.http.Do(req)
+	if err != nil {
+		return explainDialError(addr, err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return explainHandshakeError(addr, resp, nil)
+	}
+	var enrollment job.Enrollment
+	if err := json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&enrollment); err != nil {
+		return fmt.Errorf("enroll at %s: %w", addr, err)
+	}
+	if enrollment.State != job.EnrollmentApproved {
+		return fmt.Errorf("waiting for approval of key %s; an administrator must run `orrery agents enrollment approve %s --namespace %s`", keyID, a.cfg.ID, c.namespace)
+	}
+	a.log.InfoContext(ctx, "enrolled", "key_id", keyID, "namespace", c.namespace)
+	return nil
+}

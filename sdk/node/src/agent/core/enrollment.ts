@@ -1,0 +1,138 @@
+import { createHash, randomBytes, X509Certificate } from "node:crypto";
+import { open, readFile, rename } from "node:fs/promises";
+import http from "node:http";
+import https from "node:https";
+import type { ConnectionOptions } from "node:tls";
+
+import { RejectedError } from "../../errors.js";
+import type { Logger } from "../logger.js";
+import type { Settings } from "../options.js";
+import { handshakeError } from "./session.js";
+
+/**
+ * A join token has the form orr_join_RANDOM.NAMESPACE or orr_join_RANDOM.NAMESPACE.FINGERPRINT. The
+ * fingerprint is the SHA-256 hash of the certificate of the cluster's CA.
+ */
+const joinPrefix = "orr_join_";
+const keyPrefix = "orr_agent_";
+/** The timeout of a request, in milliseconds. */
+const requestTimeout = 10_000;
+const maxResponseLength = 1 << 20;
+
+/** Holds the agent's own key, and enrolls it if the agent's token is a join token. */
+export class Enrollment {
+	/** The options for connecting to nodes. They include the CA in the join token, once it has been fetched. */
+	tls: ConnectionOptions;
+	/**
+	 * Reset this when a node rejects the key. The next connection then enrolls again, or reports that
+	 * the enrollment was revoked.
+	 */
+	enrolled = false;
+	#key = "";
+	/** The fingerprint of the CA in `tls`. */
+	#fingerprint = "";
+
+	constructor(
+		private readonly settings: Settings,
+		private readonly logger: Logger,
+	) {
+		this.tls = settings.tls ?? {};
+	}
+
+	/** Returns the bearer token and the namespace for a connection. Throws while approval is pending. */
+	async credentials(addr: string, token: string, lifetime: AbortSignal): Promise<{ token: string; namespace: string | undefined }> {
+		const s = this.settings;
+		if (!token.startsWith(joinPrefix)) {
+			return { token, namespace: s.namespace };
+		}
+		const [, namespace = "", fingerprint = ""] = token.split(".");
+		if (s.namespace && s.namespace !== namespace) {
+			throw new RejectedError(addr, "invalid_join_token", `the join token is for namespace "${namespace}", not "${s.namespace}"; remove the namespace setting`);
+		}
+		if (fingerprint !== "" && fingerprint !== this.#fingerprint && !s.tls?.ca && addr.startsWith("https:")) {
+			// Do not check host names, because the CA issues certificates only to the cluster's own nodes.
+			this.tls = { ...s.tls, ca: await fetchCA(addr, fingerprint, lifetime), checkServerIdentity: () => undefined };
+			this.#fingerprint = fingerprint;
+		}
+		this.#key ||= await loadOrCreateKey(s.keyFile).catch((cause: Error) => {
+			throw new RejectedError(addr, "invalid_key_file", `cannot use the key file: ${cause.message}`);
+		});
+		if (!this.enrolled) {
+			const body = { join_token: token, agent: s.id, key_hash: sha256(this.#key), ephemeral: !s.keyFile };
+			const { state, key_id } = (await request(addr, "/v1/enrollments", this.tls, lifetime, body)) as { state: string; key_id: string };
+			if (state !== "approved") {
+				throw new Error(`waiting for approval of key ${key_id}; an administrator must run \`orrery agents enrollment approve ${s.id} --namespace ${namespace}\``);
+			}
+			this.logger.info(`enrolled with key ${key_id} in namespace ${namespace}`);
+			this.enrolled = true;
+		}
+		return { token: this.#key, namespace };
+	}
+}
+
+function sha256(data: string | Buffer): string {
+	return createHash("sha256").update(data).digest("hex");
+}
+
+async function loadOrCreateKey(path: string | undefined): Promise<string> {
+	let key = keyPrefix + randomBytes(16).toString("hex");
+	if (!path) {
+		return key;
+	}
+	try {
+		key = (await readFile(path, "utf8")).trim();
+	} catch (error) {
+		if ((error as NodeJS.ErrnoException).code !== "ENOENT") {
+			throw error;
+		}
+		const temporary = `${path}.${randomBytes(4).toString("hex")}`;
+		const file = await open(temporary, "wx", 0o600);
+		try {
+			await file.writeFile(`${key}\n`);
+			await file.sync();
+		} finally {
+			await file.close();
+		}
+		await rename(temporary, path);
+	}
+	if (!key.startsWith(keyPrefix)) {
+		throw new Error(`${path} does not contain an agent's key; use a path that does not exist yet`);
+	}
+	return key;
+}
+
+/**
+ * Returns the PEM certificate with the given fingerprint. The request contains no secret, so it does
+ * not need to verify the node.
+ */
+async function fetchCA(addr: string, fingerprint: string, lifetime: AbortSignal): Promise<string> {
+	let certificates: X509Certificate[];
+	try {
+		const body = (await request(addr, "/v1/ca", { rejectUnauthorized: false }, lifetime)) as { certificates: string[] };
+		certificates = body.certificates.map((pem) => new X509Certificate(pem));
+	} catch (cause) {
+		// An unverified server must not be able to stop the agent with a RejectedError.
+		throw new Error(`cannot fetch the cluster's CA: ${(cause as Error).message}`, { cause });
+	}
+	const ca = certificates.find((certificate) => sha256(certificate.raw) === fingerprint);
+	if (!ca) {
+		throw new Error("the node does not have the CA in the join token; if the cluster key was rotated, use a new join token; otherwise another server may be impersonating the node");
+	}
+	return ca.toString(); // encode it again, because the received text could contain further certificates
+}
+
+async function request(addr: string, path: string, tls: https.RequestOptions, lifetime: AbortSignal, body?: object): Promise<unknown> {
+	const signal = AbortSignal.any([lifetime, AbortSignal.timeout(requestTimeout)]);
+	const options = { ...tls, agent: false, signal, ...(body && { method: "POST", headers: { "content-type": "application/json" } }) };
+	const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
+		(addr.startsWith("https:") ? https : http).request(addr + path, options, resolve).on("error", reject).end(body && JSON.stringify(body));
+	});
+	let text = "";
+	for await (const part of response.setEncoding("utf8")) {
+		text = (text + (part as string)).slice(0, maxResponseLength);
+	}
+	if (response.statusCode !== 200) {
+		throw handshakeError(addr, response.statusCode ?? 0, text);
+	}
+	return JSON.parse(text);
+}

@@ -1,0 +1,143 @@
+"""Enrolls an agent that was started with a join token.
+
+A join token has the form orr_join_RANDOM.NAMESPACE or orr_join_RANDOM.NAMESPACE.FINGERPRINT. The
+fingerprint is the SHA-256 hash of the certificate of the cluster's CA.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import http.client
+import json
+import os
+import secrets
+import ssl
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from typing import Any
+from urllib.parse import urlsplit
+
+from .._addresses import TlsConfig
+from .log import log
+from .session import FatalError
+from .websocket import handshake_error
+
+JOIN_PREFIX = "orr_join_"
+_KEY_PREFIX = "orr_agent_"
+_TIMEOUT = 10.0  # seconds
+_MAX_RESPONSE_BYTES = 1 << 20
+
+
+class Enrollment:
+    """Holds the agent's own key, and enrolls it when needed."""
+
+    def __init__(self, agent_id: str, key_file: str | os.PathLike[str] | None) -> None:
+        self._id = agent_id
+        self._key_file = key_file
+        self._key = ""
+        self._fingerprint = ""  # of the CA that the agent trusts
+        # Reset this when a node rejects the key. The next connection then enrolls again, or reports
+        # that the enrollment was revoked.
+        self.enrolled = False
+
+    async def credentials(self, address: str, join_token: str, namespace: str, tls: TlsConfig) -> tuple[str, str]:
+        """Returns the agent's key and namespace. Raises ConnectionError while approval is pending."""
+        granted, _, fingerprint = join_token.partition(".")[2].partition(".")
+        if namespace and namespace != granted:
+            message = f"the join token is for namespace {granted!r}, not {namespace!r}; remove the namespace setting"
+            raise FatalError("invalid_join_token", message)
+        needs_ca = fingerprint not in ("", self._fingerprint) and not tls.is_custom and address.startswith("https://")
+        if needs_ca or not self.enrolled:
+            thread = ThreadPoolExecutor(1, "orrery-enroll")  # handlers may fill the default executor
+            run = asyncio.get_running_loop().run_in_executor
+            try:
+                if needs_ca:
+                    tls.trust_cluster_ca(await run(thread, _fetch_ca, address, fingerprint))
+                    self._fingerprint = fingerprint
+                if not self.enrolled:
+                    await run(thread, self._enroll, address, join_token, granted, tls.context(address))
+            finally:
+                thread.shutdown(wait=False)
+        return self._key, granted
+
+    def _enroll(self, address: str, join_token: str, namespace: str, context: ssl.SSLContext | None) -> None:
+        try:
+            self._key = self._key or _load_or_create_key(self._key_file)
+        except (OSError, ValueError) as exc:
+            raise FatalError("invalid_key_file", f"cannot use the key file: {exc}") from None
+        body = {
+            "join_token": join_token,
+            "agent": self._id,
+            "key_hash": hashlib.sha256(self._key.encode()).hexdigest(),
+            "ephemeral": self._key_file is None,
+        }
+        enrollment = _request(address, "/v1/enrollments", context, body)
+        if enrollment["state"] != "approved":
+            raise ConnectionError(
+                f"waiting for approval of key {enrollment['key_id']}; an administrator must run "
+                f"`orrery agents enrollment approve {self._id} --namespace {namespace}`"
+            )
+        log.info("enrolled with key %s in namespace %s", enrollment["key_id"], namespace)
+        self.enrolled = True
+
+
+def _load_or_create_key(path: str | os.PathLike[str] | None) -> str:
+    key = _KEY_PREFIX + secrets.token_hex(16)
+    if path is None:
+        return key
+    try:
+        with open(path, encoding="ascii") as stored:
+            key = stored.read().strip()
+    except FileNotFoundError:
+        descriptor, temporary = tempfile.mkstemp(prefix=".orrery-key-", dir=os.path.dirname(path) or ".")  # mode 600
+        with open(descriptor, "w", encoding="ascii") as file:
+            file.write(key + "\n")
+            file.flush()
+            os.fsync(descriptor)
+        os.replace(temporary, path)
+    if not key.startswith(_KEY_PREFIX):
+        raise ValueError(f"{path} does not contain an agent's key; use a path that does not exist yet")
+    return key
+
+
+def _fetch_ca(address: str, fingerprint: str) -> bytes:
+    """Returns the DER certificate with the given fingerprint. The request contains no secret, so it
+    does not need to verify the node.
+    """
+    unverified = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    unverified.check_hostname = False
+    unverified.verify_mode = ssl.CERT_NONE
+    try:
+        certificates = [
+            ssl.PEM_cert_to_DER_cert(pem) for pem in _request(address, "/v1/ca", unverified)["certificates"]
+        ]
+    except Exception as exc:  # an unverified server must not be able to stop the agent
+        raise ConnectionError(f"cannot fetch the cluster's CA: {exc}") from None
+    for der in certificates:
+        if hashlib.sha256(der).hexdigest() == fingerprint:
+            return der
+    raise ConnectionError(
+        "the node does not have the CA in the join token; if the cluster key was rotated, use a new join token; "
+        "otherwise another server may be impersonating the node"
+    )
+
+
+def _request(address: str, path: str, context: ssl.SSLContext | None, body: Any = None) -> Any:
+    url = urlsplit(address)
+    connection = (
+        http.client.HTTPSConnection(url.netloc, timeout=_TIMEOUT, context=context)
+        if url.scheme == "https"
+        else http.client.HTTPConnection(url.netloc, timeout=_TIMEOUT)
+    )
+    with closing(connection):
+        if body is None:
+            connection.request("GET", url.path + path)
+        else:
+            connection.request("POST", url.path + path, json.dumps(body), {"Content-Type": "application/json"})
+        with connection.getresponse() as response:
+            data = response.read(_MAX_RESPONSE_BYTES)
+            if response.status != 200:
+                raise handshake_error(response.status, data)
+            return json.loads(data)

@@ -1,0 +1,70 @@
+"""Tests enrollment against a real node that issues its own HTTPS certificate."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import subprocess
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+from nodes import TIMEOUT, binary, free_ports
+
+import orrery
+from orrery.agent import RejectedError
+
+Cli = Callable[..., str]
+
+
+@pytest.fixture
+def node(tmp_path: Path) -> Iterator[tuple[str, Cli]]:
+    host = f"127.0.0.1:{free_ports(1)[0]}"
+    env = {**os.environ, "ORRERY_ADDR": f"https://{host}", "ORRERY_TOKEN": "0123456789abcdef" * 2}
+
+    def cli(*args: str) -> str:
+        return subprocess.check_output([binary(), *args], cwd=tmp_path, env=env, text=True, timeout=TIMEOUT).strip()
+
+    cli("cluster", "key", "--out", "cluster.key")
+    (tmp_path / "ca.pem").write_text(cli("cluster", "ca", "cluster.key"))
+    command = [binary(), "server", "--http", host, "--tls-auto", "--cluster-key-file", "cluster.key"]
+    with subprocess.Popen(command, cwd=tmp_path, env=env, stdout=subprocess.PIPE, text=True) as server:
+        try:
+            assert server.stdout is not None and server.stdout.readline().startswith("node ready")
+            env["ORRERY_CA_FILE"] = "ca.pem"
+            cli("namespace", "create", "team")
+            env["ORRERY_NAMESPACE"] = "team"
+            yield f"https://{host}", cli
+        finally:
+            server.kill()
+
+
+def test_agent_enrolls_over_pinned_tls(node: tuple[str, Cli], tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    address, cli = node
+    token, key_file = cli("agents", "join-token", "create", "--require-approval"), tmp_path / "agent.key"
+
+    async def serve(token: str, logged: str = "", *commands: str) -> None:
+        agent = orrery.Agent(address, id="w", token=token, key_file=key_file)
+        agent.handler("work")(lambda job: 1)
+        task = asyncio.create_task(agent.serve())
+        try:
+            while logged not in caplog.text and not task.done():
+                await asyncio.sleep(0.01)
+            if task.done():
+                await task
+            for command in commands:
+                await asyncio.to_thread(cli, *command.split())
+        finally:
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
+
+    def run(token: str, logged: str = "", *commands: str) -> None:
+        asyncio.run(asyncio.wait_for(serve(token, logged, *commands), TIMEOUT))
+
+    run(token[:-64] + "0" * 64, "does not have the CA in the join token")
+    assert not key_file.exists()
+    run(token, "waiting for approval", "agents enrollment approve w", "job submit work --wait")
+    assert key_file.stat().st_mode & 0o777 == 0o600
+    run(token, "", "job submit work --wait", "agents enrollment revoke w")  # the join token is used up
+    with pytest.raises(RejectedError, match="was revoked"):
+        run(token, "never logged")

@@ -1,0 +1,98 @@
+package secrets
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/orrery-io/orrery/cluster/keyring"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/server/internal/configerr"
+)
+
+// renewBefore is how long before its expiry an automatic certificate is replaced.
+const renewBefore = 180 * 24 * time.Hour
+
+// loadAutoTLS issues the API's certificate from the cluster key.
+func (s *Secrets) loadAutoTLS(ctx context.Context) error {
+	cfg := &s.cfg
+	switch {
+	case cfg.TLSCert != "" || cfg.TLSKey != "":
+		return configerr.Errorf("--tls-auto cannot be combined with --tls-cert or --tls-key; use one or the other")
+	case cfg.ClusterKeyFile == "":
+		return configerr.Errorf("--tls-auto issues the certificate from the cluster key; set --cluster-key-file FILE, " +
+			"and if no node has a key yet, create it with `orrery cluster key --out FILE`")
+	}
+	ring, err := keyring.Load(cfg.ClusterKeyFile)
+	if err != nil {
+		return err
+	}
+	hosts := certificateHosts(cfg.Addresses)
+	c := NewCertificate("", "", cfg.Registerer)
+	c.issue = func() (*tls.Certificate, error) { return ring.IssueHTTPSCert(hosts, time.Now()) }
+	if err := c.reissue(); err != nil {
+		return err
+	}
+	s.Certificate, s.ClusterCAs = c, ring.HTTPSCAs
+	s.warnIfWorldAccessible(ctx, "the cluster key file", cfg.ClusterKeyFile)
+	cfg.Log.InfoContext(ctx, "the API is using HTTPS with a certificate from the cluster's CA; `orrery cluster ca` prints the CA's certificate", obs.Path(cfg.ClusterKeyFile))
+	cfg.Reloader.AddPolled("HTTPS CA", func() (bool, error) {
+		changed, err := ring.Reload()
+		if changed {
+			err = c.reissue()
+		}
+		return changed, err
+	}, cfg.ClusterKeyFile)
+	return nil
+}
+
+func (c *Certificate) reissue() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	pair, err := c.issue()
+	if err != nil {
+		c.reloadFailures.Inc()
+		return err
+	}
+	c.keyPair.Store(pair)
+	return nil
+}
+
+// current returns the certificate, after renewing it if it is automatic and close to its expiry.
+func (c *Certificate) current() *tls.Certificate {
+	if c.issue != nil && time.Until(c.keyPair.Load().Leaf.NotAfter) < renewBefore {
+		_ = c.reissue() // a failure is counted, and the previous certificate stays in use
+	}
+	return c.keyPair.Load()
+}
+
+// certificateHosts returns the hosts in the given addresses and URLs, and this machine's host name and
+// IP addresses.
+func certificateHosts(addresses []string) []string {
+	name, _ := os.Hostname()
+	hosts := []string{"localhost", "127.0.0.1", "::1", name}
+	for _, addr := range addresses {
+		if !strings.Contains(addr, "://") {
+			addr = "https://" + addr
+		}
+		if u, err := url.Parse(addr); err == nil {
+			hosts = append(hosts, u.Hostname())
+		}
+	}
+	local, _ := net.InterfaceAddrs()
+	for _, addr := range local {
+		if network, ok := addr.(*net.IPNet); ok && network.IP.IsGlobalUnicast() {
+			hosts = append(hosts, network.IP.String())
+		}
+	}
+	slices.Sort(hosts)
+	return slices.DeleteFunc(slices.Compact(hosts), func(host string) bool {
+		return host == "" || net.ParseIP(host).IsUnspecified() || strings.ContainsFunc(host, func(r rune) bool { return r > unicode.MaxASCII })
+	})
+}
