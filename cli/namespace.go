@@ -24,7 +24,7 @@ from those of other namespaces.
 
 Other commands operate in the namespace set by --namespace or ORRERY_NAMESPACE.`,
 	})
-	cmd.AddCommand(newNamespaceLsCmd(a), newNamespaceCreateCmd(a), newNamespaceShowCmd(a), newNamespaceRetentionCmd(a), newNamespaceRmCmd(a))
+	cmd.AddCommand(newNamespaceLsCmd(a), newNamespaceCreateCmd(a), newNamespaceShowCmd(a), newNamespaceRetentionCmd(a), newNamespaceQuotaCmd(a), newNamespaceRmCmd(a))
 	return cmd
 }
 

@@ -365,6 +365,9 @@ type commandFilter struct {
 	// and nil otherwise. Resident rows, such as schedules and job types, always stay in memory. The
 	// filter uses the machine to find and reject commands that would add such rows.
 	machineIfResidentFull Machine
+	// machineIfHasQuotas is the state machine if a namespace's resident rows may be limited by a quota
+	// or a default share, and nil otherwise.
+	machineIfHasQuotas Machine
 	// machineIfHasTriggers is the state machine if the commands include a workflow with event
 	// triggers, and nil otherwise. The filter uses the machine to check that the triggers fit in
 	// memory.
@@ -412,6 +415,9 @@ func (a *admissionControl) currentCommandFilter(service bool, size, unmeasured i
 	if a.cfg.Machine.CostEstimator().ResidentMemoryFull() {
 		f.machineIfResidentFull = a.cfg.Machine
 	}
+	if a.cfg.Machine.CostEstimator().HasResidentQuotas() {
+		f.machineIfHasQuotas = a.cfg.Machine
+	}
 	if have := a.cfg.Machine.SchemaVersion(); have < a.cfg.newestSchemaVersion {
 		f.olderClusterSchema = have
 	}
@@ -425,6 +431,12 @@ func (f commandFilter) rejectionFor(it *command.Item) *job.Error {
 	}
 	if f.machineIfHasTriggers != nil {
 		if err := f.machineIfHasTriggers.CostEstimator().CheckTriggerMemory(it); err != nil {
+			return err
+		}
+	}
+	// With a full pool, every default share is used up, and errResidentRowsFull gives the better advice.
+	if f.machineIfHasQuotas != nil && f.machineIfResidentFull == nil {
+		if err := f.machineIfHasQuotas.CostEstimator().CheckResidentQuota(it); err != nil {
 			return err
 		}
 	}

@@ -26,6 +26,9 @@ func (a *entryApplier) setAgent(c *command.SetAgent) error {
 	if err := access.CheckAgentID(c.Agent.Identity, c.Agent.Key(), old, a.tables.Enrollment(c.Agent.Key())); err != nil {
 		return reject(err)
 	}
+	if err := a.checkAgentQuota(old, &c.Agent); err != nil {
+		return err
+	}
 	next := c.Agent
 	next.SessionLogIndex = a.index
 	model.CopyAgentOperatorSettings(&next, new(model.Agent)) // discard any operator settings in the command

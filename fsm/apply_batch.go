@@ -34,6 +34,9 @@ func (a *entryApplier) createBatch(c *command.CreateBatch, r *command.Result) er
 	if err != nil {
 		return err
 	}
+	if err = a.admitSubmissions(nil, c.Jobs...); err != nil {
+		return err
+	}
 	a.lastIssuedID++
 	if err = a.insertBatch(b); err != nil {
 		return err

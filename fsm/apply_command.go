@@ -43,6 +43,7 @@ var commandHandlers = [...]commandHandler{
 	command.KindConfirmShorterLease:  handlerWithoutResult((*entryApplier).confirmShorterLease),
 	command.KindDeleteQueue:          handlerWithoutResult((*entryApplier).deleteQueue),
 	command.KindSetNamespace:         handlerWithResult((*entryApplier).setNamespace),
+	command.KindSetQuotas:            handlerWithoutResult((*entryApplier).setQuotas),
 	command.KindDeleteNamespace:      handlerWithoutResult((*entryApplier).deleteNamespace),
 	command.KindCreateBatch:          handlerWithResult((*entryApplier).createBatch),
 	command.KindCloseBatch:           handlerWithoutResult((*entryApplier).closeBatch),

@@ -115,6 +115,7 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	a.removeEnrollmentsInNamespace(c.Name)
 	a.removeRolesInNamespace(c.Name)
 	a.pausedLimitKeys = nil
+	a.removeQuotas(c.Name)
 	a.tables.Namespaces.Remove(key)
 	a.events.emit(job.NamespaceDeleted, key, "").Subject.Namespace = ""
 	return nil

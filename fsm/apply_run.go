@@ -84,10 +84,14 @@ func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
 	if missing := a.checkWorkflowExists(a.namespace, &c.Spec); missing != nil {
 		return reject(missing)
 	}
+	if exceeded := a.checkQuotas(a.namespace, 0, 1); exceeded != nil {
+		return reject(exceeded)
+	}
 	link, err := a.admitRunToChain(c)
 	if err != nil {
 		return err
 	}
+	a.countSubmissions(a.namespace, 1)
 	run := a.newRun(&c.Spec, c.IdempotencyKey)
 	run.Chain, run.CreatedBy = link, cmp.Or(c.CreatedBy, a.actor)
 	if c.IdempotencyKey != "" {

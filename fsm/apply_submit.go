@@ -22,6 +22,9 @@ func (a *entryApplier) submitJob(c *command.Submit, r *command.Result) error {
 		r.Job, r.Existing = first, true
 		return nil
 	}
+	if err := a.admitSubmissions(nil, *c); err != nil {
+		return err
+	}
 	return a.recordSubmission(c, r)
 }
 
@@ -101,6 +104,9 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error 
 		} else if !bytes.Equal(c.Jobs[k].BodyHash, s.BodyHash) || c.Jobs[k].Spec.Batch != s.Spec.Batch {
 			return wrapBatchItemError(i, reject(errIdempotencyKeyReused(s.Spec.IdempotencyKey)))
 		}
+	}
+	if err := a.admitSubmissions(ids, c.Jobs...); err != nil {
+		return err
 	}
 	found := 0
 	var one command.Result

@@ -91,6 +91,9 @@ func (a *entryApplier) tickSkipReason(s *model.Schedule, run *model.RunSpec) (st
 			return missing.Message, nil //nolint:nilerr // the tick is skipped, not rejected
 		}
 	}
+	if exceeded := a.checkTickQuotas(s, run, 1); exceeded != nil {
+		return exceeded.Message, nil //nolint:nilerr // the tick is skipped, not rejected
+	}
 	other, err := a.dedup.jobHoldingKey(s.Namespace, &s.Template.Spec)
 	if err != nil || other == 0 {
 		return "", err
@@ -157,6 +160,7 @@ func matchesScheduleTarget(s *model.Schedule, run *model.RunSpec) bool {
 // createTickJobOrRun creates the job or starts the workflow run for a tick. It modifies s, which
 // the caller must store.
 func (a *entryApplier) createTickJobOrRun(s *model.Schedule, t *model.Tick, run *model.RunSpec) {
+	a.countSubmissions(s.Namespace, 1)
 	s.Ticks.Fired++
 	s.LastTick = max(s.LastTick, t.Planned)
 	if run != nil {
@@ -246,6 +250,11 @@ func (a *entryApplier) triggerScheduleManually(c *command.TriggerSchedule, r *co
 		return reject(job.Errorf(job.Conflict, "not_unique", "schedule %s creates unique jobs, so only one tick can be backfilled at a time", c.Schedule).
 			WithHint("backfill the ticks one by one, or remove unique from the job template"))
 	}
+	ticks := max(len(c.BackfillTimes), 1)
+	if exceeded := a.checkTickQuotas(old, c.RunSpec, ticks); exceeded != nil {
+		return reject(exceeded)
+	}
+	a.countSubmissions(old.Namespace, ticks)
 	s := new(*old)
 	c.TemplateKeys.StoreIn(&s.Template)
 	make := func(planned job.Time) job.ID {

@@ -45,6 +45,7 @@ func (ha *harness) checkRowsRoundTrip() {
 	checkDirtyRowsRoundTrip(ha.t, "artifacts", s.Artifacts)
 	checkDirtyRowsRoundTrip(ha.t, "artifactChunks", s.ArtifactChunks)
 	checkDirtyRowsRoundTrip(ha.t, "audit", s.Audit)
+	checkDirtyRowsRoundTrip(ha.t, "quotas", s.Quotas)
 	checkDirtyRowsRoundTrip(ha.t, "artifactUsage", s.ArtifactUsage)
 	checkDirtyRowsRoundTrip(ha.t, "secrets", s.Secrets)
 	checkDirtyRowsRoundTrip(ha.t, "identities", s.Identities)

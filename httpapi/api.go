@@ -149,6 +149,7 @@ func New(cfg Config) *API {
 		log:           cfg.Log,
 		mux:           http.NewServeMux(),
 	}
+	a.restServer.Quotas = cfg.Machine.Quotas
 	a.metrics = newMetrics(cfg.MetricsRegisterer, func() float64 { return float64(a.restServer.LongRequestCount()) })
 
 	var resources []rest.Resource

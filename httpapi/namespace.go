@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
@@ -36,6 +37,26 @@ func requestNamespace(r *http.Request, q *rest.Query) (string, error) {
 		return "", rest.BadRequest("invalid_name", "%q is not a valid namespace name: it %s", textutil.Excerpt(name), problem)
 	}
 	return name, nil
+}
+
+// eventStreamNamespace returns the namespace whose quota a stream of events or audit entries counts toward. It
+// can cover several namespaces. It counts toward the one that it names, or else toward the first that
+// the client may view, so a client cannot use up the quota of a namespace in which it has no role.
+func (a *API) eventStreamNamespace(p access.Principal, r *http.Request) string {
+	candidates := []string{r.URL.Query().Get("namespace"), r.Header.Get(job.NamespaceHeader), job.DefaultNamespace}
+	for i := range p.Bindings {
+		candidates = append(candidates, p.Bindings[i].Namespace)
+	}
+	for _, name := range candidates {
+		switch {
+		case name == "" || !p.CanInPartOf(access.View, name):
+		case name == job.DefaultNamespace:
+			return ""
+		case a.machine.HasNamespace(name):
+			return name
+		}
+	}
+	return ""
 }
 
 // checkNamespaceExists returns an error if there is no namespace with the given name.

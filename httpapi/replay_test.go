@@ -132,6 +132,7 @@ func configReplayCases() []replayCase {
 		{operation: "deleteSecret", before: `PUT /v1/secrets/S {"value":"hunter2"}`, request: `DELETE /v1/secrets/S`},
 		{operation: "setNamespace", request: `PUT /v1/namespaces/n`},
 		{operation: "deleteNamespace", before: `PUT /v1/namespaces/n`, request: `DELETE /v1/namespaces/n`},
+		{operation: "setNamespaceQuotas", before: `PUT /v1/namespaces/n`, request: `PUT /v1/namespaces/n/quotas {"agents":3}`},
 		{operation: "setNamespaceRetention", before: `PUT /v1/namespaces/n`, request: `PUT /v1/namespaces/n/retention` + keep},
 		{operation: "patchSettings", request: `PATCH /v1/settings {"retention_completed":"7d"}`, headers: []string{"If-Match", `"0"`}},
 	}

@@ -116,6 +116,9 @@ func (a *API) registerRoutes(routes []rest.Route) {
 			if err == nil {
 				err = a.authorize(response, r, q, rt, checkTarget)
 			}
+			if err == nil && !rt.Namespaced && (rt.Tag == "events" || rt.Tag == "audit") {
+				response.StreamNamespace = a.eventStreamNamespace(response.Principal, r)
+			}
 			if err == nil && reserves {
 				err = response.WaitForResponseMemory(r.Context(), rest.ListMemoryBytes)
 			}

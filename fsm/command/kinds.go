@@ -101,6 +101,7 @@ const (
 	KindRevokeEnrollment
 	KindDeleteEnrollment
 	KindPruneEnrollments
+	KindSetQuotas
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -217,6 +218,7 @@ var kindTable = [kindEnd]kindInfo{
 	KindRevokeEnrollment:     {"revoke_enrollment", newCommand[RevokeEnrollment], createsNoRows, schema.VersionAccess, allowAlways},
 	KindDeleteEnrollment:     {"delete_enrollment", newCommand[DeleteEnrollment], createsNoRows, schema.VersionAccess, allowAlways},
 	KindPruneEnrollments:     {"prune_enrollments", newCommand[PruneEnrollments], createsNoRows, schema.VersionAccess, allowAlways},
+	KindSetQuotas:            {"set_quotas", newCommand[SetQuotas], createsNoRows, schema.VersionAccess, allowNever},
 }
 
 func newCommand[T any, P interface {

@@ -7,5 +7,6 @@
 //
 //   - entry.go: the rows that a log entry loads
 //   - expansion.go: the bytes that a small command writes
+//   - quota.go: each namespace's share of the memory for resident rows
 //   - resident.go: the rows that stay in memory
 package cost

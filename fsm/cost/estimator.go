@@ -5,8 +5,8 @@ import "github.com/orrery-io/orrery/fsm/internal/tables"
 // Estimator estimates the cost of commands, given the current state. It is safe for concurrent use.
 //
 // The following methods, which admission control uses, report no cost when called on a nil
-// Estimator: CheckTriggerMemory, WriteAmplificationBytes, ItemsFittingInEntry, GrowsResidentMemory
-// and ResidentMemoryFull.
+// Estimator: CheckTriggerMemory, WriteAmplificationBytes, ItemsFittingInEntry, GrowsResidentMemory,
+// HasResidentQuotas and ResidentMemoryFull.
 type Estimator struct {
 	liveStore        *tables.LiveState
 	maxResidentBytes int

@@ -32,15 +32,22 @@ func (e *Estimator) CheckTriggerMemory(it *command.Item) *job.Error {
 	}
 	e.liveStore.SwapMu.RLock()
 	defer e.liveStore.SwapMu.RUnlock()
-	own, left := 0, e.maxTriggerBytes
+	own, siblings, left := 0, 0, e.maxTriggerBytes
 	key := model.KeyOf(it.Namespace, c.Name)
 	e.liveStore.Tables.Workflows.Each(func(k model.Key, w *model.Workflow) {
-		if k == key {
+		switch {
+		case k == key:
 			own = w.TriggerMemoryBytes
-		} else {
+		case w.Namespace == it.Namespace:
+			siblings += w.TriggerMemoryBytes
+		default:
 			left -= w.TriggerMemoryBytes
 		}
 	})
+	if e.liveStore.Tables.HasSeveralNamespaces() {
+		left = int(model.DefaultShare(int64(left), 0))
+	}
+	left -= siblings
 	if c.TriggerMemoryBytes <= max(own, left) {
 		return nil
 	}
@@ -96,6 +103,9 @@ func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 		return !t.HasNamespace(c.Name)
 	case *command.SetLimit:
 		old, _ := t.Limits.Peek(model.KeyOf(it.Namespace, c.Limit.Key))
+		return old == nil
+	case *command.SetSecret: // replacing a leaked value must always be possible
+		old, _ := t.Secrets.Peek(model.KeyOf(it.Namespace, c.Name))
 		return old == nil
 	case *command.PauseLimit:
 		old, _ := t.Limits.Peek(model.KeyOf(it.Namespace, c.Key))

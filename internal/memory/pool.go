@@ -98,6 +98,9 @@ func (p *Pool) Release(n int64) {
 	}
 }
 
+// LimitBytes returns the capacity of the pool, which must not be nil.
+func (p *Pool) LimitBytes() int64 { return p.limitBytes }
+
 // UsedBytes returns the number of bytes currently acquired.
 func (p *Pool) UsedBytes() int64 {
 	if p == nil {

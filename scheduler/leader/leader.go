@@ -70,7 +70,7 @@ func IsPermanent(err error) bool {
 //
 // If the log rejects a proposal permanently, the function splits it into smaller and smaller
 // proposals until it has isolated the bad item. Only that item fails, and its Result holds the
-// error.
+// error. The same applies to an item that exceeds a quota.
 //
 // If the disk is full, the function first splits a large proposal, because the parts may fit in the
 // remaining space. It then retries the rejected items with backoff until there is space. A retried
@@ -141,6 +141,13 @@ func (r retryingProposer) propose(ctx context.Context, items ...command.Item) ([
 				return r.proposeInHalves(ctx, items) // half of the items may fit in the remaining disk space
 			}
 			return slices.Repeat([]command.Result{{Err: rejection}}, len(items)), nil
+		}
+		// Waiting for one namespace's quota would hold up the caller's work for all namespaces.
+		if rejection, ok := errors.AsType[*job.Error](err); ok && rejection.Code == job.CodeQuotaExceeded {
+			if len(items) > 1 {
+				return r.proposeInHalves(ctx, items)
+			}
+			return []command.Result{{Err: rejection}}, nil
 		}
 		if kind := job.KindOf(err); kind == job.Unavailable || kind == job.Overloaded {
 			if !ctxutil.Sleep(ctx, retryDelay) {

@@ -195,7 +195,8 @@ func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 // non-transient error. It returns false if ctx is done first.
 func (t *leaderTerm) proposeIdempotent(ctx context.Context, items ...command.Item) ([]command.Result, bool) {
 	transient := func(r command.Result) bool {
-		return r.Err != nil && (r.Err.Kind == job.Overloaded || r.Err.Kind == job.Unavailable)
+		// Waiting for one namespace's quota would hold up the triggers of all namespaces.
+		return r.Err != nil && r.Err.Code != job.CodeQuotaExceeded && (r.Err.Kind == job.Overloaded || r.Err.Kind == job.Unavailable)
 	}
 	for len(items) > 0 {
 		if results, err := t.Propose(ctx, items...); err == nil && !slices.ContainsFunc(results, transient) {

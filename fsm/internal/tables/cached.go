@@ -69,6 +69,6 @@ func newScheduleTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 }
 
 func newQueueTableInSet(s *Set, spec *Spec, _ *tableEnv) stateTable {
-	s.Queues = newQueueTable(spec)
+	s.Queues = newQueueTable(spec, &s.usage)
 	return s.Queues
 }

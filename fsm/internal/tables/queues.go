@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -23,12 +24,14 @@ type QueueTable struct {
 	byKey         map[model.Key]*queueRow
 	lastEditedRow *queueRow // cached because consecutive commands usually use the same queue
 
+	usage        *usageByNamespace
 	dirtyRows    []*queueRow
 	nextFlushGen uint64
 }
 
 type queueRow struct {
 	key              model.Key
+	usage            *Usage // of the queue's namespace
 	settings         atomic.Pointer[model.Queue]
 	jobCountsByState [10]atomic.Int64
 	// The removed field is true for a queue that was deleted but still has finished jobs; see
@@ -43,9 +46,10 @@ func EmptyQueue(key model.Key) (q model.Queue) {
 	return q
 }
 
-func newQueueTable(s *Spec) *QueueTable {
+func newQueueTable(s *Spec, usage *usageByNamespace) *QueueTable {
 	return &QueueTable{
 		Spec:         s,
+		usage:        usage,
 		writer:       documentEncoder[model.Key, record.QueueInfo](textKeyColumn),
 		byKey:        make(map[model.Key]*queueRow),
 		nextFlushGen: 1,
@@ -90,6 +94,7 @@ func (t *QueueTable) dropIfEmpty(q *queueRow) {
 	t.mu.Lock()
 	delete(t.byKey, q.key)
 	t.mu.Unlock()
+	q.usage.ResidentBytes.Add(-queueRowSize)
 	t.lastEditedRow = nil
 }
 
@@ -101,7 +106,9 @@ func (t *QueueTable) IsPaused(key model.Key) bool {
 }
 
 func (t *QueueTable) addRow(info record.QueueInfo) *queueRow {
-	q := &queueRow{key: info.Key()}
+	q := &queueRow{key: info.Key(), usage: t.usage.of(info.Namespace)}
+	q.usage.ResidentBytes.Add(queueRowSize)
+	q.usage.PendingJobs.Add(info.CountsByState[job.Scheduled] + info.CountsByState[job.Pending])
 	q.settings.Store(&info.Queue)
 	q.removed.Store(info.Removed)
 	for i, n := range info.CountsByState {
@@ -111,6 +118,13 @@ func (t *QueueTable) addRow(info record.QueueInfo) *queueRow {
 	t.byKey[q.key] = q
 	t.mu.Unlock()
 	return q
+}
+
+func (q *queueRow) countJob(state job.State, n int64) {
+	q.jobCountsByState[state].Add(n)
+	if state == job.Scheduled || state == job.Pending {
+		q.usage.PendingJobs.Add(n)
+	}
 }
 
 func (q *queueRow) snapshot() record.QueueInfo {
@@ -188,14 +202,14 @@ func (t *QueueTable) rowCount() int {
 func (t *QueueTable) UpdateJobCounts(old, next *model.Job) {
 	if old != nil {
 		q := t.rowForUpdate(old.QueueKey())
-		q.jobCountsByState[old.State].Add(-1)
+		q.countJob(old.State, -1)
 		if next == nil && q.removed.Load() {
 			t.dropIfEmpty(q)
 		}
 	}
 	if next != nil {
 		q := t.rowForUpdate(next.QueueKey())
-		q.jobCountsByState[next.State].Add(1)
+		q.countJob(next.State, 1)
 		if q.removed.Load() {
 			q.removed.Store(false)
 		}

@@ -25,6 +25,7 @@ type Set struct {
 	Schedules               rowcache.SortedTable[model.Key, model.Schedule]
 	Ticks                   *rowcache.Table[record.TickKey, model.Tick] // holds only unflushed ticks
 	Namespaces              *rowcache.Table[model.Key, model.Namespace]
+	Quotas                  *rowcache.Table[model.Key, model.Quota] // by namespace
 	Limits                  *rowcache.Table[model.Key, model.Limit]
 	Twins                   *rowcache.Table[model.Key, model.Twin]
 	Workflows               *rowcache.Table[model.Key, model.Workflow]
@@ -52,6 +53,7 @@ type Set struct {
 	Enrollments             *rowcache.Table[model.Key, model.Enrollment] // by agent
 
 	allTables []stateTable // in the order of Specs
+	usage     usageByNamespace
 
 	// StoredRunBytes returns the size of a run's row in SQLite, without loading the row. It returns
 	// 0 if there is no row or the read fails.
@@ -78,9 +80,11 @@ func Load(ctx context.Context, db *database.DB, cfg Config) (*Set, error) {
 	seed := maphash.MakeSeed() // a random seed is safe, because it affects only the layout in memory
 	env := &tableEnv{cfg: cfg, db: db, hashKey: func(k model.Key) uint32 { return uint32(maphash.String(seed, string(k))) }}
 	for i := range Specs {
+		s.allTables = append(s.allTables, Specs[i].newTable(s, &Specs[i], env))
+	}
+	s.trackUsage()
+	for i, t := range s.allTables {
 		spec := &Specs[i]
-		t := spec.newTable(s, spec, env)
-		s.allTables = append(s.allTables, t)
 		if spec.SinceSchemaVersion > db.SchemaVersion() {
 			continue
 		}

@@ -78,6 +78,9 @@ var Specs = [...]Spec{
 	{"identities", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Identities, k, m, func(x *model.Identity) int { return 200 + 2*x.Msgsize() })
 	}},
+	{"quotas", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.Quotas, k, m, func(*model.Quota) int { return 200 })
+	}},
 	{"tokens", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Tokens, k, m, func(x *model.Token) int { return 200 + x.Msgsize() })
 	}},

@@ -10,6 +10,12 @@ CREATE TABLE identities (
 	doc BLOB NOT NULL
 ) WITHOUT ROWID;
 
+-- The name column holds the namespace, which is empty for the default namespace.
+CREATE TABLE quotas (
+	name TEXT PRIMARY KEY,
+	doc BLOB NOT NULL
+) WITHOUT ROWID;
+
 -- The name column holds the token's ID.
 CREATE TABLE tokens (
 	name TEXT PRIMARY KEY,

@@ -13,7 +13,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/jsonscan"
-	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -73,7 +72,7 @@ func (c *activeCall) prepareInput(r *http.Request) error {
 //
 // Memory for long JSON values is reserved from the streams pool. The returned function stops the
 // goroutine, waits for it to exit and releases the reserved memory.
-func (c *activeCall) startStreamingInput(ctx context.Context, response *rest.Response, r *http.Request, streams *memory.Pool) (_ context.Context, stop func()) {
+func (c *activeCall) startStreamingInput(ctx context.Context, response *rest.Response, r *http.Request, streams memoryPool) (_ context.Context, stop func()) {
 	if c.streamedInput == nil {
 		return ctx, func() {}
 	}
@@ -136,9 +135,15 @@ func copyRawInput(ctx context.Context, in *agentconn.CallInput, body io.Reader) 
 	}
 }
 
+// memoryPool is the source of the memory for long input values.
+type memoryPool interface {
+	AcquireOrReject(bytes int64) bool
+	Release(bytes int64)
+}
+
 // longInputReservation is the memory that a call has reserved for input values longer than inputChunkBytes.
 type longInputReservation struct {
-	pool          *memory.Pool
+	pool          memoryPool
 	reservedBytes int64
 }
 

@@ -73,7 +73,7 @@ func (h *Handler) Resource() rest.Resource {
 				CurlExample: `-X DELETE $ORRERY/v1/namespaces/team-a`,
 				Handle:      rest.WithPathParam(pathNamespace, h.deleteNamespace),
 			},
-		}, h.namespaceRetentionRoutes()...),
+		}, slices.Concat(h.namespaceRetentionRoutes(), h.quotaRoutes())...),
 	}
 }
 
@@ -184,10 +184,7 @@ func (h *Handler) setNamespaceRetention(response *rest.Response, r *http.Request
 	if err != nil {
 		return err
 	}
-	response.Namespace = name // the command applies to the namespace in the URL path
-	if name == job.DefaultNamespace {
-		response.Namespace = ""
-	}
+	selectNamespace(response, name)
 	if _, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), response, item); err != nil {
 		return err
 	}

@@ -12,15 +12,16 @@ import (
 // RegisterLongRequest reserves memoryBytes for a request that waits or streams. The returned
 // context is cancelled when ctx is done or the Server closes. The caller must call stop.
 func (re *Response) RegisterLongRequest(ctx context.Context, memoryBytes int64) (_ context.Context, stop func(), err error) {
-	if !re.server.MemoryBudget.Streams.AcquireOrReject(memoryBytes) {
-		return nil, nil, errTooManyStreams
+	pool := re.StreamMemoryPool()
+	if err := pool.acquire(1, memoryBytes); err != nil {
+		return nil, nil, err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	unregister := re.server.longRequests.add(cancel)
 	return ctx, func() {
 		unregister()
 		cancel(nil)
-		re.server.MemoryBudget.Streams.Release(memoryBytes)
+		pool.release(1, memoryBytes)
 	}, nil
 }
 
@@ -46,8 +47,9 @@ func (re *Response) RegisterStream(r *http.Request, memoryBytes int64) (_ contex
 // It also returns two functions. Use end(cause) to cancel the context early. You must call stop()
 // to release the reservation.
 func (re *Response) RegisterCall(r *http.Request, memoryBytes int64) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
-	if !re.server.MemoryBudget.Streams.AcquireOrReject(memoryBytes) {
-		return nil, nil, nil, errTooManyStreams
+	pool := re.StreamMemoryPool()
+	if err := pool.acquire(1, memoryBytes); err != nil {
+		return nil, nil, nil, err
 	}
 	ctx, end := context.WithCancelCause(r.Context())
 	unregister, stopRevokeWatch := re.server.longRequests.add(end), func() bool { return true }
@@ -58,7 +60,7 @@ func (re *Response) RegisterCall(r *http.Request, memoryBytes int64) (_ context.
 		stopRevokeWatch()
 		unregister()
 		end(nil)
-		re.server.MemoryBudget.Streams.Release(memoryBytes)
+		pool.release(1, memoryBytes)
 	}, nil
 }
 

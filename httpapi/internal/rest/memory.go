@@ -198,6 +198,3 @@ func (m *memoryReservation) readWithReservation(b *bytes.Buffer, src io.Reader, 
 		}
 	}
 }
-
-// StreamMemoryPool returns the memory pool for streams, calls and waiting requests.
-func (re *Response) StreamMemoryPool() *memory.Pool { return re.server.MemoryBudget.Streams }

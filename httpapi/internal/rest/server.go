@@ -13,9 +13,12 @@ type Server struct {
 	// BodyDrainTimeout limits how long the server spends discarding the unread body of a rejected
 	// request.
 	BodyDrainTimeout time.Duration
+	// Quotas provides the quotas on streams. If it is nil, only MemoryBudget limits them.
+	Quotas QuotaSource
 
-	log          *slog.Logger
-	longRequests longRequestRegistry
+	streamAccounts streamAccounts
+	log            *slog.Logger
+	longRequests   longRequestRegistry
 }
 
 // NewServer returns a Server that logs internal errors to log.

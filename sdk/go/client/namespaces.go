@@ -41,4 +41,15 @@ func (c *Client) SetNamespaceRetention(ctx context.Context, name string, keep ap
 	return requestAndDecodeNew[api.Namespace](ctx, c, request{method: http.MethodPut, path: namespacePath(name) + "/retention", body: keep, idempotent: true})
 }
 
+// NamespaceQuotas returns a namespace's quotas with their current usage.
+func (c *Client) NamespaceQuotas(ctx context.Context, name string) (*api.NamespaceQuotas, error) {
+	return requestAndDecodeNew[api.NamespaceQuotas](ctx, c, request{method: http.MethodGet, path: namespacePath(name) + "/quotas"})
+}
+
+// SetNamespaceQuotas replaces all quotas of a namespace. It requires a cluster administrator. A
+// request that exceeds a quota fails with the code "quota_exceeded".
+func (c *Client) SetNamespaceQuotas(ctx context.Context, name string, limits api.QuotaLimits) (*api.NamespaceQuotas, error) {
+	return requestAndDecodeNew[api.NamespaceQuotas](ctx, c, request{method: http.MethodPut, path: namespacePath(name) + "/quotas", body: limits, idempotent: true})
+}
+
 func namespacePath(name string) string { return "/v1/namespaces/" + url.PathEscape(name) }

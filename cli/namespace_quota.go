@@ -1,0 +1,90 @@
+package cli
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/spf13/cobra"
+)
+
+func newNamespaceQuotaCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:     "quota NAME [QUOTA=LIMIT...]",
+		Aliases: []string{"quotas"},
+		Short:   "Show or set a namespace's quotas",
+		Long: `Show a namespace's quotas and their usage, or change some of the quotas. Only a cluster
+administrator can change them. The limit "none" removes a quota.
+
+The quotas are pending_jobs, unfinished_runs, submissions_per_minute, resident_bytes,
+agents and streams.`,
+		Example: `  orrery namespace quota team-a
+  orrery namespace quota team-a pending_jobs=100000 resident_bytes=8MiB agents=none`,
+		Args: requireArgCount(1, -1, "a namespace name"),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			quotas, err := c.NamespaceQuotas(ctx, args[0])
+			if err == nil && len(args) > 1 {
+				quotas, err = changeQuotas(ctx, c, quotas, args[1:])
+			}
+			if err != nil {
+				return err
+			}
+			return output.ListFormat[api.QuotaStatus]{Header: []string{"QUOTA", "USED", "LIMIT"}, RowCells: quotaCells}.
+				Print(a.out, output.SliceSeq(quotas.Quotas, nil))
+		}),
+	}
+}
+
+// changeQuotas applies QUOTA=LIMIT arguments, and keeps the other quotas.
+func changeQuotas(ctx context.Context, c *client.Client, current *api.NamespaceQuotas, changes []string) (*api.NamespaceQuotas, error) {
+	var limits api.QuotaLimits
+	byName := limits.ByName()
+	for _, q := range current.Quotas {
+		if limit := byName[q.Name]; limit != nil {
+			*limit = q.Limit
+		}
+	}
+	for _, change := range changes {
+		name, value, _ := strings.Cut(change, "=")
+		switch limit := byName[name]; {
+		case limit == nil:
+			return nil, exit.Usagef("unknown quota %q; use one of %s", name, strings.Join(slices.Sorted(maps.Keys(byName)), ", "))
+		case value == "none":
+			*limit = 0
+		case name == job.QuotaResidentBytes:
+			if err := flagtypes.ByteSize(limit, 0).Set(value); err != nil {
+				return nil, exit.Usagef("%s: %v", name, err)
+			}
+		default:
+			n, err := strconv.ParseInt(value, 10, 64)
+			if err != nil || n < 1 {
+				return nil, exit.Usagef("%s is %q; use a positive number, or none to remove the quota", name, value)
+			}
+			*limit = n
+		}
+	}
+	return c.SetNamespaceQuotas(ctx, current.Namespace, limits)
+}
+
+func quotaCells(q api.QuotaStatus) []any {
+	format := func(n int64) string { return strconv.FormatInt(n, 10) }
+	if q.Name == job.QuotaResidentBytes {
+		format = textutil.FormatBytes
+	}
+	limit := "none"
+	if q.Limit > 0 {
+		limit = format(q.Limit)
+	} else if q.DefaultShare > 0 {
+		limit = format(q.DefaultShare) + " (default share)"
+	}
+	return []any{q.Name, format(q.Used), limit}
+}

@@ -1,0 +1,123 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// The state machine enforces the quotas on pending jobs, runs, submissions and agents. They reject
+// only new work. What accepted work leads to, such as a step's job, a batch's callback or a retry,
+// counts toward the usage but is never rejected.
+//
+// The other two quotas depend on a node's memory. See cost.Estimator.CheckResidentQuota and
+// httpapi/internal/rest/stream_quota.go.
+
+// setQuotas replaces the quotas of the command's namespace.
+func (a *entryApplier) setQuotas(c *command.SetQuotas) error {
+	next := &model.Quota{Limits: c.Limits}
+	if old := a.tables.Quota(a.namespace); old != nil && old.Limits.SubmissionsPerMinute == c.Limits.SubmissionsPerMinute {
+		next.RateLevel, next.RateLevelAt = old.RateLevel, old.RateLevelAt
+	}
+	if c.Limits == (model.QuotaLimits{}) {
+		a.removeQuotas(a.namespace)
+	} else {
+		a.tables.Quotas.Put(model.Key(a.namespace), next)
+	}
+	a.events.emit(job.NamespaceSet, model.Key(cmp.Or(a.namespace, job.DefaultNamespace)), "quotas changed").Subject.Namespace = ""
+	return nil
+}
+
+func (a *entryApplier) removeQuotas(namespace string) {
+	if a.tables.Quota(namespace) != nil {
+		a.tables.Quotas.Remove(model.Key(namespace))
+	}
+}
+
+// checkQuotas returns an error unless the namespace may accept the given numbers of new jobs and
+// runs. After creating them, call countSubmissions.
+//
+// A new run also needs room for one pending job, because the jobs of its steps are never rejected.
+func (a *entryApplier) checkQuotas(namespace string, jobs, runs int) *job.Error {
+	q := a.tables.Quota(namespace)
+	if q == nil || jobs+runs == 0 {
+		return nil
+	}
+	u := a.tables.Usage(namespace)
+	check := func(name string, used int64, more int, limit int64, advice string) *job.Error {
+		if limit == 0 || more == 0 || used+int64(more) <= limit {
+			return nil
+		}
+		if int64(more) > limit {
+			advice = fmt.Sprintf("the request needs %d, which is more than the whole quota, so split it up", more)
+		}
+		return model.ErrQuotaExceeded(namespace, name, used, limit, advice)
+	}
+	return cmp.Or(
+		check(job.QuotaUnfinishedRuns, u.UnfinishedRuns.Load(), runs, q.Limits.UnfinishedRuns, "wait for runs to finish, or cancel some"),
+		check(job.QuotaPendingJobs, u.PendingJobs.Load(), max(jobs, 1), q.Limits.PendingJobs, "wait for jobs to start, or cancel some"),
+		check(job.QuotaSubmissionsPerMinute, q.RecentSubmissions(a.now), jobs+runs, q.Limits.SubmissionsPerMinute, "submit more slowly"),
+	)
+}
+
+// countSubmissions charges n new jobs or runs to the namespace's submission rate.
+func (a *entryApplier) countSubmissions(namespace string, n int) {
+	if q := a.tables.Quota(namespace); q != nil && q.Limits.SubmissionsPerMinute > 0 && n > 0 {
+		a.tables.Quotas.Put(model.Key(namespace), q.WithSubmissions(n, a.now))
+	}
+}
+
+// admitSubmissions rejects valid submissions that exceed a quota, and otherwise counts them. It must
+// be the command's last check. It ignores submission i if existing[i] is set, and any submission that
+// is certain to be merged into an existing job.
+func (a *entryApplier) admitSubmissions(existing []job.ID, jobs ...command.Submit) error {
+	if a.tables.Quota(a.namespace) == nil {
+		return nil
+	}
+	n := 0
+	for i := range jobs {
+		if existing != nil && existing[i] != 0 {
+			continue
+		}
+		if s := &jobs[i].Spec; s.Deduplicates() && s.Collect == nil { // a collected payload that does not fit becomes a new job
+			m, err := a.findDuplicate(s)
+			if err != nil {
+				return err
+			}
+			if m.outcome != 0 {
+				continue
+			}
+		}
+		n++
+	}
+	if err := a.checkQuotas(a.namespace, n, 0); err != nil {
+		return reject(err)
+	}
+	a.countSubmissions(a.namespace, n)
+	return nil
+}
+
+// checkTickQuotas is checkQuotas for n ticks of a schedule. run is nil if the ticks create jobs.
+func (a *entryApplier) checkTickQuotas(s *model.Schedule, run *model.RunSpec, n int) *job.Error {
+	if run != nil {
+		return a.checkQuotas(s.Namespace, 0, n)
+	}
+	return a.checkQuotas(s.Namespace, n, 0)
+}
+
+// checkAgentQuota rejects a change to an agent's row that would exceed the agents quota. old is nil
+// for a new agent.
+func (a *entryApplier) checkAgentQuota(old, next *model.Agent) error {
+	q := a.tables.Quota(next.Namespace)
+	if q == nil || q.Limits.Agents == 0 || tables.CountsTowardAgentQuota(old) || !tables.CountsTowardAgentQuota(next) {
+		return nil
+	}
+	if used := a.tables.Usage(next.Namespace).Agents.Load(); used >= q.Limits.Agents {
+		return reject(model.ErrQuotaExceeded(next.Namespace, job.QuotaAgents, used, q.Limits.Agents, "stop another agent"))
+	}
+	return nil
+}

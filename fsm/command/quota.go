@@ -1,0 +1,13 @@
+package command
+
+import "github.com/orrery-io/orrery/internal/model"
+
+//go:generate go run ../../internal/msgpgen quota.go
+
+// SetQuotas replaces the quotas of the item's namespace.
+type SetQuotas struct {
+	Limits model.QuotaLimits `msg:"l"`
+}
+
+// Kind implements Command.
+func (*SetQuotas) Kind() Kind { return KindSetQuotas }

@@ -1,0 +1,5 @@
+package command
+
+import "github.com/orrery-io/orrery/internal/model"
+
+var _ = registerSamples(&SetQuotas{Limits: model.QuotaLimits{PendingJobs: 1, UnfinishedRuns: 2, SubmissionsPerMinute: 3, ResidentBytes: 4, Agents: 5, Streams: 6}})

@@ -1,0 +1,30 @@
+package fsm
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// Quotas returns the quotas of a namespace. "" is the default namespace. It also reports whether the
+// cluster has several namespaces, in which case default shares apply.
+func (m *Machine) Quotas(namespace string) (limits model.QuotaLimits, shared bool) {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	if q := m.liveStore.Tables.Quota(namespace); q != nil {
+		limits = q.Limits
+	}
+	return limits, m.liveStore.Tables.HasSeveralNamespaces()
+}
+
+// QuotaUsage returns how much of each quota an existing namespace uses at the given time. Streams is
+// always zero, because the HTTP API counts those.
+func (m *Machine) QuotaUsage(namespace string, now job.Time) model.QuotaLimits {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	u := m.liveStore.Tables.Usage(namespace)
+	used := model.QuotaLimits{PendingJobs: u.PendingJobs.Load(), UnfinishedRuns: u.UnfinishedRuns.Load(), ResidentBytes: u.ResidentBytes.Load(), Agents: u.Agents.Load()}
+	if q := m.liveStore.Tables.Quota(namespace); q != nil {
+		used.SubmissionsPerMinute = q.RecentSubmissions(now)
+	}
+	return used
+}

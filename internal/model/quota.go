@@ -1,0 +1,59 @@
+package model
+
+import (
+	"cmp"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+//go:generate go run ../../internal/msgpgen quota.go
+
+//msgp:replace job.Time with:int64
+
+// QuotaLimits holds the quotas of a namespace. Zero means that a quota is not set. The fields match
+// those of api.QuotaLimits.
+type QuotaLimits struct {
+	PendingJobs          int64 `msg:"j,omitempty"`
+	UnfinishedRuns       int64 `msg:"r,omitempty"`
+	SubmissionsPerMinute int64 `msg:"s,omitempty"`
+	ResidentBytes        int64 `msg:"b,omitempty"`
+	Agents               int64 `msg:"a,omitempty"`
+	Streams              int64 `msg:"st,omitempty"`
+}
+
+// Quota is the row of a namespace that has at least one quota.
+type Quota struct {
+	Limits QuotaLimits `msg:"l"`
+	// RateLevel is the level, at RateLevelAt, of the leaky bucket that enforces SubmissionsPerMinute.
+	// A submission adds job.Minute to the level, and each millisecond removes SubmissionsPerMinute.
+	RateLevel   int64    `msg:"rl,omitempty"`
+	RateLevelAt job.Time `msg:"ra,omitempty"`
+}
+
+func (q *Quota) rateLevel(now job.Time) int64 {
+	elapsed := min(max(now.Sub(q.RateLevelAt), 0), job.Minute)
+	return max(q.RateLevel-int64(elapsed)*q.Limits.SubmissionsPerMinute, 0)
+}
+
+// RecentSubmissions returns how much of SubmissionsPerMinute is used up at the given time.
+func (q *Quota) RecentSubmissions(now job.Time) int64 {
+	return (q.rateLevel(now) + int64(job.Minute) - 1) / int64(job.Minute)
+}
+
+// WithSubmissions returns a copy of q that counts n more submissions.
+func (q *Quota) WithSubmissions(n int, now job.Time) *Quota {
+	return &Quota{Limits: q.Limits, RateLevel: q.rateLevel(now) + int64(n)*int64(job.Minute), RateLevelAt: now}
+}
+
+// ErrQuotaExceeded returns the error for a request that does not fit into the named quota. The
+// advice tells the client how to lower the usage.
+func ErrQuotaExceeded(namespace, quota string, used, limit int64, advice string) *job.Error {
+	namespace = cmp.Or(namespace, job.DefaultNamespace)
+	return job.Errorf(job.Overloaded, job.CodeQuotaExceeded, "the %s quota of namespace %s does not allow this: %d of %d are used", quota, namespace, used, limit).
+		WithHint("%s; `orrery namespace quota %s` shows the quotas, and a cluster administrator can raise them", advice, namespace)
+}
+
+// DefaultShare returns the number of bytes that a namespace may use of a pool that it shares with
+// other namespaces: half of what the others leave free. However many namespaces use their whole
+// share, part of the pool therefore stays available.
+func DefaultShare(poolBytes, usedByOthers int64) int64 { return max((poolBytes-usedByOthers)/2, 1) }
