@@ -40,7 +40,7 @@
 //   - components.js: Loaded, ErrorMessage, PageHeader, Card, DetailList, StateBadge
 //   - format.js: Time, Elapsed, formatDuration, formatBytes, formatNumber, formatCount
 //   - action.js: Actions renders buttons with confirmation, undo and an equivalent command line; mutate sends other writes
-//   - api.js: path, get, send and Problem, for direct requests; session.js: hasPermission
+//   - api.js: path, get, send and Problem, for direct requests; access.js: hasPermission, for a target as in roles.js
 //   - api_gen.js and api_gen.d.ts: field lists and types generated from api/openapi.json by scripts/generate-types.sh
 //   - filter.js: Filter, an input for a route's filter syntax with completion from the OpenAPI document
 //   - form.js: SchemaField renders a form from a JSON Schema (openapi.js loads the API's); json-view.js: JsonView

@@ -58,6 +58,8 @@ export async function makeExamples(api, text) {
   await api("PATCH", "/v1/agents/ant", { server_labels: { rack: text } });
   await api("POST", "/v1/agents/ant/cordon", { reason });
   await api("POST", "/v1/agents/ant/uncordon");
+  await api("PUT", "/v1/identities/example-" + job.id, { description, roles: [{ role: "viewer", namespace: "*" }] });
+  await api("POST", "/v1/tokens", { identity: "example-" + job.id, description });
   if (job.namespace) await api("PUT", "/v1/namespaces/" + job.namespace, { description });
   await until(async () =>
     (await api("GET", `/v1/runs/${run.id}`)).steps.some((/** @type {any} */ s) => s.id === "ask"),

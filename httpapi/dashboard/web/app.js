@@ -1,6 +1,7 @@
 // The dashboard's entry point.
 
 import { html, render } from "./lib/ui.js";
+import { trackPrincipal } from "./lib/access.js";
 import { startChangeStream } from "./lib/changes.js";
 import { matchPage, currentRoute } from "./lib/router.js";
 import { initSession } from "./lib/session.js";
@@ -12,6 +13,7 @@ const root = /** @type {HTMLElement} */ (document.getElementById("app"));
 root.replaceChildren();
 render(html`<${App} />`, root);
 void initSession();
+trackPrincipal();
 startChangeStream();
 // Start loading the first page's module while the session request is in flight. If the module fails
 // to load, ignore the error here. The application shell reports the error when it renders the page.

@@ -9,34 +9,53 @@
  * @property {import("./lib/icons.js").IconName} [icon]  The menu icon. Only pages with an icon appear in the menu.
  * @property {string} [group]  The menu heading under which the page is listed.
  * @property {string} [keys]  The keyboard shortcut that opens the page.
- * @property {string} [needs]  The permission required to open the page.
+ * @property {string} [needs]  The permission required to open the page. The default is "view", and "" means none.
+ * @property {import("./lib/roles.js").Target} [on]  What the permission is needed for. The default is the whole namespace.
  */
+
+const part = { part: true };
+const cluster = { cluster: true };
 
 /** @type {Page[]} */
 export const pages = [
   { path: "", title: "Overview", icon: "overview", keys: "g o", load: () => import("./pages/overview.js") },
-  { path: "jobs", title: "Jobs", icon: "jobs", keys: "g j", load: () => import("./pages/jobs.js") },
-  { path: "jobs/new", title: "Submit a job", keys: "n", needs: "submit", load: () => import("./pages/job-new.js") },
-  { path: "jobs/:id", title: "Job", load: () => import("./pages/job.js") },
+  { path: "jobs", title: "Jobs", icon: "jobs", keys: "g j", on: part, load: () => import("./pages/jobs.js") },
+  {
+    path: "jobs/new",
+    title: "Submit a job",
+    keys: "n",
+    needs: "submit",
+    on: part,
+    load: () => import("./pages/job-new.js"),
+  },
+  { path: "jobs/:id", title: "Job", on: part, load: () => import("./pages/job.js") },
   { path: "workflows", title: "Workflows", icon: "workflows", keys: "g w", load: () => import("./pages/workflows.js") },
-  { path: "workflows/new", title: "New workflow", needs: "operate", load: () => import("./pages/workflow-edit.js") },
-  { path: "workflows/:name", title: "Workflow", load: () => import("./pages/workflow.js") },
+  {
+    path: "workflows/new",
+    title: "New workflow",
+    needs: "operate",
+    on: part,
+    load: () => import("./pages/workflow-edit.js"),
+  },
+  { path: "workflows/:name", title: "Workflow", on: part, load: () => import("./pages/workflow.js") },
   {
     path: "workflows/:name/edit",
     title: "Edit workflow",
     needs: "operate",
+    on: part,
     load: () => import("./pages/workflow-edit.js"),
   },
-  { path: "runs", title: "Runs", icon: "runs", keys: "g r", load: () => import("./pages/runs.js") },
-  { path: "runs/:id", title: "Run", load: () => import("./pages/run.js") },
+  { path: "runs", title: "Runs", icon: "runs", keys: "g r", on: part, load: () => import("./pages/runs.js") },
+  { path: "runs/:id", title: "Run", on: part, load: () => import("./pages/run.js") },
   { path: "rollouts", title: "Rollouts", icon: "rollouts", keys: "g u", load: () => import("./pages/rollouts.js") },
   { path: "schedules", title: "Schedules", icon: "schedules", keys: "g s", load: () => import("./pages/schedules.js") },
   { path: "schedules/new", title: "New schedule", needs: "operate", load: () => import("./pages/schedule-edit.js") },
-  { path: "schedules/:name", title: "Schedule", load: () => import("./pages/schedule.js") },
+  { path: "schedules/:name", title: "Schedule", on: part, load: () => import("./pages/schedule.js") },
   {
     path: "schedules/:name/edit",
     title: "Edit schedule",
     needs: "operate",
+    on: part,
     load: () => import("./pages/schedule-edit.js"),
   },
   {
@@ -47,7 +66,7 @@ export const pages = [
     keys: "g q",
     load: () => import("./pages/queues.js"),
   },
-  { path: "queues/:name", title: "Queue", load: () => import("./pages/queue.js") },
+  { path: "queues/:name", title: "Queue", on: part, load: () => import("./pages/queue.js") },
   {
     path: "limits",
     title: "Limits",
@@ -73,7 +92,7 @@ export const pages = [
     keys: "g b",
     load: () => import("./pages/batches.js"),
   },
-  { path: "batches/:id", title: "Batch", load: () => import("./pages/batch.js") },
+  { path: "batches/:id", title: "Batch", on: part, load: () => import("./pages/batch.js") },
   {
     path: "operations",
     title: "Bulk operations",
@@ -90,7 +109,7 @@ export const pages = [
     keys: "g f",
     load: () => import("./pages/artifacts.js"),
   },
-  { path: "artifacts/:digest", title: "Artifact", load: () => import("./pages/artifact.js") },
+  { path: "artifacts/:digest", title: "Artifact", on: part, load: () => import("./pages/artifact.js") },
   {
     path: "agents",
     title: "Agents",
@@ -106,6 +125,7 @@ export const pages = [
     icon: "cluster",
     group: "System",
     keys: "g c",
+    on: cluster,
     load: () => import("./pages/cluster.js"),
   },
   {
@@ -122,6 +142,43 @@ export const pages = [
     icon: "settings",
     group: "System",
     keys: "g ,",
+    on: cluster,
     load: () => import("./pages/settings.js"),
+  },
+  {
+    path: "identities",
+    title: "Identities",
+    icon: "user",
+    group: "Access",
+    keys: "g i",
+    needs: "admin",
+    on: cluster,
+    load: () => import("./pages/identities.js"),
+  },
+  {
+    path: "tokens",
+    title: "Tokens",
+    icon: "key",
+    group: "Access",
+    keys: "g k",
+    needs: "",
+    load: () => import("./pages/tokens.js"),
+  },
+  {
+    path: "quotas",
+    title: "Quotas",
+    icon: "limits",
+    group: "Access",
+    keys: "g n",
+    load: () => import("./pages/quotas.js"),
+  },
+  {
+    path: "audit",
+    title: "Audit log",
+    icon: "docs",
+    keys: "g y",
+    needs: "admin",
+    group: "Access",
+    load: () => import("./pages/audit.js"),
   },
 ];

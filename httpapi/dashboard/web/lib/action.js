@@ -2,13 +2,14 @@
 // dialog, a success notification and equivalent CLI and curl commands.
 
 import { cx, html, useEffect, useRef, useState } from "./ui.js";
+import { hasPermission } from "./access.js";
 import { cliCommand, curlCommand, shellQuote, newRequestId, send } from "./api.js";
 import { confirmDialog, openDialog } from "./dialog.js";
 import { refreshAll } from "./changes.js";
 import { Icon } from "./icons.js";
 import { useCommands } from "./shortcuts.js";
 import { docsUrl } from "./openapi.js";
-import { hasPermission, session } from "./session.js";
+import { session } from "./session.js";
 import { toastError, toast } from "./toast.js";
 
 /**
@@ -16,6 +17,7 @@ import { toastError, toast } from "./toast.js";
  * @property {string} label  The button text, which is a verb such as "Pause".
  * @property {import("./api.js").ApiRequest} call
  * @property {string} [needs]  The required permission. The action is hidden from users who lack it.
+ * @property {import("./roles.js").Target} [on]  What the permission is needed for. The default is set by Actions.
  * @property {(string | number)[]} [cli]  The arguments of the equivalent orrery command, such as ["queue", "pause",
  *   name].
  * @property {string} [done]  The notification to show on success, such as "Queue mail paused".
@@ -101,7 +103,6 @@ export async function performAction(action) {
 /** @param {{of: Action}} props */
 function ActionButton({ of }) {
   const [busy, setBusy] = useState(false);
-  if (!hasPermission(of.needs)) return null;
   const run = async () => {
     if (busy) return; // ignore clicks while busy; the button stays enabled so that it keeps the focus
     setBusy(true);
@@ -117,11 +118,11 @@ function ActionButton({ of }) {
 /**
  * Renders a button for each action that the user is permitted to perform. An extra button shows the
  * equivalent CLI and curl commands. The actions are also added to the command palette.
- * @param {{of: (Action | false | null | undefined)[], about?: string}} props  about is the name of the actions'
- *   group in the command palette.
+ * @param {{of: (Action | false | null | undefined)[], about?: string, on?: import("./roles.js").Target}} props  about
+ *   is the name of the actions' group in the command palette. on is their target; the default is the whole namespace.
  */
-export function Actions({ of, about = "This page" }) {
-  const all = /** @type {Action[]} */ (of.filter((a) => a && hasPermission(a.needs)));
+export function Actions({ of, about = "This page", on }) {
+  const all = /** @type {Action[]} */ (of.filter((a) => a && hasPermission(a.needs, a.on ?? on)));
   const newest = useRef(all);
   newest.current = all;
   useCommands(

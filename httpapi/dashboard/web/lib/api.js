@@ -159,11 +159,13 @@ export function curlCommand(call, token) {
 }
 
 /**
- * Formats an orrery command line. It adds --namespace unless the default namespace is selected.
+ * Formats an orrery command line. It adds --namespace unless the default namespace is selected
+ * or the words select a namespace themselves.
  * @param {...(string | number)} words
  */
 export function cliCommand(...words) {
-  const where = namespace.value === "default" ? [] : ["--namespace", namespace.value];
+  const explicit = words.includes("--namespace") || words.includes("--all-namespaces");
+  const where = namespace.value === "default" || explicit ? [] : ["--namespace", namespace.value];
   return ["orrery", ...words, ...where].map((w) => shellQuote(String(w))).join(" ");
 }
 

@@ -39,6 +39,8 @@ const stateColors = {
   connected: "good",
   active: "good",
   succeeded: "good",
+  ok: "good",
+  denied: "bad",
   failed: "bad",
   timed_out: "bad",
   lost: "bad",

@@ -1,4 +1,4 @@
-// The user's session, permissions and selected namespace.
+// The user's session and selected namespace.
 
 import { computed, effect, loadPreference, savePreference, signal } from "./ui.js";
 import { get, namespace, unauthorizedCount, send } from "./api.js";
@@ -13,13 +13,6 @@ export const session = signal(/** @type {Session | null} */ (null));
 export const sessionError = signal(/** @type {Error | null} */ (null));
 
 export const mustSignIn = computed(() => session.value !== null && !session.value.signed_in);
-
-/**
- * Reports whether the user has a permission (view, submit, operate or admin). Pages use it to hide
- * actions that the user cannot perform.
- * @param {string} [permission]
- */
-export const hasPermission = (permission) => !permission || !!session.value?.permissions.includes(permission);
 
 export async function initSession() {
   namespace.value = loadPreference("namespace", "default");

@@ -2,6 +2,7 @@
 
 import { cx, html, signal, useEffect, useErrorBoundary, useState } from "./ui.js";
 import { pages } from "../pages.js";
+import { hasPermission, principal, principalError } from "./access.js";
 import { namespace } from "./api.js";
 import { Dialogs, openDialog } from "./dialog.js";
 import { leader, connectionStatus } from "./changes.js";
@@ -10,7 +11,7 @@ import { commands, formatShortcut, useCommands } from "./shortcuts.js";
 import { openPalette } from "./palette.js";
 import { useResource } from "./resource.js";
 import { navigate, link, matchPage, currentRoute } from "./router.js";
-import { hasPermission, mustSignIn, session, signOut, sessionError } from "./session.js";
+import { mustSignIn, session, signOut, sessionError } from "./session.js";
 import { SignIn } from "./sign-in.js";
 import { ErrorMessage, Loading } from "./components.js";
 import { toggleTheme } from "./theme.js";
@@ -42,25 +43,34 @@ const showShortcuts = () =>
 
 export function App() {
   if (mustSignIn.value) return html`<${SignIn} /><${Toasts} />`;
-  if (!session.value) {
+  if (!session.value || !principal.value) {
+    const error = sessionError.value ?? principalError.value;
     return html`<main class="sign-in">
-      ${sessionError.value ? html`<${ErrorMessage} error=${sessionError.value} />` : html`<${Loading} />`}
+      ${error ? html`<${ErrorMessage} error=${error} />` : html`<${Loading} />`}
     </main>`;
   }
   return html`<${Shell} />`;
 }
 
+/** @param {import("../pages.js").Page} page */
+const mayOpen = (page) => hasPermission(page.needs ?? "view", page.on);
+
 function Shell() {
-  const found = matchPage(pages, currentRoute.value.path);
-  useCommands([
-    ...pages
-      .filter((p) => (p.icon || p.keys) && hasPermission(p.needs))
-      .map((p) => ({ group: "Go to", label: p.title, keys: p.keys ?? "", run: () => navigate(link(p.path)) })),
-    { label: "Open command palette", keys: "mod+k", run: openPalette },
-    { label: "Show keyboard shortcuts", keys: "?", run: showShortcuts },
-    { label: "Toggle theme", keys: "g t", run: toggleTheme },
-    { label: "Open API reference", run: () => void window.open("docs/api", "_blank", "noopener") },
-  ]);
+  const allowed = pages.filter(mayOpen);
+  // A user who may not see the overview starts on the first page of the menu.
+  const found = matchPage(pages, currentRoute.value.path || (allowed.find((p) => p.icon)?.path ?? ""));
+  useCommands(
+    [
+      ...allowed
+        .filter((p) => p.icon || p.keys)
+        .map((p) => ({ group: "Go to", label: p.title, keys: p.keys ?? "", run: () => navigate(link(p.path)) })),
+      { label: "Open command palette", keys: "mod+k", run: openPalette },
+      { label: "Show keyboard shortcuts", keys: "?", run: showShortcuts },
+      { label: "Toggle theme", keys: "g t", run: toggleTheme },
+      { label: "Open API reference", run: () => void window.open("docs/api", "_blank", "noopener") },
+    ],
+    [allowed.map((p) => p.path).join()],
+  );
   useEffect(() => {
     document.title = (found ? found.page.title + " · " : "") + "Orrery";
     menuOpen.value = false;
@@ -97,8 +107,11 @@ function PageView({ page, params }) {
   };
   useEffect(load, [page]);
   const [crash, recover] = useErrorBoundary((err) => reportError(err));
-  if (!hasPermission(page.needs))
-    return html`<${ErrorMessage} error=${new Error(`This page requires the ${page.needs} permission.`)} />`;
+  if (!mayOpen(page)) {
+    const where = page.on?.cluster ? "all namespaces" : `namespace ${namespace.value}`;
+    const error = new Error(`This page requires the ${page.needs ?? "view"} permission for ${where}.`);
+    return html`<${ErrorMessage} error=${error} />`;
+  }
   if (crash) return html`<${ErrorMessage} error=${crash} retry=${recover} />`;
   // The browser remembers that a module import failed and does not fetch the module again. To
   // retry, reload the whole page.
@@ -108,7 +121,7 @@ function PageView({ page, params }) {
 
 function Menu() {
   const current = currentRoute.value.path.split("/")[0];
-  const items = pages.filter((p) => p.icon && hasPermission(p.needs));
+  const items = pages.filter((p) => p.icon && mayOpen(p));
   const groups = [...new Set(items.map((p) => p.group ?? ""))];
   return html`<nav class=${cx("menu", menuOpen.value && "open")} aria-label="Pages">
     <a class="brand" href="#/"

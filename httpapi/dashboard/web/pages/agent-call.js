@@ -7,7 +7,7 @@ import { SchemaOrJsonField } from "../lib/form-dialog.js";
 import { initialValue } from "../lib/form.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
-import { hasPermission } from "../lib/session.js";
+import { hasPermission } from "../lib/access.js";
 import { Card, ErrorMessage, StateBadge } from "../lib/components.js";
 import { formatDuration, formatNumber } from "../lib/format.js";
 
@@ -24,7 +24,7 @@ export function CallForm({ types, total, first, selector }) {
   const schema = useResource(type ? "/v1/types" : null, { query: { prefix: type } }).data?.types.find(
     (/** @type {any} */ t) => t.name === type,
   )?.schema;
-  if (!hasPermission("submit")) return null;
+  if (!types.some((type) => hasPermission("submit", { type, call: true }))) return null;
   const body = payload ?? (schema && initialValue(schema));
   const call = {
     method: "POST",

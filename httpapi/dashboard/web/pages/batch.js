@@ -1,6 +1,7 @@
 // The batch page: a batch's progress, the reasons it has not finished, and its callback jobs.
 
 import { html } from "../lib/ui.js";
+import { principal } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
@@ -29,6 +30,7 @@ function BatchDetails({ batch: b }) {
     template && [label, job ? html`${template.type}, <a href=${link(["jobs", job])}>job ${job}</a>` : template.type];
   return html`<${PageHeader} title=${html`${b.description || "Batch"} <span class="dim">#${b.id}</span>`} note=${html`<${StateBadge} of=${b.state} /> ${b.cancel_reason} created <${Time} at=${b.created_at} ago />${b.created_by && ` by ${b.created_by}`}`}>
       <${Actions}
+        on=${{ creator: b.created_by ?? "", part: b.created_by === principal.value?.identity }}
         of=${[
           b.state === "open" && {
             label: "Close",
@@ -50,6 +52,7 @@ function BatchDetails({ batch: b }) {
           !open && {
             label: "Delete",
             needs: "operate",
+            on: {},
             danger: true,
             confirm: "This deletes the batch. Its jobs are kept.",
             call: { method: "DELETE", path: at },

@@ -4,7 +4,7 @@ import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
 import { fetchResponse, send } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
-import { hasPermission } from "../lib/session.js";
+import { hasPermission } from "../lib/access.js";
 import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { toastError, toast } from "../lib/toast.js";
 import { Time, formatBytes, formatCount, formatNumber } from "../lib/format.js";
@@ -14,7 +14,7 @@ import { Time, formatBytes, formatCount, formatNumber } from "../lib/format.js";
 export default function Cluster() {
   const cluster = useResource("/v1/cluster", { every: 2000 });
   return html`<${PageHeader} title="Cluster" note=${cluster.data && `${formatCount(cluster.data.servers.length, "node")}, ${cluster.data.leader ? `leader: ${cluster.data.leader}` : "no leader"}`}>
-      <${Actions} of=${[{ label: "Verify", needs: "admin", call: { method: "POST", path: "/v1/cluster/verify" }, cli: ["cluster", "verify"], run: () => void verify() }]} />
+      <${Actions} of=${[{ label: "Verify", needs: "admin", on: { cluster: true }, call: { method: "POST", path: "/v1/cluster/verify" }, cli: ["cluster", "verify"], run: () => void verify() }]} />
     </>
     <${Loaded} of=${cluster}>${(/** @type {any} */ c) => html`<${ClusterDetails} cluster=${c} />`}</>`;
 }
@@ -105,6 +105,7 @@ function Member({ member: m, here, many }) {
 function memberActions({ id, leader, draining }) {
   const post = (/** @type {string} */ verb, /** @type {object} */ body) => ({
     needs: "admin",
+    on: { cluster: true },
     call: { method: "POST", path: "/v1/cluster/" + verb, body },
     cli: ["cluster", verb, id],
   });
@@ -155,7 +156,7 @@ async function downloadBackup() {
 }
 
 const Backup = () =>
-  hasPermission("admin") &&
+  hasPermission("admin", { cluster: true }) &&
   html`<${Card} title="Backup">
     <p>Download the cluster's data as a single file without interrupting jobs. Nodes also keep periodic backups in their data directories (<code>--backup-every</code>).</p>
     <${Actions} of=${[{ label: "Download backup", call: backupRequest, cli: ["backup", "orrery.db"], run: downloadBackup }]} />

@@ -4,7 +4,7 @@ import { html } from "../lib/ui.js";
 import { cliFlags, path } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { JsonView } from "../lib/json-view.js";
-import { hasPermission } from "../lib/session.js";
+import { hasPermission, jobTarget } from "../lib/access.js";
 import { Card } from "../lib/components.js";
 import { Time } from "../lib/format.js";
 
@@ -44,7 +44,7 @@ export function Steps({ job }) {
             html`<li class="waits">
               <b>${wait.step}</b> is waiting
               ${wait.signal && html` for signal <b>${wait.signal}</b>`}${wait.until && html` until <${Time} at=${wait.until} />`}${" "}
-              ${wait.signal && hasPermission("submit") && html`<button type="button" onClick=${() => send(wait.signal ?? "")}>Send signal</button>`}
+              ${wait.signal && hasPermission("submit", jobTarget(job)) && html`<button type="button" onClick=${() => send(wait.signal ?? "")}>Send signal</button>`}
             </li>`,
         )
       }

@@ -1,6 +1,7 @@
 // The job page: a job's state, attempts, log, payload and result.
 
 import { html, useState } from "../lib/ui.js";
+import { jobTarget } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
 import { JsonView } from "../lib/json-view.js";
@@ -34,9 +35,9 @@ function JobPage({ job }) {
         <${Time}
           at=${job.created_at}
           ago
-        />${job.finished_at && html`, finished <${Time} at=${job.finished_at} ago />`}`}
+        />${job.created_by && ` by ${job.created_by}`}${job.finished_at && html`, finished <${Time} at=${job.finished_at} ago />`}`}
     >
-      <${Actions} of=${jobActions(job)} />
+      <${Actions} of=${jobActions(job)} on=${jobTarget(job)} />
     </>
     <${Progress} job=${job} />
     <${Explanation} job=${job} />
@@ -139,6 +140,7 @@ function Details({ job }) {
     <${DetailList}
       of=${[
         ["Created", html`<${Time} at=${job.created_at} />`],
+        ["Created by", job.created_by],
         ["Last started", job.started_at && html`<${Time} at=${job.started_at} />`],
         ["Wait time", job.started_at && job.ready_at && html`<${Elapsed} from=${job.ready_at} to=${job.started_at} />`],
         ["Priority", job.priority],

@@ -8,7 +8,7 @@ import { onChanges } from "../lib/changes.js";
 import { toQuery } from "../lib/filter-syntax.js";
 import { SchemaField } from "../lib/form.js";
 import { Icon } from "../lib/icons.js";
-import { hasPermission } from "../lib/session.js";
+import { hasPermission } from "../lib/access.js";
 import { toastError, toast } from "../lib/toast.js";
 import { formatCount, formatNumber } from "../lib/format.js";
 
@@ -146,13 +146,14 @@ async function applyToEach(ids, way, body) {
 
 /**
  * @param {object} props
+ * @param {import("../lib/roles.js").Target[]} props.targets  The selected jobs, for checking permissions.
  * @param {string} props.filter
  * @param {boolean} props.all  Whether all jobs that match the filter are selected.
  * @param {(all: boolean) => void} props.onAll
  * @param {Set<string>} props.selected
  * @param {(s: Set<string>) => void} props.onSelect
  */
-export function BulkActionBar({ filter, all, onAll, selected, onSelect }) {
+export function BulkActionBar({ targets, filter, all, onAll, selected, onSelect }) {
   const [counts, setCounts] = useState(/** @type {Partial<Record<Verb, MatchCount>>} */ ({}));
   // If all matching jobs are selected, send a dry run of each action to count the jobs that the
   // action would affect. Each action's button stays disabled until the count arrives.
@@ -227,7 +228,11 @@ export function BulkActionBar({ filter, all, onAll, selected, onSelect }) {
     <b role="status">${all ? "All matching jobs selected" : formatCount(selected.size, "job") + " selected"}</b>
     <span class="actions">
       ${bulkActions
-        .filter((w) => hasPermission(all || w.verb === "delete" ? "operate" : "submit"))
+        .filter((w) =>
+          all
+            ? hasPermission("operate")
+            : targets.every((t) => hasPermission(w.verb === "delete" ? "operate" : "submit", t)),
+        )
         .map((w) => {
           const n = counts[w.verb];
           return html`<button

@@ -23,6 +23,7 @@ export const columns = [
   { title: "Agent", wide: true, cell: (j) => j.agent },
   { title: "Attempts", width: "5rem", wide: true, end: true, cell: (j) => `${j.failures} of ${j.max_attempts}` },
   { title: "Tags", wide: true, cell: (j) => j.tags?.join(" ") },
+  { title: "Created by", wide: true, cell: (j) => j.created_by },
   { title: "Schedule", wide: true, cell: (j) => j.schedule },
   { title: "Tenant", wide: true, cell: (j) => j.fairness_key },
   { title: "Correlation ID", wide: true, cell: (j) => j.correlation_id },

@@ -8,7 +8,7 @@ import { Icon } from "../lib/icons.js";
 import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link, setQuery } from "../lib/router.js";
-import { hasPermission } from "../lib/session.js";
+import { hasPermission, initialFilter, jobTarget } from "../lib/access.js";
 import { PageHeader } from "../lib/components.js";
 import { Table } from "../lib/table.js";
 import { formatCompact, formatNumber } from "../lib/format.js";
@@ -31,7 +31,7 @@ const stateTabs = [
 
 /** @param {{query: Record<string, string>}} props */
 export default function Jobs({ query }) {
-  const filter = query["filter"] ?? "";
+  const filter = query["filter"] ?? initialFilter("jobs");
   const [all, setAll] = useState(false);
   const setFilter = (/** @type {string} */ text) => {
     setQuery({ filter: text });
@@ -53,7 +53,7 @@ export default function Jobs({ query }) {
     setShown(next);
   };
   return html`<${PageHeader} title="Jobs">
-      ${hasPermission("submit") && html`<a class="button primary" href=${link("jobs/new")}><${Icon} name="plus" />Submit</a>`}
+      ${hasPermission("submit", { part: true }) && html`<a class="button primary" href=${link("jobs/new")}><${Icon} name="plus" />Submit</a>`}
     </>
     <div class="tabs">
       <${StateTabs} filter=${filter} onChange=${setFilter} />
@@ -66,7 +66,7 @@ export default function Jobs({ query }) {
         <${Icon} name="columns" />
       </button>
     </div>
-    <${BulkActionBar} filter=${filter} all=${all} onAll=${setAll} selected=${selected} onSelect=${setSelected} />
+    <${BulkActionBar} targets=${list.rows.filter((j) => selected.has(String(j.id))).map(jobTarget)} filter=${filter} all=${all} onAll=${setAll} selected=${selected} onSelect=${setSelected} />
     <${Table}
       label="Jobs"
       list=${list}
@@ -74,14 +74,14 @@ export default function Jobs({ query }) {
       rowKey=${(/** @type {any} */ j) => String(j.id)}
       onOpen=${(/** @type {any} */ j) => navigate(link(["jobs", j.id]))}
       selected=${selected}
-      onSelect=${hasPermission("submit") ? setSelected : undefined}
+      onSelect=${hasPermission("submit", { part: true }) ? setSelected : undefined}
       columns=${columns.filter((c) => shown.includes(c.title))}
       empty=${
         filter
           ? html`<p>No jobs match the filter.</p>
               <button type="button" onClick=${() => setFilter("")}>Show all jobs</button>`
           : html`<p>No jobs yet.</p>
-              ${hasPermission("submit") && html`<a class="button primary" href=${link("jobs/new")}>Submit a job</a>`}`
+              ${hasPermission("submit", { part: true }) && html`<a class="button primary" href=${link("jobs/new")}>Submit a job</a>`}`
       }
     />
     <${StaleSearchNotice} />

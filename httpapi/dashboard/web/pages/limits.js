@@ -6,7 +6,7 @@ import { openFormDialog } from "../lib/form-dialog.js";
 import { schemaOf } from "../lib/openapi.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link } from "../lib/router.js";
-import { hasPermission } from "../lib/session.js";
+import { hasPermission } from "../lib/access.js";
 import { PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { Table } from "../lib/table.js";
 import { toast } from "../lib/toast.js";

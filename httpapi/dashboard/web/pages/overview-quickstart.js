@@ -4,7 +4,7 @@ import { html, loadPreference, savePreference, useEffect, useState } from "../li
 import { Actions } from "../lib/action.js";
 import { namespace } from "../lib/api.js";
 import { link, navigate } from "../lib/router.js";
-import { hasPermission } from "../lib/session.js";
+import { hasPermission } from "../lib/access.js";
 import { Card } from "../lib/components.js";
 
 /** @type {{text: string, action: import("../lib/action.js").Action}[]} */
@@ -60,7 +60,7 @@ export function Quickstart({ empty }) {
   const key = "try." + namespace.value;
   const [shown, show] = useState(() => empty || loadPreference(key, false));
   useEffect(() => savePreference(key, shown), [shown]);
-  if (!shown || !hasPermission("submit")) return null;
+  if (!shown || !hasPermission("operate")) return null;
   return html`<${Card} title="Get started" class="try" actions=${html`<button type="button" class="plain" onClick=${() => show(false)}>Dismiss</button>`}>
     <ol>
       ${quickstartSteps.map(

@@ -5,7 +5,7 @@ import { BarChart } from "../lib/chart.js";
 import { Icon } from "../lib/icons.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
-import { hasPermission } from "../lib/session.js";
+import { hasPermission } from "../lib/access.js";
 import { Card, PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { formatCompact, formatCount, formatDuration, formatTime, now, formatNumber, Time } from "../lib/format.js";
 import { ThroughputChart } from "./overview-live.js";
@@ -99,7 +99,7 @@ function OverviewContent({ stats, overview }) {
       <${Backlog} stats=${stats} />
       <${TopErrors} />
       <${AgentSummary} agents=${agents} />
-      <${NodeSummary} />
+      ${hasPermission("view", { cluster: true }) && html`<${NodeSummary} />`}
     </div>`;
 }
 

@@ -29,6 +29,7 @@ function QueueDetails({ queue: q }) {
   const size = Object.values(q.counts).reduce((a, b) => Number(a) + Number(b), 0);
   return html`<${PageHeader} title=${q.name} note=${q.paused && html`<${StateBadge} of="paused" /> <${Time} at=${q.paused_at} ago />${q.paused_by && ` by ${q.paused_by}`}${q.reason && `: ${q.reason}`}`}>
       <${Actions}
+        on=${{ queue: q.name }}
         of=${[
           q.paused
             ? {

@@ -5,7 +5,7 @@ import { mutate, showCommands } from "../lib/action.js";
 import { cliFlags, path } from "../lib/api.js";
 import { SchemaOrJsonField } from "../lib/form-dialog.js";
 import { initialValue } from "../lib/form.js";
-import { hasPermission } from "../lib/session.js";
+import { hasPermission, runTarget } from "../lib/access.js";
 import { Card, ErrorMessage } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
 import { Time } from "../lib/format.js";
@@ -16,17 +16,20 @@ import { Time } from "../lib/format.js";
 
 /** @param {{run: Api<"Run">, graph: Node[]}} props */
 export function PendingInputs({ run, graph }) {
-  if (!hasPermission("submit")) return null;
   const waiting = run.waiting ?? [];
   return waiting.map((w) => {
     if (w.signal) {
       // Several steps can wait for the same signal name. Show only one form per name, because the
       // server chooses which step receives the signal.
       const isFirst = waiting.find((other) => other.signal === w.signal) === w;
-      return isFirst ? html`<${SignalForm} key=${"signal " + w.signal} waiting=${w} name=${w.signal} />` : null;
+      return isFirst && hasPermission("submit", runTarget(run))
+        ? html`<${SignalForm} key=${"signal " + w.signal} waiting=${w} name=${w.signal} />`
+        : null;
     }
     const asks = graph.find((n) => n.id === w.step)?.approval;
-    return asks ? html`<${ApprovalForm} key=${w.run + " " + w.step} waiting=${w} asks=${asks} />` : null;
+    return asks && hasPermission("approve", { workflow: run.workflow })
+      ? html`<${ApprovalForm} key=${w.run + " " + w.step} waiting=${w} asks=${asks} />`
+      : null;
   });
 }
 

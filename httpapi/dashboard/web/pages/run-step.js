@@ -1,6 +1,7 @@
 // The details of one step of a run: its state, input, output and log.
 
 import { html, useState } from "../lib/ui.js";
+import { runTarget } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
 import { renderAnsi } from "../lib/ansi.js";
 import { path } from "../lib/api.js";
@@ -118,6 +119,7 @@ function StepActions({ run, id }) {
   const rolledBack = run.steps.some((s) => s.id.startsWith("~"));
   if (!["failed", "cancelled", "timed_out"].includes(run.state) || run.parent || rolledBack) return null;
   return html`<${Actions}
+    on=${runTarget(run)}
     about=${`Step ${id}`}
     of=${[
       {

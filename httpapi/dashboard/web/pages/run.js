@@ -2,6 +2,7 @@
 // is waiting for, the targets of its rollouts, and the available actions.
 
 import { html, useEffect } from "../lib/ui.js";
+import { runTarget } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
 import { cliFlags, path } from "../lib/api.js";
 import { JsonView } from "../lib/json-view.js";
@@ -152,6 +153,7 @@ function RunActions({ run, open }) {
   const canRollBack =
     isRollout && !run.parent && !terminated && !rollbackStarted && !!run.graph?.some((n) => n.has_compensation);
   return html`<${Actions}
+    on=${runTarget(run)}
     of=${[
       open &&
         !isIteration &&
@@ -201,6 +203,7 @@ function RunActions({ run, open }) {
         !/^rollout-[0-9a-f]{12}$/.test(run.workflow) && {
           label: "Run again",
           needs: "submit",
+          on: { workflow: run.workflow },
           call: { method: "POST", path: path`/v1/workflows/${run.workflow}/runs`, body: { input: run.input } },
           cli: ["workflow", "run", run.workflow, ...cliFlags({ input: run.input })],
           run: () => void startRun(run.workflow, run.input),

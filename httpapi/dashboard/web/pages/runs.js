@@ -1,6 +1,7 @@
 // The list of workflow runs, with a filter.
 
 import { html } from "../lib/ui.js";
+import { initialFilter } from "../lib/access.js";
 import { Filter } from "../lib/filter.js";
 import { toQuery } from "../lib/filter-syntax.js";
 import { navigate, link, setQuery } from "../lib/router.js";
@@ -11,7 +12,7 @@ import { Time, Elapsed } from "../lib/format.js";
 
 /** @param {{query: Record<string, string>}} props */
 export default function Runs({ query }) {
-  const filter = query["filter"] ?? "";
+  const filter = query["filter"] ?? initialFilter("runs");
   return html`<${PageHeader} title="Runs">
       <div class="actions"><a class="button" href=${link("workflows")}>Workflows</a></div>
     </>
@@ -42,6 +43,7 @@ export function RunTable({ query, about = [{ title: "Workflow", width: "1.5fr", 
     { title: "State", width: "7.5rem", cell: (r) => html`<${StateBadge} of=${r.state} />` },
     ...about,
     { title: "Current steps", width: "2fr", wide: true, cell: currentSteps },
+    { title: "Created by", wide: true, cell: (r) => r.created_by },
     { title: "Started", width: "7rem", wide: true, end: true, cell: (r) => html`<${Time} at=${r.created_at} ago />` },
     {
       title: "Duration",

@@ -86,6 +86,7 @@ function ScheduleActions({ schedule: s }) {
   const pause = { method: "POST", path: at + "/pause" };
   const resume = { method: "POST", path: at + "/resume" };
   return html`<${Actions}
+    on=${{ workflow: s.workflow, queue: s.template?.queue ?? "default", type: s.template?.type }}
     of=${[
       {
         label: "Run now",

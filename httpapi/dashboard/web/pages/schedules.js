@@ -5,7 +5,7 @@ import { Filter } from "../lib/filter.js";
 import { toQuery } from "../lib/filter-syntax.js";
 import { useList } from "../lib/list.js";
 import { navigate, link, setQuery } from "../lib/router.js";
-import { hasPermission } from "../lib/session.js";
+import { hasPermission } from "../lib/access.js";
 import { PageHeader, StateBadge } from "../lib/components.js";
 import { Table } from "../lib/table.js";
 import { Time } from "../lib/format.js";

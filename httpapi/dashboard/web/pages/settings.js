@@ -5,7 +5,7 @@ import { Actions, performAction } from "../lib/action.js";
 import { namespace, path } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { useResource } from "../lib/resource.js";
-import { hasPermission } from "../lib/session.js";
+import { hasPermission } from "../lib/access.js";
 import { Card, PageHeader, Loaded } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
 import { formatCount } from "../lib/format.js";
@@ -38,6 +38,7 @@ function Setting({ of: s }) {
   const set = {
     label: "Save",
     needs: "admin",
+    on: { cluster: true },
     primary: true,
     call: call(value),
     undo,
@@ -48,6 +49,7 @@ function Setting({ of: s }) {
   const reset = {
     label: "Reset",
     needs: "admin",
+    on: { cluster: true },
     call: call(null),
     undo,
     cli: ["settings", "reset", s.name],
@@ -68,7 +70,7 @@ function Setting({ of: s }) {
         <input
           id=${"set-" + s.name}
           size="9"
-          disabled=${!hasPermission("admin")}
+          disabled=${!hasPermission("admin", { cluster: true })}
           value=${value ?? s.value}
           onInput=${(/** @type {any} */ e) => setValue(e.target.value === s.value ? null : e.target.value)}
         />
@@ -82,6 +84,7 @@ function Setting({ of: s }) {
 const removeNamespaceAction = (name) => ({
   label: "Delete",
   needs: "admin",
+  on: { cluster: true },
   danger: true,
   confirm: "Only an empty namespace can be deleted.",
   call: { method: "DELETE", path: path`/v1/namespaces/${name}` },
@@ -110,7 +113,7 @@ function Namespaces() {
         action: { label: "Switch", run: () => (namespace.value = made.name) },
       });
   };
-  return html`<${Card} title="Namespaces" actions=${hasPermission("admin") && html`<button type="button" onClick=${create}>New namespace</button>`}>
+  return html`<${Card} title="Namespaces" actions=${hasPermission("admin", { cluster: true }) && html`<button type="button" onClick=${create}>New namespace</button>`}>
     <${Loaded} of=${all}>
       ${(/** @type {any} */ l) =>
         html`<ul class="items">

@@ -5,7 +5,7 @@ import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link, setQuery } from "../lib/router.js";
-import { hasPermission } from "../lib/session.js";
+import { hasPermission } from "../lib/access.js";
 import { Card, PageHeader, Loaded } from "../lib/components.js";
 import { Time } from "../lib/format.js";
 import { Diff } from "./workflow-diff.js";
@@ -33,6 +33,7 @@ function WorkflowDetails({ workflow: w, version, query }) {
   const tabs = { graph: "Graph", source: "Definition", versions: "Versions" };
   return html`<${PageHeader} title=${w.name} note=${w.description}>
       <${Actions}
+        on=${{ workflow: w.name }}
         of=${[
           {
             label: "Run",
@@ -92,7 +93,7 @@ function WorkflowDetails({ workflow: w, version, query }) {
         query=${{ workflow: w.name }}
         about=${[]}
         empty=${html`<p>This workflow has not run yet.</p>
-          ${hasPermission("submit") && html`<button type="button" class="primary" onClick=${() => startRun(w.name)}>Start a run</button>`}`}
+          ${hasPermission("submit", { workflow: w.name }) && html`<button type="button" class="primary" onClick=${() => startRun(w.name)}>Start a run</button>`}`}
       />
     </>`;
 }

@@ -3,7 +3,7 @@
 import { html } from "../lib/ui.js";
 import { useList } from "../lib/list.js";
 import { navigate, link } from "../lib/router.js";
-import { hasPermission } from "../lib/session.js";
+import { hasPermission } from "../lib/access.js";
 import { PageHeader } from "../lib/components.js";
 import { Table } from "../lib/table.js";
 import { Time, formatNumber } from "../lib/format.js";

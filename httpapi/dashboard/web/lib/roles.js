@@ -1,0 +1,84 @@
+// Evaluates role bindings in the same way as the Go package internal/access. The result only decides
+// what the dashboard shows, because the node checks every request itself.
+
+/**
+ * @typedef {{role: string, namespace: string, queues?: string[], types?: string[], workflows?: string[]}} Binding
+ * @typedef {{identity: string, roles: Binding[]}} Principal
+ *
+ * @typedef {object} Target  What an action applies to. Without any field, it is the whole namespace.
+ * @property {string} [queue]
+ * @property {string} [type]
+ * @property {string} [workflow]
+ * @property {string} [creator]  Who created the job, run or batch. For anyone else, "submit" needs "operate".
+ * @property {boolean} [executes]  Whether the action runs a job of this type, which may be a privileged type.
+ * @property {boolean} [call]  Whether the action calls a handler of this type.
+ * @property {boolean} [part]  Whether a permission for any part of the namespace is enough.
+ * @property {boolean} [cluster]  Whether the target is the cluster itself.
+ */
+
+/** @type {Record<string, string[]>} */
+export const rolePermissions = {
+  admin: ["view", "submit", "approve", "operate", "admin", "connect", "metrics", "download", "upload"],
+  operator: ["view", "submit", "operate", "metrics", "download", "upload"],
+  submitter: ["view", "submit", "download", "upload"],
+  approver: ["view", "approve", "download"],
+  viewer: ["view", "download"],
+  agent: ["connect", "download", "upload"],
+  metrics: ["metrics"],
+};
+
+const privilegedTypes = ["exec", "http", "file.*", "service.*", "system.*", "agent.*"];
+
+/**
+ * @param {string[]} patterns
+ * @param {string | undefined} name
+ */
+const matches = (patterns, name) =>
+  !!name && patterns.some((p) => p === name || (p.endsWith("*") && name.startsWith(p.slice(0, -1))));
+
+/**
+ * @param {Binding} binding
+ * @param {Target} target
+ */
+function covers({ queues = [], types = [], workflows = [] }, target) {
+  if (target.part || queues.length + types.length + workflows.length === 0) return true;
+  if (target.workflow) return matches(workflows, target.workflow);
+  return (
+    queues.length + types.length > 0 &&
+    (!queues.length || matches(queues, target.queue)) &&
+    (!types.length || matches(types, target.type))
+  );
+}
+
+/**
+ * Returns the bindings that grant a permission for the target.
+ * @param {Principal} principal
+ * @param {string} permission
+ * @param {string} namespace
+ * @param {Target} target
+ */
+export const grantingBindings = (principal, permission, namespace, target) =>
+  principal.roles.filter(
+    (b) =>
+      rolePermissions[b.role]?.includes(permission) &&
+      (b.namespace === "*" || (!target.cluster && b.namespace === namespace)) &&
+      covers(b, target),
+  );
+
+/**
+ * Reports whether the principal has a permission for the target.
+ * @param {Principal} principal
+ * @param {string} permission
+ * @param {string} namespace
+ * @param {Target} target
+ */
+export function isAllowed(principal, permission, namespace, target) {
+  const granting = (/** @type {string} */ p) => grantingBindings(principal, p, namespace, target);
+  if (permission !== "submit") return granting(permission).length > 0;
+  if (granting("operate").length) return true;
+  if (target.creator !== undefined && target.creator !== principal.identity) return false;
+  const privileged = target.call || (target.executes && matches(privilegedTypes, target.type));
+  const namesType = (/** @type {Binding} */ b) =>
+    b.types?.some((p) => p === target.type || (p.includes(".") && matches([p], target.type)));
+  return granting("submit").some((b) => !privileged || namesType(b));
+}

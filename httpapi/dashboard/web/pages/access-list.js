@@ -1,0 +1,54 @@
+// The parts that the pages in the Access area share.
+
+import { html } from "../lib/ui.js";
+import { CopyableCommand } from "../lib/action.js";
+import { ErrorMessage, Loading } from "../lib/components.js";
+import { openDialog } from "../lib/dialog.js";
+
+/** How often these pages reload, in milliseconds. The change stream does not cover all of their data. */
+export const pollInterval = 5000;
+
+/**
+ * Renders a paginated list whose rows wrap, so that each row can have its own buttons.
+ * @param {{list: import("../lib/list.js").List, empty: string, children: (row: any) => any}} props
+ */
+export const ItemList = ({ list, empty, children }) =>
+  html`${list.error && html`<${ErrorMessage} error=${list.error} retry=${list.reload} />`}
+    ${list.loading && html`<${Loading} />`} ${list.ended && !list.rows.length && html`<p class="dim">${empty}</p>`}
+    <ul class="items">
+      ${list.rows.map((row) => children(row))}
+    </ul>
+    ${
+      !list.ended &&
+      list.rows.length > 0 &&
+      html`<button type="button" onClick=${() => list.show(0, list.rows.length)}>Show more</button>`
+    }`;
+
+/**
+ * Shows a credential that was just created. The dashboard does not store it.
+ * @param {string} title
+ * @param {string} text  The credential, or a command that contains it.
+ */
+export const showOnce = (title, text) =>
+  openDialog(
+    title,
+    (close) =>
+      html`<p>Copy it now. The cluster stores only a hash of the token, so you cannot see it again.</p>
+        <${CopyableCommand} text=${text} />
+        <footer><button type="button" class="primary" onClick=${() => close()}>Done</button></footer>`,
+    { wide: true },
+  );
+
+/**
+ * Returns the schema of a list of names or prefixes.
+ * @param {string} title
+ * @param {string} description
+ */
+export const patternList = (title, description) => ({ type: "array", items: { type: "string" }, title, description });
+
+/**
+ * Removes the blank lines from the lists in a form's value.
+ * @param {Record<string, any>} value
+ */
+export const withoutBlankLines = (value) =>
+  Object.fromEntries(Object.entries(value).map(([k, v]) => [k, Array.isArray(v) ? v.filter(Boolean) : v]));

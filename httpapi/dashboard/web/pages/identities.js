@@ -1,0 +1,161 @@
+// The identities and their roles.
+
+import { html } from "../lib/ui.js";
+import { Actions } from "../lib/action.js";
+import { namespace, path } from "../lib/api.js";
+import { Card, PageHeader } from "../lib/components.js";
+import { openFormDialog } from "../lib/form-dialog.js";
+import { useList } from "../lib/list.js";
+import { rolePermissions } from "../lib/roles.js";
+import { ItemList, patternList, pollInterval, withoutBlankLines } from "./access-list.js";
+import { createTokenAction } from "./tokens.js";
+
+/** @import { Api } from "../lib/api_gen.js" */
+/** @typedef {import("../lib/roles.js").Binding} Binding */
+
+const bindingProperties = {
+  role: { title: "Role", enum: Object.keys(rolePermissions) },
+  namespace: { type: "string", title: "Namespace", description: "Use * for all namespaces and the cluster itself." },
+  queues: patternList("Queues", "Narrows the role to these queues. A trailing * matches by prefix."),
+  types: patternList("Job types", "Narrows the role to these job types."),
+  workflows: patternList("Workflows", "Narrows the role to these workflows."),
+};
+
+/** @param {Binding} b */
+function describeBinding(b) {
+  const narrowed = Object.entries({ queues: b.queues, types: b.types, workflows: b.workflows })
+    .filter(([, names]) => names?.length)
+    .map(([kind, names]) => `${kind} ${names?.join(", ")}`);
+  const where = b.namespace === "*" ? "all namespaces" : b.namespace;
+  return `${b.role} in ${where}` + (narrowed.length ? ` (${narrowed.join("; ")})` : "");
+}
+
+/**
+ * @param {"grant" | "revoke"} verb
+ * @param {string} name
+ * @param {Binding} b
+ */
+const roleCommand = (verb, name, b) => [
+  ...["identity", verb, name, b.role],
+  ...(b.namespace === "*" ? ["--all-namespaces"] : ["--namespace", b.namespace]),
+  ...Object.entries({ queue: b.queues, type: b.types, workflow: b.workflows }).flatMap(([flag, names]) =>
+    verb === "grant" && names?.length ? ["--" + flag, names.join(",")] : [],
+  ),
+];
+
+/**
+ * Returns the request that replaces an identity's roles, unless the identity has changed since it was loaded.
+ * @param {Api<"Identity">} identity
+ * @param {unknown[]} roles
+ */
+const setRoles = (identity, roles) => ({
+  method: "PUT",
+  path: path`/v1/identities/${identity.name}`,
+  headers: { "If-Match": `"${identity.revision}"` },
+  body: { description: identity.description, roles },
+});
+
+const createIdentity = () =>
+  openFormDialog({
+    title: "New identity",
+    text: "An identity is a person or a program. Name it group:NAME to grant roles to a single sign-on group.",
+    schema: {
+      type: "object",
+      required: ["name", "role", "namespace"],
+      properties: {
+        name: { type: "string", title: "Name" },
+        description: { type: "string", title: "Description" },
+        ...bindingProperties,
+      },
+    },
+    value: { role: "viewer", namespace: namespace.value },
+    pointer: "/roles/0",
+    yes: "Create",
+    call: ({ name = "", description, ...binding }) => ({
+      method: "PUT",
+      path: path`/v1/identities/${name}`,
+      headers: { "If-None-Match": "*" },
+      body: { description, roles: [withoutBlankLines(binding)] },
+    }),
+    cli: (value) => roleCommand("grant", value.name ?? "NAME", value),
+  });
+
+/** @param {Api<"Identity">} identity */
+const grantRole = (identity) =>
+  openFormDialog({
+    title: `Grant a role to ${identity.name}`,
+    schema: { type: "object", required: ["role", "namespace"], properties: bindingProperties },
+    value: { role: "viewer", namespace: namespace.value },
+    pointer: `/roles/${identity.roles?.length ?? 0}`,
+    yes: "Grant",
+    call: (binding) => setRoles(identity, [...(identity.roles ?? []), withoutBlankLines(binding)]),
+    cli: (binding) => roleCommand("grant", identity.name, binding),
+  });
+
+export default function Identities() {
+  const list = useList("/v1/identities", {
+    items: "identities",
+    key: (i) => i.name,
+    kind: "identity",
+    every: pollInterval,
+  });
+  return html`<${PageHeader} title="Identities" note="A change of roles applies to existing tokens immediately.">
+      <button type="button" class="primary" onClick=${createIdentity}>New identity</button>
+    </>
+    <${Card} title="Identities and roles">
+      <${ItemList} list=${list} empty="No identities yet.">
+        ${(/** @type {any} */ identity) => html`<${Identity} key=${identity.name} identity=${identity} />`}
+      </>
+    </>`;
+}
+
+/** @param {{identity: Api<"Identity">}} props */
+function Identity({ identity }) {
+  const { name } = identity;
+  const roles = /** @type {Binding[]} */ (identity.roles ?? []);
+  const viewer = { role: "viewer", namespace: namespace.value };
+  /** @param {Binding} b */
+  const revoke = (b) => ({
+    label: "Revoke",
+    confirm: `${name} will no longer be ${describeBinding(b)}.`,
+    call: setRoles(
+      identity,
+      roles.filter((other) => other !== b),
+    ),
+    cli: roleCommand("revoke", name, b),
+    done: `Role revoked from ${name}`,
+  });
+  return html`<li>
+    <b>${name}</b>
+    <span class="text">${identity.description}</span>
+    ${identity.groups && html`<small>Groups: ${identity.groups.join(", ")}</small>`}
+    <${Actions}
+      about=${name}
+      of=${[
+        {
+          label: "Grant role",
+          call: setRoles(identity, [...roles, viewer]),
+          cli: roleCommand("grant", name, viewer),
+          run: () => void grantRole(identity),
+        },
+        !name.includes(":") && createTokenAction(name),
+        {
+          label: "Delete",
+          danger: true,
+          confirm: `This revokes all tokens of ${name}. Schedules and workflows that run as ${name} will stop working.`,
+          call: { method: "DELETE", path: path`/v1/identities/${name}` },
+          cli: ["identity", "rm", name],
+          done: `Identity ${name} deleted`,
+        },
+      ]}
+    />
+    <ul class="roles" aria-label=${`Roles of ${name}`}>
+      ${roles.map(
+        (b) =>
+          html`<li key=${describeBinding(b)}>
+            <span>${describeBinding(b)}</span><${Actions} about=${`${name}, ${describeBinding(b)}`} of=${[revoke(b)]} />
+          </li>`,
+      )}
+    </ul>
+  </li>`;
+}

@@ -1,0 +1,82 @@
+// The selected namespace's quotas and their usage.
+
+import { html } from "../lib/ui.js";
+import { Actions } from "../lib/action.js";
+import { namespace, path } from "../lib/api.js";
+import { Card, Loaded, PageHeader } from "../lib/components.js";
+import { openFormDialog } from "../lib/form-dialog.js";
+import { formatBytes, formatNumber } from "../lib/format.js";
+import { useResource } from "../lib/resource.js";
+import { pollInterval } from "./access-list.js";
+
+/** @typedef {import("../lib/api_gen.js").Api<"QuotaStatus">} Quota */
+
+/** @type {Record<string, string>} */
+const titles = {
+  pending_jobs: "Pending jobs",
+  unfinished_runs: "Unfinished runs",
+  submissions_per_minute: "Submissions per minute",
+  resident_bytes: "Resident bytes",
+  agents: "Agents",
+  streams: "Streams per node",
+};
+
+/**
+ * @param {string} url
+ * @param {Quota[]} quotas
+ * @returns {import("../lib/action.js").Action}
+ */
+function editAction(url, quotas) {
+  const value = Object.fromEntries(quotas.map((q) => [q.name, q.limit]));
+  const call = (/** @type {object} */ body) => ({ method: "PUT", path: url, body });
+  /** @param {Record<string, number | undefined>} limits */
+  const cli = (limits) => [
+    ...["namespace", "quota", namespace.value],
+    ...quotas.map((q) => `${q.name}=${limits[q.name] ?? "none"}`),
+  ];
+  const properties = Object.fromEntries(
+    quotas.map((q) => [q.name, { type: "integer", minimum: 1, title: titles[q.name] ?? q.name }]),
+  );
+  const text = "Leave a field empty to remove its quota.";
+  return {
+    label: "Edit",
+    needs: "admin",
+    on: { cluster: true },
+    primary: true,
+    call: call(value),
+    cli: cli(value),
+    run: () =>
+      void openFormDialog({ title: "Edit quotas", text, schema: { properties }, value, yes: "Save", call, cli }),
+  };
+}
+
+export default function Quotas() {
+  const url = path`/v1/namespaces/${namespace.value}/quotas`;
+  const resource = useResource(url, { watch: ["namespace"], every: pollInterval });
+  return html`<${PageHeader} title="Quotas" note="New work that exceeds a quota is rejected. Accepted work continues.">
+      <${Actions} of=${[resource.data && editAction(url, resource.data.quotas)]} />
+    </>
+    <${Card} title=${`Namespace ${namespace.value}`}>
+      <${Loaded} of=${resource}>
+        ${(/** @type {{quotas: Quota[]}} */ { quotas }) =>
+          html`<ul class="items quotas">
+            ${quotas.map((q) => html`<${Usage} key=${q.name} quota=${q} />`)}
+          </ul>`}
+      </>
+    </>`;
+}
+
+/** @param {{quota: Quota}} props */
+function Usage({ quota: q }) {
+  const title = titles[q.name] ?? q.name;
+  const format = q.name === "resident_bytes" ? formatBytes : formatNumber;
+  const limit = q.limit ?? q.default_share;
+  return html`<li>
+    <b>${title}</b>
+    ${limit && html`<progress max=${limit} value=${q.used} aria-label=${title}></progress>`}
+    <span class=${limit && q.used >= limit ? "wrong" : ""}
+      >${format(q.used) + (limit ? ` of ${format(limit)}` : "")}</span
+    >
+    ${!q.limit && html`<small>${limit ? "default share" : "no quota"}</small>`}
+  </li>`;
+}
