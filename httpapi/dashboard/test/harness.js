@@ -81,11 +81,13 @@ export async function startCluster() {
   const data = mkdtempSync(join(tmpdir(), "orrery-dashboard-"));
   const tokenFile = join(data, "tokens");
   writeFileSync(tokenFile, `ann: ${token}\n`, { mode: 0o600 });
+  const keyFile = join(data, "secrets.key");
+  writeFileSync(keyFile, execFileSync(binaryPath, ["secret", "keygen"]), { mode: 0o600 });
   const plan = planCluster(data, 3);
   const sso = await planSso(data, plan[0]?.url ?? "");
   const nodes = await Promise.all(
     plan.map(async ({ url, args }) => {
-      args.push("--token-file", tokenFile, ...sso.flags);
+      args.push("--token-file", tokenFile, "--secrets-key-file", keyFile, ...sso.flags);
       let kill = await start(args, url);
       await until(async () => (await fetch(url + "/readyz")).ok);
       const id = String((await apiClient(url)("GET", "/v1/cluster")).node);

@@ -181,4 +181,12 @@ export const pages = [
     group: "Access",
     load: () => import("./pages/audit.js"),
   },
+  {
+    path: "secrets",
+    title: "Secrets",
+    icon: "lock",
+    keys: "g x",
+    group: "Access",
+    load: () => import("./pages/secrets.js"),
+  },
 ];

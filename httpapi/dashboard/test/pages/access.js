@@ -114,3 +114,14 @@ export async function filter_and_export_the_audit_log({ page, api, namespace, vi
   const [file] = await Promise.all([page.waitForEvent("download"), button("Export").click()]);
   assert.equal(JSON.parse(readFileSync(await file.path(), "utf8")).action, "pauseQueue");
 }
+
+/** @param {Tools} t */
+export async function set_and_delete_a_secret({ page, visit, runAction, expectText }) {
+  await visit("secrets");
+  await runAction("New secret", { Name: "DB_PASSWORD", Value: "correct horse" });
+  await expectText("DB_PASSWORD");
+  await runAction("Replace", { Value: "battery staple" });
+  assert.doesNotMatch(await page.content(), /horse|staple/);
+  await runAction("Delete", {});
+  await expectText("No secrets yet");
+}

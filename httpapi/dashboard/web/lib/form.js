@@ -119,6 +119,8 @@ function ObjectField({ schema, value, onChange, name, required: needed, pointer 
 function Input({ schema: s, value, onChange, id, about, invalid, required }) {
   const type = typeOf(s);
   const common = { id, "aria-describedby": about, "aria-invalid": invalid || undefined, required };
+  // Keep a secret out of the browser's form history and away from its spelling service.
+  if (s.format === "password") Object.assign(common, { spellcheck: false, autocomplete: "off" });
   const set = (/** @type {any} */ e) => onChange(e.target.value === "" ? undefined : e.target.value);
   if (s.enum) {
     return html`<select

@@ -1,0 +1,78 @@
+// The namespace's secrets. Their values can be set, but never read.
+
+import { html } from "../lib/ui.js";
+import { Actions } from "../lib/action.js";
+import { path } from "../lib/api.js";
+import { Card, Loaded, PageHeader } from "../lib/components.js";
+import { openFormDialog } from "../lib/form-dialog.js";
+import { Time } from "../lib/format.js";
+import { useResource } from "../lib/resource.js";
+import { toast } from "../lib/toast.js";
+import { pollInterval } from "./access-list.js";
+
+/** @param {{name?: string, value?: string}} secret */
+const setRequest = ({ name = "NAME", value }) => ({ method: "PUT", path: path`/v1/secrets/${name}`, body: { value } });
+
+/** @param {string} [name]  The secret to replace. If it is omitted, the form asks for a name. */
+async function setSecret(name) {
+  const saved = await openFormDialog({
+    title: name ? `Replace ${name}` : "New secret",
+    text: "Nobody can read the value after you save it. Only the agents of jobs that request the secret receive it.",
+    schema: {
+      type: "object",
+      required: ["name", "value"],
+      properties: {
+        ...(!name && { name: { type: "string", title: "Name" } }),
+        value: { type: "string", title: "Value", format: "password", maxLength: 16384 },
+      },
+    },
+    value: { name },
+    yes: "Save",
+    call: setRequest,
+    cli: (secret) => ["secret", "set", secret.name ?? "NAME"],
+  });
+  if (saved !== undefined) toast({ text: "Secret saved" });
+}
+
+/** @param {string} [name] */
+const setAction = (name) => ({
+  label: name ? "Replace" : "New secret",
+  needs: "admin",
+  primary: !name,
+  call: setRequest({ name: name ?? "NAME", value: "VALUE" }),
+  cli: ["secret", "set", name ?? "NAME"],
+  run: () => void setSecret(name),
+});
+
+export default function Secrets() {
+  const list = useResource("/v1/secrets", { watch: ["secret"], every: pollInterval });
+  /** @param {string} name */
+  const deleteAction = (name) => ({
+    label: "Delete",
+    needs: "admin",
+    danger: true,
+    confirm: `Jobs and workflows that need ${name} will no longer work.`,
+    call: { method: "DELETE", path: path`/v1/secrets/${name}` },
+    cli: ["secret", "rm", name],
+    done: `Secret ${name} deleted`,
+    then: list.reload,
+  });
+  return html`<${PageHeader} title="Secrets"><${Actions} of=${[setAction()]} /></>
+    <${Card} title="Stored secrets">
+      <${Loaded} of=${list}>
+        ${(/** @type {{secrets: any[]}} */ { secrets }) =>
+          html`${!secrets.length && html`<p class="dim">No secrets yet.</p>`}
+            <ul class="items">
+              ${secrets.map(
+                (s) =>
+                  html`<li key=${s.name}>
+                    <b>${s.name}</b>
+                    <span class="text">key ${s.key_id}</span>
+                    <small>set <${Time} at=${s.updated_at} ago />${s.updated_by && ` by ${s.updated_by}`}</small>
+                    <${Actions} about=${s.name} of=${[setAction(s.name), deleteAction(s.name)]} />
+                  </li>`,
+              )}
+            </ul>`}
+      </>
+    </>`;
+}
