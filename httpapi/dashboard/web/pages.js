@@ -189,4 +189,13 @@ export const pages = [
     group: "Access",
     load: () => import("./pages/secrets.js"),
   },
+  {
+    path: "enrollment",
+    title: "Enrollment",
+    icon: "plus",
+    keys: "g m",
+    needs: "admin",
+    group: "Access",
+    load: () => import("./pages/enrollment.js"),
+  },
 ];

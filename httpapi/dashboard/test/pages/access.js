@@ -125,3 +125,30 @@ export async function set_and_delete_a_secret({ page, visit, runAction, expectTe
   await runAction("Delete", {});
   await expectText("No secrets yet");
 }
+
+/** @param {Tools} t */
+export async function enroll_and_approve_an_agent({
+  page,
+  api,
+  visit,
+  runAction,
+  button,
+  confirm,
+  dialog,
+  expectText,
+}) {
+  await visit("enrollment");
+  await button("New join token").click();
+  await dialog.getByLabel("Require approval").check();
+  await confirm({ Labels: "env=prod" });
+  const join_token = /ORRERY_TOKEN=(\S+)/.exec(await dialog.locator("pre").innerText())?.[1];
+  await confirm();
+  await api("POST", "/v1/enrollments", { join_token, agent: "web-1", key_hash: "ab".repeat(32) });
+  const row = page.locator(".items li", { hasText: "web-1" });
+  await runAction("Approve", {}, row);
+  await row.getByText("approved").waitFor();
+  await expectText("env=prod");
+  await runAction("Revoke", {}, row);
+  await runAction("Delete", {}, row);
+  await expectText("No agents have enrolled");
+}

@@ -1,0 +1,157 @@
+// The namespace's join tokens, and the agents that have enrolled with them.
+
+import { html } from "../lib/ui.js";
+import { Actions } from "../lib/action.js";
+import { cliFlags, path } from "../lib/api.js";
+import { Card, PageHeader, StateBadge } from "../lib/components.js";
+import { openFormDialog } from "../lib/form-dialog.js";
+import { Time } from "../lib/format.js";
+import { useList } from "../lib/list.js";
+import { ItemList, patternList, pollInterval, showOnce, withoutBlankLines } from "./access-list.js";
+
+const joinTokenSchema = {
+  type: "object",
+  properties: {
+    description: { type: "string", title: "Description" },
+    max_uses: { type: "integer", minimum: 1, default: 1, title: "Number of agents" },
+    expires_in: { type: "string", default: "1h", title: "Expires in" },
+    require_approval: { type: "boolean", title: "Require approval" },
+    labels: patternList("Labels", "The agents' labels, as key=value. They cannot claim others."),
+    group: { type: "string", title: "Group" },
+    queues: patternList("Queues", "The queues that the agents may use. By default, any."),
+    types: patternList("Job types", "The job types that the agents may handle. By default, any."),
+  },
+};
+
+/** @param {Record<string, any>} form */
+function createRequest(form) {
+  const { labels, group, queues, types, ...body } = withoutBlankLines(form);
+  const pairs = labels?.map((/** @type {string} */ label) => label.split(/=(.*)/).concat("").slice(0, 2));
+  const grant = { labels: pairs && Object.fromEntries(pairs), group, queues, types };
+  return { method: "POST", path: "/v1/join-tokens", body: { ...body, grant } };
+}
+
+/** @param {Record<string, any>} form */
+function createCommand(form) {
+  const { labels = [], queues, types, max_uses: uses, require_approval: approval, ...rest } = withoutBlankLines(form);
+  return [
+    ...["agents", "join-token", "create"],
+    ...cliFlags({ ...rest, uses, queues: queues?.join(","), types: types?.join(",") }),
+    ...labels.flatMap((/** @type {string} */ label) => ["--label", label]),
+    ...(approval ? ["--require-approval"] : []),
+  ];
+}
+
+async function createJoinToken() {
+  const created = await openFormDialog({
+    title: "New join token",
+    schema: joinTokenSchema,
+    yes: "Create",
+    call: createRequest,
+    cli: createCommand,
+  });
+  if (!created) return;
+  const address = new URL(".", document.baseURI).href.replace(/\/$/, "");
+  const queues = created.grant.queues?.filter((/** @type {string} */ q) => !q.endsWith("*")).join(",");
+  await showOnce(
+    "Run this on the new machine",
+    `ORRERY_TOKEN=${created.token} orrery agent --addr ${address} --id "$(hostname)" --key-file agent.key` +
+      (queues ? ` --queues ${queues}` : ""),
+  );
+}
+
+/** @param {{labels?: Record<string, string>, group?: string, queues?: string[], types?: string[]}} grant */
+const describeGrant = ({ labels = {}, group, queues, types }) =>
+  [
+    Object.entries(labels)
+      .map(([key, value]) => `${key}=${value}`)
+      .join(" "),
+    group && `group ${group}`,
+    queues && `queues ${queues.join(", ")}`,
+    types && `types ${types.join(", ")}`,
+  ]
+    .filter(Boolean)
+    .join("; ");
+
+/**
+ * @param {{agent: string, state: string, key_id: string}} enrollment
+ * @param {() => void} reload
+ */
+function enrollmentActions({ agent, state, key_id }, reload) {
+  const at = path`/v1/enrollments/${agent}`;
+  return [
+    state === "pending" && {
+      label: "Approve",
+      primary: true,
+      confirm: `Check that the log of ${agent} shows the key ${key_id}.`,
+      call: { method: "POST", path: at + "/approve" },
+      cli: ["agents", "enrollment", "approve", agent],
+      done: `Agent ${agent} approved`,
+    },
+    state !== "revoked" && {
+      label: state === "pending" ? "Reject" : "Revoke",
+      danger: true,
+      confirm: `The key of ${agent} will not work, and no agent can use the ID until you delete the enrollment.`,
+      call: { method: "POST", path: at + "/revoke" },
+      cli: ["agents", "enrollment", "revoke", agent],
+      done: `Agent ${agent} revoked`,
+    },
+    state === "revoked" && {
+      label: "Delete",
+      confirm: `An agent with a valid join token can then enroll as ${agent} again.`,
+      call: { method: "DELETE", path: at },
+      cli: ["agents", "enrollment", "rm", agent],
+      done: `Enrollment of ${agent} deleted`,
+      then: reload,
+    },
+  ];
+}
+
+export default function Enrollment() {
+  const refresh = { kind: "agent", every: pollInterval };
+  const tokens = useList("/v1/join-tokens", { items: "join_tokens", key: (t) => t.id, ...refresh });
+  const agents = useList("/v1/enrollments", { items: "enrollments", key: (e) => e.agent, ...refresh });
+  const create = {
+    label: "New join token",
+    primary: true,
+    call: createRequest({}),
+    cli: createCommand({}),
+    run: () => void createJoinToken(),
+  };
+  /** @param {string} id */
+  const revoke = (id) => ({
+    label: "Revoke",
+    danger: true,
+    confirm: "No more agents can enroll with this token. Enrolled agents are not affected.",
+    call: { method: "DELETE", path: path`/v1/join-tokens/${id}` },
+    cli: ["agents", "join-token", "revoke", id],
+    done: "Join token revoked",
+    then: tokens.reload,
+  });
+  return html`<${PageHeader} title="Enrollment"><${Actions} of=${[create]} /></>
+    <${Card} title="Join tokens">
+      <${ItemList} list=${tokens} empty="No join tokens.">
+        ${(/** @type {any} */ t) =>
+          html`<li key=${t.id}>
+            <code>${t.id}</code>
+            <span class="text">${t.description} ${describeGrant(t.grant)}</span>
+            <small
+              >used ${t.uses} of ${t.max_uses} times, ${t.require_approval && "needs approval, "}expires${" "}
+              <${Time} at=${t.expires_at} ago
+            /></small>
+            <${Actions} about=${`Join token ${t.id}`} of=${[revoke(t.id)]} />
+          </li>`}
+      </>
+    </>
+    <${Card} title="Enrolled agents">
+      <${ItemList} list=${agents} empty="No agents have enrolled.">
+        ${(/** @type {any} */ e) =>
+          html`<li key=${e.agent}>
+            <b>${e.agent}</b> <${StateBadge} of=${e.state} />
+            <span class="text">${describeGrant(e.grant)}</span>
+            <small>key ${e.key_id}, ${e.address && `from ${e.address}, `}<${Time} at=${e.created_at} ago /></small>
+            <${Actions} about=${e.agent} of=${enrollmentActions(e, agents.reload)} />
+          </li>`}
+      </>
+    </>`;
+}
