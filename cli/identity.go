@@ -60,6 +60,7 @@ func describeBinding(b *job.RoleBinding) string {
 	add("queues", b.Queues)
 	add("types", b.Types)
 	add("workflows", b.Workflows)
+	add("secrets", b.Secrets)
 	if len(details) > 0 {
 		text += " (" + strings.Join(details, "; ") + ")"
 	}
@@ -160,6 +161,7 @@ not exist. It keeps its other roles, so to narrow a role, first remove it with "
 	cmd.Flags().StringSliceVar(&scope.Queues, "queue", nil, "narrow the role to this `queue`; may be repeated")
 	cmd.Flags().StringSliceVar(&scope.Types, "type", nil, "narrow the role to this job `type`; may be repeated")
 	cmd.Flags().StringSliceVar(&scope.Workflows, "workflow", nil, "narrow the role to this `workflow`; may be repeated")
+	cmd.Flags().StringSliceVar(&scope.Secrets, "secret", nil, "let the role's jobs use the secret with this `name`; may be repeated")
 	cmd.Flags().StringVar(&description, "description", "", "what the identity is used for")
 	return cmd
 }
