@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/internal/access"
 )
 
 // signInAs creates or replaces an identity, and returns the header that authenticates it. Each role
@@ -119,4 +120,10 @@ func TestReservedIdentityNames(t *testing.T) {
 	a.put("/v1/identities/file:ops", `{}`).wantProblem(400, "invalid_name")
 	a.put("/v1/identities/group:sre", `{}`).wantStatus(201)
 	a.post("/v1/tokens", `{"identity":"group:sre"}`).wantProblem(400, "invalid_value")
+}
+
+func TestIdentityWithLongestNameCanWrite(t *testing.T) {
+	t.Parallel()
+	a := newTestAPI(t)
+	a.post("/v1/jobs", `{"type":"echo"}`, a.signInAs(strings.Repeat("x", access.MaxNameBytes), "submitter")...).wantStatus(201)
 }

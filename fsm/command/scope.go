@@ -8,8 +8,9 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// MaxNameBytes is the maximum length of a namespace or actor name.
-const MaxNameBytes = 128
+// MaxNameBytes is the maximum length of a namespace or actor name. It must be at least
+// access.MaxNameBytes.
+const MaxNameBytes = 255
 
 // encodedNamespace returns the item's namespace, or "" for the default namespace.
 func (it *Item) encodedNamespace() string {
