@@ -22,6 +22,7 @@ export interface components {
             first_seen_at: string;
             group?: string;
             id: string;
+            identity?: string;
             labels?: {
                 [key: string]: string;
             };
@@ -81,7 +82,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             at: string;
-            /** @description The name of the token that made the change. Omitted if the agent made the change itself. */
+            /** @description The identity that made the change. Omitted if the agent made the change itself. */
             by?: string;
             /** @description Additional information, such as the reason. */
             detail?: string;
@@ -89,6 +90,18 @@ export interface components {
             event: string;
             /** @description The node that the agent was connected to. */
             node?: string;
+        };
+        AgentGrant: {
+            /** @description The agent's group. It cannot claim another. */
+            group?: string;
+            /** @description The agent's labels. It cannot claim others. */
+            labels?: {
+                [key: string]: string;
+            };
+            /** @description The queues that the agent may use. A trailing * matches by prefix. By default, it may use any queue. */
+            queues?: string[];
+            /** @description The job types that the agent may handle, in jobs and in calls. A trailing * matches by prefix. By default, it may handle any type. */
+            types?: string[];
         };
         AgentGroup: {
             /** @description The group's agents, ordered by ID. The list may be truncated, because a response includes at most 1,000 agents across all groups. */
@@ -252,7 +265,9 @@ export interface components {
             list?: components["schemas"]["Anomaly"][];
         };
         Approval: {
-            /** @description The names of the tokens that may vote. */
+            /** @description Whether the identity that started the run may approve the step. */
+            allow_self?: boolean;
+            /** @description The identities that may vote. */
             by?: string[];
             /**
              * Format: int64
@@ -261,7 +276,7 @@ export interface components {
             count: number;
             /** @description The JSON Schema of the form that voters fill in. */
             form?: unknown;
-            /** @description The roles that may vote. If both `by` and `roles` are empty, anyone with the submit permission may vote. */
+            /** @description Roles and single sign-on groups, of which a voter needs one. If both `by` and `roles` are empty, anyone with the approve permission may vote. */
             roles?: string[];
         };
         Artifact: {
@@ -380,6 +395,43 @@ export interface components {
             /** @description The workflow. Present if the kind is approvals. */
             workflow?: string;
         };
+        AuditEntry: {
+            /** @description The action, which is usually the ID of an API operation, such as deleteQueue. */
+            action: string;
+            /** @description The IP address that the request came from. Omitted if the cluster acted for the identity. */
+            address?: string;
+            /** @description One of admin, change, execution and denial. */
+            category: string;
+            /** @description Human-readable details, such as an error code or the roles that were granted. */
+            detail?: string;
+            /**
+             * Format: int64
+             * @description The entry's ID, which increases with each entry.
+             */
+            id: number;
+            /** @description The responsible identity. Omitted for anonymous clients and on a node without tokens. */
+            identity?: string;
+            /** @description The namespace of the action. Omitted for a cluster-wide action. */
+            namespace?: string;
+            /** @description One of ok, failed, denied, started and unknown. */
+            result: string;
+            /** @description The URL path of the resource. */
+            target: string;
+            /**
+             * Format: date-time
+             * @description When the entry was recorded, according to the leader's clock.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            time: string;
+            /** @description The ID of the client's token. Omitted for a token from the token file, and if the cluster acted for the identity. */
+            token_id?: string;
+        };
+        AuditList: {
+            /** @description The entries, newest first. */
+            entries: components["schemas"]["AuditEntry"][];
+            /** @description The cursor for the next page. Omitted on the last page. */
+            next_cursor?: string;
+        };
         BackfillRequest: {
             /** @description Count the ticks without submitting jobs. */
             dry_run?: boolean;
@@ -442,7 +494,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             created_at: string;
-            /** @description The name of the token used to create the batch. */
+            /** @description The identity that created the batch. */
             created_by?: string;
             /** @description A human-readable description. */
             description?: string;
@@ -684,6 +736,10 @@ export interface components {
              */
             window?: string;
         };
+        CertificateAuthorities: {
+            /** @description The CA certificate of each cluster key, in PEM format. Empty unless the node runs with --tls-auto. */
+            certificates: string[];
+        };
         ChangeSummary: {
             /**
              * Format: date-time
@@ -855,7 +911,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             created_at: string;
-            /** @description The name of the token used to create the batch. */
+            /** @description The identity that created the batch. */
             created_by?: string;
             /** @description A human-readable description. */
             description?: string;
@@ -902,6 +958,49 @@ export interface components {
             state: "open" | "running" | "cancelling" | "succeeded" | "failed" | "cancelled";
             /** @description Tags that you can filter batches by. */
             tags?: string[];
+        };
+        CreatedJoinToken: {
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            created_at: string;
+            created_by?: string;
+            description?: string;
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            expires_at: string;
+            grant: components["schemas"]["AgentGrant"];
+            id: string;
+            /** Format: int64 */
+            max_uses: number;
+            namespace?: string;
+            require_approval?: boolean;
+            /** @description The join token itself. The cluster stores only its hash, so you cannot read it again. */
+            token: string;
+            /** Format: int64 */
+            uses: number;
+        };
+        CreatedToken: {
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            created_at: string;
+            created_by?: string;
+            description?: string;
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            expires_at?: string;
+            id: string;
+            identity: string;
+            kind: string;
+            /** @description The token itself. The cluster stores only its hash, so you cannot read it again. */
+            token: string;
         };
         DeadLetterGroup: {
             /** Format: int64 */
@@ -1047,6 +1146,46 @@ export interface components {
              * @example 1234.0
              */
             id: string;
+        };
+        EnrollRequest: {
+            /** @description The agent's ID. */
+            agent: string;
+            /** @description Whether the agent keeps its key only in memory. */
+            ephemeral?: boolean;
+            /** @description The join token. */
+            join_token: string;
+            /** @description The SHA-256 hash of the agent's key, in hexadecimal. The key is orr_agent_ followed by at least 128 random bits. */
+            key_hash: string;
+        };
+        Enrollment: {
+            /** @description The network address from which the agent enrolled. */
+            address?: string;
+            /** @description The agent's ID. */
+            agent: string;
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            created_at: string;
+            /** @description The identity that last approved or revoked the enrollment. */
+            decided_by?: string;
+            /** @description Whether the agent keeps its key only in memory. The enrollment is then deleted after the agent's record, unless it was revoked. */
+            ephemeral?: boolean;
+            /** @description What the agent may claim. */
+            grant: components["schemas"]["AgentGrant"];
+            /** @description The ID of the join token that the agent used. */
+            join_token: string;
+            /** @description The token ID of the agent's key. The agent logs it while it waits for approval. */
+            key_id: string;
+            namespace?: string;
+            /** @description One of pending, approved and revoked. */
+            state: string;
+        };
+        EnrollmentList: {
+            /** @description The enrollments, sorted by agent ID. */
+            enrollments: components["schemas"]["Enrollment"][];
+            /** @description The cursor for the next page. Omitted on the last page. */
+            next_cursor?: string;
         };
         ErrorPolicy: {
             /**
@@ -1200,6 +1339,34 @@ export interface components {
             status: string;
             version?: string;
         };
+        Identity: {
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            created_at: string;
+            created_by?: string;
+            description?: string;
+            /** @description The groups from the identity's last single sign-on. For each group G, the identity also holds the roles of the identity group:G. */
+            groups?: string[];
+            name: string;
+            /** Format: int64 */
+            revision: number;
+            /** @description The identity's own roles. */
+            roles?: components["schemas"]["RoleBinding"][];
+        };
+        IdentityList: {
+            /** @description The identities, sorted by name. */
+            identities: components["schemas"]["Identity"][];
+            /** @description The cursor for the next page. Omitted on the last page. */
+            next_cursor?: string;
+        };
+        IdentityRequest: {
+            /** @description What the identity is used for. */
+            description?: string;
+            /** @description The identity's roles. They replace all of its current roles. */
+            roles?: components["schemas"]["RoleBinding"][];
+        };
         Job: {
             /** @description The ID of the agent that received the current or last attempt. */
             agent?: string;
@@ -1240,6 +1407,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             created_at: string;
+            /** @description The identity that is responsible for the job: its submitter, or the identity that its schedule or workflow runs as. Omitted on a node without tokens. */
+            created_by?: string;
             /** @description Delays the job until submissions with the same debounce key stop arriving. Each submission restarts the delay, which is set by debounce.wait. Only the last submission runs. */
             debounce?: components["schemas"]["DebouncePolicy"];
             /** @description Makes the job wait for other jobs to finish. You can pass just a list of job IDs. */
@@ -1352,6 +1521,8 @@ export interface components {
             run_step?: components["schemas"]["StepRef"];
             /** @description The schedule that created the job, or that started the job's workflow run. */
             schedule?: string;
+            /** @description The names of the secrets that the handler needs. Only the agent that executes the job receives their values. */
+            secrets?: string[];
             /**
              * Format: int64
              * @description The number of attempts that were snoozed by the handler or by an error rule of the job type.
@@ -1518,7 +1689,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             paused_at?: string;
-            /** @description The name of the token used to pause the type. Omitted if no token was used. */
+            /** @description The identity that paused the type. Omitted if no token was used. */
             paused_by?: string;
             /**
              * Format: date-time
@@ -1541,7 +1712,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             updated_at: string;
-            /** @description The name of the token used to last change the definition. Omitted if no token was used. */
+            /** @description The identity that last changed the definition. Omitted if no token was used. */
             updated_by?: string;
         };
         JobTypeDefinition: {
@@ -1599,6 +1770,62 @@ export interface components {
              * @example 10.0.0.2:7701
              */
             address: string;
+        };
+        JoinToken: {
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            created_at: string;
+            created_by?: string;
+            description?: string;
+            /**
+             * Format: date-time
+             * @description When the join token stops working. Enrolled agents are not affected.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            expires_at: string;
+            /** @description What the enrolled agents may claim. */
+            grant: components["schemas"]["AgentGrant"];
+            /** @description The join token's ID, which is not secret. */
+            id: string;
+            /**
+             * Format: int64
+             * @description The number of agents that can enroll.
+             */
+            max_uses: number;
+            namespace?: string;
+            /** @description Whether an administrator must approve each agent. */
+            require_approval?: boolean;
+            /**
+             * Format: int64
+             * @description The number of agents that have enrolled.
+             */
+            uses: number;
+        };
+        JoinTokenList: {
+            /** @description The unexpired join tokens, sorted by ID. */
+            join_tokens: components["schemas"]["JoinToken"][];
+            /** @description The cursor for the next page. Omitted on the last page. */
+            next_cursor?: string;
+        };
+        JoinTokenRequest: {
+            /** @description What the join token is used for. */
+            description?: string;
+            /**
+             * @description How long agents can enroll. The default is one hour.
+             * @example 1h30m
+             */
+            expires_in?: string;
+            /** @description What the enrolled agents may claim. */
+            grant?: components["schemas"]["AgentGrant"];
+            /**
+             * Format: int64
+             * @description The number of agents that can enroll. The default is 1.
+             */
+            max_uses?: number;
+            /** @description Whether an administrator must approve each agent. */
+            require_approval?: boolean;
         };
         KeyUsage: {
             /**
@@ -1659,7 +1886,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             updated_at?: string;
-            /** @description The name of the token used to declare or last change the limit. */
+            /** @description The identity that declared or last changed the limit. */
             updated_by?: string;
             /** @description The key's current usage, as reported by the leader. Absent if the key is a pattern, if no job currently uses the key, or if the cluster has no leader. */
             usage?: components["schemas"]["KeyUsage"];
@@ -1917,7 +2144,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             created_at?: string;
-            /** @description The name of the token that created the namespace. */
+            /** @description The identity that created the namespace. */
             created_by?: string;
             description?: string;
             /** @description The number of jobs in each state. States with no jobs are omitted. */
@@ -1941,6 +2168,12 @@ export interface components {
         NamespaceList: {
             /** @description The default namespace first, then the others ordered by name. */
             namespaces: components["schemas"]["Namespace"][];
+        };
+        NamespaceQuotas: {
+            /** @description The name of the namespace. */
+            namespace: string;
+            /** @description Every quota, including those that are not set. */
+            quotas: components["schemas"]["QuotaStatus"][];
         };
         NamespaceRequest: {
             /** @description A human-readable description. */
@@ -1987,7 +2220,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             created_at: string;
-            /** @description The name of the token that started the operation. */
+            /** @description The identity that started the operation. */
             created_by?: string;
             /**
              * Format: int64
@@ -2176,7 +2409,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             at: string;
-            /** @description The name of the token used to request the pause. Omitted if no token was used. */
+            /** @description The identity that requested the pause. Omitted if no token was used. */
             by?: string;
             /** @description The reason given for the pause. */
             reason?: string;
@@ -2201,6 +2434,12 @@ export interface components {
              */
             deadline?: string;
             now?: boolean;
+            reason?: string;
+        };
+        PermissionCheck: {
+            /** @description Whether the client has the permission. */
+            allowed: boolean;
+            /** @description The missing permission. Omitted if the client has the permission. */
             reason?: string;
         };
         PlannedStep: {
@@ -2403,6 +2642,57 @@ export interface components {
         QueueList: {
             queues: components["schemas"]["Queue"][];
         };
+        QuotaLimits: {
+            /**
+             * Format: int64
+             * @description The maximum number of connected agents.
+             */
+            agents?: number;
+            /**
+             * Format: int64
+             * @description The maximum number of pending and scheduled jobs.
+             */
+            pending_jobs?: number;
+            /**
+             * Format: int64
+             * @description The maximum size of the rows that stay in memory, such as schedules, job types and queues. It replaces the default share.
+             */
+            resident_bytes?: number;
+            /**
+             * Format: int64
+             * @description The maximum number of open streams, calls and waiting requests on each node. It replaces the default share.
+             */
+            streams?: number;
+            /**
+             * Format: int64
+             * @description The maximum number of new jobs and runs per minute.
+             */
+            submissions_per_minute?: number;
+            /**
+             * Format: int64
+             * @description The maximum number of unfinished workflow runs, not counting child runs.
+             */
+            unfinished_runs?: number;
+        };
+        QuotaStatus: {
+            /**
+             * Format: int64
+             * @description The limit that applies because the quota is not set and the cluster has several namespaces. For streams, it is the number of event streams that fit.
+             */
+            default_share?: number;
+            /**
+             * Format: int64
+             * @description The quota. Omitted if it is not set.
+             */
+            limit?: number;
+            /** @description The name of the quota, such as pending_jobs. */
+            name: string;
+            /**
+             * Format: int64
+             * @description The current usage. For streams, it covers only the node that responded. Submissions are counted only while their quota is set.
+             */
+            used: number;
+        };
         Rate: {
             /**
              * Format: int64
@@ -2573,6 +2863,20 @@ export interface components {
             /** @description A replacement for the run's input. Completed steps keep their results. The input cannot change if the workflow contains an approval step or a workflow step. */
             input?: unknown;
         };
+        RoleBinding: {
+            /** @description The namespace in which the role applies, or * for all namespaces and the cluster itself. */
+            namespace: string;
+            /** @description Narrows the role to the jobs in these queues. A trailing * matches by prefix. */
+            queues?: string[];
+            /** @description One of admin, operator, submitter, approver, viewer, agent and metrics. */
+            role: string;
+            /** @description The secrets that the role's jobs and workflows may use. A trailing * matches by prefix. This field adds a permission, and does not narrow the role. */
+            secrets?: string[];
+            /** @description Narrows the role to the jobs of these types. A trailing * matches by prefix. */
+            types?: string[];
+            /** @description Narrows the role to these workflows and their runs. A trailing * matches by prefix. */
+            workflows?: string[];
+        };
         RolloutPlan: {
             /** @description The targets and their batches, given the agents that are registered and connected now. */
             targets: components["schemas"]["RolloutTarget"][];
@@ -2684,7 +2988,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             created_at: string;
-            /** @description The name of the token that created the run. */
+            /** @description The identity that started the run. A run that a step starts inherits it. For an event trigger or a signed webhook, it is the workflow's identity. */
             created_by?: string;
             /**
              * Format: date-time
@@ -2732,7 +3036,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             paused_at?: string;
-            /** @description The name of the token that paused the run. */
+            /** @description The identity that paused the run. */
             paused_by?: string;
             /** @description The reason that the run was paused or cancelled. */
             reason?: string;
@@ -2743,6 +3047,8 @@ export interface components {
             retention?: string;
             /** Format: int64 */
             retries?: number;
+            /** @description The identity whose permissions the run's steps use. Omitted if the workflow was saved without a token. */
+            run_as?: string;
             /** @description The schedule that started the run. The run's child runs and jobs inherit the `schedule` and `tick` fields. */
             schedule?: string;
             /** @description Signals that the run has received but no step has consumed yet. */
@@ -3065,7 +3371,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             paused_at?: string;
-            /** @description The name of the token that paused the schedule. Omitted if no token was used. */
+            /** @description The identity that paused the schedule. Omitted if no token was used. */
             paused_by?: string;
             /**
              * Format: date-time
@@ -3308,6 +3614,8 @@ export interface components {
             retention?: string;
             /** @description The errors to retry and the delay between attempts. */
             retry?: components["schemas"]["RetryPolicy"];
+            /** @description The names of the secrets that the handler needs. Only the agent that executes the job receives their values. */
+            secrets?: string[];
             /** @description Tags for finding the job. */
             tags?: string[];
             /**
@@ -3324,6 +3632,39 @@ export interface components {
             type: string;
             /** @description Prevents duplicate jobs. A tick is skipped while a duplicate exists, even if the schedule did not submit it. */
             unique?: components["schemas"]["UniquePolicy"];
+        };
+        Secret: {
+            /** @description The ID of the key that the value is encrypted with. */
+            key_id: string;
+            name: string;
+            namespace?: string;
+            /**
+             * Format: date-time
+             * @description When the value was set.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            updated_at: string;
+            /** @description The identity that set the value. */
+            updated_by?: string;
+        };
+        SecretList: {
+            /** @description All of the namespace's secrets, sorted by name and without their values. */
+            secrets: components["schemas"]["Secret"][];
+        };
+        SecretRequest: {
+            /** @description The secret's value: 6 bytes to 16 KiB of text. No endpoint returns it. */
+            value: string;
+        };
+        SecretRotation: {
+            /** @description The ID of the first key in the node's key file. */
+            key_id: string;
+            /**
+             * Format: int64
+             * @description The number of secrets that this request encrypted with that key.
+             */
+            reencrypted: number;
+            /** @description The secrets that still use another key, as NAMESPACE/NAME. The node lacks their key, or another node has just set them. */
+            remaining: string[];
         };
         Server: {
             /** @description The address at which other nodes connect to this node. */
@@ -3373,7 +3714,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             at: string;
-            /** @description The name of the token used to send the signal. */
+            /** @description The identity that sent the signal. */
             by?: string;
             /** @description The name of the signal. */
             name: string;
@@ -3411,6 +3752,8 @@ export interface components {
             concurrency?: components["schemas"]["Concurrency"][];
             /** @description An identifier of your choice that links related jobs. */
             correlation_id?: string;
+            /** @description The identity that is responsible for the job: its submitter, or the identity that its schedule or workflow runs as. Omitted on a node without tokens. */
+            created_by?: string;
             /** @description Delays the job until submissions with the same debounce key stop arriving. Each submission restarts the delay, which is set by debounce.wait. Only the last submission runs. */
             debounce?: components["schemas"]["DebouncePolicy"];
             /** @description Makes the job wait for other jobs to finish. You can pass just a list of job IDs. */
@@ -3469,6 +3812,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             run_at?: string;
+            /** @description The names of the secrets that the handler needs. Only the agent that executes the job receives their values. */
+            secrets?: string[];
             /** @description Tags for finding the job. */
             tags?: string[];
             /**
@@ -3693,6 +4038,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             run_at?: string;
+            /** @description The names of the secrets that the handler needs. Only the agent that executes the job receives their values. */
+            secrets?: string[];
             /** @description Tags for finding the job. */
             tags?: string[];
             /**
@@ -3771,6 +4118,7 @@ export interface components {
             concurrency?: components["schemas"]["Concurrency"][];
             /** @description An identifier of your choice that links related jobs. */
             correlation_id?: string;
+            created_by?: string;
             /** @description Delays the job until submissions with the same debounce key stop arriving. Each submission restarts the delay, which is set by debounce.wait. Only the last submission runs. */
             debounce?: components["schemas"]["DebouncePolicy"];
             /**
@@ -3841,6 +4189,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             run_at?: string;
+            /** @description The names of the secrets that the handler needs. Only the agent that executes the job receives their values. */
+            secrets?: string[];
             /** @description Tags for finding the job. */
             tags?: string[];
             /**
@@ -3976,6 +4326,44 @@ export interface components {
             next_cursor?: string;
             ticks: components["schemas"]["Tick"][];
         };
+        Token: {
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            created_at: string;
+            created_by?: string;
+            description?: string;
+            /**
+             * Format: date-time
+             * @description When the token stops working. Omitted if it does not expire.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            expires_at?: string;
+            /** @description The token's ID, which is not secret. */
+            id: string;
+            /** @description The identity that the token authenticates. */
+            identity: string;
+            /** @description The token's purpose, such as api. */
+            kind: string;
+        };
+        TokenList: {
+            /** @description The cursor for the next page. Omitted on the last page. */
+            next_cursor?: string;
+            /** @description The unexpired tokens, sorted by ID. */
+            tokens: components["schemas"]["Token"][];
+        };
+        TokenRequest: {
+            /** @description What the token is used for. */
+            description?: string;
+            /**
+             * @description How long the token is valid. By default, it does not expire.
+             * @example 1h30m
+             */
+            expires_in?: string;
+            /** @description The name of the identity that the token authenticates. */
+            identity: string;
+        };
         TransferRequest: {
             /**
              * @description The ID of the node that should become the leader. The default is the most up-to-date follower.
@@ -4022,7 +4410,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             updated_at?: string;
-            /** @description The name of the token that made the last change. Omitted if the agent made the change itself. */
+            /** @description The identity that made the last change. Omitted if the agent made the change itself. */
             updated_by?: string;
             /**
              * Format: int64
@@ -4155,7 +4543,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             at: string;
-            /** @description The name of the token that cast the vote. */
+            /** @description The identity that cast the vote. */
             by?: string;
             /** @description The form values submitted with the vote. */
             form?: unknown;
@@ -4213,6 +4601,14 @@ export interface components {
              */
             skipped?: "filtered" | "ping";
         };
+        WhoAmI: {
+            /** @description The client's identity. For a token from the token file, it is file: followed by the token's name. It is empty on a node without tokens. */
+            identity: string;
+            /** @description The identity's roles, including those of its groups. */
+            roles: components["schemas"]["RoleBinding"][];
+            /** @description The token that the client used. Omitted for a token from the token file. */
+            token?: components["schemas"]["Token"];
+        };
         Workflow: {
             /**
              * Format: date-time
@@ -4257,7 +4653,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             updated_at: string;
-            /** @description The name of the token that saved the latest version. Omitted if no token was used. */
+            /** @description The identity that saved the latest version. Omitted if no token was used. */
             updated_by?: string;
             /**
              * Format: int64
@@ -4360,12 +4756,14 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             created_at: string;
-            /** @description The name of the token that saved the version. Omitted if no token was used. */
+            /** @description The identity that saved the version. Omitted if no token was used. */
             created_by?: string;
             /** @description The workflow's name. */
             name: string;
             /** @description The workflow's namespace. Omitted for the default namespace. */
             namespace?: string;
+            /** @description The identity whose permissions the version's steps and triggers use. If it is omitted, they have every permission. */
+            run_as?: string;
             /**
              * Format: int64
              * @description The version number. Versions start at 1. After a restore or recovery, some version numbers are skipped.

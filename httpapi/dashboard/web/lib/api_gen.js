@@ -19,6 +19,7 @@ export const templateFields = [
     "requires",
     "retention",
     "retry",
+    "secrets",
     "tags",
     "timeout",
     "traceparent",
