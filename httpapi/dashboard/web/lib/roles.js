@@ -2,7 +2,7 @@
 // what the dashboard shows, because the node checks every request itself.
 
 /**
- * @typedef {{role: string, namespace: string, queues?: string[], types?: string[], workflows?: string[]}} Binding
+ * @typedef {{role: string, namespace: string, queues?: string[], types?: string[], workflows?: string[], secrets?: string[]}} Binding
  * @typedef {{identity: string, roles: Binding[]}} Principal
  *
  * @typedef {object} Target  What an action applies to. Without any field, it is the whole namespace.

@@ -19,11 +19,12 @@ const bindingProperties = {
   queues: patternList("Queues", "Narrows the role to these queues. A trailing * matches by prefix."),
   types: patternList("Job types", "Narrows the role to these job types."),
   workflows: patternList("Workflows", "Narrows the role to these workflows."),
+  secrets: patternList("Secrets", "The secrets that a submitter's jobs may request."),
 };
 
 /** @param {Binding} b */
 function describeBinding(b) {
-  const narrowed = Object.entries({ queues: b.queues, types: b.types, workflows: b.workflows })
+  const narrowed = Object.entries({ queues: b.queues, types: b.types, workflows: b.workflows, secrets: b.secrets })
     .filter(([, names]) => names?.length)
     .map(([kind, names]) => `${kind} ${names?.join(", ")}`);
   const where = b.namespace === "*" ? "all namespaces" : b.namespace;
@@ -38,8 +39,8 @@ function describeBinding(b) {
 const roleCommand = (verb, name, b) => [
   ...["identity", verb, name, b.role],
   ...(b.namespace === "*" ? ["--all-namespaces"] : ["--namespace", b.namespace]),
-  ...Object.entries({ queue: b.queues, type: b.types, workflow: b.workflows }).flatMap(([flag, names]) =>
-    verb === "grant" && names?.length ? ["--" + flag, names.join(",")] : [],
+  ...Object.entries({ queue: b.queues, type: b.types, workflow: b.workflows, secret: b.secrets }).flatMap(
+    ([flag, names]) => (verb === "grant" && names?.length ? ["--" + flag, names.join(",")] : []),
   ),
 ];
 
