@@ -10,7 +10,7 @@ import (
 
 // MaxNameBytes is the maximum length of a namespace or actor name. It must be at least
 // access.MaxNameBytes.
-const MaxNameBytes = 255
+const MaxNameBytes = 200
 
 // encodedNamespace returns the item's namespace, or "" for the default namespace.
 func (it *Item) encodedNamespace() string {
