@@ -145,6 +145,16 @@ func (t *leaderTerm) checkInputAuthors(r *model.Run, check func(access.Principal
 	return explainDenial(err, "the step's type or queue is computed, so it must also be allowed for the source of the run's input")
 }
 
+// checkComputedJob returns an error unless p may choose the type and queue of a step's job. The job's
+// other fields are the responsibility of the workflow's identity.
+func (t *leaderTerm) checkComputedJob(p access.Principal, namespace string, s *model.Spec) *job.Error {
+	err := p.CheckJob(namespace, s)
+	if typ := t.Machine.Type(model.KeyOf(namespace, s.Type)); err == nil && typ != nil && typ.Defaults != nil && cmp.Or(typ.Defaults.Queue, s.Queue) != s.Queue {
+		return p.Check(access.Operate, access.JobTarget(namespace, s)) // the job overrides its type's default queue
+	}
+	return err
+}
+
 // inheritInputAuthors records in a child's spec that its parent, and the authors of the parent's
 // input, could choose the child's input.
 func inheritInputAuthors(child *model.RunSpec, parent *model.Run) {

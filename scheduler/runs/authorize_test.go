@@ -117,6 +117,10 @@ func TestComputedStepsAreCheckedForInputAuthors(t *testing.T) {
 			h.setWorkflowAs("ops", "x", fields)
 			h.wantDenied(h.startRunAs("ann", "x", `{"x":"exec"}`), "ann")
 		}
+		h.MustApply(&command.SetJobType{Name: "pay", Spec: job.TypeSpec{Defaults: &job.Defaults{Queue: "money"}}})
+		h.setWorkflowAs("ops", "x", `steps: [{job: pay, queue: "${{ input.x }}"}]`)
+		h.wantDenied(h.startRunAs("ann", "x", `{"x":"default"}`), "ann")
+
 		h.setWorkflowAs("ops", "x", `steps: [{job: "${{ input.x }}"}]`)
 		h.startRunAs("ann", "x", `{"x":"echo"}`)
 		h.startRunAs("ops", "x", `{"x":"exec"}`)

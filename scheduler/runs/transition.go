@@ -474,7 +474,7 @@ func (t *leaderTerm) stepJobError(r *model.Run, j *workflow.StepJob, c *command.
 	case err != nil:
 		return &job.RunError{Kind: "invalid", Message: err.Error()}
 	case j.Computed:
-		denied = t.checkInputAuthors(r, func(p access.Principal) *job.Error { return p.CheckJob(r.Namespace, &c.Spec) })
+		denied = t.checkInputAuthors(r, func(p access.Principal) *job.Error { return t.checkComputedJob(p, r.Namespace, &c.Spec) })
 	}
 	return deniedRunError(denied)
 }
