@@ -22,6 +22,7 @@ type ScheduleDefinition struct {
 	Workflow    string            `json:"workflow,omitempty" doc:"The workflow that each tick runs, instead of submitting a job."`
 	Input       job.JSON          `json:"input,omitempty" doc:"The input for the workflow runs."`
 	Agent       string            `json:"agent,omitempty" doc:"The ID of an agent that runs the schedule locally. The agent stores the schedule on disk, executes its ticks even while disconnected, and reports them afterward. This field cannot be changed later."`
+	RunAs       string            `json:"run_as,omitempty" doc:"The identity that is responsible for the schedule's jobs and runs. The default is the identity that last changed the definition. Only an administrator can name another identity." maxLength:"200"`
 }
 
 // CatchUpConfig selects which overdue ticks still fire. With the zero value, only the latest tick

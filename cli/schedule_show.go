@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -61,6 +62,7 @@ func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Ti
 		"catch-up", catchUpText(s.CatchUp),
 		"overlap", s.Overlap,
 		"local agent", s.Agent,
+		"runs as", cmp.Or(s.RunAs, s.UpdatedBy),
 		"job", jobTemplateText(t),
 		"workflow", s.Workflow,
 		"input", string(s.Input),

@@ -14,7 +14,7 @@ import (
 func (a *entryApplier) createBatch(c *command.CreateBatch, r *command.Result) error {
 	depth := 1
 	if c.Spec.Parent != 0 {
-		parent, err := a.requireAcceptingBatch(c.Spec.Parent, c.CallerAttempt)
+		parent, err := a.requireAcceptingBatch(a.actor, c.Spec.Parent, c.CallerAttempt)
 		if err != nil {
 			return err
 		}
@@ -107,15 +107,16 @@ func (a *entryApplier) insertBatch(b *model.Batch) error {
 // Otherwise it returns a rejection. The "from" argument identifies the caller's attempt, and is nil
 // if the caller is not a running job.
 //
-// Any caller may add to an open batch. Only the batch's own running jobs may add to a closed batch.
+// Any authorized caller may add to an open batch. Only the batch's own running jobs may add to a closed batch.
 // This is safe because a batch cannot end while one of its jobs is active.
-func (a *entryApplier) requireAcceptingBatch(id job.ID, from *command.AttemptRef) (*model.Batch, error) {
-	b, err := a.batches.find(id)
+func (a *entryApplier) requireAcceptingBatch(caller string, id job.ID, from *command.AttemptRef) (*model.Batch, error) {
+	b, err := a.requireBatch(id)
+	if err == nil {
+		err = a.checkMayAddToBatch(caller, b, from)
+	}
 	switch {
 	case err != nil:
 		return nil, err
-	case b == nil || b.Namespace != a.namespace:
-		return nil, reject(errNoBatch(id))
 	case b.State == job.BatchOpen:
 		return b, nil
 	case b.State == job.BatchCancelling, b.State == job.BatchCancelled:
@@ -158,7 +159,7 @@ func (a *entryApplier) checkBatchAccepts(c *command.Submit) error {
 	case a.schemaVersion < schema.VersionTypesBatchesLimits:
 		return reject(command.ErrTooNew(c.Kind()))
 	}
-	_, err := a.requireAcceptingBatch(c.Spec.Batch, c.CallerAttempt)
+	_, err := a.requireAcceptingBatch(c.Spec.CreatedBy, c.Spec.Batch, c.CallerAttempt)
 	return err
 }
 

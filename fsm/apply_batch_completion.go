@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -108,15 +109,25 @@ func (a *entryApplier) reserveCallbackJobIDs(b *model.Batch, first bool) (list [
 // createCallback creates a callback job for b. If b has a parent batch, the callback job becomes a
 // member of the parent. The parent then waits for the callback, and the callback may add jobs to
 // the parent.
+//
+// If the batch's creator may no longer submit the callback, the job is created in the failed state.
 func (a *entryApplier) createCallback(b *model.Batch, t *model.Template) {
-	j := a.newJobFromTemplate(b.Namespace, t)
+	j := a.newJobFromTemplate(b.Namespace, t, t.CreatedBy)
 	j.CallbackOf, j.MutableSpec().Batch = b.ID, b.Parent
+	denied := a.principalNamed(t.CreatedBy).CheckTemplate(b.Namespace, t, a.typeDefaults(b.Namespace, t.Type))
+	if denied != nil {
+		j.State, j.FinishedAt, j.Error = job.Failed, a.now, &job.Failure{Kind: denied.Code, Message: denied.Message}
+		a.assignErrorGroup(j, "")
+	}
 	a.updateJobCounters(nil, j)
 	if j.Batch != 0 {
 		a.countJobInBatch(nil, j)
 	}
 	a.tables.Jobs.Insert(j.ID, j)
 	a.events.emitJob(job.JobSubmitted, j)
+	if denied != nil {
+		a.events.emitJob(job.JobFailed, j).Detail = record.TruncateEventDetail(denied.Message)
+	}
 }
 
 // batchEndDetail returns the detail of a batch.ended event. The first word must be the batch's

@@ -17,9 +17,12 @@ func errNotUnique(id job.ID, format string, args ...any) error {
 }
 
 // checkUniqueConflict rejects a submission that duplicates a unique job and cannot be merged into
-// it.
+// it. It also rejects any duplicate of a job that the submitter may not act on.
 func (a *entryApplier) checkUniqueConflict(s *model.Spec) error {
 	id, err := a.dedup.jobHoldingKey(a.namespace, s)
+	if err == nil && id != 0 {
+		err = a.checkMayShareKey(s, id, "unique, debounce or collect key")
+	}
 	if err != nil || id == 0 || s.Unique == nil || s.Unique.OnConflict == job.ConflictReturn {
 		return err
 	}

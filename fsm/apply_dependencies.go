@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -425,6 +426,7 @@ func (a *entryApplier) checkDependencies(c *command.Submit, itemIndex int) error
 			return reject(job.Errorf(job.Invalid, "unknown_dependency", "depends_on.items contains index %d, which does not refer to an earlier job in the same atomic batch", i))
 		}
 	}
+	by := a.principalNamed(c.Spec.CreatedBy)
 	for _, id := range d.Jobs {
 		if slices.Contains(c.CompletedDeps, id) {
 			continue
@@ -433,7 +435,7 @@ func (a *entryApplier) checkDependencies(c *command.Submit, itemIndex int) error
 		switch {
 		case err != nil:
 			return err
-		case j == nil || j.Namespace != a.namespace:
+		case j == nil || j.Namespace != a.namespace || !by.Can(access.View, access.JobTarget(j.Namespace, j.Spec)):
 			return reject(job.Errorf(job.Invalid, "unknown_dependency", "job %d in depends_on does not exist", id).
 				WithHint("submit dependencies first, or submit all the jobs in one atomic batch; " +
 					"finished jobs are deleted after their retention period"))

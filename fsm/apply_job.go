@@ -103,6 +103,9 @@ func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) error {
 	if err != nil {
 		return err
 	}
+	if err := a.checkMayResubmit(old, old.Spec); err != nil {
+		return err
+	}
 	if !model.TransitionAllowed(old.State, model.ActRetry, job.Pending) {
 		return reject(model.WrongStateError(c.Job, old.State, model.ActRetry))
 	}
@@ -126,6 +129,7 @@ func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) error {
 	if err != nil {
 		return err
 	}
+	a.assignResponsibility(j, false)
 	a.storeJob(old, j)
 	a.events.emitJob(job.JobRetried, j)
 	r.Job = j.ID
@@ -179,9 +183,9 @@ func (a *entryApplier) promoteJob(c *command.Promote, r *command.Result) error {
 //   - Jobs whose input was not validated (see errCannotRetryUnvalidatedJob).
 //   - Unique jobs whose key is now held by another job.
 //
-// If c would change the payload of a job that has saved progress, no job is redriven.
+// If checkRedrive rejects any job, no job is redriven.
 func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error {
-	if err := a.checkRedrivePayload(c); err != nil {
+	if err := a.checkRedrive(c); err != nil {
 		return err
 	}
 	r.Jobs = c.Jobs // returned again if the request is replayed
@@ -203,13 +207,8 @@ func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error 
 		if err != nil {
 			return err
 		}
-		if len(c.NewPayload) > 0 {
-			own := j.MutableSpec()
-			own.Payload, own.PayloadBytes = c.NewPayload, nil
-		}
-		if c.NewQueue != "" {
-			j.MutableSpec().Queue = c.NewQueue
-		}
+		applyRedriveChanges(j, c)
+		a.assignResponsibility(j, len(c.NewPayload) > 0 || j.Queue != old.Queue)
 		a.storeJob(old, j)
 		a.events.emitJob(job.JobRedriven, j)
 		r.AffectedCount++
@@ -225,11 +224,20 @@ func (a *entryApplier) canRedrive(j *model.Job) bool {
 	return j != nil && j.Namespace == a.namespace && j.RunStep == nil && !j.UnvalidatedInput && model.TransitionAllowed(j.State, model.ActRedrive, job.Pending)
 }
 
-// checkRedrivePayload rejects a redrive that would change the payload of a job that has saved progress.
-func (a *entryApplier) checkRedrivePayload(c *command.Redrive) error {
-	if len(c.NewPayload) == 0 {
-		return nil
+// applyRedriveChanges sets the new payload and queue of a redrive in j, which must be a copy.
+func applyRedriveChanges(j *model.Job, c *command.Redrive) {
+	if len(c.NewPayload) > 0 {
+		own := j.MutableSpec()
+		own.Payload, own.PayloadBytes = c.NewPayload, nil
 	}
+	if c.NewQueue != "" {
+		j.MutableSpec().Queue = c.NewQueue
+	}
+}
+
+// checkRedrive rejects a redrive that would change the payload of a job that has saved progress, or
+// that would result in a job that the actor may not submit.
+func (a *entryApplier) checkRedrive(c *command.Redrive) error {
 	for _, id := range c.Jobs {
 		j, err := a.findJob(id)
 		if err != nil {
@@ -238,7 +246,12 @@ func (a *entryApplier) checkRedrivePayload(c *command.Redrive) error {
 		if !a.canRedrive(j) {
 			continue
 		}
-		if cause := j.CheckPayloadChange(); cause != nil {
+		next := new(*j)
+		applyRedriveChanges(next, c)
+		if err := a.checkMayResubmit(j, next.Spec); err != nil {
+			return err
+		}
+		if cause := j.CheckPayloadChange(); cause != nil && len(c.NewPayload) > 0 {
 			return reject(cause)
 		}
 	}

@@ -36,9 +36,10 @@ func (a *entryApplier) editWaitingJob(c *command.EditJob, r *command.Result) err
 	r.Job = old.ID
 	j := new(*old)
 	changes := a.applyJobChange(j, &c.Change)
-	if len(changes) == 0 {
-		return nil
+	if err := a.checkMayResubmit(old, j.Spec); err != nil || len(changes) == 0 {
+		return err
 	}
+	a.assignResponsibility(j, c.Change.SetsPayload() || j.Queue != old.Queue)
 	if d := record.StartDeadline(j); d != 0 && j.ReadyAt >= d {
 		return reject(job.Errorf(job.Conflict, "expires_before", "job %d would expire at %s, before its new run time", j.ID, d).
 			WithHint("choose an earlier run time, or submit a new job"))

@@ -34,6 +34,22 @@ func (a *entryApplier) checkLocalSchedule(old *model.Schedule, c *command.SetSch
 	return nil
 }
 
+// maxFormerTypes limits the length of model.Schedule.FormerTypes.
+const maxFormerTypes = 4
+
+// formerTypes returns the FormerTypes of a schedule whose definition changes to next. For a new
+// schedule, old is nil.
+func formerTypes(old *model.Schedule, next *model.ScheduleSpec) []string {
+	switch {
+	case old == nil || old.Agent == "":
+		return nil
+	case old.Template.Type == next.Template.Type:
+		return old.FormerTypes
+	}
+	list := append(slices.Clone(old.FormerTypes), old.Template.Type)
+	return list[max(0, len(list)-maxFormerTypes):]
+}
+
 // reportTicks records the ticks that an agent has processed for a local schedule. Ticks at or
 // before the schedule's cursor are duplicates and are ignored.
 func (a *entryApplier) reportTicks(c *command.ReportTicks) error {
@@ -98,7 +114,10 @@ func (a *entryApplier) recordLocalTick(s *model.Schedule, c *command.LocalTick) 
 func (a *entryApplier) insertLocalJob(s *model.Schedule, c *command.LocalTick) (*model.Job, error) {
 	created := a.newScheduledJob(s, c.Tick.Planned)
 	created.UnvalidatedInput = c.Type != created.Type || !samePayload(c.Payload, created.Payload) || !bytes.Equal(c.PayloadBytes, created.PayloadBytes)
-	created.Type, created.Payload, created.PayloadBytes, created.MaxAttempts = c.Type, c.Payload, c.PayloadBytes, c.MaxAttempts
+	if !a.enforcesRoles() || slices.Contains(s.FormerTypes, c.Type) { // an agent must not forge the events of other job types, which can start workflows
+		created.Type = c.Type
+	}
+	created.Payload, created.PayloadBytes, created.MaxAttempts = c.Payload, c.PayloadBytes, c.MaxAttempts
 	a.updateJobCounters(nil, created)
 
 	j := new(*created)

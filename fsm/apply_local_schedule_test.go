@@ -29,6 +29,9 @@ func TestLocalSchedule(t *testing.T) {
 	set := func(name, agent string, rev uint64, cursor job.Time) *command.SetSchedule {
 		c := &command.SetSchedule{Name: name, ExpectedRev: rev, TickCursor: cursor, Spec: model.ScheduleSpec{Expressions: []string{"@daily"}, Agent: agent}}
 		c.Spec.Template.Type = "other"
+		if rev == 0 {
+			c.Spec.Template.Type = "measure"
+		}
 		model.NormalizeScheduleSpec(&c.Spec)
 		return c
 	}
@@ -97,6 +100,9 @@ func TestReportedJobMustMatchScheduleToRunAgain(t *testing.T) {
 			h.mustReject(retry, "schedule_mismatch")
 		}
 		id := report()
+		if typ := h.job(id).Type; typ != "measure" {
+			t.Errorf("%s: the agent created a job of type %s, which the schedule never had", name, typ)
+		}
 		h.mustApply(&command.Redrive{Jobs: []job.ID{id}})
 		if state := h.job(id).State; (state == job.Pending) != tt.allowed {
 			t.Errorf("%s: wrong state %s after a redrive", name, state)

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -54,7 +55,8 @@ func (a *entryApplier) requireRunningOperation(id job.ID) (*model.Operation, err
 
 // advanceOperation applies an operation to the next group of jobs and advances the operation's
 // position. If a job changed after the leader selected it, the job is left alone and added to
-// JobsToRevisit.
+// JobsToRevisit. The operation acts with its creator's current roles, and fails if the creator no
+// longer operates the namespace.
 func (a *entryApplier) advanceOperation(c *command.AdvanceOperation, r *command.Result) error {
 	old, err := a.requireRunningOperation(c.Operation)
 	if err != nil {
@@ -65,6 +67,13 @@ func (a *entryApplier) advanceOperation(c *command.AdvanceOperation, r *command.
 	}
 	o := new(*old)
 	o.Rev = a.nextRev(o.ID, o.Rev)
+	if denied := a.principalNamed(o.CreatedBy).Check(access.Operate, access.Target{Namespace: o.Namespace}); denied != nil {
+		o.Error, r.Job = record.TruncateEventDetail(denied.Message), o.ID
+		a.markOperationEnded(o, job.OperationFailed)
+		a.tables.Operations.Put(o.Key(), o)
+		return nil
+	}
+	a.actor = o.CreatedBy
 	o.Position, o.JobsToRevisit = min(max(old.Position, c.ScannedThroughID), old.MaxJobID), nil
 	for _, e := range c.RejectedJobs {
 		recordOperationFailure(o, e.Job, e.Message)

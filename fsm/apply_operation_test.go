@@ -37,10 +37,10 @@ func TestOperation(t *testing.T) {
 	for range 6 {
 		ids = append(ids, h.mustApply(submitCommand(nil)).Job)
 	}
-	r := h.applyItems(command.Item{Actor: "ops", Command: &command.StartOperation{Action: job.BulkCancel, Filter: "state=pending", Reason: "why", MatchedJobCount: 6}})[0]
+	r := h.applyItems(command.Item{Actor: "file:ops", Command: &command.StartOperation{Action: job.BulkCancel, Filter: "state=pending", Reason: "why", MatchedJobCount: 6}})[0]
 	id := r.Job
 	o := h.operation(id)
-	if o.ID != 7 || o.MaxJobID != 6 || o.State != job.OperationRunning || o.Rev != 1 || o.CreatedBy != "ops" || o.Total != 6 {
+	if o.ID != 7 || o.MaxJobID != 6 || o.State != job.OperationRunning || o.Rev != 1 || o.CreatedBy != "file:ops" || o.Total != 6 {
 		t.Fatalf("wrong operation after starting: %+v", o)
 	}
 

@@ -74,6 +74,9 @@ func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
 			return err
 		}
 		if row != nil {
+			if err := a.checkMayShareRunKey(c.IdempotencyKey, row.JobOrRunID); err != nil {
+				return err
+			}
 			if !bytes.Equal(row.BodyHashOrExpiry, c.BodyHash) {
 				return reject(errIdempotencyKeyReused(c.IdempotencyKey))
 			}

@@ -61,6 +61,9 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) er
 		next = new(*old)
 	}
 	next.ScheduleSpec = c.Spec
+	if a.enforcesRoles() {
+		next.UpdatedBy, next.FormerTypes = a.actor, formerTypes(old, &c.Spec)
+	}
 	next.Rev, next.UpdatedAt = a.index, a.now
 	if next.Queued != 0 {
 		next.QueuedRun = c.QueuedRunSpec // a queued tick uses the new definition

@@ -195,6 +195,9 @@ func (a *entryApplier) findByIdempotencyKey(c *command.Submit) (job.ID, error) {
 	if err != nil || row == nil {
 		return 0, err
 	}
+	if err := a.checkMayShareKey(&c.Spec, row.JobOrRunID, "idempotency key"); err != nil {
+		return 0, err
+	}
 	if !bytes.Equal(row.BodyHashOrExpiry, c.BodyHash) {
 		return 0, reject(errIdempotencyKeyReused(key))
 	}

@@ -86,6 +86,9 @@ func (a *entryApplier) tickSkipReason(s *model.Schedule, run *model.RunSpec) (st
 	if !matchesScheduleTarget(s, run) {
 		return "the schedule's target changed while the tick was queued", nil
 	}
+	if denied := a.checkScheduleIdentity(s); denied != nil {
+		return denied.Message, nil //nolint:nilerr // the tick is skipped, not rejected
+	}
 	if run != nil {
 		if missing := a.checkWorkflowExists(s.Namespace, run); missing != nil {
 			return missing.Message, nil //nolint:nilerr // the tick is skipped, not rejected
@@ -177,10 +180,13 @@ func (a *entryApplier) startScheduledRun(s *model.Schedule, planned job.Time, sp
 	if planned != 0 {
 		own.Cause.ID = planned.String()
 	}
-	was := a.namespace
+	namespace, actor := a.namespace, a.actor
 	a.namespace = s.Namespace
+	if a.enforcesRoles() {
+		a.actor = s.ResponsibleIdentity()
+	}
 	run := a.newRun(&own, "")
-	a.namespace = was
+	a.namespace, a.actor = namespace, actor
 	a.storeRun(nil, run)
 	a.events.emitRun(job.RunSubmitted, run, run.Workflow)
 	a.events.emit(job.ScheduleFired, s.Key(), planned.String())
@@ -207,7 +213,7 @@ func (a *entryApplier) insertScheduledJob(s *model.Schedule, planned job.Time) j
 // an agent, the job is pinned to that agent. The job then runs there even if it is triggered
 // manually or retried.
 func (a *entryApplier) newScheduledJob(s *model.Schedule, planned job.Time) *model.Job {
-	j := a.newJobFromTemplate(s.Namespace, &s.Template)
+	j := a.newJobFromTemplate(s.Namespace, &s.Template, s.ResponsibleIdentity())
 	j.Schedule, j.Tick = s.Name, planned
 	if s.Agent != "" {
 		j.Requires = "id=" + s.Agent
@@ -216,13 +222,11 @@ func (a *entryApplier) newScheduledJob(s *model.Schedule, planned job.Time) *mod
 }
 
 // newJobFromTemplate returns a new job built from a template, using the job type's defaults for
-// unset fields.
-func (a *entryApplier) newJobFromTemplate(namespace string, t *model.Template) *model.Job {
-	var defaults *job.Defaults
-	if of := a.tables.JobTypeByKey(model.KeyOf(namespace, t.Type)); of != nil {
-		defaults = of.Defaults
-	}
-	spec := model.InstantiateTemplate(t, a.leaderClock, defaults)
+// unset fields. The argument creator is the identity that is responsible for the job.
+func (a *entryApplier) newJobFromTemplate(namespace string, t *model.Template, creator string) *model.Job {
+	defaults := a.typeDefaults(namespace, t.Type)
+	spec, unevaluated := model.InstantiateTemplate(t, a.leaderClock, defaults), model.TemplateSpecWithDefaults(t, defaults)
+	spec.CreatedBy, spec.DisplacementScope = creator, a.principalNamed(creator).DisplacementScope(namespace, &unevaluated, defaults)
 	return a.newJob(namespace, &spec)
 }
 
@@ -234,6 +238,9 @@ func (a *entryApplier) triggerScheduleManually(c *command.TriggerSchedule, r *co
 	}
 	if !matchesScheduleTarget(old, c.RunSpec) {
 		return reject(errScheduleRevision(old))
+	}
+	if denied := a.checkScheduleIdentity(old); denied != nil {
+		return reject(denied.WithHint("the schedule runs as that identity; restore its role, or set the schedule's run_as field to another identity"))
 	}
 	if c.RunSpec != nil {
 		if missing := a.checkWorkflowExists(old.Namespace, c.RunSpec); missing != nil {

@@ -40,6 +40,9 @@ func (a *entryApplier) setType(c *command.SetJobType, r *command.Result) error {
 	if err != nil {
 		return err
 	}
+	if denied := a.principalNamed(a.actor).CheckTypeDefaults(a.namespace, c.Name, a.typeDefaults(a.namespace, c.Name), c.Spec.Defaults); denied != nil {
+		return reject(denied)
+	}
 	next, detail := a.newTypeRevision(c.Name, old), "changed"
 	r.Existing = old != nil
 	if old == nil {

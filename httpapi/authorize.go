@@ -168,6 +168,9 @@ func (a *API) checkRun(response *rest.Response, r *http.Request, _ *rest.Query, 
 // checkBatch allows a batch's creator to use it. A batch can hold jobs of any queue and type, so
 // anyone else needs a permission for the whole namespace.
 func (a *API) checkBatch(response *rest.Response, r *http.Request, _ *rest.Query, required access.Permission) error {
+	if r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/jobs") && r.URL.Query().Has("from_job") {
+		return nil // the state machine checks that the request comes from a running job of the batch
+	}
 	id, err := rest.ParsePathID(r, "a batch ID")
 	if err != nil {
 		return err
@@ -192,10 +195,12 @@ func (a *API) checkSchedule(mayCreate bool) targetCheck {
 			return nil
 		case err != nil:
 			return err
-		case s.Workflow != "":
-			return response.Require(required, access.Target{Namespace: s.Namespace, Workflow: s.Workflow})
 		}
-		return response.Require(required, access.JobTarget(s.Namespace, &s.Template.Spec))
+		var defaults *job.Defaults
+		if t := a.machine.Type(response.NamespacedKey(s.Template.Type)); t != nil {
+			defaults = t.Defaults
+		}
+		return response.Require(required, access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, defaults))
 	}
 }
 

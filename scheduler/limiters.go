@@ -92,6 +92,8 @@ type dispatchConstraints struct {
 	spreadZones *spreadZones
 	// hasWhenFullPolicy is set if any limit has a when_full policy other than waiting.
 	hasWhenFullPolicy bool
+	// displacementScope is the jobs' model.Spec.DisplacementScope.
+	displacementScope string
 	// refCount counts this value's users: the group, the group's attempts and the group's
 	// reservations.
 	refCount int
@@ -197,7 +199,7 @@ func (li *limiters) retainConstraints(k groupKey) *dispatchConstraints {
 		return nil // unreachable, because ConstraintKeyOf creates only valid keys
 	}
 	namespace, _ := k.queue.Split()
-	s := &dispatchConstraints{refCount: 1, tenant: li.retainTenant(tenantKey{queue: k.queue, fairnessKey: c.FairnessKey})}
+	s := &dispatchConstraints{refCount: 1, displacementScope: c.DisplacementScope, tenant: li.retainTenant(tenantKey{queue: k.queue, fairnessKey: c.FairnessKey})}
 	if p, _ := model.ParsePlacement(c.Placement); p.Strategy == model.Sticky || p.Strategy == model.Spread {
 		li.placement.retainStickyOrSpread(s, k, p)
 	}

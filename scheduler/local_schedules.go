@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"hash/fnv"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -30,6 +32,8 @@ type localSchedules struct {
 
 // scheduleStore is the part of the state machine that localSchedules reads.
 type scheduleStore interface {
+	access.IdentityStore
+	AccessChanged() <-chan struct{}
 	Schedule(key model.Key) (*model.Schedule, error)
 	Type(key model.Key) *model.Type
 }
@@ -95,6 +99,24 @@ func (l *localSchedules) reload(key model.Key) {
 	}
 }
 
+// recheckLocalSchedulesLoop resends local schedules after roles have changed, so that a schedule is
+// paused on its agent while its identity may not run it.
+func (t *leaderTerm) recheckLocalSchedulesLoop(ctx context.Context) error {
+	for {
+		changed := t.localSchedules.store.AccessChanged()
+		t.withLockThenRunEffects(ctx, func(*deferredEffects) {
+			for key := range t.localSchedules.keysByAgent {
+				t.localSchedules.sendToAgentIfChanged(t.agents.byKey[key])
+			}
+		})
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		}
+	}
+}
+
 // maxScheduleBytesPerRound limits how many bytes of schedules the leader encodes each time a quorum
 // confirms its leadership. The limit bounds memory use: all agents may request their schedules at
 // once, and each schedule includes a copy of its job type's defaults.
@@ -144,8 +166,14 @@ func (l *localSchedules) encodeForAgent(a *agent) (*wire.ScheduleSync, error) {
 			ID: row.ID, Namespace: row.Namespace, Name: row.Name, ScheduleSpec: row.ScheduleSpec, Rev: row.Rev,
 			CreatedAt: row.CreatedAt, UpdatedAt: row.UpdatedAt, IntervalAnchor: row.IntervalAnchor, Paused: row.Paused, PausedUntil: row.PausedUntil,
 		}
+		def.RunAs = "" // the agent does not need it
+		var defaults *job.Defaults
 		if of := l.store.Type(model.KeyOf(row.Namespace, row.Template.Type)); of != nil {
-			def.Template.Spec = model.TemplateSpecWithDefaults(&row.Template, of.Defaults)
+			defaults = of.Defaults
+			def.Template.Spec = model.TemplateSpecWithDefaults(&row.Template, defaults)
+		}
+		if access.Resolve(l.store, row.ResponsibleIdentity()).CheckSchedule(row.Namespace, &row.ScheduleSpec, defaults) != nil {
+			def.Paused, def.PausedUntil = true, 0
 		}
 		var text bytes.Buffer
 		enc := json.NewEncoder(&text)

@@ -44,6 +44,8 @@ type stateMachineReader interface {
 	Twin(agent model.Key) *model.Twin
 	Schedule(key model.Key) (*model.Schedule, error)
 	LocalSchedules() []*model.Schedule
+	Identity(name string) *model.Identity
+	AccessChanged() <-chan struct{}
 	SchemaVersion() int
 	WriteAmplificationBytes(it *command.Item) int
 }

@@ -147,6 +147,7 @@ func (t *leaderTerm) run(ctx context.Context) error {
 		// commit.
 		t.dispatchLoop, t.dispatchLoop,
 		t.timerLoop, t.groupLoader.refillLoop, t.whenFullLoop, t.pruneRatesLoop, t.dueJobProcessor.dueLoop, t.dueJobProcessor.expiryLoop, t.auditAndLowerLeaseLoop,
+		t.recheckLocalSchedulesLoop,
 		func(ctx context.Context) error { return t.placement.selectionLoop(ctx, &t.mu) },
 		t.groupLoader.spillLoop,
 	} {

@@ -119,11 +119,20 @@ type limitContender struct {
 	attempt *attempt // nil for a waiting job
 }
 
+// competingHolders returns the running jobs that g's policy compares with its waiting jobs. A job
+// with a displacement scope never displaces a job outside that scope, which instead waits for it.
+func (wf *whenFullEnforcer) competingHolders(g *readyGroup, c *semaphoreClaim) []limitContender {
+	scope, oldestWaiting := g.constraints.displacementScope, slices.Min(g.jobWindow.IDs())
+	return slices.DeleteFunc(wf.attempts.semaphoreHolders(c), func(h limitContender) bool {
+		return scope != h.attempt.constraints.displacementScope && (scope != "" || h.jobID > oldestWaiting)
+	})
+}
+
 // keepNewest cancels all waiting jobs except the newest. If an even newer job is already running,
 // keepNewest cancels the newest waiting job too.
 func (wf *whenFullEnforcer) keepNewest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *deferredEffects) {
 	newest := waiting[len(waiting)-1]
-	for _, h := range wf.attempts.semaphoreHolders(c) {
+	for _, h := range wf.competingHolders(g, c) {
 		newest = max(newest, h.jobID)
 	}
 	older := slices.DeleteFunc(waiting, func(id job.ID) bool { return id == newest })
@@ -136,7 +145,7 @@ func (wf *whenFullEnforcer) keepNewest(g *readyGroup, c *semaphoreClaim, waiting
 // A job's age is determined by its submission. A retry, snooze or redrive does not make a job
 // newer, so a requeued job never displaces a job that was submitted later.
 func (wf *whenFullEnforcer) cancelOldest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *deferredEffects) {
-	all := wf.attempts.semaphoreHolders(c)
+	all := wf.competingHolders(g, c)
 	for _, id := range waiting {
 		all = append(all, limitContender{jobID: id, units: c.unitsPerJob})
 	}

@@ -923,6 +923,9 @@ type ScheduleSpec struct {
 	// Agent is set for a local schedule. That agent executes the ticks itself, even while
 	// disconnected, and reports them afterward. Agent cannot be changed.
 	Agent string `json:"agent,omitempty"`
+	// RunAs is the identity that is responsible for the schedule's jobs and runs. If it is empty, the
+	// identity that last changed the definition is responsible.
+	RunAs string `json:"run_as,omitempty"`
 }
 
 // Schedule submits a job or starts a workflow run at recurring times.
@@ -945,6 +948,8 @@ type Schedule struct {
 	// clock.
 	CreatedAt Time `json:"created_at"`
 	UpdatedAt Time `json:"updated_at"`
+	// UpdatedBy is the identity that last changed the definition. Pausing and resuming do not change it.
+	UpdatedBy string `json:"updated_by,omitempty"`
 	// IntervalAnchor is the starting point for the schedule's interval expressions. An expression
 	// that specifies its own anchor ignores this field.
 	IntervalAnchor Time `json:"anchor"`

@@ -21,6 +21,8 @@ type Constraints struct {
 	// Placement is the strategy for choosing among the eligible agents. "" chooses the least
 	// loaded.
 	Placement string `msg:"p,omitempty"`
+	// DisplacementScope is a copy of Spec.DisplacementScope.
+	DisplacementScope string `msg:"d,omitempty"`
 }
 
 // ConstraintKey is the encoded form of Constraints. Pending jobs with the same ConstraintKey, queue
@@ -33,7 +35,7 @@ func ConstraintKeyOf(s *Spec) ConstraintKey {
 	if len(s.Concurrency) == 0 && len(s.Rate) == 0 && s.FairnessKey == "" && s.Requires == "" && s.Placement == "" {
 		return ""
 	}
-	c := Constraints{s.Concurrency, s.Rate, s.FairnessKey, s.Requires, s.Placement}
+	c := Constraints{s.Concurrency, s.Rate, s.FairnessKey, s.Requires, s.Placement, s.DisplacementScope}
 	b, _ := c.MarshalMsg(make([]byte, 0, 64)) // encoding Constraints cannot fail
 	return ConstraintKey(b)
 }

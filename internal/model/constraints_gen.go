@@ -11,8 +11,8 @@ import (
 func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(5)
-	var zb0001Mask uint8 /* 5 bits */
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
 	if len(z.Concurrency) == 0 {
 		zb0001Len--
@@ -33,6 +33,10 @@ func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Placement == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10
+	}
+	if z.DisplacementScope == "" {
+		zb0001Len--
+		zb0001Mask |= 0x20
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -77,6 +81,11 @@ func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "p"
 			o = append(o, 0xa1, 0x70)
 			o = msgp.AppendString(o, z.Placement)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "d"
+			o = append(o, 0xa1, 0x64)
+			o = msgp.AppendString(o, z.DisplacementScope)
 		}
 	}
 	return
@@ -156,6 +165,12 @@ func (z *Constraints) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Placement")
 				return
 			}
+		case "d":
+			z.DisplacementScope, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "DisplacementScope")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -178,6 +193,6 @@ func (z *Constraints) Msgsize() (s int) {
 	for za0002 := range z.Rate {
 		s += z.Rate[za0002].Msgsize()
 	}
-	s += 2 + msgp.StringPrefixSize + len(z.FairnessKey) + 2 + msgp.StringPrefixSize + len(z.AgentSelector) + 2 + msgp.StringPrefixSize + len(z.Placement)
+	s += 2 + msgp.StringPrefixSize + len(z.FairnessKey) + 2 + msgp.StringPrefixSize + len(z.AgentSelector) + 2 + msgp.StringPrefixSize + len(z.Placement) + 2 + msgp.StringPrefixSize + len(z.DisplacementScope)
 	return
 }

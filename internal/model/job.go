@@ -56,6 +56,9 @@ type Spec struct {
 	// When the job is edited, the admission check evaluates these expressions again. It rejects an
 	// edit that would change a key.
 	KeyExpressions []string `json:"-" msg:"kx,omitempty"`
+	// DisplacementScope limits the cancel_oldest and keep_newest policies of the job's limits. If it
+	// is set, it is the submitter's name, and the job displaces only jobs with the same scope.
+	DisplacementScope string `json:"-" msg:"dsc,omitempty"`
 	// Requires is a selector for the agents that may run the job. "" selects all agents.
 	Requires string `json:"requires,omitempty" msg:"rq,omitempty"`
 	// Placement is the strategy for choosing among the eligible agents. If it is empty, the least

@@ -785,6 +785,7 @@ func (r *ScheduleSpec) publicValue() job.ScheduleSpec {
 		Workflow:    r.Workflow,
 		Input:       r.Input,
 		Agent:       r.Agent,
+		RunAs:       r.RunAs,
 	}
 }
 
@@ -806,6 +807,7 @@ func (r *Schedule) publicValue() job.Schedule {
 		AgentRev:       r.AgentRev,
 		CreatedAt:      r.CreatedAt,
 		UpdatedAt:      r.UpdatedAt,
+		UpdatedBy:      r.UpdatedBy,
 		IntervalAnchor: r.IntervalAnchor,
 		Paused:         r.Paused,
 		PauseReason:    r.PauseReason,

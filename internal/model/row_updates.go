@@ -94,3 +94,9 @@ func nilIfEmpty[T any](list []T) []T {
 	}
 	return list
 }
+
+// IsTriggerIdempotencyKey reports whether a run's idempotency key is reserved for webhook and event
+// triggers.
+func IsTriggerIdempotencyKey(key string) bool {
+	return strings.HasPrefix(key, "webhook/") || strings.HasPrefix(key, "trigger/")
+}

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"reflect"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -73,6 +74,9 @@ type ScheduleSpec struct {
 	// Agent is set for a local schedule. That agent executes the ticks itself, even while
 	// disconnected, and reports them afterward. Agent cannot be changed.
 	Agent string `json:"agent,omitempty" msg:"ag,omitempty"`
+	// RunAs is the identity that is responsible for the schedule's jobs and runs. If it is empty, the
+	// identity that last changed the definition is responsible.
+	RunAs string `json:"run_as,omitempty" msg:"ra,omitempty"`
 }
 
 // Schedule submits a job or starts a workflow run at recurring times.
@@ -99,6 +103,11 @@ type Schedule struct {
 	// clock.
 	CreatedAt job.Time `json:"created_at" msg:"ca"`
 	UpdatedAt job.Time `json:"updated_at" msg:"ua"`
+	// UpdatedBy is the identity that last changed the definition. Pausing and resuming do not change it.
+	UpdatedBy string `json:"updated_by,omitempty" msg:"ub,omitempty"`
+	// FormerTypes lists the job types that a local schedule had before its current one, oldest first.
+	// An agent that was disconnected during a change may still report jobs of those types.
+	FormerTypes []string `json:"-" msg:"ft,omitempty"`
 	// IntervalAnchor is the starting point for the schedule's interval expressions. An expression
 	// that specifies its own anchor ignores this field.
 	IntervalAnchor job.Time `json:"anchor" msg:"an"`
@@ -138,6 +147,9 @@ type Schedule struct {
 	// LastHistorySeq is the sequence number of the latest history entry.
 	LastHistorySeq int64 `json:"-" msg:"sq,omitempty"`
 }
+
+// ResponsibleIdentity returns the name of the identity that the schedule runs as.
+func (s *Schedule) ResponsibleIdentity() string { return cmp.Or(s.RunAs, s.UpdatedBy) }
 
 // Tick is an entry in a schedule's history: the outcome of one planned time, or of several consecutive
 // ones.

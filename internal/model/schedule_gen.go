@@ -11,8 +11,8 @@ import (
 func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(25)
-	var zb0001Mask uint32 /* 25 bits */
+	zb0001Len := uint32(27)
+	var zb0001Mask uint32 /* 27 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -22,61 +22,69 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Paused == false {
+	if z.UpdatedBy == "" {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	if len(z.FormerTypes) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.PauseReason == "" {
-		zb0001Len--
-		zb0001Mask |= 0x400
-	}
-	if z.PausedAt == 0 {
+	if z.Paused == false {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.PausedBy == "" {
+	if z.PauseReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.PausedUntil == 0 {
+	if z.PausedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.LastResumedAt == 0 {
+	if z.PausedBy == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Next == 0 {
+	if z.PausedUntil == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000
+	}
+	if z.LastResumedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.Queued == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x20000
-	}
-	if z.QueuedRun == nil {
+	if z.Next == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.Open == 0 {
+	if z.Queued == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if len(z.OpenJobs) == 0 {
+	if z.QueuedRun == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.LastTick == 0 {
+	if z.Open == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200000
+	}
+	if len(z.OpenJobs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
+	if z.LastTick == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1000000
+	}
 	if z.LastJob == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x800000
+		zb0001Mask |= 0x2000000
 	}
 	if z.LastHistorySeq == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x1000000
+		zb0001Mask |= 0x4000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -115,35 +123,48 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "ua"
 		o = append(o, 0xa2, 0x75, 0x61)
 		o = msgp.AppendInt64(o, int64(z.UpdatedAt))
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "ub"
+			o = append(o, 0xa2, 0x75, 0x62)
+			o = msgp.AppendString(o, z.UpdatedBy)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "ft"
+			o = append(o, 0xa2, 0x66, 0x74)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.FormerTypes)))
+			for za0001 := range z.FormerTypes {
+				o = msgp.AppendString(o, z.FormerTypes[za0001])
+			}
+		}
 		// string "an"
 		o = append(o, 0xa2, 0x61, 0x6e)
 		o = msgp.AppendInt64(o, int64(z.IntervalAnchor))
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "p"
 			o = append(o, 0xa1, 0x70)
 			o = msgp.AppendBool(o, z.Paused)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "pr"
 			o = append(o, 0xa2, 0x70, 0x72)
 			o = msgp.AppendString(o, z.PauseReason)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "pa"
 			o = append(o, 0xa2, 0x70, 0x61)
 			o = msgp.AppendInt64(o, int64(z.PausedAt))
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "pb"
 			o = append(o, 0xa2, 0x70, 0x62)
 			o = msgp.AppendString(o, z.PausedBy)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "pu"
 			o = append(o, 0xa2, 0x70, 0x75)
 			o = msgp.AppendInt64(o, int64(z.PausedUntil))
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "pt"
 			o = append(o, 0xa2, 0x70, 0x74)
 			o = msgp.AppendInt64(o, int64(z.LastResumedAt))
@@ -151,17 +172,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "cu"
 		o = append(o, 0xa2, 0x63, 0x75)
 		o = msgp.AppendInt64(o, int64(z.TickCursor))
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "nx"
 			o = append(o, 0xa2, 0x6e, 0x78)
 			o = msgp.AppendInt64(o, int64(z.Next))
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "qu"
 			o = append(o, 0xa2, 0x71, 0x75)
 			o = msgp.AppendInt64(o, int64(z.Queued))
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "qr"
 			o = append(o, 0xa2, 0x71, 0x72)
 			if z.QueuedRun == nil {
@@ -174,17 +195,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "op"
 			o = append(o, 0xa2, 0x6f, 0x70)
 			o = msgp.AppendInt64(o, z.Open)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "oj"
 			o = append(o, 0xa2, 0x6f, 0x6a)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.OpenJobs)))
-			for za0001 := range z.OpenJobs {
-				o = msgp.AppendInt64(o, int64(z.OpenJobs[za0001]))
+			for za0002 := range z.OpenJobs {
+				o = msgp.AppendInt64(o, int64(z.OpenJobs[za0002]))
 			}
 		}
 		// string "tc"
@@ -194,17 +215,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Ticks")
 			return
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "lt"
 			o = append(o, 0xa2, 0x6c, 0x74)
 			o = msgp.AppendInt64(o, int64(z.LastTick))
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "lj"
 			o = append(o, 0xa2, 0x6c, 0x6a)
 			o = msgp.AppendInt64(o, int64(z.LastJob))
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "sq"
 			o = append(o, 0xa2, 0x73, 0x71)
 			o = msgp.AppendInt64(o, z.LastHistorySeq)
@@ -291,15 +312,40 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.UpdatedAt = job.Time(zb0004)
 			}
+		case "ub":
+			z.UpdatedBy, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "UpdatedBy")
+				return
+			}
+		case "ft":
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "FormerTypes")
+				return
+			}
+			if cap(z.FormerTypes) >= int(zb0005) {
+				z.FormerTypes = (z.FormerTypes)[:zb0005]
+			} else {
+				z.FormerTypes = make([]string, zb0005)
+			}
+			for za0001 := range z.FormerTypes {
+				z.FormerTypes[za0001], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "FormerTypes", za0001)
+					return
+				}
+			}
 		case "an":
 			{
-				var zb0005 int64
-				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0006 int64
+				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "IntervalAnchor")
 					return
 				}
-				z.IntervalAnchor = job.Time(zb0005)
+				z.IntervalAnchor = job.Time(zb0006)
 			}
 		case "p":
 			z.Paused, bts, err = msgp.ReadBoolBytes(bts)
@@ -315,13 +361,13 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "pa":
 			{
-				var zb0006 int64
-				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0007 int64
+				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "PausedAt")
 					return
 				}
-				z.PausedAt = job.Time(zb0006)
+				z.PausedAt = job.Time(zb0007)
 			}
 		case "pb":
 			z.PausedBy, bts, err = msgp.ReadStringBytes(bts)
@@ -331,53 +377,53 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "pu":
 			{
-				var zb0007 int64
-				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0008 int64
+				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "PausedUntil")
 					return
 				}
-				z.PausedUntil = job.Time(zb0007)
+				z.PausedUntil = job.Time(zb0008)
 			}
 		case "pt":
-			{
-				var zb0008 int64
-				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "LastResumedAt")
-					return
-				}
-				z.LastResumedAt = job.Time(zb0008)
-			}
-		case "cu":
 			{
 				var zb0009 int64
 				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "TickCursor")
+					err = msgp.WrapError(err, "LastResumedAt")
 					return
 				}
-				z.TickCursor = job.Time(zb0009)
+				z.LastResumedAt = job.Time(zb0009)
 			}
-		case "nx":
+		case "cu":
 			{
 				var zb0010 int64
 				zb0010, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Next")
+					err = msgp.WrapError(err, "TickCursor")
 					return
 				}
-				z.Next = job.Time(zb0010)
+				z.TickCursor = job.Time(zb0010)
 			}
-		case "qu":
+		case "nx":
 			{
 				var zb0011 int64
 				zb0011, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
+					err = msgp.WrapError(err, "Next")
+					return
+				}
+				z.Next = job.Time(zb0011)
+			}
+		case "qu":
+			{
+				var zb0012 int64
+				zb0012, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
 					err = msgp.WrapError(err, "Queued")
 					return
 				}
-				z.Queued = job.Time(zb0011)
+				z.Queued = job.Time(zb0012)
 			}
 		case "qr":
 			if msgp.IsNil(bts) {
@@ -403,26 +449,26 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "oj":
-			var zb0012 uint32
-			zb0012, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0013 uint32
+			zb0013, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "OpenJobs")
 				return
 			}
-			if cap(z.OpenJobs) >= int(zb0012) {
-				z.OpenJobs = (z.OpenJobs)[:zb0012]
+			if cap(z.OpenJobs) >= int(zb0013) {
+				z.OpenJobs = (z.OpenJobs)[:zb0013]
 			} else {
-				z.OpenJobs = make([]job.ID, zb0012)
+				z.OpenJobs = make([]job.ID, zb0013)
 			}
-			for za0001 := range z.OpenJobs {
+			for za0002 := range z.OpenJobs {
 				{
-					var zb0013 int64
-					zb0013, bts, err = msgp.ReadInt64Bytes(bts)
+					var zb0014 int64
+					zb0014, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "OpenJobs", za0001)
+						err = msgp.WrapError(err, "OpenJobs", za0002)
 						return
 					}
-					z.OpenJobs[za0001] = job.ID(zb0013)
+					z.OpenJobs[za0002] = job.ID(zb0014)
 				}
 			}
 		case "tc":
@@ -433,23 +479,23 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "lt":
 			{
-				var zb0014 int64
-				zb0014, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0015 int64
+				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastTick")
 					return
 				}
-				z.LastTick = job.Time(zb0014)
+				z.LastTick = job.Time(zb0015)
 			}
 		case "lj":
 			{
-				var zb0015 int64
-				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0016 int64
+				zb0016, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastJob")
 					return
 				}
-				z.LastJob = job.ID(zb0015)
+				z.LastJob = job.ID(zb0016)
 			}
 		case "sq":
 			z.LastHistorySeq, bts, err = msgp.ReadInt64Bytes(bts)
@@ -471,7 +517,11 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Schedule) Msgsize() (s int) {
-	s = 3 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + z.ScheduleSpec.Msgsize() + 3 + msgp.Uint64Size + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.PauseReason) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
+	s = 3 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + z.ScheduleSpec.Msgsize() + 3 + msgp.Uint64Size + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.ArrayHeaderSize
+	for za0001 := range z.FormerTypes {
+		s += msgp.StringPrefixSize + len(z.FormerTypes[za0001])
+	}
+	s += 3 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.PauseReason) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
 	if z.QueuedRun == nil {
 		s += msgp.NilSize
 	} else {
@@ -485,8 +535,8 @@ func (z *Schedule) Msgsize() (s int) {
 func (z *ScheduleSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(13)
-	var zb0001Mask uint16 /* 13 bits */
+	zb0001Len := uint32(14)
+	var zb0001Mask uint16 /* 14 bits */
 	_ = zb0001Mask
 	if z.Description == "" {
 		zb0001Len--
@@ -523,6 +573,10 @@ func (z *ScheduleSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Agent == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000
+	}
+	if z.RunAs == "" {
+		zb0001Len--
+		zb0001Mask |= 0x2000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -599,6 +653,11 @@ func (z *ScheduleSpec) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "ag"
 			o = append(o, 0xa2, 0x61, 0x67)
 			o = msgp.AppendString(o, z.Agent)
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "ra"
+			o = append(o, 0xa2, 0x72, 0x61)
+			o = msgp.AppendString(o, z.RunAs)
 		}
 	}
 	return
@@ -746,6 +805,12 @@ func (z *ScheduleSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Agent")
 				return
 			}
+		case "ra":
+			z.RunAs, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RunAs")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -768,7 +833,7 @@ func (z *ScheduleSpec) Msgsize() (s int) {
 	for za0002 := range z.Exclude {
 		s += msgp.StringPrefixSize + len(z.Exclude[za0002])
 	}
-	s += 3 + msgp.Int64Size + 3 + z.CatchUp.Msgsize() + 3 + msgp.Uint8Size + 3 + z.Template.Msgsize() + 3 + msgp.StringPrefixSize + len(z.Workflow) + 3 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 3 + msgp.StringPrefixSize + len(z.Agent)
+	s += 3 + msgp.Int64Size + 3 + z.CatchUp.Msgsize() + 3 + msgp.Uint8Size + 3 + z.Template.Msgsize() + 3 + msgp.StringPrefixSize + len(z.Workflow) + 3 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 3 + msgp.StringPrefixSize + len(z.Agent) + 3 + msgp.StringPrefixSize + len(z.RunAs)
 	return
 }
 

@@ -163,6 +163,12 @@ func (a *Admitter) AdmitTemplate(by access.Principal, namespace string, t *model
 	return nil
 }
 
+// CheckSchedule returns an error unless the principal may start the job or run that a tick of s
+// would start now.
+func (a *Admitter) CheckSchedule(by access.Principal, namespace string, s *model.ScheduleSpec) *job.Error {
+	return by.CheckSchedule(namespace, s, a.jobTypeOrEmpty(namespace, &s.Template).Defaults)
+}
+
 // AdmitCall admits a call to agents. At most one of the payload and raw arguments may be set.
 func (a *Admitter) AdmitCall(by access.Principal, namespace, jobType string, payload job.JSON, raw []byte) *Rejection {
 	if err := by.CheckCall(namespace, jobType); err != nil {
@@ -227,9 +233,10 @@ func (a *Admitter) admit(by access.Principal, namespace string, typ *model.Type,
 	var fairness string
 	c.Spec, fairness = specWithTypeDefaults(typ, t)
 	c.Spec.CreatedBy = by.Name
-	if err := by.CheckJob(namespace, &c.Spec); err != nil {
+	if err := by.CheckJobOfType(namespace, &c.Spec, fairness, typ.Defaults); err != nil {
 		return nil, denial(err)
 	}
+	c.Spec.DisplacementScope = by.DisplacementScope(namespace, &c.Spec, typ.Defaults)
 	computed := slices.Concat(setUniqueDigest(&c.Spec), a.computeLimitKeys(&c.Spec, fairness), a.validateSelector(c.Spec.Requires))
 
 	// ValidateSpec checks absolute times, so convert the relative delay and expiry using this

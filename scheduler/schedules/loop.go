@@ -219,13 +219,17 @@ func (a *jobOrRunAdmission) applyToTick(c *command.RecordTick) {
 // is full, the input of a queued tick is therefore limited to maxQueuedRunInputBytes.
 func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *model.Schedule, now job.Time, queued bool) *jobOrRunAdmission {
 	a := new(jobOrRunAdmission)
-	if row.Workflow == "" {
+	by := access.Resolve(t.machine, row.ResponsibleIdentity())
+	switch denied := t.admitter.CheckSchedule(by, row.Namespace, &row.ScheduleSpec); {
+	case denied != nil:
+		a.rejectReason = denied.Message
+	case row.Workflow == "":
 		template := row.Template
-		if rejection := t.admitter.AdmitTemplate(access.Resolve(t.machine, template.CreatedBy), row.Namespace, &template, now); rejection != nil {
+		if rejection := t.admitter.AdmitTemplate(by, row.Namespace, &template, now); rejection != nil {
 			a.rejectReason = "the job was rejected: " + rejection.Error() + "; update the schedule's template or its job type"
 		}
 		a.templateKeys = command.TemplateKeysIfChanged(&row.Template, &template)
-	} else {
+	default:
 		err := errWorkflowsUnsupported
 		if t.newRunSpec != nil {
 			a.runSpec, err = t.newRunSpec(ctx, row.Namespace, row.Workflow, row.Input)

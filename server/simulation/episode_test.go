@@ -34,6 +34,8 @@ type operation struct {
 	Body           string `json:"body,omitempty"`
 	Namespace      string `json:"namespace,omitempty"`
 	RequestID      string `json:"request_id,omitempty"`
+	// Token is the request's bearer token. A request without one has every permission.
+	Token string `json:"token,omitempty"`
 	// Async makes the episode continue without waiting for the response.
 	Async bool `json:"async,omitempty"`
 	// MustSucceed makes a response other than 2xx fail the test.
@@ -190,6 +192,9 @@ func (e *episode) send(o operation) *httptest.ResponseRecorder {
 	}
 	if o.Namespace != "" {
 		r.Header.Set(job.NamespaceHeader, o.Namespace)
+	}
+	if o.Token != "" {
+		r.Header.Set("Authorization", "Bearer "+o.Token)
 	}
 	if o.RequestID != "" {
 		r.Header.Set("Orrery-Request-Id", o.RequestID)

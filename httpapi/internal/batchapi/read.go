@@ -22,7 +22,14 @@ func batchView(b *model.Batch) *api.Batch {
 	if p.Ended = p.Total - b.Jobs.Unfinished(); p.Total > 0 {
 		p.Percent = float64(p.Ended*1000/p.Total) / 10
 	}
-	return &api.Batch{Batch: *b.Public(), Progress: p}
+	own := *b
+	for _, t := range []**model.Template{&own.OnSuccess, &own.OnFailure, &own.OnComplete} {
+		if *t != nil { // omit the creator, so that the template is valid in another request
+			*t = new(**t)
+			(*t).CreatedBy = ""
+		}
+	}
+	return &api.Batch{Batch: *own.Public(), Progress: p}
 }
 
 func (h *Handler) batchReadRoutes() []rest.Route {

@@ -203,7 +203,7 @@ func (h *Handler) decodeCallbackTemplate(r *rest.Response, p rest.FieldPath, raw
 	t, err := submission.DecodeTemplate(p, raw)
 	model.NormalizeSpec(&t.Spec)
 	if err == nil {
-		err = h.SubmitHandler.AdmitTemplate(r, &t, p)
+		err = h.SubmitHandler.AdmitTemplate(r.Principal, r.Namespace, &t, p)
 	}
 	return &t, err
 }

@@ -10,7 +10,6 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -107,7 +106,7 @@ func CheckIdempotencyKey(parent, key string) error {
 	if len(key) > job.MaxKeyBytes {
 		return rest.InvalidField("invalid_value", parent+"/idempotency_key", "is too long; the limit is "+strconv.Itoa(job.MaxKeyBytes)+" bytes")
 	}
-	if strings.HasPrefix(key, "webhook/") || strings.HasPrefix(key, "trigger/") {
+	if model.IsTriggerIdempotencyKey(key) {
 		// A client could otherwise take the key of a future delivery or event, and so block its run.
 		return rest.InvalidField("invalid_value", parent+"/idempotency_key", `cannot start with "webhook/" or "trigger/", which are reserved for runs that triggers start`)
 	}

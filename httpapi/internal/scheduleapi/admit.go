@@ -9,7 +9,9 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/runs"
 )
@@ -17,19 +19,61 @@ import (
 // admitScheduleTarget validates the work that a schedule starts on each tick. If the schedule
 // creates jobs, it validates the job template and returns nil. If the schedule starts a workflow,
 // it validates the workflow's name and input. It then returns the spec of the workflow run that a
-// tick would start now.
-func (h *Handler) admitScheduleTarget(ctx context.Context, r *rest.Response, s *model.ScheduleSpec) (*model.RunSpec, error) {
+// tick would start now. It checks no permissions.
+func (h *Handler) admitScheduleTarget(ctx context.Context, namespace string, s *model.ScheduleSpec) (*model.RunSpec, error) {
 	if s.Workflow == "" {
-		return nil, h.SubmitHandler.AdmitTemplate(r, &s.Template, rest.FieldPath{ParentPointer: "/template"})
+		return nil, h.SubmitHandler.AdmitTemplate(access.Local(), namespace, &s.Template, rest.FieldPath{ParentPointer: "/template"})
 	}
-	return h.runSpecForSchedule(ctx, r.Namespace, s)
+	return h.runSpecForSchedule(ctx, namespace, s)
+}
+
+// requireOnTarget checks the client's permission for the job or workflow that s starts.
+func (h *Handler) requireOnTarget(r *rest.Response, required access.Permission, s *model.ScheduleSpec) error {
+	return r.Require(required, access.ScheduleTarget(r.Namespace, s, h.jobTypeDefaults(r.Namespace, s.Template.Type)))
+}
+
+// authorizeStart checks that the client may operate the schedule s, and could start its job or run
+// directly.
+func (h *Handler) authorizeStart(r *rest.Response, s *model.ScheduleSpec) error {
+	if err := h.requireOnTarget(r, access.Operate, s); err != nil {
+		return err
+	}
+	if denied := h.Admitter.CheckSchedule(r.Principal, r.Namespace, s); denied != nil {
+		return denied
+	}
+	return nil
+}
+
+// authorizeRunAs checks that the client may name the identity in s.RunAs, and that the identity may
+// start the schedule's job or run.
+func (h *Handler) authorizeRunAs(ctx context.Context, r *rest.Response, s *model.ScheduleSpec) error {
+	if s.RunAs == "" {
+		return nil
+	}
+	if err := h.Backend.CatchUpOnce(ctx, r); err != nil { // the identity may be new
+		return err
+	}
+	if h.Machine.SchemaVersion() < schema.VersionAccess {
+		return command.ErrTooNew(command.KindSetSchedule)
+	}
+	if denied := r.Principal.CheckRunAs(h.Machine, r.Namespace, s.RunAs); denied != nil {
+		return denied
+	}
+	if denied := h.Admitter.CheckSchedule(access.Resolve(h.Machine, s.RunAs), r.Namespace, s); denied != nil {
+		return denied
+	}
+	return nil
 }
 
 // newRunScheduleCommand returns the command that triggers a stored schedule manually. It first
-// checks that the job or workflow run that the schedule would create is still valid.
+// checks that the job or workflow run that the schedule would create is still valid. The state
+// machine checks the permissions of the schedule's identity.
 func (h *Handler) newRunScheduleCommand(ctx context.Context, r *rest.Response, row *model.Schedule, reason string) (*command.TriggerSchedule, error) {
 	spec := row.ScheduleSpec
-	run, err := h.admitScheduleTarget(ctx, r, &spec)
+	if err := h.authorizeStart(r, &spec); err != nil {
+		return nil, err
+	}
+	run, err := h.admitScheduleTarget(ctx, r.Namespace, &spec)
 	if err != nil {
 		return nil, err
 	}

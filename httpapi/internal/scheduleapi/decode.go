@@ -28,6 +28,7 @@ func scheduleFields(s *model.ScheduleSpec, decodeTemplate func(d *rest.Decoder, 
 		rest.StringField("workflow", &s.Workflow),
 		rest.RawJSONField("input", &s.Input),
 		rest.StringField("agent", &s.Agent),
+		rest.StringField("run_as", &s.RunAs),
 	}
 }
 
@@ -38,7 +39,7 @@ func writableScheduleFields() []string { return scheduleFields(new(model.Schedul
 // would be reported as unknown, with a misleading spelling suggestion.
 func readOnlyScheduleFields() []string {
 	return []string{
-		"id", "namespace", "name", "revision", "created_at", "updated_at", "anchor", "paused", "pause_reason", "paused_at", "paused_until", "paused_by",
+		"id", "namespace", "name", "revision", "created_at", "updated_at", "updated_by", "anchor", "paused", "pause_reason", "paused_at", "paused_until", "paused_by",
 		"next_at", "queued", "open", "open_jobs", "ticks", "last_tick", "last_job", "state", "summary", "warnings", "agent_revision",
 	}
 }

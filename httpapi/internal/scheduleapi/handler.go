@@ -55,6 +55,8 @@ func (h *Handler) Resource() rest.Resource {
 				"input":       "The input for each run of the workflow.",
 				"agent": "The ID of the agent that runs the schedule. Setting this field makes the schedule a local schedule. The agent stores the schedule on its disk, " +
 					"runs the ticks even while offline, and reports them afterward. This field cannot be changed.",
+				"run_as":         "The identity that is responsible for the schedule's jobs and runs. If omitted, the identity in updated_by is responsible.",
+				"updated_by":     "The identity that last changed the definition.",
 				"agent_revision": "The latest revision that the agent is known to have. Omitted until the agent has received the schedule.",
 				"revision":       "Changes when the schedule is edited, paused or resumed, but not when it fires. The ETag starts with this value.",
 				"created_at":     "The time at which the schedule was created.",

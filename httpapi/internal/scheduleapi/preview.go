@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -20,7 +21,13 @@ func (h *Handler) previewSchedule(response *rest.Response, r *http.Request, _ *r
 	if err != nil {
 		return err
 	}
-	if _, err := h.admitScheduleTarget(r.Context(), response, p.spec); err != nil {
+	if err := h.requireOnTarget(response, access.View, p.spec); err != nil {
+		return err
+	}
+	if err := h.authorizeRunAs(r.Context(), response, p.spec); err != nil {
+		return err
+	}
+	if _, err := h.admitScheduleTarget(r.Context(), response.Namespace, p.spec); err != nil {
 		return err
 	}
 	now := job.TimeOf(time.Now())
@@ -28,7 +35,7 @@ func (h *Handler) previewSchedule(response *rest.Response, r *http.Request, _ *r
 	if row, err := h.Machine.Schedule(response.NamespacedKey(p.scheduleName)); err == nil {
 		anchor = row.IntervalAnchor // as in a PUT request, "@every" intervals keep counting from the existing schedule's start time
 	}
-	preview := &model.Schedule{Namespace: response.Namespace, Name: p.scheduleName, IntervalAnchor: anchor, ScheduleSpec: *p.spec}
+	preview := &model.Schedule{Namespace: response.Namespace, Name: p.scheduleName, IntervalAnchor: anchor, UpdatedBy: response.Principal.Name, ScheduleSpec: *p.spec}
 	rule, err := compileCronRule(preview)
 	if err != nil {
 		return err

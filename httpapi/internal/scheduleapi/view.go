@@ -101,6 +101,9 @@ func (h *Handler) writeSchedule(response *rest.Response, r *http.Request, status
 // the job or workflow run that the next tick would create.
 func (h *Handler) scheduleWarnings(rule *cron.Rule, s *model.Schedule, now job.Time) []string {
 	list := rule.Warnings(now.Time())
+	if denied := h.Admitter.CheckSchedule(access.Resolve(h.Machine, s.ResponsibleIdentity()), s.Namespace, &s.ScheduleSpec); denied != nil {
+		list = append(list, "the schedule cannot fire: "+denied.Message)
+	}
 	if s.Workflow != "" {
 		if _, err := h.runSpecForSchedule(context.Background(), s.Namespace, &s.ScheduleSpec); err != nil {
 			list = append(list, "the schedule's workflow can no longer be started: "+err.Error())
@@ -112,7 +115,7 @@ func (h *Handler) scheduleWarnings(rule *cron.Rule, s *model.Schedule, now job.T
 	} else if text := scheduler.ExplainMissingHandler(h.Machine.Agents(), s.Namespace, &s.Template.Spec); text != "" {
 		list = append(list, text)
 	}
-	if _, rejection := h.Admitter.AdmitJob(access.Resolve(h.Machine, s.Template.CreatedBy), s.Namespace, &s.Template, now); rejection != nil {
+	if _, rejection := h.Admitter.AdmitJob(access.Local(), s.Namespace, &s.Template, now); rejection != nil {
 		problem := "the schedule's job template is no longer valid: "
 		if rejection.Code == admission.CodeInvalidPayload {
 			problem = "the payload no longer matches the schema of job type " + s.Template.Type + ": "

@@ -130,7 +130,13 @@ func (h *Handler) admitSchedule(ctx context.Context, r *rest.Response, name stri
 	if err != nil {
 		return nil, err
 	}
-	run, err := h.admitScheduleTarget(ctx, r, spec)
+	if err := h.authorizeStart(r, spec); err != nil {
+		return nil, err
+	}
+	if err := h.authorizeRunAs(ctx, r, spec); err != nil {
+		return nil, err
+	}
+	run, err := h.admitScheduleTarget(ctx, r.Namespace, spec)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -127,7 +128,7 @@ func (h *Handler) AdmitSubmission(r *rest.Response, s *submission.Submission, p 
 }
 
 // ResolveDependencies checks that the jobs that c depends on exist, and adds the completed ones to
-// c.CompletedDeps.
+// c.CompletedDeps. A job that the client may not view is reported as missing.
 //
 // The states argument is an optional cache of job states. Pass the same map for every item of a
 // bulk request, so that each dependency is read only once.
@@ -140,7 +141,7 @@ func (h *Handler) ResolveDependencies(ctx context.Context, r *rest.Response, p r
 		state, ok := states[id]
 		if !ok {
 			j, err := h.Backend.FindJobWithCatchUp(ctx, r, id)
-			if errors.Is(err, job.ErrJobNotFound) {
+			if errors.Is(err, job.ErrJobNotFound) || err == nil && !r.Principal.Can(access.View, access.JobTarget(j.Namespace, j.Spec)) {
 				pointer := p.String() + "/depends_on/jobs/" + strconv.Itoa(i)
 				fieldErrs = append(fieldErrs, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf("refers to job %d, which does not exist", id)})
 				continue

@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -15,9 +16,9 @@ const typePoliciesSchemaVersion = 6
 
 // AdmitTemplate runs the admission checks on the job template at path p. It updates the template
 // with any keys that admission computes.
-func (h *Handler) AdmitTemplate(r *rest.Response, t *model.Template, p rest.FieldPath) error {
+func (h *Handler) AdmitTemplate(by access.Principal, namespace string, t *model.Template, p rest.FieldPath) error {
 	if h.Machine.SchemaVersion() < typePoliciesSchemaVersion {
 		t.OmittedFields = 0
 	}
-	return submission.RejectionError(p, h.Admitter.AdmitTemplate(r.Principal, r.Namespace, t, job.TimeOf(time.Now())))
+	return submission.RejectionError(p, h.Admitter.AdmitTemplate(by, namespace, t, job.TimeOf(time.Now())))
 }

@@ -1,0 +1,127 @@
+package fsm
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// This file holds the permission checks that depend on stored jobs, runs, batches and schedules. They
+// run during apply, so that the state cannot change between a check and its effect.
+
+// enforcesRoles reports whether every node checks permissions during apply. Earlier entries name
+// tokens that had every permission, and must have the same results when they are replayed.
+func (a *entryApplier) enforcesRoles() bool { return a.schemaVersion >= schema.VersionAccess }
+
+// principalNamed returns the current roles of an identity.
+func (a *entryApplier) principalNamed(name string) access.Principal {
+	if !a.enforcesRoles() {
+		return access.Local()
+	}
+	return access.Resolve(a.tables, name)
+}
+
+// operatesNamespace reports whether p may act on everything in the command's namespace.
+func (a *entryApplier) operatesNamespace(p access.Principal) bool {
+	return p.Can(access.Operate, access.Target{Namespace: a.namespace})
+}
+
+// typeDefaults returns the defaults of a job type, or nil if it has none.
+func (a *entryApplier) typeDefaults(namespace, jobType string) *job.Defaults {
+	if row := a.tables.JobTypeByKey(model.KeyOf(namespace, jobType)); row != nil {
+		return row.Defaults
+	}
+	return nil
+}
+
+func rejectIfDenied(err *job.Error) error {
+	if err == nil {
+		return nil
+	}
+	return reject(err)
+}
+
+// errForeignKey does not describe the job or run that holds the key, which p may not be allowed to view.
+func errForeignKey(p access.Principal, key string) error {
+	return reject(job.Errorf(job.Forbidden, access.CodeDenied, "%s lacks the %q permission for the job or run that has the same %s", p.Name, access.Operate, key).
+		WithHint("use a key that other identities do not use, for example by starting it with your name"))
+}
+
+// checkMayShareKey rejects a submission that matches the job with the given ID, unless the submitter
+// may act on that job. The argument key names the kind of key that matched.
+func (a *entryApplier) checkMayShareKey(s *model.Spec, id job.ID, key string) error {
+	p := a.principalNamed(s.CreatedBy)
+	if a.operatesNamespace(p) {
+		return nil
+	}
+	j, err := a.findJob(id)
+	if err == nil && j != nil && p.CheckOwned(access.JobTarget(j.Namespace, j.Spec), j.CreatedBy) != nil {
+		err = errForeignKey(p, key)
+	}
+	return err
+}
+
+// checkMayShareRunKey is like checkMayShareKey, for the idempotency key of a run. Clients cannot
+// choose a trigger's key, and a trigger must recognize a duplicate even after its identity has changed.
+func (a *entryApplier) checkMayShareRunKey(key string, id job.ID) error {
+	p := a.principalNamed(a.actor)
+	if a.operatesNamespace(p) || model.IsTriggerIdempotencyKey(key) {
+		return nil
+	}
+	r, err := a.findRun(id)
+	if err == nil && r != nil && p.CheckOwned(access.Target{Namespace: r.Namespace, Workflow: r.Workflow}, r.CreatedBy) != nil {
+		err = errForeignKey(p, "idempotency key")
+	}
+	return err
+}
+
+// checkMayResubmit rejects an edit, retry or redrive of old, unless the actor may act on that job and
+// may submit the resulting spec.
+func (a *entryApplier) checkMayResubmit(old *model.Job, next *model.Spec) error {
+	p := a.principalNamed(a.actor)
+	if err := p.CheckOwned(access.JobTarget(old.Namespace, old.Spec), old.CreatedBy); err != nil {
+		return reject(err)
+	}
+	return rejectIfDenied(p.CheckJobOfType(old.Namespace, next, "", a.typeDefaults(old.Namespace, next.Type)))
+}
+
+// assignResponsibility makes the actor the creator of the edited or retried job j, if the actor
+// changed its payload or queue, or if its creator may no longer submit it.
+func (a *entryApplier) assignResponsibility(j *model.Job, changedInput bool) {
+	if !a.enforcesRoles() || j.CreatedBy == a.actor {
+		return
+	}
+	if changedInput || a.principalNamed(j.CreatedBy).CheckJobOfType(j.Namespace, j.Spec, "", a.typeDefaults(j.Namespace, j.Type)) != nil {
+		j.MutableSpec().CreatedBy = a.actor
+	}
+}
+
+// checkMayAddToBatch rejects an addition to b by the named identity, unless it created b or operates
+// the namespace, or the request comes from a running job of b.
+//
+// Every viewer can read a job's fencing token. So a request comes from a job only if the identity
+// also may execute that job as an agent, or may act on it.
+func (a *entryApplier) checkMayAddToBatch(name string, b *model.Batch, from *command.AttemptRef) error {
+	p := a.principalNamed(name)
+	if name == b.CreatedBy || a.operatesNamespace(p) {
+		return nil
+	}
+	if from != nil && from.Fence != 0 {
+		j, err := a.requireCallerAttempt(from)
+		if err != nil {
+			return err
+		}
+		if t := access.JobTarget(j.Namespace, j.Spec); j.Batch == b.ID && (p.Can(access.ConnectAgent, t) || p.CheckOwned(t, j.CreatedBy) == nil) {
+			return nil
+		}
+	}
+	return reject(p.Denied(access.Operate, access.Target{Namespace: a.namespace}).
+		WithHint("another identity created batch %d; a running job of the batch can add to it by passing from_job and fence, with a token that has the agent and submitter roles", b.ID))
+}
+
+// checkScheduleIdentity returns an error unless the identity that s runs as may start its job or run.
+func (a *entryApplier) checkScheduleIdentity(s *model.Schedule) *job.Error {
+	return a.principalNamed(s.ResponsibleIdentity()).CheckSchedule(s.Namespace, &s.ScheduleSpec, a.typeDefaults(s.Namespace, s.Template.Type))
+}

@@ -1,0 +1,108 @@
+package access
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// CheckJobOfType is like CheckJob, and also requires the Operate permission if the job overrides its
+// type's default queue, selector, limits or fairness key. A job may add limits to the default ones.
+//
+// The defaults d may be nil. The argument fairnessFrom is the job's unevaluated fairness key
+// expression, if it has one.
+func (p Principal) CheckJobOfType(namespace string, s *model.Spec, fairnessFrom string, d *job.Defaults) *job.Error {
+	if err := p.CheckJob(namespace, s); err != nil || d == nil {
+		return err
+	}
+	t := JobTarget(namespace, s)
+	if p.Can(Operate, t) {
+		return nil
+	}
+	if field := overriddenDefault(s, fairnessFrom, d); field != "" {
+		return p.Denied(Operate, t).WithHint("the job overrides its type's default %s, which needs the operator role; omit the field", field)
+	}
+	return nil
+}
+
+// overriddenDefault returns the name of the first protected default that s does not follow, or "".
+func overriddenDefault(s *model.Spec, fairnessFrom string, d *job.Defaults) string {
+	lacksConcurrency := func(want job.Concurrency) bool {
+		return !slices.ContainsFunc(s.Concurrency, func(c job.Concurrency) bool { return followsConcurrency(s, c, want) })
+	}
+	lacksRate := func(want job.Rate) bool {
+		return !slices.ContainsFunc(s.Rate, func(r job.Rate) bool {
+			keyed := followsKey(s, r.Key, r.KeyFrom, want.Key, want.KeyFrom)
+			r.Key, r.KeyFrom = want.Key, want.KeyFrom
+			return keyed && r == want
+		})
+	}
+	switch {
+	case d.Queue != "" && s.Queue != d.Queue:
+		return "queue"
+	case d.Requires != "" && s.Requires != d.Requires:
+		return "requires"
+	case slices.ContainsFunc(d.Concurrency, lacksConcurrency):
+		return "concurrency"
+	case slices.ContainsFunc(d.Rate, lacksRate):
+		return "rate"
+	case d.FairnessKey+d.FairnessKeyFrom != "" && !followsKey(s, s.FairnessKey, fairnessFrom, d.FairnessKey, d.FairnessKeyFrom):
+		return "fairness_key"
+	}
+	return ""
+}
+
+func followsConcurrency(s *model.Spec, c, want job.Concurrency) bool {
+	keyed := followsKey(s, c.Key, c.KeyFrom, want.Key, want.KeyFrom)
+	c.Key, c.KeyFrom = want.Key, want.KeyFrom
+	return keyed && c == want
+}
+
+// followsKey reports whether one of the keys of s, or the expression that computes it, equals a
+// default. A stored job keeps its expressions in KeyExpressions instead of next to the keys.
+func followsKey(s *model.Spec, key, from, wantKey, wantFrom string) bool {
+	if wantFrom == "" {
+		return from == "" && key == wantKey
+	}
+	return from == wantFrom || from == "" && slices.Contains(s.KeyExpressions, wantFrom)
+}
+
+// DisplacementScope returns the value for Spec.DisplacementScope of a job that the principal submits.
+// Call it before the job's key expressions are evaluated. The defaults d may be nil.
+//
+// A limit key can be shared by any jobs in a namespace. A job may therefore displace the jobs of other
+// identities only if its submitter operates the whole namespace, or if its type defines the policy.
+func (p Principal) DisplacementScope(namespace string, s *model.Spec, d *job.Defaults) string {
+	for _, c := range s.Concurrency {
+		if c.WhenFull != job.CancelOldest && c.WhenFull != job.KeepNewest {
+			continue
+		}
+		fromType := d != nil && slices.ContainsFunc(d.Concurrency, func(want job.Concurrency) bool { return followsConcurrency(s, c, want) })
+		if !fromType && !p.Can(Operate, Target{Namespace: namespace}) {
+			return p.Name
+		}
+	}
+	return ""
+}
+
+// CheckTypeDefaults returns an error unless the principal, who operates a job type, may change its
+// defaults from old to next. Either may be nil. Setting limits needs the Operate permission for the
+// whole namespace, because jobs of other types can share their keys.
+func (p Principal) CheckTypeDefaults(namespace, jobType string, old, next *job.Defaults) *job.Error {
+	if next == nil {
+		return nil
+	}
+	if old == nil {
+		old = new(job.Defaults)
+	}
+	if err := p.Check(Operate, Target{Namespace: namespace, Type: jobType, Queue: next.Queue}); err != nil {
+		return err
+	}
+	sameLimits := slices.Equal(old.Concurrency, next.Concurrency) && slices.Equal(old.Rate, next.Rate) &&
+		old.FairnessKey == next.FairnessKey && old.FairnessKeyFrom == next.FairnessKeyFrom
+	if whole := (Target{Namespace: namespace}); !sameLimits && !p.Can(Operate, whole) {
+		return p.Denied(Operate, whole).WithHint("jobs of other types can share limit keys, so a narrowed role cannot change the default concurrency, rate or fairness key")
+	}
+	return nil
+}

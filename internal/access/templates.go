@@ -1,0 +1,43 @@
+package access
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// CheckTemplate returns an error unless the principal may submit the job that t creates, given the
+// defaults d of its type. The defaults may be nil.
+func (p Principal) CheckTemplate(namespace string, t *model.Template, d *job.Defaults) *job.Error {
+	spec, fairnessFrom := model.TemplateSpecWithDefaults(t, nil), t.FairnessKeyFrom
+	model.ApplyDefaults(d, &spec, t.OmittedFields) // also keeps the limits whose keys t has not computed yet
+	if d != nil && t.OmittedFields&model.FieldFairness != 0 {
+		fairnessFrom = d.FairnessKeyFrom
+	}
+	return p.CheckJobOfType(namespace, &spec, fairnessFrom, d)
+}
+
+// CheckSchedule returns an error unless the principal may start the job or run that a tick of s
+// starts. The argument d holds the defaults of the template's job type, and may be nil.
+func (p Principal) CheckSchedule(namespace string, s *model.ScheduleSpec, d *job.Defaults) *job.Error {
+	if s.Workflow != "" {
+		return p.Check(Submit, ScheduleTarget(namespace, s, d))
+	}
+	if s.Agent != "" {
+		// An agent executes a local schedule regardless of the template's queue, as it does a call.
+		t := Target{Namespace: namespace, Type: s.Template.Type}
+		if err := p.checkPrivileged(t, "a local schedule can run on any agent in the namespace"); err != nil {
+			return err
+		}
+	}
+	return p.CheckTemplate(namespace, &s.Template, d)
+}
+
+// ScheduleTarget returns the workflow, or the queue and job type, that a schedule starts. The
+// argument d is as for CheckSchedule.
+func ScheduleTarget(namespace string, s *model.ScheduleSpec, d *job.Defaults) Target {
+	if s.Workflow != "" {
+		return Target{Namespace: namespace, Workflow: s.Workflow}
+	}
+	spec := model.TemplateSpecWithDefaults(&s.Template, d)
+	return JobTarget(namespace, &spec)
+}
