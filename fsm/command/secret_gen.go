@@ -146,7 +146,7 @@ func (z *ReencryptSecret) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "OldCiphertext")
 				return
 			}
-			if zb0002 > z32fa873flimitArrays {
+			if zb0002 > 67108864 {
 				err = msgp.ErrLimitExceeded
 				return
 			}
@@ -174,7 +174,7 @@ func (z *ReencryptSecret) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Ciphertext")
 				return
 			}
-			if zb0003 > z32fa873flimitArrays {
+			if zb0003 > 67108864 {
 				err = msgp.ErrLimitExceeded
 				return
 			}
@@ -264,7 +264,7 @@ func (z *SetSecret) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Ciphertext")
 				return
 			}
-			if zb0002 > z32fa873flimitArrays {
+			if zb0002 > 67108864 {
 				err = msgp.ErrLimitExceeded
 				return
 			}

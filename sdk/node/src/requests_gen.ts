@@ -299,6 +299,8 @@ export interface components {
              * @enum {string}
              */
             overlap?: "allow" | "skip" | "queue_one" | "cancel_running";
+            /** @description The identity that is responsible for the schedule's jobs and runs. The default is the identity that last changed the definition. Only an administrator can name another identity. */
+            run_as?: string;
             /**
              * Format: date-time
              * @description No ticks are planned before this time.
@@ -362,6 +364,8 @@ export interface components {
              * @enum {string}
              */
             overlap?: "allow" | "skip" | "queue_one" | "cancel_running";
+            /** @description The identity that is responsible for the schedule's jobs and runs. The default is the identity that last changed the definition. Only an administrator can name another identity. */
+            run_as?: string;
             /**
              * Format: date-time
              * @description No ticks are planned before this time.
@@ -444,6 +448,8 @@ export interface components {
             retention?: Duration;
             /** @description The errors to retry and the delay between attempts. */
             retry?: components["schemas"]["RetryPolicy"];
+            /** @description The names of the secrets that the handler needs. Only the agent that executes the job receives their values. */
+            secrets?: string[];
             /** @description Tags for finding the job. */
             tags?: string[];
             /**
@@ -552,6 +558,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             run_at?: Time;
+            /** @description The names of the secrets that the handler needs. Only the agent that executes the job receives their values. */
+            secrets?: string[];
             /** @description Tags for finding the job. */
             tags?: string[];
             /**

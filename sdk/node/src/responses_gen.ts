@@ -24,6 +24,7 @@ export interface components {
             first_seen_at: string;
             group?: string;
             id: string;
+            identity?: string;
             labels?: {
                 [key: string]: string;
             };
@@ -115,7 +116,9 @@ export interface components {
             waiting: number;
         };
         Approval: {
-            /** @description The names of the tokens that may vote. */
+            /** @description Whether the identity that started the run may approve the step. */
+            allow_self?: boolean;
+            /** @description The identities that may vote. */
             by?: string[];
             /**
              * Format: int64
@@ -124,7 +127,7 @@ export interface components {
             count: number;
             /** @description The JSON Schema of the form that voters fill in. */
             form?: unknown;
-            /** @description The roles that may vote. If both `by` and `roles` are empty, anyone with the submit permission may vote. */
+            /** @description Roles and single sign-on groups, of which a voter needs one. If both `by` and `roles` are empty, anyone with the approve permission may vote. */
             roles?: string[];
         };
         Artifact: {
@@ -428,7 +431,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             created_at: string;
-            /** @description The name of the token used to create the batch. */
+            /** @description The identity that created the batch. */
             created_by?: string;
             /** @description A human-readable description. */
             description?: string;
@@ -686,6 +689,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             created_at: string;
+            /** @description The identity that is responsible for the job: its submitter, or the identity that its schedule or workflow runs as. Omitted on a node without tokens. */
+            created_by?: string;
             /** @description Delays the job until submissions with the same debounce key stop arriving. Each submission restarts the delay, which is set by debounce.wait. Only the last submission runs. */
             debounce?: components["schemas"]["DebouncePolicy"];
             /** @description Makes the job wait for other jobs to finish. You can pass just a list of job IDs. */
@@ -798,6 +803,8 @@ export interface components {
             run_step?: components["schemas"]["StepRef"];
             /** @description The schedule that created the job, or that started the job's workflow run. */
             schedule?: string;
+            /** @description The names of the secrets that the handler needs. Only the agent that executes the job receives their values. */
+            secrets?: string[];
             /**
              * Format: int64
              * @description The number of attempts that were snoozed by the handler or by an error rule of the job type.
@@ -968,7 +975,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             created_at: string;
-            /** @description The name of the token that started the operation. */
+            /** @description The identity that started the operation. */
             created_by?: string;
             /**
              * Format: int64
@@ -1060,7 +1067,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             at: string;
-            /** @description The name of the token used to request the pause. Omitted if no token was used. */
+            /** @description The identity that requested the pause. Omitted if no token was used. */
             by?: string;
             /** @description The reason given for the pause. */
             reason?: string;
@@ -1376,7 +1383,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             created_at: string;
-            /** @description The name of the token that created the run. */
+            /** @description The identity that started the run. A run that a step starts inherits it. For an event trigger or a signed webhook, it is the workflow's identity. */
             created_by?: string;
             /**
              * Format: date-time
@@ -1424,7 +1431,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             paused_at?: string;
-            /** @description The name of the token that paused the run. */
+            /** @description The identity that paused the run. */
             paused_by?: string;
             /** @description The reason that the run was paused or cancelled. */
             reason?: string;
@@ -1435,6 +1442,8 @@ export interface components {
             retention?: string;
             /** Format: int64 */
             retries?: number;
+            /** @description The identity whose permissions the run's steps use. Omitted if the workflow was saved without a token. */
+            run_as?: string;
             /** @description The schedule that started the run. The run's child runs and jobs inherit the `schedule` and `tick` fields. */
             schedule?: string;
             /** @description Signals that the run has received but no step has consumed yet. */
@@ -1731,7 +1740,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             paused_at?: string;
-            /** @description The name of the token that paused the schedule. Omitted if no token was used. */
+            /** @description The identity that paused the schedule. Omitted if no token was used. */
             paused_by?: string;
             /**
              * Format: date-time
@@ -1750,6 +1759,8 @@ export interface components {
              * @description Changes when the schedule is edited, paused or resumed, but not when it fires. The ETag starts with this value.
              */
             revision: number;
+            /** @description The identity that is responsible for the schedule's jobs and runs. If omitted, the identity in updated_by is responsible. */
+            run_as?: string;
             /**
              * Format: date-time
              * @description The schedule has no ticks before this time.
@@ -1775,6 +1786,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             updated_at: string;
+            /** @description The identity that last changed the definition. */
+            updated_by?: string;
             /** @description Warnings about potentially surprising behavior of the schedule. Omitted in schedule lists. */
             warnings?: string[];
             /** @description The workflow that each tick starts, instead of creating a job. */
@@ -1797,7 +1810,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             at: string;
-            /** @description The name of the token used to send the signal. */
+            /** @description The identity that sent the signal. */
             by?: string;
             /** @description The name of the signal. */
             name: string;
@@ -1892,6 +1905,7 @@ export interface components {
             concurrency?: components["schemas"]["Concurrency"][];
             /** @description An identifier of your choice that links related jobs. */
             correlation_id?: string;
+            created_by?: string;
             /** @description Delays the job until submissions with the same debounce key stop arriving. Each submission restarts the delay, which is set by debounce.wait. Only the last submission runs. */
             debounce?: components["schemas"]["DebouncePolicy"];
             /**
@@ -1962,6 +1976,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             run_at?: string;
+            /** @description The names of the secrets that the handler needs. Only the agent that executes the job receives their values. */
+            secrets?: string[];
             /** @description Tags for finding the job. */
             tags?: string[];
             /**
@@ -2108,7 +2124,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             updated_at?: string;
-            /** @description The name of the token that made the last change. Omitted if the agent made the change itself. */
+            /** @description The identity that made the last change. Omitted if the agent made the change itself. */
             updated_by?: string;
             /**
              * Format: int64
@@ -2193,7 +2209,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             at: string;
-            /** @description The name of the token that cast the vote. */
+            /** @description The identity that cast the vote. */
             by?: string;
             /** @description The form values submitted with the vote. */
             form?: unknown;
@@ -2275,7 +2291,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             updated_at: string;
-            /** @description The name of the token that saved the latest version. Omitted if no token was used. */
+            /** @description The identity that saved the latest version. Omitted if no token was used. */
             updated_by?: string;
             /**
              * Format: int64
@@ -2373,12 +2389,14 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             created_at: string;
-            /** @description The name of the token that saved the version. Omitted if no token was used. */
+            /** @description The identity that saved the version. Omitted if no token was used. */
             created_by?: string;
             /** @description The workflow's name. */
             name: string;
             /** @description The workflow's namespace. Omitted for the default namespace. */
             namespace?: string;
+            /** @description The identity whose permissions the version's steps and triggers use. If it is omitted, they have every permission. */
+            run_as?: string;
             /**
              * Format: int64
              * @description The version number. Versions start at 1. After a restore or recovery, some version numbers are skipped.

@@ -175,6 +175,9 @@ class ScheduleDefinition(TypedDict, total=False):
     the tick submits another job. With 'skip', the tick is skipped. With 'queue_one', one tick waits for
     the earlier jobs to finish. With 'cancel_running', the earlier jobs are cancelled and then the tick
     fires."""
+    run_as: str
+    """The identity that is responsible for the schedule's jobs and runs. The default is the identity that
+    last changed the definition. Only an administrator can name another identity."""
     start: datetime
     """No ticks are planned before this time."""
     template: ScheduleTemplate | SubmissionOptions
@@ -230,6 +233,9 @@ class ScheduleTemplate(TypedDict, total=False):
     """How long the job is kept after it finishes."""
     retry: RetryPolicy
     """The errors to retry and the delay between attempts."""
+    secrets: Sequence[str]
+    """The names of the secrets that the handler needs. Only the agent that executes the job receives their
+    values."""
     tags: Sequence[str]
     """Tags for finding the job."""
     timeout: timedelta | str
@@ -361,6 +367,9 @@ class JobOptions(TypedDict, total=False):
     """The errors to retry and the delay between attempts."""
     run_at: datetime | None
     """The earliest time at which the job may run."""
+    secrets: Sequence[str] | None
+    """The names of the secrets that the handler needs. Only the agent that executes the job receives their
+    values."""
     tags: Sequence[str] | None
     """Tags for finding the job."""
     timeout: Duration | str | None
@@ -431,6 +440,9 @@ class SubmissionOptions:
     """The errors to retry and the delay between attempts."""
     run_at: datetime | None = None
     """The earliest time at which the job may run."""
+    secrets: Sequence[str] | None = None
+    """The names of the secrets that the handler needs. Only the agent that executes the job receives their
+    values."""
     tags: Sequence[str] | None = None
     """Tags for finding the job."""
     timeout: Duration | str | None = None

@@ -3390,6 +3390,8 @@ export interface components {
              * @description Changes when the schedule is edited, paused or resumed, but not when it fires. The ETag starts with this value.
              */
             revision: number;
+            /** @description The identity that is responsible for the schedule's jobs and runs. If omitted, the identity in updated_by is responsible. */
+            run_as?: string;
             /**
              * Format: date-time
              * @description The schedule has no ticks before this time.
@@ -3415,6 +3417,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             updated_at: string;
+            /** @description The identity that last changed the definition. */
+            updated_by?: string;
             /** @description Warnings about potentially surprising behavior of the schedule. Omitted in schedule lists. */
             warnings?: string[];
             /** @description The workflow that each tick starts, instead of creating a job. */
@@ -3454,6 +3458,8 @@ export interface components {
              * @enum {string}
              */
             overlap?: "allow" | "skip" | "queue_one" | "cancel_running";
+            /** @description The identity that is responsible for the schedule's jobs and runs. The default is the identity that last changed the definition. Only an administrator can name another identity. */
+            run_as?: string;
             /**
              * Format: date-time
              * @description No ticks are planned before this time.
@@ -3532,6 +3538,8 @@ export interface components {
              * @enum {string}
              */
             overlap?: "allow" | "skip" | "queue_one" | "cancel_running";
+            /** @description The identity that is responsible for the schedule's jobs and runs. The default is the identity that last changed the definition. Only an administrator can name another identity. */
+            run_as?: string;
             /**
              * Format: date-time
              * @description No ticks are planned before this time.

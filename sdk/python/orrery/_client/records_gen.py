@@ -21,15 +21,17 @@ class AgentActionResult(Record):
 
 
 class Approval(Record):
+    allow_self: bool
+    """Whether the identity that started the run may approve the step."""
     by: list[str]
-    """The names of the tokens that may vote."""
+    """The identities that may vote."""
     count: int
     """The number of approvals required."""
     form: Any
     """The JSON Schema of the form that voters fill in."""
     roles: list[str]
-    """The roles that may vote. If both `by` and `roles` are empty, anyone with the submit permission may
-    vote."""
+    """Roles and single sign-on groups, of which a voter needs one. If both `by` and `roles` are empty,
+    anyone with the approve permission may vote."""
 
 
 class Artifact(Record):
@@ -98,7 +100,7 @@ class Batch(Waitable):
     created_at: datetime
     """When the batch was created."""
     created_by: str | None
-    """The name of the token used to create the batch."""
+    """The identity that created the batch."""
     description: str | None
     """A human-readable description."""
     finished_at: datetime | None
@@ -396,6 +398,9 @@ class JobRecord(JobBase):
     """An identifier of your choice that links related jobs."""
     created_at: datetime
     """When the job was created."""
+    created_by: str | None
+    """The identity that is responsible for the job: its submitter, or the identity that its schedule or
+    workflow runs as. Omitted on a node without tokens."""
     debounce: DebouncePolicy | None
     """Delays the job until submissions with the same debounce key stop arriving. Each submission restarts
     the delay, which is set by debounce.wait. Only the last submission runs."""
@@ -469,6 +474,9 @@ class JobRecord(JobBase):
     run_step: StepRef | None
     schedule: str | None
     """The schedule that created the job, or that started the job's workflow run."""
+    secrets: list[str]
+    """The names of the secrets that the handler needs. Only the agent that executes the job receives their
+    values."""
     snoozed: int | None
     """The number of attempts that were snoozed by the handler or by an error rule of the job type."""
     started_at: datetime | None
@@ -569,7 +577,7 @@ class Operation(Record):
     created_at: datetime
     """The time at which the operation was started."""
     created_by: str | None
-    """The name of the token that started the operation."""
+    """The identity that started the operation."""
     done: int
     """The number of jobs that were changed."""
     error: str | None
@@ -615,7 +623,7 @@ class Paused(Record):
     at: datetime
     """When the pause started."""
     by: str | None
-    """The name of the token used to request the pause. Omitted if no token was used."""
+    """The identity that requested the pause. Omitted if no token was used."""
     reason: str | None
     """The reason given for the pause."""
     until: datetime | None
@@ -814,7 +822,8 @@ class Run(Waitable):
     created_at: datetime
     """The time at which the run was created."""
     created_by: str | None
-    """The name of the token that created the run."""
+    """The identity that started the run. A run that a step starts inherits it. For an event trigger or a
+    signed webhook, it is the workflow's identity."""
     deadline: datetime | None
     """The time at which the run times out. Omitted if it has no timeout."""
     error: RunError | None
@@ -846,13 +855,16 @@ class Run(Waitable):
     """The time at which the run was paused. Omitted unless it is paused. A pending run that is paused keeps
     the state pending until it gets its concurrency slot."""
     paused_by: str | None
-    """The name of the token that paused the run."""
+    """The identity that paused the run."""
     reason: str | None
     """The reason that the run was paused or cancelled."""
     retention: timedelta | None
     """How long the run is retained after it finishes. Defaults to the cluster's retention for completed
     jobs."""
     retries: int | None
+    run_as: str | None
+    """The identity whose permissions the run's steps use. Omitted if the workflow was saved without a
+    token."""
     schedule: str | None
     """The schedule that started the run. The run's child runs and jobs inherit the `schedule` and `tick`
     fields."""
@@ -1045,7 +1057,7 @@ class Schedule(Record):
     paused_at: datetime | None
     """The time at which the schedule was paused."""
     paused_by: str | None
-    """The name of the token that paused the schedule. Omitted if no token was used."""
+    """The identity that paused the schedule. Omitted if no token was used."""
     paused_until: datetime | None
     """The time at which the schedule resumes automatically. Omitted if the pause is indefinite."""
     queued: datetime | None
@@ -1053,6 +1065,9 @@ class Schedule(Record):
     revision: int
     """Changes when the schedule is edited, paused or resumed, but not when it fires. The ETag starts with
     this value."""
+    run_as: str | None
+    """The identity that is responsible for the schedule's jobs and runs. If omitted, the identity in
+    updated_by is responsible."""
     start: datetime | None
     """The schedule has no ticks before this time."""
     state: Literal["active", "paused", "ended"]
@@ -1068,6 +1083,8 @@ class Schedule(Record):
     """The IANA time zone in which the expressions are evaluated."""
     updated_at: datetime
     """The time at which the definition was last changed."""
+    updated_by: str | None
+    """The identity that last changed the definition."""
     warnings: list[str]
     """Warnings about potentially surprising behavior of the schedule. Omitted in schedule lists."""
     workflow: str | None
@@ -1089,7 +1106,7 @@ class Signal(Record):
     at: datetime
     """When the signal was received."""
     by: str | None
-    """The name of the token used to send the signal."""
+    """The identity that sent the signal."""
     name: str
     """The name of the signal."""
     payload: Any
@@ -1172,6 +1189,7 @@ class Template(Record):
     """Concurrency limits, which cap how many jobs with the same key run at the same time."""
     correlation_id: str | None
     """An identifier of your choice that links related jobs."""
+    created_by: str | None
     debounce: DebouncePolicy | None
     """Delays the job until submissions with the same debounce key stop arriving. Each submission restarts
     the delay, which is set by debounce.wait. Only the last submission runs."""
@@ -1222,6 +1240,9 @@ class Template(Record):
     """The errors to retry and the delay between attempts."""
     run_at: datetime | None
     """The earliest time at which the job may run."""
+    secrets: list[str]
+    """The names of the secrets that the handler needs. Only the agent that executes the job receives their
+    values."""
     tags: list[str]
     """Tags for finding the job."""
     timeout: timedelta | None
@@ -1317,7 +1338,7 @@ class TwinState(Record):
     updated_at: datetime | None
     """The time of the last change."""
     updated_by: str | None
-    """The name of the token that made the last change. Omitted if the agent made the change itself."""
+    """The identity that made the last change. Omitted if the agent made the change itself."""
     version: int | None
     """Increases with every change and is never reused. Send it in If-Match to make an update conditional.
     Omitted if the state has not been set."""
@@ -1381,7 +1402,7 @@ class Vote(Record):
     at: datetime
     """The time of the vote."""
     by: str | None
-    """The name of the token that cast the vote."""
+    """The identity that cast the vote."""
     form: Any
     """The form values submitted with the vote."""
     reason: str | None
@@ -1434,7 +1455,7 @@ class Workflow(Record):
     updated_at: datetime
     """The time at which the latest version was saved."""
     updated_by: str | None
-    """The name of the token that saved the latest version. Omitted if no token was used."""
+    """The identity that saved the latest version. Omitted if no token was used."""
     version: int
     """The version of the definition. New runs use the latest version by default."""
 
@@ -1515,11 +1536,14 @@ class WorkflowVersion(Record):
     created_at: datetime
     """The time at which the version was saved."""
     created_by: str | None
-    """The name of the token that saved the version. Omitted if no token was used."""
+    """The identity that saved the version. Omitted if no token was used."""
     name: str
     """The workflow's name."""
     namespace: str | None
     """The workflow's namespace. Omitted for the default namespace."""
+    run_as: str | None
+    """The identity whose permissions the version's steps and triggers use. If it is omitted, they have
+    every permission."""
     version: int
     """The version number. Versions start at 1. After a restore or recovery, some version numbers are
     skipped."""
