@@ -60,6 +60,11 @@ func (e *episode) checkState() {
 	e.asyncRequestWG.Wait()
 	e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/cluster/verify", MustSucceed: true})
 	synctest.Wait() // virtual time stands still from here on, so no commits happen during the checks below
+	// Lists show only flushed rows. Verification flushes, but other commands can commit while the
+	// request waits for its audit entry, so flush again.
+	if err := e.currentNode.Load().machine.Flush(e.t.Context()); err != nil {
+		e.failf("flush the state machine: %v", err)
+	}
 	for _, ns := range e.fetchNamespaces() {
 		jobs := listAll[jobSummary](e, ns.Name, "/v1/jobs?limit=500", "jobs")
 		runs := listAll[runSummary](e, ns.Name, "/v1/runs?limit=500", "runs")

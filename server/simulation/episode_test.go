@@ -22,9 +22,11 @@ import (
 
 // operation is one operation of an episode.
 //
-// Operations are generated before the episode starts, so Path and Body use placeholders:
+// Operations are generated before the episode starts, so Path, Body and Token use placeholders:
 //
 //	@job:N, @run:N, @batch:N, @operation:N  the Nth most recent ID of that kind in the namespace
+//	@token:N, @tokenid:N                    the Nth most recent API token, or its ID
+//	@jointoken:N, @jointokenid:N            the Nth most recent join token, or its ID
 //	@time:N                                 the time N seconds from now
 //	@fill:N                                 N bytes of text
 type operation struct {
@@ -62,6 +64,8 @@ const (
 	doStopAgent  = "stop"       // stop Agent gracefully
 	doKillAgent  = "kill"       // stop Agent without letting it notify the server
 	doDisconnect = "disconnect" // close the connection of Agent, which then reconnects
+
+	doSwapSecretsKeys = "swap-keys" // encrypt secrets with the other key after the server next starts
 )
 
 // episode executes operations against one cluster. It runs in a synctest bubble.
@@ -75,19 +79,21 @@ type episode struct {
 	backupPaths []string           // oldest first
 	// definitionCheckedRuns records the runs that checkDefinition has already verified.
 	definitionCheckedRuns  map[job.ID]bool
-	schedulerMaxGroupBytes int // the scheduler's budget for groups of pending jobs, or zero for the default
+	schedulerMaxGroupBytes int  // the scheduler's budget for groups of pending jobs, or zero for the default
+	secretsKeysSwapped     bool // selects the order of the keys in the secrets key file
 	asyncRequestWG         sync.WaitGroup
 	operationIndex         atomic.Int64 // line number of the current operation in the saved case's operations file
 	failureCount           atomic.Int64
 
-	mu      sync.Mutex
-	seenIDs map[seenIDsKey][]job.ID // in the order in which responses returned them
+	mu          sync.Mutex
+	seenIDs     map[seenIDsKey][]job.ID // in the order in which responses returned them
+	credentials map[string][]string     // tokens and their IDs by placeholder name, oldest first
 }
 
 type seenIDsKey struct{ namespace, kind string }
 
 func newEpisode(t *testing.T, dir string, seed uint64) *episode {
-	e := &episode{t: t, dir: dir, agents: map[string]*simulatedAgent{}, definitionCheckedRuns: map[job.ID]bool{}, seenIDs: map[seenIDsKey][]job.ID{}}
+	e := &episode{t: t, dir: dir, agents: map[string]*simulatedAgent{}, definitionCheckedRuns: map[job.ID]bool{}, seenIDs: map[seenIDsKey][]job.ID{}, credentials: map[string][]string{}}
 	e.raftLog = &fakeRaftLog{dir: dir, failTest: e.failf, highestRevisionByJob: map[job.ID]uint64{}, terminations: newTerminationChecker(), rand: rand.New(rand.NewPCG(seed, 1))}
 	if seed%2 == 1 {
 		e.schedulerMaxGroupBytes = 8 << 10 // a tiny budget, so that the scheduler spills most groups to the database
@@ -158,6 +164,8 @@ func (e *episode) execute(o operation) {
 		e.checkStateAndBackUp()
 	case doRestore:
 		e.restoreBackup(o.BackupsAgo, o.Path)
+	case doSwapSecretsKeys:
+		e.secretsKeysSwapped = !e.secretsKeysSwapped
 	case doStartAgent:
 		e.startAgent(o.Agent)
 	case doStopAgent, doKillAgent, doDisconnect:
@@ -166,6 +174,7 @@ func (e *episode) execute(o operation) {
 		}
 	default:
 		o.Path, o.Body = e.expandPlaceholders(o.Namespace, o.Path), e.expandPlaceholders(o.Namespace, o.Body)
+		o.Token = e.expandPlaceholders(o.Namespace, o.Token)
 		if o.Async {
 			e.asyncRequestWG.Go(func() { e.collectIDs(o, e.send(o)) })
 		} else {
@@ -259,6 +268,9 @@ func (e *episode) expandPlaceholders(namespace, s string) string {
 		}
 		e.mu.Lock()
 		defer e.mu.Unlock()
+		if values := e.credentials[kind]; len(values) > 0 {
+			return values[len(values)-1-n%len(values)]
+		}
 		ids := e.seenIDs[seenIDsKey{namespace, kind}]
 		if len(ids) == 0 {
 			return "1"
@@ -271,6 +283,7 @@ func (e *episode) expandPlaceholders(namespace, s string) string {
 // them. List responses are included because they reveal the jobs and runs that the cluster created
 // itself.
 func (e *episode) collectIDs(o operation, w *httptest.ResponseRecorder) {
+	e.collectCredentials(o, w)
 	path, _, _ := strings.Cut(o.Path, "?")
 	var kind string
 	switch {

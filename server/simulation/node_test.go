@@ -32,7 +32,7 @@ type node struct {
 func (e *episode) startNode() {
 	n := &node{listener: &memoryListener{conns: make(chan net.Conn), closed: make(chan struct{})}}
 	srv, api, err := server.NewSimulated(server.Config{
-		Data: filepath.Join(e.dir, "node"), Memory: 8 << 30, BackupEvery: -1,
+		Data: filepath.Join(e.dir, "node"), Memory: 8 << 30, BackupEvery: -1, SecretsKeyFile: e.writeSecretsKeyFile(),
 		Log:      slog.New(failOnErrorHandler{e}),
 		OnRepair: func(description string) { e.failf("the scheduler's soft state was wrong: %s", description) },
 	}, seam.Overrides{HTTPListener: n.listener, SchedulerMaxGroupBytes: e.schedulerMaxGroupBytes, NewNode: func(cfg cluster.Config) seam.Node {

@@ -14,7 +14,7 @@ import (
 //
 // A scenario must sleep long enough for the agents and the leader's services to do everything that
 // it expects. Time is virtual, so the necessary sleep does not depend on the speed of the machine.
-var scenarios = []weightedGenerator{
+var scenarios = append([]weightedGenerator{
 	{1, func(g *opBuilder) { // checkpoints, logs, progress, steps and signals from handlers
 		for _, do := range []string{"checkpoint", "log", "progress", "step", "signal"} {
 			g.post("/v1/jobs", jsonObject{"type": "work", "payload": jsonObject{"do": do, "ms": 2500, "size": 1}})
@@ -188,7 +188,7 @@ var scenarios = []weightedGenerator{
 		g.startAgents()
 		g.sleep(70 * time.Second)
 	}},
-}
+}, accessScenarios...)
 
 // randomScenarios returns the scenarios as generators for random episodes.
 func randomScenarios() (all []weightedGenerator) {
