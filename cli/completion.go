@@ -35,6 +35,9 @@ func (a *app) completionFunc(maxArgs int, list completer) cobra.CompletionFunc {
 		}
 		ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 		defer cancel()
+		if a.applyContext(cmd) != nil { // cobra does not run PersistentPreRunE for the command that it completes
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
 		c, err := a.newClient()
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
@@ -80,6 +83,12 @@ func (a *app) registerCompletions(root *cobra.Command) {
 		"limit ls": {1, completeLimits}, "limit show": {1, completeLimits}, "limit set": {1, completeLimits}, "limit rm": {-1, completeLimits},
 		"limit pause": {-1, completeLimits}, "limit resume": {-1, completeLimits},
 		"namespace show": {1, completeNamespaces}, "namespace retention": {1, completeNamespaces}, "namespace rm": {-1, completeNamespaces},
+		"namespace quota": {1, completeNamespaces}, "secret set": {1, completeSecrets}, "secret rm": {-1, completeSecrets},
+		"identity show": {1, completeIdentities}, "identity grant": {1, completeIdentities}, "identity revoke": {1, completeIdentities},
+		"identity rm": {-1, completeIdentities}, "token create": {1, completeIdentities}, "token revoke": {-1, completeTokens},
+		"agents enrollment approve": {-1, completeEnrollments}, "agents enrollment revoke": {-1, completeEnrollments},
+		"agents enrollment rm": {-1, completeEnrollments}, "agents join-token revoke": {-1, completeJoinTokens},
+		"auth can-i": {1, completePermissions}, "context use": {1, a.completeContexts}, "context rm": {1, a.completeContexts},
 		"type show": {1, completeTypes}, "type pause": {-1, completeTypes}, "type resume": {-1, completeTypes}, "type rm": {-1, completeTypes},
 		"artifact download": {1, completeArtifacts}, "artifact show": {1, completeArtifacts}, "artifact rm": {-1, completeArtifacts},
 		"operation show": {1, completeOperations}, "operation cancel": {1, completeOperations},

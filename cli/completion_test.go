@@ -14,7 +14,7 @@ func TestArgumentsAreCompleted(t *testing.T) {
 	// These commands take files, addresses, new names or free text.
 	free := []string{
 		"orrery backup", "orrery restore", "orrery batch create", "orrery cluster join", "orrery namespace create",
-		"orrery schedule create", "orrery job search save", "orrery cp", "orrery workflow validate", "orrery events emit", "orrery artifact upload",
+		"orrery schedule create", "orrery job search save", "orrery cp", "orrery workflow validate", "orrery events emit", "orrery artifact upload", "orrery cluster ca",
 	}
 	argument := regexp.MustCompile(`^[a-z-]+ \[?@?[A-Z]`)
 	walkCommands(newRootCmd(newApp(Env{Getenv: func(string) string { return "" }})), func(cmd *cobra.Command) {
