@@ -4,6 +4,7 @@ import (
 	"context"
 	"path/filepath"
 
+	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/server/internal/configerr"
 )
@@ -18,6 +19,10 @@ func (s *Secrets) loadKeys(ctx context.Context) (err error) {
 		return configerr.Errorf("the secrets key file %s is in the data directory, so a copy of that directory would reveal the secrets; move the file elsewhere", path)
 	}
 	if s.Keys, err = secret.Load(path, s.cfg.CreateSecretsKey); err != nil {
+		if s.cfg.CreateSecretsKey { // nobody asked for this file, and its directory may be read-only
+			s.cfg.Log.InfoContext(ctx, "secrets are disabled; to enable them, set --secrets-key-file", obs.Err(err))
+			return nil
+		}
 		return configerr.Errorf("%v", err)
 	}
 	s.warnIfWorldAccessible(ctx, "the secrets key file", path)
