@@ -78,9 +78,9 @@ func TestModes(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			tt.cfg.Addrs = c.Addrs()
 			rep, err := Run(t.Context(), tt.cfg)
-			// On a slow machine, the benchmark may end before any job finishes. In that case, run
-			// it again with a longer duration.
-			for tt.jobs == 0 && err == nil && rep.MeasuredJobs == 0 && tt.cfg.Duration < time.Minute {
+			// On a slow machine, the measured interval may end before any job that was submitted in it
+			// finishes. In that case, run the benchmark again with a longer duration.
+			for tt.jobs == 0 && err == nil && (rep.MeasuredJobs == 0 || len(rep.Latency) > 0 && rep.Latency[len(rep.Latency)-1].Count == 0) && tt.cfg.Duration < time.Minute {
 				tt.cfg.Duration *= 4
 				rep, err = Run(t.Context(), tt.cfg)
 			}
