@@ -35,8 +35,9 @@ func (j *Job) withoutInternalFields() Job {
 		c.Collected = new(*c.Collected)
 		c.Collected.Bytes = 0
 	}
-	if c.KeyExpressions != nil {
-		c.MutableSpec().KeyExpressions = nil
+	if c.KeyExpressions != nil || c.DisplacementScope != "" {
+		s := c.MutableSpec()
+		s.KeyExpressions, s.DisplacementScope = nil, ""
 	}
 	if c.Unique != nil {
 		c.MutableSpec().Unique = new(*j.Unique)
