@@ -32,8 +32,8 @@ func (*RevokeJoinToken) Kind() Kind { return KindRevokeJoinToken }
 // EnrollAgent uses a join token to bind an agent ID to a key. It is safe to repeat.
 type EnrollAgent struct {
 	Agent         string `msg:"a"`
-	JoinTokenHash []byte `msg:"j,limit=67108864"`
-	KeyHash       []byte `msg:"k,limit=67108864"`
+	JoinTokenHash []byte `msg:"j,omitempty,limit=67108864"`
+	KeyHash       []byte `msg:"k,omitempty,limit=67108864"`
 	Ephemeral     bool   `msg:"e,omitempty"`
 	Address       string `msg:"d,omitempty"`
 }

@@ -205,6 +205,14 @@ func (z *EnrollAgent) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(5)
 	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
+	if len(z.JoinTokenHash) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if len(z.KeyHash) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
 	if z.Ephemeral == false {
 		zb0001Len--
 		zb0001Mask |= 0x8
@@ -221,12 +229,16 @@ func (z *EnrollAgent) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "a"
 		o = append(o, 0xa1, 0x61)
 		o = msgp.AppendString(o, z.Agent)
-		// string "j"
-		o = append(o, 0xa1, 0x6a)
-		o = msgp.AppendBytes(o, z.JoinTokenHash)
-		// string "k"
-		o = append(o, 0xa1, 0x6b)
-		o = msgp.AppendBytes(o, z.KeyHash)
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "j"
+			o = append(o, 0xa1, 0x6a)
+			o = msgp.AppendBytes(o, z.JoinTokenHash)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "k"
+			o = append(o, 0xa1, 0x6b)
+			o = msgp.AppendBytes(o, z.KeyHash)
+		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
@@ -276,7 +288,7 @@ func (z *EnrollAgent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "JoinTokenHash")
 				return
 			}
-			if zb0002 > z05f5c678limitArrays {
+			if zb0002 > 67108864 {
 				err = msgp.ErrLimitExceeded
 				return
 			}
@@ -298,7 +310,7 @@ func (z *EnrollAgent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "KeyHash")
 				return
 			}
-			if zb0003 > z05f5c678limitArrays {
+			if zb0003 > 67108864 {
 				err = msgp.ErrLimitExceeded
 				return
 			}

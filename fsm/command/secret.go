@@ -9,7 +9,7 @@ package command
 type SetSecret struct {
 	Name       string `msg:"n"`
 	KeyID      string `msg:"k"`
-	Ciphertext []byte `msg:"c,limit=67108864"`
+	Ciphertext []byte `msg:"c,omitempty,limit=67108864"`
 }
 
 // Kind implements Command.
@@ -29,9 +29,9 @@ type ReencryptSecret struct {
 	// Namespace is the secret's namespace, because one rotation covers all namespaces.
 	Namespace     string `msg:"ns,omitempty"`
 	Name          string `msg:"n"`
-	OldCiphertext []byte `msg:"o,limit=67108864"`
+	OldCiphertext []byte `msg:"o,omitempty,limit=67108864"`
 	KeyID         string `msg:"k"`
-	Ciphertext    []byte `msg:"c,limit=67108864"`
+	Ciphertext    []byte `msg:"c,omitempty,limit=67108864"`
 }
 
 // Kind implements Command.

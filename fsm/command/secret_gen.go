@@ -79,6 +79,14 @@ func (z *ReencryptSecret) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
+	if len(z.OldCiphertext) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if len(z.Ciphertext) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
 
@@ -92,15 +100,19 @@ func (z *ReencryptSecret) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "n"
 		o = append(o, 0xa1, 0x6e)
 		o = msgp.AppendString(o, z.Name)
-		// string "o"
-		o = append(o, 0xa1, 0x6f)
-		o = msgp.AppendBytes(o, z.OldCiphertext)
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "o"
+			o = append(o, 0xa1, 0x6f)
+			o = msgp.AppendBytes(o, z.OldCiphertext)
+		}
 		// string "k"
 		o = append(o, 0xa1, 0x6b)
 		o = msgp.AppendString(o, z.KeyID)
-		// string "c"
-		o = append(o, 0xa1, 0x63)
-		o = msgp.AppendBytes(o, z.Ciphertext)
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "c"
+			o = append(o, 0xa1, 0x63)
+			o = msgp.AppendBytes(o, z.Ciphertext)
+		}
 	}
 	return
 }
@@ -210,16 +222,31 @@ func (z *ReencryptSecret) Msgsize() (s int) {
 // MarshalMsg implements msgp.Marshaler
 func (z *SetSecret) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
-	// map header, size 3
-	// string "n"
-	o = append(o, 0x83, 0xa1, 0x6e)
-	o = msgp.AppendString(o, z.Name)
-	// string "k"
-	o = append(o, 0xa1, 0x6b)
-	o = msgp.AppendString(o, z.KeyID)
-	// string "c"
-	o = append(o, 0xa1, 0x63)
-	o = msgp.AppendBytes(o, z.Ciphertext)
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if len(z.Ciphertext) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "n"
+		o = append(o, 0xa1, 0x6e)
+		o = msgp.AppendString(o, z.Name)
+		// string "k"
+		o = append(o, 0xa1, 0x6b)
+		o = msgp.AppendString(o, z.KeyID)
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "c"
+			o = append(o, 0xa1, 0x63)
+			o = msgp.AppendBytes(o, z.Ciphertext)
+		}
+	}
 	return
 }
 

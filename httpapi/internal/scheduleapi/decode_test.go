@@ -95,7 +95,7 @@ func FuzzDecodeSchedule(f *testing.F) {
 func TestScheduleDocument(t *testing.T) {
 	t.Parallel()
 	spec := model.ScheduleSpec{
-		Description: "d", Expressions: []string{"@daily"}, Timezone: "UTC", Start: 1_800_000_000_000, End: 1_900_000_000_000, Exclude: []string{"12-24"},
+		Description: "d", RunAs: "ann", Expressions: []string{"@daily"}, Timezone: "UTC", Start: 1_800_000_000_000, End: 1_900_000_000_000, Exclude: []string{"12-24"},
 		Jitter: 5, CatchUp: job.CatchUp{Policy: job.CatchUpAll, Window: job.Hour, Max: 3}, Overlap: job.OverlapCancelRunning,
 		Template: model.Template{Delay: 5, ExpiresIn: 6, Spec: model.Spec{
 			Type: "t", Queue: "q", PayloadBytes: []byte{1}, Priority: 0, MaxAttempts: 2,
@@ -103,7 +103,7 @@ func TestScheduleDocument(t *testing.T) {
 			Timeout: 3, Lease: 4000, Tags: []string{"a"}, Metadata: job.Labels{{Key: "k", Value: "v"}}, CorrelationID: "c", Traceparent: "p", Retention: 7,
 			Concurrency: []job.Concurrency{{Key: "k", Limit: 1, Units: 2, WhenFull: job.DropWhenFull}},
 			Rate:        []job.Rate{{KeyFrom: "queue", N: 1, Per: job.Second, Burst: 2, Units: 3, WhenFull: job.DropWhenFull}},
-			FairnessKey: "f", Requires: "env=prod", Placement: "spread zone", Unique: &model.Unique{By: []string{"queue"}, OnConflict: job.ConflictReject},
+			Secrets: []string{"KEY"}, FairnessKey: "f", Requires: "env=prod", Placement: "spread zone", Unique: &model.Unique{By: []string{"queue"}, OnConflict: job.ConflictReject},
 		}},
 	}
 	// Check that the test schedule sets every field, so that the round trip covers them all. The
@@ -115,7 +115,7 @@ func TestScheduleDocument(t *testing.T) {
 		r := reflect.ValueOf(v)
 		for i := range r.NumField() {
 			switch name := r.Type().Field(i).Name; name {
-			case "Payload", "Priority", "RunAt", "ExpiresAt", "IdempotencyKey", "Debounce", "Collect", "DependsOn", "Batch", "KeyExpressions", "Workflow", "Input", "Agent":
+			case "Payload", "Priority", "RunAt", "ExpiresAt", "IdempotencyKey", "Debounce", "Collect", "DependsOn", "Batch", "KeyExpressions", "CreatedBy", "DisplacementScope", "Workflow", "Input", "Agent":
 			default:
 				if r.Field(i).IsZero() {
 					t.Errorf("%T.%s is not set in the test schedule", v, name)
@@ -128,7 +128,7 @@ func TestScheduleDocument(t *testing.T) {
 	local := spec
 	local.Agent, local.Template.Delay, local.Template.ExpiresIn = "edge", 0, 0
 	own := &local.Template.Spec
-	own.Concurrency, own.Rate, own.Requires, own.Placement, own.Unique = nil, nil, "", "", nil
+	own.Concurrency, own.Rate, own.Requires, own.Placement, own.Unique, own.Secrets = nil, nil, "", "", nil, nil
 	for _, spec := range []model.ScheduleSpec{spec, ofRuns, local} {
 		var b bytes.Buffer
 		if err := rest.AppendJSONLine(&b, &spec); err != nil {
