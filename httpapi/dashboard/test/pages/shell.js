@@ -35,9 +35,9 @@ export async function sign_in_sign_out_and_revocation({ page, context, url, clus
 
 /** @param {Tools} t */
 export async function a_viewer_is_offered_no_actions({ page, url, api, visit, expectText }) {
-  // Every token currently has all permissions, so simulate a view-only user by stubbing the session
-  // response.
-  await page.route("**/dashboard/session", (r) => r.fulfill({ json: { signed_in: true, permissions: ["view"] } }));
+  // Stub the roles, so that the page can keep the shared session. access.js signs in as a real viewer.
+  const viewer = { identity: "vic", roles: [{ role: "viewer", namespace: "*" }] };
+  await page.route("**/v1/auth/whoami*", (r) => r.fulfill({ json: viewer }));
   const job = await api("POST", "/v1/jobs", { type: "nobody" });
   for (const path of [
     "",
