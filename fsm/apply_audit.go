@@ -13,7 +13,6 @@ import (
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
-	"github.com/orrery-io/orrery/internal/token"
 )
 
 const (
@@ -88,7 +87,7 @@ func auditDetail(c command.Command, r *command.Result) string {
 	case *command.CreateJoinToken:
 		return "join token " + c.Token.ID
 	case *command.EnrollAgent:
-		return "key " + token.IDOfHash(c.KeyHash) + " with join token " + token.IDOfHash(c.JoinTokenHash)
+		return "key " + model.TokenID(c.KeyHash) + " with join token " + model.TokenID(c.JoinTokenHash)
 	case *command.CreateToken:
 		return c.Token.Kind + " token " + c.Token.ID + " for " + c.Token.Identity
 	}

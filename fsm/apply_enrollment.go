@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/token"
 )
 
 // maxJoinTokensPerNamespace limits the unexpired join tokens, because they stay in memory.
@@ -75,7 +74,7 @@ func checkEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, no
 			WithHint("ask an administrator to run `orrery agents join-token create`")
 	}
 	row, _ := s.Agents.Peek(key)
-	switch t := s.JoinToken(token.IDOfHash(c.JoinTokenHash)); {
+	switch t := s.JoinToken(model.TokenID(c.JoinTokenHash)); {
 	case t == nil || t.Namespace != namespace || subtle.ConstantTimeCompare(t.Hash, c.JoinTokenHash) != 1:
 		return nil, invalid("the join token has expired or was revoked, or this cluster did not issue it")
 	case t.ExpiresAt <= now:
@@ -90,7 +89,7 @@ func checkEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, no
 		return nil, access.ErrAgentIDTaken(c.Agent)
 	case t.Uses >= t.MaxUses:
 		return nil, invalid("the join token has reached its limit of %d uses", t.MaxUses)
-	case s.Token(token.IDOfHash(c.KeyHash)) != nil || bytes.Equal(c.KeyHash, c.JoinTokenHash):
+	case s.Token(model.TokenID(c.KeyHash)) != nil || bytes.Equal(c.KeyHash, c.JoinTokenHash):
 		return nil, errKeyInUse
 	}
 	return nil, nil
@@ -107,11 +106,11 @@ func (a *entryApplier) enrollAgent(c *command.EnrollAgent) error {
 	} else if old != nil {
 		return nil
 	}
-	t := new(*a.tables.JoinToken(token.IDOfHash(c.JoinTokenHash)))
+	t := new(*a.tables.JoinToken(model.TokenID(c.JoinTokenHash)))
 	t.Uses++
 	a.tables.JoinTokens.Put(model.Key(t.ID), t)
 	next := &model.Enrollment{
-		Agent: c.Agent, Namespace: a.namespace, State: job.EnrollmentPending, KeyID: token.IDOfHash(c.KeyHash), KeyHash: c.KeyHash,
+		Agent: c.Agent, Namespace: a.namespace, State: job.EnrollmentPending, KeyID: model.TokenID(c.KeyHash), KeyHash: c.KeyHash,
 		JoinToken: t.ID, Grant: t.Grant, Ephemeral: c.Ephemeral, Address: c.Address, CreatedAt: a.now,
 	}
 	if !t.RequireApproval {
@@ -126,7 +125,7 @@ func (a *entryApplier) createAgentIdentity(e *model.Enrollment) {
 	e.State = job.EnrollmentApproved
 	name := access.AgentIdentity(e.Namespace, e.Agent)
 	a.storeIdentity(&model.Identity{Name: name, Roles: []model.RoleBinding{access.AgentBinding(e.Namespace, &e.Grant)}, CreatedAt: a.now, CreatedBy: a.actor})
-	a.tables.Tokens.Put(model.Key(e.KeyID), &model.Token{ID: e.KeyID, Kind: token.KindAgent, Identity: name, Hash: e.KeyHash, CreatedAt: a.now, CreatedBy: a.actor})
+	a.tables.Tokens.Put(model.Key(e.KeyID), &model.Token{ID: e.KeyID, Kind: model.AgentKeyKind, Identity: name, Hash: e.KeyHash, CreatedAt: a.now, CreatedBy: a.actor})
 }
 
 // deleteAgentIdentity deletes the identity and key of an enrollment, if they exist.

@@ -80,5 +80,13 @@ func SystemLimits() []job.SystemLimit {
 		limit("agent_history", job.MaxAgentHistory, job.UnitCount, "The number of entries kept in an agent's history. Older entries are dropped."),
 		limit("twin", job.MaxTwinStateBytes, job.UnitSize, "The maximum size of an agent's desired state. The same maximum applies separately to its reported state."),
 		limit("twin_error", job.MaxTwinErrorBytes, job.UnitSize, "The maximum length of the error that an agent reports when it cannot apply its desired state."),
+		limit("secret_name", job.MaxSecretNameBytes, job.UnitSize, "The maximum length of a secret's name."),
+		limit("secret", job.MaxSecretBytes, job.UnitSize, "The maximum size of a secret's value."),
+		limit("secrets", job.MaxSecretsPerNamespace, job.UnitCount, "The maximum number of secrets in a namespace."),
+		limit("job_secrets", job.MaxSecretsPerJob, job.UnitCount, "The maximum number of secrets that a job can use."),
+		limit("job_secrets_size", job.MaxSecretBytesPerJob, job.UnitSize, "The maximum total size of a job's secrets."),
+		limit("audit_entries", job.MaxAuditEntries, job.UnitCount, "The number of entries kept in the audit log."),
+		limit("audit_text", job.MaxAuditTextBytes, job.UnitSize, "The length at which an audit entry's target and detail are truncated."),
+		limit("quota", job.MaxQuota, job.UnitCount, "The maximum value of a namespace quota."),
 	}
 }

@@ -3,8 +3,9 @@ package token
 import (
 	"crypto/rand"
 	"crypto/sha256"
-	"encoding/hex"
 	"strings"
+
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // Prefix starts every token that a cluster issues, so that secret scanners can recognize it. The
@@ -13,9 +14,6 @@ const Prefix = "orr_"
 
 // KindAPI is the kind of a token that an administrator creates for an identity.
 const KindAPI = "api"
-
-// idBytes is the number of bytes of a token's hash that form its ID.
-const idBytes = 10
 
 // Generate returns a new token of the given kind, with at least 128 random bits.
 func Generate(kind string) string { return Prefix + kind + "_" + strings.ToLower(rand.Text()) }
@@ -30,5 +28,5 @@ func HasKind(secret, kind string) bool { return strings.HasPrefix(secret, Prefix
 // fast hash without a salt is enough.
 func Hash(secret string) (id string, hash []byte) {
 	sum := sha256.Sum256([]byte(secret))
-	return hex.EncodeToString(sum[:idBytes]), sum[:]
+	return model.TokenID(sum[:]), sum[:]
 }

@@ -1,19 +1,17 @@
 package token
 
 import (
-	"encoding/hex"
 	"strings"
+
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 const (
 	// KindJoin is the kind of a token with which agents enroll. It is never a bearer token.
 	KindJoin = "join"
 	// KindAgent is the kind of the key that an agent generates when it enrolls.
-	KindAgent = "agent"
+	KindAgent = model.AgentKeyKind
 )
-
-// IDOfHash returns the ID of the token with the given SHA-256 hash.
-func IDOfHash(hash []byte) string { return hex.EncodeToString(hash[:min(len(hash), idBytes)]) }
 
 // Join holds the parts of a join token that are not secret. A join token has the form
 // orr_join_RANDOM.NAMESPACE or orr_join_RANDOM.NAMESPACE.FINGERPRINT.
