@@ -26,7 +26,7 @@ steps:
       batch: [1, 100%]
       tolerate: 1
       tolerate_unreachable: 1
-      between: [{id: ask, approval: {prompt: "Continue?", allow_self: true}}]
+      between: [{id: ask, approval: {message: "Continue?", allow_self: true}}]
     job: exec
     max_attempts: 1
     with: {argv: [test, "!", -e, "\${{ input.dir }}/install-\${{ item }}"]}

@@ -11,7 +11,7 @@ input:
 steps:
   - {id: first, job: echo, with: {hello: world}}
   - id: ask
-    approval: {message: "Go on?", form: {ticket: {type: string}}}
+    approval: {message: "Go on?", allow_self: true, form: {ticket: {type: string}}}
   - {id: each, foreach: "\${{ input.names }}", job: echo, with: {hello: "\${{ item }}"}}
   - {id: visit, wait: {signal: ready, timeout: 1h}}
 `;
@@ -149,7 +149,7 @@ export async function votes_and_signals_reach_steps_inside_a_loop({
   state,
 }) {
   const steps = [
-    { id: "ask", approval: { message: "Ship ${{ item }}?" } },
+    { id: "ask", approval: { message: "Ship ${{ item }}?", allow_self: true } },
     { id: "paid", wait: { signal: "paid-${{ item }}" } },
   ];
   await api("PUT", "/v1/workflows/orders", {
