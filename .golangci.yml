@@ -3,7 +3,7 @@
 version: "2"
 
 run:
-  timeout: 15m
+  timeout: 60m
   concurrency: 2
   modules-download-mode: readonly
 
@@ -44,6 +44,7 @@ linters:
             - "**/fsm/apply*.go"
             - "!$test"
           allow:
+            - github.com/orrery-io/orrery/internal/access # pure permission checks
             - github.com/orrery-io/orrery/internal/model
             - github.com/orrery-io/orrery/internal/textutil # pure string functions
           deny:

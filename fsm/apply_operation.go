@@ -71,7 +71,7 @@ func (a *entryApplier) advanceOperation(c *command.AdvanceOperation, r *command.
 		o.Error, r.Job = record.TruncateEventDetail(denied.Message), o.ID
 		a.markOperationEnded(o, job.OperationFailed)
 		a.tables.Operations.Put(o.Key(), o)
-		return nil
+		return nil //nolint:nilerr // the operation fails, but the command succeeds
 	}
 	a.actor = o.CreatedBy
 	o.Position, o.JobsToRevisit = min(max(old.Position, c.ScannedThroughID), old.MaxJobID), nil

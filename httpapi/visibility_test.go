@@ -55,8 +55,8 @@ func TestEventsAreFilteredByRole(t *testing.T) {
 func TestMetricsAreFilteredByRole(t *testing.T) {
 	t.Parallel()
 	registry := prometheus.NewRegistry()
-	jobs := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "orrery_scheduler_queue_jobs"}, []string{"queue"})
-	registry.MustRegister(jobs, prometheus.NewGauge(prometheus.GaugeOpts{Name: "node_wide"}))
+	jobs := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "orrery_scheduler_queue_jobs", Help: "Jobs by queue."}, []string{"queue"})
+	registry.MustRegister(jobs, prometheus.NewGauge(prometheus.GaugeOpts{Name: "node_wide", Help: "A metric without a namespace."}))
 	for _, queue := range []string{"mail", "team~bills", "_other"} {
 		jobs.WithLabelValues(queue).Set(1)
 	}

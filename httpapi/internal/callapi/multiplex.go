@@ -239,7 +239,7 @@ func (cs *multiplexSession) startCall(ctx context.Context, line []byte) error {
 	if err := cs.w.Principal.CheckCall(cs.w.Namespace, c.Type); err != nil { // before the lookup, which reveals whether the agent exists
 		cs.h.Backend.RecordDenial(ctx, cs.w.NewAuditEntry(), err.Code)
 		cs.queueErrorReply(&c, err.Code, err.Message)
-		return nil
+		return nil //nolint:nilerr // only this call fails, not the stream
 	}
 	row, err := cs.h.Machine.Agent(cs.w.NamespacedKey(c.Agent))
 	if err != nil {
