@@ -48,8 +48,8 @@ func (s *session) holdsAttempt(a attemptKey) bool {
 	return s.welcomeSent && s.attempts.isAssigned(a)
 }
 
-// mayUseAgentID reports whether the session may act under its agent ID without the leader. Until the
-// welcome arrives, a restricted identity may be claiming another identity's ID.
+// mayUseAgentID reports whether this node can trust the agent ID in the hello. A stored identity could
+// claim another identity's agent ID, so it must wait for the leader's welcome to confirm the ID.
 func (s *session) mayUseAgentID() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -20,7 +20,8 @@ const withheldText = "[withheld, because a secret of this job has changed or can
 
 // attemptMask masks the messages of one attempt. Only the session's reader uses it.
 type attemptMask struct {
-	// masker is nil if the values are unknown.
+	// masker is nil if this node cannot determine the values of the attempt's secrets. The attempt's
+	// output is then withheld.
 	masker *secret.Masker
 	// hasPartialLines is set if a log line may continue an earlier one.
 	hasPartialLines bool
@@ -33,8 +34,8 @@ func (t *attemptTracker) setMask(a attemptKey, mask *attemptMask) {
 	t.masks[a] = mask
 }
 
-// recordSecrets remembers the secrets in a dispatch that is about to be written. A repeated dispatch
-// can have newer values than the one that the agent runs, so it only adds values.
+// recordSecrets adds the secrets of an outgoing dispatch to the attempt's mask. If the dispatch is
+// repeated, the mask keeps the earlier values too, because the handler may still be using them.
 func (t *attemptTracker) recordSecrets(d *wire.Dispatch) {
 	a := attemptKey{d.Job, d.Fence}
 	switch old := t.masks[a]; {
@@ -112,8 +113,8 @@ func (s *session) maskFor(ctx context.Context, a attemptKey) (*attemptMask, erro
 	return mask, nil
 }
 
-// apply masks m in place. If masking would corrupt the state that a later attempt resumes from, it
-// returns the acknowledgement that rejects m.
+// apply masks m in place. If m is a checkpoint or step result that cannot be masked safely, apply
+// returns a rejection to send to the agent, so that no later attempt resumes from corrupted state.
 func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 	switch {
 	case k == nil:
@@ -153,7 +154,8 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 	return nil
 }
 
-// maskChunk keeps the chunk's length, on which output offsets and flow control depend.
+// maskChunk masks a chunk without changing its length, because output offsets and flow control depend
+// on the length.
 func (k *attemptMask) maskChunk(c *wire.Chunk) {
 	k.maskBytes(c.Bytes, secret.Edges{Start: c.OutputOffset > 0, End: true})
 	if masked := k.maskJSON(c.Data); len(masked) <= len(c.Data) {

@@ -18,7 +18,7 @@ import (
 const (
 	// auditExpiryInterval is the minimum time between two searches for expired audit entries.
 	auditExpiryInterval = job.Hour
-	// maxAuditDeletions is the number of audit entries that one search of all streams deletes at most.
+	// maxAuditDeletions is the maximum number of audit entries deleted per scan of the streams.
 	maxAuditDeletions = 128
 )
 
@@ -68,7 +68,8 @@ func (a *entryApplier) auditItem(it *command.Item, r *command.Result) {
 	a.appendAudit(e)
 }
 
-// auditDetail describes what a request's URL does not show about a successful command.
+// auditDetail returns the Detail field for a successful command. It holds information that is not in
+// the request's URL, such as the granted roles or a new token's ID.
 func auditDetail(c command.Command, r *command.Result) string {
 	switch c := c.(type) {
 	case *command.SetIdentity:
@@ -101,7 +102,8 @@ func auditDetail(c command.Command, r *command.Result) string {
 	return text
 }
 
-// auditNewJob records the creation of a job of a privileged type or with secrets, wherever the job comes from.
+// auditNewJob records a new job in the audit log if it has a privileged type or uses secrets. This
+// includes the jobs of schedules, workflows and callbacks.
 func (a *entryApplier) auditNewJob(j *model.Job) {
 	a.auditSecretUse(j)
 	if access.IsAuditedType(j.Type) {
@@ -116,7 +118,7 @@ func (a *entryApplier) auditSecretUse(j *model.Job) {
 	}
 }
 
-// auditJob records an action that a job's creator is responsible for.
+// auditJob appends an audit entry about j, attributed to the job's creator.
 func (a *entryApplier) auditJob(action string, j *model.Job, detail string) {
 	e := model.AuditEntry{
 		Category: job.AuditExecution, Identity: j.CreatedBy, Namespace: cmp.Or(j.Namespace, job.DefaultNamespace),
@@ -128,8 +130,9 @@ func (a *entryApplier) auditJob(action string, j *model.Job, detail string) {
 	a.appendAudit(e)
 }
 
-// pruneAudit deletes expired entries, and then entries of the largest streams until at most limit
-// entries remain. A client that floods the log therefore evicts its own entries.
+// pruneAudit deletes expired entries. While more than limit entries remain, it then deletes the oldest
+// entries of the largest stream. A stream holds one identity's entries in one category, so a client
+// that floods the log evicts its own entries.
 func (a *entryApplier) pruneAudit(limit int64) error {
 	if err := a.expireAudit(); err != nil {
 		return err

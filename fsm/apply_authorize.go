@@ -11,8 +11,9 @@ import (
 // This file holds the permission checks that depend on stored jobs, runs, batches and schedules. They
 // run during apply, so that the state cannot change between a check and its effect.
 
-// enforcesRoles reports whether every node checks permissions during apply. Earlier entries name
-// tokens that had every permission, and must have the same results when they are replayed.
+// enforcesRoles reports whether permissions are checked during apply. Before schema.VersionAccess,
+// every token had every permission. Log entries from that time skip the checks, so that replaying them
+// gives the original results.
 func (a *entryApplier) enforcesRoles() bool { return a.schemaVersion >= schema.VersionAccess }
 
 // principalNamed returns the current roles of an identity.
@@ -43,7 +44,8 @@ func rejectIfDenied(err *job.Error) error {
 	return reject(err)
 }
 
-// errForeignKey does not describe the job or run that holds the key, which p may not be allowed to view.
+// errForeignKey returns the error for a key that is held by a job or run that p may not act on. The
+// error does not identify the holder, because p might lack the permission to view it.
 func errForeignKey(p access.Principal, key string) error {
 	return reject(job.Errorf(job.Forbidden, access.CodeDenied, "%s lacks the %q permission for the job or run that has the same %s", p.Name, access.Operate, key).
 		WithHint("use a key that other identities do not use, for example by starting it with your name"))
@@ -63,8 +65,9 @@ func (a *entryApplier) checkMayShareKey(s *model.Spec, id job.ID, key string) er
 	return err
 }
 
-// checkMayShareRunKey is like checkMayShareKey, for the idempotency key of a run. Clients cannot
-// choose a trigger's key, and a trigger must recognize a duplicate even after its identity has changed.
+// checkMayShareRunKey is like checkMayShareKey, for the idempotency key of a run. The keys of triggers
+// are exempt, so that deduplication still works after a workflow's identity changes. This is safe
+// because clients cannot use those keys.
 func (a *entryApplier) checkMayShareRunKey(key string, id job.ID) error {
 	p := a.principalNamed(a.actor)
 	if a.operatesNamespace(p) || model.IsTriggerIdempotencyKey(key) {
@@ -77,8 +80,8 @@ func (a *entryApplier) checkMayShareRunKey(key string, id job.ID) error {
 	return err
 }
 
-// checkMayResubmit rejects an edit, retry or redrive of old, unless the actor may act on that job and
-// may submit the resulting spec.
+// checkMayResubmit authorizes an edit, retry or redrive. The actor must be allowed both to act on the
+// existing job (old) and to submit the resulting spec (next).
 func (a *entryApplier) checkMayResubmit(old *model.Job, next *model.Spec) error {
 	p := a.principalNamed(a.actor)
 	if err := p.CheckOwned(access.JobTarget(old.Namespace, old.Spec), old.CreatedBy); err != nil {
@@ -98,11 +101,11 @@ func (a *entryApplier) assignResponsibility(j *model.Job, changedInput bool) {
 	}
 }
 
-// checkMayAddToBatch rejects an addition to b by the named identity, unless it created b or operates
-// the namespace, or the request comes from a running job of b.
+// checkMayAddToBatch returns an error unless the named identity may add to b. The identity must be the
+// batch's creator, have Operate for the whole namespace, or act for a running job in the batch.
 //
-// Every viewer can read a job's fencing token. So a request comes from a job only if the identity
-// also may execute that job as an agent, or may act on it.
+// A fencing token does not prove that a request comes from a job, because every viewer can read it. The
+// identity must also be allowed to execute the job as an agent, or to act on it.
 func (a *entryApplier) checkMayAddToBatch(name string, b *model.Batch, from *command.AttemptRef) error {
 	p := a.principalNamed(name)
 	if name == b.CreatedBy || a.operatesNamespace(p) {

@@ -57,9 +57,10 @@ func (a *entryApplier) revokeJoinToken(c *command.RevokeJoinToken) error {
 	return nil
 }
 
-// checkEnrollment returns the existing enrollment if c repeats an earlier command, nil if c would
-// create an enrollment, or the error that rejects c. A repeated command needs no valid join token, so
-// an agent can restart, or wait for approval, after its join token has expired.
+// checkEnrollment returns an error unless the agent may enroll. If the agent is already enrolled with
+// the same key, it returns that enrollment without checking the join token. An agent can therefore
+// restart, or wait for approval, after its join token has expired. For a new agent, the returned
+// enrollment is nil.
 func checkEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, now job.Time) (*model.Enrollment, *job.Error) {
 	key := model.KeyOf(namespace, c.Agent)
 	old := s.Enrollment(key)
@@ -191,8 +192,8 @@ func (a *entryApplier) removeEnrollment(e *model.Enrollment) {
 	a.tables.Enrollments.Remove(e.Key())
 }
 
-// isAbandoned reports whether e belongs to an agent that cannot keep its key across a restart and
-// has no record. A revoked enrollment is never abandoned, because it keeps the agent out.
+// isAbandoned reports whether e can be pruned: the agent kept its key only in memory, and has no row in
+// the agents table. Revoked enrollments are kept, so that their IDs cannot enroll again.
 func isAbandoned(s *tables.Set, e *model.Enrollment) bool {
 	row, _ := s.Agents.Peek(e.Key())
 	return e.Ephemeral && e.State != job.EnrollmentRevoked && row == nil

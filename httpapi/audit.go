@@ -9,12 +9,12 @@ import (
 	"github.com/orrery-io/orrery/internal/access"
 )
 
-// unauditedRejections lists the codes of the 401 and 403 errors that involve no wrong credential or
-// missing permission.
+// unauditedRejections lists the 401 and 403 error codes that are not recorded as denials, because they
+// indicate neither an invalid credential nor a missing permission.
 var unauditedRejections = []string{"missing_token", "cross_origin", "host_not_allowed"}
 
-// auditRequest records what a finished request has not recorded with a command: a denial, or an
-// administrative action without a command, such as a backup.
+// auditRequest runs after a request has finished. It records denials, and administrative actions that
+// propose no command, such as backups. A command's audit entry is committed with the command instead.
 func (a *API) auditRequest(response *rest.Response, r *http.Request) {
 	status, state := response.Status, &response.Audit
 	if status == http.StatusUnauthorized || status == http.StatusForbidden {

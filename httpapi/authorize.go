@@ -69,7 +69,8 @@ func (a *API) authorize(response *rest.Response, r *http.Request, q *rest.Query,
 	if err := a.checkNamespaceExists(r.Context(), response.Namespace); err != nil {
 		return err
 	}
-	// Submit alone does not cover the jobs, runs and batches of other identities.
+	// A permission for the whole namespace needs no further check, except for Submit. A client that has
+	// Submit but not Operate may act only on its own jobs, runs and batches.
 	if checkTarget == nil || allowed && (rt.Permission != access.Submit || p.Can(access.Operate, whole)) {
 		return nil
 	}
@@ -79,8 +80,8 @@ func (a *API) authorize(response *rest.Response, r *http.Request, q *rest.Query,
 // targetCheck checks a permission for the resource that a request names.
 type targetCheck func(response *rest.Response, r *http.Request, q *rest.Query, required access.Permission) error
 
-// checkedByHandler lists the routes that a narrowed role may use, although their URLs name no
-// resource to check. Their handlers authorize the final job or call, or access no stored jobs or runs.
+// checkedByHandler lists the routes that accept a narrowed role without a check of the URL. Each
+// handler either authorizes the job or call itself, or accesses no stored jobs or runs.
 var checkedByHandler = []string{
 	"submitJob", "submitBatch", "createBatch", "explainSubmission", "callAgent", "callAgents", "multiplexCalls",
 	"connectAgent", "previewSchedule", "validateWorkflow", "getWorkflowSchema", "getArtifact", "downloadArtifact", "uploadArtifact",
@@ -123,7 +124,8 @@ func checkNamed(target func(name string) access.Target) targetCheck {
 	}
 }
 
-// checkCreated checks a permission for a job or run that the identity named creator created.
+// checkCreated checks a permission for an existing job, run or batch. If the route requires Submit and
+// the client is not the creator, the client needs Operate instead.
 func checkCreated(response *rest.Response, required access.Permission, t access.Target, creator string) error {
 	if required != access.Submit {
 		return response.Require(required, t)
@@ -182,8 +184,9 @@ func (a *API) checkBatch(response *rest.Response, r *http.Request, _ *rest.Query
 	return checkCreated(response, required, access.Target{Namespace: b.Namespace}, b.CreatedBy)
 }
 
-// checkSchedule checks the job or workflow that a stored schedule starts. If mayCreate is set, it
-// allows a schedule that does not exist yet. The handler admits the new definition.
+// checkSchedule returns a check of the client's permission for a stored schedule's job or workflow. If
+// mayCreate is set, the check passes for a schedule that does not exist yet. The handler authorizes the
+// new definition separately.
 func (a *API) checkSchedule(mayCreate bool) targetCheck {
 	return func(response *rest.Response, r *http.Request, _ *rest.Query, required access.Permission) error {
 		if err := a.backend.CatchUpOnce(r.Context(), response); err != nil {

@@ -21,8 +21,9 @@ import (
 var accessTables = []string{"identities", "tokens", "join_tokens", "enrollments", "audit", "audit_streams", "access_state"}
 
 // keepClusterAccess replaces a backup's identities, tokens and audit log with those of the running
-// cluster. Only the backup of another cluster keeps its own, and only if the running cluster has never
-// had an identity.
+// cluster. It makes an exception if the running cluster has never had an identity: the backup's rows
+// are then kept if they come from another cluster, or if the running cluster has never recorded an
+// audit entry.
 func keepClusterAccess(ctx context.Context, tx *sql.Tx, to *RestoreTarget, foreign bool) error {
 	var version int
 	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {

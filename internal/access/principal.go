@@ -29,7 +29,8 @@ type Principal struct {
 
 var everyPermission = []model.RoleBinding{{Role: RoleAdmin, Namespace: AllNamespaces}}
 
-// Local returns the principal of the clients of a node without tokens. It has every permission.
+// Local returns a principal with every permission. A node that requires no token uses it for clients
+// that send none.
 func Local() Principal { return Principal{Bindings: everyPermission} }
 
 // Resolve returns the principal for an authenticated or recorded identity name. A deleted identity
@@ -142,8 +143,8 @@ func (p Principal) checkPrivileged(t Target, reason string) *job.Error {
 	return p.Denied(Operate, t).WithHint("%s, so it needs the operator role, or a submitter role that lists the type explicitly", reason)
 }
 
-// CheckOwned returns an error unless the principal may act on a job, run or batch that the identity
-// named creator created. Its creator needs the Submit permission, and anyone else needs Operate.
+// CheckOwned returns an error unless the principal may act on a job, run or batch with the given
+// creator. The creator needs the Submit permission, and anyone else needs Operate.
 func (p Principal) CheckOwned(t Target, creator string) *job.Error {
 	if creator == p.Name {
 		return p.Check(Submit, t)

@@ -175,7 +175,8 @@ func (e *Encrypter) Encrypt(name model.Key, value string) []byte {
 	return e.key.aead.Seal(nil, nil, []byte(value), []byte(name))
 }
 
-// Digest returns a hash of a value that cannot be used to test guesses without the key.
+// Digest returns a keyed hash of a value. Without the key, an attacker cannot use the hash to guess the
+// value.
 func (e *Encrypter) Digest(value string) [sha256.Size]byte {
 	return [sha256.Size]byte(hmacSHA256(e.key.digestKey, value))
 }

@@ -120,9 +120,9 @@ func (s *Set) Find(secret string) *Grant {
 	return found
 }
 
-// Proof returns a value that ties a session to the token from a token file that created it. The
-// session's secret is the key, so someone who has only the stored proof cannot use it to guess a weak
-// token.
+// Proof returns a keyed hash that binds a session to g, the token that the user signed in with. The
+// hash key is the session's secret, so an attacker who has only the stored proof cannot use it to guess
+// a weak token.
 func (g *Grant) Proof(sessionSecret string) []byte {
 	mac := hmac.New(sha256.New, []byte(sessionSecret))
 	mac.Write(g.secretHash[:])

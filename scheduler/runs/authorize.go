@@ -128,8 +128,9 @@ func deniedRunError(err *job.Error) *job.RunError {
 	return &job.RunError{Kind: err.Code, Message: err.Message}
 }
 
-// checkInputAuthors applies a check to everyone who could choose the input of r. Call it for a step
-// whose type or queue is computed.
+// checkInputAuthors runs check for every possible source of r's input: its creator, the identities of
+// its ancestor workflows, and the sender of its event or webhook. Call it for a step whose type or
+// queue is computed.
 func (t *leaderTerm) checkInputAuthors(r *model.Run, check func(access.Principal) *job.Error) *job.Error {
 	err := check(access.Resolve(t.Machine, r.CreatedBy))
 	for _, name := range r.InputAuthors {
@@ -155,8 +156,8 @@ func (t *leaderTerm) checkComputedJob(p access.Principal, namespace string, s *m
 	return err
 }
 
-// inheritInputAuthors records in a child's spec that its parent, and the authors of the parent's
-// input, could choose the child's input.
+// inheritInputAuthors copies the parent's input authors to the child and adds the parent's identity,
+// because any of them can influence the child's input.
 func inheritInputAuthors(child *model.RunSpec, parent *model.Run) {
 	child.InputAuthors, child.ExternalInput = parent.InputAuthors, parent.ExternalInput
 	if name := parent.RunAs; name != "" && name != child.RunAs && !slices.Contains(child.InputAuthors, name) {
@@ -164,8 +165,9 @@ func inheritInputAuthors(child *model.RunSpec, parent *model.Run) {
 	}
 }
 
-// AuthorizeMessage applies the rules for a message to r that go beyond the permission of its route.
-// Call it after RouteMessage has accepted the message.
+// AuthorizeMessage performs the additional permission checks for votes and for retries with new input.
+// Other messages need only their route's permission. Call it after RouteMessage has accepted the
+// message.
 func (d *DefinitionCache) AuthorizeMessage(ctx context.Context, by access.Principal, r *model.Run, m *model.RunMessage) error {
 	changesInput := m.Kind == model.RunRetry && m.Payload != nil
 	if m.Kind != model.RunVote && !changesInput {

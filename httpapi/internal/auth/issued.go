@@ -57,8 +57,9 @@ func (s *issuedTokens) find(secret string) *model.Token {
 	return nil
 }
 
-// fileTokenLifetime returns a context that ends when the token that created a session leaves the token
-// file. For all other tokens, the context never ends.
+// fileTokenLifetime ties a session to the token that the user signed in with, if that token is from the
+// token file. The returned context is cancelled when the token is removed from the file. If row is not
+// such a session, the context is never cancelled.
 func (s *issuedTokens) fileTokenLifetime(row *model.Token, secret string) (context.Context, error) {
 	if !strings.HasPrefix(row.Identity, access.FilePrefix) {
 		return context.Background(), nil
@@ -86,8 +87,8 @@ func (s *issuedTokens) lookup(secret string) (access.Principal, *token.Grant, er
 	}
 	s.watchOnce.Do(func() { go s.watch(s.store.AccessChanged()) })
 
-	// Read the token again while holding the lock. A sweep then cannot miss a grant that is based on
-	// older state.
+	// Read the token again while holding the lock. Otherwise, the token could be revoked and a sweep could
+	// finish before the grant is added, which would leave the grant active.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	row, principal, err := s.resolve(id)

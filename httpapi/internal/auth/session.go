@@ -162,8 +162,8 @@ func (h *SessionHandler) SignOut(response *rest.Response, r *http.Request) error
 	return nil
 }
 
-// revokeSession also revokes a session that this node does not accept, because a node with another
-// token file may accept it.
+// revokeSession revokes a session even if it is not valid on this node, because it may still be valid
+// on a node that has a different token file.
 func (h *SessionHandler) revokeSession(ctx context.Context, response *rest.Response, secret string) error {
 	if secret == "" {
 		return nil

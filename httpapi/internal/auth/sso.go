@@ -197,8 +197,9 @@ func (h *SessionHandler) createSSOSession(ctx context.Context, response *rest.Re
 	return session, h.propose(ctx, response, c)
 }
 
-// rejectUserWithoutRoles returns the error for a user who has no roles. It deletes the identity from
-// an earlier sign-in, whose sessions would otherwise keep the roles of the user's former groups.
+// rejectUserWithoutRoles returns the error for a user who has no roles. If the user has signed in
+// before, it also deletes their identity. Otherwise, their existing sessions would keep the roles of
+// their former groups.
 func (h *SessionHandler) rejectUserWithoutRoles(ctx context.Context, response *rest.Response, user sso.User) error {
 	if h.Auth.issued.store.Identity(user.Identity) != nil {
 		err := h.propose(ctx, response, &command.DeleteIdentity{Name: user.Identity})

@@ -150,8 +150,8 @@ func descriptionField(to *string) rest.Field {
 	})
 }
 
-// patternsField decodes a list that narrows a role. It rejects an empty list, which would widen the role
-// to the whole namespace. That is rarely what a program that computed the list intended.
+// patternsField decodes a list that narrows a role. It rejects an empty list, so that a client whose
+// computed list happens to be empty does not grant the whole namespace by accident.
 func patternsField(name string, to *[]string) rest.Field {
 	return rest.FuncField(name, func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 		if *to = d.Strings(p, value, access.MaxPatternsPerBinding); len(*to) == 0 && value[0] == '[' {

@@ -68,7 +68,8 @@ func (h *Handler) createToken(response *rest.Response, r *http.Request, _ *rest.
 	}
 	secret := token.Generate(token.KindAPI)
 	c.Token.ID, c.Token.Hash = token.Hash(secret)
-	// Ignore the client's request ID. A replayed result would belong to a different secret.
+	// Do not deduplicate by request ID. Each retry generates a new secret, which would not match the hash
+	// that the first request stored.
 	if _, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), response, command.Item{Command: c}); err != nil {
 		return err
 	}
