@@ -41,6 +41,7 @@
 //   - format.js: Time, Elapsed, formatDuration, formatBytes, formatNumber, formatCount
 //   - action.js: Actions renders buttons with confirmation, undo and an equivalent command line; mutate sends other writes
 //   - api.js: path, get, send and Problem, for direct requests; access.js: hasPermission, for a target as in roles.js
+//   - link.js: Link, for a link that some of a page's users may not follow; list-scope.js: filters for narrowed roles
 //   - api_gen.js and api_gen.d.ts: field lists and types generated from api/openapi.json by scripts/generate-types.sh
 //   - filter.js: Filter, an input for a route's filter syntax with completion from the OpenAPI document
 //   - form.js: SchemaField renders a form from a JSON Schema (openapi.js loads the API's); json-view.js: JsonView
@@ -53,6 +54,7 @@
 //
 //   - Do not poll for anything that GET /v1/changes reports. List the page's subjects in the watch option instead.
 //   - Load only what is visible.
+//   - Request and offer only what the user's roles permit. test/pages/roles.js checks this for every page.
 //   - Pass user text to templates as values, so that it is never parsed as markup. The content security policy
 //     forbids inline scripts and assigning strings as HTML.
 //   - Use logical CSS properties (inline-start), so that pages work right to left.

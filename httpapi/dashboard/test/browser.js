@@ -70,7 +70,7 @@ export async function openTab(browser, url, namespace) {
     await page.goto(`${url}/#/${path}`);
     await page.evaluate(() => new Promise(requestAnimationFrame));
     await page.locator("main:not(:has(.loading)) :is(h1, .failure)").first().waitFor();
-    assert.deepEqual(await page.locator(".failure").allTextContents(), [], path);
+    assert.deepEqual(await page.locator('.failure, h1:text("Permission required")').allTextContents(), [], path);
   };
 
   /**
@@ -129,6 +129,19 @@ export async function openTab(browser, url, namespace) {
   return {
     ...{ page, context, url, namespace, errors, dialog, button, visit, confirm, commands, shell, runAction },
     api: apiClient(url, namespace),
+    /**
+     * Switches the tab to another token and the default namespace, and opens the start page in a new document.
+     * @param {string} token
+     */
+    signIn: async (token) => {
+      await page.goto(url + "/healthz");
+      await page.evaluate(() => (localStorage["orrery.namespace"] = '"default"'));
+      await context.clearCookies();
+      await page.goto(url);
+      await page.getByLabel("Token").fill(token);
+      await page.keyboard.press("Enter");
+      await page.locator("nav.menu").waitFor();
+    },
     /**
      * Waits until the text is visible.
      * @param {string | RegExp} text

@@ -1,7 +1,7 @@
 // The dashboard's entry point.
 
 import { html, render } from "./lib/ui.js";
-import { trackPrincipal } from "./lib/access.js";
+import { trackPrincipal, hasPermission } from "./lib/access.js";
 import { startChangeStream } from "./lib/changes.js";
 import { matchPage, currentRoute } from "./lib/router.js";
 import { initSession } from "./lib/session.js";
@@ -14,7 +14,7 @@ root.replaceChildren();
 render(html`<${App} />`, root);
 void initSession();
 trackPrincipal();
-startChangeStream();
+startChangeStream(() => hasPermission("view"));
 // Start loading the first page's module while the session request is in flight. If the module fails
 // to load, ignore the error here. The application shell reports the error when it renders the page.
 matchPage(pages, currentRoute.value.path)

@@ -10,22 +10,28 @@
  * @property {string} [group]  The menu heading under which the page is listed.
  * @property {string} [keys]  The keyboard shortcut that opens the page.
  * @property {string} [needs]  The permission required to open the page. The default is "view", and "" means none.
- * @property {import("./lib/roles.js").Target} [on]  What the permission is needed for. The default is the whole namespace.
+ * @property {Target | ((params: Record<string, string>) => Target)} [on]  What the permission is needed for. The
+ *   default is the whole namespace.
  */
 
+/** @typedef {import("./lib/roles.js").Target} Target */
+
 const part = { part: true };
+const someJobs = /** @type {Target} */ ({ part: "jobs" });
+const someWorkflows = /** @type {Target} */ ({ part: "workflows" });
+const namedWorkflow = ({ name = "" }) => ({ workflow: name });
 const cluster = { cluster: true };
 
 /** @type {Page[]} */
 export const pages = [
   { path: "", title: "Overview", icon: "overview", keys: "g o", load: () => import("./pages/overview.js") },
-  { path: "jobs", title: "Jobs", icon: "jobs", keys: "g j", on: part, load: () => import("./pages/jobs.js") },
+  { path: "jobs", title: "Jobs", icon: "jobs", keys: "g j", on: someJobs, load: () => import("./pages/jobs.js") },
   {
     path: "jobs/new",
     title: "Submit a job",
     keys: "n",
     needs: "submit",
-    on: part,
+    on: someJobs,
     load: () => import("./pages/job-new.js"),
   },
   { path: "jobs/:id", title: "Job", on: part, load: () => import("./pages/job.js") },
@@ -34,19 +40,19 @@ export const pages = [
     path: "workflows/new",
     title: "New workflow",
     needs: "operate",
-    on: part,
+    on: someWorkflows,
     load: () => import("./pages/workflow-edit.js"),
   },
-  { path: "workflows/:name", title: "Workflow", on: part, load: () => import("./pages/workflow.js") },
+  { path: "workflows/:name", title: "Workflow", on: namedWorkflow, load: () => import("./pages/workflow.js") },
   {
     path: "workflows/:name/edit",
     title: "Edit workflow",
     needs: "operate",
-    on: part,
+    on: namedWorkflow,
     load: () => import("./pages/workflow-edit.js"),
   },
-  { path: "runs", title: "Runs", icon: "runs", keys: "g r", on: part, load: () => import("./pages/runs.js") },
-  { path: "runs/:id", title: "Run", on: part, load: () => import("./pages/run.js") },
+  { path: "runs", title: "Runs", icon: "runs", keys: "g r", on: someWorkflows, load: () => import("./pages/runs.js") },
+  { path: "runs/:id", title: "Run", on: someWorkflows, load: () => import("./pages/run.js") },
   { path: "rollouts", title: "Rollouts", icon: "rollouts", keys: "g u", load: () => import("./pages/rollouts.js") },
   { path: "schedules", title: "Schedules", icon: "schedules", keys: "g s", load: () => import("./pages/schedules.js") },
   { path: "schedules/new", title: "New schedule", needs: "operate", load: () => import("./pages/schedule-edit.js") },
@@ -66,7 +72,12 @@ export const pages = [
     keys: "g q",
     load: () => import("./pages/queues.js"),
   },
-  { path: "queues/:name", title: "Queue", on: part, load: () => import("./pages/queue.js") },
+  {
+    path: "queues/:name",
+    title: "Queue",
+    on: ({ name = "" }) => ({ queue: name }),
+    load: () => import("./pages/queue.js"),
+  },
   {
     path: "limits",
     title: "Limits",

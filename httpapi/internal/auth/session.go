@@ -57,6 +57,8 @@ type Session struct {
 	Permissions []string `json:"permissions"`
 	// Roles lists the client's role bindings, including those of its groups.
 	Roles []*job.RoleBinding `json:"roles"`
+	// Groups lists the client's single sign-on groups, which approval steps can require.
+	Groups []string `json:"groups,omitempty"`
 	// SSO reports whether single sign-on is configured. If so, it starts at SSOURL.
 	SSO         bool   `json:"sso"`
 	SSOURL      string `json:"sso_url,omitempty"`
@@ -76,6 +78,11 @@ func (h *SessionHandler) WriteSession(r *rest.Response, _ *http.Request) error {
 	}
 	for i := range r.Principal.Bindings {
 		s.Roles = append(s.Roles, r.Principal.Bindings[i].Public())
+	}
+	if r.Principal.HasStoredIdentity() {
+		if identity := h.Auth.issued.store.Identity(r.Principal.Name); identity != nil {
+			s.Groups = identity.Groups
+		}
 	}
 	if h.SSO != nil {
 		s.SSO, s.SSOURL = true, h.SSO.BaseURL()+SSOStartPath

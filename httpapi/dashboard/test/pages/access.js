@@ -8,21 +8,6 @@ import { until } from "../harness.js";
 /** @typedef {import("../pages.test.js").Tools} Tools */
 
 /**
- * Switches the tab to another token, and opens the start page in a new document.
- * @param {Tools} t
- * @param {string} token
- */
-async function signInWith({ page, context, url }, token) {
-  await page.evaluate(() => (localStorage["orrery.namespace"] = '"default"'));
-  await context.clearCookies();
-  await page.goto("about:blank");
-  await page.goto(url);
-  await page.getByLabel("Token").fill(token);
-  await page.keyboard.press("Enter");
-  await page.locator("nav.menu").waitFor();
-}
-
-/**
  * Creates an identity with one role in the test's namespace, and returns its token.
  * @param {Tools} t
  * @param {string} name
@@ -53,13 +38,16 @@ export async function an_administrator_a_submitter_and_a_viewer(t) {
   await runAction("New token", { Description: "laptop" }, sam);
   const submitter = await dialog.locator("pre").innerText();
   await confirm();
+  await sam.getByRole("link", { name: "Tokens and sessions" }).click();
+  await expectText("laptop");
+  assert.deepEqual(await page.locator(".items b").allInnerTexts(), ["sam"]);
   await visit("quotas");
   await runAction("Edit", { "Pending jobs": "2" });
   await expectText("1 of 2");
 
   /** @type {string[]} */
   const denied = [];
-  await signInWith(t, submitter);
+  await t.signIn(submitter);
   await visit("");
   page.on("response", (r) => r.status() === 403 && denied.push(r.url()));
   assert.equal(await page.getByLabel("Namespace").inputValue(), namespace);
@@ -82,9 +70,9 @@ export async function an_administrator_a_submitter_and_a_viewer(t) {
   assert.deepEqual(await actions(), []);
   assert.deepEqual(denied, []);
 
-  await signInWith(t, await issueToken(t, "vic", { role: "viewer", types: ["report"] }));
+  await t.signIn(await issueToken(t, "vic", { role: "viewer", types: ["report"] }));
   await page.getByRole("row", { name: "report" }).first().waitFor();
-  assert.deepEqual(await menu(), ["Jobs", "Runs", "Tokens"]);
+  assert.deepEqual(await menu(), ["Jobs", "Tokens"]);
   await api("PUT", "/v1/identities/vic", { roles: [{ namespace, role: "viewer" }] });
   await until(async () => (await menu()).includes("Queues"));
   await visit(`jobs/${foreign.id}`);
@@ -122,6 +110,8 @@ export async function set_and_delete_a_secret({ page, visit, runAction, expectTe
   await expectText("DB_PASSWORD");
   await runAction("Replace", { Value: "battery staple" });
   assert.doesNotMatch(await page.content(), /horse|staple/);
+  await runAction("Rotate key", {});
+  await expectText("re-encrypted with key");
   await runAction("Delete", {});
   await expectText("No secrets yet");
 }

@@ -32,10 +32,15 @@ function serveProvider({ server, issuer, clientSecret, redirectUrl }) {
 }
 
 /** @param {Tools} t */
-export async function single_sign_on({ page, context, cluster, expectText }) {
+export async function single_sign_on({ page, context, cluster, api, namespace, button, state, expectText }) {
   serveProvider(cluster.sso);
   const [home = "", other = ""] = cluster.nodes.map((n) => n.url);
-  await apiClient(home)("PUT", "/v1/identities/group:staff", { roles: [{ role: "viewer", namespace: "*" }] });
+  await apiClient(home)("PUT", "/v1/identities/group:staff", {
+    roles: [
+      { role: "viewer", namespace: "*" },
+      { role: "approver", namespace },
+    ],
+  });
   await context.route(/^https:/, (r) => r.abort()); // the provider's pages import a web font
   const signIn = async (/** @type {string} */ user) => {
     await page.locator("[name=login]").fill(user);
@@ -55,6 +60,14 @@ export async function single_sign_on({ page, context, cluster, expectText }) {
     await signIn(user);
     await expectText(text);
   }
+  await api("PUT", "/v1/workflows/ask", {
+    workflow: "ask",
+    steps: [{ id: "ask", approval: { message: "Go on?", roles: ["staff"] } }],
+  });
+  await page.goto(`${home}/#/runs/${(await api("POST", "/v1/workflows/ask/runs", {})).id}`);
+  await button("Approve").click();
+  await state("completed");
+
   const [cookie] = await context.cookies(home.replace("http:", "https:"));
   const headers = { Cookie: `${cookie?.name}=${cookie?.value}` };
   const allReturn = (/** @type {number} */ status) =>

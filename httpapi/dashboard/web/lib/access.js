@@ -3,7 +3,7 @@
 import { batch, effect, signal, untracked } from "./ui.js";
 import { get, namespace } from "./api.js";
 import { onChanges } from "./changes.js";
-import { grantingBindings, isAllowed } from "./roles.js";
+import { appliesTo, isAllowed, rolePermissions } from "./roles.js";
 import { session } from "./session.js";
 
 /** @typedef {import("./roles.js").Target} Target */
@@ -16,12 +16,12 @@ export const principalError = signal(/** @type {Error | null} */ (null));
 
 /**
  * Reports whether the user has a permission, such as "view" or "operate", for a target in the
- * selected namespace.
- * @param {string} [permission]
+ * selected namespace. Everyone has the permission "".
+ * @param {string} permission
  * @param {Target} [target]
  */
 export const hasPermission = (permission, target = {}) =>
-  !permission || (!!principal.value && isAllowed(principal.value, permission, namespace.value, target));
+  permission === "" || (!!principal.value && isAllowed(principal.value, permission, namespace.value, target));
 
 /**
  * @param {{queue: string, type: string, created_by?: string}} job
@@ -36,22 +36,25 @@ export const jobTarget = (job) => ({ queue: job.queue, type: job.type, creator: 
 export const runTarget = (run) => ({ workflow: run.workflow, creator: run.created_by ?? "" });
 
 /**
- * Returns the filter with which the list of jobs or runs opens. A narrowed role may use these lists
- * only with a filter that the role covers.
- * @param {"jobs" | "runs"} list
+ * Returns the target of an action that makes a job run again or changes it.
+ * @param {{queue: string, type: string, created_by?: string, secrets?: string[]}} job
+ * @returns {Target}
  */
-export function initialFilter(list) {
-  if (!principal.value || hasPermission("view")) return "";
-  const exact = (/** @type {string[]} */ patterns = []) => patterns.filter((p) => !p.endsWith("*"));
-  const filters = grantingBindings(principal.value, "view", namespace.value, { part: true }).map((b) =>
-    Object.entries(
-      list === "jobs" ? { queue: exact(b.queues), type: exact(b.types) } : { workflow: exact(b.workflows).slice(0, 1) },
-    )
-      .filter(([, names]) => names.length)
-      .map(([term, names]) => `${term}=${names.join(",")}`)
-      .join(" "),
-  );
-  return filters.find(Boolean) ?? "";
+export const executionTarget = (job) => ({ ...jobTarget(job), executes: true, secrets: job.secrets });
+
+/**
+ * Reports whether the user may vote on an approval step of a workflow.
+ * @param {string} workflow
+ * @param {{by?: string[], roles?: string[]}} approval
+ */
+export function isApprover(workflow, { by, roles }) {
+  const me = principal.value;
+  if (!me || !hasPermission("approve", { workflow }) || (by && !by.includes(me.identity))) return false;
+  const holds = (/** @type {string} */ name) =>
+    Object.hasOwn(rolePermissions, name)
+      ? me.roles.some((b) => [name, "admin"].includes(b.role) && appliesTo(b, namespace.value, { workflow }))
+      : session.value?.groups?.includes(name.replace(/^group:/, ""));
+  return !roles || !me.identity || roles.some(holds);
 }
 
 let latestLoad = 0;

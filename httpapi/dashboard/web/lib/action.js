@@ -16,7 +16,8 @@ import { toastError, toast } from "./toast.js";
  * @typedef {object} Action
  * @property {string} label  The button text, which is a verb such as "Pause".
  * @property {import("./api.js").ApiRequest} call
- * @property {string} [needs]  The required permission. The action is hidden from users who lack it.
+ * @property {string} [needs]  The required permission. The action is hidden from users who lack it. The default
+ *   is "admin", and "" means none.
  * @property {import("./roles.js").Target} [on]  What the permission is needed for. The default is set by Actions.
  * @property {(string | number)[]} [cli]  The arguments of the equivalent orrery command, such as ["queue", "pause",
  *   name].
@@ -122,7 +123,7 @@ function ActionButton({ of }) {
  *   is the name of the actions' group in the command palette. on is their target; the default is the whole namespace.
  */
 export function Actions({ of, about = "This page", on }) {
-  const all = /** @type {Action[]} */ (of.filter((a) => a && hasPermission(a.needs, a.on ?? on)));
+  const all = /** @type {Action[]} */ (of.filter((a) => a && hasPermission(a.needs ?? "admin", a.on ?? on)));
   const newest = useRef(all);
   newest.current = all;
   useCommands(

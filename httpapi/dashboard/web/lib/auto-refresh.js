@@ -83,7 +83,7 @@ export function autoRefresh(f, matters, every = Infinity) {
   const unsubscribe = onChanges((c) => {
     if (!matters(c)) return;
     changed = true;
-    asked ||= !!c.all;
+    asked ||= !!c.all && !c.polled;
     plan();
   });
   document.addEventListener("visibilitychange", plan);

@@ -14,8 +14,9 @@ import { session } from "./session.js";
 
 /**
  * A message from GET /v1/changes. If the `all` field is true, any data may have changed. For
- * example, the dashboard sets `all` after the stream reconnects.
- * @typedef {Omit<import("./api_gen.js").Api<"ChangeSummary">, "index"> & {index?: number, all?: boolean}} Changes
+ * example, the dashboard sets `all` after the stream reconnects. It also sets `polled` if the
+ * message comes from a timer.
+ * @typedef {Omit<import("./api_gen.js").Api<"ChangeSummary">, "index"> & {index?: number, all?: boolean, polled?: boolean}} Changes
  */
 
 /**
@@ -171,11 +172,24 @@ function shareStreamAcrossTabs(where, end) {
     .catch(() => {}); // aborting a pending lock request rejects the promise, which is harmless
 }
 
-/** Subscribes to the changes in the selected namespace while the user is signed in. */
-export function startChangeStream() {
+/** How often pages reload for a user who may not open the change stream, in milliseconds. */
+const pollInterval = 5000;
+
+/**
+ * Subscribes to the changes in the selected namespace while the user is signed in. It polls instead
+ * if the user may not open the stream.
+ * @param {() => boolean} isPermitted
+ */
+export function startChangeStream(isPermitted) {
   const signedIn = computed(() => session.value?.signed_in);
+  const permitted = computed(isPermitted);
   effect(() => {
     if (!signedIn.value) return;
+    if (!permitted.value) {
+      const poll = () => document.hidden || listeners.forEach((f) => f({ ...everythingChanged, polled: true }));
+      const timer = setInterval(poll, pollInterval);
+      return () => clearInterval(timer);
+    }
     const end = new AbortController();
     shareStreamAcrossTabs(namespace.value, end.signal);
     return () => end.abort();

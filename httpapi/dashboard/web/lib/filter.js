@@ -6,6 +6,7 @@ import { filterParameters } from "./openapi.js";
 import { parseTerms } from "./filter-syntax.js";
 import { Icon } from "./icons.js";
 import { useCommands } from "./shortcuts.js";
+import { hasPermission } from "./access.js";
 
 /**
  * Lists where to fetch completions for parameters that have no enum in the OpenAPI document. Each
@@ -53,7 +54,7 @@ async function suggestCompletions(path, text, caret) {
   const p = parameters.find((x) => x.name === term.name);
   let values = p?.schema?.enum ?? p?.schema?.items?.enum;
   const source = valueSources[term.name];
-  if (!values && source) {
+  if (!values && source && hasPermission("view")) {
     const response = await get(source[0]).catch(() => ({}));
     values = (response[source[1]] ?? []).map((/** @type {any} */ row) => String(row[source[2]]));
   }

@@ -68,7 +68,7 @@ export function mergePage(s, part, response, { items, key }) {
 
 /**
  * Loads an API list that is paginated with next_cursor, and keeps it up to date.
- * @param {string} path
+ * @param {string | null} path  The route to load, or null to load nothing.
  * @param {{items: string, key: (row: any) => string, kind?: string, counts?: string, query?: import("./api.js").ApiRequest["query"], size?: number, every?: number}} options
  *   items is the response field that holds the rows. kind is the rows' resource kind in the change stream, and
  *   counts is a second kind whose changes also affect them. every is a polling interval, as in useResource.
@@ -85,6 +85,7 @@ export function useList(path, { items, key, kind, counts, query, size = 100, eve
   const again = useRef(() => {});
   useEffect(() => {
     state.current = none;
+    if (path === null) return;
     const end = new AbortController();
     let loading = false;
     /**

@@ -5,6 +5,7 @@ import { html, useEffect, useRef, useState } from "./ui.js";
 import { openDialog } from "./dialog.js";
 import { commands, formatShortcut } from "./shortcuts.js";
 import { navigate, link } from "./router.js";
+import { mayFollow } from "./link.js";
 
 let isOpen = false;
 
@@ -30,8 +31,9 @@ function matchCommands(text) {
     return words.every((w) => name.includes(w));
   });
   const query = text.trim();
-  if (/^\d+$/.test(query)) found.unshift({ label: `Job ${query}`, run: () => navigate(link(["jobs", query])) });
-  else if (query)
+  if (/^\d+$/.test(query) && mayFollow(link(["jobs", query])))
+    found.unshift({ label: `Job ${query}`, run: () => navigate(link(["jobs", query])) });
+  else if (query && mayFollow(link("jobs")))
     found.push({ label: `Search jobs for “${query}”`, run: () => navigate(link("jobs", { filter: `text=${query}` })) });
   return found;
 }

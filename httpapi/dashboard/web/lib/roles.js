@@ -3,7 +3,7 @@
 
 /**
  * @typedef {{role: string, namespace: string, queues?: string[], types?: string[], workflows?: string[], secrets?: string[]}} Binding
- * @typedef {{identity: string, roles: Binding[]}} Principal
+ * @typedef {{identity: string, roles: Binding[], token?: {id: string}}} Principal
  *
  * @typedef {object} Target  What an action applies to. Without any field, it is the whole namespace.
  * @property {string} [queue]
@@ -12,7 +12,9 @@
  * @property {string} [creator]  Who created the job, run or batch. For anyone else, "submit" needs "operate".
  * @property {boolean} [executes]  Whether the action runs a job of this type, which may be a privileged type.
  * @property {boolean} [call]  Whether the action calls a handler of this type.
- * @property {boolean} [part]  Whether a permission for any part of the namespace is enough.
+ * @property {string[] | undefined} [secrets]  The secrets that the job requests, if the action runs it.
+ * @property {boolean | "jobs" | "workflows"} [part]  Whether a permission for any part of the namespace is enough, or
+ *   for any of its jobs or workflows.
  * @property {boolean} [cluster]  Whether the target is the cluster itself.
  */
 
@@ -41,7 +43,8 @@ const matches = (patterns, name) =>
  * @param {Target} target
  */
 function covers({ queues = [], types = [], workflows = [] }, target) {
-  if (target.part || queues.length + types.length + workflows.length === 0) return true;
+  if (target.part === true || queues.length + types.length + workflows.length === 0) return true;
+  if (target.part) return (target.part === "jobs" ? queues.length + types.length : workflows.length) > 0;
   if (target.workflow) return matches(workflows, target.workflow);
   return (
     queues.length + types.length > 0 &&
@@ -51,6 +54,14 @@ function covers({ queues = [], types = [], workflows = [] }, target) {
 }
 
 /**
+ * @param {Binding} binding
+ * @param {string} namespace
+ * @param {Target} target
+ */
+export const appliesTo = (binding, namespace, target) =>
+  (binding.namespace === "*" || (!target.cluster && binding.namespace === namespace)) && covers(binding, target);
+
+/**
  * Returns the bindings that grant a permission for the target.
  * @param {Principal} principal
  * @param {string} permission
@@ -58,12 +69,7 @@ function covers({ queues = [], types = [], workflows = [] }, target) {
  * @param {Target} target
  */
 export const grantingBindings = (principal, permission, namespace, target) =>
-  principal.roles.filter(
-    (b) =>
-      rolePermissions[b.role]?.includes(permission) &&
-      (b.namespace === "*" || (!target.cluster && b.namespace === namespace)) &&
-      covers(b, target),
-  );
+  principal.roles.filter((b) => rolePermissions[b.role]?.includes(permission) && appliesTo(b, namespace, target));
 
 /**
  * Reports whether the principal has a permission for the target.
@@ -74,6 +80,9 @@ export const grantingBindings = (principal, permission, namespace, target) =>
  */
 export function isAllowed(principal, permission, namespace, target) {
   const granting = (/** @type {string} */ p) => grantingBindings(principal, p, namespace, target);
+  const mayUse = (/** @type {string} */ secret) =>
+    isAllowed(principal, "operate", namespace, {}) || granting("submit").some((b) => matches(b.secrets ?? [], secret));
+  if (target.secrets && !target.secrets.every(mayUse)) return false;
   if (permission !== "submit") return granting(permission).length > 0;
   if (granting("operate").length) return true;
   if (target.creator !== undefined && target.creator !== principal.identity) return false;

@@ -6,14 +6,14 @@ import { signal } from "./ui.js";
 /** @typedef {{path: string, query: Record<string, string>}} Route */
 
 /** @returns {Route} */
-function parseLocation() {
-  const [path = "", query = ""] = location.hash.replace(/^#\/?/, "").split("?", 2);
+export function parseRoute(hash = location.hash) {
+  const [path = "", query = ""] = hash.replace(/^#\/?/, "").split("?", 2);
   return { path, query: Object.fromEntries(new URLSearchParams(query)) };
 }
 
 /** The route in the address bar. */
-export const currentRoute = signal(parseLocation());
-addEventListener("hashchange", () => (currentRoute.value = parseLocation()));
+export const currentRoute = signal(parseRoute());
+addEventListener("hashchange", () => (currentRoute.value = parseRoute()));
 
 /**
  * Returns the URL of a page, as in link("jobs", {filter: "state=failed"}). If path is an array,
@@ -45,7 +45,7 @@ export function navigate(to) {
  */
 export function setQuery(change) {
   history.replaceState(null, "", link(currentRoute.value.path, { ...currentRoute.value.query, ...change }));
-  currentRoute.value = parseLocation();
+  currentRoute.value = parseRoute();
 }
 
 /**

@@ -4,7 +4,7 @@ import { computed, effect, loadPreference, savePreference, signal } from "./ui.j
 import { get, namespace, unauthorizedCount, send } from "./api.js";
 import { toastError } from "./toast.js";
 
-/** @typedef {{signed_in: boolean, name?: string, permissions: string[], sso: boolean, sso_url?: string, version: string}} Session */
+/** @typedef {{signed_in: boolean, name?: string, groups?: string[], permissions: string[], sso: boolean, sso_url?: string, version: string}} Session */
 
 /** The current session, or null until it has loaded. */
 export const session = signal(/** @type {Session | null} */ (null));

@@ -17,6 +17,7 @@ import { ErrorMessage, Loading } from "./components.js";
 import { toggleTheme } from "./theme.js";
 import { Toasts } from "./toast.js";
 import { formatDuration, now } from "./format.js";
+import { mayOpen } from "./link.js";
 
 const menuOpen = signal(false);
 
@@ -52,11 +53,8 @@ export function App() {
   return html`<${Shell} />`;
 }
 
-/** @param {import("../pages.js").Page} page */
-const mayOpen = (page) => hasPermission(page.needs ?? "view", page.on);
-
 function Shell() {
-  const allowed = pages.filter(mayOpen);
+  const allowed = pages.filter((p) => mayOpen(p));
   // A user who may not see the overview starts on the first page of the menu.
   const found = matchPage(pages, currentRoute.value.path || (allowed.find((p) => p.icon)?.path ?? ""));
   useCommands(
@@ -76,7 +74,7 @@ function Shell() {
     menuOpen.value = false;
   }, [found?.page]);
   return html`<a class="skip" href="#main" onClick=${skipToContent}>Skip to content</a>
-    <${Menu} />
+    <${Menu} current=${found?.page.path.split("/")[0]} />
     <${TopBar} />
     <main id="main" tabindex="-1">
       ${found ? html`<${PageView} key=${currentRoute.value.path + namespace.value} page=${found.page} params=${found.params} />` : html`<${NotFoundPage} />`}
@@ -90,10 +88,20 @@ function skipToContent(e) {
   document.getElementById("main")?.focus();
 }
 
+/** @param {{page: import("../pages.js").Page}} props */
+function ForbiddenPage({ page }) {
+  const where = page.on && "cluster" in page.on ? "all namespaces" : `namespace ${namespace.value}`;
+  return html`<div class="empty">
+    <h1>Permission required</h1>
+    <p>${`This page requires the ${page.needs ?? "view"} permission for ${where}.`}</p>
+    <p><a href="#/">Go to the start page</a></p>
+  </div>`;
+}
+
 const NotFoundPage = () =>
   html`<div class="empty">
     <h1>Page not found</h1>
-    <p><a href="#/">Go to the overview</a></p>
+    <p><a href="#/">Go to the start page</a></p>
   </div>`;
 
 /** @param {{page: import("../pages.js").Page, params: Record<string, string>}} props */
@@ -107,11 +115,7 @@ function PageView({ page, params }) {
   };
   useEffect(load, [page]);
   const [crash, recover] = useErrorBoundary((err) => reportError(err));
-  if (!mayOpen(page)) {
-    const where = page.on?.cluster ? "all namespaces" : `namespace ${namespace.value}`;
-    const error = new Error(`This page requires the ${page.needs ?? "view"} permission for ${where}.`);
-    return html`<${ErrorMessage} error=${error} />`;
-  }
+  if (!mayOpen(page, params)) return html`<${ForbiddenPage} page=${page} />`;
   if (crash) return html`<${ErrorMessage} error=${crash} retry=${recover} />`;
   // The browser remembers that a module import failed and does not fetch the module again. To
   // retry, reload the whole page.
@@ -119,8 +123,8 @@ function PageView({ page, params }) {
   return view.show ? html`<${view.show} params=${params} query=${currentRoute.value.query} />` : html`<${Loading} />`;
 }
 
-function Menu() {
-  const current = currentRoute.value.path.split("/")[0];
+/** @param {{current: string | undefined}} props */
+function Menu({ current }) {
   const items = pages.filter((p) => p.icon && mayOpen(p));
   const groups = [...new Set(items.map((p) => p.group ?? ""))];
   return html`<nav class=${cx("menu", menuOpen.value && "open")} aria-label="Pages">
@@ -170,7 +174,7 @@ function TopBar() {
     >
       <${Icon} name="menu" />
     </button>
-    <${NamespacePicker} />
+    ${hasPermission("view", { part: true }) && html`<${NamespacePicker} />`}
     <button type="button" class="find" onClick=${openPalette}>
       <${Icon} name="search" /><span>Search</span> <kbd>${formatShortcut("mod+k")[0]}</kbd>
     </button>
@@ -198,6 +202,12 @@ function NamespacePicker() {
  * shows how old the data is.
  */
 function ConnectionIndicator() {
+  if (!hasPermission("view")) {
+    const title = "This page reloads every few seconds. Live updates need a role for the whole namespace.";
+    return html`<span class=${cx("fresh", principalError.value && "old")} title=${title}
+      ><i></i><span>${principalError.value ? "disconnected" : "polling"}</span></span
+    >`;
+  }
   const { connected, at } = connectionStatus.value;
   if (connected && leader.value !== "")
     return html`<span class="fresh" title="This page updates automatically."><i></i><span>live</span></span>`;

@@ -11,11 +11,15 @@ import { hasPermission } from "../lib/access.js";
 import { Card, ErrorMessage, StateBadge } from "../lib/components.js";
 import { formatDuration, formatNumber } from "../lib/format.js";
 
+/** @param {string} type */
+export const mayCall = (type) => hasPermission("submit", { type, call: true });
+
 /**
  * @param {{types: string[], total: number, first?: string, selector: string}} props  first is the ID of one selected
  *   agent, which labels the button when total is 1.
  */
-export function CallForm({ types, total, first, selector }) {
+export function CallForm({ types: offered, total, first, selector }) {
+  const types = offered.filter(mayCall);
   const [type, setType] = useState(types.includes("exec") ? "exec" : (types[0] ?? ""));
   const [payload, setPayload] = useState(/** @type {any} */ (type === "exec" ? { argv: ["uptime"] } : undefined));
   const [result, setResult] = useState(/** @type {any} */ (null));
@@ -24,7 +28,7 @@ export function CallForm({ types, total, first, selector }) {
   const schema = useResource(type ? "/v1/types" : null, { query: { prefix: type } }).data?.types.find(
     (/** @type {any} */ t) => t.name === type,
   )?.schema;
-  if (!types.some((type) => hasPermission("submit", { type, call: true }))) return null;
+  if (!types.length) return null;
   const body = payload ?? (schema && initialValue(schema));
   const call = {
     method: "POST",

@@ -11,7 +11,7 @@ import { PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { Table } from "../lib/table.js";
 import { Time, formatCount, formatNumber } from "../lib/format.js";
 import { bulkAgentActions } from "./agent-actions.js";
-import { CallForm } from "./agent-call.js";
+import { CallForm, mayCall } from "./agent-call.js";
 import { AgentMap } from "./agent-map.js";
 
 /** @param {{query: Record<string, string>}} props */
@@ -71,7 +71,7 @@ function AgentViews({ fleet, query, selector }) {
   return html`<div class="bar tabs">
       <button type="button" aria-pressed=${view === "map"} onClick=${() => setQuery({ view: "" })}>Map</button>
       <button type="button" aria-pressed=${view === "list"} onClick=${() => setQuery({ view: "list" })}>List</button>
-      <button type="button" aria-pressed=${view === "call"} onClick=${() => setQuery({ view: "call" })}>Call</button>
+      ${fleet.types.some(mayCall) && html`<button type="button" aria-pressed=${view === "call"} onClick=${() => setQuery({ view: "call" })}>Call</button>`}
       ${
         view === "map" &&
         html`<label

@@ -4,9 +4,9 @@ import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
 import { namespace, path, queryString } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
-import { navigate, link } from "../lib/router.js";
 import { Card, DetailList, PageHeader, Loaded } from "../lib/components.js";
 import { Time, formatBytes } from "../lib/format.js";
+import { returnToList } from "../lib/link.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -39,6 +39,8 @@ function ArtifactDetails({ artifact: a }) {
         of=${[
           {
             label: "Download",
+            needs: "download",
+            on: { part: true },
             primary: true,
             call: { method: "GET", path: path`/v1/artifacts/${a.digest}/content` },
             cli: ["artifact", "download", a.digest, "FILE"],
@@ -52,7 +54,7 @@ function ArtifactDetails({ artifact: a }) {
             call: { method: "DELETE", path: path`/v1/artifacts/${a.digest}` },
             cli: ["artifact", "rm", a.digest],
             done: `Artifact ${name} deleted`,
-            then: () => navigate(link("artifacts")),
+            then: () => returnToList("artifacts"),
           },
         ]}
       />

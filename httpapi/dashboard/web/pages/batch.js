@@ -5,9 +5,10 @@ import { principal } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
-import { navigate, link } from "../lib/router.js";
+import { link } from "../lib/router.js";
 import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { Sentence, Time, Elapsed, formatCount, formatNumber } from "../lib/format.js";
+import { Link, returnToList } from "../lib/link.js";
 import { StateCountsBar, sumStates } from "./state-counts.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -27,7 +28,10 @@ function BatchDetails({ batch: b }) {
   const bad = sumStates(b.jobs, "failed", "timed_out");
   const why = useResource(open ? at + "/explain" : null, { watch: ["batch:" + b.id, "job"] }).data;
   const callback = (/** @type {string} */ label, /** @type {any} */ template, /** @type {number | undefined} */ job) =>
-    template && [label, job ? html`${template.type}, <a href=${link(["jobs", job])}>job ${job}</a>` : template.type];
+    template && [
+      label,
+      job ? html`${template.type}, <${Link} href=${link(["jobs", job])}>job ${job}</>` : template.type,
+    ];
   return html`<${PageHeader} title=${html`${b.description || "Batch"} <span class="dim">#${b.id}</span>`} note=${html`<${StateBadge} of=${b.state} /> ${b.cancel_reason} created <${Time} at=${b.created_at} ago />${b.created_by && ` by ${b.created_by}`}`}>
       <${Actions}
         on=${{ creator: b.created_by ?? "", part: b.created_by === principal.value?.identity }}
@@ -58,21 +62,21 @@ function BatchDetails({ batch: b }) {
             call: { method: "DELETE", path: at },
             cli: ["batch", "rm", b.id],
             done: `${name} deleted`,
-            then: () => navigate(link("batches")),
+            then: () => returnToList("batches"),
           },
         ]}
       />
     </>
-    <${Card} title=${`${formatNumber(b.progress.ended)} of ${formatCount(b.progress.total, "job")} finished`} actions=${html`<a href=${link("jobs", { filter: "batch=" + b.id })}>View jobs</a>`}>
+    <${Card} title=${`${formatNumber(b.progress.ended)} of ${formatCount(b.progress.total, "job")} finished`} actions=${html`<${Link} optional href=${link("jobs", { filter: "batch=" + b.id })}>View jobs</>`}>
       <${StateCountsBar} counts=${b.jobs} total=${b.progress.total} words />
-      ${bad > 0 && html`<p><a href=${link("dead-letters", { filter: "batch=" + b.id })}>View ${formatCount(bad, "failed job")}</a></p>`}
+      ${bad > 0 && html`<p><${Link} optional href=${link("dead-letters", { filter: "batch=" + b.id })}>View ${formatCount(bad, "failed job")}</></p>`}
     </>
     ${why?.reasons?.length > 0 && html`<section class="card why" aria-label="Why the batch has not finished">${[...why.reasons, ...why.suggestions].map((/** @type {string} */ r) => html`<p><${Sentence} text=${r} /></p>`)}</section>`}
     <${Card} title="Details">
       <${DetailList}
         of=${[
           ["Duration", html`<${Elapsed} from=${b.created_at} to=${b.finished_at} />`],
-          b.parent && ["Parent", html`<a href=${link(["batches", b.parent])}>batch ${b.parent}</a>`],
+          b.parent && ["Parent", html`<${Link} href=${link(["batches", b.parent])}>batch ${b.parent}</>`],
           b.tags && ["Tags", b.tags.join(", ")],
           callback("On complete", b.on_complete, b.callbacks?.complete),
           callback("On success", b.on_success, b.callbacks?.success),

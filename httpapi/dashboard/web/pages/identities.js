@@ -7,6 +7,7 @@ import { Card, PageHeader } from "../lib/components.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { useList } from "../lib/list.js";
 import { rolePermissions } from "../lib/roles.js";
+import { link } from "../lib/router.js";
 import { ItemList, patternList, pollInterval, withoutBlankLines } from "./access-list.js";
 import { createTokenAction } from "./tokens.js";
 
@@ -130,6 +131,7 @@ function Identity({ identity }) {
     <b>${name}</b>
     <span class="text">${identity.description}</span>
     ${identity.groups && html`<small>Groups: ${identity.groups.join(", ")}</small>`}
+    ${!name.startsWith("group:") && html`<a href=${link("tokens", { filter: "identity=" + name })}>Tokens and sessions</a>`}
     <${Actions}
       about=${name}
       of=${[

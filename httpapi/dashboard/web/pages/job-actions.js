@@ -1,7 +1,7 @@
 // The actions that are available for a job in its current state.
 
 import { cliFlags, path } from "../lib/api.js";
-import { jobTarget } from "../lib/access.js";
+import { jobTarget, executionTarget } from "../lib/access.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { submissionFromJob } from "../lib/resubmit.js";
 import { navigate, link } from "../lib/router.js";
@@ -68,7 +68,7 @@ export function jobActions(job) {
       state !== "completed" && {
         label: "Retry",
         needs: "submit",
-        on: { ...jobTarget(job), executes: true },
+        on: executionTarget(job),
         primary: true,
         call: post("retry"),
         cli: ["job", "retry", id],
@@ -77,6 +77,7 @@ export function jobActions(job) {
     state === "scheduled" && {
       label: "Run now",
       needs: "submit",
+      on: job.failures || job.lost ? executionTarget(job) : jobTarget(job),
       primary: true,
       call: post(job.failures || job.lost ? "retry" : "promote"),
       cli: ["job", job.failures || job.lost ? "retry" : "promote", id],
@@ -104,7 +105,7 @@ export function jobActions(job) {
     waits && {
       label: "Edit",
       needs: "submit",
-      on: { ...jobTarget(job), executes: true },
+      on: executionTarget(job),
       run: () => void editJob(job),
       call: { method: "PATCH", path: path`/v1/jobs/${id}`, body: { priority: 9 } },
       cli: ["job", "set", id, "--priority", 9],
@@ -122,7 +123,7 @@ export function jobActions(job) {
     {
       label: "Duplicate",
       needs: "submit",
-      on: { queue: job.queue, type: job.type, executes: true },
+      on: { queue: job.queue, type: job.type, executes: true, secrets: job.secrets },
       run: () => navigate(link("jobs/new", { from: String(id) })),
       call: { method: "POST", path: "/v1/jobs", body: submissionFromJob(job) },
       cli: ["job", "submit", job.type, ...cliFlags({ payload: job.payload, queue: job.queue })],

@@ -4,6 +4,7 @@ import { cx, html, useState } from "../lib/ui.js";
 import { link } from "../lib/router.js";
 import { Card, StateBadge } from "../lib/components.js";
 import { formatCount, formatDuration, now, Time, Elapsed } from "../lib/format.js";
+import { Link } from "../lib/link.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -37,7 +38,7 @@ export function Attempts({ job }) {
             <${Elapsed} from=${a.dispatched_at} to=${a.finished_at} />
             <${StateBadge} of=${a.outcome ?? "running"} />
             <p>
-              <a href=${link(["agents", a.agent])}>${a.agent}</a>${" "}
+              <${Link} href=${link(["agents", a.agent])}>${a.agent}</>${" "}
               <small>via ${a.node}, <${Time} at=${a.dispatched_at} /></small>
             </p>
             ${a.error && html`<p class="wrong clip" title=${a.error.message}>${a.error.kind}: ${a.error.message}</p>`}

@@ -11,6 +11,7 @@ import { submissionFromJob } from "../lib/resubmit.js";
 import { navigate, link } from "../lib/router.js";
 import { Card, ErrorMessage, PageHeader } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
+import { hasPermission } from "../lib/access.js";
 
 /** @typedef {Record<string, any>} Submission */
 
@@ -180,8 +181,8 @@ function DryRunPreview({ job }) {
  * @returns {string[]}
  */
 function useKnownTypes() {
-  const stats = useResource("/v1/stats").data;
-  const types = useResource("/v1/types", { query: { limit: 500 } }).data;
+  const stats = useResource(hasPermission("view") ? "/v1/stats" : null).data;
+  const types = useResource(hasPermission("view") ? "/v1/types" : null, { query: { limit: 500 } }).data;
   const names = [
     ...(stats?.types ?? []).map((/** @type {any} */ t) => t.type),
     ...(types?.types ?? []).map((/** @type {any} */ t) => t.name),
@@ -198,16 +199,9 @@ function useTypeSchema(name) {
   const [type, setType] = useState(/** @type {any} */ (null));
   useEffect(() => {
     setType(null);
-    if (!name) return;
+    if (!name || !hasPermission("view", { type: name })) return;
     const end = new AbortController();
-    const timer = setTimeout(
-      () =>
-        get("/v1/types", { prefix: name, limit: 1 }, end.signal).then(
-          (a) => setType(a.types.find((/** @type {any} */ t) => t.name === name) ?? null),
-          () => {},
-        ),
-      250,
-    );
+    const timer = setTimeout(() => get(path`/v1/types/${name}`, {}, end.signal).then(setType, () => {}), 250);
     return () => {
       clearTimeout(timer);
       end.abort();

@@ -1,7 +1,7 @@
 // The job page: a job's state, attempts, log, payload and result.
 
 import { html, useState } from "../lib/ui.js";
-import { jobTarget } from "../lib/access.js";
+import { jobTarget, hasPermission, principal } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
 import { JsonView } from "../lib/json-view.js";
@@ -9,6 +9,7 @@ import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { formatBytes, formatDuration, now, Sentence, Time, Elapsed } from "../lib/format.js";
+import { Link } from "../lib/link.js";
 import { jobActions } from "./job-actions.js";
 import { Attempts } from "./job-attempts.js";
 import { useJobStream } from "./job-stream.js";
@@ -31,7 +32,7 @@ function JobPage({ job }) {
   const feed = useJobStream(job, attempt);
   return html`<${PageHeader}
       title=${html`${job.type} <span class="dim">#${job.id}</span> <${StateBadge} of=${job.state} />`}
-      note=${html`Queue <a href=${link("jobs", { filter: `queue=${job.queue}` })}>${job.queue}</a>, created${" "}
+      note=${html`Queue <${Link} href=${link("jobs", { filter: `queue=${job.queue}` })}>${job.queue}</>, created${" "}
         <${Time}
           at=${job.created_at}
           ago
@@ -127,15 +128,17 @@ function ArtifactLinks({ title, files }) {
   if (!artifacts.length) return null;
   return html`<${Card} title=${title}>
     <ul class="bar">
-      ${artifacts.map(([name, digest]) => html`<li key=${name}><a href=${link(["artifacts", digest])}>${name}</a></li>`)}
+      ${artifacts.map(([name, digest]) => html`<li key=${name}><${Link} href=${link(["artifacts", digest])}>${name}</></li>`)}
     </ul>
   </>`;
 }
 
 /** @param {{job: Api<"Job">}} props */
 function Details({ job }) {
+  // A narrowed role can view only its own batches.
+  const mayViewBatch = hasPermission("view") || job.created_by === principal.value?.identity;
   const jobs = (/** @type {string} */ name, /** @type {string} */ value) =>
-    html`<a href=${link("jobs", { filter: `${name}=${/\s/.test(value) ? `"${value}"` : value}` })}>${value}</a>`;
+    html`<${Link} href=${link("jobs", { filter: `${name}=${/\s/.test(value) ? `"${value}"` : value}` })}>${value}</>`;
   return html`<${Card} title="Details">
     <${DetailList}
       of=${[
@@ -148,18 +151,21 @@ function Details({ job }) {
         ["Timeout", job.timeout],
         ["Agent selector", job.requires],
         ["Expires", job.expires_at && html`<${Time} at=${job.expires_at} />`],
-        ["Schedule", job.schedule && html`<a href=${link(["schedules", job.schedule])}>${job.schedule}</a>`],
-        ["Batch", job.batch && html`<a href=${link(["batches", job.batch])}>${job.batch}</a>`],
+        ["Schedule", job.schedule && html`<${Link} href=${link(["schedules", job.schedule])}>${job.schedule}</>`],
+        [
+          "Batch",
+          job.batch && (mayViewBatch ? html`<${Link} href=${link(["batches", job.batch])}>${job.batch}</>` : job.batch),
+        ],
         [
           "Run",
           job.run_step?.run &&
-            html`<a href=${link(["runs", job.run_step.run])}>${job.run_step.run}</a>, ${job.run_step.step}`,
+            html`<${Link} href=${link(["runs", job.run_step.run])}>${job.run_step.run}</>, ${job.run_step.step}`,
         ],
         [
           "Waiting for",
           job.waiting_for
             ?.slice(0, 20)
-            .map((/** @type {number} */ id) => html`<a href=${link(["jobs", id])}>${id}</a> `),
+            .map((/** @type {number} */ id) => html`<${Link} href=${link(["jobs", id])}>${id}</> `),
         ],
         ["Tags", job.tags?.map((/** @type {string} */ t) => html`${jobs("tag", t)} `)],
         ["Correlation ID", job.correlation_id && jobs("correlation_id", job.correlation_id)],

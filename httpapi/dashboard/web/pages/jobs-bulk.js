@@ -8,7 +8,7 @@ import { onChanges } from "../lib/changes.js";
 import { toQuery } from "../lib/filter-syntax.js";
 import { SchemaField } from "../lib/form.js";
 import { Icon } from "../lib/icons.js";
-import { hasPermission } from "../lib/access.js";
+import { hasPermission, executionTarget, jobTarget } from "../lib/access.js";
 import { toastError, toast } from "../lib/toast.js";
 import { formatCount, formatNumber } from "../lib/format.js";
 
@@ -146,14 +146,14 @@ async function applyToEach(ids, way, body) {
 
 /**
  * @param {object} props
- * @param {import("../lib/roles.js").Target[]} props.targets  The selected jobs, for checking permissions.
+ * @param {import("../lib/api_gen.js").Api<"Job">[]} props.jobs  The selected jobs, for checking permissions.
  * @param {string} props.filter
  * @param {boolean} props.all  Whether all jobs that match the filter are selected.
  * @param {(all: boolean) => void} props.onAll
  * @param {Set<string>} props.selected
  * @param {(s: Set<string>) => void} props.onSelect
  */
-export function BulkActionBar({ targets, filter, all, onAll, selected, onSelect }) {
+export function BulkActionBar({ jobs, filter, all, onAll, selected, onSelect }) {
   const [counts, setCounts] = useState(/** @type {Partial<Record<Verb, MatchCount>>} */ ({}));
   // If all matching jobs are selected, send a dry run of each action to count the jobs that the
   // action would affect. Each action's button stays disabled until the count arrives.
@@ -173,6 +173,11 @@ export function BulkActionBar({ targets, filter, all, onAll, selected, onSelect 
     return () => end.abort();
   }, [all, filter]);
   if (!selected.size && !all) return null;
+  const permitted = bulkActions.filter(({ verb }) => {
+    if (all) return hasPermission("operate");
+    const target = verb === "retry" || verb === "set" ? executionTarget : jobTarget;
+    return jobs.every((job) => hasPermission(verb === "delete" ? "operate" : "submit", target(job)));
+  });
   const clear = () => {
     onAll(false);
     onSelect(new Set());
@@ -207,7 +212,7 @@ export function BulkActionBar({ targets, filter, all, onAll, selected, onSelect 
   };
   const commands = () =>
     showCommands(
-      bulkActions.map(({ label, verb, method, end }) => {
+      permitted.map(({ label, verb, method, end }) => {
         const set = verb === "set" ? { priority: 9 } : undefined;
         const [first = ""] = selected;
         return {
@@ -227,26 +232,23 @@ export function BulkActionBar({ targets, filter, all, onAll, selected, onSelect 
   return html`<div class="bulk" role="group" aria-label="Selected jobs">
     <b role="status">${all ? "All matching jobs selected" : formatCount(selected.size, "job") + " selected"}</b>
     <span class="actions">
-      ${bulkActions
-        .filter((w) =>
-          all
-            ? hasPermission("operate")
-            : targets.every((t) => hasPermission(w.verb === "delete" ? "operate" : "submit", t)),
-        )
-        .map((w) => {
-          const n = counts[w.verb];
-          return html`<button
-            type="button"
-            class=${w.danger ? "danger" : ""}
-            disabled=${all && !n?.matched}
-            onClick=${() => run(w)}
-          >
-            ${w.label} ${all && html`<small>${formatMatchCount(n)}</small>`}
-          </button>`;
-        })}
-      <button type="button" class="plain" aria-label="Show CLI commands" onClick=${commands}>
-        <${Icon} name="terminal" />
-      </button>
+      ${permitted.map((w) => {
+        const n = counts[w.verb];
+        return html`<button
+          type="button"
+          class=${w.danger ? "danger" : ""}
+          disabled=${all && !n?.matched}
+          onClick=${() => run(w)}
+        >
+          ${w.label} ${all && html`<small>${formatMatchCount(n)}</small>`}
+        </button>`;
+      })}
+      ${
+        permitted.length > 0 &&
+        html`<button type="button" class="plain" aria-label="Show CLI commands" onClick=${commands}>
+          <${Icon} name="terminal" />
+        </button>`
+      }
       <button type="button" class="plain" aria-label="Clear selection" onClick=${clear}>
         <${Icon} name="close" />
       </button>

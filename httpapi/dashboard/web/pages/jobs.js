@@ -8,10 +8,11 @@ import { Icon } from "../lib/icons.js";
 import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link, setQuery } from "../lib/router.js";
-import { hasPermission, initialFilter, jobTarget } from "../lib/access.js";
+import { hasPermission } from "../lib/access.js";
 import { PageHeader } from "../lib/components.js";
 import { Table } from "../lib/table.js";
 import { formatCompact, formatNumber } from "../lib/format.js";
+import { mayList, narrowFilter, ScopeNotice } from "../lib/list-scope.js";
 import { BulkActionBar } from "./jobs-bulk.js";
 import { chooseColumns, columns, defaultColumns } from "./jobs-columns.js";
 import { SavedSearchesButton } from "./jobs-saved-searches.js";
@@ -31,7 +32,8 @@ const stateTabs = [
 
 /** @param {{query: Record<string, string>}} props */
 export default function Jobs({ query }) {
-  const filter = query["filter"] ?? initialFilter("jobs");
+  const filter = narrowFilter("jobs", query["filter"]);
+  const permitted = mayList("jobs", filter);
   const [all, setAll] = useState(false);
   const setFilter = (/** @type {string} */ text) => {
     setQuery({ filter: text });
@@ -40,7 +42,7 @@ export default function Jobs({ query }) {
   };
   const [selected, setSelected] = useState(/** @type {Set<string>} */ (new Set()));
   const [shown, setShown] = useState(() => loadPreference("jobs.columns", defaultColumns));
-  const list = useList("/v1/jobs", {
+  const list = useList(permitted ? "/v1/jobs" : null, {
     items: "jobs",
     key: (j) => String(j.id),
     kind: "job",
@@ -53,7 +55,7 @@ export default function Jobs({ query }) {
     setShown(next);
   };
   return html`<${PageHeader} title="Jobs">
-      ${hasPermission("submit", { part: true }) && html`<a class="button primary" href=${link("jobs/new")}><${Icon} name="plus" />Submit</a>`}
+      ${hasPermission("submit", { part: "jobs" }) && html`<a class="button primary" href=${link("jobs/new")}><${Icon} name="plus" />Submit</a>`}
     </>
     <div class="tabs">
       <${StateTabs} filter=${filter} onChange=${setFilter} />
@@ -66,24 +68,28 @@ export default function Jobs({ query }) {
         <${Icon} name="columns" />
       </button>
     </div>
-    <${BulkActionBar} targets=${list.rows.filter((j) => selected.has(String(j.id))).map(jobTarget)} filter=${filter} all=${all} onAll=${setAll} selected=${selected} onSelect=${setSelected} />
-    <${Table}
-      label="Jobs"
-      list=${list}
-      rows=${list.rows}
-      rowKey=${(/** @type {any} */ j) => String(j.id)}
-      onOpen=${(/** @type {any} */ j) => navigate(link(["jobs", j.id]))}
-      selected=${selected}
-      onSelect=${hasPermission("submit", { part: true }) ? setSelected : undefined}
-      columns=${columns.filter((c) => shown.includes(c.title))}
-      empty=${
-        filter
-          ? html`<p>No jobs match the filter.</p>
-              <button type="button" onClick=${() => setFilter("")}>Show all jobs</button>`
-          : html`<p>No jobs yet.</p>
-              ${hasPermission("submit", { part: true }) && html`<a class="button primary" href=${link("jobs/new")}>Submit a job</a>`}`
-      }
-    />
+    <${ScopeNotice} part="jobs" filter=${filter} />
+    <${BulkActionBar} jobs=${list.rows.filter((j) => selected.has(String(j.id)))} filter=${filter} all=${all} onAll=${setAll} selected=${selected} onSelect=${setSelected} />
+    ${
+      permitted &&
+      html`<${Table}
+        label="Jobs"
+        list=${list}
+        rows=${list.rows}
+        rowKey=${(/** @type {any} */ j) => String(j.id)}
+        onOpen=${(/** @type {any} */ j) => navigate(link(["jobs", j.id]))}
+        selected=${selected}
+        onSelect=${hasPermission("submit", { part: "jobs" }) ? setSelected : undefined}
+        columns=${columns.filter((c) => shown.includes(c.title))}
+        empty=${
+          filter
+            ? html`<p>No jobs match the filter.</p>
+                <button type="button" onClick=${() => setFilter("")}>Show all jobs</button>`
+            : html`<p>No jobs yet.</p>
+                ${hasPermission("submit", { part: "jobs" }) && html`<a class="button primary" href=${link("jobs/new")}>Submit a job</a>`}`
+        }
+      />`
+    }
     <${StaleSearchNotice} />
     ${list.scanned > 0 && html`<p class="dim">This search scanned ${formatNumber(list.scanned)} jobs because no index covers the whole filter.</p>`}`;
 }
@@ -94,7 +100,7 @@ export default function Jobs({ query }) {
  * @param {{filter: string, onChange: (text: string) => void}} props
  */
 function StateTabs({ filter, onChange }) {
-  const { data } = useResource("/v1/stats", { watch: ["job"] });
+  const { data } = useResource(hasPermission("view") ? "/v1/stats" : null, { watch: ["job"] });
   const current = parseTerms(filter).find((t) => t.name === "state")?.value ?? "";
   const alone = parseTerms(filter).every((t) => t.name === "state");
   const count = (/** @type {string} */ states) =>

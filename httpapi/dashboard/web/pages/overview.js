@@ -8,6 +8,7 @@ import { link } from "../lib/router.js";
 import { hasPermission } from "../lib/access.js";
 import { Card, PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { formatCompact, formatCount, formatDuration, formatTime, now, formatNumber, Time } from "../lib/format.js";
+import { Link } from "../lib/link.js";
 import { ThroughputChart } from "./overview-live.js";
 import { Quickstart } from "./overview-quickstart.js";
 
@@ -28,7 +29,7 @@ export default function Overview() {
   const stats = useResource("/v1/stats", { watch: ["job", "queue"], every: 20_000 });
   const overview = useResource("/v1/overview", { watch: ["job", "agent", "queue", "type", "run"], every: 20_000 });
   return html`<${PageHeader} title="Overview">
-      ${hasPermission("submit") && html`<a class="button primary" href=${link("jobs/new")}><${Icon} name="plus" />Submit a job</a>`}
+      ${hasPermission("submit", { part: "jobs" }) && html`<a class="button primary" href=${link("jobs/new")}><${Icon} name="plus" />Submit a job</a>`}
     </>
     <${Loaded} of=${stats}>
       ${(/** @type {any} */ s) =>
@@ -153,7 +154,7 @@ function Attention({ of }) {
       ${of.map((a) => {
         const [text, href] = describeAttentionItem(a);
         return html`<li>
-          <a href=${href}>${text}</a> ${a.since && html`<small><${Time} at=${a.since} ago /></small>`}
+          <${Link} href=${href}>${text}</> ${a.since && html`<small><${Time} at=${a.since} ago /></small>`}
         </li>`;
       })}
     </ul>

@@ -9,6 +9,7 @@ import { navigate, link } from "../lib/router.js";
 import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { Table } from "../lib/table.js";
 import { Time, formatNumber } from "../lib/format.js";
+import { Link, returnToList } from "../lib/link.js";
 import { StateCountsBar, sumStates } from "./state-counts.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -58,12 +59,12 @@ function QueueDetails({ queue: q }) {
             call: { method: "DELETE", path: at },
             cli: ["queue", "rm", q.name],
             done: `Queue ${q.name} deleted`,
-            then: () => navigate(link("queues")),
+            then: () => returnToList("queues"),
           },
         ]}
       />
     </>
-    <${Card} title="Jobs" actions=${html`<a href=${link("jobs", { filter: "queue=" + q.name })}>View jobs</a>`}>
+    <${Card} title="Jobs" actions=${html`<${Link} optional href=${link("jobs", { filter: "queue=" + q.name })}>View jobs</>`}>
       <${StateCountsBar} counts=${q.counts} />
       <${DetailList}
         of=${[
@@ -80,9 +81,8 @@ function QueueDetails({ queue: q }) {
           ["Failed last minute", formatNumber(q.failed_last_minute)],
           [
             "Failed",
-            html`<a href=${link("dead-letters", { filter: "queue=" + q.name })}
-              >${formatNumber(sumStates(q.counts, "failed", "timed_out"))}</a
-            >`,
+            html`<${Link} href=${link("dead-letters", { filter: "queue=" + q.name })}
+              >${formatNumber(sumStates(q.counts, "failed", "timed_out"))}</>`,
           ],
         ]}
       />

@@ -5,7 +5,7 @@ import { mutate, showCommands } from "../lib/action.js";
 import { cliFlags, path } from "../lib/api.js";
 import { SchemaOrJsonField } from "../lib/form-dialog.js";
 import { initialValue } from "../lib/form.js";
-import { hasPermission, runTarget } from "../lib/access.js";
+import { hasPermission, runTarget, isApprover, principal } from "../lib/access.js";
 import { Card, ErrorMessage } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
 import { Time } from "../lib/format.js";
@@ -27,8 +27,12 @@ export function PendingInputs({ run, graph }) {
         : null;
     }
     const asks = graph.find((n) => n.id === w.step)?.approval;
-    return asks && hasPermission("approve", { workflow: run.workflow })
-      ? html`<${ApprovalForm} key=${w.run + " " + w.step} waiting=${w} asks=${asks} />`
+    if (!asks || !isApprover(run.workflow, asks)) return null;
+    const me = principal.value?.identity;
+    const hasVoted = w.run === run.id && run.steps.find((s) => s.id === w.step)?.votes?.some((v) => v.by === me);
+    const mayApprove = !me || asks.allow_self || me !== run.created_by;
+    return !hasVoted
+      ? html`<${ApprovalForm} key=${w.run + " " + w.step} waiting=${w} asks=${asks} mayApprove=${mayApprove} />`
       : null;
   });
 }
@@ -36,8 +40,8 @@ export function PendingInputs({ run, graph }) {
 /** @param {Api<"WaitingStep">} w */
 const iterationText = (w) => (w.loop ? `Iteration ${w.iteration} of ${w.loop}. ` : "");
 
-/** @param {{waiting: Api<"WaitingStep">, asks: NonNullable<Node["approval"]>}} props */
-function ApprovalForm({ waiting, asks }) {
+/** @param {{waiting: Api<"WaitingStep">, asks: NonNullable<Node["approval"]>, mayApprove: boolean}} props */
+function ApprovalForm({ waiting, asks, mayApprove }) {
   const [form, setForm] = useState(() => (asks.form ? initialValue(asks.form) : undefined));
   const [reason, setReason] = useState("");
   const [problem, setProblem] = useState(/** @type {import("../lib/api.js").Problem | null} */ (null));
@@ -60,28 +64,29 @@ function ApprovalForm({ waiting, asks }) {
     <form
       onSubmit=${(/** @type {Event} */ e) => {
         e.preventDefault();
-        void decide("approve");
+        if (mayApprove) void decide("approve");
       }}
     >
       <p class="dim">
         ${iterationText(waiting)}${approvers && `Approvers: ${approvers}. `}${asks.count > 1 && `${waiting.votes ?? 0} of ${asks.count} approvals received. `}
         ${waiting.until && html`Expires at <${Time} at=${waiting.until} />.`}
       </p>
-      ${asks.form && html`<${SchemaOrJsonField} schema=${asks.form} value=${form} onChange=${setForm} pointer="/form" errors=${problem?.errors ?? []} title="Response" />`}
+      ${!mayApprove && html`<p>You started this run, so someone else must approve it.</p>`}
+      ${mayApprove && asks.form && html`<${SchemaOrJsonField} schema=${asks.form} value=${form} onChange=${setForm} pointer="/form" errors=${problem?.errors ?? []} title="Response" />`}
       <label class="field">
         <span>Reason <small>optional</small></span>
         <input maxlength="1000" value=${reason} onInput=${(/** @type {any} */ e) => setReason(e.target.value)} />
       </label>
       ${problem && html`<${ErrorMessage} error=${problem} />`}
       <div class="actions">
-        <button class="primary">Approve</button>
+        ${mayApprove && html`<button class="primary">Approve</button>`}
         <button type="button" class="danger" onClick=${() => decide("reject")}>Reject</button>
         <button
           type="button"
           class="plain"
           onClick=${() =>
             showCommands(
-              ["approve", "reject"].map((word) => ({
+              (mayApprove ? ["approve", "reject"] : ["reject"]).map((word) => ({
                 label: word === "approve" ? "Approve" : "Reject",
                 call: call(word),
                 cli: ["run", word, waiting.run, ...cliFlags({ step: waiting.step, reason, form })],

@@ -5,6 +5,12 @@ import { openFormDialog } from "../lib/form-dialog.js";
 import { navigate, link } from "../lib/router.js";
 import { toastError, toast } from "../lib/toast.js";
 
+/**
+ * Reports whether a workflow was generated for rollouts. Nobody may edit it or start it with new input.
+ * @param {string} name
+ */
+export const isGenerated = (name) => /^rollout-[0-9a-f]{12}$/.test(name);
+
 /** @import { Api } from "../lib/api_gen.js" */
 
 /**

@@ -7,6 +7,7 @@ import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 import { Card, DetailList, Loaded } from "../lib/components.js";
 import { formatCount, formatNumber } from "../lib/format.js";
+import { Link } from "../lib/link.js";
 import { errorCodes } from "./run-step.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -215,12 +216,12 @@ function TargetDetails({ target: t }) {
   return html`<div class="target-details" role="group" aria-label="Selected target">
     <${DetailList}
       of=${[
-        ["Agent", html`<a href=${link(["agents", t.agent])}>${t.agent}</a>`],
+        ["Agent", html`<${Link} href=${link(["agents", t.agent])}>${t.agent}</>`],
         ["State", state],
         ["Rollback", rollback],
         ["Batch", t.batch],
-        ["Job", t.job && html`<a href=${link(["jobs", t.job])}>job ${t.job}</a>`],
-        ["Run", t.run && html`<a href=${link(["runs", t.run])}>run ${t.run}</a>`],
+        ["Job", t.job && html`<${Link} href=${link(["jobs", t.job])}>job ${t.job}</>`],
+        ["Run", t.run && html`<${Link} href=${link(["runs", t.run])}>run ${t.run}</>`],
       ]}
     />
     ${error(t.state === "skipped" ? "Reason" : "Error", t.error)} ${error("Rollback error", t.rollback_error)}

@@ -10,9 +10,10 @@ import { useResource } from "../lib/resource.js";
 import { navigate, link, setQuery } from "../lib/router.js";
 import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { Sentence, Time, Elapsed } from "../lib/format.js";
+import { Link } from "../lib/link.js";
 import { Graph } from "./workflow-graph.js";
 import { PendingInputs } from "./run-approvals.js";
-import { retryWithInput, startRun } from "./run-start.js";
+import { retryWithInput, startRun, isGenerated } from "./run-start.js";
 import { StepDetails, errorCodes } from "./run-step.js";
 import { Targets } from "./run-targets.js";
 import { Timeline } from "./run-timeline.js";
@@ -62,10 +63,10 @@ const startedRollouts = (run) => run.steps.filter((s) => s.items && run.graph?.s
  * @param {{parent: {run: number, step: string}}} props
  */
 function ParentLink({ parent }) {
-  if (parent.step === RECOVERY_STEP_ID) return html`<a href=${link(["runs", parent.run])}>run ${parent.run}</a>`;
+  if (parent.step === RECOVERY_STEP_ID) return html`<${Link} href=${link(["runs", parent.run])}>run ${parent.run}</>`;
   const step = parent.step.replace(/^~/, "");
   const label = step === parent.step ? step : `compensation of ${step}`;
-  return html`<a href=${link(["runs", parent.run], { step })}>run ${parent.run}, ${label}</a>`;
+  return html`<${Link} href=${link(["runs", parent.run], { step })}>run ${parent.run}, ${label}</>`;
 }
 
 /** @param {{run: Api<"Run">, step?: string, reload: () => void}} props */
@@ -115,9 +116,8 @@ function RunDetails({ run, step, reload }) {
           of=${[
             [
               "Workflow",
-              html`<a href=${link(["workflows", run.workflow], { version: String(run.version) })}
-                >${run.workflow}, version ${run.version}</a
-              >`,
+              html`<${Link} href=${link(["workflows", run.workflow], { version: String(run.version) })}
+                >${run.workflow}, version ${run.version}</>`,
             ],
             ["Duration", html`<${Elapsed} from=${run.started_at} to=${run.finished_at} />`],
             run.deadline && open && ["Times out", html`<${Time} at=${run.deadline} ago />`],
@@ -192,6 +192,7 @@ function RunActions({ run, open }) {
       },
       retryable &&
         run.state !== "completed" &&
+        !isGenerated(run.workflow) &&
         !rollbackStarted && {
           label: "Retry with changes",
           needs: "submit",
@@ -200,7 +201,7 @@ function RunActions({ run, open }) {
           run: () => void retryWithInput(run),
         },
       !run.parent &&
-        !/^rollout-[0-9a-f]{12}$/.test(run.workflow) && {
+        !isGenerated(run.workflow) && {
           label: "Run again",
           needs: "submit",
           on: { workflow: run.workflow },
@@ -266,7 +267,7 @@ function RunError({ run }) {
   return html`<section class="card why bad" aria-label="Error">
     <p>
       <b
-        >${step ? html`Step <a href=${link(["runs", run.id], { step })}>${step}</a>${where} failed` : "The run failed"}</b
+        >${step ? html`Step <${Link} href=${link(["runs", run.id], { step })}>${step}</>${where} failed` : "The run failed"}</b
       >
     </p>
     <pre>${message}</pre>

@@ -1,7 +1,6 @@
 // The list of workflow runs, with a filter.
 
 import { html } from "../lib/ui.js";
-import { initialFilter } from "../lib/access.js";
 import { Filter } from "../lib/filter.js";
 import { toQuery } from "../lib/filter-syntax.js";
 import { navigate, link, setQuery } from "../lib/router.js";
@@ -9,12 +8,18 @@ import { PageHeader, StateBadge } from "../lib/components.js";
 import { useList } from "../lib/list.js";
 import { Table } from "../lib/table.js";
 import { Time, Elapsed } from "../lib/format.js";
+import { Link } from "../lib/link.js";
+import { mayList, narrowFilter, ScopeNotice } from "../lib/list-scope.js";
 
 /** @param {{query: Record<string, string>}} props */
 export default function Runs({ query }) {
-  const filter = query["filter"] ?? initialFilter("runs");
+  const filter = narrowFilter("workflows", query["filter"]);
+  const { workflow } = toQuery(filter);
   return html`<${PageHeader} title="Runs">
-      <div class="actions"><a class="button" href=${link("workflows")}>Workflows</a></div>
+      <div class="actions">
+        ${workflow && html`<${Link} optional class="button" href=${link(["workflows", workflow])}>View workflow</>`}
+        <${Link} optional class="button" href=${link("workflows")}>Workflows</>
+      </div>
     </>
     <div class="bar">
       <${Filter}
@@ -24,7 +29,8 @@ export default function Runs({ query }) {
         onChange=${(/** @type {string} */ text) => setQuery({ filter: text })}
       />
     </div>
-    <${RunTable} query=${toQuery(filter)} />`;
+    <${ScopeNotice} part="workflows" filter=${filter} />
+    ${mayList("workflows", filter) && html`<${RunTable} query=${toQuery(filter)} />`}`;
 }
 
 /**
@@ -39,7 +45,7 @@ export function RunTable({ query, about = [{ title: "Workflow", width: "1.5fr", 
   const list = useList("/v1/runs", { items: "runs", key: (r) => String(r.id), kind: "run", query });
   /** @type {import("../lib/table.js").Column[]} */
   const columns = [
-    { title: "ID", width: "5rem", cell: (r) => html`<a href=${link(["runs", r.id])}>${r.id}</a>` },
+    { title: "ID", width: "5rem", cell: (r) => html`<${Link} href=${link(["runs", r.id])}>${r.id}</>` },
     { title: "State", width: "7.5rem", cell: (r) => html`<${StateBadge} of=${r.state} />` },
     ...about,
     { title: "Current steps", width: "2fr", wide: true, cell: currentSteps },
@@ -63,7 +69,7 @@ export function RunTable({ query, about = [{ title: "Workflow", width: "1.5fr", 
     empty=${
       empty ??
       html`<p>No runs found.</p>
-        <p><a href=${link("workflows")}>Choose a workflow to run</a></p>`
+        <p><${Link} optional href=${link("workflows")}>Choose a workflow to run</></p>`
     }
   />`;
 }

@@ -10,6 +10,7 @@ import { navigate, link } from "../lib/router.js";
 import { Card, ErrorMessage, PageHeader, Loading } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
 import { Time } from "../lib/format.js";
+import { Link } from "../lib/link.js";
 import { Calendar } from "./schedule-calendar.js";
 
 /** @typedef {import("../lib/api.js").Problem} Problem */
@@ -130,7 +131,7 @@ function Form({ name, body: before, revision, schemas }) {
           ${problem && html`<${ErrorMessage} error=${problem} />`}
           <div class="actions">
             <button class="primary">Save</button>
-            <a class="button" href=${name ? link(["schedules", name]) : link("schedules")}>Cancel</a>
+            <${Link} optional class="button" href=${name ? link(["schedules", name]) : link("schedules")}>Cancel</>
             <button type="button" class="plain" onClick=${() => showCommands([{ label: "Save", call, cli: ["schedule", "apply", "-f", "-"], stdin: JSON.stringify({ name: to, ...meant }) }])}>Show command</button>
           </div>
         </div>

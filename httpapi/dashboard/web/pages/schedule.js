@@ -12,6 +12,7 @@ import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/compone
 import { Table } from "../lib/table.js";
 import { toast } from "../lib/toast.js";
 import { Time, formatCount, formatNumber } from "../lib/format.js";
+import { Link, returnToList } from "../lib/link.js";
 import { Calendar } from "./schedule-calendar.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -51,10 +52,10 @@ function ScheduleDetails({ schedule: s }) {
       <${Card} title="Details">
         <${DetailList}
           of=${[
-            s.workflow && ["Workflow", html`<a href=${link(["workflows", s.workflow])}>${s.workflow}</a>`],
+            s.workflow && ["Workflow", html`<${Link} href=${link(["workflows", s.workflow])}>${s.workflow}</>`],
             s.template && [
               "Job type",
-              html`<a href=${link("jobs", { filter: "schedule=" + s.name })}>${s.template.type}</a>`,
+              html`<${Link} href=${link("jobs", { filter: "schedule=" + s.name })}>${s.template.type}</>`,
             ],
             ["Queue", s.template?.queue],
             ["Cron expression", html`<code>${s.expressions.join(", ")}</code>`],
@@ -85,12 +86,16 @@ function ScheduleActions({ schedule: s }) {
   const at = path`/v1/schedules/${s.name}`;
   const pause = { method: "POST", path: at + "/pause" };
   const resume = { method: "POST", path: at + "/resume" };
+  const target = { workflow: s.workflow, queue: s.template?.queue ?? "default", type: s.template?.type };
+  // A local schedule runs regardless of its queue, so a role that is narrowed to queues cannot start it.
+  const start = { ...target, ...(s.agent && { queue: "" }), secrets: s.template?.secrets };
   return html`<${Actions}
-    on=${{ workflow: s.workflow, queue: s.template?.queue ?? "default", type: s.template?.type }}
+    on=${target}
     of=${[
       {
         label: "Run now",
         needs: "operate",
+        on: start,
         primary: true,
         call: { method: "POST", path: at + "/run" },
         cli: ["schedule", "run", s.name],
@@ -121,6 +126,7 @@ function ScheduleActions({ schedule: s }) {
       {
         label: "Backfill",
         needs: "operate",
+        on: start,
         call: { method: "POST", path: at + "/backfill", body: { from: "2026-01-01T00:00:00Z" } },
         cli: ["schedule", "backfill", s.name, "--from", "24h"],
         run: () => void backfill(s.name, s.workflow),
@@ -128,6 +134,7 @@ function ScheduleActions({ schedule: s }) {
       {
         label: "Edit",
         needs: "operate",
+        on: start,
         call: { method: "GET", path: at },
         cli: ["schedule", "edit", s.name],
         run: () => navigate(link(["schedules", s.name, "edit"])),
@@ -140,7 +147,7 @@ function ScheduleActions({ schedule: s }) {
         done: `Schedule ${s.name} deleted`,
         call: { method: "DELETE", path: at },
         cli: ["schedule", "rm", s.name],
-        then: () => navigate(link("schedules")),
+        then: () => returnToList("schedules"),
       },
     ]}
   />`;

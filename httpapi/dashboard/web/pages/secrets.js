@@ -5,7 +5,7 @@ import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
 import { Card, Loaded, PageHeader } from "../lib/components.js";
 import { openFormDialog } from "../lib/form-dialog.js";
-import { Time } from "../lib/format.js";
+import { Time, formatCount } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { toast } from "../lib/toast.js";
 import { pollInterval } from "./access-list.js";
@@ -44,6 +44,25 @@ const setAction = (name) => ({
   run: () => void setSecret(name),
 });
 
+/** @type {import("../lib/action.js").Action} */
+const rotateAction = {
+  label: "Rotate key",
+  needs: "admin",
+  on: { cluster: true },
+  confirm:
+    "This encrypts the secrets of all namespaces with the first key in this node's key file. Every node must already have that key.",
+  call: { method: "POST", path: "/v1/cluster/rotate-secrets" },
+  cli: ["secret", "rotate"],
+  then: ({ key_id, reencrypted, remaining }) =>
+    toast({
+      text: `${formatCount(reencrypted, "secret")} re-encrypted with key ${key_id}`,
+      ...(remaining.length && {
+        kind: "error",
+        detail: `These secrets still use another key: ${remaining.join(", ")}`,
+      }),
+    }),
+};
+
 export default function Secrets() {
   const list = useResource("/v1/secrets", { watch: ["secret"], every: pollInterval });
   /** @param {string} name */
@@ -57,7 +76,7 @@ export default function Secrets() {
     done: `Secret ${name} deleted`,
     then: list.reload,
   });
-  return html`<${PageHeader} title="Secrets"><${Actions} of=${[setAction()]} /></>
+  return html`<${PageHeader} title="Secrets"><${Actions} of=${[setAction(), rotateAction]} /></>
     <${Card} title="Stored secrets">
       <${Loaded} of=${list}>
         ${(/** @type {{secrets: any[]}} */ { secrets }) =>

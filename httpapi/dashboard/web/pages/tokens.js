@@ -1,13 +1,16 @@
 // The issued tokens. A cluster administrator sees all of them, and anyone else sees their own.
 
 import { html } from "../lib/ui.js";
-import { hasPermission } from "../lib/access.js";
+import { hasPermission, principal } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
 import { cliFlags, path } from "../lib/api.js";
 import { Card, PageHeader } from "../lib/components.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { Time } from "../lib/format.js";
 import { useList } from "../lib/list.js";
+import { Filter } from "../lib/filter.js";
+import { toQuery } from "../lib/filter-syntax.js";
+import { setQuery } from "../lib/router.js";
 import { ItemList, pollInterval, showOnce } from "./access-list.js";
 
 /** @param {Record<string, string>} body */
@@ -48,16 +51,27 @@ export const createTokenAction = (identity) => ({
   run: () => void createToken(identity),
 });
 
-export default function Tokens() {
-  const list = useList("/v1/tokens", { items: "tokens", key: (t) => t.id, kind: "token", every: pollInterval });
+/** @param {{query: Record<string, string>}} props */
+export default function Tokens({ query }) {
+  const seesAll = hasPermission("admin", { cluster: true });
+  const filter = (seesAll && query["filter"]) || "";
+  const list = useList("/v1/tokens", {
+    items: "tokens",
+    key: (t) => t.id,
+    kind: "token",
+    query: toQuery(filter),
+    every: pollInterval,
+  });
   return html`<${PageHeader} title="Tokens" note="Tokens from the token file are not listed.">
       <${Actions} of=${[createTokenAction()]} />
     </>
-    <${Card} title=${hasPermission("admin", { cluster: true }) ? "All tokens" : "Your tokens"}>
+    ${seesAll && html`<div class="bar"><${Filter} path="/v1/tokens" value=${filter} placeholder="identity=ann" onChange=${(/** @type {string} */ text) => setQuery({ filter: text })} /></div>`}
+    <${Card} title=${seesAll ? "Tokens and sessions" : "Your tokens and sessions"}>
       <${ItemList} list=${list} empty="No tokens.">
         ${(/** @type {any} */ t) =>
           html`<li key=${t.id}>
             <b>${t.identity}</b> <code>${t.id}</code>
+            ${t.id === principal.value?.token?.id && html`<span class="state good">this session</span>`}
             <span class="text">${t.description}</span>
             <small
               >${t.kind}, created <${Time} at=${t.created_at} ago />,${" "}
@@ -68,8 +82,12 @@ export default function Tokens() {
               of=${[
                 {
                   label: "Revoke",
+                  needs: "",
                   danger: true,
-                  confirm: "Clients and agents that use this token will be disconnected.",
+                  confirm:
+                    t.kind === "session"
+                      ? "This signs the session out."
+                      : "Clients and agents that use this token will be disconnected.",
                   call: { method: "DELETE", path: path`/v1/tokens/${t.id}` },
                   cli: ["token", "revoke", t.id],
                   done: "Token revoked",

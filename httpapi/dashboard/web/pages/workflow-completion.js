@@ -3,6 +3,7 @@
 
 import { yamlLanguage } from "../vendor/lazy/codemirror-lang-yaml.mjs";
 import { get } from "../lib/api.js";
+import { hasPermission } from "../lib/access.js";
 
 /** @type {any} */
 let rootSchema;
@@ -47,7 +48,7 @@ const schemasAt = (keys) =>
 async function valuesAt(keys) {
   const schemas = schemasAt(keys);
   if (keys.at(-1) === "job" && schemas.length) {
-    const { types } = await get("/v1/stats").catch(() => ({ types: [] }));
+    const { types = [] } = hasPermission("view") ? await get("/v1/stats").catch(() => ({})) : {};
     return types.map((/** @type {any} */ t) => t.type);
   }
   return schemas.flatMap((s) => s.enum ?? (s.type === "boolean" ? ["true", "false"] : []));

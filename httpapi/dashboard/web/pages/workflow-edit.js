@@ -10,6 +10,7 @@ import { useCommands } from "../lib/shortcuts.js";
 import { Card, ErrorMessage, PageHeader, Loading, StateBadge } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
 import { formatCount } from "../lib/format.js";
+import { Link } from "../lib/link.js";
 import { Editor } from "./workflow-source.js";
 import { Graph } from "./workflow-graph.js";
 
@@ -115,7 +116,7 @@ function Form({ name, before, revision }) {
       note=${name ? "Runs in progress keep the version that they started with." : "Press Ctrl+Space to autocomplete and Ctrl+S to save."}
     >
       <div class="actions">
-        <a class="button" href=${name ? link(["workflows", name]) : link("workflows")}>Cancel</a>
+        <${Link} optional class="button" href=${name ? link(["workflows", name]) : link("workflows")}>Cancel</>
         <button type="button" class="plain" onClick=${() => showCommands([{ label: "Save", call, cli: ["workflow", "apply", "-f", `${to}.yaml`] }])}>Show command</button>
         <button type="button" disabled=${!check?.valid} onClick=${dryRun}>Dry run</button>
         <button type="button" class="primary" disabled=${!changed || !to || problems.length > 0} onClick=${save}>Save</button>

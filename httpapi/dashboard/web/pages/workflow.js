@@ -8,10 +8,11 @@ import { navigate, link, setQuery } from "../lib/router.js";
 import { hasPermission } from "../lib/access.js";
 import { Card, PageHeader, Loaded } from "../lib/components.js";
 import { Time } from "../lib/format.js";
+import { returnToList } from "../lib/link.js";
 import { Diff } from "./workflow-diff.js";
 import { Graph, stepKindLabel } from "./workflow-graph.js";
 import { Editor } from "./workflow-source.js";
-import { startRun } from "./run-start.js";
+import { startRun, isGenerated } from "./run-start.js";
 import { RunTable } from "./runs.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -35,7 +36,7 @@ function WorkflowDetails({ workflow: w, version, query }) {
       <${Actions}
         on=${{ workflow: w.name }}
         of=${[
-          {
+          !isGenerated(w.name) && {
             label: "Run",
             needs: "submit",
             primary: true,
@@ -43,7 +44,7 @@ function WorkflowDetails({ workflow: w, version, query }) {
             cli: ["workflow", "run", w.name],
             run: () => void startRun(w.name),
           },
-          {
+          !isGenerated(w.name) && {
             label: "Edit",
             needs: "operate",
             call: { method: "GET", path: path`/v1/workflows/${w.name}` },
@@ -59,7 +60,7 @@ function WorkflowDetails({ workflow: w, version, query }) {
             done: `Workflow ${w.name} deleted`,
             call: { method: "DELETE", path: path`/v1/workflows/${w.name}` },
             cli: ["workflow", "rm", w.name],
-            then: () => navigate(link("workflows")),
+            then: () => returnToList("workflows"),
           },
         ]}
       />
@@ -93,7 +94,7 @@ function WorkflowDetails({ workflow: w, version, query }) {
         query=${{ workflow: w.name }}
         about=${[]}
         empty=${html`<p>This workflow has not run yet.</p>
-          ${hasPermission("submit", { workflow: w.name }) && html`<button type="button" class="primary" onClick=${() => startRun(w.name)}>Start a run</button>`}`}
+          ${!isGenerated(w.name) && hasPermission("submit", { workflow: w.name }) && html`<button type="button" class="primary" onClick=${() => startRun(w.name)}>Start a run</button>`}`}
       />
     </>`;
 }

@@ -20,7 +20,7 @@ export default function Workflows() {
   return html`<${PageHeader} title="Workflows" note="Multi-step processes whose steps run in sequence, in parallel or in loops">
       <div class="actions">
         <a class="button" href=${link("runs")}>All runs</a>
-        ${hasPermission("operate") && html`<a class="button primary" href=${link("workflows/new")}>New workflow</a>`}
+        ${hasPermission("operate", { part: "workflows" }) && html`<a class="button primary" href=${link("workflows/new")}>New workflow</a>`}
       </div>
     </>
     <${Table}
@@ -30,7 +30,7 @@ export default function Workflows() {
       rowKey=${(/** @type {Workflow} */ w) => w.name}
       onOpen=${(/** @type {Workflow} */ w) => navigate(link(["workflows", w.name]))}
       empty=${html`<p>No workflows yet.</p>
-        ${hasPermission("operate") && html`<p><a class="button" href=${link("workflows/new")}>Create a workflow</a></p>`}`}
+        ${hasPermission("operate", { part: "workflows" }) && html`<p><a class="button" href=${link("workflows/new")}>Create a workflow</a></p>`}`}
       columns=${[
         {
           title: "Name",
