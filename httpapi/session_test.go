@@ -134,6 +134,16 @@ func newSessionTestAPI(t *testing.T) (a *testAPI, secret string, rotate func()) 
 	}
 }
 
+func TestSessionLifetime(t *testing.T) {
+	t.Parallel()
+	a, secret, _ := newSessionTestAPI(t)
+	signInCookie(a, secret, testOrigin)
+	row := a.machine.Tokens()[0]
+	if got := row.ExpiresAt.Sub(row.CreatedAt).Duration(); got != 12*time.Hour {
+		t.Errorf("the session lasts %s, want 12h", got)
+	}
+}
+
 func TestSessionEndsWithFileToken(t *testing.T) {
 	t.Parallel()
 	a, secret, rotate := newSessionTestAPI(t)

@@ -23,7 +23,7 @@ import (
 const SessionPath = "/dashboard/session"
 
 const (
-	sessionLifetime = 12 * time.Hour
+	sessionLifetime = 12 * job.Hour
 	// sessionWriteTimeout limits how long signing in or out waits for the cluster.
 	sessionWriteTimeout = 5 * time.Second
 )
@@ -139,7 +139,7 @@ func (h *SessionHandler) createSessionFrom(ctx context.Context, response *rest.R
 // newSession returns a session's secret and the command that stores it.
 func newSession(identity string) (string, *command.CreateToken) {
 	secret := token.Generate(model.TokenKindSession)
-	c := &command.CreateToken{Token: model.Token{Kind: model.TokenKindSession, Identity: identity}, ExpiresIn: job.Duration(sessionLifetime)}
+	c := &command.CreateToken{Token: model.Token{Kind: model.TokenKindSession, Identity: identity}, ExpiresIn: sessionLifetime}
 	c.Token.ID, c.Token.Hash = token.Hash(secret)
 	return secret, c
 }
