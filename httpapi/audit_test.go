@@ -102,7 +102,8 @@ func TestAuditRecordsCalls(t *testing.T) {
 	for _, path := range []string{"agents/a1/call/echo", "agents/a1/call/echo", "agents/a2/call/exec", "agents/a2/call/exec", "call/exec?target=all"} {
 		a.post("/v1/"+path, `{"command":"true"}`, ops...).wantStatus(200)
 	}
-	a.wantAudit("identity=ops", nil, "call /v1/agents/a1 started", "call /v1/agents/a2 started", "call /v1/agents/a2 started", "call /v1/agents started")
+	a.wantAudit("identity=ops", nil, "call /v1/agents/a1 started", "call /v1/agents/a2 started", "call /v1/agents/a2 ok",
+		"call /v1/agents/a2 started", "call /v1/agents/a2 ok", "call /v1/agents started", "call /v1/agents ok")
 
 	a.node.failProposals(job.ErrNotLeader)
 	a.post("/v1/agents/a1/call/exec", `{"command":"true"}`, ops...).wantStatus(200)

@@ -4,9 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -17,9 +21,39 @@ const maxAuditedAgents = 10
 // auditCall records a call before any agent receives it. Repeated calls of an ordinary type are
 // recorded once a minute, so that they do not wait for the Raft log.
 func (h *Handler) auditCall(ctx context.Context, c *activeCall) {
-	if len(c.targetAgents) == 0 {
+	if len(c.targetAgents) > 0 {
+		h.Backend.RecordRemoteCommand(ctx, c.auditEntry(), !access.IsAuditedType(c.callMessage.Type))
+	}
+}
+
+// auditCallOutcome records how a call of a privileged type ended.
+func (h *Handler) auditCallOutcome(ctx context.Context, c *activeCall, end *api.CallEnd) {
+	if len(c.targetAgents) == 0 || !access.IsAuditedType(c.callMessage.Type) || c.callMessage.FireAndForget {
 		return
 	}
+	counts := map[api.TargetState]int{}
+	for _, t := range end.Targets {
+		counts[t.Status]++
+	}
+	e := c.auditEntry()
+	e.Category, e.Detail = job.AuditExecution, "type "+c.callMessage.Type
+	for _, status := range slices.Sorted(maps.Keys(counts)) {
+		e.Detail += fmt.Sprintf(", %d %s", counts[status], status)
+	}
+	switch {
+	case counts[api.TargetUnknown] > 0:
+		e.Result = job.AuditUnknown
+	case counts[api.TargetFailed]+counts[api.TargetUnreachable] > 0 || counts[api.TargetSucceeded] == 0:
+		e.Result = job.AuditFailed
+	default:
+		e.Result = job.AuditOK
+	}
+	e.Detail = rest.AuditText(e.Detail)
+	h.Backend.RecordAudit(ctx, e)
+}
+
+// auditEntry describes a call that has at least one target agent.
+func (c *activeCall) auditEntry() *model.AuditEntry {
 	var e model.AuditEntry
 	if c.audit != nil {
 		e = *c.audit
@@ -33,5 +67,5 @@ func (h *Handler) auditCall(ctx context.Context, c *activeCall) {
 	if n := len(c.targetAgents); n > 1 {
 		e.Target, e.Detail = "/v1/agents", fmt.Sprintf("%s on %d agents, including %s", e.Detail, n, strings.Join(agents, ", "))
 	}
-	h.Backend.RecordRemoteCommand(ctx, &e, !access.IsAuditedType(c.callMessage.Type))
+	return &e
 }

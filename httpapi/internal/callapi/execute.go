@@ -28,8 +28,9 @@ var (
 // each().
 //
 // When a timeout expires, executeCall calls stop(), which must cancel ctx.
-func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc, c *activeCall, each func(p *api.CallPart) error) (api.CallEnd, error) {
+func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc, c *activeCall, each func(p *api.CallPart) error) (end api.CallEnd, err error) {
 	h.auditCall(ctx, c)
+	defer h.auditCallOutcome(ctx, c, &end)
 	start := time.Now()
 	total := time.AfterFunc(c.timeout+callTimeoutGracePeriod, func() { stop(errCallTimedOut) })
 	defer total.Stop()
@@ -57,14 +58,13 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 		}
 		return nil
 	}
-	var err error
 	if c.offline == offlineWait {
 		err = h.callWhenConnected(ctx, c, start.Add(c.timeout), onMessage)
 	} else {
 		err = h.callNow(ctx, c, onMessage)
 	}
 	report.addUndecided()
-	end := report.end()
+	end = report.end()
 	switch {
 	case errors.Is(err, errEnoughReplies):
 		end.Reason = "max_replies"
