@@ -229,3 +229,12 @@ func TestWebhooksDoNotRevealNames(t *testing.T) {
 	a.propose(&command.DeleteIdentity{Name: "ops"})
 	a.post("/v1/hooks/signed", "[]", "X-Hub-Signature-256", gitHubSignature("[]")).wantProblem(403, "permission_denied")
 }
+
+func TestWebhookTriggerNeedsItsSecret(t *testing.T) {
+	t.Parallel()
+	a := newTestAPI(t)
+	const definition = `steps: [{log: hi}], triggers: [{webhook: {name: signed, secret: s}}]`
+	a.saveWorkflowAs(a.signInAs("ann", workflowRole("operator", "w")), "w", definition).wantProblem(403, "permission_denied")
+	bob := a.signInAs("bob", `{"role":"operator","namespace":"default","workflows":["w"],"secrets":["s"]}`)
+	a.saveWorkflowAs(bob, "w", definition).wantStatus(201)
+}

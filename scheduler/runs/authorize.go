@@ -83,14 +83,15 @@ func (d *DefinitionCache) AuthorizeDefinition(by access.Principal, namespace str
 
 // checkTrigger returns an error unless p, the identity of the named workflow, may use a trigger.
 func checkTrigger(p access.Principal, namespace, name string, of *workflow.Trigger) *job.Error {
-	if of.Event != nil {
-		if err := p.Check(access.View, access.Target{Namespace: namespace}); err != nil {
-			return err
-		}
-	} else if of.Webhook.SecretName == "" {
+	target := access.Target{Namespace: namespace, Workflow: name}
+	switch {
+	case of.Event != nil:
+		return cmp.Or(p.Check(access.View, access.Target{Namespace: namespace}), p.Check(access.Submit, target))
+	case of.Webhook.SecretName == "":
 		return nil // the client that sends the request starts the run
 	}
-	return p.Check(access.Submit, access.Target{Namespace: namespace, Workflow: name})
+	// Without the second check, the workflow's author could test guesses of any secret.
+	return cmp.Or(p.Check(access.Submit, target), p.CheckSecrets(target, []string{of.Webhook.SecretName}))
 }
 
 // AuthorizeWebhook returns an error unless a signed webhook may start a run with the given spec.
@@ -143,11 +144,11 @@ func (t *leaderTerm) checkInputAuthors(r *model.Run, check func(access.Principal
 			Bindings: []model.RoleBinding{{Role: access.RoleSubmitter, Namespace: access.AllNamespaces}},
 		})
 	}
-	return explainDenial(err, "the step's type or queue is computed, so it must also be allowed for the source of the run's input")
+	return explainDenial(err, "the step's type or queue is computed, so every identity that supplied the run's input also needs permission to run the step")
 }
 
-// checkComputedJob returns an error unless p may choose the type and queue of a step's job. The job's
-// other fields are the responsibility of the workflow's identity.
+// checkComputedJob returns an error unless p may choose the type and queue of a step's job. That choice
+// determines which agent receives the job's secrets, so p must also be allowed to use those.
 func (t *leaderTerm) checkComputedJob(p access.Principal, namespace string, s *model.Spec) *job.Error {
 	err := p.CheckJob(namespace, s)
 	if typ := t.Machine.Type(model.KeyOf(namespace, s.Type)); err == nil && typ != nil && typ.Defaults != nil && cmp.Or(typ.Defaults.Queue, s.Queue) != s.Queue {
