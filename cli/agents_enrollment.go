@@ -85,11 +85,12 @@ standard error. You cannot read the token again.`,
 	}
 	flags := cmd.Flags()
 	flags.Var(flagtypes.KeyValues(&labels), "label", "label of the agents as `key=value`; may be repeated")
+	flags.StringSliceVar(&req.Grant.IDs, "ids", nil, "comma-separated `IDs` that the agents may use, such as web-* (default: any unused ID)")
 	flags.StringVar(&req.Grant.Group, "group", "", "`group` of the agents")
 	flags.StringSliceVar(&req.Grant.Queues, "queues", nil, "comma-separated `queues` that the agents may use (default: any)")
 	flags.StringSliceVar(&req.Grant.Types, "types", nil, "comma-separated job `types` that the agents may handle (default: any)")
 	flags.IntVar(&req.MaxUses, "uses", 1, "`number` of agents that can enroll")
-	flags.Var(flagtypes.Duration(&expiresIn), "expires-in", "`duration` for which agents can enroll")
+	flags.Var(flagtypes.Duration(&expiresIn), "expires-in", "`duration` until the join token expires")
 	flags.BoolVar(&req.RequireApproval, "require-approval", false, "keep each agent waiting until an administrator approves it")
 	flags.StringVar(&req.Description, "description", "", "what the join token is used for")
 	return cmd
@@ -98,7 +99,11 @@ standard error. You cannot read the token again.`,
 // printJoinCommand prints the command that starts an agent with a new join token.
 func (a *app) printJoinCommand(t *api.CreatedJoinToken) {
 	addrs := a.nodeAddrs()
-	line := fmt.Sprintf(`ORRERY_TOKEN=%s orrery agent --addr %s --id "$(hostname)" --key-file agent.key`, t.Secret, strings.Join(addrs, ","))
+	id := `"$(hostname)"`
+	if ids := t.Grant.IDs; len(ids) == 1 {
+		id = strings.Replace(ids[0], "*", id, 1)
+	}
+	line := fmt.Sprintf(`ORRERY_TOKEN=%s orrery agent --addr %s --id %s --key-file agent.key`, t.Secret, strings.Join(addrs, ","), id)
 	if queues := slices.DeleteFunc(slices.Clone(t.Grant.Queues), func(q string) bool { return strings.HasSuffix(q, "*") }); len(queues) > 0 {
 		line += " --queues " + strings.Join(queues, ",")
 	}
@@ -116,7 +121,7 @@ func grantText(g *job.AgentGrant) string {
 	for _, l := range g.Labels {
 		parts = append(parts, l.Key+"="+l.Value)
 	}
-	for _, p := range [][2]string{{"group", g.Group}, {"queues", strings.Join(g.Queues, ",")}, {"types", strings.Join(g.Types, ",")}} {
+	for _, p := range [][2]string{{"ids", strings.Join(g.IDs, ",")}, {"group", g.Group}, {"queues", strings.Join(g.Queues, ",")}, {"types", strings.Join(g.Types, ",")}} {
 		if p[1] != "" {
 			parts = append(parts, p[0]+":"+p[1])
 		}

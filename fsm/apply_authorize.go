@@ -44,9 +44,9 @@ func rejectIfDenied(err *job.Error) error {
 	return reject(err)
 }
 
-// errForeignKey returns the error for a key that is held by a job or run that p may not act on. The
+// errKeyHeldByOther returns the error for a key that is held by a job or run that p may not act on. The
 // error does not identify the holder, because p might lack the permission to view it.
-func errForeignKey(p access.Principal, key string) error {
+func errKeyHeldByOther(p access.Principal, key string) error {
 	return reject(job.Errorf(job.Forbidden, access.CodeDenied, "%s lacks the %q permission for the job or run that has the same %s", p.Name, access.Operate, key).
 		WithHint("use a key that other identities do not use, for example by starting it with your name"))
 }
@@ -60,7 +60,7 @@ func (a *entryApplier) checkMayShareKey(s *model.Spec, id job.ID, key string) er
 	}
 	j, err := a.findJob(id)
 	if err == nil && j != nil && p.CheckOwned(access.JobTarget(j.Namespace, j.Spec), j.CreatedBy) != nil {
-		err = errForeignKey(p, key)
+		err = errKeyHeldByOther(p, key)
 	}
 	return err
 }
@@ -75,7 +75,7 @@ func (a *entryApplier) checkMayShareRunKey(key string, id job.ID) error {
 	}
 	r, err := a.findRun(id)
 	if err == nil && r != nil && p.CheckOwned(access.Target{Namespace: r.Namespace, Workflow: r.Workflow}, r.CreatedBy) != nil {
-		err = errForeignKey(p, "idempotency key")
+		err = errKeyHeldByOther(p, "idempotency key")
 	}
 	return err
 }

@@ -80,6 +80,9 @@ func checkEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, no
 		return nil, invalid("the join token has expired or was revoked, or this cluster did not issue it")
 	case t.ExpiresAt <= now:
 		return nil, invalid("the join token expired at %s", t.ExpiresAt)
+	case len(t.Grant.IDs) > 0 && !access.Matches(t.Grant.IDs, c.Agent):
+		return nil, job.Errorf(job.Forbidden, access.CodeDenied, "the join token does not grant the agent ID %q", c.Agent).
+			WithHint("start the agent with an ID that matches one of %.200q", t.Grant.IDs)
 	case old != nil && old.State == job.EnrollmentRevoked:
 		return nil, errEnrollmentRevoked(c.Agent)
 	case old != nil:

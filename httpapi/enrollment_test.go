@@ -70,6 +70,11 @@ func TestJoinTokenLimits(t *testing.T) {
 		a.enroll(join, "w2", "k2").wantStatus(200)
 		a.enroll(join, "w3", "k3").wantProblem(401, "invalid_join_token")
 
+		a.post("/v1/join-tokens", `{"grant":{"ids":["a b"]}}`).wantStatus(400)
+		web := a.createJoinToken("default", `{"grant":{"ids":["web-*"]}}`).Secret
+		a.enroll(web, "db-1", "k4").wantProblem(403, "permission_denied")
+		a.enroll(web, "web-1", "k4").wantStatus(200)
+
 		revoked, expired := a.createJoinToken("default", `{}`), a.createJoinToken("default", `{}`)
 		a.sendAll("DELETE /v1/join-tokens/" + revoked.ID)
 		a.enroll(revoked.Secret, "w3", "k3").wantProblem(401, "invalid_join_token")

@@ -103,6 +103,8 @@ func TestAgentEnrollsOverAutomaticTLS(t *testing.T) {
 	wantRejected("group", "permission_denied", "work", agent.Config{Token: key, ID: "w", Group: "db"})
 	wantRejected("queue", "permission_denied", "work", agent.Config{Token: key, ID: "w", Queues: []string{"default", "pay"}})
 	wantRejected("type", "permission_denied", "pay", agent.Config{Token: key, ID: "w"})
+	wantRejected("label with an API token", "permission_denied", "work", agent.Config{Token: fleet.Secret, ID: "f", Labels: map[string]string{"env": "prod"}})
+	wantRejected("group with an API token", "permission_denied", "work", agent.Config{Token: fleet.Secret, ID: "f", Group: "db"})
 	wantRejected("unused ID", "permission_denied", "work", agent.Config{Token: key, ID: "x"})
 	wantRejected("enrolled ID", "agent_id_taken", "work", agent.Config{Token: root, ID: "w"})
 	wantRejected("connected ID", "agent_id_taken", "work", agent.Config{Token: fleet.Secret, ID: "plain"})

@@ -224,6 +224,8 @@ type Collected struct {
 
 // AgentGrant lists what an enrolled agent may claim.
 type AgentGrant struct {
+	// IDs lists the IDs under which agents may enroll. An empty list allows any unused ID.
+	IDs []string `json:"ids,omitempty"`
 	// Labels and Group are assigned to the agent. It cannot claim other labels or another group.
 	Labels Labels `json:"labels,omitempty"`
 	Group  string `json:"group,omitempty"`

@@ -115,19 +115,19 @@ func ValidateBinding(b *model.RoleBinding) (problems []job.FieldError) {
 			bad("/namespace", "%s; use a namespace's name, or * for all namespaces", problem)
 		}
 	}
-	checkPatterns := func(field string, patterns []string) {
-		for i, pattern := range patterns {
-			if prefix, isPrefix := strings.CutSuffix(pattern, "*"); isPrefix {
-				pattern = prefix + "x"
-			}
-			if problem := job.ValidateName(pattern); problem != "" {
-				bad(fmt.Sprintf("/%s/%d", field, i), "%s", problem)
-			}
+	return slices.Concat(problems, ValidatePatterns("queues", b.Queues), ValidatePatterns("types", b.Types),
+		ValidatePatterns("workflows", b.Workflows), ValidatePatterns("secrets", b.Secrets))
+}
+
+// ValidatePatterns returns the problems of the patterns in the named field. See Matches for their syntax.
+func ValidatePatterns(field string, patterns []string) (problems []job.FieldError) {
+	for i, pattern := range patterns {
+		if prefix, isPrefix := strings.CutSuffix(pattern, "*"); isPrefix {
+			pattern = prefix + "x"
+		}
+		if problem := job.ValidateName(pattern); problem != "" {
+			problems = append(problems, job.FieldError{Pointer: fmt.Sprintf("/%s/%d", field, i), Detail: problem})
 		}
 	}
-	checkPatterns("queues", b.Queues)
-	checkPatterns("types", b.Types)
-	checkPatterns("workflows", b.Workflows)
-	checkPatterns("secrets", b.Secrets)
 	return problems
 }

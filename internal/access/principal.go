@@ -152,7 +152,7 @@ func (p Principal) CheckOwned(t Target, creator string) *job.Error {
 	if p.Can(Operate, t) {
 		return nil
 	}
-	return p.Denied(Operate, t).WithHint("you can act on what another identity created only with the operator role")
+	return p.Denied(Operate, t).WithHint("you need the operator role to change another identity's job, run or batch")
 }
 
 // CheckRunAs returns an error unless the principal may save a definition in the namespace that runs

@@ -10,6 +10,8 @@ import "github.com/orrery-io/orrery/api/job"
 //
 //apigen:public
 type AgentGrant struct {
+	// IDs lists the IDs under which agents may enroll. An empty list allows any unused ID.
+	IDs []string `json:"ids,omitempty" msg:"i,omitempty"`
 	// Labels and Group are assigned to the agent. It cannot claim other labels or another group.
 	Labels job.Labels `json:"labels,omitempty" msg:"l,omitempty"`
 	Group  string     `json:"group,omitempty" msg:"g,omitempty"`

@@ -11,26 +11,38 @@ import (
 func (z *AgentGrant) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
-	if z.Group == "" {
+	if len(z.IDs) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x2
+		zb0001Mask |= 0x1
 	}
-	if len(z.Queues) == 0 {
+	if z.Group == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if len(z.Types) == 0 {
+	if len(z.Queues) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
+	}
+	if len(z.Types) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
 
 	// skip if no fields are to be emitted
 	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "i"
+			o = append(o, 0xa1, 0x69)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.IDs)))
+			for za0001 := range z.IDs {
+				o = msgp.AppendString(o, z.IDs[za0001])
+			}
+		}
 		// string "l"
 		o = append(o, 0xa1, 0x6c)
 		o, err = z.Labels.MarshalMsg(o)
@@ -38,25 +50,25 @@ func (z *AgentGrant) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Labels")
 			return
 		}
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "g"
 			o = append(o, 0xa1, 0x67)
 			o = msgp.AppendString(o, z.Group)
 		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "q"
 			o = append(o, 0xa1, 0x71)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Queues)))
-			for za0001 := range z.Queues {
-				o = msgp.AppendString(o, z.Queues[za0001])
+			for za0002 := range z.Queues {
+				o = msgp.AppendString(o, z.Queues[za0002])
 			}
 		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Types)))
-			for za0002 := range z.Types {
-				o = msgp.AppendString(o, z.Types[za0002])
+			for za0003 := range z.Types {
+				o = msgp.AppendString(o, z.Types[za0003])
 			}
 		}
 	}
@@ -81,6 +93,25 @@ func (z *AgentGrant) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			return
 		}
 		switch msgp.UnsafeString(field) {
+		case "i":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "IDs")
+				return
+			}
+			if cap(z.IDs) >= int(zb0002) {
+				z.IDs = (z.IDs)[:zb0002]
+			} else {
+				z.IDs = make([]string, zb0002)
+			}
+			for za0001 := range z.IDs {
+				z.IDs[za0001], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "IDs", za0001)
+					return
+				}
+			}
 		case "l":
 			bts, err = z.Labels.UnmarshalMsg(bts)
 			if err != nil {
@@ -94,40 +125,40 @@ func (z *AgentGrant) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "q":
-			var zb0002 uint32
-			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0003 uint32
+			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Queues")
 				return
 			}
-			if cap(z.Queues) >= int(zb0002) {
-				z.Queues = (z.Queues)[:zb0002]
+			if cap(z.Queues) >= int(zb0003) {
+				z.Queues = (z.Queues)[:zb0003]
 			} else {
-				z.Queues = make([]string, zb0002)
+				z.Queues = make([]string, zb0003)
 			}
-			for za0001 := range z.Queues {
-				z.Queues[za0001], bts, err = msgp.ReadStringBytes(bts)
+			for za0002 := range z.Queues {
+				z.Queues[za0002], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Queues", za0001)
+					err = msgp.WrapError(err, "Queues", za0002)
 					return
 				}
 			}
 		case "t":
-			var zb0003 uint32
-			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Types")
 				return
 			}
-			if cap(z.Types) >= int(zb0003) {
-				z.Types = (z.Types)[:zb0003]
+			if cap(z.Types) >= int(zb0004) {
+				z.Types = (z.Types)[:zb0004]
 			} else {
-				z.Types = make([]string, zb0003)
+				z.Types = make([]string, zb0004)
 			}
-			for za0002 := range z.Types {
-				z.Types[za0002], bts, err = msgp.ReadStringBytes(bts)
+			for za0003 := range z.Types {
+				z.Types[za0003], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Types", za0002)
+					err = msgp.WrapError(err, "Types", za0003)
 					return
 				}
 			}
@@ -145,13 +176,17 @@ func (z *AgentGrant) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *AgentGrant) Msgsize() (s int) {
-	s = 1 + 2 + z.Labels.Msgsize() + 2 + msgp.StringPrefixSize + len(z.Group) + 2 + msgp.ArrayHeaderSize
-	for za0001 := range z.Queues {
-		s += msgp.StringPrefixSize + len(z.Queues[za0001])
+	s = 1 + 2 + msgp.ArrayHeaderSize
+	for za0001 := range z.IDs {
+		s += msgp.StringPrefixSize + len(z.IDs[za0001])
+	}
+	s += 2 + z.Labels.Msgsize() + 2 + msgp.StringPrefixSize + len(z.Group) + 2 + msgp.ArrayHeaderSize
+	for za0002 := range z.Queues {
+		s += msgp.StringPrefixSize + len(z.Queues[za0002])
 	}
 	s += 2 + msgp.ArrayHeaderSize
-	for za0002 := range z.Types {
-		s += msgp.StringPrefixSize + len(z.Types[za0002])
+	for za0003 := range z.Types {
+		s += msgp.StringPrefixSize + len(z.Types[za0003])
 	}
 	return
 }

@@ -197,6 +197,7 @@ func (r *AgentGrant) Public() *job.AgentGrant {
 
 func (r *AgentGrant) publicValue() job.AgentGrant {
 	return job.AgentGrant{
+		IDs:    r.IDs,
 		Labels: r.Labels,
 		Group:  r.Group,
 		Queues: r.Queues,

@@ -23,20 +23,26 @@ func (h *Handler) admitHello(p access.Principal, namespace string, hello *wire.H
 	if err := access.CheckAgentID(p.AgentOwner(), key, row, enrollment); err != nil {
 		return err
 	}
-	if enrollment != nil {
-		if err := applyGrant(p, &enrollment.Grant, hello); err != nil {
+	whole := access.Target{Namespace: namespace}
+	// Labels attract jobs and calls, so claiming one needs the same permission as assigning it.
+	if enrollment != nil || !p.Can(access.Operate, whole) {
+		var grant model.AgentGrant
+		if enrollment != nil {
+			grant = enrollment.Grant
+		}
+		if err := applyGrant(p, &grant, hello); err != nil {
 			return err
 		}
 	}
-	if p.Can(access.ConnectAgent, access.Target{Namespace: namespace}) {
+	if p.Can(access.ConnectAgent, whole) {
 		return nil
 	}
 	return admitQueuesAndTypes(p, namespace, hello)
 }
 
-// applyGrant sets the fields of an enrolled agent that selectors can match.
+// applyGrant sets the agent's labels, group and name, and rejects a hello that claims more than g grants.
 func applyGrant(p access.Principal, g *model.AgentGrant, hello *wire.Hello) *job.Error {
-	const hint = "remove it from the agent's configuration, or enroll the agent with a join token that grants it"
+	const hint = "remove it from the agent's configuration; a join token can grant labels and a group, and an operator can add labels with `orrery agents label`"
 	granted := make(map[string]string, len(g.Labels))
 	for _, l := range g.Labels {
 		granted[l.Key] = l.Value

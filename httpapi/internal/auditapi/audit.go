@@ -56,7 +56,7 @@ func (h *Handler) Resource() rest.Resource {
 			Description: "Returns the newest entries first. You need the admin permission in the namespace that you name, or in all namespaces (*) " +
 				"if you name none. To export all matching entries, send Accept: application/x-ndjson.",
 			Params: slices.Concat([]rest.Param{
-				{Name: "namespace", Kind: "string", Doc: "Only entries of this namespace. By default, the list has all namespaces and cluster-wide actions."},
+				{Name: "namespace", Kind: "string", Doc: "Return only this namespace's entries. If omitted, entries for all namespaces and for cluster-wide actions are returned."},
 				{Name: job.NamespaceHeader, In: "header", Kind: "string", Doc: "The default for the namespace query parameter. To override it with all namespaces, use namespace=*."},
 				{Name: "identity", Kind: "string", Doc: "Only entries of this identity."},
 				{Name: "action", Kind: "string", Doc: "Only entries with this action.", Example: "deleteQueue"},

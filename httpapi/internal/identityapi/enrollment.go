@@ -45,6 +45,7 @@ func (h *EnrollmentHandler) Resource() rest.Resource {
 		Doc: "Give each agent its own identity and key.",
 		FieldDocs: rest.FieldDocs{
 			"AgentGrant": {
+				"ids":    "The IDs under which agents may enroll. A trailing * matches by prefix. By default, an agent may choose any unused ID.",
 				"labels": "The agent's labels. It cannot claim others.",
 				"group":  "The agent's group. It cannot claim another.",
 				"queues": "The queues that the agent may use. A trailing * matches by prefix. By default, it may use any queue.",
@@ -60,7 +61,7 @@ func (h *EnrollmentHandler) Resource() rest.Resource {
 			},
 			"Enrollment": {
 				"agent":      "The agent's ID.",
-				"state":      "One of pending, approved and revoked.",
+				"state":      "The enrollment's state: pending, approved or revoked.",
 				"key_id":     "The token ID of the agent's key. The agent logs it while it waits for approval.",
 				"join_token": "The ID of the join token that the agent used.",
 				"grant":      "What the agent may claim.",

@@ -77,10 +77,10 @@ func decodeGrant(d *rest.Decoder, p rest.FieldPath, raw []byte) (g model.AgentGr
 	before := len(d.FieldErrors)
 	d.Object(p, raw, rest.Fields{
 		rest.ValueField("labels", &g.Labels, (*rest.Decoder).Labels), rest.ValueField("group", &g.Group, (*rest.Decoder).Name),
-		patternsField("queues", &g.Queues), patternsField("types", &g.Types),
+		patternsField("ids", &g.IDs), patternsField("queues", &g.Queues), patternsField("types", &g.Types),
 	})
 	if len(d.FieldErrors) == before {
-		problems := slices.Concat(access.ValidateBinding(new(access.AgentBinding("", &g))), model.ValidateLabels("/labels", g.Labels))
+		problems := slices.Concat(access.ValidateBinding(new(access.AgentBinding("", &g))), access.ValidatePatterns("ids", g.IDs), model.ValidateLabels("/labels", g.Labels))
 		for _, e := range rest.PrefixFieldErrorPointers(p, problems) {
 			d.AddError("invalid_value", e)
 		}

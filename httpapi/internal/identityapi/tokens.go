@@ -64,7 +64,7 @@ func (h *Handler) createToken(response *rest.Response, r *http.Request, _ *rest.
 	case c.Token.Identity == "":
 		return rest.InvalidField("invalid_value", "/identity", "is required")
 	case strings.Contains(c.Token.Identity, ":"):
-		return rest.InvalidField("invalid_value", "/identity", "has a reserved prefix, so it cannot have API tokens; use an identity whose name has no colon")
+		return rest.InvalidField("invalid_value", "/identity", "names a single sign-on user, a group or an enrolled agent, which cannot have API tokens; use an identity whose name has no colon")
 	}
 	secret := token.Generate(token.KindAPI)
 	c.Token.ID, c.Token.Hash = token.Hash(secret)

@@ -94,6 +94,8 @@ export interface components {
         AgentGrant: {
             /** @description The agent's group. It cannot claim another. */
             group?: string;
+            /** @description The IDs under which agents may enroll. A trailing * matches by prefix. By default, an agent may choose any unused ID. */
+            ids?: string[];
             /** @description The agent's labels. It cannot claim others. */
             labels?: {
                 [key: string]: string;
@@ -1178,7 +1180,7 @@ export interface components {
             /** @description The token ID of the agent's key. The agent logs it while it waits for approval. */
             key_id: string;
             namespace?: string;
-            /** @description One of pending, approved and revoked. */
+            /** @description The enrollment's state: pending, approved or revoked. */
             state: string;
         };
         EnrollmentList: {

@@ -16,6 +16,7 @@ const joinTokenSchema = {
     max_uses: { type: "integer", minimum: 1, default: 1, title: "Number of agents" },
     expires_in: { type: "string", default: "1h", title: "Expires in" },
     require_approval: { type: "boolean", title: "Require approval" },
+    ids: patternList("Agent IDs", "The IDs that the agents may use. By default, any unused ID."),
     labels: patternList("Labels", "The agents' labels, as key=value. They cannot claim others."),
     group: { type: "string", title: "Group" },
     queues: patternList("Queues", "The queues that the agents may use. By default, any."),
@@ -25,20 +26,20 @@ const joinTokenSchema = {
 
 /** @param {Record<string, any>} form */
 function createRequest(form) {
-  const { labels, group, queues, types, ...body } = withoutBlankLines(form);
+  const { ids, labels, group, queues, types, ...body } = withoutBlankLines(form);
   const pairs = labels?.map((/** @type {string} */ label) => label.split(/=(.*)/).concat("").slice(0, 2));
-  const grant = { labels: pairs && Object.fromEntries(pairs), group, queues, types };
+  const grant = { ids, labels: pairs && Object.fromEntries(pairs), group, queues, types };
   return { method: "POST", path: "/v1/join-tokens", body: { ...body, grant } };
 }
 
 /** @param {Record<string, any>} form */
 function createCommand(form) {
-  const { labels = [], queues, types, max_uses: uses, require_approval: approval, ...rest } = withoutBlankLines(form);
+  const { ids, labels = [], queues, types, max_uses, require_approval, ...rest } = withoutBlankLines(form);
   return [
     ...["agents", "join-token", "create"],
-    ...cliFlags({ ...rest, uses, queues: queues?.join(","), types: types?.join(",") }),
+    ...cliFlags({ ...rest, uses: max_uses, ids: ids?.join(","), queues: queues?.join(","), types: types?.join(",") }),
     ...labels.flatMap((/** @type {string} */ label) => ["--label", label]),
-    ...(approval ? ["--require-approval"] : []),
+    ...(require_approval ? ["--require-approval"] : []),
   ];
 }
 
@@ -53,19 +54,21 @@ async function createJoinToken() {
   if (!created) return;
   const address = new URL(".", document.baseURI).href.replace(/\/$/, "");
   const queues = created.grant.queues?.filter((/** @type {string} */ q) => !q.endsWith("*")).join(",");
+  const id = (created.grant.ids?.length === 1 ? created.grant.ids[0] : "*").replace("*", '"$(hostname)"');
   await showOnce(
     "Run this on the new machine",
-    `ORRERY_TOKEN=${created.token} orrery agent --addr ${address} --id "$(hostname)" --key-file agent.key` +
+    `ORRERY_TOKEN=${created.token} orrery agent --addr ${address} --id ${id} --key-file agent.key` +
       (queues ? ` --queues ${queues}` : ""),
   );
 }
 
-/** @param {{labels?: Record<string, string>, group?: string, queues?: string[], types?: string[]}} grant */
-const describeGrant = ({ labels = {}, group, queues, types }) =>
+/** @param {{ids?: string[], labels?: Record<string, string>, group?: string, queues?: string[], types?: string[]}} grant */
+const describeGrant = ({ ids, labels = {}, group, queues, types }) =>
   [
     Object.entries(labels)
       .map(([key, value]) => `${key}=${value}`)
       .join(" "),
+    ids && `IDs ${ids.join(", ")}`,
     group && `group ${group}`,
     queues && `queues ${queues.join(", ")}`,
     types && `types ${types.join(", ")}`,
