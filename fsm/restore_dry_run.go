@@ -120,6 +120,11 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 		}
 		return results[0][0], m.Flush(ctx)
 	}
+	if limits, _ := m.Quotas(""); limits != (model.QuotaLimits{}) { // a full quota would reject the test job
+		if _, err := apply(&command.SetQuotas{}); err != nil {
+			return err
+		}
+	}
 	spec := model.Spec{Type: "trial", Queue: smokeTestQueue, IdempotencyKey: fmt.Sprint("trial-", index)}
 	model.NormalizeSpec(&spec)
 	created, err := apply(&command.Submit{Spec: spec, Assign: &command.Assignment{Agent: "trial"}})
