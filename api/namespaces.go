@@ -26,6 +26,7 @@ type QuotaLimits struct {
 	PendingJobs          int64 `json:"pending_jobs,omitempty" doc:"The maximum number of pending and scheduled jobs."`
 	UnfinishedRuns       int64 `json:"unfinished_runs,omitempty" doc:"The maximum number of unfinished workflow runs, not counting child runs."`
 	SubmissionsPerMinute int64 `json:"submissions_per_minute,omitempty" doc:"The maximum number of new jobs and runs per minute."`
+	StoredBytes          int64 `json:"stored_bytes,omitempty" doc:"The maximum uncompressed size of the stored jobs, logs, batches and runs, including finished ones."`
 	ResidentBytes        int64 `json:"resident_bytes,omitempty" doc:"The maximum size of the rows that stay in memory, such as schedules, job types and queues. It replaces the default share."`
 	Agents               int64 `json:"agents,omitempty" doc:"The maximum number of connected agents."`
 	Streams              int64 `json:"streams,omitempty" doc:"The maximum number of open streams, calls and waiting requests on each node. It replaces the default share."`
@@ -35,7 +36,7 @@ type QuotaLimits struct {
 func (l *QuotaLimits) ByName() map[string]*int64 {
 	return map[string]*int64{
 		job.QuotaPendingJobs: &l.PendingJobs, job.QuotaUnfinishedRuns: &l.UnfinishedRuns, job.QuotaSubmissionsPerMinute: &l.SubmissionsPerMinute,
-		job.QuotaResidentBytes: &l.ResidentBytes, job.QuotaAgents: &l.Agents, job.QuotaStreams: &l.Streams,
+		job.QuotaStoredBytes: &l.StoredBytes, job.QuotaResidentBytes: &l.ResidentBytes, job.QuotaAgents: &l.Agents, job.QuotaStreams: &l.Streams,
 	}
 }
 

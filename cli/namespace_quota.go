@@ -25,8 +25,8 @@ func newNamespaceQuotaCmd(a *app) *cobra.Command {
 		Long: `Show a namespace's quotas and their usage, or change some of the quotas. Only a cluster
 administrator can change them. The limit "none" removes a quota.
 
-The quotas are pending_jobs, unfinished_runs, submissions_per_minute, resident_bytes,
-agents and streams.`,
+The quotas are pending_jobs, unfinished_runs, submissions_per_minute, stored_bytes,
+resident_bytes, agents and streams.`,
 		Example: `  orrery namespace quota team-a
   orrery namespace quota team-a pending_jobs=100000 resident_bytes=8MiB agents=none`,
 		Args: requireArgCount(1, -1, "a namespace name"),
@@ -60,7 +60,7 @@ func changeQuotas(ctx context.Context, c *client.Client, current *api.NamespaceQ
 			return nil, exit.Usagef("unknown quota %q; use one of %s", name, strings.Join(slices.Sorted(maps.Keys(byName)), ", "))
 		case value == "none":
 			*limit = 0
-		case name == job.QuotaResidentBytes:
+		case isSizeQuota(name):
 			if err := flagtypes.ByteSize(limit, 0).Set(value); err != nil {
 				return nil, exit.Usagef("%s: %v", name, err)
 			}
@@ -77,7 +77,7 @@ func changeQuotas(ctx context.Context, c *client.Client, current *api.NamespaceQ
 
 func quotaCells(q api.QuotaStatus) []any {
 	format := func(n int64) string { return strconv.FormatInt(n, 10) }
-	if q.Name == job.QuotaResidentBytes {
+	if isSizeQuota(q.Name) {
 		format = textutil.FormatBytes
 	}
 	limit := "none"
@@ -87,4 +87,8 @@ func quotaCells(q api.QuotaStatus) []any {
 		limit = format(q.DefaultShare) + " (default share)"
 	}
 	return []any{q.Name, format(q.Used), limit}
+}
+
+func isSizeQuota(name string) bool {
+	return name == job.QuotaStoredBytes || name == job.QuotaResidentBytes
 }

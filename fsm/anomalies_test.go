@@ -115,7 +115,7 @@ func TestRestoreRecomputesCounters(t *testing.T) {
 		mustExecSQL(t, db, "DELETE FROM jobs WHERE id <> ?", id)
 	})
 	c, found := restoreIntoNew(t, path)
-	if found.Count != 5 {
+	if found.Count != 6 {
 		t.Errorf("report %+v", found)
 	}
 	c.verifyAndHash()

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,6 +79,7 @@ func (a *entryApplier) applyItems(items []command.Item) ([]command.Result, error
 		}
 	}
 	a.batches.storeEditedBatch()
+	a.tables.StoredBytes.StorePending()
 	if a.auditGrew {
 		if err := a.pruneAudit(job.MaxAuditEntries); err != nil {
 			return nil, fmt.Errorf("apply entry %d: prune the audit log: %w", a.index, err)
@@ -183,7 +185,22 @@ func (a *entryApplier) storeJob(old, next *model.Job) {
 	if old.State != next.State && (next.Relations != nil || next.Unique != nil || len(old.WaitingFor) > 0) {
 		a.updateRelations(old, next)
 	}
-	a.tables.Jobs.Put(next.ID, next)
+	a.putJobRow(old, next)
+}
+
+// putJobRow replaces a job's row and updates its namespace's stored bytes. Every change to a job
+// must go through it. old is nil for a new job, and next is nil for a deleted job.
+func (a *entryApplier) putJobRow(old, next *model.Job) {
+	j := cmp.Or(next, old)
+	a.tables.StoredBytes.Add(j.Namespace, j.ID, record.StoredJobSize(next)-record.StoredJobSize(old))
+	switch {
+	case old == nil:
+		a.tables.Jobs.Insert(j.ID, j)
+	case next == nil:
+		a.tables.Jobs.Remove(j.ID)
+	default:
+		a.tables.Jobs.Put(j.ID, j)
+	}
 }
 
 // nextRev returns the next revision for the job or operation with the given ID. This is normally

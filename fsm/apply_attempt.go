@@ -143,7 +143,7 @@ func (a *entryApplier) saveCheckpoint(c *command.SaveCheckpoint) error {
 	}
 	j := new(*old)
 	j.Checkpoint = &model.Checkpoint{Fence: c.Fence, Seq: c.Seq, At: a.now, Bytes: len(c.Data), Data: c.Data}
-	a.tables.Jobs.Put(j.ID, j)
+	a.putJobRow(old, j)
 	return nil
 }
 

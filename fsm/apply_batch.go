@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -33,6 +34,9 @@ func (a *entryApplier) createBatch(c *command.CreateBatch, r *command.Result) er
 	err := a.checkBatchJobs(b.ID, c.Jobs)
 	if err != nil {
 		return err
+	}
+	if exceeded := a.checkStoredBytes(a.namespace); exceeded != nil { // even a batch without jobs is stored
+		return reject(exceeded)
 	}
 	if err = a.admitSubmissions(nil, c.Jobs...); err != nil {
 		return err
@@ -91,6 +95,7 @@ func (a *entryApplier) insertBatch(b *model.Batch) error {
 	a.batches.storeEditedBatch()
 	a.batches.unstoredBatch = b
 	a.tables.Batches.AddToTotals(b, 1)
+	a.tables.StoredBytes.Add(b.Namespace, b.ID, record.StoredBatchSize(b))
 	a.events.emitBatch(job.BatchSubmitted, b, b.Description)
 	a.batches.queueEndCheck(b)
 	if b.Parent == 0 {
@@ -247,6 +252,7 @@ func (a *entryApplier) deleteBatches(c *command.DeleteBatches, r *command.Result
 			continue
 		}
 		a.tables.Batches.Remove(id)
+		a.tables.StoredBytes.Add(b.Namespace, b.ID, -record.StoredBatchSize(b))
 		a.tables.Batches.AddToTotals(b, -1)
 		a.events.emitBatch(job.BatchDeleted, b, "")
 		r.AffectedCount++

@@ -123,7 +123,7 @@ func (a *entryApplier) createCallback(b *model.Batch, t *model.Template) {
 	if j.Batch != 0 {
 		a.countJobInBatch(nil, j)
 	}
-	a.tables.Jobs.Insert(j.ID, j)
+	a.putJobRow(nil, j)
 	a.events.emitJob(job.JobSubmitted, j)
 	if denied != nil {
 		a.events.emitJob(job.JobFailed, j).Detail = record.TruncateEventDetail(denied.Message)

@@ -35,6 +35,9 @@ func (a *entryApplier) migrateSchema(c *command.Migrate) error {
 	if c.ToVersion >= schema.VersionTypesBatchesLimits && a.schemaVersion < schema.VersionTypesBatchesLimits {
 		a.tables.TypeCounts.StartCounting(a.lastIssuedID)
 	}
+	if c.ToVersion >= schema.VersionAccess && a.schemaVersion < schema.VersionAccess {
+		a.tables.StoredBytes.StartCounting(a.lastIssuedID)
+	}
 	a.schemaVersion, a.pendingSchemaVersion = c.ToVersion, c.ToVersion
 	return nil
 }

@@ -99,7 +99,7 @@ func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) 
 	default:
 		j := new(*m.existingJob)
 		a.dedup.release(j) // the new job takes over the key
-		a.tables.Jobs.Put(j.ID, j)
+		a.putJobRow(m.existingJob, j)
 		return j.ID, nil
 	}
 	r.Job, r.Existing, r.DedupOutcome = m.existingID, true, m.outcome

@@ -142,7 +142,7 @@ func (a *entryApplier) unlinkDependent(u pendingDependencyCleanup) error {
 func (a *entryApplier) storeRelations(old *model.Job, relations model.Relations) {
 	j := new(*old)
 	model.SetRelations(j, relations)
-	a.tables.Jobs.Put(j.ID, j)
+	a.putJobRow(old, j)
 }
 
 // reacquireDedupKey gives a unique job its deduplication key back. It does nothing if another job
@@ -157,7 +157,7 @@ func (a *entryApplier) reacquireDedupKey(id job.ID) error {
 	}
 	j := new(*old)
 	a.dedup.acquire(j)
-	a.tables.Jobs.Put(j.ID, j)
+	a.putJobRow(old, j)
 	return nil
 }
 
@@ -194,7 +194,7 @@ func (a *entryApplier) notifyDependents(id job.ID) error {
 		j.EventIndexes = appendEventIndex(j.EventIndexes, a.index)
 		a.events.emitJob(job.JobReleasingDependents, j).Detail = fmt.Sprintf("%d dependent jobs remain to be notified", rest)
 	}
-	a.tables.Jobs.Put(id, j)
+	a.putJobRow(done, j)
 	return nil
 }
 

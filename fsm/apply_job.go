@@ -285,7 +285,7 @@ func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) error {
 			a.tables.IdempotencyAndDedupKeys.Remove(model.KeyOf(old.Namespace, old.IdempotencyKey))
 		}
 		a.updateJobCounters(old, nil)
-		a.tables.Jobs.Remove(id)
+		a.putJobRow(old, nil)
 		e := a.events.emitJob(job.JobDeleted, old)
 		e.State, e.Row = 0, nil
 		r.AffectedCount++

@@ -71,19 +71,15 @@ func (a *entryApplier) setLimit(c *command.SetLimit, r *command.Result) error {
 	return nil
 }
 
-// checkLimitCount rejects a new limit if maxDeclaredLimits has been reached. old is nil for a new
-// limit. An update to an existing limit always passes.
+// checkLimitCount rejects a new limit beyond the namespace's share of maxDeclaredLimits. old is nil
+// for a new limit. An update to an existing limit always passes.
 func (a *entryApplier) checkLimitCount(old *model.Limit) error {
 	if old != nil {
 		return nil
 	}
-	n := 0
-	a.tables.Limits.Each(func(model.Key, *model.Limit) { n++ })
-	if n < maxDeclaredLimits {
-		return nil
-	}
-	return reject(job.Errorf(job.Overloaded, "too_many_limits", "cannot declare another limit: the maximum of %d has been reached", n).
-		WithHint("use a pattern such as tenant:* to cover many keys with one limit"))
+	var count tables.RowCount
+	a.tables.Limits.Each(func(_ model.Key, l *model.Limit) { count.Add(l.Namespace, 1) })
+	return a.checkRowShare(&count, maxDeclaredLimits, "too_many_limits", "declare another limit", "use a pattern such as tenant:* to cover many keys with one limit")
 }
 
 // storeOrRemoveLimit stores a limit, or deletes its row if it is neither declared nor paused.

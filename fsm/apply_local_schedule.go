@@ -142,10 +142,10 @@ func (a *entryApplier) insertLocalJob(s *model.Schedule, c *command.LocalTick) (
 			return nil, err
 		}
 	}
-	last.HasLog = w.save(j.ID)
+	last.HasLog = w.save(j)
 	a.assignErrorGroup(j, c.ErrorPattern)
 	a.updateJobCounters(created, j)
-	a.tables.Jobs.Insert(j.ID, j)
+	a.putJobRow(nil, j)
 	return j, nil
 }
 

@@ -29,7 +29,7 @@ func (a *entryApplier) appendLog(c *command.AppendLog, r *command.Result) error 
 		}
 	}
 	r.Job, r.LastLogLineSeq = c.Job, head.LastSeq
-	if !w.save(c.Job) || at.HasLog {
+	if !w.save(old) || at.HasLog {
 		return nil // no lines were added, or the job row already has HasLog set
 	}
 	j := old.Clone()
@@ -38,7 +38,7 @@ func (a *entryApplier) appendLog(c *command.AppendLog, r *command.Result) error 
 			j.Attempts[i].HasLog = true
 		}
 	}
-	a.tables.Jobs.Put(j.ID, j) // setting HasLog does not need an event or a new revision
+	a.putJobRow(old, j) // setting HasLog does not need an event or a new revision
 	return nil
 }
 

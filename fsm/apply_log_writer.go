@@ -45,6 +45,7 @@ func (l attemptLogStore) delete(id job.ID, a *job.Attempt) error {
 		l.state.tables.LogChunks.Remove(c.ID)
 	}
 	l.state.tables.LogHeads.Remove(key)
+	l.state.tables.StoredBytes.Add(h.Namespace, id, -record.StoredLogSize(h))
 	return nil
 }
 
@@ -65,7 +66,7 @@ func (l attemptLogStore) markMissingTail(j *model.Job, last int64, now job.Time)
 	if err != nil {
 		return err
 	}
-	at.HasLog = w.save(j.ID)
+	at.HasLog = w.save(j)
 	return nil
 }
 
@@ -79,18 +80,23 @@ type attemptLogWriter struct {
 	head         *record.LogManifest
 	attemptFence job.Fence
 	linesAdded   int
+	bytesAdded   int64 // minus the bytes of the evicted lines
 
 	currentChunk    *model.LogChunk // the chunk being written, or nil if none is loaded
 	currentChunkRef *record.LogChunkRef
 }
 
 // save stores the added lines and reports whether there were any.
-func (w *attemptLogWriter) save(id job.ID) bool {
+func (w *attemptLogWriter) save(j *model.Job) bool {
 	w.storeCurrentChunk()
 	if w.linesAdded == 0 {
 		return false
 	}
-	w.state.tables.LogHeads.Put(record.AttemptKey{Job: id, Fence: w.attemptFence}, w.head)
+	if stored := w.state.tables.StoredBytes; stored.Counts(j.ID) {
+		w.head.Namespace = j.Namespace
+		stored.Add(j.Namespace, j.ID, w.bytesAdded)
+	}
+	w.state.tables.LogHeads.Put(record.AttemptKey{Job: j.ID, Fence: w.attemptFence}, w.head)
 	return true
 }
 
@@ -114,6 +120,7 @@ func (w *attemptLogWriter) addLine(line job.LogLine) error {
 	h.LastSeq = line.Seq
 	w.linesAdded++
 	size := int64(len(line.Text)) + record.LogLineOverhead
+	w.bytesAdded += size
 	half := w.state.activeSettings.AttemptLogBytes / 2
 	if !h.HeadIsFull && h.HeadBytes+size > half {
 		h.HeadIsFull = true
@@ -194,6 +201,7 @@ func (w *attemptLogWriter) dropOldestTailChunk() {
 	h.DroppedLines += int64(old.LineCount) + old.DroppedLines
 	h.DroppedBytes += int64(old.Bytes) - record.LogLineOverhead*int64(old.LineCount) + old.DroppedBytes
 	h.TailBytes -= int64(old.Bytes)
+	w.bytesAdded -= int64(old.Bytes)
 	h.Chunks = slices.Delete(h.Chunks, h.HeadChunkCount, h.HeadChunkCount+1)
 	w.state.tables.LogChunks.Remove(old.ID)
 	if w.currentChunkRef != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
@@ -17,18 +18,17 @@ func (a *entryApplier) startOperation(c *command.StartOperation, r *command.Resu
 	if c.Action < job.BulkCancel || c.Action > job.BulkSet {
 		return reject(job.Errorf(job.Invalid, "unknown_action", "unknown bulk operation action %d", c.Action))
 	}
-	running := 0
+	var running tables.RowCount
 	a.tables.Operations.Each(func(_ model.Key, o *model.Operation) {
 		// Bulk deletions have their own quota of running operations, and all other actions share a
 		// second quota. If a full disk stalls the other operations, an operator can still start a
 		// deletion to free space.
 		if o.State == job.OperationRunning && (o.Action == job.BulkDelete) == (c.Action == job.BulkDelete) {
-			running++
+			running.Add(o.Namespace, 1)
 		}
 	})
-	if running >= job.MaxRunningOperations {
-		return reject(job.Errorf(job.Overloaded, "too_many_operations", "cannot start another operation: the maximum of %d are already running", running).
-			WithHint("wait for an operation to finish, or cancel one"))
+	if err := a.checkRowShare(&running, job.MaxRunningOperations, "too_many_operations", "start another operation", "wait for an operation to finish, or cancel one"); err != nil {
+		return err
 	}
 	a.lastIssuedID++
 	o := &model.Operation{

@@ -148,13 +148,13 @@ func TestOperationRejections(t *testing.T) {
 	if err != nil || o.State != job.OperationFailed || o.Error != "invalid filter" {
 		t.Errorf("got %+v, %v; want a failed operation", o, err)
 	}
-	for range job.MaxRunningOperations {
-		h.mustApply(&command.StartOperation{Action: job.BulkCancel})
-	}
-	h.mustReject(&command.StartOperation{Action: job.BulkCancel}, "too_many_operations")
 	// Deleting a namespace deletes its operations.
 	h.mustApply(&command.DeleteNamespace{Name: "team-a"})
 	if _, err := h.machine.Operation(model.BulkOperationKey("team-a", id)); err == nil {
 		t.Error("the operation still exists after its namespace was deleted")
 	}
+	for range job.MaxRunningOperations {
+		h.mustApply(&command.StartOperation{Action: job.BulkCancel})
+	}
+	h.mustReject(&command.StartOperation{Action: job.BulkCancel}, "too_many_operations")
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// The state machine enforces the quotas on pending jobs, runs, submissions and agents. They reject
-// only new work. What accepted work leads to, such as a step's job, a batch's callback or a retry,
-// counts toward the usage but is never rejected.
+// The state machine enforces the quotas on pending jobs, runs, submissions, stored bytes and agents.
+// They reject only new work. What accepted work leads to, such as a step's job, a batch's callback or
+// a retry, counts toward the usage but is not rejected. The exception is checkDetachedRunQuota.
 //
 // The other two quotas depend on a node's memory. See cost.Estimator.CheckResidentQuota and
 // httpapi/internal/rest/stream_quota.go.
@@ -58,10 +58,68 @@ func (a *entryApplier) checkQuotas(namespace string, jobs, runs int) *job.Error 
 		return model.ErrQuotaExceeded(namespace, name, used, limit, advice)
 	}
 	return cmp.Or(
+		a.checkStoredBytes(namespace),
 		check(job.QuotaUnfinishedRuns, u.UnfinishedRuns.Load(), runs, q.Limits.UnfinishedRuns, "wait for runs to finish, or cancel some"),
 		check(job.QuotaPendingJobs, u.PendingJobs.Load(), max(jobs, 1), q.Limits.PendingJobs, "wait for jobs to start, or cancel some"),
 		check(job.QuotaSubmissionsPerMinute, q.RecentSubmissions(a.now), jobs+runs, q.Limits.SubmissionsPerMinute, "submit more slowly"),
 	)
+}
+
+// checkStoredBytes returns an error if the namespace has reached its stored_bytes quota.
+func (a *entryApplier) checkStoredBytes(namespace string) *job.Error {
+	q := a.tables.Quota(namespace)
+	if q == nil || q.Limits.StoredBytes == 0 {
+		return nil
+	}
+	a.tables.StoredBytes.StorePending()
+	if used := a.tables.StoredBytes.Total(namespace); used >= q.Limits.StoredBytes {
+		return model.ErrQuotaExceeded(namespace, job.QuotaStoredBytes, used, q.Limits.StoredBytes, "delete finished jobs and runs, or shorten their retention")
+	}
+	return nil
+}
+
+// checkDetachedRunQuota returns an error if spec is a detached run that would raise the unfinished
+// runs above twice their quota. The headroom lets every accepted run start a successor. "unstored" is
+// the number of detached runs that the parent's transition has already started.
+func (a *entryApplier) checkDetachedRunQuota(parent *model.Run, spec *model.RunSpec, unstored int64) *job.Error {
+	q := a.tables.Quota(parent.Namespace)
+	if spec.Parent != nil || q == nil || q.Limits.UnfinishedRuns == 0 {
+		return nil
+	}
+	used := a.tables.Usage(parent.Namespace).UnfinishedRuns.Load() + unstored
+	if used < 2*q.Limits.UnfinishedRuns || a.isWithinCleanup(parent, spec.Cause.Name) {
+		return nil
+	}
+	return model.ErrQuotaExceeded(parent.Namespace, job.QuotaUnfinishedRuns, used, q.Limits.UnfinishedRuns, "wait for runs to finish, or cancel some")
+}
+
+// isWithinCleanup reports whether a step of r is a compensation or a finally step, or is nested in one.
+func (a *entryApplier) isWithinCleanup(r *model.Run, step string) bool {
+	if s := r.Step(step); s != nil && s.IsCleanup || r.State == job.RunCompensating {
+		return true
+	}
+	if r.Parent == nil {
+		return false
+	}
+	parent, err := a.findRun(r.Parent.Run)
+	if err != nil {
+		a.deferredReadErr = err
+	}
+	return parent != nil && a.isWithinCleanup(parent, r.Parent.Step)
+}
+
+// checkRowShare rejects an action that adds a row, if the command's namespace has used its share of
+// a cluster-wide limit.
+func (a *entryApplier) checkRowShare(count *tables.RowCount, clusterLimit int, code, action, hint string) error {
+	used, allowed := a.tables.RowShare(count, a.namespace, clusterLimit)
+	if used < allowed {
+		return nil
+	}
+	reason := fmt.Sprintf("the maximum of %d has been reached", clusterLimit)
+	if count.Total < clusterLimit {
+		reason = fmt.Sprintf("namespace %s has reached its share, which is %d of the cluster's %d", cmp.Or(a.namespace, job.DefaultNamespace), allowed, clusterLimit)
+	}
+	return reject(job.Errorf(job.Overloaded, code, "cannot %s: %s", action, reason).WithHint("%s", hint))
 }
 
 // countSubmissions charges n new jobs or runs to the namespace's submission rate.

@@ -1,12 +1,14 @@
 package fsm
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -96,4 +98,71 @@ func TestAgentsQuotaLetsAgentsReconnect(t *testing.T) {
 	h.mustApply(&command.EndAgentSession{AgentKey: "a", Session: "3", Status: job.AgentLeft})
 	h.mustApply(connect("b", "4"))
 	h.mustExceedQuota(connect("a", "5"), job.QuotaAgents)
+}
+
+func TestNamespacesShareCountLimits(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		code  string
+		limit int
+		add   func(name string) command.Command
+	}{
+		{"too_many_operations", job.MaxRunningOperations, func(string) command.Command { return &command.StartOperation{Action: job.BulkCancel} }},
+		{"too_many_workflows", job.MaxWorkflows, func(name string) command.Command { return &command.SetWorkflow{Name: name, Source: []byte("x")} }},
+		{"too_many_limits", maxDeclaredLimits, func(name string) command.Command {
+			return &command.SetLimit{Limit: model.Limit{Key: name, Concurrency: 1}}
+		}},
+	} {
+		t.Run(tt.code, func(t *testing.T) {
+			t.Parallel()
+			h := newHarnessWithLatestSchema(t)
+			h.mustApply(&command.SetNamespace{Name: "other"})
+			half := make([]command.Command, tt.limit/2-1)
+			for i := range half {
+				half[i] = tt.add(fmt.Sprint("n", i))
+			}
+			h.apply(half...)
+			h.mustApply(tt.add("last"))
+			h.mustReject(tt.add("more"), tt.code)
+			if err := h.applyInNamespace("other", tt.add("more")).Err; err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+// A deleted row stays in memory until the next flush, and nodes flush at different times.
+func TestSharesEndAsSoonAsTheLastNamespaceIsDeleted(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	h.mustApply(&command.SetNamespace{Name: "other"})
+	start := &command.StartOperation{Action: job.BulkCancel}
+	for range job.MaxRunningOperations / 2 {
+		h.mustApply(start)
+	}
+	h.flush()
+	if err := h.apply(&command.DeleteNamespace{Name: "other"}, start)[1].Err; err != nil {
+		t.Error(err)
+	}
+}
+
+func TestNamespacesShareTypeCountsAndErrorGroups(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	h.mustApply(&command.SetNamespace{Name: "other"})
+	half := make([]command.Command, tables.MaxCountedTypes/2)
+	for i := range half {
+		half[i] = submitCommand(func(s *model.Spec) { s.Type = fmt.Sprint("t", i) })
+	}
+	h.apply(half...)
+	h.flush()
+	h.reopen()
+	h.machine.liveStore.Tables.ErrorGroups.GroupCount.Add("", tables.MaxErrorGroups/2)
+	for namespace, full := range map[string]bool{"": true, "other": false} {
+		id := h.applyInNamespace(namespace, submitCommand(nil)).Job
+		h.mustApply(&command.FinishAttempt{Job: id, Fence: h.dispatch(id), Outcome: job.OutcomeFailed, NextState: job.Failed})
+		if j := h.job(id); j.ExcludedFromTypeCounts != full || (j.ErrorGroup == "") != full {
+			t.Errorf("namespace %q: excluded from type counts: %t, error group: %q", namespace, j.ExcludedFromTypeCounts, j.ErrorGroup)
+		}
+	}
 }

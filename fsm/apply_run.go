@@ -179,6 +179,7 @@ func (a *entryApplier) storeRun(old, next *model.Run) {
 	}
 	a.countInChain(old, next)
 	a.countRetainingRun(old, next)
+	a.tables.StoredBytes.Add(run.Namespace, run.ID, record.StoredRunSize(next)-record.StoredRunSize(old))
 	switch {
 	case next == nil:
 		a.tables.Runs.Remove(old.ID)
@@ -278,9 +279,9 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	}
 	for i := range c.Transition.ChangedItems {
 		if it := &c.Transition.ChangedItems[i]; it.Removed {
-			a.tables.RunItems.Remove(it.StepRef)
+			a.putRunItem(next, it.StepRef, nil)
 		} else {
-			a.tables.RunItems.Put(it.StepRef, it)
+			a.putRunItem(next, it.StepRef, it)
 		}
 	}
 	if err := a.emitStepEvents(next, c.Events); err != nil {
@@ -294,20 +295,20 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 			return err
 		}
 		r.Dispatched = r.Dispatched && dispatched == (c.JobsToSubmit[i].Assign != nil)
-		a.linkStepToJobOrRun(find, c.JobsToSubmit[i].RunStep, id, 0)
+		a.linkStepToJobOrRun(next, find, c.JobsToSubmit[i].RunStep, id, 0)
 	}
 	for i := range c.MessagesToRuns {
-		a.linkStepToJobOrRun(find, c.MessagesToRuns[i].NewParentStep, 0, c.MessagesToRuns[i].Run)
+		a.linkStepToJobOrRun(next, find, c.MessagesToRuns[i].NewParentStep, 0, c.MessagesToRuns[i].Run)
 	}
 	chain, children, ended, err := a.newChildRuns(next, c)
 	if err != nil {
 		return err
 	}
 	for _, child := range children {
-		a.linkStepToJobOrRun(find, child.Parent, 0, child.ID)
+		a.linkStepToJobOrRun(next, find, child.Parent, 0, child.ID)
 	}
 	for i := range ended {
-		a.linkStepToJobOrRun(find, &job.StepRef{Run: next.ID, Step: ended[i].Step, Item: ended[i].Item}, 0, 0)
+		a.linkStepToJobOrRun(next, find, &job.StepRef{Run: next.ID, Step: ended[i].Step, Item: ended[i].Item}, 0, 0)
 	}
 	// Store the parent run before its children. If the parent is the root of its chain, storing a
 	// child updates the chain totals in the parent's row. Storing the parent afterward would
@@ -372,16 +373,33 @@ func (a *entryApplier) copyOutputsFromInbox(run *model.Run, c *command.AdvanceRu
 // linkStepToJobOrRun records which job or child run executes a step or loop item. It modifies the
 // step in place. This is safe because the step belongs to a new version of the workflow run, which
 // readers cannot see yet.
-func (a *entryApplier) linkStepToJobOrRun(find func(string) *model.RunStep, ref *job.StepRef, id, child job.ID) {
+func (a *entryApplier) linkStepToJobOrRun(run *model.Run, find func(string) *model.RunStep, ref *job.StepRef, id, child job.ID) {
 	if ref == nil {
 		return
 	}
 	if ref.Item > 0 {
-		a.tables.RunItems.Put(*ref, &model.RunItem{StepRef: *ref, State: job.StepRunning, Job: id, Child: child})
+		a.putRunItem(run, *ref, &model.RunItem{StepRef: *ref, State: job.StepRunning, Job: id, Child: child})
 		return
 	}
 	if s := find(ref.Step); s != nil {
 		s.Job, s.Run = id, child
+	}
+}
+
+// putRunItem stores an item of a run, or deletes it if item is nil. It updates run.ItemBytes, so run
+// must be a new version that has not been stored yet.
+func (a *entryApplier) putRunItem(run *model.Run, ref job.StepRef, item *model.RunItem) {
+	if a.tables.StoredBytes.Counts(run.ID) {
+		old, err := a.tables.RunItems.Get(context.Background(), ref)
+		if err != nil {
+			a.deferredReadErr = err
+		}
+		run.ItemBytes += record.StoredItemSize(item) - record.StoredItemSize(old)
+	}
+	if item == nil {
+		a.tables.RunItems.Remove(ref)
+	} else {
+		a.tables.RunItems.Put(ref, item)
 	}
 }
 

@@ -198,6 +198,7 @@ func (m *Machine) ChainIsFull(ctx context.Context, origin job.ID, spec *model.Ru
 // The step results are c.StepEndedMessages, plus a failure for each child that cannot start. A
 // child cannot start in these cases:
 //   - It would exceed a limit of the chain.
+//   - It is detached, and the namespace has too many unfinished runs.
 //   - Its workflow was deleted after the leader computed c.
 func (a *entryApplier) newChildRuns(parent *model.Run, c *command.AdvanceRun) (ch *runChainLimiter, children []*model.Run, ended []model.RunMessage, err error) {
 	if len(c.RunsToStart) == 0 {
@@ -207,16 +208,24 @@ func (a *entryApplier) newChildRuns(parent *model.Run, c *command.AdvanceRun) (c
 		return nil, nil, nil, err
 	}
 	ended = slices.Clone(c.StepEndedMessages)
+	detached := int64(0)
 	for i := range c.RunsToStart {
 		spec := &c.RunsToStart[i]
 		if missing := a.checkWorkflowExists(parent.Namespace, spec); missing != nil {
 			ended = appendStartFailure(ended, spec, "run", missing.Message)
 			continue
 		}
+		if exceeded := a.checkDetachedRunQuota(parent, spec, detached); exceeded != nil {
+			ended = appendStartFailure(ended, spec, exceeded.Code, exceeded.Message)
+			continue
+		}
 		link, limit := ch.admit(spec, a.leaderClock)
 		if limit != nil {
 			ended = appendStartFailure(ended, spec, limit.Code, limit.Message)
 			continue
+		}
+		if spec.Parent == nil {
+			detached++
 		}
 		child := a.newRun(spec, "")
 		child.Chain, child.CreatedBy = link, parent.CreatedBy

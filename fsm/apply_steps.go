@@ -53,7 +53,7 @@ func (a *entryApplier) saveDurableStep(c *command.SaveStep) error {
 	}
 	j := new(*old)
 	j.Steps = steps
-	a.tables.Jobs.Put(j.ID, j)
+	a.putJobRow(old, j)
 	return nil
 }
 

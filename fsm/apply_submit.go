@@ -253,7 +253,7 @@ func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID, run *mod
 	if j.Batch != 0 {
 		a.countJobInBatch(nil, j)
 	}
-	a.tables.Jobs.Insert(j.ID, j)
+	a.putJobRow(nil, j)
 	switch {
 	case dispatched:
 		a.events.emitAttempt(job.JobDispatched, j)

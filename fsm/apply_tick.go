@@ -201,7 +201,7 @@ func (a *entryApplier) insertScheduledJob(s *model.Schedule, planned job.Time) j
 		a.dedup.acquire(j)
 	}
 	a.updateJobCounters(nil, j)
-	a.tables.Jobs.Insert(j.ID, j)
+	a.putJobRow(nil, j)
 	a.events.emitJob(job.JobSubmitted, j)
 	a.events.emitScheduleFired(s, j)
 	addOpenJobToSchedule(s, j.ID)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
@@ -61,9 +62,8 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 			return nil
 		}
 		*next = *old
-	} else if a.countWorkflows() >= job.MaxWorkflows {
-		return reject(job.Errorf(job.Overloaded, "too_many_workflows", "cannot create another workflow: the maximum of %d has been reached", job.MaxWorkflows).
-			WithHint("delete a workflow that you no longer need"))
+	} else if err := a.checkWorkflowCount(); err != nil {
+		return err
 	}
 	model.AdvanceWorkflowVersion(next, int(a.activeSettings.RestoreIndex)) //nolint:gosec // see maxRestorableID
 	if !next.HasTriggers {
@@ -78,9 +78,10 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 	return nil
 }
 
-func (a *entryApplier) countWorkflows() (n int) {
-	a.tables.Workflows.Each(func(model.Key, *model.Workflow) { n++ })
-	return n
+func (a *entryApplier) checkWorkflowCount() error {
+	var count tables.RowCount
+	a.tables.Workflows.Each(func(_ model.Key, w *model.Workflow) { count.Add(w.Namespace, 1) })
+	return a.checkRowShare(&count, job.MaxWorkflows, "too_many_workflows", "create another workflow", "delete a workflow that you no longer need")
 }
 
 // deleteWorkflow deletes a workflow and all its versions. It rejects the command if the workflow

@@ -226,7 +226,7 @@ func TestAlteredBackups(t *testing.T) {
 		{name: "settings row with the wrong name", want: rejected, query: "UPDATE settings SET name = 'other'"},
 		{name: "batch with a mismatched ID", want: rejected, query: "UPDATE batches SET id = 1 << 40 WHERE id = (SELECT max(id) FROM batches)"},
 		{name: "batch with a mismatched state", want: rejected, query: "UPDATE batches SET state = 4 WHERE id = (SELECT max(id) FROM batches)"},
-		{name: "missing batch", want: harmless, query: "DELETE FROM batches WHERE id = (SELECT max(id) FROM batches)"},
+		{name: "missing batch", want: reported, query: "DELETE FROM batches WHERE id = (SELECT max(id) FROM batches)"},
 		{name: "batch job count too low", want: reported, table: "batches", change: func(b map[string]any) { b["j"].([]any)[2] = int64(1) }},
 		{name: "batch job count too high", want: reported, table: "batches", change: func(b map[string]any) { b["j"].([]any)[3] = int64(1) }},
 		{name: "batch finished job count too high", want: harmless, table: "batches", change: func(b map[string]any) { b["j"].([]any)[5] = int64(7) }},
@@ -286,7 +286,7 @@ func TestAlteredBackups(t *testing.T) {
 		{name: "job with an invalid priority", want: rejected, job: func(j *model.Job) { j.Priority = 1 << 40 }},
 		{name: "job payload is not JSON", want: rejected, job: func(j *model.Job) { j.Payload = job.JSON("{") }},
 		{name: "job with a timestamp out of range", want: reported, job: func(j *model.Job) { j.CreatedAt = 1 << 62 }},
-		{name: "job with a different payload", want: harmless, job: func(j *model.Job) { j.Payload = job.JSON("7") }},
+		{name: "job with a different payload", want: reported, job: func(j *model.Job) { j.Payload = job.JSON("7") }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()

@@ -23,6 +23,7 @@ func (m *Machine) QuotaUsage(namespace string, now job.Time) model.QuotaLimits {
 	defer m.liveStore.SwapMu.RUnlock()
 	u := m.liveStore.Tables.Usage(namespace)
 	used := model.QuotaLimits{PendingJobs: u.PendingJobs.Load(), UnfinishedRuns: u.UnfinishedRuns.Load(), ResidentBytes: u.ResidentBytes.Load(), Agents: u.Agents.Load()}
+	used.StoredBytes = m.liveStore.Tables.StoredBytes.Total(namespace)
 	if q := m.liveStore.Tables.Quota(namespace); q != nil {
 		used.SubmissionsPerMinute = q.RecentSubmissions(now)
 	}

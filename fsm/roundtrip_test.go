@@ -25,9 +25,9 @@ type encodable interface {
 // types as there are tables in tables.Specs.
 func rowTypes(t *testing.T) []reflect.Type {
 	t.Helper()
-	// List these two row types by hand. Their tables keep counters instead of a row cache, so the
+	// List these row types by hand. Their tables keep counters instead of a row cache, so the
 	// loop below does not find them.
-	types := []reflect.Type{reflect.TypeFor[record.QueueInfo](), reflect.TypeFor[record.JobTypeCounts]()}
+	types := []reflect.Type{reflect.TypeFor[record.QueueInfo](), reflect.TypeFor[record.JobTypeCounts](), reflect.TypeFor[record.StoredBytesRow]()}
 	for field := range reflect.TypeFor[tables.Set]().Fields() {
 		table := field.Type
 		if table.Kind() == reflect.Pointer {

@@ -1,9 +1,11 @@
 package server
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -102,4 +104,66 @@ func TestTriggerOverQuotaDoesNotHoldUpOtherNamespaces(t *testing.T) {
 			return err == nil && strings.Contains(w.TriggerError, "quota of namespace "+name), fmt.Sprint(w, err)
 		})
 	}
+}
+
+func TestQuotasSurviveLeaderFailover(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t)
+	nodes := c.startAndBootstrap(3)
+	leader := c.waitForLeader(nodes...)
+	// want repeats the request while there is no leader.
+	want := func(n *testNode, method, path, body string, status int) (response string) {
+		t.Helper()
+		got := 0
+		c.eventually("a response to "+path, func() (bool, string) {
+			req, _ := http.NewRequestWithContext(t.Context(), method, "http://"+n.httpAddr+path, strings.NewReader(body))
+			req.Header.Set("Content-Type", "application/json")
+			resp, err := http.DefaultClient.Do(req)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer resp.Body.Close()
+			text, _ := io.ReadAll(resp.Body)
+			got, response = resp.StatusCode, string(text)
+			return got < http.StatusInternalServerError, response
+		})
+		if got != status {
+			t.Fatalf("%s %s: got %d %s, want %d", method, path, got, response, status)
+		}
+		return response
+	}
+	const submission = `{"type":"none"}`
+	// One request uses up each quota. The rate comes first, because it refills after a minute.
+	cases := []struct{ namespace, quota, path, body string }{
+		{"rate", job.QuotaSubmissionsPerMinute, "/v1/jobs", submission},
+		{"pending", job.QuotaPendingJobs, "/v1/jobs", submission},
+		{"runs", job.QuotaUnfinishedRuns, "/v1/workflows/w/runs", "{}"},
+		{"stored", job.QuotaStoredBytes, "/v1/jobs", submission},
+	}
+	var stored struct{ ID job.ID }
+	for _, tt := range cases {
+		want(leader, http.MethodPut, "/v1/namespaces/"+tt.namespace, "{}", http.StatusCreated)
+		want(leader, http.MethodPut, "/v1/workflows/w?namespace="+tt.namespace, `{"workflow":"w","steps":[{"delay":"1h"}]}`, http.StatusCreated)
+		want(leader, http.MethodPut, "/v1/namespaces/"+tt.namespace+"/quotas", `{"`+tt.quota+`":1}`, http.StatusOK)
+		created := want(leader, http.MethodPost, tt.path+"?namespace="+tt.namespace, tt.body, http.StatusCreated)
+		if err := json.Unmarshal([]byte(created), &stored); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	leader.Kill()
+	survivors := slices.DeleteFunc(slices.Clone(nodes), func(n *testNode) bool { return n == leader })
+	for _, tt := range cases {
+		for _, n := range survivors {
+			if got := want(n, http.MethodPost, tt.path+"?namespace="+tt.namespace, tt.body, http.StatusTooManyRequests); !strings.Contains(got, tt.quota) {
+				t.Errorf("got %s, want it to name the quota %s", got, tt.quota)
+			}
+		}
+	}
+
+	// Deleting the job frees the stored bytes.
+	n := survivors[0]
+	want(n, http.MethodPost, fmt.Sprintf("/v1/jobs/%d/cancel?namespace=stored", stored.ID), "{}", http.StatusOK)
+	want(n, http.MethodDelete, fmt.Sprintf("/v1/jobs/%d?namespace=stored", stored.ID), "", http.StatusNoContent)
+	want(n, http.MethodPost, "/v1/jobs?namespace=stored", submission, http.StatusCreated)
 }

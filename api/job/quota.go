@@ -8,6 +8,7 @@ const (
 	QuotaPendingJobs          = "pending_jobs"
 	QuotaUnfinishedRuns       = "unfinished_runs"
 	QuotaSubmissionsPerMinute = "submissions_per_minute"
+	QuotaStoredBytes          = "stored_bytes"
 	QuotaResidentBytes        = "resident_bytes"
 	QuotaAgents               = "agents"
 	QuotaStreams              = "streams"

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
@@ -37,8 +38,7 @@ func keepClusterAccess(ctx context.Context, tx *sql.Tx, to *RestoreTarget, forei
 		// backup has no credentials to revive.
 		return nil
 	case version < schema.VersionAccess:
-		exec := func(query string) error { _, err := tx.ExecContext(ctx, query); return err }
-		if err := schema.Migrate(exec, schema.Migrations(), version, schema.VersionAccess); err != nil {
+		if err := migrateToVersionAccess(ctx, tx, version); err != nil {
 			return err
 		}
 	}
@@ -48,6 +48,24 @@ func keepClusterAccess(ctx context.Context, tx *sql.Tx, to *RestoreTarget, forei
 		}
 	}
 	return removeRolesInMissingNamespaces(ctx, tx, to.Index)
+}
+
+// migrateToVersionAccess migrates a backup from an older version. Like the state machine's migration,
+// it excludes the existing rows from the stored_bytes quota.
+func migrateToVersionAccess(ctx context.Context, tx *sql.Tx, version int) error {
+	exec := func(query string) error { _, err := tx.ExecContext(ctx, query); return err }
+	if err := schema.Migrate(exec, schema.Migrations(), version, schema.VersionAccess); err != nil {
+		return err
+	}
+	var start record.StoredBytesRow
+	if err := tx.QueryRowContext(ctx, "SELECT last_id FROM meta").Scan(&start.CountedAfterID); err != nil {
+		return err
+	}
+	doc, err := start.MarshalMsg(nil)
+	if err == nil {
+		_, err = tx.ExecContext(ctx, "INSERT INTO stored_bytes (name, doc) VALUES (?, ?)", record.StoredBytesStartKey, record.AppendChecksum(doc))
+	}
+	return err
 }
 
 // replaceTable replaces all rows of a table with those of the same table in another database.

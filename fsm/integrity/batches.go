@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -34,6 +35,7 @@ func (c *checker) checkBatches(ctx context.Context, v *dbView) error {
 			return fmt.Errorf("batch %d %s", id, problem)
 		}
 		c.reportByID("batch", "rm", b.Namespace, id, batchAnomaly(b))
+		c.storedBytes.subtract(b.Namespace, id, record.StoredBatchSize(b))
 		jobs := b.Jobs
 		c.unmatchedBatchCounts[id] = &jobs
 		unfinished[id] += b.Batches.Unfinished

@@ -32,6 +32,7 @@ type checker struct {
 	dependencyBalance    multisetHash                  // checks that whenever job A lists B as a dependent, B lists A as a dependency, and vice versa
 	logHeadBalance       multisetHash                  // compares the attempts that have logs with the log_heads table
 	logChunkBalance      multisetHash                  // compares the chunks listed in log heads with the log_chunks table
+	storedBytes          storedBytesCheck
 	counterCheck
 	Findings
 }
@@ -87,7 +88,7 @@ func (c *checker) runAllChecks(ctx context.Context, v *dbView) error {
 		return err
 	}
 	for _, read := range []func(context.Context, *dbView) error{
-		c.checkNamespaces, c.checkTypes, c.checkSchedules, c.checkTicks, c.checkBatches, c.loadCounters, c.checkJobs, c.checkQueues, c.checkIdempotencyKeys, c.checkLogHeads, c.checkLogChunks,
+		c.loadStoredBytes, c.checkNamespaces, c.checkTypes, c.checkSchedules, c.checkTicks, c.checkBatches, c.loadCounters, c.checkJobs, c.checkQueues, c.checkIdempotencyKeys, c.checkLogHeads, c.checkLogChunks,
 		c.checkAgents, c.checkTwins, c.checkWorkflows, c.checkRuns, c.checkLimits, c.checkStickyKeys, c.checkSettings, c.checkOperations, c.checkRequests,
 		c.checkArtifacts,
 	} {
@@ -147,6 +148,7 @@ func (c *checker) reconcileAll() error {
 	c.reconcileSchedules()
 	c.reconcileRuns()
 	c.reconcileBatches()
+	c.reconcileStoredBytes()
 	return nil
 }
 

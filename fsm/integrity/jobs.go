@@ -107,6 +107,7 @@ func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
 		counts[j.State]++
 		c.subtractFromBatch(j)
 		c.counterCheck.subtractJob(j)
+		c.storedBytes.subtract(j.Namespace, j.ID, record.StoredJobSize(j))
 		if j.IdempotencyKey != "" {
 			addToHash(&c.jobKeyBalance, jobKeyPair{model.KeyOf(j.Namespace, j.IdempotencyKey), j.ID})
 		}

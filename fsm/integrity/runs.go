@@ -62,7 +62,11 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 	if s.schemaVersion < schema.VersionRuns {
 		return nil
 	}
-	err := s.forEachRow(ctx, "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id", func(r database.RowScanner) error {
+	itemBytes := make(map[job.ID]int64)
+	if err := c.checkRunItems(ctx, s, itemBytes); err != nil {
+		return err
+	}
+	return s.forEachRow(ctx, "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id", func(r database.RowScanner) error {
 		var id, parent job.ID
 		var wake job.Time
 		var namespace, workflow string
@@ -78,6 +82,7 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 			return fmt.Errorf("run %d %s", id, problem)
 		}
 		c.reportByID("run", "rm", namespace, id, c.runAnomaly(run))
+		c.subtractRun(run, itemBytes[id])
 		if run.IdempotencyKey != "" {
 			addToHash(&c.jobKeyBalance, jobKeyPair{record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey), run.ID})
 		}
@@ -97,9 +102,10 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 		}
 		return nil
 	})
-	if err != nil {
-		return err
-	}
+}
+
+// checkRunItems validates the items of all runs, and adds up their sizes in bytesByRun.
+func (c *checker) checkRunItems(ctx context.Context, s *dbView, bytesByRun map[job.ID]int64) error {
 	return s.forEachRow(ctx, "SELECT run, step, item, state, doc FROM run_items", func(r database.RowScanner) error {
 		var ref job.StepRef
 		var state job.RunStepState
@@ -112,6 +118,7 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 		case ref.Item < model.ItemListRunItemNumber || i.Job > c.lastID || i.Child > c.lastID || !allTimesInRange(i.FinishedAt):
 			c.reportByID("run", "rm", "", ref.Run, fmt.Sprintf("has an out-of-range ID or timestamp in item %d of step %.200q", ref.Item, ref.Step))
 		}
+		bytesByRun[ref.Run] += record.StoredItemSize(i)
 		return nil
 	})
 }

@@ -34,6 +34,8 @@ type TickKey struct {
 // first lines (the head) and its latest lines (the tail). LogManifest records how much was dropped
 // between them.
 type LogManifest struct {
+	// Namespace is the namespace whose stored_bytes quota the log counts toward.
+	Namespace string `msg:"ns,omitempty"`
 	// Chunks lists the log's chunks in line order. The first HeadChunkCount chunks form the head of
 	// the log and are never dropped. The remaining chunks form the tail.
 	Chunks         []LogChunkRef `msg:"c"`
@@ -135,4 +137,12 @@ type StickyRow struct {
 	Agent string `msg:"a"`
 	// UsedAt is when a job with the key was last dispatched to the agent, accurate to an hour.
 	UsedAt job.Time `msg:"u"`
+}
+
+// StoredBytesRow holds a namespace's usage of the stored_bytes quota.
+type StoredBytesRow struct {
+	Bytes int64 `msg:"b,omitempty"`
+	// CountedAfterID is set only in the row with StoredBytesStartKey. Jobs, batches and runs up to
+	// this ID are older than the table, and are not counted.
+	CountedAfterID job.ID `msg:"a,omitempty"`
 }

@@ -548,42 +548,51 @@ func (z *LogChunkRef) Msgsize() (s int) {
 func (z *LogManifest) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(8)
-	var zb0001Mask uint8 /* 8 bits */
+	zb0001Len := uint32(9)
+	var zb0001Mask uint16 /* 9 bits */
 	_ = zb0001Mask
-	if z.HeadChunkCount == 0 {
+	if z.Namespace == "" {
 		zb0001Len--
-		zb0001Mask |= 0x2
+		zb0001Mask |= 0x1
 	}
-	if z.HeadBytes == 0 {
+	if z.HeadChunkCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.TailBytes == 0 {
+	if z.HeadBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.HeadIsFull == false {
+	if z.TailBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.LastSeq == 0 {
+	if z.HeadIsFull == false {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.DroppedLines == 0 {
+	if z.LastSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.DroppedBytes == 0 {
+	if z.DroppedLines == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if z.DroppedBytes == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
 
 	// skip if no fields are to be emitted
 	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "ns"
+			o = append(o, 0xa2, 0x6e, 0x73)
+			o = msgp.AppendString(o, z.Namespace)
+		}
 		// string "c"
 		o = append(o, 0xa1, 0x63)
 		o = msgp.AppendArrayHeader(o, uint32(len(z.Chunks)))
@@ -594,37 +603,37 @@ func (z *LogManifest) MarshalMsg(b []byte) (o []byte, err error) {
 				return
 			}
 		}
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "h"
 			o = append(o, 0xa1, 0x68)
 			o = msgp.AppendInt(o, z.HeadChunkCount)
 		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "hb"
 			o = append(o, 0xa2, 0x68, 0x62)
 			o = msgp.AppendInt64(o, z.HeadBytes)
 		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "tb"
 			o = append(o, 0xa2, 0x74, 0x62)
 			o = msgp.AppendInt64(o, z.TailBytes)
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "hf"
 			o = append(o, 0xa2, 0x68, 0x66)
 			o = msgp.AppendBool(o, z.HeadIsFull)
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "s"
 			o = append(o, 0xa1, 0x73)
 			o = msgp.AppendInt64(o, z.LastSeq)
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "cl"
 			o = append(o, 0xa2, 0x63, 0x6c)
 			o = msgp.AppendInt64(o, z.DroppedLines)
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "cb"
 			o = append(o, 0xa2, 0x63, 0x62)
 			o = msgp.AppendInt64(o, z.DroppedBytes)
@@ -651,6 +660,12 @@ func (z *LogManifest) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			return
 		}
 		switch msgp.UnsafeString(field) {
+		case "ns":
+			z.Namespace, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Namespace")
+				return
+			}
 		case "c":
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
@@ -726,7 +741,7 @@ func (z *LogManifest) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *LogManifest) Msgsize() (s int) {
-	s = 1 + 2 + msgp.ArrayHeaderSize
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Chunks {
 		s += z.Chunks[za0001].Msgsize()
 	}
@@ -991,5 +1006,91 @@ func (z *StickyRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z StickyRow) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + msgp.Int64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z StoredBytesRow) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
+	_ = zb0001Mask
+	if z.Bytes == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.CountedAfterID == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "b"
+			o = append(o, 0xa1, 0x62)
+			o = msgp.AppendInt64(o, z.Bytes)
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "a"
+			o = append(o, 0xa1, 0x61)
+			o = msgp.AppendInt64(o, int64(z.CountedAfterID))
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *StoredBytesRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "b":
+			z.Bytes, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Bytes")
+				return
+			}
+		case "a":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "CountedAfterID")
+					return
+				}
+				z.CountedAfterID = job.ID(zb0002)
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z StoredBytesRow) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size
 	return
 }

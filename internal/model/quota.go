@@ -16,6 +16,7 @@ type QuotaLimits struct {
 	PendingJobs          int64 `msg:"j,omitempty"`
 	UnfinishedRuns       int64 `msg:"r,omitempty"`
 	SubmissionsPerMinute int64 `msg:"s,omitempty"`
+	StoredBytes          int64 `msg:"sb,omitempty"`
 	ResidentBytes        int64 `msg:"b,omitempty"`
 	Agents               int64 `msg:"a,omitempty"`
 	Streams              int64 `msg:"st,omitempty"`
@@ -53,7 +54,7 @@ func ErrQuotaExceeded(namespace, quota string, used, limit int64, advice string)
 		WithHint("%s; `orrery namespace quota %s` shows the quotas, and a cluster administrator can raise them", advice, namespace)
 }
 
-// DefaultShare returns the number of bytes that a namespace may use of a pool that it shares with
+// DefaultShare returns how many bytes or rows a namespace may use of a pool that it shares with
 // other namespaces: half of what the others leave free. However many namespaces use their whole
 // share, part of the pool therefore stays available.
-func DefaultShare(poolBytes, usedByOthers int64) int64 { return max((poolBytes-usedByOthers)/2, 1) }
+func DefaultShare(pool, usedByOthers int64) int64 { return max((pool-usedByOthers)/2, 1) }

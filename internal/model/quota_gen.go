@@ -110,8 +110,8 @@ func (z *Quota) Msgsize() (s int) {
 func (z *QuotaLimits) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
 	if z.PendingJobs == 0 {
 		zb0001Len--
@@ -125,17 +125,21 @@ func (z *QuotaLimits) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.ResidentBytes == 0 {
+	if z.StoredBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Agents == 0 {
+	if z.ResidentBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Streams == 0 {
+	if z.Agents == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if z.Streams == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -158,16 +162,21 @@ func (z *QuotaLimits) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.SubmissionsPerMinute)
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "sb"
+			o = append(o, 0xa2, 0x73, 0x62)
+			o = msgp.AppendInt64(o, z.StoredBytes)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "b"
 			o = append(o, 0xa1, 0x62)
 			o = msgp.AppendInt64(o, z.ResidentBytes)
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "a"
 			o = append(o, 0xa1, 0x61)
 			o = msgp.AppendInt64(o, z.Agents)
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "st"
 			o = append(o, 0xa2, 0x73, 0x74)
 			o = msgp.AppendInt64(o, z.Streams)
@@ -212,6 +221,12 @@ func (z *QuotaLimits) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "SubmissionsPerMinute")
 				return
 			}
+		case "sb":
+			z.StoredBytes, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "StoredBytes")
+				return
+			}
 		case "b":
 			z.ResidentBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -244,6 +259,6 @@ func (z *QuotaLimits) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *QuotaLimits) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.Int64Size
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.Int64Size
 	return
 }

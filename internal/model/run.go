@@ -75,6 +75,9 @@ type Run struct {
 
 	// HasItemRows is set once a transition has stored a RunItem for the run.
 	HasItemRows bool `json:"-" msg:"ir,omitempty"`
+	// ItemBytes is the size of the run's item rows, for the stored_bytes quota. It is kept here so
+	// that deleting the run does not have to read them.
+	ItemBytes int64 `json:"-" msg:"ib,omitempty"`
 
 	// RetainedWorkflows lists, without duplicates, the workflows that a rollback of this run may
 	// still need. They are the workflows of finished descendant runs that the rollback may have to
@@ -180,6 +183,9 @@ type RunSpec struct {
 	// StepCount is the number of steps in the run's definition. It does not include the steps of
 	// child runs.
 	StepCount int64 `json:"-" msg:"sc,omitempty"`
+	// Fanout is the number of copies of this run that the enclosing loops may execute concurrently.
+	// The copies share the pending_jobs quota. It is zero without such a loop or quota.
+	Fanout int64 `json:"-" msg:"fo,omitempty"`
 	// Cause describes what started the run.
 	Cause RunCause `json:"cause,omitzero" msg:"c,omitempty"`
 	// Schedule is the name of the schedule that started the run, or "". Tick is the planned time of

@@ -768,8 +768,8 @@ func (z RollbackRecovery) Msgsize() (s int) {
 func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(16)
-	var zb0001Mask uint16 /* 16 bits */
+	zb0001Len := uint32(17)
+	var zb0001Mask uint32 /* 17 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -799,25 +799,29 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if len(z.RetainedWorkflows) == 0 {
+	if z.ItemBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Chain == nil {
+	if len(z.RetainedWorkflows) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.ChainTotals == nil {
+	if z.Chain == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
+	if z.ChainTotals == nil {
+		zb0001Len--
+		zb0001Mask |= 0x2000
+	}
 	if z.CreatedBy == "" {
 		zb0001Len--
-		zb0001Mask |= 0x4000
+		zb0001Mask |= 0x8000
 	}
 	if z.IdempotencyKey == "" {
 		zb0001Len--
-		zb0001Mask |= 0x8000
+		zb0001Mask |= 0x10000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -891,6 +895,11 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.HasItemRows)
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "ib"
+			o = append(o, 0xa2, 0x69, 0x62)
+			o = msgp.AppendInt64(o, z.ItemBytes)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "rw"
 			o = append(o, 0xa2, 0x72, 0x77)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.RetainedWorkflows)))
@@ -904,7 +913,7 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt64(o, int64(z.RetainedWorkflows[za0003].Run))
 			}
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "ch"
 			o = append(o, 0xa2, 0x63, 0x68)
 			if z.Chain == nil {
@@ -917,7 +926,7 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "cd"
 			o = append(o, 0xa2, 0x63, 0x64)
 			if z.ChainTotals == nil {
@@ -933,12 +942,12 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "ca"
 		o = append(o, 0xa2, 0x63, 0x61)
 		o = msgp.AppendInt64(o, int64(z.CreatedAt))
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "cb"
 			o = append(o, 0xa2, 0x63, 0x62)
 			o = msgp.AppendString(o, z.CreatedBy)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "ik"
 			o = append(o, 0xa2, 0x69, 0x6b)
 			o = msgp.AppendString(o, z.IdempotencyKey)
@@ -1053,6 +1062,12 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.HasItemRows, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "HasItemRows")
+				return
+			}
+		case "ib":
+			z.ItemBytes, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ItemBytes")
 				return
 			}
 		case "rw":
@@ -1185,7 +1200,7 @@ func (z *Run) Msgsize() (s int) {
 	for za0002 := range z.Inbox {
 		s += z.Inbox[za0002].Msgsize()
 	}
-	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
+	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
 	for za0003 := range z.RetainedWorkflows {
 		s += 1 + 2 + msgp.StringPrefixSize + len(z.RetainedWorkflows[za0003].Name) + 2 + msgp.Int64Size
 	}
@@ -2292,8 +2307,8 @@ func (z RunMessageKind) Msgsize() (s int) {
 func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(20)
-	var zb0001Mask uint32 /* 20 bits */
+	zb0001Len := uint32(21)
+	var zb0001Mask uint32 /* 21 bits */
 	_ = zb0001Mask
 	if z.RunAs == "" {
 		zb0001Len--
@@ -2335,33 +2350,37 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.Cause == (RunCause{}) {
+	if z.Fanout == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Schedule == "" {
+	if z.Cause == (RunCause{}) {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Tick == 0 {
+	if z.Schedule == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.ScheduledAt == 0 {
+	if z.Tick == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.ConcurrencyKey == "" {
+	if z.ScheduledAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if len(z.Tags) == 0 {
+	if z.ConcurrencyKey == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.Retention == 0 {
+	if len(z.Tags) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
+	}
+	if z.Retention == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2472,6 +2491,11 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.StepCount)
 		}
 		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "fo"
+			o = append(o, 0xa2, 0x66, 0x6f)
+			o = msgp.AppendInt64(o, z.Fanout)
+		}
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
 			// check for omitted fields
@@ -2512,27 +2536,27 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "sn"
 			o = append(o, 0xa2, 0x73, 0x6e)
 			o = msgp.AppendString(o, z.Schedule)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "tk"
 			o = append(o, 0xa2, 0x74, 0x6b)
 			o = msgp.AppendInt64(o, int64(z.Tick))
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "sa"
 			o = append(o, 0xa2, 0x73, 0x61)
 			o = msgp.AppendInt64(o, int64(z.ScheduledAt))
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "k"
 			o = append(o, 0xa1, 0x6b)
 			o = msgp.AppendString(o, z.ConcurrencyKey)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "tg"
 			o = append(o, 0xa2, 0x74, 0x67)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Tags)))
@@ -2540,7 +2564,7 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Tags[za0002])
 			}
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "re"
 			o = append(o, 0xa2, 0x72, 0x65)
 			o = msgp.AppendInt64(o, int64(z.Retention))
@@ -2724,6 +2748,12 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "StepCount")
 				return
 			}
+		case "fo":
+			z.Fanout, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Fanout")
+				return
+			}
 		case "c":
 			var zb0005 uint32
 			zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
@@ -2862,7 +2892,7 @@ func (z *RunSpec) Msgsize() (s int) {
 	} else {
 		s += z.Agent.Msgsize()
 	}
-	s += 2 + msgp.IntSize + 3 + msgp.Int64Size + 2 + 1 + 2 + msgp.StringPrefixSize + len(z.Cause.Kind) + 2 + msgp.StringPrefixSize + len(z.Cause.Name) + 2 + msgp.StringPrefixSize + len(z.Cause.ID) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.ConcurrencyKey) + 3 + msgp.ArrayHeaderSize
+	s += 2 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + 1 + 2 + msgp.StringPrefixSize + len(z.Cause.Kind) + 2 + msgp.StringPrefixSize + len(z.Cause.Name) + 2 + msgp.StringPrefixSize + len(z.Cause.ID) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.ConcurrencyKey) + 3 + msgp.ArrayHeaderSize
 	for za0002 := range z.Tags {
 		s += msgp.StringPrefixSize + len(z.Tags[za0002])
 	}

@@ -2,6 +2,9 @@ package model
 
 import "github.com/orrery-io/orrery/api/job"
 
+// The stored_bytes quota keeps totals of these sizes, so the size of an existing row must never
+// change. A new field must add nothing while it is empty.
+
 // stringOverheadBytes is the size of a string header. It also approximates the overhead of a list
 // entry in JSON.
 const stringOverheadBytes = 16

@@ -246,7 +246,7 @@ func (ev *evaluator) startCompensation(s *step) {
 func (ev *evaluator) compensateItems(s *step) bool {
 	u, limit, items := s.compensation, int64(1), new(jsonArray)
 	if s.loop != nil {
-		limit, items = s.loop.maxParallel, ev.loopItems(s)
+		limit, items = ev.loopLimit(s), ev.loopItems(s)
 	}
 	l := ev.stepState(u).Loop
 	for l.Running < limit && l.UnstartedCount() > 0 && l.NextItem > 0 && ev.mayStart() {

@@ -176,7 +176,7 @@ func (ev *evaluator) startChild(s *step, sc *evalScope, c ChildRun) {
 		size += c.Agent.Msgsize()
 	}
 	ev.chargeStart(s, size)
-	c.Step, c.Item = s.id, sc.itemNumber
+	c.Step, c.Item, c.Fanout = s.id, sc.itemNumber, ev.childFanout(s)
 	ev.transition.RunsToStart = append(ev.transition.RunsToStart, c)
 }
 

@@ -142,7 +142,7 @@ func (s *step) wantsMoreItems(st *model.RunStep) bool {
 // advanceLoop starts items up to the step's concurrency limit. It ends the step once no items are
 // running and no more can start.
 func (ev *evaluator) advanceLoop(s *step, stop stopRequest) {
-	if st := ev.stepState(s); stop.level == 0 && s.wantsMoreItems(st) && st.Loop.Running < s.loop.maxParallel && ev.mayStart() {
+	if st := ev.stepState(s); stop.level == 0 && s.wantsMoreItems(st) && st.Loop.Running < ev.loopLimit(s) && ev.mayStart() {
 		ev.startItems(s)
 	}
 	st := ev.stepState(s)
@@ -175,8 +175,8 @@ func (ev *evaluator) advanceLoop(s *step, stop stopRequest) {
 // startItems starts as many items as the limits of the step and of the transition allow.
 func (ev *evaluator) startItems(s *step) {
 	st, items := ev.mutableStep(s), ev.loopItems(s)
-	l := st.Loop
-	for l.Running < s.loop.maxParallel && s.wantsMoreItems(st) && ev.mayStart() {
+	l, limit := st.Loop, ev.loopLimit(s)
+	for l.Running < limit && s.wantsMoreItems(st) && ev.mayStart() {
 		if hasItemsToRetry := l.UnstartedCount() > l.Total-l.NextItem+1; hasItemsToRetry && l.RetryFromItem < l.NextItem {
 			ev.retryNextItem(s, items)
 			continue

@@ -111,6 +111,8 @@ type ChildRun struct {
 	// Detached is set if the step does not wait for the child. The step then completes as soon as
 	// the child has been created.
 	Detached bool
+	// Fanout is copied to the child's model.RunSpec.
+	Fanout int64
 }
 
 // ReopenedRun is a finished child run to compensate (model.RunCompensate), recover

@@ -92,6 +92,12 @@ func (e *runEnv) IsOfDeletedWorkflow(id job.ID) bool {
 	return w == nil || !w.OwnsRun(r)
 }
 
+// PendingJobsQuota implements workflow.QuotaEnv.
+func (e *runEnv) PendingJobsQuota() int64 {
+	limits, _ := e.term.Machine.Quotas(e.run.Namespace)
+	return limits.PendingJobs
+}
+
 // Now implements workflow.Env.
 func (e *runEnv) Now() job.Time { return e.now }
 

@@ -481,7 +481,7 @@ func (t *leaderTerm) stepJobError(r *model.Run, j *workflow.StepJob, c *command.
 
 // childRunSpec returns the spec of the child run that c describes. The parent run is r.
 func (t *leaderTerm) childRunSpec(ctx context.Context, r *model.Run, c *workflow.ChildRun, work *budget.Budget) (*model.RunSpec, *job.RunError) {
-	spec := &model.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: c.LoopBodyStepID, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Retention: r.Retention, Agent: c.Agent}
+	spec := &model.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: c.LoopBodyStepID, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Retention: r.Retention, Agent: c.Agent, Fanout: c.Fanout}
 	if c.Detached {
 		spec.Depth, spec.Cause = 1, model.RunCause{Kind: "run", Name: c.Step, ID: r.ID.String()}
 	} else {

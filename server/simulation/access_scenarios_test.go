@@ -53,7 +53,7 @@ var accessScenarios = []weightedGenerator{
 	}},
 	{1, func(g *opBuilder) { // quotas, which are too high to affect other operations even if their removal fails
 		const path, limit = "/v1/namespaces/default/quotas", 1_000_000
-		g.put(path, jsonObject{"pending_jobs": limit, "unfinished_runs": limit, "submissions_per_minute": limit, "agents": limit})
+		g.put(path, jsonObject{"pending_jobs": limit, "unfinished_runs": limit, "submissions_per_minute": limit, "stored_bytes": limit * limit, "agents": limit})
 		g.post("/v1/jobs", jsonObject{"type": "work"})
 		g.sleep(time.Second)
 		g.put(path, jsonObject{})

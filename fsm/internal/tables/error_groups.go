@@ -10,13 +10,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-const (
-	// Limits on the number of dead-letter groups. Once there are MaxPatternErrorGroups groups, new
-	// groups are formed by job type and error kind only, ignoring the error message. Once there are
-	// MaxErrorGroups groups, no new groups are created.
-	MaxPatternErrorGroups = 5_000
-	MaxErrorGroups        = 10_000
-)
+// MaxErrorGroups limits the number of dead-letter groups. See AssignGroupToJob.
+const MaxErrorGroups = 10_000
 
 func errorGroupSize(g *record.DeadLetterGroup) int { return 400 + len(g.NewestMessage) }
 
@@ -25,18 +20,19 @@ func errorGroupSize(g *record.DeadLetterGroup) int { return 400 + len(g.NewestMe
 type ErrorGroupTable struct {
 	*rowcache.Table[model.Key, record.DeadLetterGroup]
 	stateTable
-	GroupCount int
+	GroupCount RowCount
+	set        *Set
 }
 
 func newErrorGroupTable(s *Set, spec *Spec, e *tableEnv) stateTable {
-	s.ErrorGroups = new(ErrorGroupTable)
+	s.ErrorGroups = &ErrorGroupTable{set: s}
 	s.ErrorGroups.stateTable = newResidentTable(&s.ErrorGroups.Table, spec, e, errorGroupSize)
 	return s.ErrorGroups
 }
 
 func (t *ErrorGroupTable) load(ctx context.Context, st *database.DB) error {
 	err := t.stateTable.load(ctx, st)
-	t.Each(func(model.Key, *record.DeadLetterGroup) { t.GroupCount++ })
+	t.Each(func(_ model.Key, g *record.DeadLetterGroup) { t.GroupCount.Add(g.Namespace, 1) })
 	return err
 }
 
@@ -44,21 +40,22 @@ func (t *ErrorGroupTable) load(ctx context.Context, st *database.DB) error {
 //
 // A group is normally identified by job type, error kind and the given error message pattern. Two
 // limits restrict the creation of new groups:
-//   - Once MaxPatternErrorGroups groups exist, a new group is identified only by job type and error
-//     kind.
-//   - Once MaxErrorGroups groups exist, no more are created. A job that fits no existing group is
-//     left without one.
+//   - Once the namespace has half of its share of MaxErrorGroups, a new group is identified only by
+//     job type and error kind.
+//   - Once it has its whole share, no more are created. A job that fits no existing group is left
+//     without one.
 func (t *ErrorGroupTable) AssignGroupToJob(j *model.Job, pattern string) {
 	kind := ""
 	if j.Error != nil {
 		kind = j.Error.Kind
 	}
+	used, allowed := t.set.RowShare(&t.GroupCount, j.Namespace, MaxErrorGroups)
 	for _, group := range []struct {
 		id    string
 		limit int
-	}{{model.ErrorGroupOf(j.Type, kind, pattern), MaxPatternErrorGroups}, {model.ErrorGroupOf(j.Type, kind, ""), MaxErrorGroups}} {
+	}{{model.ErrorGroupOf(j.Type, kind, pattern), allowed / 2}, {model.ErrorGroupOf(j.Type, kind, ""), allowed}} {
 		row, _ := t.Peek(record.ErrorGroupKey(j.QueueKey(), group.id))
-		if row != nil || t.GroupCount < group.limit {
+		if row != nil || used < group.limit {
 			j.ErrorGroup = group.id
 			return
 		}
@@ -76,7 +73,7 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time)
 			t.Put(key, g)
 		} else if row != nil {
 			t.Remove(key)
-			t.GroupCount--
+			t.GroupCount.Add(old.Namespace, -1)
 		}
 	}
 	if next == nil || next.ErrorGroup == "" {
@@ -87,7 +84,7 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time)
 	if row, _ := t.Peek(key); row != nil {
 		g = new(*row)
 	} else {
-		t.GroupCount++
+		t.GroupCount.Add(next.Namespace, 1)
 	}
 	g.Count++
 	g.LastFailedAt, g.NewestJob = now, next.ID

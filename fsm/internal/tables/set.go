@@ -40,6 +40,7 @@ type Set struct {
 	TypeCounts              *TypeCountTable
 	ErrorGroups             *ErrorGroupTable
 	Batches                 *BatchTable
+	StoredBytes             *StoredBytesTable
 	Artifacts               *rowcache.Table[model.Key, model.Artifact]
 	ArtifactChunks          *rowcache.Table[record.ChunkKey, model.ArtifactChunk] // holds only unflushed chunks
 	ArtifactUsage           *rowcache.Table[model.Key, model.ArtifactUsage]       // by namespace

@@ -97,6 +97,7 @@ var Specs = [...]Spec{
 	{"enrollments", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Enrollments, k, m, func(x *model.Enrollment) int { return 300 + x.Msgsize() })
 	}},
+	{"stored_bytes", "name", "", schema.VersionAccess, newStoredBytesTable},
 }
 
 // tableEnv holds the dependencies of the table constructors.

@@ -28,6 +28,9 @@ type TypeCountTable struct {
 
 	MinuteHistory MinuteHistory
 
+	set      *Set
+	rowCount RowCount
+
 	// countedAfterID is the last job ID issued before this table was added to the schema. Jobs up
 	// to that ID are not counted.
 	countedAfterID job.ID
@@ -46,9 +49,9 @@ const (
 	// typeCountRowSize is the approximate memory used by one row, in bytes.
 	typeCountRowSize = 600
 	// MaxCountedTypes is the maximum number of (queue, type) pairs that have job counts. Without a
-	// limit, a client that uses a new type for every job could exhaust memory. Once the limit is
-	// reached, a job with a new combination of queue and type is marked ExcludedFromTypeCounts
-	// instead of being counted.
+	// limit, a client that uses a new type for every job could exhaust memory. Once a namespace has
+	// used its share, a job with a new combination of queue and type is marked
+	// ExcludedFromTypeCounts instead of being counted.
 	MaxCountedTypes = 20_000
 )
 
@@ -74,7 +77,7 @@ func (c *slidingCounter) snapshot() (x record.SlidingWindowCounts) {
 
 func newTypeCountTable(s *Set, k *Spec, _ *tableEnv) stateTable {
 	s.TypeCounts = &TypeCountTable{
-		Spec: k, byKey: make(map[record.QueueTypeKey]*typeCountRow), nextFlushGen: 1,
+		Spec: k, set: s, byKey: make(map[record.QueueTypeKey]*typeCountRow), nextFlushGen: 1,
 		writer: documentEncoder[record.QueueTypeKey, record.JobTypeCounts](func(k record.QueueTypeKey) []driver.Value {
 			return []driver.Value{string(k.Queue), k.Type, nil}[:2]
 		}),
@@ -116,6 +119,8 @@ func (t *TypeCountTable) addRow(key record.QueueTypeKey, c *record.JobTypeCounts
 	t.mu.Lock()
 	t.byKey[key] = r
 	t.mu.Unlock()
+	namespace, _ := key.Queue.Split()
+	t.rowCount.Add(namespace, 1)
 	return r
 }
 
@@ -126,7 +131,8 @@ func (t *TypeCountTable) UpdateJobCounts(old, next *model.Job, now job.Time) {
 		t.MinuteHistory.recordJobChange(old, next, now)
 	}
 	if next != nil && (old == nil || old.Queue != next.Queue) {
-		next.ExcludedFromTypeCounts = len(t.byKey) >= MaxCountedTypes && t.byKey[record.QueueTypeKey{Queue: next.QueueKey(), Type: next.Type}] == nil
+		used, allowed := t.set.RowShare(&t.rowCount, next.Namespace, MaxCountedTypes)
+		next.ExcludedFromTypeCounts = used >= allowed && t.byKey[record.QueueTypeKey{Queue: next.QueueKey(), Type: next.Type}] == nil
 	}
 	if next != nil && t.isCounted(next) {
 		r := t.rowForUpdate(record.QueueTypeKey{Queue: next.QueueKey(), Type: next.Type})
@@ -165,6 +171,8 @@ func (t *TypeCountTable) dropIfEmpty(r *typeCountRow) {
 	delete(t.byKey, r.key)
 	t.mu.Unlock()
 	t.lastEditedRow = nil
+	namespace, _ := r.key.Queue.Split()
+	t.rowCount.Add(namespace, -1)
 }
 
 func (r *typeCountRow) snapshot() record.JobTypeCounts {

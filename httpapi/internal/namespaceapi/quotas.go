@@ -99,6 +99,7 @@ func (h *Handler) writeQuotas(response *rest.Response) error {
 		{Name: job.QuotaPendingJobs, Used: used.PendingJobs, Limit: limits.PendingJobs},
 		{Name: job.QuotaUnfinishedRuns, Used: used.UnfinishedRuns, Limit: limits.UnfinishedRuns},
 		{Name: job.QuotaSubmissionsPerMinute, Used: used.SubmissionsPerMinute, Limit: limits.SubmissionsPerMinute},
+		{Name: job.QuotaStoredBytes, Used: used.StoredBytes, Limit: limits.StoredBytes},
 		resident,
 		{Name: job.QuotaAgents, Used: used.Agents, Limit: limits.Agents},
 		streams,

@@ -2662,6 +2662,11 @@ export interface components {
             resident_bytes?: number;
             /**
              * Format: int64
+             * @description The maximum uncompressed size of the stored jobs, logs, batches and runs, including finished ones.
+             */
+            stored_bytes?: number;
+            /**
+             * Format: int64
              * @description The maximum number of open streams, calls and waiting requests on each node. It replaces the default share.
              */
             streams?: number;

@@ -16,6 +16,7 @@ const titles = {
   pending_jobs: "Pending jobs",
   unfinished_runs: "Unfinished runs",
   submissions_per_minute: "Submissions per minute",
+  stored_bytes: "Stored bytes",
   resident_bytes: "Resident bytes",
   agents: "Agents",
   streams: "Streams per node",
@@ -69,7 +70,7 @@ export default function Quotas() {
 /** @param {{quota: Quota}} props */
 function Usage({ quota: q }) {
   const title = titles[q.name] ?? q.name;
-  const format = q.name === "resident_bytes" ? formatBytes : formatNumber;
+  const format = q.name.endsWith("_bytes") ? formatBytes : formatNumber;
   const limit = q.limit ?? q.default_share;
   return html`<li>
     <b>${title}</b>

@@ -1,0 +1,102 @@
+package fsm
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+var tenKilobytes = job.JSON(`"` + strings.Repeat("x", 9998) + `"`)
+
+func (ha *harness) storedBytes(namespace string) int64 {
+	return ha.machine.QuotaUsage(namespace, ha.now).StoredBytes
+}
+
+func TestStoredBytesQuota(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	h.mustApply(&command.SetNamespace{Name: "other"})
+	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
+	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 30_000}})
+	wantGrowth := func(c command.Command, want int64) job.ID {
+		t.Helper()
+		before := h.storedBytes("")
+		id := h.mustApply(c).Job
+		h.verifyAndHash()
+		h.reopen()
+		if got := h.storedBytes("") - before; got < want-1000 || got > want+1000 {
+			t.Errorf("%s added %d bytes, want about %d", c.Kind(), got, want)
+		}
+		return id
+	}
+	submit := submitCommand(func(s *model.Spec) { s.Payload = tenKilobytes })
+	start := &command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1, Input: tenKilobytes}}
+	id, run := wantGrowth(submit, 10_000), wantGrowth(start, 10_000)
+	batch := wantGrowth(&command.CreateBatch{Spec: model.BatchSpec{OnFailure: &model.Template{Spec: submit.Spec}}}, 10_000)
+	for _, c := range []command.Command{submit, start, &command.CreateBatch{}} {
+		h.mustExceedQuota(c, job.QuotaStoredBytes)
+	}
+	if err := h.applyInNamespace("other", submit).Err; err != nil {
+		t.Fatal(err)
+	}
+
+	// Accepted work continues over the quota.
+	fence := h.dispatch(id)
+	wantGrowth(&command.AppendLog{Job: id, Fence: fence, Lines: logLines(1, 2, 5000)}, 10_000)
+	wantGrowth(&command.SaveCheckpoint{Job: id, Fence: fence, Seq: 1, Data: tenKilobytes}, 10_000)
+	wantGrowth(&command.SaveCheckpoint{Job: id, Fence: fence, Seq: 2, Data: []byte("1")}, -10_000)
+	wantGrowth(&command.SaveStep{Job: id, Fence: fence, Name: "a", Result: tenKilobytes}, 10_000)
+	h.mustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: tenKilobytes})
+	items := []model.RunItem{{StepRef: job.StepRef{Run: run, Step: "a", Item: 1}, State: job.StepCompleted, Output: tenKilobytes}}
+	wantGrowth(&command.AdvanceRun{Run: run, Transition: model.RunTransition{ChangedItems: items, Status: model.RunStatus{State: job.RunRunning}}}, 10_000)
+	wantGrowth(&command.AdvanceRun{Run: run, ExpectedTransitionCount: 1, Transition: model.RunTransition{ChangedItems: items, RunEnded: true, Status: model.RunStatus{State: job.RunCompleted}}}, 0)
+
+	h, _ = restoreIntoNew(t, h.writeBackupFile())
+	h.mustExceedQuota(submit, job.QuotaStoredBytes)
+	h.apply(&command.Delete{Jobs: []job.ID{id}}, &command.DeleteRuns{Runs: []job.ID{run}}, &command.DeleteBatches{Batches: []job.ID{batch}})
+	if own, other := h.storedBytes(""), h.storedBytes("other"); own != 0 || other < 10_000 {
+		t.Errorf("got %d bytes, and %d in the other namespace; want 0 and one job", own, other)
+	}
+	if r := h.apply(submit, submit, submit, submit); r[2].Err != nil || r[3].Err == nil {
+		t.Errorf("got %+v, want only the entry's fourth job rejected", r)
+	}
+}
+
+func TestStoredBytesFallWhenCompressedJobsAreDeleted(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	ids := make([]job.ID, 200)
+	for i := range ids {
+		ids[i] = h.mustApply(submitCommand(nil)).Job
+		h.completeJob(ids[i])
+	}
+	h.flush()
+	h.reopen()
+	var segments int
+	if err := h.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT count(*) FROM segments").Scan(&segments); err != nil || segments == 0 {
+		t.Fatalf("got %d segments, %v", segments, err)
+	}
+	before := h.storedBytes("")
+	h.mustApply(&command.Delete{Jobs: ids[:100]})
+	if got := h.storedBytes(""); got == 0 || got != before/2 {
+		t.Errorf("got %d bytes, want half of %d", got, before)
+	}
+	h.verifyAndHash()
+}
+
+func TestStoredBytesOmitJobsFromBeforeTheMigration(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t, Config{})
+	old := h.mustApply(submitCommand(nil)).Job
+	h.mustApply(&command.Migrate{ToVersion: schema.VersionAccess})
+	h.verifyAndHash()
+	h.reopen()
+	h.completeJob(old)
+	if got := h.storedBytes(""); got != 0 {
+		t.Errorf("got %d bytes, want 0", got)
+	}
+}
