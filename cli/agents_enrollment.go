@@ -33,9 +33,9 @@ own key. See /docs/operations/agent-enrollment.`,
 		Args:    noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			return output.ListFormat[*job.JoinToken]{
-				Header: []string{"ID", "USES", "EXPIRES", "GRANT", "DESCRIPTION"},
+				Header: []string{"ID", "USES", "EXPIRES", "GRANT", "CREATED BY", "DESCRIPTION"},
 				RowCells: func(t *job.JoinToken) []any {
-					return []any{t.ID, fmt.Sprintf("%d/%d", t.Uses, t.MaxUses), t.ExpiresAt.String(), grantText(&t.Grant), t.Description}
+					return []any{t.ID, fmt.Sprintf("%d/%d", t.Uses, t.MaxUses), t.ExpiresAt.String(), grantText(&t.Grant), t.CreatedBy, t.Description}
 				},
 				EmptyMessage: "no join tokens; create one with `orrery agents join-token create`",
 			}.Print(a.out, c.JoinTokens(ctx))

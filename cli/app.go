@@ -98,7 +98,7 @@ func (a *app) loadToken() (string, error) {
 	if file := a.tokenPath(); file != "" {
 		secret, err := token.ReadFirstSecret(file)
 		if err != nil {
-			const hint = "clients and agents must use the node's token; specify the token file that the node was started with"
+			const hint = "specify a file that contains your token; an administrator can create one with `orrery token create`"
 			return "", exit.Failuref(hint, "%s", err)
 		}
 		return secret, nil

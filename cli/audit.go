@@ -17,7 +17,8 @@ func newAuditCmd(a *app) *cobra.Command {
 		Long: `Show who changed something, ran a command or was denied access, newest first.
 
 With a namespace, the command shows that namespace's entries and needs the admin role there.
-Otherwise it shows all entries and needs the admin role in all namespaces.`,
+The namespace can also come from your context or ORRERY_NAMESPACE. Without one, or with
+--namespace '*', it shows all entries and needs the admin role in all namespaces.`,
 		Example: `  orrery audit --identity ann --since 24h
   orrery audit --result denied --namespace billing
   orrery audit --limit 0 --json > audit.jsonl`,

@@ -50,10 +50,10 @@ func clientErrorHint(e *client.Error) string {
 	case errors.Is(e, syscall.ECONNREFUSED):
 		return "start a node with `orrery dev`, or set --addr or ORRERY_ADDR to the address of a running node"
 	case e.Code == "invalid_token":
-		return "the node rejected the token from --token-file, ORRERY_TOKEN_FILE or ORRERY_TOKEN; " +
-			"use the token file that the node was started with"
+		return "the node rejected the token from --token-file, ORRERY_TOKEN_FILE, ORRERY_TOKEN or your context; " +
+			"replace it, or run `orrery login` again"
 	case e.Status == 401:
-		return "provide the node's token with --token-file or ORRERY_TOKEN"
+		return "run `orrery login`, or provide a token with --token-file or ORRERY_TOKEN"
 	}
 	switch e.Code {
 	case job.ErrJobNotFound.Code:

@@ -42,6 +42,10 @@ Roles:
 		},
 		&cobra.Command{
 			Use: "rm NAME...", Aliases: []string{"delete"}, Short: "Delete identities and revoke their tokens",
+			Long: `Delete identities. This revokes their tokens and sessions, and the join tokens that they created.
+
+Schedules and workflows that run as a deleted identity stop working, so save them under another
+identity first. See "When someone leaves" in /docs/operations/access-control.`,
 			Args: requireArgCount(1, -1, "one or more identity names"),
 			RunE: a.runEForEachName("identity %s deleted\n", (*client.Client).DeleteIdentity),
 		})

@@ -57,9 +57,9 @@ func newTokenLsCmd(a *app) *cobra.Command {
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			now := time.Now()
 			return output.ListFormat[*job.Token]{
-				Header: []string{"ID", "IDENTITY", "KIND", "AGE", "EXPIRES", "DESCRIPTION"},
+				Header: []string{"ID", "IDENTITY", "KIND", "AGE", "EXPIRES", "CREATED BY", "DESCRIPTION"},
 				RowCells: func(t *job.Token) []any {
-					return []any{t.ID, t.Identity, t.Kind, output.FormatAge(t.CreatedAt, now), cmp.Or(output.FormatAge(t.ExpiresAt, now), "never"), t.Description}
+					return []any{t.ID, t.Identity, t.Kind, output.FormatAge(t.CreatedAt, now), cmp.Or(output.FormatAge(t.ExpiresAt, now), "never"), t.CreatedBy, t.Description}
 				},
 			}.Print(a.out, c.Tokens(ctx, identity))
 		}),
@@ -77,6 +77,9 @@ every connected node rejects the token and closes its streams and agent connecti
 		Args: requireArgCount(1, -1, "one or more token IDs"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for i, arg := range args {
+				if token.HasKind(arg, token.KindJoin) {
+					return exit.Usagef("that is a join token; revoke it with `orrery agents join-token revoke`")
+				}
 				if token.IsIssued(arg) {
 					args[i], _ = token.Hash(arg)
 				}

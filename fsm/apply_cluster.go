@@ -35,7 +35,7 @@ func (a *entryApplier) migrateSchema(c *command.Migrate) error {
 	if c.ToVersion >= schema.VersionTypesBatchesLimits && a.schemaVersion < schema.VersionTypesBatchesLimits {
 		a.tables.TypeCounts.StartCounting(a.lastIssuedID)
 	}
-	if c.ToVersion >= schema.VersionAccess && a.schemaVersion < schema.VersionAccess {
+	if c.ToVersion >= schema.VersionStoredBytes && a.schemaVersion < schema.VersionStoredBytes {
 		a.tables.StoredBytes.StartCounting(a.lastIssuedID)
 	}
 	a.schemaVersion, a.pendingSchemaVersion = c.ToVersion, c.ToVersion

@@ -20,6 +20,9 @@ const CodeInvalidJoinToken = "invalid_join_token" //nolint:gosec // an error cod
 var errKeyInUse = job.Errorf(job.Forbidden, "key_in_use", "the agent's key already belongs to another agent or identity").
 	WithHint("give each agent its own key file")
 
+var errKeyRevoked = job.Errorf(job.Forbidden, "enrollment_revoked", "the agent's key was revoked, so it cannot enroll again").
+	WithHint("delete the agent's key file and restart the agent, which then generates a new key")
+
 // ErrNoEnrollment returns the error for an agent that is not enrolled.
 func ErrNoEnrollment(agent string) *job.Error {
 	return job.Errorf(job.NotFound, "enrollment_not_found", "agent %q is not enrolled", agent)
@@ -75,11 +78,14 @@ func checkEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, no
 			WithHint("ask an administrator to run `orrery agents join-token create`")
 	}
 	row, _ := s.Agents.Peek(key)
+	revokedKey, _ := s.RevokedKeys.Peek(model.Key(model.TokenID(c.KeyHash)))
 	switch t := s.JoinToken(model.TokenID(c.JoinTokenHash)); {
 	case t == nil || t.Namespace != namespace || subtle.ConstantTimeCompare(t.Hash, c.JoinTokenHash) != 1:
 		return nil, invalid("the join token has expired or was revoked, or this cluster did not issue it")
 	case t.ExpiresAt <= now:
 		return nil, invalid("the join token expired at %s", t.ExpiresAt)
+	case !access.Resolve(s, t.CreatedBy).Can(access.Admin, access.Target{Namespace: namespace}):
+		return nil, invalid("the join token's creator is no longer an administrator of the namespace")
 	case len(t.Grant.IDs) > 0 && !access.Matches(t.Grant.IDs, c.Agent):
 		return nil, job.Errorf(job.Forbidden, access.CodeDenied, "the join token does not grant the agent ID %q", c.Agent).
 			WithHint("start the agent with an ID that matches one of %.200q", t.Grant.IDs)
@@ -91,6 +97,8 @@ func checkEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, no
 				"`orrery agents enrollment revoke` and then `orrery agents enrollment rm`")
 	case row != nil && row.Identity != access.AgentIdentity(namespace, c.Agent):
 		return nil, access.ErrAgentIDTaken(c.Agent)
+	case revokedKey != nil:
+		return nil, errKeyRevoked
 	case t.Uses >= t.MaxUses:
 		return nil, invalid("the join token has reached its limit of %d uses", t.MaxUses)
 	case s.Token(model.TokenID(c.KeyHash)) != nil || bytes.Equal(c.KeyHash, c.JoinTokenHash):
@@ -101,7 +109,7 @@ func checkEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, no
 
 func errEnrollmentRevoked(agent string) *job.Error {
 	return job.Errorf(job.Forbidden, "enrollment_revoked", "the enrollment of agent %q was revoked", agent).
-		WithHint("to let it enroll again, an administrator can run `orrery agents enrollment rm`")
+		WithHint("to enroll it again, delete its key file, and ask an administrator to run `orrery agents enrollment rm`")
 }
 
 func (a *entryApplier) enrollAgent(c *command.EnrollAgent) error {
@@ -121,7 +129,12 @@ func (a *entryApplier) enrollAgent(c *command.EnrollAgent) error {
 		a.createAgentIdentity(next)
 	}
 	a.tables.Enrollments.Put(next.Key(), next)
-	return nil
+	// An operator assigned any existing labels to the previous holder of this ID.
+	return a.updateAgents([]string{string(next.Key())}, new(command.Result), job.AgentChanged, func(row *model.Agent) (string, bool) {
+		hadLabels := len(row.ServerLabels) > 0
+		row.ServerLabels = nil
+		return "labels removed, because a new key enrolled", hadLabels
+	})
 }
 
 // createAgentIdentity marks e as approved, and stores its identity and key.
@@ -173,6 +186,7 @@ func (a *entryApplier) revokeEnrollment(c *command.RevokeEnrollment) error {
 	next := new(*old)
 	next.State, next.DecidedBy = job.EnrollmentRevoked, a.actor
 	a.deleteAgentIdentity(next)
+	a.recordRevokedKey(next.KeyID)
 	a.tables.Enrollments.Put(next.Key(), next)
 	return nil
 }

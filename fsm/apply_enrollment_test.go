@@ -24,4 +24,6 @@ func TestRestoreDoesNotReviveJoinTokensOrEnrollments(t *testing.T) {
 	if e := h.machine.Enrollment("w"); e == nil || e.State != job.EnrollmentRevoked || h.machine.JoinToken("00") != nil || len(h.machine.Tokens()) > 0 {
 		t.Errorf("got enrollment %+v and join token %+v, want both revoked", e, h.machine.JoinToken("00"))
 	}
+	h.mustApply(&command.CreateJoinToken{Token: model.JoinToken{ID: "02", Hash: []byte{2}, MaxUses: 2}, ExpiresIn: job.Day})
+	h.mustReject(&command.EnrollAgent{Agent: "other", JoinTokenHash: []byte{2}, KeyHash: []byte{1}}, "enrollment_revoked")
 }

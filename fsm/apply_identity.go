@@ -58,7 +58,13 @@ func (a *entryApplier) deleteIdentity(c *command.DeleteIdentity) error {
 		return reject(ErrNoIdentity(c.Name))
 	}
 	a.tables.Identities.Remove(model.Key(c.Name))
+	a.tables.Tokens.Each(func(_ model.Key, t *model.Token) {
+		if t.Identity == c.Name && t.Kind == model.AgentKeyKind { // an agent has only one key
+			a.recordRevokedKey(t.ID)
+		}
+	})
 	tables.RemoveWhere(a.tables.Tokens, func(t *model.Token) bool { return t.Identity == c.Name })
+	tables.RemoveWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool { return t.CreatedBy == c.Name })
 	a.accessChanged = true
 	return nil
 }
@@ -109,8 +115,11 @@ func (a *entryApplier) createToken(c *command.CreateToken) error {
 }
 
 func (a *entryApplier) revokeToken(c *command.RevokeToken) error {
-	if a.tables.Token(c.ID) == nil {
+	switch old := a.tables.Token(c.ID); {
+	case old == nil:
 		return reject(ErrNoToken(c.ID))
+	case old.Kind == model.AgentKeyKind:
+		a.recordRevokedKey(c.ID)
 	}
 	a.tables.Tokens.Remove(model.Key(c.ID))
 	tables.RemoveWhere(a.tables.Tokens, func(t *model.Token) bool { return t.Parent == c.ID })

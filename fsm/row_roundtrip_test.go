@@ -51,6 +51,7 @@ func (ha *harness) checkRowsRoundTrip() {
 	checkDirtyRowsRoundTrip(ha.t, "identities", s.Identities)
 	checkDirtyRowsRoundTrip(ha.t, "tokens", s.Tokens)
 	checkDirtyRowsRoundTrip(ha.t, "joinTokens", s.JoinTokens)
+	checkDirtyRowsRoundTrip(ha.t, "revokedKeys", s.RevokedKeys)
 	checkDirtyRowsRoundTrip(ha.t, "enrollments", s.Enrollments)
 }
 

@@ -92,7 +92,7 @@ func TestStoredBytesOmitJobsFromBeforeTheMigration(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
 	old := h.mustApply(submitCommand(nil)).Job
-	h.mustApply(&command.Migrate{ToVersion: schema.VersionAccess})
+	h.mustApply(&command.Migrate{ToVersion: schema.VersionStoredBytes})
 	h.verifyAndHash()
 	h.reopen()
 	h.completeJob(old)

@@ -105,8 +105,18 @@ func TestEnrollmentLifecycle(t *testing.T) {
 			a.useAgentKey(id).wantStatus(401)
 			a.enroll(join, id, id).wantProblem(403, "enrollment_revoked")
 			a.enroll(join, id, "new key").wantProblem(403, "enrollment_revoked")
+			a.enroll(join, "other", id).wantProblem(403, "enrollment_revoked")
 			a.sendAll("DELETE /v1/enrollments/" + id)
-			a.enroll(join, id, id).wantStatus(200)
+			a.enroll(join, id, id).wantProblem(403, "enrollment_revoked")
+			a.enroll(join, id, "new "+id).wantStatus(200)
+		}
+
+		a.propose(&command.LabelAgents{IDs: []string{"listed"}, Set: job.Labels{{Key: "env", Value: "prod"}}})
+		a.sendAll("DELETE /v1/tokens/" + a.machine.Enrollment("listed").KeyID + " ; DELETE /v1/enrollments/listed")
+		a.enroll(join, "listed", "listed").wantProblem(403, "enrollment_revoked")
+		a.enroll(join, "listed", "successor").wantStatus(200)
+		if row, err := a.machine.Agent("listed"); err != nil || len(row.ServerLabels) > 0 {
+			t.Errorf("got agent %+v (%v), want it without the previous key's labels", row, err)
 		}
 	})
 }
@@ -128,4 +138,20 @@ func TestEnrollmentIsConfinedToItsNamespace(t *testing.T) {
 			t.Errorf("the identity %s outlived its namespace", left[0].Name)
 		}
 	})
+}
+
+func TestJoinTokenNeedsItsCreatorsRole(t *testing.T) {
+	t.Parallel()
+	a := newTestAPI(t)
+	var join api.CreatedJoinToken
+	if err := json.Unmarshal(a.post("/v1/join-tokens", `{"max_uses":9}`, a.signInAs("ann", "admin")...).wantStatus(201).body, &join); err != nil {
+		t.Fatal(err)
+	}
+	a.enroll(join.Secret, "w1", "k1").wantStatus(200)
+	a.signInAs("ann", "operator")
+	a.enroll(join.Secret, "w2", "k2").wantProblem(401, "invalid_join_token")
+	a.sendAll("DELETE /v1/identities/ann")
+	a.signInAs("ann", "admin")
+	a.enroll(join.Secret, "w2", "k2").wantProblem(401, "invalid_join_token")
+	a.enroll(join.Secret, "w1", "k1").wantStatus(200)
 }

@@ -109,6 +109,15 @@ func TestAgentEnrollsOverAutomaticTLS(t *testing.T) {
 	wantRejected("enrolled ID", "agent_id_taken", "work", agent.Config{Token: root, ID: "w"})
 	wantRejected("connected ID", "agent_id_taken", "work", agent.Config{Token: fleet.Secret, ID: "plain"})
 
+	denials := 0
+	for _, err := range c.AuditEntries(ctx, client.AuditOptions{Identity: "fleet", Result: job.AuditDenied}) {
+		check(err)
+		denials++
+	}
+	if denials != 3 {
+		t.Errorf("the audit log has %d denied claims of fleet, want 3", denials)
+	}
+
 	check(c.RevokeEnrollment(ctx, "w"))
 	select {
 	case <-disconnected:

@@ -19,7 +19,7 @@ import (
 
 // accessTables lists the tables that a restore takes from the running cluster instead of the backup.
 // Add every table whose old rows could grant access that has since been revoked.
-var accessTables = []string{"identities", "tokens", "join_tokens", "enrollments", "audit", "audit_streams", "access_state"}
+var accessTables = []string{"identities", "tokens", "join_tokens", "enrollments", "revoked_keys", "audit", "audit_streams", "access_state"}
 
 // keepClusterAccess replaces a backup's identities, tokens and audit log with those of the running
 // cluster. It makes an exception if the running cluster has never had an identity: the backup's rows
@@ -37,12 +37,15 @@ func keepClusterAccess(ctx context.Context, tx *sql.Tx, to *RestoreTarget, forei
 		// Only the leader can migrate such a backup, because that migration also changes rows. The
 		// backup has no credentials to revive.
 		return nil
-	case version < schema.VersionAccess:
-		if err := migrateToVersionAccess(ctx, tx, version); err != nil {
+	case version < schema.VersionStoredBytes:
+		if err := migrateToVersionStoredBytes(ctx, tx, version); err != nil {
 			return err
 		}
 	}
 	for _, table := range accessTables {
+		if table == "revoked_keys" && to.SchemaVersion < schema.VersionStoredBytes {
+			continue
+		}
 		if err := replaceTable(ctx, tx, to.Database, table); err != nil {
 			return fmt.Errorf("copy table %s: %w", table, err)
 		}
@@ -50,11 +53,11 @@ func keepClusterAccess(ctx context.Context, tx *sql.Tx, to *RestoreTarget, forei
 	return removeRolesInMissingNamespaces(ctx, tx, to.Index)
 }
 
-// migrateToVersionAccess migrates a backup from an older version. Like the state machine's migration,
+// migrateToVersionStoredBytes migrates a backup from an older version. Like the state machine's migration,
 // it excludes the existing rows from the stored_bytes quota.
-func migrateToVersionAccess(ctx context.Context, tx *sql.Tx, version int) error {
+func migrateToVersionStoredBytes(ctx context.Context, tx *sql.Tx, version int) error {
 	exec := func(query string) error { _, err := tx.ExecContext(ctx, query); return err }
-	if err := schema.Migrate(exec, schema.Migrations(), version, schema.VersionAccess); err != nil {
+	if err := schema.Migrate(exec, schema.Migrations(), version, schema.VersionStoredBytes); err != nil {
 		return err
 	}
 	var start record.StoredBytesRow

@@ -23,7 +23,7 @@ type storedBytesCheck struct {
 
 func (c *checker) loadStoredBytes(ctx context.Context, v *dbView) error {
 	c.storedBytes.excess = make(map[string]int64)
-	if v.schemaVersion < schema.VersionAccess {
+	if v.schemaVersion < schema.VersionStoredBytes {
 		c.storedBytes.countedAfterID = math.MaxInt64
 		return nil
 	}

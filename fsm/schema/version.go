@@ -31,4 +31,6 @@ const (
 	VersionArtifacts = 15 // artifacts and their uploads
 
 	VersionAccess = 16 // identities, tokens, secrets and the audit log
+
+	VersionStoredBytes = 17 // the stored_bytes quota, and revoked agent keys
 )

@@ -196,7 +196,7 @@ func (v *runView) explainOpenStep(s *step, st *model.RunStep) string {
 		}
 		return fmt.Sprintf("%swaiting for the signal %s%s. Send it with `orrery run signal %d %[2]s`.", name, st.Signal, until, v.rootView().run.ID)
 	case *approvalStep:
-		approvers := "any user"
+		approvers := "any approver"
 		if len(a.By) > 0 {
 			approvers = strings.Join(a.By, ", ")
 		} else if len(a.Roles) > 0 {

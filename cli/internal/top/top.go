@@ -2,7 +2,9 @@ package top
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 	"sync"
 	"time"
 
@@ -53,7 +55,7 @@ type snapshot struct {
 	FetchedAt time.Time        `json:"at"`
 	Overview  *api.Overview    `json:"overview"`
 	Stats     *api.Stats       `json:"stats"`
-	Cluster   *api.ClusterInfo `json:"cluster"`
+	Cluster   *api.ClusterInfo `json:"cluster"` // nil if the user may not view the cluster
 }
 
 func fetchSnapshot(ctx context.Context, c *client.Client) (s snapshot, err error) {
@@ -65,6 +67,9 @@ func fetchSnapshot(ctx context.Context, c *client.Client) (s snapshot, err error
 		return s, err
 	}
 	s.Cluster, err = c.Cluster(ctx)
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusForbidden {
+		s.Cluster, err = nil, nil
+	}
 	return s, err
 }
 

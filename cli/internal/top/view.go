@@ -156,6 +156,9 @@ func (v *view) typeTableLines(width int) (all []styledLine) {
 // ready. It also returns the color for that line. The color is red if there is no leader, or if any
 // node is not ready.
 func nodeSummaryText(c *api.ClusterInfo) (string, color.Color) {
+	if c == nil {
+		return "hidden (needs the viewer role in all namespaces)", color.Default
+	}
 	if c.Leader == "" {
 		return fmt.Sprintf("%d, no leader", len(c.Servers)), color.Red
 	}

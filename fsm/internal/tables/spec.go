@@ -97,7 +97,10 @@ var Specs = [...]Spec{
 	{"enrollments", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Enrollments, k, m, func(x *model.Enrollment) int { return 300 + x.Msgsize() })
 	}},
-	{"stored_bytes", "name", "", schema.VersionAccess, newStoredBytesTable},
+	{"stored_bytes", "name", "", schema.VersionStoredBytes, newStoredBytesTable},
+	{"revoked_keys", "name", "", schema.VersionStoredBytes, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.RevokedKeys, k, m, func(*model.Token) int { return 200 })
+	}},
 }
 
 // tableEnv holds the dependencies of the table constructors.

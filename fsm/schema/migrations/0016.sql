@@ -16,12 +16,6 @@ CREATE TABLE quotas (
 	doc BLOB NOT NULL
 ) WITHOUT ROWID;
 
--- Each namespace's usage of the stored_bytes quota. The name column holds the namespace.
-CREATE TABLE stored_bytes (
-	name TEXT PRIMARY KEY,
-	doc BLOB NOT NULL
-) WITHOUT ROWID;
-
 -- The name column holds the token's ID.
 CREATE TABLE tokens (
 	name TEXT PRIMARY KEY,

@@ -258,8 +258,14 @@ func (h *Handler) connectAgent(response *rest.Response, r *http.Request, _ *rest
 	r.Header.Set(job.NamespaceHeader, response.Namespace)
 	principal, namespace := response.Principal, response.Namespace
 	ctx := agentconn.WithAuthorization(r.Context(), agentconn.Authorization{
-		Identity:   principal.AgentOwner(),
-		AdmitHello: func(hello *wire.Hello) *job.Error { return h.admitHello(principal, namespace, hello) },
+		Identity: principal.AgentOwner(),
+		AdmitHello: func(hello *wire.Hello) *job.Error {
+			err := h.admitHello(principal, namespace, hello)
+			if err != nil {
+				h.Backend.RecordDenial(r.Context(), response.NewAuditEntry(), err.Code)
+			}
+			return err
+		},
 	})
 	h.WebSocketHandler.ServeHTTP(response, r.WithContext(ctx))
 	return nil

@@ -56,14 +56,15 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 			return nil //nolint:nilerr // err is a side effect of the requested shutdown
 		}
 		known = known || welcomed
-		// Give up after a rejection in two cases:
+		// Give up after a rejection in three cases:
 		//   - No node has accepted the agent yet. Giving up makes invalid credentials visible at
 		//     startup.
 		//   - The node accepted this connection and rejected the agent later in the session.
+		//   - The agent's key was revoked, which is permanent. Its local schedules must stop too.
 		//
 		// Otherwise, a node has rejected the handshake of an agent that was accepted before. That
 		// node is probably being reinstalled, so keep retrying and let the running jobs continue.
-		if rejected, ok := errors.AsType[*RejectedError](err); ok && (!known || welcomed) {
+		if rejected, ok := errors.AsType[*RejectedError](err); ok && (!known || welcomed || rejected.Code == "enrollment_revoked") {
 			return rejected
 		}
 		if time.Since(start) >= duplicateIDResetAfter {

@@ -197,7 +197,7 @@ func errorFromResponse(addr string, resp *http.Response) *Error {
 		e.RetryAfter = time.Duration(s) * time.Second
 	}
 	if e.Status == http.StatusUnauthorized && e.Hint == "" {
-		e.Hint = "provide the node's token"
+		e.Hint = "provide a valid token"
 	}
 	return e
 }

@@ -109,7 +109,7 @@ func TestErrors(t *testing.T) {
 		{"field errors", respondWith(422, problem), "the submission is invalid: type is required; priority is 99; it must be 0 to 9 (see /docs)", 422},
 		{"only a title", respondWith(409, `{"title":"Conflict"}`), "conflict", 409},
 		{"empty problem", respondWith(409, `{}`), "the node responded with 409 Conflict", 409},
-		{"unauthorized", respondWith(401, `{"detail":"a token is required"}`), "a token is required (provide the node's token)", 401},
+		{"unauthorized", respondWith(401, `{"detail":"a token is required"}`), "a token is required (provide a valid token)", 401},
 		{"server is not a node", func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "text/html")
 			w.WriteHeader(404)

@@ -32,7 +32,17 @@ To authenticate, set ORRERY_TOKEN or ORRERY_TOKEN_FILE."""
 
 # These flags are passed on as keyword arguments of the same name.
 _CONNECTION_FLAGS = ("addresses", "namespace")
-_AGENT_FLAGS = ("id", "group", "queues", "slots", "labels", "drain_timeout", "max_jobs_per_worker", "max_worker_memory")
+_AGENT_FLAGS = (
+    "id",
+    "key_file",
+    "group",
+    "queues",
+    "slots",
+    "labels",
+    "drain_timeout",
+    "max_jobs_per_worker",
+    "max_worker_memory",
+)
 
 _SIZE_UNITS = {"kb": 10**3, "mb": 10**6, "gb": 10**9, "kib": 2**10, "mib": 2**20, "gib": 2**30}
 
@@ -70,6 +80,7 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
     add("--queues", "NAMES", 'comma-separated queues (default: "default" and those set on tasks)', type=_names)
     add("--slots", "N", "maximum number of concurrent jobs (default: the number of CPUs)", type=_positive)
     add("--id", "ID", "agent ID (default: the host name with a random suffix)")
+    add("--key-file", "FILE", "file that stores the agent's key after it enrolls with a join token; needs --id")
     add("--group", "NAME", "group that the agent belongs to")
     add("--label", "KEY=VALUE", "agent label; may be repeated", type=_label, action="append", dest="labels")
     add("--max-jobs-per-worker", "N", "replace a worker process after N jobs (default: no limit)", type=_positive)
