@@ -35,10 +35,7 @@ func (a *entryApplier) createBatch(c *command.CreateBatch, r *command.Result) er
 	if err != nil {
 		return err
 	}
-	if exceeded := a.checkStoredBytes(a.namespace); exceeded != nil { // even a batch without jobs is stored
-		return reject(exceeded)
-	}
-	if err = a.admitSubmissions(nil, c.Jobs...); err != nil {
+	if err = a.admitBatch(c); err != nil {
 		return err
 	}
 	a.lastIssuedID++

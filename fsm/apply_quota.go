@@ -159,6 +159,23 @@ func (a *entryApplier) admitSubmissions(existing []job.ID, jobs ...command.Submi
 	return nil
 }
 
+// admitBatch is admitSubmissions for a new batch. Callbacks are never rejected when they fire, so they
+// are counted now, and their queues are created now. An empty batch counts as one submission.
+func (a *entryApplier) admitBatch(c *command.CreateBatch) error {
+	queues := c.CallbackQueues()
+	n := max(len(c.Jobs)+len(queues), 1)
+	if err := a.checkQuotas(a.namespace, n, 0); err != nil {
+		return reject(err)
+	}
+	a.countSubmissions(a.namespace, n)
+	for _, queue := range queues {
+		if queue != "" {
+			a.tables.Queues.EnsureQueue(model.KeyOf(a.namespace, queue))
+		}
+	}
+	return nil
+}
+
 // checkTickQuotas is checkQuotas for n ticks of a schedule. run is nil if the ticks create jobs.
 func (a *entryApplier) checkTickQuotas(s *model.Schedule, run *model.RunSpec, n int) *job.Error {
 	if run != nil {

@@ -31,11 +31,13 @@ func TestPendingJobsQuotaCoversEveryOrigin(t *testing.T) {
 	two := []command.Submit{*submitCommand(nil), *submitCommand(nil)}
 	h.mustExceedQuota(&command.SubmitAll{Jobs: two}, job.QuotaPendingJobs)
 	h.mustExceedQuota(&command.CreateBatch{Jobs: two}, job.QuotaPendingJobs)
+	callback := &model.Template{Spec: submitCommand(nil).Spec}
+	h.mustExceedQuota(&command.CreateBatch{Spec: model.BatchSpec{OnSuccess: callback, OnComplete: callback}}, job.QuotaPendingJobs)
 	second := h.mustApply(submitCommand(nil)).Job
 
 	h.flush()
 	h.reopen()
-	for _, c := range []command.Command{submitCommand(nil), start, &command.TriggerSchedule{Schedule: "s", ExpectedRev: h.scheduleRow("s").Rev}} {
+	for _, c := range []command.Command{submitCommand(nil), start, &command.CreateBatch{}, &command.TriggerSchedule{Schedule: "s", ExpectedRev: h.scheduleRow("s").Rev}} {
 		h.mustExceedQuota(c, job.QuotaPendingJobs)
 	}
 	if got := h.mustApply(keyed).Job; got != first {

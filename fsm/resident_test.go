@@ -28,6 +28,8 @@ func TestResidentMemoryFull(t *testing.T) {
 	}
 	for c, want := range map[command.Command]bool{
 		agent("a", 1): false, agent("c", 1): true,
+		&command.SetAgent{Agent: model.Agent{ID: "a", Queues: []string{strings.Repeat("q", 10_000)}}}:            true,
+		&command.CreateBatch{Spec: model.BatchSpec{OnComplete: &model.Template{Spec: model.Spec{Queue: "new"}}}}: true,
 		&command.PauseQueue{Queue: "q"}: false, &command.PauseQueue{Queue: "new", Paused: true}: true,
 		&command.SetNamespace{Name: "new"}: true, &command.SetWorkflow{Name: "new"}: true,
 		&command.EditJob{Change: job.JobChange{Queue: "new"}}: true, &command.EditJob{Change: job.JobChange{Queue: "q"}}: false,

@@ -64,3 +64,13 @@ type DeleteBatches struct {
 
 // Kind implements Command.
 func (*DeleteBatches) Kind() Kind { return KindDeleteBatches }
+
+// CallbackQueues returns the queue of each of the batch's callbacks.
+func (c *CreateBatch) CallbackQueues() (queues []string) {
+	for _, t := range [...]*model.Template{c.Spec.OnSuccess, c.Spec.OnFailure, c.Spec.OnComplete} {
+		if t != nil {
+			queues = append(queues, t.Queue)
+		}
+	}
+	return queues
+}

@@ -45,9 +45,6 @@ func (e *Estimator) CheckResidentQuota(it *command.Item) *job.Error {
 	case *command.SetNamespace:
 		return nil
 	case *command.SetAgent:
-		if e.agentExists(c.Agent.Key()) {
-			return nil
-		}
 		namespace, isAgent, hasHeadroom = c.Agent.Namespace, true, true
 	case *command.EnrollAgent:
 		isAgent, hasHeadroom = true, true
@@ -66,7 +63,7 @@ func (e *Estimator) CheckResidentQuota(it *command.Item) *job.Error {
 	e.liveStore.SwapMu.RLock()
 	defer e.liveStore.SwapMu.RUnlock()
 	limit := e.residentQuota(namespace)
-	if limit == 0 {
+	if c, ok := it.Command.(*command.SetAgent); limit == 0 || ok && !e.agentGrows(&c.Agent) {
 		return nil
 	}
 	u := e.liveStore.Tables.Usage(namespace)
@@ -75,11 +72,4 @@ func (e *Estimator) CheckResidentQuota(it *command.Item) *job.Error {
 		return nil
 	}
 	return model.ErrQuotaExceeded(namespace, job.QuotaResidentBytes, used, limit, "delete unused schedules, job types, queues and agents")
-}
-
-func (e *Estimator) agentExists(key model.Key) bool {
-	e.liveStore.SwapMu.RLock()
-	defer e.liveStore.SwapMu.RUnlock()
-	row, _ := e.liveStore.Tables.Agents.Peek(key)
-	return row != nil
 }

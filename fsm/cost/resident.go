@@ -1,6 +1,8 @@
 package cost
 
 import (
+	"slices"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
@@ -60,7 +62,7 @@ func (e *Estimator) CheckTriggerMemory(it *command.Item) *job.Error {
 // GrowsResidentMemory reports whether a command counts against the memory limit for resident rows,
 // which are the rows that always stay in memory. In general, a command counts if it creates a
 // resident row or could enlarge one without bound. However, the default queue never counts, and a
-// new agent counts only if agentMemoryFull returns true.
+// new or enlarged agent counts only if agentMemoryFull returns true.
 //
 // Jobs are not resident, so submitting or editing a job counts only if it creates a queue. A bulk
 // operation also counts if it carries a new payload.
@@ -79,7 +81,7 @@ func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 	case *command.SubmitAll:
 		return e.createsQueue(it.Namespace, c.Jobs...)
 	case *command.CreateBatch:
-		return e.createsQueue(it.Namespace, c.Jobs...)
+		return e.createsQueue(it.Namespace, c.Jobs...) || slices.ContainsFunc(c.CallbackQueues(), func(q string) bool { return e.isNewQueue(it.Namespace, q) })
 	case *command.LabelAgents:
 		return len(c.Set) > 0
 	case *command.AdvanceRun:
@@ -115,10 +117,19 @@ func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 	case *command.EnrollAgent:
 		return e.agentMemoryFull()
 	case *command.SetAgent:
-		old, _ := t.Agents.Peek(c.Agent.Key())
-		return old == nil && e.agentMemoryFull()
+		return e.agentGrows(&c.Agent) && e.agentMemoryFull()
 	}
 	return false
+}
+
+// agentGrows reports whether an agent is new, or has a larger list of labels, job types and queues than
+// its stored row. The caller must hold SwapMu.
+func (e *Estimator) agentGrows(next *model.Agent) bool {
+	size := func(a *model.Agent) int {
+		return (&model.Agent{Labels: a.Labels, Capabilities: a.Capabilities, Queues: a.Queues}).Msgsize()
+	}
+	old, _ := e.liveStore.Tables.Agents.Peek(next.Key())
+	return old == nil || size(next) > size(old)
 }
 
 // agentMemoryFull reports whether there is no memory left for new agents. The caller must hold
