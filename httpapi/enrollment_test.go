@@ -142,16 +142,18 @@ func TestEnrollmentIsConfinedToItsNamespace(t *testing.T) {
 
 func TestJoinTokenNeedsItsCreatorsRole(t *testing.T) {
 	t.Parallel()
-	a := newTestAPI(t)
-	var join api.CreatedJoinToken
-	if err := json.Unmarshal(a.post("/v1/join-tokens", `{"max_uses":9}`, a.signInAs("ann", "admin")...).wantStatus(201).body, &join); err != nil {
-		t.Fatal(err)
-	}
-	a.enroll(join.Secret, "w1", "k1").wantStatus(200)
-	a.signInAs("ann", "operator")
-	a.enroll(join.Secret, "w2", "k2").wantProblem(401, "invalid_join_token")
-	a.sendAll("DELETE /v1/identities/ann")
-	a.signInAs("ann", "admin")
-	a.enroll(join.Secret, "w2", "k2").wantProblem(401, "invalid_join_token")
-	a.enroll(join.Secret, "w1", "k1").wantStatus(200)
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestAPI(t)
+		var join api.CreatedJoinToken
+		if err := json.Unmarshal(a.post("/v1/join-tokens", `{"max_uses":9}`, a.signInAs("ann", "admin")...).wantStatus(201).body, &join); err != nil {
+			t.Fatal(err)
+		}
+		a.enroll(join.Secret, "w1", "k1").wantStatus(200)
+		a.signInAs("ann", "operator")
+		a.enroll(join.Secret, "w2", "k2").wantProblem(401, "invalid_join_token")
+		a.sendAll("DELETE /v1/identities/ann")
+		a.signInAs("ann", "admin")
+		a.enroll(join.Secret, "w2", "k2").wantProblem(401, "invalid_join_token")
+		a.enroll(join.Secret, "w1", "k1").wantStatus(200)
+	})
 }
