@@ -66,7 +66,8 @@ type callTable struct {
 // If the payload is large, Call may have to wait for memory. It gives up after a minute, or earlier
 // if ctx ends.
 func (h *Hub) Call(ctx context.Context, agent model.Key, c wire.Call) (_ *ActiveCall, err error) {
-	cancel, err := h.payloadBudget.reserveEncodedCopy(ctx, c.Payload, c.PayloadBytes)
+	namespace, id := agent.Split()
+	cancel, err := h.reserveEncodedCopy(ctx, namespace, c.Payload, c.PayloadBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +76,6 @@ func (h *Hub) Call(ctx context.Context, agent model.Key, c wire.Call) (_ *Active
 			cancel()
 		}
 	}()
-	_, id := agent.Split()
 	h.mu.RLock()
 	s := h.sessionsByAgent[string(agent)]
 	h.mu.RUnlock()
@@ -91,7 +91,7 @@ func (h *Hub) Call(ctx context.Context, agent model.Key, c wire.Call) (_ *Active
 	case len(s.calls.openCallsByID) >= maxConcurrentCallsPerAgent, s.sendQueue.unwrittenBytes > 0 && s.sendQueue.unwrittenBytes+len(c.Payload)+len(c.PayloadBytes) > h.cfg.MaxSendQueueBytes:
 		s.mu.Unlock()
 		return nil, job.Errorf(job.Overloaded, "agent_busy", "agent %q is overloaded: it has too many open calls or its send queue is full", id)
-	case !h.payloadBudget.acquire(&s.queuedPayloads, c.Payload, c.PayloadBytes, h.cfg.MaxQueuedPayloadBytes):
+	case !h.payloadBudget.acquire(&s.queuedPayloads, namespace, c.Payload, c.PayloadBytes, h.cfg.MaxQueuedPayloadBytes):
 		s.mu.Unlock()
 		return nil, errPayloadBudgetFull
 	}

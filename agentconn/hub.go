@@ -13,6 +13,7 @@ import (
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/share"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -35,6 +36,9 @@ type Config struct {
 	Log            *slog.Logger
 	Registerer     prometheus.Registerer
 
+	// HasSeveralNamespaces reports whether each namespace is limited to its default share of
+	// MaxSessions, InboundMemory and MaxQueuedPayloadBytes. If it is nil, no shares apply.
+	HasSeveralNamespaces func() bool
 	// MaxSessions is the maximum number of agent connections to this node. The default is 20,000.
 	MaxSessions int
 	// HelloTimeout is how long a new connection has to send its hello. The default is 10 seconds.
@@ -134,6 +138,7 @@ type Hub struct {
 	draining          bool
 	announcedNodeURLs []string
 	sessions          map[*session]struct{} // includes connections that have not sent a hello
+	namespaceSessions share.Ledger          // counts the entries of sessions
 	sessionsByID      map[string]*session
 	sessionsByAgent   map[string]*session // the newest session of each agent
 }
@@ -245,14 +250,16 @@ func (h *Hub) listSessions() []*session {
 }
 
 // startSession registers a new connection and starts its reader. It returns false if the hub is not
-// running or is sending its agents to other nodes.
+// running or is sending its agents to other nodes, or if the namespace has used its share.
 func (h *Hub) startSession(ctx context.Context, s *session) bool {
+	tenant := h.tenant(s.namespace)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.running || h.draining || h.secondClusterReason != "" {
+	if !h.running || h.draining || h.secondClusterReason != "" || h.sessionShareFull(tenant) {
 		return false
 	}
 	h.sessions[s] = struct{}{}
+	h.namespaceSessions.Add(s.namespace, 1)
 	h.metrics.openSessions.Set(float64(len(h.sessions)))
 	h.readLoopWG.Go(func() { s.readLoop(ctx) })
 	return true
@@ -275,6 +282,7 @@ func (h *Hub) removeSession(s *session) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.sessions, s)
+	h.namespaceSessions.Add(s.namespace, -1)
 	delete(h.sessionsByID, s.id)
 	if h.sessionsByAgent[s.agentKey] == s {
 		delete(h.sessionsByAgent, s.agentKey)
@@ -284,7 +292,7 @@ func (h *Hub) removeSession(s *session) {
 
 // upgradeRejectionReason returns an error code and message if the hub cannot accept another
 // connection, and empty strings if it can.
-func (h *Hub) upgradeRejectionReason() (code, reason string) {
+func (h *Hub) upgradeRejectionReason(tenant share.Tenant) (code, reason string) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	switch {
@@ -296,9 +304,21 @@ func (h *Hub) upgradeRejectionReason() (code, reason string) {
 		return "draining", "this node is being drained and is not accepting agents; use " + h.otherNodeHintText()
 	case len(h.sessions) >= h.cfg.MaxSessions:
 		return "too_many_agents", "this node has reached its limit of connected agents; use another node"
+	case h.sessionShareFull(tenant):
+		return "too_many_agents", "the namespace has used its share of this node's agent connections; use another node, or raise --max-connections"
 	default:
 		return "", ""
 	}
+}
+
+// tenant returns the tenant that is charged for a namespace's agents. The caller must not hold mu.
+func (h *Hub) tenant(namespace string) share.Tenant {
+	return share.Tenant{Name: namespace, Limited: h.cfg.HasSeveralNamespaces != nil && h.cfg.HasSeveralNamespaces()}
+}
+
+// sessionShareFull reports whether a tenant has used its share of MaxSessions. The caller holds mu.
+func (h *Hub) sessionShareFull(tenant share.Tenant) bool {
+	return tenant.Limited && h.namespaceSessions.Exceeds(tenant.Name, 1, int64(h.cfg.MaxSessions))
 }
 
 // otherNodeHintText returns a phrase such as "another node, such as URL". A draining node includes

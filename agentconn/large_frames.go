@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/share"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -45,7 +46,7 @@ func (s *session) reserveLargeFrame(ctx context.Context) error {
 	n := int64(largeFrameCopies * wire.MaxFrameSize)
 	for {
 		limit, cancel := context.WithTimeout(ctx, time.Second)
-		err := s.hub.cfg.InboundMemory.AcquireWait(limit, n)
+		err := s.hub.cfg.InboundMemory.For(s.hub.tenant(s.namespace)).AcquireWait(limit, n)
 		cancel()
 		switch {
 		case err == nil:
@@ -64,7 +65,7 @@ func (s *session) reserveLargeFrame(ctx context.Context) error {
 func (s *session) throttleAndReleaseFrame(ctx context.Context) {
 	frame := s.currentFrameReservation
 	s.currentFrameReservation = frameReservation{}
-	defer s.hub.cfg.InboundMemory.Release(frame.reservedBytes)
+	defer s.hub.cfg.InboundMemory.For(share.Tenant{Name: s.namespace}).Release(frame.reservedBytes)
 	if frame.reservedBytes == 0 && frame.frameBytes <= maxUnthrottledFrameBytes || !s.hub.cfg.LeaderCongested() {
 		return
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/share"
 )
 
 var errPayloadBudgetFull = job.Errorf(job.Overloaded, "agent_busy", "the agent's node has reached its memory limit for payloads queued for agents").
@@ -32,19 +33,20 @@ type payloadBudget struct {
 // "payload" and a binary payload as "raw". The method waits for memory if necessary, so a broadcast
 // proceeds only as fast as the agents read.
 //
-// The caller should call p.acquire next. If that succeeds, p.release later frees the reservation.
-// Otherwise, the caller must free the reservation by calling the returned cancel function.
-func (p *payloadBudget) reserveEncodedCopy(ctx context.Context, payload, raw []byte) (cancel func(), err error) {
+// The caller should call payloadBudget.acquire next. If that succeeds, payloadBudget.release later
+// frees the reservation. Otherwise, the caller must free it by calling the returned cancel function.
+func (h *Hub) reserveEncodedCopy(ctx context.Context, namespace string, payload, raw []byte) (cancel func(), err error) {
 	size := int64(max(len(payload), len(raw)))
 	if size <= maxUnbudgetedPayloadBytes {
 		return func() {}, nil
 	}
 	ctx, stop := context.WithTimeout(ctx, maxPayloadMemoryWait)
 	defer stop()
-	if p.encodedCopyMemory.AcquireWait(ctx, size) != nil {
+	pool := h.payloadBudget.encodedCopyMemory.For(h.tenant(namespace))
+	if pool.AcquireWait(ctx, size) != nil {
 		return nil, errPayloadBudgetFull
 	}
-	return func() { p.encodedCopyMemory.Release(size) }, nil
+	return func() { pool.Release(size) }, nil
 }
 
 // maxPayloadMemoryWait limits the wait in reserveEncodedCopy. It is longer than the default
@@ -53,6 +55,7 @@ func (p *payloadBudget) reserveEncodedCopy(ctx context.Context, payload, raw []b
 const maxPayloadMemoryWait = time.Minute
 
 type payloadKey struct {
+	namespace   string
 	dataPointer *byte
 	sizeBytes   int
 }
@@ -63,14 +66,14 @@ type payloadKey struct {
 //
 // acquire returns false if the total would exceed limit bytes. However, if nothing is charged to
 // the budget yet, it accepts a payload of any size.
-func (p *payloadBudget) acquire(held *[]payloadKey, payload, raw []byte, limit int) bool {
+func (p *payloadBudget) acquire(held *[]payloadKey, namespace string, payload, raw []byte, limit int) bool {
 	if len(raw) > len(payload) {
 		payload = raw
 	}
 	if len(payload) <= maxUnbudgetedPayloadBytes {
 		return true
 	}
-	key := payloadKey{&payload[0], len(payload)}
+	key := payloadKey{namespace, &payload[0], len(payload)}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.refCounts[key] == 0 {
@@ -96,7 +99,7 @@ func (p *payloadBudget) release(held *[]payloadKey) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, key := range *held {
-		p.encodedCopyMemory.Release(int64(key.sizeBytes))
+		p.encodedCopyMemory.For(share.Tenant{Name: key.namespace}).Release(int64(key.sizeBytes))
 		if p.refCounts[key]--; p.refCounts[key] == 0 {
 			delete(p.refCounts, key)
 			p.usedBytes -= key.sizeBytes

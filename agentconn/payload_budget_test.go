@@ -1,6 +1,7 @@
 package agentconn
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 
@@ -64,4 +65,20 @@ func TestBroadcastWaitsForSlowAgents(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestFrameAndPayloadMemoryIsSharedAmongNamespaces(t *testing.T) {
+	t.Parallel()
+	const size = largeFrameCopies * wire.MaxFrameSize
+	h := New(Config{InboundMemory: memory.NewPool("in", 2*size), MaxQueuedPayloadBytes: 2 * size, HasSeveralNamespaces: func() bool { return true }})
+	noWait, cancel := context.WithCancel(t.Context())
+	cancel()
+	for i, namespace := range []string{"a", "a", "b"} {
+		s := &session{hub: h, sessionRequestInfo: sessionRequestInfo{namespace: namespace}}
+		frameErr := s.reserveLargeFrame(noWait)
+		_, payloadErr := h.reserveEncodedCopy(noWait, namespace, make([]byte, size), nil)
+		if want := i != 1; (frameErr == nil) != want || (payloadErr == nil) != want {
+			t.Errorf("reservation %d: got %v and %v, want accepted=%v", i, frameErr, payloadErr, want)
+		}
+	}
 }

@@ -27,7 +27,8 @@ const (
 // If the message is large, SendUserMessage may have to wait for memory. It gives up after a minute,
 // or earlier if ctx ends.
 func (h *Hub) SendUserMessage(ctx context.Context, agent model.Key, p *wire.AgentMessage) (err error) {
-	cancel, err := h.payloadBudget.reserveEncodedCopy(ctx, p.Data, p.Bytes)
+	namespace, id := agent.Split()
+	cancel, err := h.reserveEncodedCopy(ctx, namespace, p.Data, p.Bytes)
 	if err != nil {
 		return err
 	}
@@ -36,7 +37,6 @@ func (h *Hub) SendUserMessage(ctx context.Context, agent model.Key, p *wire.Agen
 			cancel()
 		}
 	}()
-	_, id := agent.Split()
 	h.mu.RLock()
 	s := h.sessionsByAgent[string(agent)]
 	h.mu.RUnlock()
@@ -53,7 +53,7 @@ func (h *Hub) SendUserMessage(ctx context.Context, agent model.Key, p *wire.Agen
 	s.mu.Lock()
 	size := m.Msgsize()
 	connected, full := s.closeReason == nil && s.welcomeSent, s.sendQueue.unwrittenBytes > 0 && s.sendQueue.unwrittenBytes+size > h.cfg.MaxSendQueueBytes
-	acquired := connected && !full && h.payloadBudget.acquire(&s.queuedPayloads, p.Data, p.Bytes, h.cfg.MaxQueuedPayloadBytes)
+	acquired := connected && !full && h.payloadBudget.acquire(&s.queuedPayloads, namespace, p.Data, p.Bytes, h.cfg.MaxQueuedPayloadBytes)
 	s.mu.Unlock()
 	switch {
 	case !connected:

@@ -92,7 +92,7 @@ func (a *entryApplier) applyItems(items []command.Item) ([]command.Result, error
 // result instead.
 func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
 	if it.Request != nil {
-		if known, err := a.requestLog.ReplayOrReject(it, r, a.index, a.now); known || err != nil {
+		if known, err := a.requestLog.ReplayOrReject(it, r, a.index, a.now, a.tables.HasSeveralNamespaces); known || err != nil {
 			return err
 		}
 	}

@@ -16,6 +16,13 @@ func (m *Machine) Quotas(namespace string) (limits model.QuotaLimits, shared boo
 	return limits, m.liveStore.Tables.HasSeveralNamespaces()
 }
 
+// HasSeveralNamespaces reports whether a namespace besides the default one exists, in which case
+// default shares apply.
+func (m *Machine) HasSeveralNamespaces() bool {
+	_, shared := m.Quotas("")
+	return shared
+}
+
 // QuotaUsage returns how much of each quota an existing namespace uses at the given time. Streams is
 // always zero, because the HTTP API counts those.
 func (m *Machine) QuotaUsage(namespace string, now job.Time) model.QuotaLimits {

@@ -15,7 +15,7 @@ var errTooManyAnonymousRequests = job.Errorf(job.Overloaded, "memory_full", "thi
 
 // errTooManyConnections rejects a request whose connection was accepted while the node was already
 // at its connection limit.
-var errTooManyConnections = job.Errorf(job.Unavailable, "too_many_connections", "this node has reached its connection limit").
+var errTooManyConnections = job.Errorf(job.Unavailable, "too_many_connections", "this node has reached its connection limit, or your namespace has used its share of that limit").
 	WithHint("retry in a second or use another node; the limit depends on --max-connections and the node's open file limit")
 
 // serveOverConnLimit handles an authenticated request on a connection that exceeds the connection

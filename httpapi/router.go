@@ -39,7 +39,8 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		a.serveAnonymous(response, r, a.mux)
 		return
 	}
-	if !connlimit.MarkAuthenticated(r) {
+	response.Tenant = a.tenantOf(response.Principal, r)
+	if !connlimit.MarkAuthenticated(r, response.Tenant) {
 		a.serveOverConnLimit(response, r)
 		return
 	}
@@ -67,8 +68,8 @@ func (a *API) handlePanic(response *rest.Response, r *http.Request, v any) {
 // serveHTTP2WithinBudget serves an authenticated HTTP/2 request, and charges the request's memory
 // to MemoryBudget.HTTP2Requests. If that pool is exhausted, the request is rejected.
 func (a *API) serveHTTP2WithinBudget(response *rest.Response, r *http.Request) {
-	size := connlimit.EstimateRequestBytes(r)
-	if !a.restServer.MemoryBudget.HTTP2Requests.AcquireOrReject(size) {
+	pool, size := a.restServer.MemoryBudget.HTTP2Requests.For(response.Tenant), connlimit.EstimateRequestBytes(r)
+	if !pool.AcquireOrReject(size) {
 		// Send the rejection without a body. A client can stall the delivery of a body through
 		// HTTP/2 flow control. The rejected request would then keep using memory that no budget
 		// accounts for.
@@ -76,7 +77,7 @@ func (a *API) serveHTTP2WithinBudget(response *rest.Response, r *http.Request) {
 		response.WriteHeader(http.StatusTooManyRequests)
 		return
 	}
-	defer a.restServer.MemoryBudget.HTTP2Requests.Release(size)
+	defer pool.Release(size)
 	a.mux.ServeHTTP(response, r)
 	// Flush now, because the request's memory reservation is released when this function returns.
 	// The reservation must last until the client has accepted the response.

@@ -13,8 +13,8 @@ import (
 // disconnected agent still owns its attempts until its lease expires.
 type agent struct {
 	key model.Key
-	// id is the agent's ID, without the namespace that the key field includes.
-	id string
+	// namespace and id are the two parts of key.
+	namespace, id string
 	// registration is the agent's latest registration. It may not have been committed yet.
 	registration    model.Agent
 	classMemoryCost classMemoryCost

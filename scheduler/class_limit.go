@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/share"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -47,22 +48,27 @@ func classMemoryCostOf(row *model.Agent) classMemoryCost {
 //
 // Only large classes count, which are those with more than maxFreeGroupLinksPerClass links.
 // Together, their links may use at most maxBytes. However, a class of any size is accepted if it
-// would be the only large class.
-func (reg *agentRegistry) checkClassMemoryLimit(key model.Key, b classMemoryCost, maxBytes int) *wire.Error {
+// would be the only large class. If shared is set, each namespace is limited to its default share.
+func (reg *agentRegistry) checkClassMemoryLimit(key model.Key, b classMemoryCost, maxBytes int, shared bool) *wire.Error {
 	if b.groupLinkCount == 0 {
 		return nil
 	}
-	counted, links := make(map[uint64]bool), b.groupLinkCount
+	var links share.Ledger
+	counted := make(map[uint64]bool)
 	for _, other := range reg.byKey {
 		switch x := other.classMemoryCost; {
 		case x.groupLinkCount == 0 || !other.connected || counted[x.classHash]:
 		case x.classHash == b.classHash:
 			return nil
 		case other.key != key:
-			counted[x.classHash], links = true, links+x.groupLinkCount
+			counted[x.classHash] = true
+			links.Add(other.namespace, int64(x.groupLinkCount))
 		}
 	}
-	if len(counted) == 0 || links*groupLinkBytes <= maxBytes {
+	namespace, _ := key.Split()
+	added, maxLinks := int64(b.groupLinkCount), int64(maxBytes/groupLinkBytes)
+	overShare := shared && links.Exceeds(namespace, added, maxLinks)
+	if len(counted) == 0 || links.Total()+added <= maxLinks && !overShare {
 		return nil
 	}
 	return &wire.Error{Code: "memory_full", Message: fmt.Sprintf(

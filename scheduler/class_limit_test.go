@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -33,4 +34,16 @@ func TestDistinctSetsOfQueuesAndTypesAreLimited(t *testing.T) {
 		second.disconnect()
 		third.connect()
 	})
+}
+
+func TestClassMemoryIsSharedAmongNamespaces(t *testing.T) {
+	t.Parallel()
+	reg := newAgentRegistry()
+	first := reg.add(model.KeyOf("a", "first"))
+	first.connected, first.classMemoryCost = true, classMemoryCost{1, 400}
+	for namespace, want := range map[string]bool{"a": false, "b": true} {
+		if err := reg.checkClassMemoryLimit(model.KeyOf(namespace, "second"), classMemoryCost{2, 400}, 1000*groupLinkBytes, true); (err == nil) != want {
+			t.Errorf("namespace %s: got %v, want accepted=%v", namespace, err, want)
+		}
+	}
 }

@@ -43,6 +43,7 @@ type matcherStore interface {
 	rateStore
 	stickyStore
 	pauseStore
+	creditStore
 }
 
 // newMatcher creates a matcher and its components.
@@ -53,6 +54,7 @@ func newMatcher(cfg matcherConfig) *dispatchMatcher {
 	mt.gates = newDispatchGates(mt.readyGroups, cfg.store)
 	mt.credits = &creditTracker{
 		avgJobDurations: make(avgDurationsByJobType), maxInflightBytes: cfg.maxInflightBytes, maxPrefetch: cfg.maxPrefetch,
+		classesOverShare: make(map[string]map[*agentClass]struct{}), store: cfg.store,
 		clock: cfg.clock, timers: cfg.timers, readyGroups: mt.readyGroups, log: cfg.log, breakerTripCounters: cfg.breakerTripCounters, dispatchWakeup: mt.dispatchWakeup,
 	}
 	mt.rejectBackoffs = &rejectBackoffs{byJob: make(map[job.ID]*rejectBackoff), clock: cfg.clock, timers: cfg.timers, readyGroups: mt.readyGroups}
@@ -77,13 +79,14 @@ type dispatchDecision struct {
 // matchJobsToAgents appends dispatch decisions to the slice. It stops when the slice has limit
 // elements, or when no more jobs can be dispatched.
 func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit int, now job.Time) []dispatchDecision {
+	mt.credits.resumeClassesWithinShare()
 	for len(decisions) < limit && !mt.credits.inflightBytesFull() && (len(mt.readyGroups.classesToMatch) > 0 || mt.readyGroups.unblockLimitWaiters()) {
 		c := mt.readyGroups.classesToMatch[len(mt.readyGroups.classesToMatch)-1]
 		g := mt.readyGroups.nextDispatchableGroup(c)
 		if g != nil && len(c.availableAgents.entries) > 0 {
 			g = mt.preferEarlierGroup(g, c)
 		}
-		if g == nil || len(c.availableAgents.entries) == 0 || !mt.credits.mayDispatchNow(c.availableAgents.entries[0].agent, g.key.jobType, g.constraints) {
+		if g == nil || len(c.availableAgents.entries) == 0 || mt.credits.pauseClassOverShare(c) || !mt.credits.mayDispatchNow(c.availableAgents.entries[0].agent, g.key.jobType, g.constraints) {
 			c.queuedForMatching = false
 			mt.readyGroups.classesToMatch = mt.readyGroups.classesToMatch[:len(mt.readyGroups.classesToMatch)-1]
 			continue

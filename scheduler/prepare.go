@@ -109,7 +109,8 @@ func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.
 	if !g.hasAgents() {
 		return
 	}
-	if t.readyGroups.passGatesOrBlock(g) && !g.mayAwaitSlotHold() && g.unassignedProposals == 0 && g.awaitedFeedIndex <= t.feedCursor.logIndex && !g.jobWindow.HasJobAhead(sub.Spec.Priority) && !t.credits.inflightBytesFull() && !g.fairQueueHasBacklog() {
+	if t.readyGroups.passGatesOrBlock(g) && !g.mayAwaitSlotHold() && g.unassignedProposals == 0 && g.awaitedFeedIndex <= t.feedCursor.logIndex && !g.jobWindow.HasJobAhead(sub.Spec.Priority) &&
+		!t.credits.inflightBytesFull() && !t.credits.inflightShareFull(namespace) && !g.fairQueueHasBacklog() {
 		if a := t.matcher.chooseAgent(g, 0); a != nil {
 			kib := 1 + (len(sub.Spec.Payload)+len(sub.Spec.PayloadBytes))>>10
 			t.credits.reserveCredit(a, kib)

@@ -57,7 +57,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 	}
 	row := agentRowFromHello(env)
 	cost := classMemoryCostOf(&row)
-	if err := t.agents.checkClassMemoryLimit(model.Key(env.Agent), cost, t.scheduler.cfg.MaxGroupBytes); err != nil {
+	if err := t.agents.checkClassMemoryLimit(model.Key(env.Agent), cost, t.scheduler.cfg.MaxGroupBytes, t.scheduler.machine.HasSeveralNamespaces()); err != nil {
 		fx.closeSession(env, err)
 		return
 	}

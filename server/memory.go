@@ -132,7 +132,10 @@ func withAgentMemoryLimits(b *memory.Budget, cfg agentconn.Config) agentconn.Con
 
 // httpConnLimitConfig returns the HTTP port's limits on connections and on unauthenticated traffic.
 func httpConnLimitConfig(b *memory.Budget, sockets fdbudget.Limits) connlimit.Config {
-	return connlimit.Config{MaxAuthenticatedConns: sockets.MaxClientConns, ExtraAnonymousConns: sockets.SpareHTTPConns, MaxAnonymousConns: sockets.MaxAnonymousConns, MaxAnonymousBytes: b.ClampedShare(16, 12*mib, 128*mib)}
+	return connlimit.Config{
+		MaxAuthenticatedConns: sockets.MaxClientConns, AdminConns: min(16, (sockets.MaxClientConns+30)/32),
+		ExtraAnonymousConns: sockets.SpareHTTPConns, MaxAnonymousConns: sockets.MaxAnonymousConns, MaxAnonymousBytes: b.ClampedShare(16, 12*mib, 128*mib),
+	}
 }
 
 // resultsCongested reports whether too many job results are waiting to be committed. While it

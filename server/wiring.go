@@ -227,10 +227,11 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 // the hub and the scheduler.
 func (s *Server) openAgentHub(context.Context) error {
 	s.agentHub = agentconn.New(withAgentMemoryLimits(s.memoryBudget, agentconn.Config{
-		NodeID:          s.dataDir.NodeID(),
-		SendToLeader:    s.agentRelay.SendToLeader,
-		LeaderCongested: s.resultsCongested,
-		AttemptSecrets:  s.attemptSecrets,
+		NodeID:               s.dataDir.NodeID(),
+		SendToLeader:         s.agentRelay.SendToLeader,
+		LeaderCongested:      s.resultsCongested,
+		AttemptSecrets:       s.attemptSecrets,
+		HasSeveralNamespaces: s.stateMachine.HasSeveralNamespaces,
 		// Let agents use at most three quarters of the connections, so that a quarter remains for
 		// clients.
 		MaxSessions: min(20_000, s.socketLimits.MaxClientConns/4*3),

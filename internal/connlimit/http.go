@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/share"
 )
 
 const (
@@ -89,20 +91,33 @@ func onConnState(nc net.Conn, state http.ConnState) {
 // MarkAuthenticated records that r has valid credentials. From then on, the request's connection is
 // not charged to the budget and cannot be evicted.
 //
-// It returns false if the limit on authenticated connections (Config.MaxAuthenticatedConns) has
-// been reached. The handler must then treat r as unauthenticated and close the connection. If r did
-// not arrive through a Listener, MarkAuthenticated returns true.
-func MarkAuthenticated(r *http.Request) bool {
+// An HTTP/1 connection is charged to the tenant of its latest request, because a proxy reuses
+// connections. An HTTP/2 connection stays charged to the tenant of its first request.
+//
+// It returns false if the limit on authenticated connections (Config.MaxAuthenticatedConns) or the
+// tenant's share of it has been reached. The handler must then treat r as unauthenticated and close
+// the connection. If r did not arrive through a Listener, MarkAuthenticated returns true.
+func MarkAuthenticated(r *http.Request, tenant share.Tenant) bool {
 	c, _ := r.Context().Value(connContextKey{}).(*conn)
-	if c == nil || c.authenticated.Load() {
+	if c == nil {
 		return true
 	}
 	l := c.listener
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if _, anonymous := l.anonymousConns[c]; anonymous && l.stats.OpenConns-len(l.anonymousConns) >= l.cfg.MaxAuthenticatedConns {
+	if c.closed || c.authenticated.Load() && (r.ProtoMajor > 1 || c.tenant == tenant.Name) {
+		return true
+	}
+	l.markAnonymous(c)
+	limit := int64(l.cfg.MaxAuthenticatedConns)
+	if !tenant.Admin {
+		limit -= int64(l.cfg.AdminConns)
+	}
+	if l.tenantConns.Total() >= limit || tenant.Limited && l.tenantConns.Exceeds(tenant.Name, 1, limit) {
 		return false
 	}
+	c.tenant = tenant.Name
+	l.tenantConns.Add(c.tenant, 1)
 	c.authenticated.Store(true)
 	c.releaseBuffers()
 	c.setSocketCharge(0)

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/share"
 )
 
 // A new connection needs time to authenticate, so Accept and Read do not evict it during a grace
@@ -40,10 +42,13 @@ const (
 	maxInputCharge      = 2 << 20
 )
 
-// Config holds the limits of a Listener. All limits except ExtraAnonymousConns must be positive.
+// Config holds the limits of a Listener. All limits except AdminConns and ExtraAnonymousConns must
+// be positive.
 type Config struct {
 	// MaxAuthenticatedConns is the maximum number of authenticated connections, including hijacked ones.
 	MaxAuthenticatedConns int
+	// AdminConns is how many of the authenticated connections only administrators may use.
+	AdminConns int
 	// ExtraAnonymousConns is the number of connections that may be open beyond
 	// MaxAuthenticatedConns. The extra connections cannot authenticate. They allow a full server to
 	// respond to health checks and to send an error to rejected clients.
@@ -74,6 +79,7 @@ type Listener struct {
 	mu                   sync.Mutex
 	stats                Stats
 	anonymousConns       map[*conn]struct{}
+	tenantConns          share.Ledger // the authenticated connections
 	lastAuthenticatedAt  time.Time
 	measurementScheduled bool          // whether a call to measureSockets is scheduled
 	closingConnBytes     int64         // bytes held by closed connections that the server is still processing
@@ -228,6 +234,7 @@ type conn struct {
 	// The remaining fields are guarded by listener.mu.
 	acceptedAt           time.Time // the start of the grace period
 	closed               bool
+	tenant               string    // the tenant that is charged for the connection while it is authenticated
 	bytesReadSinceIdle   int64     // bytes read since the connection was last idle
 	servingHTTP1         bool      // set during an HTTP/1 request, whose input is charged to the budget by the handler instead of by Read
 	http2StreamsCharged  bool      // bufferChargeBytes includes http2StreamsChargeBytes
@@ -350,6 +357,7 @@ func (c *conn) markClosed() {
 		return
 	}
 	l := c.listener
+	c.releaseTenantSlot()
 	c.closed = true
 	// The server can continue to parse buffered input after the socket is closed. Keep charging the
 	// buffer to the memory budget until releaseClosingCharge is called.
@@ -361,6 +369,14 @@ func (c *conn) markClosed() {
 	l.stats.OpenConns--
 	delete(l.anonymousConns, c)
 	l.wakeWaiters()
+}
+
+// releaseTenantSlot stops charging c to its tenant. The caller holds mu, and must then mark c as
+// closed or anonymous.
+func (c *conn) releaseTenantSlot() {
+	if c.authenticated.Load() && !c.closed {
+		c.listener.tenantConns.Add(c.tenant, -1)
+	}
 }
 
 // releaseClosingCharge removes a closed connection's memory from the listener's total. That memory

@@ -28,6 +28,7 @@ func (l *Listener) markAnonymous(c *conn) {
 	if _, ok := l.anonymousConns[c]; ok {
 		return
 	}
+	c.releaseTenantSlot()
 	c.authenticated.Store(false)
 	l.anonymousConns[c] = struct{}{}
 	if limitUnsent(c.Conn, maxUnsentBytes) && !l.measurementScheduled {

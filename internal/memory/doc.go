@@ -5,7 +5,7 @@
 //
 //   - Caches and queues have a fixed limit, computed by [Budget.ClampedShare].
 //   - Requests, agents and streams acquire bytes from a [Pool] and release them when they finish. A
-//     full pool rejects the caller or makes it wait.
+//     full pool rejects the caller or makes it wait. An [Account] limits one tenant's part of a pool.
 //
 // The shares add up to about half of the budget. The rest is for short-lived copies, the garbage
 // collector and SQLite. Because the shares are estimates, [Budget.WatchHeap] also monitors the live

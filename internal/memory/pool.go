@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+
+	"github.com/orrery-io/orrery/internal/share"
 )
 
 // Pool is a share of the memory budget from which callers acquire and release bytes. It is safe for
@@ -18,6 +20,7 @@ type Pool struct {
 	waiterCount   atomic.Int64
 	mu            sync.Mutex
 	bytesReleased chan struct{} // closed by Release to wake waiters, and created on demand
+	tenants       share.Ledger  // the bytes acquired through Accounts
 }
 
 // NewPool returns a pool of the given size in bytes. The name becomes the value of the "pool" label
@@ -57,7 +60,12 @@ func (p *Pool) TryAcquire(n int64) bool {
 // AcquireWait waits until n bytes are available and acquires them. If ctx is done first, it returns
 // context.Cause(ctx).
 func (p *Pool) AcquireWait(ctx context.Context, n int64) error {
-	if p.TryAcquire(n) {
+	return p.retryAfterRelease(ctx, func() bool { return p.TryAcquire(n) })
+}
+
+// retryAfterRelease calls tryAcquire now and after each release, until it succeeds or ctx is done.
+func (p *Pool) retryAfterRelease(ctx context.Context, tryAcquire func() bool) error {
+	if tryAcquire() {
 		return nil
 	}
 	p.waiterCount.Add(1)
@@ -69,7 +77,7 @@ func (p *Pool) AcquireWait(ctx context.Context, n int64) error {
 		}
 		released := p.bytesReleased
 		p.mu.Unlock()
-		if p.TryAcquire(n) { // retry before waiting, in case a Release freed memory before this goroutine obtained the channel
+		if tryAcquire() { // retry before waiting, in case a Release freed memory before this goroutine obtained the channel
 			return nil
 		}
 		select {

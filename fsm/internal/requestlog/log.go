@@ -2,12 +2,16 @@ package requestlog
 
 import (
 	"fmt"
+	"strings"
+	"unique"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/share"
 )
 
 // MaxStoredBytes is the maximum total size of the stored results. It must be the same on every
@@ -44,9 +48,10 @@ type Log struct {
 
 	rowSummaries        []requestRowSummary // unexpired rows, oldest first
 	resultCount         int64               // total results in rowSummaries
-	storedBytes         int64
-	expiredThroughIndex int64 // rows up to this log index have expired
-	deletedThroughIndex int64 // rows up to this log index were passed to a flush, which deletes them
+	storedBytes         share.Ledger        // by namespace
+	charges             []namespaceCharge   // for the rows in rowSummaries, oldest first
+	expiredThroughIndex int64               // rows up to this log index have expired
+	deletedThroughIndex int64               // rows up to this log index were passed to a flush, which deletes them
 
 	currentEntryResults    []storedResult // results of the entry being applied
 	entryHadFullRejection  bool           // the current entry had a request rejected for lack of space
@@ -68,6 +73,14 @@ type requestRowSummary struct {
 	bytes       int32
 }
 
+// namespaceCharge is the part of a row that counts toward a namespace. The rest of the row counts
+// toward the default namespace, which therefore needs no charges.
+type namespaceCharge struct {
+	logIndex  int64
+	namespace string
+	bytes     int64
+}
+
 // unflushedRow holds the encoded results of one log entry until they are written to SQLite.
 type unflushedRow struct {
 	logIndex int64
@@ -85,8 +98,9 @@ type requestResults struct {
 // result in r. An item is skipped in these cases:
 //   - The item has already been applied. The result is the original result.
 //   - The item's request ID was used for a different request. The result is an error.
-//   - The request ID is new, and the request log is full. The result is an error.
-func (l *Log) ReplayOrReject(it *command.Item, r *command.Result, index uint64, now job.Time) (bool, error) {
+//   - The request ID is new, and the request log or the namespace's share of it is full. The result
+//     is an error. Shares apply if shared returns true.
+func (l *Log) ReplayOrReject(it *command.Item, r *command.Result, index uint64, now job.Time, shared func() bool) (bool, error) {
 	if err := l.lookUpAndCacheResults(it.Request.ID, l.clockAt(now)); err != nil {
 		return false, err
 	}
@@ -102,13 +116,22 @@ func (l *Log) ReplayOrReject(it *command.Item, r *command.Result, index uint64, 
 			return true, nil
 		}
 	}
-	if len(l.lastLookup.results) == 0 && l.storedBytes >= l.maxBytes {
+	if len(l.lastLookup.results) == 0 && l.isFullFor(it, shared) {
 		l.rejectedCount++
 		l.entryHadFullRejection = true
 		*r = command.Result{Index: index, Err: errRequestsFull(l.maxBytes)}
 		return true, nil
 	}
 	return false, nil
+}
+
+// isFullFor reports whether an item's new request ID must be rejected. Token-file administrators have
+// no share and may exceed the limit by a sixteenth, so that they can revoke the token that filled it.
+func (l *Log) isFullFor(it *command.Item, shared func() bool) bool {
+	if strings.HasPrefix(it.Actor, access.FilePrefix) {
+		return l.storedBytes.Total() >= l.maxBytes+l.maxBytes/16
+	}
+	return l.storedBytes.Total() >= l.maxBytes || l.storedBytes.Exceeds(it.Namespace, 1, l.maxBytes) && shared()
 }
 
 func errRequestReused(key string) *job.Error {
@@ -118,7 +141,7 @@ func errRequestReused(key string) *job.Error {
 }
 
 func errRequestsFull(limit int64) *job.Error {
-	return job.Errorf(job.Overloaded, "request_ids_full", "the cluster's storage for request IDs is full (%d MiB); new request IDs are rejected until older ones expire", limit>>20).
+	return job.Errorf(job.Overloaded, "request_ids_full", "the cluster's storage for request IDs is full (%d MiB), or the namespace has used its share; new request IDs are rejected until older ones expire", limit>>20).
 		WithHint("try again in a few seconds, submit many jobs in one request, " +
 			"or omit Orrery-Request-Id from requests that are safe to repeat")
 }
@@ -172,7 +195,7 @@ func (l *Log) findStoredResults(to []storedResult, key requestKey, clock job.Dur
 func (l *Log) Add(it *command.Item, r *command.Result, now job.Time) {
 	result := storedResult{
 		key: l.lastLookup.key, requestDigest: it.Request.Digest, firstPart: it.RequestPart, partCount: 1,
-		expiresAt: l.clockAt(now).expiryClock + it.Request.TTL, firstPartResult: *r,
+		expiresAt: l.clockAt(now).expiryClock + it.Request.TTL, firstPartResult: *r, namespace: it.Namespace,
 	}
 	l.currentEntryResults = appendOrMergeResult(l.currentEntryResults, &result)
 	l.lastLookup.results = appendOrMergeResult(l.lastLookup.results, &result)
@@ -210,17 +233,37 @@ func (l *Log) FinishEntry(index uint64, now job.Time) error {
 	return nil
 }
 
-// indexResult adds a result to the index and to its row's summary.
+// indexResult adds a result to the index and to its row's summary, and charges it to its namespace.
 func (l *Log) indexResult(sum *requestRowSummary, r *storedResult) {
 	sum.resultCount++
 	sum.expiresAt = max(sum.expiresAt, r.expiresAt)
 	l.index.add(r.key, sum.logIndex, sum.recordedAt.expiryClock)
+	if r.namespace == "" {
+		return
+	}
+	bytes := int64(r.encodedBytes)
+	if sum.resultCount == 1 {
+		bytes += int64(len(encodeRowHeader(sum.recordedAt))) + record.ChecksumSize + sqliteRowOverhead
+	}
+	l.moveFromDefaultNamespace(r.namespace, bytes)
+	for i := len(l.charges) - 1; i >= 0 && l.charges[i].logIndex == sum.logIndex; i-- {
+		if l.charges[i].namespace == r.namespace {
+			l.charges[i].bytes += bytes
+			return
+		}
+	}
+	l.charges = append(l.charges, namespaceCharge{sum.logIndex, unique.Make(r.namespace).Value(), bytes})
+}
+
+func (l *Log) moveFromDefaultNamespace(to string, bytes int64) {
+	l.storedBytes.Add("", -bytes)
+	l.storedBytes.Add(to, bytes)
 }
 
 func (l *Log) appendSummary(sum requestRowSummary) {
 	l.rowSummaries = append(l.rowSummaries, sum)
 	l.resultCount += int64(sum.resultCount)
-	l.storedBytes += int64(sum.bytes)
+	l.storedBytes.Add("", int64(sum.bytes))
 }
 
 // dropExpiredRows drops the oldest rows, stopping at the first row with an unexpired result. All
@@ -229,7 +272,7 @@ func (l *Log) dropExpiredRows() {
 	n := 0
 	for n < len(l.rowSummaries) && l.rowSummaries[n].expiresAt <= l.lastRecordedAt.expiryClock {
 		l.resultCount -= int64(l.rowSummaries[n].resultCount)
-		l.storedBytes -= int64(l.rowSummaries[n].bytes)
+		l.storedBytes.Add("", -int64(l.rowSummaries[n].bytes))
 		l.expiredThroughIndex = l.rowSummaries[n].logIndex
 		n++
 	}
@@ -238,6 +281,12 @@ func (l *Log) dropExpiredRows() {
 	}
 	if l.rowSummaries = l.rowSummaries[n:]; len(l.rowSummaries) == 0 {
 		l.rowSummaries = nil
+	}
+	for len(l.charges) > 0 && l.charges[0].logIndex <= l.expiredThroughIndex {
+		l.moveFromDefaultNamespace(l.charges[0].namespace, -l.charges[0].bytes)
+		if l.charges = l.charges[1:]; len(l.charges) == 0 {
+			l.charges = nil
+		}
 	}
 	l.index.dropExpiredGenerations(l.expiredThroughIndex)
 }
@@ -261,7 +310,7 @@ type Stats struct {
 
 // Stats returns statistics. The parameter "now" is the time of the last applied entry.
 func (l *Log) Stats(now job.Time) Stats {
-	s := Stats{ResultCount: l.resultCount, Bytes: l.storedBytes, RejectedWhenFull: l.rejectedCount, ReusedIDCount: l.reusedIDCount, IndexGenerations: len(l.index.generations)}
+	s := Stats{ResultCount: l.resultCount, Bytes: l.storedBytes.Total(), RejectedWhenFull: l.rejectedCount, ReusedIDCount: l.reusedIDCount, IndexGenerations: len(l.index.generations)}
 	if len(l.rowSummaries) > 0 {
 		s.OldestResultAge = max(0, job.Duration(now-l.rowSummaries[0].recordedAt.entryTime))
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/share"
 )
 
 // MemoryBudget limits the memory of requests in flight. The zero value has no limits.
@@ -55,7 +56,7 @@ const (
 
 // Errors for requests that exceed the MemoryBudget.
 var (
-	ErrNoMemory = job.Errorf(job.Overloaded, "memory_full", "this node does not have enough free memory for the request").
+	ErrNoMemory = job.Errorf(job.Overloaded, "memory_full", "this node does not have enough free memory for the request, or your namespace has used its share").
 			WithHint("retry in a second, use another node, or raise --memory")
 	errTooManyStreams = job.Errorf(job.Unavailable, "too_many_streams", "this node has reached its memory limit for streams, calls and waiting requests").
 				WithHint("try again later, use another node, or raise --memory")
@@ -70,6 +71,8 @@ func (re *Response) MemoryExhausted() bool {
 type memoryReservation struct {
 	budget                   *MemoryBudget
 	bodyBytes, responseBytes int64
+	// Tenant is charged for the memory. Do not change it while memory is reserved.
+	Tenant share.Tenant
 	// AnonymousBudget is set for an unauthenticated request. The body of such a request is charged
 	// to AnonymousBudget instead of the regular MemoryBudget.
 	AnonymousBudget *connlimit.RequestReservation
@@ -80,7 +83,7 @@ func (m *memoryReservation) TryReserveBodyMemory(n int64) bool {
 	if m.budget == nil || n <= m.bodyBytes {
 		return true
 	}
-	acquire := m.budget.RequestBodies.AcquireOrReject
+	acquire := m.budget.RequestBodies.For(m.Tenant).Holding(m.bodyBytes).AcquireOrReject
 	if m.AnonymousBudget != nil {
 		acquire = m.AnonymousBudget.Grow
 	}
@@ -94,7 +97,7 @@ func (m *memoryReservation) TryReserveBodyMemory(n int64) bool {
 // ReleaseBodyMemory releases the reservation for the request body.
 func (m *memoryReservation) ReleaseBodyMemory() {
 	if m.budget != nil && m.AnonymousBudget == nil {
-		m.budget.RequestBodies.Release(m.bodyBytes)
+		m.budget.RequestBodies.For(m.Tenant).Release(m.bodyBytes)
 	}
 	m.bodyBytes = 0
 }
@@ -105,7 +108,7 @@ func (m *memoryReservation) TryReserveResponseMemory(n int64) bool {
 	if m.budget == nil || n <= m.responseBytes {
 		return true
 	}
-	if !m.budget.Responses.TryAcquire(n - m.responseBytes) {
+	if !m.budget.Responses.For(m.Tenant).Holding(m.responseBytes).TryAcquire(n - m.responseBytes) {
 		return false
 	}
 	m.responseBytes = n
@@ -129,7 +132,7 @@ func (m *memoryReservation) waitForResponseMemory(ctx context.Context, n int64, 
 		waitCtx, cancel = context.WithTimeout(ctx, responseMemoryTimeout)
 		defer cancel()
 	}
-	if err := m.budget.Responses.AcquireWait(waitCtx, n-m.responseBytes); err != nil {
+	if err := m.budget.Responses.For(m.Tenant).Holding(m.responseBytes).AcquireWait(waitCtx, n-m.responseBytes); err != nil {
 		if ctx.Err() == nil {
 			return ErrNoMemory
 		}
@@ -157,7 +160,7 @@ func (m *memoryReservation) ReserveEncodingMemory(r *http.Request, size int) err
 // ShrinkResponseMemory lowers the reservation for the response to n bytes.
 func (m *memoryReservation) ShrinkResponseMemory(n int64) {
 	if m.budget != nil && n < m.responseBytes {
-		m.budget.Responses.Release(m.responseBytes - n)
+		m.budget.Responses.For(m.Tenant).Release(m.responseBytes - n)
 		m.responseBytes = n
 	}
 }
