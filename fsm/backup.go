@@ -101,7 +101,7 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 		Index: at.Index, Term: at.Term, ConfigurationIndex: at.ConfigurationIndex, Configuration: at.Configuration,
 		ClusterID: s.clusterID, SchemaVersion: s.schemaVersion, LastID: s.lastIssuedID, LastLogChunkID: s.lastLogChunkID, LastEntryTime: s.lastEntryTime,
 		Now: now, LongestLease: s.activeSettings.LongestLease, RestoreHoldDuration: hold, FormerClusterIDs: settings.FormerClusterIDs,
-		AccessState: s.tables.AccessState(), Database: m.liveStore.DB,
+		AccessState: s.tables.AccessState(), Database: m.liveStore.DB, HadForeignRestore: settings.ForeignRestoreIndex != 0,
 	}
 	m.liveStore.ApplyMu.Unlock()
 	if target.AccessState != (model.AccessState{}) {

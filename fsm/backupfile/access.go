@@ -76,6 +76,11 @@ func replaceTable(ctx context.Context, tx *sql.Tx, from *database.DB, table stri
 	if _, err := tx.ExecContext(ctx, "DELETE FROM "+table); err != nil { //nolint:gosec // a constant table name
 		return err
 	}
+	return copyRows(ctx, tx, from, table)
+}
+
+// copyRows copies a table's rows from another database. They replace the rows with the same keys.
+func copyRows(ctx context.Context, tx *sql.Tx, from *database.DB, table string) error {
 	return from.ForEachRow(ctx, "SELECT * FROM "+table, func(r database.RowScanner) error {
 		columns, err := r.Columns()
 		if err != nil {
@@ -88,14 +93,13 @@ func replaceTable(ctx context.Context, tx *sql.Tx, from *database.DB, table stri
 		if err := r.Scan(pointers...); err != nil {
 			return err
 		}
-		_, err = tx.ExecContext(ctx, "INSERT INTO "+table+" VALUES (?"+strings.Repeat(", ?", len(values)-1)+")", values...) //nolint:gosec // a constant table name
+		_, err = tx.ExecContext(ctx, "INSERT OR REPLACE INTO "+table+" VALUES (?"+strings.Repeat(", ?", len(values)-1)+")", values...) //nolint:gosec // a constant table name
 		return err
 	})
 }
 
-// removeRolesInMissingNamespaces removes the role bindings for namespaces that the backup lacks, so
-// that they do not apply to later namespaces with the same names. Changed identities get revision rev.
-func removeRolesInMissingNamespaces(ctx context.Context, tx *sql.Tx, rev uint64) error {
+// readNamespaces returns the names of a backup's namespaces, and access.AllNamespaces.
+func readNamespaces(ctx context.Context, tx *sql.Tx) (map[string]bool, error) {
 	exists := map[string]bool{access.AllNamespaces: true, job.DefaultNamespace: true}
 	err := database.ForEachRow(ctx, tx, "SELECT name FROM namespaces", func(r database.RowScanner) error {
 		var name string
@@ -103,6 +107,13 @@ func removeRolesInMissingNamespaces(ctx context.Context, tx *sql.Tx, rev uint64)
 		exists[name] = true
 		return err
 	})
+	return exists, err
+}
+
+// removeRolesInMissingNamespaces removes the role bindings for namespaces that the backup lacks, so
+// that they do not apply to later namespaces with the same names. Changed identities get revision rev.
+func removeRolesInMissingNamespaces(ctx context.Context, tx *sql.Tx, rev uint64) error {
+	exists, err := readNamespaces(ctx, tx)
 	if err != nil {
 		return err
 	}

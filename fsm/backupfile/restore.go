@@ -45,6 +45,8 @@ type RestoreTarget struct {
 	SchemaVersion int
 	// FormerClusterIDs is the cluster's model.SettingsRow.FormerClusterIDs.
 	FormerClusterIDs []string
+	// HadForeignRestore is set if the cluster's state descends from another cluster's backup.
+	HadForeignRestore bool
 	// LastID, LastLogChunkID and LastEntryTime are the current values of the cluster's counters.
 	// The restore must not set the counters below these values.
 	LastID         job.ID
@@ -102,7 +104,7 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 		if err != nil {
 			return err
 		}
-		return keepClusterAccess(ctx, tx, &to, foreign)
+		return errors.Join(keepClusterAccess(ctx, tx, &to, foreign), keepClusterSecrets(ctx, tx, &to, sourceClusterID))
 	})
 	if err != nil {
 		return fmt.Errorf("convert the backup to a snapshot: %w", database.ExplainError(path, err))
