@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -144,6 +145,9 @@ func (p *Provider) Exchange(ctx context.Context, flow Flow, code string) (User, 
 	}
 	raw, _ := tokens.Extra("id_token").(string)
 	idToken, err := provider.Verifier(&oidc.Config{ClientID: p.cfg.ClientID}).Verify(ctx, raw)
+	if err == nil {
+		err = p.checkParties(idToken)
+	}
 	if err != nil {
 		p.log.WarnContext(ctx, "the identity provider returned an invalid ID token", obs.Err(err))
 		return User{}, Rejected("the identity provider's ID token is not valid").WithHint("the node's log has the cause")
@@ -156,6 +160,22 @@ func (p *Provider) Exchange(ctx context.Context, flow Flow, code string) (User, 
 		return User{}, p.unavailable(ctx, err)
 	}
 	return found.user(p.cfg.UsernameClaim, p.cfg.GroupsClaim)
+}
+
+// checkParties checks the sub and azp claims, which go-oidc ignores. See OpenID Connect Core 1.0,
+// sections 2 and 3.1.3.7.
+func (p *Provider) checkParties(idToken *oidc.IDToken) error {
+	if idToken.Subject == "" {
+		return errors.New("the sub claim is missing")
+	}
+	var claims map[string]any
+	if err := idToken.Claims(&claims); err != nil {
+		return err
+	}
+	if party := claims["azp"]; party != nil && party != p.cfg.ClientID {
+		return fmt.Errorf("the azp claim is %q instead of the client ID %q", party, p.cfg.ClientID)
+	}
+	return nil
 }
 
 func (p *Provider) unavailable(ctx context.Context, cause error) error {
