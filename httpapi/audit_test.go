@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
 // wantAudit checks the entries that a query of the audit log returns, oldest first.
@@ -86,6 +87,9 @@ func TestAuditOmitsTokenInURL(t *testing.T) {
 	ann := a.signInAs("ann", "viewer")
 	a.get("/v1/identities/"+strings.TrimPrefix(ann[1], "Bearer "), ann...).wantStatus(403)
 	a.wantAudit("identity=ann", nil, "getIdentity /v1/identities/(token) denied")
+	if got := rest.URLPathAttr("/v1/tokens/" + strings.TrimPrefix(ann[1], "Bearer ")).Value.String(); got != "/v1/tokens/(token)" {
+		t.Errorf("the log shows the path %s", got)
+	}
 }
 
 func TestAuditRecordsClusterActions(t *testing.T) {

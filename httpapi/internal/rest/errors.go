@@ -354,8 +354,8 @@ func MergeFieldErrors(d *Decoder, inner error) error {
 // MethodAttr returns the log attribute for a request method.
 func MethodAttr(m string) slog.Attr { return slog.String("method", m) }
 
-// URLPathAttr returns the log attribute for a request path.
-func URLPathAttr(p string) slog.Attr { return slog.String("url_path", p) }
+// URLPathAttr returns the log attribute for a request path, without any token in the path.
+func URLPathAttr(p string) slog.Attr { return slog.String("url_path", AuditText(p)) }
 
 func referenceAttr(ref string) slog.Attr { return slog.String("reference", ref) }
 
