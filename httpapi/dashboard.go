@@ -14,9 +14,10 @@ import (
 // public, because they expose no cluster data. If the API requires a token, the page asks the user
 // for it. A client that requests / but does not accept HTML is redirected to /docs.
 func (a *API) registerDashboard(sessions *auth.SessionHandler) {
-	public := func(serve func(response *rest.Response, r *http.Request) error) http.HandlerFunc {
+	public := func(auditAction string, serve func(response *rest.Response, r *http.Request) error) http.HandlerFunc {
 		return func(rw http.ResponseWriter, r *http.Request) {
 			response := unwrapResponseWriter(rw)
+			response.Audit.Action = auditAction
 			err := a.authenticator.Authorize(response, r, access.Public)
 			if err == nil {
 				err = serve(response, r)
@@ -26,7 +27,7 @@ func (a *API) registerDashboard(sessions *auth.SessionHandler) {
 			}
 		}
 	}
-	a.mux.HandleFunc("GET /{$}", public(func(response *rest.Response, r *http.Request) error {
+	a.mux.HandleFunc("GET /{$}", public("", func(response *rest.Response, r *http.Request) error {
 		response.Header().Set("Vary", "Accept")
 		if strings.Contains(r.Header.Get("Accept"), "text/html") {
 			dashboard.Load().ServeIndexPage(response, r)
@@ -35,17 +36,17 @@ func (a *API) registerDashboard(sessions *auth.SessionHandler) {
 		}
 		return nil
 	}))
-	a.mux.HandleFunc("GET "+dashboard.AssetPrefix+"{version}/{file...}", public(func(response *rest.Response, r *http.Request) error {
+	a.mux.HandleFunc("GET "+dashboard.AssetPrefix+"{version}/{file...}", public("", func(response *rest.Response, r *http.Request) error {
 		if !dashboard.Load().ServeAsset(response, r, r.PathValue("version"), r.PathValue("file")) {
 			return rest.RouteNotFound(r.Method, r.URL.Path, "")
 		}
 		return nil
 	}))
-	a.mux.HandleFunc("GET "+auth.SessionPath, public(sessions.WriteSession))
-	a.mux.HandleFunc("PUT "+auth.SessionPath, public(sessions.SignIn))
-	a.mux.HandleFunc("DELETE "+auth.SessionPath, public(sessions.SignOut))
+	a.mux.HandleFunc("GET "+auth.SessionPath, public("", sessions.WriteSession))
+	a.mux.HandleFunc("PUT "+auth.SessionPath, public("signIn", sessions.SignIn))
+	a.mux.HandleFunc("DELETE "+auth.SessionPath, public("signOut", sessions.SignOut))
 	for pattern, serve := range sessions.SSORoutes() {
-		a.mux.HandleFunc(pattern, public(serve))
+		a.mux.HandleFunc(pattern, public("signIn", serve))
 	}
 }
 

@@ -98,6 +98,19 @@ func TestSession(t *testing.T) {
 	a.get("/v1/jobs", "Cookie", cookie).wantProblem(401, "invalid_token")
 }
 
+func TestSignInRevokesReplacedSession(t *testing.T) {
+	t.Parallel()
+	a, secret, _ := newSessionTestAPI(t)
+	first := signInCookie(a, secret, testOrigin)
+	a.put(auth.SessionPath, `{"token":"wrong"}`, "Cookie", first, "Origin", testOrigin).wantStatus(401)
+	a.get("/v1/jobs", "Cookie", first).wantStatus(200)
+	r := a.put(auth.SessionPath, `{"token":"`+secret+`"}`, "Cookie", first, "Origin", testOrigin).wantStatus(200)
+	second, _, _ := strings.Cut(r.header.Get("Set-Cookie"), ";")
+	a.wantAudit("", []string{"Cookie", second},
+		"signIn /dashboard/session ok", "signIn /dashboard/session denied", "signIn /dashboard/session ok", "signOut /dashboard/session ok")
+	a.get("/v1/jobs", "Cookie", first).wantProblem(401, "invalid_token")
+}
+
 // TestSessionWithoutTokens checks that a node without tokens treats every client as signed in, and
 // sets no cookie.
 func TestSessionWithoutTokens(t *testing.T) {

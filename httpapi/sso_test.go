@@ -117,6 +117,21 @@ func TestSSOInBrowser(t *testing.T) {
 	a.get("/v1/jobs", "Cookie", session).wantProblem(401, "invalid_token")
 }
 
+func TestSSORevokesReplacedSession(t *testing.T) {
+	t.Parallel()
+	a, p := newSSOTestAPI(t)
+	signIn := func(headers ...string) string {
+		r := a.get(auth.SSOStartPath, headers...).wantStatus(303)
+		flow, _, _ := strings.Cut(r.header.Get("Set-Cookie"), ";")
+		r = a.get(p.approve(r.header.Get("Location"), claims{"azp": "orrery"}), "Cookie", flow).wantStatus(303)
+		session, _, _ := strings.Cut(r.header.Values("Set-Cookie")[1], ";")
+		return session
+	}
+	first := signIn()
+	a.get("/v1/jobs", "Cookie", signIn("Cookie", first)).wantStatus(200)
+	a.get("/v1/jobs", "Cookie", first).wantProblem(401, "invalid_token")
+}
+
 func TestSSORejectsBadIDTokens(t *testing.T) {
 	t.Parallel()
 	a, p := newSSOTestAPI(t)
@@ -130,6 +145,8 @@ func TestSSORejectsBadIDTokens(t *testing.T) {
 	check(claims{"nonce": "other"}, "another sign-in")
 	check(claims{"aud": "other"}, "not valid")
 	check(claims{"iss": "https://other.example"}, "not valid")
+	check(claims{"aud": []string{"other", "orrery"}, "azp": "other"}, "not valid")
+	check(claims{"sub": nil}, "not valid")
 	check(claims{"exp": 1}, "not valid")
 	check(claims{"email_verified": false}, "verified email")
 	check(claims{"email_verified": nil}, "verified email")

@@ -114,6 +114,7 @@ func (h *SessionHandler) SignIn(response *rest.Response, r *http.Request) error 
 	if err != nil {
 		return err
 	}
+	h.revokeReplacedSession(r.Context(), response, sessionFromCookie(r))
 	http.SetCookie(response, newCookie(sessionCookieName(r), session, 0))
 	return h.WriteSession(response, r)
 }
@@ -167,6 +168,16 @@ func (h *SessionHandler) SignOut(response *rest.Response, r *http.Request) error
 	}
 	response.WriteHeader(http.StatusNoContent)
 	return nil
+}
+
+// revokeReplacedSession revokes the session whose cookie a sign-in overwrites, because the user can no
+// longer sign out of it.
+func (h *SessionHandler) revokeReplacedSession(ctx context.Context, response *rest.Response, secret string) {
+	ctx, cancel := context.WithTimeout(ctx, sessionWriteTimeout)
+	defer cancel()
+	principal := response.Principal
+	_ = h.revokeSession(ctx, response, secret) // signing in must work without a quorum
+	response.Principal = principal
 }
 
 // revokeSession revokes a session even if it is not valid on this node, because it may still be valid

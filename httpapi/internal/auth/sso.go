@@ -92,8 +92,8 @@ func (h *SessionHandler) withErrorPage(serve HandlerFunc) HandlerFunc {
 	}
 }
 
-func setFlowCookie(w http.ResponseWriter, flow sso.Flow, maxAge int) {
-	c := newCookie(flowCookieName, string(flow), maxAge)
+func setFlowCookie(w http.ResponseWriter, value string, maxAge int) {
+	c := newCookie(flowCookieName, value, maxAge)
 	c.SameSite = http.SameSiteLaxMode // the provider's site redirects to the callback
 	http.SetCookie(w, c)
 }
@@ -104,7 +104,9 @@ func (h *SessionHandler) startInBrowser(response *rest.Response, r *http.Request
 	if err != nil {
 		return err
 	}
-	setFlowCookie(response, flow, flowCookieSeconds)
+	// The browser omits the session cookie when another site redirects it to the callback, so the flow
+	// cookie carries the session that this sign-in replaces.
+	setFlowCookie(response, string(flow)+"."+sessionFromCookie(r), flowCookieSeconds)
 	http.Redirect(response, r, to, http.StatusSeeOther)
 	return nil
 }
@@ -119,18 +121,22 @@ func (h *SessionHandler) callback(response *rest.Response, r *http.Request) erro
 			return nil
 		}
 	}
-	cookie, err := r.Cookie(flowCookieName)
-	if err != nil || subtle.ConstantTimeCompare([]byte(sso.Flow(cookie.Value).State()), []byte(state)) != 1 {
+	var flow, replaced string
+	if cookie, err := r.Cookie(flowCookieName); err == nil {
+		flow, replaced, _ = strings.Cut(cookie.Value, ".")
+	}
+	if flow == "" || subtle.ConstantTimeCompare([]byte(sso.Flow(flow).State()), []byte(state)) != 1 {
 		return sso.Rejected("this sign-in has expired, or did not start in this browser").WithHint("sign in again")
 	}
 	setFlowCookie(response, "", -1)
 	if code := query.Get("error"); code != "" {
 		return sso.Rejected("the identity provider returned the error %q", textutil.Excerpt(code)).WithHint("sign in again, or ask the provider's administrator for access")
 	}
-	session, err := h.createSSOSession(r.Context(), response, sso.Flow(cookie.Value), query.Get("code"))
+	session, err := h.createSSOSession(r.Context(), response, sso.Flow(flow), query.Get("code"))
 	if err != nil {
 		return err
 	}
+	h.revokeReplacedSession(r.Context(), response, cmp.Or(sessionFromCookie(r), replaced))
 	http.SetCookie(response, newCookie(SecureCookieName, session, 0)) // the redirect URL uses HTTPS or loopback
 	http.Redirect(response, r, h.SSO.BaseURL()+"/", http.StatusSeeOther)
 	return nil

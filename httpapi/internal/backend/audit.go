@@ -32,12 +32,25 @@ func attachAudit(r *rest.Response, item *command.Item) {
 	switch {
 	case r.IsAudited():
 		item.Audit, r.Audit.Recorded = r.NewAuditEntry(), true
-		if c, ok := item.Command.(*command.CreateToken); ok && r.Audit.Route == nil { // the client has no identity until the session exists
-			item.Audit.Action, item.Audit.Identity, item.Audit.TokenID = "signIn", c.Token.Identity, ""
+		if r.Audit.Route == nil {
+			describeSessionCommand(item)
 		}
 	case submitsAuditedJob(item.Command):
 		e := r.NewAuditEntry()
 		item.Audit = &model.AuditEntry{Identity: e.Identity, TokenID: e.TokenID, Address: e.Address}
+	}
+}
+
+// describeSessionCommand corrects the audit entry of a command that a sign-in or sign-out proposes. A
+// sign-in can also revoke the session that it replaces, or delete an identity that has lost its roles.
+func describeSessionCommand(item *command.Item) {
+	switch c := item.Command.(type) {
+	case *command.CreateToken: // the client has no identity until the session exists
+		item.Audit.Identity, item.Audit.TokenID = c.Token.Identity, ""
+	case *command.RevokeToken:
+		item.Audit.Action, item.Audit.TokenID = "signOut", c.ID
+	case *command.DeleteIdentity:
+		item.Audit.Action, item.Audit.TokenID = "deleteIdentity", ""
 	}
 }
 

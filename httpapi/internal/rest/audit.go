@@ -20,6 +20,8 @@ type AuditState struct {
 	Request *http.Request
 	// Route is nil if the request is not for a route of the API, such as a dashboard sign-in.
 	Route *Route
+	// Action names the action of a request that has no Route. It defaults to the request's pattern.
+	Action string
 	// Recorded is set once the request has an audit entry, or has proposed a command with one.
 	Recorded bool
 	// ErrorCode is the code of the error response, if any.
@@ -48,7 +50,7 @@ func (re *Response) NewAuditEntry() *model.AuditEntry {
 		e.TokenID = re.TokenGrant.ID
 	}
 	if r := re.Audit.Request; r != nil {
-		e.Action, e.Target = r.Pattern, AuditText(r.URL.Path)
+		e.Action, e.Target = cmp.Or(re.Audit.Action, r.Pattern), AuditText(r.URL.Path)
 		e.Address, _, _ = net.SplitHostPort(r.RemoteAddr)
 	}
 	if rt := re.Audit.Route; rt != nil {
