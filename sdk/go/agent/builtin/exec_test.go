@@ -202,7 +202,7 @@ func TestExec(t *testing.T) {
 		n.t = t
 		o := n.runJob("exec", `{"argv":["sh","-c","i=0; while [ $i -lt 900 ]; do printf äöü; i=$((i+1)); done >&2; exit 3"]}`)
 		last, exitText, _ := strings.Cut(o.Error.Message, "\n")
-		if exitText != "exit status 3" || len(last) > stderrTailBytes || len(last) < stderrTailBytes-4 || strings.Trim(last, "äöü") != "" {
+		if exitText != "exit status 3" || len(last) > stderrTailBytes || len(last) < stderrTailBytes-4 || strings.TrimRight(last, "äöü") != "…" {
 			t.Errorf("got %d bytes, %q", len(last), o.Error.Message)
 		}
 	})

@@ -289,7 +289,11 @@ func redactURL(u *url.URL) string { return u.Scheme + "://" + u.Host + u.Escaped
 // after 408, 425, 429 and any 5xx status except 501. A Retry-After header then sets the delay. For
 // all other statuses, the error is permanent.
 func unexpectedStatusError(resp *http.Response, body []byte) error {
-	text := strings.TrimSpace(toValidUTF8(string(body[:min(len(body), 1<<10)])))
+	const maxExcerptBytes = 1 << 10
+	if len(body) > maxExcerptBytes { // the ellipsis lets the node mask the start of a secret
+		body = fmt.Appendf(nil, "%s…", trimPartialRuneEnd(body[:maxExcerptBytes]))
+	}
+	text := strings.TrimSpace(toValidUTF8(string(body)))
 	message := fmt.Sprintf("%s returned %s", redactURL(resp.Request.URL), resp.Status)
 	if text != "" {
 		message += ": " + text

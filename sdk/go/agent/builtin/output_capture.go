@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -71,7 +72,7 @@ func (c *outputCapture) fitsIn(maxBytes int) bool {
 }
 
 // truncatedText returns the output as valid UTF-8. If the output exceeds about maxBytes, its middle
-// is replaced by a note with the number of omitted bytes.
+// is replaced by a note with the number of omitted bytes. Nodes recognize the note when they mask secrets.
 func (c *outputCapture) truncatedText(maxBytes int) string {
 	if c.fitsIn(maxBytes) {
 		return toValidUTF8(string(c.head) + string(c.tail))
@@ -84,10 +85,14 @@ func (c *outputCapture) truncatedText(maxBytes int) string {
 }
 
 // lastLines returns the end of the output, limited to stderrTailLines and stderrTailBytes.
+// An ellipsis marks a partial first line, so that the node can mask the rest of a secret there.
 func (c *outputCapture) lastLines() string {
-	b := bytes.TrimRight(append(append([]byte(nil), c.head...), c.tail...), "\r\n\t ")
-	if len(b) > stderrTailBytes {
-		b = trimPartialRuneStart(b[len(b)-stderrTailBytes:])
+	b, isCut := c.tail, c.totalBytes > len(c.head)+len(c.tail)
+	if !isCut {
+		b = slices.Concat(c.head, c.tail)
+	}
+	if b = bytes.TrimRight(b, "\r\n\t "); isCut || len(b) > stderrTailBytes {
+		b = append([]byte("…"), trimPartialRuneStart(b[max(0, len(b)+len("…")-stderrTailBytes):])...)
 	}
 	lines := strings.Split(toValidUTF8(string(b)), "\n")
 	return strings.Join(lines[max(0, len(lines)-stderrTailLines):], "\n")

@@ -37,6 +37,8 @@ type workerProcess struct {
 	// exited is closed when the process and its children have exited and exitStatus is set.
 	exited     chan struct{}
 	exitStatus supervise.Exit
+	// receivedSecrets is set once the process has run a job with secrets. Only runJob uses it.
+	receivedSecrets bool
 
 	mu sync.Mutex
 	// assignedJob is the job that the process is running, or nil while the process is idle.
@@ -49,6 +51,8 @@ type workerProcess struct {
 	jobMessages   chan workerMessage
 	jobChanged    chan struct{}
 	stopRequested bool
+	// jobStderr writes to the log of assignedJob. It is nil while the process is idle.
+	jobStderr io.WriteCloser
 }
 
 // startProcess starts a process and waits for it to announce its job types.
@@ -172,6 +176,12 @@ func (p *workerProcess) swapJob(j *agent.RawJob) (before *agent.RawJob) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	before, p.assignedJob = p.assignedJob, j
+	if before != nil {
+		_ = p.jobStderr.Close()
+	}
+	if p.jobStderr = nil; j != nil {
+		p.jobStderr = j.LogWriter("stderr")
+	}
 	close(p.jobChanged)
 	p.jobChanged = make(chan struct{})
 	return before
@@ -203,6 +213,7 @@ func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) (any, error
 	}
 	p.swapJob(j)
 	defer p.swapJob(nil)
+	defer func() { p.receivedSecrets = p.receivedSecrets || len(j.Secrets()) > 0 }()
 	go func() { _, _ = p.stdin.Write(line) }() // write in the background, in case the program is not reading
 	done, graceExpired := ctx.Done(), (<-chan time.Time)(nil)
 	var outputErr error // set if a cancellation may have made Send drop a part
@@ -224,7 +235,7 @@ func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) (any, error
 			if cause := context.Cause(ctx); cause != nil {
 				return nil, cause
 			}
-			return nil, newHandlerError("worker", "%s", strings.TrimSpace(p.stderrCapture.lastLines()+"\nthe worker exited: "+describeExit(p.exitStatus)))
+			return nil, newHandlerError("worker", "%s", p.crashMessage())
 		case <-done:
 			done = nil
 			grace := gracePeriodFor(context.Cause(ctx), p.worker.cfg.Grace)
@@ -235,6 +246,16 @@ func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) (any, error
 			p.terminate()
 		}
 	}
+}
+
+// crashMessage describes an exit during a job. It omits stderr if that may contain an earlier job's
+// secrets, because the node masks only the secrets of the current job.
+func (p *workerProcess) crashMessage() string {
+	message := "the worker exited: " + describeExit(p.exitStatus)
+	if p.receivedSecrets {
+		return message
+	}
+	return strings.TrimSpace(p.stderrCapture.lastLines() + "\n" + message)
 }
 
 // forwardTo passes a log line, progress report or output part from the worker to j.
@@ -292,10 +313,13 @@ type workerStderr struct{ process *workerProcess }
 
 // Write implements io.Writer.
 func (s *workerStderr) Write(b []byte) (int, error) {
-	text := strings.TrimRight(string(b), "\r\n")
-	if j := s.process.currentJob(); j != nil {
-		j.LogLine("stderr", text)
-	} else if text != "" {
+	s.process.mu.Lock()
+	if w := s.process.jobStderr; w != nil {
+		defer s.process.mu.Unlock()
+		return w.Write(b)
+	}
+	s.process.mu.Unlock()
+	if text := strings.TrimRight(string(b), "\r\n"); text != "" {
 		s.process.worker.cfg.Log.Info("worker output", "text", text)
 	}
 	return len(b), nil

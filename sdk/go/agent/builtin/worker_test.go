@@ -38,6 +38,8 @@ func runHelperWorker() {
 			case "exit":
 				fmt.Fprintln(os.Stderr, "out of luck")
 				os.Exit(3)
+			case "long":
+				fmt.Fprint(os.Stderr, strings.Repeat("x", 40<<10))
 			case "pid":
 				fmt.Printf("{\"result\":%d}\n", os.Getpid())
 			default:
@@ -61,6 +63,19 @@ func setupWorker(t *testing.T, argv ...string) *fakeNode {
 func workerOutputPayload(lines ...string) string {
 	b, _ := json.Marshal(lines)
 	return string(b)
+}
+
+func TestWorkerStderrCanBeMasked(t *testing.T) {
+	t.Parallel()
+	n := setupWorker(t, os.Args[0], "play", "worker")
+	n.runJob("play", workerOutputPayload("pid"), func(d *wire.Dispatch) { d.Secrets = map[string]string{"S": "out of luck"} })
+	o := n.runJob("play", workerOutputPayload("long", "exit"))
+	if o.Error == nil || o.Error.Message != "the worker exited: exit status 3" {
+		t.Errorf("got error %+v, want one without stderr", o.Error)
+	}
+	if len(o.logLines) < 2 || !o.logLines[0].Continued {
+		t.Error("the first part of a split line is not marked as continued")
+	}
 }
 
 func TestWorker(t *testing.T) {
