@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
@@ -123,11 +124,7 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 		k.maskBytes(m.Result.ResultBytes, secret.Edges{})
 		k.maskFailure(m.Result.Error)
 	case m.Log != nil:
-		for i := range m.Log.Lines {
-			l := &m.Log.Lines[i]
-			l.Text = k.maskText(l.Text, secret.Edges{Start: k.hasPartialLines, End: l.Continued})
-			k.hasPartialLines = k.hasPartialLines || l.Continued
-		}
+		k.maskLog(m.Log)
 	case m.Progress != nil:
 		m.Progress.Message = k.maskText(m.Progress.Message, secret.Edges{})
 	case m.Reject != nil:
@@ -154,6 +151,18 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 	return nil
 }
 
+// maskLog masks log lines. An SDK replaces the middle of an oversized text with a line that starts with
+// an ellipsis, so the lines around such a line may be partial.
+func (k *attemptMask) maskLog(log *wire.Log) {
+	isNote := func(i int) bool { return i < len(log.Lines) && strings.HasPrefix(log.Lines[i].Text, "…") }
+	for i := range log.Lines {
+		l := &log.Lines[i]
+		k.hasPartialLines = k.hasPartialLines || l.DroppedLinesBefore > 0
+		l.Text = k.maskText(l.Text, secret.Edges{Start: k.hasPartialLines, End: l.Continued || isNote(i+1)})
+		k.hasPartialLines = k.hasPartialLines || l.Continued || isNote(i)
+	}
+}
+
 // maskChunk masks a chunk without changing its length, because output offsets and flow control depend
 // on the length.
 func (k *attemptMask) maskChunk(c *wire.Chunk) {
@@ -167,7 +176,8 @@ func (k *attemptMask) maskFailure(f *wire.Failure) {
 	if f == nil {
 		return
 	}
-	f.Message, f.Stack = k.maskText(f.Message, secret.Edges{}), k.maskText(f.Stack, secret.Edges{})
+	f.Message = k.maskText(f.Message, secret.Edges{})
+	f.Stack = k.maskText(f.Stack, secret.Edges{Start: true}) // the Python SDK keeps the end of a long stack
 	if k.masker == nil {
 		f.Kind = "error"
 	} else {

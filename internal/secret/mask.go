@@ -2,15 +2,12 @@ package secret
 
 import (
 	"bytes"
-	"encoding/base64"
 	"encoding/json"
-	"fmt"
 	"maps"
-	"net/url"
+	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf16"
-	"unicode/utf8"
+	"sync"
 
 	"github.com/orrery-io/orrery/api/job"
 )
@@ -18,8 +15,12 @@ import (
 // Mask replaces a secret's value in text and JSON.
 const Mask = "***"
 
-// minFragmentBytes is the shortest part of a value that is masked at the edge of a fragment.
-const minFragmentBytes = 4
+// The markers that the SDKs and built-in handlers leave where they truncate text. Any ellipsis counts in
+// a message. Only the marker of the exec handler counts in data, where a false match does more harm.
+var (
+	dataCutMarker    = regexp.MustCompile(`\n\[… \d+ bytes omitted …\]\n`)
+	messageCutMarker = regexp.MustCompile(`…`)
+)
 
 // Edges specifies where a fragment was cut from a longer stream. A value that crosses a cut is only
 // partly in the fragment.
@@ -28,141 +29,92 @@ type Edges struct{ Start, End bool }
 // Masker replaces the values of secrets. It is immutable, and so safe for concurrent use.
 type Masker struct {
 	values []string
-	// patterns holds all forms of the values, indexed by their first minFragmentBytes bytes.
-	patterns map[string][]string
+	// indexes builds the indexes on first use, so that dispatching a job does not wait for them.
+	indexes func() (text, base64 *formIndex)
 }
 
 // With returns a Masker for m's values and the given ones. m may be nil.
 func (m *Masker) With(values map[string]string) *Masker {
-	next := &Masker{values: slices.Collect(maps.Values(values)), patterns: make(map[string][]string)}
+	all := slices.Collect(maps.Values(values))
 	if m != nil {
-		next.values = append(next.values, m.values...)
-	}
-	slices.Sort(next.values)
-	next.values = slices.Compact(next.values)
-	var all []string
-	for _, value := range next.values {
-		all = append(all, forms(value)...)
+		all = append(all, m.values...)
 	}
 	slices.Sort(all)
-	for _, pattern := range slices.Compact(all) {
-		if len(pattern) >= job.MinSecretBytes {
-			start := pattern[:minFragmentBytes]
-			next.patterns[start] = append(next.patterns[start], pattern)
-		}
-	}
-	return next
+	all = slices.Compact(all)
+	return &Masker{values: all, indexes: sync.OnceValues(func() (*formIndex, *formIndex) {
+		return newFormIndex(all, textForms), newFormIndex(all, base64Forms)
+	})}
 }
 
-// forms returns the ways in which programs commonly print a value. Logs are split into lines, so each
-// line of the value is a form too.
-func forms(value string) []string {
-	quoted, htmlSafe := quoteJSON(value, false), quoteJSON(value, true)
-	escaped := string(quoted[1 : len(quoted)-1])
-	list := []string{
-		value, escaped, string(htmlSafe[1 : len(htmlSafe)-1]), escapeNonASCII(escaped),
-		url.QueryEscape(value), base64.RawStdEncoding.EncodeToString([]byte(value)),
-	}
-	for line := range strings.Lines(value) {
-		list = append(list, strings.TrimSpace(line))
-	}
-	if token, ok := strings.CutPrefix(value, "Bearer "); ok {
-		list = append(list, token)
-	}
-	return list
-}
-
-func quoteJSON(s string, escapeHTML bool) []byte {
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(escapeHTML)
-	_ = e.Encode(s) // a string is always encodable
-	return bytes.TrimSpace(b.Bytes())
-}
-
-// escapeNonASCII escapes characters as Python's json.dumps does.
-func escapeNonASCII(s string) string {
-	var b []byte
-	for _, unit := range utf16.Encode([]rune(s)) {
-		if unit < utf8.RuneSelf {
-			b = append(b, byte(unit))
-		} else {
-			b = fmt.Appendf(b, `\u%04x`, unit)
-		}
-	}
-	return string(b)
-}
-
-// span is a range of bytes. It excludes end.
-type span struct{ start, end int }
-
-// find returns the ranges of s to mask, in order and without overlaps.
-func (m *Masker) find(s string, cut Edges) (spans []span) {
-	if cut.Start {
-		if n := m.leadingRemainder(s, cut.End); n > 0 {
-			spans = append(spans, span{0, n})
-		}
-	}
-	for i := 0; i+minFragmentBytes <= len(s); i++ {
-		for _, pattern := range m.patterns[s[i:i+minFragmentBytes]] {
-			if rest := s[i:]; !strings.HasPrefix(rest, pattern) && (!cut.End || !strings.HasPrefix(pattern, rest)) {
-				continue
+// find reports for each byte of s whether to mask it. Each match of cutMarker is a further cut.
+func (m *Masker) find(s string, cut Edges, cutMarker *regexp.Regexp) []bool {
+	marks := m.findForms(s, cut, cutMarker)
+	if decoded := decodePercent(s); len(decoded) < len(s) {
+		i := 0
+		for _, marked := range m.findForms(decoded, cut, cutMarker) {
+			_, size := decodeFirstByte(s[i:])
+			if marked {
+				mark(marks[i : i+size])
 			}
-			end := min(i+len(pattern), len(s))
-			if last := len(spans) - 1; last >= 0 && i <= spans[last].end {
-				spans[last].end = max(spans[last].end, end)
-			} else {
-				spans = append(spans, span{i, end})
-			}
+			i += size
 		}
 	}
-	return spans
+	return marks
 }
 
-// leadingRemainder returns the length of the longest start of s that is the end of a pattern. With
-// cutAtEnd, all of s may also be the middle of a pattern.
-func (m *Masker) leadingRemainder(s string, cutAtEnd bool) (n int) {
-	if len(s) < minFragmentBytes {
-		return 0
-	}
-	for _, list := range m.patterns {
-		for _, pattern := range list {
-			if cutAtEnd && strings.Contains(pattern, s) {
-				return len(s)
-			}
-			for size := min(len(pattern), len(s)); size > n && size >= minFragmentBytes; size-- {
-				if rest := pattern[len(pattern)-size:]; rest[0] == s[0] && rest == s[:size] {
-					n = size
-				}
-			}
+func (m *Masker) findForms(s string, cut Edges, cutMarker *regexp.Regexp) []bool {
+	marks := make([]bool, len(s))
+	text, base64 := m.indexes()
+	for _, x := range []*formIndex{text, base64} {
+		x.markAnywhere(s, marks)
+		x.markEdges(s, marks, cut, minFragmentBytes)
+		start := 0
+		for at := cutMarker.FindStringIndex(s); at != nil; at = cutMarker.FindStringIndex(s[start:]) {
+			x.markEdges(s[start:start+at[0]], marks[start:], Edges{Start: cut.Start || start > 0, End: true}, minFragmentBytes)
+			start += at[1]
+		}
+		if start > 0 {
+			x.markEdges(s[start:], marks[start:], Edges{Start: true, End: cut.End}, minFragmentBytes)
 		}
 	}
-	return n
+	start := 0
+	for line := range strings.Lines(s) { // base64 is often wrapped, so every line break may be a cut
+		base64.markEdges(strings.TrimRight(line, "\r\n"), marks[start:], Edges{Start: true, End: true}, job.MinSecretBytes)
+		start += len(line)
+	}
+	return marks
 }
 
-// Contains reports whether b contains a value.
-func (m *Masker) Contains(b []byte) bool { return len(m.find(string(b), Edges{})) > 0 }
+// Contains reports whether b contains anything that Overwrite would mask.
+func (m *Masker) Contains(b []byte) bool {
+	return slices.Contains(m.find(string(b), Edges{}, dataCutMarker), true)
+}
 
-// Text replaces each value in s with Mask.
+// Text replaces each value in a message or log line with Mask.
 func (m *Masker) Text(s string, cut Edges) string {
-	spans := m.find(s, cut)
-	if len(spans) == 0 {
+	return replaceMarked(s, m.find(s, cut, messageCutMarker))
+}
+
+// replaceMarked replaces each run of marked bytes with Mask.
+func replaceMarked(s string, marks []bool) string {
+	if !slices.Contains(marks, true) {
 		return s
 	}
 	var b strings.Builder
-	done := 0
-	for _, x := range spans {
-		b.WriteString(s[done:x.start])
-		b.WriteString(Mask)
-		done = x.end
+	for i, marked := range marks {
+		if !marked {
+			b.WriteByte(s[i])
+		} else if i == 0 || !marks[i-1] {
+			b.WriteString(Mask)
+		}
 	}
-	return b.String() + s[done:]
+	return b.String()
 }
 
 // Overwrite replaces each byte of each value in b with an asterisk, so that offsets remain valid.
 func (m *Masker) Overwrite(b []byte, cut Edges) {
-	for _, x := range m.find(string(b), cut) {
-		for i := x.start; i < x.end; i++ {
+	for i, marked := range m.find(string(b), cut, dataCutMarker) {
+		if marked {
 			b[i] = '*'
 		}
 	}
@@ -181,11 +133,15 @@ func (m *Masker) JSON(doc job.JSON) job.JSON {
 	for rest := []byte(doc); len(rest) > 0; {
 		token := rest[:tokenLength(rest)]
 		rest = rest[len(token):]
+		if len(token) < job.MinSecretBytes {
+			out = append(out, token...)
+			continue
+		}
 		text := string(token)
 		if token[0] == '"' {
 			_ = json.Unmarshal(token, &text) // the document is valid
 		}
-		if masked := m.Text(text, Edges{}); masked == text {
+		if masked := replaceMarked(text, m.find(text, Edges{}, dataCutMarker)); masked == text {
 			out = append(out, token...)
 		} else if quoted := quoteJSON(masked, false); token[0] == '"' && len(quoted) <= len(token) {
 			out = append(out, quoted...)

@@ -1,8 +1,10 @@
 package secret
 
 import (
+	"encoding/base64"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -58,6 +60,7 @@ func TestMaskText(t *testing.T) {
 		want string
 	}{
 		{"a hunter2-xyz b hunter2-xyzhunter2-xyz", Edges{}, "a *** b ***"},
+		{`q"<Ã©>\pass`, Edges{}, "***"},
 		{"second line", Edges{}, "***"},
 		{`q\"<é>\\pass q\"\u003cé\u003e\\pass q\"<\u00e9>\\pass`, Edges{}, "*** *** ***"},
 		{"aHVudGVyMi14eXo=", Edges{}, "***="},
@@ -68,6 +71,68 @@ func TestMaskText(t *testing.T) {
 		if got := testMasker().Text(c.in, c.cut); got != c.want {
 			t.Errorf("Text(%q, %+v) = %q, want %q", c.in, c.cut, got, c.want)
 		}
+	}
+}
+
+func TestMaskEncodings(t *testing.T) {
+	m := new(Masker).With(map[string]string{"A": "it's a/b+c~d"})
+	for _, in := range []string{
+		`it'\''s a/b+c~d`, `it'"'"'s a/b+c~d`, "it%27s%20a/b%2Bc~d", "it's%20a%2fb%2bc%7e%64", "it%27s+a%2Fb%2Bc%7Ed",
+	} {
+		if got := m.Text("5% %41 "+in+" %4", Edges{}); got != "5% %41 *** %4" {
+			t.Errorf("%s is masked as %s", in, got)
+		}
+	}
+}
+
+const longValue = "https://user:Zk3vQ9xT7mWp2LcR8bYn@db.example.com/production"
+
+func TestMaskTruncatedValue(t *testing.T) {
+	m := new(Masker).With(map[string]string{"A": longValue})
+	const marker = `\n[… 12 bytes omitted …]\n`
+	for n := minFragmentBytes; n < len(longValue); n++ {
+		head, tail := longValue[:n], longValue[len(longValue)-n:]
+		if got := m.Text("a: …"+tail+" b "+head+"… (9 bytes total)", Edges{}); got != "a: …*** b ***… (9 bytes total)" {
+			t.Errorf("%d bytes: got message %s", n, got)
+		}
+		if got := m.JSON(job.JSON(`"a ` + head + marker + tail + ` b"`)); string(got) != `"a ***`+marker+`*** b"` {
+			t.Errorf("%d bytes: got result %s", n, got)
+		}
+	}
+	const unrelated = `{"production":"https://db.example.com/","user":"see https://…"}`
+	if got := m.JSON(job.JSON(unrelated)); string(got) != unrelated {
+		t.Errorf("unrelated data is masked as %s", got)
+	}
+}
+
+func TestMaskWrappedBase64OfLongerText(t *testing.T) {
+	// The surrounding zero bytes are encoded as "A". A short fragment and one character that depends on
+	// the surroundings may remain.
+	line, leak := regexp.MustCompile(`.{76}`), regexp.MustCompile(`[^A*=\n]{7}`)
+	for _, value := range []string{"hunter2-xyz", longValue, strings.Repeat(longValue, 4)} {
+		m := new(Masker).With(map[string]string{"A": value})
+		for offset := range 60 {
+			encoded := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("\x00", offset) + value + "\x00\x00"))
+			if got := m.Text(line.ReplaceAllString(encoded, "$0\n"), Edges{}); leak.MatchString(got) {
+				t.Errorf("offset %d: got %s", offset, got)
+			}
+		}
+	}
+}
+
+func BenchmarkMaskText(b *testing.B) {
+	for name, c := range map[string]struct{ value, text string }{
+		"typical":    {longValue, "2026-01-01 INFO processed a batch of 100 rows in 12 ms\n"},
+		"repetitive": {strings.Repeat("a", 16<<10-1) + "b", "a"},
+		"cuts":       {strings.Repeat("a", 16<<10-1) + "b", "aaaaaaa%61…"},
+	} {
+		b.Run(name, func(b *testing.B) {
+			m, text := new(Masker).With(map[string]string{"A": c.value}), strings.Repeat(c.text, 1<<20/len(c.text))
+			b.SetBytes(int64(len(text)))
+			for b.Loop() {
+				m.Text(text, Edges{})
+			}
+		})
 	}
 }
 

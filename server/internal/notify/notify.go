@@ -136,7 +136,11 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyReque
 		return nil, err
 	}
 	if len(n.SecretValues) > 0 {
-		body = new(secret.Masker).With(n.SecretValues).JSON(body) // also masks a body that is not JSON
+		masker := new(secret.Masker).With(n.SecretValues)
+		if len(body) == maxResponseBytes {
+			masker.Overwrite(body, secret.Edges{End: true})
+		}
+		body = masker.JSON(body) // also masks a body that is not JSON
 	}
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
 		return nil, &statusError{resp.StatusCode, fmt.Sprintf("the request was rejected with status %s: %.200s", resp.Status, body)}

@@ -1,0 +1,114 @@
+package secret
+
+import (
+	"index/suffixarray"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+const (
+	// longFragmentBytes is the shortest part of a form that is masked wherever it appears. A lower
+	// limit would corrupt results, because values contain ordinary text such as "https://" or a host name.
+	longFragmentBytes = 32
+	// minFragmentBytes is the shortest part of a form that is masked next to a cut.
+	minFragmentBytes = 4
+	// separator surrounds each form in an index. It never occurs in UTF-8.
+	separator = "\xff"
+)
+
+// formIndex finds forms and their fragments in a text. Its size is linear in the size of the forms.
+// No lookup compares more than longFragmentBytes bytes, so a search takes time linear in the text.
+type formIndex struct {
+	substrings *suffixarray.Index
+	// short holds the forms of less than longFragmentBytes bytes. shortLengths lists their distinct
+	// lengths by their first minFragmentBytes bytes.
+	short        map[string]bool
+	shortLengths map[string][]int
+	// filter is a Bloom filter of all substrings of minFragmentBytes bytes. It avoids most lookups.
+	filter []uint32
+}
+
+func newFormIndex(values []string, formsOf func(string) []string) *formIndex {
+	var forms []string
+	for _, value := range values {
+		forms = append(forms, formsOf(value)...)
+	}
+	slices.Sort(forms)
+	forms = slices.DeleteFunc(slices.Compact(forms), func(form string) bool { return len(form) < job.MinSecretBytes })
+	all := separator + strings.Join(forms, separator) + separator
+	x := &formIndex{substrings: suffixarray.New([]byte(all)), short: map[string]bool{}, shortLengths: map[string][]int{}, filter: make([]uint32, len(all)/2)}
+	for i := 0; i+minFragmentBytes <= len(all); i++ {
+		word, bit := x.filterBit(all[i:])
+		*word |= bit
+	}
+	for _, form := range forms {
+		if len(form) >= longFragmentBytes {
+			continue
+		}
+		x.short[form] = true
+		if start := form[:minFragmentBytes]; !slices.Contains(x.shortLengths[start], len(form)) {
+			x.shortLengths[start] = append(x.shortLengths[start], len(form))
+		}
+	}
+	return x
+}
+
+func (x *formIndex) filterBit(s string) (word *uint32, bit uint32) {
+	hash := (uint64(s[0]) | uint64(s[1])<<8 | uint64(s[2])<<16 | uint64(s[3])<<24) * 0x9e3779b97f4a7c15 >> 32
+	return &x.filter[hash*uint64(len(x.filter))>>32], 1 << (hash % 32)
+}
+
+// mayContain returns false only if no form contains the first minFragmentBytes bytes of s.
+func (x *formIndex) mayContain(s string) bool {
+	word, bit := x.filterBit(s)
+	return *word&bit != 0
+}
+
+func (x *formIndex) contains(s string) bool {
+	return x.mayContain(s[len(s)-minFragmentBytes:]) && len(x.substrings.Lookup([]byte(s), 1)) > 0
+}
+
+// markAnywhere marks the whole forms and the long fragments in s. marks has an element for each byte of s.
+func (x *formIndex) markAnywhere(s string, marks []bool) {
+	for i := 0; i+minFragmentBytes <= len(s); i++ {
+		if !x.mayContain(s[i:]) {
+			continue
+		}
+		if end := i + longFragmentBytes; end <= len(s) && x.contains(s[i:end]) {
+			mark(marks[i:end])
+			continue
+		}
+		for _, n := range x.shortLengths[s[i:i+minFragmentBytes]] {
+			if i+n <= len(s) && x.short[s[i:i+n]] {
+				mark(marks[i : i+n])
+			}
+		}
+	}
+}
+
+// markEdges marks the short fragments, of at least minBytes bytes, that cuts have left at the edges of s.
+func (x *formIndex) markEdges(s string, marks []bool, cut Edges, minBytes int) {
+	if len(s) < minBytes {
+		return
+	}
+	atStart, atEnd := cut.Start && x.mayContain(s), cut.End && x.mayContain(s[len(s)-minFragmentBytes:])
+	if atStart && atEnd && len(s) < longFragmentBytes && x.contains(s) {
+		mark(marks[:len(s)])
+	}
+	for n := minBytes; n <= len(s) && n < longFragmentBytes; n++ {
+		if atStart && x.contains(s[:n]+separator) {
+			mark(marks[:n])
+		}
+		if atEnd && x.contains(separator+s[len(s)-n:]) {
+			mark(marks[len(s)-n : len(s)])
+		}
+	}
+}
+
+func mark(marks []bool) {
+	for i := range marks {
+		marks[i] = true
+	}
+}
