@@ -21,6 +21,7 @@ import (
 	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/internal/webhook"
 	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -199,6 +200,25 @@ func TestCanarySecretAppearsNowhere(t *testing.T) {
 	}
 }
 
+func TestExecOutputIsMaskedAfterTruncationAndEncoding(t *testing.T) {
+	t.Parallel()
+	keyFile := filepath.Join(t.TempDir(), "key")
+	writeFile(t, keyFile, secret.GenerateKey())
+	n, ctx := newCanaryNode(t, keyFile), timeoutContext(t)
+	n.must(n.SetSecret(ctx, "K", "ab"+canaryMarker+"'yz"))
+	runAgent(t, n.Client, n.node.URL(), "a", func(a *agent.Agent) { builtin.RegisterExec(a, builtin.ExecConfig{MaxOutput: 8000}) })
+	for script, want := range map[string]string{
+		`printf '%s%02036d' $K 0 >&2; exit 1`:         `…***0`,
+		`printf '%03988d%s%s%03988d' 0 $K $K 0; : >f`: `0***\n[… 2 bytes omitted …]\n***0`,
+		`printf '\377%s\377\377\377\377' $K >f`:       `"base64":"/2***r/////"`,
+	} {
+		payload := job.JSON(fmt.Sprintf(`{"argv":["sh","-c",%q],"outputs":["f"]}`, script))
+		j, err := n.Submit(ctx, api.Submission{Type: "exec", Secrets: []string{"K"}, MaxAttempts: 1, Payload: payload})
+		n.must(err)
+		n.wantJob(j.ID, want, "")
+	}
+}
+
 func TestSecretsAreMaskedAfterAReconnect(t *testing.T) {
 	t.Parallel()
 	keyFile := filepath.Join(t.TempDir(), "key")
@@ -243,13 +263,15 @@ func TestNotifyStepUsesSecrets(t *testing.T) {
 	}))
 	defer receiver.Close()
 	source := "workflow: w\nrun_as: ci\nsteps: [{notify: {url: '" + receiver.URL + "', body: 1, secret_headers: {X-Key: CANARY}, signing_secret: CANARY}}]"
-	for granted, want := range map[string]string{"CANARY": `{"echo":"***","signed":true}`, "OTHER": "may not use the step's secrets"} {
+	for _, c := range [][2]string{{"CANARY", `{"echo":"***","signed":true}`}, {"OTHER", "may not use the step's secrets"}} {
+		granted, want := c[0], c[1]
 		_, err := n.SetIdentity(ctx, "ci", api.IdentityRequest{Roles: []job.RoleBinding{
 			{Role: "submitter", Namespace: "default", Types: []string{"http"}, Workflows: []string{"w"}, Secrets: []string{granted}},
 		}})
 		n.must(err)
-		_, err = n.PutWorkflow(ctx, "w", []byte(source), client.Precondition{})
-		n.must(err)
+		if _, err = n.PutWorkflow(ctx, "w", []byte(source), client.Precondition{}); (err == nil) != (granted == "CANARY") {
+			t.Fatalf("saving the workflow with a grant for %s: %v", granted, err)
+		}
 		run, err := n.StartRun(ctx, "w", nil, client.RunOptions{})
 		n.must(err)
 		_, err = n.WaitRun(ctx, run.ID)

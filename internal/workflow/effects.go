@@ -32,6 +32,8 @@ type Effect struct {
 	Computed bool
 	// Job holds the constant fields of a job. It must not be modified.
 	Job *model.Template
+	// Secrets names the secrets of a request. Only Definition.Effects sets it.
+	Secrets []string
 }
 
 // AuthorizingEnv is an Env that checks permissions. Any other Env allows every effect.
@@ -85,7 +87,8 @@ func (s *step) constantEffect() Effect {
 	case *workflowStep:
 		return Effect{Kind: StartsWorkflow, Name: a.workflow}
 	case *notifyStep:
-		return Effect{Kind: SendsRequest}
+		request := NotifyRequest{SecretHeaders: a.secretHeaders, SigningSecret: a.signingSecret}
+		return Effect{Kind: SendsRequest, Secrets: request.SecretNames()}
 	case *emitStep:
 		return Effect{Kind: EmitsEvent}
 	case *waitStep:

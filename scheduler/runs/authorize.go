@@ -70,7 +70,7 @@ func (d *DefinitionCache) AuthorizeDefinition(by access.Principal, namespace str
 	}
 	for _, e := range def.Effects() {
 		if e.Kind != workflow.SubmitsJob {
-			err = checkEffect(p, namespace, e)
+			err = cmp.Or(checkEffect(p, namespace, e), p.CheckSecrets(access.Target{Namespace: namespace, Workflow: def.Name}, e.Secrets))
 		} else if _, rejection := admitter.AdmitJob(p, namespace, e.Job, 0); rejection != nil {
 			err = rejection.Denied // other problems may be fixed by the time the step starts
 		}
