@@ -31,7 +31,8 @@ type agentConfig struct {
 	ExecutionLogPath   string   `json:"record"` // file of executionRecord lines
 	ActivityLogPath    string   `json:"notes"`  // file of activityRecord lines
 	FencedResourceAddr string   `json:"resource"`
-	APIToken           string   `json:"token"`
+	JoinToken          string   `json:"token"`
+	KeyFile            string   `json:"key_file"`
 	Slots              int      `json:"slots"`
 	// RunsCommands enables the exec handler. Enabling it makes the agent process non-dumpable, so
 	// only root can see which sockets the process owns.
@@ -134,7 +135,7 @@ func runAgent(ctx context.Context) error {
 	defer f.Close()
 	rec := &executionRecorder{f: f, agentID: c.ID, loggedLineCounts: map[attemptKey]int{}}
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelInfo}))
-	a, err := agent.New(agent.Config{Insecure: true, Addrs: c.Addrs, ID: c.ID, Token: c.APIToken, Slots: c.Slots, Log: log, DrainTimeout: 5 * time.Second})
+	a, err := agent.New(agent.Config{Addrs: c.Addrs, ID: c.ID, Token: c.JoinToken, KeyFile: c.KeyFile, Slots: c.Slots, Log: log, DrainTimeout: 5 * time.Second})
 	if err != nil {
 		return err
 	}
@@ -258,8 +259,8 @@ type fencedResource struct {
 	rejectedWriteCount  int
 }
 
-func newFencedResource() (*fencedResource, error) {
-	l, err := net.Listen("tcp", "0.0.0.0:0") // agents may connect from other network namespaces
+func newFencedResource(host string) (*fencedResource, error) {
+	l, err := net.Listen("tcp", host+":0")
 	if err != nil {
 		return nil, err
 	}
@@ -330,7 +331,7 @@ func newAgentProcess(c *cluster, i, slots int, resource int, addrs []string) (*a
 		logFile: filepath.Join(c.dir, id+".log"),
 		config: agentConfig{
 			ID: id, Addrs: addrs, ExecutionLogPath: filepath.Join(c.dir, id+".executions.jsonl"), ActivityLogPath: filepath.Join(c.dir, id+".notes.jsonl"),
-			FencedResourceAddr: loopbackAddr(resource), Slots: slots, APIToken: apiToken, RunsCommands: inSandbox(),
+			FencedResourceAddr: loopbackAddr(resource), Slots: slots, KeyFile: filepath.Join(c.dir, id+".key"), RunsCommands: inSandbox(),
 		},
 	}
 	if n := c.net.netNamespaces; n != nil {
@@ -344,7 +345,9 @@ func newAgentProcess(c *cluster, i, slots int, resource int, addrs []string) (*a
 }
 
 func (a *agentProcess) start() error {
-	text, err := json.Marshal(a.config)
+	config := a.config
+	config.JoinToken = credentials.joinToken
+	text, err := json.Marshal(config)
 	if err != nil {
 		return err
 	}

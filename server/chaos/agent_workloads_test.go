@@ -4,7 +4,6 @@ package chaos
 
 import (
 	"context"
-	"net"
 	"net/http"
 	"sync"
 	"time"
@@ -15,7 +14,7 @@ func newAgentWorkloads(load *jobWorkload, workers []*agentProcess, l *violationL
 	for _, p := range workers {
 		agents = append(agents, p.config.ID)
 	}
-	h := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 8, DialContext: (&net.Dialer{Timeout: 2 * time.Second}).DialContext}}
+	h := newHTTPClient(&http.Transport{MaxIdleConnsPerHost: 8})
 	return agentWorkloads{
 		callWorkload:   &callWorkload{jobWorkload: load, http: h, agentIDs: agents},
 		outputWorkload: &outputWorkload{jobWorkload: load, violations: l},

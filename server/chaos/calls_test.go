@@ -56,10 +56,10 @@ const callTimeout = 12 * time.Second
 // run makes calls sequentially until ctx is done.
 func (w *callWorkload) run(ctx context.Context, seed, workerID uint64) {
 	r := rand.New(rand.NewPCG(seed, 9000+workerID))
-	c := w.jobWorkload.newShuffledClient(r)
+	c := w.jobWorkload.newShuffledClient(r, credentials.submitter)
 	for n := 0; ctxutil.Sleep(ctx, time.Duration(40+r.IntN(80))*time.Millisecond); n++ {
 		if n%50 == 49 {
-			c = w.jobWorkload.newShuffledClient(r)
+			c = w.jobWorkload.newShuffledClient(r, credentials.submitter)
 		}
 		record := w.randomCall(r, fmt.Sprintf("%d-%d", workerID, n))
 		p := callPayload{Token: record.token, PartCount: record.wantPartCount}
@@ -145,7 +145,7 @@ func (w *callWorkload) callPlain(ctx context.Context, r *rand.Rand, record *call
 	}
 	req.GetBody = nil // prevent net/http from retrying the request
 	req.Header.Set("Content-Type", "application/json")
-	req.Header.Set("Authorization", "Bearer "+apiToken)
+	req.Header.Set("Authorization", "Bearer "+credentials.submitter)
 	resp, err := w.http.Do(req)
 	if err != nil {
 		record.errorCode = client.CodeNoResponse

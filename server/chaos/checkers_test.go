@@ -217,7 +217,7 @@ func TestFaultPlanIsDeterministic(t *testing.T) {
 // TestProxyCutsOneDirection blocks each direction in turn between this process and a server behind
 // a proxy.
 func TestProxyCutsOneDirection(t *testing.T) {
-	res, err := newFencedResource()
+	res, err := newFencedResource("127.0.0.1")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -108,7 +108,7 @@ func (ha *harness) commandSubmission(steps int) api.Submission {
 func (ha *harness) startOverdueCommand(ctx context.Context, r *rand.Rand) *agentProcess {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	s, c := ha.commandSubmission(300), ha.jobWorkload.newShuffledClient(r)
+	s, c := ha.commandSubmission(300), ha.jobWorkload.newShuffledClient(r, credentials.submitter)
 	s.Lease, s.Timeout, s.MaxAttempts = 8*time.Second, time.Second, 4
 	j, err := c.Submit(ctx, s)
 	for err == nil && j.State != job.Running && ctxutil.Sleep(ctx, 50*time.Millisecond) {
@@ -128,7 +128,7 @@ func (ha *harness) startOverdueCommand(ctx context.Context, r *rand.Rand) *agent
 // submitCommands submits one exec job per second until ctx is done.
 func (ha *harness) submitCommands(ctx context.Context) {
 	r := rand.New(rand.NewPCG(ha.seed, 8000))
-	c := ha.jobWorkload.newShuffledClient(r)
+	c := ha.jobWorkload.newShuffledClient(r, credentials.submitter)
 	var retries sync.WaitGroup
 	defer retries.Wait()
 	for ctxutil.Sleep(ctx, time.Second) {

@@ -26,6 +26,7 @@
 //
 //	run_test.go       one run, from startup to the last check
 //	harness_test.go   the state of a run; node_test.go starts the nodes
+//	access_test.go    TLS, the workloads' roles and the agents' join token
 //	faults*_test.go   the faults
 //	history_test.go   the list of invariants
 //	check_*_test.go   the checkers; checkers*_test.go has their unit tests

@@ -95,10 +95,10 @@ func (jw *jobWorkload) submitWithSameRequestID(ctx context.Context, addrs []stri
 		if err != nil {
 			panic(err)
 		}
-		req.Header.Set("Authorization", "Bearer "+apiToken)
+		req.Header.Set("Authorization", "Bearer "+credentials.submitter)
 		req.Header.Set("Content-Type", "application/json")
 		req.Header.Set("Orrery-Request-Id", name)
-		resp, err := http.DefaultClient.Do(req)
+		resp, err := pooledHTTPClient.Do(req)
 		if err != nil {
 			last = err
 			continue
@@ -141,8 +141,9 @@ func (a *misbehavingAgent) connect(ctx context.Context) {
 	// Reads and writes do not use ctx, because cancelling it would close the connection before the
 	// bye message is sent.
 	var err error
-	a.conn, _, err = websocket.Dial(ctx, "http://"+a.nodeAddr+wire.ConnectPath, &websocket.DialOptions{
-		Subprotocols: []string{wire.SubprotocolMsgpack}, HTTPHeader: http.Header{"Authorization": {"Bearer " + apiToken}},
+	a.conn, _, err = websocket.Dial(ctx, "https://"+a.nodeAddr+wire.ConnectPath, &websocket.DialOptions{
+		Subprotocols: []string{wire.SubprotocolMsgpack}, HTTPHeader: http.Header{"Authorization": {"Bearer " + credentials.misbehavingAgent}},
+		HTTPClient: newHTTPClient(&http.Transport{IdleConnTimeout: time.Second}),
 	})
 	if err != nil {
 		return

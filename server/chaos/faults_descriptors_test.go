@@ -4,6 +4,7 @@ package chaos
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"math/rand/v2"
@@ -53,7 +54,7 @@ func (ha *harness) floodConnections(ctx context.Context, r *rand.Rand) error {
 	}
 	ha.logf("  flooding all nodes except %s", follower.name)
 	ha.killNode(follower)
-	const request = "GET /healthz HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer " + apiToken + "\r\n\r\n"
+	const request = "GET /healthz HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer " + rootToken + "\r\n\r\n"
 	flood, release := context.WithCancel(ctx)
 	defer release()
 	var dials sync.WaitGroup
@@ -68,7 +69,10 @@ func (ha *harness) floodConnections(ctx context.Context, r *rand.Rand) error {
 						return
 					}
 					context.AfterFunc(flood, func() { _ = conn.Close() })
-					_, _ = io.WriteString(conn, to.input) // the node may already have closed the connection
+					if to.input != "" {
+						_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
+						_, _ = io.WriteString(tls.Client(conn, newTLSConfig()), to.input) // the node may already have closed the connection
+					}
 				})
 			}
 		}
@@ -82,7 +86,7 @@ func (ha *harness) floodConnections(ctx context.Context, r *rand.Rand) error {
 		return err
 	}
 	// Disable keep-alives, because a real health checker opens a new connection for every probe.
-	prober := &cluster{httpClient: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
+	prober := &cluster{httpClient: newHTTPClient(&http.Transport{DisableKeepAlives: true})}
 	for _, n := range ha.nodes {
 		if err := prober.waitReady(ctx, n, 30*time.Second); err != nil && ctx.Err() == nil {
 			ha.violations.add(7, "during a flood of idle connections: %v", err)

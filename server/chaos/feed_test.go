@@ -43,7 +43,7 @@ func (l *feedListener) follow(ctx context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 777))
 	var last job.EventID
 	for ctx.Err() == nil {
-		c := l.jobWorkload.newShuffledClient(r)
+		c := l.jobWorkload.newShuffledClient(r, credentials.viewer)
 		// Close the connection after a few seconds to test resuming on another node.
 		roundCtx, cancel := context.WithTimeout(ctx, time.Duration(2+r.IntN(6))*time.Second)
 		for e, err := range c.Events(roundCtx, client.EventOptions{After: new(last)}) {
@@ -68,7 +68,7 @@ func (l *feedListener) follow(ctx context.Context, seed uint64) {
 
 // readFeed reads a node's entire event feed, bypassing the proxies.
 func readFeed(ctx context.Context, n *node) ([]job.Event, error) {
-	c := newClient(client.Config{Addr: n.httpAddr, Timeout: 30 * time.Second})
+	c := newClient(client.Config{Addr: n.httpAddr, Token: credentials.viewer, Timeout: 30 * time.Second})
 	var events []job.Event
 	for e, err := range c.Events(ctx, client.EventOptions{After: new(job.EventID), NoFollow: true}) {
 		if err != nil {

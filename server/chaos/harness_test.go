@@ -256,7 +256,7 @@ func (ha *harness) submitProbeUntilAcked(ctx context.Context, limit time.Duratio
 func (ha *harness) shuffledAddrs(r *rand.Rand) []string {
 	var out []string
 	for _, n := range ha.nodes {
-		out = append(out, "http://"+n.proxyHTTPAddr)
+		out = append(out, "https://"+n.proxyHTTPAddr)
 	}
 	r.Shuffle(len(out), func(i, k int) { out[i], out[k] = out[k], out[i] })
 	return out

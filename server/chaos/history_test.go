@@ -56,6 +56,7 @@ var invariantDescriptions = [...]string{
 	23: "two attempts of a job never overlap on Python and Node.js agents",
 	24: "no attempt is recorded as finished while its handler or a child process still runs",
 	25: "each fault ends a misbehaving attempt with the expected outcome, and the job runs again",
+	26: "no node rejects a valid token or denies a request that its roles allow",
 }
 
 // maxReportedViolations is the maximum number of messages kept for each invariant.

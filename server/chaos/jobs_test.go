@@ -39,17 +39,17 @@ func newJobWorkload(addrs []string, pause time.Duration) *jobWorkload {
 }
 
 // newShuffledClient returns a client that tries the nodes in random order.
-func (jw *jobWorkload) newShuffledClient(r *rand.Rand) *client.Client {
+func (jw *jobWorkload) newShuffledClient(r *rand.Rand, token string) *client.Client {
 	addrs := append([]string(nil), jw.addrs...)
 	r.Shuffle(len(addrs), func(i, k int) { addrs[i], addrs[k] = addrs[k], addrs[i] })
-	c := newClient(client.Config{Addrs: addrs, Timeout: 10 * time.Second, HTTP: pooledHTTPClient})
+	c := newClient(client.Config{Addrs: addrs, Token: token, Timeout: 10 * time.Second, HTTP: pooledHTTPClient})
 	return c
 }
 
 // submitLoop submits jobs until ctx is done.
 func (jw *jobWorkload) submitLoop(ctx context.Context, seed, workerID uint64) {
 	r := rand.New(rand.NewPCG(seed, workerID))
-	c := jw.newShuffledClient(r)
+	c := jw.newShuffledClient(r, credentials.submitter)
 	tick := time.NewTicker(jw.submitInterval)
 	defer tick.Stop()
 	for n := 0; ; n++ {
@@ -59,7 +59,7 @@ func (jw *jobWorkload) submitLoop(ctx context.Context, seed, workerID uint64) {
 		case <-tick.C:
 		}
 		if n%50 == 49 {
-			c = jw.newShuffledClient(r)
+			c = jw.newShuffledClient(r, credentials.submitter)
 		}
 		jw.submitOne(ctx, c, r, fmt.Sprintf("%d-%d", workerID, n))
 	}
@@ -134,7 +134,7 @@ func (jw *jobWorkload) recordSubmission(ctx context.Context, token string, j *jo
 func (jw *jobWorkload) retryFailedJobsLoop(ctx context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 999))
 	for ctxutil.Sleep(ctx, time.Second) {
-		c := jw.newShuffledClient(r)
+		c := jw.newShuffledClient(r, credentials.submitter)
 		for j, err := range c.List(ctx, client.ListOptions{Filter: client.Filter{States: []job.State{job.Failed}, Types: []string{"work"}}, Limit: 20}) {
 			if err != nil {
 				break
@@ -146,4 +146,4 @@ func (jw *jobWorkload) retryFailedJobsLoop(ctx context.Context, seed uint64) {
 
 // pooledHTTPClient is shared by the workloads' API clients. Many of those clients make only one
 // request. Without a shared connection pool, each of them would leave a connection open.
-var pooledHTTPClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}
+var pooledHTTPClient = newHTTPClient(&http.Transport{ForceAttemptHTTP2: true})

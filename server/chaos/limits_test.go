@@ -35,7 +35,7 @@ var rateLimit = job.Rate{Key: "slow", N: 6, Per: job.Minute, Burst: 20, WhenFull
 func (ha *harness) submitLimited(ctx context.Context) {
 	r := rand.New(rand.NewPCG(ha.seed, 600))
 	for ctxutil.Sleep(ctx, time.Duration(100+r.IntN(200))*time.Millisecond) {
-		c := ha.jobWorkload.newShuffledClient(r)
+		c := ha.jobWorkload.newShuffledClient(r, credentials.operator)
 		jobs := make([]api.Submission, 1+r.IntN(3))
 		for i := range jobs {
 			jobs[i] = api.Submission{

@@ -17,7 +17,6 @@ import (
 
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/processtest"
-	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // node is one server of the cluster under test.
@@ -68,7 +67,7 @@ type cluster struct {
 func (c *cluster) spawnNode(n *node) error {
 	argv := []string{
 		c.orreryBinary, "server", "--data", n.dataDir(), "--http", n.httpAddr, "--log-level", "info",
-		"--token-file", c.tokenFile,
+		"--token-file", c.tokenFile, "--tls-auto", "--cluster-key-file", c.clusterKeyFile,
 	}
 	if len(c.nodes) > 1 {
 		var join []string
@@ -77,8 +76,8 @@ func (c *cluster) spawnNode(n *node) error {
 				join = append(join, o.proxyClusterAddr)
 			}
 		}
-		argv = append(argv, "--http-advertise", "http://"+n.httpAddrForAgents, "--cluster", n.clusterAddr, "--advertise", n.proxyClusterAddr,
-			"--join", strings.Join(join, ","), "--bootstrap-expect", strconv.Itoa(len(c.nodes)), "--cluster-key-file", c.clusterKeyFile)
+		argv = append(argv, "--http-advertise", "https://"+n.httpAddrForAgents, "--cluster", n.clusterAddr, "--advertise", n.proxyClusterAddr,
+			"--join", strings.Join(join, ","), "--bootstrap-expect", strconv.Itoa(len(c.nodes)))
 		if !c.useDefaultSettings {
 			argv = append(argv, "--snapshot-threshold", "32768") // small, to compact the log often
 		}
@@ -97,11 +96,12 @@ func (c *cluster) spawnNode(n *node) error {
 }
 
 // newCluster prepares n nodes without starting them.
-func newCluster(ctx context.Context, dir, binary string, n int, lease time.Duration, s *netNamespaces) (*cluster, error) {
+func newCluster(dir, binary string, n int, lease time.Duration, s *netNamespaces) (*cluster, error) {
 	c := &cluster{dir: dir, net: newNetwork(), orreryBinary: binary, lease: lease, clusterKeyFile: filepath.Join(dir, "cluster.key"), tokenFile: filepath.Join(dir, "token")}
 	c.net.netNamespaces = s
-	c.httpClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 4}, Timeout: 3 * time.Second}
-	if err := os.WriteFile(c.tokenFile, []byte(apiToken+"\n"), 0o600); err != nil {
+	c.httpClient = newHTTPClient(&http.Transport{MaxIdleConnsPerHost: 4})
+	c.httpClient.Timeout = 3 * time.Second
+	if err := os.WriteFile(c.tokenFile, []byte(rootToken+"\n"), 0o600); err != nil {
 		return nil, err
 	}
 	for i := range n {
@@ -116,12 +116,7 @@ func newCluster(ctx context.Context, dir, binary string, n int, lease time.Durat
 		}
 		c.nodes = append(c.nodes, x)
 	}
-	if n > 1 {
-		if err := c.generateKeyFile(ctx); err != nil {
-			return nil, err
-		}
-	}
-	return c, nil
+	return c, os.WriteFile(c.clusterKeyFile, []byte(clusterKey+"\n"), 0o600)
 }
 
 // attachToNetwork assigns a node's addresses and creates its namespace or proxies.
@@ -154,32 +149,6 @@ func (c *cluster) attachToNetwork(x *node) (err error) {
 	return err
 }
 
-// apiToken authenticates all requests. A node that listens on a non-loopback address requires a
-// token.
-const apiToken = "a-word-for-the-chaos-suite"
-
-func (c *cluster) generateKeyFile(ctx context.Context) error {
-	p, err := spawn(nil, "key", c.clusterKeyFile, nil, c.orreryBinary, "cluster", "key")
-	if err != nil {
-		return err
-	}
-	select {
-	case <-p.Exited:
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	if p.ExitErr != nil {
-		return fmt.Errorf("orrery cluster key: %w", p.ExitErr)
-	}
-	// The key file starts with a header line that the spawn function wrote. Comment that line out,
-	// so that it is not parsed as a key.
-	text, err := os.ReadFile(c.clusterKeyFile)
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(c.clusterKeyFile, []byte("# "+string(text)), 0o600)
-}
-
 // clusterStatus is a node's response to GET /v1/cluster.
 type clusterStatus struct {
 	ClusterID string `json:"cluster_id"`
@@ -206,11 +175,11 @@ func (c *cluster) fetchStatus(ctx context.Context, n *node) (clusterStatus, erro
 // requestDirect sends a request to a node, bypassing the proxies, and decodes the response into
 // out.
 func (c *cluster) requestDirect(ctx context.Context, n *node, method, path string, out any) error {
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+n.httpAddr+path, nil)
+	req, err := http.NewRequestWithContext(ctx, method, "https://"+n.httpAddr+path, nil)
 	if err != nil {
 		return err
 	}
-	req.Header.Set("Authorization", "Bearer "+apiToken)
+	req.Header.Set("Authorization", "Bearer "+rootToken)
 	resp, err := c.httpClient.Do(req)
 	if err != nil {
 		return err
@@ -237,11 +206,11 @@ func (c *cluster) setLease(ctx context.Context, lease time.Duration, limit time.
 	for i := 0; ; i++ {
 		n := c.nodes[i%len(c.nodes)]
 		body := strings.NewReader(fmt.Sprintf(`{"lease":%q,"ack_timeout":%q,"cancel_grace":"1s"}`, lease, min(lease/3, 5*time.Second)))
-		req, err := http.NewRequestWithContext(ctx, http.MethodPatch, "http://"+n.httpAddr+"/v1/settings", body)
+		req, err := http.NewRequestWithContext(ctx, http.MethodPatch, "https://"+n.httpAddr+"/v1/settings", body)
 		if err != nil {
 			return err
 		}
-		req.Header.Set("Authorization", "Bearer "+apiToken)
+		req.Header.Set("Authorization", "Bearer "+rootToken)
 		req.Header.Set("Content-Type", "application/json")
 		resp, err := c.httpClient.Do(req)
 		if err == nil {
@@ -324,15 +293,4 @@ func (c *cluster) waitReady(ctx context.Context, n *node, limit time.Duration) e
 		time.Sleep(20 * time.Millisecond)
 	}
 	return fmt.Errorf("%s is not ready after %s: %w", n.name, limit, last)
-}
-
-// newClient returns a client with the suite's token. It panics if cfg is invalid, which is a bug in
-// the suite.
-func newClient(cfg client.Config) *client.Client {
-	cfg.Insecure, cfg.Token = true, apiToken
-	c, err := client.New(cfg)
-	if err != nil {
-		panic(err)
-	}
-	return c
 }

@@ -54,7 +54,7 @@ type outputWorkload struct {
 // done.
 func (w *outputWorkload) submitAndFollowLoop(ctx, streamCtx context.Context, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 9100))
-	c := w.jobWorkload.newShuffledClient(r)
+	c := w.jobWorkload.newShuffledClient(r, credentials.submitter)
 	for n := uint64(0); ctxutil.Sleep(ctx, time.Duration(300+r.IntN(900))*time.Millisecond); n++ {
 		p := outputPayload{LineCount: 1 + r.IntN(2000), MaxLinesPerChunk: 100, ChunkPauseMillis: 20 + r.IntN(80)}
 		if r.IntN(4) == 0 { // sometimes overflow the buffer that holds output for late readers
@@ -74,7 +74,7 @@ func (w *outputWorkload) submitAndFollowLoop(ctx, streamCtx context.Context, see
 func (w *outputWorkload) readStream(ctx context.Context, r *rand.Rand, c *streamChecker) {
 	for !c.finished && ctx.Err() == nil {
 		roundCtx, cancel := context.WithTimeout(ctx, time.Duration(300+r.IntN(3000))*time.Millisecond)
-		for p, err := range w.jobWorkload.newShuffledClient(r).Watch(roundCtx, c.jobID, client.WatchOptions{After: c.lastPartID}) {
+		for p, err := range w.jobWorkload.newShuffledClient(r, credentials.submitter).Watch(roundCtx, c.jobID, client.WatchOptions{After: c.lastPartID}) {
 			if err != nil {
 				break
 			}

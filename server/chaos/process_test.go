@@ -45,7 +45,7 @@ func spawnOptionallyPiped(piped bool, ns *os.File, name, log string, env []strin
 		out, closeOutput = p.logPipe.writeEnd, p.logPipe.close
 	}
 	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Env = append(append(os.Environ(), "ORRERY_INSECURE=true"), env...) // plain HTTP is safe on the suite's private network
+	cmd.Env = append(os.Environ(), env...)
 	cmd.Stdout, cmd.Stderr = out, out
 	if err := startInNamespace(ns, cmd); err != nil {
 		closeOutput()

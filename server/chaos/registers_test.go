@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"io"
 	mrand "math/rand/v2"
-	"net"
 	"net/http"
 	"strconv"
 	"sync"
@@ -71,7 +70,7 @@ type registerOp struct {
 func newRegisterWorkload(addrs []string, l *violationLog) *registerWorkload {
 	return &registerWorkload{
 		addrs: addrs, violations: l,
-		http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 32, DialContext: (&net.Dialer{Timeout: 2 * time.Second}).DialContext}},
+		http: newHTTPClient(&http.Transport{MaxIdleConnsPerHost: 32}),
 	}
 }
 
@@ -129,7 +128,7 @@ func (rw *registerWorkload) requestOnce(ctx context.Context, node int, method, p
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	req.Header.Set("Authorization", "Bearer "+apiToken)
+	req.Header.Set("Authorization", "Bearer "+credentials.operator)
 	resp, err := rw.http.Do(req)
 	if err != nil {
 		return response{err: err}

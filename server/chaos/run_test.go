@@ -71,6 +71,9 @@ func runChaos(t *testing.T, o runOptions) {
 
 // reportViolations fails the test and saves the history if there were any violations.
 func (ha *harness) reportViolations(t *testing.T) {
+	for request := range deniedRequests.Range {
+		ha.violations.add(26, "%s", request)
+	}
 	list, summary := ha.violations.all()
 	for _, v := range list {
 		ha.debugLog.write("violation", v)
@@ -98,9 +101,6 @@ func newHarness(t *testing.T, o runOptions) *harness {
 	if h.debugLog, err = newDebugLog(dir); err != nil {
 		t.Fatal(err)
 	}
-	if h.fencedResource, err = newFencedResource(); err != nil {
-		t.Fatal(err)
-	}
 	var s *netNamespaces
 	if o.networkKind != "proxies" {
 		if s, err = newNetNamespaces(); err != nil && o.networkKind == "spaces" {
@@ -109,14 +109,21 @@ func newHarness(t *testing.T, o runOptions) *harness {
 			h.logf("SKIPPED: network namespaces (%v); using proxies instead", err)
 		}
 	}
-	if h.cluster, err = newCluster(t.Context(), dir, o.orreryBinary, o.nodeCount, o.lease, s); err != nil {
+	resourceHost := "127.0.0.1"
+	if s != nil {
+		resourceHost = "0.0.0.0" // agents connect from other network namespaces
+	}
+	if h.fencedResource, err = newFencedResource(resourceHost); err != nil {
+		t.Fatal(err)
+	}
+	if h.cluster, err = newCluster(dir, o.orreryBinary, o.nodeCount, o.lease, s); err != nil {
 		t.Fatal(err)
 	}
 	h.nodes, h.net = h.cluster.nodes, h.cluster.net
 	var addrs, forAgents []string
 	for _, n := range h.nodes {
-		addrs = append(addrs, "http://"+n.proxyHTTPAddr)
-		forAgents = append(forAgents, "http://"+n.httpAddrForAgents)
+		addrs = append(addrs, "https://"+n.proxyHTTPAddr)
+		forAgents = append(forAgents, "https://"+n.httpAddrForAgents)
 	}
 	for i, slots := range []int{8, 8, 3} { // the last agent has few slots, so that a leaked slot is noticeable
 		first := i % len(forAgents)
@@ -143,8 +150,10 @@ func newHarness(t *testing.T, o runOptions) *harness {
 
 // setUp starts the nodes and agents, and waits until the cluster accepts a job.
 func (ha *harness) setUp(ctx context.Context) error {
-	if err := ha.startStoppedProcesses(); err != nil {
-		return err
+	for _, n := range ha.nodes {
+		if err := ha.startNode(n); err != nil {
+			return err
+		}
 	}
 	for _, n := range ha.nodes {
 		if err := ha.cluster.waitReady(ctx, n, 60*time.Second); err != nil {
@@ -152,6 +161,15 @@ func (ha *harness) setUp(ctx context.Context) error {
 		}
 	}
 	if err := ha.cluster.setLease(ctx, ha.cluster.lease, 30*time.Second); err != nil {
+		return err
+	}
+	if err := ha.issueCredentials(ctx); err != nil {
+		return err
+	}
+	if err := ha.startStoppedProcesses(); err != nil {
+		return err
+	}
+	if err := ha.waitForEnrollment(ctx); err != nil {
 		return err
 	}
 	_, err := ha.submitProbeUntilAcked(ctx, 10*time.Second)

@@ -116,7 +116,7 @@ func (w *scheduleWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, des
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), operationTimeout)
 	defer cancel()
 	for {
-		err := do(ctx, w.jobWorkload.newShuffledClient(r))
+		err := do(ctx, w.jobWorkload.newShuffledClient(r, credentials.operator))
 		e, known := errors.AsType[*client.Error](err)
 		switch {
 		case err == nil:
@@ -198,7 +198,7 @@ func (w *scheduleWorkload) run(ctx context.Context, seed uint64, t scheduleCase,
 		case actionRecreate:
 			i = w.recreate(ctx, r, t)
 		}
-		row, err := w.jobWorkload.newShuffledClient(r).Schedule(ctx, t.name)
+		row, err := w.jobWorkload.newShuffledClient(r, credentials.operator).Schedule(ctx, t.name)
 		if err == nil && row.NextAt.Sub(job.TimeOf(time.Now())) > job.DurationOf(maxNextTickDistance) {
 			i = w.recreate(ctx, r, t)
 		}

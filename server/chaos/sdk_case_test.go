@@ -56,11 +56,11 @@ func newSDKCase(h *harness, s sdkScenario, r *rand.Rand) *sdkCase {
 	path := filepath.Join(h.workDir, name)
 	var direct []string
 	for _, n := range h.nodes {
-		direct = append(direct, "http://"+n.httpAddr)
+		direct = append(direct, "https://"+n.httpAddr)
 	}
 	return &sdkCase{
 		sdkScenario: s, name: name, harness: h, addrs: h.shuffledAddrs(r),
-		client:    newClient(client.Config{Addrs: direct}),
+		client:    newClient(client.Config{Addrs: direct, Token: credentials.operator}),
 		target:    sdkJob{Behavior: s.behavior, Records: path + ".target.log", Hold: path + ".target.hold", Once: true},
 		bystander: sdkJob{Behavior: "sleep", Records: path + ".bystander.log", Hold: path + ".bystander.hold"},
 	}
@@ -70,7 +70,8 @@ func (c *sdkCase) logFile() string { return filepath.Join(c.harness.workDir, c.n
 
 func (c *sdkCase) startAgent(id string) error {
 	script := filepath.Join(*flagSDKAgents, c.runtime.script)
-	p, err := spawn(nil, id, c.logFile(), nil, c.runtime.interpreter, script, c.runtime.name, strings.Join(c.addrs, ","), apiToken, id, c.name)
+	p, err := spawn(nil, id, c.logFile(), nil, c.runtime.interpreter, script, c.runtime.name, strings.Join(c.addrs, ","), credentials.joinToken, id, c.name,
+		filepath.Join(c.harness.workDir, id+".key"))
 	if err == nil {
 		c.agents = append(c.agents, p)
 	}

@@ -211,11 +211,11 @@ type histogram struct {
 
 // fetchLagHistogram reads the tick lag histogram from a node's metrics.
 func (ha *harness) fetchLagHistogram(ctx context.Context, n *node) (h histogram, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.httpAddr+"/metrics", nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+n.httpAddr+"/metrics", nil)
 	if err != nil {
 		return h, err
 	}
-	req.Header.Set("Authorization", "Bearer "+apiToken)
+	req.Header.Set("Authorization", "Bearer "+rootToken)
 	resp, err := ha.cluster.httpClient.Do(req)
 	if err != nil {
 		return h, err

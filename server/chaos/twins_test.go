@@ -41,10 +41,10 @@ const sharedCounterField = "sum"
 func (w *twinWorkload) run(ctx context.Context, seed, workerID uint64) {
 	r := rand.New(rand.NewPCG(seed, 9300+workerID))
 	fieldGeneration := map[string]int{}
-	c := w.jobWorkload.newShuffledClient(r)
+	c := w.jobWorkload.newShuffledClient(r, credentials.operator)
 	for n := 0; ctxutil.Sleep(ctx, time.Duration(50+r.IntN(150))*time.Millisecond); n++ {
 		if n%50 == 49 {
-			c = w.jobWorkload.newShuffledClient(r)
+			c = w.jobWorkload.newShuffledClient(r, credentials.operator)
 		}
 		agent := w.agentIDs[r.IntN(len(w.agentIDs))]
 		if r.IntN(3) == 0 {
@@ -119,7 +119,7 @@ func (ha *harness) changeTwinWhileOffline(ctx context.Context) error {
 	p.process().kill()
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	c := ha.jobWorkload.newShuffledClient(rand.New(rand.NewPCG(ha.seed, 9400)))
+	c := ha.jobWorkload.newShuffledClient(rand.New(rand.NewPCG(ha.seed, 9400)), credentials.operator)
 	if !ha.twinWorkload.setOwnCounter(ctx, c, p.config.ID, "away") {
 		return fmt.Errorf("could not update the twin of %s although no fault is active", p.config.ID)
 	}

@@ -24,7 +24,7 @@ const uniqueJobType = "unique"
 func (ha *harness) submitDuplicates(ctx context.Context, workerID uint64) {
 	r := rand.New(rand.NewPCG(ha.seed, 500+workerID))
 	for n := 0; ctxutil.Sleep(ctx, time.Duration(20+r.IntN(60))*time.Millisecond); n++ {
-		c := ha.jobWorkload.newShuffledClient(r)
+		c := ha.jobWorkload.newShuffledClient(r, credentials.submitter)
 		j, err := c.Submit(ctx, api.Submission{
 			Type: uniqueJobType, Payload: r.IntN(3), Unique: &api.UniquePolicy{OnConflict: job.OnConflict(r.IntN(2))},
 		})

@@ -256,7 +256,7 @@ func interactiveWorkflows() []workflowCase {
   - {id: a, does(a, ${{ steps.w.output.subject.name }}, 100)}
 `},
 		{name: "flow-approval", driver: driveApproval, sourceTemplate: `steps:
-  - {id: ok, approval: {message: Go on, allow_self: true}}
+  - {id: ok, approval: {message: Go on}}
   - {id: a, does(a, a, 100)}
 `, expectedOutcome: func(in *runInput, _ *runOutcome) runOutcome {
 			if in.BranchSelector%3 == 0 {

@@ -47,7 +47,7 @@ func (w *workflowWorkload) retryUntilDone(ctx context.Context, r *rand.Rand, des
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), operationTimeout)
 	defer cancel()
 	for {
-		err := do(ctx, w.jobWorkload.newShuffledClient(r))
+		err := do(ctx, w.jobWorkload.newShuffledClient(r, credentials.operator))
 		if err == nil {
 			return
 		}
@@ -163,7 +163,8 @@ func driveEvent(ctx context.Context, w *workflowWorkload, r *rand.Rand, run *wor
 
 func driveApproval(ctx context.Context, w *workflowWorkload, r *rand.Rand, run *workflowRun) {
 	w.waitForRun(ctx, r, run, "approval step", isWaitingOrEnded)
-	w.retryUntilDone(ctx, r, "voting on an approval", func(ctx context.Context, c *client.Client) (err error) {
+	w.retryUntilDone(ctx, r, "voting on an approval", func(ctx context.Context, _ *client.Client) (err error) {
+		c := w.jobWorkload.newShuffledClient(r, credentials.approver)
 		if run.input.BranchSelector%3 == 0 {
 			_, err = c.Reject(ctx, run.id, "ok", api.VoteRequest{Reason: "chaos"})
 		} else {

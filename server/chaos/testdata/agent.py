@@ -127,10 +127,10 @@ def run_child(kind, *arguments):
     Attempt(*arguments).sleep()
 
 
-def run_agent(runtime, addresses, token, id, queue):
+def run_agent(runtime, addresses, token, id, queue, key_file):
     import orrery
 
-    agent = orrery.Agent(addresses, token=token, id=id, queues=[queue], slots=3, drain_timeout=1)
+    agent = orrery.Agent(addresses, token=token, id=id, key_file=key_file, queues=[queue], slots=3, drain_timeout=1)
     agent.handler("misbehave")(handle_async if runtime == "python-async" else handle)
     agent.run()
 
