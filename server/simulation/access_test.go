@@ -33,18 +33,28 @@ var (
 	accessTypes = []string{"build", "report", "exec"}
 )
 
-// simulatedRole is a role binding in the default namespace.
+// simulatedRole is a role binding. All requests use the default namespace.
 type simulatedRole struct {
 	Role      string   `json:"role"`
 	Namespace string   `json:"namespace"`
 	Queues    []string `json:"queues,omitempty"`
 	Types     []string `json:"types,omitempty"`
+	Secrets   []string `json:"secrets,omitempty"`
+}
+
+func (r simulatedRole) covers(jobType, queue string) bool {
+	return r.Namespace != "foreign" && (r.Queues == nil || slices.Contains(r.Queues, queue)) && (r.Types == nil || slices.Contains(r.Types, jobType))
+}
+
+// allowsSecret reports whether the role lets a job use the simulation's only secret.
+func (r simulatedRole) allowsSecret(jobType, queue string) bool {
+	return r.covers(jobType, queue) && (r.Secrets != nil || r.Role == "admin" || r.Role == "operator" && r.Queues == nil && r.Types == nil)
 }
 
 // allows reports whether the role allows a job. For a call, queue is "".
 func (r simulatedRole) allows(jobType, queue string) bool {
 	switch {
-	case r.Queues != nil && !slices.Contains(r.Queues, queue), r.Types != nil && !slices.Contains(r.Types, jobType):
+	case !r.covers(jobType, queue):
 		return false
 	case r.Role != "submitter":
 		return r.Role == "operator" || r.Role == "admin"
@@ -65,7 +75,7 @@ type accessSimulation struct {
 	b      *opBuilder
 	tokens map[string]string
 
-	jobsChecked, callsChecked atomic.Int64
+	jobsChecked, callsChecked, secretsChecked, stepsChecked atomic.Int64
 
 	rolesMu sync.Mutex
 	roles   map[string][]rolePeriod
@@ -112,7 +122,14 @@ func (s *accessSimulation) randomRoles() (roles []simulatedRole) {
 		if s.b.chance(40) {
 			r.Types = []string{pick(s.b, accessTypes...)}
 		}
+		if r.Role != "viewer" && s.b.chance(30) {
+			r.Secrets = []string{"KEY"}
+		}
 		roles = append(roles, r)
+	}
+	if s.b.chance(30) { // these roles must allow nothing
+		roles = append(roles, pick(s.b, simulatedRole{Role: "admin", Namespace: "foreign"},
+			simulatedRole{Role: pick(s.b, "approver", "agent", "metrics"), Namespace: job.DefaultNamespace}))
 	}
 	return roles
 }
@@ -146,11 +163,19 @@ func (s *accessSimulation) checkExecution(ctx context.Context, j *agent.Job[job.
 		responsible, queue, since = row.CreatedBy, j.Queue, row.CreatedAt.Time()
 		if row.RunStep != nil && responsible == accessAdmin {
 			responsible = payload.Author // the workflow runs as the administrator, but the author chose the job's type
+		} else if row.RunStep != nil {
+			s.stepsChecked.Add(1)
 		}
 		s.jobsChecked.Add(1)
 	}
 	if !s.hadRole(responsible, since, func(r simulatedRole) bool { return r.allows(j.Type, queue) }) {
 		s.failf("job %d of type %s ran in queue %q, which %q could not have submitted", j.ID, j.Type, queue, responsible)
+	}
+	if j.Secret("KEY") != "" {
+		s.secretsChecked.Add(1)
+		if !s.hadRole(responsible, since, func(r simulatedRole) bool { return r.allowsSecret(j.Type, queue) }) {
+			s.failf("job %d received a secret that %q could not have requested", j.ID, responsible)
+		}
 	}
 	// Only an administrator's run_as, or an operator's edit or retry, puts one identity's payload under another's name.
 	isOperator := func(r simulatedRole) bool { return r.Role == "operator" }
@@ -173,6 +198,9 @@ func (s *accessSimulation) sendRandomRequest() {
 		if b.chance(70) {
 			t["queue"] = pick(b, accessQueues...)
 		}
+		if b.chance(20) {
+			t["secrets"] = []string{"KEY"}
+		}
 		return t
 	}
 	post := func(path string, body any) { s.request(who, http.MethodPost, path, body) }
@@ -180,7 +208,7 @@ func (s *accessSimulation) sendRandomRequest() {
 		return pick(b, jsonObject{"queue": pick(b, accessQueues...)}, jsonObject{"payload": payload()})
 	}
 	jobPath, schedulePath := fmt.Sprint("/v1/jobs/@job:", b.IntN(6)), "/v1/schedules/"+pick(b, "a", "b", "c")
-	switch b.IntN(16) {
+	switch b.IntN(21) {
 	case 0, 1:
 		post("/v1/jobs", template())
 	case 2:
@@ -220,6 +248,26 @@ func (s *accessSimulation) sendRandomRequest() {
 		post("/v1/workflows/"+pick(b, "relay", "outer")+"/runs", jsonObject{"input": jsonObject{"type": pick(b, accessTypes...), "payload": payload()}})
 	case 14:
 		post("/v1/call/"+pick(b, accessTypes...)+"?timeout=1s", payload())
+	case 15:
+		post("/v1/jobs/batch", []any{template(), template()})
+	case 16, 17:
+		step := jsonObject{"call": pick(b, accessTypes...), "with": payload()}
+		if b.chance(70) {
+			step = template()
+			step["job"], step["with"] = step["type"], step["payload"]
+			delete(step, "type")
+			delete(step, "payload")
+		}
+		status := s.request(who, http.MethodPut, "/v1/workflows/shared", jsonObject{"workflow": "shared", "steps": []any{step}, "triggers": []jsonObject{
+			{"event": jsonObject{"type": "order.paid"}}, {"webhook": jsonObject{"name": "shared"}},
+		}})
+		if status/100 != 2 && status != http.StatusForbidden && status != http.StatusServiceUnavailable {
+			s.failf("saving a workflow with the step %v returned %d", step, status)
+		}
+	case 18:
+		post(pick(b, "/v1/workflows/shared/runs", "/v1/hooks/shared", "/v1/runs/@run:0/retry"), jsonObject{})
+	case 19:
+		post("/v1/events", jsonObject{"type": "order.paid"})
 	default:
 		s.setRoles(who, s.randomRoles()...)
 	}
@@ -227,6 +275,8 @@ func (s *accessSimulation) sendRandomRequest() {
 
 func (s *accessSimulation) setUp() {
 	s.setRoles(accessAdmin, simulatedRole{Role: "admin", Namespace: "*"})
+	s.mustPut("/v1/namespaces/foreign", jsonObject{})
+	s.mustPut("/v1/secrets/KEY", jsonObject{"value": "secret value"})
 	for _, name := range accessIdentities {
 		s.setRoles(name, s.randomRoles()...)
 	}
@@ -273,13 +323,14 @@ func TestAccessSimulation(t *testing.T) {
 			s.sendRandomRequest()
 			time.Sleep(pick(s.b, time.Millisecond, 300*time.Millisecond))
 			if s.b.chance(1) {
-				s.execute(operation{MethodOrAction: doFailover, Duration: time.Second})
+				s.execute(operation{MethodOrAction: pick(s.b, doFailover, doFailover, doRestart), Duration: time.Second})
 			}
 		}
 		jobs, calls := s.jobsChecked.Load(), s.callsChecked.Load()
 		if t.Logf("seed %d: checked %d jobs and %d calls", seed, jobs, calls); jobs == 0 || calls == 0 {
 			t.Error("the simulation must execute both jobs and calls")
 		}
+		t.Logf("%d jobs had a secret, and %d came from the workflows of random identities", s.secretsChecked.Load(), s.stepsChecked.Load())
 		s.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/cluster/verify", MustSucceed: true})
 	})
 }
