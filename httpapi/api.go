@@ -123,7 +123,7 @@ type API struct {
 	metrics       *metrics
 	log           *slog.Logger
 
-	mux    *http.ServeMux
+	mux    *router
 	routes []rest.Route
 	// openAPIDocument builds the OpenAPI document on first use.
 	openAPIDocument func() ([]byte, error)
@@ -147,7 +147,7 @@ func New(cfg Config) *API {
 		machine:       cfg.Machine,
 		authenticator: auth.New(cfg.Tokens, cfg.Machine, cfg.AllowedHosts),
 		log:           cfg.Log,
-		mux:           http.NewServeMux(),
+		mux:           new(router),
 	}
 	a.restServer.Quotas = cfg.Machine.Quotas
 	a.metrics = newMetrics(cfg.MetricsRegisterer, func() float64 { return float64(a.restServer.LongRequestCount()) })

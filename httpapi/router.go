@@ -15,6 +15,34 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
+// router is an http.ServeMux that records its patterns.
+type router struct {
+	mux      http.ServeMux
+	patterns []string
+}
+
+func (ro *router) HandleFunc(pattern string, handler http.HandlerFunc) {
+	ro.patterns = append(ro.patterns, pattern)
+	ro.mux.Handle(pattern, handler)
+}
+
+func (ro *router) Handler(r *http.Request) (http.Handler, string) { return ro.mux.Handler(r) }
+
+func (ro *router) ServeHTTP(w http.ResponseWriter, r *http.Request) { ro.mux.ServeHTTP(w, r) }
+
+// Patterns maps every http.ServeMux pattern that the API serves to its operation ID. The ID is "" for
+// a pattern that is not in the OpenAPI document, such as the dashboard's.
+func (a *API) Patterns() map[string]string {
+	operations := map[string]string{}
+	for _, pattern := range a.mux.patterns {
+		operations[pattern] = ""
+	}
+	for i := range a.routes {
+		operations[a.routes[i].MuxPattern()] = a.routes[i].OperationID
+	}
+	return operations
+}
+
 // ServeHTTP implements http.Handler.
 func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	start := time.Now()

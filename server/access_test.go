@@ -1,8 +1,8 @@
 package server
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -40,6 +40,10 @@ func readRouteRules(t *testing.T) map[string]routeRule {
 			rule = routeRule{scope, strings.Fields(roles)}
 			continue
 		}
+		if strings.Contains(line, "/") {
+			rules[strings.TrimSpace(line)] = rule
+			continue
+		}
 		for operation := range strings.FieldsSeq(line) {
 			rules[operation] = rule
 		}
@@ -49,7 +53,8 @@ func readRouteRules(t *testing.T) map[string]routeRule {
 
 // allows reports whether a role in the given namespace may use the route in the namespace "own".
 func (r routeRule) allows(role, namespace string) bool {
-	return r.scope == "any" || slices.Contains(r.roles, role) && (namespace == "*" || r.scope == "filtered" || namespace == "own" && r.scope == "namespace")
+	return r.scope == "public" || r.scope == "any" && role != "anonymous" ||
+		slices.Contains(r.roles, role) && (namespace == "*" || r.scope == "filtered" || namespace == "own" && r.scope == "namespace")
 }
 
 func createToken(t *testing.T, admin *client.Client, identity string, roles ...job.RoleBinding) *api.CreatedToken {
@@ -84,56 +89,45 @@ func requestAs(ctx context.Context, t *testing.T, secret, method, url, body stri
 	return resp
 }
 
-// routeQueries holds the parameters that a route needs before it checks permissions.
-var routeQueries = map[string]string{"metrics": ""}
-
 // TestRoutePermissions sends every route to a leader and a follower, with each role in the request's
-// namespace, in another namespace and in all namespaces. The requests name resources that do not
-// exist, so that the allowed ones change nothing.
+// namespace, in another namespace and in all namespaces, and without a token. The requests name
+// resources that do not exist, so that the allowed ones change nothing.
 func TestRoutePermissions(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
-	nodes := c.startAndBootstrap(3)
-	leader := c.waitForLeader(nodes...)
-	follower := nodes[slices.IndexFunc(nodes, func(n *testNode) bool { return n != leader })]
+	leader, follower := newSecuredCluster(t).leaderAndFollower()
 	for _, name := range []string{"own", "foreign"} {
 		if _, err := leader.client.SetNamespace(t.Context(), name, ""); err != nil {
 			t.Fatal(err)
 		}
 	}
-	tokens := map[[2]string]string{}
+	tokens := map[[2]string]string{{"anonymous", "own"}: ""}
 	for _, role := range access.Roles() {
 		for i, namespace := range []string{"own", "foreign", "*"} {
 			tokens[[2]string{role, namespace}] = createToken(t, leader.client, fmt.Sprint(role, i), job.RoleBinding{Role: role, Namespace: namespace}).Secret
 		}
 	}
-	var doc struct {
-		Paths map[string]map[string]struct{ OperationID string }
-	}
-	resp := requestAs(t.Context(), t, "", http.MethodGet, "http://"+leader.httpAddr+"/openapi.json", "")
-	defer resp.Body.Close()
-	if err := json.NewDecoder(resp.Body).Decode(&doc); err != nil {
-		t.Fatal(err)
-	}
-	rules, pathParam := readRouteRules(t), regexp.MustCompile(`\{\w+\}`)
-	for path, operations := range doc.Paths {
-		path = strings.NewReplacer("/namespaces/{name}", "/namespaces/own", "{digest}", "sha256:"+strings.Repeat("0", 64)).Replace(path)
+	rules, pathParam := readRouteRules(t), regexp.MustCompile(`\{[\w.]+\}`)
+	for pattern, operation := range startNode(t, Config{}).httpAPI.Patterns() {
+		name := cmp.Or(operation, pattern)
+		rule, listed := rules[name]
+		if delete(rules, name); !listed {
+			t.Errorf("%s is not listed in testdata/route_roles.txt", name)
+			continue
+		}
+		method, path, hasMethod := strings.Cut(pattern, " ")
+		if !hasMethod {
+			method, path = http.MethodGet, pattern+"unknown"
+		}
+		path = strings.NewReplacer("/namespaces/{name}", "/namespaces/own", "{digest}", "sha256:"+strings.Repeat("0", 64), "{$}", "").Replace(path)
 		path = pathParam.ReplaceAllString(path, "999")
-		for method, op := range operations {
-			rule, listed := rules[op.OperationID]
-			if delete(rules, op.OperationID); !listed {
-				t.Errorf("%s is not listed in testdata/route_roles.txt", op.OperationID)
-				continue
+		for who, secret := range tokens {
+			want := rule.allows(who[0], who[1])
+			if want && rule.scope == "cluster" && method != http.MethodGet && strings.Contains(path+"/", "/cluster/") {
+				continue // these routes need no resource, and would drain a node or change the leader
 			}
-			for who, secret := range tokens {
-				want := rule.allows(who[0], who[1])
-				if want && rule.scope == "cluster" && method != "get" && strings.Contains(path+"/", "/cluster/") {
-					continue // these routes need no resource, and would drain a node or change the leader
-				}
-				for _, n := range []*testNode{leader, follower} {
-					if got := isAllowed(t, secret, strings.ToUpper(method), "http://"+n.httpAddr+path+routeQueries[op.OperationID]); got != want {
-						t.Errorf("%s as %s in %s: allowed = %v, want %v", op.OperationID, who[0], who[1], got, want)
-					}
+			for _, n := range []*testNode{leader, follower} {
+				if got := isAllowed(t, secret, method, "http://"+n.httpAddr+path); got != want {
+					t.Errorf("%s as %s in %s: allowed = %v, want %v", name, who[0], who[1], got, want)
 				}
 			}
 		}
@@ -156,6 +150,8 @@ func isAllowed(t *testing.T, secret, method, url string) bool {
 	}
 	text, _ := io.ReadAll(resp.Body)
 	switch {
+	case resp.StatusCode == http.StatusUnauthorized && secret == "":
+		return false
 	case resp.StatusCode == http.StatusUnauthorized && strings.Contains(url, "/hooks/"):
 		return false // a client without the permission gets the same response as an anonymous one
 	case resp.StatusCode == http.StatusUnauthorized, resp.StatusCode == http.StatusInternalServerError:

@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -31,6 +33,17 @@ const (
 	canaryMarker = "CaNaRy7q"
 	canary       = "one\"" + canaryMarker + "<é>\ntwo\\" + canaryMarker + "\n"
 )
+
+// containsCanary reports whether data contains canaryMarker, either as text or in base64, which is
+// how JSON encodes bytes.
+func containsCanary(data []byte) bool {
+	for offset := range 3 {
+		if bytes.Contains(data, base64.StdEncoding.AppendEncode(nil, []byte(canaryMarker[offset:offset+6]))) {
+			return true
+		}
+	}
+	return bytes.Contains(data, []byte(canaryMarker))
+}
 
 // canaryNode is a node with the secret CANARY. It writes its debug log to a file next to its data.
 type canaryNode struct {
@@ -96,7 +109,7 @@ func (n *canaryNode) wantResponse(path, want string, accept ...string) {
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	n.must(err)
-	if resp.StatusCode != http.StatusOK || !bytes.Contains(body, []byte(want)) || bytes.Contains(body, []byte(canaryMarker)) {
+	if resp.StatusCode != http.StatusOK || !bytes.Contains(body, []byte(want)) || containsCanary(body) {
 		n.t.Errorf("GET %s: want %q and no canary; got status %d: %.3000s", path, want, resp.StatusCode, body)
 	}
 }
@@ -112,15 +125,42 @@ func (n *canaryNode) wantJob(id job.ID, want, wantLog string) {
 	n.wantResponse(path+"/events", "")
 }
 
+// wantNoCanaryInAnyRoute requests every GET route, with each of the names as its path parameters.
+func (n *canaryNode) wantNoCanaryInAnyRoute(names []string) {
+	n.t.Helper()
+	paths, pathParam := map[string]bool{}, regexp.MustCompile(`\{.*?\}`)
+	for pattern, operation := range n.node.httpAPI.Patterns() {
+		path, isGet := strings.CutPrefix(pattern, "GET /v1/")
+		if isGet && operation != "followChanges" && operation != "listenToAgent" { // these streams never end
+			for _, name := range names {
+				paths["/v1/"+pathParam.ReplaceAllString(path, name)] = true
+			}
+		}
+	}
+	for path := range paths {
+		resp, err := (&http.Client{Timeout: testTimeout}).Get(n.node.URL() + path)
+		n.must(err)
+		body, err := io.ReadAll(resp.Body)
+		if resp.Body.Close(); err != nil || containsCanary(body) {
+			n.t.Errorf("GET %s: want no canary; got error %v and body %.3000s", path, err, body)
+		}
+	}
+}
+
 func (n *canaryNode) wantNoCanaryInFiles() {
 	n.t.Helper()
-	n.must(filepath.WalkDir(n.dir, func(path string, d fs.DirEntry, err error) error {
+	wantNoCanaryInDir(n.t, n.dir)
+}
+
+func wantNoCanaryInDir(t *testing.T, dir string) {
+	t.Helper()
+	mustSucceed(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
 			return err
 		}
 		data, err := os.ReadFile(path)
-		if bytes.Contains(data, []byte(canaryMarker)) {
-			n.t.Errorf("%s contains the canary", path)
+		if containsCanary(data) {
+			t.Errorf("%s contains the canary", path)
 		}
 		return err
 	}))
@@ -172,9 +212,17 @@ func TestCanarySecretAppearsNowhere(t *testing.T) {
 	n.wantJob(n.submit("leak", "CANARY", "MISSING"), "secret MISSING does not exist", "")
 	n.wantJob(n.submit("leak"), "the value is wrong", "")
 	n.wantResponse("/v1/audit", "useSecrets")
-	for _, path := range []string{"/v1/secrets", "/v1/jobs", "/v1/events", "/v1/dead-letters", "/v1/agents", "/metrics"} {
-		n.wantResponse(path, "")
-	}
+	n.wantResponse("/v1/events", "job.failed")
+	n.wantResponse("/metrics", "orrery_")
+	_, err := n.PutWorkflow(ctx, "leak", []byte("workflow: leak\nsteps: [{job: leak, secrets: [CANARY]}, {job: fail, secrets: [CANARY], max_attempts: 1}]"), client.Precondition{})
+	n.must(err)
+	run, err := n.StartRun(ctx, "leak", nil, client.RunOptions{})
+	n.must(err)
+	_, err = n.WaitRun(timeoutContext(t), run.ID)
+	n.must(err)
+	n.wantResponse("/v1/runs/"+run.ID.String(), "failed with ***")
+	names := []string{leak.String(), fail.String(), run.ID.String(), "CANARY", "a", "default", "leak"}
+	n.wantNoCanaryInAnyRoute(names)
 
 	writeFile(t, keyFile, newKey+"\n"+oldKey)
 	n.node.configReloader.Reload(ctx)
@@ -183,20 +231,24 @@ func TestCanarySecretAppearsNowhere(t *testing.T) {
 	}
 	writeFile(t, keyFile, newKey)
 	backup := filepath.Join(n.dir, "backup.db")
-	_, err := n.Backup(ctx, backup, nil)
+	_, err = n.Backup(ctx, backup, nil)
 	n.must(err)
 	n.stop()
 	n.wantNoCanaryInFiles()
 
 	// Completed jobs are compressed, so also check the backup's rows as a new cluster decodes them.
 	for file, want := range map[string]string{keyFile: `{"leak":"***"}`, "": "which the node does not have"} {
-		restored := newCanaryNode(t, file)
-		restored.shortenLease()
-		_, err := restored.Restore(ctx, backup, client.RestoreOptions{})
-		n.must(err)
-		checkJobs(restored)
-		restored.runLeakingAgent()
-		restored.wantJob(restored.submit("leak", "CANARY"), want, "")
+		t.Run(fmt.Sprintf("restore with key=%t", file != ""), func(t *testing.T) {
+			t.Parallel()
+			restored := newCanaryNode(t, file)
+			restored.shortenLease()
+			_, err := restored.Restore(ctx, backup, client.RestoreOptions{})
+			n.must(err)
+			checkJobs(restored)
+			restored.wantNoCanaryInAnyRoute(names)
+			restored.runLeakingAgent()
+			restored.wantJob(restored.submit("leak", "CANARY"), want, "")
+		})
 	}
 }
 
