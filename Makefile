@@ -35,7 +35,9 @@ test-mutants:
 	scripts/mutants.sh
 
 # Measure performance and update docs/internals/performance.md (about an hour).
-# Then compare the SDKs with Celery and BullMQ, which needs micromamba and Node.js.
+# Then print the cost of access control, and compare the SDKs with Celery and BullMQ,
+# which needs micromamba and Node.js.
 bench:
 	scripts/bench.sh
+	scripts/bench.sh --access 3
 	scripts/compare-sdks.sh

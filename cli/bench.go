@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/gctune"
 	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -110,6 +111,7 @@ type benchFlags struct {
 	duration, warmup time.Duration
 	jobRetention     time.Duration
 	cpuProfilePath   string
+	agentTokenFile   string
 }
 
 func newBenchModeCmd(a *app, mode bench.Mode, short, long, example string) *cobra.Command {
@@ -129,6 +131,11 @@ func newBenchModeCmd(a *app, mode bench.Mode, short, long, example string) *cobr
 			var err error
 			if cfg.Token, err = a.loadToken(); err != nil {
 				return err
+			}
+			if f.agentTokenFile != "" {
+				if cfg.AgentToken, err = token.ReadFirstSecret(f.agentTokenFile); err != nil {
+					return exit.Failuref("", "%s", err)
+				}
 			}
 			cfg.CAFile, cfg.TLSPins, cfg.Insecure = a.caFilePath(), a.keyPins(), a.isInsecure()
 			return a.runBench(cmd.Context(), cfg, f.cpuProfilePath)
@@ -181,6 +188,8 @@ func registerBenchFlags(cmd *cobra.Command, mode bench.Mode, cfg *bench.Config, 
 		flags.IntVar(&cfg.BatchSize, "batch", c.BatchSize, "number of jobs per request")
 		f.payloadBytes = int64(c.PayloadBytes)
 		flags.Var(flagtypes.ByteSize(&f.payloadBytes, 0), "payload", fmt.Sprintf("payload `size` of each job (default %dB)", c.PayloadBytes))
+		flags.BoolVar(&cfg.RandomPayloads, "random-payloads", false, "fill each payload with random text, which compresses poorly")
+		flags.StringVar(&f.agentTokenFile, "agent-token-file", "", "`file` with a join token or API token for the agents (default: your own token)")
 		flags.Int64Var(&cfg.TotalJobs, "jobs", c.TotalJobs, "total number of jobs to submit, instead of running for a fixed duration")
 		flags.Var(flagtypes.Duration(&f.jobRetention), "retention", "how long the cluster keeps finished jobs (default: until the benchmark has counted them)")
 		flags.BoolVar(&cfg.KeepJobs, "keep", false, "leave the jobs in the cluster instead of cleaning up")
@@ -248,12 +257,12 @@ measures latency with one run at a time, then throughput with many concurrent ru
   orrery bench workflows --steps 10 --runs 5000`,
 		Args: noArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			token, err := a.loadToken()
+			secret, err := a.loadToken()
 			if err != nil {
 				return err
 			}
-			cfg.Client = client.Config{Addrs: a.nodeAddrs(), Token: token, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure(), UserAgent: "orrery-bench"}
-			cfg.Agent = agent.Config{Addrs: a.nodeAddrs(), Token: token, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure()}
+			cfg.Client = client.Config{Addrs: a.nodeAddrs(), Token: secret, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure(), UserAgent: "orrery-bench"}
+			cfg.Agent = agent.Config{Addrs: a.nodeAddrs(), Token: secret, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure()}
 			rep, err := bench.MeasureWorkflows(cmd.Context(), cfg)
 			if err != nil {
 				return err

@@ -14,6 +14,9 @@
 #                                      document unchanged
 #   scripts/bench.sh --compare REV     alternate between this revision and REV, print the
 #                                      ratios and leave the document unchanged
+#   scripts/bench.sh --access N        alternate between N plain nodes and N nodes with TLS, roles
+#                                      and enrolled agents, print the throughput ratios and leave
+#                                      the document unchanged (about three minutes)
 #   scripts/bench.sh --render          regenerate the document from the stored results
 #   scripts/bench.sh --peers ...       compare Orrery with other job systems; the remaining
 #                                      arguments are passed to scripts/peers.sh
@@ -31,7 +34,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 if [[ ${1-} == --peers ]]; then exec scripts/peers.sh "${@:2}"; fi
 
-runs=5 quick=false soak=false large=false only='' compare='' render=false out=docs/internals/performance.md dir=/var/tmp
+runs=5 quick=false soak=false large=false only='' compare='' access='' render=false out=docs/internals/performance.md dir=/var/tmp
 need() { [[ $# -ge 2 && -n $2 ]] || { echo "bench.sh: $1 needs a value" >&2 && exit 2; }; }
 while (($# > 0)); do
 	case "$1" in
@@ -41,6 +44,7 @@ while (($# > 0)); do
 	--large) large=true ;;
 	--quick) quick=true ;;
 	--compare) need "$@" && compare=$2 && shift ;;
+	--access) need "$@" && access=$2 && shift ;;
 	--render) render=true ;;
 	--peers) echo "bench.sh: --peers must be the first argument; the rest are passed to scripts/peers.sh" >&2 && exit 2 ;;
 	--out) need "$@" && out=$2 && shift ;;
@@ -185,18 +189,25 @@ spawn() {
 
 # ready waits until all nodes are ready.
 ready() {
-	"$perf" await "${urls[@]}" || {
+	SSL_CERT_FILE=$work/ca.pem "$perf" await "${urls[@]}" || {
 		tail -n 5 "$work"/node*.log >&2
 		fail "a node did not become ready"
 	}
 }
 
-# start N starts a new cluster of N nodes with empty data directories.
+# start N [secured] starts a new cluster of N nodes with empty data directories. A secured cluster
+# uses TLS and requires tokens.
 start() {
 	local plan url words
 	rm -rf "$work"/n[0-9]* "$work"/node*.log "$work/cluster.key"
 	plan=$(go run scripts/cluster-plan.go "$orrery" "$work" "$1")
 	urls=() nodes=() args=()
+	if [[ ${2:-} == secured ]]; then
+		[[ -e $work/cluster.key ]] || "$orrery" cluster key --out "$work/cluster.key" >/dev/null 2>&1
+		"$orrery" cluster ca "$work/cluster.key" >"$work/ca.pem"
+		(umask 077 && head -c 24 /dev/urandom | base64 >"$work/root.token")
+		plan=$(sed "s|^http:|https:|; s|\$| --tls-auto --cluster-key-file $work/cluster.key --token-file $work/root.token|" <<<"$plan")
+	fi
 	while read -r url words; do
 		urls+=("$url") args+=("$words")
 		spawn $((${#args[@]} - 1))
@@ -444,6 +455,49 @@ both() {
 	"$perf" compare "$work/results.old" "$work/results"
 }
 
+admin() {
+	"$orrery" --addr "$(addrs)" --ca-file "$work/ca.pem" --token-file "$work/root.token" "$@" 2>"$work/admin.log" ||
+		fail "orrery $*: $(cat "$work/admin.log")"
+}
+
+# issue_tokens creates the load generator's token and the agents' join token. The viewer and metrics
+# roles let the load generator verify its counts and sample the nodes.
+issue_tokens() (
+	umask 077
+	admin identity grant bench submitter --namespace default --queue 'bench-*' --type bench.noop >/dev/null
+	admin identity grant bench viewer --all-namespaces >/dev/null
+	admin identity grant bench metrics --all-namespaces >/dev/null
+	admin token create bench >"$work/bench.token"
+	admin agents join-token create --queues 'bench-*' --types bench.noop --uses 100 >"$work/join.token"
+)
+
+# access_cost implements --access.
+access_cost() {
+	local submissions which flags
+	for ((run = 1; run <= runs; run++)); do
+		for submissions in batched single; do
+			for which in $( ((run % 2)) && echo plain secured || echo secured plain); do
+				say "run $run of $runs: $submissions submissions, $which cluster"
+				flags=(--random-payloads --duration "$short" --warmup "$warmup" --keep)
+				if [[ $submissions == single ]]; then flags+=(--batch 1 --connections 64); fi
+				start "$access" "$which"
+				if [[ $which == secured ]]; then
+					issue_tokens
+					flags+=(--ca-file "$work/ca.pem" --token-file "$work/bench.token" --agent-token-file "$work/join.token")
+				fi
+				bench "$which/$submissions" e2e "${flags[@]}"
+				kill_hard 2>/dev/null
+			done
+		done
+	done
+	echo "$revision, $access node(s), medians of $runs pairs of runs; the target ratio is at least 0.85"
+	"$perf" access "$results"
+}
+
+if [[ -n $access ]]; then
+	access_cost
+	exit 0
+fi
 if [[ -n $compare ]]; then
 	both
 	exit 0

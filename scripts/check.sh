@@ -228,6 +228,7 @@ step_bench_tools() {
 	go -C scripts/peers vet ./...
 	go -C scripts/peers test ./...
 	timeout --foreground -k 10 300 scripts/bench.sh --quick
+	timeout --foreground -k 10 300 scripts/bench.sh --quick --access 1
 }
 
 # run_all runs all CI steps except "tests". The integration tests spend most of their time waiting.

@@ -11,6 +11,7 @@
 //	perf collect RESULTS STORE FACTS   add new results to the store
 //	perf render STORE DOCUMENT         update the document's tables and plots
 //	perf compare OLD NEW               print the ratios between two sets of results
+//	perf access RESULTS                print the throughput cost of TLS, roles and enrollment
 //
 // A results directory contains RESULTS/FIGURE/RUN.json files, which are reports of `orrery bench
 // --json`, and RESULTS/FIGURE/RUN.num files, which have a name and a number on each line.
@@ -44,6 +45,7 @@ func run(args []string) error {
 		"collect": {3, collect},
 		"render":  {2, render},
 		"compare": {2, compare},
+		"access":  {1, printAccessCost},
 	}
 	if len(args) == 0 {
 		return errUsage

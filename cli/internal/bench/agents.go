@@ -100,9 +100,13 @@ func (p *agentPool) connectAll(ctx, agentCtx context.Context, cfg agentPoolConfi
 
 func (p *agentPool) newAgent(i int, cfg agentPoolConfig, connected func()) (*agent.Agent, error) {
 	b := p.bench
+	token, group := b.cfg.Token, cfg.queue
+	if b.cfg.AgentToken != "" {
+		token, group = b.cfg.AgentToken, "" // a join token determines the group
+	}
 	a, err := agent.New(agent.Config{
-		Addrs: []string{b.targetNodes[i%len(b.targetNodes)].baseURL}, Token: b.cfg.Token, Insecure: b.cfg.Insecure,
-		ID: fmt.Sprintf("%s-%05d", cfg.idPrefix, i+1), Name: fmt.Sprintf("%s-%05d", cfg.idPrefix, i+1), Group: cfg.queue,
+		Addrs: []string{b.targetNodes[i%len(b.targetNodes)].baseURL}, Token: token, Insecure: b.cfg.Insecure,
+		ID: fmt.Sprintf("%s-%05d", cfg.idPrefix, i+1), Name: fmt.Sprintf("%s-%05d", cfg.idPrefix, i+1), Group: group,
 		Queues: []string{cfg.queue}, Slots: cfg.slotsPerAgent, DrainTimeout: 5 * time.Second, HTTP: p.httpClient, Log: b.cfg.Log,
 		Hooks: agent.Hooks{
 			Connected:    func(string) { connected() },

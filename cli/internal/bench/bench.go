@@ -121,7 +121,8 @@ func newBenchmark(cfg Config) (*benchmark, error) {
 		b.targetNodes = append(b.targetNodes, t)
 	}
 	b.sampler = newMetricsSampler(b.targetNodes, cfg.Token)
-	b.sampler.httpClient.Transport = &http.Transport{TLSClientConfig: tlsConfig, ForceAttemptHTTP2: true}
+	// This transport adds HTTP/2 to its TLS configuration, which the agents' transport cannot use.
+	b.sampler.httpClient.Transport = &http.Transport{TLSClientConfig: tlsConfig.Clone(), ForceAttemptHTTP2: true}
 	return b, nil
 }
 

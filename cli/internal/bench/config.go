@@ -43,6 +43,8 @@ type Config struct {
 	Addrs []string
 	// Token, if not empty, is sent as a bearer token.
 	Token string
+	// AgentToken, if not empty, is the agents' API token or join token. The default is Token.
+	AgentToken string
 	// CAFile, TLSPins and Insecure correspond to the TLS options of client.Config.
 	CAFile   string
 	TLSPins  []string
@@ -56,6 +58,8 @@ type Config struct {
 	BatchSize int
 	// PayloadBytes is the size of each job's JSON payload, in bytes.
 	PayloadBytes int
+	// RandomPayloads fills each job's payload with new random text instead of one repeated character.
+	RandomPayloads bool
 	// Duration is the length of the measured interval. Warmup is how long load is generated before
 	// the measured interval starts. A negative Warmup disables the warm-up.
 	//

@@ -59,8 +59,9 @@ func TestRetentionDefault(t *testing.T) {
 func TestRequestTemplate(t *testing.T) {
 	template := newRequestTemplate(templateConfig{
 		host: "node:7700", basePath: "/prefix", token: "secret", requestIDPrefix: "bench-x-3", queue: "bench-x",
-		jobRetention: 90 * time.Second, jobCount: 3, payloadBytes: 100, useBatchEndpoint: true,
+		jobRetention: 90 * time.Second, jobCount: 3, payloadBytes: 100, useBatchEndpoint: true, randomPayloads: true,
 	})
+	seen := map[string]bool{}
 	for _, due := range []time.Duration{0, 1, 20 * time.Second, 100 * 24 * time.Hour} {
 		template.fill(42, due)
 		req, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(template.raw)))
@@ -79,6 +80,11 @@ func TestRequestTemplate(t *testing.T) {
 			t.Fatalf("got %d jobs and error %v, want 3 jobs; body: %s", len(jobs), err, body)
 		}
 		for _, j := range jobs {
+			text := string(j.Payload[1+timestampDigits:])
+			if seen[text] {
+				t.Errorf("two payloads end with %s", text)
+			}
+			seen[text] = true
 			at, ok := parsePayloadTimestamp(j.Payload)
 			if !ok || at != due || len(j.Payload) != 100 || j.Type != JobType || j.Queue != "bench-x" || j.Retention != "1m30s" {
 				t.Errorf("got job %+v with timestamp %s, want timestamp %s", j, at, due)

@@ -2,14 +2,18 @@ package bench
 
 import (
 	"context"
+	"encoding/pem"
 	"errors"
 	"math"
+	"os"
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
 )
@@ -17,9 +21,14 @@ import (
 // startNode starts a real node with its data in a temporary directory, and returns a client for it.
 func startNode(t *testing.T) *client.Client {
 	t.Helper()
-	s, err := server.New(server.Config{Data: t.TempDir(), HTTP: "127.0.0.1:0", Version: "test", OnRepair: func(what string) {
-		t.Errorf("the scheduler had to repair a counter: %s", what)
-	}})
+	return startConfiguredNode(t, server.Config{}, "")
+}
+
+func startConfiguredNode(t *testing.T, cfg server.Config, caFile string) *client.Client {
+	t.Helper()
+	cfg.Data, cfg.HTTP, cfg.Version = t.TempDir(), "127.0.0.1:0", "test"
+	cfg.OnRepair = func(what string) { t.Errorf("the scheduler had to repair a counter: %s", what) }
+	s, err := server.New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +44,7 @@ func startNode(t *testing.T) *client.Client {
 		node.Wait()
 	})
 	<-s.Ready()
-	c, err := client.New(client.Config{Addr: s.URL()})
+	c, err := client.New(client.Config{Addr: s.URL(), CAFile: caFile})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,6 +58,30 @@ func fetchQueue(t *testing.T, c *client.Client, name string) *api.Queue {
 		t.Fatal(err)
 	}
 	return q
+}
+
+func TestAgentsEnrollOverTLS(t *testing.T) {
+	t.Parallel()
+	key, keyFile, caFile := keyring.GenerateKey(), filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "ca.pem")
+	ring, err := keyring.New(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ring.HTTPSCAs()[0]})
+	if err := errors.Join(os.WriteFile(keyFile, []byte(key), 0o600), os.WriteFile(caFile, ca, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	c := startConfiguredNode(t, server.Config{TLSAuto: true, ClusterKeyFile: keyFile}, caFile)
+	join, err := c.CreateJoinToken(t.Context(), api.JoinTokenRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Run(t.Context(), Config{Mode: ModeEndToEnd, Addrs: c.Addrs(), CAFile: caFile, AgentToken: join.Secret, AgentCount: 1, TotalJobs: 10}); err != nil {
+		t.Fatal(err)
+	}
+	if agents, err := c.Agents(t.Context()); err != nil || len(agents) != 1 || agents[0].Identity != "agent:default/"+agents[0].ID {
+		t.Errorf("got agents %+v and error %v, want one enrolled agent", agents, err)
+	}
 }
 
 // TestModes runs each mode against a real node and independently compares the report with the

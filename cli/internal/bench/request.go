@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"math/rand/v2"
 	"strconv"
 	"time"
 
@@ -16,8 +17,8 @@ const JobType = "bench.noop"
 // timestampDigits is the number of digits in the timestamp at the start of each payload.
 const timestampDigits = 16
 
-// requestTemplate is a prerendered HTTP request. Only the digits of the request ID and of the
-// payload timestamps are overwritten before each use.
+// requestTemplate is a prerendered HTTP request. Only the request ID and the payloads
+// are overwritten before each use.
 type requestTemplate struct {
 	raw []byte
 	// These fields are byte offsets into the rendered request:
@@ -27,6 +28,8 @@ type requestTemplate struct {
 	bodyOffset       int
 	requestIDOffset  int
 	timestampOffsets []int
+	// randomBytes is the number of bytes after each timestamp that are replaced with random text.
+	randomBytes int
 }
 
 // requestIDDigits is the number of digits in the counter at the end of a request ID.
@@ -40,6 +43,7 @@ type templateConfig struct {
 	jobRetention          time.Duration
 	jobCount              int
 	payloadBytes          int
+	randomPayloads        bool
 	useBatchEndpoint      bool
 }
 
@@ -74,6 +78,9 @@ func newRequestTemplate(c templateConfig) *requestTemplate {
 	t.bodyOffset = head.Len()
 	for _, at := range timestampOffsets {
 		t.timestampOffsets = append(t.timestampOffsets, t.bodyOffset+at)
+	}
+	if c.randomPayloads {
+		t.randomBytes = c.payloadBytes - 2 - timestampDigits
 	}
 	t.raw = append(head.Bytes(), body.Bytes()...)
 	return t
@@ -111,6 +118,21 @@ func (t *requestTemplate) fill(id uint64, due time.Duration) {
 	putZeroPadded(first, uint64(max(due, 0)))
 	for _, at := range t.timestampOffsets[1:] {
 		copy(t.raw[at:at+timestampDigits], first)
+	}
+	for _, at := range t.timestampOffsets {
+		putRandomText(t.raw[at+timestampDigits:][:t.randomBytes])
+	}
+}
+
+// putRandomText fills b with random base64 characters.
+func putRandomText(b []byte) {
+	const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
+	var bits uint64
+	for i := range b {
+		if i%8 == 0 {
+			bits = rand.Uint64()
+		}
+		b[i], bits = alphabet[bits%64], bits/64
 	}
 }
 

@@ -107,7 +107,7 @@ func (s *loadWorker) prepareRequest(t requestTicket) {
 		c := templateConfig{
 			host: to.url.Host, basePath: to.url.EscapedPath(), token: b.cfg.Token,
 			requestIDPrefix: fmt.Sprintf("%s-%d", b.queueName, s.connIndex), queue: b.queueName, jobRetention: b.cfg.JobRetention,
-			jobCount: t.jobCount, payloadBytes: b.cfg.PayloadBytes, useBatchEndpoint: b.cfg.BatchSize > 1,
+			jobCount: t.jobCount, payloadBytes: b.cfg.PayloadBytes, randomPayloads: b.cfg.RandomPayloads, useBatchEndpoint: b.cfg.BatchSize > 1,
 		}
 		if b.cfg.Mode == ModeCalls {
 			s.template, s.agentIDOffset = newCallTemplate(c, b.cfg.CallAllAgents)
