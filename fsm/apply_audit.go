@@ -57,6 +57,9 @@ func (a *entryApplier) auditItem(it *command.Item, r *command.Result) {
 	if it.Audit == nil || it.Audit.Action == "" {
 		return
 	}
+	if r.Err != nil && r.Err.Code == access.CodeDenied {
+		return // the node that serves the request records the denial, subject to its rate limit
+	}
 	e := *it.Audit
 	e.Result, e.Detail = job.AuditOK, auditDetail(it.Command, r)
 	if r.Err != nil {
@@ -105,26 +108,39 @@ func auditDetail(c command.Command, r *command.Result) string {
 // auditNewJob records a new job in the audit log if it has a privileged type or uses secrets. This
 // includes the jobs of schedules, workflows and callbacks.
 func (a *entryApplier) auditNewJob(j *model.Job) {
-	a.auditSecretUse(j)
+	a.auditSubmission("createPrivilegedJob", j, j.CreatedBy)
+}
+
+// auditMergedJob is like auditNewJob, for a submission that replaced j or added a payload to it.
+func (a *entryApplier) auditMergedJob(j *model.Job, submitter string) {
+	a.auditSubmission("changePrivilegedJob", j, submitter)
+}
+
+func (a *entryApplier) auditSubmission(action string, j *model.Job, identity string) {
+	a.auditSecretUse(j, identity)
 	if access.IsAuditedType(j.Type) {
-		a.auditJob("createPrivilegedJob", j, "type "+j.Type+" in queue "+j.Queue)
+		a.auditJob(action, j, identity, "type "+j.Type+" in queue "+j.Queue)
 	}
 }
 
-// auditSecretUse records which secrets a new or replaced job requests.
-func (a *entryApplier) auditSecretUse(j *model.Job) {
+// auditSecretUse records the secrets of a job that the identity has submitted, changed or retried.
+func (a *entryApplier) auditSecretUse(j *model.Job, identity string) {
 	if len(j.Secrets) > 0 {
-		a.auditJob("useSecrets", j, strings.Join(j.Secrets, " "))
+		a.auditJob("useSecrets", j, identity, strings.Join(j.Secrets, " "))
 	}
 }
 
-// auditJob appends an audit entry about j, attributed to the job's creator.
-func (a *entryApplier) auditJob(action string, j *model.Job, detail string) {
+// auditJob appends an audit entry about j. The result is "denied" if j is a callback that failed its
+// permission check.
+func (a *entryApplier) auditJob(action string, j *model.Job, identity, detail string) {
 	e := model.AuditEntry{
-		Category: job.AuditExecution, Identity: j.CreatedBy, Namespace: cmp.Or(j.Namespace, job.DefaultNamespace),
+		Category: job.AuditExecution, Identity: identity, Namespace: cmp.Or(j.Namespace, job.DefaultNamespace),
 		Action: action, Target: "/v1/jobs/" + j.ID.String(), Result: job.AuditOK, Detail: detail,
 	}
-	if client := a.auditClient; client != nil && client.Identity == j.CreatedBy {
+	if j.State == job.Failed && j.Error != nil && j.Error.Kind == access.CodeDenied {
+		e.Result = job.AuditDenied
+	}
+	if client := a.auditClient; client != nil && client.Identity == identity {
 		e.TokenID, e.Address = client.TokenID, client.Address
 	}
 	a.appendAudit(e)

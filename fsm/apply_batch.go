@@ -184,7 +184,7 @@ func (a *entryApplier) checkExistingJobInBatch(c *command.Submit, id job.ID) err
 // requireBatch returns a batch in the command's namespace, or a rejection if there is none.
 func (a *entryApplier) requireBatch(id job.ID) (*model.Batch, error) {
 	b, err := a.batches.find(id)
-	if err == nil && (b == nil || b.Namespace != a.namespace) {
+	if err == nil && (b == nil || b.Namespace != a.namespace || a.tables.InDeletedNamespace(b.Namespace, id)) {
 		err = reject(errNoBatch(id))
 	}
 	return b, err
@@ -245,13 +245,15 @@ func (a *entryApplier) deleteBatches(c *command.DeleteBatches, r *command.Result
 		if b == nil || !c.AllNamespaces && b.Namespace != a.namespace {
 			continue
 		}
-		if orphan := c.AllNamespaces && !a.tables.HasNamespace(b.Namespace); !orphan && (!b.State.Ended() || b.Unfinished() > 0) {
+		if orphan := c.AllNamespaces && a.tables.InDeletedNamespace(b.Namespace, id); !orphan && (!b.State.Ended() || b.Unfinished() > 0) {
 			continue
 		}
 		a.tables.Batches.Remove(id)
 		a.tables.StoredBytes.Add(b.Namespace, b.ID, -record.StoredBatchSize(b))
 		a.tables.Batches.AddToTotals(b, -1)
-		a.events.emitBatch(job.BatchDeleted, b, "")
+		if !a.predatesNamespace(b.Namespace, id) {
+			a.events.emitBatch(job.BatchDeleted, b, "")
+		}
 		r.AffectedCount++
 	}
 	r.Jobs = slices.Clone(c.Batches) // record the IDs in the result, so that a retry of the request gets the same list

@@ -94,6 +94,7 @@ func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) 
 		if !a.collectPayload(m.existingJob, c.Spec.Payload) {
 			return 0, nil
 		}
+		a.auditMergedJob(m.existingJob, c.Spec.CreatedBy)
 	case job.DedupReplaced, job.DedupDebounced:
 		a.replaceJob(m.existingJob, c)
 	default:
@@ -135,7 +136,7 @@ func (a *entryApplier) replaceJob(old *model.Job, c *command.Submit) {
 		a.makeReadyUnlessPaused(j)
 	}
 	a.storeJob(old, j)
-	a.auditSecretUse(j)
+	a.auditMergedJob(j, j.CreatedBy)
 	e := a.events.emitJob(job.JobMerged, j)
 	e.Detail = "replaced by a newer submission"
 	if j.Queue != old.Queue {

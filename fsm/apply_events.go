@@ -32,15 +32,16 @@ func (buf *eventBuffer) emit(t job.EventType, key model.Key, text string) *model
 // emitJob appends an event about a job.
 func (buf *eventBuffer) emitJob(t job.EventType, j *model.Job) *model.Event {
 	buf.events = append(buf.events, model.Event{
-		ID:      buf.nextID(),
-		Time:    buf.now,
-		Type:    t,
-		Subject: model.Subject{Kind: job.KindJob, Namespace: cmp.Or(j.Namespace, job.DefaultNamespace), ID: j.ID},
-		Job:     j.ID,
-		JobType: j.Type,
-		Queue:   j.Queue,
-		State:   j.State,
-		Row:     j,
+		ID:        buf.nextID(),
+		Time:      buf.now,
+		Type:      t,
+		Subject:   model.Subject{Kind: job.KindJob, Namespace: cmp.Or(j.Namespace, job.DefaultNamespace), ID: j.ID},
+		Job:       j.ID,
+		JobType:   j.Type,
+		Queue:     j.Queue,
+		State:     j.State,
+		Row:       j,
+		Initiator: j.CreatedBy,
 	})
 	return &buf.events[len(buf.events)-1]
 }
@@ -55,31 +56,34 @@ func (buf *eventBuffer) emitAttempt(t job.EventType, j *model.Job) *model.Event 
 // emitBatch appends an event about a batch.
 func (buf *eventBuffer) emitBatch(t job.EventType, b *model.Batch, text string) {
 	e := buf.emit(t, model.KeyOf(b.Namespace, ""), text)
-	e.Subject.ID = b.ID
+	e.Subject.ID, e.Initiator = b.ID, b.CreatedBy
 }
 
 // emitRun appends an event about a run. The subject includes the workflow name as well as the run
 // ID.
 func (buf *eventBuffer) emitRun(t job.EventType, r *model.Run, text string) {
-	buf.emit(t, model.KeyOf(r.Namespace, r.Workflow), text).Subject.ID = r.ID
+	e := buf.emit(t, model.KeyOf(r.Namespace, r.Workflow), text)
+	e.Subject.ID, e.Initiator = r.ID, r.CreatedBy
 }
 
 // emitCustom appends a custom event. The run is zero unless an "emit" step emitted the event.
-func (buf *eventBuffer) emitCustom(namespace string, c *model.CustomEvent, run job.ID) {
+func (buf *eventBuffer) emitCustom(namespace string, c *model.CustomEvent, run job.ID) *model.Event {
 	e := buf.emit(job.EventType(c.Type), model.KeyOf(namespace, c.Subject), "")
 	if e.Run = run; len(c.Data) > 0 {
 		e.Data = c.Data
 	}
+	return e
 }
 
 func (buf *eventBuffer) emitOperation(t job.EventType, o *model.Operation, text string) {
 	e := buf.emit(t, model.KeyOf(o.Namespace, ""), text)
-	e.Subject.ID = o.ID
+	e.Subject.ID, e.Initiator = o.ID, o.CreatedBy
 }
 
 func (buf *eventBuffer) emitScheduleFired(s *model.Schedule, j *model.Job) {
 	e := buf.emit(job.ScheduleFired, s.Key(), j.Tick.String())
 	e.Job, e.JobType, e.Queue, e.State, e.Row = j.ID, j.Type, j.Queue, j.State, j
+	e.Initiator = s.ResponsibleIdentity()
 }
 
 // emitUnfiredTicks appends an event about ticks that have not created a job, such as skipped or
@@ -139,7 +143,7 @@ func (a *entryApplier) emitStepEvents(r *model.Run, events []model.CustomEvent) 
 		r = parent
 	}
 	for i := range events {
-		a.events.emitCustom(r.Namespace, &events[i], r.ID)
+		a.events.emitCustom(r.Namespace, &events[i], r.ID).Initiator = r.CreatedBy
 	}
 	return nil
 }

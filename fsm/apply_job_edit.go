@@ -39,12 +39,16 @@ func (a *entryApplier) editWaitingJob(c *command.EditJob, r *command.Result) err
 	if err := a.checkMayResubmit(old, j.Spec); err != nil || len(changes) == 0 {
 		return err
 	}
-	a.assignResponsibility(j, c.Change.SetsPayload() || j.Queue != old.Queue)
+	changedInput := c.Change.SetsPayload() || j.Queue != old.Queue
+	a.assignResponsibility(j, changedInput)
 	if d := record.StartDeadline(j); d != 0 && j.ReadyAt >= d {
 		return reject(job.Errorf(job.Conflict, "expires_before", "job %d would expire at %s, before its new run time", j.ID, d).
 			WithHint("choose an earlier run time, or submit a new job"))
 	}
 	a.storeJob(old, j)
+	if changedInput {
+		a.auditSecretUse(j, a.actor)
+	}
 	e := a.events.emitJob(job.JobChanged, j)
 	e.Detail = record.TruncateEventDetail(strings.Join(changes, ", "))
 	if j.Queue != old.Queue {

@@ -72,8 +72,11 @@ func (a *entryApplier) setNamespace(c *command.SetNamespace, r *command.Result) 
 	case old != nil && old.Description == c.Description:
 		return nil
 	case old != nil:
-		next.CreatedAt, next.CreatedBy, next.Retention = old.CreatedAt, old.CreatedBy, old.Retention
+		next.CreatedAt, next.CreatedBy, next.CreatedAfterID, next.Retention = old.CreatedAt, old.CreatedBy, old.CreatedAfterID, old.Retention
 	default:
+		if a.enforcesRoles() {
+			next.CreatedAfterID = a.lastIssuedID
+		}
 		n := 0
 		a.tables.Namespaces.Each(func(model.Key, *model.Namespace) { n++ })
 		if n >= maxNamespaces {
@@ -86,8 +89,15 @@ func (a *entryApplier) setNamespace(c *command.SetNamespace, r *command.Result) 
 	return nil
 }
 
+// predatesNamespace reports whether the namespace of a run or batch has been deleted and created again.
+// Such a row must emit no events, because the users of the new namespace would receive them.
+func (a *entryApplier) predatesNamespace(namespace string, id job.ID) bool {
+	return a.tables.HasNamespace(namespace) && a.tables.InDeletedNamespace(namespace, id)
+}
+
 // deleteNamespace deletes an empty namespace, along with its empty queues, offline agents, limits,
-// twins, secrets, operations and role bindings.
+// twins, secrets, operations and role bindings. Its runs and batches become inaccessible, and the
+// retention service deletes them later.
 func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	key := model.Key(c.Name)
 	row, _ := a.tables.Namespaces.Peek(key)
@@ -112,8 +122,13 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	tables.RemoveWhere(a.tables.Limits, func(x *model.Limit) bool { return x.Namespace == c.Name })
 	tables.RemoveWhere(a.tables.Twins, func(x *model.Twin) bool { return x.Namespace == c.Name })
 	tables.RemoveWhere(a.tables.Secrets, func(x *model.Secret) bool { return x.Namespace == c.Name })
+	if a.enforcesRoles() {
+		tables.RemoveInNamespace(a.tables.StickyKeys, c.Name)
+		tables.RemoveInNamespace(a.tables.RateLimitStates, c.Name)
+	}
 	a.removeEnrollmentsInNamespace(c.Name)
 	a.removeRolesInNamespace(c.Name)
+	a.tables.TypeCounts.MinuteHistory.RemoveNamespace(c.Name)
 	a.pausedLimitKeys = nil
 	a.removeQuotas(c.Name)
 	a.tables.Namespaces.Remove(key)

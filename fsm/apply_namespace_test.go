@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -130,4 +131,50 @@ func TestDeleteNamespace_workflow(t *testing.T) {
 	h.mustReject(&command.DeleteNamespace{Name: "a"}, "namespace_not_empty")
 	h.applyItems(command.Item{Namespace: "a", Command: &command.DeleteWorkflow{Name: "w"}})
 	h.mustApply(&command.DeleteNamespace{Name: "a"})
+}
+
+func TestRecreatedNamespaceHidesOldRunsAndBatches(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	start := func() job.ID {
+		h.applyInNamespace("a", &command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
+		return h.applyInNamespace("a", &command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: h.machine.Workflow(model.KeyOf("a", "w")).Version, Depth: 1}, IdempotencyKey: "k"}).Job
+	}
+	h.mustApply(&command.SetNamespace{Name: "a"})
+	run, batch := start(), h.applyInNamespace("a", &command.CreateBatch{KeepOpen: true}).Job
+	status := model.RunStatus{State: job.RunCompleted, Outcome: job.RunCompleted, FinishedAt: h.now}
+	h.applyInNamespace("a", &command.AdvanceRun{Run: run, Transition: model.RunTransition{Status: status, RunEnded: true}})
+	h.applyInNamespace("a", &command.DeleteWorkflow{Name: "w"})
+	h.mustApply(&command.DeleteNamespace{Name: "a"})
+	h.mustApply(&command.SetNamespace{Name: "a"})
+	newRun := start()
+	h.mustApply(&command.SetNamespace{Name: "a", Description: "changed"})
+	h.checkConsistency()
+	h.reopen()
+
+	_, runErr := h.machine.WorkflowRun(t.Context(), run)
+	_, batchErr := h.machine.Batch(t.Context(), batch)
+	closeErr := h.applyItems(command.Item{Namespace: "a", Command: &command.CloseBatch{Batch: batch}})[0].Error()
+	for i, err := range []error{runErr, batchErr, closeErr} {
+		if job.KindOf(err) != job.NotFound {
+			t.Errorf("request %d returned %v, want not found", i, err)
+		}
+	}
+	if runs, _, err := h.machine.Query().Runs(t.Context(), query.RunFilter{Namespace: "a"}, 0, 10); err != nil || len(runs) != 1 || runs[0].ID == run {
+		t.Errorf("got runs %+v and error %v, want only the new run", runs, err)
+	}
+	if batches, _, err := h.machine.Query().Batches(t.Context(), query.BatchFilter{Namespace: "a"}, 0, 10); err != nil || len(batches) != 0 {
+		t.Errorf("got batches %+v and error %v, want none", batches, err)
+	}
+
+	before := len(allFeedEvents(t, h.machine))
+	deleted := h.mustApply(&command.DeleteRuns{Runs: []job.ID{run}, AllNamespaces: true}).AffectedCount +
+		h.mustApply(&command.DeleteBatches{Batches: []job.ID{batch}, AllNamespaces: true}).AffectedCount
+	if events := allFeedEvents(t, h.machine)[before:]; deleted != 2 || len(events) > 0 {
+		t.Errorf("deleted %d rows with events %+v, want 2 rows and no events", deleted, events)
+	}
+	if got := start(); got != newRun {
+		t.Errorf("the idempotency key returned run %d, want %d", got, newRun)
+	}
+	h.checkConsistency()
 }

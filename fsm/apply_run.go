@@ -59,7 +59,7 @@ func ErrNoRun(id job.ID) *job.Error {
 // requireRun returns a run in the command's namespace, or a rejection if there is none.
 func (a *entryApplier) requireRun(id job.ID) (*model.Run, error) {
 	r, err := a.findRun(id)
-	if err == nil && (r == nil || r.Namespace != a.namespace) {
+	if err == nil && (r == nil || r.Namespace != a.namespace || a.tables.InDeletedNamespace(r.Namespace, id)) {
 		err = reject(ErrNoRun(id))
 	}
 	return r, err
@@ -73,7 +73,7 @@ func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
 		if err != nil {
 			return err
 		}
-		if row != nil {
+		if row != nil && !a.tables.InDeletedNamespace(a.namespace, row.JobOrRunID) {
 			if err := a.checkMayShareRunKey(c.IdempotencyKey, row.JobOrRunID); err != nil {
 				return err
 			}
@@ -97,13 +97,37 @@ func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
 	a.countSubmissions(a.namespace, 1)
 	run := a.newRun(&c.Spec, c.IdempotencyKey)
 	run.Chain, run.CreatedBy = link, cmp.Or(c.CreatedBy, a.actor)
-	if c.IdempotencyKey != "" {
-		a.tables.IdempotencyAndDedupKeys.Put(key, &record.KeyOwnerRow{JobOrRunID: run.ID, BodyHashOrExpiry: c.BodyHash})
+	if err := cmp.Or(a.addStartInitiators(run, c), a.claimRunKey(run, c.BodyHash)); err != nil {
+		return err
 	}
 	a.storeRun(nil, run)
 	a.events.emitRun(job.RunSubmitted, run, run.Workflow)
 	r.Job = run.ID
 	return a.applyInlineTransition(c.FirstTransition, run.ID, r)
+}
+
+// claimRunKey stores the idempotency key of a new run, if it has one. A run of a deleted namespace may
+// still hold the key. That run loses it, so that deleting the old run does not delete the new run's key.
+func (a *entryApplier) claimRunKey(r *model.Run, bodyHash []byte) error {
+	if r.IdempotencyKey == "" {
+		return nil
+	}
+	key := record.RunIdempotencyKey(r.Namespace, r.IdempotencyKey)
+	row, err := a.tables.IdempotencyAndDedupKeys.Get(context.Background(), key)
+	var old *model.Run
+	if row != nil {
+		old, err = a.findRun(row.JobOrRunID)
+	}
+	if err != nil {
+		return err
+	}
+	if old != nil {
+		next := new(*old)
+		next.IdempotencyKey = ""
+		a.storeRun(old, next)
+	}
+	a.tables.IdempotencyAndDedupKeys.Put(key, &record.KeyOwnerRow{JobOrRunID: r.ID, BodyHashOrExpiry: bodyHash})
+	return nil
 }
 
 // applyInlineTransition applies a transition that the leader computed in advance and attached to
@@ -482,7 +506,7 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) erro
 		if run == nil || !c.AllNamespaces && run.Namespace != a.namespace {
 			continue
 		}
-		if orphan := c.AllNamespaces && !a.tables.HasNamespace(run.Namespace); !orphan && (!run.State.Ended() || run.HasUnprocessedRetry() || run.ChainTotals != nil && run.ChainTotals.OpenRuns > 0) {
+		if orphan := c.AllNamespaces && a.tables.InDeletedNamespace(run.Namespace, id); !orphan && (!run.State.Ended() || run.HasUnprocessedRetry() || run.ChainTotals != nil && run.ChainTotals.OpenRuns > 0) {
 			continue
 		}
 		if run.Parent != nil {
@@ -506,7 +530,9 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) erro
 			}
 		}
 		a.storeRun(run, nil)
-		a.events.emitRun(job.RunDeleted, run, "")
+		if !a.predatesNamespace(run.Namespace, id) {
+			a.events.emitRun(job.RunDeleted, run, "")
+		}
 		r.AffectedCount++
 	}
 	r.Jobs = c.Runs // record the IDs, so that a retry of the request gets them too

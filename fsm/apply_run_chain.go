@@ -230,6 +230,7 @@ func (a *entryApplier) newChildRuns(parent *model.Run, c *command.AdvanceRun) (c
 		child := a.newRun(spec, "")
 		child.Chain, child.CreatedBy = link, parent.CreatedBy
 		child.InheritSchedule(parent)
+		a.inheritInitiators(child, parent)
 		children = append(children, child)
 		a.events.emitRun(job.RunSubmitted, child, child.Workflow)
 	}

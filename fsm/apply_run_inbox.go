@@ -26,6 +26,9 @@ func (a *entryApplier) appendToInbox(id job.ID, m *model.RunMessage, text string
 	}
 	next.Inbox = append(old.Inbox, *m) //nolint:gocritic // versions share the array, and none reads past its own length
 	next.NoteInboxMessage(m)
+	if m.Kind == model.RunRetry && len(m.Payload) > 0 {
+		a.addInitiators(next, a.actor) // the new input can reach other runs through events
+	}
 	a.tables.Runs.PutGrown(id, next, record.InboxMessageSize(m)) // Put would scan the whole inbox for each message
 	a.events.emitRun(job.RunNotified, next, text)
 	return nil

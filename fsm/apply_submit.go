@@ -237,6 +237,7 @@ func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID, run *mod
 	if j.IdempotencyKey != "" {
 		a.tables.IdempotencyAndDedupKeys.Put(a.namespacedKey(j.IdempotencyKey), &record.KeyOwnerRow{JobOrRunID: j.ID, BodyHashOrExpiry: c.BodyHash})
 	}
+	a.auditNewJob(j)
 	a.events.emitJob(job.JobSubmitted, j)
 	if c.Assign != nil && j.State == job.Pending && a.checkNotPaused(j) == nil {
 		blocker, err := a.findStoppingRun(run, j)
@@ -268,7 +269,6 @@ func (a *entryApplier) newJob(namespace string, spec *model.Spec) *model.Job {
 	a.lastIssuedID++
 	j := a.newJobWithoutID(namespace, spec)
 	j.ID, j.EventIndexes = a.lastIssuedID, appendEventIndex(nil, a.index)
-	a.auditNewJob(j)
 	return j
 }
 

@@ -167,13 +167,15 @@ func (a *entryApplier) createTickJobOrRun(s *model.Schedule, t *model.Tick, run 
 	s.Ticks.Fired++
 	s.LastTick = max(s.LastTick, t.Planned)
 	if run != nil {
-		t.Run = a.startScheduledRun(s, t.Planned, run)
+		t.Run = a.startScheduledRun(s, t.Planned, run, "")
 		return
 	}
 	t.Job = a.insertScheduledJob(s, t.Planned)
 }
 
-func (a *entryApplier) startScheduledRun(s *model.Schedule, planned job.Time, spec *model.RunSpec) job.ID {
+// startScheduledRun starts a run of s. The argument requestedBy is the identity that ran or backfilled
+// the schedule manually, or "" for a regular tick.
+func (a *entryApplier) startScheduledRun(s *model.Schedule, planned job.Time, spec *model.RunSpec, requestedBy string) job.ID {
 	own := *spec
 	own.Schedule, own.Tick = s.Name, planned
 	own.Cause = model.RunCause{Kind: record.RunCauseSchedule, Name: s.Name}
@@ -187,9 +189,10 @@ func (a *entryApplier) startScheduledRun(s *model.Schedule, planned job.Time, sp
 	}
 	run := a.newRun(&own, "")
 	a.namespace, a.actor = namespace, actor
+	a.addInitiators(run, requestedBy, s.UpdatedBy)
 	a.storeRun(nil, run)
 	a.events.emitRun(job.RunSubmitted, run, run.Workflow)
-	a.events.emit(job.ScheduleFired, s.Key(), planned.String())
+	a.events.emit(job.ScheduleFired, s.Key(), planned.String()).Initiator = run.CreatedBy
 	addOpenJobToSchedule(s, run.ID)
 	s.LastJob = run.ID
 	return run.ID
@@ -215,6 +218,7 @@ func (a *entryApplier) insertScheduledJob(s *model.Schedule, planned job.Time) j
 func (a *entryApplier) newScheduledJob(s *model.Schedule, planned job.Time) *model.Job {
 	j := a.newJobFromTemplate(s.Namespace, &s.Template, s.ResponsibleIdentity())
 	j.Schedule, j.Tick = s.Name, planned
+	a.auditNewJob(j)
 	if s.Agent != "" {
 		j.Requires = "id=" + s.Agent
 	}
@@ -266,7 +270,7 @@ func (a *entryApplier) triggerScheduleManually(c *command.TriggerSchedule, r *co
 	c.TemplateKeys.StoreIn(&s.Template)
 	make := func(planned job.Time) job.ID {
 		if c.RunSpec != nil {
-			return a.startScheduledRun(s, planned, c.RunSpec)
+			return a.startScheduledRun(s, planned, c.RunSpec, a.actor)
 		}
 		return a.insertScheduledJob(s, planned)
 	}

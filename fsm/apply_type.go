@@ -74,6 +74,9 @@ func (a *entryApplier) deleteType(c *command.DeleteJobType) error {
 	if err != nil {
 		return err
 	}
+	if denied := a.principalNamed(a.actor).CheckTypeDefaults(a.namespace, c.Name, old.Defaults, nil); denied != nil {
+		return reject(denied)
+	}
 	a.tables.Types.Remove(old.Key())
 	a.events.emit(job.TypeDeleted, old.Key(), "")
 	return nil

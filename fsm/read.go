@@ -227,6 +227,14 @@ func (m *Machine) HasNamespace(name string) bool {
 	return m.liveStore.Tables.HasNamespace(name)
 }
 
+// InDeletedNamespace reports whether the run or batch with the given ID belongs to a namespace that was
+// deleted, even if a new namespace has the same name.
+func (m *Machine) InDeletedNamespace(namespace string, id job.ID) bool {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return m.liveStore.Tables.InDeletedNamespace(namespace, id)
+}
+
 // NamespaceInfo is a namespace with the counts of its resources.
 type NamespaceInfo struct {
 	model.Namespace
@@ -261,7 +269,7 @@ func (m *Machine) Batch(ctx context.Context, id job.ID) (*model.Batch, error) {
 	if err != nil {
 		return nil, m.liveStore.HandleReadError(err)
 	}
-	if b == nil {
+	if b == nil || m.liveStore.Tables.InDeletedNamespace(b.Namespace, id) {
 		return nil, job.ErrBatchNotFound
 	}
 	return b, nil
@@ -382,7 +390,7 @@ func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*model.Run, error
 	if err != nil {
 		return nil, m.liveStore.HandleReadError(err)
 	}
-	if r == nil {
+	if r == nil || m.liveStore.Tables.InDeletedNamespace(r.Namespace, id) {
 		return nil, ErrNoRun(id)
 	}
 	return r, nil

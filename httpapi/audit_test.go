@@ -70,6 +70,30 @@ func TestNamespaceAdminReadsOnlyOwnAuditEntries(t *testing.T) {
 	a.get("/v1/audit?namespace=default", a.signInAs("ops", "operator")...).wantProblem(403, "permission_denied")
 }
 
+func TestAuditRecordsMergedSubmissions(t *testing.T) {
+	t.Parallel()
+	for _, field := range []string{`"debounce":{"key":"k","wait":"1m"}`, `"unique":{"on_conflict":"replace"}`, `"collect":{"key":"k","wait":"1m","max":9}`} {
+		a := newTestAPI(t)
+		body := `{"type":"exec","payload":{"command":"true"},` + field + `}`
+		a.post("/v1/jobs", body).wantStatus(201)
+		a.post("/v1/jobs", body, a.signInAs("ops", "operator")...).wantStatus(200)
+		a.wantAudit("identity=ops", nil, "changePrivilegedJob /v1/jobs/1 ok")
+	}
+}
+
+func TestAuditRecordsDeniedCallbackAndItsRetry(t *testing.T) {
+	t.Parallel()
+	a := newTestAPI(t)
+	a.put("/v1/secrets/S", `{"value":"hush-hush"}`).wantStatus(204)
+	a.post("/v1/batches", `{"open":true,"on_success":{"type":"echo","secrets":["S"]}}`, a.signInAs("ann", "operator")...).wantStatus(201)
+	ann := a.signInAs("ann", "submitter")
+	a.post("/v1/batches/1/close", "").wantStatus(200)
+	a.post("/v1/jobs/2/retry", "", ann...).wantPermissionDenied()
+	a.wantAudit("identity=ann", nil, "useSecrets /v1/jobs/2 denied", "retryJob /v1/jobs/2/retry denied")
+	a.post("/v1/jobs/2/retry", "", a.signInAs("ops", "operator")...).wantStatus(200)
+	a.wantAudit("identity=ops", nil, "useSecrets /v1/jobs/2 ok", "retryJob /v1/jobs/2/retry ok")
+}
+
 func TestAuditLimitsDenials(t *testing.T) {
 	t.Parallel()
 	a := newTestAPI(t)

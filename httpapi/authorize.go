@@ -61,7 +61,11 @@ func (a *API) authorize(response *rest.Response, r *http.Request, q *rest.Query,
 	p, whole := response.Principal, access.Target{Namespace: response.Namespace}
 	allowed := p.Can(rt.Permission, whole)
 	if !allowed && (checkTarget == nil || !p.CanInPartOf(rt.Permission, response.Namespace)) {
-		return p.Denied(rt.Permission, whole)
+		denied := p.Denied(rt.Permission, whole)
+		if rt.Tag == "dead-letters" && p.CanInPartOf(rt.Permission, response.Namespace) {
+			return denied.WithHint("your role is narrowed, so use `orrery job ls`, `orrery job retry ID` or `orrery job delete ID` instead")
+		}
+		return denied
 	}
 	if rt.OperationID == "receiveWebhook" && !p.CanInPartOf(access.Submit, response.Namespace) {
 		return nil // the handler treats an unknown namespace like an unknown webhook

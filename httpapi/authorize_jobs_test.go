@@ -94,8 +94,13 @@ func TestOverridingTypeDefaultsNeedsOperate(t *testing.T) {
 	a.patch(path, `{"payload":1}`, ann...).wantStatus(200)
 
 	owner := a.signInAs("owner", `{"role":"operator","namespace":"default","types":["mail"]}`)
-	a.put("/v1/types/mail", `{"defaults":{"timeout":"1m",`+limits+`}}`, owner...).wantStatus(200)
-	a.put("/v1/types/mail", `{"defaults":{"concurrency":[{"key":"deploy","limit":1,"when_full":"cancel_oldest"}]}}`, owner...).wantPermissionDenied()
+	a.put("/v1/types/mail", `{"defaults":{"timeout":"1m","queue":"mail","requires":"zone=a",`+limits+`}}`, owner...).wantStatus(200)
+	for _, routing := range []string{`"queue":"dev","requires":"zone=a",`, `"queue":"mail","requires":"id=dev",`, ""} {
+		a.put("/v1/types/mail", `{"defaults":{`+routing+limits+`}}`, owner...).wantPermissionDenied()
+	}
+	a.put("/v1/types/mail", `{}`, owner...).wantPermissionDenied()
+	a.sendRequest("DELETE", "/v1/types/mail", "", owner...).wantPermissionDenied()
+	a.put("/v1/types/mail", `{"defaults":{"queue":"mail","requires":"zone=a","concurrency":[{"key":"deploy","limit":1,"when_full":"cancel_oldest"}]}}`, owner...).wantPermissionDenied()
 	inQueue := a.signInAs("queue-owner", `{"role":"operator","namespace":"default","types":["mail"],"queues":["mail"]}`)
 	a.put("/v1/types/mail", `{"defaults":{"queue":"prod"}}`, inQueue...).wantPermissionDenied()
 }
@@ -273,5 +278,14 @@ func TestTicksUseTheSchedulesIdentity(t *testing.T) {
 		if got := a.storedSchedule(name).Ticks; got.Fired != 1 || got.Skipped != 1 {
 			t.Errorf("schedule %s has the ticks %+v, want one fired and one skipped", name, got)
 		}
+	}
+}
+
+func TestDeadLetterDenialNamesAlternatives(t *testing.T) {
+	t.Parallel()
+	a := newTestAPI(t)
+	ann := a.signInAs("ann", `{"role":"operator","namespace":"default","queues":["mail"]}`)
+	if hint := decodeProblem(t, a.post("/v1/dead-letters/redrive", `{"ids":[1]}`, ann...).wantStatus(403)).Hint; !strings.Contains(hint, "job retry") {
+		t.Errorf("got hint %q, want it to suggest job retry", hint)
 	}
 }

@@ -238,3 +238,18 @@ func TestWebhookTriggerNeedsItsSecret(t *testing.T) {
 	bob := a.signInAs("bob", `{"role":"operator","namespace":"default","workflows":["w"],"secrets":["s"]}`)
 	a.saveWorkflowAs(bob, "w", definition).wantStatus(201)
 }
+
+func TestManualScheduleRunsRecordTheirInitiator(t *testing.T) {
+	t.Parallel()
+	a := newTestAPI(t)
+	ops, ann := a.signInAs("ops", "operator"), a.signInAs("ann", "operator")
+	a.saveWorkflowAs(ops, "w", `steps: [{approval: Continue}]`).wantStatus(201)
+	a.put("/v1/schedules/s", `{"expressions":["0 9 * * *"],"workflow":"w"}`, ops...).wantStatus(201)
+	a.post("/v1/schedules/s/run", "", ann...)
+	a.post("/v1/schedules/s/backfill", `{"from":"2025-01-01T00:00:00Z","to":"2025-01-02T00:00:00Z"}`, ann...)
+	for _, path := range []string{"/v1/runs/2", "/v1/runs/3"} {
+		if got := a.get(path).wantStatus(200).wantRunIdentities("ops", "ops").Initiators; fmt.Sprint(got) != "[ann]" {
+			t.Errorf("%s has the initiators %q, want ann", path, got)
+		}
+	}
+}

@@ -69,6 +69,8 @@ type StartRun struct {
 	FirstTransition *AdvanceRun `msg:"f,omitempty"`
 	// CreatedBy, if set, is recorded as the run's creator instead of the command's actor.
 	CreatedBy string `msg:"cb,omitempty"`
+	// Initiator is the identity that caused the triggering event, if any. See model.Event.Initiator.
+	Initiator string `msg:"it,omitempty"`
 }
 
 // Kind implements Command.

@@ -1265,8 +1265,8 @@ func (z *SetWorkflow) Msgsize() (s int) {
 func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(8)
+	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
 	if z.IdempotencyKey == "" {
 		zb0001Len--
@@ -1291,6 +1291,10 @@ func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.CreatedBy == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40
+	}
+	if z.Initiator == "" {
+		zb0001Len--
+		zb0001Mask |= 0x80
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1341,6 +1345,11 @@ func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "cb"
 			o = append(o, 0xa2, 0x63, 0x62)
 			o = msgp.AppendString(o, z.CreatedBy)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "it"
+			o = append(o, 0xa2, 0x69, 0x74)
+			o = msgp.AppendString(o, z.Initiator)
 		}
 	}
 	return
@@ -1421,6 +1430,12 @@ func (z *StartRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "CreatedBy")
 				return
 			}
+		case "it":
+			z.Initiator, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Initiator")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1441,7 +1456,7 @@ func (z *StartRun) Msgsize() (s int) {
 	} else {
 		s += z.FirstTransition.Msgsize()
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.CreatedBy)
+	s += 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.StringPrefixSize + len(z.Initiator)
 	return
 }
 

@@ -23,7 +23,7 @@ const (
 	fieldSubjectID // subject ID; present if it differs from the job ID
 	fieldNamespace // namespace; present if it differs from the previous event's namespace
 	fieldFromQueue
-	fieldsEnd
+	fieldInitiator
 )
 
 // appendEntry appends the encoding of an entry to b. The format byte is followed by the time and
@@ -66,6 +66,9 @@ func appendEntry(b []byte, entry *Entry) []byte {
 		if fields&fieldDetail != 0 {
 			b = t.appendString(b, e.Detail)
 		}
+		if fields&fieldInitiator != 0 {
+			b = t.appendString(b, e.Initiator)
+		}
 		if fields&fieldSubjectName != 0 {
 			b = t.appendString(b, e.Subject.Name)
 		}
@@ -106,6 +109,9 @@ func presentFields(e *model.Event, namespace string) (fields uint8) {
 	}
 	if e.FromQueue != "" {
 		fields |= fieldFromQueue
+	}
+	if e.Initiator != "" {
+		fields |= fieldInitiator
 	}
 	return fields
 }
@@ -190,9 +196,6 @@ func (r *eventReader) read(e *model.Event, b []byte) (_ []byte, err error) {
 	if fields, b, err = msgp.ReadUint8Bytes(b); err != nil {
 		return nil, err
 	}
-	if fields >= fieldsEnd {
-		return nil, fmt.Errorf("unknown field flags %x", fields)
-	}
 	var builtin bool
 	if typ == 0 {
 		if b, err = r.readCustom(e, b); err != nil {
@@ -214,6 +217,11 @@ func (r *eventReader) read(e *model.Event, b []byte) (_ []byte, err error) {
 	}
 	if fields&fieldDetail != 0 {
 		if e.Detail, b, err = r.readString(b); err != nil {
+			return nil, err
+		}
+	}
+	if fields&fieldInitiator != 0 {
+		if e.Initiator, b, err = r.readString(b); err != nil {
 			return nil, err
 		}
 	}

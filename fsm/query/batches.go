@@ -70,6 +70,7 @@ func (rd *Reader) Batches(ctx context.Context, f BatchFilter, after job.ID, limi
 		return nil, 0, nil
 	}
 	return listPage(ctx, rd, after, limit, listSpec[model.Batch]{
+		namespace:  f.Namespace,
 		candidates: f.candidateQueries(),
 		get:        func(id job.ID) (*model.Batch, error) { return rd.live.Tables.Batches.Get(ctx, id) },
 		matches:    f.matches,

@@ -31,6 +31,7 @@ const sqlNewestFirst = " AND id < ? ORDER BY id DESC LIMIT ?"
 // listSpec describes a filtered list of batches or workflow runs. SQLite selects the IDs of the
 // candidates, and the filter is applied to the current version of each row.
 type listSpec[T any] struct {
+	namespace  string
 	candidates []idQuery
 	get        func(job.ID) (*T, error) // called with SwapMu held; returns nil for a deleted row
 	matches    func(*T) bool
@@ -58,6 +59,9 @@ func listPage[T any](ctx context.Context, rd *Reader, after job.ID, limit int, l
 		slices.SortFunc(ids, func(a, b job.ID) int { return cmp.Compare(b, a) })
 		ids = ids[:min(chunk, len(ids))]
 		for _, id := range ids {
+			if rd.live.Tables.InDeletedNamespace(l.namespace, id) {
+				return list, 0, nil // the remaining rows are even older
+			}
 			if len(list) >= limit || size >= l.maxBytes {
 				return list, next, nil
 			}

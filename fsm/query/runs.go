@@ -82,6 +82,7 @@ func (rd *Reader) Runs(ctx context.Context, f RunFilter, after job.ID, limit int
 		return nil, 0, nil
 	}
 	return listPage(ctx, rd, after, limit, listSpec[model.Run]{
+		namespace:  f.Namespace,
 		candidates: f.candidateQueries(),
 		get:        func(id job.ID) (*model.Run, error) { return rd.live.Tables.Runs.Get(ctx, id) },
 		matches:    f.matches,

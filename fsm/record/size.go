@@ -31,6 +31,9 @@ func RunSize(r *model.Run) int {
 	if q := r.QueuedRetry; q != nil {
 		n += len(q.From) + len(q.Input) + model.RunErrorSize(q.Error)
 	}
+	for _, name := range r.Initiators {
+		n += 16 + len(name)
+	}
 	for _, tag := range r.Tags {
 		n += 16 + len(tag)
 	}

@@ -87,11 +87,11 @@ func (p Principal) DisplacementScope(namespace string, s *model.Spec, d *job.Def
 }
 
 // CheckTypeDefaults returns an error unless the principal, who operates a job type, may change its
-// defaults from old to next. Either may be nil. Setting limits needs the Operate permission for the
-// whole namespace, because jobs of other types can share their keys.
+// defaults from old to next. Either may be nil. Changing the limits, the queue or the selector needs
+// the Operate permission for the whole namespace.
 func (p Principal) CheckTypeDefaults(namespace, jobType string, old, next *job.Defaults) *job.Error {
 	if next == nil {
-		return nil
+		next = new(job.Defaults)
 	}
 	if old == nil {
 		old = new(job.Defaults)
@@ -99,9 +99,16 @@ func (p Principal) CheckTypeDefaults(namespace, jobType string, old, next *job.D
 	if err := p.Check(Operate, Target{Namespace: namespace, Type: jobType, Queue: next.Queue}); err != nil {
 		return err
 	}
+	whole := Target{Namespace: namespace}
+	if p.Can(Operate, whole) {
+		return nil
+	}
+	if old.Queue != next.Queue || old.Requires != next.Requires {
+		return p.Denied(Operate, whole).WithHint("the defaults for queue and requires determine which agents receive other identities' jobs and secrets, so a narrowed role cannot change or remove them")
+	}
 	sameLimits := slices.Equal(old.Concurrency, next.Concurrency) && slices.Equal(old.Rate, next.Rate) &&
 		old.FairnessKey == next.FairnessKey && old.FairnessKeyFrom == next.FairnessKeyFrom
-	if whole := (Target{Namespace: namespace}); !sameLimits && !p.Can(Operate, whole) {
+	if !sameLimits {
 		return p.Denied(Operate, whole).WithHint("jobs of other types can share limit keys, so a narrowed role cannot change the default concurrency, rate or fairness key")
 	}
 	return nil

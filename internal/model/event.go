@@ -47,6 +47,10 @@ type Event struct {
 	// Run is the ID of the run whose "emit" step emitted a custom event.
 	Run job.ID `json:"run,omitempty"`
 
+	// Initiator is the identity whose request caused the event. If no client caused the event
+	// directly, Initiator is the creator of the event's job, run or batch, if any.
+	Initiator string `json:"-"`
+
 	// Row is the job as it was after the event's log entry was applied. Row is set only if this
 	// node applied the entry recently. It is nil for JobDeleted events and for events read from the
 	// store. Row is never sent outside the process.

@@ -5,6 +5,7 @@ import "github.com/orrery-io/orrery/api/job"
 //go:generate go run ../../internal/msgpgen namespace.go
 
 //msgp:replace job.Time with:int64
+//msgp:replace job.ID with:int64
 
 // Namespace is a named scope for jobs, queues, agents and other resources.
 //
@@ -19,6 +20,9 @@ type Namespace struct {
 	// namespace, or "" if there was none.
 	CreatedAt job.Time `json:"created_at,omitzero" msg:"ca,omitempty"`
 	CreatedBy string   `json:"created_by,omitempty" msg:"cb,omitempty"`
+	// CreatedAfterID is the last ID that was issued before the namespace was created. Runs and batches
+	// up to this ID belong to a deleted namespace that had the same name.
+	CreatedAfterID job.ID `json:"-" msg:"ai,omitempty"`
 	// Retention is how long finished jobs in the namespace are kept. If it is nil, the cluster
 	// settings apply.
 	Retention *job.Retention `json:"retention,omitempty" msg:"re,omitempty"`

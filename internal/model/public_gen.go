@@ -595,6 +595,7 @@ func (r *Run) publicValue() job.Run {
 		Steps:          convertSlice(r.Steps, (*RunStep).publicValue),
 		CreatedAt:      r.CreatedAt,
 		CreatedBy:      r.CreatedBy,
+		Initiators:     r.Initiators,
 		IdempotencyKey: r.IdempotencyKey,
 	}
 }

@@ -94,6 +94,9 @@ type Run struct {
 	// started the run, or "" on a node without tokens. A run that a step starts inherits it.
 	CreatedAt job.Time `json:"created_at" msg:"ca"`
 	CreatedBy string   `json:"created_by,omitempty" msg:"cb,omitempty"`
+	// Initiators lists the identities other than CreatedBy that caused the run or chose its input, such
+	// as the sender of its trigger's event. Like the creator, they cannot approve the run by default.
+	Initiators []string `json:"initiators,omitempty" msg:"it,omitempty"`
 	// IdempotencyKey is the key with which the run was started, or "".
 	IdempotencyKey string `json:"idempotency_key,omitempty" msg:"ik,omitempty"`
 }

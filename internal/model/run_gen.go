@@ -768,8 +768,8 @@ func (z RollbackRecovery) Msgsize() (s int) {
 func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(17)
-	var zb0001Mask uint32 /* 17 bits */
+	zb0001Len := uint32(18)
+	var zb0001Mask uint32 /* 18 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -819,9 +819,13 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.IdempotencyKey == "" {
+	if len(z.Initiators) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
+	}
+	if z.IdempotencyKey == "" {
+		zb0001Len--
+		zb0001Mask |= 0x20000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -948,6 +952,14 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.CreatedBy)
 		}
 		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+			// string "it"
+			o = append(o, 0xa2, 0x69, 0x74)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Initiators)))
+			for za0004 := range z.Initiators {
+				o = msgp.AppendString(o, z.Initiators[za0004])
+			}
+		}
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "ik"
 			o = append(o, 0xa2, 0x69, 0x6b)
 			o = msgp.AppendString(o, z.IdempotencyKey)
@@ -1172,6 +1184,25 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "CreatedBy")
 				return
 			}
+		case "it":
+			var zb0009 uint32
+			zb0009, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Initiators")
+				return
+			}
+			if cap(z.Initiators) >= int(zb0009) {
+				z.Initiators = (z.Initiators)[:zb0009]
+			} else {
+				z.Initiators = make([]string, zb0009)
+			}
+			for za0004 := range z.Initiators {
+				z.Initiators[za0004], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Initiators", za0004)
+					return
+				}
+			}
 		case "ik":
 			z.IdempotencyKey, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -1216,7 +1247,11 @@ func (z *Run) Msgsize() (s int) {
 	} else {
 		s += z.ChainTotals.Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.StringPrefixSize + len(z.IdempotencyKey)
+	s += 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.ArrayHeaderSize
+	for za0004 := range z.Initiators {
+		s += msgp.StringPrefixSize + len(z.Initiators[za0004])
+	}
+	s += 3 + msgp.StringPrefixSize + len(z.IdempotencyKey)
 	return
 }
 

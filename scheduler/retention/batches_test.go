@@ -22,15 +22,18 @@ func TestFinishedBatchesExpire(t *testing.T) {
 		open := l.MustApply(&command.CreateBatch{KeepOpen: true})[0].Job
 		r := l.MustApply(&command.CreateBatch{Jobs: []command.Submit{*submitCommand(model.Spec{})}})[0]
 		l.MustApply(&command.Cancel{Job: r.Jobs[0]})
-		l.MustApply(&command.SetNamespace{Name: "a"})
-		results, err := l.Propose(t.Context(), command.Item{Namespace: "a", Command: &command.CreateBatch{KeepOpen: true}})
-		if err != nil || results[0].Err != nil {
-			t.Fatal(results, err)
+		for _, name := range []string{"deleted", "recreated"} {
+			l.MustApply(&command.SetNamespace{Name: name})
+			results, err := l.Propose(t.Context(), command.Item{Namespace: name, Command: &command.CreateBatch{KeepOpen: true}})
+			if err != nil || results[0].Err != nil {
+				t.Fatal(results, err)
+			}
+			l.MustApply(&command.DeleteNamespace{Name: name})
 		}
-		l.MustApply(&command.DeleteNamespace{Name: "a"})
+		l.MustApply(&command.SetNamespace{Name: "recreated"})
 		advanceClock(50 * time.Minute)
-		if !exists(empty) || exists(results[0].Job) {
-			t.Error("after 50m, want the empty batch kept and the batch in the deleted namespace deleted")
+		if !exists(empty) || l.Machine.CountBatches()[job.BatchOpen] != 1 {
+			t.Error("after 50m, want the empty batch kept and the batches of the deleted namespaces deleted")
 		}
 		advanceClock(20 * time.Minute)
 		if exists(empty) || !exists(r.Job) {

@@ -39,13 +39,13 @@ type rowExpiry struct {
 type pageExpirySummary struct {
 	afterID, lastID job.ID
 	earliestExpiry  job.Time
-	namespaces      []string
+	oldestRows      []rowExpiry // the first row of each namespace
 }
 
 func (p *pageExpirySummary) add(e rowExpiry) {
 	p.lastID, p.earliestExpiry = e.id, min(p.earliestExpiry, e.expiresAt)
-	if !slices.Contains(p.namespaces, e.namespace) {
-		p.namespaces = append(p.namespaces, e.namespace)
+	if !slices.ContainsFunc(p.oldestRows, func(x rowExpiry) bool { return x.namespace == e.namespace }) {
+		p.oldestRows = append(p.oldestRows, e)
 	}
 }
 
@@ -73,9 +73,9 @@ func (t *tableSweeper[T]) sweep(ctx context.Context, s *Service) error {
 func (t *tableSweeper[T]) takeUnexpiredPages(s *Service) (known []pageExpirySummary) {
 	r, now := s.currentRules(), job.TimeOf(wallclock.Now())
 	if t.rulesOfCachedPages != nil && t.rulesOfCachedPages.equal(r) {
-		gone := func(namespace string) bool { return !s.machine.HasNamespace(namespace) }
+		gone := func(e rowExpiry) bool { return s.machine.InDeletedNamespace(e.namespace, e.id) }
 		known = slices.DeleteFunc(t.cachedPages, func(p pageExpirySummary) bool {
-			return p.earliestExpiry <= now || slices.ContainsFunc(p.namespaces, gone)
+			return p.earliestExpiry <= now || slices.ContainsFunc(p.oldestRows, gone)
 		})
 	}
 	t.rulesOfCachedPages, t.cachedPages = r, nil
@@ -94,7 +94,7 @@ func (t *tableSweeper[T]) sweepPage(ctx context.Context, s *Service, after job.I
 	for _, row := range rows {
 		size += row.Msgsize()
 		e := t.expiryOf(ctx, t.rulesOfCachedPages, row, now)
-		if p.add(e); e.expiresAt <= now || !s.machine.HasNamespace(e.namespace) {
+		if p.add(e); e.expiresAt <= now || s.machine.InDeletedNamespace(e.namespace, e.id) {
 			ids = append(ids, e.id)
 		}
 	}

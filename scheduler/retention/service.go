@@ -22,7 +22,7 @@ import (
 type Machine interface {
 	WorkflowRun(ctx context.Context, id job.ID) (*model.Run, error)
 	Flush(ctx context.Context) error
-	HasNamespace(name string) bool
+	InDeletedNamespace(namespace string, id job.ID) bool
 	Agents() []*model.Agent
 	AbandonedEnrollments(before job.Time) []string
 	Settings() *model.SettingsRow

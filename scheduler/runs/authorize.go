@@ -202,8 +202,8 @@ func (d *DefinitionCache) checkVoter(by access.Principal, r *model.Run, def *wor
 	if len(a.Roles) > 0 && !slices.ContainsFunc(a.Roles, func(role string) bool { return by.HasRoleOrGroup(d.machine, role, target) }) {
 		return job.Errorf(job.Forbidden, "not_an_approver", "%s has none of the roles or groups that may vote on this step: %.500q", by.Name, a.Roles)
 	}
-	if m.Approve && !a.AllowSelf && by.Name == r.CreatedBy {
-		return job.Errorf(job.Forbidden, "self_approval", "%s started this run, and so cannot approve it", by.Name).
+	if m.Approve && !a.AllowSelf && (by.Name == r.CreatedBy || slices.Contains(r.Initiators, by.Name)) {
+		return job.Errorf(job.Forbidden, "self_approval", "%s started or caused this run, and so cannot approve it", by.Name).
 			WithHint("ask another approver, or add `allow_self: true` to the approval step")
 	}
 	return nil

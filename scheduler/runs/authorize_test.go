@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
@@ -152,6 +153,87 @@ func TestTriggersUseTheWorkflowsIdentity(t *testing.T) {
 		h.wantDenied(waiter, "ops")
 		if w := h.Machine.Workflow("x"); w.Runs[job.RunFailed] != 1 || !strings.Contains(w.TriggerError, "ops lacks") {
 			h.t.Errorf("got runs %v and trigger error %q, want no second run and a denial", w.Runs, w.TriggerError)
+		}
+	})
+}
+
+func (h *harness) applyAs(actor string, c command.Command) {
+	h.t.Helper()
+	if results, err := h.Propose(h.t.Context(), command.Item{Actor: actor, Command: c}); err != nil || results[0].Err != nil {
+		h.t.Fatal(err, results)
+	}
+}
+
+func TestInitiatorsCannotApprove(t *testing.T) {
+	emit := func(h *harness, typ string) {
+		h.applyAs("ann", &command.EmitEvent{Event: model.CustomEvent{Type: typ}})
+	}
+	relay := func(step string) func(*harness) {
+		return func(h *harness) {
+			h.setWorkflowAs("ops", "relay", "triggers: [{event: {type: order.placed}}], steps: [{"+step+"}]")
+			emit(h, "order.placed")
+		}
+	}
+	for name, c := range map[string]struct {
+		trigger string
+		cause   func(*harness)
+	}{
+		"custom event": {"order.paid", func(h *harness) { emit(h, "order.paid") }},
+		"emit step":    {"order.paid", relay("foreach: [1], steps: [{emit: {type: order.paid}}]")},
+		"child run":    {"order.paid", relay("workflow: gated, wait: false")},
+		"run event":    {"run.ended", relay("log: a")},
+		"step's job":   {"job.completed", relay("job: echo")},
+		"queue event":  {"queue.paused", func(h *harness) { h.applyAs("ann", &command.PauseQueue{Queue: "q", Paused: true}) }},
+		"job event": {"job.completed", func(h *harness) {
+			h.applyAs("ann", &command.Submit{Spec: model.Spec{Type: "echo", Queue: "default", MaxAttempts: 1, CreatedBy: "ann"}})
+		}},
+		"parent's identity": {"order.paid", func(h *harness) {
+			h.setWorkflowAs("ann", "parent", "steps: [{workflow: gated, wait: false}]")
+			h.startRunAs("ops", "parent", "{}")
+		}},
+		"retry with new input": {"order.paid", func(h *harness) {
+			h.setWorkflowAs("ops", "x", `steps: [{job: echo, with: "${{ input.n + 1 }}"}, {emit: {type: order.paid}}]`)
+			id := h.startRunAs("ops", "x", "{}")
+			synctest.Wait()
+			h.applyAs("ann", &command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunRetry, Payload: job.JSON(`{"n":1}`)}})
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWithIdentities(t, func(h *harness) {
+				ctx := h.t.Context()
+				h.setWorkflowAs("ops", "gated", "triggers: [{event: {type: "+c.trigger+"}}], steps: [{id: ok, approval: Continue}]")
+				c.cause(h)
+				h.executeAllJobs()
+				if err := h.Machine.Flush(ctx); err != nil {
+					h.t.Fatal(err)
+				}
+				runs, _, err := h.Machine.Query().Runs(ctx, query.RunFilter{Workflow: "gated"}, 0, 10)
+				if err != nil || len(runs) != 1 {
+					h.t.Fatalf("got runs %+v and error %v, want one run", runs, err)
+				}
+				for voter, wantDenial := range map[string]bool{"ann": true, "bob": false} {
+					err := h.definitions.AuthorizeMessage(ctx, access.Principal{Name: voter}, runs[0], &model.RunMessage{Kind: model.RunVote, Step: "ok", Approve: true})
+					if (err != nil) != wantDenial {
+						h.t.Errorf("the vote of %s returned %v, want a denial: %t", voter, err, wantDenial)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestRunsDisplaceOnlyRunsOfTheirWorkflow(t *testing.T) {
+	runWithIdentities(t, func(h *harness) {
+		const fields = "concurrency: {key: prod, when_full: cancel_oldest}, steps: [{wait: go}]"
+		h.setWorkflowAs("ops", "deploy", fields)
+		h.setWorkflowAs("ann", "other", fields)
+		id := h.startRunAs("ops", "deploy", "{}")
+		for _, name := range []string{"other", "other", "deploy"} {
+			h.startRunAs("ann", name, "{}")
+			synctest.Wait()
+			if state := h.getRun(id).State; (state == job.RunCancelled) != (name == "deploy") {
+				h.t.Errorf("after a run of %s started, the first run of deploy is %s", name, state)
+			}
 		}
 	})
 }

@@ -313,7 +313,7 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *m
 			spec.Cause = model.RunCause{Kind: "event", Name: trigger.name, ID: e.ID.String()}
 			out.addStart(f, &command.StartRun{
 				Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + trigger.name + "/" + e.ID.String(), TriggeringRunID: f.originRunID, AfterTriggerError: f.causedByTriggerError,
-				CreatedBy: trigger.runAs,
+				CreatedBy: trigger.runAs, Initiator: e.Initiator,
 			})
 		}
 		if out.sizeBytes > maxBatchBytes && !out.flush(ctx, 0) {

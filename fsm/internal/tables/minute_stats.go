@@ -71,6 +71,13 @@ func (m *MinuteHistory) currentMinuteStats(namespace string, now job.Time) *reco
 	return at
 }
 
+// RemoveNamespace deletes the statistics of a namespace.
+func (m *MinuteHistory) RemoveNamespace(namespace string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.byNamespace, namespace)
+}
+
 func isIdleHistory(ring *[minutesKept]record.MinuteStats, now job.Time) bool {
 	for i := range ring {
 		if now-ring[i].Start < job.Time(minutesKept*job.Minute) {

@@ -199,6 +199,16 @@ func (s *Set) HasNamespace(name string) bool {
 	return row != nil
 }
 
+// InDeletedNamespace reports whether the run or batch with the given ID belongs to a namespace that was
+// deleted, even if a new namespace has the same name.
+func (s *Set) InDeletedNamespace(namespace string, id job.ID) bool {
+	if namespace == "" {
+		return false
+	}
+	row, _ := s.Namespaces.Peek(model.Key(namespace))
+	return row == nil || id <= row.CreatedAfterID
+}
+
 // Identity returns the identity with the given name, or nil if there is none.
 func (s *Set) Identity(name string) *model.Identity {
 	row, _ := s.Identities.Peek(model.Key(name))

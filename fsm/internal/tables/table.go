@@ -175,3 +175,16 @@ func RemoveWhere[V any](r *rowcache.Table[model.Key, V], match func(*V) bool) {
 		r.Remove(k)
 	}
 }
+
+// RemoveInNamespace deletes the rows of a resident table whose keys are in the given namespace.
+func RemoveInNamespace[V any](r *rowcache.Table[model.Key, V], namespace string) {
+	var keys []model.Key
+	r.Each(func(k model.Key, _ *V) {
+		if name, _ := k.Split(); name == namespace {
+			keys = append(keys, k)
+		}
+	})
+	for _, k := range keys {
+		r.Remove(k)
+	}
+}

@@ -107,7 +107,7 @@ func (h *Handler) runControlRoutes() []rest.Route {
 func (h *Handler) approvalRoute(verb string, approve bool, summary string) rest.Route {
 	return rest.Route{
 		Method: http.MethodPost, Path: "/v1/runs/{id}/steps/{step}/" + verb, OperationID: verb + "Step", Tag: "runs", Permission: access.Approve,
-		Description: "Returns 403 if the step's `by` or `roles` field excludes you (not_an_approver), or if you approve a run that you started and the step does not set `allow_self` (self_approval). " +
+		Description: "Returns 403 if the step's `by` or `roles` field excludes you (not_an_approver), or if you approve a run that you started or caused and the step does not set `allow_self` (self_approval). " +
 			"If the step is inside a loop, the vote goes to the iteration that is waiting for approval. " +
 			"Returns 409 (ambiguous_approval) if several iterations are waiting. Each iteration is a separate run, so send the vote to that iteration's run ID instead.",
 		Summary: summary, Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.VoteRequest](), BodyOptional: true,

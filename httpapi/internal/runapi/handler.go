@@ -41,6 +41,7 @@ func runFieldDocs() rest.FieldDocs {
 			"version":         "The workflow version, which stays the same for the life of the run.",
 			"loop_step":       "If this run is one iteration of a loop, the ID of the loop step. Omitted if the run executes a whole workflow.",
 			"input":           "The run's input, with defaults applied.",
+			"initiators":      "The identities other than created_by that caused the run or chose its input. They cannot approve a step unless it has allow_self.",
 			"parent":          "The step of the parent run that started this run. Omitted if the run has no parent.",
 			"cause":           "The trigger that started the run. Omitted if a client started it directly.",
 			"schedule":        "The schedule that started the run. The run's child runs and jobs inherit the `schedule` and `tick` fields.",

@@ -1408,6 +1408,8 @@ export interface components {
             id: ID;
             /** @description The idempotency key with which the run was created. */
             idempotency_key?: string;
+            /** @description The identities other than created_by that caused the run or chose its input. They cannot approve a step unless it has allow_self. */
+            initiators?: string[];
             /** @description The run's input, with defaults applied. */
             input?: unknown;
             /** @description If this run is one iteration of a loop, the ID of the loop step. Omitted if the run executes a whole workflow. */

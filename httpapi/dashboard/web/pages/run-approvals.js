@@ -30,7 +30,7 @@ export function PendingInputs({ run, graph }) {
     if (!asks || !isApprover(run.workflow, asks)) return null;
     const me = principal.value?.identity;
     const hasVoted = w.run === run.id && run.steps.find((s) => s.id === w.step)?.votes?.some((v) => v.by === me);
-    const mayApprove = !me || asks.allow_self || me !== run.created_by;
+    const mayApprove = !me || asks.allow_self || (me !== run.created_by && !run.initiators?.includes(me));
     return !hasVoted
       ? html`<${ApprovalForm} key=${w.run + " " + w.step} waiting=${w} asks=${asks} mayApprove=${mayApprove} />`
       : null;

@@ -836,6 +836,9 @@ class Run(Waitable):
     """The run's ID, which is lower than the IDs of its jobs."""
     idempotency_key: str | None
     """The idempotency key with which the run was created."""
+    initiators: list[str]
+    """The identities other than created_by that caused the run or chose its input. They cannot approve a
+    step unless it has allow_self."""
     input: Any
     """The run's input, with defaults applied."""
     loop_step: str | None

@@ -1,0 +1,57 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// This file tracks who caused each event and run, so that an identity cannot approve a run that it
+// started indirectly. See model.Run.Initiators.
+
+// setEventInitiators attributes the events of a client's command to that client. Messages to runs are
+// exempt, so that voting on one run does not prevent the voter from approving the runs that follow it.
+func (a *entryApplier) setEventInitiators(c command.Command, events []model.Event) {
+	name := a.actor
+	if !a.enforcesRoles() {
+		name = "" // older nodes cannot decode an event with an initiator
+	} else if name == "" || c.Kind() == command.KindSendRunMessage {
+		return
+	}
+	for i := range events {
+		events[i].Initiator = name
+	}
+}
+
+// addInitiators adds identities to r, which must not have been stored yet.
+func (a *entryApplier) addInitiators(r *model.Run, names ...string) {
+	for _, name := range names {
+		if a.enforcesRoles() && name != "" && name != r.CreatedBy && !slices.Contains(r.Initiators, name) {
+			r.Initiators = append(slices.Clip(r.Initiators), name)
+		}
+	}
+}
+
+// inheritInitiators adds the identities that caused origin to r, a new run that origin started or
+// triggered. If origin runs as another identity, that identity chose r's input and is added too.
+func (a *entryApplier) inheritInitiators(r, origin *model.Run) {
+	a.addInitiators(r, origin.CreatedBy)
+	a.addInitiators(r, origin.Initiators...)
+	if origin.RunAs != r.RunAs {
+		a.addInitiators(r, origin.RunAs)
+	}
+}
+
+// addStartInitiators sets the initiators of the new run that c starts.
+func (a *entryApplier) addStartInitiators(r *model.Run, c *command.StartRun) error {
+	a.addInitiators(r, a.actor, c.Initiator)
+	if c.TriggeringRunID == 0 {
+		return nil
+	}
+	origin, err := a.findRun(c.TriggeringRunID)
+	if origin != nil {
+		a.inheritInitiators(r, origin)
+	}
+	return err
+}
