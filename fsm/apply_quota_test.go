@@ -168,3 +168,23 @@ func TestNamespacesShareTypeCountsAndErrorGroups(t *testing.T) {
 		}
 	}
 }
+
+func TestStickyKeysCountTowardResidentQuota(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{ResidentBytes: 5000}})
+	check := func(c command.Command) *job.Error {
+		return h.machine.CostEstimator().CheckResidentQuota(&command.Item{Command: c})
+	}
+	accepted := 0
+	for ; accepted < 100; accepted++ {
+		c := submitCommand(func(s *model.Spec) { s.Placement = "sticky k" + strings.Repeat("x", accepted) })
+		if check(c) != nil {
+			break
+		}
+		h.completeJob(h.mustApply(c).Job)
+	}
+	if err := check(submitCommand(nil)); accepted < 5 || accepted > 25 || err != nil {
+		t.Errorf("got %d sticky keys and the error %v for a plain job, want about 20 and no error", accepted, err)
+	}
+}

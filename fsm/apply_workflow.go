@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
@@ -65,6 +66,13 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 	} else if err := a.checkWorkflowCount(); err != nil {
 		return err
 	}
+	if exceeded := a.checkStoredBytes(a.namespace); exceeded != nil {
+		return reject(exceeded)
+	}
+	if a.schemaVersion >= schema.VersionStoredBytes {
+		next.VersionBytes += int64(len(c.Source))
+		a.tables.StoredBytes.AddToTotal(a.namespace, int64(len(c.Source)))
+	}
 	model.AdvanceWorkflowVersion(next, int(a.activeSettings.RestoreIndex)) //nolint:gosec // see maxRestorableID
 	if !next.HasTriggers {
 		next.TriggerCursor = a.index // new triggers ignore events that occurred before this log entry
@@ -104,6 +112,7 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 	for v := old.Version; v > 0; v = old.VersionBefore(v) {
 		a.tables.WorkflowVersions.Remove(model.WorkflowVersionKey(old.Key(), v))
 	}
+	a.tables.StoredBytes.AddToTotal(old.Namespace, -old.VersionBytes)
 	a.tables.Workflows.Remove(old.Key())
 	a.events.emit(job.WorkflowDeleted, old.Key(), "")
 	return nil

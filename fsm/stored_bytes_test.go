@@ -57,7 +57,8 @@ func TestStoredBytesQuota(t *testing.T) {
 
 	h, _ = restoreIntoNew(t, h.writeBackupFile())
 	h.mustExceedQuota(submit, job.QuotaStoredBytes)
-	h.apply(&command.Delete{Jobs: []job.ID{id}}, &command.DeleteRuns{Runs: []job.ID{run}}, &command.DeleteBatches{Batches: []job.ID{batch}})
+	h.apply(&command.Delete{Jobs: []job.ID{id}}, &command.DeleteRuns{Runs: []job.ID{run}}, &command.DeleteBatches{Batches: []job.ID{batch}},
+		&command.DeleteWorkflow{Name: "w"})
 	if own, other := h.storedBytes(""), h.storedBytes("other"); own != 0 || other < 10_000 {
 		t.Errorf("got %d bytes, and %d in the other namespace; want 0 and one job", own, other)
 	}
@@ -98,5 +99,19 @@ func TestStoredBytesOmitJobsFromBeforeTheMigration(t *testing.T) {
 	h.completeJob(old)
 	if got := h.storedBytes(""); got != 0 {
 		t.Errorf("got %d bytes, want 0", got)
+	}
+}
+
+func TestStoredBytesIncludeWorkflowVersions(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 15_000}})
+	h.mustApply(&command.SetWorkflow{Name: "w", Source: tenKilobytes})
+	h.mustApply(&command.SetWorkflow{Name: "w", Source: tenKilobytes[1:]})
+	h.mustExceedQuota(&command.SetWorkflow{Name: "w", Source: tenKilobytes}, job.QuotaStoredBytes)
+	h.verifyAndHash()
+	h.mustApply(&command.DeleteWorkflow{Name: "w"})
+	if got := h.storedBytes(""); got != 0 {
+		t.Errorf("got %d bytes after deleting the workflow, want 0", got)
 	}
 }

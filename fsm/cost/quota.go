@@ -1,6 +1,9 @@
 package cost
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
@@ -55,10 +58,11 @@ func (e *Estimator) CheckResidentQuota(it *command.Item) *job.Error {
 	case *command.StartRun: // the leader adds the run's first jobs, which may create queues, after this check
 		hasHeadroom = true
 	default:
-		if !e.GrowsResidentMemory(it) {
+		grows := e.GrowsResidentMemory(it)
+		if !grows && !usesResidentKeys(c) {
 			return nil
 		}
-		hasHeadroom = c.Kind() == command.KindAdvanceRun
+		hasHeadroom = !grows || c.Kind() == command.KindAdvanceRun
 	}
 	e.liveStore.SwapMu.RLock()
 	defer e.liveStore.SwapMu.RUnlock()
@@ -72,4 +76,21 @@ func (e *Estimator) CheckResidentQuota(it *command.Item) *job.Error {
 		return nil
 	}
 	return model.ErrQuotaExceeded(namespace, job.QuotaResidentBytes, used, limit, "delete unused schedules, job types, queues and agents")
+}
+
+// usesResidentKeys reports whether a command submits a job with a rate limit or a sticky placement.
+// Dispatching such a job stores its key in a resident row.
+func usesResidentKeys(c command.Command) bool {
+	hasKey := func(s command.Submit) bool {
+		return len(s.Spec.Rate) > 0 || strings.HasPrefix(s.Spec.Placement, "sticky")
+	}
+	switch c := c.(type) {
+	case *command.Submit:
+		return hasKey(*c)
+	case *command.SubmitAll:
+		return slices.ContainsFunc(c.Jobs, hasKey)
+	case *command.CreateBatch:
+		return slices.ContainsFunc(c.Jobs, hasKey)
+	}
+	return false
 }

@@ -35,6 +35,7 @@ func (c *checker) checkWorkflows(ctx context.Context, view *dbView) error {
 		return err
 	}
 	return eachNamedDoc(ctx, view, "SELECT name, doc FROM workflows", func(key model.Key, w *model.Workflow) error {
+		c.storedBytes.excess[w.Namespace] -= w.VersionBytes
 		if w.Key() != key || w.Rev > c.lastLogIndex {
 			return fmt.Errorf("workflow %.40q does not match its key or has a revision beyond the last log entry", key)
 		}

@@ -52,6 +52,8 @@ type Workflow struct {
 	// workflow can be deleted and created again with the same name. Runs with a higher ID belong to
 	// the current workflow. The other runs belong to an earlier workflow with that name.
 	CreatedAfterID job.ID `json:"-" msg:"si,omitempty"`
+	// VersionBytes is how much the workflow's versions count toward the stored_bytes quota.
+	VersionBytes int64 `json:"-" msg:"vb,omitempty"`
 	// Runs counts the workflow's runs by state, excluding child runs.
 	Runs job.RunCounts `json:"runs" msg:"r"`
 	// OpenChildRunCount counts the unfinished child runs, which Runs excludes.

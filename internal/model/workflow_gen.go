@@ -72,8 +72,8 @@ func (z VersionGap) Msgsize() (s int) {
 func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(18)
-	var zb0001Mask uint32 /* 18 bits */
+	zb0001Len := uint32(19)
+	var zb0001Mask uint32 /* 19 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -115,13 +115,17 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
+	if z.VersionBytes == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000
+	}
 	if z.OpenChildRunCount == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x10000
+		zb0001Mask |= 0x20000
 	}
 	if z.RetainingRunCount == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x20000
+		zb0001Mask |= 0x40000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -202,6 +206,11 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa2, 0x73, 0x69)
 			o = msgp.AppendInt64(o, int64(z.CreatedAfterID))
 		}
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+			// string "vb"
+			o = append(o, 0xa2, 0x76, 0x62)
+			o = msgp.AppendInt64(o, z.VersionBytes)
+		}
 		// string "r"
 		o = append(o, 0xa1, 0x72)
 		o, err = z.Runs.MarshalMsg(o)
@@ -209,12 +218,12 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Runs")
 			return
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "oc"
 			o = append(o, 0xa2, 0x6f, 0x63)
 			o = msgp.AppendInt64(o, z.OpenChildRunCount)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "rr"
 			o = append(o, 0xa2, 0x72, 0x72)
 			o = msgp.AppendInt64(o, z.RetainingRunCount)
@@ -389,6 +398,12 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.CreatedAfterID = job.ID(zb0007)
 			}
+		case "vb":
+			z.VersionBytes, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "VersionBytes")
+				return
+			}
 		case "r":
 			bts, err = z.Runs.UnmarshalMsg(bts)
 			if err != nil {
@@ -421,7 +436,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Workflow) Msgsize() (s int) {
-	s = 3 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.IntSize + 2 + msgp.ArrayHeaderSize + (len(z.VersionGaps) * (5 + msgp.IntSize + msgp.IntSize)) + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.TriggerError) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + z.Runs.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size
+	s = 3 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.IntSize + 2 + msgp.ArrayHeaderSize + (len(z.VersionGaps) * (5 + msgp.IntSize + msgp.IntSize)) + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.TriggerError) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + z.Runs.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size
 	return
 }
 

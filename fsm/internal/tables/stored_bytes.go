@@ -52,9 +52,13 @@ func (t *StoredBytesTable) Counts(id job.ID) bool { return t.enabled && id > t.c
 
 // Add records that a job, batch or run grew by the given number of bytes, which may be negative.
 func (t *StoredBytesTable) Add(namespace string, id job.ID, bytes int64) {
-	if !t.Counts(id) {
-		return
+	if t.Counts(id) {
+		t.AddToTotal(namespace, bytes)
 	}
+}
+
+// AddToTotal is like Add, for a resource that has no ID.
+func (t *StoredBytesTable) AddToTotal(namespace string, bytes int64) {
 	if namespace != t.pendingNamespace {
 		t.StorePending()
 		t.pendingNamespace = namespace

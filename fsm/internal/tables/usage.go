@@ -57,6 +57,8 @@ func (s *Set) trackUsage() {
 	trackRows(s, s.Schedules.Table, nil)
 	trackRows(s, s.Types, nil)
 	trackRows(s, s.Limits, nil)
+	trackRows(s, s.RateLimitStates, nil)
+	trackRows(s, s.StickyKeys, nil)
 	trackRows(s, s.Twins, nil)
 	trackRows(s, s.Secrets, nil)
 	trackRows(s, s.JoinTokens, nil)
