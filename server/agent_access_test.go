@@ -32,8 +32,8 @@ var nodeOnlyKinds = []wire.Kind{
 // agentMessageRule is a message that may affect an agent's resources only if that agent sends it.
 type agentMessageRule struct {
 	message wire.Message
-	// After the owner has sent the message, the named view contains the text in effect. Both are empty
-	// if the API does not show the message's effect.
+	// view names an API response, and effect is the text that it must contain after the owner has sent
+	// the message. Both are empty if the API does not show the message's effect.
 	view, effect string
 }
 

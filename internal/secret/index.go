@@ -22,8 +22,8 @@ const (
 // No lookup compares more than longFragmentBytes bytes, so a search takes time linear in the text.
 type formIndex struct {
 	substrings *suffixarray.Index
-	// short holds the forms of less than longFragmentBytes bytes. shortLengths lists their distinct
-	// lengths by their first minFragmentBytes bytes.
+	// short holds the forms that are shorter than longFragmentBytes. shortLengths maps a prefix of
+	// minFragmentBytes bytes to the distinct lengths of the short forms that start with it.
 	short        map[string]bool
 	shortLengths map[string][]int
 	// filter is a Bloom filter of all substrings of minFragmentBytes bytes. It avoids most lookups.

@@ -106,8 +106,8 @@ func TestMaskTruncatedValue(t *testing.T) {
 }
 
 func TestMaskWrappedBase64OfLongerText(t *testing.T) {
-	// The surrounding zero bytes are encoded as "A". A short fragment and one character that depends on
-	// the surroundings may remain.
+	// The value is padded with zero bytes, which base64 encodes as "A". Masking may miss a short fragment
+	// and one character that encodes bits of both the value and the padding, so a leak needs 7 characters.
 	line, leak := regexp.MustCompile(`.{76}`), regexp.MustCompile(`[^A*=\n]{7}`)
 	for _, value := range []string{"hunter2-xyz", longValue, strings.Repeat(longValue, 4)} {
 		m := new(Masker).With(map[string]string{"A": value})

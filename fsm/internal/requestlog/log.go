@@ -73,8 +73,8 @@ type requestRowSummary struct {
 	bytes       int32
 }
 
-// namespaceCharge is the part of a row that counts toward a namespace. The rest of the row counts
-// toward the default namespace, which therefore needs no charges.
+// namespaceCharge records how many bytes of a row count toward a namespace's share. The default
+// namespace has no such records: it is charged for the row's remaining bytes.
 type namespaceCharge struct {
 	logIndex  int64
 	namespace string
