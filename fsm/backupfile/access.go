@@ -42,6 +42,9 @@ func keepClusterAccess(ctx context.Context, tx *sql.Tx, to *RestoreTarget, forei
 			return err
 		}
 	}
+	if err := keepAgentOwners(ctx, tx, to.Database); err != nil {
+		return err
+	}
 	for _, table := range accessTables {
 		if table == "revoked_keys" && to.SchemaVersion < schema.VersionStoredBytes {
 			continue
