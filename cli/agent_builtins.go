@@ -21,6 +21,7 @@ type builtinHandlerFlags struct {
 	enableHTTP               bool
 	httpConfig               builtin.HTTPConfig
 	fileConfig               builtin.FileConfig
+	fileIncludesAgent        bool
 	enableSystemInfoHandlers bool
 	serviceConfig            builtin.ServiceConfig
 	workerPrograms           []string
@@ -39,6 +40,7 @@ func (b *builtinHandlerFlags) register(cmd *cobra.Command) {
 	flags.StringSliceVar(&b.httpConfig.Allow, "http-allow", nil, "non-public `addresses` that HTTP requests and downloads may reach, such as 10.1.0.0/16,127.0.0.1:9000")
 	flags.StringVar(&b.fileConfig.Dir, "file", "", "`directory` in which jobs and \"orrery cp\" may read and write files")
 	flags.BoolVar(&b.fileConfig.ReadOnly, "file-read-only", false, "make the --file directory read-only")
+	flags.BoolVar(&b.fileIncludesAgent, "file-include-agent-files", false, "start even if the --file directory contains the agent's key, token, outbox or trusted keys")
 	flags.BoolVar(&b.enableSystemInfoHandlers, "system", false, "allow jobs to read this machine's system information and metrics")
 	flags.StringSliceVar(&b.serviceConfig.Units, "service", nil, "systemd `units` that jobs may control, such as nginx,app-*")
 	flags.StringArrayVar(&b.workerPrograms, "worker", nil, "`program` that handles jobs using the line protocol on its stdin and stdout; may be repeated")
@@ -67,6 +69,9 @@ func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) er
 	if b.fileConfig.Dir != "" {
 		if err := builtin.RegisterFile(ag, b.fileConfig); err != nil {
 			return exit.Usagef("--file: %s", err)
+		}
+		if err := b.checkFileDir(cfg); err != nil {
+			return err
 		}
 	}
 	if b.enableSystemInfoHandlers {

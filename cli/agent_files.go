@@ -1,0 +1,48 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// checkFileDir returns an error if the --file directory contains files that would let a client
+// impersonate or take over the agent.
+func (b *builtinHandlerFlags) checkFileDir(cfg *agent.Config) error {
+	if b.fileIncludesAgent {
+		return nil
+	}
+	protected := [][2]string{{"--key-file", cfg.KeyFile}, {"--token-file", cfg.TokenFile}, {"--outbox", cfg.Outbox}}
+	if !b.fileConfig.ReadOnly {
+		protected = append(protected, [2]string{"--ca-file", cfg.CAFile}, [2]string{"--update-key", b.selfUpdate.publicKeyFile})
+	}
+	for _, p := range protected {
+		if flag, path := p[0], p[1]; path != "" && dirContains(b.fileConfig.Dir, path) {
+			return exit.Usagef("%s %s is inside the --file directory %s, so anyone who may copy files could access it", flag, path, b.fileConfig.Dir).
+				WithHint("move it out of that directory, or pass --file-include-agent-files to accept the risk")
+		}
+	}
+	return nil
+}
+
+// dirContains reports whether path is or leads through dir, before or after resolving symbolic links.
+// The path does not have to exist.
+func dirContains(dir, path string) bool {
+	want, _ := os.Stat(dir)
+	path, _ = filepath.Abs(path)
+	for {
+		if got, err := os.Stat(path); err == nil && os.SameFile(got, want) {
+			return true
+		}
+		if resolved, err := filepath.EvalSymlinks(path); err == nil && resolved != path && dirContains(dir, resolved) {
+			return true
+		}
+		parent := filepath.Dir(path)
+		if parent == path {
+			return false
+		}
+		path = parent
+	}
+}
