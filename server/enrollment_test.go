@@ -109,6 +109,11 @@ func TestAgentEnrollsOverAutomaticTLS(t *testing.T) {
 	wantRejected("enrolled ID", "agent_id_taken", "work", agent.Config{Token: root, ID: "w"})
 	wantRejected("connected ID", "agent_id_taken", "work", agent.Config{Token: fleet.Secret, ID: "plain"})
 
+	_, _, err = tryAgent(t, agent.Config{Addrs: []string{strings.Replace(addrs[0], "https", "http", 1)}, Token: join.Secret}, "work")
+	if err == nil || !strings.Contains(err.Error(), "pins the cluster's CA") {
+		t.Errorf("got %v for a pinned join token over plain HTTP, want a refusal", err)
+	}
+
 	denials := 0
 	for _, err := range c.AuditEntries(ctx, client.AuditOptions{Identity: "fleet", Result: job.AuditDenied}) {
 		check(err)

@@ -136,6 +136,15 @@ func RejectRemotePlaintext(addr string) error {
 		"or pass --insecure (Insecure in Go) if the network is private and trusted", addr, u.Host)
 }
 
+// RequireHTTPS returns an error unless addr is an https URL. A client with a pin calls it, because a
+// plain HTTP connection would ignore the pin, even on loopback.
+func RequireHTTPS(addr string) error {
+	if rest, isPlain := strings.CutPrefix(addr, "http://"); isPlain {
+		return fmt.Errorf("cannot verify the pinned key of %s over unencrypted HTTP; use https://%s", addr, rest)
+	}
+	return nil
+}
+
 // IsLoopback reports whether host is a loopback IP address or "localhost". Other names are not
 // resolved, because their addresses can change.
 func IsLoopback(host string) bool {

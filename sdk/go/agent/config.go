@@ -209,6 +209,8 @@ func (c Config) validateWithDefaults() (Config, error) {
 		for _, addr := range c.Addrs {
 			if err := trust.RejectRemotePlaintext(addr); err != nil {
 				bad("%w", err)
+			} else if err := trust.RequireHTTPS(addr); err != nil && len(c.Pins) > 0 {
+				bad("%w", err)
 			}
 		}
 	}

@@ -46,6 +46,11 @@ func (a *Agent) currentCredentials(ctx context.Context) (*credentials, error) {
 	if c.namespace != join.Namespace {
 		return c, &RejectedError{Code: "invalid_join_token", Message: fmt.Sprintf("the join token is for namespace %q, not %q; remove the namespace setting", join.Namespace, c.namespace)}
 	}
+	for _, addr := range a.cfg.Addrs {
+		if err := trust.RequireHTTPS(addr); err != nil && join.CAFingerprint != "" {
+			return c, &RejectedError{Code: "invalid_join_token", Message: "the join token pins the cluster's CA, but the agent " + err.Error()}
+		}
+	}
 	if old != nil {
 		c.secret = old.secret
 	} else if c.secret, err = loadOrCreateKey(a.cfg.KeyFile); err != nil {

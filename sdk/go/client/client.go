@@ -106,6 +106,9 @@ func New(cfg Config) (*Client, error) {
 			if err := trust.RejectRemotePlaintext(addr); err != nil {
 				return nil, err
 			}
+			if err := trust.RequireHTTPS(addr); err != nil && len(cfg.Pins) > 0 {
+				return nil, err
+			}
 		}
 	}
 	if c.httpClient != nil {

@@ -52,4 +52,6 @@ it("enrolls with a join token over pinned TLS", { timeout: 120_000 }, async (t) 
 	await serve(token, "", "job submit work --wait"); // the join token is used up
 	await cli("agents enrollment revoke w");
 	await assert.rejects(newAgent(token).run({ handleSignals: false }), { code: "enrollment_revoked" });
+	const plain = new Agent({ addrs: addr.replace("https", "http"), token }).handle("work", () => 1);
+	await assert.rejects(plain.run({ handleSignals: false }), /is not encrypted/);
 });

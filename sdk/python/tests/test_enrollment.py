@@ -68,3 +68,6 @@ def test_agent_enrolls_over_pinned_tls(node: tuple[str, Cli], tmp_path: Path, ca
     run(token, "", "job submit work --wait", "agents enrollment revoke w")  # the join token is used up
     with pytest.raises(RejectedError, match="was revoked"):
         run(token, "never logged")
+    address = address.replace("https", "http")
+    with pytest.raises(RejectedError, match="is not encrypted"):
+        run(token, "never logged")

@@ -48,7 +48,10 @@ class Enrollment:
         if namespace and namespace != granted:
             message = f"the join token is for namespace {granted!r}, not {namespace!r}; remove the namespace setting"
             raise FatalError("invalid_join_token", message)
-        needs_ca = fingerprint not in ("", self._fingerprint) and not tls.is_custom and address.startswith("https://")
+        if fingerprint and not address.startswith("https://"):
+            message = f"the join token pins the cluster's CA, but {address} is not encrypted; use an https:// address"
+            raise FatalError("invalid_join_token", message)
+        needs_ca = fingerprint not in ("", self._fingerprint) and not tls.is_custom
         if needs_ca or not self.enrolled:
             thread = ThreadPoolExecutor(1, "orrery-enroll")  # handlers may fill the default executor
             run = asyncio.get_running_loop().run_in_executor

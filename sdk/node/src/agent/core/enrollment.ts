@@ -49,7 +49,10 @@ export class Enrollment {
 		if (s.namespace && s.namespace !== namespace) {
 			throw new RejectedError(addr, "invalid_join_token", `the join token is for namespace "${namespace}", not "${s.namespace}"; remove the namespace setting`);
 		}
-		if (fingerprint !== "" && fingerprint !== this.#fingerprint && !s.tls?.ca && addr.startsWith("https:")) {
+		if (fingerprint !== "" && !addr.startsWith("https:")) {
+			throw new RejectedError(addr, "invalid_join_token", `the join token pins the cluster's CA, but ${addr} is not encrypted; use an https:// address`);
+		}
+		if (fingerprint !== "" && fingerprint !== this.#fingerprint && !s.tls?.ca) {
 			// Do not check host names, because the CA issues certificates only to the cluster's own nodes.
 			this.tls = { ...s.tls, ca: await fetchCA(addr, fingerprint, lifetime), checkServerIdentity: () => undefined };
 			this.#fingerprint = fingerprint;
