@@ -14,8 +14,10 @@ import (
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/rogpeppe/go-internal/lockedfile"
 )
 
 // app holds the state that all commands share: the standard streams, the environment and the global
@@ -95,6 +97,14 @@ func (a *app) tokenPath() string { return cmp.Or(a.tokenFileFlag, a.getenv("ORRE
 // loadToken returns the token from the token file, or else from ORRERY_TOKEN, or else from the
 // saved context. The token may be empty.
 func (a *app) loadToken() (string, error) {
+	if a.contextName != "" && a.tokenFileFlag == "" && a.getenv("ORRERY_ADDR") != "" {
+		return a.contextToken, nil // a token in the environment belongs to the cluster at ORRERY_ADDR
+	}
+	if token.IsIssued(a.tokenPath()) {
+		if _, err := os.Stat(a.tokenPath()); err != nil {
+			return "", exit.Usagef("the name of the token file looks like a token; put the token in a file or in ORRERY_TOKEN")
+		}
+	}
 	if file := a.tokenPath(); file != "" {
 		secret, err := token.ReadFirstSecret(file)
 		if err != nil {
@@ -114,7 +124,11 @@ func (a *app) loadTokenWithCreateHint() (string, error) {
 		hint := fmt.Sprintf("create it with `head -c 24 /dev/urandom | base64 > %s`, or copy it from another node of the cluster", file)
 		return "", exit.Failuref(hint, "token file %s does not exist", file)
 	}
-	return a.loadToken()
+	secret, err := a.loadToken()
+	if e, ok := errors.AsType[*exit.Error](err); ok {
+		e.Hint = "" // the hint is for clients, and needs a running node
+	}
+	return secret, err
 }
 
 // caFilePath returns the CA certificate file from --ca-file or ORRERY_CA_FILE.
@@ -142,4 +156,19 @@ func (a *app) configFilePath(name string) (string, error) {
 		return "", exit.Failuref("set HOME or XDG_CONFIG_HOME", "cannot determine the configuration directory for %s", name)
 	}
 	return filepath.Join(dir, "orrery", name), nil
+}
+
+// lockConfigDir waits until no other command is changing the files in the user's configuration directory.
+func (a *app) lockConfigDir() (unlock func(), _ error) {
+	file, err := a.configFilePath("lock")
+	if err != nil {
+		return nil, err
+	}
+	if err = atomicfs.MkdirAll(filepath.Dir(file)); err == nil {
+		unlock, err = lockedfile.MutexAt(file).Lock()
+	}
+	if err != nil {
+		return nil, exit.Failuref("", "lock the configuration directory: %s", err)
+	}
+	return unlock, nil
 }

@@ -16,9 +16,9 @@ func newAuditCmd(a *app) *cobra.Command {
 		Short: "Show the audit log",
 		Long: `Show who changed something, ran a command or was denied access, newest first.
 
-With a namespace, the command shows that namespace's entries and needs the admin role there.
-The namespace can also come from your context or ORRERY_NAMESPACE. Without one, or with
---namespace '*', it shows all entries and needs the admin role in all namespaces.`,
+If --namespace, ORRERY_NAMESPACE or your context sets a namespace, the command shows only that
+namespace's entries. To see all entries, pass --namespace '*'. You need the admin role in the
+namespaces that you read.`,
 		Example: `  orrery audit --identity ann --since 24h
   orrery audit --result denied --namespace billing
   orrery audit --limit 0 --json > audit.jsonl`,

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -63,6 +62,11 @@ func (a *app) updateContexts(change func(*savedContexts) error) error {
 	if err != nil {
 		return err
 	}
+	unlock, err := a.lockConfigDir()
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	all, err := a.loadContexts()
 	if err != nil {
 		return err
@@ -74,9 +78,6 @@ func (a *app) updateContexts(change func(*savedContexts) error) error {
 		return err
 	}
 	text, err := yaml.Marshal(all)
-	if err == nil {
-		err = atomicfs.MkdirAll(filepath.Dir(file))
-	}
 	if err == nil {
 		err = atomicfs.WriteFile(file, text)
 	}

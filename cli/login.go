@@ -63,9 +63,10 @@ With --sso, you sign in through a browser on this machine instead, and get a ses
 func (a *app) chooseLoginContext() (string, error) {
 	all, err := a.loadContexts()
 	name := cmp.Or(a.contextFlag, a.getenv("ORRERY_CONTEXT"))
-	if len(a.addrsFlag) == 0 && a.getenv("ORRERY_ADDR") == "" {
+	if _, isSaved := all.Contexts[a.contextFlag]; len(a.addrsFlag) == 0 && (isSaved || a.getenv("ORRERY_ADDR") == "") {
 		name = cmp.Or(name, all.Current)
 		if saved, ok := all.Contexts[name]; ok {
+			a.contextName = name
 			a.useSettingsOf(&saved)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net/url"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -52,9 +51,6 @@ func (a *app) saveSearches(all map[string]string) error {
 		return err
 	}
 	text, err := yaml.Marshal(all) // sorts by name
-	if err == nil {
-		err = atomicfs.MkdirAll(filepath.Dir(file))
-	}
 	if err == nil {
 		err = atomicfs.WriteFile(file, text)
 	}
@@ -147,6 +143,11 @@ Relative times, such as 1h, are evaluated each time you use the search.`,
 				}
 				parts = append(parts, encodeFilterParam(key, value))
 			}
+			unlock, err := a.lockConfigDir()
+			if err != nil {
+				return err
+			}
+			defer unlock()
 			all, err := a.loadSearches()
 			if err != nil {
 				return err
@@ -231,6 +232,11 @@ func newSearchRmCmd(a *app) *cobra.Command {
 
 		ValidArgsFunction: a.completeSearches,
 		RunE: func(_ *cobra.Command, args []string) error {
+			unlock, err := a.lockConfigDir()
+			if err != nil {
+				return err
+			}
+			defer unlock()
 			all, err := a.loadSearches()
 			if err != nil {
 				return err

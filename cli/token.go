@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -82,6 +83,9 @@ every connected node rejects the token and closes its streams and agent connecti
 				}
 				if token.IsIssued(arg) {
 					args[i], _ = token.Hash(arg)
+				} else if _, err := hex.DecodeString(arg); err != nil {
+					return exit.Usagef("argument %d is neither a token ID nor a token that the cluster issued", i+1).
+						WithHint("to revoke a token from a token file, remove it from that file on every node")
 				}
 			}
 			return a.runEForEachName("token %s revoked\n", (*client.Client).RevokeToken)(cmd, args)
