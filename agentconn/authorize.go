@@ -40,12 +40,13 @@ func (s *session) authorizeHello(h *wire.Hello) *closeReason {
 	return nil
 }
 
-// holdsAttempt reports whether the leader has confirmed that the attempt belongs to this agent. Until
-// the welcome arrives, the attempts in the hello are only claims.
-func (s *session) holdsAttempt(a attemptKey) bool {
+// heldAttemptMask reports whether the leader has confirmed that the attempt belongs to this agent. Until
+// the welcome arrives, the attempts in the hello are only claims. It also returns the attempt's mask, under
+// the same lock, because releasing an attempt removes its mask.
+func (s *session) heldAttemptMask(a attemptKey) (mask *attemptMask, held bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.welcomeSent && s.attempts.isAssigned(a)
+	return s.attempts.masks[a], s.welcomeSent && s.attempts.isAssigned(a)
 }
 
 // mayUseAgentID reports whether this node can trust the agent ID in the hello. A stored identity could

@@ -54,6 +54,9 @@ type attemptOutput struct {
 	// creditWindowBytes, the agent must not send another chunk.
 	session                            *session
 	creditUsedBytes, creditWindowBytes int64
+	// creditAdjustment is added to the next grant. It is the cost of the received chunks minus that of
+	// the stored chunks, which differ when masking moves bytes between chunks.
+	creditAdjustment int64
 	// chunks holds the retained chunks. firstChunkIndex is the stream index of chunks[0].
 	chunks          []wire.Chunk
 	firstChunkIndex int
@@ -93,33 +96,48 @@ func (s *session) handleOutputChunk(c *wire.Chunk) *closeReason {
 	if c.OutputLength() == 0 {
 		return nil
 	}
-	if !s.holdsAttempt(a) {
+	mask, held := s.heldAttemptMask(a)
+	if !held {
 		s.hub.metrics.unexpectedMessages.WithLabelValues("chunk").Inc()
 		return nil
 	}
 	if len(c.Data) > 0 && !c.Data.Valid() {
 		c.Data, c.Bytes = nil, append(c.Data, '\n')
 	}
+	c.CallID, c.LogLine, c.Progress = 0, nil, nil
+	cost := c.CreditCost()
+	flushed := mask.nextOutput(c)
+	return s.storeOutput(a, cost, flushed, *c)
+}
+
+// storeOutput charges the agent cost bytes of credit, and stores the chunks that are not empty.
+func (s *session) storeOutput(a attemptKey, cost int64, chunks ...wire.Chunk) *closeReason {
 	r := &s.hub.jobOutputs
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	o := r.getOrCreate(a)
 	if o.session != s {
-		o.agentKey = s.agentKey
+		o.agentKey, o.creditAdjustment = s.agentKey, 0
 		o.session, o.creditUsedBytes, o.creditWindowBytes, o.firstUncreditedChunk = s, 0, wire.InitialOutputCredit, o.endChunkIndex()
 	}
-	if o.creditUsedBytes > o.creditWindowBytes {
+	if cost > 0 && o.creditUsedBytes > o.creditWindowBytes {
 		return protocolViolationReason("credit_exceeded", "the agent exceeded its flow control credit for job output", websocket.StatusPolicyViolation, false)
 	}
-	if n := len(o.chunks); n > 0 {
-		c.OutputOffset = max(c.OutputOffset, o.chunks[n-1].OutputOffset+o.chunks[n-1].OutputLength())
-	}
-	c.CallID, c.LogLine, c.Progress, c.OutputOffset = 0, nil, nil, max(c.OutputOffset, 0)
-	cost := c.CreditCost()
 	o.creditUsedBytes += cost
-	o.chunks = append(o.chunks, *c)
-	o.bufferedBytes += cost
-	r.totalBytes += cost + chunkOverheadBytes
+	o.creditAdjustment += cost
+	for _, c := range chunks {
+		if c.OutputLength() == 0 {
+			continue
+		}
+		if n := len(o.chunks); n > 0 {
+			c.OutputOffset = max(c.OutputOffset, o.chunks[n-1].OutputOffset+o.chunks[n-1].OutputLength())
+		}
+		c.OutputOffset = max(c.OutputOffset, 0)
+		o.chunks = append(o.chunks, c)
+		o.creditAdjustment -= c.CreditCost()
+		o.bufferedBytes += c.CreditCost()
+		r.totalBytes += c.CreditCost() + chunkOverheadBytes
+	}
 	o.wakeReaders()
 	r.grantCreditAndTrim(o)
 	return nil
@@ -149,12 +167,13 @@ func (r *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
 	for next := range o.readerCountByChunkIndex {
 		read = min(read, next)
 	}
-	var more int64
+	more := o.creditAdjustment
 	for i := max(o.firstUncreditedChunk, o.firstChunkIndex); i < read; i++ {
 		more += o.chunks[i-o.firstChunkIndex].CreditCost()
 	}
 	if more >= wire.InitialOutputCredit/2 || r.totalBytes > r.maxTotalBytes || o.attemptEnded {
 		o.firstUncreditedChunk = max(o.firstUncreditedChunk, read)
+		o.creditAdjustment, more = min(more, 0), max(more, 0)
 		if o.creditUsedBytes -= more; more > 0 && o.session != nil && !o.attemptEnded {
 			if read == o.endChunkIndex() && len(o.readers) > 0 && o.creditWindowBytes < maxOutputWindowBytes && r.totalBytes < r.maxTotalBytes/2 {
 				more += o.creditWindowBytes
@@ -179,6 +198,10 @@ func (r *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
 
 // endOutput handles a result. It ignores the result of another agent's attempt.
 func (s *session) endOutput(a attemptKey) {
+	mask, held := s.heldAttemptMask(a)
+	if flushed := mask.nextOutput(&wire.Chunk{Job: a.jobID, Fence: a.fence}); held && len(flushed.Bytes) > 0 {
+		s.storeOutput(a, 0, flushed)
+	}
 	r := &s.hub.jobOutputs
 	if r.outputCount.Load() == 0 {
 		return
@@ -187,7 +210,7 @@ func (s *session) endOutput(a attemptKey) {
 	o := r.byAttempt[a]
 	wrote := o != nil && o.agentKey == s.agentKey // possibly in an earlier session
 	r.mu.Unlock()
-	if s.holdsAttempt(a) || wrote && s.mayUseAgentID() {
+	if held || wrote && s.mayUseAgentID() {
 		r.markAttemptEnded(a)
 	}
 }

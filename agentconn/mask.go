@@ -26,6 +26,15 @@ type attemptMask struct {
 	masker *secret.Masker
 	// hasPartialLines is set if a log line may continue an earlier one.
 	hasPartialLines bool
+	// output masks the raw bytes of the output stream. It is nil if masker is. Bytes that it still holds
+	// when the session ends are lost, and readers see a gap.
+	output *outputMask
+}
+
+type outputMask struct {
+	stream secret.Stream
+	// logSeq is the PrecedingLogSeq of the latest chunk.
+	logSeq int64
 }
 
 func (t *attemptTracker) setMask(a attemptKey, mask *attemptMask) {
@@ -43,9 +52,9 @@ func (t *attemptTracker) recordSecrets(d *wire.Dispatch) {
 	case len(d.Secrets) == 0:
 		t.setMask(a, nil)
 	case old == nil:
-		t.setMask(a, &attemptMask{masker: new(secret.Masker).With(d.Secrets)})
+		t.setMask(a, &attemptMask{masker: new(secret.Masker).With(d.Secrets), output: new(outputMask)})
 	case old.masker != nil:
-		t.setMask(a, &attemptMask{masker: old.masker.With(d.Secrets), hasPartialLines: true})
+		t.setMask(a, &attemptMask{masker: old.masker.With(d.Secrets), hasPartialLines: true, output: old.output})
 	}
 }
 
@@ -104,7 +113,7 @@ func (s *session) maskFor(ctx context.Context, a attemptKey) (*attemptMask, erro
 	case err != nil:
 		return nil, err
 	case len(values) > 0:
-		mask = &attemptMask{masker: new(secret.Masker).With(values), hasPartialLines: true}
+		mask = &attemptMask{masker: new(secret.Masker).With(values), hasPartialLines: true, output: new(outputMask)}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,7 +130,7 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 	case k == nil:
 	case m.Result != nil:
 		m.Result.Result = k.maskJSON(m.Result.Result)
-		k.maskBytes(m.Result.ResultBytes, secret.Edges{})
+		k.maskBytes(m.Result.ResultBytes)
 		k.maskFailure(m.Result.Error)
 	case m.Log != nil:
 		k.maskLog(m.Log)
@@ -164,12 +173,32 @@ func (k *attemptMask) maskLog(log *wire.Log) {
 }
 
 // maskChunk masks a chunk without changing its length, because output offsets and flow control depend
-// on the length.
+// on the length. It leaves raw chunks to nextOutput if the secrets are known.
 func (k *attemptMask) maskChunk(c *wire.Chunk) {
-	k.maskBytes(c.Bytes, secret.Edges{Start: c.OutputOffset > 0, End: true})
+	if k.masker == nil || len(c.Data) > 0 {
+		k.maskBytes(c.Bytes)
+	}
 	if masked := k.maskJSON(c.Data); len(masked) <= len(c.Data) {
 		c.Data = append(masked, bytes.Repeat([]byte{' '}, len(c.Data)-len(masked))...)
 	}
+}
+
+// nextOutput masks a raw chunk in place, which may move bytes from its end to the next chunk. If c is
+// JSON or empty, nextOutput instead returns the bytes that were held back, which precede c.
+func (k *attemptMask) nextOutput(c *wire.Chunk) (flushed wire.Chunk) {
+	if k == nil || k.masker == nil {
+		return flushed
+	}
+	o := k.output
+	if len(c.Data) == 0 && len(c.Bytes) > 0 {
+		c.OutputOffset, c.Bytes = o.stream.Next(k.masker, c.OutputOffset, c.Bytes)
+	} else {
+		o.stream.Next(k.masker, c.OutputOffset, nil) // detects a gap
+		flushed = wire.Chunk{Job: c.Job, Fence: c.Fence, PrecedingLogSeq: o.logSeq}
+		flushed.OutputOffset, flushed.Bytes = o.stream.Flush(k.masker, c.OutputLength())
+	}
+	o.logSeq = c.PrecedingLogSeq
+	return flushed
 }
 
 func (k *attemptMask) maskFailure(f *wire.Failure) {
@@ -205,10 +234,10 @@ func (k *attemptMask) maskJSON(doc job.JSON) job.JSON {
 	return k.masker.JSON(doc)
 }
 
-func (k *attemptMask) maskBytes(b []byte, cut secret.Edges) {
+func (k *attemptMask) maskBytes(b []byte) {
 	if k.masker == nil {
 		copy(b, bytes.Repeat([]byte{'*'}, len(b)))
 	} else {
-		k.masker.Overwrite(b, cut)
+		k.masker.Overwrite(b, secret.Edges{})
 	}
 }

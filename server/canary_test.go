@@ -262,7 +262,7 @@ func TestExecOutputIsMaskedAfterTruncationAndEncoding(t *testing.T) {
 	for script, want := range map[string]string{
 		`printf '%s%02036d' $K 0 >&2; exit 1`:         `…***0`,
 		`printf '%03988d%s%s%03988d' 0 $K $K 0; : >f`: `0***\n[… 2 bytes omitted …]\n***0`,
-		`printf '\377%s\377\377\377\377' $K >f`:       `"base64":"/2***r/////"`,
+		`printf '\377%s\377\377\377\377' $K >f`:       `"f":"***"`,
 	} {
 		payload := job.JSON(fmt.Sprintf(`{"argv":["sh","-c",%q],"outputs":["f"]}`, script))
 		j, err := n.Submit(ctx, api.Submission{Type: "exec", Secrets: []string{"K"}, MaxAttempts: 1, Payload: payload})

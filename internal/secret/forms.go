@@ -3,28 +3,55 @@ package secret
 import (
 	"bytes"
 	"encoding/base64"
-	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"net/url"
+	"regexp"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
 )
 
+var (
+	pemBoundary = regexp.MustCompile(`(?m)^[ \t]*-----(BEGIN|END) [A-Z0-9 ]+-----[ \t\r]*$`)
+	// structuralLine matches a line of JSON or YAML that has only punctuation, or a key without a string
+	// or number.
+	structuralLine = regexp.MustCompile(`^([\[\]{},#= -]+|(- )?"?[\w.-]+"?: *([\[\]{}]*|\|-?|true|false|null),?)$`)
+)
+
+// confidentialParts splits a value at the BEGIN and END lines of PEM blocks, which all certificates and
+// keys have in common.
+func confidentialParts(value string) []string {
+	parts := pemBoundary.Split(value, -1)
+	if len(parts) == 1 {
+		return parts
+	}
+	for i := range parts {
+		parts[i] = strings.TrimSpace(parts[i])
+	}
+	return parts
+}
+
 // textForms returns the ways in which programs commonly print a value. Logs are split into lines, so
-// each line of the value is a form too.
+// each line of the value is a form too, unless it is only structure.
 func textForms(value string) []string {
 	quoted, htmlSafe := quoteJSON(value, false), quoteJSON(value, true)
 	escaped := string(quoted[1 : len(quoted)-1])
 	list := []string{
 		value, strings.TrimPrefix(value, "Bearer "), decodeLatin1(value),
 		escaped, string(htmlSafe[1 : len(htmlSafe)-1]), escapeNonASCII(escaped),
-		url.QueryEscape(value), strings.ReplaceAll(value, " ", "+"), // a query, before and after decodePercent
+		url.QueryEscape(value), strings.ReplaceAll(value, " ", "+"), // a query, before and after percent-decoding
 	}
+	multiline := strings.Contains(strings.TrimSpace(value), "\n")
 	for line := range strings.Lines(value) {
 		line = strings.TrimSpace(line)
+		if multiline && structuralLine.MatchString(line) {
+			continue
+		}
 		list = append(list, line, strings.ReplaceAll(line, "'", `'\''`), strings.ReplaceAll(line, "'", `'"'"'`))
+	}
+	for _, form := range list {
+		list = append(list, strings.ReplaceAll(form, `\`, "")) // see decodeBackslashes
 	}
 	return list
 }
@@ -48,31 +75,6 @@ func decodeLatin1(s string) string {
 		runes[i] = rune(s[i])
 	}
 	return string(runes)
-}
-
-// decodePercent decodes the %XX escapes in s. URL encoders disagree on which characters to escape, so
-// a value has too many URL encodings to list.
-func decodePercent(s string) string {
-	if !strings.Contains(s, "%") {
-		return s
-	}
-	decoded := make([]byte, 0, len(s))
-	for s != "" {
-		c, size := decodeFirstByte(s)
-		decoded, s = append(decoded, c), s[size:]
-	}
-	return string(decoded)
-}
-
-// decodeFirstByte returns the first byte of decodePercent(s), and the size of its encoding in s.
-func decodeFirstByte(s string) (c byte, size int) {
-	if s[0] == '%' && len(s) >= 3 {
-		var b [1]byte
-		if _, err := hex.Decode(b[:], []byte(s[1:3])); err == nil {
-			return b[0], 3
-		}
-	}
-	return s[0], 1
 }
 
 func quoteJSON(s string, escapeHTML bool) []byte {

@@ -33,7 +33,9 @@ type formIndex struct {
 func newFormIndex(values []string, formsOf func(string) []string) *formIndex {
 	var forms []string
 	for _, value := range values {
-		forms = append(forms, formsOf(value)...)
+		for _, part := range confidentialParts(value) {
+			forms = append(forms, formsOf(part)...)
+		}
 	}
 	slices.Sort(forms)
 	forms = slices.DeleteFunc(slices.Compact(forms), func(form string) bool { return len(form) < job.MinSecretBytes })
@@ -105,6 +107,16 @@ func (x *formIndex) markEdges(s string, marks []bool, cut Edges, minBytes int) {
 			mark(marks[len(s)-n : len(s)])
 		}
 	}
+}
+
+// trailingFragment returns the length of the longest short fragment at the end of s, or 0 if that is
+// less than minFragmentBytes.
+func (x *formIndex) trailingFragment(s string) int {
+	longest := 0
+	for n := minFragmentBytes; n <= len(s) && n < longFragmentBytes && x.contains(s[len(s)-n:]); n++ {
+		longest = n
+	}
+	return longest
 }
 
 func mark(marks []bool) {

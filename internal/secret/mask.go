@@ -46,13 +46,18 @@ func (m *Masker) With(values map[string]string) *Masker {
 	})}
 }
 
-// find reports for each byte of s whether to mask it. Each match of cutMarker is a further cut.
+// find reports for each byte of s whether to mask it. Each match of cutMarker, which may be nil, is a
+// further cut.
 func (m *Masker) find(s string, cut Edges, cutMarker *regexp.Regexp) []bool {
 	marks := m.findForms(s, cut, cutMarker)
-	if decoded := decodePercent(s); len(decoded) < len(s) {
+	for _, e := range escapings {
+		decoded := e.decode(s)
+		if len(decoded) == len(s) {
+			continue
+		}
 		i := 0
 		for _, marked := range m.findForms(decoded, cut, cutMarker) {
-			_, size := decodeFirstByte(s[i:])
+			_, size := e.decodeFirst(s[i:])
 			if marked {
 				mark(marks[i : i+size])
 			}
@@ -68,6 +73,9 @@ func (m *Masker) findForms(s string, cut Edges, cutMarker *regexp.Regexp) []bool
 	for _, x := range []*formIndex{text, base64} {
 		x.markAnywhere(s, marks)
 		x.markEdges(s, marks, cut, minFragmentBytes)
+		if cutMarker == nil {
+			continue
+		}
 		start := 0
 		for at := cutMarker.FindStringIndex(s); at != nil; at = cutMarker.FindStringIndex(s[start:]) {
 			x.markEdges(s[start:start+at[0]], marks[start:], Edges{Start: cut.Start || start > 0, End: true}, minFragmentBytes)
@@ -123,6 +131,9 @@ func (m *Masker) Overwrite(b []byte, cut Edges) {
 // JSON masks the values in a document's strings, keys and numbers, however they are escaped. A masked
 // number becomes a string. The result is never longer than doc, and is valid if doc is. JSON may
 // modify doc.
+//
+// A binary file in the form {"base64":"..."} is replaced as a whole. Some decoders would skip the
+// asterisks in masked base64 and return a damaged file.
 func (m *Masker) JSON(doc job.JSON) job.JSON {
 	if !doc.Valid() {
 		m.Overwrite(doc, Edges{})
@@ -143,6 +154,8 @@ func (m *Masker) JSON(doc job.JSON) job.JSON {
 		}
 		if masked := replaceMarked(text, m.find(text, Edges{}, dataCutMarker)); masked == text {
 			out = append(out, token...)
+		} else if before, ok := bytes.CutSuffix(out, []byte(`{"base64":`)); ok && rest[0] == '}' {
+			out, rest = append(out[:len(before)], maskedValue...), rest[1:]
 		} else if quoted := quoteJSON(masked, false); token[0] == '"' && len(quoted) <= len(token) {
 			out = append(out, quoted...)
 		} else {

@@ -85,6 +85,29 @@ func TestMaskEncodings(t *testing.T) {
 	}
 }
 
+func TestMaskBackslashEscapes(t *testing.T) {
+	m := new(Masker).With(map[string]string{"A": `Zq$8"h'u\n é%41`})
+	for _, in := range []string{`Zq\$8\"h'u\\n é%41`, `Zq\$8\"h\'u\\n\ é%41`, `Zq$8"h\'u\\n é%41`, `Zq$8\\\"h'u\\\\n \\u00e9%41`} {
+		if got := m.Text(`\"`+in+`\"`, Edges{}); got != `\"***\"` {
+			t.Errorf("%s is masked as %s", in, got)
+		}
+	}
+}
+
+func TestMaskKeepsBoilerplate(t *testing.T) {
+	pem := func(body string) string {
+		return strings.Repeat("-----BEGIN CERTIFICATE-----\n"+body+"\n-----END CERTIFICATE-----\n", 2)
+	}
+	m := new(Masker).With(map[string]string{"A": pem("MIIDZk3vQ9xT"), "B": "{\n\"auth\": {\n\"pin\": 1234,\n\"enabled\": true\n}}", "C": "api-key:\n"})
+	other := pem("MIIDp2LcR8bY")
+	other += base64.StdEncoding.EncodeToString([]byte(other)) + `{"auth": {"enabled": true}}`
+	for in, want := range map[string]string{other: other, pem("MIIDZk3vQ9xT"): pem(Mask), `"pin": 1234,`: Mask, "api-key:": Mask} {
+		if got := m.JSON(quoteJSON(in, false)); string(got) != string(quoteJSON(want, false)) {
+			t.Errorf("%q is masked as %s", in, got)
+		}
+	}
+}
+
 const longValue = "https://user:Zk3vQ9xT7mWp2LcR8bYn@db.example.com/production"
 
 func TestMaskTruncatedValue(t *testing.T) {
@@ -140,6 +163,7 @@ func FuzzMaskJSON(f *testing.F) {
 	m := testMasker()
 	for in, want := range map[string]string{
 		`{"hunter2-xyz": ["a \u0068unter2-xyz", 1234567, true, "\\"]}`: `{"***": ["a ***", "***", true, "\\"]}`,
+		`[{"base64":"////aHVudGVyMi14eXo="},{"base64":"////"}]`:        `["***",{"base64":"////"}]`,
 		`[{"k":"v"}]`:  `"***"`,
 		`{hunter2-xyz`: `{***********`,
 	} {

@@ -1,0 +1,90 @@
+package secret
+
+import "strings"
+
+// contextBytes is the size of the longest text that one match can span.
+const contextBytes = longFragmentBytes * maxEscapeBytes
+
+// Stream masks bytes that arrive in chunks. If a chunk ends in a fragment of a value, the Stream holds the
+// fragment back until the following bytes show whether to mask it. It does not delay a fragment of less
+// than minFragmentBytes, because almost every chunk ends in one.
+//
+// A Stream retains at most 2*contextBytes bytes. The zero value is a stream at offset 0.
+type Stream struct {
+	// recent holds the unmasked bytes before the offset end. The last heldBytes have not been returned.
+	recent    string
+	heldBytes int
+	end       int64
+	// afterGap is set if the bytes just before recent were never seen.
+	afterGap bool
+}
+
+// Next adds the chunk at the given offset, and returns the masked bytes that are ready and their offset.
+// A chunk with too low an offset follows the previous chunk.
+//
+// A fragment next to a gap may or may not belong to a value. Next omits it, which widens the gap, so that
+// readers neither see part of a value nor receive altered data.
+func (s *Stream) Next(m *Masker, offset int64, chunk []byte) (start int64, masked []byte) {
+	if offset > s.end {
+		*s = Stream{end: offset, afterGap: true}
+	}
+	s.recent += string(chunk)
+	s.heldBytes += len(chunk)
+	s.end += int64(len(chunk))
+	if len(chunk) == 0 {
+		return s.release(m, s.heldBytes)
+	}
+	return s.release(m, min(s.heldBytes, m.undecidedBytes(lastBytes(s.recent, contextBytes))))
+}
+
+// Flush returns the bytes that were held back, and their offset. The stream continues after skip bytes
+// that the caller masks separately.
+func (s *Stream) Flush(m *Masker, skip int64) (start int64, masked []byte) {
+	start, masked = s.release(m, 0)
+	*s = Stream{end: s.end + skip}
+	return start, masked
+}
+
+// release returns all but the last keep bytes of those that are held.
+func (s *Stream) release(m *Masker, keep int) (start int64, masked []byte) {
+	if s.heldBytes == keep {
+		return s.end - int64(keep), nil
+	}
+	marks := m.find(s.recent, Edges{Start: s.afterGap}, nil)
+	from, to := len(s.recent)-s.heldBytes, len(s.recent)-keep
+	for i := 0; s.afterGap && i < to && marks[i]; i++ {
+		from = max(from, i+1)
+	}
+	start, masked = s.end-int64(len(s.recent)-from), []byte(s.recent[from:to])
+	for i := range masked {
+		if marks[from+i] {
+			masked[i] = '*'
+		}
+	}
+	s.heldBytes = keep
+	if to > contextBytes {
+		s.recent, s.afterGap = strings.Clone(s.recent[to-contextBytes:]), false
+	}
+	return start, masked
+}
+
+// undecidedBytes returns the size of the fragment at the end of s that further text could turn into a match.
+func (m *Masker) undecidedBytes(s string) int {
+	text, base64 := m.indexes()
+	fragment := func(s string) int { return max(text.trailingFragment(s), base64.trailingFragment(s)) }
+	longest := fragment(s)
+	for _, e := range escapings {
+		decoded := e.decode(strings.TrimSuffix(s, e.incomplete.FindString(lastBytes(s, maxEscapeBytes))))
+		if n := fragment(decoded); n > 0 {
+			rest := s
+			for range len(decoded) - n {
+				_, size := e.decodeFirst(rest)
+				rest = rest[size:]
+			}
+			longest = max(longest, len(rest))
+		}
+	}
+	return longest
+}
+
+func lastBytes(s string, n int) string { return s[max(0, len(s)-n):] }
