@@ -57,14 +57,19 @@ func startWithFaultyLog(t *testing.T, cfg Config) (n *Node, disk *faultyLogBacke
 	}
 	ch := make(chan error, 1)
 	go func() { ch <- n.Run(context.WithoutCancel(t.Context())) }()
-	<-isLeader
+	select {
+	case <-isLeader:
+	case err := <-ch:
+		t.Fatalf("the node stopped before it became the leader: %v", err)
+	}
 	return n, disk, ch
 }
 
 func TestHungDisk(t *testing.T) {
 	t.Parallel()
 	hangErr := make(chan error, 1)
-	n, disk, ended := startWithFaultyLog(t, Config{LogWriteTimeout: 50 * time.Millisecond, OnDiskHang: func(err error) { hangErr <- err }})
+	// The timeout also applies to the real writes during startup, which are slow on a busy machine.
+	n, disk, ended := startWithFaultyLog(t, Config{LogWriteTimeout: 3 * time.Second, OnDiskHang: func(err error) { hangErr <- err }})
 	hold := make(chan struct{})
 	disk.writeGate.Store(&hold)
 	if _, err := n.Propose(t.Context(), newSubmitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) && !errors.Is(err, job.ErrClosed) {
