@@ -143,7 +143,9 @@ func TestQuotasSurviveLeaderFailover(t *testing.T) {
 	var stored struct{ ID job.ID }
 	for _, tt := range cases {
 		want(leader, http.MethodPut, "/v1/namespaces/"+tt.namespace, "{}", http.StatusCreated)
-		want(leader, http.MethodPut, "/v1/workflows/w?namespace="+tt.namespace, `{"workflow":"w","steps":[{"delay":"1h"}]}`, http.StatusCreated)
+		if tt.quota == job.QuotaUnfinishedRuns {
+			want(leader, http.MethodPut, "/v1/workflows/w?namespace="+tt.namespace, `{"workflow":"w","steps":[{"delay":"1h"}]}`, http.StatusCreated)
+		}
 		want(leader, http.MethodPut, "/v1/namespaces/"+tt.namespace+"/quotas", `{"`+tt.quota+`":1}`, http.StatusOK)
 		created := want(leader, http.MethodPost, tt.path+"?namespace="+tt.namespace, tt.body, http.StatusCreated)
 		if err := json.Unmarshal([]byte(created), &stored); err != nil {
