@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 )
@@ -368,6 +369,8 @@ type commandFilter struct {
 	// machineIfHasQuotas is the state machine if a namespace's resident rows may be limited by a quota
 	// or a default share, and nil otherwise.
 	machineIfHasQuotas Machine
+	// residentGrowth holds the rows that the call's earlier items add. It is set with machineIfHasQuotas.
+	residentGrowth *cost.ResidentGrowth
 	// machineIfHasTriggers is the state machine if the commands include a workflow with event
 	// triggers, and nil otherwise. The filter uses the machine to check that the triggers fit in
 	// memory.
@@ -416,7 +419,7 @@ func (a *admissionControl) currentCommandFilter(service bool, size, unmeasured i
 		f.machineIfResidentFull = a.cfg.Machine
 	}
 	if a.cfg.Machine.CostEstimator().HasResidentQuotas() {
-		f.machineIfHasQuotas = a.cfg.Machine
+		f.machineIfHasQuotas, f.residentGrowth = a.cfg.Machine, new(cost.ResidentGrowth)
 	}
 	if have := a.cfg.Machine.SchemaVersion(); have < a.cfg.newestSchemaVersion {
 		f.olderClusterSchema = have
@@ -435,8 +438,9 @@ func (f commandFilter) rejectionFor(it *command.Item) *job.Error {
 		}
 	}
 	// With a full pool, every default share is used up, and errResidentRowsFull gives the better advice.
-	if f.machineIfHasQuotas != nil && f.machineIfResidentFull == nil {
-		if err := f.machineIfHasQuotas.CostEstimator().CheckResidentQuota(it); err != nil {
+	// It does not cover the keys of jobs.
+	if f.machineIfHasQuotas != nil && (f.machineIfResidentFull == nil || cost.UsesResidentKeys(it.Command)) {
+		if err := f.machineIfHasQuotas.CostEstimator().CheckResidentQuota(it, f.residentGrowth); err != nil {
 			return err
 		}
 	}

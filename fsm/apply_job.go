@@ -189,6 +189,11 @@ func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error 
 	if err := a.checkRedrive(c); err != nil {
 		return err
 	}
+	if len(c.NewPayload) > 0 {
+		if exceeded := a.checkStoredBytesAfter(a.namespace, storageNewInput, (len(c.Jobs)-1)*len(c.NewPayload)); exceeded != nil {
+			return reject(exceeded)
+		}
+	}
 	r.Jobs = c.Jobs // returned again if the request is replayed
 	for _, id := range c.Jobs {
 		old, err := a.findJob(id)

@@ -39,6 +39,11 @@ func (a *entryApplier) editWaitingJob(c *command.EditJob, r *command.Result) err
 	if err := a.checkMayResubmit(old, j.Spec); err != nil || len(changes) == 0 {
 		return err
 	}
+	if len(j.Payload)+len(j.PayloadBytes) > len(old.Payload)+len(old.PayloadBytes) {
+		if exceeded := a.checkStoredBytes(j.Namespace, storageNewInput); exceeded != nil {
+			return reject(exceeded)
+		}
+	}
 	changedInput := c.Change.SetsPayload() || j.Queue != old.Queue
 	a.assignResponsibility(j, changedInput)
 	if d := record.StartDeadline(j); d != 0 && j.ReadyAt >= d {

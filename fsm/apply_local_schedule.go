@@ -60,6 +60,11 @@ func (a *entryApplier) reportTicks(c *command.ReportTicks) error {
 	if old.ID != c.ScheduleID || old.Agent != c.Agent {
 		return reject(job.ErrScheduleNotFound)
 	}
+	if slices.ContainsFunc(c.Ticks, func(t command.LocalTick) bool { return len(t.Attempts) > 0 && t.Tick.Planned > old.TickCursor }) {
+		if exceeded := a.checkStoredBytes(a.namespace, storageNewInput); exceeded != nil {
+			return reject(exceeded) // the agent keeps the report and resends it
+		}
+	}
 	s := new(*old)
 	s.AgentRev = max(s.AgentRev, min(c.AgentRev, s.Rev))
 	for i := range c.Ticks {

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -161,6 +162,39 @@ func (a *entryApplier) markOperationEnded(o *model.Operation, s job.OperationSta
 		text += "; " + o.Error
 	}
 	a.events.emitOperation(job.OperationEnded, o, text)
+	a.evictEndedOperations(o)
+}
+
+// Limits on the ended operations of one namespace. No quota rejects a bulk cancellation or deletion,
+// so only these limits bound the memory that they leave behind.
+const (
+	maxEndedOperations     = 1000
+	maxEndedOperationBytes = 1 << 20
+	minEndedOperations     = 10 // kept whatever their size, so that clients can read the outcomes
+)
+
+// evictEndedOperations deletes the oldest ended operations of a namespace to make room for newest,
+// which is still stored as running. They may use at most a quarter of the resident_bytes quota.
+func (a *entryApplier) evictEndedOperations(newest *model.Operation) {
+	room := int64(maxEndedOperationBytes)
+	if q := a.tables.Quota(newest.Namespace); q != nil && q.Limits.ResidentBytes > 0 {
+		room = min(room, q.Limits.ResidentBytes/4)
+	}
+	ended := []*model.Operation{newest}
+	a.tables.Operations.Each(func(_ model.Key, o *model.Operation) {
+		if o.Namespace == newest.Namespace && o.State != job.OperationRunning {
+			ended = append(ended, o)
+		}
+	})
+	slices.SortFunc(ended[1:], func(x, y *model.Operation) int {
+		return cmp.Or(cmp.Compare(y.FinishedAt, x.FinishedAt), cmp.Compare(y.ID, x.ID))
+	})
+	for i, o := range ended {
+		room -= int64(tables.OperationSize(o))
+		if i >= maxEndedOperations || i >= minEndedOperations && room < 0 {
+			a.tables.Operations.Remove(o.Key())
+		}
+	}
 }
 
 // cancelOrFailOperation cancels an operation, or marks it as failed if c has an error.

@@ -12,7 +12,8 @@ import (
 
 // The state machine enforces the quotas on pending jobs, runs, submissions, stored bytes and agents.
 // They reject only new work. What accepted work leads to, such as a step's job, a batch's callback or
-// a retry, counts toward the usage but is not rejected. The exception is checkDetachedRunQuota.
+// a job's retry, counts toward the usage. Only checkDetachedRunQuota and the ceilings of storageClass
+// limit it.
 //
 // The other two quotas depend on a node's memory. See cost.Estimator.CheckResidentQuota and
 // httpapi/internal/rest/stream_quota.go.
@@ -41,7 +42,7 @@ func (a *entryApplier) removeQuotas(namespace string) {
 // checkQuotas returns an error unless the namespace may accept the given numbers of new jobs and
 // runs. After creating them, call countSubmissions.
 //
-// A new run also needs room for one pending job, because the jobs of its steps are never rejected.
+// A new run also needs room for one pending job, because that quota never rejects the jobs of its steps.
 func (a *entryApplier) checkQuotas(namespace string, jobs, runs int) *job.Error {
 	q := a.tables.Quota(namespace)
 	if q == nil || jobs+runs == 0 {
@@ -58,22 +59,27 @@ func (a *entryApplier) checkQuotas(namespace string, jobs, runs int) *job.Error 
 		return model.ErrQuotaExceeded(namespace, name, used, limit, advice)
 	}
 	return cmp.Or(
-		a.checkStoredBytes(namespace),
+		a.checkStoredBytes(namespace, storageNewInput),
 		check(job.QuotaUnfinishedRuns, u.UnfinishedRuns.Load(), runs, q.Limits.UnfinishedRuns, "wait for runs to finish, or cancel some"),
 		check(job.QuotaPendingJobs, u.PendingJobs.Load(), max(jobs, 1), q.Limits.PendingJobs, "wait for jobs to start, or cancel some"),
 		check(job.QuotaSubmissionsPerMinute, q.RecentSubmissions(a.now), jobs+runs, q.Limits.SubmissionsPerMinute, "submit more slowly"),
 	)
 }
 
-// checkStoredBytes returns an error if the namespace has reached its stored_bytes quota.
-func (a *entryApplier) checkStoredBytes(namespace string) *job.Error {
-	q := a.tables.Quota(namespace)
-	if q == nil || q.Limits.StoredBytes == 0 {
-		return nil
-	}
-	a.tables.StoredBytes.StorePending()
-	if used := a.tables.StoredBytes.Total(namespace); used >= q.Limits.StoredBytes {
-		return model.ErrQuotaExceeded(namespace, job.QuotaStoredBytes, used, q.Limits.StoredBytes, "delete finished jobs and runs, or shorten their retention")
+// admitRunMessage rejects a client's message that exceeds a quota. A retry counts as a new run. It
+// must be the command's last check.
+func (a *entryApplier) admitRunMessage(m *model.RunMessage) error {
+	switch m.Kind {
+	case model.RunRetry:
+		if exceeded := a.checkQuotas(a.namespace, 0, 1); exceeded != nil {
+			return reject(exceeded)
+		}
+		a.countSubmissions(a.namespace, 1)
+	case model.RunSignal, model.RunVote:
+		if exceeded := a.checkSignalStorage(a.namespace, m.Payload); exceeded != nil {
+			return reject(exceeded)
+		}
+	default:
 	}
 	return nil
 }
@@ -131,7 +137,7 @@ func (a *entryApplier) countSubmissions(namespace string, n int) {
 
 // admitSubmissions rejects valid submissions that exceed a quota, and otherwise counts them. It must
 // be the command's last check. It ignores submission i if existing[i] is set, and any submission that
-// is certain to be merged into an existing job.
+// is certain to be merged into an existing job without enlarging it.
 func (a *entryApplier) admitSubmissions(existing []job.ID, jobs ...command.Submit) error {
 	if a.tables.Quota(a.namespace) == nil {
 		return nil
@@ -145,6 +151,11 @@ func (a *entryApplier) admitSubmissions(existing []job.ID, jobs ...command.Submi
 			m, err := a.findDuplicate(s)
 			if err != nil {
 				return err
+			}
+			if m.existingJob != nil && model.SpecSize(s) > model.SpecSize(m.existingJob.Spec) {
+				if exceeded := a.checkStoredBytes(a.namespace, storageNewInput); exceeded != nil {
+					return reject(exceeded)
+				}
 			}
 			if m.outcome != 0 {
 				continue

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -174,7 +175,7 @@ func TestStickyKeysCountTowardResidentQuota(t *testing.T) {
 	h := newHarnessWithLatestSchema(t)
 	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{ResidentBytes: 5000}})
 	check := func(c command.Command) *job.Error {
-		return h.machine.CostEstimator().CheckResidentQuota(&command.Item{Command: c})
+		return h.machine.CostEstimator().CheckResidentQuota(&command.Item{Command: c}, new(cost.ResidentGrowth))
 	}
 	accepted := 0
 	for ; accepted < 100; accepted++ {

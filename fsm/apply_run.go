@@ -313,13 +313,9 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	}
 	r.Job, r.Dispatched = next.ID, len(c.JobsToSubmit) > 0
 	find := next.StepFinder(len(c.JobsToSubmit) + len(c.RunsToStart) + len(c.MessagesToRuns) + len(c.StepEndedMessages))
-	for i := range c.JobsToSubmit {
-		id, dispatched, err := a.insertJob(&c.JobsToSubmit[i], 0, next)
-		if err != nil {
-			return err
-		}
-		r.Dispatched = r.Dispatched && dispatched == (c.JobsToSubmit[i].Assign != nil)
-		a.linkStepToJobOrRun(next, find, c.JobsToSubmit[i].RunStep, id, 0)
+	rejected, err := a.insertStepJobs(next, find, c, r)
+	if err != nil {
+		return err
 	}
 	for i := range c.MessagesToRuns {
 		a.linkStepToJobOrRun(next, find, c.MessagesToRuns[i].NewParentStep, 0, c.MessagesToRuns[i].Run)
@@ -328,6 +324,7 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	if err != nil {
 		return err
 	}
+	ended = slices.Concat(ended, rejected)
 	for _, child := range children {
 		a.linkStepToJobOrRun(next, find, child.Parent, 0, child.ID)
 	}
@@ -363,6 +360,28 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 		return err
 	}
 	return a.notifyParentRun(next)
+}
+
+// insertStepJobs creates the jobs of a transition. It returns a failed step result for each job that
+// the namespace has no room for.
+func (a *entryApplier) insertStepJobs(run *model.Run, find func(string) *model.RunStep, c *command.AdvanceRun, r *command.Result) (rejected []model.RunMessage, err error) {
+	for i := range c.JobsToSubmit {
+		s := &c.JobsToSubmit[i]
+		if s.RunStep != nil {
+			if exceeded := a.checkStepStorage(run, s.RunStep.Step); exceeded != nil {
+				rejected = append(rejected, stepFailure(*s.RunStep, exceeded.Code, exceeded.Message))
+				r.Dispatched = r.Dispatched && s.Assign == nil
+				continue
+			}
+		}
+		id, dispatched, err := a.insertJob(s, 0, run)
+		if err != nil {
+			return nil, err
+		}
+		r.Dispatched = r.Dispatched && dispatched == (s.Assign != nil)
+		a.linkStepToJobOrRun(run, find, s.RunStep, id, 0)
+	}
+	return rejected, nil
 }
 
 // copyOutputsFromInbox fills in step and item outputs in c.Transition. Each entry of c.OutputRefs

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -199,6 +200,7 @@ func (m *Machine) ChainIsFull(ctx context.Context, origin job.ID, spec *model.Ru
 // child cannot start in these cases:
 //   - It would exceed a limit of the chain.
 //   - It is detached, and the namespace has too many unfinished runs.
+//   - The namespace is too far above its stored_bytes quota.
 //   - Its workflow was deleted after the leader computed c.
 func (a *entryApplier) newChildRuns(parent *model.Run, c *command.AdvanceRun) (ch *runChainLimiter, children []*model.Run, ended []model.RunMessage, err error) {
 	if len(c.RunsToStart) == 0 {
@@ -215,7 +217,11 @@ func (a *entryApplier) newChildRuns(parent *model.Run, c *command.AdvanceRun) (c
 			ended = appendStartFailure(ended, spec, "run", missing.Message)
 			continue
 		}
-		if exceeded := a.checkDetachedRunQuota(parent, spec, detached); exceeded != nil {
+		step := spec.Cause.Name
+		if spec.Parent != nil {
+			step = spec.Parent.Step
+		}
+		if exceeded := cmp.Or(a.checkDetachedRunQuota(parent, spec, detached), a.checkStepStorage(parent, step)); exceeded != nil {
 			ended = appendStartFailure(ended, spec, exceeded.Code, exceeded.Message)
 			continue
 		}
@@ -248,8 +254,12 @@ func appendStartFailure(ended []model.RunMessage, spec *model.RunSpec, kind, mes
 		// result for the step. Remove that result, because the child run failed to start.
 		ended = slices.DeleteFunc(ended, func(m model.RunMessage) bool { return m.Step == ref.Step })
 	}
-	return append(ended, model.RunMessage{
+	return append(ended, stepFailure(ref, kind, message))
+}
+
+func stepFailure(ref job.StepRef, kind, message string) model.RunMessage {
+	return model.RunMessage{
 		Kind: model.RunStepEnded, Step: ref.Step, Item: ref.Item, State: job.StepFailed,
 		Error: &job.RunError{Step: ref.Step, Item: ref.Item, Kind: kind, Message: message},
-	})
+	}
 }

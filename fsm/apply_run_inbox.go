@@ -121,6 +121,9 @@ func (a *entryApplier) sendRunMessage(c *command.SendRunMessage, r *command.Resu
 		return reject(job.Errorf(job.Overloaded, "run_busy", "run %d has too many unprocessed messages", old.ID).
 			WithHint("try again shortly"))
 	}
+	if err := a.admitRunMessage(&c.Message); err != nil {
+		return err
+	}
 	m := c.Message
 	m.By, m.At = a.actor, a.now
 	r.Job = old.ID

@@ -47,6 +47,9 @@ func (a *entryApplier) saveDurableStep(c *command.SaveStep) error {
 		steps.Done = append(steps.Done, job.Step{Name: c.Name, Result: c.Result, Error: c.Error, At: a.now})
 	}
 	if !isPending || !c.IsWait { // a wait that was accepted must be able to end
+		if exceeded := a.checkAttemptStorage(old); exceeded != nil {
+			return reject(exceeded)
+		}
 		if err := checkDurableStepLimits(steps); err != nil {
 			return err
 		}
@@ -108,6 +111,9 @@ func (a *entryApplier) signalJob(c *command.SignalJob, r *command.Result) error 
 	j.Steps.Signals = append(j.Steps.Signals, job.Signal{Name: c.Name, Payload: c.Payload, At: a.now, By: a.actor})
 	if err := checkDurableStepLimits(j.Steps); err != nil {
 		return err
+	}
+	if exceeded := a.checkSignalStorage(j.Namespace, c.Payload); exceeded != nil {
+		return reject(exceeded)
 	}
 	isAwaited := slices.ContainsFunc(j.Steps.Waits, func(w job.StepWait) bool { return w.Signal == c.Name })
 	if isAwaited && j.Steps.Suspended && j.State == job.Scheduled && (j.ReadyAt == 0 || j.ReadyAt > a.leaderClock) {

@@ -66,7 +66,7 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 	} else if err := a.checkWorkflowCount(); err != nil {
 		return err
 	}
-	if exceeded := a.checkStoredBytes(a.namespace); exceeded != nil {
+	if exceeded := a.checkStoredBytes(a.namespace, storageNewInput); exceeded != nil {
 		return reject(exceeded)
 	}
 	if a.schemaVersion >= schema.VersionStoredBytes {

@@ -479,7 +479,7 @@ func (a *logGenerator) declarationCommand() command.Command {
 		return &command.PauseJobType{Name: a.randomJobType(), Paused: a.oneIn(3), Reason: "why", Until: a.nearFuture()}
 	case 6:
 		if a.rng.IntN(4) == 0 {
-			return &command.SetQuotas{Limits: model.QuotaLimits{PendingJobs: pick[int64](a, 0, 500), SubmissionsPerMinute: pick[int64](a, 0, 6000)}}
+			return &command.SetQuotas{Limits: model.QuotaLimits{PendingJobs: pick[int64](a, 0, 500), SubmissionsPerMinute: pick[int64](a, 0, 6000), StoredBytes: pick[int64](a, 0, 0, 100_000)}}
 		}
 		return &command.SetRetention{Queue: pick(a, "", a.randomQueue(), a.rarelyUsedQueue()), Retention: keep}
 	case 7, 8, 9:

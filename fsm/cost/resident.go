@@ -1,6 +1,7 @@
 package cost
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -74,7 +75,11 @@ func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 	defer e.liveStore.SwapMu.RUnlock()
 	t := e.liveStore.Tables
 	switch c := it.Command.(type) {
-	case *command.SetSchedule, *command.SetJobType, *command.ChangeTwin:
+	case *command.SetSchedule:
+		return e.scheduleGrows(it.Namespace, c)
+	case *command.Redrive:
+		return e.isNewQueue(it.Namespace, c.NewQueue)
+	case *command.SetJobType, *command.ChangeTwin:
 		return true
 	case *command.Submit:
 		return e.createsQueue(it.Namespace, *c)
@@ -120,6 +125,25 @@ func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 		return e.agentGrows(&c.Agent) && e.agentMemoryFull()
 	}
 	return false
+}
+
+// scheduleGrows reports whether a schedule is new or larger, or whether its ticks could add other
+// queues or keys than before. The caller must hold SwapMu.
+func (e *Estimator) scheduleGrows(namespace string, c *command.SetSchedule) bool {
+	old, _ := e.liveStore.Tables.Schedules.Peek(model.KeyOf(namespace, c.Name))
+	if old == nil {
+		return true
+	}
+	was, next := &old.Template, &c.Spec.Template
+	if next.Type != was.Type || next.Placement != was.Placement || !slices.Equal(next.Rate, was.Rate) || next.Queue != was.Queue && e.isNewQueue(namespace, next.Queue) {
+		return true
+	}
+	typ := e.liveStore.Tables.JobTypeByKey(model.KeyOf(namespace, next.Type))
+	if typ != nil && typ.Defaults != nil && len(typ.Defaults.Rate) > 0 && !bytes.Equal(next.Payload, was.Payload) {
+		return true // the type may compute a key from the payload
+	}
+	size := func(s *model.ScheduleSpec) int { return s.Msgsize() - len(s.RunAs) - len(s.Template.CreatedBy) } // names of identities are short
+	return size(&c.Spec) > size(&old.ScheduleSpec)
 }
 
 // agentGrows reports whether an agent is new, or has a larger list of labels, job types and queues than

@@ -75,10 +75,8 @@ func New(cfg Config) *Service {
 }
 
 const (
-	// A finished operation is kept for finishedOperationTTL, and only the newest
-	// maxFinishedOperations are kept.
-	finishedOperationTTL  = 7 * job.Day
-	maxFinishedOperations = 1000
+	// finishedOperationTTL is how long a finished operation is kept, unless newer ones evict it.
+	finishedOperationTTL = 7 * job.Day
 	// pruneInterval is how often expired operations are deleted.
 	pruneInterval = time.Minute
 )
@@ -135,16 +133,13 @@ func (s *Service) runOperationsLoop(ctx context.Context, _ uint64) error {
 	return nil
 }
 
-// pruneLoop periodically deletes finished operations that exceed the age or count limit.
+// pruneLoop periodically deletes finished operations that have expired.
 func (s *Service) pruneLoop(ctx context.Context, _ uint64) error {
 	for ctxutil.Sleep(ctx, pruneInterval) {
-		before, kept := job.TimeOf(wallclock.Now()).Add(-finishedOperationTTL), 0
+		before := job.TimeOf(wallclock.Now()).Add(-finishedOperationTTL)
 		var keys []string
 		for _, o := range s.machine.Operations() {
-			if o.State == job.OperationRunning {
-				continue
-			}
-			if kept++; kept > maxFinishedOperations || o.FinishedAt <= before {
+			if o.State != job.OperationRunning && o.FinishedAt <= before {
 				keys = append(keys, string(o.Key()))
 			}
 		}

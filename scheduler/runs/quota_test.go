@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -64,6 +65,31 @@ func TestDetachedRunsAreBoundedExceptInCleanup(t *testing.T) {
 				h.wantErrorKind(id, job.CodeQuotaExceeded)
 				if got := h.Machine.QuotaUsage("", 0).UnfinishedRuns; got != tt.detached {
 					h.t.Errorf("got %d detached runs, want %d", got, tt.detached)
+				}
+			})
+		})
+	}
+}
+
+func TestStoredBytesCeilingFailsSteps(t *testing.T) {
+	const loop = `foreach: "${{ range(100) }}", `
+	large := `job: one, with: "${{ input }}"`
+	for name, tt := range map[string]struct {
+		fields  string
+		ceiling int64
+	}{
+		"jobs":       {"steps: [{" + loop + large + "}]", 1 << 20},
+		"child runs": {"steps: [{" + loop + `limit: 1, workflow: other, with: "${{ input }}"}]`, 1 << 20},
+		"finally":    {"steps: [{" + loop + large + "}], finally: [{" + loop + large + "}]", 2 << 20},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runTestInBothModes(t, "{workflow: w, "+tt.fields+"}", func(h *harness) {
+				h.setWorkflow("other", "steps: [{job: one}]")
+				h.MustApply(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 1000}})
+				id := h.startRun(`{"a":"` + strings.Repeat("x", 50_000) + `"}`)
+				h.executeJobsAndWantOutcome(id, job.RunFailed, job.QuotaStoredBytes)
+				if got := h.Machine.QuotaUsage("", 0).StoredBytes; got < tt.ceiling-200_000 || got > tt.ceiling+400_000 {
+					h.t.Errorf("got %d stored bytes, want about %d", got, tt.ceiling)
 				}
 			})
 		})

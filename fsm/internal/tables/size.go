@@ -40,7 +40,9 @@ func rateRowSize(*record.RateLimiterRow) int { return 200 }
 
 func namespaceSize(n *model.Namespace) int { return 300 + len(n.Description) }
 
-func operationSize(o *model.Operation) int {
+// OperationSize estimates the memory of an operation. The result decides which operations are evicted,
+// so it must be the same on all nodes.
+func OperationSize(o *model.Operation) int {
 	return 500 + len(o.Filter) + len(o.Reason) + len(o.Error) + len(o.Set.Payload) + len(o.Set.PayloadBytes) + 8*len(o.JobsToRevisit) + 300*len(o.Errors)
 }
 

@@ -51,7 +51,7 @@ var Specs = [...]Spec{
 	}},
 	{"batches", "id", "namespace, state, parent, doc", schema.VersionTypesBatchesLimits, newBatchTable},
 	{"operations", "name", "", schema.VersionTypesBatchesLimits, func(s *Set, k *Spec, m *tableEnv) stateTable {
-		return newResidentTable(&s.Operations, k, m, operationSize)
+		return newResidentTable(&s.Operations, k, m, OperationSize)
 	}},
 	{"type_counts", "queue, type", "", schema.VersionTypesBatchesLimits, newTypeCountTable},
 	{"error_groups", "name", "", schema.VersionTypesBatchesLimits, newErrorGroupTable},

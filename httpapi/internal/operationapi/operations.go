@@ -77,7 +77,7 @@ func (h *Handler) operationRoutes() []rest.Route {
 		{
 			Method: http.MethodGet, Path: "/v1/operations", OperationID: "listOperations", Tag: "operations", Permission: access.View,
 			Summary: "List bulk operations",
-			Description: "Returns operations newest first. The 1,000 most recent finished operations are retained for up to one week. " +
+			Description: "Returns operations newest first. Each namespace retains up to 1,000 finished operations for up to one week. " +
 				"The list omits `set.payload`.",
 			Params:           backend.ConsistencyParams(),
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All operations in the namespace.", JSONBodyType: reflect.TypeFor[api.OperationList]()}},

@@ -301,11 +301,14 @@ func (re *Response) WriteError(r *http.Request, err error) {
 
 // errorAfterCommit returns the error to report if a request fails with err after one of its commands
 // was committed. Clients treat 429 and 503 as proof that a request had no effect, so those errors
-// become outcome_unknown.
+// become outcome_unknown. An exceeded quota becomes a 409 instead, because retrying does not help.
 func errorAfterCommit(method string, err error) error {
 	p, ok := ProblemFromError(err)
 	switch {
 	case !ok:
+	case p.Code == job.CodeQuotaExceeded:
+		return job.Errorf(job.Conflict, p.Code, "part of the request took effect before it reached a quota: %s", p.Detail).
+			WithHint("check what changed; before you send the rest, lower the usage or ask a cluster administrator to raise the quota")
 	case p.Status == http.StatusTooManyRequests, p.Status == http.StatusServiceUnavailable:
 		e := *job.ErrOutcomeUnknown
 		e.Message = "some or all of the request took effect before it failed: " + p.Detail

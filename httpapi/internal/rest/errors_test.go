@@ -41,3 +41,11 @@ func TestSpellingHintKnowsSynonyms(t *testing.T) {
 		}
 	}
 }
+
+func TestQuotaReachedAfterCommitIsAConflict(t *testing.T) {
+	t.Parallel()
+	p, _ := ProblemFromError(errorAfterCommit("PATCH", job.Errorf(job.Overloaded, job.CodeQuotaExceeded, "full")))
+	if p.Status != 409 || p.Code != job.CodeQuotaExceeded {
+		t.Errorf("got %d %s, want 409 %s", p.Status, p.Code, job.CodeQuotaExceeded)
+	}
+}

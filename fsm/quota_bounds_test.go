@@ -1,0 +1,214 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/cost"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// commandsByBound says why a namespace that is over its quotas cannot keep growing by repeating a
+// command. Being cleanup, a retry or accepted work is not a reason.
+var commandsByBound = map[string]string{
+	"checked against stored_bytes": `record_tick trigger_schedule report_ticks signal_job send_run_message
+		append_log save_checkpoint save_step finish_attempt`,
+	"checked against resident_bytes": `pause_queue set_agent set_schedule set_job_type pause_job_type set_retention set_limit
+		pause_limit label_agents change_twin set_secret create_join_token enroll_agent`,
+	"checked against both":           "submit submit_all create_batch edit_job redrive advance_operation set_workflow start_run advance_run",
+	"checked against artifact_quota": "start_upload append_upload",
+	"evicts older rows":              "start_operation stop_operation emit_event record_audit",
+	"adds only what an admitted job or batch declared, and at most MaxAttemptsKept attempts": "dispatch close_batch cancel_batch",
+	"overwrites fields of limited size": `mark_pending start_attempt set_progress cancel expire retry promote end_agent_session
+		pause_schedule notify_dependents pause_job cordon_agents request_agent_action advance_trigger_cursor claim_request
+		approve_enrollment revoke_join_token`,
+	"only removes data": `delete prune_agents trim_feed delete_schedule delete_queue delete_batches delete_job_type prune_operations
+		delete_limit prune_rate_limiters delete_twin delete_workflow delete_runs prune_sticky_keys delete_artifact expire_artifact
+		delete_secret prune_enrollments`,
+	"limited by the maximum numbers of credentials": "create_token revoke_token revoke_enrollment delete_enrollment",
+	"not available to a namespace's roles": `init_cluster migrate verify_state set_settings confirm_shorter_lease set_namespace
+		delete_namespace reencrypt_secret set_identity delete_identity set_quotas`,
+}
+
+// tablesByBound says what limits a namespace's part of each table.
+var tablesByBound = map[string]string{
+	"stored_bytes":                     "jobs keys log_heads log_chunks batches workflow_versions runs run_items",
+	"resident_bytes":                   "queues agents schedules limits rates types workflows twins sticky secrets join_tokens enrollments",
+	"artifact_quota":                   "artifacts artifact_chunks",
+	"a maximum row count":              "ticks operations type_counts error_groups identities tokens audit audit_streams revoked_keys",
+	"one row per namespace or cluster": "namespaces settings artifact_usage quotas access_state stored_bytes",
+}
+
+func TestEveryCommandAndTableHasAQuotaBound(t *testing.T) {
+	t.Parallel()
+	check := func(byBound map[string]string, name string) {
+		for _, names := range byBound {
+			if slices.Contains(strings.Fields(names), name) {
+				return
+			}
+		}
+		t.Errorf("%s is not classified; make sure that a namespace over its quotas cannot grow through it, and list it", name)
+	}
+	for _, k := range command.Kinds() {
+		check(commandsByBound, k.String())
+	}
+	for i := range tables.Specs {
+		check(tablesByBound, tables.Specs[i].Name)
+	}
+}
+
+func TestStoredBytesQuotaRejectsNewInputForExistingWork(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
+	h.mustApply(&command.SetSchedule{Name: "s", Spec: model.ScheduleSpec{Agent: "edge", Template: model.Template{Spec: submitCommand(nil).Spec}}})
+	replace := func(payload job.JSON) command.Command {
+		return submitCommand(func(s *model.Spec) {
+			s.Unique, s.Payload = &model.Unique{By: []string{"queue"}, OnConflict: job.ConflictReplace}, payload
+		})
+	}
+	h.mustApply(replace(job.JSON("12")))
+	id := h.mustApply(submitCommand(func(s *model.Spec) { s.Payload = job.JSON("12") })).Job
+	run := h.mustApply(&command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1}}).Job
+	dead := h.mustApply(submitCommand(nil)).Job
+	h.mustApply(&command.FinishAttempt{Job: dead, Fence: h.dispatch(dead), Outcome: job.OutcomeFailed, NextState: job.Failed})
+	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 1}})
+	for _, with := range []func(job.JSON) command.Command{
+		replace,
+		func(p job.JSON) command.Command { return &command.EditJob{Job: id, Change: job.JobChange{Payload: p}} },
+		func(p job.JSON) command.Command { return &command.SignalJob{Job: id, Name: "s", Payload: p} },
+		func(p job.JSON) command.Command {
+			return &command.SendRunMessage{Run: run, Message: model.RunMessage{Kind: model.RunSignal, Payload: p}}
+		},
+	} {
+		h.mustExceedQuota(with(tenKilobytes), job.QuotaStoredBytes)
+		h.mustApply(with(job.JSON("1")))
+	}
+	s := h.scheduleRow("s")
+	retry := &command.SendRunMessage{Run: run, Message: model.RunMessage{Kind: model.RunRetry}}
+	for _, c := range []command.Command{
+		retry,
+		&command.Redrive{Jobs: []job.ID{dead}, NewPayload: tenKilobytes},
+		&command.ReportTicks{Schedule: "s", ScheduleID: s.ID, Agent: "edge", Ticks: []command.LocalTick{executedTick(s.TickCursor, s.TickCursor+1, job.Completed)}},
+	} {
+		h.mustExceedQuota(c, job.QuotaStoredBytes)
+	}
+	h.mustApply(&command.SendRunMessage{Run: run, Message: model.RunMessage{Kind: model.RunCancel}})
+	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{SubmissionsPerMinute: 1}})
+	h.mustApply(retry)
+	h.mustExceedQuota(retry, job.QuotaSubmissionsPerMinute)
+}
+
+func TestStoredBytesCeilingLimitsAttempts(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	id, small := h.mustApply(submitCommand(func(s *model.Spec) { s.Payload, s.PayloadBytes = nil, make([]byte, storageHeadroomBytes) })).Job, h.mustApply(submitCommand(nil)).Job
+	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 1}})
+	fence := h.dispatch(id)
+	for _, c := range []command.Command{
+		&command.AppendLog{Job: id, Fence: fence, Lines: logLines(1, 2, 5000)},
+		&command.SaveCheckpoint{Job: id, Fence: fence, Seq: 1, Data: tenKilobytes},
+		&command.SaveStep{Job: id, Fence: fence, Name: "a", Result: tenKilobytes},
+		&command.SignalJob{Job: id, Name: "s"},
+	} {
+		h.mustExceedQuota(c, job.QuotaStoredBytes)
+	}
+	h.mustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: tenKilobytes})
+	if j := h.job(id); j.State != job.Failed || j.Result != nil || j.Error.Kind != job.CodeQuotaExceeded {
+		t.Errorf("got a %s job with the error %v, want it to fail without a result", j.State, j.Error)
+	}
+	h.completeJob(small)
+	if got := h.job(small).State; got != job.Completed {
+		t.Errorf("a job with a small result is %s", got)
+	}
+	h.verifyAndHash()
+}
+
+func TestEndedOperationsStayWithinResidentQuota(t *testing.T) {
+	t.Parallel()
+	const quota = 500_000
+	h := newHarnessWithLatestSchema(t)
+	h.mustApply(&command.SetNamespace{Name: "other"})
+	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{ResidentBytes: quota}})
+	end := func(namespace string) model.Key {
+		id := h.applyInNamespace(namespace, &command.StartOperation{Action: job.BulkCancel, Filter: string(tenKilobytes)}).Job
+		h.applyInNamespace(namespace, &command.StopOperation{Operation: id})
+		return model.BulkOperationKey(namespace, id)
+	}
+	other := end("other")
+	for range 60 {
+		end("")
+	}
+	for _, key := range []model.Key{other, end("")} {
+		if _, err := h.machine.Operation(key); err != nil {
+			t.Errorf("operation %s: %v", key, err)
+		}
+	}
+	h.flush()
+	if got := h.machine.QuotaUsage("", h.now).ResidentBytes; got > quota/3 {
+		t.Errorf("got %d resident bytes, want about a quarter of %d", got, quota)
+	}
+}
+
+func TestResidentQuotaCountsAllRowsOfAProposal(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{ResidentBytes: 4000}})
+	for name, set := range map[string]func(*model.Spec, string){
+		"queues": func(s *model.Spec, key string) { s.Queue = key },
+		"rates":  func(s *model.Spec, key string) { s.Rate = []job.Rate{{Key: key}} },
+		"sticky": func(s *model.Spec, key string) { s.Placement = "sticky " + key },
+	} {
+		all, growth, accepted := new(command.SubmitAll), new(cost.ResidentGrowth), 0
+		for i := range 100 {
+			c := submitCommand(func(s *model.Spec) { set(s, fmt.Sprint("k", i/2)) })
+			all.Jobs = append(all.Jobs, *c)
+			if h.machine.CostEstimator().CheckResidentQuota(&command.Item{Command: c}, growth) == nil {
+				accepted++
+			}
+		}
+		if err := h.machine.CostEstimator().CheckResidentQuota(&command.Item{Command: all}, new(cost.ResidentGrowth)); err == nil || accepted < 16 || accepted > 26 {
+			t.Errorf("%s: got %d jobs, and %v for the atomic request; want about 20 and an error", name, accepted, err)
+		}
+	}
+}
+
+func TestResidentQuotaAllowsUrgentAndNeutralChanges(t *testing.T) {
+	t.Parallel()
+	h := harnessWithSchedule(t, job.OverlapAllow)
+	h.mustApply(&command.SetSecret{Name: "S", Ciphertext: []byte("a")})
+	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{ResidentBytes: 1}})
+	want := func(allowed bool, commands ...command.Command) {
+		t.Helper()
+		for _, c := range commands {
+			if err := h.machine.CostEstimator().CheckResidentQuota(&command.Item{Command: c}, new(cost.ResidentGrowth)); (err == nil) != allowed {
+				t.Errorf("%s: got %v, want allowed = %t", c.Kind(), err, allowed)
+			}
+		}
+	}
+	patch := func(change func(*model.ScheduleSpec)) command.Command {
+		c := &command.SetSchedule{Name: "s", Spec: h.scheduleRow("s").ScheduleSpec}
+		change(&c.Spec)
+		return c
+	}
+	pause, enlarge := &command.PauseJobType{Name: "t", Paused: true}, &command.SetSecret{Name: "S", Ciphertext: tenKilobytes}
+	want(true, pause, enlarge, patch(func(s *model.ScheduleSpec) { s.RunAs = "someone" }))
+	want(false, &command.Redrive{NewQueue: "new"}, patch(func(s *model.ScheduleSpec) { s.Template.Payload = tenKilobytes }),
+		patch(func(s *model.ScheduleSpec) { s.Template.Queue = "n" }))
+	h.mustApply(&command.SetSecret{Name: "LARGE", Ciphertext: make([]byte, 256<<10)})
+	want(false, pause, enlarge)
+	want(true, &command.SetSecret{Name: "S", Ciphertext: []byte("b")})
+}
+
+func TestAuditShowsQuotas(t *testing.T) {
+	t.Parallel()
+	got := auditDetail(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 100}}, new(command.Result))
+	if !strings.Contains(got, "stored_bytes=100 resident_bytes=none") {
+		t.Errorf("got %q", got)
+	}
+}
