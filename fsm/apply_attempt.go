@@ -141,11 +141,6 @@ func (a *entryApplier) saveCheckpoint(c *command.SaveCheckpoint) error {
 	if x := old.Checkpoint; x != nil && x.Fence == c.Fence && x.Seq >= c.Seq {
 		return nil // duplicate or out-of-order checkpoint
 	}
-	if old.Checkpoint == nil || len(c.Data) > len(old.Checkpoint.Data) {
-		if exceeded := a.checkAttemptStorage(old); exceeded != nil {
-			return reject(exceeded)
-		}
-	}
 	j := new(*old)
 	j.Checkpoint = &model.Checkpoint{Fence: c.Fence, Seq: c.Seq, At: a.now, Bytes: len(c.Data), Data: c.Data}
 	a.putJobRow(old, j)
@@ -174,7 +169,6 @@ func (a *entryApplier) finishAttempt(c *command.FinishAttempt, r *command.Result
 	if c.Outcome == 0 || int(c.Outcome) >= len(actionByOutcome) {
 		return reject(job.Errorf(job.Invalid, "invalid_outcome", "invalid attempt outcome %d", c.Outcome))
 	}
-	c = a.fitOutcomeToStorage(old, c)
 	action, next := actionByOutcome[c.Outcome], c.NextState
 	if old.CancelRequested && next.Waiting() {
 		// The leader decided to run the job again, but a cancellation request was applied before

@@ -18,9 +18,6 @@ func (a *entryApplier) appendLog(c *command.AppendLog, r *command.Result) error 
 	if err != nil {
 		return err
 	}
-	if exceeded := a.checkAttemptStorage(old); exceeded != nil {
-		return reject(exceeded)
-	}
 	head, err := a.attemptLogs.copyOfHead(c.Job, at)
 	if err != nil {
 		return err

@@ -66,11 +66,14 @@ func (a *entryApplier) checkQuotas(namespace string, jobs, runs int) *job.Error 
 	)
 }
 
-// admitRunMessage rejects a client's message that exceeds a quota. A retry counts as a new run. It
-// must be the command's last check.
-func (a *entryApplier) admitRunMessage(m *model.RunMessage) error {
+// admitRunMessage rejects a client's message that exceeds a quota. A retry counts as a new run,
+// unless it finishes a rollback. It must be the command's last check.
+func (a *entryApplier) admitRunMessage(r *model.Run, m *model.RunMessage) error {
 	switch m.Kind {
 	case model.RunRetry:
+		if r.HasFailedCompensation() && m.Payload == nil {
+			return nil // its steps are still subject to storageCleanup
+		}
 		if exceeded := a.checkQuotas(a.namespace, 0, 1); exceeded != nil {
 			return reject(exceeded)
 		}

@@ -121,7 +121,7 @@ func (a *entryApplier) sendRunMessage(c *command.SendRunMessage, r *command.Resu
 		return reject(job.Errorf(job.Overloaded, "run_busy", "run %d has too many unprocessed messages", old.ID).
 			WithHint("try again shortly"))
 	}
-	if err := a.admitRunMessage(&c.Message); err != nil {
+	if err := a.admitRunMessage(old, &c.Message); err != nil {
 		return err
 	}
 	m := c.Message

@@ -47,9 +47,6 @@ func (a *entryApplier) saveDurableStep(c *command.SaveStep) error {
 		steps.Done = append(steps.Done, job.Step{Name: c.Name, Result: c.Result, Error: c.Error, At: a.now})
 	}
 	if !isPending || !c.IsWait { // a wait that was accepted must be able to end
-		if exceeded := a.checkAttemptStorage(old); exceeded != nil {
-			return reject(exceeded)
-		}
 		if err := checkDurableStepLimits(steps); err != nil {
 			return err
 		}

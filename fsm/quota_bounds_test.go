@@ -16,8 +16,8 @@ import (
 // commandsByBound says why a namespace that is over its quotas cannot keep growing by repeating a
 // command. Being cleanup, a retry or accepted work is not a reason.
 var commandsByBound = map[string]string{
-	"checked against stored_bytes": `record_tick trigger_schedule report_ticks signal_job send_run_message
-		append_log save_checkpoint save_step finish_attempt`,
+	"checked against stored_bytes":                   "record_tick trigger_schedule report_ticks signal_job send_run_message",
+	"limited by the maximum size of an admitted job": "append_log save_checkpoint save_step finish_attempt",
 	"checked against resident_bytes": `pause_queue set_agent set_schedule set_job_type pause_job_type set_retention set_limit
 		pause_limit label_agents change_twin set_secret create_join_token enroll_agent`,
 	"checked against both":           "submit submit_all create_batch edit_job redrive advance_operation set_workflow start_run advance_run",
@@ -102,12 +102,16 @@ func TestStoredBytesQuotaRejectsNewInputForExistingWork(t *testing.T) {
 	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{SubmissionsPerMinute: 1}})
 	h.mustApply(retry)
 	h.mustExceedQuota(retry, job.QuotaSubmissionsPerMinute)
+
+	failed := model.RunStatus{State: job.RunFailed, Error: &job.RunError{Kind: model.CompensationFailedErrorKind}}
+	h.mustApply(&command.AdvanceRun{Run: run, Transition: model.RunTransition{RunEnded: true, Status: failed}})
+	h.mustApply(retry) // finishing a rollback is exempt
 }
 
-func TestStoredBytesCeilingLimitsAttempts(t *testing.T) {
+func TestStoredBytesQuotaNeverDiscardsProgress(t *testing.T) {
 	t.Parallel()
 	h := newHarnessWithLatestSchema(t)
-	id, small := h.mustApply(submitCommand(func(s *model.Spec) { s.Payload, s.PayloadBytes = nil, make([]byte, storageHeadroomBytes) })).Job, h.mustApply(submitCommand(nil)).Job
+	id := h.mustApply(submitCommand(func(s *model.Spec) { s.Payload, s.PayloadBytes = nil, make([]byte, storageHeadroomBytes) })).Job
 	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 1}})
 	fence := h.dispatch(id)
 	for _, c := range []command.Command{
@@ -116,15 +120,11 @@ func TestStoredBytesCeilingLimitsAttempts(t *testing.T) {
 		&command.SaveStep{Job: id, Fence: fence, Name: "a", Result: tenKilobytes},
 		&command.SignalJob{Job: id, Name: "s"},
 	} {
-		h.mustExceedQuota(c, job.QuotaStoredBytes)
+		h.mustApply(c)
 	}
 	h.mustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: tenKilobytes})
-	if j := h.job(id); j.State != job.Failed || j.Result != nil || j.Error.Kind != job.CodeQuotaExceeded {
-		t.Errorf("got a %s job with the error %v, want it to fail without a result", j.State, j.Error)
-	}
-	h.completeJob(small)
-	if got := h.job(small).State; got != job.Completed {
-		t.Errorf("a job with a small result is %s", got)
+	if j := h.job(id); j.State != job.Completed || len(j.Result) != len(tenKilobytes) {
+		t.Errorf("got a %s job with the error %v, want it to complete with its result", j.State, j.Error)
 	}
 	h.verifyAndHash()
 }
