@@ -26,6 +26,8 @@ type attemptMask struct {
 	masker *secret.Masker
 	// hasPartialLines is set if a log line may continue an earlier one.
 	hasPartialLines bool
+	// rejectedProgress is set once a step or checkpoint was rejected because masker is nil.
+	rejectedProgress bool
 	// output masks the raw bytes of the output stream. It is nil if masker is. Bytes that it still holds
 	// when the session ends are lost, and readers see a gap.
 	output *outputMask
@@ -132,6 +134,10 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 		m.Result.Result = k.maskJSON(m.Result.Result)
 		k.maskBytes(m.Result.ResultBytes)
 		k.maskFailure(m.Result.Error)
+		if f := m.Result.Error; f != nil && k.rejectedProgress {
+			// The SDKs treat the rejection as permanent, but the next attempt receives the current values.
+			f.Kind, f.Permanent = secret.ErrorKind, false
+		}
 	case m.Log != nil:
 		k.maskLog(m.Log)
 	case m.Progress != nil:
@@ -142,6 +148,7 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 		k.maskChunk(m.Chunk)
 	case m.Step != nil:
 		if k.masker == nil && len(m.Step.Result) > 0 {
+			k.rejectedProgress = true
 			name := m.Step.Name[:min(len(m.Step.Name), maxRejectedNameBytes)]
 			return &wire.Message{StepAck: &wire.StepAck{Job: m.Step.Job, Fence: m.Step.Fence, Name: name, Seq: m.Step.Seq, RejectionReason: "step.result is " + withheldText}}
 		}
@@ -155,6 +162,7 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 			}
 			ack.RejectionReason = "checkpoint contains the value of a secret; leave it out, because every attempt receives the job's secrets"
 		}
+		k.rejectedProgress = k.masker == nil
 		return &wire.Message{CheckpointAck: ack}
 	}
 	return nil

@@ -64,3 +64,22 @@ func TestMaskValuesThatAnSDKTruncated(t *testing.T) {
 		}
 	}
 }
+
+func TestWithheldStepDoesNotFailTheJobPermanently(t *testing.T) {
+	t.Parallel()
+	mask := new(attemptMask)
+	fail := func() *wire.Failure {
+		f := &wire.Failure{Kind: "error", Permanent: true}
+		mask.apply(&wire.Message{Result: &wire.Result{Error: f}})
+		return f
+	}
+	if !fail().Permanent {
+		t.Error("the handler's own permanent error became retryable")
+	}
+	if mask.apply(&wire.Message{Step: &wire.Step{Result: []byte(`"receipt"`)}}) == nil {
+		t.Fatal("a step that cannot be masked was accepted")
+	}
+	if f := fail(); f.Permanent || f.Kind != "secret_unavailable" {
+		t.Errorf("got %+v, want a retryable secret_unavailable error", f)
+	}
+}

@@ -22,6 +22,8 @@ func (a *entryApplier) setSecret(c *command.SetSecret, r *command.Result) error 
 			return reject(job.Errorf(job.Conflict, "too_many_secrets", "the namespace already has %d secrets, which is the limit", count).
 				WithHint("delete a secret that you no longer need"))
 		}
+	} else if bytes.Equal(old.Ciphertext, c.Ciphertext) {
+		return nil // a new UpdatedAt would make nodes withhold the output of running attempts
 	}
 	a.tables.Secrets.Put(next.Key(), next)
 	return nil

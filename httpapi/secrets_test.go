@@ -93,3 +93,15 @@ func TestSecretsAreRejectedWhereTheyWouldLeak(t *testing.T) {
 		}
 	}
 }
+
+func TestSettingTheSameSecretValueChangesNothing(t *testing.T) {
+	t.Parallel()
+	a := newTestAPI(t)
+	a.put("/v1/secrets/S", `{"value":"hunter2"}`, a.signInAs("ann", "admin")...).wantStatus(http.StatusNoContent)
+	for _, c := range [][2]string{{"hunter2", "ann"}, {"hunter3", "bob"}} {
+		a.put("/v1/secrets/S", `{"value":"`+c[0]+`"}`, a.signInAs("bob", "admin")...).wantStatus(http.StatusNoContent)
+		if got := a.machine.Secret("S").UpdatedBy; got != c[1] {
+			t.Errorf("after setting %s, the secret was last updated by %s, want %s", c[0], got, c[1])
+		}
+	}
+}

@@ -121,8 +121,8 @@ func (p Principal) CheckSecrets(t Target, names []string) *job.Error {
 	}
 	for _, name := range names {
 		if !p.anyBinding(Submit, func(b *model.RoleBinding) bool { return covers(b, t) && Matches(b.Secrets, name) }) {
-			return p.Denied(Operate, whole).
-				WithHint("using the secret %.100q for %s needs the operator role for the whole namespace, or a role that lists the secret", name, t)
+			return job.Errorf(job.Forbidden, CodeDenied, "%s, and has no role that lists the secret %.100q for %s", p.Denied(Operate, whole).Message, name, t).
+				WithHint("an administrator can allow the secret with `orrery identity grant --secret`")
 		}
 	}
 	return nil

@@ -121,6 +121,11 @@ func (h *Handler) putSecret(response *rest.Response, r *http.Request, _ *rest.Qu
 	}
 	response.ReplaceBodyDigest(e.Digest(value))
 	c := &command.SetSecret{Name: name, KeyID: e.KeyID(), Ciphertext: e.Encrypt(response.NamespacedKey(name), value)}
+	if old := h.Machine.Secret(response.NamespacedKey(name)); old != nil && old.KeyID == c.KeyID {
+		if stored, err := h.Keys.Decrypt(old); err == nil && stored == value {
+			c.Ciphertext = old.Ciphertext // lets the state machine see that nothing has changed
+		}
+	}
 	if _, err := h.Backend.ProposeCommand(response, r, c); err != nil {
 		return err
 	}
