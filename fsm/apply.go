@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -41,10 +42,11 @@ type entryApplier struct {
 	pendingSideEffects
 	schedulesReadyToFire []model.Key // schedules that can fire a queued tick now that their jobs have finished
 
-	deferredReadErr    error // a row could not be read, so the node must stop
-	accessChanged      bool  // the entry changed an identity or revoked a token
-	verifyRequested    bool  // the entry contains a VerifyState command
-	eventOnlySpecBytes int   // size of the job specs that this entry replaced but that its events still reference
+	deferredReadErr    error  // a row could not be read, so the node must stop
+	accessChanged      bool   // the entry changed an identity or revoked a token
+	validCredential    string // the last command.Item.Credential that passed its check in this entry
+	verifyRequested    bool   // the entry contains a VerifyState command
+	eventOnlySpecBytes int    // size of the job specs that this entry replaced but that its events still reference
 }
 
 // newEntryApplier prepares to apply the entry at a log index. It collects events in eventBuf.
@@ -91,6 +93,13 @@ func (a *entryApplier) applyItems(items []command.Item) ([]command.Result, error
 // applyItem applies one command. If the item repeats an earlier request ID, it replays the stored
 // result instead.
 func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
+	if it.Credential != "" && (it.Credential != a.validCredential || a.accessChanged) {
+		if err := access.CheckCredential(a.tables, it.Credential); err != nil {
+			*r = command.Result{Index: a.index, Err: err}
+			return nil //nolint:nilerr // the rejection is the command's result
+		}
+		a.validCredential = it.Credential
+	}
 	if it.Request != nil {
 		if known, err := a.requestLog.ReplayOrReject(it, r, a.index, a.now, a.tables.HasSeveralNamespaces); known || err != nil {
 			return err

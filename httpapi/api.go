@@ -112,6 +112,9 @@ type Config struct {
 	MetricsRegisterer prometheus.Registerer
 	// Log receives internal errors and, at debug level, every request. It may be nil.
 	Log *slog.Logger
+	// CaughtUp is closed once the node has caught up with a leader after starting. If it is nil, the
+	// node counts as caught up.
+	CaughtUp <-chan struct{}
 }
 
 // API is the HTTP handler of a node. It is safe for concurrent use.
@@ -136,12 +139,14 @@ type API struct {
 	callHandler  *callapi.Handler
 	runHandler   *runapi.Handler
 	batchHandler *batchapi.Handler
+	caughtUp     <-chan struct{}
 }
 
 // New returns an API. It starts no goroutines. Call Close to end open streams.
 func New(cfg Config) *API {
 	cfg.setDefaults()
 	a := &API{
+		caughtUp:      cfg.CaughtUp,
 		restServer:    rest.NewServer(cfg.MemoryBudget, cfg.Log),
 		backend:       backend.New(cfg.Machine, cfg.Node, cfg.Log),
 		machine:       cfg.Machine,

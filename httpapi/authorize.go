@@ -16,17 +16,16 @@ import (
 	"github.com/orrery-io/orrery/internal/connlimit"
 )
 
-// tokenCatchUpTimeout limits how long a request with an unknown token waits for this node to catch up
-// with the leader.
+// tokenCatchUpTimeout limits how long authentication waits for this node to catch up with the leader.
 const tokenCatchUpTimeout = 2 * time.Second
 
-var errTokenUnverifiable = job.Errorf(job.Unavailable, "token_unverifiable", "this node does not know the token, and cannot reach the leader to check whether it is new").
+var errTokenUnverifiable = job.Errorf(job.Unavailable, "token_unverifiable", "this node cannot reach the leader to check the token").
 	WithHint("try again, or use another node; a token from the node's token file works without a leader")
 
 // identify authenticates a request. It accepts a token that was just created through another node.
 func (a *API) identify(response *rest.Response, r *http.Request) {
 	a.authenticator.Identify(response, r)
-	if response.AuthError != auth.ErrUnknownToken || ignoresCredentials(r) { //nolint:errorlint // errors.Is would match every error with the same code
+	if !a.needsCurrentTokens(response, r) {
 		return
 	}
 	share, ok := connlimit.ReserveRequest(r)
@@ -34,10 +33,29 @@ func (a *API) identify(response *rest.Response, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), tokenCatchUpTimeout)
 	defer cancel()
 	if !ok || a.backend.CatchUpWithLeader(ctx) != nil {
-		response.AuthError = errTokenUnverifiable
+		response.Principal, response.TokenGrant, response.AuthError = access.Principal{}, nil, errTokenUnverifiable
 		return
 	}
 	a.authenticator.Identify(response, r)
+}
+
+// needsCurrentTokens reports whether the node must catch up with the leader, and then authenticate the
+// request again.
+func (a *API) needsCurrentTokens(response *rest.Response, r *http.Request) bool {
+	switch {
+	case ignoresCredentials(r):
+		return false
+	case response.TokenGrant == nil || response.TokenGrant.Credential == "":
+		return response.AuthError == auth.ErrUnknownToken //nolint:errorlint // errors.Is would match every error with the same code
+	case r.Method != http.MethodGet && strings.HasPrefix(r.URL.Path, "/v1/cluster/"):
+		return true // these actions have no command with which the state machine could check the token
+	}
+	select {
+	case <-a.caughtUp:
+		return false
+	default: // the token may have been revoked while this node was down, but monitoring must work without a leader
+		return a.caughtUp != nil && strings.HasPrefix(r.URL.Path, "/v1/")
+	}
 }
 
 // authenticate rejects a cross-origin request, and an anonymous request for a route that is not public.

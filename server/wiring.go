@@ -291,6 +291,7 @@ func (s *Server) newAPI() *httpapi.API {
 		expiry = s.secrets.Certificate.Expiry
 	}
 	return httpapi.New(httpapi.Config{
+		CaughtUp:            s.ready,
 		Machine:             s.stateMachine,
 		Node:                s.raftNode,
 		Admitter:            s.admitter,

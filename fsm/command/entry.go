@@ -31,6 +31,9 @@ type Item struct {
 	// is the name of the token that authorized the request. It is "" for anonymous requests and for
 	// commands that the cluster generates.
 	Namespace, Actor string
+	// Credential is the request's access.Credential, or "" if it has no issued token. The state
+	// machine checks it, because the node that authorized the request may have been out of date.
+	Credential string
 	// Audit, if not nil, is added to the audit log atomically with the command. The state machine
 	// sets its ID, time, result and detail. If its Action is "", it only identifies the client, for
 	// the entries of the jobs that the command creates.

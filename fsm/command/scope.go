@@ -23,14 +23,17 @@ func (it *Item) encodedNamespace() string {
 // namespaceAndActorSize returns an upper bound on the bytes that appendNamespaceAndActor appends.
 func (it *Item) namespaceAndActorSize() int {
 	n := 1 + 2*(2+2) + len(it.Namespace) + len(it.Actor)
+	if it.Credential != "" {
+		n += 2 + 2 + len(it.Credential)
+	}
 	if it.Audit != nil {
 		n += 2 + it.Audit.Msgsize()
 	}
 	return n
 }
 
-// appendNamespaceAndActor appends the item's namespace and actor to b, encoded as a map. To save
-// space, it appends nothing if both values are unchanged from the previous item. The "before"
+// appendNamespaceAndActor appends the item's namespace, actor and credential to b as a map. To save
+// space, it appends nothing if these values are unchanged from the previous item. The "before"
 // argument is that previous item. For the first item it is nil, which stands for the default
 // namespace and no actor. The map also holds the audit entry, which later items do not inherit.
 func (it *Item) appendNamespaceAndActor(b []byte, before *Item) ([]byte, error) {
@@ -38,10 +41,10 @@ func (it *Item) appendNamespaceAndActor(b []byte, before *Item) ([]byte, error) 
 		before = &Item{}
 	}
 	name := it.encodedNamespace()
-	if it.Audit == nil && it.Actor == before.Actor && name == before.encodedNamespace() {
+	if it.Audit == nil && it.Actor == before.Actor && it.Credential == before.Credential && name == before.encodedNamespace() {
 		return b, nil
 	}
-	if len(name) > MaxNameBytes || len(it.Actor) > MaxNameBytes {
+	if max(len(name), len(it.Actor), len(it.Credential)) > MaxNameBytes {
 		return nil, fmt.Errorf("namespace or actor name is longer than %d bytes", MaxNameBytes)
 	}
 	var n uint32
@@ -49,6 +52,9 @@ func (it *Item) appendNamespaceAndActor(b []byte, before *Item) ([]byte, error) 
 		n++
 	}
 	if it.Actor != "" {
+		n++
+	}
+	if it.Credential != "" {
 		n++
 	}
 	if it.Audit != nil {
@@ -63,6 +69,10 @@ func (it *Item) appendNamespaceAndActor(b []byte, before *Item) ([]byte, error) 
 		b = msgp.AppendString(b, "a")
 		b = msgp.AppendString(b, it.Actor)
 	}
+	if it.Credential != "" {
+		b = msgp.AppendString(b, "c")
+		b = msgp.AppendString(b, it.Credential)
+	}
 	if it.Audit != nil {
 		return it.Audit.MarshalMsg(msgp.AppendString(b, "u"))
 	}
@@ -73,7 +83,7 @@ func (it *Item) appendNamespaceAndActor(b []byte, before *Item) ([]byte, error) 
 func (it *Item) decodeNamespaceAndActor(b []byte, before *Item) ([]byte, error) {
 	if msgp.NextType(b) != msgp.MapType {
 		if before != nil {
-			it.Namespace, it.Actor = before.Namespace, before.Actor
+			it.Namespace, it.Actor, it.Credential = before.Namespace, before.Actor, before.Credential
 		}
 		return b, nil
 	}
@@ -92,6 +102,8 @@ func (it *Item) decodeNamespaceAndActor(b []byte, before *Item) ([]byte, error) 
 			it.Namespace = it.encodedNamespace()
 		case "a":
 			it.Actor, b, err = readName(b)
+		case "c":
+			it.Credential, b, err = readName(b)
 		case "u":
 			it.Audit = new(model.AuditEntry)
 			b, err = it.Audit.UnmarshalMsg(b)

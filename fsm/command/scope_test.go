@@ -14,7 +14,7 @@ import (
 func scopedEntry() *Entry {
 	e := &Entry{LeaderTime: 1, WriterVersion: "v"}
 	for _, x := range []Item{
-		{}, {}, {Actor: "ci"}, {Actor: "ci"}, {Namespace: "n", Actor: "ci"}, {Namespace: "n"}, {Namespace: "n", Request: NewIdempotentRequest("r")}, {Actor: "ops"}, {}, {},
+		{}, {}, {Actor: "ci"}, {Actor: "ci", Credential: "t"}, {Actor: "ci", Credential: "t"}, {Actor: "ci"}, {Actor: "ci"}, {Namespace: "n", Actor: "ci"}, {Namespace: "n"}, {Namespace: "n", Request: NewIdempotentRequest("r")}, {Actor: "ops"}, {}, {},
 	} {
 		x.Command = &VerifyState{}
 		e.Items = append(e.Items, x)

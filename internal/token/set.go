@@ -5,14 +5,11 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"crypto/subtle"
-	"errors"
 	"sync"
 	"sync/atomic"
-)
 
-// ErrRevoked means that a token was removed from its file. Requests and connections that use the
-// token are cancelled with ErrRevoked as the cause.
-var ErrRevoked = errors.New("the token was revoked")
+	"github.com/orrery-io/orrery/internal/access"
+)
 
 // Set holds the currently valid tokens. It is safe for concurrent use.
 type Set struct {
@@ -26,7 +23,9 @@ type Grant struct {
 	// ID is the ID of a token that the cluster issued. It is "" for a token from a token file.
 	ID   string
 	Name string
-	// RevocationCtx is cancelled with the cause ErrRevoked when the token is revoked.
+	// Credential is the access.Credential of an issued token, or "".
+	Credential string
+	// RevocationCtx is cancelled with the cause access.ErrTokenRevoked or access.ErrRolesChanged.
 	RevocationCtx context.Context //nolint:containedctx // the context represents the token's lifetime
 	revoke        context.CancelCauseFunc
 	secretHash    [sha256.Size]byte
@@ -89,7 +88,7 @@ func (s *Set) replace(tokens []Token) (changed bool) {
 	changed = changed || len(before) > 0
 	s.grants.Store(&all)
 	for _, g := range before {
-		g.revoke(ErrRevoked)
+		g.revoke(access.ErrTokenRevoked)
 	}
 	return changed
 }

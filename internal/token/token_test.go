@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/orrery-io/orrery/internal/access"
 )
 
 const (
@@ -108,7 +110,7 @@ func TestSet(t *testing.T) {
 		t.Fatalf("Reload of an invalid file = %v, %v; want an error and unchanged tokens", changed, err)
 	}
 	set("b: "+secondSecret, true)
-	if s.Find(firstSecret) != nil || !errors.Is(context.Cause(g.RevocationCtx), ErrRevoked) {
+	if s.Find(firstSecret) != nil || !errors.Is(context.Cause(g.RevocationCtx), access.ErrTokenRevoked) {
 		t.Fatal("the removed token was not revoked")
 	}
 }

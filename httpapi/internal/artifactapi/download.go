@@ -20,7 +20,7 @@ func (h *Handler) download(response *rest.Response, r *http.Request, q *rest.Que
 	if err != nil {
 		return err
 	}
-	ctx, stop, err := response.RegisterStream(r, transferMemoryBytes)
+	ctx, stop, err := response.RegisterLongRequest(r.Context(), transferMemoryBytes)
 	if err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ func (h *Handler) upload(response *rest.Response, r *http.Request, q *rest.Query
 	if err != nil {
 		return err
 	}
-	ctx, stop, err := response.RegisterStream(r, transferMemoryBytes)
+	ctx, stop, err := response.RegisterLongRequest(r.Context(), transferMemoryBytes)
 	if err != nil {
 		return err
 	}

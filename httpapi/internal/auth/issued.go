@@ -97,7 +97,7 @@ func (s *issuedTokens) lookup(secret string) (access.Principal, *token.Grant, er
 	}
 	g := s.grants[id]
 	if g == nil || g.RevocationCtx.Err() != nil || !sameRoles(g.principal, principal) {
-		s.remove(id)
+		s.remove(id, access.ErrRolesChanged)
 		g = newIssuedGrant(lifetime, row, principal)
 		s.grants[id] = g
 	}
@@ -118,10 +118,10 @@ func (s *issuedTokens) resolve(id string) (*model.Token, access.Principal, error
 }
 
 func newIssuedGrant(lifetime context.Context, row *model.Token, principal access.Principal) *issuedGrant {
-	g := &issuedGrant{Grant: token.Grant{ID: row.ID, Name: row.Identity}, principal: principal}
+	g := &issuedGrant{Grant: token.Grant{ID: row.ID, Name: row.Identity, Credential: access.Credential(row.ID, principal)}, principal: principal}
 	g.RevocationCtx, g.revoke = context.WithCancelCause(lifetime)
 	if row.ExpiresAt != 0 {
-		g.expiry = time.AfterFunc(time.Until(time.UnixMilli(int64(row.ExpiresAt))), func() { g.revoke(token.ErrRevoked) })
+		g.expiry = time.AfterFunc(time.Until(time.UnixMilli(int64(row.ExpiresAt))), func() { g.revoke(access.ErrTokenRevoked) })
 	}
 	return g
 }
@@ -133,9 +133,9 @@ func sameRoles(a, b access.Principal) bool {
 }
 
 // remove revokes and deletes a grant, if it exists. The caller must hold s.mu.
-func (s *issuedTokens) remove(id string) {
+func (s *issuedTokens) remove(id string, cause error) {
 	if g := s.grants[id]; g != nil {
-		g.revoke(token.ErrRevoked)
+		g.revoke(cause)
 		if g.expiry != nil {
 			g.expiry.Stop()
 		}
@@ -165,8 +165,10 @@ func (s *issuedTokens) sweep() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, g := range s.grants {
-		if _, principal, err := s.resolve(id); err != nil || !sameRoles(g.principal, principal) {
-			s.remove(id)
+		if _, principal, err := s.resolve(id); err != nil {
+			s.remove(id, access.ErrTokenRevoked)
+		} else if !sameRoles(g.principal, principal) {
+			s.remove(id, access.ErrRolesChanged)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/token"
 )
@@ -35,7 +36,7 @@ func (s *localSessions) create(fileToken *token.Grant) string {
 	secret := token.Generate(model.TokenKindSession)
 	session := &localSession{Grant: token.Grant{Name: fileToken.Name}}
 	_, session.hash = token.Hash(secret)
-	session.RevocationCtx, session.revoke = context.WithTimeoutCause(fileToken.RevocationCtx, localSessionLifetime, token.ErrRevoked)
+	session.RevocationCtx, session.revoke = context.WithTimeoutCause(fileToken.RevocationCtx, localSessionLifetime, access.ErrTokenRevoked)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.list) == maxLocalSessions {

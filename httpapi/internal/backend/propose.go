@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
 )
 
 // ProposeTimeout limits how long a request waits for its commands to be committed.
@@ -54,8 +55,12 @@ func (b *Backend) awaitResult(ctx context.Context, r *rest.Response, res *comman
 // records the client's identity as the actor of each item. If the proposal takes longer
 // than ProposeTimeout, ProposeItems returns job.ErrOutcomeUnknown.
 func (b *Backend) ProposeItems(ctx context.Context, r *rest.Response, items ...command.Item) ([]command.Result, error) {
+	credential := ""
+	if r.TokenGrant != nil && r.Audit.Route != nil { // signing in and out have no route, and check their own tokens
+		credential = r.TokenGrant.Credential
+	}
 	for i := range items {
-		items[i].Actor, items[i].Namespace = r.Principal.Name, r.Namespace
+		items[i].Actor, items[i].Credential, items[i].Namespace = r.Principal.Name, credential, r.Namespace
 		if err := b.CheckCommandSupported(ctx, items[i].Command); err != nil {
 			return nil, err
 		}
@@ -80,6 +85,11 @@ func (b *Backend) ProposeItems(ctx context.Context, r *rest.Response, items ...c
 	}
 	for i := range results {
 		r.Committed = r.Committed || results[i].Err == nil
+	}
+	if len(results) > 0 { // a rejected credential fails the whole request, not only some of its items
+		if err := results[0].Error(); errors.Is(err, access.ErrTokenRevoked) || errors.Is(err, access.ErrRolesChanged) {
+			return nil, err
+		}
 	}
 	return results, nil
 }

@@ -227,6 +227,9 @@ func (h *Handler) restoreBackup(response *rest.Response, r *http.Request, q *res
 		return err
 	}
 	defer os.Remove(file)
+	if err := response.CheckNotRevoked(); err != nil {
+		return err
+	}
 	// Once the upload is complete, the restore continues even if the client disconnects.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), restoreTimeout)
 	defer cancel()

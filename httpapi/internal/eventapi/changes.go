@@ -94,7 +94,7 @@ func (h *Handler) followChanges(response *rest.Response, r *http.Request, q *res
 	if format == rest.MediaJSON {
 		return response.WriteJSON(http.StatusOK, h.takeChangesMessage(aggregator))
 	}
-	ctx, stop, err := response.RegisterStream(r, rest.EventStreamMemoryBytes)
+	ctx, stop, err := response.RegisterLongRequest(r.Context(), rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}

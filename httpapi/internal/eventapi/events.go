@@ -204,7 +204,7 @@ func (h *Handler) rejectFutureEventID(ctx context.Context, after job.EventID) er
 // streamStoredEvents streams existing events, up to the given limit, and does not wait for new
 // ones.
 func (h *Handler) streamStoredEvents(response *rest.Response, r *http.Request, format string, after job.EventID, filter eventFilter, limit int) error {
-	ctx, stop, err := response.RegisterStream(r, rest.EventStreamMemoryBytes)
+	ctx, stop, err := response.RegisterLongRequest(r.Context(), rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
@@ -248,7 +248,7 @@ var errHeadRequest = errors.New("HEAD request has no response body")
 
 // followEvents streams events until the client disconnects or the API closes.
 func (h *Handler) followEvents(response *rest.Response, r *http.Request, format string, after job.EventID, filter eventFilter) error {
-	ctx, stop, err := response.RegisterStream(r, rest.EventStreamMemoryBytes)
+	ctx, stop, err := response.RegisterLongRequest(r.Context(), rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func (h *Handler) getJobEvents(response *rest.Response, r *http.Request, q *rest
 	if format == rest.MediaJSON {
 		return response.WriteJSON(http.StatusOK, &api.JobEvents{Events: append([]job.Event{}, model.ToPublicEvents(events)...)})
 	}
-	ctx, stop, err := response.RegisterStream(r, rest.EventStreamMemoryBytes)
+	ctx, stop, err := response.RegisterLongRequest(r.Context(), rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}

@@ -175,7 +175,7 @@ func (h *Handler) getLogs(response *rest.Response, r *http.Request, q *rest.Quer
 
 // streamStoredLog sends up to req.maxLines stored lines, reading one small page at a time.
 func (h *Handler) streamStoredLog(response *rest.Response, r *http.Request, format string, j *model.Job, req logRequest) error {
-	ctx, stop, err := response.RegisterStream(r, rest.EventStreamMemoryBytes)
+	ctx, stop, err := response.RegisterLongRequest(r.Context(), rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}

@@ -60,6 +60,8 @@ func (re *Response) ReadBody(r *http.Request, limit int64) (*bytes.Buffer, error
 		err = BadRequest("incomplete_body", "the request body is incomplete")
 	case n > limit:
 		err = TooLarge("", fmt.Sprintf("the body exceeds the limit of %d bytes", limit))
+	default:
+		err = re.CheckNotRevoked()
 	}
 	if err != nil {
 		PutBuffer(b)

@@ -254,6 +254,9 @@ func (re *Response) WriteError(r *http.Request, err error) {
 		re.server.log.DebugContext(r.Context(), "response aborted", obs.Err(err))
 		return
 	}
+	if revoked := re.CheckNotRevoked(); revoked != nil && errors.Is(err, context.Canceled) && r.Method == http.MethodGet {
+		err = revoked
+	}
 	if re.Committed {
 		err = errorAfterCommit(r.Method, err)
 	}

@@ -6,55 +6,45 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/token"
 )
 
+var errCallRevoked = job.Errorf(job.Unknown, job.ErrOutcomeUnknown.Code, "the call was cancelled, because your token was revoked or your roles changed; its handlers may have run")
+
+// CheckNotRevoked returns an error if the client's token was revoked, or its roles changed, after
+// the request was authenticated. Call it after any wait whose length the client controls.
+func (re *Response) CheckNotRevoked() error {
+	if re.TokenGrant == nil || re.TokenGrant.RevocationCtx.Err() == nil {
+		return nil
+	}
+	return context.Cause(re.TokenGrant.RevocationCtx)
+}
+
 // RegisterLongRequest reserves memoryBytes for a request that waits or streams. The returned
-// context is cancelled when ctx is done or the Server closes. The caller must call stop.
+// context is cancelled when ctx is done, the Server closes or the client's token is revoked. The
+// caller must call stop.
 func (re *Response) RegisterLongRequest(ctx context.Context, memoryBytes int64) (_ context.Context, stop func(), err error) {
-	pool := re.StreamMemoryPool()
-	if err := pool.acquire(1, memoryBytes); err != nil {
-		return nil, nil, err
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	unregister := re.server.longRequests.add(cancel)
-	return ctx, func() {
-		unregister()
-		cancel(nil)
-		pool.release(1, memoryBytes)
-	}, nil
+	ctx, _, stop, err = re.register(ctx, memoryBytes, re.CheckNotRevoked)
+	return ctx, stop, err
 }
 
-// RegisterStream is like RegisterLongRequest, but for a streamed response. The context is also
-// cancelled when the client's token is revoked.
-func (re *Response) RegisterStream(r *http.Request, memoryBytes int64) (_ context.Context, stop func(), _ error) {
-	ctx, release, err := re.RegisterLongRequest(r.Context(), memoryBytes)
-	if err != nil || re.TokenGrant == nil {
-		return ctx, release, err
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	stopRevokeWatch := context.AfterFunc(re.TokenGrant.RevocationCtx, func() { cancel(token.ErrRevoked) })
-	return ctx, func() {
-		stopRevokeWatch()
-		cancel(nil)
-		release()
-	}, nil
-}
-
-// RegisterCall reserves memoryBytes for a call to agents. The returned context is cancelled when
-// the request ends, the Server closes or the client's token is revoked.
-//
-// It also returns two functions. Use end(cause) to cancel the context early. You must call stop()
-// to release the reservation.
+// RegisterCall is like RegisterLongRequest, for a call to agents. Use end(cause) to cancel the
+// context early.
 func (re *Response) RegisterCall(r *http.Request, memoryBytes int64) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
+	return re.register(r.Context(), memoryBytes, func() error { return errCallRevoked })
+}
+
+func (re *Response) register(ctx context.Context, memoryBytes int64, revokedCause func() error) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
+	if err := re.CheckNotRevoked(); err != nil {
+		return nil, nil, nil, err
+	}
 	pool := re.StreamMemoryPool()
 	if err := pool.acquire(1, memoryBytes); err != nil {
 		return nil, nil, nil, err
 	}
-	ctx, end := context.WithCancelCause(r.Context())
+	ctx, end = context.WithCancelCause(ctx)
 	unregister, stopRevokeWatch := re.server.longRequests.add(end), func() bool { return true }
 	if re.TokenGrant != nil {
-		stopRevokeWatch = context.AfterFunc(re.TokenGrant.RevocationCtx, func() { end(token.ErrRevoked) })
+		stopRevokeWatch = context.AfterFunc(re.TokenGrant.RevocationCtx, func() { end(revokedCause()) })
 	}
 	return ctx, end, func() {
 		stopRevokeWatch()

@@ -1,0 +1,101 @@
+package httpapi
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+)
+
+const clusterAdminRole = `{"role":"admin","namespace":"*"}`
+
+// rightsRemovals maps ways to remove eve's rights to the status of her requests in flight.
+var rightsRemovals = map[command.Command]int{
+	&command.DeleteIdentity{Name: "eve"}: http.StatusUnauthorized,
+	&command.SetIdentity{Name: "eve"}:    http.StatusServiceUnavailable,
+}
+
+func TestRequestInFlightLosesItsRights(t *testing.T) {
+	t.Parallel()
+	for removal, want := range rightsRemovals {
+		for _, line := range []string{
+			`PUT /v1/identities/backdoor {"roles":[]}`, `POST /v1/jobs {"type":"a"}`, `POST /v1/agents/a1/call/echo {}`,
+			`POST /v1/cluster/restore?confirm=true x`, `GET /v1/jobs/1?wait=60s `,
+		} {
+			synctest.Test(t, func(t *testing.T) {
+				a := newCallTestAPI(t)
+				a.post("/v1/jobs", `{"type":"a"}`).wantStatus(http.StatusCreated)
+				eve, parts := a.signInAs("eve", clusterAdminRole), strings.SplitN(line, " ", 3)
+				body, sender := io.Pipe()
+				defer body.Close()
+				r, w := httptest.NewRequestWithContext(t.Context(), parts[0], "http://127.0.0.1"+parts[1], body), httptest.NewRecorder()
+				r.Header.Set(eve[0], eve[1])
+				if strings.HasPrefix(parts[2], "{") {
+					r.Header.Set("Content-Type", "application/json")
+				}
+				time.AfterFunc(time.Second, func() {
+					a.propose(removal)
+					time.Sleep(time.Second)
+					_, _ = io.WriteString(sender, parts[2])
+					_ = sender.Close()
+				})
+				start := time.Now()
+				a.ServeHTTP(w, r)
+				if took := time.Since(start); took > 2*time.Second {
+					t.Errorf("%s continued for %s", line, took)
+				}
+				time.Sleep(time.Minute) // lets the sender finish
+				if r.Method != http.MethodGet && w.Code != want {
+					t.Errorf("%s after %s: got %d %s, want %d", line, removal.Kind(), w.Code, w.Body, want)
+				}
+			})
+		}
+	}
+}
+
+// outdatedNode commits a command that the API has not seen yet before each proposal.
+type outdatedNode struct {
+	*fakeNode
+	unseen command.Command
+}
+
+func (n *outdatedNode) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+	results, err := n.fakeNode.Propose(ctx, append([]command.Item{{Command: n.unseen}}, items...)...)
+	if err != nil {
+		return nil, err
+	}
+	return results[1:], nil
+}
+
+func TestLaggingNodeCannotWriteWithRemovedRights(t *testing.T) {
+	t.Parallel()
+	for removal, want := range rightsRemovals {
+		a := newTestAPI(t)
+		eve := a.signInAs("eve", clusterAdminRole)
+		a.reconfigure(func(c *Config) { c.Node = &outdatedNode{a.node, removal} })
+		a.put("/v1/identities/backdoor", `{"roles":[]}`, eve...).wantStatus(want)
+		if a.machine.Identity("backdoor") != nil {
+			t.Errorf("the identity was created after %s", removal.Kind())
+		}
+	}
+}
+
+func TestNodeCatchesUpBeforeTrustingIssuedTokens(t *testing.T) {
+	t.Parallel()
+	caughtUp := make(chan struct{})
+	a := newTestAPI(t, func(c *Config) { c.CaughtUp = caughtUp })
+	eve := a.signInAs("eve", clusterAdminRole)
+	a.node.failProposals(job.ErrNotLeader)
+	a.get("/v1/jobs", eve...).wantProblem(http.StatusServiceUnavailable, "token_unverifiable")
+	a.get("/metrics", eve...).wantStatus(http.StatusOK)
+	close(caughtUp)
+	a.get("/v1/jobs", eve...).wantStatus(http.StatusOK)
+	a.post("/v1/cluster/snapshot", "", eve...).wantProblem(http.StatusServiceUnavailable, "token_unverifiable")
+}
