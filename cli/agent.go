@@ -87,6 +87,10 @@ func newAgentCmd(a *app) *cobra.Command {
 				return exit.Usagef("--watch emits events, which an enrolled agent may not do").
 					WithHint("use an API token whose identity has the agent role and may emit events")
 			}
+			if token.HasKind(cfg.Token, token.KindJoin) && cfg.ID != "" && cfg.KeyFile == "" {
+				return exit.Usagef("an agent that enrolls with --id needs --key-file, because it could not restart without its key").
+					WithHint("add --key-file agent.key, or remove --id to get a new ID at each start")
+			}
 			cfg.TokenFile, cfg.CAFile, cfg.Pins, cfg.Insecure = a.tokenPath(), a.caFilePath(), a.keyPins(), a.isInsecure()
 			cfg.Addrs, cfg.Version, cfg.DrainTimeout = a.nodeAddrs(), version(), drain
 			cfg.Name, cfg.Namespace = cmp.Or(cfg.Name, cfg.ID), a.activeNamespace()

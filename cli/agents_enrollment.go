@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
@@ -70,6 +71,9 @@ standard error. You cannot read the token again.`,
   orrery agents join-token create --queues build --uses 1000 --expires-in 30d`,
 		Args: noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			if req.MaxUses < 1 || expiresIn < time.Second {
+				return exit.Usagef("--uses must be at least 1, and --expires-in at least 1s; a join token cannot be unlimited")
+			}
 			req.Grant.Labels, req.ExpiresIn = job.LabelsOf(labels), job.Duration(expiresIn.Milliseconds())
 			t, err := c.CreateJoinToken(ctx, req)
 			if err != nil {

@@ -10,7 +10,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 )
@@ -114,6 +116,9 @@ func (a *app) saveLogin(ctx context.Context, name, secret string) error {
 		return err
 	}
 	saved := savedContext{Addrs: c.Addrs(), Identity: me.Identity, Token: secret, Namespace: a.activeNamespace(), Pins: a.keyPins(), Insecure: a.isInsecure()}
+	if saved.Namespace == "" {
+		saved.Namespace = onlyNamespace(me.Roles)
+	}
 	if file := a.caFilePath(); file != "" {
 		if saved.CAFile, err = filepath.Abs(file); err != nil {
 			return err
@@ -130,6 +135,16 @@ func (a *app) saveLogin(ctx context.Context, name, secret string) error {
 		a.out.StderrPrintf("ORRERY_ADDR is set, so commands ignore this context; unset the variable, or pass --context %s\n", name)
 	}
 	return a.out.PrintResult(me, "logged in as %s; the current context is %s\n", identityLabel(me.Identity), name)
+}
+
+// onlyNamespace returns the namespace of the roles if they all apply to just that one, and otherwise "".
+func onlyNamespace(roles []*job.RoleBinding) (namespace string) {
+	for _, b := range roles {
+		if namespace = roles[0].Namespace; b.Namespace != namespace || namespace == access.AllNamespaces {
+			return ""
+		}
+	}
+	return namespace
 }
 
 func newLogoutCmd(a *app) *cobra.Command {

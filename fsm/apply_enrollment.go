@@ -109,7 +109,7 @@ func checkEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, no
 
 func errEnrollmentRevoked(agent string) *job.Error {
 	return job.Errorf(job.Forbidden, "enrollment_revoked", "the enrollment of agent %q was revoked", agent).
-		WithHint("to enroll it again, delete its key file, and ask an administrator to run `orrery agents enrollment rm`")
+		WithHint("to enroll it again, delete its key file if it has one, and ask an administrator to run `orrery agents enrollment rm`")
 }
 
 func (a *entryApplier) enrollAgent(c *command.EnrollAgent) error {
@@ -186,7 +186,7 @@ func (a *entryApplier) revokeEnrollment(c *command.RevokeEnrollment) error {
 	next := new(*old)
 	next.State, next.DecidedBy = job.EnrollmentRevoked, a.actor
 	a.deleteAgentIdentity(next)
-	a.recordRevokedKey(next.KeyID)
+	a.recordRevokedKey(next.KeyID, access.AgentIdentity(a.namespace, c.Agent))
 	a.tables.Enrollments.Put(next.Key(), next)
 	return nil
 }

@@ -60,7 +60,7 @@ func (a *entryApplier) deleteIdentity(c *command.DeleteIdentity) error {
 	a.tables.Identities.Remove(model.Key(c.Name))
 	a.tables.Tokens.Each(func(_ model.Key, t *model.Token) {
 		if t.Identity == c.Name && t.Kind == model.AgentKeyKind { // an agent has only one key
-			a.recordRevokedKey(t.ID)
+			a.recordRevokedKey(t.ID, t.Identity)
 		}
 	})
 	tables.RemoveWhere(a.tables.Tokens, func(t *model.Token) bool { return t.Identity == c.Name })
@@ -119,7 +119,7 @@ func (a *entryApplier) revokeToken(c *command.RevokeToken) error {
 	case old == nil:
 		return reject(ErrNoToken(c.ID))
 	case old.Kind == model.AgentKeyKind:
-		a.recordRevokedKey(c.ID)
+		a.recordRevokedKey(c.ID, old.Identity)
 	}
 	a.tables.Tokens.Remove(model.Key(c.ID))
 	tables.RemoveWhere(a.tables.Tokens, func(t *model.Token) bool { return t.Parent == c.ID })

@@ -2,6 +2,8 @@ package fsm
 
 import (
 	"cmp"
+	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
@@ -12,20 +14,23 @@ const maxRevokedKeys = 10_000
 
 // recordRevokedKey prevents the agent key with the given ID from enrolling again. An agent reuses the
 // key in its key file, so enrolling it again would also reactivate any stolen copy. If the list is
-// full, its oldest entry is evicted.
-func (a *entryApplier) recordRevokedKey(id string) {
+// full, the namespace with the most entries loses its oldest one.
+func (a *entryApplier) recordRevokedKey(id, identity string) {
 	if a.schemaVersion < schema.VersionStoredBytes {
 		return
 	}
-	oldest, count := &model.Token{ID: id, CreatedAt: a.now}, 0
-	a.tables.RevokedKeys.Put(model.Key(id), oldest)
+	group, _, _ := strings.Cut(identity, "/") // "agent:NAMESPACE"
+	a.tables.RevokedKeys.Put(model.Key(id), &model.Token{ID: id, Identity: group, CreatedAt: a.now})
+	var all []*model.Token
+	counts := map[string]int{} // used only for lookups
 	a.tables.RevokedKeys.Each(func(_ model.Key, t *model.Token) {
-		count++
-		if cmp.Or(cmp.Compare(t.CreatedAt, oldest.CreatedAt), cmp.Compare(t.ID, oldest.ID)) < 0 {
-			oldest = t
-		}
+		all = append(all, t)
+		counts[t.Identity]++
 	})
-	if count > maxRevokedKeys {
-		a.tables.RevokedKeys.Remove(model.Key(oldest.ID))
+	if len(all) > maxRevokedKeys {
+		evicted := slices.MinFunc(all, func(x, y *model.Token) int {
+			return cmp.Or(cmp.Compare(counts[y.Identity], counts[x.Identity]), cmp.Compare(x.CreatedAt, y.CreatedAt), cmp.Compare(x.ID, y.ID))
+		})
+		a.tables.RevokedKeys.Remove(model.Key(evicted.ID))
 	}
 }

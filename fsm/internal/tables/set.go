@@ -47,7 +47,7 @@ type Set struct {
 	Secrets                 *rowcache.Table[model.Key, model.Secret]
 	Identities              *rowcache.Table[model.Key, model.Identity]
 	Tokens                  *rowcache.Table[model.Key, model.Token] // by ID
-	RevokedKeys             *rowcache.Table[model.Key, model.Token] // only the ID, and the time of revocation in CreatedAt
+	RevokedKeys             *rowcache.Table[model.Key, model.Token] // by ID; CreatedAt is the time of revocation
 	Audit                   *rowcache.Table[model.Key, model.AuditEntry]
 	AuditStreams            *rowcache.Table[model.Key, model.AuditStream]
 	accessState             *rowcache.Table[model.Key, model.AccessState]

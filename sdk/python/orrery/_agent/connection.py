@@ -135,8 +135,8 @@ class Connection:
             #
             # The exception is an agent that has connected before and is now rejected while
             # reconnecting. The node is probably being reinstalled, so keep retrying to avoid
-            # losing the running jobs.
-            if isinstance(error, FatalError) and (welcomed or not ever_welcomed):
+            # losing the running jobs. A revoked key, however, never becomes valid again.
+            if isinstance(error, FatalError) and (welcomed or not ever_welcomed or error.code == "enrollment_revoked"):
                 raise error
             if isinstance(error, DuplicateIdError):
                 duplicates = 0 if duration >= 3 * _DUPLICATE_ID_MAX_BACKOFF else duplicates

@@ -63,8 +63,8 @@ export class ReconnectBackoff {
 		//
 		// However, if an agent that has connected before is rejected while reconnecting, the likely
 		// cause is that the node is being reinstalled. In that case, keep retrying so that the
-		// running jobs are not lost.
-		if (reason instanceof RejectedError && (!this.#everWelcomed || welcomed)) {
+		// running jobs are not lost. A revoked key, however, never becomes valid again.
+		if (reason instanceof RejectedError && (!this.#everWelcomed || welcomed || reason.code === "enrollment_revoked")) {
 			throw reason;
 		}
 		if (duration >= duplicateIDResetAfter) {
