@@ -20,6 +20,9 @@ func (a *entryApplier) findArtifact(name string) (*model.Artifact, error) {
 	return a.tables.Artifacts.Get(context.Background(), a.namespacedKey(name))
 }
 
+// maxArtifacts limits the number of a namespace's artifacts, because even an empty one needs a row.
+func maxArtifacts(quotaBytes int64) int64 { return max(100, quotaBytes>>10) }
+
 func (a *entryApplier) startUpload(c *command.StartUpload, r *command.Result) error {
 	if c.Upload == "" || c.Digest == "" || c.Upload == c.Digest || c.Size < 0 {
 		return reject(errInvalidUpload)
@@ -41,6 +44,9 @@ func (a *entryApplier) startUpload(c *command.StartUpload, r *command.Result) er
 		return reject(job.Errorf(job.Conflict, "artifact_quota_exceeded", "cannot store another %d bytes: the namespace's artifacts and unfinished uploads use %d of its %d bytes",
 			c.Size, used, c.QuotaBytes).
 			WithHint("delete artifacts with `orrery artifact rm`, or raise the artifact_quota setting"))
+	case a.tables.ArtifactUsageOf(a.namespace).Count >= maxArtifacts(c.QuotaBytes):
+		return reject(job.Errorf(job.Conflict, "artifact_quota_exceeded", "the namespace has reached its limit of %d artifacts", maxArtifacts(c.QuotaBytes)).
+			WithHint("delete artifacts with `orrery artifact rm`, or raise the artifact_quota setting, which allows one artifact per KiB"))
 	}
 	row := &model.Artifact{
 		Namespace: a.namespace, Digest: c.Digest, Name: c.Name, Upload: c.Upload, Size: c.Size, Retention: c.Retention,

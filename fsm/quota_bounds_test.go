@@ -212,3 +212,15 @@ func TestAuditShowsQuotas(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestArtifactQuotaLimitsTinyArtifacts(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	upload := func(i int) command.Command {
+		return &command.StartUpload{Upload: fmt.Sprint("u", i), Digest: fmt.Sprintf("sha256:%064x", i), Size: 1, QuotaBytes: 150 << 10}
+	}
+	for i := range 150 {
+		h.mustApply(upload(i))
+	}
+	h.mustReject(upload(150), "artifact_quota_exceeded")
+}
