@@ -31,6 +31,7 @@ func TestRequestInFlightLosesItsRights(t *testing.T) {
 		} {
 			synctest.Test(t, func(t *testing.T) {
 				a := newCallTestAPI(t)
+				a.reconfigure(func(c *Config) { c.Cluster, c.TempDir = newFakeCluster(), t.TempDir() })
 				a.post("/v1/jobs", `{"type":"a"}`).wantStatus(http.StatusCreated)
 				eve, parts := a.signInAs("eve", clusterAdminRole), strings.SplitN(line, " ", 3)
 				body, sender := io.Pipe()

@@ -72,14 +72,15 @@ func TestDetachedRunsAreBoundedExceptInCleanup(t *testing.T) {
 }
 
 func TestStoredBytesCeilingFailsSteps(t *testing.T) {
-	const loop = `foreach: "${{ range(100) }}", `
+	// The items run one at a time, because jobs that already exist store their results at any usage.
+	const loop = `foreach: "${{ range(100) }}", limit: 1, `
 	large := `job: one, with: "${{ input }}"`
 	for name, tt := range map[string]struct {
 		fields  string
 		ceiling int64
 	}{
 		"jobs":       {"steps: [{" + loop + large + "}]", 1 << 20},
-		"child runs": {"steps: [{" + loop + `limit: 1, workflow: other, with: "${{ input }}"}]`, 1 << 20},
+		"child runs": {"steps: [{" + loop + `workflow: other, with: "${{ input }}"}]`, 1 << 20},
 		"finally":    {"steps: [{" + loop + large + "}], finally: [{" + loop + large + "}]", 2 << 20},
 	} {
 		t.Run(name, func(t *testing.T) {
