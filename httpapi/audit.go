@@ -1,12 +1,14 @@
 package httpapi
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // unauditedRejections lists the 401 and 403 error codes that are not recorded as denials, because they
@@ -19,7 +21,7 @@ func (a *API) auditRequest(response *rest.Response, r *http.Request) {
 	status, state := response.Status, &response.Audit
 	if status == http.StatusUnauthorized || status == http.StatusForbidden {
 		if !slices.Contains(unauditedRejections, state.ErrorCode) {
-			a.backend.RecordDenial(r.Context(), response.NewAuditEntry(), state.ErrorCode)
+			a.backend.RecordDenial(r.Context(), a.denialEntry(response, r), state.ErrorCode)
 		}
 		return
 	}
@@ -39,4 +41,20 @@ func (a *API) auditRequest(response *rest.Response, r *http.Request) {
 		return // the request had no effect
 	}
 	a.backend.RecordAudit(r.Context(), e)
+}
+
+// denialEntry describes a denied request. The entry's namespace decides who can read it, and a request
+// with an invalid token is denied before its namespace has been resolved.
+func (a *API) denialEntry(response *rest.Response, r *http.Request) *model.AuditEntry {
+	e := response.NewAuditEntry()
+	if rt := response.Audit.Route; rt != nil && rt.Namespaced {
+		e.Namespace = cmp.Or(r.URL.Query().Get("namespace"), r.Header.Get(job.NamespaceHeader), job.DefaultNamespace)
+		if e.Namespace != job.DefaultNamespace && !a.machine.HasNamespace(e.Namespace) {
+			e.Namespace = ""
+		}
+	}
+	if id := response.Audit.EnrollingAgent; id != "" {
+		e.Namespace, e.Target = cmp.Or(response.Namespace, job.DefaultNamespace), rest.AuditText(e.Target+"/"+id)
+	}
+	return e
 }

@@ -136,3 +136,15 @@ func TestAuditRecordsCalls(t *testing.T) {
 	a.node.failProposals(job.ErrNotLeader)
 	a.post("/v1/agents/a1/call/exec", `{"command":"true"}`, ops...).wantStatus(200)
 }
+
+func TestAnonymousDenialsBelongToTheRequestedNamespace(t *testing.T) {
+	t.Parallel()
+	a := newTestAPI(t)
+	a.put("/v1/namespaces/team", `{}`).wantStatus(201)
+	a.get("/v1/schedules/a?namespace=team", "Authorization", "Bearer orr_api_revoked").wantStatus(401)
+	a.get("/v1/schedules/b", "Authorization", "Bearer orr_api_revoked", job.NamespaceHeader, "team").wantStatus(401)
+	a.get("/v1/schedules/c?namespace=typo", "Authorization", "Bearer orr_api_revoked").wantStatus(401)
+	a.enroll(a.createJoinToken("team", `{"grant":{"ids":["web"]}}`).Secret, "db", "k").wantStatus(403)
+	a.wantAudit("result=denied&namespace=default", nil)
+	a.wantAudit("result=denied&namespace=team", nil, "getSchedule /v1/schedules/a denied", "getSchedule /v1/schedules/b denied", "enrollAgent /v1/enrollments/db denied")
+}

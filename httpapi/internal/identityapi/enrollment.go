@@ -168,6 +168,9 @@ func (h *EnrollmentHandler) enroll(response *rest.Response, r *http.Request, _ *
 			return job.Errorf(job.Unavailable, "token_unverifiable", "this node cannot reach the leader to check the join token").WithHint("try again, or use another node")
 		}
 		if row, rejection = h.Machine.CheckEnrollment(namespace, c, job.TimeOf(time.Now())); rejection != nil {
+			if rejection.Code != fsm.CodeInvalidJoinToken { // the client has a join token or key of this namespace
+				response.Namespace, response.Audit.EnrollingAgent = namespace, c.Agent
+			}
 			return rejection
 		}
 	}

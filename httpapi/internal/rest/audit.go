@@ -22,6 +22,8 @@ type AuditState struct {
 	Route *Route
 	// Action names the action of a request that has no Route. It defaults to the request's pattern.
 	Action string
+	// EnrollingAgent is the agent ID in a denied enrollment whose namespace is known.
+	EnrollingAgent string
 	// Recorded is set once the request has an audit entry, or has proposed a command with one.
 	Recorded bool
 	// ErrorCode is the code of the error response, if any.
