@@ -53,7 +53,7 @@ func TestRequestInFlightLosesItsRights(t *testing.T) {
 					t.Errorf("%s continued for %s", line, took)
 				}
 				time.Sleep(time.Minute) // lets the sender finish
-				if r.Method != http.MethodGet && w.Code != want {
+				if w.Code != want {
 					t.Errorf("%s after %s: got %d %s, want %d", line, removal.Kind(), w.Code, w.Body, want)
 				}
 			})
@@ -99,4 +99,23 @@ func TestNodeCatchesUpBeforeTrustingIssuedTokens(t *testing.T) {
 	close(caughtUp)
 	a.get("/v1/jobs", eve...).wantStatus(http.StatusOK)
 	a.post("/v1/cluster/snapshot", "", eve...).wantProblem(http.StatusServiceUnavailable, "token_unverifiable")
+}
+
+func TestReadThatCatchesUpSeesTheRevocation(t *testing.T) {
+	t.Parallel()
+	for removal, want := range rightsRemovals {
+		for _, path := range []string{"/v1/jobs/1", "/v1/jobs?consistency=linearizable", "/v1/jobs/1/payload"} {
+			a := newTestAPI(t)
+			eve := a.signInAs("eve", clusterAdminRole)
+			a.node.onReadIndex = func(context.Context) error {
+				a.node.onReadIndex = nil
+				a.propose(removal)
+				a.post("/v1/jobs", `{"type":"a","payload":"canary"}`).wantStatus(http.StatusCreated)
+				return nil
+			}
+			if r := a.get(path, eve...); r.status != want || strings.Contains(string(r.body), "canary") {
+				t.Errorf("%s after %s: got %d %s, want %d", path, removal.Kind(), r.status, r.body, want)
+			}
+		}
+	}
 }

@@ -25,6 +25,9 @@ type Grant struct {
 	Name string
 	// Credential is the access.Credential of an issued token, or "".
 	Credential string
+	// Recheck returns an error if an issued token is no longer valid with the same roles. Unlike
+	// RevocationCtx, it reflects a change immediately. It is nil for other tokens.
+	Recheck func() error
 	// RevocationCtx is cancelled with the cause access.ErrTokenRevoked or access.ErrRolesChanged.
 	RevocationCtx context.Context //nolint:containedctx // the context represents the token's lifetime
 	revoke        context.CancelCauseFunc

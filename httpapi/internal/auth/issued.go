@@ -51,7 +51,8 @@ func (s *issuedTokens) close() { s.closeOnce.Do(func() { close(s.closed) }) }
 // find returns the stored token with the given secret, or nil. The token may no longer be valid.
 func (s *issuedTokens) find(secret string) *model.Token {
 	id, hash := token.Hash(secret)
-	if row := s.store.Token(id); row != nil && subtle.ConstantTimeCompare(row.Hash, hash) == 1 {
+	// An agent chooses the hash of its key, so it could otherwise enroll a token of another kind.
+	if row := s.store.Token(id); row != nil && token.HasKind(secret, row.Kind) && subtle.ConstantTimeCompare(row.Hash, hash) == 1 {
 		return row
 	}
 	return nil
@@ -99,6 +100,7 @@ func (s *issuedTokens) lookup(secret string) (access.Principal, *token.Grant, er
 	if g == nil || g.RevocationCtx.Err() != nil || !sameRoles(g.principal, principal) {
 		s.remove(id, access.ErrRolesChanged)
 		g = newIssuedGrant(lifetime, row, principal)
+		g.Recheck = func() error { return s.recheck(id, principal) }
 		s.grants[id] = g
 	}
 	return principal, &g.Grant, nil
@@ -165,10 +167,19 @@ func (s *issuedTokens) sweep() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, g := range s.grants {
-		if _, principal, err := s.resolve(id); err != nil {
-			s.remove(id, access.ErrTokenRevoked)
-		} else if !sameRoles(g.principal, principal) {
-			s.remove(id, access.ErrRolesChanged)
+		if err := g.Recheck(); err != nil {
+			s.remove(id, err)
 		}
 	}
+}
+
+// recheck implements token.Grant.Recheck for a token that was resolved to the given principal.
+func (s *issuedTokens) recheck(id string, granted access.Principal) error {
+	switch _, current, err := s.resolve(id); {
+	case err != nil:
+		return access.ErrTokenRevoked
+	case !sameRoles(granted, current):
+		return access.ErrRolesChanged
+	}
+	return nil
 }

@@ -93,9 +93,6 @@ func (b *Backend) applyConsistency(ctx context.Context, r *rest.Response, q *res
 		}
 		caughtUp = true
 	}
-	if err := r.CheckNotRevoked(); err != nil {
-		return err
-	}
 	applied, _ := b.machine.AppliedPosition()
 	if flush && !caughtUp {
 		r.SetIndexHeader(min(applied, b.machine.FlushedIndex()))

@@ -184,6 +184,9 @@ func AwaitRow[T any](ctx context.Context, b *Backend, r *rest.Response, id job.I
 		// Read the row in each iteration instead of keeping it during the wait. Rows can be large,
 		// and many requests can be waiting at the same time.
 		row, err := read(ctx, id)
+		if err == nil {
+			err = r.CheckNotRevoked()
+		}
 		if err != nil {
 			return nil, err
 		}

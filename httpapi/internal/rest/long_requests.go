@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/access"
 )
 
 var errCallRevoked = job.Errorf(job.Unknown, job.ErrOutcomeUnknown.Code, "the call was cancelled, because your token was revoked or your roles changed; its handlers may have run")
@@ -13,10 +14,24 @@ var errCallRevoked = job.Errorf(job.Unknown, job.ErrOutcomeUnknown.Code, "the ca
 // CheckNotRevoked returns an error if the client's token was revoked, or its roles changed, after
 // the request was authenticated. Call it after any wait whose length the client controls.
 func (re *Response) CheckNotRevoked() error {
-	if re.TokenGrant == nil || re.TokenGrant.RevocationCtx.Err() == nil {
-		return nil
+	switch g := re.TokenGrant; {
+	case g == nil:
+	case g.RevocationCtx.Err() != nil:
+		return context.Cause(g.RevocationCtx)
+	case g.Recheck != nil:
+		return g.Recheck()
 	}
-	return context.Cause(re.TokenGrant.RevocationCtx)
+	return nil
+}
+
+// checkMaySendData calls CheckNotRevoked before a read's response is sent. A node that catches up
+// during the request can apply a revocation and later data together. The response to a write is always
+// sent, because the client needs its outcome.
+func (re *Response) checkMaySendData(status int) error {
+	if rt := re.Audit.Route; rt != nil && status < http.StatusBadRequest && (rt.Method == http.MethodGet || rt.Permission == access.View) {
+		return re.CheckNotRevoked()
+	}
+	return nil
 }
 
 // RegisterLongRequest reserves memoryBytes for a request that waits or streams. The returned

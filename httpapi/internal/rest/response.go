@@ -89,6 +89,9 @@ func (re *Response) Write(b []byte) (int, error) {
 	if re.Status == 0 {
 		re.Status = http.StatusOK
 	}
+	if err := re.checkMaySendData(re.Status); err != nil {
+		return 0, err
+	}
 	return re.ResponseWriter.Write(b)
 }
 
@@ -155,6 +158,10 @@ func (re *Response) WriteJSON(status int, v any) error {
 // WriteBody responds with the contents of b. If the response's ETag matches the request's
 // If-None-Match header, WriteBody responds with 304 Not Modified instead.
 func (re *Response) WriteBody(status int, media string, b *bytes.Buffer) {
+	if err := re.checkMaySendData(status); err != nil {
+		re.WriteError(re.Audit.Request, err)
+		return
+	}
 	re.ReleaseBodyMemory()
 	re.ShrinkResponseMemory(int64(b.Cap()))
 	h := re.Header()
@@ -165,12 +172,12 @@ func (re *Response) WriteBody(status int, media string, b *bytes.Buffer) {
 	h.Set("Content-Length", strconv.Itoa(b.Len()))
 	re.WriteHeader(status)
 	if b.Len() <= SocketBufferBytes {
-		_, _ = re.Write(b.Bytes())
+		_, _ = re.ResponseWriter.Write(b.Bytes())
 		return
 	}
 	rc := http.NewResponseController(re.ResponseWriter)
 	_ = rc.SetWriteDeadline(time.Now().Add(ResponseTimeout))
-	_, _ = re.Write(b.Bytes())
+	_, _ = re.ResponseWriter.Write(b.Bytes())
 	_ = rc.SetWriteDeadline(time.Time{})
 }
 
