@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/atomicfs"
@@ -60,7 +61,15 @@ func (a *app) newClient() (*client.Client, error) {
 }
 
 func (a *app) newClientWithToken(token string) (*client.Client, error) {
-	c, err := client.New(client.Config{Addrs: a.nodeAddrs(), Token: token, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure(), Namespace: a.activeNamespace(), UserAgent: "orrery/" + version()})
+	var reported atomic.Bool
+	c, err := client.New(client.Config{
+		Addrs: a.nodeAddrs(), Token: token, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure(), Namespace: a.activeNamespace(), UserAgent: "orrery/" + version(),
+		OnThrottled: func(e *client.Error) {
+			if e.Code == job.CodeQuotaExceeded && !a.out.JSONMode && !reported.Swap(true) {
+				a.out.StderrPrintf("%s; retrying\n", output.Sanitize(e.Detail))
+			}
+		},
+	})
 	if err != nil {
 		return nil, exit.Usagef("%s", err)
 	}

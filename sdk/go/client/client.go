@@ -53,6 +53,9 @@ type Config struct {
 	Timeout time.Duration
 	// UserAgent is the value of the User-Agent header. The default is "orrery-client".
 	UserAgent string
+	// OnThrottled, if not nil, is called before the client waits to repeat a request that got status
+	// 429. It may be called concurrently.
+	OnThrottled func(*Error)
 }
 
 // Client is a client for the HTTP API of an Orrery cluster. Create one with [New]. A Client is safe
@@ -64,6 +67,7 @@ type Client struct {
 	httpClient     *http.Client
 	requestTimeout time.Duration
 	userAgent      string
+	onThrottled    func(*Error)
 	// namespace is sent with every request, unless it is empty.
 	namespace string
 	// currentAddrIndex is the index in nodeAddrs of the node to try first. It advances on failover.
@@ -76,7 +80,7 @@ type Client struct {
 // does not connect to the cluster.
 func New(cfg Config) (*Client, error) {
 	c := &Client{token: cfg.Token, httpClient: cfg.HTTP, requestTimeout: cfg.Timeout, userAgent: cfg.UserAgent, namespace: cfg.Namespace}
-	c.batcher.client = c
+	c.batcher.client, c.onThrottled = c, cfg.OnThrottled
 	for _, a := range slices.Concat([]string{cfg.Addr}, cfg.Addrs) {
 		if a == "" {
 			continue

@@ -172,6 +172,9 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 			if time.Since(start)+d > c.requestTimeout {
 				return nil, cmp.Or(outcome, err)
 			}
+			if c.onThrottled != nil {
+				c.onThrottled(e)
+			}
 			if err := sleep(ctx, d); err != nil {
 				return nil, err
 			}
