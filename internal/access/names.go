@@ -30,6 +30,8 @@ func ValidateName(name string) string {
 	switch {
 	case rest == "" || rest == "." || rest == "..":
 		return "must contain a letter or digit"
+	case strings.HasPrefix(name, "orr_"):
+		return "starts with orr_, like a token; use the name of the token's identity"
 	case len(name) > MaxNameBytes:
 		return fmt.Sprintf("is %d bytes long; the limit is %d", len(name), MaxNameBytes)
 	}

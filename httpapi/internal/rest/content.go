@@ -12,6 +12,9 @@ import (
 // caller must set the Content-Type header. If the range is not satisfiable, ServeContent returns an
 // error that contains the description.
 func (re *Response) ServeContent(r *http.Request, content io.ReadSeeker, description string, size int64) error {
+	if err := re.CheckNotRevoked(); err != nil {
+		return err
+	}
 	to := &rangeErrorInterceptor{Response: re}
 	http.ServeContent(to, r, "", time.Time{}, content)
 	if to.rangeUnsatisfiable {

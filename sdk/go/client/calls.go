@@ -161,7 +161,7 @@ func (c *Client) Call(ctx context.Context, typ string, args any, opts CallOption
 				yield(api.CallPart{}, context.Cause(ctx))
 				return
 			case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-				yield(api.CallPart{}, &Error{Code: CodeNoResponse, Detail: "the connection closed before the call finished", Hint: "check the node's log for the cause"})
+				yield(api.CallPart{}, &Error{Code: CodeNoResponse, Detail: "the connection closed before the call finished", Hint: "the handlers may have run; the node may have stopped, or your token or roles may have changed"})
 				return
 			default:
 				yield(api.CallPart{}, unreadableStreamError(err))
