@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -20,9 +21,11 @@ const (
 )
 
 const (
-	// storageHeadroomBytes raises the ceiling of each class further above that of the previous class,
-	// so that accepted work can finish under a small quota.
+	// storageHeadroomBytes raises the ceiling of accepted work, so that it can finish under a small quota.
 	storageHeadroomBytes = 1 << 20
+	// cleanupHeadroomBytes raises the ceiling of cleanup. It must cover the results of the jobs that
+	// are still running when the quota stops their run.
+	cleanupHeadroomBytes = 256 << 20
 	// smallPayloadBytes is the size up to which a signal or vote is always accepted. The size limits of
 	// jobs and runs bound their total.
 	smallPayloadBytes = 1 << 10
@@ -35,13 +38,20 @@ func (a *entryApplier) checkStoredBytes(namespace string, class storageClass) *j
 
 // checkStoredBytesAfter is like checkStoredBytes, but assumes that more bytes are already stored.
 func (a *entryApplier) checkStoredBytesAfter(namespace string, class storageClass, more int) *job.Error {
-	q := a.tables.Quota(namespace)
-	if q == nil || q.Limits.StoredBytes == 0 {
+	if a.tables.Quota(namespace) == nil {
 		return nil
 	}
 	a.tables.StoredBytes.StorePending()
-	ceiling := int64(class)*q.Limits.StoredBytes + int64(class-1)*storageHeadroomBytes
-	if used := a.tables.StoredBytes.Total(namespace); used+int64(more) >= ceiling {
+	return checkStorageCeiling(a.tables, namespace, class, more)
+}
+
+func checkStorageCeiling(s *tables.Set, namespace string, class storageClass, more int) *job.Error {
+	q := s.Quota(namespace)
+	if q == nil || q.Limits.StoredBytes == 0 {
+		return nil
+	}
+	headroom := [...]int64{storageAcceptedWork: storageHeadroomBytes, storageCleanup: cleanupHeadroomBytes}[class]
+	if used := s.StoredBytes.Total(namespace); used+int64(more) >= int64(class)*q.Limits.StoredBytes+headroom {
 		return model.ErrQuotaExceeded(namespace, job.QuotaStoredBytes, used, q.Limits.StoredBytes, "delete finished jobs and runs, or shorten their retention")
 	}
 	return nil

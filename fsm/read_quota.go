@@ -36,3 +36,11 @@ func (m *Machine) QuotaUsage(namespace string, now job.Time) model.QuotaLimits {
 	}
 	return used
 }
+
+// CheckStorageCeiling returns an error if a namespace is so far above its stored_bytes quota that no
+// workflow step may start, not even for cleanup.
+func (m *Machine) CheckStorageCeiling(namespace string) *job.Error {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return checkStorageCeiling(m.liveStore.Tables, namespace, storageCleanup, 0)
+}

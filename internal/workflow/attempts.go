@@ -74,7 +74,10 @@ func (ev *evaluator) startAttempt(s *step) {
 	if s.recordsExecutions() && (st.LastExecution == 0 || isNewExecution && st.Flags.Has(compensationFlags)) {
 		st.LastExecution++
 	}
-	evalErr := ev.setInitialOutput(s, st)
+	evalErr := ev.checkStorage()
+	if evalErr == nil {
+		evalErr = ev.setInitialOutput(s, st)
+	}
 	switch {
 	case evalErr != nil:
 	case s.runsPerAgent():

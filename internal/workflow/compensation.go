@@ -236,7 +236,7 @@ func (ev *evaluator) startCompensation(s *step) {
 	if sc.ownResult = ev.recordedExecution(s, 0); !sc.ownResult.Flags.Has(model.NeedsCompensation) {
 		ev.clearIncompleteRollback(s, 0, 0)
 		ev.reopenChild(u, 0, original.Run, model.RunCompensate)
-	} else if evalErr := u.handler.start(ev, u, sc, st); evalErr != nil {
+	} else if evalErr := ev.startHandler(u, sc, st); evalErr != nil {
 		ev.endStep(u, job.StepFailed, evalErr.runError(u, ""))
 	}
 }

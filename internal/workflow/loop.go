@@ -210,7 +210,7 @@ func (ev *evaluator) restartItem(s *step, items *jsonArray, n int64, earlier *mo
 // startItem starts one item. If the item cannot start, it is recorded as failed.
 func (ev *evaluator) startItem(s *step, sc *evalScope) {
 	st := ev.mutableStep(s)
-	if evalErr := s.handler.start(ev, s, sc, st); evalErr != nil {
+	if evalErr := ev.startHandler(s, sc, st); evalErr != nil {
 		e := evalErr.runError(s, "")
 		e.Item = sc.itemNumber
 		ev.endItem(s, sc.itemNumber, model.RunItem{State: job.StepFailed, Error: e})

@@ -1,12 +1,35 @@
 package workflow
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
 
-// QuotaEnv is an Env that limits the concurrency of loops to the namespace's pending_jobs quota.
+// QuotaEnv is an Env that applies the namespace's quotas to loops and steps.
 type QuotaEnv interface {
 	Env
 	// PendingJobsQuota returns the quota of the run's namespace, or zero if it is not set.
 	PendingJobsQuota() int64
+	// CheckStorage returns an error if the run's namespace has no room for the output of any step.
+	CheckStorage() *job.Error
+}
+
+// checkStorage returns an error if no further step or loop item may start.
+func (ev *evaluator) checkStorage() *evalError {
+	if env, ok := ev.env.(QuotaEnv); ok {
+		if err := env.CheckStorage(); err != nil {
+			return &evalError{kind: err.Code, message: err.Message}
+		}
+	}
+	return nil
+}
+
+// startHandler starts one execution of a step, loop item or compensation.
+func (ev *evaluator) startHandler(s *step, sc *evalScope, st *model.RunStep) *evalError {
+	if evalErr := ev.checkStorage(); evalErr != nil {
+		return evalErr
+	}
+	return s.handler.start(ev, s, sc, st)
 }
 
 func (ev *evaluator) pendingJobsQuota() int64 {

@@ -98,6 +98,11 @@ func (e *runEnv) PendingJobsQuota() int64 {
 	return limits.PendingJobs
 }
 
+// CheckStorage implements workflow.QuotaEnv.
+func (e *runEnv) CheckStorage() *job.Error {
+	return e.term.Machine.CheckStorageCeiling(e.run.Namespace)
+}
+
 // Now implements workflow.Env.
 func (e *runEnv) Now() job.Time { return e.now }
 

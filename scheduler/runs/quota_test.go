@@ -81,7 +81,6 @@ func TestStoredBytesCeilingFailsSteps(t *testing.T) {
 	}{
 		"jobs":       {"steps: [{" + loop + large + "}]", 1 << 20},
 		"child runs": {"steps: [{" + loop + `workflow: other, with: "${{ input }}"}]`, 1 << 20},
-		"finally":    {"steps: [{" + loop + large + "}], finally: [{" + loop + large + "}]", 2 << 20},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runTestInBothModes(t, "{workflow: w, "+tt.fields+"}", func(h *harness) {
@@ -95,4 +94,28 @@ func TestStoredBytesCeilingFailsSteps(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestStoredBytesQuotaLeavesRoomForCleanup(t *testing.T) {
+	const steps = `steps: [{foreach: "${{ range(100) }}", job: one, with: "${{ input }}", compensate: {job: one}}]`
+	runTestInBothModes(t, "{workflow: w, on_failure: compensate, "+steps+"}", func(h *harness) {
+		h.MustApply(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 1000}})
+		id := h.startRun(`{"a":"` + strings.Repeat("x", 50_000) + `"}`)
+		h.executeJobsAndWantOutcome(id, job.RunFailed, job.QuotaStoredBytes)
+		if r, err := h.Machine.WorkflowRun(h.t.Context(), id); err != nil || r.HasFailedCompensation() {
+			h.t.Errorf("the rollback is incomplete (%v)", err)
+		}
+	})
+}
+
+func TestStoredBytesCeilingStopsStepsWithoutJobs(t *testing.T) {
+	if testing.Short() {
+		t.Skip("stores 256 MiB")
+	}
+	steps := strings.Repeat(`{set: {a: "${{ input.a }}"}}, `, 400)
+	runTestInBothModes(t, "{workflow: w, steps: ["+steps+"]}", func(h *harness) {
+		h.MustApply(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 1 << 20}})
+		id := h.startRun(`{"a":"` + strings.Repeat("x", 900_000) + `"}`)
+		h.executeJobsAndWantOutcome(id, job.RunFailed, job.QuotaStoredBytes)
+	})
 }

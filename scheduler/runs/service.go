@@ -125,6 +125,8 @@ type leaderTerm struct {
 	lastNonBulkTransitionAt atomic.Int64
 	// lastChainLimitMessage is the last message that reportChainLimit logged.
 	lastChainLimitMessage atomic.Pointer[string]
+	// quotaLogMinute is the Unix minute in which a run that waits for a quota was last logged.
+	quotaLogMinute atomic.Int64
 }
 
 // numShards is the number of goroutines that advance runs. While one shard waits for its proposal

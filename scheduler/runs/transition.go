@@ -136,10 +136,20 @@ func (t *leaderTerm) commitTransitions(ctx context.Context, s *runShard, batch [
 			aborts = append(aborts, abort)
 			continue
 		}
-		t.log.ErrorContext(ctx, "run transition was rejected; retrying", obs.RunID(x.runBefore.ID), obs.Err(err))
+		t.logRejectedTransition(ctx, x.runBefore.ID, err)
 		t.enqueueRunAfterDelay(x.runBefore.Namespace, x.runBefore.ID)
 	}
 	return t.commitTransitions(ctx, s, aborts)
+}
+
+// logRejectedTransition logs a transition that will be retried. A quota can block any number of runs,
+// so it logs only one of those per minute.
+func (t *leaderTerm) logRejectedTransition(ctx context.Context, id job.ID, err error) {
+	if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != job.CodeQuotaExceeded {
+		t.log.ErrorContext(ctx, "run transition was rejected; retrying", obs.RunID(id), obs.Err(err))
+	} else if minute := time.Now().Unix() / 60; t.quotaLogMinute.Swap(minute) != minute {
+		t.log.WarnContext(ctx, "runs are waiting for a quota", obs.RunID(id), obs.Err(err))
+	}
 }
 
 // reportTransitionFailures looks in a committed transition for failures that matter to operators.
