@@ -194,6 +194,10 @@ func (ev *evaluator) completeMainSteps(exit *step) {
 	default:
 		output, evalErr = ev.listOutput(&ev.def.mainSteps[0])
 	}
+	if full := ev.checkOutputStorage(output); full != nil {
+		status.Outcome, status.Error = job.RunFailed, full.runError(nil, "cannot store the run's output: ")
+		return
+	}
 	status.Outcome, status.OutputOmitted = job.RunCompleted, evalErr != nil || !outputWithinLimits(output)
 	// A null output is normally not stored. A loop iteration must store it, because the enclosing
 	// step list distinguishes a null output from a missing output.

@@ -351,6 +351,10 @@ func (ev *evaluator) findCatch(s *step, e *job.RunError) (int, *evalError) {
 // completeStep stores a step's output and completes the step. It is for steps that the engine
 // executes itself, such as "set" and "wait".
 func (ev *evaluator) completeStep(s *step, output job.JSON) {
+	if full := ev.checkOutputStorage(output); full != nil {
+		ev.failStep(s, job.StepFailed, full.runError(s, ""))
+		return
+	}
 	ev.setOutput(s, output, false)
 	ev.endStep(s, job.StepCompleted, nil)
 }

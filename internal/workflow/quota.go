@@ -24,6 +24,16 @@ func (ev *evaluator) checkStorage() *evalError {
 	return nil
 }
 
+// checkOutputStorage is like checkStorage, for an output that the engine computed or copied. Any number
+// of runs can start below the quota and produce their outputs later. Small outputs are always stored.
+func (ev *evaluator) checkOutputStorage(output job.JSON) *evalError {
+	const smallOutputBytes = 1 << 10
+	if len(output) <= smallOutputBytes {
+		return nil
+	}
+	return ev.checkStorage()
+}
+
 // startHandler starts one execution of a step, loop item or compensation.
 func (ev *evaluator) startHandler(s *step, sc *evalScope, st *model.RunStep) *evalError {
 	if evalErr := ev.checkStorage(); evalErr != nil {
