@@ -159,6 +159,9 @@ not exist. It keeps its other roles, so to narrow a role, first remove it with "
 		if !slices.ContainsFunc(identity.Roles, func(held job.RoleBinding) bool { return reflect.DeepEqual(held, scope) }) {
 			identity.Roles = append(identity.Roles, scope)
 		}
+		if !reflect.DeepEqual(scope, b) && len(scope.Secrets) == 0 && slices.ContainsFunc(identity.Roles, func(held job.RoleBinding) bool { return reflect.DeepEqual(held, b) }) {
+			a.out.StderrPrintf("warning: %s keeps the broader role %s; to narrow it, first run `orrery identity revoke`\n", output.Sanitize(identity.Name), describeBinding(&b))
+		}
 		identity.Description = cmp.Or(description, identity.Description)
 		return nil
 	})

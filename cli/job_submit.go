@@ -147,7 +147,7 @@ func (a *app) reportSubmittedJob(ctx context.Context, c *client.Client, j *job.J
 	if (f.followLog || f.waitForEnd) && !j.State.Terminal() {
 		id := j.ID
 		if j, err = c.Wait(ctx, id); err != nil {
-			return waitInterruptedError(ctx, id, err)
+			return waitInterruptedError(ctx, id, fmt.Errorf("job %d was submitted, but waiting for it failed: %w", id, err))
 		}
 	}
 	switch {

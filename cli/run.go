@@ -205,7 +205,7 @@ func newRunItemsCmd(a *app) *cobra.Command {
 func (a *app) waitRun(ctx context.Context, c *client.Client, id job.ID) error {
 	r, err := c.WaitRun(ctx, id)
 	if err != nil {
-		return err
+		return fmt.Errorf("wait for run %d: %w", id, err)
 	}
 	if a.out.JSONMode {
 		if err := a.out.PrintJSON(r); err != nil {

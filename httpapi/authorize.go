@@ -248,7 +248,7 @@ func checkJobFilter(response *rest.Response, _ *http.Request, q *rest.Query, req
 	for _, queue := range queues {
 		for _, jobType := range types {
 			if err := response.Principal.Check(required, access.Target{Namespace: response.Namespace, Queue: queue, Type: jobType}); err != nil {
-				return err.WithHint("your role is narrowed, so filter the list by the queues and job types that it covers")
+				return err.WithHint("your role is narrowed, so filter the list by the queues and job types that it covers; if it lists both, filter by both")
 			}
 		}
 	}

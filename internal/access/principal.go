@@ -122,7 +122,7 @@ func (p Principal) CheckSecrets(t Target, names []string) *job.Error {
 	for _, name := range names {
 		if !p.anyBinding(Submit, func(b *model.RoleBinding) bool { return covers(b, t) && Matches(b.Secrets, name) }) {
 			return job.Errorf(job.Forbidden, CodeDenied, "%s, and has no role that lists the secret %.100q for %s", p.Denied(Operate, whole).Message, name, t).
-				WithHint("an administrator can allow the secret with `orrery identity grant --secret`")
+				WithHint("an administrator can repeat the role's `orrery identity grant` command, with the same --queue, --type and --workflow flags, and add --secret")
 		}
 	}
 	return nil

@@ -193,7 +193,7 @@ func (h *Handler) putIdentity(response *rest.Response, r *http.Request, _ *rest.
 	// those identities, but not create them.
 	if problem := access.ValidateName(name); problem != "" {
 		if h.Machine.Identity(name) == nil {
-			return rest.BadRequest("invalid_name", "%q is not a valid identity name: it %s", textutil.Excerpt(name), problem)
+			return rest.BadRequest("invalid_name", "%q is not a valid identity name: it %s", textutil.Excerpt(rest.AuditText(name)), problem)
 		}
 		c.Precondition.MustExist = true
 	}
