@@ -247,3 +247,37 @@ export async function expensive_search_refreshes_on_request({ page, api, visit, 
   await page.getByRole("row", { name: "rare" }).waitFor();
   await page.unrouteAll({ behavior: "ignoreErrors" });
 }
+
+/** @param {Tools} t */
+export async function forms_keep_every_digit({ page, url, namespace, visit, button, state }) {
+  const big = "1234567890123456789";
+  const body = `{"schema": {"type": "object", "properties": {
+    "typed": {"type": "integer", "maximum": 9223372036854775807},
+    "preset": {"type": "integer", "default": ${big}},
+    "chosen": {"enum": [1, ${big}]},
+    "fraction": {"type": "number"},
+    "listed": {"type": "array", "items": {"type": "number"}}}}}`;
+  const headers = {
+    Authorization: "Bearer " + token,
+    "Orrery-Namespace": namespace,
+    "Content-Type": "application/json",
+  };
+  assert.ok((await fetch(url + "/v1/types/echo", { method: "PUT", headers, body })).ok);
+  await visit("jobs/new?type=echo");
+  await until(async () => (await page.getByLabel("preset").inputValue()) === big);
+  await page.getByLabel("typed").pressSequentially(big);
+  await page.getByLabel("chosen").selectOption({ label: big });
+  await page.getByLabel("fraction").pressSequentially("-0.05");
+  await page.getByLabel("listed").pressSequentially(`-${big}\n1.05`);
+  const submit = async () => {
+    const [request] = await Promise.all([page.waitForRequest("**/v1/jobs"), button("Submit").click()]);
+    const sent = String(request.postData());
+    for (const field of [`"typed":${big}`, `"preset":${big}`, `"chosen":${big}`, '"fraction":-0.05', `[-${big},1.05]`])
+      assert.ok(sent.includes(field), `${field} is missing from ${sent}`);
+    await state("completed");
+  };
+  await submit();
+  await button("Duplicate").click();
+  assert.equal(await page.getByLabel("typed").inputValue(), big);
+  await submit();
+}

@@ -1,7 +1,7 @@
 // Renders forms from JSON Schema. Values that have no dedicated input type are edited as JSON.
 
 import { html, useEffect, useId, useState } from "./ui.js";
-import { parseJson, prettyJson } from "./json.js";
+import { fieldText, parseJson, parseNumber, prettyJson } from "./json.js";
 
 /**
  * @typedef {object} Schema
@@ -47,7 +47,7 @@ const isScalar = (s) => ["string", "number", "integer"].includes(typeOf(s)) && !
  * @returns {any}
  */
 export function initialValue(schema) {
-  if (schema.default !== undefined) return structuredClone(schema.default);
+  if (schema.default !== undefined) return parseJson(JSON.stringify(schema.default));
   if (schema.const !== undefined) return schema.const;
   if (typeOf(schema) !== "object") return undefined;
   const fields = Object.entries(schema.properties ?? {}).map(([name, s]) => [name, initialValue(s)]);
@@ -128,7 +128,7 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
       onChange=${(/** @type {any} */ e) => onChange(e.target.value === "" ? undefined : s.enum?.[e.target.value])}
     >
       ${(!required || value === undefined) && html`<option value="" selected=${value === undefined}>–</option>`}
-      ${s.enum.map((v, i) => html`<option value=${i} selected=${v === value}>${String(v)}</option>`)}
+      ${s.enum.map((v, i) => html`<option value=${i} selected=${JSON.stringify(v) === JSON.stringify(value)}>${fieldText(v)}</option>`)}
     </select>`;
   }
   if (type === "boolean") {
@@ -141,14 +141,17 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
     />`;
   }
   if (type === "integer" || type === "number") {
+    // Normalize small integers, because the API rejects 1.0 and 1e3 in an integer field.
+    const parse = (/** @type {string} */ text) =>
+      type === "integer" && Number.isSafeInteger(Number(text)) ? Number(text) : parseNumber(text);
     return html`<input
       ...${common}
       type="number"
       step=${type === "integer" ? 1 : "any"}
-      min=${s.minimum}
-      max=${s.maximum}
-      value=${value ?? ""}
-      onInput=${(/** @type {any} */ e) => onChange(e.target.value === "" ? undefined : Number(e.target.value))}
+      min=${fieldText(s.minimum)}
+      max=${fieldText(s.maximum)}
+      value=${fieldText(value ?? "")}
+      onInput=${(/** @type {any} */ e) => onChange(e.target.value === "" ? undefined : parse(e.target.value))}
     />`;
   }
   if (type === "string") {
@@ -171,14 +174,14 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
       onChange(
         e.target.value === ""
           ? undefined
-          : all.map((/** @type {string} */ l) => (isNumber && l !== "" && !isNaN(Number(l)) ? Number(l) : l)),
+          : all.map((/** @type {string} */ l) => (isNumber ? (parseNumber(l) ?? l) : l)),
       );
     };
     return html`<textarea
       ...${common}
       rows=${Math.min(6, (value?.length ?? 0) + 1)}
       placeholder="One per line"
-      value=${(value ?? []).join("\n")}
+      value=${(value ?? []).map(fieldText).join("\n")}
       onInput=${lines}
     ></textarea>`;
   }

@@ -11,6 +11,7 @@ import { PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { Table } from "../lib/table.js";
 import { toast } from "../lib/toast.js";
 import { formatNumber } from "../lib/format.js";
+import { fieldText } from "../lib/json.js";
 
 /**
  * Formats a rate limit, such as "100 per 1m".
@@ -53,7 +54,10 @@ export async function editLimit(limit) {
       "limit",
       "set",
       limit?.key ?? key ?? "KEY",
-      ...cliFlags({ ...rest, rate: rate && `${rate.n}/${rate.per}` + (rate.burst ? `,burst=${rate.burst}` : "") }),
+      ...cliFlags({
+        ...rest,
+        rate: rate && `${fieldText(rate.n)}/${rate.per}` + (rate.burst ? `,burst=${fieldText(rate.burst)}` : ""),
+      }),
     ],
   });
   if (made) toast({ text: `Limit ${made.key} saved` });

@@ -8,6 +8,7 @@ import { openFormDialog } from "../lib/form-dialog.js";
 import { formatBytes, formatNumber } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { pollInterval } from "./access-list.js";
+import { fieldText } from "../lib/json.js";
 
 /** @typedef {import("../lib/api_gen.js").Api<"QuotaStatus">} Quota */
 
@@ -33,7 +34,7 @@ function editAction(url, quotas) {
   /** @param {Record<string, number | undefined>} limits */
   const cli = (limits) => [
     ...["namespace", "quota", namespace.value],
-    ...quotas.map((q) => `${q.name}=${limits[q.name] ?? "none"}`),
+    ...quotas.map((q) => `${q.name}=${fieldText(limits[q.name] ?? "none")}`),
   ];
   const properties = Object.fromEntries(
     quotas.map((q) => [q.name, { type: "integer", minimum: 1, title: titles[q.name] ?? q.name }]),

@@ -12,6 +12,7 @@ import { toast } from "../lib/toast.js";
 import { Time } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { Calendar } from "./schedule-calendar.js";
+import { parseJson } from "../lib/json.js";
 
 /** @typedef {import("../lib/api.js").Problem} Problem */
 /** @typedef {import("../lib/form.js").Schema} Schema */
@@ -160,7 +161,7 @@ function Preview({ name, body }) {
     if (!body.expressions?.join("").trim()) return setSeen(null);
     const end = new AbortController();
     const timer = setTimeout(() => {
-      send({ method: "POST", path: "/v1/schedules/preview", body: JSON.parse(ask) }, end.signal).then(
+      send({ method: "POST", path: "/v1/schedules/preview", body: parseJson(ask) }, end.signal).then(
         (response) => {
           setSeen(response);
           setWrong(null);
