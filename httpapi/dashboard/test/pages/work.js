@@ -83,3 +83,14 @@ export async function batches_and_operations({ page, api, visit, expectText, run
   await runAction("Delete", {});
   await expectText("No batches");
 }
+
+/** @param {Tools} t */
+export async function queues_count_their_dead_letters({ page, api, visit, expectText }) {
+  for (let i = 0; i < 2; i++) await api("POST", "/v1/jobs?wait=30s", { type: "fail", max_attempts: 1 });
+  await api("POST", "/v1/jobs?wait=30s", { type: "sleep", payload: { for: "1m" }, timeout: "1s", max_attempts: 1 });
+  for (const [path, name] of Object.entries({ queues: "3", "queues/default": "2" })) {
+    await visit(path);
+    await page.getByRole("grid").getByRole("link", { name, exact: true }).click();
+    await expectText(`${name} jobs failed with no attempts left`);
+  }
+}

@@ -10,7 +10,7 @@ import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/compone
 import { Table } from "../lib/table.js";
 import { Time, formatNumber } from "../lib/format.js";
 import { Link, returnToList } from "../lib/link.js";
-import { StateCountsBar, sumStates } from "./state-counts.js";
+import { StateCountsBar, deadLettersColumn, sumStates } from "./state-counts.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -80,7 +80,7 @@ function QueueDetails({ queue: q }) {
           ["Completed last minute", formatNumber(q.completed_last_minute)],
           ["Failed last minute", formatNumber(q.failed_last_minute)],
           [
-            "Failed",
+            "Dead letters",
             html`<${Link} href=${link("dead-letters", { filter: "queue=" + q.name })}
               >${formatNumber(sumStates(q.counts, "failed", "timed_out"))}</>`,
           ],
@@ -123,6 +123,7 @@ function QueueDetails({ queue: q }) {
               end: true,
               cell: (/** @type {any} */ t) => formatNumber(t.failed_last_minute),
             },
+            deadLettersColumn((t) => `queue=${q.name} type=${t.type}`),
           ]}
         />
       </>`

@@ -6,7 +6,7 @@ import { navigate, link } from "../lib/router.js";
 import { PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { Table } from "../lib/table.js";
 import { Time, formatNumber } from "../lib/format.js";
-import { sumStates } from "./state-counts.js";
+import { deadLettersColumn, sumStates } from "./state-counts.js";
 
 export default function Queues() {
   const queues = useResource("/v1/queues", { watch: ["queue", "job"] });
@@ -75,6 +75,7 @@ export default function Queues() {
               cell: (/** @type {any} */ q) =>
                 html`<span class=${q.failed_last_minute ? "wrong" : ""}>${formatNumber(q.failed_last_minute)}</span>`,
             },
+            deadLettersColumn((q) => `queue=${q.name}`),
           ]}
         />`;
       }}

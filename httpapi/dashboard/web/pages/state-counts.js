@@ -2,6 +2,8 @@
 
 import { html } from "../lib/ui.js";
 import { formatNumber } from "../lib/format.js";
+import { Link } from "../lib/link.js";
+import { link } from "../lib/router.js";
 
 /**
  * The job states in display order, each with its color class.
@@ -36,3 +38,20 @@ export function StateCountsBar({ counts, total, words }) {
     </div>
     ${words && html`<p class="dim">${summary}</p>`}`;
 }
+
+/**
+ * Returns a table column that counts each row's jobs in the dead-letter queue and links to them.
+ * @param {(row: any) => string} filter  Returns the filter that selects the row's jobs.
+ * @returns {import("../lib/table.js").Column}
+ */
+export const deadLettersColumn = (filter) => ({
+  title: "Dead letters",
+  width: "6rem",
+  end: true,
+  wide: true,
+  cell: (row) => {
+    const count = sumStates(row.counts, "failed", "timed_out");
+    if (!count) return "0";
+    return html`<${Link} class="wrong" href=${link("dead-letters", { filter: filter(row) })}>${formatNumber(count)}</>`;
+  },
+});
