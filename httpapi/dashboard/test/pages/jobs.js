@@ -3,6 +3,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { token, until } from "../harness.js";
+import { templateFields } from "../../web/lib/api_gen.js";
+import { submissionFromJob } from "../../web/lib/resubmit.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
 
@@ -280,4 +282,52 @@ export async function forms_keep_every_digit({ page, url, namespace, visit, butt
   await button("Duplicate").click();
   assert.equal(await page.getByLabel("typed").inputValue(), big);
   await submit();
+}
+
+/** @param {Tools} t */
+export async function the_command_for_a_duplicate_has_every_field({ api, visit, button, commands, shell, dialog }) {
+  await api("PUT", "/v1/secrets/KEY", { value: "correct horse" });
+  const submission = {
+    type: "nobody",
+    queue: "mail",
+    payload: { a: "it's", b: 2 },
+    priority: 0,
+    requires: "env=prod,gpu<50",
+    placement: "spread zone",
+    concurrency: [
+      { key: "db", limit: 5, units: 2, when_full: "drop" },
+      { key: "disk", limit: 1 },
+    ],
+    rate: [{ key: "api", n: 100, per: "1m", burst: 10 }],
+    retry: { backoff: "list", delays: ["1s", "1m"], no_jitter: true, on: ["timeout", "exit:75"] },
+    unique: { by: ["/a", "/b"], on_conflict: "reject" },
+    metadata: { env: "a=b c", team: "x" },
+    tags: ["one", "two"],
+    secrets: ["KEY"],
+    correlation_id: "order-1",
+    fairness_key: "acme",
+    lease: "2m",
+    max_attempts: 2,
+    retention: "1h",
+    timeout: "5m",
+  };
+  assert.deepEqual(
+    templateFields.filter((field) => !(field in submission)),
+    ["delay", "expires_in", "fairness_key_from", "payload_bytes", "traceparent"],
+    "add new fields to the submission above",
+  );
+  for (const body of [submission, { type: "nobody", unique: true }]) {
+    const job = await api("POST", "/v1/jobs", body);
+    await api("POST", `/v1/jobs/${job.id}/cancel`);
+    await visit(`jobs/${job.id}`);
+    const { cli } = await commands(button("Show CLI commands").first(), "Duplicate");
+    const copy = JSON.parse(await shell(cli + " --json"));
+    assert.notEqual(copy.id, job.id);
+    assert.deepEqual(submissionFromJob(copy), submissionFromJob(job), cli);
+  }
+
+  // The CLI has no flag for a binary payload.
+  await visit(`jobs/${(await api("POST", "/v1/jobs", { type: "nobody", payload_bytes: "/wA=" })).id}`);
+  await button("Show CLI commands").first().click();
+  assert.match(await dialog.locator('h3:has-text("Duplicate") + .command').innerText(), /^curl .*payload_bytes/);
 }

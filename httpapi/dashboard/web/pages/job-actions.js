@@ -6,6 +6,7 @@ import { openFormDialog } from "../lib/form-dialog.js";
 import { submissionFromJob } from "../lib/resubmit.js";
 import { navigate, link } from "../lib/router.js";
 import { toast } from "../lib/toast.js";
+import { submitCommand } from "../lib/submit-command.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -126,7 +127,7 @@ export function jobActions(job) {
       on: { queue: job.queue, type: job.type, executes: true, secrets: job.secrets },
       run: () => navigate(link("jobs/new", { from: String(id) })),
       call: { method: "POST", path: "/v1/jobs", body: submissionFromJob(job) },
-      cli: ["job", "submit", job.type, ...cliFlags({ payload: job.payload, queue: job.queue })],
+      ...submitCommand(submissionFromJob(job)),
     },
     !!job.finished_at && {
       label: "Delete",

@@ -12,6 +12,7 @@ import { navigate, link } from "../lib/router.js";
 import { Card, ErrorMessage, PageHeader } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
 import { hasPermission } from "../lib/access.js";
+import { submitCommand } from "../lib/submit-command.js";
 
 /** @typedef {Record<string, any>} Submission */
 
@@ -94,7 +95,7 @@ export default function NewJob({ query }) {
         ${problem && html`<${ErrorMessage} error=${problem} />`}
         <footer class="actions">
           <button class="primary" disabled=${busy}>Submit</button>
-          <button type="button" onClick=${() => showCommands([{ label: "Submit", call, ...toCliCommand(job) }])}>Show command</button>
+          <button type="button" onClick=${() => showCommands([{ label: "Submit", call, ...submitCommand(job) }])}>Show command</button>
         </footer>
       </div>
     </form>`;
@@ -208,21 +209,4 @@ function useTypeSchema(name) {
     };
   }, [name]);
   return type;
-}
-
-/**
- * Returns an object whose `cli` field holds the arguments of the orrery command that would submit
- * the job. If one of the job's options cannot be written as a flag, returns an empty object.
- * @param {Submission} job
- * @returns {{cli?: string[]}}
- */
-function toCliCommand({ type, payload, ...rest }) {
-  const words = ["job", "submit", type];
-  if (payload !== undefined) words.push("--payload", JSON.stringify(payload));
-  for (const [name, value] of Object.entries(rest)) {
-    if (name === "tags") words.push(...value.flatMap((/** @type {string} */ t) => ["--tag", t]));
-    else if (typeof value === "object") return {};
-    else words.push("--" + name.replaceAll("_", "-"), String(value));
-  }
-  return { cli: words };
 }
