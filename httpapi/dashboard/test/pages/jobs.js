@@ -331,3 +331,38 @@ export async function the_command_for_a_duplicate_has_every_field({ api, visit, 
   await button("Show CLI commands").first().click();
   assert.match(await dialog.locator('h3:has-text("Duplicate") + .command').innerText(), /^curl .*payload_bytes/);
 }
+
+/** @param {Tools} t */
+export async function only_possible_actions_are_offered({ page, api, visit, button, confirm, expectText }) {
+  const offered = async (/** @type {string} */ path) => {
+    await visit(path);
+    return (await page.locator(".page-head .actions button").allInnerTexts()).filter(Boolean);
+  };
+  const paused = await api("POST", "/v1/jobs", { type: "nobody" });
+  await api("POST", `/v1/jobs/${paused.id}/pause`);
+  assert.deepEqual(await offered(`jobs/${paused.id}`), ["Resume", "Edit", "Cancel", "Duplicate"]);
+
+  await api("PUT", "/v1/workflows/inner", { workflow: "inner", steps: [{ id: "work", job: "stuck" }] });
+  await api("PUT", "/v1/workflows/outer", { workflow: "outer", steps: [{ id: "child", workflow: "inner" }] });
+  const run = await api("POST", "/v1/workflows/outer/runs", {});
+  const job = await until(async () => (await api("GET", "/v1/jobs?type=stuck")).jobs[0]);
+  assert.deepEqual(await offered("workflows/outer"), ["Run", "Edit"]);
+  await api("POST", `/v1/runs/${run.id}/terminate`);
+  await button("Delete").waitFor();
+  for (const path of [`jobs/${job.id}`, `runs/${job.run_step.run}`])
+    await until(async () => (await api("GET", "/v1/" + path)).finished_at);
+  assert.deepEqual(await offered(`jobs/${job.id}`), ["Duplicate", "Delete"]);
+  assert.deepEqual(await offered(`runs/${job.run_step.run}`), []);
+  await visit(`runs/${run.id}?step=child`);
+  assert.equal(await button("Retry from this step").count(), 0);
+
+  await visit("jobs");
+  await page.getByLabel(`Select ${job.id}`).check();
+  const enabled = await page.locator(".bulk button:enabled:not(.plain)").allInnerTexts();
+  assert.deepEqual(enabled, ["Delete"]);
+  await page.getByLabel(`Select ${paused.id}`).check();
+  await button("Delete").click();
+  await expectText("Delete 1 job");
+  await confirm();
+  await expectText("1 job deleted");
+}

@@ -10,6 +10,19 @@ import { submitCommand } from "../lib/submit-command.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
+/**
+ * Reports, for each action that also exists in bulk, whether a job's state allows it.
+ * @satisfies {Record<string, (job: Api<"Job">) => boolean>}
+ */
+export const jobAllows = {
+  // The finished job of a workflow step can be retried only through its run.
+  retry: (job) =>
+    job.finished_at ? job.state !== "completed" && !job.run_step : job.state === "scheduled" && !job.paused,
+  set: (job) => job.state === "pending" || job.state === "scheduled",
+  cancel: (job) => !job.finished_at,
+  delete: (job) => !!job.finished_at,
+};
+
 /** The editable fields of a waiting job. See PATCH /v1/jobs/{id}. */
 const jobPatchSchema = {
   type: "object",
@@ -62,11 +75,11 @@ async function editJob(job) {
  */
 export function jobActions(job) {
   const { id, state } = job;
-  const waits = state === "pending" || state === "scheduled";
+  const waits = jobAllows.set(job);
   const post = (/** @type {string} */ verb) => ({ method: "POST", path: path`/v1/jobs/${id}` + "/" + verb });
   return [
     !!job.finished_at &&
-      state !== "completed" && {
+      jobAllows.retry(job) && {
         label: "Retry",
         needs: "submit",
         on: executionTarget(job),
@@ -75,15 +88,16 @@ export function jobActions(job) {
         cli: ["job", "retry", id],
         done: `Job ${id} will be retried`,
       },
-    state === "scheduled" && {
-      label: "Run now",
-      needs: "submit",
-      on: job.failures || job.lost ? executionTarget(job) : jobTarget(job),
-      primary: true,
-      call: post(job.failures || job.lost ? "retry" : "promote"),
-      cli: ["job", job.failures || job.lost ? "retry" : "promote", id],
-      done: `Job ${id} will run as soon as an agent is available`,
-    },
+    state === "scheduled" &&
+      jobAllows.retry(job) && {
+        label: "Run now",
+        needs: "submit",
+        on: job.failures || job.lost ? executionTarget(job) : jobTarget(job),
+        primary: true,
+        call: post(job.failures || job.lost ? "retry" : "promote"),
+        cli: ["job", job.failures || job.lost ? "retry" : "promote", id],
+        done: `Job ${id} will run as soon as an agent is available`,
+      },
     waits &&
       !job.paused && {
         label: "Pause",
@@ -111,7 +125,7 @@ export function jobActions(job) {
       call: { method: "PATCH", path: path`/v1/jobs/${id}`, body: { priority: 9 } },
       cli: ["job", "set", id, "--priority", 9],
     },
-    !job.finished_at && {
+    jobAllows.cancel(job) && {
       label: "Cancel",
       needs: "submit",
       danger: true,
@@ -129,7 +143,7 @@ export function jobActions(job) {
       call: { method: "POST", path: "/v1/jobs", body: submissionFromJob(job) },
       ...submitCommand(submissionFromJob(job)),
     },
-    !!job.finished_at && {
+    jobAllows.delete(job) && {
       label: "Delete",
       needs: "operate",
       danger: true,

@@ -11,6 +11,7 @@ import { Icon } from "../lib/icons.js";
 import { hasPermission, executionTarget, jobTarget } from "../lib/access.js";
 import { toastError, toast } from "../lib/toast.js";
 import { formatCount, formatNumber } from "../lib/format.js";
+import { jobAllows } from "./job-actions.js";
 
 /**
  * @typedef {"cancel" | "retry" | "delete" | "set"} Verb
@@ -146,7 +147,7 @@ async function applyToEach(ids, way, body) {
 
 /**
  * @param {object} props
- * @param {import("../lib/api_gen.js").Api<"Job">[]} props.jobs  The selected jobs, for checking permissions.
+ * @param {import("../lib/api_gen.js").Api<"Job">[]} props.jobs  The selected jobs, for checking states and permissions.
  * @param {string} props.filter
  * @param {boolean} props.all  Whether all jobs that match the filter are selected.
  * @param {(all: boolean) => void} props.onAll
@@ -178,6 +179,11 @@ export function BulkActionBar({ jobs, filter, all, onAll, selected, onSelect }) 
     const target = verb === "retry" || verb === "set" ? executionTarget : jobTarget;
     return jobs.every((job) => hasPermission(verb === "delete" ? "operate" : "submit", target(job)));
   });
+  // A selected job that is no longer in the list has an unknown state, so the node decides.
+  const eligible = (/** @type {Verb} */ verb) => {
+    const excluded = new Set(jobs.filter((job) => !jobAllows[verb](job)).map((job) => String(job.id)));
+    return [...selected].filter((id) => !excluded.has(id));
+  };
   const clear = () => {
     onAll(false);
     onSelect(new Set());
@@ -188,7 +194,7 @@ export function BulkActionBar({ jobs, filter, all, onAll, selected, onSelect }) 
         ? await openDialog("Edit jobs", (close) => html`<${BulkEditForm} close=${close} />`)
         : undefined;
     if (way.verb === "set" && !set) return;
-    const many = all ? `${formatMatchCount(counts[way.verb])} jobs` : formatCount(selected.size, "job");
+    const many = all ? `${formatMatchCount(counts[way.verb])} jobs` : formatCount(eligible(way.verb).length, "job");
     const reason = await confirmDialog({
       title: `${way.label} ${many}`,
       text: all
@@ -207,27 +213,29 @@ export function BulkActionBar({ jobs, filter, all, onAll, selected, onSelect }) 
       } catch (err) {
         return toastError(err, way.label);
       }
-    } else void applyToEach([...selected], way, set ?? (reason ? { reason } : undefined));
+    } else void applyToEach(eligible(way.verb), way, set ?? (reason ? { reason } : undefined));
     clear();
   };
   const commands = () =>
     showCommands(
-      permitted.map(({ label, verb, method, end }) => {
-        const set = verb === "set" ? { priority: 9 } : undefined;
-        const [first = ""] = selected;
-        return {
-          label,
-          call: all
-            ? operationRequest(verb, filter, { set })
-            : { method, path: path`/v1/jobs/${first}` + end, body: set },
-          cli: [
-            "job",
-            verb,
-            ...(all ? ["--filter", queryString(toQuery(filter)).slice(1) || "created_before=0s"] : selected),
-            ...cliFlags(set ?? {}),
-          ],
-        };
-      }),
+      permitted
+        .filter(({ verb }) => all || eligible(verb).length)
+        .map(({ label, verb, method, end }) => {
+          const set = verb === "set" ? { priority: 9 } : undefined;
+          const [first = ""] = eligible(verb);
+          return {
+            label,
+            call: all
+              ? operationRequest(verb, filter, { set })
+              : { method, path: path`/v1/jobs/${first}` + end, body: set },
+            cli: [
+              "job",
+              verb,
+              ...(all ? ["--filter", queryString(toQuery(filter)).slice(1) || "created_before=0s"] : eligible(verb)),
+              ...cliFlags(set ?? {}),
+            ],
+          };
+        }),
     );
   return html`<div class="bulk" role="group" aria-label="Selected jobs">
     <b role="status">${all ? "All matching jobs selected" : formatCount(selected.size, "job") + " selected"}</b>
@@ -237,7 +245,7 @@ export function BulkActionBar({ jobs, filter, all, onAll, selected, onSelect }) 
         return html`<button
           type="button"
           class=${w.danger ? "danger" : ""}
-          disabled=${all && !n?.matched}
+          disabled=${all ? !n?.matched : !eligible(w.verb).length}
           onClick=${() => run(w)}
         >
           ${w.label} ${all && html`<small>${formatMatchCount(n)}</small>`}

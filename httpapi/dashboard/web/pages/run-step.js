@@ -117,7 +117,8 @@ function missingStepText(run, id, graph) {
 /** @param {{run: Api<"Run">, id: string}} props */
 function StepActions({ run, id }) {
   const rolledBack = run.steps.some((s) => s.id.startsWith("~"));
-  if (!["failed", "cancelled", "timed_out"].includes(run.state) || run.parent || rolledBack) return null;
+  if (!["failed", "cancelled", "timed_out"].includes(run.state) || run.parent || wasTerminated(run) || rolledBack)
+    return null;
   return html`<${Actions}
     on=${runTarget(run)}
     about=${`Step ${id}`}
@@ -237,3 +238,9 @@ function StepItems({ run, step }) {
     </div>
   </>`;
 }
+
+/**
+ * Reports whether the run itself was terminated, as opposed to a child run of one of its steps.
+ * @param {Api<"Run">} run
+ */
+export const wasTerminated = (run) => run.error?.kind === "terminated" && !run.error.step;

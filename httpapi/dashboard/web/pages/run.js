@@ -14,7 +14,7 @@ import { Link } from "../lib/link.js";
 import { Graph } from "./workflow-graph.js";
 import { PendingInputs } from "./run-approvals.js";
 import { retryWithInput, startRun, isGenerated } from "./run-start.js";
-import { StepDetails, errorCodes } from "./run-step.js";
+import { StepDetails, errorCodes, wasTerminated } from "./run-step.js";
 import { Targets } from "./run-targets.js";
 import { Timeline } from "./run-timeline.js";
 
@@ -140,7 +140,7 @@ function RunActions({ run, open }) {
   // The user cannot pause or resume a single loop iteration, only the run that contains the loop.
   // Only a top-level run can be retried.
   const isIteration = !!run.loop_step;
-  const terminated = run.error?.kind === "terminated" && !run.error.step;
+  const terminated = wasTerminated(run);
   const isRollout = !!run.graph?.some((n) => n.rollout);
   const compensations = run.steps.filter((s) => s.id.startsWith("~") && s.id !== RECOVERY_STEP_ID);
   const rollbackStarted = compensations.length > 0;
@@ -243,16 +243,17 @@ function RunActions({ run, open }) {
           confirm:
             "The run ends immediately and cannot be retried. Its running steps are cancelled, and its remaining compensations and finally steps will not run.",
         },
-      !open && {
-        label: "Delete",
-        needs: "operate",
-        danger: true,
-        confirm: "This permanently deletes the run. Its jobs are kept.",
-        done: `${name} deleted`,
-        call: { method: "DELETE", path: path`/v1/runs/${run.id}` },
-        cli: ["run", "rm", run.id],
-        then: () => navigate(link("runs")),
-      },
+      !open &&
+        !run.parent && {
+          label: "Delete",
+          needs: "operate",
+          danger: true,
+          confirm: "This permanently deletes the run. Its jobs are kept.",
+          done: `${name} deleted`,
+          call: { method: "DELETE", path: path`/v1/runs/${run.id}` },
+          cli: ["run", "rm", run.id],
+          then: () => navigate(link("runs")),
+        },
     ]}
   />`;
 }

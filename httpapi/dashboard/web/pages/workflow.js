@@ -14,6 +14,7 @@ import { Graph, stepKindLabel } from "./workflow-graph.js";
 import { Editor } from "./workflow-source.js";
 import { startRun, isGenerated } from "./run-start.js";
 import { RunTable } from "./runs.js";
+import { openStates } from "./workflows.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -21,7 +22,7 @@ import { RunTable } from "./runs.js";
 export default function Workflow({ params, query }) {
   const name = params["name"] ?? "";
   const version = Number(query["version"]) || undefined;
-  const of = useResource(path`/v1/workflows/${name}`, { query: { version }, watch: ["workflow:" + name] });
+  const of = useResource(path`/v1/workflows/${name}`, { query: { version }, watch: ["workflow:" + name, "run"] });
   return html`<${Loaded} of=${of}>
     ${(/** @type {any} */ w) => html`<${WorkflowDetails} workflow=${w} version=${version ?? w.version} query=${query} />`}
   </>`;
@@ -52,7 +53,7 @@ function WorkflowDetails({ workflow: w, version, query }) {
             run: () =>
               navigate(link(["workflows", w.name, "edit"], { version: version === w.version ? "" : String(version) })),
           },
-          {
+          !openStates.some((state) => w.runs[state]) && {
             label: "Delete",
             needs: "operate",
             danger: true,

@@ -10,7 +10,7 @@ import { Time, formatNumber } from "../lib/format.js";
 
 /** @typedef {import("../lib/api_gen.js").Api<"Workflow">} Workflow */
 
-const openStates = ["pending", "running", "paused", "stopping", "compensating", "finishing"];
+export const openStates = ["pending", "running", "paused", "stopping", "compensating", "finishing"];
 
 /** @param {Workflow} w @param {string[]} states */
 const countRuns = (w, ...states) => states.reduce((n, s) => n + (w.runs[s] ?? 0), 0);
