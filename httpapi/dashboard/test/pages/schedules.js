@@ -51,6 +51,7 @@ export async function schedule_of_a_workflow({
   await button("Workflow").click();
   await page.getByLabel(/^workflow/).fill("report");
   await shell((await commands(button("Show command"))).cli);
+  page.once("dialog", (d) => d.accept()); // the form was not saved
   await visit("schedules");
   await page.getByText("workflow report").click();
   await runAction("Run now");

@@ -104,3 +104,36 @@ export async function namespaces_settings_and_theme({ page, api, visit, expectTe
   await page.reload();
   await page.locator("html[data-theme=dark]").waitFor();
 }
+
+/** @param {Tools} t */
+export async function editors_ask_before_discarding_changes({ page, namespace, visit, expectText }) {
+  const queues = page.locator("nav.menu").getByRole("link", { name: "Queues" });
+  const picker = page.locator(".namespace select");
+  for (const [path, field] of Object.entries({
+    "workflows/new": page.getByRole("textbox", { name: "Definition" }),
+    "schedules/new": page.getByLabel("Name *"),
+    "jobs/new": page.locator("#job-type"),
+  })) {
+    await visit(path);
+    await queues.click(); // an unchanged form does not ask
+    await expectText("No queues yet");
+    await visit(path);
+    await field.click();
+    await page.keyboard.type("draft");
+    const address = page.url();
+    for (const leave of [
+      () => queues.click(),
+      () => page.evaluate("history.back()"),
+      () => picker.selectOption("default"),
+      () => page.getByText("Sign out").click(),
+      () => page.evaluate("location.reload()"),
+    ]) {
+      await Promise.all([page.waitForEvent("dialog").then((d) => d.dismiss()), leave()]);
+      await until(async () => (await page.evaluate("location.href")) === address);
+      assert.match(await field.evaluate((/** @type {any} */ e) => e.value ?? e.textContent), /draft/);
+      assert.equal(await picker.inputValue(), namespace);
+    }
+    await Promise.all([page.waitForEvent("dialog").then((d) => d.accept()), page.evaluate("history.back()")]);
+    await expectText("No queues yet");
+  }
+}

@@ -2,6 +2,7 @@
 // proxy serves it under a path prefix.
 
 import { signal } from "./ui.js";
+import { confirmLeave } from "./unsaved.js";
 
 /** @typedef {{path: string, query: Record<string, string>}} Route */
 
@@ -13,7 +14,30 @@ export function parseRoute(hash = location.hash) {
 
 /** The route in the address bar. */
 export const currentRoute = signal(parseRoute());
-addEventListener("hashchange", () => (currentRoute.value = parseRoute()));
+
+/** The index of the displayed history entry. Each entry stores its index in history.state. */
+let entryIndex = Number(history.state?.index ?? 0);
+let entryHash = "";
+
+/** Writes the current route and its index to the history entry. */
+function writeEntry() {
+  history.replaceState({ index: entryIndex }, "", link(currentRoute.value.path, currentRoute.value.query));
+  entryHash = location.hash;
+}
+writeEntry();
+
+// This event fires for links as well as for the Back and Forward buttons.
+addEventListener("popstate", () => {
+  // A link adds an entry that has no state. A link to the current URL replaces the entry instead.
+  const index = history.state?.index ?? entryIndex + (location.hash === entryHash ? 0 : 1);
+  if (index === entryIndex && location.hash === entryHash) return writeEntry();
+  const route = parseRoute();
+  const leavesPage = route.path !== currentRoute.value.path;
+  if (leavesPage && !confirmLeave()) return index === entryIndex ? writeEntry() : history.go(entryIndex - index);
+  entryIndex = index;
+  currentRoute.value = route;
+  writeEntry();
+});
 
 /**
  * Returns the URL of a page, as in link("jobs", {filter: "state=failed"}). If path is an array,
@@ -44,7 +68,8 @@ export function navigate(to) {
  * @param {Record<string, string | undefined>} change
  */
 export function setQuery(change) {
-  history.replaceState(null, "", link(currentRoute.value.path, { ...currentRoute.value.query, ...change }));
+  history.replaceState(history.state, "", link(currentRoute.value.path, { ...currentRoute.value.query, ...change }));
+  entryHash = location.hash;
   currentRoute.value = parseRoute();
 }
 

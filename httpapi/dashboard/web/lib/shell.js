@@ -18,6 +18,7 @@ import { toggleTheme } from "./theme.js";
 import { Toasts } from "./toast.js";
 import { formatDuration, now } from "./format.js";
 import { mayOpen } from "./link.js";
+import { confirmLeave } from "./unsaved.js";
 
 const menuOpen = signal(false);
 
@@ -154,7 +155,7 @@ function Menu({ current }) {
       ${
         session.value?.name &&
         html`<li>
-          <button type="button" class="plain" onClick=${signOut}>
+          <button type="button" class="plain" onClick=${() => confirmLeave() && signOut()}>
             <${Icon} name="user" />Sign out ${session.value.name}
           </button>
         </li>`
@@ -189,9 +190,13 @@ function NamespacePicker() {
   const { data } = useResource("/v1/namespaces", { watch: ["namespace"] });
   const names = data?.namespaces.map((/** @type {any} */ n) => n.name) ?? [namespace.value];
   if (!names.includes(namespace.value)) names.push(namespace.value);
+  const select = (/** @type {any} */ e) => {
+    if (confirmLeave()) namespace.value = e.target.value;
+    e.target.value = namespace.value; // the user may have chosen to keep unsaved changes
+  };
   return html`<label class="namespace"
     ><span>Namespace</span>
-    <select onChange=${(/** @type {any} */ e) => (namespace.value = e.target.value)}>
+    <select onChange=${select}>
       ${names.map((/** @type {string} */ n) => html`<option value=${n} selected=${n === namespace.value}>${n}</option>`)}
     </select>
   </label>`;

@@ -13,6 +13,7 @@ import { Card, ErrorMessage, PageHeader } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
 import { hasPermission } from "../lib/access.js";
 import { submitCommand } from "../lib/submit-command.js";
+import { useUnsavedChanges } from "../lib/unsaved.js";
 
 /** @typedef {Record<string, any>} Submission */
 
@@ -36,6 +37,8 @@ export default function NewJob({ query }) {
   }, [query["from"]]);
   const typeField = useRef(/** @type {HTMLElement | null} */ (null));
   useLayoutEffect(() => typeField.current?.focus(), []); // focus manually, because the autofocus attribute works only once per page load
+  const [edited, setEdited] = useState(false);
+  const markSaved = useUnsavedChanges(edited);
   const known = useKnownTypes();
   const type = useTypeSchema(job["type"]);
   const edit = (/** @type {Submission} */ next) => {
@@ -49,6 +52,7 @@ export default function NewJob({ query }) {
     try {
       const made = await mutate({ ...call, headers: { "Orrery-Request-Id": request.current } });
       toast({ text: `Job ${made.id} submitted` });
+      markSaved();
       navigate(link(["jobs", made.id]));
     } catch (err) {
       setProblem(/** @type {import("../lib/api.js").Problem} */ (err));
@@ -62,7 +66,7 @@ export default function NewJob({ query }) {
       properties: Object.fromEntries(Object.entries(fields.properties).filter(([name]) => pick(name))),
     };
   return html`<${PageHeader} title="Submit a job" />
-    <form class="new-job" onSubmit=${submit}>
+    <form class="new-job" onSubmit=${submit} onInput=${() => setEdited(true)}>
       <${Card} title="Job">
         <div class="fields">
           <div class="field">

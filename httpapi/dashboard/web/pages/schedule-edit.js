@@ -13,6 +13,7 @@ import { Time } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { Calendar } from "./schedule-calendar.js";
 import { parseJson } from "../lib/json.js";
+import { useUnsavedChanges } from "../lib/unsaved.js";
 
 /** @typedef {import("../lib/api.js").Problem} Problem */
 /** @typedef {import("../lib/form.js").Schema} Schema */
@@ -65,6 +66,7 @@ function Form({ name, body: before, revision, schemas }) {
   const [runs, setRuns] = useState(!!before.workflow);
   const { template, workflow, input, ...times } = body;
   const meant = runs ? { ...times, workflow, input } : { ...times, template };
+  const markSaved = useUnsavedChanges(to !== (name ?? "") || JSON.stringify(body) !== JSON.stringify(before));
   const errors = problem?.errors ?? [];
   const set = (/** @type {string} */ field) => (/** @type {any} */ value) => setBody({ ...body, [field]: value });
   const call = {
@@ -78,6 +80,7 @@ function Form({ name, body: before, revision, schemas }) {
     try {
       await mutate(call);
       toast({ text: `Schedule ${to} saved` });
+      markSaved();
       navigate(link(["schedules", to]));
     } catch (err) {
       setProblem(/** @type {Problem} */ (err));

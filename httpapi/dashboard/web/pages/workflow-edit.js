@@ -13,6 +13,7 @@ import { formatCount } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { Editor } from "./workflow-source.js";
 import { Graph } from "./workflow-graph.js";
+import { useUnsavedChanges } from "../lib/unsaved.js";
 
 /** @typedef {import("../lib/api.js").Problem} Problem */
 
@@ -92,6 +93,7 @@ function Form({ name, before, revision }) {
   };
   const declaredName = /^workflow:\s*["']?([^\s"'#]+)/m.exec(source)?.[1];
   const to = name ?? declaredName ?? "";
+  const markSaved = useUnsavedChanges(source !== before);
   const changed = source !== before || !name;
   const call = {
     method: "PUT",
@@ -104,6 +106,7 @@ function Form({ name, before, revision }) {
     try {
       const w = await mutate(call);
       toast({ text: `Workflow ${w.name} saved as version ${w.version}` });
+      markSaved();
       navigate(link(["workflows", w.name]));
     } catch (err) {
       setProblem(/** @type {Problem} */ (err));
