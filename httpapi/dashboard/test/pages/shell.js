@@ -137,3 +137,21 @@ export async function editors_ask_before_discarding_changes({ page, namespace, v
     await expectText("No queues yet");
   }
 }
+
+/** @param {Tools} t */
+export async function going_back_restores_the_scroll_position({ page, api, visit }) {
+  await api("POST", "/v1/batches", { jobs: Array(400).fill({ type: "nobody" }) });
+  const [main, table] = [page.locator("main"), page.getByRole("grid")];
+  await visit("settings");
+  await until(() => main.evaluate((e) => (e.scrollTo(0, 300), e.scrollTop === 300)));
+  await visit("jobs");
+  await until(() => table.evaluate((e) => (e.scrollTo(0, 9000), e.scrollTop === 9000))); // on the third page
+  await page.locator('[aria-rowindex="256"] a').first().click();
+  await table.waitFor({ state: "detached" });
+  await page.goBack();
+  await until(() => table.evaluate((e) => e.scrollTop === 9000));
+  await page.goBack();
+  await until(() => main.evaluate((e) => e.scrollTop === 300));
+  await visit("jobs"); // a new visit starts at the top
+  assert.equal(await table.evaluate((e) => e.scrollTop), 0);
+}

@@ -3,6 +3,7 @@
 
 import { signal } from "./ui.js";
 import { confirmLeave } from "./unsaved.js";
+import { restoreScroll, scrollPositions } from "./scroll.js";
 
 /** @typedef {{path: string, query: Record<string, string>}} Route */
 
@@ -19,6 +20,12 @@ export const currentRoute = signal(parseRoute());
 let entryIndex = Number(history.state?.index ?? 0);
 let entryHash = "";
 
+/** The scroll positions of the history entries that the user has left, by index. */
+const savedScroll = /** @type {Map<number, Map<string, number>>} */ (new Map());
+
+/** Browsers keep at most this many history entries for a tab. */
+const maxEntries = 100;
+
 /** Writes the current route and its index to the history entry. */
 function writeEntry() {
   history.replaceState({ index: entryIndex }, "", link(currentRoute.value.path, currentRoute.value.query));
@@ -34,6 +41,8 @@ addEventListener("popstate", () => {
   const route = parseRoute();
   const leavesPage = route.path !== currentRoute.value.path;
   if (leavesPage && !confirmLeave()) return index === entryIndex ? writeEntry() : history.go(entryIndex - index);
+  savedScroll.set(entryIndex, scrollPositions()).delete(entryIndex - maxEntries);
+  restoreScroll(history.state ? savedScroll.get(index) : undefined);
   entryIndex = index;
   currentRoute.value = route;
   writeEntry();
