@@ -91,7 +91,7 @@ export async function pause_edit_and_cancel_a_pending_job({
   await runAction("Cancel", {});
   await state("cancelled");
   await runAction("Delete", {});
-  await page.waitForURL(/jobs$/);
+  await page.waitForURL(/jobs\?/);
   await assert.rejects(api("GET", `/v1/jobs/${id}`), /404/);
 }
 
@@ -122,7 +122,7 @@ export async function payload_form_from_a_type_schema({ page, api, visit }) {
   await page.getByText("no connected agent handles").waitFor();
   await page.getByRole("button", { name: "Submit", exact: true }).click();
   await page.getByRole("heading", { name: /^mail.send #/ }).waitFor();
-  const id = /\d+$/.exec(page.url())?.[0];
+  const id = /\d+(?=\?)/.exec(page.url())?.[0];
   assert.deepEqual((await api("GET", `/v1/jobs/${id}`)).payload, { to: "ann", copies: 2 });
   // No agent handles this type, so the job stays pending and the page explains why.
   await page.getByText("No connected agent handles jobs of type mail.send").waitFor();

@@ -42,7 +42,11 @@ async function actions({ page }) {
  * @param {string[]} paths
  */
 async function crawl(t, paths) {
-  const kind = (/** @type {string} */ path) => path.replace(/\/(?!new)[^/?]+/, "/*").replace(/\?.*/, "?");
+  const kind = (/** @type {string} */ path) =>
+    path
+      .replace(/[?&]namespace=[^&]*/, "")
+      .replace(/\/(?!new)[^/?]+/, "/*")
+      .replace(/\?.*/, "?");
   /** @type {Record<string, string[]>} */
   const found = {};
   for (const path of paths) {

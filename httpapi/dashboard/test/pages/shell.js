@@ -155,3 +155,29 @@ export async function going_back_restores_the_scroll_position({ page, api, visit
   await visit("jobs"); // a new visit starts at the top
   assert.equal(await table.evaluate((e) => e.scrollTop), 0);
 }
+
+/** @param {Tools} t */
+export async function every_address_has_the_namespace({ page, context, url, namespace, api, visit, expectText }) {
+  await api("POST", "/v1/jobs", { type: "mine" });
+  await visit("jobs");
+  await expectText("mine");
+  const address = page.url();
+  assert.equal(address, `${url}/#/jobs?namespace=${namespace}`);
+  assert.equal(await page.locator(`a[href^="#/"]:not([href*="namespace=${namespace}"])`).count(), 0);
+  await page.getByLabel("Namespace").selectOption("default");
+  await page.waitForURL(/namespace=default/);
+  await expectText("No jobs yet");
+
+  const second = await context.newPage();
+  await second.goto(address); // the link takes precedence over the last selection
+  await second.getByText("mine").waitFor();
+  await page.goBack();
+  await expectText("mine");
+  assert.equal(await page.getByLabel("Namespace").inputValue(), namespace);
+
+  // A link to an unknown namespace must not lock the user out.
+  await second.goto(url + "/#/jobs?namespace=missing");
+  await second.reload();
+  await second.getByLabel("Namespace").selectOption(namespace);
+  await second.getByText("mine").waitFor();
+}

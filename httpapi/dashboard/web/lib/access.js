@@ -5,6 +5,8 @@ import { get, namespace } from "./api.js";
 import { onChanges } from "./changes.js";
 import { appliesTo, isAllowed, rolePermissions } from "./roles.js";
 import { session } from "./session.js";
+import { currentRoute } from "./router.js";
+import { toast } from "./toast.js";
 
 /** @typedef {import("./roles.js").Target} Target */
 
@@ -68,8 +70,12 @@ async function loadPrincipal() {
     if (load !== latestLoad) return;
     const mayView = (/** @type {string} */ name) => isAllowed(loaded, "view", name, { part: true });
     batch(() => {
-      if (!mayView(namespace.value))
-        namespace.value = loaded.roles.map((b) => b.namespace).find(mayView) ?? namespace.value;
+      const other = !mayView(namespace.value) && loaded.roles.map((b) => b.namespace).find(mayView);
+      if (other) {
+        if (currentRoute.value.path)
+          toast({ kind: "error", text: `You may not view namespace ${namespace.value}. Showing ${other} instead.` });
+        namespace.value = other;
+      }
       if (JSON.stringify(loaded) !== JSON.stringify(principal.value)) principal.value = loaded;
       principalError.value = null;
     });

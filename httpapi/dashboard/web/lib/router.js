@@ -1,7 +1,8 @@
 // A hash-based router. The route is stored in the URL fragment, so the dashboard works even if a
 // proxy serves it under a path prefix.
 
-import { signal } from "./ui.js";
+import { batch, effect, loadPreference, savePreference, signal, untracked } from "./ui.js";
+import { namespace } from "./api.js";
 import { confirmLeave } from "./unsaved.js";
 import { restoreScroll, scrollPositions } from "./scroll.js";
 
@@ -12,6 +13,10 @@ export function parseRoute(hash = location.hash) {
   const [path = "", query = ""] = hash.replace(/^#\/?/, "").split("?", 2);
   return { path, query: Object.fromEntries(new URLSearchParams(query)) };
 }
+
+/** Returns the namespace in the address bar, or undefined if it is missing or malformed. */
+const linkedNamespace = () => parseRoute().query["namespace"]?.match(/^\w[\w.-]*$/)?.[0];
+namespace.value = linkedNamespace() ?? loadPreference("namespace", "default");
 
 /** The route in the address bar. */
 export const currentRoute = signal(parseRoute());
@@ -31,7 +36,10 @@ function writeEntry() {
   history.replaceState({ index: entryIndex }, "", link(currentRoute.value.path, currentRoute.value.query));
   entryHash = location.hash;
 }
-writeEntry();
+effect(() => {
+  savePreference("namespace", namespace.value);
+  untracked(writeEntry);
+});
 
 // This event fires for links as well as for the Back and Forward buttons.
 addEventListener("popstate", () => {
@@ -39,12 +47,16 @@ addEventListener("popstate", () => {
   const index = history.state?.index ?? entryIndex + (location.hash === entryHash ? 0 : 1);
   if (index === entryIndex && location.hash === entryHash) return writeEntry();
   const route = parseRoute();
-  const leavesPage = route.path !== currentRoute.value.path;
+  const selected = linkedNamespace() ?? namespace.value;
+  const leavesPage = route.path !== currentRoute.value.path || selected !== namespace.value;
   if (leavesPage && !confirmLeave()) return index === entryIndex ? writeEntry() : history.go(entryIndex - index);
   savedScroll.set(entryIndex, scrollPositions()).delete(entryIndex - maxEntries);
   restoreScroll(history.state ? savedScroll.get(index) : undefined);
   entryIndex = index;
-  currentRoute.value = route;
+  batch(() => {
+    currentRoute.value = route;
+    namespace.value = selected;
+  });
   writeEntry();
 });
 
@@ -53,13 +65,14 @@ addEventListener("popstate", () => {
  * each segment is percent-encoded.
  * @param {string | (string | number)[]} path
  * @param {Record<string, string | undefined>} [query]
+ * @param {string} [inNamespace]  The default is the selected namespace.
  */
-export function link(path, query) {
+export function link(path, query, inNamespace = namespace.value) {
   // Encode the name "new" as "%6Eew". Otherwise a link to a schedule named "new" would be
   // schedules/new, which opens the form for creating a schedule.
   const encode = (/** @type {string | number} */ p) => (p === "new" ? "%6Eew" : encodeURIComponent(p));
   const parts = Array.isArray(path) ? path.map(encode).join("/") : path;
-  const given = Object.entries(query || {}).filter((e) => e[1]);
+  const given = Object.entries({ ...query, namespace: inNamespace }).filter((e) => e[1]);
   const text = new URLSearchParams(/** @type {[string, string][]} */ (given)).toString();
   return "#/" + parts + (text ? "?" + text : "");
 }
@@ -71,6 +84,12 @@ export function link(path, query) {
 export function navigate(to) {
   location.hash = to;
 }
+
+/**
+ * Opens the current page in another namespace.
+ * @param {string} name
+ */
+export const switchNamespace = (name) => navigate(link(currentRoute.value.path, currentRoute.value.query, name));
 
 /**
  * Updates the current page's query parameters without adding a history entry.

@@ -1,7 +1,7 @@
-// The user's session and selected namespace.
+// The user's session.
 
-import { computed, effect, loadPreference, savePreference, signal } from "./ui.js";
-import { get, namespace, unauthorizedCount, send } from "./api.js";
+import { computed, effect, signal } from "./ui.js";
+import { get, unauthorizedCount, send } from "./api.js";
 import { toastError } from "./toast.js";
 
 /** @typedef {{signed_in: boolean, name?: string, groups?: string[], permissions: string[], sso: boolean, sso_url?: string, version: string}} Session */
@@ -15,8 +15,6 @@ export const sessionError = signal(/** @type {Error | null} */ (null));
 export const mustSignIn = computed(() => session.value !== null && !session.value.signed_in);
 
 export async function initSession() {
-  namespace.value = loadPreference("namespace", "default");
-  effect(() => savePreference("namespace", namespace.value));
   let seen = unauthorizedCount.value;
   effect(() => {
     if (unauthorizedCount.value !== seen) void loadSession();

@@ -10,7 +10,7 @@ import { Icon } from "./icons.js";
 import { commands, formatShortcut, useCommands } from "./shortcuts.js";
 import { openPalette } from "./palette.js";
 import { useResource } from "./resource.js";
-import { navigate, link, matchPage, currentRoute } from "./router.js";
+import { navigate, link, matchPage, currentRoute, switchNamespace } from "./router.js";
 import { mustSignIn, session, signOut, sessionError } from "./session.js";
 import { SignIn } from "./sign-in.js";
 import { ErrorMessage, Loading } from "./components.js";
@@ -95,14 +95,14 @@ function ForbiddenPage({ page }) {
   return html`<div class="empty">
     <h1>Permission required</h1>
     <p>${`This page requires the ${page.needs ?? "view"} permission for ${where}.`}</p>
-    <p><a href="#/">Go to the start page</a></p>
+    <p><a href=${link("")}>Go to the start page</a></p>
   </div>`;
 }
 
 const NotFoundPage = () =>
   html`<div class="empty">
     <h1>Page not found</h1>
-    <p><a href="#/">Go to the start page</a></p>
+    <p><a href=${link("")}>Go to the start page</a></p>
   </div>`;
 
 /** @param {{page: import("../pages.js").Page, params: Record<string, string>}} props */
@@ -129,7 +129,7 @@ function Menu({ current }) {
   const items = pages.filter((p) => p.icon && mayOpen(p));
   const groups = [...new Set(items.map((p) => p.group ?? ""))];
   return html`<nav class=${cx("menu", menuOpen.value && "open")} aria-label="Pages">
-    <a class="brand" href="#/"
+    <a class="brand" href=${link("")}
       ><img src=${new URL("../icon.svg", import.meta.url).href} alt="" width="24" height="24" />Orrery</a
     >
     ${groups.map(
@@ -191,7 +191,7 @@ function NamespacePicker() {
   const names = data?.namespaces.map((/** @type {any} */ n) => n.name) ?? [namespace.value];
   if (!names.includes(namespace.value)) names.push(namespace.value);
   const select = (/** @type {any} */ e) => {
-    if (confirmLeave()) namespace.value = e.target.value;
+    switchNamespace(e.target.value);
     e.target.value = namespace.value; // the user may have chosen to keep unsaved changes
   };
   return html`<label class="namespace"

@@ -9,6 +9,7 @@ import { hasPermission } from "../lib/access.js";
 import { Card, PageHeader, Loaded } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
 import { formatCount } from "../lib/format.js";
+import { switchNamespace } from "../lib/router.js";
 
 export default function Settings() {
   const settings = useResource("/v1/settings", { watch: ["settings"] });
@@ -110,7 +111,7 @@ function Namespaces() {
     if (made)
       toast({
         text: `Namespace ${made.name} created`,
-        action: { label: "Switch", run: () => (namespace.value = made.name) },
+        action: { label: "Switch", run: () => switchNamespace(made.name) },
       });
   };
   return html`<${Card} title="Namespaces" actions=${hasPermission("admin", { cluster: true }) && html`<button type="button" onClick=${create}>New namespace</button>`}>
@@ -127,7 +128,7 @@ function Namespaces() {
                 >${formatCount(Number(jobs), "job")}, ${formatCount(n.schedules, "schedule")},${" "}
                 ${formatCount(n.agents, "agent")}</small
               >
-              ${!here && html`<button type="button" onClick=${() => (namespace.value = n.name)}>Switch</button>`}
+              ${!here && html`<button type="button" onClick=${() => switchNamespace(n.name)}>Switch</button>`}
               <${Actions}
                 about=${n.name}
                 of=${[!here && n.name !== "default" && jobs === 0 && removeNamespaceAction(n.name)]}
