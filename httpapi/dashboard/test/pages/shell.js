@@ -181,3 +181,13 @@ export async function every_address_has_the_namespace({ page, context, url, name
   await second.getByLabel("Namespace").selectOption(namespace);
   await second.getByText("mine").waitFor();
 }
+
+/** @param {Tools} t */
+export async function suggested_commands_name_the_namespace({ page, api, visit }) {
+  await api("PUT", "/v1/namespaces/vacant", {});
+  for (const path of ["", "agents", "artifacts", "batches", "rollouts"]) {
+    await visit(path + "?namespace=vacant");
+    const command = await page.locator("main code", { hasText: "orrery " }).first().innerText();
+    assert.match(command.replace(/ -- .*/, ""), / --namespace vacant/);
+  }
+}

@@ -166,7 +166,8 @@ export function curlCommand(call, token) {
 export function cliCommand(...words) {
   const explicit = words.includes("--namespace") || words.includes("--all-namespaces");
   const where = namespace.value === "default" || explicit ? [] : ["--namespace", namespace.value];
-  return ["orrery", ...words, ...where].map((w) => shellQuote(String(w))).join(" ");
+  const end = words.includes("--") ? words.indexOf("--") : words.length;
+  return ["orrery", ...words.toSpliced(end, 0, ...where)].map((w) => shellQuote(String(w))).join(" ");
 }
 
 /**

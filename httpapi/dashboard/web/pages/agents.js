@@ -13,6 +13,7 @@ import { Time, formatCount, formatNumber } from "../lib/format.js";
 import { bulkAgentActions } from "./agent-actions.js";
 import { CallForm, mayCall } from "./agent-call.js";
 import { AgentMap } from "./agent-map.js";
+import { cliCommand } from "../lib/api.js";
 
 /** @param {{query: Record<string, string>}} props */
 export default function Agents({ query }) {
@@ -55,7 +56,7 @@ export default function Agents({ query }) {
           ? html`<${AgentViews} fleet=${all} query=${query} selector=${selector} />`
           : html`<div class="empty">
               <p>No agents have connected yet. To start one, run:</p>
-              <code>orrery agent --addr ${location.origin}</code>
+              <code>${cliCommand("agent", "--addr", location.origin)}</code>
             </div>`}
     </>`;
 }

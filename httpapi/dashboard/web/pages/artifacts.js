@@ -8,6 +8,7 @@ import { PageHeader } from "../lib/components.js";
 import { Table } from "../lib/table.js";
 import { Time, formatBytes } from "../lib/format.js";
 import { artifactName, downloadUrl, pollInterval } from "./artifact.js";
+import { cliCommand } from "../lib/api.js";
 
 export default function Artifacts() {
   const list = useList("/v1/artifacts", { items: "artifacts", key: (a) => a.digest, every: pollInterval });
@@ -42,6 +43,6 @@ export default function Artifacts() {
       onOpen=${(/** @type {any} */ a) => navigate(link(["artifacts", a.digest]))}
       columns=${columns}
       empty=${html`<p>No artifacts yet. To upload one, run:</p>
-        <code>orrery artifact upload FILE</code>`}
+        <code>${cliCommand("artifact", "upload", "FILE")}</code>`}
     />`;
 }

@@ -9,6 +9,7 @@ import { PageHeader, StateBadge } from "../lib/components.js";
 import { Table } from "../lib/table.js";
 import { Time, formatNumber } from "../lib/format.js";
 import { StateCountsBar } from "./state-counts.js";
+import { cliCommand } from "../lib/api.js";
 
 /** @param {{query: Record<string, string>}} props */
 export default function Batches({ query }) {
@@ -36,7 +37,7 @@ export default function Batches({ query }) {
       rowKey=${(/** @type {any} */ b) => String(b.id)}
       onOpen=${(/** @type {any} */ b) => navigate(link(["batches", b.id]))}
       empty=${html`<p>No batches found. To create one, run:</p>
-        <code>seq 100 | orrery batch create - --type echo</code>`}
+        <code>seq 100 | ${cliCommand("batch", "create", "-", "--type", "echo")}</code>`}
       columns=${[
         {
           title: "ID",

@@ -11,6 +11,7 @@ import { formatCompact, formatCount, formatDuration, formatTime, now, formatNumb
 import { Link } from "../lib/link.js";
 import { ThroughputChart } from "./overview-live.js";
 import { Quickstart } from "./overview-quickstart.js";
+import { cliCommand } from "../lib/api.js";
 
 /** @type {Record<string, number>} */
 const unitMilliseconds = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
@@ -230,7 +231,7 @@ const AgentSummary = ({ agents }) =>
             </li>`,
         )}
     </ul>
-    ${agents.ready === 0 && html`<p class="dim">No agents are ready to run jobs. Start one with <code>orrery agent</code>.</p>`}
+    ${agents.ready === 0 && html`<p class="dim">No agents are ready to run jobs. Start one with <code>${cliCommand("agent")}</code>.</p>`}
   </>`;
 
 function NodeSummary() {

@@ -7,6 +7,7 @@ import { setQuery } from "../lib/router.js";
 import { PageHeader } from "../lib/components.js";
 import { formatNumber } from "../lib/format.js";
 import { RunTable } from "./runs.js";
+import { cliCommand } from "../lib/api.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -30,7 +31,7 @@ export default function Rollouts({ query }) {
         { title: "Succeeded", width: "8rem", wide: true, cell: describeProgress },
       ]}
       empty=${html`<p>No rollouts found. To start one, run:</p>
-        <code>orrery rollout start --on 'id=*' --batch 25% -- uptime</code>`}
+        <code>${cliCommand("rollout", "start", "--on", "id=*", "--batch", "25%", "--", "uptime")}</code>`}
     />`;
 }
 
