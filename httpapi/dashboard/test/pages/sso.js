@@ -49,17 +49,19 @@ export async function single_sign_on({ page, context, cluster, api, namespace, b
     await page.getByRole("button", { name: "Continue" }).click();
   };
 
+  const route = `/#/jobs?filter=state%3Dfailed&namespace=${namespace}`;
   for (const [user, text] of Object.entries({
     unverified: "did not report a verified email address",
     guest: "oidc:guest@example.com has no roles in this cluster (groups: guests)",
     eve: "Sign out oidc:eve@example.com",
   })) {
     await context.clearCookies();
-    await page.goto(other);
+    await page.goto(other + route);
     await page.getByRole("link", { name: "Sign in with SSO" }).click();
     await signIn(user);
     await expectText(text);
   }
+  assert.equal(page.url(), home + route);
   await api("PUT", "/v1/workflows/ask", {
     workflow: "ask",
     steps: [{ id: "ask", approval: { message: "Go on?", roles: ["staff"] } }],

@@ -5,6 +5,7 @@ import { batch, effect, loadPreference, savePreference, signal, untracked } from
 import { namespace } from "./api.js";
 import { confirmLeave } from "./unsaved.js";
 import { restoreScroll, scrollPositions } from "./scroll.js";
+import { restoreSsoRoute } from "./sso.js";
 
 /** @typedef {{path: string, query: Record<string, string>}} Route */
 
@@ -13,6 +14,8 @@ export function parseRoute(hash = location.hash) {
   const [path = "", query = ""] = hash.replace(/^#\/?/, "").split("?", 2);
   return { path, query: Object.fromEntries(new URLSearchParams(query)) };
 }
+
+restoreSsoRoute();
 
 /** Returns the namespace in the address bar, or undefined if it is missing or malformed. */
 const linkedNamespace = () => parseRoute().query["namespace"]?.match(/^\w[\w.-]*$/)?.[0];

@@ -2,6 +2,8 @@
 
 import { html, useState } from "./ui.js";
 import { session, signIn } from "./session.js";
+import { currentRoute, link } from "./router.js";
+import { ssoLink } from "./sso.js";
 
 export function SignIn() {
   const [token, setToken] = useState("");
@@ -17,10 +19,11 @@ export function SignIn() {
     }
     setBusy(false);
   };
+  const { path, query } = currentRoute.value;
   return html`<main class="sign-in">
     <form class="card" onSubmit=${submit}>
       <h1>Orrery</h1>
-      ${session.value?.sso && html`<a class="button" href=${session.value.sso_url}>Sign in with SSO</a>`}
+      ${session.value?.sso_url && html`<a class="button" href=${ssoLink(session.value.sso_url, link(path, query))}>Sign in with SSO</a>`}
       <div class="field">
         <label for="token">Token</label>
         <input
