@@ -99,18 +99,25 @@ func (s *accessSimulation) mustPut(path string, body any) {
 	}
 }
 
+// setRoles replaces an identity's roles. The change takes effect at some point during the request, so
+// both the old and the new roles are valid until it returns.
 func (s *accessSimulation) setRoles(name string, roles ...simulatedRole) {
 	s.rolesMu.Lock()
-	for i := range s.roles[name] {
-		if p := &s.roles[name][i]; p.until.IsZero() {
-			p.until = time.Now()
-		}
-	}
+	oldCount := len(s.roles[name])
 	for _, r := range roles {
 		s.roles[name] = append(s.roles[name], rolePeriod{simulatedRole: r})
 	}
 	s.rolesMu.Unlock()
+
 	s.mustPut("/v1/identities/"+name, jsonObject{"roles": roles})
+
+	s.rolesMu.Lock()
+	defer s.rolesMu.Unlock()
+	for i := range oldCount {
+		if p := &s.roles[name][i]; p.until.IsZero() {
+			p.until = time.Now()
+		}
+	}
 }
 
 func (s *accessSimulation) randomRoles() (roles []simulatedRole) {
