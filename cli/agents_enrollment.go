@@ -49,6 +49,9 @@ own key. See /docs/operations/agent-enrollment.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for i, arg := range args {
 				if token.IsIssued(arg) {
+					if !token.HasKind(arg, token.KindJoin) {
+						return exit.Usagef("argument %d is not a join token; revoke it with `orrery token revoke`", i+1)
+					}
 					args[i], _ = token.Hash(arg)
 				}
 			}

@@ -119,3 +119,17 @@ func TestReadThatCatchesUpSeesTheRevocation(t *testing.T) {
 		}
 	}
 }
+
+func TestPastedTokenIsNotWrittenToTheLog(t *testing.T) {
+	t.Parallel()
+	a := newTestAPI(t)
+	secret := strings.TrimPrefix(a.signInAs("eve", "viewer")[1], "Bearer ")
+	before := a.node.proposedItemCount
+	for _, collection := range []string{"identities", "tokens", "join-tokens", "enrollments", "secrets"} {
+		a.sendRequest(http.MethodDelete, "/v1/"+collection+"/"+secret, "").wantProblem(http.StatusBadRequest, "invalid_name")
+	}
+	a.post("/v1/tokens", `{"identity":"`+secret+`"}`).wantStatus(http.StatusBadRequest)
+	if n := a.node.proposedItemCount - before; n > 0 {
+		t.Errorf("%d commands were proposed", n)
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/token"
 )
 
 // router is an http.ServeMux that records its patterns.
@@ -144,6 +145,9 @@ func (a *API) registerRoutes(routes []rest.Route) {
 			}
 			if err == nil {
 				err = a.authorize(response, r, q, rt, checkTarget)
+			}
+			if err == nil && token.AppearsIn(r.URL.Path) {
+				err = rest.BadRequest("invalid_name", "the URL contains a token instead of a name or ID; to revoke it, use `orrery token revoke` or `orrery agents join-token revoke`")
 			}
 			if err == nil && !rt.Namespaced && (rt.Tag == "events" || rt.Tag == "audit") {
 				response.StreamNamespace = a.eventStreamNamespace(response.Principal, r)

@@ -32,6 +32,8 @@ func ValidateName(name string) string {
 		return "must contain a letter or digit"
 	case strings.HasPrefix(name, "orr_"):
 		return "starts with orr_, like a token; use the name of the token's identity"
+	case strings.HasPrefix(name, AgentPrefix), strings.HasPrefix(name, OIDCPrefix):
+		return "is reserved for an agent that has not enrolled, or a user who has not signed in"
 	case len(name) > MaxNameBytes:
 		return fmt.Sprintf("is %d bytes long; the limit is %d", len(name), MaxNameBytes)
 	}

@@ -3,6 +3,7 @@ package token
 import (
 	"crypto/rand"
 	"crypto/sha256"
+	"regexp"
 	"strings"
 
 	"github.com/orrery-io/orrery/internal/model"
@@ -20,6 +21,14 @@ func Generate(kind string) string { return Prefix + kind + "_" + strings.ToLower
 
 // IsIssued reports whether secret has the form of a token that a cluster issues.
 func IsIssued(secret string) bool { return strings.HasPrefix(secret, Prefix) }
+
+var issuedPattern = regexp.MustCompile(Prefix + `(api|session|agent|join)_[a-z0-9]{26}`)
+
+// AppearsIn reports whether text contains an issued token. Use it to keep a token that was pasted in
+// place of a name from being stored.
+func AppearsIn(text string) bool {
+	return strings.Contains(text, Prefix) && issuedPattern.MatchString(text)
+}
 
 // HasKind reports whether secret has the form of an issued token of the given kind.
 func HasKind(secret, kind string) bool { return strings.HasPrefix(secret, Prefix+kind+"_") }

@@ -135,8 +135,5 @@ func (h *EnrollmentHandler) revokeJoinToken(response *rest.Response, r *http.Req
 	if err != nil {
 		return err
 	}
-	if token.IsIssued(id) {
-		return rest.BadRequest("invalid_name", "the URL contains a token instead of its ID; `orrery agents join-token revoke` accepts either")
-	}
 	return h.Backend.ProposeAndWriteNoContent(response, r, &command.RevokeJoinToken{ID: id})
 }

@@ -63,6 +63,8 @@ func (h *Handler) createToken(response *rest.Response, r *http.Request, _ *rest.
 		return err
 	case c.Token.Identity == "":
 		return rest.InvalidField("invalid_value", "/identity", "is required")
+	case token.AppearsIn(c.Token.Identity):
+		return rest.InvalidField("invalid_value", "/identity", "is a token; use the name of an identity")
 	case strings.Contains(c.Token.Identity, ":"):
 		return rest.InvalidField("invalid_value", "/identity", "names a single sign-on user, a group or an enrolled agent, which cannot have API tokens; use an identity whose name has no colon")
 	}
@@ -112,9 +114,6 @@ func (h *Handler) revokeToken(response *rest.Response, r *http.Request, _ *rest.
 	}
 	if err != nil {
 		return err
-	}
-	if token.IsIssued(id) {
-		return rest.BadRequest("invalid_name", "the URL contains a token instead of its ID; `orrery token revoke` accepts either")
 	}
 	if row := h.Machine.Token(id); row == nil || !mayManage(response.Principal, row) {
 		err = fsm.ErrNoToken(id)
