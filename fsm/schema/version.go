@@ -33,4 +33,6 @@ const (
 	VersionAccess = 16 // identities, tokens, secrets and the audit log
 
 	VersionStoredBytes = 17 // the stored_bytes quota, and revoked agent keys
+
+	VersionMonitoring = 18 // schedule outcomes, job history, notification channels and alerts
 )
