@@ -103,6 +103,13 @@ export function Time({ at, ago }) {
 }
 
 /**
+ * Returns the milliseconds between two timestamps, or undefined if there is no start.
+ * @param {string} [from]
+ * @param {string} [to]  The default is the current time.
+ */
+export const elapsed = (from, to) => (from ? (to ? Date.parse(to) : Date.now()) - Date.parse(from) : undefined);
+
+/**
  * Renders the duration between two timestamps. If the `to` prop is omitted, the duration ends at
  * the current time and keeps counting up.
  * @param {{from?: string | undefined, to?: string | undefined}} props

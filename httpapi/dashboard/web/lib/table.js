@@ -3,11 +3,15 @@
 
 import { cx, html, useEffect, useId, useRef, useState } from "./ui.js";
 import { ErrorMessage, Loading } from "./components.js";
+import { formatNumber } from "./format.js";
+import { maxSortedRows, useSort } from "./table-sort.js";
 
 /**
  * @typedef {object} Column
  * @property {string} title
  * @property {(row: any) => any} cell
+ * @property {(row: any) => string | number | null | undefined} [sort]  Returns the value to sort by. If it is
+ *   omitted, the column is not sortable.
  * @property {string} [width]  A CSS grid track size, such as "7rem" or "2fr". The default is "1fr".
  * @property {boolean} [end]  Whether to align the content to the end of the cell, as for numbers.
  * @property {boolean} [wide]  Whether to hide the column on narrow screens.
@@ -30,8 +34,11 @@ const gridTrack = (width = "1fr") => (width.endsWith("fr") ? `minmax(0,${width})
  * @param {(selected: Set<string>) => void} [props.onSelect]
  * @param {import("./list.js").List} [props.list]  The source of the rows, if they are paginated.
  * @param {any} [props.empty]  The content to show when there are no rows.
+ * @param {string} [props.sortParam]  The URL parameter for the order, if the page has several sortable tables.
  */
-export function Table({ label, columns, rows, rowKey, onOpen, selected, onSelect, list, empty }) {
+export function Table({ label, columns, rows: given, rowKey, onOpen, selected, onSelect, list, empty, sortParam }) {
+  const sort = useSort(sortParam ?? "sort", columns, given, list);
+  const { rows } = sort;
   const box = useRef(/** @type {HTMLElement | null} */ (null));
   const [view, setView] = useState({ top: 0, height: 800 });
   const [active, setActive] = useState(/** @type {string | null} */ (null));
@@ -51,10 +58,10 @@ export function Table({ label, columns, rows, rowKey, onOpen, selected, onSelect
       element.removeEventListener("scroll", measure);
     };
   }, []);
-  useEffect(
-    () => list?.show(Math.floor(view.top / rowHeight), Math.ceil((view.top + view.height) / rowHeight)),
-    [view, rows],
-  );
+  useEffect(() => {
+    if (sort.needsAllRows) list?.show(0, maxSortedRows);
+    else list?.show(Math.floor(view.top / rowHeight), Math.ceil((view.top + view.height) / rowHeight));
+  }, [view, given, sort.needsAllRows]);
 
   const toggle = (/** @type {any} */ row) => {
     const next = new Set(selected);
@@ -100,10 +107,14 @@ export function Table({ label, columns, rows, rowKey, onOpen, selected, onSelect
   };
   const notice =
     (list?.error && html`<${ErrorMessage} error=${list.error} retry=${list.reload} />`) ||
-    (list?.loading && html`<${Loading} />`) ||
+    ((list?.loading || sort.loading) && html`<${Loading} />`) ||
     (!rows.length && (!list || list.ended) && html`<div class="empty">${empty ?? "No results."}</div>`);
   const activeAt = rows.findIndex((r) => rowKey(r) === active);
-  return html`<div
+  const header = (/** @type {Column} */ c) =>
+    html`<span role="columnheader" aria-sort=${sort.direction(c)} class=${cx(c.end && "end", c.wide && "wide")}>
+      ${c.sort ? html`<button type="button" class="sort" aria-label=${"Sort by " + c.title} onClick=${() => sort.toggle(c)}>${c.title}</button>` : c.title}
+    </span>`;
+  const grid = html`<div
     class="table"
     role="grid"
     tabindex="0"
@@ -116,8 +127,7 @@ export function Table({ label, columns, rows, rowKey, onOpen, selected, onSelect
     onKeyDown=${onKeyDown}
   >
     <div class="row head" role="row" aria-rowindex="1">
-      ${tick && html`<span role="columnheader"><span class="hidden">Selected</span></span>`}
-      ${columns.map((c) => html`<span role="columnheader" class=${cx(c.end && "end", c.wide && "wide")}>${c.title}</span>`)}
+      ${tick && html`<span role="columnheader"><span class="hidden">Selected</span></span>`} ${columns.map(header)}
     </div>
     ${
       rows.length > 0 &&
@@ -158,4 +168,6 @@ export function Table({ label, columns, rows, rowKey, onOpen, selected, onSelect
     }
     ${notice && html`<div role="row"><div role="gridcell">${notice}</div></div>`}
   </div>`;
+  const refusal = `This list is not sorted, because it has more than ${formatNumber(maxSortedRows)} rows. Narrow it with a filter first.`;
+  return [sort.refused && html`<p class="card why waiting" role="status">${refusal}</p>`, grid];
 }

@@ -17,13 +17,28 @@ export default function Artifacts() {
   const columns = [
     {
       title: "Name",
+      sort: (a) => artifactName(a),
       width: "1.5fr",
       cell: (a) => html`<a href=${link(["artifacts", a.digest])}>${artifactName(a)}</a>`,
     },
     { title: "Digest", wide: true, cell: (a) => html`<code>${a.digest}</code>` },
-    { title: "Size", width: "5rem", end: true, cell: (a) => formatBytes(a.size) },
-    { title: "Uploaded", width: "7rem", wide: true, end: true, cell: (a) => html`<${Time} at=${a.created_at} ago />` },
-    { title: "Expires", width: "7rem", wide: true, end: true, cell: (a) => html`<${Time} at=${a.expires_at} ago />` },
+    { title: "Size", sort: (a) => a.size, width: "5rem", end: true, cell: (a) => formatBytes(a.size) },
+    {
+      title: "Uploaded",
+      sort: (a) => Date.parse(a.created_at),
+      width: "7rem",
+      wide: true,
+      end: true,
+      cell: (a) => html`<${Time} at=${a.created_at} ago />`,
+    },
+    {
+      title: "Expires",
+      sort: (a) => Date.parse(a.expires_at),
+      width: "7rem",
+      wide: true,
+      end: true,
+      cell: (a) => html`<${Time} at=${a.expires_at} ago />`,
+    },
     {
       title: "Content",
       width: "5.5rem",

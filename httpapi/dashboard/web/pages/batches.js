@@ -41,10 +41,16 @@ export default function Batches({ query }) {
       columns=${[
         {
           title: "ID",
+          sort: (/** @type {any} */ b) => Number(b.id),
           width: "5rem",
           cell: (/** @type {any} */ b) => html`<a href=${link(["batches", b.id])}>${b.id}</a>`,
         },
-        { title: "State", width: "6.5rem", cell: (/** @type {any} */ b) => html`<${StateBadge} of=${b.state} />` },
+        {
+          title: "State",
+          sort: (/** @type {any} */ b) => b.state,
+          width: "6.5rem",
+          cell: (/** @type {any} */ b) => html`<${StateBadge} of=${b.state} />`,
+        },
         { title: "Description", width: "2fr", wide: true, cell: (/** @type {any} */ b) => b.description },
         {
           title: "Progress",
@@ -53,6 +59,7 @@ export default function Batches({ query }) {
         },
         {
           title: "Jobs",
+          sort: (/** @type {any} */ b) => b.progress.total,
           width: "5rem",
           wide: true,
           end: true,
@@ -60,6 +67,7 @@ export default function Batches({ query }) {
         },
         {
           title: "Created",
+          sort: (/** @type {any} */ b) => Date.parse(b.created_at),
           width: "7rem",
           wide: true,
           end: true,

@@ -182,11 +182,17 @@ function DeadLetterTable({ filter }) {
     onOpen=${(/** @type {any} */ j) => navigate(link(["jobs", j.id]))}
     empty="No dead-lettered jobs. Jobs that fail with no attempts left appear here, where you can retry or delete them."
     columns=${[
-      { title: "ID", width: "5rem", cell: (/** @type {any} */ j) => html`<a href=${link(["jobs", j.id])}>${j.id}</a>` },
+      {
+        title: "ID",
+        sort: (/** @type {any} */ j) => Number(j.id),
+        width: "5rem",
+        cell: (/** @type {any} */ j) => html`<a href=${link(["jobs", j.id])}>${j.id}</a>`,
+      },
       { title: "Type", width: "1fr", cell: (/** @type {any} */ j) => j.type },
       { title: "Error", width: "3fr", wide: true, cell: (/** @type {any} */ j) => j.error?.message },
       {
         title: "Failures",
+        sort: (/** @type {any} */ j) => j.failures,
         width: "5.5rem",
         wide: true,
         end: true,
@@ -194,6 +200,7 @@ function DeadLetterTable({ filter }) {
       },
       {
         title: "Failed",
+        sort: (/** @type {any} */ j) => Date.parse(j.finished_at),
         width: "7rem",
         end: true,
         cell: (/** @type {any} */ j) => html`<${Time} at=${j.finished_at} ago />`,

@@ -4,7 +4,7 @@ import { html, useState } from "../lib/ui.js";
 import { openDialog } from "../lib/dialog.js";
 import { link } from "../lib/router.js";
 import { StateBadge } from "../lib/components.js";
-import { Time, Elapsed } from "../lib/format.js";
+import { Time, Elapsed, elapsed } from "../lib/format.js";
 
 /**
  * Returns a job's most relevant message: its error, progress message, pause reason or cancellation
@@ -15,13 +15,30 @@ const latestMessage = (j) => j.error?.message ?? j.progress?.message ?? j.paused
 
 /** @type {import("../lib/table.js").Column[]} */
 export const columns = [
-  { title: "ID", width: "5.2rem", cell: (j) => html`<a href=${link(["jobs", j.id])} tabindex="-1">${j.id}</a>` },
-  { title: "State", width: "6.5rem", cell: (j) => html`<${StateBadge} of=${j.paused ? "paused" : j.state} />` },
-  { title: "Type", width: "2fr", cell: (j) => j.type },
-  { title: "Queue", wide: true, cell: (j) => j.queue },
-  { title: "Priority", width: "4rem", wide: true, end: true, cell: (j) => j.priority },
-  { title: "Agent", wide: true, cell: (j) => j.agent },
-  { title: "Attempts", width: "5rem", wide: true, end: true, cell: (j) => `${j.failures} of ${j.max_attempts}` },
+  {
+    title: "ID",
+    sort: (j) => Number(j.id),
+    width: "5.2rem",
+    cell: (j) => html`<a href=${link(["jobs", j.id])} tabindex="-1">${j.id}</a>`,
+  },
+  {
+    title: "State",
+    sort: (j) => (j.paused ? "paused" : j.state),
+    width: "6.5rem",
+    cell: (j) => html`<${StateBadge} of=${j.paused ? "paused" : j.state} />`,
+  },
+  { title: "Type", sort: (j) => j.type, width: "2fr", cell: (j) => j.type },
+  { title: "Queue", sort: (j) => j.queue, wide: true, cell: (j) => j.queue },
+  { title: "Priority", sort: (j) => j.priority, width: "4rem", wide: true, end: true, cell: (j) => j.priority },
+  { title: "Agent", sort: (j) => j.agent, wide: true, cell: (j) => j.agent },
+  {
+    title: "Attempts",
+    sort: (j) => j.failures,
+    width: "5rem",
+    wide: true,
+    end: true,
+    cell: (j) => `${j.failures} of ${j.max_attempts}`,
+  },
   { title: "Tags", wide: true, cell: (j) => j.tags?.join(" ") },
   { title: "Created by", wide: true, cell: (j) => j.created_by },
   { title: "Schedule", wide: true, cell: (j) => j.schedule },
@@ -33,9 +50,17 @@ export const columns = [
     wide: true,
     cell: (j) => html`<span class="dim" title=${latestMessage(j)}>${latestMessage(j)}</span>`,
   },
-  { title: "Created", width: "7rem", wide: true, end: true, cell: (j) => html`<${Time} at=${j.created_at} ago />` },
+  {
+    title: "Created",
+    sort: (j) => Date.parse(j.created_at),
+    width: "7rem",
+    wide: true,
+    end: true,
+    cell: (j) => html`<${Time} at=${j.created_at} ago />`,
+  },
   {
     title: "Wait time",
+    sort: (j) => elapsed(j.ready_at, j.started_at ?? j.finished_at),
     width: "6rem",
     wide: true,
     end: true,
@@ -43,6 +68,7 @@ export const columns = [
   },
   {
     title: "Duration",
+    sort: (j) => elapsed(j.started_at, j.finished_at),
     width: "6rem",
     wide: true,
     end: true,

@@ -81,6 +81,7 @@ export default function Limits() {
           columns=${[
             {
               title: "Key",
+              sort: (/** @type {any} */ l) => l.key,
               width: "2fr",
               cell: (/** @type {any} */ l) =>
                 html`<a href=${link(["limits", l.key])}>${l.key}</a>
@@ -88,6 +89,7 @@ export default function Limits() {
             },
             {
               title: "Running",
+              sort: (/** @type {any} */ l) => l.usage?.running ?? 0,
               width: "6rem",
               end: true,
               cell: (/** @type {any} */ l) =>
@@ -95,6 +97,7 @@ export default function Limits() {
             },
             {
               title: "Waiting",
+              sort: (/** @type {any} */ l) => l.usage?.waiting ?? 0,
               width: "5rem",
               end: true,
               cell: (/** @type {any} */ l) => formatNumber(l.usage?.waiting ?? 0),

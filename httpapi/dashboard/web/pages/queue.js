@@ -96,21 +96,29 @@ function QueueDetails({ queue: q }) {
           rowKey=${(/** @type {any} */ t) => t.type}
           onOpen=${(/** @type {any} */ t) => navigate(link("jobs", { filter: `queue=${q.name} type=${t.type}` }))}
           columns=${[
-            { title: "Type", width: "2fr", cell: (/** @type {any} */ t) => t.type },
+            {
+              title: "Type",
+              sort: (/** @type {any} */ t) => t.type,
+              width: "2fr",
+              cell: (/** @type {any} */ t) => t.type,
+            },
             {
               title: "Waiting",
+              sort: (/** @type {any} */ t) => sumStates(t.counts, "pending"),
               width: "5rem",
               end: true,
               cell: (/** @type {any} */ t) => formatNumber(sumStates(t.counts, "pending")),
             },
             {
               title: "Running",
+              sort: (/** @type {any} */ t) => sumStates(t.counts, "running", "dispatched"),
               width: "5rem",
               end: true,
               cell: (/** @type {any} */ t) => formatNumber(sumStates(t.counts, "running", "dispatched")),
             },
             {
               title: "Completed/min",
+              sort: (/** @type {any} */ t) => t.completed_last_minute,
               width: "7.5rem",
               wide: true,
               end: true,
@@ -118,6 +126,7 @@ function QueueDetails({ queue: q }) {
             },
             {
               title: "Failed/min",
+              sort: (/** @type {any} */ t) => t.failed_last_minute,
               width: "5rem",
               wide: true,
               end: true,

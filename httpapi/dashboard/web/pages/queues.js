@@ -5,7 +5,7 @@ import { useResource } from "../lib/resource.js";
 import { navigate, link } from "../lib/router.js";
 import { PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { Table } from "../lib/table.js";
-import { Time, formatNumber } from "../lib/format.js";
+import { Time, formatNumber, elapsed } from "../lib/format.js";
 import { deadLettersColumn, sumStates } from "./state-counts.js";
 
 export default function Queues() {
@@ -29,6 +29,7 @@ export default function Queues() {
           columns=${[
             {
               title: "Name",
+              sort: (/** @type {any} */ q) => q.name,
               width: "2fr",
               cell: (/** @type {any} */ q) =>
                 html`<a href=${link(["queues", q.name])}>${q.name}</a>
@@ -36,18 +37,21 @@ export default function Queues() {
             },
             {
               title: "Waiting",
+              sort: (/** @type {any} */ q) => sumStates(q.counts, "pending"),
               width: "5rem",
               end: true,
               cell: (/** @type {any} */ q) => formatNumber(sumStates(q.counts, "pending")),
             },
             {
               title: "Oldest waiting",
+              sort: (/** @type {any} */ q) => elapsed(q.oldest_waiting_at),
               width: "7rem",
               end: true,
               cell: (/** @type {any} */ q) => html`<${Time} at=${q.oldest_waiting_at} ago />`,
             },
             {
               title: "Running",
+              sort: (/** @type {any} */ q) => sumStates(q.counts, "running", "dispatched"),
               width: "5rem",
               wide: true,
               end: true,
@@ -55,6 +59,7 @@ export default function Queues() {
             },
             {
               title: "Scheduled",
+              sort: (/** @type {any} */ q) => sumStates(q.counts, "scheduled"),
               width: "5rem",
               wide: true,
               end: true,
@@ -62,6 +67,7 @@ export default function Queues() {
             },
             {
               title: "Completed/min",
+              sort: (/** @type {any} */ q) => q.completed_last_minute,
               width: "7.5rem",
               wide: true,
               end: true,
@@ -69,6 +75,7 @@ export default function Queues() {
             },
             {
               title: "Failed/min",
+              sort: (/** @type {any} */ q) => q.failed_last_minute,
               width: "5rem",
               wide: true,
               end: true,

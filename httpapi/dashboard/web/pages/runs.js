@@ -7,7 +7,7 @@ import { navigate, link, setQuery } from "../lib/router.js";
 import { PageHeader, StateBadge } from "../lib/components.js";
 import { useList } from "../lib/list.js";
 import { Table } from "../lib/table.js";
-import { Time, Elapsed } from "../lib/format.js";
+import { Time, Elapsed, elapsed } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { mayList, narrowFilter, ScopeNotice } from "../lib/list-scope.js";
 
@@ -41,18 +41,35 @@ export default function Runs({ query }) {
  *   is one column with the workflow's name.
  * @param {any} [props.empty]
  */
-export function RunTable({ query, about = [{ title: "Workflow", width: "1.5fr", cell: (r) => r.workflow }], empty }) {
+export function RunTable({
+  query,
+  about = [{ title: "Workflow", sort: (r) => r.workflow, width: "1.5fr", cell: (r) => r.workflow }],
+  empty,
+}) {
   const list = useList("/v1/runs", { items: "runs", key: (r) => String(r.id), kind: "run", query });
   /** @type {import("../lib/table.js").Column[]} */
   const columns = [
-    { title: "ID", width: "5rem", cell: (r) => html`<${Link} href=${link(["runs", r.id])}>${r.id}</>` },
-    { title: "State", width: "7.5rem", cell: (r) => html`<${StateBadge} of=${r.state} />` },
+    {
+      title: "ID",
+      sort: (r) => Number(r.id),
+      width: "5rem",
+      cell: (r) => html`<${Link} href=${link(["runs", r.id])}>${r.id}</>`,
+    },
+    { title: "State", sort: (r) => r.state, width: "7.5rem", cell: (r) => html`<${StateBadge} of=${r.state} />` },
     ...about,
     { title: "Current steps", width: "2fr", wide: true, cell: currentSteps },
-    { title: "Created by", wide: true, cell: (r) => r.created_by },
-    { title: "Started", width: "7rem", wide: true, end: true, cell: (r) => html`<${Time} at=${r.created_at} ago />` },
+    { title: "Created by", sort: (r) => r.created_by, wide: true, cell: (r) => r.created_by },
+    {
+      title: "Started",
+      sort: (r) => Date.parse(r.created_at),
+      width: "7rem",
+      wide: true,
+      end: true,
+      cell: (r) => html`<${Time} at=${r.created_at} ago />`,
+    },
     {
       title: "Duration",
+      sort: (r) => elapsed(r.started_at, r.finished_at),
       width: "6rem",
       wide: true,
       end: true,

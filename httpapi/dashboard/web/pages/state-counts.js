@@ -46,6 +46,7 @@ export function StateCountsBar({ counts, total, words }) {
  */
 export const deadLettersColumn = (filter) => ({
   title: "Dead letters",
+  sort: (row) => sumStates(row.counts, "failed", "timed_out"),
   width: "6rem",
   end: true,
   wide: true,

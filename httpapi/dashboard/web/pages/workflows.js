@@ -34,18 +34,21 @@ export default function Workflows() {
       columns=${[
         {
           title: "Name",
+          sort: (/** @type {Workflow} */ w) => w.name,
           width: "2fr",
           cell: (/** @type {Workflow} */ w) => html`<a href=${link(["workflows", w.name])}>${w.name}</a>`,
         },
         { title: "Description", width: "3fr", wide: true, cell: (/** @type {Workflow} */ w) => w.description },
         {
           title: "Active",
+          sort: (/** @type {Workflow} */ w) => countRuns(w, ...openStates),
           width: "4.5rem",
           end: true,
           cell: (/** @type {Workflow} */ w) => formatNumber(countRuns(w, ...openStates)),
         },
         {
           title: "Failed",
+          sort: (/** @type {Workflow} */ w) => countRuns(w, "failed", "timed_out"),
           width: "4.5rem",
           end: true,
           cell: (/** @type {Workflow} */ w) => {
@@ -59,6 +62,7 @@ export default function Workflows() {
         },
         {
           title: "Completed",
+          sort: (/** @type {Workflow} */ w) => countRuns(w, "completed"),
           width: "6rem",
           wide: true,
           end: true,
@@ -67,6 +71,7 @@ export default function Workflows() {
         { title: "Version", width: "4.5rem", wide: true, end: true, cell: (/** @type {Workflow} */ w) => w.version },
         {
           title: "Updated",
+          sort: (/** @type {Workflow} */ w) => Date.parse(w.updated_at),
           width: "7rem",
           wide: true,
           end: true,

@@ -1,0 +1,67 @@
+// Sorts a table by the column that the URL names, as in ?sort=name, or ?sort=-name for descending order.
+
+import { useRef } from "./ui.js";
+import { currentRoute, setQuery } from "./router.js";
+
+/** @typedef {import("./table.js").Column} Column */
+
+/** The API returns each list in one order, so the browser must load a whole list to sort it. */
+export const maxSortedRows = 1000;
+
+const collator = new Intl.Collator(undefined, { numeric: true });
+
+/** @param {Column} column */
+const columnKey = (column) => column.title.toLowerCase().replace(/\W+/g, "-");
+
+/**
+ * Returns a sorted copy of the rows. Rows without a value come last in both directions.
+ * @param {any[]} rows
+ * @param {NonNullable<Column["sort"]>} valueOf
+ * @param {boolean} descending
+ */
+function sortRows(rows, valueOf, descending) {
+  const missing = (/** @type {unknown} */ v) => Number(!v && v !== 0);
+  return rows
+    .map((row) => ({ row, value: valueOf(row) }))
+    .sort(({ value: a }, { value: b }) => {
+      if (missing(a) || missing(b)) return missing(a) - missing(b);
+      return (typeof a === "number" ? a - Number(b) : collator.compare(String(a), String(b))) * (descending ? -1 : 1);
+    })
+    .map(({ row }) => row);
+}
+
+/**
+ * Returns the rows to display and the state of the column headers. A paginated list is sorted only
+ * when all of its pages have loaded. A list with too many rows keeps the API's order.
+ * @param {string} param  The URL parameter that holds the order.
+ * @param {Column[]} columns
+ * @param {any[]} rows
+ * @param {import("./list.js").List} [list]
+ */
+export function useSort(param, columns, rows, list) {
+  const order = currentRoute.value.query[param] ?? "";
+  const descending = order.startsWith("-");
+  const chosen = columns.find((c) => c.sort && columnKey(c) === order.replace(/^-/, ""));
+  // A refresh can drop later pages. Remember the list's length, so that they are not loaded again.
+  const tooLong = useRef(false);
+  if (!list || list.loading) tooLong.current = false;
+  else if (list.ended) tooLong.current = rows.length > maxSortedRows;
+  else tooLong.current ||= rows.length > maxSortedRows;
+  const needsAllRows = !!chosen && !tooLong.current;
+  const sorted = needsAllRows && (!list || list.ended);
+  return {
+    rows: sorted && chosen.sort ? sortRows(rows, chosen.sort, descending) : needsAllRows ? [] : rows,
+    needsAllRows,
+    loading: needsAllRows && !sorted,
+    refused: !!chosen && tooLong.current,
+    /** Returns the aria-sort value of a column. */
+    direction: (/** @type {Column} */ c) =>
+      sorted && c === chosen ? (descending ? "descending" : "ascending") : undefined,
+    /** Cycles through both directions and the original order. Numbers and times start with the largest. */
+    toggle: (/** @type {Column} */ c) => {
+      const cycle = [columnKey(c), "-" + columnKey(c)];
+      if (c.end) cycle.reverse();
+      setQuery({ [param]: c === chosen && tooLong.current ? undefined : cycle[cycle.indexOf(order) + 1] });
+    },
+  };
+}
