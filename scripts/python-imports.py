@@ -18,6 +18,7 @@ EXEMPT = {
     # The application supplies these.
     "asgiref": "orrery/django/",
     "django": "orrery/django/",
+    "opentelemetry": "orrery/opentelemetry.py",
     "pytest": "orrery/pytest_plugin.py",
     "sqlalchemy": "orrery/outbox.py",
     "watchfiles": "orrery/_tasks/reloader.py",

@@ -80,12 +80,7 @@ function encode(value: unknown, kind: string | undefined): string | undefined {
 	if (typeof value !== "object") {
 		return JSON.stringify(value); // a simple value given in place of an object, as in `unique: true`
 	}
-	if (value instanceof Promise) {
-		throw new TypeError(`expected a ${kind}, but got a promise: add await, as in "await task.submission(payload)"`);
-	}
-	if ("submission" in value) {
-		throw new TypeError(`expected a ${kind}, but got a task: pass "await task.submission(payload)"`);
-	}
+	checkIsData(value, kind);
 	const kinds = fieldKinds[kind]!;
 	const fields: string[] = [];
 	for (const [name, field] of Object.entries(value)) {
@@ -99,6 +94,16 @@ function encode(value: unknown, kind: string | undefined): string | undefined {
 		}
 	}
 	return `{${fields.join()}}`;
+}
+
+/** Throws TypeError if a promise or a task was passed in place of an object of the given kind. */
+export function checkIsData(value: unknown, kind: string): void {
+	if (value instanceof Promise) {
+		throw new TypeError(`expected a ${kind}, but got a promise: add await, as in "await task.submission(payload)"`);
+	}
+	if ("submission" in Object(value)) {
+		throw new TypeError(`expected a ${kind}, but got a task: pass "await task.submission(payload)"`);
+	}
 }
 
 /** Encodes a request body that has the named OpenAPI schema. */

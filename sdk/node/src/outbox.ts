@@ -1,7 +1,8 @@
 import { inspect } from "node:util";
 
 import { checkOptions } from "./check-options.js";
-import { submissionBody } from "./encode.js";
+import { checkIsData, submissionBody } from "./encode.js";
+import { withTraceparent } from "./tracing.js";
 import type { Submission } from "./types.js";
 
 /** A single PostgreSQL connection, such as a `Client` or `PoolClient` of the pg package. */
@@ -49,9 +50,9 @@ export async function enqueue(connection: Connection, submission: Submission, op
  * @throws TypeError if the submission has no type.
  */
 export function encode(submission: Submission): string {
-	const json = submissionBody(submission);
+	checkIsData(submission, "Submission");
 	if (typeof submission?.type !== "string" || submission.type === "") {
 		throw new TypeError("the submission has no type: pass an object such as { type, payload }");
 	}
-	return json;
+	return submissionBody(withTraceparent(submission));
 }

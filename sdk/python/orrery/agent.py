@@ -364,7 +364,9 @@ class Agent:
     def _run_isolated(self, config: WorkerConfig) -> None:
         supervisor = Supervisor(lambda sock, status: ProcessWorker(sock, status, config).run())
         with handle_shutdown(self._runtime.drain), contextlib.closing(supervisor):
-            if threads := [thread.name for thread in threading.enumerate() if thread is not threading.current_thread()]:
+            names = [thread.name for thread in threading.enumerate() if thread is not threading.current_thread()]
+            # OpenTelemetry restarts its own threads after a fork.
+            if threads := [name for name in names if not name.startswith("Otel")]:
                 log.warning(
                     "workers do not inherit the threads %s; start any that they need in on_worker_start", threads
                 )

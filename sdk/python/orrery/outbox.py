@@ -10,6 +10,7 @@ import inspect
 import re
 from typing import Any
 
+from . import _tracing
 from ._text import encode_json
 from .records import Submission
 
@@ -72,7 +73,9 @@ async def enqueue_async(connection: Any, submission: Submission, *, table: str =
 def _encode(submission: Submission) -> str:
     if not isinstance(submission, Submission):
         raise TypeError(f"submission must be an orrery.Submission, not {type(submission).__name__}")
-    return encode_json(submission.body()).decode()
+    body = submission.body()
+    _tracing.hooks.inject(body)
+    return encode_json(body).decode()
 
 
 def _insert(table: str, placeholder: str) -> str:

@@ -1,11 +1,12 @@
 import { checkMilliseconds, checkOptions } from "../check-options.js";
-import { encodeData, submissionBody, submissionsBody, toMilliseconds } from "../encode.js";
+import { checkIsData, encodeData, submissionBody, submissionsBody, toMilliseconds } from "../encode.js";
 import { withEnvironment } from "../environment.js";
 import { CallError, OrreryError } from "../errors.js";
 import { rawID } from "../json.js";
 import type { Serialized } from "../payload.js";
 import type { AnyID } from "../scalars.js";
 import type { JobOptions, Task } from "../task.js";
+import { tracing } from "../tracing.js";
 import { hasEnded, type AgentInfo, type BatchResult, type CallPart, type Event, type Job, type JobPart, type LogLine, type Submission } from "../types.js";
 import type { Abortable } from "./abort.js";
 import { API, segment, type ReasonOptions, type UpdateOptions } from "./api.js";
@@ -165,7 +166,9 @@ export class Client {
 	 */
 	async submit<P>(submission: Submission<P>, options: Abortable = {}): Promise<Job<P>> {
 		checkOptions(options, ["signal"]);
-		return this.#batcher.submit(submissionBody(submission), options.signal) as Promise<Job<P>>;
+		checkIsData(submission, "Submission");
+		const submit = (job: Submission) => this.#batcher.submit(submissionBody(job), options.signal);
+		return (tracing.hooks?.send(submission, submit) ?? submit(submission)) as Promise<Job<P>>;
 	}
 
 	/**

@@ -7,6 +7,7 @@ import { checkSecure, checkToken, isSecure, normalizeAddresses, tokenSource } fr
 import { OrreryError } from "../errors.js";
 import { parseResponse } from "../json.js";
 import { deadline, maxTimerDelay, sleep } from "../timers.js";
+import { withTraceparent } from "../tracing.js";
 import type { Problem } from "../types.js";
 import { onAbort } from "./abort.js";
 import { sendUpload, type Upload } from "./upload.js";
@@ -124,7 +125,7 @@ export class Transport {
 	 * request that is safe to retry gets two tries even if there is only one node.
 	 */
 	async send(r: Request): Promise<http.IncomingMessage> {
-		const headers = { ...this.#headers, ...r.headers };
+		const headers = withTraceparent({ ...this.#headers, ...r.headers });
 		if (r.method !== "GET") {
 			headers["orrery-request-id"] = randomUUID(); // the same ID is used for all retries
 		}

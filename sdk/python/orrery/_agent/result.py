@@ -33,6 +33,10 @@ class Outcome:
     fields: dict[str, Any]
     result: bytes = b""  # the handler's return value, already encoded as JSON
 
+    def failure_kind(self) -> str:
+        """Returns the kind of error if the handler failed or timed out, and otherwise an empty string."""
+        return self.fields["error"]["kind"] if self.fields["outcome"] in ("failed", "timed_out") else ""
+
     def message(self, kind: str, key: dict[str, Any]) -> bytes:
         text = _text.encode_json({kind: {**key, **self.fields}})
         return text[:-2] + b',"result":' + self.result + b"}}" if self.result else text

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Any
 from urllib.parse import quote, unquote, urlencode
 
-from .. import _addresses, _text
+from .. import _addresses, _text, _tracing
 from ..errors import Internal
 from .values import to_query_value
 
@@ -51,6 +51,7 @@ class Request:
         for name, value in (headers or {}).items():
             _addresses.check_header(f"the {name} header", value)
             self.headers[name] = value
+        _tracing.hooks.inject(self.headers)
 
     def decode(self, response: bytes) -> Any:
         """Decodes a JSON response to this request. An empty response is None."""

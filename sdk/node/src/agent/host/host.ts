@@ -1,5 +1,6 @@
 import { receiveMessageOnPort, type MessagePort } from "node:worker_threads";
 
+import { tracing } from "../../tracing.js";
 import type { LeaseClock } from "../clock.js";
 import type { Assignment, Completion, FromHost, FromWorker, LeaseDeadline, Reporter, ToHost } from "../messages.js";
 import type { Outcome, StopReason } from "../outcomes.js";
@@ -9,6 +10,8 @@ import type { Handler } from "./handlers.js";
 
 export interface HostConfig {
 	clock: LeaseClock;
+	/** Whether the host is a worker process rather than the application's thread. */
+	isWorker?: boolean;
 	/** Delivers the core's messages. Unlike a pipe, it can be read while a handler blocks the event loop. */
 	port: MessagePort;
 	/** Sends messages to the core without using the event loop. */
@@ -68,7 +71,7 @@ export class Host implements ToHost, Environment {
 	}
 
 	exit(): void {
-		process.exit(0);
+		void Promise.resolve(tracing.hooks?.flush()).then(() => process.exit(0));
 	}
 
 	/** Releases the port after the core has ended. Handlers are still running only if the core has crashed. */
@@ -99,9 +102,13 @@ export class Host implements ToHost, Environment {
 				this.core.notify("started", key);
 			}
 			this.config.onStart?.(key, execution.assignment.lease);
-			completion.outcome = await execution.run(this.handlers.get((dispatch ?? call!).type)!);
+			const run = () => execution.run(this.handlers.get((dispatch ?? call!).type)!);
+			completion.outcome = await (tracing.hooks?.process(execution.assignment, run) ?? run());
 			completion.stopped = execution.stopCause && true;
 			completion.abandoned = (dispatch && mayAbandonWork(completion.outcome)) || undefined;
+		}
+		if (tracing.hooks && this.config.isWorker && (completion.stopped || completion.abandoned)) {
+			await tracing.hooks.flush(); // the agent kills this process as soon as it has the outcome
 		}
 		this.#executions.delete(key);
 		this.config.onFinished?.(completion);

@@ -25,6 +25,7 @@ async function main(): Promise<void> {
 	const [{ modules, clockOrigin, maxMemory = Infinity }] = (await once(watchdog, "message")) as [WorkerConfig];
 	const host: Host = new Host({
 		clock: new LeaseClock(clockOrigin),
+		isWorker: true,
 		port,
 		write,
 		onStart(key, lease) {

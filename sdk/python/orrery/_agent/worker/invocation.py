@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from concurrent.futures import CancelledError, Future, InvalidStateError
 from typing import Any, Protocol
 
+from ... import _tracing
 from ...job import Attempt, BlockingJob, Job, _current_job
 from ...outcomes import Stopped, StopReason
 from .. import channel, clock, result
@@ -96,6 +97,7 @@ class Invocation(Backend):
         """Returns the context in which to call run() or run_async()."""
         context = base.copy()
         context.run(_current_job.set, build_job(Job if self.handler.is_async else BlockingJob, self.message, self))
+        self._end_span = context.run(_tracing.hooks.start_process, self.message)
         return context
 
     def run(self) -> None:
@@ -150,9 +152,11 @@ class Invocation(Backend):
 
     def _encode(self, value: Any, error: BaseException | None) -> result.Outcome | None:
         self._worker.exit_if_forked(error)
-        if self.handler.is_async and not self._started and self.stop_cause is StopReason.TIMEOUT:
-            return None  # not a failure: other code blocked the event loop until the timeout
-        return result.build_outcome(value, error, self.stop_cause, self._stop_detail)
+        # It is not a failure if other code blocked the event loop until the timeout.
+        blocked = self.handler.is_async and not self._started and self.stop_cause is StopReason.TIMEOUT
+        outcome = None if blocked else result.build_outcome(value, error, self.stop_cause, self._stop_detail)
+        self._end_span(outcome.failure_kind() if outcome else "")
+        return outcome
 
     async def _linger(self, outcome: result.Outcome | None) -> None:
         """Waits until the handler's leftovers have ended, or no other handler can depend on them.
@@ -189,6 +193,7 @@ class Invocation(Backend):
     # Messages from the agent.
 
     def handle_drained(self) -> None:
+        _tracing.hooks.flush()  # the agent kills this worker next
         self._worker_drained = True
 
     def stop(self, cause: StopReason, detail: str = "") -> None:

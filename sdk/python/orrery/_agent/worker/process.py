@@ -17,6 +17,7 @@ import traceback
 from collections.abc import Callable
 from typing import Any
 
+from ... import _tracing
 from ...outcomes import Failure, Stopped, StopReason
 from .. import channel, clock, describe, processes, signals
 from ..lease import ms_to_seconds
@@ -94,6 +95,7 @@ class ProcessWorker(Worker):
                 invocation.new_context(self._context).run(invocation.run)
             if self._loop is not None:
                 run_until_done(self._loop, self._loop.create_task(self._serve_async(self._loop)))
+        _tracing.hooks.flush()
 
     def _prepare_process(self) -> None:
         self._socket.setblocking(True)
@@ -202,6 +204,7 @@ class ProcessWorker(Worker):
 
     def _state_after(self, invocation: Invocation, completed: bool) -> int:
         if not completed and self._has_leftovers(invocation):
+            _tracing.hooks.flush()  # the agent may kill this worker
             # A call has no retry, so its response does not have to wait until the worker is dead.
             return channel.TAINTED if "job" in invocation.message else channel.EXHAUSTED
         limit = self._config.max_memory

@@ -7,7 +7,7 @@ from typing import Any
 
 from typing_extensions import Unpack
 
-from ... import _text
+from ... import _text, _tracing
 from ..._submission_gen import Duration, JobFilter
 from ...errors import Error, OutcomeUnknown, error_from_problem
 from ...records import Explanation, JobRecord, LogLine, Submission
@@ -32,9 +32,17 @@ class JobMethods(BaseClient):
             OutcomeUnknown: The job may or may not have been created. Resubmitting is safe
                 if the submission has an idempotency key.
         """
-        body = _text.encode_json(as_submission(job, payload).body())
-        transport = await self._transports.get()
-        return JobRecord(await transport.batcher.submit(body))
+        submission = as_submission(job, payload).body()
+        end_span = _tracing.hooks.start_send(submission)
+        try:
+            body = _text.encode_json(submission)
+            transport = await self._transports.get()
+            stored = await transport.batcher.submit(body)
+        except BaseException as exc:
+            end_span(type(exc).__name__)
+            raise
+        end_span("")
+        return JobRecord(stored)
 
     async def submit_many(self, jobs: Sequence[Submission], *, atomic: bool = False) -> list[JobRecord | Error]:
         """Submits up to 10,000 jobs in one request.

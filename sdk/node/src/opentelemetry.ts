@@ -1,0 +1,85 @@
+// Traces clients and handlers with OpenTelemetry. Requires the @opentelemetry/api package.
+
+import { context, isSpanContextValid, ROOT_CONTEXT, SpanKind, SpanStatusCode, trace, type Context, type Span } from "@opentelemetry/api";
+
+import { checkMilliseconds, checkOptions } from "./check-options.js";
+import { OrreryError } from "./errors.js";
+import { tracing, type TracingHooks } from "./tracing.js";
+
+/** Options for {@link instrument}. */
+export interface InstrumentOptions {
+	/** How long a worker process may spend exporting spans before it ends, in milliseconds. Defaults to 500. */
+	flushTimeout?: number;
+}
+
+/**
+ * Traces every client and agent in this process with the global tracer provider. Module handlers run
+ * in worker processes, so call it in a file that those load too. See docs/sdks/tracing.md.
+ */
+export function instrument(options: InstrumentOptions = {}): void {
+	checkOptions(options, ["flushTimeout"]);
+	checkMilliseconds("flushTimeout", options.flushTimeout);
+	tracing.hooks = { traceparent: () => traceparentOf(trace.getActiveSpan()), send: traceSend, process: traceProcess, flush: () => flush(options.flushTimeout ?? 500) };
+}
+
+const traceSend: TracingHooks["send"] = async (submission, submit) => {
+	const span = startSpan("send", submission, context.active());
+	try {
+		const traceparent = traceparentOf(span);
+		const job = await submit(traceparent ? { ...submission, traceparent } : submission);
+		span.setAttribute("messaging.message.id", job.id);
+		return job;
+	} catch (error) {
+		markFailed(span, error instanceof OrreryError ? error.code : "error");
+		throw error;
+	} finally {
+		span.end();
+	}
+};
+
+const traceProcess: TracingHooks["process"] = async ({ dispatch, call }, run) => {
+	// An untraced job must not join the span that was active when the agent started.
+	const span = startSpan("process", dispatch ?? call!, ROOT_CONTEXT);
+	span.setAttributes({ "messaging.message.id": dispatch?.job, "orrery.job.attempt": dispatch?.attempt });
+	const outcome = await context.with(trace.setSpan(ROOT_CONTEXT, span), run);
+	if (outcome?.outcome === "failed" || outcome?.outcome === "timed_out") {
+		markFailed(span, outcome.error?.kind ?? "error");
+	}
+	span.end();
+	return outcome;
+};
+
+/** Starts a span whose parent is the job's traceparent, or else the span in `base`. */
+function startSpan(operation: "send" | "process", job: { type: string; queue?: string | undefined; traceparent?: string | undefined }, base: Context): Span {
+	const [, traceId = "", spanId = "", flags = ""] = job.traceparent?.split("-") ?? [];
+	const parent = { traceId, spanId, traceFlags: parseInt(flags, 16), isRemote: true };
+	const attributes = { "messaging.system": "orrery", "messaging.operation.type": operation, "messaging.destination.name": job.queue, "orrery.job.type": job.type };
+	const kind = operation === "send" ? SpanKind.PRODUCER : SpanKind.CONSUMER;
+	return trace.getTracer("orrery").startSpan(`${operation} ${job.type}`, { kind, attributes }, isSpanContextValid(parent) ? trace.setSpanContext(base, parent) : base);
+}
+
+/** Orrery stores W3C trace contexts, whichever propagators the application has configured. */
+function traceparentOf(span: Span | undefined): string | undefined {
+	const c = span?.spanContext();
+	return c && isSpanContextValid(c) ? `00-${c.traceId}-${c.spanId}-${c.traceFlags.toString(16).padStart(2, "0")}` : undefined;
+}
+
+/** The error's message is omitted, because it may contain a secret. */
+function markFailed(span: Span, kind: string): void {
+	span.setAttribute("error.type", kind).setStatus({ code: SpanStatusCode.ERROR });
+}
+
+/** The methods that the API's proxy and the SDK's provider add to TracerProvider. */
+interface Provider {
+	getDelegate?(): Provider;
+	forceFlush?(): Promise<void>;
+}
+
+async function flush(timeout: number): Promise<void> {
+	const provider = trace.getTracerProvider() as Provider;
+	try {
+		await Promise.race([(provider.getDelegate?.() ?? provider).forceFlush?.(), new Promise((resolve) => setTimeout(resolve, timeout))]);
+	} catch {
+		// A failed export must not affect the job.
+	}
+}

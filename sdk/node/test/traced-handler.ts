@@ -1,0 +1,36 @@
+// A handler whose process writes its spans to the file SPANS_FILE, but only when they are flushed.
+
+import { appendFileSync } from "node:fs";
+
+import { trace } from "@opentelemetry/api";
+import { BatchSpanProcessor, NodeTracerProvider, type SpanExporter } from "@opentelemetry/sdk-trace-node";
+import type { RunningJob } from "orrery";
+import { instrument } from "orrery/opentelemetry";
+
+const exporter: SpanExporter = {
+	export(spans, done) {
+		const file = process.env["SPANS_FILE"];
+		if (!file) {
+			return; // like a collector that hangs
+		}
+		for (const span of spans) {
+			const { name, attributes, status, events } = span;
+			appendFileSync(file, `${JSON.stringify({ name, attributes, status, events, id: span.spanContext().spanId, parent: span.parentSpanContext?.spanId })}\n`);
+		}
+		done({ code: 0 });
+	},
+	shutdown: async () => {},
+};
+
+const hour = 3_600_000;
+export const provider = new NodeTracerProvider({ forceFlushTimeoutMillis: hour, spanProcessors: [new BatchSpanProcessor(exporter, { scheduledDelayMillis: hour, exportTimeoutMillis: hour })] });
+provider.register();
+instrument();
+
+export default async function failOnce(job: RunningJob): Promise<void> {
+	await Promise.resolve();
+	trace.getTracer("test").startSpan(`query ${job.attempt}`).end();
+	if (job.attempt === 1) {
+		throw new Error("the password is hunter2");
+	}
+}

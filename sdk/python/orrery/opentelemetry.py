@@ -1,0 +1,88 @@
+"""Traces clients and handlers with OpenTelemetry. Requires the opentelemetry-api package.
+
+See docs/sdks/tracing.md.
+"""
+
+from __future__ import annotations
+
+import contextvars
+import functools
+import threading
+from collections.abc import Mapping
+from typing import Any
+
+from opentelemetry import context, trace
+from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
+
+from . import _tracing
+
+__all__ = ["instrument"]
+
+# Orrery stores W3C trace contexts, whichever propagators the application has configured.
+_W3C = TraceContextTextMapPropagator()
+
+
+def instrument(*, flush_timeout: float = 0.5) -> None:
+    """Traces every client and agent in this process with the global tracer provider.
+
+    Call it before the agent starts. Calling it again replaces the options.
+
+    Args:
+        flush_timeout: The number of seconds that a worker process may spend exporting spans before it ends.
+    """
+    _tracing.hooks = _Hooks(flush_timeout)
+
+
+class _Hooks(_tracing.Hooks):
+    def __init__(self, flush_timeout: float) -> None:
+        self._flush_timeout = flush_timeout
+        self._tracer = trace.get_tracer("orrery")
+
+    def inject(self, carrier: dict[str, Any]) -> None:
+        if not carrier.get("traceparent"):
+            _set_parent(carrier, trace.get_current_span())
+
+    def start_send(self, submission: dict[str, Any]) -> _tracing.EndSpan:
+        span = self._start("send", trace.SpanKind.PRODUCER, submission, context.get_current())
+        _set_parent(submission, span)
+        return functools.partial(_end, span)
+
+    def start_process(self, message: Mapping[str, Any]) -> _tracing.EndSpan:
+        # An untraced job must not join the span that was current when the agent started.
+        span = self._start("process", trace.SpanKind.CONSUMER, message, context.Context())
+        context.attach(trace.set_span_in_context(span))
+        return functools.partial(_end, span)
+
+    def flush(self) -> None:
+        if force_flush := getattr(trace.get_tracer_provider(), "force_flush", None):
+            # force_flush ignores its timeout while the exporter retries.
+            thread = threading.Thread(target=force_flush, daemon=True)
+            contextvars.Context().run(thread.start)  # the thread does not belong to a handler
+            thread.join(self._flush_timeout)
+
+    def _start(self, operation: str, kind: trace.SpanKind, job: Mapping[str, Any], base: context.Context) -> trace.Span:
+        attributes = {
+            "messaging.system": "orrery",
+            "messaging.operation.type": operation,
+            "messaging.destination.name": job.get("queue"),
+            "messaging.message.id": str(job.get("job", "")),
+            "orrery.job.type": job.get("type"),
+            "orrery.job.attempt": job.get("attempt"),
+        }
+        parent = _W3C.extract({"traceparent": job.get("traceparent", "")}, base)
+        known = {name: value for name, value in attributes.items() if value}
+        return self._tracer.start_span(f"{operation} {job.get('type')}", parent, kind, known)
+
+
+def _set_parent(carrier: dict[str, Any], span: trace.Span) -> None:
+    headers: dict[str, str] = {}
+    _W3C.inject(headers, trace.set_span_in_context(span))
+    if headers:
+        carrier["traceparent"] = headers["traceparent"]
+
+
+def _end(span: trace.Span, error_kind: str) -> None:
+    if error_kind:  # the error's message is omitted, because it may contain a secret
+        span.set_attribute("error.type", error_kind)
+        span.set_status(trace.StatusCode.ERROR)
+    span.end()
