@@ -105,6 +105,64 @@ type PendingStop struct {
 	Reason string `json:"reason,omitempty"`
 }
 
+// AlertSpec defines an alert. An alert with Events or CustomEvents reports events. Any other alert
+// reports health conditions.
+type AlertSpec struct {
+	Channel       string   `json:"channel"`
+	Conditions    []string `json:"conditions,omitempty"`
+	MinSeverity   string   `json:"min_severity,omitempty"`
+	NoSuccessFor  Duration `json:"no_success_for,omitempty"`
+	Events        []string `json:"events,omitempty"`
+	CustomEvents  []string `json:"custom_events,omitempty"`
+	Schedule      string   `json:"schedule,omitempty"`
+	Queue         string   `json:"queue,omitempty"`
+	Type          string   `json:"type,omitempty"`
+	Workflow      string   `json:"workflow,omitempty"`
+	AllNamespaces bool     `json:"all_namespaces,omitempty"`
+	GroupWait     Duration `json:"group_wait,omitempty"`
+	Interval      Duration `json:"interval,omitempty"`
+	ResolveAfter  Duration `json:"resolve_after,omitempty"`
+	RemindEvery   Duration `json:"remind_every,omitempty"`
+	RunAs         string   `json:"run_as,omitempty"`
+}
+
+// WatchesEvents reports whether the alert reports events rather than health conditions.
+func (s *AlertSpec) WatchesEvents() bool { return len(s.Events)+len(s.CustomEvents) > 0 }
+
+// AlertProblem is a health condition or a group of similar events that an alert reports.
+type AlertProblem struct {
+	ID         string `json:"id"`
+	Kind       string `json:"kind"`
+	Severity   string `json:"severity,omitempty"`
+	Cause      string `json:"cause"`
+	Fix        string `json:"fix,omitempty"`
+	Namespace  string `json:"namespace,omitempty"`
+	Queue      string `json:"queue,omitempty"`
+	Type       string `json:"type,omitempty"`
+	Schedule   string `json:"schedule,omitempty"`
+	Workflow   string `json:"workflow,omitempty"`
+	Job        ID     `json:"job,omitempty"`
+	Run        ID     `json:"run,omitempty"`
+	Overflow   bool   `json:"overflow,omitempty"`
+	Count      int64  `json:"count,omitempty"`
+	Total      int64  `json:"total,omitempty"`
+	Since      Time   `json:"since"`
+	LastEvent  Time   `json:"last_event,omitempty,omitzero"`
+	ResolvedAt Time   `json:"resolved_at,omitempty,omitzero"`
+}
+
+// AlertDelivery records the attempts to send one message of an alert.
+type AlertDelivery struct {
+	ID            string `json:"id"`
+	State         string `json:"state"`
+	Title         string `json:"title,omitempty"`
+	CreatedAt     Time   `json:"created_at"`
+	Attempts      int    `json:"attempts"`
+	LastAttemptAt Time   `json:"last_attempt_at,omitempty,omitzero"`
+	NextAttemptAt Time   `json:"next_attempt_at,omitempty,omitzero"`
+	Error         string `json:"error,omitempty"`
+}
+
 // AuditEntry is an entry in the audit log. It never holds a request body, a payload or a secret.
 type AuditEntry struct {
 	// ID increases with each entry. It is unrelated to the IDs of jobs.

@@ -56,6 +56,87 @@ func (r *PendingStop) publicValue() job.PendingStop {
 }
 
 // Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
+func (r *AlertSpec) Public() *job.AlertSpec {
+	if r == nil {
+		return nil
+	}
+	return new(r.publicValue())
+}
+
+func (r *AlertSpec) publicValue() job.AlertSpec {
+	return job.AlertSpec{
+		Channel:       r.Channel,
+		Conditions:    r.Conditions,
+		MinSeverity:   r.MinSeverity,
+		NoSuccessFor:  r.NoSuccessFor,
+		Events:        r.Events,
+		CustomEvents:  r.CustomEvents,
+		Schedule:      r.Schedule,
+		Queue:         r.Queue,
+		Type:          r.Type,
+		Workflow:      r.Workflow,
+		AllNamespaces: r.AllNamespaces,
+		GroupWait:     r.GroupWait,
+		Interval:      r.Interval,
+		ResolveAfter:  r.ResolveAfter,
+		RemindEvery:   r.RemindEvery,
+		RunAs:         r.RunAs,
+	}
+}
+
+// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
+func (r *AlertProblem) Public() *job.AlertProblem {
+	if r == nil {
+		return nil
+	}
+	return new(r.publicValue())
+}
+
+func (r *AlertProblem) publicValue() job.AlertProblem {
+	return job.AlertProblem{
+		ID:         r.ID,
+		Kind:       r.Kind,
+		Severity:   r.Severity,
+		Cause:      r.Cause,
+		Fix:        r.Fix,
+		Namespace:  r.Namespace,
+		Queue:      r.Queue,
+		Type:       r.Type,
+		Schedule:   r.Schedule,
+		Workflow:   r.Workflow,
+		Job:        r.Job,
+		Run:        r.Run,
+		Overflow:   r.Overflow,
+		Count:      r.Count,
+		Total:      r.Total,
+		Since:      r.Since,
+		LastEvent:  r.LastEvent,
+		ResolvedAt: r.ResolvedAt,
+	}
+}
+
+// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
+func (r *AlertDelivery) Public() *job.AlertDelivery {
+	if r == nil {
+		return nil
+	}
+	return new(r.publicValue())
+}
+
+func (r *AlertDelivery) publicValue() job.AlertDelivery {
+	return job.AlertDelivery{
+		ID:            r.ID,
+		State:         r.State,
+		Title:         r.Title,
+		CreatedAt:     r.CreatedAt,
+		Attempts:      r.Attempts,
+		LastAttemptAt: r.LastAttemptAt,
+		NextAttemptAt: r.NextAttemptAt,
+		Error:         r.Error,
+	}
+}
+
+// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
 func (r *AuditEntry) Public() *job.AuditEntry {
 	if r == nil {
 		return nil

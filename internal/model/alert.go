@@ -1,0 +1,123 @@
+package model
+
+import "github.com/orrery-io/orrery/api/job"
+
+//go:generate go run ../../internal/msgpgen alert.go
+
+//msgp:replace job.Time with:int64
+//msgp:replace job.Duration with:int64
+//msgp:replace job.ID with:int64
+
+// AlertSpec defines an alert. An alert with Events or CustomEvents reports events. Any other alert
+// reports health conditions.
+//
+//apigen:public
+type AlertSpec struct {
+	Channel       string       `json:"channel" msg:"c" doc:"The channel that receives the messages."`
+	Conditions    []string     `json:"conditions,omitempty" msg:"k,omitempty" doc:"The kinds of health condition to report. The default is all kinds."`
+	MinSeverity   string       `json:"min_severity,omitempty" msg:"s,omitempty" enum:"info,warning,critical" doc:"The lowest severity to report. The default is warning, or info if conditions is set."`
+	NoSuccessFor  job.Duration `json:"no_success_for,omitempty" msg:"ns,omitempty" doc:"Also report if the schedule has not succeeded for this long, or is deleted. Requires schedule."`
+	Events        []string     `json:"events,omitempty" msg:"e,omitempty" doc:"The built-in event types to report instead of health conditions. The additional types run.failed and batch.failed select runs and batches that failed."`
+	CustomEvents  []string     `json:"custom_events,omitempty" msg:"ce,omitempty" doc:"The custom event types to report instead of health conditions."`
+	Schedule      string       `json:"schedule,omitempty" msg:"sn,omitempty" doc:"Report only on this schedule."`
+	Queue         string       `json:"queue,omitempty" msg:"q,omitempty" doc:"Report only on this queue."`
+	Type          string       `json:"type,omitempty" msg:"t,omitempty" doc:"Report only on this job type."`
+	Workflow      string       `json:"workflow,omitempty" msg:"w,omitempty" doc:"Report only on this workflow."`
+	AllNamespaces bool         `json:"all_namespaces,omitempty" msg:"a,omitempty" doc:"Report on all namespaces. Requires the operate permission for all namespaces."`
+	GroupWait     job.Duration `json:"group_wait,omitempty" msg:"g,omitempty" doc:"How long to collect further changes before sending a message. The default is 10s."`
+	Interval      job.Duration `json:"interval,omitempty" msg:"i,omitempty" doc:"The minimum time between two messages. The default is 5m."`
+	ResolveAfter  job.Duration `json:"resolve_after,omitempty" msg:"r,omitempty" doc:"How long a group of events must be quiet before it is resolved. The default is 15m."`
+	RemindEvery   job.Duration `json:"remind_every,omitempty" msg:"re,omitempty" doc:"Repeat the unresolved problems after this long without a message. By default, there are no reminders."`
+	RunAs         string       `json:"run_as,omitempty" msg:"ru,omitempty" doc:"The identity whose permissions limit what the alert reports. The default is the identity that saves the alert."`
+}
+
+// WatchesEvents reports whether the alert reports events rather than health conditions.
+//
+//apigen:public
+func (s *AlertSpec) WatchesEvents() bool { return len(s.Events)+len(s.CustomEvents) > 0 }
+
+// Alert is the row of an alert. Its public form is api.Alert.
+type Alert struct {
+	Namespace string `msg:"ns,omitempty"`
+	Name      string `msg:"n"`
+	AlertSpec `msg:"s"`
+	UpdatedAt job.Time `msg:"ua"`
+	UpdatedBy string   `msg:"ub,omitempty"`
+	// AuthorViewsCluster is set if UpdatedBy could view all namespaces when it saved the alert. Without
+	// it, a namespace's administrator could learn about the cluster by naming another identity in RunAs.
+	AuthorViewsCluster bool `msg:"vc,omitempty"`
+	// Version increases with every change to the row. It is not reused after a deletion.
+	Version uint64     `msg:"v"`
+	State   AlertState `msg:"st"`
+}
+
+// Key returns the alert's storage key.
+func (a *Alert) Key() Key { return KeyOf(a.Namespace, a.Name) }
+
+// AlertState is the part of an alert that the leader maintains.
+type AlertState struct {
+	// Cursor is the log index through which events have been counted.
+	Cursor uint64 `msg:"c,omitempty"`
+	// FailuresThrough is the time through which the failures of schedules have been examined.
+	FailuresThrough job.Time `msg:"f,omitempty"`
+	// Problems holds each problem until its resolution has been put into a message.
+	Problems []AlertProblem `msg:"p,omitempty"`
+	// ChangedAt is the time of the oldest change that is not in a message yet, or zero.
+	ChangedAt job.Time `msg:"ca,omitempty"`
+	// Deliveries lists the latest deliveries, newest first. Only the first one can be pending.
+	Deliveries []AlertDelivery `msg:"d,omitempty"`
+}
+
+// PendingDelivery returns the delivery that has not finished, or nil.
+func (s *AlertState) PendingDelivery() *AlertDelivery {
+	if len(s.Deliveries) == 0 || s.Deliveries[0].State != job.DeliveryPending {
+		return nil
+	}
+	return &s.Deliveries[0]
+}
+
+// AlertProblem is a health condition or a group of similar events that an alert reports.
+//
+//apigen:public
+type AlertProblem struct {
+	ID         string   `json:"id" msg:"id" doc:"Identifies the problem in all messages of the alert."`
+	Kind       string   `json:"kind" msg:"k" doc:"The kind of condition, the event type, or events_missed."`
+	Severity   string   `json:"severity,omitempty" msg:"s,omitempty" enum:"info,warning,critical" doc:"The severity of a condition. Events have none."`
+	Cause      string   `json:"cause" msg:"c,omitempty" doc:"What is wrong. For events, this and the following fields describe the latest event in the group."`
+	Fix        string   `json:"fix,omitempty" msg:"f,omitempty" doc:"What to do about it."`
+	Namespace  string   `json:"namespace,omitempty" msg:"ns,omitempty" doc:"The affected namespace. Absent for a problem with the cluster or a node."`
+	Queue      string   `json:"queue,omitempty" msg:"q,omitempty" doc:"The affected queue."`
+	Type       string   `json:"type,omitempty" msg:"t,omitempty" doc:"The affected job type."`
+	Schedule   string   `json:"schedule,omitempty" msg:"sn,omitempty" doc:"The affected schedule."`
+	Workflow   string   `json:"workflow,omitempty" msg:"w,omitempty" doc:"The affected workflow."`
+	Job        job.ID   `json:"job,omitempty" msg:"j,omitempty" doc:"An example of an affected job."`
+	Run        job.ID   `json:"run,omitempty" msg:"r,omitempty" doc:"An example of an affected run."`
+	Overflow   bool     `json:"overflow,omitempty" msg:"o,omitempty" doc:"Whether this entry summarizes the problems of its kind that exceed the alert's limit."`
+	Count      int64    `json:"count,omitempty" msg:"n,omitempty" doc:"The number of events since the previous message."`
+	Total      int64    `json:"total,omitempty" msg:"to,omitempty" doc:"The number of events since the problem started, or the number of conditions in an overflow entry."`
+	Since      job.Time `json:"since" msg:"si" doc:"When the problem started, or when the alert first saw it."`
+	LastEvent  job.Time `json:"last_event,omitempty,omitzero" msg:"le,omitempty" doc:"The time of the latest event."`
+	ResolvedAt job.Time `json:"resolved_at,omitempty,omitzero" msg:"ra,omitempty" doc:"When the problem ended. Absent while it lasts."`
+	// Announced is set if a message has included the problem, and the problem has not become worse since.
+	Announced bool `json:"-" msg:"a,omitempty"`
+}
+
+// AlertDelivery records the attempts to send one message of an alert.
+//
+//apigen:public
+type AlertDelivery struct {
+	ID            string   `json:"id" msg:"id" doc:"The ID of the message, which is the same in every attempt."`
+	State         string   `json:"state" msg:"s" enum:"pending,delivered,dropped" doc:"A pending delivery is retried until it succeeds. It is dropped if the alert no longer covers any of its problems."`
+	Title         string   `json:"title,omitempty" msg:"t,omitempty" doc:"The title of the message. Absent if you may not view the message's problems."`
+	CreatedAt     job.Time `json:"created_at" msg:"ca" doc:"When the message was created."`
+	Attempts      int      `json:"attempts" msg:"n,omitempty" doc:"The number of finished attempts."`
+	LastAttemptAt job.Time `json:"last_attempt_at,omitempty,omitzero" msg:"la,omitempty" doc:"When the latest attempt started."`
+	NextAttemptAt job.Time `json:"next_attempt_at,omitempty,omitzero" msg:"na,omitempty" doc:"When a failed attempt will be repeated."`
+	Error         string   `json:"error,omitempty" msg:"e,omitempty" doc:"Why the latest attempt failed. Absent if you may not view the message's problems."`
+	// ClusterWide is set if the message may describe anything outside the alert's namespace.
+	ClusterWide bool `json:"-" msg:"cw,omitempty"`
+	// Problems and StillFiring are the contents of the message. Problems is kept only while the
+	// delivery is pending.
+	Problems    []AlertProblem `json:"-" msg:"p,omitempty"`
+	StillFiring int            `json:"-" msg:"sf,omitempty"`
+}
