@@ -55,7 +55,7 @@ func newEntryApplier(s *state, index uint64, leaderClock job.Time, eventBuf []mo
 	now := max(leaderClock, s.lastEntryTime)
 	return entryApplier{
 		state: s, index: index, leaderClock: leaderClock, now: now,
-		events:      eventBuffer{logIndex: index, now: now, events: eventBuf[:0]},
+		events:      eventBuffer{logIndex: index, now: now, events: eventBuf[:0], namesSchedules: s.schemaVersion >= schema.VersionMonitoring},
 		batches:     batchEditor{table: s.tables.Batches},
 		dedup:       dedupKeyStore{table: s.tables.IdempotencyAndDedupKeys, now: now},
 		attemptLogs: attemptLogStore{s},

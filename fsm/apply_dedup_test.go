@@ -185,6 +185,7 @@ func TestUnique(t *testing.T) {
 		if created == 0 || h.mustApply(uniqueSubmit("a", nil)).Job != created {
 			t.Errorf("the tick's job (%d) is missing or does not hold the unique key", created)
 		}
+		h.wantOutcomes(0, "") // a duplicate is not a failure
 		if got := h.tickActions("s"); !slices.Equal(got, []job.TickAction{job.TickSkipped, job.TickFired}) {
 			t.Errorf("got tick actions %v, want skipped, fired", got)
 		}

@@ -91,6 +91,9 @@ func (a *entryApplier) recordLocalTick(s *model.Schedule, c *command.LocalTick) 
 		})
 	}
 	s.TickCursor = max(t.Planned, t.Through)
+	if t.Action == job.TickSkipped { // agents skip ticks only because of the overlap policy
+		a.recordOverrun(s, &t)
+	}
 	if len(c.Attempts) == 0 {
 		a.recordUnfiredTicks(s, t)
 		return nil
@@ -101,7 +104,12 @@ func (a *entryApplier) recordLocalTick(s *model.Schedule, c *command.LocalTick) 
 	}
 	t.Job = j.ID
 	s.Ticks.Fired++
-	s.LastTick, s.LastJob = t.Planned, j.ID
+	s.LastTick = t.Planned
+	a.recordScheduleStart(s, j.ID)
+	a.recordJobResult(s, j)
+	if j.State == job.Cancelled && s.Overlap == job.OverlapCancelRunning { // the next tick replaced the job
+		a.recordOverrun(s, &t)
+	}
 	a.appendTickHistory(s, t)
 
 	// The agent has already run this job, so every event must show the job as finished. If an event

@@ -48,6 +48,7 @@ func TestPendingJobsQuotaCoversEveryOrigin(t *testing.T) {
 	if got := h.tickActions("s"); !slices.Equal(got, []job.TickAction{job.TickSkipped}) {
 		t.Errorf("got ticks %v, want one skipped tick", got)
 	}
+	h.wantOutcomes(1, job.ResultRejected)
 	step := submitCommand(nil)
 	step.RunStep = &job.StepRef{Run: run, Step: "a"}
 	h.mustApply(&command.AdvanceRun{Run: run, JobsToSubmit: []command.Submit{*step}, Transition: model.RunTransition{Status: model.RunStatus{State: job.RunRunning}}})

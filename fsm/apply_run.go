@@ -199,7 +199,7 @@ func (a *entryApplier) storeRun(old, next *model.Run) {
 		}
 	}
 	if run.Cause.Kind == record.RunCauseSchedule && old != nil && next != nil && old.State.Ended() != next.State.Ended() {
-		a.updateScheduleOpenJobs(model.KeyOf(run.Namespace, run.Cause.Name), run.ID, next.State.Ended())
+		a.updateScheduleOpenJobs(model.KeyOf(run.Namespace, run.Cause.Name), run.ID, next.State.Ended(), func(s *model.Schedule) { a.recordRunResult(s, next) })
 	}
 	a.countInChain(old, next)
 	a.countRetainingRun(old, next)

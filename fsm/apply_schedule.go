@@ -61,6 +61,7 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) er
 		next = new(*old)
 	}
 	next.ScheduleSpec = c.Spec
+	a.adjustOutcomesForEdit(old, next)
 	if a.enforcesRoles() {
 		next.UpdatedBy, next.FormerTypes = a.actor, formerTypes(old, &c.Spec)
 	}
@@ -169,16 +170,16 @@ func (a *entryApplier) trackScheduleOpenJob(old, next *model.Job) {
 	if next.OwningSchedule() == "" || old.State.Terminal() == next.State.Terminal() {
 		return
 	}
-	a.updateScheduleOpenJobs(next.ScheduleKey(), next.ID, next.State.Terminal())
+	a.updateScheduleOpenJobs(next.ScheduleKey(), next.ID, next.State.Terminal(), func(s *model.Schedule) { a.recordJobResult(s, next) })
 }
 
-// updateScheduleOpenJobs updates a schedule's record of its unfinished jobs and workflow runs. Pass
-// true as the last argument if the given job or run has finished, and false if a retry has reopened
-// it.
+// updateScheduleOpenJobs updates a schedule's record of its unfinished jobs and workflow runs. If
+// ended is true, the given job or run has finished, and recordResult is called with the new row.
+// Otherwise, a retry has reopened the job or run.
 //
 // If the schedule has a queued tick, that tick becomes ready to fire when no unfinished job or run
 // remains.
-func (a *entryApplier) updateScheduleOpenJobs(key model.Key, id job.ID, ended bool) {
+func (a *entryApplier) updateScheduleOpenJobs(key model.Key, id job.ID, ended bool, recordResult func(*model.Schedule)) {
 	row, _ := a.tables.Schedules.Peek(key)
 	if row == nil || id < row.ID {
 		return // the schedule was deleted, and possibly recreated, after it created this job
@@ -187,18 +188,22 @@ func (a *entryApplier) updateScheduleOpenJobs(key model.Key, id job.ID, ended bo
 	if ended {
 		s.Open--
 		s.OpenJobs = withoutID(s.OpenJobs, id)
+		recordResult(s)
 		if s.Open == 0 && s.Queued != 0 {
 			a.schedulesReadyToFire = append(a.schedulesReadyToFire, s.Key())
 		}
 	} else { // retried or redriven
-		addOpenJobToSchedule(s, id)
+		a.addOpenJobToSchedule(s, id)
 	}
 	a.tables.Schedules.Put(s.Key(), s)
 }
 
 // addOpenJobToSchedule records that a schedule has another unfinished job or workflow run. The
 // count in s.Open is exact, but s.OpenJobs keeps only the latest job.MaxOpenJobs IDs.
-func addOpenJobToSchedule(s *model.Schedule, id job.ID) {
+func (a *entryApplier) addOpenJobToSchedule(s *model.Schedule, id job.ID) {
+	if s.Open == 0 {
+		a.editOutcomes(s).OpenSince = a.leaderClock
+	}
 	s.Open++
 	keep := s.OpenJobs
 	if len(keep) >= job.MaxOpenJobs {

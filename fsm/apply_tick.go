@@ -27,19 +27,24 @@ func (a *entryApplier) recordTick(c *command.RecordTick, r *command.Result) erro
 		return reject(job.Errorf(job.Conflict, "jobs_open", "schedule %s has %d unfinished jobs", c.Schedule, old.Open))
 	}
 	if fires {
-		reason, err := a.tickSkipReason(old, c.RunSpec)
+		reason, rejected, err := a.tickSkipReason(old, c.RunSpec)
 		if err != nil {
 			return err
 		}
 		if reason != "" {
 			c = new(*c)
-			c.Action, c.Reason = job.TickSkipped, reason
+			c.Action, c.Reason, c.Rejected = job.TickSkipped, reason, rejected
 		}
 	}
 	s := new(*old)
 	s.TickCursor, s.Next = max(c.Planned, c.LastPlanned), c.NextTickAt
 	c.TemplateKeys.StoreIn(&s.Template)
 	t := model.Tick{Planned: c.Planned, Through: c.LastPlanned, Count: max(1, c.Count), CountIsLowerBound: c.CountIsLowerBound, Action: c.Action, Reason: c.Reason}
+	if c.Rejected {
+		a.recordRejectedTick(s, &t)
+	} else if c.Action != job.TickPaused && c.Action != job.TickMissed && overruns(s, t.Planned) {
+		a.recordOverrun(s, &t)
+	}
 	switch c.Action {
 	case job.TickFired, job.TickCaughtUp:
 		a.createTickJobOrRun(s, &t, c.RunSpec)
@@ -67,10 +72,12 @@ func (a *entryApplier) recordUnfiredTicks(s *model.Schedule, t model.Tick) {
 		s.Ticks.Skipped += n
 	case job.TickMissed:
 		s.Ticks.Missed += n
+		a.recordMissedTicks(s, &t)
 	case job.TickPaused:
 		s.Ticks.Paused += n
 	case job.TickUnknown:
 		s.Ticks.Unknown += n
+		a.recordMissedTicks(s, &t)
 	default:
 	}
 	a.events.emitUnfiredTicks(job.ScheduleSkipped, s, &t)
@@ -78,30 +85,31 @@ func (a *entryApplier) recordUnfiredTicks(s *model.Schedule, t model.Tick) {
 }
 
 // tickSkipReason checks whether a tick of s can still create its job or workflow run. It returns ""
-// if so, and otherwise the reason for skipping the tick.
+// if so, and otherwise the reason for skipping the tick. The result rejected is true if the reason is
+// a failure, and false if the tick is merely obsolete or a duplicate.
 //
 // The check is needed because the state can change after the leader decides to fire a tick,
 // especially while the tick is queued. For example, the workflow may have been deleted.
-func (a *entryApplier) tickSkipReason(s *model.Schedule, run *model.RunSpec) (string, error) {
+func (a *entryApplier) tickSkipReason(s *model.Schedule, run *model.RunSpec) (reason string, rejected bool, err error) {
 	if !matchesScheduleTarget(s, run) {
-		return "the schedule's target changed while the tick was queued", nil
+		return "the schedule's target changed while the tick was queued", false, nil
 	}
 	if denied := a.checkScheduleIdentity(s); denied != nil {
-		return denied.Message, nil //nolint:nilerr // the tick is skipped, not rejected
+		return denied.Message, true, nil //nolint:nilerr // the command succeeds and skips the tick
 	}
 	if run != nil {
 		if missing := a.checkWorkflowExists(s.Namespace, run); missing != nil {
-			return missing.Message, nil //nolint:nilerr // the tick is skipped, not rejected
+			return missing.Message, true, nil //nolint:nilerr // the command succeeds and skips the tick
 		}
 	}
 	if exceeded := a.checkTickQuotas(s, run, 1); exceeded != nil {
-		return exceeded.Message, nil //nolint:nilerr // the tick is skipped, not rejected
+		return exceeded.Message, true, nil //nolint:nilerr // the command succeeds and skips the tick
 	}
 	other, err := a.dedup.jobHoldingKey(s.Namespace, &s.Template.Spec)
 	if err != nil || other == 0 {
-		return "", err
+		return "", false, err
 	}
-	return fmt.Sprintf("job %d has the same unique key", other), nil
+	return fmt.Sprintf("job %d has the same unique key", other), false, nil
 }
 
 // queueTick queues a tick until all of the schedule's jobs have finished. The new tick replaces any
@@ -129,7 +137,7 @@ func (a *entryApplier) fireQueuedTicks() error {
 		if old == nil || old.Queued == 0 || old.Open > 0 || old.Paused {
 			continue
 		}
-		reason, err := a.tickSkipReason(old, old.QueuedRun)
+		reason, rejected, err := a.tickSkipReason(old, old.QueuedRun)
 		if err != nil {
 			return err
 		}
@@ -139,6 +147,9 @@ func (a *entryApplier) fireQueuedTicks() error {
 		s.Queued, s.QueuedRun = 0, nil
 		if reason != "" {
 			t.Action, t.Reason = job.TickSkipped, reason
+			if rejected {
+				a.recordRejectedTick(s, &t)
+			}
 			a.recordUnfiredTicks(s, t)
 		} else {
 			a.createTickJobOrRun(s, &t, run)
@@ -193,8 +204,8 @@ func (a *entryApplier) startScheduledRun(s *model.Schedule, planned job.Time, sp
 	a.storeRun(nil, run)
 	a.events.emitRun(job.RunSubmitted, run, run.Workflow)
 	a.events.emit(job.ScheduleFired, s.Key(), planned.String()).Initiator = run.CreatedBy
-	addOpenJobToSchedule(s, run.ID)
-	s.LastJob = run.ID
+	a.addOpenJobToSchedule(s, run.ID)
+	a.recordScheduleStart(s, run.ID)
 	return run.ID
 }
 
@@ -207,8 +218,8 @@ func (a *entryApplier) insertScheduledJob(s *model.Schedule, planned job.Time) j
 	a.putJobRow(nil, j)
 	a.events.emitJob(job.JobSubmitted, j)
 	a.events.emitScheduleFired(s, j)
-	addOpenJobToSchedule(s, j.ID)
-	s.LastJob = j.ID
+	a.addOpenJobToSchedule(s, j.ID)
+	a.recordScheduleStart(s, j.ID)
 	return j.ID
 }
 

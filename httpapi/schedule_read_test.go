@@ -177,7 +177,7 @@ func TestSchedulesInOtherLists(t *testing.T) {
 	}
 	var events api.EventList
 	a.get("/v1/events?schedule=s").wantStatus(200).decode(&events)
-	if len(events.Events) != 2 || events.Events[0].Type != job.ScheduleSet || events.Events[1].Type != job.ScheduleFired || events.Events[1].Job != id {
+	if len(events.Events) != 3 || events.Events[0].Type != job.ScheduleSet || events.Events[1].Schedule != "s" || events.Events[2].Type != job.ScheduleFired || events.Events[2].Job != id {
 		t.Errorf("%+v", events.Events)
 	}
 	a.get("/v1/jobs?schedule=a%20b").wantProblem(400, "invalid_value")

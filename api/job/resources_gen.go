@@ -367,6 +367,10 @@ type Event struct {
 	Attempt int    `json:"attempt,omitempty"`
 	Agent   string `json:"agent,omitempty"`
 
+	// Schedule is the name of the schedule that created the event's job or run. It is empty for the
+	// step jobs and child runs of a scheduled run.
+	Schedule string `json:"schedule,omitempty"`
+
 	// Detail is human-readable text, such as an error message or a reason.
 	Detail string `json:"detail,omitempty"`
 
@@ -1041,6 +1045,17 @@ type Schedule struct {
 	// schedule's most recent job or run.
 	LastTick Time `json:"last_tick,omitempty,omitzero"`
 	LastJob  ID   `json:"last_job,omitempty"`
+	// Outcomes summarizes how the schedule's jobs or runs have ended. It is nil until the first tick
+	// or manual run.
+	Outcomes *ScheduleOutcomes `json:"outcomes,omitempty"`
+}
+
+// OutcomesOrZero returns the schedule's outcomes, or the zero value if it has none yet.
+func (s *Schedule) OutcomesOrZero() ScheduleOutcomes {
+	if s.Outcomes == nil {
+		return ScheduleOutcomes{}
+	}
+	return *s.Outcomes
 }
 
 // Tick is an entry in a schedule's history: the outcome of one planned time, or of several consecutive

@@ -98,6 +98,9 @@ type RecordTick struct {
 	// overlap and one of its earlier jobs is still unfinished.
 	Action job.TickAction `msg:"a"`
 	Reason string         `msg:"r,omitempty"`
+	// Rejected is set if the tick was skipped because its job or run was rejected. Such a tick counts
+	// as a failure of the schedule. The field requires schema.VersionMonitoring.
+	Rejected bool `msg:"rj,omitempty"`
 	// NextTickAt is the first planned time after this tick, or zero if there is none.
 	NextTickAt job.Time `msg:"x,omitempty"`
 	// RunSpec is the run to start if the schedule targets a workflow instead of a job.
@@ -109,6 +112,11 @@ type RecordTick struct {
 
 // Kind implements Command.
 func (*RecordTick) Kind() Kind { return KindRecordTick }
+
+// MinSchemaVersion implements Versioned.
+func (c *RecordTick) MinSchemaVersion() int {
+	return schemaVersionIf(c.Rejected, schema.VersionMonitoring)
+}
 
 // TemplateKeys holds the concurrency, rate and fairness keys of a model.Template. The leader
 // computes these keys when it admits a job. The keys depend on the job type's defaults, so they can

@@ -598,8 +598,8 @@ func (z *PauseSchedule) Msgsize() (s int) {
 func (z *RecordTick) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(12)
-	var zb0001Mask uint16 /* 12 bits */
+	zb0001Len := uint32(13)
+	var zb0001Mask uint16 /* 13 bits */
 	_ = zb0001Mask
 	if z.RequiredCursor == 0 {
 		zb0001Len--
@@ -617,17 +617,21 @@ func (z *RecordTick) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.NextTickAt == 0 {
+	if z.Rejected == false {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.RunSpec == nil {
+	if z.NextTickAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.TemplateKeys == nil {
+	if z.RunSpec == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800
+	}
+	if z.TemplateKeys == nil {
+		zb0001Len--
+		zb0001Mask |= 0x1000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -670,11 +674,16 @@ func (z *RecordTick) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.Reason)
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "rj"
+			o = append(o, 0xa2, 0x72, 0x6a)
+			o = msgp.AppendBool(o, z.Rejected)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "x"
 			o = append(o, 0xa1, 0x78)
 			o = msgp.AppendInt64(o, int64(z.NextTickAt))
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "rn"
 			o = append(o, 0xa2, 0x72, 0x6e)
 			if z.RunSpec == nil {
@@ -687,7 +696,7 @@ func (z *RecordTick) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "k"
 			o = append(o, 0xa1, 0x6b)
 			if z.TemplateKeys == nil {
@@ -796,6 +805,12 @@ func (z *RecordTick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Reason")
 				return
 			}
+		case "rj":
+			z.Rejected, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Rejected")
+				return
+			}
 		case "x":
 			{
 				var zb0006 int64
@@ -854,7 +869,7 @@ func (z *RecordTick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RecordTick) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Reason) + 2 + msgp.Int64Size + 3
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.BoolSize + 2 + msgp.Int64Size + 3
 	if z.RunSpec == nil {
 		s += msgp.NilSize
 	} else {

@@ -24,6 +24,7 @@ const (
 	fieldNamespace // namespace; present if it differs from the previous event's namespace
 	fieldFromQueue
 	fieldInitiator
+	fieldSchedule
 )
 
 // appendEntry appends the encoding of an entry to b. The format byte is followed by the time and
@@ -45,7 +46,7 @@ func appendEntry(b []byte, entry *Entry) []byte {
 		fields := presentFields(e, namespace)
 		code := model.EventTypeCode(e.Type)
 		b = msgp.AppendUint8(b, code)
-		b = msgp.AppendUint8(b, fields)
+		b = msgp.AppendUint16(b, fields)
 		if code == 0 {
 			b = t.appendString(b, string(e.Type))
 			b = msgp.AppendInt64(b, int64(e.Run))
@@ -69,6 +70,9 @@ func appendEntry(b []byte, entry *Entry) []byte {
 		if fields&fieldInitiator != 0 {
 			b = t.appendString(b, e.Initiator)
 		}
+		if fields&fieldSchedule != 0 {
+			b = t.appendString(b, e.Schedule)
+		}
 		if fields&fieldSubjectName != 0 {
 			b = t.appendString(b, e.Subject.Name)
 		}
@@ -88,7 +92,7 @@ func appendEntry(b []byte, entry *Entry) []byte {
 
 // presentFields returns the flags of the fields to encode for e, given the namespace of the
 // previous event.
-func presentFields(e *model.Event, namespace string) (fields uint8) {
+func presentFields(e *model.Event, namespace string) (fields uint16) {
 	if e.Job != 0 || e.State != 0 || e.JobType != "" || e.Queue != "" {
 		fields |= fieldJob
 	}
@@ -112,6 +116,9 @@ func presentFields(e *model.Event, namespace string) (fields uint8) {
 	}
 	if e.Initiator != "" {
 		fields |= fieldInitiator
+	}
+	if e.Schedule != "" {
+		fields |= fieldSchedule
 	}
 	return fields
 }
@@ -189,11 +196,12 @@ type eventReader struct {
 }
 
 func (r *eventReader) read(e *model.Event, b []byte) (_ []byte, err error) {
-	var typ, fields uint8
+	var typ uint8
+	var fields uint16
 	if typ, b, err = msgp.ReadUint8Bytes(b); err != nil {
 		return nil, err
 	}
-	if fields, b, err = msgp.ReadUint8Bytes(b); err != nil {
+	if fields, b, err = msgp.ReadUint16Bytes(b); err != nil {
 		return nil, err
 	}
 	var builtin bool
@@ -222,6 +230,11 @@ func (r *eventReader) read(e *model.Event, b []byte) (_ []byte, err error) {
 	}
 	if fields&fieldInitiator != 0 {
 		if e.Initiator, b, err = r.readString(b); err != nil {
+			return nil, err
+		}
+	}
+	if fields&fieldSchedule != 0 {
+		if e.Schedule, b, err = r.readString(b); err != nil {
 			return nil, err
 		}
 	}
@@ -281,7 +294,7 @@ func (r *eventReader) readAttempt(e *model.Event, b []byte) (_ []byte, err error
 	return b, err
 }
 
-func (r *eventReader) readSubject(e *model.Event, b []byte, fields uint8) (_ []byte, err error) {
+func (r *eventReader) readSubject(e *model.Event, b []byte, fields uint16) (_ []byte, err error) {
 	if fields&fieldSubjectName != 0 {
 		if e.Subject.Name, b, err = r.readString(b); err != nil {
 			return nil, err

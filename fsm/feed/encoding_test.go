@@ -22,7 +22,7 @@ func TestFeedEntryEncoding(t *testing.T) {
 		{Type: job.ScheduleFired, Subject: model.Subject{Name: "s"}, Job: 5, JobType: "a", Queue: "default", State: job.Pending},
 		{Type: job.QueuePaused, Subject: model.Subject{Name: "default", Namespace: "other"}},
 		{Type: job.SettingsChanged, Detail: "lease"},
-		{Type: job.JobChanged, Job: 5, JobType: "a", Queue: "default", FromQueue: "mail", Initiator: "ann", State: job.Pending},
+		{Type: job.JobChanged, Job: 5, JobType: "a", Queue: "default", FromQueue: "mail", Initiator: "ann", Schedule: "nightly", State: job.Pending},
 		{Type: job.JobSubmitted, Job: math.MaxInt64},
 		{Type: job.JobSubmitted, Job: 1},
 		{Type: "order.paid", Subject: model.Subject{Name: "17", Namespace: "shop"}, Data: job.JSON(`{"total":5}`), Run: 9},

@@ -39,6 +39,10 @@ type Event struct {
 	Attempt int    `json:"attempt,omitempty"`
 	Agent   string `json:"agent,omitempty"`
 
+	// Schedule is the name of the schedule that created the event's job or run. It is empty for the
+	// step jobs and child runs of a scheduled run.
+	Schedule string `json:"schedule,omitempty"`
+
 	// Detail is human-readable text, such as an error message or a reason.
 	Detail string `json:"detail,omitempty"`
 

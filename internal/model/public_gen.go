@@ -371,6 +371,7 @@ func (r *Event) publicValue() job.Event {
 		Fence:     r.Fence,
 		Attempt:   r.Attempt,
 		Agent:     r.Agent,
+		Schedule:  r.Schedule,
 		Detail:    r.Detail,
 		Data:      r.Data,
 		Run:       r.Run,
@@ -904,6 +905,7 @@ func (r *Schedule) publicValue() job.Schedule {
 		Ticks:          r.Ticks,
 		LastTick:       r.LastTick,
 		LastJob:        r.LastJob,
+		Outcomes:       r.Outcomes,
 	}
 }
 

@@ -144,12 +144,29 @@ type Schedule struct {
 	// schedule's most recent job or run.
 	LastTick job.Time `json:"last_tick,omitempty,omitzero" msg:"lt,omitempty"`
 	LastJob  job.ID   `json:"last_job,omitempty" msg:"lj,omitempty"`
+	// Outcomes summarizes how the schedule's jobs or runs have ended. It is nil until the first tick
+	// or manual run.
+	Outcomes *job.ScheduleOutcomes `json:"outcomes,omitempty" msg:"oc,omitempty"`
 	// LastHistorySeq is the sequence number of the latest history entry.
 	LastHistorySeq int64 `json:"-" msg:"sq,omitempty"`
 }
 
 // ResponsibleIdentity returns the name of the identity that the schedule runs as.
 func (s *Schedule) ResponsibleIdentity() string { return cmp.Or(s.RunAs, s.UpdatedBy) }
+
+// OutcomesOrZero returns the schedule's outcomes, or the zero value if it has none yet.
+//
+//apigen:public
+func (s *Schedule) OutcomesOrZero() job.ScheduleOutcomes {
+	if s.Outcomes == nil {
+		return job.ScheduleOutcomes{}
+	}
+	return *s.Outcomes
+}
+
+// Active reports whether the schedule is expected to fire: it is not paused, and it has a future or
+// queued tick.
+func (s *Schedule) Active() bool { return !s.Paused && (s.Next != 0 || s.Queued != 0) }
 
 // Tick is an entry in a schedule's history: the outcome of one planned time, or of several consecutive
 // ones.

@@ -11,8 +11,8 @@ import (
 func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(27)
-	var zb0001Mask uint32 /* 27 bits */
+	zb0001Len := uint32(28)
+	var zb0001Mask uint32 /* 28 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -82,9 +82,13 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.LastHistorySeq == 0 {
+	if z.Outcomes == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
+	}
+	if z.LastHistorySeq == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -226,6 +230,19 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.LastJob))
 		}
 		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+			// string "oc"
+			o = append(o, 0xa2, 0x6f, 0x63)
+			if z.Outcomes == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Outcomes.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Outcomes")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "sq"
 			o = append(o, 0xa2, 0x73, 0x71)
 			o = msgp.AppendInt64(o, z.LastHistorySeq)
@@ -497,6 +514,23 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.LastJob = job.ID(zb0016)
 			}
+		case "oc":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Outcomes = nil
+			} else {
+				if z.Outcomes == nil {
+					z.Outcomes = new(job.ScheduleOutcomes)
+				}
+				bts, err = z.Outcomes.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Outcomes")
+					return
+				}
+			}
 		case "sq":
 			z.LastHistorySeq, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -527,7 +561,13 @@ func (z *Schedule) Msgsize() (s int) {
 	} else {
 		s += z.QueuedRun.Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.OpenJobs) * (msgp.Int64Size)) + 3 + z.Ticks.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size
+	s += 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.OpenJobs) * (msgp.Int64Size)) + 3 + z.Ticks.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
+	if z.Outcomes == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Outcomes.Msgsize()
+	}
+	s += 3 + msgp.Int64Size
 	return
 }
 

@@ -55,6 +55,10 @@ func TestJobsOfAScheduledRunReceiveItsTick(t *testing.T) {
 			}
 		}
 		wantOpen(0)
+		s, _ := h.Machine.Schedule("s")
+		if o := s.Outcomes; len(o.Recent) != 1 || o.Recent[0].Run != id || o.ConsecutiveFailures != 1 || o.Successes != 0 || o.LastError != "stop" {
+			h.t.Errorf("outcomes = %+v, want only the failure of run %d", o, id)
+		}
 		own, _, err := h.Machine.Query().ListJobsWithoutTimeout(h.t.Context(), model.JobFilter{Schedules: []string{"s"}}, 0, 10)
 		if executed != 5 || len(own) > 0 || err != nil {
 			h.t.Errorf("executed %d jobs, of which the schedule lists %d (error %v); want 5 and 0", executed, len(own), err)

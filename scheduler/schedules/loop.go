@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/cron"
 	"github.com/orrery-io/orrery/internal/ctxutil"
@@ -160,7 +161,7 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 				if admitted == nil {
 					admitted = t.admitJobOrRun(ctx, row, now, v.Action == job.TickQueued)
 				}
-				admitted.applyToTick(v)
+				t.applyAdmission(v, admitted)
 			}
 			if v.Action == job.TickFired {
 				at = due.JitteredFireTime(row, v.Planned)
@@ -200,15 +201,21 @@ type jobOrRunAdmission struct {
 	rejectReason string
 }
 
-// applyToTick copies the result of admission into the tick command c. The result is a workflow
-// run's spec or the keys for a job template. If admission failed, applyToTick marks the tick as
+// applyAdmission copies the result of admission into the tick command c. The result is a workflow
+// run's spec or the keys for a job template. If admission failed, applyAdmission marks the tick as
 // skipped instead.
-func (a *jobOrRunAdmission) applyToTick(c *command.RecordTick) {
+func (t *leaderTerm) applyAdmission(c *command.RecordTick, a *jobOrRunAdmission) {
 	if a.rejectReason != "" {
-		c.Action, c.Reason = job.TickSkipped, a.rejectReason
+		t.markRejected(c, a.rejectReason)
 		return
 	}
 	c.RunSpec, c.TemplateKeys = a.runSpec, a.templateKeys
+}
+
+// markRejected changes c into a tick that is skipped because its job or run was rejected.
+func (t *leaderTerm) markRejected(c *command.RecordTick, reason string) {
+	c.Action, c.Reason, c.RunSpec = job.TickSkipped, reason, nil
+	c.Rejected = t.machine.SchemaVersion() >= schema.VersionMonitoring
 }
 
 // admitJobOrRun validates the job or workflow run that a schedule starts, and prepares it for
@@ -289,7 +296,7 @@ func (t *leaderTerm) recordTickOutcomes(ctx context.Context, b *tickBatch, resul
 // due and be proposed again in a tight loop.
 func (t *leaderTerm) skipRejectedTick(ctx context.Context, namespace string, c *command.RecordTick, cause *job.Error) {
 	skip := *c
-	skip.Action, skip.Reason, skip.RunSpec = job.TickSkipped, cause.Message, nil
+	t.markRejected(&skip, cause.Message)
 	t.log.WarnContext(ctx, "tick rejected and skipped", obs.Schedule(c.Schedule), obs.Err(cause))
 	if results, err := t.propose(ctx, command.Item{Namespace: namespace, Command: &skip}); err != nil || results[0].Err != nil {
 		ctxutil.Sleep(ctx, proposeRetryDelay)

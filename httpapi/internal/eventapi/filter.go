@@ -32,7 +32,7 @@ func (f *eventFilter) matches(e *model.Event) bool {
 		(len(f.jobIDs) == 0 || slices.Contains(f.jobIDs, e.Job)) &&
 		(len(f.jobTypes) == 0 || slices.Contains(f.jobTypes, e.JobType)) &&
 		(len(f.queues) == 0 || slices.Contains(f.queues, e.Queue) || subjectMatches(&e.Subject, job.KindQueue, f.queues)) &&
-		(len(f.schedules) == 0 || subjectMatches(&e.Subject, job.KindSchedule, f.schedules)) &&
+		(len(f.schedules) == 0 || slices.Contains(f.schedules, e.Schedule) || subjectMatches(&e.Subject, job.KindSchedule, f.schedules)) &&
 		(len(f.namespaces) == 0 || slices.Contains(f.namespaces, e.Subject.Namespace)) &&
 		(len(f.subjectNames) == 0 || slices.Contains(f.subjectNames, e.Subject.Name) || slices.Contains(f.subjectIDs, e.Subject.ID))
 }

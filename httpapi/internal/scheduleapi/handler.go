@@ -73,6 +73,7 @@ func (h *Handler) Resource() rest.Resource {
 				"open_jobs":      "The IDs of the 100 most recent unfinished jobs or runs, oldest first.",
 				"ticks":          "The number of ticks by outcome.",
 				"last_tick":      "The planned time of the most recent tick that created a job or run.",
+				"outcomes":       "How the schedule's jobs or runs have ended. Omitted until the first tick or manual run.",
 				"last_job":       "The ID of the most recent job or run that the schedule created.",
 			},
 			"CatchUp": {

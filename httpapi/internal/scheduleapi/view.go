@@ -24,7 +24,7 @@ func scheduleState(row *model.Schedule) string {
 	switch {
 	case row.Paused:
 		return "paused"
-	case row.Next == 0 && row.Queued == 0:
+	case !row.Active():
 		return "ended"
 	}
 	return "active"

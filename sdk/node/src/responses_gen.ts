@@ -602,6 +602,8 @@ export interface components {
              * @description The ID of the run whose emit step emitted the custom event.
              */
             run?: ID;
+            /** @description The schedule that created the job or run. Omitted for the step jobs and child runs of a scheduled run. */
+            schedule?: string;
             /**
              * @description The job's state after the event.
              * @enum {string}
@@ -1727,6 +1729,8 @@ export interface components {
             open: number;
             /** @description The IDs of the 100 most recent unfinished jobs or runs, oldest first. */
             open_jobs?: ID[];
+            /** @description How the schedule's jobs or runs have ended. Omitted until the first tick or manual run. */
+            outcomes?: components["schemas"]["ScheduleOutcomes"];
             /**
              * @description The policy for a tick that is due while earlier jobs of the schedule are unfinished.
              * @enum {string}
@@ -1795,6 +1799,71 @@ export interface components {
             /** @description The workflow that each tick starts, instead of creating a job. */
             workflow?: string;
         };
+        ScheduleOutcomes: {
+            /**
+             * Format: int64
+             * @description The number of failures that were planned after the last success. Every state except completed and cancelled is a failure.
+             */
+            consecutive_failures: number;
+            /**
+             * Format: date-time
+             * @description When consecutive_failures last rose above zero. Absent while it is zero.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            failing_since?: string;
+            /**
+             * Format: int64
+             * @description The total number of failures, including those that were retried later.
+             */
+            failures: number;
+            /** @description The first 256 bytes of the error message of last_failure. */
+            last_error?: string;
+            /** @description The failure with the latest planned time. */
+            last_failure?: components["schemas"]["ScheduleResult"];
+            /**
+             * Format: date-time
+             * @description The planned time of the last tick in overrun_ticks.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            last_overrun?: string;
+            /** @description The successful result with the latest planned time. */
+            last_success?: components["schemas"]["ScheduleResult"];
+            /**
+             * Format: date-time
+             * @description The planned time of the first tick in missed_ticks.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            missed_since?: string;
+            /**
+             * Format: int64
+             * @description The number of missed or unknown ticks since the schedule last created a job or run.
+             */
+            missed_ticks?: number;
+            /**
+             * Format: date-time
+             * @description The schedule has had unfinished jobs or runs continuously since this time. Absent if it has none.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            open_since?: string;
+            /**
+             * Format: date-time
+             * @description The planned time of the first tick in overrun_ticks.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            overrun_since?: string;
+            /**
+             * Format: int64
+             * @description The number of ticks that were due while an earlier job or run was unfinished. It is reset when a job or run finishes in time.
+             */
+            overrun_ticks?: number;
+            /** @description The 10 results with the latest planned times, newest first. When a retried job or run finishes, its result is replaced. */
+            recent?: components["schemas"]["ScheduleResult"][];
+            /**
+             * Format: int64
+             * @description The total number of successful results.
+             */
+            successes: number;
+        };
         SchedulePreview: {
             /** @description The upcoming ticks, in order. If there are fewer than requested, the schedule has no further ticks. */
             next: components["schemas"]["PlannedTime"][];
@@ -1804,6 +1873,42 @@ export interface components {
             summary: string;
             /** @description Warnings about potentially surprising behavior of the schedule. */
             warnings: string[];
+        };
+        ScheduleResult: {
+            /**
+             * @description The duration of the run, or of the job's last attempt.
+             * @example 1h30m
+             */
+            duration?: string;
+            /**
+             * Format: date-time
+             * @description When the job or run finished.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            finished_at: string;
+            /**
+             * Format: int64
+             * @description The ID of the job, which may have been deleted since.
+             */
+            job?: ID;
+            /** @description True if the schedule was run manually. */
+            manual?: boolean;
+            /**
+             * Format: date-time
+             * @description The planned time of the tick. For a manual run, this is the time of the request.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            planned_at: string;
+            /**
+             * Format: int64
+             * @description The ID of the run, which may have been deleted since.
+             */
+            run?: ID;
+            /**
+             * @description The final state of the job or run, or rejected if the tick could not create one.
+             * @enum {string}
+             */
+            state: "completed" | "failed" | "timed_out" | "expired" | "cancelled" | "rejected";
         };
         Signal: {
             /**

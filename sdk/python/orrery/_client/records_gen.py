@@ -316,6 +316,9 @@ class Event(Record):
     """The job's queue."""
     run: int | None
     """The ID of the run whose emit step emitted the custom event."""
+    schedule: str | None
+    """The schedule that created the job or run. Omitted for the step jobs and child runs of a scheduled
+    run."""
     state: Literal["scheduled", "pending", "dispatched", "running", "completed", "failed", "timed_out", "cancelled", "expired"] | None
     """The job's state after the event."""
     subject: Subject
@@ -1051,6 +1054,8 @@ class Schedule(Record):
     """The number of the schedule's jobs or runs that have not finished."""
     open_jobs: list[int]
     """The IDs of the 100 most recent unfinished jobs or runs, oldest first."""
+    outcomes: ScheduleOutcomes | None
+    """How the schedule's jobs or runs have ended. Omitted until the first tick or manual run."""
     overlap: Literal["allow", "skip", "queue_one", "cancel_running"]
     """The policy for a tick that is due while earlier jobs of the schedule are unfinished."""
     pause_reason: str | None
@@ -1094,6 +1099,40 @@ class Schedule(Record):
     """The workflow that each tick starts, instead of creating a job."""
 
 
+class ScheduleOutcomes(Record):
+    consecutive_failures: int
+    """The number of failures that were planned after the last success. Every state except completed and
+    cancelled is a failure."""
+    failing_since: datetime | None
+    """When consecutive_failures last rose above zero. Absent while it is zero."""
+    failures: int
+    """The total number of failures, including those that were retried later."""
+    last_error: str | None
+    """The first 256 bytes of the error message of last_failure."""
+    last_failure: ScheduleResult | None
+    """The failure with the latest planned time."""
+    last_overrun: datetime | None
+    """The planned time of the last tick in overrun_ticks."""
+    last_success: ScheduleResult | None
+    """The successful result with the latest planned time."""
+    missed_since: datetime | None
+    """The planned time of the first tick in missed_ticks."""
+    missed_ticks: int | None
+    """The number of missed or unknown ticks since the schedule last created a job or run."""
+    open_since: datetime | None
+    """The schedule has had unfinished jobs or runs continuously since this time. Absent if it has none."""
+    overrun_since: datetime | None
+    """The planned time of the first tick in overrun_ticks."""
+    overrun_ticks: int | None
+    """The number of ticks that were due while an earlier job or run was unfinished. It is reset when a job
+    or run finishes in time."""
+    recent: list[ScheduleResult]
+    """The 10 results with the latest planned times, newest first. When a retried job or run finishes, its
+    result is replaced."""
+    successes: int
+    """The total number of successful results."""
+
+
 class SchedulePreview(Record):
     next: list[PlannedTime]
     """The upcoming ticks, in order. If there are fewer than requested, the schedule has no further ticks."""
@@ -1103,6 +1142,23 @@ class SchedulePreview(Record):
     """A plain-English description of when the schedule would fire."""
     warnings: list[str]
     """Warnings about potentially surprising behavior of the schedule."""
+
+
+class ScheduleResult(Record):
+    duration: timedelta | None
+    """The duration of the run, or of the job's last attempt."""
+    finished_at: datetime
+    """When the job or run finished."""
+    job: int | None
+    """The ID of the job, which may have been deleted since."""
+    manual: bool
+    """True if the schedule was run manually."""
+    planned_at: datetime
+    """The planned time of the tick. For a manual run, this is the time of the request."""
+    run: int | None
+    """The ID of the run, which may have been deleted since."""
+    state: Literal["completed", "failed", "timed_out", "expired", "cancelled", "rejected"]
+    """The final state of the job or run, or rejected if the tick could not create one."""
 
 
 class Signal(Record):
