@@ -90,6 +90,8 @@ var commandHandlers = [...]commandHandler{
 	command.KindSetSecret:            handlerWithResult((*entryApplier).setSecret),
 	command.KindDeleteSecret:         handlerWithoutResult((*entryApplier).deleteSecret),
 	command.KindReencryptSecret:      handlerWithoutResult((*entryApplier).reencryptSecret),
+	command.KindSetChannel:           handlerWithResult((*entryApplier).setChannel),
+	command.KindDeleteChannel:        handlerWithoutResult((*entryApplier).deleteChannel),
 	command.KindSetIdentity:          handlerWithResult((*entryApplier).setIdentity),
 	command.KindDeleteIdentity:       handlerWithoutResult((*entryApplier).deleteIdentity),
 	command.KindCreateToken:          handlerWithoutResult((*entryApplier).createToken),

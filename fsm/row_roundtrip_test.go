@@ -48,6 +48,7 @@ func (ha *harness) checkRowsRoundTrip() {
 	checkDirtyRowsRoundTrip(ha.t, "quotas", s.Quotas)
 	checkDirtyRowsRoundTrip(ha.t, "artifactUsage", s.ArtifactUsage)
 	checkDirtyRowsRoundTrip(ha.t, "secrets", s.Secrets)
+	checkDirtyRowsRoundTrip(ha.t, "channels", s.Channels)
 	checkDirtyRowsRoundTrip(ha.t, "identities", s.Identities)
 	checkDirtyRowsRoundTrip(ha.t, "tokens", s.Tokens)
 	checkDirtyRowsRoundTrip(ha.t, "joinTokens", s.JoinTokens)

@@ -22,6 +22,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -209,6 +210,7 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 	}{a.agentLoads, a.explainer, a.keyUsage}
 	cfg := Config{Machine: m, Node: a.node, Scheduler: sched, Hub: localHub{a.hub}, Version: "1.2.3", MetricsGatherer: a.metricsRegistry, MetricsRegisterer: a.metricsRegistry}
 	cfg.SecretKeys = newTestKeyring(t)
+	cfg.SendNotification = func(context.Context, *workflow.NotifyRequest) (job.JSON, *job.RunError) { return nil, nil }
 	for _, c := range change {
 		c(&cfg)
 	}

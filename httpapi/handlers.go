@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/auditapi"
 	"github.com/orrery-io/orrery/httpapi/internal/batchapi"
 	"github.com/orrery-io/orrery/httpapi/internal/callapi"
+	"github.com/orrery-io/orrery/httpapi/internal/channelapi"
 	"github.com/orrery-io/orrery/httpapi/internal/clusterapi"
 	"github.com/orrery-io/orrery/httpapi/internal/eventapi"
 	"github.com/orrery-io/orrery/httpapi/internal/identityapi"
@@ -64,6 +65,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	overview := &overviewapi.Handler{Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, CertificateExpiry: cfg.CertificateExpiry}
 	namespaces := &namespaceapi.Handler{Backend: b, Machine: m}
 	secrets := &secretapi.Handler{Backend: b, Machine: m, Keys: cfg.SecretKeys}
+	channels := &channelapi.Handler{Backend: b, Machine: m, Keys: cfg.SecretKeys, Send: cfg.SendNotification}
 	settings := &settingsapi.Handler{Backend: b, Machine: m}
 	cluster := &clusterapi.Handler{
 		Machine: m, Node: cfg.Node, Cluster: cfg.Cluster, Version: cfg.Version, Log: cfg.Log,
@@ -91,7 +93,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 		queues.Resource(), limits.Resource(), types.Resource(), statsResource,
 		schedules.Resource(), operations.DeadLetterResource(), operations.Resource(),
 		a.agentHandler.Resource(), a.agentHandler.TwinResource(), a.callHandler.Resource(), events.Resource(),
-		artifactapi.New(b, m).Resource(), secrets.Resource(),
+		artifactapi.New(b, m).Resource(), secrets.Resource(), channels.Resource(),
 		identities.Resource(), (&auditapi.Handler{Backend: b, Machine: m}).Resource(),
 		namespaces.Resource(), settings.Resource(), clusterResource, a.nodeHandler.Resource(),
 		enrollment.Resource(),

@@ -128,6 +128,8 @@ func configReplayCases() []replayCase {
 		{operation: "pauseLimit", request: `POST /v1/limits/k/pause` + pauseBriefly},
 		{operation: "resumeLimit", request: `POST /v1/limits/k/resume`, between: `POST /v1/limits/k/pause`},
 		{operation: "deleteArtifact", before: `PUT ` + emptyArtifactPath, request: `DELETE ` + emptyArtifactPath},
+		{operation: "putChannel", request: `PUT /v1/channels/c {"type":"webhook","url":"http://127.0.0.1:1"}`, between: `DELETE /v1/channels/c`},
+		{operation: "deleteChannel", before: `PUT /v1/channels/c {"type":"webhook","url":"http://127.0.0.1:1"}`, request: `DELETE /v1/channels/c`},
 		{operation: "putSecret", request: `PUT /v1/secrets/S {"value":"hunter2"}`, between: `DELETE /v1/secrets/S`},
 		{operation: "deleteSecret", before: `PUT /v1/secrets/S {"value":"hunter2"}`, request: `DELETE /v1/secrets/S`},
 		{operation: "setNamespace", request: `PUT /v1/namespaces/n`},

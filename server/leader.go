@@ -111,6 +111,7 @@ func (s *Server) newRunService() (*runs.Service, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: notify-allow: %w", ErrConfig, err)
 	}
+	s.notifySender = sender
 	return runs.New(withRunsMemoryLimits(s.memoryBudget, runs.Config{
 		Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metricsRegistry,
 		Definitions: s.workflowDefinitionCache,

@@ -24,6 +24,7 @@ import (
 	"github.com/orrery-io/orrery/server/internal/datadir"
 	"github.com/orrery-io/orrery/server/internal/fdbudget"
 	"github.com/orrery-io/orrery/server/internal/localbackup"
+	"github.com/orrery-io/orrery/server/internal/notify"
 	"github.com/orrery-io/orrery/server/internal/peers"
 	"github.com/orrery-io/orrery/server/internal/reload"
 	"github.com/orrery-io/orrery/server/internal/seam"
@@ -40,6 +41,7 @@ type Server struct {
 	newClusterErr   error // why the node must not form a new cluster, or nil if it may
 	httpListener    net.Listener
 	secrets         *secrets.Secrets
+	notifySender    *notify.Sender
 	ssoProvider     *sso.Provider // nil unless Config.OIDC is set
 	profileListener net.Listener  // nil unless Config.PprofAddr is set
 	stateMachine    *fsm.Machine

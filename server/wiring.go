@@ -302,6 +302,7 @@ func (s *Server) newAPI() *httpapi.API {
 		Caller:              s.agentRelay,
 		Tokens:              s.secrets.Tokens,
 		SecretKeys:          s.secrets.Keys,
+		SendNotification:    s.notifySender.Send,
 		SSO:                 s.ssoProvider,
 		Version:             s.cfg.Version,
 		Draining:            s.draining.Load,

@@ -245,6 +245,38 @@ type NestedCounts struct {
 // Unfinished returns the number of the batch's unfinished jobs and nested batches.
 func (b *Batch) Unfinished() int64 { return b.Jobs.Unfinished() + b.Batches.Unfinished }
 
+// ChannelSpec specifies where a channel sends its messages. It holds no credentials, only the names of
+// secrets.
+type ChannelSpec struct {
+	// Type is "webhook", "slack", "teams" or "email".
+	Type string `json:"type"`
+	// URL is the address of a webhook. Viewers can read it, so Slack and Teams channels must use
+	// URLSecret, which names the secret that holds the address.
+	URL       string `json:"url,omitempty"`
+	URLSecret string `json:"url_secret,omitempty"`
+	// SigningSecret names the secret that holds a webhook's Standard Webhooks signing key.
+	SigningSecret string `json:"signing_secret,omitempty"`
+	// SMTP is the mail server's host and port.
+	SMTP string `json:"smtp,omitempty"`
+	// TLS is "starttls", "implicit" or "none". The default is "implicit" for port 465, and otherwise
+	// "starttls".
+	TLS            string   `json:"tls,omitempty"`
+	Username       string   `json:"username,omitempty"`
+	PasswordSecret string   `json:"password_secret,omitempty"`
+	From           string   `json:"from,omitempty"`
+	To             []string `json:"to,omitempty"`
+}
+
+// Channel is a named destination for the messages of alerts and notify steps.
+type Channel struct {
+	// Namespace is "" for the default namespace.
+	Namespace string `json:"namespace,omitempty"`
+	Name      string `json:"name"`
+	ChannelSpec
+	UpdatedAt Time   `json:"updated_at"`
+	UpdatedBy string `json:"updated_by,omitempty"`
+}
+
 // Checkpoint describes the data that a handler saved for the next attempt. The checkpoint is
 // deleted when the job completes.
 type Checkpoint struct {

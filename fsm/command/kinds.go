@@ -102,6 +102,8 @@ const (
 	KindDeleteEnrollment
 	KindPruneEnrollments
 	KindSetQuotas
+	KindSetChannel
+	KindDeleteChannel
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -206,6 +208,8 @@ var kindTable = [kindEnd]kindInfo{
 	KindSetSecret:            {"set_secret", newCommand[SetSecret], createsNoRows, schema.VersionAccess, allowNever},
 	KindDeleteSecret:         {"delete_secret", newCommand[DeleteSecret], createsNoRows, schema.VersionAccess, allowAlways},
 	KindReencryptSecret:      {"reencrypt_secret", newCommand[ReencryptSecret], createsNoRows, schema.VersionAccess, allowNever},
+	KindSetChannel:           {"set_channel", newCommand[SetChannel], createsNoRows, schema.VersionMonitoring, allowNever},
+	KindDeleteChannel:        {"delete_channel", newCommand[DeleteChannel], createsNoRows, schema.VersionMonitoring, allowAlways},
 	KindSetIdentity:          {"set_identity", newCommand[SetIdentity], createsNoRows, schema.VersionAccess, allowCleanupConfig},
 	KindDeleteIdentity:       {"delete_identity", newCommand[DeleteIdentity], createsNoRows, schema.VersionAccess, allowAlways},
 	KindCreateToken:          {"create_token", newCommand[CreateToken], createsNoRows, schema.VersionAccess, allowCleanupConfig},

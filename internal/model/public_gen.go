@@ -222,6 +222,47 @@ func (r *NestedCounts) publicValue() job.NestedCounts {
 }
 
 // Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
+func (r *ChannelSpec) Public() *job.ChannelSpec {
+	if r == nil {
+		return nil
+	}
+	return new(r.publicValue())
+}
+
+func (r *ChannelSpec) publicValue() job.ChannelSpec {
+	return job.ChannelSpec{
+		Type:           r.Type,
+		URL:            r.URL,
+		URLSecret:      r.URLSecret,
+		SigningSecret:  r.SigningSecret,
+		SMTP:           r.SMTP,
+		TLS:            r.TLS,
+		Username:       r.Username,
+		PasswordSecret: r.PasswordSecret,
+		From:           r.From,
+		To:             r.To,
+	}
+}
+
+// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
+func (r *Channel) Public() *job.Channel {
+	if r == nil {
+		return nil
+	}
+	return new(r.publicValue())
+}
+
+func (r *Channel) publicValue() job.Channel {
+	return job.Channel{
+		Namespace:   r.Namespace,
+		Name:        r.Name,
+		ChannelSpec: r.ChannelSpec.publicValue(),
+		UpdatedAt:   r.UpdatedAt,
+		UpdatedBy:   r.UpdatedBy,
+	}
+}
+
+// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
 func (r *Checkpoint) Public() *job.Checkpoint {
 	if r == nil {
 		return nil

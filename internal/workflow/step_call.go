@@ -78,8 +78,10 @@ func (p *parser) readCall(s *step, n, v *yaml.Node, path string) stepHandler {
 	return a
 }
 
-// notifyStep is a step that sends an HTTP request.
+// notifyStep is a step that sends an HTTP request, or a message to a channel.
 type notifyStep struct {
+	// If message is set, timeout is the only other field that applies.
+	message   *messageTemplate
 	url, body *template
 	method    string
 	headers   []headerTemplate
@@ -107,6 +109,12 @@ func (s *notifyStep) buildRequest(sc *evalScope) (*NotifyRequest, *evalError) {
 		SecretHeaders: s.secretHeaders, SigningSecret: s.signingSecret, Workflow: sc.run.Workflow, RunAs: sc.run.RunAs,
 	}
 	var evalErr *evalError
+	if s.message != nil {
+		if r.Message, evalErr = s.message.render(sc); evalErr != nil {
+			return nil, evalErr
+		}
+		return r, nil
+	}
 	if r.URL, evalErr = s.url.renderText(sc); evalErr != nil {
 		return nil, evalErr
 	}
@@ -145,6 +153,10 @@ func (p *parser) readNotify(s *step, _, v *yaml.Node, path string) stepHandler {
 		a.url = p.readTemplate(v, at, path)
 		return a
 	}
+	if mappingValue(v, "channel") != nil || mappingValue(v, "title") != nil {
+		a.message = p.readMessage(v, at, path)
+		return a
+	}
 	p.forEachField(v, path, "notify", []string{"url", "method", "headers", "body", "secret_headers", "signing_secret"}, func(name string, v *yaml.Node, path string) bool {
 		switch name {
 		case "url":
@@ -166,7 +178,7 @@ func (p *parser) readNotify(s *step, _, v *yaml.Node, path string) stepHandler {
 		return true
 	})
 	if a.url == nil {
-		p.errorf(v, path, `notify requires a "url" field`)
+		p.errorf(v, path, `notify requires a "url" or "channel" field`)
 	} else if url := mappingValue(v, "url"); url != nil && (len(a.secretHeaders) > 0 || a.signingSecret != "") {
 		p.checkLiteralHost(url, joinPath(path, "url"))
 	}

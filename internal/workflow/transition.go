@@ -209,8 +209,10 @@ type Call struct {
 	Timeout job.Duration
 }
 
-// NotifyRequest is the HTTP request that a notify step sends.
+// NotifyRequest is the HTTP request or the message that a notify step sends.
 type NotifyRequest struct {
+	// If Message is set, its channel replaces the fields from URL to SigningSecret.
+	Message *ChannelMessage
 	URL     string
 	Method  string
 	Headers job.Labels

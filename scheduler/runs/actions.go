@@ -143,6 +143,9 @@ func renderedBytes(a *workflow.RenderedAction) (n int) {
 	switch {
 	case a.Call != nil:
 		n = len(a.Call.Type) + len(a.Call.Payload) + len(a.Call.AgentSelector)
+	case a.Notify != nil && a.Notify.Message != nil:
+		m := a.Notify.Message
+		n = 2 * (len(m.Title) + len(m.Text) + len(m.Data)) // the sender encodes a copy
 	case a.Notify != nil:
 		n = len(a.Notify.Body) + len(a.Notify.URL)
 		for _, l := range a.Notify.Headers {
@@ -175,9 +178,16 @@ func (t *leaderTerm) executeAction(ctx context.Context, a *leaderAction, rendere
 	t.proposeActionResults(ctx, a.resultCommand(output, failed))
 }
 
-// sendNotification sends the request of a notify step, with the secrets that the step names.
+// sendNotification sends the request of a notify step, with the secrets that the step or its channel names.
 func (t *leaderTerm) sendNotification(ctx context.Context, a *leaderAction, n *workflow.NotifyRequest) (job.JSON, *job.RunError) {
 	names := n.SecretNames()
+	if m := n.Message; m != nil {
+		var err *job.Error
+		if m.Channel, err = ResolveChannel(t.Machine, a.namespace, m.ChannelName); err != nil {
+			return nil, &job.RunError{Kind: err.Code, Message: err.Message}
+		}
+		names = m.Channel.SecretNames()
+	}
 	if len(names) == 0 {
 		return t.SendNotification(ctx, n)
 	}

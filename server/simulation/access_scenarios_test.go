@@ -25,6 +25,17 @@ var accessScenarios = []weightedGenerator{
 		g.post("/v1/tokens", jsonObject{"identity": "spare"}) // deleting the identity revokes this token
 		g.delete("/v1/identities/spare")
 	}},
+	{1, func(g *opBuilder) { // a channel is deleted while a step retries; the address guard rejects every attempt
+		g.put("/v1/secrets/CHAT", jsonObject{"value": "http://127.0.0.1:1/chat"})
+		g.put("/v1/channels/chat", jsonObject{"type": "slack", "url_secret": "CHAT"})
+		g.put("/v1/channels/mail", jsonObject{"type": "email", "smtp": "127.0.0.1:1", "from": "a@example.com", "to": []string{"b@example.com"}})
+		g.post("/v1/channels/mail/test", nil)
+		g.put("/v1/workflows/announce", jsonObject{"workflow": "announce", "steps": []jsonObject{
+			{"notify": jsonObject{"channel": "chat", "title": "hello"}, "retry": jsonObject{"max_attempts": 3}},
+		}})
+		g.post("/v1/workflows/announce/runs", jsonObject{})
+		g.delete("/v1/channels/chat")
+	}},
 	{1, func(g *opBuilder) { // secrets are encrypted again after the key changes
 		g.put("/v1/secrets/spare", jsonObject{"value": "spare value"})
 		g.put("/v1/secrets/kept", jsonObject{"value": "kept value"}) // never deleted, so that snapshots and backups contain a secret

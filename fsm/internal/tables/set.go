@@ -45,6 +45,7 @@ type Set struct {
 	ArtifactChunks          *rowcache.Table[record.ChunkKey, model.ArtifactChunk] // holds only unflushed chunks
 	ArtifactUsage           *rowcache.Table[model.Key, model.ArtifactUsage]       // by namespace
 	Secrets                 *rowcache.Table[model.Key, model.Secret]
+	Channels                *rowcache.Table[model.Key, model.Channel]
 	Identities              *rowcache.Table[model.Key, model.Identity]
 	Tokens                  *rowcache.Table[model.Key, model.Token] // by ID
 	RevokedKeys             *rowcache.Table[model.Key, model.Token] // by ID; CreatedAt is the time of revocation

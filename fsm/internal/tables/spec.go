@@ -101,6 +101,9 @@ var Specs = [...]Spec{
 	{"revoked_keys", "name", "", schema.VersionStoredBytes, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.RevokedKeys, k, m, func(*model.Token) int { return 200 })
 	}},
+	{"channels", "name", "", schema.VersionMonitoring, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.Channels, k, m, func(x *model.Channel) int { return 400 + x.Msgsize() })
+	}},
 }
 
 // tableEnv holds the dependencies of the table constructors.

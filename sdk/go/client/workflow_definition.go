@@ -82,7 +82,7 @@ type StepDefinition struct {
 	CallAgents string `workflow:"agents"`
 	// With is the input of a child workflow, or the payload of a call.
 	With any `workflow:"with"`
-	// Notify sends an HTTP request.
+	// Notify sends an HTTP request, or a message to a channel.
 	Notify *NotifyDefinition `workflow:"notify"`
 	// Steps lists nested steps, which run as a group or as the body of a loop. Else lists the steps
 	// to run instead when the condition in the If field is false.
@@ -190,8 +190,14 @@ type WebhookTrigger struct {
 	If string `workflow:"if"`
 }
 
-// NotifyDefinition is the HTTP request of a notify step.
+// NotifyDefinition is the message or HTTP request of a notify step. Set either Channel or URL.
 type NotifyDefinition struct {
+	// Channel names the channel that receives Title and Text. Webhook channels also receive Data.
+	Channel string `workflow:"channel"`
+	Title   string `workflow:"title"`
+	Text    string `workflow:"text"`
+	Data    any    `workflow:"data"`
+
 	URL string `workflow:"url"`
 	// Method defaults to POST.
 	Method  string            `workflow:"method"`

@@ -57,7 +57,7 @@ type Work struct {
 	Step string
 	// Item is the 1-based item number, or zero if the step is not a loop.
 	Item int64
-	// Kind is "job", "call" or "notify". Type is the job type, the call type or the request URL.
+	// Kind is "job", "call" or "notify". Type is the job type, the call type, the request URL or the channel.
 	Kind, Type string
 	Payload    job.JSON
 	// Attempt is the number of this execution of the step or item, starting at 1.

@@ -219,6 +219,10 @@ func (r *simulatedRun) sendRequest(a *workflow.LeaderAction) {
 		return
 	case rendered.Call != nil:
 		w.Kind, w.Type, w.Payload = "call", rendered.Call.Type, rendered.Call.Payload
+	case rendered.Notify.Message != nil:
+		m := rendered.Notify.Message
+		w.Kind, w.Type = "notify", m.ChannelName
+		w.Payload, _ = json.Marshal(map[string]any{"title": m.Title, "text": m.Text, "data": json.RawMessage(m.Data)})
 	default:
 		w.Kind, w.Type, w.Payload = "notify", rendered.Notify.URL, rendered.Notify.Body
 	}

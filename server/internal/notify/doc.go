@@ -1,4 +1,6 @@
-// Package notify sends the HTTP requests of a workflow's "notify" steps from the leader. It
-// restricts which addresses the requests may reach, and how many requests may be in flight. All the
-// code is in notify.go.
+// Package notify sends a node's outbound notifications, and restricts the addresses that they may
+// reach.
+//
+//   - notify.go sends the HTTP request of a workflow's "notify" step.
+//   - channel.go sends a message to a channel, in one of the formats of formats.go and email.go.
 package notify

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
+	"crypto/x509"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"syscall"
 	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -35,9 +37,11 @@ const (
 	maxResponseBytes = 128 << 10
 )
 
-// Sender sends the HTTP requests of notify steps. It is safe for concurrent use.
+// Sender sends the requests and messages of notify steps. It is safe for concurrent use.
 type Sender struct {
 	restrictedDialer *net.Dialer
+	// mailRootCAs verifies mail servers. It is nil, which selects the system's CAs, except in tests.
+	mailRootCAs *x509.CertPool
 }
 
 // NewSender returns a Sender that connects only to public addresses and to the addresses and
@@ -47,6 +51,13 @@ func NewSender(allow []string) (*Sender, error) {
 	if err != nil {
 		return nil, err
 	}
+	check := dialer.Control
+	dialer.Control = func(network, address string, c syscall.RawConn) error {
+		if check(network, address, c) != nil { // that error's advice is for agents
+			return fmt.Errorf("%s is not a public address; to allow it, start every node with --notify-allow %[1]s", address)
+		}
+		return nil
+	}
 	return &Sender{restrictedDialer: dialer}, nil
 }
 
@@ -55,18 +66,18 @@ func NewSender(allow []string) (*Sender, error) {
 func (s *Sender) Send(ctx context.Context, n *workflow.NotifyRequest) (job.JSON, *job.RunError) {
 	ctx, cancel := context.WithTimeout(ctx, n.Timeout.Duration())
 	defer cancel()
-	output, err := roundTrip(ctx, newSingleUseClient(ctx, s.restrictedDialer.DialContext), n)
+	var output job.JSON
+	var err error
+	if n.Message != nil {
+		output, err = s.sendToChannel(ctx, n.Message, n.SecretValues)
+	} else {
+		output, err = roundTrip(ctx, newSingleUseClient(ctx, s.restrictedDialer.DialContext), n)
+	}
 	if err == nil {
 		return output, nil
 	}
-	message := err.Error()
-	if len(n.SecretValues) > 0 { // an error can quote the response's status line or headers
-		message = new(secret.Masker).With(n.SecretValues).Text(message, secret.Edges{})
-	}
-	if e, ok := errors.AsType[*statusError](err); ok {
-		return nil, &job.RunError{Kind: "rejected", Message: message, HTTPStatus: e.status}
-	}
-	return nil, &job.RunError{Kind: "unreachable", Message: message}
+	e := maskError(err, n.SecretValues)
+	return nil, &job.RunError{Kind: e.kind, Message: e.message, HTTPStatus: e.httpStatus}
 }
 
 // newSingleUseClient returns a client for a single request. The client's sockets are closed when
@@ -96,13 +107,31 @@ func newSingleUseClient(ctx context.Context, dial func(context.Context, string, 
 	}
 }
 
-// statusError reports a response whose status is not 2xx.
-type statusError struct {
-	status  int
-	message string
+// The error kinds of a step whose destination returned an error, or could not be reached.
+const (
+	rejectedKind    = "rejected"
+	unreachableKind = "unreachable"
+)
+
+// sendError is a failure with a known error kind.
+type sendError struct {
+	kind, message string
+	httpStatus    int
 }
 
-func (e *statusError) Error() string { return e.message }
+func (e *sendError) Error() string { return e.message }
+
+// maskError removes secrets from an error, which can quote any part of a response.
+func maskError(err error, secrets map[string]string) *sendError {
+	masked := &sendError{kind: unreachableKind, message: err.Error()}
+	if e, ok := errors.AsType[*sendError](err); ok {
+		masked.kind, masked.httpStatus = e.kind, e.httpStatus
+	}
+	if len(secrets) > 0 {
+		masked.message = new(secret.Masker).With(secrets).Text(masked.message, secret.Edges{})
+	}
+	return masked
+}
 
 // roundTrip sends one request, and returns the status and body of the response as JSON.
 func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyRequest) (job.JSON, error) {
@@ -143,7 +172,7 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyReque
 		body = masker.JSON(body) // also masks a body that is not JSON
 	}
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
-		return nil, &statusError{resp.StatusCode, fmt.Sprintf("the request was rejected with status %s: %.200s", resp.Status, body)}
+		return nil, &sendError{kind: rejectedKind, httpStatus: resp.StatusCode, message: fmt.Sprintf("the request was rejected with status %s: %.200s", resp.Status, body)}
 	}
 	return encodeOutput(resp.StatusCode, body)
 }
@@ -157,10 +186,14 @@ func encodeOutput(status int, body []byte) (job.JSON, error) {
 	if raw := job.JSON(body); !raw.Valid() || raw.Depth() > job.MaxJSONDepth {
 		output.Body = truncateToEncodedSize(string(body), maxResponseBytes)
 	}
+	return encodeJSON(output)
+}
+
+func encodeJSON(v any) (job.JSON, error) {
 	var buf bytes.Buffer
 	encoder := json.NewEncoder(&buf)
 	encoder.SetEscapeHTML(false) // escaping could make a JSON body six times larger
-	if err := encoder.Encode(output); err != nil {
+	if err := encoder.Encode(v); err != nil {
 		return nil, err
 	}
 	return bytes.TrimSpace(buf.Bytes()), nil

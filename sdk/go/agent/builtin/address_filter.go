@@ -39,9 +39,6 @@ func PublicDialer(allow []string) (*net.Dialer, error) {
 	return &net.Dialer{Timeout: 15 * time.Second, Control: f.dialControl}, nil
 }
 
-// notifyAllowHint ends the error for a rejected address. It does not apply to input files.
-const notifyAllowHint = ", or with --notify-allow on the nodes for workflow steps"
-
 // dialControl implements net.Dialer.Control. It runs before each connection attempt.
 func (f *addressFilter) dialControl(_, address string, _ syscall.RawConn) error {
 	to, err := netip.ParseAddrPort(address)
@@ -49,7 +46,7 @@ func (f *addressFilter) dialControl(_, address string, _ syscall.RawConn) error 
 		return notAllowedError("%s is not a valid IP address and port", address)
 	}
 	if !f.allows(netip.AddrPortFrom(to.Addr().Unmap().WithZone(""), to.Port())) {
-		return notAllowedError("%s is not a public address; allow it with --http-allow on the agent%s", to.Addr(), notifyAllowHint)
+		return notAllowedError("%s is not a public address; allow it with --http-allow on the agent", to.Addr())
 	}
 	return nil
 }

@@ -115,7 +115,7 @@ func (s *artifactStore) copyInputs(ctx context.Context, inputs map[string]execIn
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		} else if e, ok := errors.AsType[*agent.Error](err); ok && e.Kind == "not_allowed" {
-			return notAllowedError("cannot get the input file %s: %s", name, strings.TrimSuffix(e.Message, notifyAllowHint))
+			return notAllowedError("cannot get the input file %s: %s", name, e.Message)
 		} else if err != nil {
 			return newHandlerError("input_unavailable", "cannot get the input file %s: %s", name, err)
 		}

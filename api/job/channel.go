@@ -1,0 +1,38 @@
+package job
+
+import (
+	"fmt"
+	"strings"
+)
+
+// The types of channels.
+const (
+	ChannelWebhook = "webhook"
+	ChannelSlack   = "slack"
+	ChannelTeams   = "teams"
+	ChannelEmail   = "email"
+)
+
+// The ways to encrypt the connection of an email channel.
+const (
+	SMTPStartTLS    = "starttls"
+	SMTPImplicitTLS = "implicit"
+	SMTPNoTLS       = "none"
+)
+
+// The limits on channels.
+const (
+	MaxChannelNameBytes     = 63
+	MaxChannelURLBytes      = 2 << 10
+	MaxChannelRecipients    = 20
+	MaxChannelsPerNamespace = 100
+)
+
+// ValidateChannelName describes the problem with a channel's name, or returns "" if it is valid.
+func ValidateChannelName(name string) string {
+	isInvalid := func(c rune) bool { return c != '-' && (c < 'a' || c > 'z') && (c < '0' || c > '9') }
+	if name == "" || len(name) > MaxChannelNameBytes || name[0] == '-' || strings.ContainsFunc(name, isInvalid) {
+		return fmt.Sprintf("must be 1 to %d lowercase letters, digits and hyphens, and must not start with a hyphen", MaxChannelNameBytes)
+	}
+	return ""
+}

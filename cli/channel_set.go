@@ -1,0 +1,140 @@
+package cli
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"fmt"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/spf13/cobra"
+)
+
+// channelFlags holds the flags of "orrery channel set".
+type channelFlags struct {
+	spec                  job.ChannelSpec
+	urlFile, passwordFile string
+	generateKey           bool
+}
+
+func newChannelSetCmd(a *app) *cobra.Command {
+	var f channelFlags
+	cmd := &cobra.Command{
+		Use:   "set NAME",
+		Short: "Create or replace a channel",
+		Long: `Create or replace a channel. Pending deliveries use the new definition.
+
+Credentials are stored as secrets with names such as CHANNEL_OPS_URL, which requires the
+admin role. An operator can refer to existing secrets with the flags that end in -secret.`,
+		Example: `  orrery channel set ops --type slack --url-file slack-url.txt
+  orrery channel set pager --type webhook --url https://example.com/hook --generate-signing-key
+  orrery channel set team --type email --smtp smtp.example.com:587 --username orrery \
+    --password-file password.txt --from orrery@example.com --to ops@example.com`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if problem := job.ValidateChannelName(strings.Join(args, " ")); problem != "" { // do not quote the arguments, which may include a URL
+				return exit.Usagef("specify one channel name, which %s", problem)
+			}
+			return nil
+		},
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			return a.setChannel(ctx, c, args[0], &f)
+		}),
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&f.spec.Type, "type", "", "the channel's `type`: webhook, slack, teams or email")
+	flags.StringVar(&f.spec.URL, "url", "", "`URL` to post to; stored as a secret for Slack and Teams, but visible to viewers for a webhook")
+	flags.StringVar(&f.urlFile, "url-file", "", "`file` with a URL to store as a secret, or - for standard input")
+	flags.StringVar(&f.spec.URLSecret, "url-secret", "", "`name` of an existing secret that holds the URL")
+	flags.BoolVar(&f.generateKey, "generate-signing-key", false, "sign webhooks with a new key, and print the key once")
+	flags.StringVar(&f.spec.SigningSecret, "signing-secret", "", "`name` of an existing secret that holds the signing key")
+	flags.StringVar(&f.spec.SMTP, "smtp", "", "the mail server's `host:port`")
+	flags.StringVar(&f.spec.TLS, "tls", "", "SMTP encryption `mode`: starttls, implicit or none (default: implicit for port 465, otherwise starttls)")
+	flags.StringVar(&f.spec.Username, "username", "", "SMTP user `name`")
+	flags.StringVar(&f.passwordFile, "password-file", "", "`file` with an SMTP password to store as a secret, or - for standard input")
+	flags.StringVar(&f.spec.PasswordSecret, "password-secret", "", "`name` of an existing secret that holds the SMTP password")
+	flags.StringVar(&f.spec.From, "from", "", "the sender's email `address`")
+	flags.StringSliceVar(&f.spec.To, "to", nil, "the recipients' email `addresses`")
+	cmd.MarkFlagsMutuallyExclusive("url", "url-file", "url-secret")
+	cmd.MarkFlagsMutuallyExclusive("generate-signing-key", "signing-secret")
+	cmd.MarkFlagsMutuallyExclusive("password-file", "password-secret")
+	return cmd
+}
+
+func (a *app) setChannel(ctx context.Context, c *client.Client, name string, f *channelFlags) error {
+	secrets, err := a.readChannelCredentials(name, f)
+	if err != nil {
+		return err
+	}
+	// Validate first, so that a mistake does not overwrite the secrets of a working channel.
+	spec := model.ChannelSpec(f.spec)
+	if errs := spec.Validate(); len(errs) > 0 {
+		field, _, _ := strings.Cut(errs[0].Pointer[1:], "/")
+		return exit.Usagef("--%s %s", strings.ReplaceAll(field, "_", "-"), channelErrorToFlags.Replace(errs[0].Detail))
+	}
+	for _, secretName := range spec.SecretNames() {
+		if value, ok := secrets[secretName]; ok {
+			if err := c.SetSecret(ctx, secretName, value); err != nil {
+				return fmt.Errorf("storing secret %s: %w", secretName, err)
+			}
+			a.out.PrintfUnlessJSON("secret %s set\n", secretName)
+		}
+	}
+	result := map[string]string{"name": name}
+	if f.generateKey { // an existing channel already uses the key, even if the next request fails
+		result["signing_key"] = secrets[spec.SigningSecret]
+		a.out.PrintfUnlessJSON("signing key (shown only once): %s\n", result["signing_key"])
+	}
+	if err := c.SetChannel(ctx, name, f.spec); err != nil {
+		return err
+	}
+	return a.out.PrintResult(result, "channel %s set\n", name)
+}
+
+var channelErrorToFlags = strings.NewReplacer(
+	"url_secret", "--url-secret", "store the URL in a secret", "use --url-file", "is required, because", "or --url-file is required, because")
+
+// readChannelCredentials returns the secrets to store, by name, and adds their names to f.spec.
+func (a *app) readChannelCredentials(channel string, f *channelFlags) (_ map[string]string, err error) {
+	secrets := map[string]string{}
+	add := func(suffix, value string) (name string) {
+		name = "CHANNEL_" + strings.ToUpper(strings.ReplaceAll(channel, "-", "_")) + "_" + suffix
+		secrets[name] = value
+		return name
+	}
+	read := func(path string) (string, error) {
+		if path == "-" {
+			path = ""
+		}
+		return a.readSecretValue(path)
+	}
+	s := &f.spec
+	if f.urlFile != "" {
+		if s.URL, err = read(f.urlFile); err != nil {
+			return nil, err
+		}
+	}
+	if f.urlFile != "" || s.URL != "" && (s.Type == job.ChannelSlack || s.Type == job.ChannelTeams) {
+		url := strings.TrimSpace(s.URL)
+		if _, problem := model.ParseOutboundURL(url); problem != "" {
+			return nil, exit.Usagef("the channel's address %s", problem)
+		}
+		s.URL, s.URLSecret = "", add("URL", url)
+	}
+	if f.passwordFile != "" {
+		password, err := read(f.passwordFile)
+		if err != nil {
+			return nil, err
+		}
+		s.PasswordSecret = add("PASSWORD", password)
+	}
+	if f.generateKey {
+		key := make([]byte, 32)
+		_, _ = rand.Read(key)
+		s.SigningSecret = add("KEY", "whsec_"+base64.StdEncoding.EncodeToString(key))
+	}
+	return secrets, nil
+}

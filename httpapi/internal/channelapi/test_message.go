@@ -1,0 +1,80 @@
+package channelapi
+
+import (
+	"crypto/rand"
+	"net/http"
+	"sync"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/runs"
+)
+
+const (
+	testTimeout = 15 * job.Second
+	// These constants limit the test messages that a node has in flight.
+	maxTests             = 8
+	maxTestsPerNamespace = 2
+)
+
+func (h *Handler) testChannel(response *rest.Response, r *http.Request, _ *rest.Query, name string) error {
+	if err := response.RequireEmptyBody(r); err != nil {
+		return err
+	}
+	if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
+		return err
+	}
+	c, unusable := runs.ResolveChannel(h.Machine, response.Namespace, name)
+	if unusable != nil {
+		return unusable
+	}
+	if !h.tests.acquire(c.Namespace) {
+		return job.Errorf(job.Overloaded, "overloaded", "too many test messages are in flight; try again in a few seconds")
+	}
+	defer h.tests.release(c.Namespace)
+	n := &workflow.NotifyRequest{Timeout: testTimeout, Message: &workflow.ChannelMessage{
+		ID: "msg_" + rand.Text(), Channel: c, Title: "Test message from Orrery", Text: "The channel " + name + " works.", Data: job.JSON(`{"test":true}`),
+	}}
+	var result api.ChannelTest
+	var err error
+	if n.SecretValues, err = h.Keys.Values(h.Machine, c.Namespace, c.SecretNames()...); err != nil {
+		result.Error = err.Error()
+	} else if _, failed := h.Send(r.Context(), n); failed != nil {
+		result.Error = workflow.TruncateError(failed).Message
+	} else {
+		result.Delivered = true
+	}
+	return response.WriteJSON(http.StatusOK, &result)
+}
+
+// testLimiter counts the test messages in flight.
+type testLimiter struct {
+	mu          sync.Mutex
+	total       int
+	byNamespace map[string]int
+}
+
+func (l *testLimiter) acquire(namespace string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.total >= maxTests || l.byNamespace[namespace] >= maxTestsPerNamespace {
+		return false
+	}
+	if l.byNamespace == nil {
+		l.byNamespace = map[string]int{}
+	}
+	l.total++
+	l.byNamespace[namespace]++
+	return true
+}
+
+func (l *testLimiter) release(namespace string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.total--
+	if l.byNamespace[namespace]--; l.byNamespace[namespace] == 0 {
+		delete(l.byNamespace, namespace)
+	}
+}

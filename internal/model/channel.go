@@ -1,0 +1,62 @@
+package model
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+//go:generate go run ../../internal/msgpgen channel.go
+
+//msgp:replace job.Time with:int64
+//msgp:limit arrays:100000 maps:100000 marshal:true
+
+// ChannelSpec specifies where a channel sends its messages. It holds no credentials, only the names of
+// secrets.
+//
+//apigen:public
+type ChannelSpec struct {
+	// Type is "webhook", "slack", "teams" or "email".
+	Type string `json:"type" msg:"t"`
+	// URL is the address of a webhook. Viewers can read it, so Slack and Teams channels must use
+	// URLSecret, which names the secret that holds the address.
+	URL       string `json:"url,omitempty" msg:"u,omitempty"`
+	URLSecret string `json:"url_secret,omitempty" msg:"us,omitempty"`
+	// SigningSecret names the secret that holds a webhook's Standard Webhooks signing key.
+	SigningSecret string `json:"signing_secret,omitempty" msg:"ss,omitempty"`
+	// SMTP is the mail server's host and port.
+	SMTP string `json:"smtp,omitempty" msg:"h,omitempty"`
+	// TLS is "starttls", "implicit" or "none". The default is "implicit" for port 465, and otherwise
+	// "starttls".
+	TLS            string   `json:"tls,omitempty" msg:"tl,omitempty"`
+	Username       string   `json:"username,omitempty" msg:"un,omitempty"`
+	PasswordSecret string   `json:"password_secret,omitempty" msg:"ps,omitempty"`
+	From           string   `json:"from,omitempty" msg:"f,omitempty"`
+	To             []string `json:"to,omitempty" msg:"to,omitempty"`
+}
+
+// SecretNames returns the names of the secrets that the channel uses.
+func (s *ChannelSpec) SecretNames() []string {
+	return slices.DeleteFunc([]string{s.URLSecret, s.SigningSecret, s.PasswordSecret}, func(name string) bool { return name == "" })
+}
+
+// Channel is a named destination for the messages of alerts and notify steps.
+//
+//apigen:public
+type Channel struct {
+	// Namespace is "" for the default namespace.
+	Namespace   string `json:"namespace,omitempty" msg:"ns,omitempty"`
+	Name        string `json:"name" msg:"n"`
+	ChannelSpec `msg:"s"`
+	UpdatedAt   job.Time `json:"updated_at" msg:"ua"`
+	UpdatedBy   string   `json:"updated_by,omitempty" msg:"ub,omitempty"`
+}
+
+// Key returns the channel's storage key.
+func (c *Channel) Key() Key { return KeyOf(c.Namespace, c.Name) }
+
+// ErrNoChannel returns the error for a channel that does not exist.
+func ErrNoChannel(name string) *job.Error {
+	return job.Errorf(job.NotFound, "channel_not_found", "channel %q not found", name).
+		WithHint("list the channels with `orrery channel ls`, or create one with `orrery channel set`")
+}

@@ -1,0 +1,82 @@
+package workflow
+
+import (
+	"crypto/sha256"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"go.yaml.in/yaml/v3"
+)
+
+// The limits on a message to a channel. A longer title or text is truncated, and larger data fails the
+// step.
+const (
+	MaxMessageTitleBytes = 250
+	MaxMessageTextBytes  = 16 << 10
+	MaxMessageDataBytes  = 128 << 10
+)
+
+// ChannelMessage is the message that a notify step sends to a channel.
+type ChannelMessage struct {
+	// ID is the same for all attempts of the step, so that a receiver can discard duplicates.
+	ID          string
+	ChannelName string
+	// Title and Text are plain text. Only webhooks receive Data.
+	Title, Text string
+	Data        job.JSON
+	// Channel is the destination. The leader looks it up for each attempt.
+	Channel *model.Channel
+}
+
+// messageTemplate holds the fields of a notify step that sends to a channel.
+type messageTemplate struct{ channel, title, text, data *template }
+
+func (p *parser) readMessage(v *yaml.Node, at exprContext, path string) *messageTemplate {
+	t := new(messageTemplate)
+	fields := map[string]**template{"channel": &t.channel, "title": &t.title, "text": &t.text, "data": &t.data}
+	p.forEachField(v, path, "notify with a channel", []string{"channel", "title", "text", "data"}, func(name string, v *yaml.Node, path string) bool {
+		if field := fields[name]; field != nil {
+			*field = p.readTemplate(v, at, path)
+		}
+		if problem := job.ValidateChannelName(v.Value); name == "channel" && problem != "" && !hasExpression(v) {
+			p.errorf(v, path, "the name of a channel %s", problem)
+		}
+		return true
+	})
+	if t.channel == nil || t.title == nil {
+		p.errorf(v, path, `a message to a channel requires the fields "channel" and "title"`)
+	}
+	return t
+}
+
+func (t *messageTemplate) render(sc *evalScope) (m *ChannelMessage, evalErr *evalError) {
+	// The creation time distinguishes the runs of different clusters.
+	digest := sha256.Sum256(fmt.Appendf(nil, "%d %d %d %s", sc.run.ID, sc.run.CreatedAt, sc.loopIndex, sc.step.id))
+	m = &ChannelMessage{ID: fmt.Sprintf("msg_%x", digest[:16])}
+	if m.ChannelName, evalErr = t.channel.renderName(sc, "the channel"); evalErr != nil {
+		return nil, evalErr
+	}
+	if problem := job.ValidateChannelName(m.ChannelName); problem != "" {
+		return nil, evalErrorf("the name of a channel %s", problem)
+	}
+	if m.Title, evalErr = t.title.renderText(sc); evalErr != nil {
+		return nil, evalErr
+	}
+	if t.text != nil {
+		if m.Text, evalErr = t.text.renderText(sc); evalErr != nil {
+			return nil, evalErr
+		}
+	}
+	if t.data != nil {
+		if m.Data, evalErr = t.data.render(sc); evalErr != nil {
+			return nil, evalErr
+		}
+	}
+	if len(m.Data) > MaxMessageDataBytes {
+		return nil, evalErrorf("the message's data has %d bytes, but the limit is %d KiB", len(m.Data), MaxMessageDataBytes>>10)
+	}
+	m.Title, m.Text = textutil.Truncate(m.Title, MaxMessageTitleBytes), textutil.Truncate(m.Text, MaxMessageTextBytes)
+	return m, nil
+}

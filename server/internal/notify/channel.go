@@ -1,0 +1,101 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/secret"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// sendToChannel delivers a message and returns the step's output. The output omits the response, which
+// the sender of a message has no need to read.
+func (s *Sender) sendToChannel(ctx context.Context, m *workflow.ChannelMessage, secrets map[string]string) (job.JSON, error) {
+	send := s.postMessage
+	if m.Channel.Type == job.ChannelEmail {
+		send = s.sendEmail
+	}
+	if err := send(ctx, m, secrets); err != nil {
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) { // err may only report a closed connection
+			err = errors.New("timed out waiting for the destination; check its address, port and TLS settings")
+		}
+		return nil, err
+	}
+	return encodeJSON(object{"id": m.ID})
+}
+
+func (s *Sender) postMessage(ctx context.Context, m *workflow.ChannelMessage, secrets map[string]string) (err error) {
+	c := m.Channel
+	r := &workflow.NotifyRequest{Method: http.MethodPost, URL: c.URL, SecretValues: map[string]string{}}
+	if c.URLSecret != "" {
+		r.URL = strings.TrimSpace(secrets[c.URLSecret])
+		u, problem := model.ParseOutboundURL(r.URL)
+		if problem != "" {
+			return &sendError{kind: secret.ErrorKind, message: fmt.Sprintf("the value of secret %s %s", c.URLSecret, problem)}
+		}
+		r.SecretValues = secretURLParts(u)
+	}
+	switch now := time.Now(); c.Type {
+	case job.ChannelSlack:
+		r.Body, err = encodeJSON(slackMessage(m))
+	case job.ChannelTeams:
+		r.Body, err = encodeJSON(teamsMessage(m))
+	default:
+		key := strings.TrimPrefix(strings.TrimSpace(secrets[c.SigningSecret]), "whsec_")
+		if key != "" {
+			r.SecretValues[key] = key
+		}
+		if r.Body, err = encodeJSON(webhookMessage(m, now)); err == nil {
+			r.Headers, err = webhookHeaders(m, now, r.Body, key)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return sendWithoutRevealingURL(ctx, s.restrictedDialer, r)
+}
+
+// sendWithoutRevealingURL sends a request and discards the response. Its error contains neither the
+// URL nor any of r.SecretValues.
+func sendWithoutRevealingURL(ctx context.Context, dialer *net.Dialer, r *workflow.NotifyRequest) error {
+	_, err := roundTrip(ctx, newSingleUseClient(ctx, dialer.DialContext), r)
+	if e, ok := errors.AsType[*url.Error](err); ok {
+		err = e.Err
+	}
+	if err != nil {
+		return maskError(err, r.SecretValues)
+	}
+	return nil
+}
+
+// secretURLParts returns the parts of a URL that may be credentials. An error page often quotes only the
+// path, and some services put their token into the host name.
+func secretURLParts(u *url.URL) map[string]string {
+	const minTokenBytes = 12 // shorter path segments and parameters are usually ordinary words
+	parts := map[string]string{}
+	add := func(minBytes int, values ...string) {
+		for _, v := range values {
+			if len(v) >= minBytes {
+				parts[v] = v
+			}
+		}
+	}
+	password, _ := u.User.Password()
+	add(job.MinSecretBytes, u.Path, u.RawQuery, u.User.Username(), password)
+	add(minTokenBytes, strings.Split(u.Path, "/")...)
+	for _, values := range u.Query() {
+		add(minTokenBytes, values...)
+	}
+	if net.ParseIP(u.Hostname()) == nil {
+		add(minTokenBytes, u.Hostname())
+	}
+	return parts
+}

@@ -1,0 +1,121 @@
+package notify
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+func senderAllowing(t *testing.T, allow ...string) *Sender {
+	t.Helper()
+	s, err := NewSender(allow)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// sendMessage sends a message to a channel whose only secret is named S.
+func sendMessage(t *testing.T, s *Sender, spec model.ChannelSpec, secretValue, title, text string) *job.RunError {
+	_, failed := s.Send(t.Context(), &workflow.NotifyRequest{
+		Timeout: 30 * job.Second, SecretValues: map[string]string{"S": secretValue},
+		Message: &workflow.ChannelMessage{ID: "msg_1", Channel: &model.Channel{Name: "ops", ChannelSpec: spec}, Title: title, Text: text},
+	})
+	return failed
+}
+
+func postedBody(t *testing.T, channelType, title, text string) []byte {
+	t.Helper()
+	bodies := make(chan []byte, 1)
+	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		bodies <- body
+		w.WriteHeader(http.StatusAccepted)
+	}))
+	defer receiver.Close()
+	if failed := sendMessage(t, senderAllowing(t, "127.0.0.1"), model.ChannelSpec{Type: channelType, URLSecret: "S"}, receiver.URL, title, text); failed != nil {
+		t.Fatal(failed)
+	}
+	return <-bodies
+}
+
+func TestSlackMessageCannotMentionOrLink(t *testing.T) {
+	var got struct{ Text string }
+	json.Unmarshal(postedBody(t, job.ChannelSlack, "a\n<!channel>", "<@U1> & <http://x|y> [y](x) @here a@example.com"), &got)
+	if want := "*a &lt;!channel&gt;*\n&lt;@U1&gt; &amp; &lt;http://x|y&gt; [y]\u200b(x) @\u200bhere a@example.com"; got.Text != want {
+		t.Errorf("got %q, want %q", got.Text, want)
+	}
+}
+
+func TestTeamsMessageIsAdaptiveCard(t *testing.T) {
+	var got struct {
+		Type        string
+		Attachments []struct {
+			ContentType string
+			Content     struct {
+				Type string
+				Body []struct{ Inlines []struct{ Type, Text string } }
+			}
+		}
+	}
+	json.Unmarshal(postedBody(t, job.ChannelTeams, "title", "[a](b)\n\nc"), &got)
+	want := "{message [{application/vnd.microsoft.card.adaptive {AdaptiveCard [{[{TextRun title}]} {[{TextRun [a](b)}]} {[{TextRun c}]}]}}]}"
+	if fmt.Sprint(got) != want {
+		t.Errorf("got %v, want %s", got, want)
+	}
+}
+
+func TestChatMessagesFitSizeLimits(t *testing.T) {
+	for _, channelType := range []string{job.ChannelSlack, job.ChannelTeams} {
+		for _, unit := range []string{"&", "\x01", "\"", "a\n", "é"} {
+			body := postedBody(t, channelType, strings.Repeat(unit, workflow.MaxMessageTitleBytes), strings.Repeat(unit, workflow.MaxMessageTextBytes))
+			if len(body) > 25_000 {
+				t.Errorf("a %s message of %q has %d bytes", channelType, unit, len(body))
+			}
+		}
+	}
+}
+
+func TestChannelErrorsHideSecretURL(t *testing.T) {
+	const token = "ToKeN0123456789"
+	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, "/moved") {
+			http.Redirect(w, r, "/"+token, http.StatusTemporaryRedirect)
+			return
+		}
+		http.Error(w, "no_service "+r.RequestURI+" "+token+strings.Repeat("."+token, 60), http.StatusNotFound)
+	}))
+	defer receiver.Close()
+	s := senderAllowing(t, "127.0.0.1")
+	for url, want := range map[string]string{
+		receiver.URL + "/services/T1/" + token: "404 Not Found: no_service",
+		receiver.URL + "/?v=1&sig=" + token:    "404 Not Found: no_service",
+		receiver.URL + "/moved/" + token:       "307",
+		"http://127.0.0.1:1/" + token:          "connection refused",
+		"http://127.0.0.2:45678/" + token:      "--notify-allow 127.0.0.2:45678",
+		"http://127.0.0.1:" + token:            "the value of secret S must be",
+		token:                                  "the value of secret S must be",
+	} {
+		failed := sendMessage(t, s, model.ChannelSpec{Type: job.ChannelSlack, URLSecret: "S"}, url, "title", "")
+		if failed == nil || !strings.Contains(failed.Message, want) || strings.Contains(failed.Message, token[:3]) {
+			t.Errorf("%s: got %+v, want %q and no token", url, failed, want)
+		}
+	}
+}
+
+func TestWebhookIsNotSentWithInvalidKey(t *testing.T) {
+	for _, key := range []string{"whsec_", "whsec_c2hvcnQ=", "not base64, but long enough to be a key"} {
+		failed := sendMessage(t, senderAllowing(t), model.ChannelSpec{Type: job.ChannelWebhook, URL: "http://127.0.0.1:1", SigningSecret: "S"}, key, "title", "")
+		if failed == nil || !strings.Contains(failed.Message, "must hold a base64 key") {
+			t.Errorf("%s: got %+v", key, failed)
+		}
+	}
+}

@@ -1,0 +1,95 @@
+package notify
+
+import (
+	"cmp"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/secret"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// These limits keep a chat message below Slack's 40,000 characters and Teams' 28 KB, even if every
+// character must be escaped.
+const (
+	maxChatTextBytes = 3000
+	maxTeamsLines    = 50
+)
+
+// minSigningKeyBytes is the shortest key that Standard Webhooks allows.
+const minSigningKeyBytes = 24
+
+type object = map[string]any
+
+// singleLine replaces each run of white space and control characters with one space.
+func singleLine(s string) string {
+	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }), " ")
+}
+
+func webhookMessage(m *workflow.ChannelMessage, now time.Time) object {
+	data := json.RawMessage(m.Data)
+	if len(data) == 0 {
+		data = json.RawMessage("{}")
+	}
+	return object{
+		"type": "orrery.notification", "timestamp": now.UTC().Format(time.RFC3339),
+		"namespace": cmp.Or(m.Channel.Namespace, job.DefaultNamespace), "channel": m.Channel.Name,
+		"title": m.Title, "text": m.Text, "data": data,
+	}
+}
+
+// webhookHeaders returns the headers that https://www.standardwebhooks.com specifies.
+func webhookHeaders(m *workflow.ChannelMessage, now time.Time, body []byte, base64Key string) (job.Labels, error) {
+	headers := map[string]string{"webhook-id": m.ID, "webhook-timestamp": strconv.FormatInt(now.Unix(), 10)}
+	if name := m.Channel.SigningSecret; name != "" {
+		key, err := base64.StdEncoding.DecodeString(base64Key)
+		if err != nil || len(key) < minSigningKeyBytes {
+			return nil, &sendError{kind: secret.ErrorKind, message: fmt.Sprintf(
+				"secret %s must hold a base64 key of at least %d bytes; create one with `orrery channel set --generate-signing-key`", name, minSigningKeyBytes)}
+		}
+		mac := hmac.New(sha256.New, key)
+		_, _ = mac.Write(fmt.Appendf(nil, "%s.%d.", m.ID, now.Unix()))
+		_, _ = mac.Write(body)
+		headers["webhook-signature"] = "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))
+	}
+	return job.LabelsOf(headers), nil
+}
+
+var (
+	// Slack's mentions and labeled links need angle brackets. Compatible services, such as Mattermost,
+	// also recognize Markdown links and bare mentions, which a zero-width space disables.
+	slackEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", "](", "]\u200b(")
+	bareMention  = regexp.MustCompile(`(?i)@(all|channel|everyone|here)`)
+)
+
+// slackMessage uses no blocks, because most Slack-compatible services ignore them.
+func slackMessage(m *workflow.ChannelMessage) object {
+	text := strings.TrimSpace("*" + singleLine(m.Title) + "*\n" + textutil.Truncate(m.Text, maxChatTextBytes))
+	return object{"text": bareMention.ReplaceAllString(slackEscaper.Replace(text), "@\u200b$1"), "unfurl_links": false, "unfurl_media": false}
+}
+
+// teamsMessage returns an Adaptive Card. It uses TextRun elements, which never interpret Markdown.
+func teamsMessage(m *workflow.ChannelMessage) object {
+	title := object{"type": "TextRun", "text": singleLine(m.Title), "weight": "Bolder", "size": "Medium"}
+	body := []object{{"type": "RichTextBlock", "inlines": []object{title}}}
+	for _, line := range strings.SplitN(textutil.Truncate(m.Text, maxChatTextBytes), "\n", maxTeamsLines) {
+		if line = singleLine(line); line != "" {
+			body = append(body, object{"type": "RichTextBlock", "spacing": "Small", "inlines": []object{{"type": "TextRun", "text": line}}})
+		}
+	}
+	card := object{
+		"$schema": "http://adaptivecards.io/schemas/adaptive-card.json", "type": "AdaptiveCard", "version": "1.2",
+		"body": body, "msteams": object{"width": "Full"},
+	}
+	return object{"type": "message", "attachments": []object{{"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": nil, "content": card}}}
+}
