@@ -1,6 +1,10 @@
 package api
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+)
 
 // Severities of a [Condition], and the additional statuses of a [HealthReport].
 const (
@@ -17,6 +21,7 @@ const (
 	ConditionNodeDown            = "node_down"
 	ConditionNodeDiverged        = "node_diverged"
 	ConditionNodeLagging         = "node_lagging"
+	ConditionNodeDegraded        = "node_degraded"
 	ConditionDiskLow             = "disk_low"
 	ConditionBackupStale         = "backup_stale"
 	ConditionCertificateExpiring = "certificate_expiring"
@@ -35,10 +40,20 @@ const (
 
 // HealthReport is the response to GET /v1/health.
 type HealthReport struct {
-	Status     string      `json:"status" enum:"ok,warning,critical,unknown" doc:"The highest severity of any condition. If there is no warning or critical condition, the status is ok, or unknown if a check could not run."`
-	CheckedAt  job.Time    `json:"checked_at" doc:"When the checks ran."`
-	Conditions []Condition `json:"conditions" doc:"The current problems, most severe first."`
-	Unchecked  []string    `json:"unchecked,omitempty" doc:"The kinds of condition that could not be checked completely. The report may be missing problems of these kinds."`
+	Status      string              `json:"status" enum:"ok,warning,critical,unknown" doc:"The highest severity of any condition. If there is no warning or critical condition, the status is ok, or unknown if a check could not run."`
+	CheckedAt   job.Time            `json:"checked_at" doc:"When the checks ran."`
+	Conditions  []Condition         `json:"conditions" doc:"The current problems, most severe first."`
+	Unchecked   []string            `json:"unchecked,omitempty" doc:"The kinds of condition that could not be checked completely. The report may be missing problems of these kinds."`
+	UncheckedIn map[string][]string `json:"unchecked_in,omitempty" doc:"For each kind that is unchecked only in some namespaces, the names of those namespaces."`
+}
+
+// Checked reports whether the report lists every condition of a kind in a namespace. Only then does the
+// absence of a condition mean that its problem is resolved. The default namespace is named "default".
+func (r *HealthReport) Checked(kind, namespace string) bool {
+	if namespaces, ok := r.UncheckedIn[kind]; ok {
+		return !slices.Contains(namespaces, namespace)
+	}
+	return !slices.Contains(r.Unchecked, kind)
 }
 
 // Condition is a problem that a health check found.

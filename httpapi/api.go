@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
@@ -77,6 +78,8 @@ type Config struct {
 	CheckWritable func() error
 	// CertificateExpiry returns when the node's TLS certificate expires. It is nil without TLS.
 	CertificateExpiry func() time.Time
+	// CheckHealth returns the health report for all namespaces. If it is nil, the health is unknown.
+	CheckHealth func(context.Context) api.HealthReport
 	// ClusterCAs returns the DER certificates of the CAs that issue the nodes' HTTPS certificates,
 	// starting with the CA in use. It is nil unless the cluster issues the certificates itself.
 	ClusterCAs func() [][]byte

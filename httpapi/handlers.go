@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/channelapi"
 	"github.com/orrery-io/orrery/httpapi/internal/clusterapi"
 	"github.com/orrery-io/orrery/httpapi/internal/eventapi"
+	"github.com/orrery-io/orrery/httpapi/internal/healthapi"
 	"github.com/orrery-io/orrery/httpapi/internal/identityapi"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/limitapi"
@@ -95,6 +96,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 		a.agentHandler.Resource(), a.agentHandler.TwinResource(), a.callHandler.Resource(), events.Resource(),
 		artifactapi.New(b, m).Resource(), secrets.Resource(), channels.Resource(),
 		identities.Resource(), (&auditapi.Handler{Backend: b, Machine: m}).Resource(),
+		(&healthapi.Handler{Machine: m, Check: cfg.CheckHealth}).Resource(),
 		namespaces.Resource(), settings.Resource(), clusterResource, a.nodeHandler.Resource(),
 		enrollment.Resource(),
 	}

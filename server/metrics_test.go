@@ -208,6 +208,7 @@ var metricSections = []struct{ prefix, title, text string }{
 	{"orrery_disk_", "Disk", "Every node reports these metrics."},
 	{"orrery_fsm_", "State machine and database", "Each node reports these metrics for its own copy of the state."},
 	{"orrery_gossip_", "Gossip", "A node reports these metrics only if it runs with `--cluster`."},
+	{"orrery_health_", "Health", "Every node reports the [conditions](../operations/health.md) of the whole cluster, so aggregate these metrics with `max`."},
 	{"orrery_httpapi_", "API", "Each node reports these metrics for the requests that it receives."},
 	{"orrery_link_", "Links between nodes", "A node reports these metrics only if it runs with `--cluster`."},
 	{"orrery_memory_", "Memory", "Every node reports these metrics."},

@@ -85,6 +85,7 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	start("consensus", s.raftNode.Run)
 	start("readiness", s.signalReadyAndPruneQuarantine)
+	start("health", s.healthChecker.Run)
 	start("relay", s.agentRelay.Run)
 	startFrontend("agents", s.agentHub.Run)
 	if s.peerNetwork != nil {

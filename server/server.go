@@ -19,6 +19,7 @@ import (
 	"github.com/orrery-io/orrery/internal/sso"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/scheduler/admission"
+	"github.com/orrery-io/orrery/scheduler/health"
 	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/orrery-io/orrery/scheduler/runs"
 	"github.com/orrery-io/orrery/server/internal/datadir"
@@ -55,6 +56,7 @@ type Server struct {
 	agentHub                *agentconn.Hub
 	agentRelay              *relay.Relay
 	localBackups            *localbackup.Service
+	healthChecker           *health.Checker
 	httpAPI                 *httpapi.API
 	advertisedURL           string
 	memoryBudget            *memory.Budget
@@ -91,7 +93,7 @@ func New(cfg Config) (_ *Server, err error) {
 		}
 	}()
 	ctx := context.Background()
-	for _, open := range []func(context.Context) error{s.computeSocketLimits, s.loadSecrets, s.configureSSO, s.openHTTPListeners, s.openDataDir, s.openDiskBudget, s.openStateMachine, s.openClusterComponents, s.openAgentHub, s.openBackups} {
+	for _, open := range []func(context.Context) error{s.computeSocketLimits, s.loadSecrets, s.configureSSO, s.openHTTPListeners, s.openDataDir, s.openDiskBudget, s.openStateMachine, s.openClusterComponents, s.openAgentHub, s.openBackups, s.openHealthChecker} {
 		if err = open(ctx); err != nil {
 			return nil, err
 		}

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/fsm/backupfile"
@@ -46,6 +47,9 @@ type Config struct {
 // Service takes backups on a schedule and deletes old ones.
 type Service struct {
 	cfg                    Config
+	createdAt              time.Time
+	newestBackup           atomic.Pointer[time.Time] // nil if there is none
+	lastResult             atomic.Pointer[error]     // nil until the first attempt has finished
 	backupsCreated         prometheus.Counter
 	backupsFailed          prometheus.Counter
 	backupsSkippedForSpace prometheus.Counter
@@ -67,6 +71,7 @@ func New(cfg Config) (*Service, error) {
 	}
 	s := &Service{
 		cfg:                    cfg,
+		createdAt:              time.Now(),
 		backupsCreated:         metric.Counter(cfg.Registerer, "orrery_cluster_backups_total", "Automatic backups that this node has taken."),
 		backupsFailed:          metric.Counter(cfg.Registerer, "orrery_cluster_backups_failed_total", "Automatic backups that failed."),
 		backupsSkippedForSpace: metric.Counter(cfg.Registerer, "orrery_cluster_backups_skipped_total", "Automatic backups that were skipped for lack of disk space."),
@@ -105,6 +110,7 @@ func (s *Service) Run(ctx context.Context) error {
 				return nil
 			}
 			err := s.createBackup(ctx)
+			s.lastResult.Store(&err)
 			if err == nil {
 				break
 			}
@@ -136,7 +142,7 @@ type backupFile struct {
 	createdAt time.Time
 }
 
-// listBackups returns the automatic backups in the directory, oldest first.
+// listBackups returns the automatic backups in the directory, oldest first. It also updates Status.Newest.
 func (s *Service) listBackups() ([]backupFile, error) {
 	entries, err := os.ReadDir(s.cfg.Dir)
 	if err != nil {
@@ -154,6 +160,11 @@ func (s *Service) listBackups() ([]backupFile, error) {
 		}
 	}
 	slices.SortFunc(found, func(x, y backupFile) int { return x.createdAt.Compare(y.createdAt) })
+	var newest *time.Time
+	if len(found) > 0 {
+		newest = &found[len(found)-1].createdAt
+	}
+	s.newestBackup.Store(newest)
 	return found, nil
 }
 

@@ -18,6 +18,7 @@ var errNoSpace = errors.New("not enough disk space")
 func (s *Service) PruneToFreeSpace(ctx context.Context, target int64) {
 	found, _ := s.listBackups() // the directory may not exist yet
 	s.deleteUntilBytesFree(ctx, found, target)
+	_, _ = s.listBackups() // update the status
 }
 
 func (s *Service) deleteUntilBytesFree(ctx context.Context, candidates []backupFile, target int64) {

@@ -46,6 +46,8 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "next constraint key of a type's ready jobs", SQL: sqlNextConstraintKey},
 		{Name: "next queue or type of ready jobs", SQL: sqlNextReadyGroup},
 		{Name: "oldest ready job of a lower priority", SQL: sqlOldestReady},
+		{Name: "first pending jobs of a type", SQL: sqlFirstPendingJobs},
+		{Name: "newest dead letters of a type", SQL: sqlNewestDeadLetters},
 		{Name: "due jobs", SQL: sqlDueJobs},
 		{Name: "artifacts of a namespace", SQL: sqlListArtifacts},
 		{Name: "audit log", SQL: sqlAudit},

@@ -27,7 +27,9 @@ const (
 	// maxDefaultReserve is enough for the Raft log, SQLite's write-ahead log and the unflushed
 	// rows, all at their maximum sizes.
 	maxDefaultReserve = 512 << 20
-	checkInterval     = 100 * time.Millisecond
+	// maxWarningMargin limits the share of a large file system that RunningLow requires to be free.
+	maxWarningMargin = 5 << 30
+	checkInterval    = 100 * time.Millisecond
 )
 
 // Usage returns the bytes available to this process, and the total size, of the file system that
@@ -128,6 +130,8 @@ type Budget struct {
 	reserveBytes      atomic.Int64
 	freeBytes         atomic.Int64
 	requiredBytes     atomic.Int64 // the reserve plus the database's headroom
+	totalBytes        atomic.Int64
+	runningLow        atomic.Bool
 	level             atomic.Int32
 	allowance         atomic.Pointer[WriteAllowance]
 	lastMeasuredLevel SpaceLevel    // the result of the latest complete check; used only by Run
@@ -166,6 +170,10 @@ func New(cfg Config) (*Budget, error) {
 
 // SpaceLevel returns the level as of the latest check.
 func (b *Budget) SpaceLevel() SpaceLevel { return SpaceLevel(b.level.Load()) }
+
+// RunningLow gives early warning of the Low level. It reports whether the space above that level's
+// threshold is less than the threshold itself, or less than a tenth of the file system (at most 5 GiB).
+func (b *Budget) RunningLow() bool { return b.runningLow.Load() }
 
 // FreeBytes returns the free space in bytes as of the latest check.
 func (b *Budget) FreeBytes() int64 { return b.freeBytes.Load() }
@@ -210,6 +218,7 @@ func (b *Budget) measureFreeSpace() (int64, error) {
 	}
 	b.reserveBytes.Store(reserve)
 	b.freeBytes.Store(free)
+	b.totalBytes.Store(total)
 	return free, nil
 }
 
@@ -247,6 +256,11 @@ func (b *Budget) updateLevel(ctx context.Context) {
 	b.allowance.Store(new(allowanceFor(free, available, needed, reserve)))
 	level := classifyLevel(free, available, needed, reserve, b.lastMeasuredLevel)
 	b.level.Store(int32(level))
+	margin := max(needed, min(b.totalBytes.Load()/10, maxWarningMargin))
+	if b.RunningLow() {
+		margin += margin / 8 // avoid switching back and forth
+	}
+	b.runningLow.Store(level != OK || available < needed+margin)
 	if level == b.lastMeasuredLevel {
 		return
 	}

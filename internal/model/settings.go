@@ -55,6 +55,8 @@ type Settings struct {
 	// RemoveDeadNodeAfter is how long a node may be unreachable before the leader removes it.
 	// SettingOff means never.
 	RemoveDeadNodeAfter job.Duration
+	// These are the thresholds of the health checks. HealthBacklogAge may be SettingOff.
+	HealthBacklogAge, HealthCertificateNotice, HealthGrace, HealthWindow job.Duration
 }
 
 // SettingOff is the value of a setting that is turned off.
@@ -118,6 +120,26 @@ var settingDefinitions = [...]SettingDefinition{
 		Name: "event_feed_size", Unit: job.UnitSize, Default: 64 << 20, Min: 1 << 20, Max: 64 << 30,
 		Description:  "The maximum stored size of the event feed. The oldest events are dropped when the feed exceeds it.",
 		fieldPointer: func(s *Settings) *int64 { return &s.EventFeedBytes },
+	},
+	{
+		Name: "health_backlog_age", Default: int64(15 * job.Minute), Min: int64(job.Second), Max: int64(366 * job.Day), CanBeOff: true,
+		Description:  "How long a job may be pending before the health report shows an old backlog.",
+		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.HealthBacklogAge) },
+	},
+	{
+		Name: "health_certificate_notice", Default: int64(14 * job.Day), Min: int64(job.Minute), Max: int64(366 * job.Day),
+		Description:  "How long before a TLS certificate expires the health report starts to warn about it.",
+		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.HealthCertificateNotice) },
+	},
+	{
+		Name: "health_grace", Default: int64(30 * job.Second), Min: int64(job.Second), Max: int64(job.Day),
+		Description:  "How long a node or agent may be unavailable, for example during a restart, before the health report shows a problem.",
+		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.HealthGrace) },
+	},
+	{
+		Name: "health_window", Default: int64(job.Hour), Min: int64(job.Second), Max: int64(366 * job.Day),
+		Description:  "How long a new dead letter or an offline agent stays in the health report.",
+		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.HealthWindow) },
 	},
 	{
 		Name: "idempotency_key_lifetime", Default: int64(job.Day), Min: int64(job.Second), Max: int64(366 * job.Day),

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/remedy"
@@ -24,6 +25,8 @@ type nodeIdentity struct {
 	LayoutVersion int `json:"layout"`
 	// NodeID is the node's ID. It never changes, even if the node's address does.
 	NodeID string `json:"node"`
+	// CreatedAt is when the directory was created, or zero if that is unknown.
+	CreatedAt time.Time `json:"created_at,omitzero"`
 	// ClusterID is the ID of the directory's cluster, or empty until it is known.
 	ClusterID string `json:"cluster,omitempty"`
 	// PeerAddresses are the last known cluster addresses of the other members. The node uses them to find
@@ -58,7 +61,7 @@ func (d *Dir) loadIdentity() error {
 		if err := d.checkNoUnfinishedRebuild(); err != nil {
 			return err
 		}
-		d.identity = nodeIdentity{LayoutVersion: layoutVersion, NodeID: newNodeID(), WriterVersion: d.programVersion}
+		d.identity = nodeIdentity{LayoutVersion: layoutVersion, NodeID: newNodeID(), CreatedAt: time.Now().UTC(), WriterVersion: d.programVersion}
 		d.isNewNode = true
 		return d.saveIdentity()
 	case err != nil:
@@ -78,6 +81,9 @@ func newNodeID() string { return "n-" + strings.ToLower(rand.Text()[:10]) }
 
 // NodeID returns the ID of the node.
 func (d *Dir) NodeID() string { return d.identity.NodeID }
+
+// CreatedAt returns when the directory was created, or zero if that is unknown.
+func (d *Dir) CreatedAt() time.Time { return d.identity.CreatedAt }
 
 // ClusterID returns the ID of the directory's cluster, or "" if it has none yet.
 func (d *Dir) ClusterID() string {

@@ -67,6 +67,9 @@ func New(cfg Config) (s *Service, err error) {
 	return s, err
 }
 
+// Status returns the status of the automatic backups without blocking.
+func (s *Service) Status() backup.Status { return s.periodicBackups.Status() }
+
 // Prune deletes backups until target bytes are free. It waits for the deletion for at most
 // pruneTimeout. If the node has no database, Prune deletes nothing, because the backups may be the
 // last copy of the data.

@@ -83,4 +83,4 @@ func (c *Certificate) TLSConfig() *tls.Config {
 }
 
 // Expiry returns when the current certificate expires.
-func (c *Certificate) Expiry() time.Time { return c.keyPair.Load().Leaf.NotAfter }
+func (c *Certificate) Expiry() time.Time { return c.current().Leaf.NotAfter }

@@ -894,6 +894,51 @@ export interface components {
              */
             when_full?: "queue" | "drop" | "cancel_oldest" | "keep_newest";
         };
+        Condition: {
+            /** @description What is wrong. */
+            cause: string;
+            /**
+             * Format: int64
+             * @description The number of affected jobs, runs, ticks or agents.
+             */
+            count?: number;
+            /** @description What to do about it. */
+            fix: string;
+            /** @description Identifies the problem for as long as it lasts, on every node. */
+            id: string;
+            /**
+             * Format: int64
+             * @description An example of an affected job.
+             */
+            job?: number;
+            /** @description The kind of problem, such as disk_low or schedule_failing. */
+            kind: string;
+            /** @description The affected namespace. Absent for a problem with the cluster or a node. */
+            namespace?: string;
+            /** @description The affected node. */
+            node?: string;
+            /** @description The affected queue. */
+            queue?: string;
+            /**
+             * Format: int64
+             * @description An example of an affected run.
+             */
+            run?: number;
+            /** @description The affected schedule. */
+            schedule?: string;
+            /** @enum {string} */
+            severity: "info" | "warning" | "critical";
+            /**
+             * Format: date-time
+             * @description When the problem started, if known.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            since?: string;
+            /** @description The affected job type. */
+            type?: string;
+            /** @description The affected workflow. */
+            workflow?: string;
+        };
         CreatedBatch: {
             /** @description The number of nested batches, by outcome. */
             batches?: components["schemas"]["NestedCounts"];
@@ -1342,6 +1387,27 @@ export interface components {
             /** @example ok */
             status: string;
             version?: string;
+        };
+        HealthReport: {
+            /**
+             * Format: date-time
+             * @description When the checks ran.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            checked_at: string;
+            /** @description The current problems, most severe first. */
+            conditions: components["schemas"]["Condition"][];
+            /**
+             * @description The highest severity of any condition. If there is no warning or critical condition, the status is ok, or unknown if a check could not run.
+             * @enum {string}
+             */
+            status: "ok" | "warning" | "critical" | "unknown";
+            /** @description The kinds of condition that could not be checked completely. The report may be missing problems of these kinds. */
+            unchecked?: string[];
+            /** @description For each kind that is unchecked only in some namespaces, the names of those namespaces. */
+            unchecked_in?: {
+                [key: string]: string[] | null;
+            };
         };
         Identity: {
             /**

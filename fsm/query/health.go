@@ -1,0 +1,195 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"slices"
+	"sync/atomic"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// Queries for the health checks. They reflect only the last flush, and read at most healthSampleSize rows.
+const (
+	healthSampleSize = 100
+
+	sqlFirstPendingJobs  = `SELECT id, ready_at, claims FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state = ? ORDER BY id LIMIT ?`
+	sqlNewestDeadLetters = `SELECT id, coalesce(finished_at, 0) FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state = ? ORDER BY id DESC LIMIT ?`
+)
+
+// querySample runs one of the queries above.
+func (rd *Reader) querySample(ctx context.Context, query, queueType string, state job.State, f func(database.RowScanner) (bool, error)) error {
+	if rd.live.SchemaVersion() < schema.VersionTypesBatchesLimits {
+		return job.Errorf(job.Unavailable, "schema_outdated", "the database has not been migrated yet")
+	}
+	return rd.queryReady(ctx, query, []any{queueType, int64(state), healthSampleSize}, f)
+}
+
+// PendingTypes iterates over the types of a queue's pending jobs.
+func (rd *Reader) PendingTypes(ctx context.Context, queue model.Key) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		for g := (ReadyGroup{Queue: queue}); ; {
+			found, err := rd.seekReadyGroup(ctx, &g, sqlNextReadyGroup, record.QueueTypeColumn(queue, g.Type), record.QueueUpperBound(queue))
+			if err = cmp.Or(err, ctx.Err()); err != nil {
+				yield("", err)
+				return
+			}
+			if !found || !yield(g.Type, nil) {
+				return
+			}
+		}
+	}
+}
+
+// PendingGroup describes pending jobs that have the same agent selector.
+type PendingGroup struct {
+	Selector string
+	Count    int64
+	// Job is the job that has waited longest, and ReadyAt is when it became ready.
+	Job     job.ID
+	ReadyAt job.Time
+}
+
+// FirstPendingJobs groups the 100 earliest submitted pending jobs of a queue and type by their selector.
+// The group that has waited longest comes first.
+func (rd *Reader) FirstPendingJobs(ctx context.Context, queue model.Key, jobType string) (groups []PendingGroup, err error) {
+	err = rd.querySample(ctx, sqlFirstPendingJobs, record.QueueTypeColumn(queue, jobType), job.Pending, func(r database.RowScanner) (bool, error) {
+		var id int64
+		var readyAt job.Time
+		var key []byte
+		if err := r.Scan(&id, &readyAt, &key); err != nil {
+			return false, err
+		}
+		constraints, err := model.ConstraintKey(key).Constraints()
+		i := slices.IndexFunc(groups, func(g PendingGroup) bool { return g.Selector == constraints.AgentSelector })
+		if i < 0 {
+			i, groups = len(groups), append(groups, PendingGroup{Selector: constraints.AgentSelector})
+		}
+		g := &groups[i]
+		if g.Count++; g.Count == 1 || readyAt < g.ReadyAt {
+			g.Job, g.ReadyAt = job.ID(id), readyAt
+		}
+		return true, err
+	})
+	slices.SortStableFunc(groups, func(a, b PendingGroup) int { return cmp.Compare(a.ReadyAt, b.ReadyAt) })
+	return groups, err
+}
+
+// DeadLetterCount describes the recent dead letters of one type in one queue.
+type DeadLetterCount struct {
+	Queue, Type       string
+	Count             int64
+	CountIsLowerBound bool
+	// Job is one of the dead letters. FirstFailedAt is zero if Count is a lower bound.
+	Job           job.ID
+	FirstFailedAt job.Time
+}
+
+// deadLetterTotals sums the counters for the dead letters of one queue and type.
+type deadLetterTotals struct {
+	queue, jobType string
+	all            int64
+	// old and recent count the jobs in the error groups whose failures are all old, or all recent.
+	old, recent   int64
+	firstFailedAt job.Time                // of the recent groups
+	newest        *record.DeadLetterGroup // the group with the latest recent failure, or nil
+}
+
+// RecentDeadLetters counts the jobs of a namespace that have failed since the given time and are still in
+// the dead-letter queue. complete is false if some dead letters have a type without counters.
+func (rd *Reader) RecentDeadLetters(ctx context.Context, namespace string, since job.Time) (list []DeadLetterCount, complete bool, err error) {
+	totals, complete := rd.sumDeadLetters(namespace, since)
+	for _, t := range totals {
+		if t.old >= t.all && t.newest == nil {
+			continue
+		}
+		d, err := rd.countRecentDeadLetters(ctx, namespace, t, since)
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return list, false, err
+		}
+		if d.Count > 0 {
+			list = append(list, d)
+		}
+	}
+	return list, complete, nil
+}
+
+func (rd *Reader) sumDeadLetters(namespace string, since job.Time) (totals map[[2]string]*deadLetterTotals, complete bool) {
+	rd.live.SwapMu.RLock()
+	defer rd.live.SwapMu.RUnlock()
+	inQueues := func() (n int64) {
+		rd.live.Tables.Queues.EachQueueJobCounts(func(key model.Key, counts *[10]atomic.Int64) {
+			if ns, _ := key.Split(); ns == namespace {
+				n += counts[job.Failed].Load() + counts[job.TimedOut].Load()
+			}
+		})
+		return n
+	}
+	before, counted := inQueues(), int64(0)
+	totals = map[[2]string]*deadLetterTotals{}
+	for _, row := range rd.live.Tables.TypeCounts.InNamespace(namespace) {
+		if n := row.CountsByState[job.Failed] + row.CountsByState[job.TimedOut]; n > 0 {
+			totals[[2]string{row.Queue, row.Type}] = &deadLetterTotals{queue: row.Queue, jobType: row.Type, all: n}
+			counted += n
+		}
+	}
+	rd.live.Tables.ErrorGroups.Each(func(_ model.Key, g *record.DeadLetterGroup) {
+		t := totals[[2]string{g.Queue, g.Type}]
+		switch {
+		case g.Namespace != namespace || t == nil:
+			return
+		case g.LastFailedAt < since:
+			t.old += g.Count
+			return
+		case g.FirstFailedAt >= since:
+			t.recent, t.firstFailedAt = t.recent+g.Count, min(cmp.Or(t.firstFailedAt, g.FirstFailedAt), g.FirstFailedAt)
+		}
+		if t.newest == nil || g.LastFailedAt > t.newest.LastFailedAt {
+			t.newest = g
+		}
+	})
+	return totals, counted >= min(before, inQueues()) // the counters can change while they are read
+}
+
+// countRecentDeadLetters combines the counters with a sample of the jobs. The counters alone are not
+// enough, because an error group can hold both old and recent dead letters.
+func (rd *Reader) countRecentDeadLetters(ctx context.Context, namespace string, t *deadLetterTotals, since job.Time) (DeadLetterCount, error) {
+	d := DeadLetterCount{Queue: t.queue, Type: t.jobType}
+	var examined int64
+	for _, state := range []job.State{job.Failed, job.TimedOut} {
+		err := rd.querySample(ctx, sqlNewestDeadLetters, record.QueueTypeColumn(model.KeyOf(namespace, t.queue), t.jobType), state, func(r database.RowScanner) (bool, error) {
+			var id int64
+			var at job.Time
+			err := r.Scan(&id, &at)
+			if examined++; at >= since {
+				d.Count, d.Job, d.FirstFailedAt = d.Count+1, max(d.Job, job.ID(id)), min(cmp.Or(d.FirstFailedAt, at), at)
+			}
+			return true, err
+		})
+		if err != nil {
+			return d, err
+		}
+	}
+	switch {
+	case t.old+t.recent == t.all:
+		d.Count, d.FirstFailedAt = t.recent, t.firstFailedAt
+	case examined < t.all:
+		d.Count, d.FirstFailedAt, d.CountIsLowerBound = max(d.Count, t.recent), 0, true
+	}
+	if d.Job != 0 || t.newest == nil {
+		return d, nil
+	}
+	// The sample misses a job that was submitted long before it failed.
+	rd.live.SwapMu.RLock()
+	defer rd.live.SwapMu.RUnlock()
+	j, err := rd.live.Tables.Jobs.Get(ctx, t.newest.NewestJob)
+	if j != nil && j.State.DeadLetter() && j.Queue == t.queue {
+		d.Count, d.Job = max(d.Count, 1), j.ID
+	}
+	return d, err
+}

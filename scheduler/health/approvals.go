@@ -1,0 +1,135 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// These constants limit the cost of finding workflow runs that are waiting for approval. Such runs
+// are not indexed, so finding them requires a scan of all runs that are in the running state.
+const (
+	// maxApprovalScanRuns limits how many runs one scan reads, newest first. The limit applies
+	// separately to top-level runs and to child runs.
+	maxApprovalScanRuns = 2000
+	// approvalCacheTTLPerRun determines how long the result of a scan is cached. The cache lifetime
+	// is this duration multiplied by the number of workflow runs scanned, so expensive scans are
+	// repeated less often. The lifetime is at most 20 seconds.
+	approvalCacheTTLPerRun = 10 * time.Millisecond
+)
+
+// approvalCache holds the result of the latest scan for each namespace, until the result expires.
+// The whole cache is cleared when the node's state is replaced, for example by a restore.
+type approvalCache struct {
+	scansByNamespace     map[string]approvalScan
+	stateLoadCountAtScan uint64 // fsm.Machine.StateLoadCount at the last scan; the cache is stale if it has changed since
+}
+
+type approvalScan struct {
+	sinceByRun map[runRef]job.Time
+	truncated  bool
+	err        error
+	expiresAt  time.Time
+}
+
+// checkApprovals reports each workflow that has at least one run waiting for approval.
+func (c *Checker) checkApprovals(ctx context.Context, n *namespace) error {
+	cache, start := &c.approvals, time.Now()
+	if loads := c.cfg.Machine.StateLoadCount(); cache.scansByNamespace == nil || loads != cache.stateLoadCountAtScan {
+		cache.scansByNamespace, cache.stateLoadCountAtScan = map[string]approvalScan{}, loads
+	}
+	maps.DeleteFunc(cache.scansByNamespace, func(_ string, s approvalScan) bool { return !start.Before(s.expiresAt) })
+	scan, ok := cache.scansByNamespace[n.name]
+	if !ok {
+		var read int
+		scan.sinceByRun, read, scan.err = c.scanApprovals(ctx, n.storedName)
+		if scan.err != nil {
+			read = maxApprovalScanRuns
+		}
+		scan.truncated = read == maxApprovalScanRuns
+		scan.expiresAt = start.Add(time.Duration(read) * approvalCacheTTLPerRun)
+		cache.scansByNamespace[n.name] = scan
+	}
+	if scan.truncated {
+		n.skip(api.ConditionApprovalsPending)
+	}
+	byWorkflow := map[string]api.Condition{}
+	for run, since := range scan.sinceByRun {
+		found := byWorkflow[run.workflow]
+		if found.Count++; found.Count == 1 || run.id < found.Run {
+			found.Run, found.Since = run.id, since
+		}
+		byWorkflow[run.workflow] = found
+	}
+	for workflow, found := range byWorkflow {
+		found.Kind, found.Severity, found.Workflow = api.ConditionApprovalsPending, api.SeverityInfo, workflow
+		found.Cause = fmt.Sprintf("Workflow %s has %s waiting for approval.", workflow, textutil.FormatCount(found.Count, "run"))
+		found.Fix = fmt.Sprintf("Review the run with %s, and then approve or reject it.", n.command("run show %s", found.Run))
+		n.add(found)
+	}
+	return scan.err
+}
+
+type runRef struct {
+	workflow string
+	id       job.ID
+}
+
+// scanApprovals finds the runs that are waiting for approval, and returns the time at which each
+// one started to wait. If a loop iteration is waiting, the run that contains the loop is reported
+// instead.
+//
+// The second result is the number of runs scanned, capped at maxApprovalScanRuns.
+func (c *Checker) scanApprovals(ctx context.Context, namespace string) (sinceByRun map[runRef]job.Time, read int, err error) {
+	sinceByRun = map[runRef]job.Time{}
+	// Scan top-level runs and child runs separately. Otherwise a loop with many iterations could
+	// use up the scan limit before any top-level run was read.
+	for _, children := range []bool{false, true} {
+		filter := query.RunFilter{Namespace: namespace, States: []job.RunState{job.RunRunning}, AnyParent: children}
+		running, next, err := c.cfg.Machine.Query().Runs(ctx, filter, 0, maxApprovalScanRuns)
+		if err != nil {
+			return nil, 0, err
+		}
+		if read += len(running); next != 0 {
+			read = maxApprovalScanRuns
+		}
+		for _, r := range running {
+			since, ok := c.awaitsApproval(ctx, r)
+			for ok && r.LoopStep != "" {
+				if r, err = c.cfg.Machine.WorkflowRun(ctx, r.Parent.Run); err != nil && job.KindOf(err) != job.NotFound {
+					return nil, 0, err
+				}
+				ok = err == nil
+			}
+			if ok {
+				key := runRef{r.Workflow, r.ID}
+				sinceByRun[key] = min(since, cmp.Or(sinceByRun[key], since))
+			}
+		}
+	}
+	return sinceByRun, min(read, maxApprovalScanRuns), nil
+}
+
+// awaitsApproval reports whether a step of r is waiting for approval, and when that step started.
+func (c *Checker) awaitsApproval(ctx context.Context, r *model.Run) (since job.Time, ok bool) {
+	for i := range r.Steps {
+		s := &r.Steps[i]
+		if s.State != job.StepWaiting {
+			continue
+		}
+		// If the workflow definition cannot be loaded, ignore the error and skip the step. Without
+		// the definition, nobody could approve the step anyway.
+		if d, err := c.cfg.Definitions.ForRun(ctx, r); err == nil && d.ApprovalSettings(s.ID) != nil {
+			return s.StartedAt, true
+		}
+	}
+	return 0, false
+}

@@ -1,0 +1,162 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+)
+
+const (
+	// rpcTimeout limits each request to another node.
+	rpcTimeout = 3 * time.Second
+	// maxQuorumGrace limits the grace period of quorum_lost. It is enough for an election.
+	maxQuorumGrace = 10 * job.Second
+)
+
+// The kinds that depend on the leader's view of a member, and on the member's NodeStatus.
+var (
+	memberKinds = []string{api.ConditionNodeDiverged, api.ConditionNodeLagging, api.ConditionNodeDegraded}
+	statusKinds = []string{api.ConditionDiskLow, api.ConditionBackupStale, api.ConditionCertificateExpiring}
+)
+
+// ClusterKinds returns the kinds of condition that belong to no namespace.
+func ClusterKinds() []string {
+	return slices.Concat([]string{api.ConditionQuorumLost, api.ConditionNodeDown}, memberKinds, statusKinds)
+}
+
+type clusterFindings struct {
+	findings
+	startedAt time.Time
+	// caughtUp is true if this node had applied every committed entry.
+	caughtUp bool
+	// firstSeen holds the start of each problem that has a grace period, by kind and node. seenBefore is
+	// the firstSeen of the previous check.
+	firstSeen, seenBefore map[[2]string]time.Time
+}
+
+// addAfter adds a condition that has lasted for the grace period. Until then its kind is unchecked,
+// because the problem may have started before this node did.
+func (f *clusterFindings) addAfter(grace job.Duration, c api.Condition) {
+	key := [2]string{c.Kind, c.Node}
+	since := cmp.Or(f.seenBefore[key], f.startedAt)
+	f.firstSeen[key], c.Since = since, job.TimeOf(since)
+	if f.startedAt.Sub(since) < grace.Duration() {
+		f.skip(c.Kind)
+		return
+	}
+	f.add(c)
+}
+
+// checkCluster runs the cluster checks and stores the results in c.latestCluster.
+func (c *Checker) checkCluster(ctx context.Context) {
+	f := &clusterFindings{startedAt: time.Now(), firstSeen: map[[2]string]time.Time{}}
+	f.now, f.settings = job.TimeOf(f.startedAt), c.cfg.Machine.Settings().EffectiveSettings()
+	if previous := c.latestCluster.Load(); previous != nil {
+		f.seenBefore = previous.firstSeen
+	}
+	defer c.latestCluster.Store(f)
+
+	members, index, caughtUp := c.queryLeader(ctx)
+	f.caughtUp = caughtUp
+	if index == 0 || len(members) == 0 {
+		f.skip(memberKinds...)
+	}
+	if len(members) == 0 {
+		f.skip(api.ConditionNodeDown)
+		f.skip(statusKinds...)
+	}
+	replies := make([]*statusReply, len(members))
+	var wg sync.WaitGroup
+	for i := range members {
+		if m := &members[i]; m.Alive || m.Stale {
+			wg.Go(func() { replies[i] = c.fetchStatus(ctx, m.ID, index) })
+		}
+	}
+	wg.Wait()
+	reachable := 0
+	for i := range members {
+		f.checkMember(&members[i], replies[i], index != 0)
+		if replies[i] != nil {
+			reachable++
+		}
+	}
+	if index == 0 {
+		cause := fmt.Sprintf("Node %s cannot reach a leader that has a quorum, so it accepts no writes and starts no jobs.", c.cfg.NodeID)
+		if len(members) > 1 {
+			cause += fmt.Sprintf(" It can reach %d of %d nodes, including itself.", reachable, len(members))
+		}
+		f.addAfter(min(f.settings.HealthGrace, maxQuorumGrace), api.Condition{
+			Kind: api.ConditionQuorumLost, Severity: api.SeverityCritical, Cause: cause,
+			Fix: "Run `orrery cluster status`, and start or reconnect the missing nodes. If a majority is permanently lost, see `orrery cluster recover --help`.",
+		})
+	}
+}
+
+// queryLeader returns the members, and a committed log index that a quorum has just confirmed, or 0.
+// caughtUp reports whether this node has applied that index.
+func (c *Checker) queryLeader(ctx context.Context) (members []api.Member, index uint64, caughtUp bool) {
+	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	wg.Go(func() { members, _ = c.cfg.Cluster.Members(ctx) }) // without members, the kinds are unchecked
+	if c.cfg.Cluster.Leader() != "" {
+		var err error
+		index, err = c.cfg.Cluster.ReadIndex(ctx) // returns the index even if this node cannot apply it in time
+		caughtUp = err == nil
+	}
+	wg.Wait()
+	return members, index, caughtUp
+}
+
+// checkMember checks one member. reply is nil if the member did not send its status.
+func (f *clusterFindings) checkMember(m *api.Member, reply *statusReply, hasQuorum bool) {
+	if reply == nil {
+		f.skip(statusKinds...)
+	} else {
+		f.checkDisk(m, &reply.NodeStatus)
+		f.checkBackups(m.ID, &reply.NodeStatus)
+		f.checkCertificate(m.ID, reply.CertificateExpiry)
+	}
+	if reply == nil || m.Stale {
+		f.skip(memberKinds...)
+	}
+	warn := func(kind, cause, fix string) {
+		f.addAfter(f.settings.HealthGrace, api.Condition{Kind: kind, Severity: api.SeverityWarning, Node: m.ID, Cause: "Node " + m.ID + " " + cause + ".", Fix: fix})
+	}
+	if !m.Alive && reply == nil {
+		fix := "Start the node, or repair its network connection."
+		if hasQuorum {
+			fix += " If it is permanently lost, run `orrery cluster remove " + m.ID + "`."
+		}
+		warn(api.ConditionNodeDown, "at "+m.Address+" is not responding", fix)
+		return
+	}
+	if m.Divergence != "" {
+		f.add(api.Condition{
+			Kind: api.ConditionNodeDiverged, Severity: api.SeverityCritical, Node: m.ID,
+			Cause: fmt.Sprintf("Node %s found that the nodes' data differs, and no majority agrees: %s.", m.ID, m.Divergence),
+			Fix:   "Keep all data directories, start any nodes that are down, and run `orrery cluster verify`.",
+		})
+	}
+	switch {
+	case m.Stuck != "":
+		warn(api.ConditionNodeLagging, "has a stuck write path: "+m.Stuck, "Check the node's log and disk, and restart the node if it does not recover.")
+	case m.Installing != nil:
+		warn(api.ConditionNodeLagging, "is receiving a snapshot of the database", "Wait for the transfer to finish. `orrery cluster status` shows its progress.")
+	case reply != nil && !reply.CaughtUp:
+		warn(api.ConditionNodeLagging, "is not keeping up with the leader, so it serves outdated data", "Check the node's log, disk, CPU and network. `orrery cluster status` shows its lag.")
+	}
+	switch {
+	case len(m.Conflicts) > 0:
+		warn(api.ConditionNodeDegraded, "reports a conflict: "+strings.Join(m.Conflicts, "; "), "Resolve the conflict as described, and then check `orrery cluster status`.")
+	case m.Memory != nil && m.Memory.Full:
+		warn(api.ConditionNodeDegraded, "is low on memory and is rejecting new jobs", "Reduce the load, or restart the node with a higher --memory.")
+	}
+}

@@ -1,0 +1,16 @@
+// Package health finds the problems that need an operator's attention. It runs on every node, with or
+// without a leader, and writes nothing to the log.
+//
+// A check that cannot decide marks its kind as unchecked. A problem is therefore never reported as
+// resolved merely because a node restarted or lost contact with the cluster.
+//
+// Main files:
+//
+//   - checker.go: runs the checks and caches their results
+//   - findings.go: collects conditions, and limits their number
+//   - cluster.go: quorum and the state of each member
+//   - node.go: disk space, backups and certificates
+//   - namespace.go: the list of checks for each namespace; dead letters and offline agents
+//   - pending.go: pending jobs that are paused, have no agent or have waited too long
+//   - approvals.go: runs that wait for an approval
+package health

@@ -1,0 +1,185 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// namespaceChecks lists the checks that run for each namespace. If a check returns an error, its kinds
+// are unchecked in that namespace. Cheap checks come first.
+var namespaceChecks = []struct {
+	kinds []string
+	run   func(*Checker, context.Context, *namespace) error
+}{
+	{[]string{api.ConditionAgentsOffline}, (*Checker).checkOfflineAgents},
+	{[]string{api.ConditionDeadLetters}, (*Checker).checkDeadLetters},
+	{[]string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionQueuePaused, api.ConditionTypePaused}, (*Checker).checkPendingJobs},
+	{[]string{api.ConditionApprovalsPending}, (*Checker).checkApprovals},
+}
+
+// These timeouts limit the checks of one namespace, and of all namespaces together.
+const (
+	namespaceTimeout     = 2 * time.Second
+	allNamespacesTimeout = 4 * time.Second
+)
+
+// namespace holds the input and the results of one namespace's checks.
+type namespace struct {
+	findings
+	// name is the namespace's name. storedName is the same, except that it is "" for the default namespace.
+	name, storedName string
+	jobCounts        [10]int64 // by job.State
+	queues           []record.QueueInfo
+	agents           []*model.Agent
+	schedules        []*model.Schedule
+}
+
+// add records a condition of this namespace.
+func (n *namespace) add(c api.Condition) {
+	c.Namespace = n.name
+	n.findings.add(c)
+}
+
+// command formats a command line for a condition's fix. It always names the namespace, because the
+// reader's context may select a different one.
+func (n *namespace) command(format string, args ...any) string {
+	return "`orrery " + fmt.Sprintf(format, args...) + " --namespace " + n.name + "`"
+}
+
+func namespaceKinds() (kinds []string) {
+	for _, check := range namespaceChecks {
+		kinds = append(kinds, check.kinds...)
+	}
+	return kinds
+}
+
+func uncheckedNamespaces() *findings {
+	f := &findings{now: job.TimeOf(time.Now())}
+	f.skip(namespaceKinds()...)
+	return f
+}
+
+// checkNamespaces runs the namespace checks. It skips them if this node's state may be outdated.
+func (c *Checker) checkNamespaces(ctx context.Context) *findings {
+	ctx, cancel := context.WithTimeout(ctx, allNamespacesTimeout)
+	defer cancel()
+	if !c.currentCluster().caughtUp || c.cfg.Machine.WaitFlushed(ctx) != nil {
+		return uncheckedNamespaces()
+	}
+	all := &findings{now: job.TimeOf(time.Now()), settings: c.cfg.Machine.Settings().EffectiveSettings(), unchecked: map[string][]string{}}
+	list := c.listNamespaces(all)
+	// Check expensive namespaces last, so that they cannot use up the time of the others.
+	slices.SortStableFunc(list, func(a, b *namespace) int { return cmp.Compare(c.costByNamespace[a.name], c.costByNamespace[b.name]) })
+	costs := make(map[string]time.Duration, len(list))
+	for _, n := range list {
+		start := time.Now()
+		c.checkNamespace(ctx, n)
+		all.merge(n.name, &n.findings)
+		if costs[n.name] = time.Since(start); ctx.Err() != nil {
+			costs[n.name] = max(costs[n.name], c.costByNamespace[n.name])
+		}
+	}
+	c.costByNamespace = costs
+	return all
+}
+
+func (c *Checker) checkNamespace(ctx context.Context, n *namespace) {
+	ctx, cancel := context.WithTimeout(ctx, namespaceTimeout)
+	defer cancel()
+	for _, check := range namespaceChecks {
+		if ctx.Err() != nil || check.run(c, ctx, n) != nil {
+			n.skip(check.kinds...)
+		}
+	}
+}
+
+func (c *Checker) listNamespaces(all *findings) (list []*namespace) {
+	m := c.cfg.Machine
+	queues := groupBy(m.Queues(), func(q record.QueueInfo) string { return q.Namespace })
+	agents := groupBy(m.Agents(), func(a *model.Agent) string { return a.Namespace })
+	schedules := groupBy(m.Schedules(), func(s *model.Schedule) string { return s.Namespace })
+	for _, info := range m.Namespaces() {
+		stored := info.Name
+		if stored == job.DefaultNamespace {
+			stored = ""
+		}
+		list = append(list, &namespace{
+			findings: findings{now: all.now, settings: all.settings}, name: info.Name, storedName: stored,
+			jobCounts: info.Jobs, queues: queues[stored], agents: agents[stored], schedules: schedules[stored],
+		})
+	}
+	return list
+}
+
+func groupBy[T any](list []T, key func(T) string) map[string][]T {
+	groups := map[string][]T{}
+	for _, x := range list {
+		groups[key(x)] = append(groups[key(x)], x)
+	}
+	return groups
+}
+
+// checkOfflineAgents reports the agents that recently disconnected without shutting down. Cordoned
+// agents are already out of service.
+func (c *Checker) checkOfflineAgents(_ context.Context, n *namespace) error {
+	var ids []string
+	since := n.now
+	for _, a := range n.agents {
+		overdue := n.now.Sub(a.DisconnectedAt) - n.settings.HealthGrace
+		if (a.Status == job.AgentDisconnected || a.Status == job.AgentLost) && a.Cordoned == nil && overdue >= 0 && overdue < n.settings.HealthWindow {
+			ids, since = append(ids, a.ID), min(since, a.DisconnectedAt)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	slices.Sort(ids)
+	shown := ids[:min(len(ids), 5)]
+	names := strings.Join(shown, ", ")
+	if more := len(ids) - len(shown); more > 0 {
+		names += fmt.Sprintf(" and %d more", more)
+	}
+	n.add(api.Condition{
+		Kind: api.ConditionAgentsOffline, Severity: api.SeverityWarning, Count: int64(len(ids)), Since: since,
+		Cause: fmt.Sprintf("%s went offline unexpectedly: %s.", textutil.FormatCount(len(ids), "agent"), names),
+		Fix:   "Restart the agents. If they are no longer needed, run " + n.command("agents rm %s", strings.Join(shown, " ")) + ".",
+	})
+	return nil
+}
+
+func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace) error {
+	if n.jobCounts[job.Failed]+n.jobCounts[job.TimedOut] == 0 {
+		return nil
+	}
+	list, complete, err := c.cfg.Machine.Query().RecentDeadLetters(ctx, n.storedName, n.now.Add(-n.settings.HealthWindow))
+	if !complete {
+		n.skip(api.ConditionDeadLetters)
+	}
+	for _, d := range list {
+		filter := fmt.Sprintf("--type %s --queue %s", d.Type, d.Queue)
+		n.add(api.Condition{
+			Kind: api.ConditionDeadLetters, Severity: api.SeverityWarning, Queue: d.Queue, Type: d.Type, Job: d.Job, Count: d.Count, Since: d.FirstFailedAt,
+			Cause: fmt.Sprintf("%s of type %s in queue %s failed permanently in the last %s.", formatJobCount(d.Count, d.CountIsLowerBound), d.Type, d.Queue, n.settings.HealthWindow),
+			Fix:   fmt.Sprintf("See the errors with %s. After you fix the cause, run %s.", n.command("dead ls %s", filter), n.command("dead redrive %s", filter)),
+		})
+	}
+	return err
+}
+
+// formatJobCount formats a number of jobs for the start of a sentence.
+func formatJobCount(n int64, isLowerBound bool) string {
+	if isLowerBound {
+		return "At least " + textutil.FormatCount(n, "job")
+	}
+	return textutil.FormatCount(n, "job")
+}

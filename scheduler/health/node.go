@@ -1,0 +1,134 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// StatusMethod is the name of the RPC that [Checker.ServeStatus] handles.
+const StatusMethod = "health.status"
+
+const (
+	// maxApplyDelay is how long a node may take to apply a committed entry without counting as lagging.
+	maxApplyDelay = 2 * time.Second
+	// maxBackupDelay is how late a backup may be. It allows for one retry.
+	maxBackupDelay = 2 * job.Hour
+)
+
+// NodeStatus holds the facts that only a node itself knows. It is part of the node protocol.
+type NodeStatus struct {
+	// CreatedAt is when the node's data directory was created.
+	CreatedAt     job.Time `json:"created_at,omitzero"`
+	DiskFreeBytes int64    `json:"disk_free_bytes"`
+	// DiskRunningLow is true if the free space is near or below the level at which work is rejected.
+	DiskRunningLow bool `json:"disk_running_low"`
+	// BackupInterval is zero if automatic backups are disabled. LastBackup is zero if there is none.
+	BackupInterval job.Duration `json:"backup_interval,omitzero"`
+	LastBackup     job.Time     `json:"last_backup,omitzero"`
+	// BackupError is the error of the latest attempt, or "".
+	BackupError string `json:"backup_error,omitempty"`
+	// BackupStarting is true if the node has just started and has not finished a backup attempt yet.
+	BackupStarting bool `json:"backup_starting,omitempty"`
+	// CertificateExpiry is zero without TLS.
+	CertificateExpiry job.Time `json:"certificate_expiry,omitzero"`
+}
+
+type statusReply struct {
+	NodeStatus
+	// CaughtUp is true if the node applied the requested log index within maxApplyDelay.
+	CaughtUp bool `json:"caught_up"`
+}
+
+// ServeStatus handles StatusMethod. The request is a log index in JSON.
+func (c *Checker) ServeStatus(ctx context.Context, _ string, body []byte) ([]byte, error) {
+	var index uint64
+	if err := json.Unmarshal(body, &index); err != nil {
+		return nil, fmt.Errorf("decode the status request: %w", err)
+	}
+	return json.Marshal(c.localStatus(ctx, index))
+}
+
+func (c *Checker) localStatus(ctx context.Context, index uint64) *statusReply {
+	ctx, cancel := context.WithTimeout(ctx, maxApplyDelay)
+	defer cancel()
+	return &statusReply{CaughtUp: c.cfg.Machine.WaitApplied(ctx, index) == nil, NodeStatus: c.cfg.LocalStatus()}
+}
+
+// fetchStatus returns a member's status, or nil if the request fails.
+func (c *Checker) fetchStatus(ctx context.Context, node string, index uint64) *statusReply {
+	if node == c.cfg.NodeID {
+		return c.localStatus(ctx, index)
+	}
+	if c.cfg.CallNode == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
+	defer cancel()
+	var reply statusReply
+	if body, err := c.cfg.CallNode(ctx, node, StatusMethod, fmt.Append(nil, index)); err != nil || json.Unmarshal(body, &reply) != nil {
+		return nil
+	}
+	return &reply
+}
+
+func (f *clusterFindings) checkDisk(m *api.Member, s *NodeStatus) {
+	c := api.Condition{
+		Kind: api.ConditionDiskLow, Severity: api.SeverityWarning, Node: m.ID,
+		Cause: fmt.Sprintf("Node %s has only %s of free disk space. New jobs will be rejected if the disk keeps filling.", m.ID, textutil.FormatBytes(s.DiskFreeBytes)),
+		Fix:   "Add disk space, delete finished jobs and runs, or shorten the retention periods that `orrery settings` lists.",
+	}
+	if m.DiskProblem != "" {
+		c.Severity, c.Cause = api.SeverityCritical, fmt.Sprintf("Node %s has too little disk space for new work: %s.", m.ID, m.DiskProblem)
+	}
+	if m.DiskProblem != "" || s.DiskRunningLow {
+		f.add(c)
+	}
+}
+
+func (f *clusterFindings) checkBackups(node string, s *NodeStatus) {
+	due := cmp.Or(s.LastBackup, s.CreatedAt).Add(s.BackupInterval)
+	if s.BackupInterval == 0 || f.now.Sub(due) < min(s.BackupInterval, maxBackupDelay)+f.settings.HealthGrace {
+		return
+	}
+	if s.BackupStarting {
+		f.skip(api.ConditionBackupStale)
+		return
+	}
+	c := api.Condition{
+		Kind: api.ConditionBackupStale, Severity: api.SeverityWarning, Node: node, Cause: "Node " + node + " has no automatic backup.",
+		Fix: "Make sure that the node's backups directory is writable and has enough space. The node retries within an hour. Until then, take a backup with `orrery backup orrery-backup.db`.",
+	}
+	if s.LastBackup != 0 {
+		c.Since, c.Cause = due, fmt.Sprintf("The newest automatic backup of node %s is %s old, but one is due every %s.", node, f.age(s.LastBackup), s.BackupInterval)
+	}
+	if s.BackupError != "" {
+		c.Cause += " The last attempt failed: " + s.BackupError + "."
+	}
+	f.add(c)
+}
+
+func (f *clusterFindings) checkCertificate(node string, expiry job.Time) {
+	left, notice := expiry.Sub(f.now), f.settings.HealthCertificateNotice
+	if expiry == 0 || left > notice {
+		return
+	}
+	c := api.Condition{
+		Kind: api.ConditionCertificateExpiring, Severity: api.SeverityWarning, Node: node,
+		Cause: fmt.Sprintf("The TLS certificate of node %s expires in %s, at %s.", node, left.Short(), expiry),
+		Fix:   "Replace the node's --tls-cert and --tls-key files. The node reloads them without a restart.",
+	}
+	if left < notice/7 {
+		c.Severity = api.SeverityCritical
+	}
+	if left <= 0 {
+		c.Cause = fmt.Sprintf("The TLS certificate of node %s expired at %s.", node, expiry)
+	}
+	f.add(c)
+}

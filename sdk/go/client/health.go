@@ -1,0 +1,20 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+
+	"github.com/orrery-io/orrery/api"
+)
+
+// HealthReport returns the problems of the cluster and of one namespace. If namespace is "", the report
+// covers every namespace that you can view, regardless of the client's namespace. It works without a
+// leader.
+func (c *Client) HealthReport(ctx context.Context, namespace string) (*api.HealthReport, error) {
+	query := url.Values{}
+	if namespace != "" {
+		query.Set("namespace", namespace)
+	}
+	return requestAndDecodeNew[api.HealthReport](ctx, c, request{method: http.MethodGet, path: "/v1/health", query: query})
+}
