@@ -7,6 +7,7 @@ type DeadLetters struct {
 	Total             int64             `json:"total" doc:"The number of dead letters that match the filter."`
 	TotalIsLowerBound bool              `json:"total_is_lower_bound,omitempty" doc:"True if counting stopped after half a second, so the actual total is higher."`
 	Groups            []DeadLetterGroup `json:"groups" doc:"The matching jobs grouped by type and error, largest group first. At most 200 groups are listed."`
+	TrendSince        job.Time          `json:"trend_since" doc:"The start of the first hour in each group's trend."`
 	OmittedGroupCount int               `json:"omitted_groups,omitempty" doc:"The number of smaller groups that are not listed."`
 	Jobs              []*job.Job        `json:"jobs" doc:"One page of the matching jobs, newest first."`
 	NextCursor        string            `json:"next_cursor,omitempty" doc:"Pass this value as the cursor parameter to get the next page. Absent on the last page."`
@@ -20,8 +21,9 @@ type DeadLetterGroup struct {
 	ErrorKind  string   `json:"error_kind"`
 	Message    string   `json:"message,omitempty" doc:"The error message of the newest job in the group."`
 	Count      int64    `json:"count"`
-	Oldest     job.Time `json:"oldest" doc:"The earliest finish time of any job in the group. Jobs that have since been redriven or deleted still count."`
+	Oldest     job.Time `json:"oldest" doc:"When the error was first seen: the earliest finish time of any job in the group. Jobs that have since been redriven or deleted still count."`
 	Newest     job.Time `json:"newest" doc:"The latest finish time of any job in the group. Jobs that have since been redriven or deleted still count."`
+	Trend      []int64  `json:"trend" doc:"The number of jobs that entered the group in each of the last 48 hours, oldest first. The first hour starts at trend_since, and the last is the current hour."`
 }
 
 // PurgeRequest selects dead letters to delete. Set either IDs or Filter.

@@ -26,23 +26,11 @@ type QueueActivity struct {
 	FailedLastMinute    int64    `json:"failed_last_minute" doc:"The number of attempts that failed or timed out in the last minute. The one-minute window can lag by up to ten seconds."`
 }
 
-// Overview summarizes a namespace's activity in the last hour, and lists the problems that need an
+// Overview summarizes a namespace's agents, and lists the problems that need an
 // operator's attention.
 type Overview struct {
-	Minutes   []MinuteStats   `json:"minutes" doc:"Per-minute statistics for the last hour. Only the minutes that this node has observed are included. The last entry is the current, incomplete minute."`
 	Agents    AgentTotals     `json:"agents"`
 	Attention []AttentionItem `json:"attention" doc:"Up to 100 problems that need an operator's attention."`
-}
-
-// MinuteStats holds the job and attempt statistics for a particular minute.
-type MinuteStats struct {
-	At        job.Time     `json:"at" doc:"The start of the minute."`
-	Submitted int64        `json:"submitted" doc:"The number of jobs submitted."`
-	Completed int64        `json:"completed" doc:"The number of jobs completed."`
-	Failed    int64        `json:"failed" doc:"The number of attempts that failed or timed out."`
-	Started   int64        `json:"started" doc:"The number of attempts dispatched to an agent."`
-	MeanWait  job.Duration `json:"mean_wait,omitempty" doc:"The mean wait of the jobs dispatched in this minute. A job's wait starts when it becomes ready and ends when it is dispatched."`
-	MaxWait   job.Duration `json:"max_wait,omitempty" doc:"The longest wait of any job dispatched in this minute. A job's wait starts when it becomes ready and ends when it is dispatched."`
 }
 
 // AgentTotals counts the agents of a namespace by state.

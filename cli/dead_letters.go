@@ -64,9 +64,11 @@ func newDeadLsCmd(a *app) *cobra.Command {
 }
 
 func (a *app) showDeadLetters(d *api.DeadLetters, now time.Time) error {
-	t := a.out.NewTable("TYPE", "ERROR", "COUNT", "OLDEST", "NEWEST", "GROUP", "MESSAGE")
+	t := a.out.NewTable("TYPE", "ERROR", "COUNT", "OLDEST", "NEWEST", "LAST 12H", "GROUP", "MESSAGE")
+	t.DroppableHeaders = []string{"LAST 12H"}
 	for _, g := range d.Groups {
-		t.AddRow(g.Type, g.ErrorKind, g.Count, output.FormatAge(g.Oldest, now), output.FormatAge(g.Newest, now), g.ErrorGroup, g.Message)
+		trend := output.Sparkline(g.Trend[max(len(g.Trend)-12, 0):])
+		t.AddRow(g.Type, g.ErrorKind, g.Count, output.FormatAge(g.Oldest, now), output.FormatAge(g.Newest, now), trend, g.ErrorGroup, g.Message)
 	}
 	if err := t.Flush(); err != nil {
 		return err

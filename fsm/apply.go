@@ -18,7 +18,7 @@ import (
 // entryApplier applies one log entry to the state.
 type entryApplier struct {
 	*state
-	index uint64
+	index, term uint64
 	// leaderClock is the time on the leader's clock when it proposed the entry. Delays are added to
 	// this time, because the leader's timers use the same clock.
 	//

@@ -219,6 +219,7 @@ func (a *entryApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
 	last.Outcome = c.Outcome
 	last.Error = c.Error
 	last.OutputBytes = c.OutputBytes
+	a.recordAttemptHistory(j, last)
 	shortenOldErrors(j.Attempts)
 	if c.Outcome != job.OutcomeSnoozed || len(c.Waits) == 0 {
 		incrementOutcomeCounter(j, c.Outcome)

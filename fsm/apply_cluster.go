@@ -39,6 +39,7 @@ func (a *entryApplier) migrateSchema(c *command.Migrate) error {
 		a.tables.StoredBytes.StartCounting(a.lastIssuedID)
 	}
 	a.schemaVersion, a.pendingSchemaVersion = c.ToVersion, c.ToVersion
+	a.advanceHistory()
 	return nil
 }
 

@@ -33,6 +33,7 @@ var commandHandlers = [...]commandHandler{
 	command.KindInitCluster:          handlerWithoutResult((*entryApplier).initCluster),
 	command.KindMigrate:              handlerWithoutResult((*entryApplier).migrateSchema),
 	command.KindTrimFeed:             handlerWithoutResult((*entryApplier).trimFeed),
+	command.KindRecordUptime:         handlerWithoutResult((*entryApplier).recordUptime),
 	command.KindSetSchedule:          handlerWithResult((*entryApplier).setSchedule),
 	command.KindPauseSchedule:        handlerWithoutResult((*entryApplier).pauseOrResumeSchedule),
 	command.KindDeleteSchedule:       handlerWithoutResult((*entryApplier).deleteSchedule),

@@ -24,7 +24,10 @@ func (a *entryApplier) updateJobCounters(old, next *model.Job) {
 		return
 	}
 	a.tables.TypeCounts.UpdateJobCounts(old, next, a.now)
+	if next != nil {
+		a.recordJobHistory(old, next)
+	}
 	if old != nil && old.ErrorGroup != "" || next != nil && next.ErrorGroup != "" {
-		a.tables.ErrorGroups.UpdateForJobChange(old, next, a.now)
+		a.tables.ErrorGroups.UpdateForJobChange(old, next, a.now, a.recordsHistory())
 	}
 }

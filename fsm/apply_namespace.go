@@ -129,7 +129,9 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	}
 	a.removeEnrollmentsInNamespace(c.Name)
 	a.removeRolesInNamespace(c.Name)
-	a.tables.TypeCounts.MinuteHistory.RemoveNamespace(c.Name)
+	if a.recordsHistory() {
+		a.tables.History.RemoveNamespace(c.Name)
+	}
 	a.pausedLimitKeys = nil
 	a.removeQuotas(c.Name)
 	a.tables.Namespaces.Remove(key)

@@ -203,6 +203,7 @@ func (a *entryApplier) storeRun(old, next *model.Run) {
 	}
 	a.countInChain(old, next)
 	a.countRetainingRun(old, next)
+	a.recordRunHistory(old, next)
 	a.tables.StoredBytes.Add(run.Namespace, run.ID, record.StoredRunSize(next)-record.StoredRunSize(old))
 	switch {
 	case next == nil:

@@ -31,7 +31,7 @@ var commandsByBound = map[string]string{
 		delete_limit prune_rate_limiters delete_twin delete_workflow delete_runs prune_sticky_keys delete_artifact expire_artifact
 		delete_secret delete_channel prune_enrollments`,
 	"limited by the maximum numbers of credentials": "create_token revoke_token revoke_enrollment delete_enrollment",
-	"not available to a namespace's roles": `init_cluster migrate verify_state set_settings confirm_shorter_lease set_namespace
+	"not available to a namespace's roles": `init_cluster migrate verify_state record_uptime set_settings confirm_shorter_lease set_namespace
 		delete_namespace reencrypt_secret set_identity delete_identity set_quotas`,
 }
 
@@ -40,7 +40,7 @@ var tablesByBound = map[string]string{
 	"stored_bytes":                     "jobs keys log_heads log_chunks batches workflow_versions runs run_items",
 	"resident_bytes":                   "queues agents schedules limits rates types workflows twins sticky secrets channels join_tokens enrollments",
 	"artifact_quota":                   "artifacts artifact_chunks",
-	"a maximum row count":              "ticks operations type_counts error_groups identities tokens audit audit_streams revoked_keys",
+	"a maximum row count":              "ticks operations type_counts error_groups history history_periods identities tokens audit audit_streams revoked_keys",
 	"one row per namespace or cluster": "namespaces settings artifact_usage quotas access_state stored_bytes",
 }
 

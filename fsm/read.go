@@ -53,13 +53,16 @@ func (m *Machine) JobCountsByType() []record.QueueInfo {
 	return m.liveStore.Tables.TypeCounts.TotalsByType()
 }
 
-// LastHourStats returns a namespace's per-minute statistics for the last 60 minutes, as observed by
-// this node. The result is ordered oldest first and ends with the current minute. Idle minutes have
-// zero counts.
-func (m *Machine) LastHourStats(namespace string, now job.Time) []record.MinuteStats {
+// UptimeRecordDue reports whether the leader of the given term should propose command.RecordUptime,
+// because no recent entry shows that the cluster is up.
+func (m *Machine) UptimeRecordDue(now job.Time, term uint64) bool {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	return m.liveStore.Tables.TypeCounts.MinuteHistory.LastHour(namespace, now)
+	m.liveStore.ApplyMu.Lock()
+	defer m.liveStore.ApplyMu.Unlock()
+	p := m.liveStore.Tables.HistoryPeriods.Uptime()
+	current := p.Continues(now, term) && p.Term >= term && p.RestoreIndex == m.state.activeSettings.RestoreIndex
+	return m.state.recordsHistory() && (!current || now >= p.End.Add(record.UptimeInterval))
 }
 
 // Job returns the newest version of a job, or job.ErrJobNotFound.

@@ -118,6 +118,8 @@ func (a *API) targetCheckFor(rt *rest.Route) targetCheck {
 		return func(*rest.Response, *http.Request, *rest.Query, access.Permission) error { return nil }
 	case rt.OperationID == "listJobs":
 		return checkJobFilter
+	case rt.OperationID == "getHistory":
+		return a.checkHistoryFilter
 	case rt.OperationID == "listRuns":
 		return checkRunFilter
 	case under("/v1/jobs/{id}"):
@@ -211,22 +213,43 @@ func (a *API) checkBatch(response *rest.Response, r *http.Request, _ *rest.Query
 // new definition separately.
 func (a *API) checkSchedule(mayCreate bool) targetCheck {
 	return func(response *rest.Response, r *http.Request, _ *rest.Query, required access.Permission) error {
-		if err := a.backend.CatchUpOnce(r.Context(), response); err != nil {
-			return err
-		}
-		s, err := a.machine.Schedule(response.NamespacedKey(r.PathValue("name")))
-		switch {
-		case mayCreate && errors.Is(err, job.ErrScheduleNotFound):
+		err := a.checkScheduleNamed(response, r, r.PathValue("name"), required)
+		if mayCreate && errors.Is(err, job.ErrScheduleNotFound) {
 			return nil
-		case err != nil:
+		}
+		return err
+	}
+}
+
+func (a *API) checkScheduleNamed(response *rest.Response, r *http.Request, name string, required access.Permission) error {
+	if err := a.backend.CatchUpOnce(r.Context(), response); err != nil {
+		return err
+	}
+	s, err := a.machine.Schedule(response.NamespacedKey(name))
+	if err != nil {
+		return err
+	}
+	var defaults *job.Defaults
+	if t := a.machine.Type(response.NamespacedKey(s.Template.Type)); t != nil {
+		defaults = t.Defaults
+	}
+	return response.Require(required, access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, defaults))
+}
+
+// checkHistoryFilter allows a narrowed role to read the history of the jobs or schedules that it covers.
+// Covering a schedule does not reveal the types and queues that its earlier definitions used.
+func (a *API) checkHistoryFilter(response *rest.Response, r *http.Request, q *rest.Query, required access.Permission) error {
+	schedules := q.List("schedule")
+	group, _ := q.String("group_by")
+	if len(schedules) == 0 || len(q.List("queue"))+len(q.List("type")) > 0 || group != "" && group != "schedule" {
+		return checkJobFilter(response, r, q, required)
+	}
+	for _, name := range schedules {
+		if err := a.checkScheduleNamed(response, r, name, required); err != nil {
 			return err
 		}
-		var defaults *job.Defaults
-		if t := a.machine.Type(response.NamespacedKey(s.Template.Type)); t != nil {
-			defaults = t.Defaults
-		}
-		return response.Require(required, access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, defaults))
 	}
+	return nil
 }
 
 // maxFilterCombinations limits the work of checkJobFilter.

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/clusterapi"
 	"github.com/orrery-io/orrery/httpapi/internal/eventapi"
 	"github.com/orrery-io/orrery/httpapi/internal/healthapi"
+	"github.com/orrery-io/orrery/httpapi/internal/historyapi"
 	"github.com/orrery-io/orrery/httpapi/internal/identityapi"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/limitapi"
@@ -62,6 +63,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	rollouts := &rolloutapi.Handler{Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, RunHandler: runs, AgentHandler: a.agentHandler}
 
 	enrollment := &identityapi.EnrollmentHandler{Backend: b, Machine: m, ClusterCAs: cfg.ClusterCAs}
+	history := &historyapi.Handler{Backend: b, Machine: m, Node: cfg.Node}
 	events := &eventapi.Handler{Backend: b, Machine: m, Node: cfg.Node}
 	overview := &overviewapi.Handler{Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, CertificateExpiry: cfg.CertificateExpiry}
 	namespaces := &namespaceapi.Handler{Backend: b, Machine: m}
@@ -85,7 +87,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	jobResource := jobs.Resource()
 	jobResource.Routes = slices.Concat(submissions.Routes(), jobResource.Routes, output.Routes())
 	statsResource := queues.StatsResource()
-	statsResource.Routes = append(statsResource.Routes, overview.Route())
+	statsResource.Routes = append(statsResource.Routes, overview.Route(), history.Route())
 	clusterResource := cluster.Resource()
 	clusterResource.Routes = append(clusterResource.Routes, secrets.RotationRoute())
 

@@ -23,16 +23,6 @@ func TestOverview(t *testing.T) {
 
 	var o api.Overview
 	a.get("/v1/overview").wantStatus(200).decode(&o)
-	var sum api.MinuteStats
-	for _, m := range o.Minutes {
-		sum.Submitted += m.Submitted
-		sum.Started += m.Started
-		sum.Completed += m.Completed
-		sum.Failed += m.Failed
-	}
-	if len(o.Minutes) != 60 || sum.Submitted != 4 || sum.Started != 2 || sum.Completed != 1 || sum.Failed != 1 {
-		t.Errorf("got %d minutes with totals %+v, want 60 with 4 submitted, 2 started, 1 completed and 1 failed", len(o.Minutes), sum)
-	}
 	if o.Agents.Ready != 1 || o.Agents.Slots == 0 {
 		t.Errorf("got agents %+v, want one ready agent", o.Agents)
 	}

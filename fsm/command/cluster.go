@@ -73,3 +73,9 @@ type VerifyState struct{}
 
 // Kind implements Command.
 func (*VerifyState) Kind() Kind { return KindVerifyState }
+
+// RecordUptime shows that an idle cluster is up. It only advances the history, as every entry does.
+type RecordUptime struct{}
+
+// Kind implements Command.
+func (*RecordUptime) Kind() Kind { return KindRecordUptime }

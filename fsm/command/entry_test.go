@@ -76,6 +76,7 @@ func sampleCommands() []Command {
 		&Migrate{ToVersion: 2},
 		&TrimFeed{ThroughIndex: 1 << 40},
 		&VerifyState{},
+		&RecordUptime{},
 		&SetSchedule{
 			Name: "n", ExpectedRev: 4, IntervalAnchor: 5, TickCursor: 6, NextTickAt: 7, QueuedRunSpec: &model.RunSpec{Workflow: "w", Version: 1},
 			Spec: model.ScheduleSpec{

@@ -104,6 +104,7 @@ const (
 	KindSetQuotas
 	KindSetChannel
 	KindDeleteChannel
+	KindRecordUptime
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -223,6 +224,7 @@ var kindTable = [kindEnd]kindInfo{
 	KindDeleteEnrollment:     {"delete_enrollment", newCommand[DeleteEnrollment], createsNoRows, schema.VersionAccess, allowAlways},
 	KindPruneEnrollments:     {"prune_enrollments", newCommand[PruneEnrollments], createsNoRows, schema.VersionAccess, allowAlways},
 	KindSetQuotas:            {"set_quotas", newCommand[SetQuotas], createsNoRows, schema.VersionAccess, allowNever},
+	KindRecordUptime:         {"record_uptime", newCommand[RecordUptime], createsNoRows, schema.VersionMonitoring, allowNever},
 }
 
 func newCommand[T any, P interface {

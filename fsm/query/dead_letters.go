@@ -29,6 +29,8 @@ type DeadLetterGroup struct {
 	FirstFailedAt, LastFailedAt job.Time
 	// NewestJob is the job that failed most recently.
 	NewestJob job.ID
+	// Trend starts with the hour of LastFailedAt.
+	Trend record.ErrorTrend
 }
 
 // DeadLetterSummary lists groups of dead letters, largest first.
@@ -91,6 +93,11 @@ func (g *deadLetterGrouper) add(group DeadLetterGroup) {
 		return
 	}
 	old.Count += group.Count
+	last := max(old.LastFailedAt, group.LastFailedAt)
+	old.Trend = record.ShiftTrend(old.Trend[:], old.LastFailedAt, last)
+	for i, n := range record.ShiftTrend(group.Trend[:], group.LastFailedAt, last) {
+		old.Trend[i] += n
+	}
 	old.FirstFailedAt = min(old.FirstFailedAt, group.FirstFailedAt)
 	if group.LastFailedAt > old.LastFailedAt || group.LastFailedAt == old.LastFailedAt && group.NewestJob > old.NewestJob {
 		old.LastFailedAt, old.NewestJob, old.NewestMessage = group.LastFailedAt, group.NewestJob, group.NewestMessage
@@ -120,6 +127,7 @@ func (rd *Reader) tryGroupFromCounters(f *model.JobFilter, g *deadLetterGrouper)
 			emptyOrContains(f.ErrorKinds, group.ErrorKind) && (f.ErrorGroup == "" || f.ErrorGroup == group.ID) {
 			g.add(DeadLetterGroup{
 				ID: group.ID, Type: group.Type, ErrorKind: group.ErrorKind, NewestMessage: group.NewestMessage, Count: group.Count, FirstFailedAt: group.FirstFailedAt, LastFailedAt: group.LastFailedAt, NewestJob: group.NewestJob,
+				Trend: record.ShiftTrend(group.Trend, group.LastFailedAt, group.LastFailedAt),
 			})
 		}
 	})
@@ -145,7 +153,7 @@ func (rd *Reader) groupDeadLettersByScan(ctx context.Context, f *model.JobFilter
 			}
 			if j != nil {
 				g.ScannedJobCount++
-				one := DeadLetterGroup{ID: j.ErrorGroup, Type: j.Type, Count: 1, FirstFailedAt: j.FinishedAt, LastFailedAt: j.FinishedAt, NewestJob: j.ID}
+				one := DeadLetterGroup{ID: j.ErrorGroup, Type: j.Type, Count: 1, FirstFailedAt: j.FinishedAt, LastFailedAt: j.FinishedAt, NewestJob: j.ID, Trend: record.ErrorTrend{1}}
 				if j.Error != nil {
 					one.ErrorKind, one.NewestMessage = j.Error.Kind, record.TruncateEventDetail(j.Error.Message)
 				}

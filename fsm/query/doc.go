@@ -10,6 +10,7 @@
 //   - ready.go, due.go: pending, scheduled, expiring and active jobs, for the scheduler
 //   - finished.go: finished jobs, for retention
 //   - dead_letters.go: groups of dead letters
+//   - history.go, history_range.go: job counts and durations over time, and the gaps in them
 //   - logs.go: job logs
 //   - artifacts.go, artifact_references.go: artifacts, and the rows that keep them from expiring
 //   - listing.go: paging through batches and runs

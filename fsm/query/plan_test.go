@@ -39,7 +39,11 @@ func TestQueryPlans(t *testing.T) {
 	batch, _ := list(func(f *model.JobFilter) { f.Batches = []job.ID{1} }, false)
 	correlation, _ := list(func(f *model.JobFilter) { f.CorrelationID = "c" }, false)
 	group, _ := list(func(f *model.JobFilter) { f.ErrorGroup = "g" }, false)
+	history := historyScan{query: &HistoryQuery{Types: []string{"t"}, Queues: []string{"q"}}}
+	history.buildSQL()
 	plantest.CheckQueryPlans(t, []plantest.Query{
+		{Name: "history periods", SQL: sqlHistoryPeriods},
+		{Name: "history of a type and queue", SQL: history.selectSQL + "doc" + history.whereSQL},
 		{Name: "ready jobs, same ready time", SQL: sqlReadyAtSameTime},
 		{Name: "ready jobs, same priority", SQL: sqlReadyAtLaterTime},
 		{Name: "ready jobs, lower priorities", SQL: sqlReadyAtLowerPriority},

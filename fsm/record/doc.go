@@ -13,6 +13,7 @@
 //   - job.go: values that both the state machine and its readers derive from a job
 //   - size.go: estimates of memory use
 //   - recent.go: counts of the last minute
+//   - history.go, histogram.go: the history of jobs; error_trend.go: the history of an error group
 package record
 
 //go:generate go run ../../internal/msgpgen rows.go

@@ -114,6 +114,8 @@ type DeadLetterGroup struct {
 	FirstFailedAt job.Time `msg:"fa"`
 	LastFailedAt  job.Time `msg:"la"`
 	NewestJob     job.ID   `msg:"n"`
+	// Trend is an ErrorTrend that starts with the hour of LastFailedAt.
+	Trend []int64 `msg:"tr,omitempty"`
 }
 
 // PendingCount returns the number of pending jobs.

@@ -11,8 +11,8 @@ import (
 func (z *DeadLetterGroup) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
+	zb0001Len := uint32(11)
+	var zb0001Mask uint16 /* 11 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -25,6 +25,10 @@ func (z *DeadLetterGroup) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.NewestMessage == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if len(z.Trend) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -67,6 +71,14 @@ func (z *DeadLetterGroup) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "n"
 		o = append(o, 0xa1, 0x6e)
 		o = msgp.AppendInt64(o, int64(z.NewestJob))
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "tr"
+			o = append(o, 0xa2, 0x74, 0x72)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Trend)))
+			for za0001 := range z.Trend {
+				o = msgp.AppendInt64(o, z.Trend[za0001])
+			}
+		}
 	}
 	return
 }
@@ -161,6 +173,25 @@ func (z *DeadLetterGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.NewestJob = job.ID(zb0004)
 			}
+		case "tr":
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Trend")
+				return
+			}
+			if cap(z.Trend) >= int(zb0005) {
+				z.Trend = (z.Trend)[:zb0005]
+			} else {
+				z.Trend = make([]int64, zb0005)
+			}
+			for za0001 := range z.Trend {
+				z.Trend[za0001], bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Trend", za0001)
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -175,7 +206,7 @@ func (z *DeadLetterGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *DeadLetterGroup) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.StringPrefixSize + len(z.ErrorKind) + 2 + msgp.StringPrefixSize + len(z.NewestMessage) + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.StringPrefixSize + len(z.ErrorKind) + 2 + msgp.StringPrefixSize + len(z.NewestMessage) + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.Trend) * (msgp.Int64Size))
 	return
 }
 

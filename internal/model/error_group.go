@@ -12,18 +12,23 @@ import (
 const maxErrorPatternBytes = 200
 
 // NormalizeErrorMessage normalizes an error message so that similar errors can be grouped. It returns the
-// first line, with numbers, IDs and quoted strings replaced by #. The leader computes the pattern,
-// and the state machine uses it unchanged.
+// first line, with numbers, IDs, email and IP addresses, dates and quoted strings replaced by #. The
+// leader computes the pattern, and the state machine uses it unchanged.
 func NormalizeErrorMessage(message string) string {
 	message, _, _ = strings.Cut(strings.TrimSpace(message), "\n")
 	var b strings.Builder
 	for message != "" && b.Len() < maxErrorPatternBytes {
+		if n := variableLength(message); n > 0 {
+			b.WriteByte('#')
+			message = message[n:]
+			continue
+		}
 		n := strings.IndexFunc(message, func(r rune) bool { return !isWordRune(r) })
 		if n < 0 {
 			n = len(message)
 		}
 		if n > 0 {
-			maskDigits(&b, message[:n])
+			maskWord(&b, message[:n])
 			message = message[n:]
 			if strings.HasPrefix(message, "'") { // an apostrophe, as in "can't", does not start a quoted string
 				b.WriteByte('\'')
@@ -41,31 +46,10 @@ func isWordRune(r rune) bool {
 	return unicode.IsLetter(r) || unicode.IsDigit(r) || r == '-' || r == '_'
 }
 
-// maskDigits writes word to b with each run of digits replaced by #, so "port8080" becomes "port#". A
-// word that looks like an ID is replaced by a single #. Two kinds of word look like an ID:
-//   - A hexadecimal word of six or more characters that has both letters and digits, such as
-//     "3fa85f".
-//   - A word that switches between letters and digits at least three times, such as "x7k2".
-func maskDigits(b *strings.Builder, word string) {
-	alternations, digits, letters, hexadecimal := 0, false, false, len(word) >= 6
-	last := ' '
-	for _, r := range word {
-		class := ' '
-		switch {
-		case unicode.IsDigit(r):
-			class, digits = '0', true
-		case unicode.IsLetter(r):
-			class, letters = 'a', true
-			hexadecimal = hexadecimal && strings.ContainsRune("abcdefABCDEF", r)
-		}
-		if class != ' ' && last != ' ' && class != last {
-			alternations++
-		}
-		if class != ' ' {
-			last = class
-		}
-	}
-	if digits && (alternations > 2 || letters && hexadecimal) {
+// maskWord writes word to b. A word that contains an ID is replaced by #. In any other word, each
+// run of digits is, so "port8080" becomes "port#".
+func maskWord(b *strings.Builder, word string) {
+	if containsID(word) {
 		b.WriteByte('#')
 		return
 	}
@@ -83,7 +67,7 @@ func maskDigits(b *strings.Builder, word string) {
 
 // maskNonWord writes the start of message to b and returns the number of bytes that it consumed. If
 // message starts with a quoted string such as "abc", maskNonWord consumes that string and writes
-// "#". Otherwise it copies one character unchanged.
+// "#". A run of spaces becomes one space. Any other character is copied unchanged.
 func maskNonWord(b *strings.Builder, message string) int {
 	r, size := utf8.DecodeRuneInString(message)
 	if r == '"' || r == '\'' || r == '`' {
@@ -93,6 +77,9 @@ func maskNonWord(b *strings.Builder, message string) int {
 		}
 	}
 	b.WriteString(message[:size])
+	if r == ' ' {
+		return len(message) - len(strings.TrimLeft(message, " "))
+	}
 	return size
 }
 

@@ -1,8 +1,10 @@
 package model
 
 import (
+	"math/rand/v2"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf8"
 )
 
@@ -20,6 +22,13 @@ func TestErrorPattern(t *testing.T) {
 		{"an unterminated quote", `say "hello`, `say "hello`},
 		{"the first line only", "panic: boom\ngoroutine 7 [running]", "panic: boom"},
 		{"non-ASCII letters and digits", "größer als ٣", "größer als #"},
+		{"an email address", "mailbox <ann.o'neil+x@mail.example.com> is full, as is bo@b.io.", "mailbox <#> is full, as is #."},
+		{"a quoted email address", "no user 'ann@example.com' here", "no user '#' here"},
+		{"a package version is not an email address", "cannot find react@latest", "cannot find react@latest"},
+		{"IPv6 addresses", "dial [2001:db8::ff]:443 from fe80::a or ::1: refused", "dial [#]:# from # or #: refused"},
+		{"a C++ name is not an address", "std::bad_alloc in Db::add", "std::bad_alloc in Db::add"},
+		{"a date", "expired on Tue, 29 Dec 2026 and Mon Jan  2", "expired on #, # # # and # # #"},
+		{"identifiers are not IDs", "NullPointerException in get_userProfileById: ERR_CONNECTION_REFUSED", "NullPointerException in get_userProfileById: ERR_CONNECTION_REFUSED"},
 		{"nothing", "", ""},
 	}
 	for _, tt := range tests {
@@ -34,6 +43,47 @@ func TestErrorPattern(t *testing.T) {
 			t.Errorf("got %d bytes, want valid UTF-8 truncated to about maxErrorPatternBytes", len(got))
 		}
 	})
+}
+
+// TestRandomValuesShareAPattern covers the IDs that happen to have no digits, or only digits.
+func TestRandomValuesShareAPattern(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(1, 2))
+	random := func(alphabet string, n int) string {
+		b := make([]byte, n)
+		for i := range b {
+			b[i] = alphabet[rnd.IntN(len(alphabet))]
+		}
+		return string(b)
+	}
+	hex := func(n int) string { return random("0123456789abcdef", n) }
+	const upper = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+	date := func(layout string) func() string {
+		return func() string {
+			return time.Unix(rnd.Int64N(2e9), rnd.Int64N(2)*1e6).In(time.FixedZone("UTC", (rnd.IntN(3)-1)*3600)).Format(layout)
+		}
+	}
+	for name, generate := range map[string]func() string{
+		"UUID":         func() string { return hex(8) + "-" + hex(4) + "-" + hex(4) + "-" + hex(4) + "-" + hex(12) },
+		"ULID":         func() string { return "01" + random(upper, 24) },
+		"commit":       func() string { return hex(7) },
+		"prefixed hex": func() string { return "req-" + hex(8) },
+		"pointer":      func() string { return "0x" + hex(4) },
+		"customer":     func() string { return "cus_" + random(upper+"abcdefghijklmnopqrstuvwxyz", 14) },
+		"IPv6":         func() string { return "2001:" + hex(4) + "::" + hex(3) },
+		"RFC 3339":     date(time.RFC3339Nano),
+		"RFC 1123":     date(time.RFC1123),
+		"ctime":        date(time.ANSIC),
+	} {
+		counts, largest := map[string]int{}, 0
+		for range 1000 {
+			pattern := NormalizeErrorMessage("rejected " + generate() + ": try again")
+			counts[pattern]++
+			largest = max(largest, counts[pattern])
+		}
+		if largest < 995 {
+			t.Errorf("%s: only %d of 1000 messages share a pattern: %v", name, largest, counts)
+		}
+	}
 }
 
 func FuzzErrorPattern(f *testing.F) {

@@ -7,4 +7,5 @@
 //   - block_cache.go and pages.go cache expiry times, so that sweeps can skip unexpired rows.
 //   - batches.go and runs.go determine when batches and runs expire.
 //   - orphans.go deletes the descendants of deleted runs.
+//   - uptime.go advances the history while the cluster is idle.
 package retention

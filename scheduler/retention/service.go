@@ -31,6 +31,7 @@ type Machine interface {
 	Namespaces() []fsm.NamespaceInfo
 	FeedTrimIndex(waitsSeen uint64) (through uint64, ok bool)
 	HasPrunableStickyKeys(at job.Time) bool
+	UptimeRecordDue(now job.Time, term uint64) bool
 	Query() *query.Reader
 	Feed() *feed.Feed
 	CostEstimator() *cost.Estimator
@@ -85,6 +86,7 @@ func (s *Service) Lead(ctx context.Context, term uint64) error {
 	return leader.Run(ctx, term, []leader.Service{
 		{Name: "sweep", Lead: s.sweepLoop},
 		{Name: "trim", Lead: s.trimFeedLoop},
+		{Name: "uptime", Lead: s.recordUptimeLoop},
 		{Name: "orphans", Lead: s.deleteOrphanRunsLoop},
 		{Name: "artifacts", Lead: s.expireArtifactsLoop},
 	})

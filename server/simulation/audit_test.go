@@ -65,6 +65,7 @@ func (e *episode) checkState() {
 	if err := e.currentNode.Load().machine.Flush(e.t.Context()); err != nil {
 		e.failf("flush the state machine: %v", err)
 	}
+	e.raftLog.checkHistory(e.currentNode.Load().machine)
 	for _, ns := range e.fetchNamespaces() {
 		jobs := listAll[jobSummary](e, ns.Name, "/v1/jobs?limit=500", "jobs")
 		runs := listAll[runSummary](e, ns.Name, "/v1/runs?limit=500", "runs")

@@ -106,6 +106,7 @@ type fakeRaftLog struct {
 	highestIssuedID      job.ID
 	highestRevisionByJob map[job.ID]uint64
 	terminations         *terminationChecker
+	outcomes             outcomeCounts
 }
 
 // commitLatency is the virtual time that committing an entry takes. Proposals that arrive in the
@@ -116,6 +117,7 @@ const commitLatency = time.Millisecond
 func (l *fakeRaftLog) commit(m cluster.Machine, data []byte) (results []command.Result, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.resetOutcomesAfterRestore(m.(*fsm.Machine))
 	l.lastIndex++
 	r := &logRecord{Index: l.lastIndex, Term: l.currentTerm, Data: data}
 	l.records = append(l.records, r)
@@ -127,6 +129,7 @@ func (l *fakeRaftLog) commit(m cluster.Machine, data []byte) (results []command.
 	if err != nil {
 		l.failTest("read the events of entry %d: %v", r.Index, err)
 	}
+	l.outcomes.addEvents(events)
 	l.checkNoIDOrRevisionReuse(m.(*fsm.Machine), r.Index, events)
 	if err := l.terminations.checkEntry(m.(*fsm.Machine), events); err != nil {
 		l.failTest("entry %d: %v", r.Index, err)

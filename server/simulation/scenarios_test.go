@@ -15,6 +15,7 @@ import (
 // A scenario must sleep long enough for the agents and the leader's services to do everything that
 // it expects. Time is virtual, so the necessary sleep does not depend on the speed of the machine.
 var scenarios = append([]weightedGenerator{
+	{0, func(g *opBuilder) { g.sleep(6 * time.Minute) }}, // an idle leader records its uptime
 	{1, func(g *opBuilder) { // checkpoints, logs, progress, steps and signals from handlers
 		for _, do := range []string{"checkpoint", "log", "progress", "step", "signal"} {
 			g.post("/v1/jobs", jsonObject{"type": "work", "payload": jsonObject{"do": do, "ms": 2500, "size": 1}})

@@ -55,6 +55,7 @@ type snapshot struct {
 	FetchedAt time.Time        `json:"at"`
 	Overview  *api.Overview    `json:"overview"`
 	Stats     *api.Stats       `json:"stats"`
+	History   *api.History     `json:"history"`
 	Cluster   *api.ClusterInfo `json:"cluster"` // nil if the user may not view the cluster
 }
 
@@ -64,6 +65,9 @@ func fetchSnapshot(ctx context.Context, c *client.Client) (s snapshot, err error
 		return s, err
 	}
 	if s.Stats, err = c.Stats(ctx); err != nil {
+		return s, err
+	}
+	if s.History, err = c.History(ctx, client.HistoryOptions{}); err != nil {
 		return s, err
 	}
 	s.Cluster, err = c.Cluster(ctx)

@@ -34,11 +34,11 @@ func setupTop(t *testing.T) (*http.ServeMux, *client.Client, *view) {
 	var agents atomic.Int32
 	mux.HandleFunc("GET /v1/overview", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		_, _ = fmt.Fprintf(w, `{"agents":{"ready":%d,"slots":8},"attention":[{"kind":"dead_letters","count":2}],
-			"minutes":[{},{"completed":1},{"completed":1200,"failed":2,"started":9,"max_wait":"250ms"}]}`, agents.Add(1))
+		_, _ = fmt.Fprintf(w, `{"agents":{"ready":%d,"slots":8},"attention":[{"kind":"dead_letters","count":2}]}`, agents.Add(1))
 	})
 	respond("GET /v1/stats", `{"counts":{"pending":7,"running":3},"completed_last_minute":1200,"types":[
 		{"type":"mail","counts":{"running":3}},{"type":"report","counts":{"pending":5}},{"type":"scan","counts":{"pending":2}}]}`)
+	respond("GET /v1/history", `{"series":[{"points":[{},{"completed":1},{"completed":1200,"failed_attempts":2,"wait":{"max":"250ms"}}]}]}`)
 	respond("GET /v1/cluster", `{"leader":"n1","servers":[{},{},{}],"members":[{"id":"n1","state":"ready"},{"id":"n2","state":"unreachable"}]}`)
 	c, err := client.New(client.Config{Addr: node.URL})
 	if err != nil {

@@ -105,21 +105,25 @@ func (v *view) summaryLines(width, maxItems int) (all []styledLine) {
 	all = append(all, styledLine{})
 
 	const labelWidth = 26 // width of the label and value before a sparkline
-	minutes := v.Overview.Minutes
+	minutes := v.History.Series[0].Points
 	if width > 0 {
 		minutes = minutes[max(len(minutes)-max(width-labelWidth, 0), 0):]
 	}
 	var done, failed, waits []int64
 	var wait job.Duration // the longest wait in the most recent minute in which any job started
 	for _, m := range minutes {
-		done, failed, waits = append(done, m.Completed), append(failed, m.Failed), append(waits, int64(m.MaxWait))
-		if m.Started > 0 {
-			wait = m.MaxWait
+		var longest int64
+		switch {
+		case m.NoData:
+			m.Completed, m.FailedAttempts, longest = output.NoData, output.NoData, output.NoData
+		case m.Wait != nil:
+			wait, longest = m.Wait.Max, int64(m.Wait.Max)
 		}
+		done, failed, waits = append(done, m.Completed), append(failed, m.FailedAttempts), append(waits, longest)
 	}
-	add(color.Green, "completed  %-14s %s", output.FormatThousands(v.Stats.CompletedLastMinute)+"/min", sparkline(done))
-	add(color.Red, "failed     %-14s %s", output.FormatThousands(v.Stats.FailedLastMinute)+"/min", sparkline(failed))
-	add(color.Teal, "max wait   %-14s %s", output.FormatElapsed(wait.Duration()), sparkline(waits))
+	add(color.Green, "completed  %-14s %s", output.FormatThousands(v.Stats.CompletedLastMinute)+"/min", output.Sparkline(done))
+	add(color.Red, "failed     %-14s %s", output.FormatThousands(v.Stats.FailedLastMinute)+"/min", output.Sparkline(failed))
+	add(color.Teal, "max wait   %-14s %s", output.FormatElapsed(wait.Duration()), output.Sparkline(waits))
 	all = append(all, styledLine{})
 
 	for i, item := range v.Overview.Attention {
@@ -190,20 +194,6 @@ func attentionText(i api.AttentionItem) string {
 		return fmt.Sprintf("type %s is paused and has %s waiting: `orrery type resume %[1]s`", i.Type, jobs)
 	}
 	return fmt.Sprintf("%s: %d", strings.ReplaceAll(i.Kind, "_", " "), i.Count) // a newer node may report a kind that this CLI does not know
-}
-
-// sparkline draws a bar for each value, scaled to the largest value. Zero is drawn as a dot.
-func sparkline(values []int64) string {
-	bars := []rune("·▁▂▃▄▅▆▇█")
-	peak := int64(1)
-	for _, n := range values {
-		peak = max(peak, n)
-	}
-	line := make([]rune, len(values))
-	for i, n := range values {
-		line[i] = bars[(max(n, 0)*8+peak-1)/peak]
-	}
-	return string(line)
 }
 
 // TypeStatsTable returns a table of job counts and rates by type. `orrery stats` and `orrery queue

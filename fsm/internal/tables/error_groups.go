@@ -13,7 +13,9 @@ import (
 // MaxErrorGroups limits the number of dead-letter groups. See AssignGroupToJob.
 const MaxErrorGroups = 10_000
 
-func errorGroupSize(g *record.DeadLetterGroup) int { return 400 + len(g.NewestMessage) }
+func errorGroupSize(g *record.DeadLetterGroup) int {
+	return 400 + len(g.NewestMessage) + 8*len(g.Trend)
+}
 
 // ErrorGroupTable keeps a running count of the dead letters in each group, so that the groups can
 // be listed without scanning jobs.
@@ -64,7 +66,7 @@ func (t *ErrorGroupTable) AssignGroupToJob(j *model.Job, pattern string) {
 
 // UpdateForJobChange adjusts the groups, given the old and new versions of a job. Either version
 // may be nil.
-func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time) {
+func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time, withTrend bool) {
 	if old != nil && old.ErrorGroup != "" {
 		key := record.ErrorGroupKey(old.QueueKey(), old.ErrorGroup)
 		if row, _ := t.Peek(key); row != nil && row.Count > 1 {
@@ -87,6 +89,11 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time)
 		t.GroupCount.Add(next.Namespace, 1)
 	}
 	g.Count++
+	if withTrend {
+		trend := record.ShiftTrend(g.Trend, g.LastFailedAt, now)
+		trend[0]++
+		g.Trend = trend[:]
+	}
 	g.LastFailedAt, g.NewestJob = now, next.ID
 	if f := next.Error; f != nil {
 		g.ErrorKind, g.NewestMessage = f.Kind, record.TruncateEventDetail(f.Message)

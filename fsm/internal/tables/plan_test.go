@@ -17,6 +17,9 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "run by ID", SQL: sqlGetRun},
 		{Name: "run size", SQL: sqlRunSize},
 		{Name: "run item", SQL: sqlGetRunItem},
+		{Name: "open history period", SQL: sqlOpenHistory},
+		{Name: "expire history", SQL: sqlExpireHistory},
+		{Name: "delete a namespace's history", SQL: sqlDeleteNamespaceHistory},
 		{Name: "delete log head", SQL: tableSpecNamed(t, "log_heads").deleteSQL()},
 		{Name: "delete schedule history entry", SQL: tableSpecNamed(t, "ticks").deleteSQL()},
 	})

@@ -39,6 +39,8 @@ type Set struct {
 	Operations              *rowcache.Table[model.Key, model.Operation]
 	TypeCounts              *TypeCountTable
 	ErrorGroups             *ErrorGroupTable
+	History                 *HistoryTable
+	HistoryPeriods          *HistoryPeriodTable
 	Batches                 *BatchTable
 	StoredBytes             *StoredBytesTable
 	Artifacts               *rowcache.Table[model.Key, model.Artifact]

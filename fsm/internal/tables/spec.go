@@ -104,6 +104,8 @@ var Specs = [...]Spec{
 	{"channels", "name", "", schema.VersionMonitoring, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Channels, k, m, func(x *model.Channel) int { return 400 + x.Msgsize() })
 	}},
+	{"history", "step, seq, namespace, type, queue, schedule", "activity, doc", schema.VersionMonitoring, newHistoryTable},
+	{"history_periods", "step, seq", "", schema.VersionMonitoring, newHistoryPeriodTable},
 }
 
 // tableEnv holds the dependencies of the table constructors.

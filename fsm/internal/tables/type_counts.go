@@ -26,8 +26,6 @@ type TypeCountTable struct {
 	byKey         map[record.QueueTypeKey]*typeCountRow
 	lastEditedRow *typeCountRow // cached because consecutive commands usually use the same type
 
-	MinuteHistory MinuteHistory
-
 	set      *Set
 	rowCount RowCount
 
@@ -127,9 +125,6 @@ func (t *TypeCountTable) addRow(key record.QueueTypeKey, c *record.JobTypeCounts
 // UpdateJobCounts adjusts the counts, given the old and new versions of a job. Either version may
 // be nil.
 func (t *TypeCountTable) UpdateJobCounts(old, next *model.Job, now job.Time) {
-	if next != nil {
-		t.MinuteHistory.recordJobChange(old, next, now)
-	}
 	if next != nil && (old == nil || old.Queue != next.Queue) {
 		used, allowed := t.set.RowShare(&t.rowCount, next.Namespace, MaxCountedTypes)
 		next.ExcludedFromTypeCounts = used >= allowed && t.byKey[record.QueueTypeKey{Queue: next.QueueKey(), Type: next.Type}] == nil

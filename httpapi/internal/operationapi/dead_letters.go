@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -90,9 +91,14 @@ func (h *Handler) listDeadLetters(response *rest.Response, r *http.Request, q *r
 	list := api.DeadLetters{Total: groups.Total, TotalIsLowerBound: groups.TotalIsLowerBound, Groups: []api.DeadLetterGroup{}, Scanned: groups.ScannedJobCount}
 	shown := groups.Groups[:min(len(groups.Groups), maxDeadLetterGroups)]
 	list.OmittedGroupCount = len(groups.Groups) - len(shown)
+	hour := record.StartOfStep(job.TimeOf(start), job.Hour)
+	list.TrendSince = hour.Add(-(record.ErrorTrendHours - 1) * job.Hour)
 	for _, g := range shown {
+		trend := record.ShiftTrend(g.Trend[:], g.LastFailedAt, hour)
+		slices.Reverse(trend[:])
 		list.Groups = append(list.Groups, api.DeadLetterGroup{
 			ErrorGroup: g.ID, Type: g.Type, ErrorKind: g.ErrorKind, Message: g.NewestMessage, Count: g.Count, Oldest: g.FirstFailedAt, Newest: g.LastFailedAt,
+			Trend: trend[:],
 		})
 	}
 	found, err := h.Machine.Query().ListJobs(r.Context(), f, p.AfterID, p.Limit, rest.MaxUnindexedScanTime)

@@ -40,7 +40,7 @@ func (h *Handler) Route() rest.Route {
 	return rest.Route{
 		Method: http.MethodGet, Path: "/v1/overview", OperationID: "getOverview", Tag: "stats", Permission: access.View,
 		Summary: "Get an overview of a namespace",
-		Description: "Returns statistics for the last hour and the problems that need an operator's attention. " +
+		Description: "Returns the number of agents in each state and the problems that need an operator's attention. " +
 			"The cost of this request does not depend on the number of jobs.",
 		Params:           backend.ConsistencyParams(),
 		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The overview.", JSONBodyType: reflect.TypeFor[api.Overview]()}},
@@ -54,13 +54,6 @@ func (h *Handler) getOverview(response *rest.Response, r *http.Request, q *rest.
 		return err
 	}
 	o := api.Overview{Attention: []api.AttentionItem{}}
-	for _, m := range h.Machine.LastHourStats(response.Namespace, job.TimeOf(time.Now())) {
-		minute := api.MinuteStats{At: m.Start, Submitted: m.Submitted, Completed: m.Completed, Failed: m.FailedAttempts, Started: m.StartedAttempts, MaxWait: m.MaxWait}
-		if m.StartedAttempts > 0 {
-			minute.MeanWait = m.TotalWait / job.Duration(m.StartedAttempts)
-		}
-		o.Minutes = append(o.Minutes, minute)
-	}
 	agents := h.Backend.AgentsInNamespace(response.Namespace)
 	o.Agents = agentTotals(agents)
 	if o.Agents.Offline > 0 {

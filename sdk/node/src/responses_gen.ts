@@ -495,10 +495,12 @@ export interface components {
             newest: string;
             /**
              * Format: date-time
-             * @description The earliest finish time of any job in the group. Jobs that have since been redriven or deleted still count.
+             * @description When the error was first seen: the earliest finish time of any job in the group. Jobs that have since been redriven or deleted still count.
              * @example 2027-01-31T08:00:00.000Z
              */
             oldest: string;
+            /** @description The number of jobs that entered the group in each of the last 48 hours, oldest first. The first hour starts at trend_since, and the last is the current hour. */
+            trend: number[];
             type: string;
         };
         DeadLetterResult: {
@@ -542,6 +544,12 @@ export interface components {
             total: number;
             /** @description True if counting stopped after half a second, so the actual total is higher. */
             total_is_lower_bound?: boolean;
+            /**
+             * Format: date-time
+             * @description The start of the first hour in each group's trend.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            trend_since: string;
         };
         DebouncePolicy: {
             /** @description Submissions with the same type and key are merged into one job. */

@@ -767,6 +767,68 @@ export interface components {
             /** @description The resource kinds for which the 'changed' field lists only some of the changed resources. */
             partial?: string[];
         };
+        Channel: {
+            /** @description The sender's email address. */
+            from?: string;
+            name: string;
+            namespace?: string;
+            /** @description The name of the secret that holds the SMTP password. */
+            password_secret?: string;
+            /** @description The name of the secret that holds a webhook's Standard Webhooks signing key. */
+            signing_secret?: string;
+            /** @description The mail server's host and port. */
+            smtp?: string;
+            /** @description How to encrypt the SMTP connection: starttls, implicit or none. Defaults to implicit for port 465, and otherwise to starttls. */
+            tls?: string;
+            /** @description The recipients' email addresses. */
+            to?: string[];
+            /** @description The kind of destination: webhook, slack, teams or email. */
+            type: string;
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            updated_at: string;
+            updated_by?: string;
+            /** @description The URL of a webhook. Viewers can read it, so use url_secret if it contains a credential. */
+            url?: string;
+            /** @description The name of the secret that holds the URL. Slack and Teams channels require it. */
+            url_secret?: string;
+            /** @description The SMTP user name. */
+            username?: string;
+        };
+        ChannelList: {
+            /** @description All of the namespace's channels, sorted by name. */
+            channels: components["schemas"]["Channel"][];
+        };
+        ChannelSpec: {
+            /** @description The sender's email address. */
+            from?: string;
+            /** @description The name of the secret that holds the SMTP password. */
+            password_secret?: string;
+            /** @description The name of the secret that holds a webhook's Standard Webhooks signing key. */
+            signing_secret?: string;
+            /** @description The mail server's host and port. */
+            smtp?: string;
+            /** @description How to encrypt the SMTP connection: starttls, implicit or none. Defaults to implicit for port 465, and otherwise to starttls. */
+            tls?: string;
+            /** @description The recipients' email addresses. */
+            to?: string[];
+            /** @description The kind of destination: webhook, slack, teams or email. */
+            type: string;
+            /** @description The URL of a webhook. Viewers can read it, so use url_secret if it contains a credential. */
+            url?: string;
+            /** @description The name of the secret that holds the URL. Slack and Teams channels require it. */
+            url_secret?: string;
+            /** @description The SMTP user name. */
+            username?: string;
+        };
+        ChannelTest: {
+            /** @description Whether the destination accepted the test message. */
+            delivered: boolean;
+            /** @description Why the message was not delivered. Credentials are masked. */
+            error?: string;
+        };
         Checkpoint: {
             /**
              * Format: date-time
@@ -1065,10 +1127,12 @@ export interface components {
             newest: string;
             /**
              * Format: date-time
-             * @description The earliest finish time of any job in the group. Jobs that have since been redriven or deleted still count.
+             * @description When the error was first seen: the earliest finish time of any job in the group. Jobs that have since been redriven or deleted still count.
              * @example 2027-01-31T08:00:00.000Z
              */
             oldest: string;
+            /** @description The number of jobs that entered the group in each of the last 48 hours, oldest first. The first hour starts at trend_since, and the last is the current hour. */
+            trend: number[];
             type: string;
         };
         DeadLetterResult: {
@@ -1112,6 +1176,12 @@ export interface components {
             total: number;
             /** @description True if counting stopped after half a second, so the actual total is higher. */
             total_is_lower_bound?: boolean;
+            /**
+             * Format: date-time
+             * @description The start of the first hour in each group's trend.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            trend_since: string;
         };
         DebouncePolicy: {
             /** @description Submissions with the same type and key are merged into one job. */
@@ -1186,6 +1256,38 @@ export interface components {
              * @example n-k3xq7w2abc
              */
             id: string;
+        };
+        DurationStats: {
+            /**
+             * Format: int64
+             * @description The number of samples.
+             */
+            count: number;
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            max: string;
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            mean: string;
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            p50: string;
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            p95: string;
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            p99: string;
         };
         EmittedEvent: {
             /**
@@ -1408,6 +1510,115 @@ export interface components {
             unchecked_in?: {
                 [key: string]: string[] | null;
             };
+        };
+        History: {
+            /** @description The parts of the range that have no data, oldest first: the cluster did not exist, was down or had no quorum, or a restore discarded the data. */
+            gaps: components["schemas"]["HistoryGap"][];
+            /** @description True if the namespace exceeded its limit on series, so that some jobs were recorded without the names that this request filters or groups by. */
+            incomplete?: boolean;
+            /** @description One series for each group, busiest first. Without group_by, there is exactly one series. */
+            series: components["schemas"]["HistorySeries"][];
+            /**
+             * Format: date-time
+             * @description The start of the first point.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            since: string;
+            /**
+             * @description The width of each point.
+             * @example 1h30m
+             */
+            step: string;
+            /**
+             * Format: date-time
+             * @description The end of the last point. It is in the future if that point is still in progress.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            until: string;
+        };
+        HistoryGap: {
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            since: string;
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            until: string;
+        };
+        HistoryPoint: {
+            /**
+             * Format: date-time
+             * @description The start of the step.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            at: string;
+            /**
+             * Format: int64
+             * @description The number of jobs that completed.
+             */
+            completed: number;
+            /**
+             * Format: int64
+             * @description The number of jobs that entered the dead-letter queue.
+             */
+            failed: number;
+            /**
+             * Format: int64
+             * @description The number of attempts that failed or timed out, including those that were retried.
+             */
+            failed_attempts: number;
+            /** @description True if the whole step lies in a gap. Its counts are then unknown, not zero. */
+            no_data?: boolean;
+            /** @description The time from dispatched to finished, for the attempts that completed, failed or timed out. Absent if there were none. */
+            run?: components["schemas"]["DurationStats"];
+            /**
+             * Format: int64
+             * @description The number of jobs created.
+             */
+            submitted: number;
+            /** @description The time from ready to dispatched, for the attempts that started. Absent if there were none. */
+            wait?: components["schemas"]["DurationStats"];
+        };
+        HistorySeries: {
+            /** @description The job type, queue or schedule. Absent without group_by, and if other is true. */
+            name?: string;
+            /** @description True for a final series that combines all groups that are not listed. */
+            other?: boolean;
+            /** @description One point for every step, oldest first. */
+            points?: components["schemas"]["HistoryPoint"][];
+            /** @description The statistics of the preceding range of the same length. Present if compare is true and that range has data. */
+            previous?: components["schemas"]["HistoryStats"];
+            /** @description The statistics of the whole range. */
+            total: components["schemas"]["HistoryStats"];
+        };
+        HistoryStats: {
+            /**
+             * Format: int64
+             * @description The number of jobs that completed.
+             */
+            completed: number;
+            /**
+             * Format: int64
+             * @description The number of jobs that entered the dead-letter queue.
+             */
+            failed: number;
+            /**
+             * Format: int64
+             * @description The number of attempts that failed or timed out, including those that were retried.
+             */
+            failed_attempts: number;
+            /** @description The time from dispatched to finished, for the attempts that completed, failed or timed out. Absent if there were none. */
+            run?: components["schemas"]["DurationStats"];
+            /**
+             * Format: int64
+             * @description The number of jobs created.
+             */
+            submitted: number;
+            /** @description The time from ready to dispatched, for the attempts that started. Absent if there were none. */
+            wait?: components["schemas"]["DurationStats"];
         };
         Identity: {
             /**
@@ -2121,44 +2332,6 @@ export interface components {
             /** Format: int64 */
             used: number;
         };
-        MinuteStats: {
-            /**
-             * Format: date-time
-             * @description The start of the minute.
-             * @example 2027-01-31T08:00:00.000Z
-             */
-            at: string;
-            /**
-             * Format: int64
-             * @description The number of jobs completed.
-             */
-            completed: number;
-            /**
-             * Format: int64
-             * @description The number of attempts that failed or timed out.
-             */
-            failed: number;
-            /**
-             * @description The longest wait of any job dispatched in this minute. A job's wait starts when it becomes ready and ends when it is dispatched.
-             * @example 1h30m
-             */
-            max_wait?: string;
-            /**
-             * @description The mean wait of the jobs dispatched in this minute. A job's wait starts when it becomes ready and ends when it is dispatched.
-             * @example 1h30m
-             */
-            mean_wait?: string;
-            /**
-             * Format: int64
-             * @description The number of attempts dispatched to an agent.
-             */
-            started: number;
-            /**
-             * Format: int64
-             * @description The number of jobs submitted.
-             */
-            submitted: number;
-        };
         MultiplexedCall: {
             /** @description The ID of the agent to call. */
             agent: string;
@@ -2454,8 +2627,6 @@ export interface components {
             agents: components["schemas"]["AgentTotals"];
             /** @description Up to 100 problems that need an operator's attention. */
             attention: components["schemas"]["AttentionItem"][];
-            /** @description Per-minute statistics for the last hour. Only the minutes that this node has observed are included. The last entry is the current, incomplete minute. */
-            minutes: components["schemas"]["MinuteStats"][];
         };
         PauseRequest: {
             /**

@@ -240,8 +240,11 @@ class DeadLetterGroup(Record):
     """The latest finish time of any job in the group. Jobs that have since been redriven or deleted still
     count."""
     oldest: datetime
-    """The earliest finish time of any job in the group. Jobs that have since been redriven or deleted still
-    count."""
+    """When the error was first seen: the earliest finish time of any job in the group. Jobs that have since
+    been redriven or deleted still count."""
+    trend: list[int]
+    """The number of jobs that entered the group in each of the last 48 hours, oldest first. The first hour
+    starts at trend_since, and the last is the current hour."""
     type: str
 
 
@@ -273,6 +276,8 @@ class DeadLetters(Record):
     """The number of dead letters that match the filter."""
     total_is_lower_bound: bool
     """True if counting stopped after half a second, so the actual total is higher."""
+    trend_since: datetime
+    """The start of the first hour in each group's trend."""
 
 
 class DebouncePolicy(Record):

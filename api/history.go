@@ -1,0 +1,65 @@
+package api
+
+import "github.com/orrery-io/orrery/api/job"
+
+// History is the response to GET /v1/history. All query parameters are optional:
+//
+//   - since, until: the range, as timestamps or as durations before now, such as 7d. The default
+//     is the last hour. The range is widened to whole steps.
+//   - step: the minimum width of a point. The default is 1m for an hour, 10m for a day, 1h for a
+//     week and 6h for 30 days.
+//   - type, queue, schedule: count only the jobs with one of these names.
+//   - group_by: type, queue or schedule. Without it, there is exactly one series.
+//   - limit: the maximum number of named series; 20 by default, and at most 500.
+//   - compare=true: add each series' totals for the preceding range of the same length.
+//   - points=false: return only totals.
+type History struct {
+	Since      job.Time        `json:"since" doc:"The start of the first point."`
+	Until      job.Time        `json:"until" doc:"The end of the last point. It is in the future if that point is still in progress."`
+	Step       job.Duration    `json:"step" doc:"The width of each point."`
+	Series     []HistorySeries `json:"series" doc:"One series for each group, busiest first. Without group_by, there is exactly one series."`
+	Gaps       []HistoryGap    `json:"gaps" doc:"The parts of the range that have no data, oldest first: the cluster did not exist, was down or had no quorum, or a restore discarded the data."`
+	Incomplete bool            `json:"incomplete,omitempty" doc:"True if the namespace exceeded its limit on series, so that some jobs were recorded without the names that this request filters or groups by."`
+}
+
+// HistoryGap is a period for which there is no data.
+type HistoryGap struct {
+	Since job.Time `json:"since"`
+	Until job.Time `json:"until"`
+}
+
+// HistorySeries is the history of one group of jobs.
+type HistorySeries struct {
+	Name     string         `json:"name,omitempty" doc:"The job type, queue or schedule. Absent without group_by, and if other is true."`
+	Other    bool           `json:"other,omitempty" doc:"True for a final series that combines all groups that are not listed."`
+	Total    HistoryStats   `json:"total" doc:"The statistics of the whole range."`
+	Previous *HistoryStats  `json:"previous,omitempty" doc:"The statistics of the preceding range of the same length. Present if compare is true and that range has data."`
+	Points   []HistoryPoint `json:"points,omitempty" doc:"One point for every step, oldest first."`
+}
+
+// HistoryPoint holds the statistics of one step.
+type HistoryPoint struct {
+	At     job.Time `json:"at" doc:"The start of the step."`
+	NoData bool     `json:"no_data,omitempty" doc:"True if the whole step lies in a gap. Its counts are then unknown, not zero."`
+	HistoryStats
+}
+
+// HistoryStats describes the jobs of a period. For a schedule that starts a workflow, it describes runs.
+type HistoryStats struct {
+	Submitted      int64          `json:"submitted" doc:"The number of jobs created."`
+	Completed      int64          `json:"completed" doc:"The number of jobs that completed."`
+	Failed         int64          `json:"failed" doc:"The number of jobs that entered the dead-letter queue."`
+	FailedAttempts int64          `json:"failed_attempts" doc:"The number of attempts that failed or timed out, including those that were retried."`
+	Wait           *DurationStats `json:"wait,omitempty" doc:"The time from ready to dispatched, for the attempts that started. Absent if there were none."`
+	Run            *DurationStats `json:"run,omitempty" doc:"The time from dispatched to finished, for the attempts that completed, failed or timed out. Absent if there were none."`
+}
+
+// DurationStats summarizes a set of durations. The percentiles are estimates; the other fields are exact.
+type DurationStats struct {
+	Count int64        `json:"count" doc:"The number of samples."`
+	Mean  job.Duration `json:"mean"`
+	P50   job.Duration `json:"p50"`
+	P95   job.Duration `json:"p95"`
+	P99   job.Duration `json:"p99"`
+	Max   job.Duration `json:"max"`
+}

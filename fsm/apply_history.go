@@ -1,0 +1,105 @@
+package fsm
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+func (s *state) recordsHistory() bool { return s.schemaVersion >= schema.VersionMonitoring }
+
+// advanceHistory moves the history to the time of this entry. It uses the leader's clock, because
+// a.now stays in the future after a clock that was ahead has been corrected.
+func (a *entryApplier) advanceHistory() {
+	if a.recordsHistory() {
+		a.tables.History.Advance(a.leaderClock)
+		a.tables.HistoryPeriods.RecordUptime(a.leaderClock, a.term, a.activeSettings.RestoreIndex)
+	}
+}
+
+// recordUptime has nothing to do, because advanceHistory runs for every entry.
+func (*entryApplier) recordUptime(*command.RecordUptime) error { return nil }
+
+// canMeasureDurations reports whether timestamps are advancing. They stand still while the leader's
+// clock is behind an earlier entry, which would make every duration zero.
+func (a *entryApplier) canMeasureDurations() bool {
+	return job.Duration(a.now-a.leaderClock) <= record.MaxHistoryClockSkew
+}
+
+// jobHistory returns the statistics to which an event of j must be added.
+func (a *entryApplier) jobHistory(j *model.Job) *record.HistoryStats {
+	key := record.SeriesKey{Namespace: j.Namespace, Type: j.Type, Queue: j.Queue}
+	if j.RunStep == nil { // the history of a workflow's schedule counts runs instead of their jobs
+		key.Schedule = j.Schedule
+	}
+	return a.tables.History.Edit(key)
+}
+
+// recordJobHistory counts a job's change of state. old is nil for a new job.
+func (a *entryApplier) recordJobHistory(old, next *model.Job) {
+	if !a.recordsHistory() || old != nil && old.State == next.State {
+		return
+	}
+	if old == nil {
+		a.jobHistory(next).Submitted++
+	}
+	switch {
+	case next.State == job.Completed:
+		a.jobHistory(next).Completed++
+	case next.State.DeadLetter():
+		a.jobHistory(next).Failed++
+	case next.State == job.Dispatched && a.canMeasureDurations():
+		readyAt := max(next.ReadyAt, next.CreatedAt)
+		if n := len(next.Attempts); n > 1 { // a lost attempt leaves ReadyAt unchanged
+			readyAt = max(readyAt, next.Attempts[n-2].FinishedAt)
+		}
+		a.jobHistory(next).Wait.Add(job.Duration(next.StartedAt - readyAt))
+	}
+}
+
+// recordAttemptHistory counts a finished attempt of j.
+func (a *entryApplier) recordAttemptHistory(j *model.Job, at *job.Attempt) {
+	failed := at.Outcome == job.OutcomeFailed || at.Outcome == job.OutcomeTimedOut
+	if !a.recordsHistory() || !failed && at.Outcome != job.OutcomeCompleted {
+		return
+	}
+	if failed {
+		a.jobHistory(j).FailedAttempts++
+	}
+	if a.canMeasureDurations() {
+		a.jobHistory(j).Run.Add(job.Duration(at.FinishedAt - at.DispatchedAt))
+	}
+}
+
+// recordRunHistory counts a change to a run that a schedule started. old is nil for a new run, and
+// next is nil for a deleted run.
+func (a *entryApplier) recordRunHistory(old, next *model.Run) {
+	if !a.recordsHistory() || next == nil || next.Cause.Kind != record.RunCauseSchedule || a.tables.InDeletedNamespace(next.Namespace, next.ID) {
+		return
+	}
+	key := record.SeriesKey{Namespace: next.Namespace, Schedule: next.Cause.Name}
+	if old == nil {
+		a.tables.History.Edit(key).Submitted++
+		old = new(model.Run)
+	}
+	// The timestamps of a retried run include the time for which it waited for an operator.
+	timed := next.StartedAt != 0 && next.Retries == 0 && a.canMeasureDurations()
+	if timed && old.StartedAt == 0 {
+		a.tables.History.Edit(key).Wait.Add(job.Duration(next.StartedAt - next.CreatedAt))
+	}
+	if old.State.Ended() || !next.State.Ended() || next.State == job.RunCancelled {
+		return
+	}
+	stats := a.tables.History.Edit(key)
+	if next.State == job.RunCompleted {
+		stats.Completed++
+	} else {
+		stats.Failed++
+		stats.FailedAttempts++
+	}
+	if timed {
+		stats.Run.Add(job.Duration(next.FinishedAt - next.StartedAt))
+	}
+}

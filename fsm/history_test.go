@@ -1,0 +1,240 @@
+package fsm
+
+import (
+	"bytes"
+	"fmt"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// history runs a query for the range of the given length that ends now.
+func (ha *harness) history(length job.Duration, q query.HistoryQuery) *query.History {
+	ha.t.Helper()
+	ha.flush()
+	q.Now, q.Since, q.Until, q.Limit, q.Points = ha.now, ha.now.Add(-length), ha.now+1, 10, true
+	h, err := ha.machine.Query().History(ha.t.Context(), &q)
+	if err != nil {
+		ha.t.Fatal(err)
+	}
+	return h
+}
+
+// runTimedJob runs a job that waits for a second and then runs for the given time.
+func (ha *harness) runTimedJob(run job.Duration, outcome job.Outcome, state job.State) job.ID {
+	id := ha.mustApply(submitCommand(nil)).Job
+	ha.now = ha.now.Add(job.Second - 1)
+	ha.dispatch(id)
+	ha.now = ha.now.Add(run - 1)
+	ha.finishAttempt(id, outcome, state, nil)
+	return id
+}
+
+func (ha *harness) historyRowCount() (n int64) {
+	ha.flush()
+	if err := ha.machine.liveStore.DB.LookupRow(ha.t.Context(), "SELECT count(*) FROM history", nil, &n); err != nil {
+		ha.t.Fatal(err)
+	}
+	return n
+}
+
+func TestHistorySurvivesRestartsAndDeletedJobs(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	id := h.runTimedJob(job.Minute, job.OutcomeCompleted, job.Completed)
+	h.mustApply(&command.Delete{Jobs: []job.ID{id}})
+	h.flush()
+	h.reopen()
+	h.runTimedJob(2*job.Minute, job.OutcomeTimedOut, job.TimedOut)
+	h.runTimedJob(3*job.Minute, job.OutcomeFailed, job.Pending)
+	h.dispatch(h.runTimedJob(20*job.Minute, job.OutcomeLost, job.Pending))
+
+	want := record.HistoryStats{Submitted: 4, Completed: 1, Failed: 1, FailedAttempts: 2}
+	for _, d := range []job.Duration{1000, 1000, 1000, 1000, 1} {
+		want.Wait.Add(d)
+	}
+	for minutes := range job.Duration(3) {
+		want.Run.Add((minutes + 1) * job.Minute)
+	}
+	for i, length := range []job.Duration{job.Hour, job.Day, 7 * job.Day, 30 * job.Day} {
+		got := h.history(length, query.HistoryQuery{Compare: true})
+		if got.Step != record.HistoryResolutions[i].Step || got.HasPrevious || !reflect.DeepEqual(got.Series[0].Total, want) {
+			t.Errorf("last %s: step %s, previous range %t, total %+v; want %+v", length, got.Step, got.HasPrevious, got.Series[0].Total, want)
+		}
+	}
+
+	h.now = h.now.Add(8 * job.Day)
+	h.runTimedJob(job.Hour, job.OutcomeCompleted, job.Completed)
+	s := h.history(7*job.Day, query.HistoryQuery{Compare: true, GroupBy: "type"}).Series[0]
+	if s.Name != "email.send" || s.Total.Run.Percentile(50) != job.Hour || !reflect.DeepEqual(s.Previous, want) {
+		t.Errorf("series %q has total %+v and previous %+v, want one slow job and then %+v", s.Name, s.Total, s.Previous, want)
+	}
+}
+
+func TestHistoryDistinguishesIdleTimeFromOutages(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	created := h.now
+	commitAfter := func(d job.Duration, term uint64) job.Time {
+		h.now, h.lastIndex = h.now.Add(d), h.lastIndex+1
+		e := command.Entry{LeaderTime: h.now, Items: []command.Item{{Command: &command.RecordUptime{}}}}
+		data, err := e.Append(nil)
+		if err == nil {
+			_, err = h.machine.Apply([]Entry{{Index: h.lastIndex, Term: term, Data: data}})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return h.now
+	}
+	commitAfter(record.UptimeInterval, 1)
+	stopped := commitAfter(3*job.Second, 2) // a failover is not a gap
+	restarted := commitAfter(3*job.Minute, 3)
+	resumed := commitAfter(20*job.Minute, 3) // the process was suspended
+	h.now = h.now.Add(4 * job.Minute)
+
+	got := h.history(job.Hour, query.HistoryQuery{LeaderTerm: 3})
+	want := []query.TimeRange{{Since: got.Since, Until: created}, {Since: stopped + 1, Until: restarted}, {Since: restarted + 1, Until: resumed}}
+	if !slices.Equal(got.Gaps, want) {
+		t.Errorf("got gaps %v, want %v", got.Gaps, want)
+	}
+	for at, want := range map[job.Time]bool{got.Since: false, created.Add(2 * job.Minute): true, stopped.Add(job.Minute): false, h.now: true} {
+		if got.HasData[job.Duration(at-got.Since)/got.Step] != want {
+			t.Errorf("the point at %s has data: %t, want %t", at, !want, want)
+		}
+	}
+	want = append(want, query.TimeRange{Since: resumed + 1, Until: h.now})
+	if got := h.history(job.Hour, query.HistoryQuery{}); !slices.Equal(got.Gaps, want) {
+		t.Errorf("without a leader, got gaps %v, want %v", got.Gaps, want)
+	}
+}
+
+func TestHistorySurvivesClockJump(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	for _, jump := range []job.Duration{0, 365 * job.Day, -365 * job.Day} {
+		h.now = h.now.Add(jump)
+		h.runTimedJob(job.Second, job.OutcomeCompleted, job.Completed)
+	}
+	for _, length := range []job.Duration{job.Hour, 30 * job.Day} {
+		if got := h.history(length, query.HistoryQuery{}).Series[0].Total; got.Completed != 2 || got.Run.Min != job.Second {
+			t.Errorf("last %s: got %+v, want the jobs from before and after the jump, and no zero durations", length, got)
+		}
+	}
+}
+
+func TestHistoryExpires(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	for i := range 400 {
+		h.now = h.now.Add(6 * job.Hour)
+		h.mustApply(submitCommand(nil))
+		if i%70 == 0 {
+			h.flush()
+		}
+	}
+	want := int64(1) // of the open periods, only the minute has a row
+	for _, r := range record.HistoryResolutions {
+		want += r.Kept - 1
+	}
+	if got := h.historyRowCount(); got != want {
+		t.Errorf("got %d rows, want %d", got, want)
+	}
+	h.wantSameHashAfterReplay()
+}
+
+// wantSameHashAfterReplay applies the log to a replica that neither flushes nor restarts.
+func (ha *harness) wantSameHashAfterReplay() {
+	ha.t.Helper()
+	want, replica := ha.verifyAndHash(), newHarness(ha.t, Config{})
+	if _, err := replica.machine.Apply(ha.appliedEntries); err != nil {
+		ha.t.Fatal(err)
+	}
+	if !bytes.Equal(replica.stateHashAt(ha.lastIndex), want) {
+		ha.t.Error("the replica has different rows")
+	}
+}
+
+func TestHistoryLimitsSeriesPerNamespace(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	h.now = record.StartOfStep(h.now, job.Day).Add(job.Day)
+	h.mustApply(&command.SetNamespace{Name: "quiet"})
+	const share = tables.MaxHistorySeries / 2
+	for round := range 2 {
+		var flood []command.Command
+		for i := range share - 100 {
+			flood = append(flood, submitCommand(func(s *model.Spec) { s.Type = fmt.Sprintf("t%d-%d", round, i) }))
+		}
+		h.apply(flood...)
+		h.flush()
+		h.reopen()
+	}
+	if got := h.historyRowCount(); got != share+1 {
+		t.Errorf("got %d rows, want %d and an overflow row", got, share)
+	}
+	h.now = h.now.Add(job.Minute)
+	h.applyItems(command.Item{Namespace: "quiet", Command: submitCommand(nil)})
+	for _, tt := range []struct {
+		q          query.HistoryQuery
+		lastSeries int64
+		incomplete bool
+	}{
+		{query.HistoryQuery{}, 2 * (share - 100), false},
+		{query.HistoryQuery{GroupBy: "type"}, 2*(share-100) - 10, true},
+		{query.HistoryQuery{Types: []string{"t0-0"}}, 1, true},
+		{query.HistoryQuery{Namespace: "quiet", Types: []string{"email.send"}}, 1, false},
+	} {
+		got := h.history(job.Day, tt.q)
+		if n := got.Series[len(got.Series)-1].Total.Submitted; n != tt.lastSeries || got.Incomplete != tt.incomplete {
+			t.Errorf("%+v: the last series has %d jobs, and incomplete is %t", tt, n, got.Incomplete)
+		}
+	}
+	h.wantSameHashAfterReplay()
+}
+
+func TestDeletingNamespaceDeletesHistory(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	h.mustApply(&command.SetNamespace{Name: "n"})
+	apply := func(c command.Command) job.ID { return h.applyItems(command.Item{Namespace: "n", Command: c})[0].Job }
+	for range 3 {
+		h.flush()
+		h.now = h.now.Add(job.Minute)
+		id := apply(submitCommand(nil))
+		apply(&command.Cancel{Job: id})
+		apply(&command.Delete{Jobs: []job.ID{id}})
+	}
+	h.mustApply(&command.DeleteNamespace{Name: "n"})
+	h.mustApply(&command.SetNamespace{Name: "n"})
+	apply(submitCommand(nil))
+	if got := h.history(job.Day, query.HistoryQuery{Namespace: "n"}).Series[0].Total; got.Submitted != 1 || h.historyRowCount() != 1 {
+		t.Errorf("got %+v in %d rows, want only the job of the new namespace", got, h.historyRowCount())
+	}
+	h.wantSameHashAfterReplay()
+}
+
+func TestErrorGroupTrend(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	for i, hours := range []job.Duration{1, 100, 0, 0, 2} {
+		h.now = record.StartOfStep(h.now, job.Hour).Add(hours * job.Hour)
+		id := h.mustApply(submitCommand(func(s *model.Spec) { s.Queue = fmt.Sprint("q", i%2) })).Job
+		h.dispatch(id)
+		h.finishAttempt(id, job.OutcomeFailed, job.Failed, nil)
+	}
+	h.flush()
+	for _, f := range []model.JobFilter{{}, {Text: "email"}} { // from counters, and from a scan
+		got, err := h.machine.Query().DeadLetterGroups(t.Context(), f, 0)
+		if err != nil || len(got.Groups) != 1 || got.Groups[0].Trend != (record.ErrorTrend{1, 0, 3}) {
+			t.Errorf("filter %q: got %+v, %v; want the trend 1, 0, 3", f.String(), got, err)
+		}
+	}
+}

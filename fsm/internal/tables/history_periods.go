@@ -1,0 +1,111 @@
+package tables
+
+import (
+	"context"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+const (
+	uptimePeriodsKept = 1000
+	// uptimePrecision limits how often the current period of uptime is rewritten.
+	uptimePrecision = 10 * job.Second
+
+	sqlExpirePeriods = "DELETE FROM history_periods WHERE step = ? AND seq <= ?"
+	sqlExpireHistory = "DELETE FROM history WHERE step = ? AND seq <= ?"
+)
+
+// period is a row of history_periods. Its seq is 0 until the first period is opened.
+type period struct {
+	record.HistoryResolution
+	record.HistoryPeriod
+	seq int64
+}
+
+// HistoryPeriodTable holds the open period of each resolution, and the current period of uptime.
+// Its users must hold LiveState.ApplyMu.
+type HistoryPeriodTable struct {
+	*Spec
+	open            [len(record.HistoryResolutions)]period
+	uptime          period
+	dirty, flushing []period
+}
+
+func newHistoryPeriodTable(s *Set, spec *Spec, _ *tableEnv) stateTable {
+	t := &HistoryPeriodTable{Spec: spec}
+	t.uptime.HistoryResolution = record.HistoryResolution{Step: record.UptimeStep, Kept: uptimePeriodsKept}
+	for i, r := range record.HistoryResolutions {
+		t.open[i].HistoryResolution = r
+	}
+	s.HistoryPeriods = t
+	return t
+}
+
+// Uptime returns the latest period in which the cluster was up.
+func (t *HistoryPeriodTable) Uptime() record.HistoryPeriod { return t.uptime.HistoryPeriod }
+
+// RecordUptime records that a leader committed an entry at the given time on its clock.
+func (t *HistoryPeriodTable) RecordUptime(now job.Time, term, restoreIndex uint64) {
+	p := &t.uptime
+	switch {
+	case p.seq == 0 || restoreIndex != p.RestoreIndex || !p.Continues(now, term):
+		t.openNext(p, record.HistoryPeriod{Start: now, End: now, Term: term, RestoreIndex: restoreIndex})
+	case term != p.Term || now >= p.End.Add(uptimePrecision):
+		p.End, p.Term = max(p.End, now), term
+		t.dirty = append(t.dirty, *p)
+	}
+}
+
+func (t *HistoryPeriodTable) openNext(p *period, next record.HistoryPeriod) {
+	p.seq++
+	p.HistoryPeriod = next
+	t.dirty = append(t.dirty, *p)
+}
+
+func (t *HistoryPeriodTable) load(ctx context.Context, db *database.DB) error {
+	byStep := map[job.Duration]*period{record.UptimeStep: &t.uptime}
+	for i := range t.open {
+		byStep[t.open[i].Step] = &t.open[i]
+	}
+	return db.ForEachRow(ctx, t.SelectAllSQL(), func(r database.RowScanner) error {
+		var step, seq int64
+		row, err := database.DecodeRow[record.HistoryPeriod](r, &step, &seq)
+		if p := byStep[job.Duration(step)]; err == nil && p != nil {
+			p.seq, p.HistoryPeriod = seq, *row
+		}
+		return err
+	})
+}
+
+// write stores the changed periods, and deletes the periods that they displace along with their
+// statistics. It must run after HistoryTable.write, which may store rows that have already expired.
+func (t *HistoryPeriodTable) write(tx *database.Tx) error {
+	for i := range t.flushing {
+		p := &t.flushing[i]
+		doc, err := tx.EncodeWithChecksum(&p.HistoryPeriod)
+		if err != nil {
+			return err
+		}
+		if err := tx.Exec(t.putSQL(), int64(p.Step), p.seq, doc); err != nil {
+			return err
+		}
+		if p.seq <= p.Kept {
+			continue
+		}
+		for _, query := range []string{sqlExpirePeriods, sqlExpireHistory} {
+			if err := tx.Exec(query, int64(p.Step), p.seq-p.Kept); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (t *HistoryPeriodTable) takeDirty()           { t.flushing, t.dirty = t.dirty, nil }
+func (t *HistoryPeriodTable) dirtyBytes() int      { return 64 * len(t.dirty) }
+func (t *HistoryPeriodTable) residentBytes() int64 { return 0 }
+func (t *HistoryPeriodTable) flushingCount() int   { return len(t.flushing) }
+func (t *HistoryPeriodTable) markFlushed()         {}
+func (t *HistoryPeriodTable) releaseFlushed()      { t.flushing = nil }

@@ -1,0 +1,137 @@
+package historyapi
+
+import (
+	"cmp"
+	"net/http"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+const (
+	defaultSeries, maxSeries = 20, 500
+	maxRange                 = 64 * job.Day
+	maxFilterNames           = 100
+)
+
+// Handler serves /v1/history.
+type Handler struct {
+	Backend *backend.Backend
+	Machine *fsm.Machine
+	Node    backend.Node
+}
+
+// Route returns the route for GET /v1/history, which is part of the stats resource.
+func (h *Handler) Route() rest.Route {
+	return rest.Route{
+		Method: http.MethodGet, Path: "/v1/history", OperationID: "getHistory", Tag: "stats", Permission: access.View,
+		Summary: "Get job counts and durations over time",
+		Description: "Returns counts, and percentiles of wait and run time, for up to 64 days. " +
+			"The history is the same on every node, and includes jobs that have since been deleted.",
+		Params: append([]rest.Param{
+			{Name: "since", Kind: "moment", Doc: "The start of the range: an RFC 3339 timestamp, or a duration before now such as 7d. The default is one hour before the end. The range is widened to whole steps."},
+			{Name: "until", Kind: "moment", Doc: "The end of the range. The default is now."},
+			{Name: "step", Kind: "duration", Doc: "The minimum width of a point. It is rounded up to a multiple of the resolution that is stored for the range."},
+			{Name: "type", Kind: "list", Doc: "Only jobs of one of these types."},
+			{Name: "queue", Kind: "list", Doc: "Only jobs in one of these queues."},
+			{Name: "schedule", Kind: "list", Doc: "Only the jobs or workflow runs that one of these schedules started."},
+			{Name: "group_by", Kind: "string", Enum: query.HistoryGroups(), Doc: "Return one series for each type, queue or schedule."},
+			{Name: "limit", Kind: "integer", DefaultValue: defaultSeries, Doc: "The maximum number of named series, up to 500. Fewer are returned if they would have more than 20,000 points in total."},
+			{Name: "compare", Kind: "boolean", Doc: "Also return each series' totals for the preceding range of the same length."},
+			{Name: "points", Kind: "boolean", DefaultValue: true, Doc: "Set to false to return only totals."},
+		}, backend.ConsistencyParams()...),
+		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The history.", JSONBodyType: reflect.TypeFor[api.History]()}},
+		CurlExample:      `"$ORRERY/v1/history?since=7d&group_by=type&compare=true"`,
+		Handle:           h.getHistory,
+	}
+}
+
+func (h *Handler) getHistory(response *rest.Response, r *http.Request, q *rest.Query) error {
+	hq := parseQuery(q, job.TimeOf(time.Now()))
+	hq.Namespace = response.Namespace
+	if err := h.Backend.PrepareJSONReadWithFlush(response, r, q); err != nil {
+		return err
+	}
+	if status := h.Node.Status(); status.Leader != "" {
+		hq.LeaderTerm = status.Term
+	}
+	found, err := h.Machine.Query().History(r.Context(), hq)
+	if err != nil {
+		return err
+	}
+	return response.WriteJSON(http.StatusOK, toResponse(found, hq.GroupBy != ""))
+}
+
+func parseQuery(q *rest.Query, now job.Time) *query.HistoryQuery {
+	names := func(param string) []string {
+		list := q.ValidatedNames(param)
+		if len(list) > maxFilterNames {
+			q.AddErrorf("invalid_value", param, "has %d names; the maximum is %d", len(list), maxFilterNames)
+		}
+		return list
+	}
+	hq := &query.HistoryQuery{
+		Types: names("type"), Queues: names("queue"), Schedules: names("schedule"), Now: now,
+		Limit: int(q.Integer("limit", defaultSeries, 1, maxSeries)), Compare: q.Boolean("compare", false), Points: q.Boolean("points", true),
+	}
+	hq.Until = min(cmp.Or(q.Timestamp("until", now), now+1), now+1)
+	hq.Since = cmp.Or(q.Timestamp("since", now), hq.Until.Add(-job.Hour))
+	switch {
+	case hq.Since < 0 || hq.Since >= hq.Until:
+		q.AddErrorf("invalid_value", "since", "is %s, but must be after 1970, in the past and earlier than until", hq.Since)
+	case job.Duration(hq.Until-hq.Since) > maxRange+job.Minute:
+		q.AddErrorf("invalid_value", "since", "gives a range of more than %s, which is how long history is kept", maxRange)
+	}
+	if text, ok := q.String("step"); ok {
+		var err error
+		if hq.Step, err = job.ParseDuration(text); err != nil || hq.Step <= 0 || hq.Step > maxRange {
+			q.AddErrorf("invalid_value", "step", "%q must be a duration of at most %s, such as 1h", textutil.Excerpt(text), maxRange)
+		}
+	}
+	if hq.GroupBy, _ = q.String("group_by"); hq.GroupBy != "" && !slices.Contains(query.HistoryGroups(), hq.GroupBy) {
+		q.AddErrorf("invalid_value", "group_by", "%q must be type, queue or schedule", textutil.Excerpt(hq.GroupBy))
+	}
+	return hq
+}
+
+func toResponse(h *query.History, grouped bool) *api.History {
+	out := &api.History{Since: h.Since, Until: h.Until, Step: h.Step, Incomplete: h.Incomplete, Series: []api.HistorySeries{}, Gaps: []api.HistoryGap{}}
+	for _, gap := range h.Gaps {
+		out.Gaps = append(out.Gaps, api.HistoryGap(gap))
+	}
+	for _, s := range h.Series {
+		series := api.HistorySeries{Name: s.Name, Other: grouped && s.Name == "", Total: toStats(&s.Total)}
+		if h.HasPrevious {
+			series.Previous = new(toStats(&s.Previous))
+		}
+		for i := range s.Points {
+			series.Points = append(series.Points, api.HistoryPoint{At: h.Since.Add(job.Duration(i) * h.Step), NoData: !h.HasData[i], HistoryStats: toStats(&s.Points[i])})
+		}
+		out.Series = append(out.Series, series)
+	}
+	return out
+}
+
+func toStats(s *record.HistoryStats) api.HistoryStats {
+	return api.HistoryStats{
+		Submitted: s.Submitted, Completed: s.Completed, Failed: s.Failed, FailedAttempts: s.FailedAttempts,
+		Wait: toDurationStats(&s.Wait), Run: toDurationStats(&s.Run),
+	}
+}
+
+func toDurationStats(h *record.Histogram) *api.DurationStats {
+	if h.Count == 0 {
+		return nil
+	}
+	return &api.DurationStats{Count: h.Count, Mean: h.Sum / job.Duration(h.Count), P50: h.Percentile(50), P95: h.Percentile(95), P99: h.Percentile(99), Max: h.Max}
+}

@@ -1,0 +1,97 @@
+package model
+
+import (
+	"regexp"
+	"strings"
+	"unicode"
+)
+
+// This file recognizes the parts of an error message that differ between occurrences of one error.
+
+// maxVariableBytes limits how far variableLength looks ahead.
+const maxVariableBytes = 128
+
+var (
+	emailPrefix     = regexp.MustCompile(`^[\pL\d_][\pL\d_.+%'-]*@[\pL\d-]+(\.[\pL\d-]+)+`)
+	timestampPrefix = regexp.MustCompile(`^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d([.,]\d+)?)?(Z| ?[+-]\d\d:?\d\d)?`)
+	dateNamePrefix  = regexp.MustCompile(`^(Mon|Tue|Wed|Thu|Fri|Sat|Sun|Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)\b`)
+	// colonHexPrefix matches IPv6 and MAC addresses.
+	colonHexPrefix = regexp.MustCompile(`^([[:xdigit:]]{0,4}:){2,7}[[:xdigit:]]{1,4}\b`)
+)
+
+// variableLength returns the length of the email address, timestamp, day or month name, or IPv6
+// address at the start of s, or 0 if there is none. Cheap checks avoid most pattern matches.
+func variableLength(s string) (n int) {
+	s = s[:min(len(s), maxVariableBytes)]
+	token, _, _ := strings.Cut(s, " ")
+	if strings.Contains(token, "@") {
+		n = len(emailPrefix.FindString(token))
+	}
+	if len(token) > 4 && token[4] == '-' {
+		n = max(n, len(timestampPrefix.FindString(s)))
+	}
+	if token != "" && 'A' <= token[0] && token[0] <= 'Z' {
+		n = max(n, len(dateNamePrefix.FindString(token)))
+	}
+	if strings.Count(token, ":") >= 2 {
+		if address := colonHexPrefix.FindString(token); strings.ContainsFunc(address, unicode.IsDigit) {
+			n = max(n, len(address))
+		}
+	}
+	return n
+}
+
+// containsID reports whether a word, which may contain hyphens and underscores, looks like an ID:
+//   - It switches between letters and digits at least three times, as in "x7k2".
+//   - A part is hexadecimal, as in "3fa85f", "0x1f" or "req-00c0ffee".
+//   - A part is long and looks random, as in "cus_NffrFeUfNVxHib".
+func containsID(word string) bool {
+	if countSwitches(word) > 2 {
+		return true
+	}
+	for part := range strings.FieldsFuncSeq(word, func(r rune) bool { return r == '-' || r == '_' }) {
+		if isHexID(part) || isRandomID(part, !strings.HasPrefix(word, part)) {
+			return true
+		}
+	}
+	return false
+}
+
+func isHexID(s string) bool {
+	s, marked := strings.CutPrefix(s, "0x")
+	return strings.Trim(s, "0123456789abcdefABCDEF") == "" && (marked || len(s) >= 8 || len(s) >= 6 && countSwitches(s) > 0)
+}
+
+// isRandomID distinguishes random strings from identifiers such as "userProfileById", which have few
+// digits and capital letters. A prefix such as "cus_" makes an ID more likely.
+func isRandomID(s string, prefixed bool) bool {
+	var digits, upper, lower int
+	for _, r := range s {
+		switch {
+		case unicode.IsDigit(r):
+			digits++
+		case unicode.IsUpper(r):
+			upper++
+		case unicode.IsLower(r):
+			lower++
+		}
+	}
+	if prefixed && len(s) >= 8 && upper > 0 && (digits > 0 || lower > 0 && 4*upper >= len(s)) {
+		return true
+	}
+	return len(s) >= 20 && digits > 0 && digits+upper > lower
+}
+
+// countSwitches returns how often s switches between letters and digits.
+func countSwitches(s string) (n int) {
+	var started, wasDigit bool
+	for _, r := range s {
+		if digit := unicode.IsDigit(r); digit || unicode.IsLetter(r) {
+			if started && digit != wasDigit {
+				n++
+			}
+			started, wasDigit = true, digit
+		}
+	}
+	return n
+}

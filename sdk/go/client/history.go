@@ -1,0 +1,54 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// HistoryOptions selects the history to return. The zero value selects all jobs in the last hour.
+type HistoryOptions struct {
+	// Since and Until are the range, which is widened to whole steps. Until defaults to now, and
+	// Since to one hour before Until.
+	Since, Until time.Time
+	// Step is the minimum width of a point. By default, the server chooses one that suits the range.
+	Step time.Duration
+	// Types, Queues and Schedules select the jobs that have one of the listed names.
+	Types, Queues, Schedules []string
+	// GroupBy is "type", "queue" or "schedule". If it is empty, the result has exactly one series.
+	GroupBy string
+	// Limit is the maximum number of named series. The default is 20, and the maximum is 500.
+	Limit int
+	// Compare adds each series' totals for the preceding range of the same length.
+	Compare bool
+	// TotalsOnly omits the points.
+	TotalsOnly bool
+	// Linearizable makes the result include every change that was acknowledged before the call.
+	Linearizable bool
+}
+
+// History returns job counts, and percentiles of wait and run time, for a range of up to 64 days.
+func (c *Client) History(ctx context.Context, opts HistoryOptions) (*api.History, error) {
+	q, err := Filter{Types: opts.Types, Queues: opts.Queues, Schedules: opts.Schedules}.query()
+	if err != nil {
+		return nil, err
+	}
+	setIf := func(condition bool, key, value string) {
+		if condition {
+			q.Set(key, value)
+		}
+	}
+	setIf(!opts.Since.IsZero(), "since", job.TimeOf(opts.Since).String())
+	setIf(!opts.Until.IsZero(), "until", job.TimeOf(opts.Until).String())
+	setIf(opts.Step != 0, "step", job.DurationOf(opts.Step).String())
+	setIf(opts.GroupBy != "", "group_by", opts.GroupBy)
+	setIf(opts.Limit != 0, "limit", strconv.Itoa(opts.Limit))
+	setIf(opts.Compare, "compare", "true")
+	setIf(opts.TotalsOnly, "points", "false")
+	setIf(opts.Linearizable, "consistency", "linearizable")
+	return requestAndDecodeNew[api.History](ctx, c, request{method: http.MethodGet, path: "/v1/history", query: q})
+}
