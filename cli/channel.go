@@ -55,8 +55,8 @@ func newChannelShowCmd(a *app) *cobra.Command {
 			if a.out.JSONMode {
 				return a.out.PrintJSON(ch)
 			}
-			return a.out.PrintFields("channel", ch.Name, "type", ch.Type, "URL", ch.URL, "URL secret", ch.URLSecret, "signing secret", ch.SigningSecret,
-				"mail server", ch.SMTP, "TLS", ch.TLS, "username", ch.Username, "password secret", ch.PasswordSecret, "from", ch.From, "to", strings.Join(ch.To, ", "),
+			return a.out.PrintFields("channel", ch.Name, "type", ch.Type, "url", ch.URL, "url secret", ch.URLSecret, "signing secret", ch.SigningSecret,
+				"mail server", ch.SMTP, "tls", ch.TLS, "username", ch.Username, "password secret", ch.PasswordSecret, "from", ch.From, "to", strings.Join(ch.To, ", "),
 				"updated", output.FormatTimestampWithAge(ch.UpdatedAt, time.Now()), "updated by", ch.UpdatedBy)
 		}),
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -45,7 +46,8 @@ admin role. An operator can refer to existing secrets with the flags that end in
 		}),
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.spec.Type, "type", "", "the channel's `type`: webhook, slack, teams or email")
+	flagtypes.RegisterEnum(cmd, &f.spec.Type, "type", "a channel type", []string{job.ChannelWebhook, job.ChannelSlack, job.ChannelTeams, job.ChannelEmail},
+		"the channel's `type`: webhook, slack, teams or email")
 	flags.StringVar(&f.spec.URL, "url", "", "`URL` to post to; stored as a secret for Slack and Teams, but visible to viewers for a webhook")
 	flags.StringVar(&f.urlFile, "url-file", "", "`file` with a URL to store as a secret, or - for standard input")
 	flags.StringVar(&f.spec.URLSecret, "url-secret", "", "`name` of an existing secret that holds the URL")

@@ -80,6 +80,7 @@ func (a *app) registerCompletions(root *cobra.Command) {
 		"workflow run": {1, completeWorkflows}, "workflow show": {1, completeWorkflows}, "workflow graph": {1, completeWorkflows}, "workflow versions": {1, completeWorkflows}, "workflow diff": {1, completeWorkflows}, "workflow rm": {-1, completeWorkflows},
 		"job pause": {-1, completeJobs(job.Scheduled, job.Pending)}, "job resume": {-1, completeJobs(job.Scheduled)},
 		"queue show": {1, completeQueues}, "queue pause": {-1, completeQueues}, "queue resume": {-1, completeQueues}, "queue rm": {-1, completeQueues}, "queue retention": {1, completeQueues},
+		"channel set": {1, completeChannels}, "channel show": {1, completeChannels}, "channel test": {1, completeChannels}, "channel rm": {-1, completeChannels},
 		"limit ls": {1, completeLimits}, "limit show": {1, completeLimits}, "limit set": {1, completeLimits}, "limit rm": {-1, completeLimits},
 		"limit pause": {-1, completeLimits}, "limit resume": {-1, completeLimits},
 		"namespace show": {1, completeNamespaces}, "namespace retention": {1, completeNamespaces}, "namespace rm": {-1, completeNamespaces},
@@ -118,7 +119,7 @@ func (a *app) registerCompletions(root *cobra.Command) {
 		"queue": completeQueues, "to-queue": completeQueues, "schedule": completeSchedules, "agent": completeAgents, "type": completeTypes, "job-type": completeTypes,
 		"batch": completeBatches(), "parent": completeBatches(job.BatchOpen), "error-group": completeErrorGroups,
 		"depends-on":   completeJobs(job.Scheduled, job.Pending, job.Dispatched, job.Running),
-		"fairness-key": completeLimits, "concurrency": completeLimits, "rate": completeLimits,
+		"fairness-key": completeLimits, "concurrency": completeLimits, "rate": completeLimits, "channel": completeChannels,
 	}
 	walkCommands(root, func(cmd *cobra.Command) {
 		for flag, list := range flags {

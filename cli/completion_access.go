@@ -28,6 +28,10 @@ func completeEnrollments(ctx context.Context, c *client.Client, _ string) ([]cob
 	return collectCompletions(c.Enrollments(ctx), func(x *job.Enrollment) cobra.Completion { return cobra.CompletionWithDesc(x.Agent, x.State) })
 }
 
+func completeChannels(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
+	return collectCompletions(output.SliceSeq(c.Channels(ctx)), func(x *job.Channel) cobra.Completion { return cobra.CompletionWithDesc(x.Name, x.Type) })
+}
+
 func completeSecrets(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
 	return collectCompletions(output.SliceSeq(c.Secrets(ctx)), func(x *job.Secret) cobra.Completion { return x.Name })
 }
