@@ -37,6 +37,7 @@
 //   - resource.js: useResource loads one API resource and reloads it when it changes
 //   - auto-refresh.js: limits how often resources are reloaded
 //   - list.js and table.js: useList and Table, for paginated lists that render only the visible rows
+//   - table-sort.js: sorts a Table by the columns that have a sort function
 //   - components.js: Loaded, ErrorMessage, PageHeader, Card, DetailList, StateBadge
 //   - format.js: Time, Elapsed, formatDuration, formatBytes, formatNumber, formatCount
 //   - action.js: Actions renders buttons with confirmation, undo and an equivalent command line; mutate sends other writes
@@ -45,7 +46,8 @@
 //   - api_gen.js and api_gen.d.ts: field lists and types generated from api/openapi.json by scripts/generate-types.sh
 //   - filter.js: Filter, an input for a route's filter syntax with completion from the OpenAPI document
 //   - form.js: SchemaField renders a form from a JSON Schema (openapi.js loads the API's); json-view.js: JsonView
-//   - chart.js: BarChart; ansi.js: ANSI colors in log lines; ndjson.js: resumable NDJSON streams
+//   - chart.js: TimeChart and Sparkline; time-range.js: TimePicker. web/pages/history.js combines them in HistoryCharts.
+//   - ansi.js: ANSI colors in log lines; ndjson.js: resumable NDJSON streams
 //   - dialog.js: openDialog, confirmDialog; form-dialog.js: openFormDialog; toast.js: toast, toastError
 //   - shortcuts.js: useCommands registers keyboard shortcuts and command palette entries
 //   - router.js: link, navigate, setQuery; changes.js: onChanges, for updates that useResource cannot handle

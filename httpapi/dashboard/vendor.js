@@ -19,6 +19,7 @@ const modules = [
   { name: "@preact/signals-core", path: "dist/signals-core.mjs", file: "signals-core.mjs" },
   { name: "@preact/signals", path: "dist/signals.mjs", file: "signals.mjs" },
   { name: "htm", path: "dist/htm.mjs", file: "htm.mjs" },
+  { name: "uplot", path: "dist/uPlot.esm.js", file: "uplot.mjs" },
   // Files in lazy/ are not preloaded. The workflow graph and editor import them on demand.
   { name: "@dagrejs/dagre", path: "dist/dagre.esm.js", file: "lazy/dagre.mjs" },
   ...["autocomplete", "commands", "lang-yaml", "language", "lint", "state", "streamparser", "view"].map((part) => ({
@@ -57,7 +58,10 @@ const list = modules.map(({ name, path, file }) => {
   // Write a TypeScript declaration file, so that tsc can check the modules that import the vendored
   // file.
   const types =
-    file === "htm.mjs" ? "export default function htm(...parts: unknown[]): unknown;\n" : `export * from "${name}";\n`;
+    {
+      htm: "export default function htm(...parts: unknown[]): unknown;\n",
+      uplot: 'export { default } from "uplot";\n',
+    }[name] ?? `export * from "${name}";\n`;
   writeFileSync(`${to}/${file.replace(".mjs", ".d.mts")}`, types);
   copyFileSync(`${folder}/LICENSE`, `${to}/LICENSE.${pkg.replace("@", "").replace("/", "-")}`);
   return {

@@ -23,11 +23,11 @@ export const openBrowser = () =>
  * @param {string} url  The base URL of a node.
  * @param {string} namespace
  */
-export async function openTab(browser, url, namespace) {
+export async function openTab(browser, url, namespace, timezoneId = "Asia/Tokyo") {
   const context = await browser.newContext({
     viewport: { width: 1280, height: 800 },
     locale: "en-GB",
-    timezoneId: "Asia/Tokyo",
+    timezoneId,
     reducedMotion: "reduce",
   });
   context.setDefaultTimeout(defaultTimeout);

@@ -75,6 +75,7 @@ export async function makeExamples(api, text) {
     "schedules/:name": ["schedules/nightly"],
     "schedules/:name/edit": ["schedules/nightly/edit"],
     "queues/:name": ["queues/held"],
+    "types/:name": ["types/fail"],
     "limits/:key": ["limits/database"],
     "batches/:id": [`batches/${batch.id}`],
     agents: ["agents?by=rack"],

@@ -1,6 +1,7 @@
 // Tests the dashboard in a browser against a three-node cluster. Every function exported by a file
 // in pages/ is a test with its own tab, namespace and agent (named "ant"). These tests run
 // concurrently. The tests in cluster.js change the cluster, so they run afterward, one at a time.
+// The tests in history.js share a separate node.
 
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
@@ -8,6 +9,7 @@ import { after, describe, test } from "node:test";
 import { openBrowser, openTab } from "./browser.js";
 import { clusterTests } from "./cluster.js";
 import { apiClient, startCluster, until } from "./harness.js";
+import { historyTests, openHistoryTab } from "./history.js";
 
 /**
  * @typedef {object} TestEnvironment
@@ -37,8 +39,18 @@ async function run(f) {
   const startAgent = (id, ...flags) =>
     cluster.startAgent("--namespace", namespace, "--id", id, "--slots", "8", ...flags);
   const [tab, kill] = await Promise.all([openTab(browser, url, namespace), startAgent("ant")]);
+  await runInTab({ ...tab, cluster, startAgent }, f).finally(kill);
+}
+
+/**
+ * Runs a test and closes its tab. If the test fails, it prints what the page shows.
+ * @template {import("./browser.js").Tab} T
+ * @param {T} tab
+ * @param {(t: T) => Promise<void>} f
+ */
+async function runInTab(tab, f) {
   try {
-    await f({ ...tab, cluster, startAgent });
+    await f(tab);
     assert.deepEqual(tab.errors, []);
   } catch (err) {
     const shown = await tab.page
@@ -52,7 +64,7 @@ async function run(f) {
     );
     throw err;
   } finally {
-    await Promise.all([tab.context.close(), kill()]);
+    await tab.context.close();
   }
 }
 
@@ -63,5 +75,7 @@ describe("dashboard", () => {
       for (const f of Object.values(tests))
         test(`${file.replace(".js", "")}: ${f.name.replaceAll("_", " ")}`, () => run(f));
   });
+  for (const f of historyTests)
+    test("history: " + f.name.replaceAll("_", " "), async () => runInTab(await openHistoryTab(browser, cluster), f));
   for (const f of clusterTests) test("cluster: " + f.name.replaceAll("_", " "), () => run(f));
 });

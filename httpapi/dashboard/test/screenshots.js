@@ -78,6 +78,7 @@ try {
     runs: run.id,
     schedules: "invoices",
     queues: "default",
+    types: "email.send",
     limits: "smtp",
     batches: batch.id,
     agents: "web-1",

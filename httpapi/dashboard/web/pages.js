@@ -78,6 +78,13 @@ export const pages = [
     on: ({ name = "" }) => ({ queue: name }),
     load: () => import("./pages/queue.js"),
   },
+  { path: "types", title: "Types", icon: "types", group: "Work", keys: "g v", load: () => import("./pages/types.js") },
+  {
+    path: "types/:name",
+    title: "Type",
+    on: ({ name = "" }) => ({ type: name }),
+    load: () => import("./pages/type.js"),
+  },
   {
     path: "limits",
     title: "Limits",

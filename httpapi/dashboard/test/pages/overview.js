@@ -1,6 +1,7 @@
 // Tests of the overview and events pages.
 
 import assert from "node:assert/strict";
+import { until } from "../harness.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
 
@@ -22,11 +23,12 @@ export async function first_steps_and_what_needs_attention({ page, api, visit, e
   await api("POST", "/v1/jobs", { type: "fail", payload: { message: "out of paper", permanent: true } });
   await expectText("1 job of type video.encode is waiting in queue default with no matching agent");
   await expectText("fail: out of paper");
-  await page
-    .getByLabel(/^Jobs per second/)
-    .locator("rect.bad")
-    .first()
-    .waitFor();
+  const live = page.getByRole("slider", { name: "Jobs per second" });
+  // Step back through the seconds since the page opened.
+  await until(async () => {
+    const text = (await live.getAttribute("aria-valuetext")) ?? "";
+    return /failed [1-9]/.test(text) || live.press(text.endsWith("no data") ? "End" : "ArrowLeft");
+  });
 
   await visit("events?filter=types%3Dqueue.paused");
   await api("POST", "/v1/queues/default/pause", { reason: "for lunch" });

@@ -56,6 +56,19 @@ export function formatDuration(ms) {
   return `${Math.floor(s / size)} ${name}` + (rest && next ? ` ${rest} ${next[1]}` : "");
 }
 
+/** @type {Record<string, number>} */
+const unitMilliseconds = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+
+/**
+ * Converts an API duration string, such as "1m3.5s", to milliseconds.
+ * @param {string | undefined} text
+ */
+export const parseDuration = (text) =>
+  [...(text ?? "").matchAll(/([\d.]+)(ms|s|m|h|d)/g)].reduce(
+    (sum, [, n, unit]) => sum + Number(n) * (unitMilliseconds[unit ?? ""] ?? 0),
+    0,
+  );
+
 /**
  * The current Unix time in milliseconds. The value is updated every second while the tab is
  * visible. Each update rerenders the components that read the value.
@@ -76,6 +89,20 @@ export function formatTime(at) {
   const t = new Date(at);
   return (t.toDateString() === new Date().toDateString() ? timeFormat : dateTimeFormat).format(t);
 }
+
+const periodFormat = new Intl.DateTimeFormat(undefined, {
+  month: "short",
+  day: "numeric",
+  hour: "2-digit",
+  minute: "2-digit",
+});
+
+/**
+ * Formats the period between two Unix times in milliseconds, such as "29 Dec, 03:00–03:30".
+ * @param {number} from
+ * @param {number} to
+ */
+export const formatPeriod = (from, to) => (to - from < 60_000 ? timeFormat : periodFormat).formatRange(from, to);
 
 /**
  * Formats a duration in milliseconds using only its largest unit, such as "4 min".

@@ -7,6 +7,7 @@ const paths = {
   jobs: "M4 6h16M4 12h16M4 18h10",
   schedules: "M12 7v5l3 2M12 3a9 9 0 1 0 0 18 9 9 0 0 0 0-18",
   queues: "M4 5h16v4H4zM4 11h16v4H4zM8 19h8",
+  types: "M4 4v16h16M8 15l4-5 3 3 5-7",
   limits: "M4 15a8 8 0 0 1 16 0M12 15l4-5M4 19h16",
   dead: "M12 4l9 16H3zM12 10v4M12 17v.5",
   batches: "M4 8l8-4 8 4-8 4zM4 12l8 4 8-4M4 16l8 4 8-4",

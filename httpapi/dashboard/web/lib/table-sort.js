@@ -14,6 +14,12 @@ const collator = new Intl.Collator(undefined, { numeric: true });
 const columnKey = (column) => column.title.toLowerCase().replace(/\W+/g, "-");
 
 /**
+ * Reports whether an order from the URL names the column.
+ * @param {Column} column
+ */
+export const sortsBy = (column, order = "") => !!column.sort && columnKey(column) === order.replace(/^-/, "");
+
+/**
  * Returns a sorted copy of the rows. Rows without a value come last in both directions.
  * @param {any[]} rows
  * @param {NonNullable<Column["sort"]>} valueOf
@@ -41,7 +47,7 @@ function sortRows(rows, valueOf, descending) {
 export function useSort(param, columns, rows, list) {
   const order = currentRoute.value.query[param] ?? "";
   const descending = order.startsWith("-");
-  const chosen = columns.find((c) => c.sort && columnKey(c) === order.replace(/^-/, ""));
+  const chosen = columns.find((c) => sortsBy(c, order));
   // A refresh can drop later pages. Remember the list's length, so that they are not loaded again.
   const tooLong = useRef(false);
   if (!list || list.loading) tooLong.current = false;

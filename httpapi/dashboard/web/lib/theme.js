@@ -12,7 +12,10 @@ effect(() => {
   else document.documentElement.dataset["theme"] = theme.value;
 });
 
-export const isDark = () =>
-  theme.value === "dark" || (theme.value === "system" && matchMedia("(prefers-color-scheme: dark)").matches);
+const darkQuery = matchMedia("(prefers-color-scheme: dark)");
+const systemIsDark = signal(darkQuery.matches);
+darkQuery.addEventListener("change", () => (systemIsDark.value = darkQuery.matches));
+
+export const isDark = () => theme.value === "dark" || (theme.value === "system" && systemIsDark.value);
 
 export const toggleTheme = () => (theme.value = isDark() ? "light" : "dark");

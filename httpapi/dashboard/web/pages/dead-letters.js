@@ -15,8 +15,12 @@ import { Card, ErrorMessage, PageHeader } from "../lib/components.js";
 import { Table } from "../lib/table.js";
 import { toastError, toast } from "../lib/toast.js";
 import { Time, formatCount, formatNumber } from "../lib/format.js";
+import { hasPermission } from "../lib/access.js";
+import { Sparkline } from "../lib/chart.js";
+import { CountedNotice } from "./history-notice.js";
 
 /** @typedef {Record<string, string>} Query */
+/** @typedef {import("../lib/api_gen.js").Api<"DeadLetterGroup">} ErrorGroup */
 
 /**
  * Returns the orrery flags that select the same jobs as a filter.
@@ -93,12 +97,35 @@ async function purge(filter) {
   }
 }
 
+/**
+ * Returns the groups with the first and last occurrence and the trend of their error. With a filter
+ * such as finished_after, the API derives these only from the matching jobs.
+ * @param {ErrorGroup[] | undefined} groups
+ * @param {Query} filter
+ */
+function useGroupLifetimes(groups, { type, queue, error_kind, error_group, ...narrowing }) {
+  const narrowed = Object.keys(narrowing).length > 0;
+  const query = { type, queue, error_kind, error_group, limit: 1 };
+  const whole = useResource(narrowed ? "/v1/dead-letters" : null, { query, watch: ["job"] });
+  if (!narrowed) return groups;
+  if (whole.loading) return undefined;
+  return groups?.map((g) => {
+    const found =
+      g.error_group && whole.data?.groups.find((/** @type {ErrorGroup} */ w) => w.error_group === g.error_group);
+    return found
+      ? { ...g, oldest: found.oldest, newest: found.newest, trend: found.trend }
+      : { ...g, mayBeOlder: true };
+  });
+}
+
 /** @param {{query: Record<string, string>}} props */
 export default function DeadLetters({ query }) {
   const text = query["filter"] ?? "";
   const filter = useMemo(() => toQuery(text), [text]);
   const all = useResource("/v1/dead-letters", { query: { ...filter, limit: 1 }, watch: ["job"] });
   const total = all.data?.total ?? 0;
+  const setFilter = (/** @type {string} */ t) => setQuery({ filter: t, counted: undefined });
+  const groups = useGroupLifetimes(all.data?.groups, filter);
   const which = filterFlags(filter);
   const redrive = { method: "POST", path: "/v1/dead-letters/redrive", body: { filter } };
   return html`<${PageHeader} title="Dead-letter queue" note=${all.data && `${formatCount(total, "job")}${all.data.total_is_lower_bound ? " or more" : ""} failed with no attempts left`}>
@@ -135,38 +162,111 @@ export default function DeadLetters({ query }) {
       }
     </>
     <div class="bar">
-      <${Filter} path="/v1/dead-letters" value=${text} placeholder="type=email.send text=refused …" onChange=${(/** @type {string} */ t) => setQuery({ filter: t })} />
+      <${Filter} path="/v1/dead-letters" value=${text} placeholder="type=email.send text=refused …" onChange=${setFilter} />
     </div>
     <${StaleSearchNotice} />
     ${all.error && html`<${ErrorMessage} error=${all.error} retry=${all.reload} />`}
-    ${
-      all.data?.groups.length > 0 &&
-      html`<${Card} title="Errors" class="holds-table">
-        <${Table}
-          label="Error groups"
-          rows=${all.data.groups}
-          rowKey=${(/** @type {any} */ g) => g.error_group ?? g.type + g.error_kind}
-          onOpen=${(/** @type {any} */ g) => setQuery({ filter: withTerm(text, "error_group", filter["error_group"] ? "" : g.error_group) })}
-          columns=${[
-            { title: "Jobs", width: "4rem", end: true, cell: (/** @type {any} */ g) => formatNumber(g.count) },
-            {
-              title: "Error",
-              width: "4fr",
-              cell: (/** @type {any} */ g) => html`<span title=${g.message}>${g.message ?? g.error_kind}</span>`,
-            },
-            { title: "Type", width: "1.5fr", wide: true, cell: (/** @type {any} */ g) => g.type },
-            { title: "Kind", width: "1fr", wide: true, cell: (/** @type {any} */ g) => g.error_kind },
-            {
-              title: "Last seen",
-              width: "6.5rem",
-              end: true,
-              cell: (/** @type {any} */ g) => html`<${Time} at=${g.newest} ago />`,
-            },
-          ]}
-        />
-      </>`
-    }
+    <${CountedNotice} found=${all.data?.total_is_lower_bound ? undefined : all.data?.total} />
+    <${ErrorGroups}
+      title="Errors"
+      groups=${groups}
+      omitted=${all.data?.omitted_groups}
+      filter=${filter}
+      onOpen=${(/** @type {string} */ id) => setFilter(withTerm(text, "error_group", filter["error_group"] ? "" : id))}
+    />
     <${DeadLetterTable} filter=${filter} />`;
+}
+
+/**
+ * Asks for confirmation, and retries the jobs of an error group that match the filter.
+ * @param {ErrorGroup} group
+ * @param {Query} filter
+ */
+const retryGroup = (group, filter) =>
+  performAction({
+    label: `Retry ${formatCount(group.count, "job")}`,
+    confirm: `This retries the matching ${group.type} jobs that failed with an error like "${group.message ?? group.error_kind}".`,
+    call: {
+      method: "POST",
+      path: "/v1/dead-letters/redrive",
+      body: { filter: { ...filter, error_group: group.error_group } },
+    },
+    then: (response) => toastResult(response, "retried"),
+  });
+
+/**
+ * Renders the error groups of the dead letters that match a filter.
+ * @param {{title: string, groups?: ErrorGroup[], omitted?: number, filter: Query, onOpen: (id: string) => void}} props
+ */
+export function ErrorGroups({ title, groups, omitted, filter, onOpen }) {
+  if (!groups?.length) return null;
+  const recent = (/** @type {ErrorGroup} */ g) => g.trend.reduce((sum, n) => sum + n, 0);
+  /** @type {import("../lib/table.js").Column[]} */
+  const columns = [
+    { title: "Jobs", width: "3.5rem", end: true, sort: (g) => g.count, cell: (g) => formatNumber(g.count) },
+    {
+      title: "Error",
+      width: "3fr",
+      cell: (g) => html`<span title=${`${g.error_kind}: ${g.message ?? ""}`}>${g.message ?? g.error_kind}</span>`,
+    },
+    {
+      title: "Type",
+      width: "1.2fr",
+      wide: true,
+      sort: (g) => g.type,
+      cell: (g) => html`<a href=${link(["types", g.type])}>${g.type}</a>`,
+    },
+    {
+      title: "Last 48 hours",
+      width: "6rem",
+      wide: true,
+      end: true,
+      sort: recent,
+      cell: (g) =>
+        html`<${Sparkline}
+          label=${`${formatCount(recent(g), "job")} in the last 48 hours`}
+          look="bad"
+          values=${g.trend}
+        />`,
+    },
+    {
+      title: "First seen",
+      width: "10.5rem",
+      wide: true,
+      end: true,
+      sort: (g) => Date.parse(g.oldest),
+      cell: (g) => html`${g.mayBeOlder && "by "}<${Time} at=${g.oldest} />`,
+    },
+    {
+      title: "Last seen",
+      width: "5.5rem",
+      wide: true,
+      end: true,
+      sort: (g) => Date.parse(g.newest),
+      cell: (g) => html`<${Time} at=${g.newest} ago />`,
+    },
+  ];
+  if (hasPermission("operate"))
+    columns.push({
+      title: "Action",
+      width: "3.6rem",
+      end: true,
+      cell: (g) =>
+        g.error_group &&
+        html`<button type="button" class="small" aria-label="Retry group" onClick=${() => retryGroup(g, filter)}>
+          Retry
+        </button>`,
+    });
+  return html`<${Card} title=${title} class="holds-table" actions=${omitted && html`<small>${formatCount(omitted, "smaller group")} not listed</small>`}>
+    <${Table}
+      label="Error groups"
+      sortParam="sort_errors"
+      rows=${groups}
+      rowKey=${(/** @type {ErrorGroup} */ g) => g.error_group ?? g.type + g.error_kind}
+      onOpen=${(/** @type {ErrorGroup} */ g) => onOpen(g.error_group ?? "")}
+      columns=${columns}
+    />
+  </>`;
 }
 
 /** @param {{filter: Query}} props */

@@ -11,8 +11,10 @@ import { navigate, link, setQuery } from "../lib/router.js";
 import { hasPermission } from "../lib/access.js";
 import { PageHeader } from "../lib/components.js";
 import { Table } from "../lib/table.js";
+import { sortsBy } from "../lib/table-sort.js";
 import { formatCompact, formatNumber } from "../lib/format.js";
 import { mayList, narrowFilter, ScopeNotice } from "../lib/list-scope.js";
+import { CountedNotice } from "./history-notice.js";
 import { BulkActionBar } from "./jobs-bulk.js";
 import { chooseColumns, columns, defaultColumns } from "./jobs-columns.js";
 import { SavedSearchesButton } from "./jobs-saved-searches.js";
@@ -36,7 +38,7 @@ export default function Jobs({ query }) {
   const permitted = mayList("jobs", filter);
   const [all, setAll] = useState(false);
   const setFilter = (/** @type {string} */ text) => {
-    setQuery({ filter: text });
+    setQuery({ filter: text, counted: undefined });
     setAll(false);
     setSelected(new Set()); // clear the selection, so that bulk actions cannot affect jobs that the new filter hides
   };
@@ -69,6 +71,7 @@ export default function Jobs({ query }) {
       </button>
     </div>
     <${ScopeNotice} part="jobs" filter=${filter} />
+    <${CountedNotice} found=${list.ended ? list.rows.length : undefined} />
     <${BulkActionBar} jobs=${list.rows.filter((j) => selected.has(String(j.id)))} filter=${filter} all=${all} onAll=${setAll} selected=${selected} onSelect=${setSelected} />
     ${
       permitted &&
@@ -80,7 +83,7 @@ export default function Jobs({ query }) {
         onOpen=${(/** @type {any} */ j) => navigate(link(["jobs", j.id]))}
         selected=${selected}
         onSelect=${hasPermission("submit", { part: "jobs" }) ? setSelected : undefined}
-        columns=${columns.filter((c) => shown.includes(c.title))}
+        columns=${columns.filter((c) => shown.includes(c.title) || sortsBy(c, query["sort"]))}
         empty=${
           filter
             ? html`<p>No jobs match the filter.</p>

@@ -3,9 +3,9 @@
 // opened.
 
 import { html, useEffect, useMemo } from "../lib/ui.js";
-import { BarChart } from "../lib/chart.js";
+import { TimeChart } from "../lib/chart.js";
 import { onChanges } from "../lib/changes.js";
-import { formatCompact, now } from "../lib/format.js";
+import { now } from "../lib/format.js";
 
 const windowSeconds = 60;
 
@@ -26,24 +26,24 @@ export function ThroughputChart() {
       }),
     [],
   );
-  const rows = Array.from({ length: windowSeconds }, (_, i) => {
-    const second = Math.floor(now.value / 1000) - windowSeconds + i;
-    return { at: new Date(second * 1000).toISOString(), ...counts.get(second) };
-  });
-  const sum =
-    (/** @type {string[]} */ ...types) =>
-    (/** @type {any} */ row) =>
-      types.reduce((n, t) => n + (row[t] ?? 0), 0);
+  const opened = useMemo(() => Math.floor(Date.now() / 1000), []);
+  const first = Math.floor(now.value / 1000) - windowSeconds;
+  const sum = (/** @type {string[]} */ ...types) =>
+    Array.from({ length: windowSeconds }, (_, i) =>
+      first + i < opened ? null : types.reduce((n, t) => n + (counts.get(first + i)?.[t] ?? 0), 0),
+    );
   const series = [
-    { name: "completed", look: "good", of: sum("job.completed") },
-    { name: "retried", look: "waiting", of: sum("job.retrying") },
-    { name: "failed", look: "bad", of: sum("job.failed", "job.timed_out") },
+    { name: "completed", look: "good", values: sum("job.completed") },
+    { name: "retried", look: "waiting", values: sum("job.retrying") },
+    { name: "failed", look: "bad", values: sum("job.failed", "job.timed_out") },
   ];
-  return html`<${BarChart}
+  const gaps = first < opened ? [[first * 1000, opened * 1000]] : [];
+  return html`<${TimeChart}
     label="Jobs per second"
-    since="a minute ago"
-    rows=${rows}
-    show=${formatCompact}
+    kind="counts"
+    since=${first * 1000}
+    step=${1000}
     series=${series}
+    gaps=${gaps}
   />`;
 }

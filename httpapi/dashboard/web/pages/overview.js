@@ -1,7 +1,6 @@
 // The overview page: problems that need attention, throughput, backlog, agents and nodes.
 
 import { html } from "../lib/ui.js";
-import { BarChart } from "../lib/chart.js";
 import { Icon } from "../lib/icons.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
@@ -9,22 +8,10 @@ import { hasPermission } from "../lib/access.js";
 import { Card, PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { formatCompact, formatCount, formatDuration, formatTime, now, formatNumber, Time } from "../lib/format.js";
 import { Link } from "../lib/link.js";
+import { HistoryCharts } from "./history.js";
 import { ThroughputChart } from "./overview-live.js";
 import { Quickstart } from "./overview-quickstart.js";
 import { cliCommand } from "../lib/api.js";
-
-/** @type {Record<string, number>} */
-const unitMilliseconds = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-
-/**
- * Converts an API duration string, such as "1m3.5s", to milliseconds.
- * @param {string | undefined} text
- */
-const parseDuration = (text) =>
-  [...(text ?? "").matchAll(/([\d.]+)(ms|s|m|h|d)/g)].reduce(
-    (sum, [, n, unit]) => sum + Number(n) * (unitMilliseconds[unit ?? ""] ?? 0),
-    0,
-  );
 
 export default function Overview() {
   const stats = useResource("/v1/stats", { watch: ["job", "queue"], every: 20_000 });
@@ -42,11 +29,10 @@ export default function Overview() {
 
 /** @param {{stats: any, overview: any}} props */
 function OverviewContent({ stats, overview }) {
-  const { minutes, agents, attention } = overview;
+  const { agents, attention } = overview;
   const counts = stats.counts;
   const waiting = counts.pending ?? 0;
   const running = (counts.running ?? 0) + (counts.dispatched ?? 0);
-  const last = minutes.at(-2).started ? minutes.at(-2) : minutes.at(-1);
   const none = !Object.keys(counts).length;
   return html`<${Quickstart} empty=${none} />
     <div class="figures">
@@ -70,33 +56,12 @@ function OverviewContent({ stats, overview }) {
         value=${formatCompact(running)}
         note=${`of ${formatCount(agents.slots, "slot")}`}
       />
-      <${StatCard} name="Average wait" value=${last.started ? formatDuration(parseDuration(last.mean_wait)) : "–"} note=${last.started ? `max ${formatDuration(parseDuration(last.max_wait))}` : "no jobs started recently"} />
     </div>
     <div class="beside edits even">
-      <${Card} title="Jobs per second"><${ThroughputChart} /></>
+      <${Card} title="Jobs per second" actions=${html`<small>live, since you opened this page</small>`}><${ThroughputChart} /></>
       <${Attention} of=${attention} />
     </div>
-    <div class="cards">
-      <${Card} title="Jobs per minute">
-        <${BarChart}
-          label="Jobs per minute"
-          rows=${minutes}
-          show=${formatCompact}
-          series=${[
-            { name: "completed", look: "good", of: (/** @type {any} */ m) => m.completed },
-            { name: "failed", look: "bad", of: (/** @type {any} */ m) => m.failed },
-          ]}
-        />
-      </>
-      <${Card} title="Longest wait for an agent">
-        <${BarChart}
-          label="Longest wait in each minute"
-          rows=${minutes}
-          show=${formatDuration}
-          series=${[{ name: "longest", look: "busy", of: (/** @type {any} */ m) => parseDuration(m.max_wait) }]}
-        />
-      </>
-    </div>
+    <${HistoryCharts} />
     <div class="beside even">
       <${Backlog} stats=${stats} />
       <${TopErrors} />

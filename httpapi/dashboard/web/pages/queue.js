@@ -10,6 +10,7 @@ import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/compone
 import { Table } from "../lib/table.js";
 import { Time, formatNumber } from "../lib/format.js";
 import { Link, returnToList } from "../lib/link.js";
+import { HistoryCharts } from "./history.js";
 import { StateCountsBar, deadLettersColumn, sumStates } from "./state-counts.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -87,6 +88,7 @@ function QueueDetails({ queue: q }) {
         ]}
       />
     </>
+    <${HistoryCharts} scope=${{ queue: q.name }} />
     ${
       !!q.types?.length &&
       html`<${Card} title="Job types" class="holds-table">

@@ -13,6 +13,7 @@ import { Table } from "../lib/table.js";
 import { toast } from "../lib/toast.js";
 import { Time, formatCount, formatNumber } from "../lib/format.js";
 import { Link, returnToList } from "../lib/link.js";
+import { HistoryCharts } from "./history.js";
 import { Calendar } from "./schedule-calendar.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -78,7 +79,8 @@ function ScheduleDetails({ schedule: s }) {
         }
       </>
     </div>
-    <${Card} title="History" class="holds-table"><${History} name=${s.name} /></>`;
+    <${Card} title="History" class="holds-table"><${History} name=${s.name} /></>
+    <${HistoryCharts} scope=${{ schedule: s.name }} runs=${!!s.workflow} />`;
 }
 
 /** @param {{schedule: Api<"Schedule">}} props */

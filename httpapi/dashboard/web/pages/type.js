@@ -1,0 +1,33 @@
+// The page of a job type: its history and its errors. A type needs no definition to have a page.
+
+import { html } from "../lib/ui.js";
+import { hasPermission } from "../lib/access.js";
+import { path } from "../lib/api.js";
+import { ErrorMessage, PageHeader, StateBadge } from "../lib/components.js";
+import { useResource } from "../lib/resource.js";
+import { link, navigate } from "../lib/router.js";
+import { ErrorGroups } from "./dead-letters.js";
+import { HistoryCharts } from "./history.js";
+
+/** @param {{params: Record<string, string>}} props */
+export default function Type({ params }) {
+  const type = params["name"] ?? "";
+  const definition = useResource(path`/v1/types/${type}`, { watch: ["type:" + type] }).data;
+  const dead = useResource(hasPermission("view") ? "/v1/dead-letters" : null, {
+    query: { type, limit: 1 },
+    watch: ["job"],
+  });
+  const note = definition?.paused
+    ? html`<${StateBadge} of="paused" /> ${definition.pause_reason}`
+    : definition?.description;
+  return html`<${PageHeader} title=${type} note=${note}><a href=${link("jobs", { filter: "type=" + type })}>View jobs</a></>
+    <${HistoryCharts} scope=${{ type }} />
+    ${dead.error && html`<${ErrorMessage} error=${dead.error} retry=${dead.reload} />`}
+    <${ErrorGroups}
+      title="Errors in the dead-letter queue"
+      groups=${dead.data?.groups}
+      omitted=${dead.data?.omitted_groups}
+      filter=${{ type }}
+      onOpen=${(/** @type {string} */ id) => navigate(link("dead-letters", { filter: `type=${type} error_group=${id}` }))}
+    />`;
+}
