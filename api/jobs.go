@@ -14,6 +14,14 @@ type JobList struct {
 	Jobs       []*job.Job `json:"jobs"`
 	NextCursor string     `json:"next_cursor,omitempty" doc:"Pass this value as the cursor parameter to get the next page. Absent on the last page."`
 	Scanned    int64      `json:"scanned,omitempty" doc:"The number of jobs that were scanned because no index covers the whole filter. A scan stops after half a second, so a page can be short or empty even though more jobs match."`
+
+	Previews []JobPreview `json:"previews,omitempty" doc:"A preview of each job, in the same order as the jobs. Present only if the brief parameter is set."`
+}
+
+// JobPreview summarizes a job in a list that omits large fields.
+type JobPreview struct {
+	Payload string `json:"payload,omitempty" doc:"The first 120 bytes of the payload's JSON text, or the size of a binary payload."`
+	Waiting string `json:"waiting,omitempty" doc:"A short description of what a pending or scheduled job is waiting for. Omitted if the job itself is paused."`
 }
 
 // JobPatch is the body of PATCH /v1/jobs/{id}. Zero fields leave the job unchanged.

@@ -28,6 +28,8 @@ type Run struct {
 	job.Run
 	Graph   []WorkflowStep `json:"graph,omitempty" doc:"All steps of the workflow definition. Present only if the graph parameter was set."`
 	Waiting []WaitingStep  `json:"waiting,omitempty" doc:"The steps that are waiting for an approval or a signal, including steps inside loops. Lists up to 20 approvals and 20 signals from the first 1,000 running iterations. Present only if the graph parameter was set."`
+
+	Unavailable []string `json:"unavailable,omitempty" doc:"Lists which of resume, rollback, delete and retry the run's state does not allow. If a retry is allowed, it can also list retry_with_input, and retry_from:STEP for the first 100 steps. Present only with the graph."`
 }
 
 // WaitingStep is a step that is waiting for an approval or a signal.

@@ -354,7 +354,9 @@ var readRequests = []weightedGenerator{
 	{10, func(g *opBuilder) {
 		g.get("/v1/jobs/" + g.idPlaceholder("job") + pick(g, "", "/explain", "/logs", "/events", "/checkpoint", "/result"))
 	}},
-	{6, func(g *opBuilder) { g.get("/v1/runs/" + g.idPlaceholder("run") + pick(g, "", "/explain", "/targets")) }},
+	{6, func(g *opBuilder) {
+		g.get("/v1/runs/" + g.idPlaceholder("run") + pick(g, "", "/explain", "/targets", "/timeline"))
+	}},
 	{2, func(g *opBuilder) { g.get("/v1/batches/" + g.idPlaceholder("batch") + pick(g, "", "/explain")) }},
 	{2, func(g *opBuilder) { g.get(g.schedulePath() + pick(g, "", "/next", "/ticks?limit=5")) }},
 	{2, func(g *opBuilder) { g.get(g.agentPath() + pick(g, "", "/history", "/twin")) }},

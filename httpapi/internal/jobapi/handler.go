@@ -70,7 +70,7 @@ func (h *Handler) jobRoutes() []rest.Route {
 			Description: "Returns jobs that match all of the filters, newest first. " +
 				"If a filter has several comma-separated values, a job must match at least one value. The tag filter is an exception: a job must have every listed tag.",
 			Params: slices.Concat(FilterParams(), []rest.Param{
-				{Name: "brief", Kind: "boolean", DefaultValue: false, Doc: "Omit fields that can be large: payloads, results, attempts, steps, pending dependencies and stack traces."},
+				{Name: "brief", Kind: "boolean", DefaultValue: false, Doc: "Omit fields that can be large: payloads, results, attempts, steps, pending dependencies and stack traces. The response has previews instead."},
 			}, rest.PageParams(), backend.ConsistencyParams()),
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "A page of jobs. The Link header with rel=next has the URL of the next page.", JSONBodyType: reflect.TypeFor[api.JobList]()}},
 			CurlExample:      `"$ORRERY/v1/jobs?state=failed,timed_out&created_after=24h&limit=20"`,

@@ -70,6 +70,7 @@ func (h *Handler) listJobs(response *rest.Response, r *http.Request, q *rest.Que
 	if brief {
 		for i, j := range list.Jobs {
 			list.Jobs[i] = withoutLargeFields(j)
+			list.Previews = append(list.Previews, h.preview(response, found.Jobs[i]))
 		}
 	}
 	if found.NextAfterID != 0 {

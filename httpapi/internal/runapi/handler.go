@@ -27,7 +27,7 @@ type Handler struct {
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "runs", Doc: "Start, inspect and control runs. A run is one execution of a workflow.",
-		Routes:    slices.Concat(h.runReadRoutes(), h.runWriteRoutes(), h.runControlRoutes()),
+		Routes:    slices.Concat(h.runReadRoutes(), h.timelineRoutes(), h.runWriteRoutes(), h.runControlRoutes()),
 		FieldDocs: runFieldDocs(),
 	}
 }

@@ -209,7 +209,7 @@ func (h *Handler) WriteRun(response *rest.Response, r *http.Request, status int,
 	x := RunView(&shown)
 	if graph {
 		if d, err := h.Definitions.ForRun(r.Context(), run); err == nil {
-			x.Graph = d.Graph()
+			x.Graph, x.Unavailable = d.Graph(), h.unavailableActions(r.Context(), d, run)
 			// Ignore a not-found error. The run may be deleted while WaitingSteps is reading it,
 			// and a deleted run has no waiting steps.
 			if x.Waiting, err = h.Definitions.WaitingSteps(r.Context(), d, run); err != nil && job.KindOf(err) != job.NotFound {

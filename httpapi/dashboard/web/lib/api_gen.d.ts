@@ -1885,6 +1885,8 @@ export interface components {
             jobs: components["schemas"]["Job"][];
             /** @description Pass this value as the cursor parameter to get the next page. Absent on the last page. */
             next_cursor?: string;
+            /** @description A preview of each job, in the same order as the jobs. Present only if the brief parameter is set. */
+            previews?: components["schemas"]["JobPreview"][];
             /**
              * Format: int64
              * @description The number of jobs that were scanned because no index covers the whole filter. A scan stops after half a second, so a page can be short or empty even though more jobs match.
@@ -1937,6 +1939,12 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             run_at?: string;
+        };
+        JobPreview: {
+            /** @description The first 120 bytes of the payload's JSON text, or the size of a binary payload. */
+            payload?: string;
+            /** @description A short description of what a pending or scheduled job is waiting for. Omitted if the job itself is paused. */
+            waiting?: string;
         };
         JobType: {
             /**
@@ -2438,6 +2446,14 @@ export interface components {
              * @description The number of nested batches that have not finished.
              */
             unfinished?: number;
+        };
+        NestedStep: {
+            /** @description The number of stored iterations in which the step has each state. */
+            states: {
+                [key: string]: number;
+            };
+            /** @description The step's ID. */
+            step: string;
         };
         NextTicks: {
             /** @description The upcoming ticks, in order. If there are fewer than requested, the schedule has no further ticks. */
@@ -3322,6 +3338,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             tick?: string;
+            /** @description Lists which of resume, rollback, delete and retry the run's state does not allow. If a retry is allowed, it can also list retry_with_input, and retry_from:STEP for the first 100 steps. Present only with the graph. */
+            unavailable?: string[];
             /**
              * Format: int64
              * @description The workflow version, which stays the same for the life of the run.
@@ -3529,6 +3547,24 @@ export interface components {
             until?: string;
             /** @description The votes cast on an approval step. */
             votes?: components["schemas"]["Vote"][];
+        };
+        RunTimeline: {
+            /**
+             * Format: int64
+             * @description The number of spans from which the returned spans were selected.
+             */
+            examined: number;
+            /** @description The steps that ran inside the run's loops, at any depth. Omitted if the step parameter is set. */
+            nested_steps?: components["schemas"]["NestedStep"][];
+            /**
+             * Format: int64
+             * @description Present if the loop has items that were not examined. Pass this value as the after parameter to examine them.
+             */
+            next_after?: number;
+            /** @description True if the request reached its limit on the amount of data to read, so that spans or counts may be missing. */
+            partial?: boolean;
+            /** @description The run's steps in the order in which they started, or the executions of the requested step. */
+            spans: components["schemas"]["TimelineSpan"][];
         };
         Schedule: {
             /** @description The ID of the agent that runs the schedule. Setting this field makes the schedule a local schedule. The agent stores the schedule on its disk, runs the ticks even while offline, and reports them afterward. This field cannot be changed. */
@@ -4684,6 +4720,76 @@ export interface components {
             /** @description Pass this value as the cursor parameter to get the next page. Absent on the last page. */
             next_cursor?: string;
             ticks: components["schemas"]["Tick"][];
+        };
+        TimelinePeriod: {
+            /** @description True if the work ended with an error. */
+            failed?: boolean;
+            /**
+             * Format: date-time
+             * @description The end of the period. Omitted if it has not finished.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            finished_at?: string;
+            /**
+             * Format: date-time
+             * @description The start of the period.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            started_at: string;
+        };
+        TimelineSpan: {
+            /** @description The agent of the job's latest attempt, or the target of a rollout. */
+            agent?: string;
+            /**
+             * Format: int64
+             * @description The number of attempts.
+             */
+            attempts?: number;
+            /**
+             * Format: int64
+             * @description The number of the step's items, or of its jobs or child runs if it was repeated or retried. Set the step parameter to list them.
+             */
+            executions?: number;
+            /**
+             * Format: date-time
+             * @description The end of the span. Omitted if it has not finished.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            finished_at?: string;
+            /** @description True if the step only encloses other spans, or if its job or child run is unavailable. Such a span has no periods. */
+            group?: boolean;
+            /**
+             * Format: int64
+             * @description The ID of the job. Omitted if the job was deleted.
+             */
+            job?: number;
+            /**
+             * Format: int64
+             * @description The number of the item or execution, starting at 1. Omitted if the span is a whole step.
+             */
+            number?: number;
+            /** @description The last 20 periods during which work was running, such as the attempts of a job. */
+            periods?: components["schemas"]["TimelinePeriod"][];
+            /**
+             * Format: int64
+             * @description The ID of the child run, which has its own timeline. Omitted if the run was deleted or you may not view it.
+             */
+            run?: number;
+            /**
+             * Format: int64
+             * @description The time during which work was running, in milliseconds. The rest of the span was spent waiting. For a child run, the whole duration of its own loops and child runs counts as work.
+             */
+            run_time_ms: number;
+            /**
+             * Format: date-time
+             * @description The start of the span, including any wait. Omitted if it is unknown.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            started_at?: string;
+            /** @description The state of the step, item, job or child run. */
+            state: string;
+            /** @description The step's ID. */
+            step: string;
         };
         Token: {
             /**

@@ -894,6 +894,10 @@ class Run(Waitable):
     """Tags by which you can filter runs."""
     tick: datetime | None
     """The planned time of the schedule's tick. Omitted if the schedule was run manually."""
+    unavailable: list[str]
+    """Lists which of resume, rollback, delete and retry the run's state does not allow. If a retry is
+    allowed, it can also list retry_with_input, and retry_from:STEP for the first 100 steps. Present only
+    with the graph."""
     version: int
     """The workflow version, which stays the same for the life of the run."""
     waiting: list[WaitingStep]

@@ -1,0 +1,62 @@
+package jobapi
+
+import (
+	"fmt"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+const payloadPreviewBytes = 120
+
+// preview summarizes a job for a list that omits large fields.
+func (h *Handler) preview(response *rest.Response, j *model.Job) api.JobPreview {
+	start := j.Payload[:min(len(j.Payload), payloadPreviewBytes+1)]
+	p := api.JobPreview{Payload: textutil.Truncate(string(start), payloadPreviewBytes)}
+	if len(j.PayloadBytes) > 0 {
+		p.Payload = textutil.FormatBytes(int64(len(j.PayloadBytes))) + " of binary data"
+	}
+	switch {
+	case j.Paused != nil:
+	case j.State == job.Scheduled:
+		p.Waiting = scheduledReason(j)
+	case j.State == job.Pending:
+		p.Waiting = h.pendingReason(response, j)
+	}
+	return p
+}
+
+func scheduledReason(j *model.Job) string {
+	switch {
+	case j.Steps.IsSuspended():
+		for _, w := range j.Steps.Waits {
+			if w.Signal != "" {
+				return "waiting for signal " + w.Signal
+			}
+		}
+		return "sleeping"
+	case len(j.WaitingFor) == 1:
+		return fmt.Sprintf("waiting for job %d", j.WaitingFor[0])
+	case len(j.WaitingFor) > 1:
+		return fmt.Sprintf("waiting for %d jobs", len(j.WaitingFor))
+	case j.LatestAttemptNumber() > 0:
+		return fmt.Sprintf("waiting for attempt %d", j.LatestAttemptNumber()+1)
+	case j.Debounce != nil || j.Collected != nil:
+		return "waiting for more submissions"
+	}
+	return "delayed"
+}
+
+// pendingReason uses only this node's state, so that listing jobs puts no load on the scheduler.
+func (h *Handler) pendingReason(response *rest.Response, j *model.Job) string {
+	if q, err := h.Machine.Queue(response.NamespacedKey(j.Queue)); err == nil && q.Paused {
+		return "the queue is paused"
+	}
+	if t := h.Machine.Type(response.NamespacedKey(j.Type)); t != nil && t.Paused {
+		return "the job type is paused"
+	}
+	return "waiting for an agent or a limit"
+}

@@ -1,0 +1,264 @@
+package runapi
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"net/http"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+func (h *Handler) timelineRoutes() []rest.Route {
+	return []rest.Route{{
+		Method: http.MethodGet, Path: "/v1/runs/{id}/timeline", OperationID: "getRunTimeline", Tag: "stats", Permission: access.View,
+		Summary: "Get the wait and run times of a run's steps",
+		Description: "Returns a span for each step that has started. With the step parameter, returns a span for each item, repetition or attempt of that step instead. " +
+			"One request reads at most about 20,000 items, jobs and child runs, or 64 MiB.",
+		Params: slices.Concat([]rest.Param{
+			{Name: "step", Kind: "string", Doc: "List the executions of the step with this ID. The order, after and limit parameters apply only to this list."},
+			{Name: "order", Kind: "string", Enum: []string{orderNumber, orderRunTime, orderDuration}, Doc: "Sort by ascending number (the default), by descending run time, or by descending duration including waits."},
+			{Name: "after", Kind: "integer", Doc: "Examine only the executions whose number is greater than this value."},
+			{Name: "limit", Kind: "integer", Doc: "The maximum number of spans to return, from 1 to 1,000. Defaults to 50."},
+		}, backend.ConsistencyParams()),
+		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The spans.", JSONBodyType: reflect.TypeFor[api.RunTimeline]()}}, ErrorStatuses: []int{http.StatusNotFound},
+		CurlExample: `"$ORRERY/v1/runs/42/timeline?step=install&order=run_time&limit=5"`,
+		Handle:      h.getRunTimeline,
+	}}
+}
+
+// The values of the order parameter.
+const (
+	orderNumber   = "number"
+	orderRunTime  = "run_time"
+	orderDuration = "duration"
+)
+
+// timelinePageSize is the number of rows that one query reads.
+const timelinePageSize = 200
+
+func (h *Handler) getRunTimeline(response *rest.Response, r *http.Request, q *rest.Query) error {
+	step, _ := q.String("step")
+	order, _ := q.String("order")
+	top := &topSpans{order: cmp.Or(order, orderNumber), after: q.Integer("after", 0, 0, 1<<62), limit: int(q.Integer("limit", 50, 1, 1000))}
+	if !slices.Contains([]string{orderNumber, orderRunTime, orderDuration}, top.order) {
+		q.AddErrorf("invalid_value", "order", "must be number, run_time or duration, not %.64q", order)
+	}
+	run, err := h.runFromRequest(response, r, q)
+	if err != nil {
+		return err
+	}
+	if step != "" && run.Step(step) == nil {
+		return errStepNotStarted(run, step)
+	}
+	if err := h.Machine.Flush(r.Context()); err != nil {
+		return err
+	}
+	start := time.Now()
+	top.now = job.TimeOf(start)
+	t := &timelineReader{h: h, now: top.now, graphs: map[definitionKey]map[string]api.WorkflowStep{}, mayView: func(child *model.Run) bool {
+		return response.Principal.Can(access.View, access.Target{Namespace: child.Namespace, Workflow: child.Workflow})
+	}}
+	var timeline api.RunTimeline
+	if step == "" {
+		timeline = t.steps(r.Context(), run)
+	} else {
+		timeline = t.executions(r.Context(), run, run.Step(step), top)
+	}
+	if t.err != nil {
+		return t.err
+	}
+	timeline.Partial = t.exhausted()
+	rest.SetSearchTiming(response, start)
+	return response.WriteJSON(http.StatusOK, &timeline)
+}
+
+// steps returns the timeline of a whole run.
+func (t *timelineReader) steps(ctx context.Context, run *model.Run) api.RunTimeline {
+	timeline := api.RunTimeline{Spans: []api.TimelineSpan{}}
+	for i := range run.Steps {
+		if st := &run.Steps[i]; hasStarted(st) {
+			timeline.Spans = append(timeline.Spans, t.stepSpan(ctx, run, st))
+		}
+	}
+	timeline.Examined = len(timeline.Spans)
+	counts := map[string]map[string]int64{}
+	t.countNestedSteps(ctx, run.ID, counts)
+	for _, step := range slices.Sorted(maps.Keys(counts)) {
+		timeline.NestedSteps = append(timeline.NestedSteps, api.NestedStep{Step: step, States: counts[step]})
+	}
+	return timeline
+}
+
+// countNestedSteps counts the steps of a run's iterations, at any depth, by step ID and state.
+func (t *timelineReader) countNestedSteps(ctx context.Context, run job.ID, counts map[string]map[string]int64) {
+	t.eachChild(ctx, run, func(child *model.Run) {
+		if child.LoopStep == "" {
+			return
+		}
+		hasChildren := false
+		for i := range child.Steps {
+			st := &child.Steps[i]
+			if counts[st.ID] == nil {
+				counts[st.ID] = map[string]int64{}
+			}
+			counts[st.ID][st.State.String()]++
+			hasChildren = hasChildren || st.Loop != nil || st.Run != 0 || st.Repetitions > 0 || st.ConsecutiveFailures > 0
+		}
+		if hasChildren {
+			t.countNestedSteps(ctx, child.ID, counts)
+		}
+	})
+}
+
+// eachChild visits the child runs of a run, oldest first, until the reader is exhausted.
+func (t *timelineReader) eachChild(ctx context.Context, run job.ID, visit func(*model.Run)) {
+	for after := job.ID(0); !t.exhausted(); {
+		children, err := t.h.Machine.Query().ChildRuns(ctx, run, after, timelinePageSize)
+		t.check(err)
+		for _, c := range children {
+			after = c.ID
+			if t.exhausted() {
+				return
+			}
+			if child := t.readRun(ctx, c.ID); child != nil {
+				visit(child)
+			}
+		}
+		if len(children) < timelinePageSize {
+			return
+		}
+	}
+}
+
+// executions returns the timeline of one step.
+func (t *timelineReader) executions(ctx context.Context, run *model.Run, st *model.RunStep, top *topSpans) (timeline api.RunTimeline) {
+	switch {
+	case st.Loop != nil:
+		timeline.NextAfter = t.addItems(ctx, run, st, top)
+	case st.Job != 0 || t.node(ctx, run, st.ID).Kind == "job":
+		t.addJobs(ctx, run, st, top)
+	default:
+		t.addChildRuns(ctx, run, st, top)
+	}
+	top.trim()
+	timeline.Spans, timeline.Examined = append([]api.TimelineSpan{}, top.spans...), top.examined
+	return timeline
+}
+
+// addItems adds the items of a loop. If it stops early, it returns the number of the last one added.
+func (t *timelineReader) addItems(ctx context.Context, run *model.Run, st *model.RunStep, top *topSpans) int64 {
+	for after := top.after; ; {
+		items, more, err := t.h.Machine.Query().RunItems(ctx, run.ID, st.ID, nil, after, timelinePageSize)
+		t.check(err)
+		for _, it := range items {
+			if !isLoopItem(st, it) {
+				return 0
+			}
+			if t.exhausted() || top.order == orderNumber && top.examined == top.limit {
+				return after
+			}
+			t.charge(it.Msgsize())
+			span := t.jobOrRunSpan(ctx, it.Job, it.Child)
+			span.Step, span.Number, span.State, span.FinishedAt = st.ID, it.Item, it.State.String(), cmp.Or(span.FinishedAt, it.FinishedAt)
+			top.add(&span)
+			after = it.Item
+		}
+		if !more {
+			return 0
+		}
+	}
+}
+
+// addChildRuns adds the child runs of a step that was repeated or retried.
+func (t *timelineReader) addChildRuns(ctx context.Context, run *model.Run, st *model.RunStep, top *topSpans) {
+	var number int64
+	t.eachChild(ctx, run.ID, func(child *model.Run) {
+		// A rollback moves a child run to the step's compensation.
+		rolledBack := child.Parent.Step == job.CompensationPrefix+st.ID && child.CreatedAt < st.FinishedAt
+		if (child.Parent.Step == st.ID || rolledBack) && t.mayView(child) {
+			number = max(number, child.LoopIndex) + 1 // earlier repetitions may have been deleted
+			span := t.runSpan(ctx, child)
+			span.Step, span.Number = st.ID, number
+			top.add(&span)
+		}
+	})
+}
+
+// addJobs adds the jobs of a step that was repeated or retried. A run stores only the latest job's ID,
+// so addJobs searches the earlier jobs of the same type.
+func (t *timelineReader) addJobs(ctx context.Context, run *model.Run, st *model.RunStep, top *topSpans) {
+	filter, before := model.JobFilter{Namespace: run.Namespace, CreatedAfter: run.CreatedAt}, job.ID(0)
+	if latest := t.readJob(ctx, st.Job); latest != nil {
+		filter.Types, before = []string{latest.Type}, latest.ID+1
+	}
+	for number := int64(st.StartCount); number > 0 && !t.exhausted(); {
+		page, err := t.h.Machine.Query().ListJobs(ctx, filter, before, timelinePageSize, rest.MaxUnindexedScanTime)
+		if !t.check(err) {
+			return
+		}
+		t.rows += int(page.ScannedJobCount)
+		for _, j := range page.Jobs {
+			t.charge(j.Msgsize())
+			if j.RunStep != nil && j.RunStep.Run == run.ID && j.RunStep.Step == st.ID {
+				span := t.jobSpan(j)
+				span.Step, span.Number = st.ID, number
+				top.add(&span)
+				number--
+			}
+		}
+		if before = page.NextAfterID; before == 0 {
+			return
+		}
+	}
+}
+
+// topSpans keeps the first spans in the requested order. It holds at most twice the limit.
+type topSpans struct {
+	order    string
+	after    int64
+	limit    int
+	now      job.Time
+	spans    []api.TimelineSpan
+	examined int
+}
+
+func (s *topSpans) add(span *api.TimelineSpan) {
+	if span.Number <= s.after {
+		return
+	}
+	s.examined++
+	if s.spans = append(s.spans, *span); len(s.spans) >= 2*s.limit {
+		s.trim()
+	}
+}
+
+// trim sorts the spans and drops those beyond the limit.
+func (s *topSpans) trim() {
+	slices.SortFunc(s.spans, func(a, b api.TimelineSpan) int {
+		byNumber, byDuration := cmp.Compare(a.Number, b.Number), cmp.Compare(s.duration(&b), s.duration(&a))
+		switch s.order {
+		case orderRunTime:
+			return cmp.Or(cmp.Compare(b.RunTimeMS, a.RunTimeMS), byDuration, byNumber)
+		case orderDuration:
+			return cmp.Or(byDuration, byNumber)
+		}
+		return byNumber
+	})
+	s.spans = s.spans[:min(len(s.spans), s.limit)]
+}
+
+func (s *topSpans) duration(span *api.TimelineSpan) job.Duration {
+	if span.StartedAt == 0 {
+		return 0
+	}
+	return cmp.Or(span.FinishedAt, s.now).Sub(span.StartedAt)
+}

@@ -1,0 +1,230 @@
+package runapi
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// Limits of one timeline request. The API documentation repeats them.
+const (
+	maxTimelineRows  = 20_000
+	maxTimelineBytes = 64 << 20
+	maxSpanPeriods   = 20
+)
+
+// timelineReader converts steps, jobs and child runs to spans for one request. It counts the rows
+// that it reads, and records the first error.
+type timelineReader struct {
+	h           *Handler
+	now         job.Time
+	mayView     func(*model.Run) bool
+	rows, bytes int
+	err         error
+	graphs      map[definitionKey]map[string]api.WorkflowStep // by step ID
+}
+
+type definitionKey struct {
+	workflow, loopStep string
+	version            int
+}
+
+func (t *timelineReader) charge(bytes int) { t.rows, t.bytes = t.rows+1, t.bytes+bytes }
+
+func (t *timelineReader) exhausted() bool {
+	return t.err != nil || t.rows >= maxTimelineRows || t.bytes >= maxTimelineBytes
+}
+
+// check reports whether a read succeeded. A deleted row does not fail the request.
+func (t *timelineReader) check(err error) bool {
+	if err != nil && t.err == nil && job.KindOf(err) != job.NotFound {
+		t.err = err
+	}
+	return err == nil
+}
+
+// mayRead allows reads beyond the limits, so that the span in progress is normally completed.
+func (t *timelineReader) mayRead(id job.ID) bool {
+	return id != 0 && t.err == nil && t.rows < 2*maxTimelineRows && t.bytes < 2*maxTimelineBytes
+}
+
+// readJob returns nil if the job is unavailable.
+func (t *timelineReader) readJob(ctx context.Context, id job.ID) *model.Job {
+	if !t.mayRead(id) {
+		return nil
+	}
+	j, err := t.h.Machine.Job(ctx, id)
+	if !t.check(err) {
+		t.charge(0)
+		return nil
+	}
+	t.charge(j.Msgsize())
+	return j
+}
+
+// readRun returns nil if the run is unavailable.
+func (t *timelineReader) readRun(ctx context.Context, id job.ID) *model.Run {
+	if !t.mayRead(id) {
+		return nil
+	}
+	run, err := t.h.Machine.WorkflowRun(ctx, id)
+	if !t.check(err) {
+		t.charge(0)
+		return nil
+	}
+	t.charge(run.Msgsize())
+	return run
+}
+
+// node returns a step's definition. It is empty if the step is a compensation or the workflow was deleted.
+func (t *timelineReader) node(ctx context.Context, run *model.Run, step string) api.WorkflowStep {
+	key := definitionKey{run.Workflow, run.LoopStep, run.Version}
+	if t.graphs[key] == nil {
+		t.graphs[key] = map[string]api.WorkflowStep{}
+		if d, err := t.h.Definitions.ForRun(ctx, run); err == nil {
+			for _, node := range d.Graph() {
+				t.graphs[key][node.ID] = node
+				t.charge(len(node.ID))
+			}
+		}
+	}
+	return t.graphs[key][step]
+}
+
+// firstStart estimates when a step first started, because a run stores only the start of the step's
+// latest attempt or repetition. The estimate is the time at which the step became ready.
+func (t *timelineReader) firstStart(ctx context.Context, run *model.Run, st *model.RunStep) job.Time {
+	node := t.node(ctx, run, st.ID)
+	startsHandler := len(node.Needs) == 0 && (node.Finally || strings.HasPrefix(node.Branch, "catch"))
+	if st.StartCount <= 1 || node.ID == "" || startsHandler {
+		return st.StartedAt
+	}
+	ready := run.StartedAt
+	if parent := run.Step(node.ParentStep); parent != nil {
+		ready = parent.StartedAt
+	}
+	for _, id := range node.Needs {
+		if need := run.Step(id); need != nil {
+			ready = max(ready, need.FinishedAt)
+		}
+	}
+	return min(ready, st.StartedAt)
+}
+
+func hasStarted(st *model.RunStep) bool { return st.StartedAt != 0 && st.State != job.StepSkipped }
+
+// executionCount returns the number of spans into which a step can be expanded.
+func executionCount(st *model.RunStep, kind string) int64 {
+	switch {
+	case st.Loop != nil:
+		return st.Loop.Total
+	case st.Job != 0 || st.Run != 0:
+		if st.StartCount > 1 {
+			return int64(st.StartCount)
+		}
+	case st.Repetitions+st.ConsecutiveFailures > 0 && (kind == "job" || kind == "workflow" || kind == "steps"):
+		return int64(st.StartCount) // the step is between two executions
+	}
+	return 0
+}
+
+func isGroup(kind string) bool { return kind == "steps" || kind == "parallel" || kind == "switch" }
+
+func isWait(kind string) bool {
+	return kind == "wait" || kind == "delay" || kind == "until" || kind == "approval"
+}
+
+// latestAttempt returns a period that covers a step's latest attempt.
+func latestAttempt(st *model.RunStep) api.TimelinePeriod {
+	return api.TimelinePeriod{StartedAt: st.StartedAt, FinishedAt: st.FinishedAt, Failed: st.State.Unsuccessful()}
+}
+
+func (t *timelineReader) stepSpan(ctx context.Context, run *model.Run, st *model.RunStep) (span api.TimelineSpan) {
+	kind := t.node(ctx, run, st.ID).Kind
+	switch n := executionCount(st, kind); {
+	case n > 0 || isGroup(kind) && st.Run == 0:
+		span.Executions, span.Group = n, true
+	case st.Job != 0 || st.Run != 0:
+		span = t.jobOrRunSpan(ctx, st.Job, st.Run)
+		span.Group = span.StartedAt == 0 // the wait and run times are unknown
+	case !isWait(kind):
+		span.Attempts = st.StartCount
+		t.setPeriods(&span, []api.TimelinePeriod{latestAttempt(st)})
+	}
+	span.Step, span.State, span.StartedAt, span.FinishedAt = st.ID, st.State.String(), t.firstStart(ctx, run, st), st.FinishedAt
+	return span
+}
+
+// jobOrRunSpan returns the span of a job or a child run. The span is empty if neither is available.
+func (t *timelineReader) jobOrRunSpan(ctx context.Context, jobID, runID job.ID) api.TimelineSpan {
+	if j := t.readJob(ctx, jobID); j != nil {
+		return t.jobSpan(j)
+	}
+	if run := t.readRun(ctx, runID); run != nil && t.mayView(run) {
+		return t.runSpan(ctx, run)
+	}
+	return api.TimelineSpan{}
+}
+
+func (t *timelineReader) jobSpan(j *model.Job) api.TimelineSpan {
+	span := api.TimelineSpan{Job: j.ID, State: j.State.String(), Attempts: j.LatestAttemptNumber(), StartedAt: j.CreatedAt, FinishedAt: j.FinishedAt}
+	if n := len(j.Attempts); n > 0 {
+		span.Agent = j.Attempts[n-1].Agent
+	}
+	t.setPeriods(&span, attemptPeriods(j))
+	return span
+}
+
+func attemptPeriods(j *model.Job) []api.TimelinePeriod {
+	periods := make([]api.TimelinePeriod, len(j.Attempts))
+	for i := range j.Attempts {
+		a := &j.Attempts[i]
+		periods[i] = api.TimelinePeriod{StartedAt: a.DispatchedAt, FinishedAt: a.FinishedAt, Failed: a.Error != nil && a.Outcome != job.OutcomeSnoozed}
+	}
+	return periods
+}
+
+// runSpan returns the span of a child run. It reads the run's jobs, but not its items or child runs.
+func (t *timelineReader) runSpan(ctx context.Context, run *model.Run) api.TimelineSpan {
+	span := api.TimelineSpan{Run: run.ID, State: run.State.String(), StartedAt: run.CreatedAt, FinishedAt: run.FinishedAt}
+	if run.Agent != nil {
+		span.Agent = run.Agent.ID
+	}
+	var periods []api.TimelinePeriod
+	for i := range run.Steps {
+		st := &run.Steps[i]
+		switch kind := t.node(ctx, run, st.ID).Kind; {
+		case !hasStarted(st) || isWait(kind):
+		case st.Run != 0 || executionCount(st, kind) > 0:
+			whole := latestAttempt(st)
+			whole.StartedAt = t.firstStart(ctx, run, st)
+			periods = append(periods, whole)
+		case !isGroup(kind):
+			if j := t.readJob(ctx, st.Job); j != nil {
+				periods = append(periods, attemptPeriods(j)...)
+			} else {
+				periods = append(periods, latestAttempt(st))
+			}
+		}
+	}
+	t.setPeriods(&span, periods)
+	return span
+}
+
+// setPeriods sets a span's periods and run time. Time in which periods overlap counts once.
+func (t *timelineReader) setPeriods(span *api.TimelineSpan, periods []api.TimelinePeriod) {
+	slices.SortStableFunc(periods, func(a, b api.TimelinePeriod) int { return cmp.Compare(a.StartedAt, b.StartedAt) })
+	var counted job.Time
+	for _, p := range periods {
+		if from, to := max(p.StartedAt, counted), cmp.Or(p.FinishedAt, t.now); to > from {
+			span.RunTimeMS += to.Sub(from).Duration().Milliseconds()
+			counted = to
+		}
+	}
+	span.Periods = slices.Clone(periods[max(0, len(periods)-maxSpanPeriods):])
+}

@@ -1,0 +1,40 @@
+package runapi
+
+import (
+	"context"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// maxCheckedRetrySteps limits the steps that unavailableActions checks, because each check visits the
+// whole run. The documentation of api.Run.Unavailable repeats it.
+const maxCheckedRetrySteps = 100
+
+// unavailableActions returns the value of api.Run.Unavailable.
+func (h *Handler) unavailableActions(ctx context.Context, d *workflow.Definition, run *model.Run) (actions []string) {
+	add := func(action string, unavailable bool) {
+		if unavailable {
+			actions = append(actions, action)
+		}
+	}
+	rejects := func(kind model.RunMessageKind) bool {
+		_, err := h.Definitions.RouteMessage(ctx, run, &model.RunMessage{Kind: kind})
+		return err != nil
+	}
+	finishedRoot := run.Parent == nil && run.ClientView().State.Ended()
+	add("resume", run.PausedAt == 0 || run.PausedByParent)
+	add("rollback", rejects(model.RunCompensate))
+	add("delete", !finishedRoot || run.ChainTotals != nil && run.ChainTotals.OpenRuns > 0)
+	if !finishedRoot || rejects(model.RunRetry) {
+		return append(actions, "retry")
+	}
+	otherInput := job.JSON(`{"":0}`) // CheckRetry only compares it with the current input
+	add("retry_with_input", d.CheckRetry(run, &model.RunMessage{Payload: otherInput}) != nil)
+	for i := range min(len(run.Steps), maxCheckedRetrySteps) {
+		id := run.Steps[i].ID
+		add("retry_from:"+id, d.CheckRetry(run, &model.RunMessage{Step: id}) != nil)
+	}
+	return actions
+}
