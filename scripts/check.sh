@@ -30,6 +30,7 @@
 #   long-race   the full-size fault tests under the race detector
 #   fuzz        every fuzz test, for ORRERY_FUZZ_TIME each (default 5s)
 #   long-chaos  a longer chaos run (scripts/chaos.sh --soak runs for as long as you like)
+#   long-pages  every page of the dashboard, on states from the simulation
 #   long-node   the Node.js SDK, with every combination of handler kind and compiler
 #   long-python the Python SDK, with every combination of test and agent
 #   long-relay  orrery-relay and the outbox helpers, with PostgreSQL, Redis and RabbitMQ
@@ -174,6 +175,7 @@ step_long_race() {
 	ORRERY_TEST_LONG=1 CGO_ENABLED=1 go test "${race_flags[@]}" -vet=off -cpu 1 -parallel 2 -timeout 30m \
 		-run 'TestNodeKilled$|TestLossyLinksLoseNoAttempts|TestPartitions|TestConcurrentUniqueSubmissions' ./server ./agentconn/relay ./cluster/clustertest
 }
+step_long_pages() { use_binary && ORRERY_TEST_LONG=1 scripts/dashboard.sh --simulated; }
 step_long_node() { use_binary && ORRERY_TEST_LONG=1 scripts/sdk-node.sh; }
 step_long_python() { ORRERY_TEST_LONG=1 step_python; }
 step_long_chaos() { scripts/chaos.sh --quick && scripts/chaos.sh --sdks-full; }

@@ -6,6 +6,8 @@
 #   scripts/dashboard.sh                     run all checks and tests
 #   scripts/dashboard.sh --run RE            run only the browser tests whose names match RE
 #   scripts/dashboard.sh --screenshots DIR   save a screenshot of each page in both themes
+#   scripts/dashboard.sh --simulated [SEED]  visit every page on a state from server/simulation (on
+#                                            four states with ORRERY_TEST_LONG=1)
 #   scripts/dashboard.sh --static            run only the checks that need no browser
 #   scripts/dashboard.sh --vendor            copy the third-party modules in package.json to web/vendor
 #   scripts/dashboard.sh --scale             measure each page with 10 million jobs, 100,000 schedules
@@ -49,7 +51,7 @@ case ${1-} in
 	exit
 	;;
 esac
-if [[ ${1-} != --run && ${1-} != --screenshots ]]; then npm run --silent check; fi
+if [[ ${1-} != --run && ${1-} != --screenshots && ${1-} != --simulated ]]; then npm run --silent check; fi
 if [[ ${1-} == --static ]]; then exit; fi
 
 # Prefer chromium-headless-shell. It uses the same engine as Chromium, but it is cheaper to run
@@ -63,6 +65,8 @@ export ORRERY_CHROMIUM
 if [[ ${1-} == --screenshots ]]; then
 	cd ../..
 	timeout --foreground -k 10 900 node httpapi/dashboard/test/screenshots.js "${2?--screenshots needs a directory}"
+elif [[ ${1-} == --simulated ]]; then
+	timeout --foreground -k 10 1800 node --test-reporter=spec test/simulated.js "${2-1}"
 else
 	timeout --foreground -k 10 900 node --test-reporter=spec --test-name-pattern="${2-.}" test/pages.test.js
 fi

@@ -3,7 +3,7 @@
 import { execFileSync, spawn } from "node:child_process";
 import { createHash, randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -130,6 +130,21 @@ export async function startCluster() {
       rmSync(data, { recursive: true, force: true });
     },
   };
+}
+
+/**
+ * Starts a single node whose data comes from a backup.
+ * @param {string} dir
+ * @param {string} backup
+ */
+export async function startNodeFromBackup(dir, backup) {
+  const tokenFile = join(dir, "tokens");
+  writeFileSync(tokenFile, `ann: ${token}\n`, { mode: 0o600 });
+  const { url = "", args = [] } = planCluster(dir, 1)[0] ?? {};
+  const kill = await start([...args, "--token-file", tokenFile], url);
+  await until(async () => (await fetch(url + "/readyz")).ok);
+  await apiClient(url)("POST", "/v1/cluster/restore?confirm=true", readFileSync(backup));
+  return { url, kill };
 }
 
 /**

@@ -115,7 +115,10 @@ export default function Events({ query }) {
         }
         setError(null);
       } catch (err) {
-        if (!end.signal.aborted) setError(err);
+        // The feed starts later than the cursor, for example because the cluster was just restored.
+        if (/** @type {any} */ (err).code === "events_trimmed" && after !== "oldest")
+          [after, again, gap] = ["oldest", true, true];
+        else if (!end.signal.aborted) setError(err);
       }
       busy = false;
       if (again) void read();

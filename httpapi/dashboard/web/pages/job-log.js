@@ -28,9 +28,11 @@ const levelColors = {
   trace: "dim",
 };
 
-/** @param {string} at */
+/** @param {string} at  The time that the agent reported, which can be out of range. */
 const formatLogTime = (at) =>
-  new Date(at).toLocaleTimeString(undefined, { hour12: false }) + "." + at.slice(20, 23).padEnd(3, "0");
+  isNaN(Date.parse(at))
+    ? "--:--:--.---"
+    : new Date(at).toLocaleTimeString(undefined, { hour12: false }) + "." + at.slice(20, 23).padEnd(3, "0");
 
 /**
  * @param {Line[]} lines
