@@ -60,7 +60,7 @@
 //   - Pass user text to templates as values, so that it is never parsed as markup. The content security policy
 //     forbids inline scripts and assigning strings as HTML.
 //   - Use logical CSS properties (inline-start), so that pages work right to left.
-//   - Set wide: true on columns that small screens can omit.
+//   - Set wide: true on secondary columns. Small screens show them last, and only if they fit.
 //
 // scripts/dashboard.sh checks types, lint and formatting, and then tests every page in a browser against three nodes
 // with agents. Every page in the table is checked with axe in both themes, on a phone in both text directions, and with
@@ -73,6 +73,8 @@
 //	  await runAction("Pause", { Reason: "a full disk" });
 //	  await state("paused");
 //	}
+//
+// test/simulated.js also visits every page on states that server/simulation produces.
 //
 // web/vendor holds released files of other projects; vendor.js lists and copies them. CodeMirror and dagre, in lazy/,
 // are loaded only when an editor or a graph is shown.

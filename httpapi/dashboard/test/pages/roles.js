@@ -81,7 +81,7 @@ const cases = [
   [
     { role: "operator", queues: ["held"] },
     /^queues\//,
-    { ...anyone, start: "Submit", jobs: "Cancel, Duplicate, Edit, Pause, Submit", queues: "Resume" },
+    { ...anyone, start: "Submit", jobs: "Cancel, Duplicate, Edit, Pause, Resume queue held, Submit", queues: "Resume" },
   ],
   [{ role: "submitter", workflows: ["greet"] }, /step=each/, { ...anyone, runs: "Run again", workflows: "Run" }],
   [{ role: "viewer", types: ["ec*"] }, /^schedules\/nightly$/, anyone],

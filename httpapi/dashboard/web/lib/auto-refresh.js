@@ -37,7 +37,8 @@ export function StaleSearchNotice() {
  * never overlap. The more expensive a search is, the less often it is repeated. While the tab is
  * hidden, f() is not called.
  *
- * The returned object has two functions: again() requests a refresh, and end() stops refreshing.
+ * The returned object has three functions: again() requests a refresh, invalidate() reports a change
+ * that the change stream does not cover, and end() stops refreshing.
  * @param {() => Promise<number>} f  Loads the data and returns the node's search time in milliseconds.
  * @param {(c: import("./changes.js").Changes) => boolean} matters
  * @param {number} [every]  The polling interval in milliseconds, if the data must also be reloaded without a change.
@@ -91,6 +92,10 @@ export function autoRefresh(f, matters, every = Infinity) {
   return {
     again: () => {
       asked = true;
+      plan();
+    },
+    invalidate: () => {
+      changed = true;
       plan();
     },
     end: () => {

@@ -33,7 +33,10 @@ import { autoRefresh } from "./auto-refresh.js";
  * @returns {ListState}
  */
 export function mergePage(s, part, response, { items, key }) {
-  const fresh = /** @type {any[]} */ (response[items]);
+  const { previews } = response; // a brief list of jobs has one for each row
+  const fresh = /** @type {any[]} */ (response[items]).map((row, i) =>
+    previews ? { ...row, preview: previews[i] } : row,
+  );
   const keys = s.rows.map(key);
   const from = part.after === null ? 0 : keys.indexOf(part.after) + 1;
   if (from === 0 && part.after !== null) return s; // the row that preceded this page is no longer in the list, so there is no known place to insert the page

@@ -1,10 +1,11 @@
-// The command palette, in which the user can search by name for pages and currently available
+// The command palette, in which the user can search by name for pages, resources and currently available
 // actions.
 
 import { html, useEffect, useRef, useState } from "./ui.js";
 import { openDialog } from "./dialog.js";
 import { commands, formatShortcut } from "./shortcuts.js";
 import { navigate, link } from "./router.js";
+import { useNameCommands } from "./palette-names.js";
 import { mayFollow } from "./link.js";
 
 let isOpen = false;
@@ -22,14 +23,16 @@ export async function openPalette() {
  * result also has a command that opens the job with that ID. Any other nonempty text adds a command
  * that searches the jobs for the text.
  * @param {string} text
+ * @param {import("./shortcuts.js").Command[]} named  Commands that open the resources with matching names.
  * @returns {import("./shortcuts.js").Command[]}
  */
-function matchCommands(text) {
+function matchCommands(text, named) {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
   const found = commands.value.filter((c) => {
     const name = `${c.group ?? ""} ${c.label}`.toLowerCase();
     return words.every((w) => name.includes(w));
   });
+  found.push(...named);
   const query = text.trim();
   if (/^\d+$/.test(query) && mayFollow(link(["jobs", query])))
     found.unshift({ label: `Job ${query}`, run: () => navigate(link(["jobs", query])) });
@@ -43,7 +46,7 @@ function Palette({ close }) {
   const [text, setText] = useState("");
   const [at, setAt] = useState(0);
   const list = useRef(/** @type {HTMLElement | null} */ (null));
-  const found = matchCommands(text);
+  const found = matchCommands(text, useNameCommands(text.trim()));
   useEffect(
     () => list.current?.querySelector("[aria-selected=true]")?.scrollIntoView({ block: "nearest" }),
     [at, text],
@@ -63,7 +66,7 @@ function Palette({ close }) {
       aria-expanded="true"
       aria-controls="palette-list"
       aria-activedescendant=${found.length ? "palette-" + at : undefined}
-      placeholder="Type a command, page or job ID…"
+      placeholder="Type a command, page, name or job ID…"
       value=${text}
       onInput=${(/** @type {any} */ e) => {
         setText(e.target.value);

@@ -19,14 +19,15 @@ import { affectsSubjects } from "./changes.js";
  * @template [T=any]
  * @param {string | null} path  The route to load, or null to load nothing.
  * @param {ResourceOptions} [options]
- * @returns {{data: T | undefined, error: import("./api.js").Problem | undefined, loading: boolean, reload: () => void}}
+ * @returns {{data: T | undefined, error: import("./api.js").Problem | undefined, loading: boolean, reload: () => void, invalidate: () => void}}
+ *   Unlike reload, invalidate postpones the request if it is expensive for the node.
  */
 export function useResource(path, { query, watch = [], every } = {}) {
   const key = JSON.stringify([path, query, namespace.value]);
   const [state, set] = useState(
     /** @type {{key: string, data?: T, error?: import("./api.js").Problem}} */ ({ key: "" }),
   );
-  const again = useRef(() => {});
+  const refresher = useRef({ again() {}, invalidate() {} });
   useEffect(() => {
     if (path === null) return;
     const end = new AbortController();
@@ -45,7 +46,7 @@ export function useResource(path, { query, watch = [], every } = {}) {
       }
     };
     const keeper = autoRefresh(load, (c) => affectsSubjects(c, watch), every);
-    again.current = keeper.again;
+    refresher.current = keeper;
     return () => {
       end.abort();
       keeper.end();
@@ -56,6 +57,7 @@ export function useResource(path, { query, watch = [], every } = {}) {
     data: mine ? state.data : undefined,
     error: mine ? state.error : undefined,
     loading: !mine && path !== null,
-    reload: () => again.current(),
+    reload: () => refresher.current.again(),
+    invalidate: () => refresher.current.invalidate(),
   };
 }

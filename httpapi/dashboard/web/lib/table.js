@@ -14,11 +14,17 @@ import { maxSortedRows, useSort } from "./table-sort.js";
  *   omitted, the column is not sortable.
  * @property {string} [width]  A CSS grid track size, such as "7rem" or "2fr". The default is "1fr".
  * @property {boolean} [end]  Whether to align the content to the end of the cell, as for numbers.
- * @property {boolean} [wide]  Whether to hide the column on narrow screens.
+ * @property {boolean} [wide]  Whether the column is secondary. Narrow screens show it last, if it fits.
  */
 
-/** The row height in pixels. It must match .row in style.css. */
-const rowHeight = 36;
+/** The heights of a row in pixels. They must match .row in style.css. */
+const [lineHeight, cardHeight] = [36, 76];
+
+/** On a narrow screen, each row is a card with three lines. */
+const narrowScreen = matchMedia("(max-width: 760px)");
+
+/** @param {Column} c */
+const cellClass = (c) => cx(c.end && "end", c.wide && "wide", c.wide && /^[2-9]fr$/.test(c.width ?? "") && "long");
 
 /** @param {string} [width] */
 const gridTrack = (width = "1fr") => (width.endsWith("fr") ? `minmax(0,${width})` : width);
@@ -43,6 +49,7 @@ export function Table({ label, columns, rows: given, rowKey, onOpen, selected, o
   const [view, setView] = useState({ top: 0, height: 800 });
   const [active, setActive] = useState(/** @type {string | null} */ (null));
   const id = useId();
+  const rowHeight = narrowScreen.matches ? cardHeight : lineHeight;
   const first = Math.max(0, Math.floor(view.top / rowHeight) - 5);
   const last = Math.min(rows.length, Math.ceil((view.top + view.height) / rowHeight) + 5);
 
@@ -85,7 +92,7 @@ export function Table({ label, columns, rows: given, rowKey, onOpen, selected, o
       const i = Math.max(0, Math.min(rows.length - 1, to));
       setActive(rowKey(rows[i]));
       const { top, height } = view;
-      const head = rowHeight;
+      const head = lineHeight;
       if (i * rowHeight < top) box.current?.scrollTo({ top: i * rowHeight });
       else if ((i + 1) * rowHeight + head > top + height)
         box.current?.scrollTo({ top: (i + 1) * rowHeight + head - height });
@@ -98,12 +105,6 @@ export function Table({ label, columns, rows: given, rowKey, onOpen, selected, o
   const tick = selected && onSelect ? "2.2rem " : "";
   const style = {
     "--tracks": tick + columns.map((c) => gridTrack(c.width)).join(" "),
-    "--narrow-tracks":
-      tick +
-      columns
-        .filter((c) => !c.wide)
-        .map((c) => gridTrack(c.width))
-        .join(" "),
   };
   const notice =
     (list?.error && html`<${ErrorMessage} error=${list.error} retry=${list.reload} />`) ||
@@ -161,7 +162,7 @@ export function Table({ label, columns, rows: given, rowKey, onOpen, selected, o
                 />
               </span>`
             }
-            ${columns.map((c) => html`<span role="gridcell" class=${cx(c.end && "end", c.wide && "wide")}>${c.cell(row)}</span>`)}
+            ${columns.map((c) => html`<span role="gridcell" class=${cellClass(c)} data-label=${c.title}>${c.cell(row)}</span>`)}
           </div>`;
         })}
       </div>`

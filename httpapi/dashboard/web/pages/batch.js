@@ -10,6 +10,7 @@ import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/compone
 import { Sentence, Time, Elapsed, formatCount, formatNumber } from "../lib/format.js";
 import { Link, returnToList } from "../lib/link.js";
 import { StateCountsBar, sumStates } from "./state-counts.js";
+import { Suggestions } from "./suggestions.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -43,16 +44,17 @@ function BatchDetails({ batch: b }) {
             cli: ["batch", "close", b.id],
             done: `${name} closed. It will finish when all of its jobs have finished.`,
           },
-          open && {
-            label: "Cancel",
-            needs: "submit",
-            danger: true,
-            reason: true,
-            confirm: "This cancels all unfinished jobs in the batch, including those in nested batches.",
-            call: { method: "POST", path: at + "/cancel" },
-            cli: ["batch", "cancel", b.id],
-            done: `Cancellation requested for batch ${b.id}`,
-          },
+          open &&
+            b.state !== "cancelling" && {
+              label: "Cancel",
+              needs: "submit",
+              danger: true,
+              reason: true,
+              confirm: "This cancels all unfinished jobs in the batch, including those in nested batches.",
+              call: { method: "POST", path: at + "/cancel" },
+              cli: ["batch", "cancel", b.id],
+              done: `Cancellation requested for batch ${b.id}`,
+            },
           !open && {
             label: "Delete",
             needs: "operate",
@@ -71,7 +73,7 @@ function BatchDetails({ batch: b }) {
       <${StateCountsBar} counts=${b.jobs} total=${b.progress.total} words />
       ${bad > 0 && html`<p><${Link} optional href=${link("dead-letters", { filter: "batch=" + b.id })}>View ${formatCount(bad, "failed job")}</></p>`}
     </>
-    ${why?.reasons?.length > 0 && html`<section class="card why" aria-label="Why the batch has not finished">${[...why.reasons, ...why.suggestions].map((/** @type {string} */ r) => html`<p><${Sentence} text=${r} /></p>`)}</section>`}
+    ${why?.reasons?.length > 0 && html`<section class="card why" aria-label="Why the batch has not finished">${why.reasons.map((/** @type {string} */ r) => html`<p><${Sentence} text=${r} /></p>`)}<${Suggestions} of=${why.suggestions} subject=${b.id} /></section>`}
     <${Card} title="Details">
       <${DetailList}
         of=${[

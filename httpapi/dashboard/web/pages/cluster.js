@@ -102,7 +102,7 @@ function Member({ member: m, here, many }) {
 }
 
 /** @param {Api<"Member">} member */
-function memberActions({ id, leader, draining }) {
+function memberActions({ id, leader, draining, voter, alive }) {
   const post = (/** @type {string} */ verb, /** @type {object} */ body) => ({
     needs: "admin",
     on: { cluster: true },
@@ -110,25 +110,28 @@ function memberActions({ id, leader, draining }) {
     cli: ["cluster", verb, id],
   });
   return [
-    !leader && {
-      ...post("transfer", { to: id }),
-      label: "Make leader",
-      confirm: `This transfers leadership to node ${id}.`,
-      done: `Node ${id} is now the leader`,
-    },
-    draining
-      ? {
-          ...post("drain", { id, enabled: false }),
-          cli: ["cluster", "drain", id, "--off"],
-          label: "Stop draining",
-          done: `Node ${id} accepts agents again`,
-        }
-      : {
-          ...post("drain", { id }),
-          label: "Drain",
-          confirm: "Agents connected to this node will move to other nodes. Their jobs will keep running.",
-          done: `Node ${id} is draining`,
-        },
+    !leader &&
+      voter &&
+      alive !== false && {
+        ...post("transfer", { to: id }),
+        label: "Make leader",
+        confirm: `This transfers leadership to node ${id}.`,
+        done: `Node ${id} is now the leader`,
+      },
+    alive !== false &&
+      (draining
+        ? {
+            ...post("drain", { id, enabled: false }),
+            cli: ["cluster", "drain", id, "--off"],
+            label: "Stop draining",
+            done: `Node ${id} accepts agents again`,
+          }
+        : {
+            ...post("drain", { id }),
+            label: "Drain",
+            confirm: "Agents connected to this node will move to other nodes. Their jobs will keep running.",
+            done: `Node ${id} is draining`,
+          }),
     !leader && {
       ...post("remove", { id }),
       label: "Remove",

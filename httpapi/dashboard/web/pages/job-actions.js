@@ -19,7 +19,7 @@ export const jobAllows = {
   retry: (job) =>
     job.finished_at ? job.state !== "completed" && !job.run_step : job.state === "scheduled" && !job.paused,
   set: (job) => job.state === "pending" || job.state === "scheduled",
-  cancel: (job) => !job.finished_at,
+  cancel: (job) => !job.finished_at && !job.cancel_requested,
   delete: (job) => !!job.finished_at,
 };
 
@@ -45,11 +45,16 @@ const jobPatchSchema = {
   },
 };
 
-/** The editable fields of a job that executes a workflow step. */
-const stepJobPatchSchema = {
-  type: "object",
-  properties: { priority: jobPatchSchema.properties.priority, delay: jobPatchSchema.properties.delay },
-};
+/**
+ * Removes the fields that the node would refuse to change in a job.
+ * @param {Api<"Job">} job
+ * @param {object} fields
+ */
+function editableFields(job, fields) {
+  const keepsPayload = job.collected || job.checkpoint || job.steps?.done?.length || job.steps?.waits?.length;
+  const fixed = job.run_step ? ["queue", "payload"] : keepsPayload ? ["payload"] : [];
+  return Object.fromEntries(Object.entries(fields).filter(([name]) => !fixed.includes(name)));
+}
 
 /** @param {Api<"Job">} job */
 async function editJob(job) {
@@ -60,8 +65,8 @@ async function editJob(job) {
   const headers = { "If-Match": `"${job.revision}"` };
   const response = await openFormDialog({
     title: `Edit job ${job.id}`,
-    schema: job.run_step ? stepJobPatchSchema : jobPatchSchema,
-    value: { priority: job.priority, ...(job.run_step ? {} : { queue: job.queue, payload: job.payload }) },
+    schema: { ...jobPatchSchema, properties: editableFields(job, jobPatchSchema.properties) },
+    value: editableFields(job, { priority: job.priority, queue: job.queue, payload: job.payload }),
     yes: "Save",
     call: (value) => ({ method: "PATCH", path: path`/v1/jobs/${job.id}`, body: changed(value), headers }),
     cli: ({ delay, ...value }) => ["job", "set", job.id, ...cliFlags({ ...changed(value), run_at: delay })],

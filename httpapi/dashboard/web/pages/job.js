@@ -7,7 +7,7 @@ import { path } from "../lib/api.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
-import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
+import { Card, DetailList, PageHeader, Loaded, Loading, StateBadge } from "../lib/components.js";
 import { formatBytes, formatDuration, now, Sentence, Time, Elapsed } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { jobActions } from "./job-actions.js";
@@ -16,6 +16,7 @@ import { useJobStream } from "./job-stream.js";
 import { Log } from "./job-log.js";
 import { Output } from "./job-output.js";
 import { Steps } from "./job-steps.js";
+import { Suggestions } from "./suggestions.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -71,24 +72,22 @@ function Progress({ job }) {
  * @param {{job: Api<"Job">}} props
  */
 function Explanation({ job }) {
-  const fine = ["running", "dispatched", "completed"].includes(job.state);
+  const fine = job.state === "completed" || (["running", "dispatched"].includes(job.state) && !job.cancel_requested);
   const why = useResource(fine ? null : path`/v1/jobs/${job.id}/explain`, { watch: [`job:${job.id}`], every: 5000 });
   if (fine) return null;
+  if (why.loading) return html`<${Loading} />`;
   const { data } = why;
   const bad = ["failed", "timed_out"].includes(job.state);
   const e = job.error;
-  // Hide two kinds of redundant text in the explanation:
-  //   - The first reason for a failed job, which only repeats the job's state.
-  //   - A suggestion to send an API request. The page already has buttons for those requests.
+  // The first reason for a failed job only repeats the job's state.
   const reasons = data?.reasons.slice(bad && data.state === job.state ? 1 : 0) ?? [];
-  const next = (data?.suggestions ?? []).filter((/** @type {string} */ n) => !/^(POST|PUT|PATCH|DELETE) /.test(n));
   return html`<section
     class=${"card why " + (bad ? "bad" : data?.stuck ? "waiting" : "")}
     aria-label="Why the job is not running"
   >
     ${bad && e && html`<p class="error-text"><b>${e.kind}</b> ${e.message}</p>`}
     ${reasons.map((/** @type {string} */ r) => html`<p><${Sentence} text=${r} /></p>`)}
-    ${next.map((/** @type {string} */ n) => html`<p class="next"><${Sentence} text=${n} /></p>`)}
+    <${Suggestions} of=${data?.suggestions ?? []} subject=${job.id} />
     ${job.ready_at && Date.parse(job.ready_at) > now.value && !job.finished_at && html`<p>The job is eligible to run in ${formatDuration(Date.parse(job.ready_at) - now.value)}.</p>`}
     ${
       e?.stack &&

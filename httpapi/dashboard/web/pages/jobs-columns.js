@@ -11,7 +11,22 @@ import { Time, Elapsed, elapsed } from "../lib/format.js";
  * reason.
  * @param {any} j
  */
-const latestMessage = (j) => j.error?.message ?? j.progress?.message ?? j.paused?.reason ?? j.cancel_reason ?? "";
+const latestMessage = (j) =>
+  j.error?.message ?? (j.finished_at ? undefined : j.progress?.message) ?? j.paused?.reason ?? j.cancel_reason ?? "";
+
+/**
+ * Renders why a job is waiting, followed by its latest message or else the start of its payload.
+ * @param {any} j
+ */
+function summary(j) {
+  const { waiting, payload } = j.preview ?? {};
+  const message = latestMessage(j);
+  if (!waiting && !message && !payload) return null;
+  const due = j.state === "scheduled" && j.ready_at && html`, due <${Time} at=${j.ready_at} ago />`;
+  return html`<span class="dim" title=${[waiting, message, payload].filter(Boolean).join("\n")}
+    >${waiting && html`<span class="waiting-reason">${waiting}${due}</span> `}${message || html`<code>${payload}</code>`}</span
+  >`;
+}
 
 /** @type {import("../lib/table.js").Column[]} */
 export const columns = [
@@ -45,10 +60,16 @@ export const columns = [
   { title: "Tenant", wide: true, cell: (j) => j.fairness_key },
   { title: "Correlation ID", wide: true, cell: (j) => j.correlation_id },
   {
-    title: "Message",
-    width: "2fr",
+    title: "Summary",
+    width: "4fr",
     wide: true,
-    cell: (j) => html`<span class="dim" title=${latestMessage(j)}>${latestMessage(j)}</span>`,
+    cell: summary,
+  },
+  {
+    title: "Payload",
+    width: "3fr",
+    wide: true,
+    cell: (j) => j.preview?.payload && html`<code>${j.preview.payload}</code>`,
   },
   {
     title: "Created",
@@ -76,7 +97,7 @@ export const columns = [
   },
 ];
 
-export const defaultColumns = ["ID", "State", "Type", "Queue", "Message", "Created", "Duration"];
+export const defaultColumns = ["ID", "State", "Type", "Queue", "Summary", "Created", "Duration"];
 
 /**
  * Opens the column picker. The promise resolves to the chosen column titles, or to undefined if the

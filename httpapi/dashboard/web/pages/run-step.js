@@ -13,6 +13,7 @@ import { Time, Elapsed, formatNumber } from "../lib/format.js";
 import { stepKindLabel } from "./workflow-graph.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
+/** @typedef {ReturnType<typeof import("./run-nested.js").nestedStates>[number]} NestedState */
 
 /**
  * Formats an error's kind, exit code and HTTP status. These are the values that a workflow's retry
@@ -28,8 +29,8 @@ export const errorCodes = (e) =>
     .filter(Boolean)
     .join(", ");
 
-/** @param {{run: Api<"Run">, id: string, graph: import("./workflow-layout.js").Step[]}} props */
-export function StepDetails({ run, id, graph }) {
+/** @param {{run: Api<"Run">, id: string, graph: import("./workflow-layout.js").Step[], nested?: NestedState}} props */
+export function StepDetails({ run, id, graph, nested }) {
   const node = graph.find((n) => n.id === id);
   const step = run.steps.find((/** @type {any} */ s) => s.id === id);
   const undo = run.steps.find((/** @type {any} */ s) => s.id === "~" + id);
@@ -37,7 +38,7 @@ export function StepDetails({ run, id, graph }) {
   const winner = node?.kind === "parallel" && step?.branch && branches[step.branch - 1];
   return html`<div class="step-parts">
     <${Card} title=${html`${id} ${node && html`<small>${stepKindLabel(node)}</small>`}`} actions=${step && html`<${StateBadge} of=${step.state} />`}>
-      ${!step && html`<p class="dim">${missingStepText(run, id, graph)}</p>`}
+      ${!step && html`<p class="dim">${missingStepText(run, id, graph, nested)}</p>`}
       ${
         step &&
         html`<${DetailList}
@@ -99,26 +100,21 @@ export function StepDetails({ run, id, graph }) {
  * @param {Api<"Run">} run
  * @param {string} id
  * @param {import("./workflow-layout.js").Step[]} graph
+ * @param {NestedState} [nested]
  */
-function missingStepText(run, id, graph) {
+function missingStepText(run, id, graph, nested) {
   const iterations = (run.waiting ?? []).filter((w) => w.step === id);
   if (iterations.length)
     return `This step is waiting in iteration ${iterations.map((w) => w.iteration).join(", ")} of ${iterations[0]?.loop}.`;
-  const find = (/** @type {string | undefined} */ name) => graph.find((n) => n.id === name);
-  for (let node = find(id); node?.parent; node = find(node.parent)) {
-    const parent = run.steps.find((s) => s.id === node?.parent);
-    if (parent && (parent.items || parent.run) && !node.branch)
-      return `This step runs once in each iteration of ${parent.id}. Select that loop step to see its iterations.`;
-  }
-  const needs = find(id)?.needs;
+  if (nested)
+    return `This step is inside the loop ${nested.loop}${nested.summary && `: ${nested.summary}`}. The timeline shows each iteration.`;
+  const needs = graph.find((n) => n.id === id)?.needs;
   return `This step has not started${needs?.length ? `. It depends on ${needs.join(", ")}` : ""}.`;
 }
 
 /** @param {{run: Api<"Run">, id: string}} props */
 function StepActions({ run, id }) {
-  const rolledBack = run.steps.some((s) => s.id.startsWith("~"));
-  if (!["failed", "cancelled", "timed_out"].includes(run.state) || run.parent || wasTerminated(run) || rolledBack)
-    return null;
+  if (run.state === "completed" || !runAllows(run, "retry") || !runAllows(run, "retry_from:" + id)) return null;
   return html`<${Actions}
     on=${runTarget(run)}
     about=${`Step ${id}`}
@@ -240,7 +236,8 @@ function StepItems({ run, step }) {
 }
 
 /**
- * Reports whether the run itself was terminated, as opposed to a child run of one of its steps.
+ * Reports whether the node would accept an action. A run has no graph if its workflow was deleted.
  * @param {Api<"Run">} run
+ * @param {string} action
  */
-export const wasTerminated = (run) => run.error?.kind === "terminated" && !run.error.step;
+export const runAllows = (run, action) => !!run.graph && !run.unavailable?.includes(action);

@@ -14,9 +14,10 @@ import { Link } from "../lib/link.js";
 import { Graph } from "./workflow-graph.js";
 import { PendingInputs } from "./run-approvals.js";
 import { retryWithInput, startRun, isGenerated } from "./run-start.js";
-import { StepDetails, errorCodes, wasTerminated } from "./run-step.js";
+import { StepDetails, errorCodes, runAllows } from "./run-step.js";
 import { Targets } from "./run-targets.js";
-import { Timeline } from "./run-timeline.js";
+import { nestedStates } from "./run-nested.js";
+import { Timeline, useTimeline } from "./run-timeline.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -74,6 +75,8 @@ function RunDetails({ run, step, reload }) {
   const chosen = step ?? defaultStepId(run);
   const graph = run.graph ?? run.steps.map((/** @type {any} */ s) => ({ id: s.id, kind: "" }));
   const open = !terminalStates.includes(run.state);
+  const timeline = useTimeline(run.id, run.finished_at);
+  const nested = nestedStates(run, timeline.data);
   // Poll if a nested step can wait for an approval or a signal. Each loop iteration is a separate
   // run, so the change stream reports no change to this run when a step inside a loop starts or
   // stops waiting.
@@ -83,6 +86,8 @@ function RunDetails({ run, step, reload }) {
     const timer = setInterval(reload, 2000);
     return () => clearInterval(timer);
   }, [polls]);
+  // While the run is unfinished, its graph and forms come first, so that a growing timeline does not move them.
+  const waterfall = html`<${Timeline} key="timeline" run=${run} timeline=${timeline} />`;
   return html`<${PageHeader}
       title=${html`${run.workflow} <span class="dim">#${run.id}</span>`}
       note=${html`<${StateBadge} of=${run.state} /> ${run.paused_at && run.state !== "paused" && html`<${StateBadge} of="paused" /> `}${run.reason && html`${run.reason} · `}started <${Time} at=${run.created_at} ago />${run.created_by && ` by ${run.created_by}`}${run.run_as && run.run_as !== run.created_by && ` · runs as ${run.run_as}`}`}
@@ -92,21 +97,22 @@ function RunDetails({ run, step, reload }) {
     ${run.error && html`<${RunError} run=${run} />`}
     ${open && html`<${RunExplanation} key=${JSON.stringify(run.waiting)} run=${run} />`}
     ${startedRollouts(run).map((s) => html`<${Targets} key=${s.id} run=${run.id} step=${s.id} />`)}
+    ${!open && waterfall}
     <div class="beside">
       <${Card} title="Steps">
         <${Graph}
           steps=${graph}
-          states=${[...(run.waiting ?? []).map((w) => ({ id: w.step, state: "waiting" })), ...run.steps]}
+          states=${[...nested, ...(run.waiting ?? []).map((w) => ({ ...nested.find((s) => s.id === w.step), id: w.step, state: "waiting" })), ...run.steps]}
           selected=${chosen}
           onSelect=${(/** @type {string} */ s) => setQuery({ step: s })}
         />
       </>
       <div class="step-parts">
         ${open && html`<${PendingInputs} run=${run} graph=${graph} />`}
-        ${chosen && html`<${StepDetails} key=${chosen} run=${run} id=${chosen} graph=${graph} />`}
-        <${Timeline} run=${run} />
+        ${chosen && html`<${StepDetails} key=${chosen} run=${run} id=${chosen} graph=${graph} nested=${nested.find((s) => s.id === chosen)} />`}
       </div>
     </div>
+    ${open && waterfall}
     <div class="cards">
       <${Card} title="Input"><${JsonView} value=${run.input ?? null} /></>
       ${run.output !== undefined && html`<${Card} title="Output"><${JsonView} value=${run.output} /></>`}
@@ -138,20 +144,14 @@ function RunActions({ run, open }) {
   const to = (/** @type {string} */ verb) => ({ method: "POST", path: path`/v1/runs/${run.id}/` + verb });
   const name = `Run ${run.id}`;
   // The user cannot pause or resume a single loop iteration, only the run that contains the loop.
-  // Only a top-level run can be retried.
   const isIteration = !!run.loop_step;
-  const terminated = wasTerminated(run);
   const isRollout = !!run.graph?.some((n) => n.rollout);
   const compensations = run.steps.filter((s) => s.id.startsWith("~") && s.id !== RECOVERY_STEP_ID);
   const rollbackStarted = compensations.length > 0;
   const rollbackIncomplete =
     run.error?.kind === "compensation_failed" || compensations.some((s) => s.state !== "completed");
-  const hasWorkLeft =
-    run.state !== "completed" || startedRollouts(run).some((s) => s.items && s.items.completed < s.items.total);
-  // After a rollback has started, a retry only repeats the compensations that failed.
-  const retryable = !open && !run.parent && !terminated && (rollbackStarted ? rollbackIncomplete : hasWorkLeft);
-  const canRollBack =
-    isRollout && !run.parent && !terminated && !rollbackStarted && !!run.graph?.some((n) => n.has_compensation);
+  const retryable = runAllows(run, "retry");
+  const canRollBack = isRollout && !rollbackStarted && runAllows(run, "rollback");
   return html`<${Actions}
     on=${runTarget(run)}
     of=${[
@@ -169,7 +169,7 @@ function RunActions({ run, open }) {
         },
       open &&
         !isIteration &&
-        !!run.paused_at && {
+        runAllows(run, "resume") && {
           label: "Resume",
           needs: "submit",
           primary: true,
@@ -191,9 +191,8 @@ function RunActions({ run, open }) {
             : "The rollout will run again on the targets that did not succeed. Targets that succeeded are not changed."),
       },
       retryable &&
-        run.state !== "completed" &&
         !isGenerated(run.workflow) &&
-        !rollbackStarted && {
+        runAllows(run, "retry_with_input") && {
           label: "Retry with changes",
           needs: "submit",
           call: to("retry"),
@@ -201,6 +200,7 @@ function RunActions({ run, open }) {
           run: () => void retryWithInput(run),
         },
       !run.parent &&
+        !!run.graph &&
         !isGenerated(run.workflow) && {
           label: "Run again",
           needs: "submit",
@@ -244,7 +244,8 @@ function RunActions({ run, open }) {
             "The run ends immediately and cannot be retried. Its running steps are cancelled, and its remaining compensations and finally steps will not run.",
         },
       !open &&
-        !run.parent && {
+        !run.parent &&
+        !run.unavailable?.includes("delete") && {
           label: "Delete",
           needs: "operate",
           danger: true,

@@ -131,7 +131,7 @@ function Namespaces() {
               ${!here && html`<button type="button" onClick=${() => switchNamespace(n.name)}>Switch</button>`}
               <${Actions}
                 about=${n.name}
-                of=${[!here && n.name !== "default" && jobs === 0 && removeNamespaceAction(n.name)]}
+                of=${[!here && n.name !== "default" && jobs === 0 && !n.schedules && !n.types && !n.agents && removeNamespaceAction(n.name)]}
               />
             </li>`;
           })}

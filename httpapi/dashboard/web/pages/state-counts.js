@@ -49,7 +49,6 @@ export const deadLettersColumn = (filter) => ({
   sort: (row) => sumStates(row.counts, "failed", "timed_out"),
   width: "6rem",
   end: true,
-  wide: true,
   cell: (row) => {
     const count = sumStates(row.counts, "failed", "timed_out");
     if (!count) return "0";

@@ -51,7 +51,7 @@ export function Graph({ steps, states = [], selected, onSelect }) {
       <div dir="ltr" style=${{ width: l.width + "px", height: l.height + "px", zoom: String(zoom) }}>
         ${l.boxes.filter((b) => b.group).map((b) => html`<div key=${b.step.id} class="group" style=${boxStyle(b)}></div>`)}
         <svg width=${l.width} height=${l.height} aria-hidden="true">
-          ${l.lines.map((x) => html`<path key=${x.from + " " + x.to} d=${x.path} class=${of.get(x.from)?.finished_at && of.has(x.to) && "done"} />`)}
+          ${l.lines.map((x) => html`<path key=${x.from + " " + x.to} d=${x.path} class=${((of.get(x.from)?.finished_at && of.has(x.to)) || !!of.get(x.to)?.summary) && "done"} />`)}
         </svg>
         ${l.labels.map((x) => html`<small style=${{ left: x.x + "px", top: x.y + "px" }}>${x.text}</small>`)}
         ${l.boxes.map(
@@ -90,7 +90,7 @@ function Node({ box, state, undone, selected, onSelect }) {
     <span class="mark" aria-hidden="true"></span>
     <b>${s.id}</b>
     <small
-      >${items ? html`${formatNumber(items.completed)} of ${formatNumber(items.total)}${items.failed ? `, ${formatNumber(items.failed)} failed` : ""}${items.cancelled ? `, ${formatNumber(items.cancelled)} cancelled` : ""}` : stepKindLabel(s)}</small
+      >${items ? html`${formatNumber(items.completed)} of ${formatNumber(items.total)}${items.failed ? `, ${formatNumber(items.failed)} failed` : ""}${items.cancelled ? `, ${formatNumber(items.cancelled)} cancelled` : ""}` : state?.summary || stepKindLabel(s)}</small
     >
     ${state && html`<span class="hidden">${summary}</span>`}
     ${state?.started_at && state.state !== "skipped" && html`<small class="took"><${Elapsed} from=${state.started_at} to=${state.finished_at} /></small>`}
