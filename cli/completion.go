@@ -93,6 +93,7 @@ func (a *app) registerCompletions(root *cobra.Command) {
 		"type show": {1, completeTypes}, "type pause": {-1, completeTypes}, "type resume": {-1, completeTypes}, "type rm": {-1, completeTypes},
 		"artifact download": {1, completeArtifacts}, "artifact show": {1, completeArtifacts}, "artifact rm": {-1, completeArtifacts},
 		"operation show": {1, completeOperations}, "operation cancel": {1, completeOperations},
+		"alert set": {1, completeAlerts}, "alert show": {1, completeAlerts}, "alert deliveries": {1, completeAlerts}, "alert rm": {-1, completeAlerts},
 		"agents show": {1, completeAgents}, "agents listen": {1, completeAgents}, "agents send": {1, completeAgents}, "agents history": {1, completeAgents},
 		"agents cordon": {-1, completeAgents}, "agents uncordon": {-1, completeAgents}, "agents label": {-1, completeAgents},
 		"agents drain": {-1, completeAgents}, "agents restart": {-1, completeAgents}, "agents shutdown": {-1, completeAgents}, "agents rm": {-1, completeAgents},

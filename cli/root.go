@@ -61,7 +61,7 @@ Exit codes:
 		{"Jobs:", []*cobra.Command{newJobCmd(a), newBatchCmd(a), newScheduleCmd(a), newDeadCmd(a), newOperationCmd(a)}},
 		{"Workflows:", []*cobra.Command{newWorkflowCmd(a), newRunCmd(a), newRolloutCmd(a)}},
 		{"Configuration:", []*cobra.Command{newQueueCmd(a), newTypeCmd(a), newLimitCmd(a), newTwinCmd(a), newSecretCmd(a), newChannelCmd(a)}},
-		{"Monitoring:", []*cobra.Command{newTopCmd(a), newStatsCmd(a), newHistoryCmd(a), newAgentsCmd(a), newEventsCmd(a), newAuditCmd(a)}},
+		{"Monitoring:", []*cobra.Command{newTopCmd(a), newStatsCmd(a), newHistoryCmd(a), newAgentsCmd(a), newEventsCmd(a), newAlertCmd(a), newAuditCmd(a)}},
 		{"Remote execution:", []*cobra.Command{newCallCmd(a), newExecCmd(a), newCpCmd(a), newArtifactCmd(a)}},
 		{"Access control:", []*cobra.Command{
 			newLoginCmd(a), newLogoutCmd(a), newContextCmd(a), newWhoAmICmd(a), newAuthCmd(a),

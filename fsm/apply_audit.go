@@ -92,6 +92,8 @@ func auditDetail(c command.Command, r *command.Result) string {
 		l := &c.Limits
 		return strings.ReplaceAll(fmt.Sprintf("pending_jobs=%d unfinished_runs=%d submissions_per_minute=%d stored_bytes=%d resident_bytes=%d agents=%d streams=%d",
 			l.PendingJobs, l.UnfinishedRuns, l.SubmissionsPerMinute, l.StoredBytes, l.ResidentBytes, l.Agents, l.Streams), "=0", "=none")
+	case *command.SetAlert:
+		return fmt.Sprintf("channel=%s run_as=%s all_namespaces=%t", c.Spec.Channel, c.Spec.RunAs, c.Spec.AllNamespaces)
 	case *command.CreateJoinToken:
 		return "join token " + c.Token.ID
 	case *command.EnrollAgent:

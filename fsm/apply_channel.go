@@ -33,6 +33,9 @@ func (a *entryApplier) deleteChannel(c *command.DeleteChannel) error {
 	if old, _ := a.tables.Channels.Peek(key); old == nil {
 		return reject(model.ErrNoChannel(c.Name))
 	}
+	if err := a.checkChannelUnused(c.Name); err != nil {
+		return err
+	}
 	a.tables.Channels.Remove(key)
 	return nil
 }

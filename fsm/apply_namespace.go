@@ -123,6 +123,7 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	tables.RemoveWhere(a.tables.Twins, func(x *model.Twin) bool { return x.Namespace == c.Name })
 	tables.RemoveWhere(a.tables.Secrets, func(x *model.Secret) bool { return x.Namespace == c.Name })
 	tables.RemoveInNamespace(a.tables.Channels, c.Name)
+	tables.RemoveInNamespace(a.tables.Alerts, c.Name)
 	if a.enforcesRoles() {
 		tables.RemoveInNamespace(a.tables.StickyKeys, c.Name)
 		tables.RemoveInNamespace(a.tables.RateLimitStates, c.Name)

@@ -26,7 +26,7 @@ const maxFeedGrowthForTriggers = 4
 // FeedTrimIndex reports whether the stored event feed needs trimming. If so, the leader should
 // delete the events up to the returned log index.
 //
-// Events are normally kept until both workflow triggers and wait steps have processed them.
+// Events are normally kept until workflow triggers, alerts and wait steps have processed them.
 // waitCursor is the last log index that the wait steps have processed. If the feed grows to
 // maxFeedGrowthForTriggers times its size limit, unprocessed events are trimmed too.
 func (m *Machine) FeedTrimIndex(waitCursor uint64) (through uint64, ok bool) {
@@ -39,7 +39,7 @@ func (m *Machine) FeedTrimIndex(waitCursor uint64) (through uint64, ok bool) {
 	}
 	limit := m.Settings().EffectiveSettings().EventFeedBytes
 	through = trimPoint(limit)
-	if seen := min(m.MinTriggerCursor(), waitCursor); seen < through {
+	if seen := min(m.MinTriggerCursor(), m.minAlertCursor(), waitCursor); seen < through {
 		through = max(seen, trimPoint(maxFeedGrowthForTriggers*limit))
 	}
 	return through, through > m.feed.TrimmedIndex()

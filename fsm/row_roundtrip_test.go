@@ -49,6 +49,7 @@ func (ha *harness) checkRowsRoundTrip() {
 	checkDirtyRowsRoundTrip(ha.t, "artifactUsage", s.ArtifactUsage)
 	checkDirtyRowsRoundTrip(ha.t, "secrets", s.Secrets)
 	checkDirtyRowsRoundTrip(ha.t, "channels", s.Channels)
+	checkDirtyRowsRoundTrip(ha.t, "alerts", s.Alerts)
 	checkDirtyRowsRoundTrip(ha.t, "identities", s.Identities)
 	checkDirtyRowsRoundTrip(ha.t, "tokens", s.Tokens)
 	checkDirtyRowsRoundTrip(ha.t, "joinTokens", s.JoinTokens)

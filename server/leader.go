@@ -42,6 +42,7 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 			Machine: s.stateMachine, Propose: s.proposeBackground, SchedulerFeedIndex: s.scheduler.FeedIndex, EventWaitIndex: workflows.EventWaitIndex, Log: s.cfg.Log, Registerer: s.metricsRegistry,
 		}).Lead},
 		{Name: "runs", Lead: workflows.Lead},
+		{Name: "alerts", Lead: s.newAlertService().Lead},
 		{Name: "operations", Lead: operations.New(operations.Config{
 			Machine: s.stateMachine, Admitter: s.admitter, Propose: s.proposeBackground, DiskLow: s.diskLow, Log: s.cfg.Log, Registerer: s.metricsRegistry,
 		}).Lead},

@@ -15,7 +15,7 @@ func TestFullDiskAllowList(t *testing.T) {
 		KindMigrate, KindTrimFeed, KindVerifyState, KindDeleteSchedule, KindSetSettings, KindConfirmShorterLease,
 		KindDeleteQueue, KindDeleteNamespace, KindDeleteBatches, KindDeleteJobType, KindSetRetention, KindStopOperation,
 		KindPruneOperations, KindDeleteLimit, KindPruneRateLimiters, KindDeleteTwin, KindDeleteWorkflow, KindDeleteRuns,
-		KindPruneStickyKeys, KindFinishAttempt, KindCancel, KindCancelBatch, KindAdvanceRun, KindDeleteSecret, KindDeleteChannel,
+		KindPruneStickyKeys, KindFinishAttempt, KindCancel, KindCancelBatch, KindAdvanceRun, KindDeleteSecret, KindDeleteChannel, KindDeleteAlert,
 		KindRevokeJoinToken, KindRevokeEnrollment, KindDeleteEnrollment, KindPruneEnrollments,
 		KindDeleteArtifact, KindExpireArtifact, KindSetIdentity, KindDeleteIdentity, KindCreateToken, KindRevokeToken,
 	}

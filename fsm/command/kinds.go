@@ -105,6 +105,9 @@ const (
 	KindSetChannel
 	KindDeleteChannel
 	KindRecordUptime
+	KindSetAlert
+	KindDeleteAlert
+	KindAdvanceAlert
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -211,6 +214,9 @@ var kindTable = [kindEnd]kindInfo{
 	KindReencryptSecret:      {"reencrypt_secret", newCommand[ReencryptSecret], createsNoRows, schema.VersionAccess, allowNever},
 	KindSetChannel:           {"set_channel", newCommand[SetChannel], createsNoRows, schema.VersionMonitoring, allowNever},
 	KindDeleteChannel:        {"delete_channel", newCommand[DeleteChannel], createsNoRows, schema.VersionMonitoring, allowAlways},
+	KindSetAlert:             {"set_alert", newCommand[SetAlert], createsNoRows, schema.VersionMonitoring, allowNever},
+	KindDeleteAlert:          {"delete_alert", newCommand[DeleteAlert], createsNoRows, schema.VersionMonitoring, allowAlways},
+	KindAdvanceAlert:         {"advance_alert", newCommand[AdvanceAlert], createsNoRows, schema.VersionMonitoring, allowLeaderCursorUpdate},
 	KindSetIdentity:          {"set_identity", newCommand[SetIdentity], createsNoRows, schema.VersionAccess, allowCleanupConfig},
 	KindDeleteIdentity:       {"delete_identity", newCommand[DeleteIdentity], createsNoRows, schema.VersionAccess, allowAlways},
 	KindCreateToken:          {"create_token", newCommand[CreateToken], createsNoRows, schema.VersionAccess, allowCleanupConfig},

@@ -114,6 +114,9 @@ func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 	case *command.SetSecret: // replacing a leaked value must always be possible
 		old, _ := t.Secrets.Peek(model.KeyOf(it.Namespace, c.Name))
 		return old == nil
+	case *command.SetAlert:
+		old, _ := t.Alerts.Peek(model.KeyOf(it.Namespace, c.Name))
+		return old == nil
 	case *command.SetChannel:
 		old, _ := t.Channels.Peek(model.KeyOf(it.Namespace, c.Name))
 		return old == nil || c.Spec.Msgsize() > old.ChannelSpec.Msgsize()

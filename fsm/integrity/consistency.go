@@ -89,7 +89,7 @@ func (c *checker) runAllChecks(ctx context.Context, v *dbView) error {
 	}
 	for _, read := range []func(context.Context, *dbView) error{
 		c.loadStoredBytes, c.checkNamespaces, c.checkTypes, c.checkSchedules, c.checkTicks, c.checkBatches, c.loadCounters, c.checkJobs, c.checkQueues, c.checkIdempotencyKeys, c.checkLogHeads, c.checkLogChunks,
-		c.checkAgents, c.checkTwins, c.checkWorkflows, c.checkRuns, c.checkLimits, c.checkStickyKeys, c.checkSettings, c.checkOperations, c.checkRequests,
+		c.checkAgents, c.checkTwins, c.checkWorkflows, c.checkRuns, c.checkLimits, c.checkStickyKeys, c.checkSettings, c.checkOperations, c.checkAlerts, c.checkRequests,
 		c.checkArtifacts,
 	} {
 		if err := read(ctx, v); err != nil {

@@ -23,6 +23,7 @@ var namespaceChecks = []struct {
 }{
 	{[]string{api.ConditionAgentsOffline}, (*Checker).checkOfflineAgents},
 	{[]string{api.ConditionDeadLetters}, (*Checker).checkDeadLetters},
+	{[]string{api.ConditionDeliveryFailing}, (*Checker).checkDeliveries},
 	{[]string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionQueuePaused, api.ConditionTypePaused}, (*Checker).checkPendingJobs},
 	{[]string{api.ConditionApprovalsPending}, (*Checker).checkApprovals},
 }
@@ -42,6 +43,7 @@ type namespace struct {
 	queues           []record.QueueInfo
 	agents           []*model.Agent
 	schedules        []*model.Schedule
+	alerts           []*model.Alert
 }
 
 // add records a condition of this namespace.
@@ -108,6 +110,7 @@ func (c *Checker) listNamespaces(all *findings) (list []*namespace) {
 	queues := groupBy(m.Queues(), func(q record.QueueInfo) string { return q.Namespace })
 	agents := groupBy(m.Agents(), func(a *model.Agent) string { return a.Namespace })
 	schedules := groupBy(m.Schedules(), func(s *model.Schedule) string { return s.Namespace })
+	alerts := groupBy(m.Alerts(), func(a *model.Alert) string { return a.Namespace })
 	for _, info := range m.Namespaces() {
 		stored := info.Name
 		if stored == job.DefaultNamespace {
@@ -115,7 +118,7 @@ func (c *Checker) listNamespaces(all *findings) (list []*namespace) {
 		}
 		list = append(list, &namespace{
 			findings: findings{now: all.now, settings: all.settings}, name: info.Name, storedName: stored,
-			jobCounts: info.Jobs, queues: queues[stored], agents: agents[stored], schedules: schedules[stored],
+			jobCounts: info.Jobs, queues: queues[stored], agents: agents[stored], schedules: schedules[stored], alerts: alerts[stored],
 		})
 	}
 	return list

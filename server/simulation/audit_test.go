@@ -72,6 +72,7 @@ func (e *episode) checkState() {
 		workflows := listAll[workflowSummary](e, ns.Name, "/v1/workflows?limit=500", "workflows")
 		e.checkJobCounters(ns, jobs)
 		e.checkArtifacts(ns.Name)
+		e.checkAlerts(ns.Name)
 		for _, w := range workflows {
 			e.checkRuns(ns.Name, w, runs)
 		}

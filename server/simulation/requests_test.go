@@ -11,7 +11,7 @@ import (
 // of resource names, so that most edits and deletions affect a resource that is in use.
 var generatorFamilies = [][]weightedGenerator{
 	jobRequests, queueRequests, typeRequests, limitRequests, batchRequests, bulkRequests, scheduleRequests,
-	workflowRequests, agentRequests, artifactRequests, clusterRequests, readRequests, faultOperations, randomScenarios(),
+	workflowRequests, agentRequests, artifactRequests, alertRequests, clusterRequests, readRequests, faultOperations, randomScenarios(),
 }
 
 // longLivedResourceFamilies holds the generators for schedules and workflows. These resources are

@@ -48,6 +48,7 @@ type Set struct {
 	ArtifactUsage           *rowcache.Table[model.Key, model.ArtifactUsage]       // by namespace
 	Secrets                 *rowcache.Table[model.Key, model.Secret]
 	Channels                *rowcache.Table[model.Key, model.Channel]
+	Alerts                  *rowcache.Table[model.Key, model.Alert]
 	Identities              *rowcache.Table[model.Key, model.Identity]
 	Tokens                  *rowcache.Table[model.Key, model.Token] // by ID
 	RevokedKeys             *rowcache.Table[model.Key, model.Token] // by ID; CreatedAt is the time of revocation

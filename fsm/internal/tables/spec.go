@@ -106,6 +106,10 @@ var Specs = [...]Spec{
 	}},
 	{"history", "step, seq, namespace, type, queue, schedule", "activity, doc", schema.VersionMonitoring, newHistoryTable},
 	{"history_periods", "step, seq", "", schema.VersionMonitoring, newHistoryPeriodTable},
+	{"alerts", "name", "", schema.VersionMonitoring, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		// No quota may block an alert's state, so an alert is charged for a large state from the start.
+		return newResidentTable(&s.Alerts, k, m, func(x *model.Alert) int { return max(64<<10, x.Msgsize()) })
+	}},
 }
 
 // tableEnv holds the dependencies of the table constructors.

@@ -90,9 +90,9 @@ func (h *Handler) Resource() rest.Resource {
 			{
 				Method: http.MethodDelete, Path: "/v1/channels/{name}", OperationID: "deleteChannel", Tag: "channels", Permission: access.Operate,
 				Summary:          "Delete a channel",
-				Description:      "Later attempts to send to the channel fail. Its secrets are kept.",
+				Description:      "Later attempts to send to the channel fail. Its secrets are kept. A channel that an alert uses cannot be deleted.",
 				Params:           []rest.Param{rest.RequestIDParam()},
-				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The channel was deleted."}}, ErrorStatuses: notFound,
+				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The channel was deleted."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
 				CurlExample: `-X DELETE $ORRERY/v1/channels/ops`,
 				Handle:      rest.WithPathParam(pathChannel, h.deleteChannel),
 			},

@@ -249,6 +249,169 @@ export interface components {
              */
             value?: number;
         };
+        Alert: {
+            all_namespaces?: boolean;
+            channel: string;
+            conditions?: string[];
+            custom_events?: string[];
+            /** @description Why the alert is not permitted to send messages, if it is not. */
+            error?: string;
+            events?: string[];
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            group_wait?: string;
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            interval?: string;
+            /** @description The newest delivery. */
+            last_delivery?: components["schemas"]["AlertDelivery"];
+            min_severity?: string;
+            name: string;
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            no_success_for?: string;
+            /** @description The unresolved problems that you may view. Their details can be 30 seconds old. */
+            problems: components["schemas"]["AlertProblem"][];
+            queue?: string;
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            remind_every?: string;
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            resolve_after?: string;
+            run_as?: string;
+            schedule?: string;
+            /**
+             * @description The status is firing while the alert has an unresolved problem.
+             * @enum {string}
+             */
+            status: "ok" | "firing";
+            type?: string;
+            /**
+             * Format: date-time
+             * @description When the alert was saved.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            updated_at: string;
+            /** @description The identity that saved the alert. */
+            updated_by?: string;
+            workflow?: string;
+        };
+        AlertDelivery: {
+            /** Format: int64 */
+            attempts: number;
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            created_at: string;
+            error?: string;
+            id: string;
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            last_attempt_at?: string;
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            next_attempt_at?: string;
+            state: string;
+            title?: string;
+        };
+        AlertDeliveryList: {
+            /** @description The latest 20 deliveries, newest first. */
+            deliveries: components["schemas"]["AlertDelivery"][];
+        };
+        AlertList: {
+            /** @description The alerts, sorted by name. */
+            alerts: components["schemas"]["Alert"][];
+        };
+        AlertProblem: {
+            cause: string;
+            /** Format: int64 */
+            count?: number;
+            fix?: string;
+            id: string;
+            /** Format: int64 */
+            job?: number;
+            kind: string;
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            last_event?: string;
+            namespace?: string;
+            overflow?: boolean;
+            queue?: string;
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            resolved_at?: string;
+            /** Format: int64 */
+            run?: number;
+            schedule?: string;
+            severity?: string;
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            since: string;
+            /** Format: int64 */
+            total?: number;
+            type?: string;
+            workflow?: string;
+        };
+        AlertSpec: {
+            all_namespaces?: boolean;
+            channel: string;
+            conditions?: string[];
+            custom_events?: string[];
+            events?: string[];
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            group_wait?: string;
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            interval?: string;
+            min_severity?: string;
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            no_success_for?: string;
+            queue?: string;
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            remind_every?: string;
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            resolve_after?: string;
+            run_as?: string;
+            schedule?: string;
+            type?: string;
+            workflow?: string;
+        };
         Anomaly: {
             /** @description The validation check that the data fails. */
             problem: string;

@@ -1,0 +1,215 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/spf13/cobra"
+)
+
+func newAlertCmd(a *app) *cobra.Command {
+	cmd := asCommandGroup(&cobra.Command{
+		Use:     "alert",
+		Aliases: []string{"alerts"},
+		Short:   "Send a message when something goes wrong",
+		Long: `Send a message to a channel when a health condition or an event occurs, and another one
+when the problem is resolved. Create the channel first, with "orrery channel set".`,
+	})
+	cmd.AddCommand(newAlertSetCmd(a), newAlertLsCmd(a), newAlertShowCmd(a), newAlertDeliveriesCmd(a), &cobra.Command{
+		Use:     "rm NAME...",
+		Aliases: []string{"delete"},
+		Short:   "Delete alerts",
+		Long:    "Delete alerts. Their undelivered messages are discarded.",
+		Args:    requireArgCount(1, -1, "one or more alert names"),
+		RunE:    a.runEForEachName("alert %s deleted\n", (*client.Client).DeleteAlert),
+	})
+	return cmd
+}
+
+func newAlertSetCmd(a *app) *cobra.Command {
+	var spec job.AlertSpec
+	cmd := &cobra.Command{
+		Use:   "set NAME --channel CHANNEL",
+		Short: "Create or replace an alert",
+		Long: `Create or replace an alert. By default, it reports every warning and critical condition that
+"orrery doctor" shows. With --event or --custom-event, it reports events instead. Omitted
+flags are reset to their defaults.`,
+		Example: `  orrery alert set health --channel ops
+  orrery alert set nightly --channel ops --schedule backup --no-success-for 26h
+  orrery alert set failures --channel ops --event job.failed,job.timed_out,run.failed`,
+		Args: requireArgCount(1, 1, "an alert name"),
+	}
+	f := cmd.Flags()
+	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		if spec.Channel == "" {
+			return exit.Usagef("--channel is required; `orrery channel ls` lists the channels")
+		}
+		alert, err := c.SetAlert(ctx, args[0], spec)
+		if err != nil {
+			return err
+		}
+		return a.out.PrintResult(alert, "alert %s set; channel %s receives %s\n", alert.Name, alert.Channel, alertSelectionText(&alert.AlertSpec))
+	})
+	f.StringVar(&spec.Channel, "channel", "", "`name` of the channel that receives the messages")
+	f.StringSliceVar(&spec.Conditions, "condition", nil, "report only these `kinds` of health condition")
+	flagtypes.RegisterEnum(cmd, &spec.MinSeverity, "min-severity", "a severity", []string{api.SeverityInfo, api.SeverityWarning, api.SeverityCritical},
+		"lowest `severity` to report: info, warning or critical (default: warning, or info with --condition)")
+	f.StringSliceVar(&spec.Events, "event", nil, "report these built-in event `types`; run.failed and batch.failed are also allowed")
+	f.StringSliceVar(&spec.CustomEvents, "custom-event", nil, "report these custom event `types`")
+	f.StringVar(&spec.Schedule, "schedule", "", "report only on this `schedule`")
+	f.StringVar(&spec.Queue, "queue", "", "report only on this `queue`")
+	f.StringVar(&spec.Type, "type", "", "report only on this job `type`")
+	f.StringVar(&spec.Workflow, "workflow", "", "report only on this `workflow`")
+	f.BoolVar(&spec.AllNamespaces, "all-namespaces", false, "report on all namespaces")
+	f.StringVar(&spec.RunAs, "run-as", "", "`identity` whose permissions limit what the alert reports (default: yours)")
+	duration := func(to *job.Duration, name, usage string) { f.Var(flagtypes.Text(positiveDuration{to}), name, usage) }
+	duration(&spec.NoSuccessFor, "no-success-for", "also report if the schedule has not succeeded for this `duration`")
+	duration(&spec.GroupWait, "group-wait", "collect changes for this `duration` before sending a message (default: "+job.DefaultAlertGroupWait.String()+")")
+	duration(&spec.Interval, "interval", "minimum `duration` between messages (default: "+job.DefaultAlertInterval.String()+")")
+	duration(&spec.ResolveAfter, "resolve-after", "resolve a group of events after it has been quiet for this `duration` (default: "+job.DefaultAlertResolveAfter.String()+")")
+	duration(&spec.RemindEvery, "remind-every", "repeat unresolved problems after this `duration` without a message")
+	return cmd
+}
+
+// positiveDuration rejects zero, which the API would replace with the default.
+type positiveDuration struct{ to *job.Duration }
+
+func (d positiveDuration) UnmarshalText(text []byte) error {
+	err := d.to.UnmarshalText(text)
+	if err == nil && *d.to <= 0 {
+		return fmt.Errorf("%s is too short; the minimum is 1s", text)
+	}
+	return err
+}
+
+// alertSelectionText describes what an alert reports.
+func alertSelectionText(s *job.AlertSpec) string {
+	text := strings.Join(slices.Concat(s.Events, s.CustomEvents), ", ") + " events"
+	if !s.WatchesEvents() {
+		severities := map[string]string{api.SeverityWarning: "warning and critical", api.SeverityCritical: "critical"}[s.MinSeverity]
+		text = cmp.Or(strings.TrimSpace(severities+" "+strings.Join(s.Conditions, ", ")), "all") + " conditions"
+	}
+	var filters []string
+	for _, filter := range [][2]string{{"schedule", s.Schedule}, {"workflow", s.Workflow}, {"type", s.Type}, {"queue", s.Queue}} {
+		if filter[1] != "" {
+			filters = append(filters, filter[0]+" "+filter[1])
+		}
+	}
+	if len(filters) > 0 {
+		text += " of " + strings.Join(filters, " and ")
+	}
+	if s.AllNamespaces {
+		text += " in all namespaces"
+	}
+	if s.NoSuccessFor > 0 {
+		text += ", including " + s.NoSuccessFor.String() + " without a success"
+	}
+	return text
+}
+
+// alertDeliveryText summarizes whether an alert's messages arrive.
+func alertDeliveryText(alert *api.Alert) string {
+	switch d := alert.LastDelivery; {
+	case alert.Error != "":
+		return "not permitted"
+	case d == nil:
+		return ""
+	case d.State == job.DeliveryPending && d.Attempts > 0:
+		return "failed " + textutil.FormatCount(d.Attempts, "time")
+	case d.State == job.DeliveryDelivered:
+		return output.FormatAge(d.LastAttemptAt, time.Now()) + " ago"
+	default:
+		return d.State
+	}
+}
+
+func newAlertLsCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:     "ls",
+		Aliases: []string{"list"},
+		Short:   "List alerts",
+		Args:    noArgs(),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			return output.ListFormat[*api.Alert]{
+				Header: []string{"ALERT", "STATUS", "CHANNEL", "LAST DELIVERY", "REPORTS"},
+				RowCells: func(x *api.Alert) []any {
+					return []any{x.Name, x.Status, x.Channel, alertDeliveryText(x), alertSelectionText(&x.AlertSpec)}
+				},
+			}.Print(a.out, output.SliceSeq(c.Alerts(ctx)))
+		}),
+	}
+}
+
+func newAlertShowCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "show NAME",
+		Short: "Show an alert and its unresolved problems",
+		Args:  requireArgCount(1, 1, "an alert name"),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			alert, err := c.Alert(ctx, args[0])
+			switch {
+			case err != nil:
+				return err
+			case a.out.JSONMode:
+				return a.out.PrintJSON(alert)
+			}
+			return a.showAlert(alert)
+		}),
+	}
+}
+
+func (a *app) showAlert(x *api.Alert) error {
+	err := a.out.PrintFields(
+		"alert", x.Name,
+		"status", x.Status,
+		"reports", alertSelectionText(&x.AlertSpec),
+		"channel", x.Channel,
+		"run as", x.RunAs,
+		"group wait", x.GroupWait.String(),
+		"interval", x.Interval.String(),
+		"resolve after", output.DurationOrEmpty(x.ResolveAfter),
+		"remind every", output.DurationOrEmpty(x.RemindEvery),
+		"last delivery", alertDeliveryText(x),
+		"error", cmp.Or(x.Error, cmp.Or(x.LastDelivery, new(job.AlertDelivery)).Error),
+	)
+	if err != nil || len(x.Problems) == 0 {
+		return err
+	}
+	a.out.Printf("\n")
+	t := a.out.NewTable("PROBLEM", "NAMESPACE", "AGE", "COUNT", "CAUSE")
+	for _, p := range x.Problems {
+		t.AddRow(p.Kind, p.Namespace, output.FormatAge(p.Since, time.Now()), max(p.Total, 1), p.Cause)
+	}
+	return t.Flush()
+}
+
+func newAlertDeliveriesCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "deliveries NAME",
+		Short: "List an alert's latest messages and their delivery attempts",
+		Args:  requireArgCount(1, 1, "an alert name"),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			return output.ListFormat[*job.AlertDelivery]{
+				Header: []string{"AGE", "STATE", "ATTEMPTS", "TITLE", "ERROR"},
+				RowCells: func(d *job.AlertDelivery) []any {
+					return []any{output.FormatAge(d.CreatedAt, time.Now()), d.State, d.Attempts, d.Title, d.Error}
+				},
+			}.Print(a.out, output.SliceSeq(c.AlertDeliveries(ctx, args[0])))
+		}),
+	}
+}
+
+func completeAlerts(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
+	return collectCompletions(output.SliceSeq(c.Alerts(ctx)), func(x *api.Alert) cobra.Completion { return x.Name })
+}

@@ -1,0 +1,122 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// alertEditLookback limits the age of the past schedule failures that an edited alert reports. Wider
+// filters must not bring up old failures, but the leader may not have seen the latest ones yet.
+const alertEditLookback = 10 * job.Second
+
+// ErrNoAlert returns the error for an alert that does not exist.
+func ErrNoAlert(name string) *job.Error {
+	return job.Errorf(job.NotFound, "alert_not_found", "alert %q not found", name)
+}
+
+func (a *entryApplier) setAlert(c *command.SetAlert, r *command.Result) error {
+	next := &model.Alert{
+		Namespace: a.namespace, Name: c.Name, AlertSpec: c.Spec, UpdatedAt: a.now, UpdatedBy: a.actor, Version: a.index,
+		AuthorViewsCluster: a.principalNamed(a.actor).Can(access.View, access.Cluster()),
+	}
+	old, _ := a.tables.Alerts.Peek(next.Key())
+	if err := a.checkMayChangeAlerts(old, next); err != nil {
+		return err
+	}
+	if err := a.checkAlertReferences(&c.Spec); err != nil {
+		return reject(err)
+	}
+	if r.Existing = old != nil; r.Existing {
+		next.State, next.Version = old.State, max(old.Version+1, a.index)
+	} else if n := len(a.alertNames(func(*model.Alert) bool { return true })); n >= job.MaxAlertsPerNamespace {
+		return reject(job.Errorf(job.Conflict, "too_many_alerts", "the namespace already has %d alerts, which is the limit", n).
+			WithHint("delete an alert; one alert without filters covers all schedules and queues"))
+	}
+	if old == nil || !old.WatchesEvents() {
+		next.State.Cursor = a.index
+	}
+	next.State.FailuresThrough = max(next.State.FailuresThrough, a.leaderClock.Add(-alertEditLookback))
+	if old == nil {
+		next.State.FailuresThrough = a.leaderClock
+	}
+	a.tables.Alerts.Put(next.Key(), next)
+	return nil
+}
+
+// checkMayChangeAlerts keeps the operators of one namespace from creating, redirecting or deleting an
+// alert that covers all namespaces. It ignores nil alerts.
+func (a *entryApplier) checkMayChangeAlerts(alerts ...*model.Alert) error {
+	if !slices.ContainsFunc(alerts, func(x *model.Alert) bool { return x != nil && x.AllNamespaces }) {
+		return nil
+	}
+	return rejectIfDenied(a.principalNamed(a.actor).Check(access.Operate, access.Cluster()))
+}
+
+// checkAlertReferences rejects a channel, schedule or workflow that does not exist. Queues and job
+// types are not checked, because they exist only after their first use.
+func (a *entryApplier) checkAlertReferences(s *model.AlertSpec) *job.Error {
+	unknown := func(noun, name string) *job.Error {
+		return job.Errorf(job.Invalid, "unknown_"+noun, "the alert names the %s %q, which does not exist", noun, name).
+			WithHint("check the spelling with `orrery %s ls`", noun)
+	}
+	if row, _ := a.tables.Channels.Peek(model.KeyOf(a.namespace, s.Channel)); row == nil {
+		return unknown("channel", s.Channel)
+	}
+	if row, _ := a.tables.Schedules.Peek(model.KeyOf(a.namespace, s.Schedule)); row == nil && s.Schedule != "" {
+		return unknown("schedule", s.Schedule)
+	}
+	if row, _ := a.tables.Workflows.Peek(model.KeyOf(a.namespace, s.Workflow)); row == nil && s.Workflow != "" {
+		return unknown("workflow", s.Workflow)
+	}
+	return nil
+}
+
+// alertNames returns the sorted names of the matching alerts in the command's namespace.
+func (a *entryApplier) alertNames(matches func(*model.Alert) bool) (names []string) {
+	a.tables.Alerts.Each(func(_ model.Key, x *model.Alert) {
+		if x.Namespace == a.namespace && matches(x) {
+			names = append(names, x.Name)
+		}
+	})
+	slices.Sort(names)
+	return names
+}
+
+// checkChannelUnused rejects the deletion of a channel that an alert sends to.
+func (a *entryApplier) checkChannelUnused(channel string) error {
+	names := a.alertNames(func(x *model.Alert) bool { return x.Channel == channel })
+	if len(names) == 0 {
+		return nil
+	}
+	return reject(job.Errorf(job.Conflict, "channel_in_use", "channel %q is used by these alerts: %s", channel, textutil.ListNames(names)).
+		WithHint("delete the alerts with `orrery alert rm`, or give them another channel"))
+}
+
+func (a *entryApplier) deleteAlert(c *command.DeleteAlert) error {
+	old, _ := a.tables.Alerts.Peek(model.KeyOf(a.namespace, c.Name))
+	if old == nil {
+		return reject(ErrNoAlert(c.Name))
+	}
+	if err := a.checkMayChangeAlerts(old); err != nil {
+		return err
+	}
+	a.tables.Alerts.Remove(old.Key())
+	return nil
+}
+
+// advanceAlert emits no event, so an alert's own activity cannot trigger an alert.
+func (a *entryApplier) advanceAlert(c *command.AdvanceAlert) error {
+	old, _ := a.tables.Alerts.Peek(model.KeyOf(a.namespace, c.Name))
+	if old == nil || old.Version != c.ExpectedVersion {
+		return reject(job.Errorf(job.Conflict, "alert_changed", "alert %q has changed since its state was computed", c.Name))
+	}
+	next := new(*old)
+	next.State, next.Version = c.State, max(old.Version+1, a.index)
+	a.tables.Alerts.Put(next.Key(), next)
+	return nil
+}

@@ -1,0 +1,9 @@
+package command
+
+import "github.com/orrery-io/orrery/internal/model"
+
+var _ = registerSamples(
+	&SetAlert{Name: "a", Spec: model.AlertSpec{Channel: "c", Events: []string{"job.failed"}}},
+	&DeleteAlert{Name: "a"},
+	&AdvanceAlert{Name: "a", ExpectedVersion: 1, State: model.AlertState{Cursor: 2, Problems: []model.AlertProblem{{ID: "p"}}}},
+)

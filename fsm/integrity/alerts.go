@@ -1,0 +1,36 @@
+package integrity
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+func (c *checker) checkAlerts(ctx context.Context, v *dbView) error {
+	if v.schemaVersion < schema.VersionMonitoring {
+		return nil
+	}
+	channels := map[model.Key]bool{}
+	err := eachNamedDoc(ctx, v, "SELECT name, doc FROM channels", func(key model.Key, _ *model.Channel) error {
+		channels[key] = true
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return eachNamedDoc(ctx, v, "SELECT name, doc FROM alerts", func(key model.Key, a *model.Alert) error {
+		if a.Key() != key || a.State.Cursor > c.lastLogIndex {
+			return fmt.Errorf("alert %.40q does not match its key or has a cursor beyond the last log entry", key)
+		}
+		for i := range a.State.Deliveries {
+			if d := &a.State.Deliveries[i]; d.State == job.DeliveryPending && (i > 0 || len(d.Problems) == 0 || d.Attempts < 0) {
+				return fmt.Errorf("alert %.40q has an invalid pending delivery", key)
+			}
+		}
+		c.reportByKey("alert", key, problemIf(!channels[model.KeyOf(a.Namespace, a.Channel)], "sends to a channel that does not exist"), "create the channel with `orrery channel set`")
+		return nil
+	})
+}

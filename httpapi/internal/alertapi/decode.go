@@ -1,0 +1,125 @@
+package alertapi
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/scheduler/health"
+)
+
+const maxBodyBytes = 16 << 10
+
+// decodeSpec reads and validates a definition, and applies the defaults.
+func decodeSpec(response *rest.Response, r *http.Request) (*model.AlertSpec, error) {
+	s := new(model.AlertSpec)
+	name := func(field string, to *string) rest.Field { return rest.ValueField(field, to, (*rest.Decoder).Name) }
+	duration := func(field string, to *job.Duration) rest.Field {
+		return rest.FuncField(field, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
+			if *to = d.Duration(p, raw, false); *to > 0 && *to < job.Second {
+				d.AddErrorf("invalid_value", p, "must be at least 1s")
+			}
+		})
+	}
+	err := response.DecodeBody(r, maxBodyBytes, false, rest.Fields{
+		name("channel", &s.Channel), name("schedule", &s.Schedule), name("queue", &s.Queue), name("type", &s.Type), name("workflow", &s.Workflow),
+		rest.StringsField("conditions", &s.Conditions, len(health.Kinds())), rest.StringField("min_severity", &s.MinSeverity),
+		rest.StringsField("events", &s.Events, job.MaxAlertEventTypes), rest.StringsField("custom_events", &s.CustomEvents, job.MaxAlertEventTypes),
+		rest.BoolField("all_namespaces", &s.AllNamespaces), rest.StringField("run_as", &s.RunAs),
+		duration("no_success_for", &s.NoSuccessFor), duration("group_wait", &s.GroupWait), duration("interval", &s.Interval),
+		duration("resolve_after", &s.ResolveAfter), duration("remind_every", &s.RemindEvery),
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, list := range []*[]string{&s.Conditions, &s.Events, &s.CustomEvents} {
+		*list = slices.Compact(slices.Sorted(slices.Values(*list))) // a repeated type would be counted twice
+	}
+	s.GroupWait, s.Interval = cmp.Or(s.GroupWait, job.DefaultAlertGroupWait), cmp.Or(s.Interval, job.DefaultAlertInterval)
+	switch {
+	case s.WatchesEvents():
+		s.ResolveAfter = cmp.Or(s.ResolveAfter, job.DefaultAlertResolveAfter)
+	case len(s.Conditions) > 0:
+		s.MinSeverity = cmp.Or(s.MinSeverity, api.SeverityInfo)
+	default:
+		s.MinSeverity = cmp.Or(s.MinSeverity, api.SeverityWarning)
+	}
+	if errs := validate(s); len(errs) > 0 {
+		return nil, rest.InvalidFields("invalid_value", errs)
+	}
+	return s, nil
+}
+
+// filtersByKind lists the filters that can match each kind of condition, and the events of each kind of resource.
+var filtersByKind = map[string]string{
+	api.ConditionNoAgent: "queue type", api.ConditionBacklogOld: "queue type", api.ConditionDeadLetters: "queue type",
+	api.ConditionQueuePaused: "queue", api.ConditionTypePaused: "type", api.ConditionApprovalsPending: "workflow",
+	api.ConditionScheduleFailing: allFilters, api.ConditionScheduleMissed: allFilters, api.ConditionScheduleOverrunning: allFilters,
+
+	job.KindJob: "schedule queue type", job.KindRun: "schedule workflow",
+	job.KindSchedule: "schedule", job.KindQueue: "queue", job.KindType: "type", "workflow": "workflow",
+}
+
+const allFilters = "schedule queue type workflow"
+
+// validate rejects misspelled names, and combinations with which the alert would silently never fire.
+func validate(s *model.AlertSpec) (errs []job.FieldError) {
+	reject := func(invalid bool, field, format string, args ...any) bool {
+		if invalid {
+			errs = append(errs, job.FieldError{Pointer: "/" + field, Detail: fmt.Sprintf(format, args...)})
+		}
+		return invalid
+	}
+	checkFilters := func(name, kind string) {
+		for _, f := range [][2]string{{"schedule", s.Schedule}, {"queue", s.Queue}, {"type", s.Type}, {"workflow", s.Workflow}} {
+			reject(f[1] != "" && !strings.Contains(filtersByKind[kind], f[0]), f[0], "never matches %s, which names no %s; use a separate alert", name, f[0])
+		}
+	}
+	reject(s.Channel == "", "channel", "is required")
+	for _, kind := range s.Conditions {
+		hint := cmp.Or(textutil.DidYouMean(kind, health.Kinds()), "; use "+textutil.FormatChoices(health.Kinds()))
+		if !reject(!slices.Contains(health.Kinds(), kind), "conditions", "%q is not a kind of condition%s", textutil.Excerpt(kind), hint) {
+			checkFilters(kind, kind)
+		}
+		reject(kind == api.ConditionQuorumLost, "conditions", "%s cannot be reported, because alerts need a leader; start the nodes with a heartbeat URL instead", kind)
+	}
+	for _, name := range s.Events {
+		hint := cmp.Or(textutil.DidYouMean(name, job.AlertEventTypes()), "; list custom types in custom_events (--custom-event)")
+		if !reject(!slices.Contains(job.AlertEventTypes(), name), "events", "%q is not a built-in event type%s", textutil.Excerpt(name), hint) {
+			kind, _, _ := strings.Cut(name, ".")
+			checkFilters(name, kind)
+		}
+	}
+	for _, name := range s.CustomEvents {
+		if problem := job.ValidateCustomEventType(name); !reject(problem != "", "custom_events", "%q %s", textutil.Excerpt(name), problem) {
+			checkFilters(name, job.KindCustom)
+		}
+	}
+	if s.WatchesEvents() {
+		const conditionsOnly = "cannot be combined with events; use a separate alert for health conditions"
+		reject(len(s.Conditions) > 0, "conditions", conditionsOnly)
+		reject(s.MinSeverity != "", "min_severity", conditionsOnly)
+		reject(s.NoSuccessFor != 0, "no_success_for", conditionsOnly)
+	} else {
+		severities := []string{api.SeverityInfo, api.SeverityWarning, api.SeverityCritical}
+		reject(!slices.Contains(severities, s.MinSeverity), "min_severity", "must be %s", textutil.FormatChoices(severities))
+		reject(s.ResolveAfter != 0, "resolve_after", "applies only to events; a condition is resolved when it clears")
+		reject(s.NoSuccessFor != 0 && s.Schedule == "", "no_success_for", "requires a schedule")
+		reject(s.Workflow != "" && s.Queue+s.Type != "", "workflow", "cannot be combined with a queue or type; use a separate alert")
+	}
+	reject(s.AllNamespaces && s.Schedule+s.Workflow != "", "all_namespaces", "cannot be combined with a schedule or workflow, which belongs to one namespace")
+	reject(s.RemindEvery != 0 && s.RemindEvery < s.Interval, "remind_every", "must be at least the interval, which is %s", s.Interval)
+	return errs
+}
+
+// isAboutCluster reports whether a kind of condition or an event type belongs to no namespace.
+func isAboutCluster(name string) bool {
+	return slices.Contains(health.ClusterKinds(), name) || slices.Contains([]job.EventType{job.SettingsChanged, job.NamespaceSet, job.NamespaceDeleted}, job.EventType(name))
+}

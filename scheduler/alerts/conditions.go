@@ -1,0 +1,157 @@
+package alerts
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/scheduler/health"
+)
+
+// healthInterval is how often conditions are evaluated. The first evaluation also waits this long, so
+// that it does not see a report from during the election.
+const healthInterval = 4 * time.Second
+
+// noSuccessID is the ID of the problem that AlertSpec.NoSuccessFor causes.
+const noSuccessID = "no_success"
+
+var severityRank = map[string]int{api.SeverityInfo: 1, api.SeverityWarning: 2, api.SeverityCritical: 3}
+
+// problemIndex holds problems by namespace, and all of them under anyNamespace.
+type problemIndex map[string][]*model.AlertProblem
+
+func (x problemIndex) add(c *api.Condition, now job.Time) {
+	p := &model.AlertProblem{
+		ID: problemID(c.ID), Kind: c.Kind, Severity: c.Severity, Cause: textutil.Truncate(c.Cause, maxTextBytes), Fix: textutil.Truncate(c.Fix, maxTextBytes),
+		Namespace: c.Namespace, Queue: c.Queue, Type: c.Type, Schedule: c.Schedule, Workflow: c.Workflow, Job: c.Job, Run: c.Run, Since: cmp.Or(c.Since, now),
+	}
+	x[p.Namespace], x[anyNamespace] = append(x[p.Namespace], p), append(x[anyNamespace], p)
+}
+
+// selectFor returns the problems that an alert selects. An alert does not report its own failing
+// delivery, because that message could only arrive after the failure has ended.
+func (x problemIndex) selectFor(k *tracker) (selected []*model.AlertProblem) {
+	own := problemID(health.DeliveryConditionID(k.row))
+	for _, namespace := range k.sources() {
+		for _, p := range x[namespace] {
+			if p.ID != own && !k.excludes(*p) {
+				selected = append(selected, p)
+			}
+		}
+	}
+	return selected
+}
+
+func (t *term) observeConditions(ctx context.Context, all []*tracker) {
+	list := slices.DeleteFunc(slices.Clone(all), func(k *tracker) bool { return k.row.WatchesEvents() })
+	if len(list) == 0 {
+		return
+	}
+	report := t.cfg.CheckHealth(ctx)
+	conditions, failures, now := problemIndex{}, problemIndex{}, wallNow()
+	for i := range report.Conditions {
+		conditions.add(&report.Conditions[i], now)
+	}
+	// A schedule can fail and succeed between two reports, or while there is no leader.
+	stillFailing := map[string]bool{}
+	for _, s := range t.cfg.Machine.Schedules() {
+		if c, ok := health.LatestScheduleFailure(t.cfg.Machine, s); ok {
+			failures.add(&c, now)
+			stillFailing[problemID(c.ID)] = s.Outcomes.ConsecutiveFailures > 0
+		}
+	}
+	for _, k := range list {
+		current := conditions.selectFor(k)
+		k.state.FailuresThrough = min(k.state.FailuresThrough, now) // the clock may have been set back
+		examined := k.state.FailuresThrough
+		for _, p := range failures.selectFor(k) {
+			// Only a success resolves a failure. The report may be outdated, and it omits paused schedules.
+			isNew := examined < p.Since && p.Since <= now
+			if isNew || stillFailing[p.ID] && k.find(p.ID) != nil {
+				current = append(current, p)
+			}
+			if isNew {
+				k.state.FailuresThrough, k.mustSave = max(k.state.FailuresThrough, p.Since), true
+			}
+		}
+		if p := k.noSuccessProblem(t.schedule(k), now); p != nil {
+			current = append(current, p)
+		}
+		k.updateConditions(current, &report, now)
+	}
+}
+
+// schedule returns the schedule that an alert names, or nil.
+func (t *term) schedule(k *tracker) *model.Schedule {
+	s, _ := t.cfg.Machine.Schedule(model.KeyOf(k.row.Namespace, k.row.Schedule))
+	return s
+}
+
+// noSuccessProblem returns a problem if the alert expects s to have succeeded by now. Pausing or resuming
+// the schedule does not change that. If the schedule was deleted, s is nil.
+func (k *tracker) noSuccessProblem(s *model.Schedule, now job.Time) *model.AlertProblem {
+	if k.row.NoSuccessFor == 0 {
+		return nil
+	}
+	name, flag := k.row.Schedule, namespaceFlag(k.namespace())
+	p := &model.AlertProblem{ID: noSuccessID, Kind: api.ConditionScheduleMissed, Severity: api.SeverityCritical, Namespace: k.namespace(), Schedule: name, Since: now}
+	if s == nil {
+		p.Cause = fmt.Sprintf("Schedule %s was deleted, but is expected to succeed every %s.", name, k.row.NoSuccessFor)
+		p.Fix = fmt.Sprintf("Create the schedule again, or run `orrery alert rm %s%s`.", k.row.Name, flag)
+		return p
+	}
+	if p.Since = s.CreatedAt; s.OutcomesOrZero().LastSuccess != nil {
+		p.Since = s.Outcomes.LastSuccess.FinishedAt
+	}
+	if now.Sub(p.Since) <= k.row.NoSuccessFor {
+		return nil
+	}
+	p.Cause = fmt.Sprintf("Schedule %s has not succeeded in %s.", name, k.row.NoSuccessFor)
+	p.Fix = fmt.Sprintf("Check its results and ticks with `orrery schedule show %s%s`.", name, flag)
+	if s.Paused {
+		p.Cause += " It is paused."
+		p.Fix = fmt.Sprintf("Resume it with `orrery schedule resume %s%s`.", name, flag)
+	}
+	return p
+}
+
+// updateConditions adds and refreshes the current problems, which must be sorted by descending severity
+// within each kind. It resolves the other problems, unless their kind could not be checked.
+func (k *tracker) updateConditions(current []*model.AlertProblem, report *api.HealthReport, now job.Time) {
+	seen, members := map[string]bool{}, map[string]int64{}
+	for _, p := range current {
+		if seen[p.ID] || severityRank[p.Severity] < severityRank[k.row.MinSeverity] && k.find(p.ID) == nil {
+			continue
+		}
+		seen[p.ID] = true
+		e := k.entryFor(p)
+		if members[e.ID]++; members[e.ID] > 1 {
+			continue
+		}
+		worse := severityRank[p.Severity] > severityRank[e.Severity]
+		k.mustSave = k.mustSave || worse || isResolved(*e)
+		e.Announced = e.Announced && !worse
+		refresh(e, *p)
+	}
+	for i := range k.state.Problems {
+		e := &k.state.Problems[i]
+		complete := e.ID == noSuccessID || report.Checked(e.Kind, e.Namespace)
+		if e.Overflow && k.row.AllNamespaces {
+			complete = !slices.Contains(report.Unchecked, e.Kind)
+		}
+		switch n := members[e.ID]; {
+		case n == 0 && complete && !isResolved(*e):
+			e.ResolvedAt, k.mustSave = now, true
+		case e.Overflow && n > e.Total:
+			e.Total, e.Announced, k.mustSave = n, false, true
+		case e.Overflow && n > 0 && complete && e.Announced:
+			e.Total = n
+		}
+	}
+}

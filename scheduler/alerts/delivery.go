@@ -1,0 +1,114 @@
+package alerts
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+const (
+	// maxConcurrentSends limits the attempts in flight. A namespace may use maxSendsPerNamespace of
+	// them and a channel one, so a receiver that hangs does not delay the others.
+	maxConcurrentSends   = 12
+	maxSendsPerNamespace = 3
+	// The delay before a retry doubles from minBackoff to maxBackoff.
+	minBackoff = 2 * job.Second
+	maxBackoff = 5 * job.Minute
+)
+
+// attempt is the outcome of one attempt to deliver a message.
+type attempt struct {
+	alert             model.Key
+	deliveryID        string
+	number            int
+	started, finished job.Time
+	err               error
+}
+
+// startAttempts sends the messages that are due. First attempts come before retries.
+func (t *term) startAttempts(ctx context.Context) {
+	var due []*tracker
+	for _, k := range t.trackers {
+		// A message is sent only in its committed form.
+		if d, saved := k.state.PendingDelivery(), k.row.State.PendingDelivery(); d != nil && saved != nil && saved.ID == d.ID {
+			due = append(due, k)
+		}
+	}
+	slices.SortFunc(due, func(a, b *tracker) int {
+		x, y := a.state.PendingDelivery(), b.state.PendingDelivery()
+		return cmp.Or(cmp.Compare(x.LastAttemptAt, y.LastAttemptAt), cmp.Compare(x.CreatedAt, y.CreatedAt), a.row.Key().Compare(b.row.Key()))
+	})
+	now := wallNow()
+	for _, k := range due {
+		row, d := k.row, k.state.PendingDelivery()
+		channel := t.cfg.Machine.Channel(model.KeyOf(row.Namespace, row.Channel))
+		if channel == nil || !isDue(d, max(row.UpdatedAt, channel.UpdatedAt), now) || !t.hasSlotFor(row) {
+			continue
+		}
+		t.sending[row.Key()] = row.Channel
+		a, m := attempt{alert: row.Key(), deliveryID: d.ID, number: d.Attempts + 1, started: now}, newMessage(row, d)
+		t.senders.Go(func() {
+			a.err = t.cfg.Send(ctx, row, m)
+			a.finished = wallNow()
+			t.finished <- a
+		})
+	}
+}
+
+// isDue reports whether the next attempt may start. An edit of the alert or its channel ends the backoff.
+func isDue(d *model.AlertDelivery, editedAt, now job.Time) bool {
+	return hasElapsed(d.LastAttemptAt, now, d.NextAttemptAt.Sub(d.LastAttemptAt)) || d.LastAttemptAt < editedAt && editedAt <= now
+}
+
+func (t *term) hasSlotFor(row *model.Alert) bool {
+	inNamespace := 0
+	for key, channel := range t.sending {
+		if namespace, name := key.Split(); namespace == row.Namespace {
+			if name == row.Name || channel == row.Channel {
+				return false
+			}
+			inNamespace++
+		}
+	}
+	return inNamespace < maxSendsPerNamespace && len(t.sending) < maxConcurrentSends
+}
+
+// finishAttempt records an outcome. It saves a success immediately, because a new leader would send the
+// message again.
+func (t *term) finishAttempt(ctx context.Context, a *attempt) {
+	delete(t.sending, a.alert)
+	k := t.trackers[a.alert]
+	if k == nil || ctx.Err() != nil {
+		return
+	}
+	k.lastAttempt = a
+	k.recordAttempt()
+	if a.err != nil {
+		t.failedAttempts.Inc()
+		t.cfg.Log.WarnContext(ctx, "failed to deliver the message of an alert", slog.String("namespace", k.namespace()), slog.String("alert", k.row.Name), obs.Err(a.err))
+		return
+	}
+	t.delivered.Inc()
+	t.save(ctx, []*tracker{k})
+}
+
+// recordAttempt applies lastAttempt to the pending delivery, unless it has already been applied.
+func (k *tracker) recordAttempt() {
+	a, d := k.lastAttempt, k.state.PendingDelivery()
+	if a == nil || d == nil || d.ID != a.deliveryID || d.Attempts >= a.number {
+		return
+	}
+	d.Attempts, d.LastAttemptAt, k.mustSave = a.number, a.started, true
+	if a.err == nil {
+		d.State, d.Error, d.NextAttemptAt, d.Problems = job.DeliveryDelivered, "", 0, nil
+		return
+	}
+	d.Error = textutil.Truncate(a.err.Error(), maxTextBytes)
+	d.NextAttemptAt = a.finished.Add(min(minBackoff<<min(a.number-1, 10), maxBackoff))
+}

@@ -1,0 +1,182 @@
+package alerts
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/feed"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// feedTypes maps the event types that only alerts have to the types in the feed.
+var feedTypes = map[string]job.EventType{job.AlertRunFailed: job.RunEnded, job.AlertBatchFailed: job.BatchEnded}
+
+// topic is an event type in a namespace. See tracker.sources for the special namespaces.
+type topic struct {
+	namespace string
+	eventType job.EventType
+}
+
+// subscriber is one of the event types of an alert.
+type subscriber struct {
+	*tracker
+	kind string
+}
+
+// subscribersOf indexes the alerts by topic. It also returns the event types to read.
+func subscribersOf(list []*tracker) (byTopic map[topic][]subscriber, types []job.EventType) {
+	byTopic = map[topic][]subscriber{}
+	for _, k := range list {
+		for _, kind := range slices.Concat(k.row.Events, k.row.CustomEvents) {
+			eventType := cmp.Or(feedTypes[kind], job.EventType(kind))
+			types = append(types, eventType)
+			for _, namespace := range k.sources() {
+				byTopic[topic{namespace, eventType}] = append(byTopic[topic{namespace, eventType}], subscriber{k, kind})
+			}
+		}
+	}
+	return byTopic, types
+}
+
+// observeEvents counts the new events for all alerts in one pass over the feed. If there is a backlog,
+// it returns after evaluationInterval and resolves nothing.
+func (t *term) observeEvents(ctx context.Context, all []*tracker) error {
+	list := slices.DeleteFunc(slices.Clone(all), func(k *tracker) bool { return !k.row.WatchesEvents() })
+	if len(list) == 0 {
+		return nil
+	}
+	f, started, now := t.cfg.Machine.Feed(), time.Now(), wallNow()
+	end := f.LastEvent().Index
+	cursor := slices.MinFunc(list, func(a, b *tracker) int { return cmp.Compare(a.state.Cursor, b.state.Cursor) }).state.Cursor
+	byTopic, types := subscribersOf(list)
+	sub := f.SubscribeIncludingTrimmed(job.EventID{Index: cursor, N: math.MaxUint32}, types...)
+	for sub.Cursor().Index < end {
+		events, err := sub.Poll(ctx)
+		if feed.IsTrimmed(err) {
+			for _, k := range list {
+				k.skipTrimmed(f.TrimmedIndex(), now)
+			}
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		for i := range events {
+			e := &events[i]
+			t.countEvent(ctx, e, byTopic[topic{e.Subject.Namespace, e.Type}])
+			t.countEvent(ctx, e, byTopic[topic{anyNamespace, e.Type}])
+		}
+		for _, k := range list {
+			k.state.Cursor = max(k.state.Cursor, sub.Cursor().Index)
+		}
+		if time.Since(started) > evaluationInterval {
+			return nil
+		}
+	}
+	for _, k := range list {
+		for i := range k.state.Problems {
+			if p := &k.state.Problems[i]; p.ResolvedAt == 0 && now.Sub(p.LastEvent) >= k.row.ResolveAfter {
+				p.ResolvedAt = now
+			}
+		}
+	}
+	return nil
+}
+
+// skipTrimmed moves the cursor past events that no longer exist, and reports the gap.
+func (k *tracker) skipTrimmed(trimmed uint64, now job.Time) {
+	if k.state.Cursor >= trimmed {
+		return
+	}
+	k.state.Cursor, k.mustSave = trimmed, true
+	if k.find(job.AlertEventsMissed) == nil {
+		k.state.Problems = append(k.state.Problems, model.AlertProblem{
+			ID: job.AlertEventsMissed, Kind: job.AlertEventsMissed, Severity: api.SeverityWarning, Namespace: k.namespace(), Since: now, ResolvedAt: now,
+			Cause: "The event feed was trimmed before this alert had read it, so the alert may have missed events.",
+			Fix:   "Look for failures with `orrery dead ls` and `orrery run ls`. Unless the cluster was just restored, increase the size of the event feed with `orrery settings set`.",
+		})
+	}
+}
+
+func (t *term) countEvent(ctx context.Context, e *model.Event, subscribers []subscriber) {
+	var asEmitted, asFailure model.AlertProblem // described on first use
+	for _, s := range subscribers {
+		if e.ID.Index <= s.state.Cursor || s.kind != string(e.Type) && !reportsFailure(e) {
+			continue
+		}
+		described := &asEmitted
+		if s.kind != string(e.Type) {
+			described = &asFailure
+		}
+		if described.Kind == "" {
+			if t.isLoopIteration(ctx, e) {
+				return
+			}
+			*described = eventProblem(s.kind, e)
+		}
+		if !s.excludes(*described) {
+			entry := s.entryFor(described)
+			refresh(entry, *described)
+			entry.Count++
+			entry.Total++
+		}
+	}
+}
+
+// reportsFailure examines a run.ended or batch.ended event, whose detail starts with the final state.
+func reportsFailure(e *model.Event) bool {
+	return strings.HasPrefix(e.Detail, job.RunFailed.String()) || strings.HasPrefix(e.Detail, job.RunTimedOut.String())
+}
+
+// isLoopIteration reports whether e is about the internal run of a loop item, which would be mistaken
+// for a run of the whole workflow.
+func (t *term) isLoopIteration(ctx context.Context, e *model.Event) bool {
+	if e.Subject.Kind != job.KindRun {
+		return false
+	}
+	r, err := t.cfg.Machine.WorkflowRun(ctx, e.Subject.ID)
+	return err == nil && r.LoopStep != ""
+}
+
+// eventProblem describes an event. Events that belong to the same group get the same ID.
+func eventProblem(kind string, e *model.Event) model.AlertProblem {
+	p := model.AlertProblem{
+		Kind: kind, Namespace: e.Subject.Namespace, Queue: e.Queue, Type: e.JobType, Schedule: e.Schedule,
+		Job: e.Job, Run: e.Run, Since: e.Time, LastEvent: e.Time,
+	}
+	subject := e.Subject.Name
+	if e.Subject.ID != 0 {
+		p.Fix = fmt.Sprintf("Inspect the latest %[1]s with `orrery %[1]s show %d%s`.", e.Subject.Kind, e.Subject.ID, namespaceFlag(p.Namespace))
+	}
+	switch e.Subject.Kind {
+	case job.KindJob:
+		subject = e.JobType
+	case job.KindRun, "workflow":
+		p.Workflow, p.Run = subject, e.Subject.ID
+	case job.KindQueue:
+		p.Queue = subject
+	case job.KindType:
+		p.Type = subject
+	case job.KindSchedule:
+		p.Schedule = subject
+	}
+	detail, _, _ := strings.Cut(strings.TrimSpace(e.Detail), "\n")
+	if kind == job.AlertRunFailed {
+		detail = strings.TrimPrefix(detail, "failed: ")
+	}
+	p.Cause = textutil.Truncate(joinNonEmpty(": ", subject, detail), maxTextBytes)
+	p.ID = problemID(kind, p.Namespace, p.Type, p.Workflow, p.Schedule, model.NormalizeErrorMessage(detail))
+	return p
+}
+
+// namespaceFlag returns the flag that a suggested command needs. Even the default namespace is named,
+// because the reader's context may select another one.
+func namespaceFlag(namespace string) string { return " --namespace " + namespace }

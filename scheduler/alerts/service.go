@@ -1,0 +1,155 @@
+package alerts
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/wallclock"
+	"github.com/orrery-io/orrery/scheduler/leader"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+)
+
+const (
+	evaluationInterval = time.Second
+	// saveInterval is how long a change may stay unsaved if the next leader can compute it again.
+	saveInterval = 30 * time.Second
+	// maxSaveBytes limits what the alerts of one namespace write to the log in one evaluation. The
+	// remaining alerts are saved first in the next evaluation.
+	maxSaveBytes = 128 << 10
+)
+
+// Config holds the dependencies of a Service.
+type Config struct {
+	Machine *fsm.Machine
+	Propose leader.ProposeFunc
+	// CheckHealth returns the conditions of all namespaces.
+	CheckHealth func(context.Context) api.HealthReport
+	// Send makes one attempt to deliver a message to the alert's channel. It must enforce
+	// access.CheckAlert and a timeout, and its error must not contain secrets.
+	Send func(ctx context.Context, alert *model.Alert, m *Message) error
+	// Log and Registerer may be nil.
+	Log        *slog.Logger
+	Registerer prometheus.Registerer
+}
+
+// Service evaluates alerts and delivers their messages.
+type Service struct {
+	cfg                       Config
+	delivered, failedAttempts prometheus.Counter
+	pending                   prometheus.Gauge
+}
+
+// New returns a Service, which is idle until Lead is called.
+func New(cfg Config) *Service {
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	cfg.Propose = leader.WithRetryExceptDiskFull(cfg.Propose, cfg.Log)
+	f := promauto.With(cfg.Registerer)
+	attempts := f.NewCounterVec(prometheus.CounterOpts{Name: "orrery_alert_delivery_attempts_total", Help: "Attempts to deliver the messages of alerts, by result."}, []string{"result"})
+	return &Service{
+		cfg: cfg, delivered: attempts.WithLabelValues("delivered"), failedAttempts: attempts.WithLabelValues("failed"),
+		pending: f.NewGauge(prometheus.GaugeOpts{Name: "orrery_alert_pending_deliveries", Help: "Alerts that have an undelivered message. Only the leader reports a nonzero value."}),
+	}
+}
+
+// term is the state of one leadership term. Only the goroutine of Lead uses it.
+type term struct {
+	*Service
+	trackers map[model.Key]*tracker
+	// healthCheckedAt is when conditions were last evaluated, or when the term started.
+	healthCheckedAt time.Time
+	// sending maps each alert that has an attempt in flight to its channel.
+	sending  map[model.Key]string
+	finished chan attempt
+	senders  sync.WaitGroup
+}
+
+// Lead runs the service for one leadership term, until ctx is done.
+func (s *Service) Lead(ctx context.Context, _ uint64) error {
+	t := &term{Service: s, healthCheckedAt: time.Now(), sending: map[model.Key]string{}, finished: make(chan attempt, maxConcurrentSends)}
+	defer s.pending.Set(0)
+	defer t.senders.Wait()
+	ticker := time.NewTicker(evaluationInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case a := <-t.finished:
+			t.finishAttempt(ctx, &a)
+		case <-ticker.C:
+			t.evaluate(ctx)
+		}
+		t.startAttempts(ctx)
+	}
+}
+
+func wallNow() job.Time { return job.TimeOf(wallclock.Now()) }
+
+// evaluate updates the problems of all alerts, creates the messages that are due and saves the changes.
+func (t *term) evaluate(ctx context.Context) {
+	list := t.loadTrackers()
+	if time.Since(t.healthCheckedAt) >= healthInterval {
+		t.healthCheckedAt = time.Now()
+		t.observeConditions(ctx, list)
+	}
+	if err := t.observeEvents(ctx, list); err != nil && ctx.Err() == nil {
+		t.cfg.Log.ErrorContext(ctx, "failed to read the event feed for alerts", obs.Err(err))
+	}
+	pending := 0
+	for _, k := range list {
+		if k.createMessageIfDue(wallNow()); k.state.PendingDelivery() != nil {
+			pending++
+		}
+	}
+	t.pending.Set(float64(pending))
+	t.save(ctx, list)
+}
+
+// loadTrackers returns an up-to-date tracker for each stored alert.
+func (t *term) loadTrackers() (list []*tracker) {
+	old := t.trackers
+	t.trackers = make(map[model.Key]*tracker, len(old))
+	for _, row := range t.cfg.Machine.Alerts() {
+		k := old[row.Key()]
+		if k == nil {
+			k = new(tracker)
+		}
+		k.load(row, access.AlertViewsCluster(t.cfg.Machine, row))
+		t.trackers[row.Key()], list = k, append(list, k)
+	}
+	return list
+}
+
+// save proposes the state of the trackers that need it. It does not need the results: if a row has
+// changed, its tracker reloads it, and otherwise the tracker proposes its state again.
+func (t *term) save(ctx context.Context, list []*tracker) {
+	slices.SortStableFunc(list, func(a, b *tracker) int { return a.loadedAt.Compare(b.loadedAt) })
+	var items []command.Item
+	size := map[string]int{}
+	for _, k := range list {
+		if namespace := k.row.Namespace; k.needsSave() && size[namespace] < maxSaveBytes {
+			c := &command.AdvanceAlert{Name: k.row.Name, ExpectedVersion: k.row.Version, State: cloneState(&k.state)}
+			items = append(items, command.Item{Namespace: namespace, Command: c})
+			size[namespace] += c.Msgsize()
+		}
+	}
+	if len(items) == 0 {
+		return
+	}
+	if _, err := t.cfg.Propose(ctx, items...); err != nil && ctx.Err() == nil {
+		t.cfg.Log.ErrorContext(ctx, "failed to save the state of alerts", obs.Count(len(items)), obs.Err(err))
+	}
+	t.loadTrackers()
+}

@@ -1,0 +1,198 @@
+package alerts
+
+import (
+	"cmp"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// maxTextBytes limits the cause and the fix of a problem, and the error of a delivery.
+const maxTextBytes = 500
+
+// tracker holds the state of one alert, including the changes that have not been saved.
+type tracker struct {
+	row      *model.Alert
+	loadedAt time.Time
+	state    model.AlertState
+	// mustSave is set if state has a change that should not wait for saveInterval.
+	mustSave     bool
+	viewsCluster bool
+	// lastAttempt outlives a reload, so that editing an alert does not repeat a delivered message.
+	lastAttempt *attempt
+}
+
+func cloneState(s *model.AlertState) model.AlertState {
+	c := *s
+	c.Problems, c.Deliveries = slices.Clone(s.Problems), slices.Clone(s.Deliveries)
+	return c
+}
+
+// load discards the unsaved state if the row has changed. It then removes the problems that the alert
+// no longer covers. They get no recovery message, because they may still exist.
+func (k *tracker) load(row *model.Alert, viewsCluster bool) {
+	if k.row == nil || k.row.Version != row.Version {
+		k.row, k.state, k.loadedAt, k.mustSave = row, cloneState(&row.State), time.Now(), false
+		k.recordAttempt()
+	}
+	k.viewsCluster = viewsCluster
+	if slices.ContainsFunc(k.state.Problems, k.excludes) {
+		k.state.Problems, k.mustSave = slices.DeleteFunc(k.state.Problems, k.excludes), true
+	}
+	if d := k.state.PendingDelivery(); d != nil && slices.ContainsFunc(d.Problems, k.outOfScope) {
+		d.Problems, d.StillFiring, k.mustSave = slices.DeleteFunc(slices.Clone(d.Problems), k.outOfScope), countFiringExcept(k.state.Problems, d.Problems), true
+		if len(d.Problems) == 0 {
+			d.State, d.NextAttemptAt = job.DeliveryDropped, 0
+		}
+	}
+}
+
+func (k *tracker) needsSave() bool {
+	saved := &k.row.State
+	return k.mustSave || time.Since(k.loadedAt) >= saveInterval &&
+		(k.state.Cursor != saved.Cursor || !slices.EqualFunc(k.state.Problems, saved.Problems, equalExceptText))
+}
+
+// equalExceptText ignores the text of problems, which can contain an age and so change constantly.
+func equalExceptText(a, b model.AlertProblem) bool {
+	a.Cause, a.Fix = b.Cause, b.Fix
+	return a == b
+}
+
+func (k *tracker) namespace() string { return cmp.Or(k.row.Namespace, job.DefaultNamespace) }
+
+const anyNamespace = "*"
+
+// sources returns the namespaces in which to look for the alert's problems. The empty name stands for
+// the cluster itself, and anyNamespace for everything.
+func (k *tracker) sources() []string {
+	if k.row.AllNamespaces {
+		return []string{anyNamespace}
+	}
+	return []string{"", k.namespace()}
+}
+
+// outOfScope reports whether p belongs to a namespace, or to the cluster, that the alert does not cover.
+// An alert for all namespaces covers everything, and access.CheckAlert decides whether it may send.
+func (k *tracker) outOfScope(p model.AlertProblem) bool {
+	return !k.row.AllNamespaces && p.Namespace != k.namespace() && (p.Namespace != "" || !k.viewsCluster)
+}
+
+// excludes reports whether the alert's scope, kinds or filters rule out p. It ignores the severity, so
+// a condition is not reported as resolved when it only becomes less severe.
+func (k *tracker) excludes(p model.AlertProblem) bool {
+	s := &k.row.AlertSpec
+	differs := func(filter, value string) bool { return filter != "" && filter != value }
+	switch {
+	case p.Kind == job.AlertEventsMissed && p.LastEvent == 0:
+		return false
+	case k.outOfScope(p), differs(s.Schedule, p.Schedule):
+		return true
+	case p.ID == noSuccessID:
+		return s.NoSuccessFor == 0
+	case differs(s.Queue, p.Queue), differs(s.Type, p.Type), differs(s.Workflow, p.Workflow):
+		return true
+	case p.LastEvent != 0:
+		return !slices.Contains(s.Events, p.Kind) && !slices.Contains(s.CustomEvents, p.Kind)
+	}
+	return s.WatchesEvents() || len(s.Conditions) > 0 && !slices.Contains(s.Conditions, p.Kind)
+}
+
+// problemID returns a short ID for the given parts.
+func problemID(parts ...string) string {
+	sum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
+	return hex.EncodeToString(sum[:8])
+}
+
+func (k *tracker) find(id string) *model.AlertProblem {
+	for i := range k.state.Problems {
+		if p := &k.state.Problems[i]; p.ID == id {
+			return p
+		}
+	}
+	return nil
+}
+
+// entryFor returns the entry that tracks p, and adds one if necessary. The result is valid until the
+// next call. An overflow entry keeps its members when there is room again, because it would otherwise
+// be reported as resolved.
+func (k *tracker) entryFor(p *model.AlertProblem) *model.AlertProblem {
+	if e := k.find(p.ID); e != nil {
+		return e
+	}
+	added := model.AlertProblem{ID: p.ID, Since: p.Since}
+	overflowID := "other_" + p.Kind
+	if e := k.find(overflowID); e != nil {
+		return e
+	}
+	if len(k.state.Problems) >= job.MaxAlertProblems {
+		added.ID, added.Overflow = overflowID, true
+	}
+	k.state.Problems, k.mustSave = append(k.state.Problems, added), true
+	return &k.state.Problems[len(k.state.Problems)-1]
+}
+
+// refresh copies the description of p to the entry e, and marks e as unresolved.
+func refresh(e *model.AlertProblem, p model.AlertProblem) {
+	p.ID, p.Overflow, p.Since, p.Count, p.Total, p.Announced = e.ID, e.Overflow, e.Since, e.Count, e.Total, e.Announced
+	*e = p
+}
+
+func isResolved(p model.AlertProblem) bool { return p.ResolvedAt != 0 }
+
+func hasChanged(p model.AlertProblem) bool { return !p.Announced || p.Count > 0 || isResolved(p) }
+
+// countFiringExcept counts the unresolved problems that are not in listed.
+func countFiringExcept(problems, listed []model.AlertProblem) (n int) {
+	for _, p := range problems {
+		if !isResolved(p) && !slices.ContainsFunc(listed, func(x model.AlertProblem) bool { return x.ID == p.ID }) {
+			n++
+		}
+	}
+	return n
+}
+
+// hasElapsed reports whether d has passed since the given time. It also returns true if the clock was
+// set back by more than d, so that a clock that was wrong cannot silence an alert for long.
+func hasElapsed(since, now job.Time, d job.Duration) bool {
+	return now.Sub(since) >= d || since.Sub(now) > d
+}
+
+// createMessageIfDue moves the changed problems into a new delivery, unless the alert has to wait.
+func (k *tracker) createMessageIfDue(now job.Time) {
+	s := &k.state
+	if s.ChangedAt = cmp.Or(s.ChangedAt, now); !slices.ContainsFunc(s.Problems, hasChanged) {
+		s.ChangedAt = 0
+	}
+	var previous job.Time
+	if len(s.Deliveries) > 0 {
+		previous = s.Deliveries[0].CreatedAt
+	}
+	remind := k.row.RemindEvery > 0 && len(s.Problems) > 0 && hasElapsed(previous, now, k.row.RemindEvery)
+	due := remind
+	if s.ChangedAt != 0 {
+		due = hasElapsed(s.ChangedAt, now, k.row.GroupWait) && hasElapsed(previous, now, k.row.Interval)
+	}
+	if !due || s.PendingDelivery() != nil {
+		return
+	}
+	d := model.AlertDelivery{ID: "msg_" + rand.Text(), State: job.DeliveryPending, CreatedAt: now, ClusterWide: k.row.AllNamespaces}
+	for i := range s.Problems {
+		// Every message postpones the next reminder, so with reminders, it has to list every problem.
+		if p := &s.Problems[i]; k.row.RemindEvery > 0 || hasChanged(*p) {
+			d.Problems, d.ClusterWide = append(d.Problems, *p), d.ClusterWide || p.Namespace == ""
+			p.Announced, p.Count = true, 0
+		}
+	}
+	slices.SortStableFunc(d.Problems, compareUrgency)
+	d.StillFiring = countFiringExcept(s.Problems, d.Problems)
+	d.Title = title(k.row.Name, d.Problems)
+	s.Problems, s.ChangedAt, k.mustSave = slices.DeleteFunc(s.Problems, isResolved), 0, true
+	s.Deliveries = slices.Insert(s.Deliveries[:min(len(s.Deliveries), job.MaxAlertDeliveries-1)], 0, d)
+}

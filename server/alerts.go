@@ -1,0 +1,53 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/alerts"
+	"github.com/orrery-io/orrery/scheduler/runs"
+)
+
+// alertSendTimeout limits one attempt to deliver the message of an alert.
+const alertSendTimeout = 20 * job.Second
+
+func (s *Server) newAlertService() *alerts.Service {
+	return alerts.New(alerts.Config{
+		Machine: s.stateMachine, Propose: s.proposeBackground, Send: s.sendAlertMessage, Log: s.cfg.Log, Registerer: s.metricsRegistry,
+		CheckHealth: func(ctx context.Context) api.HealthReport { return s.healthChecker.Check(ctx) }, // the checker does not exist yet
+	})
+}
+
+// sendAlertMessage sends a message in the same way as a notify step.
+func (s *Server) sendAlertMessage(ctx context.Context, alert *model.Alert, m *alerts.Message) error {
+	channel, unusable := runs.ResolveChannel(s.stateMachine, alert.Namespace, alert.Channel)
+	if unusable != nil {
+		return unusable
+	}
+	secrets, err := s.secrets.Keys.Values(s.stateMachine, channel.Namespace, channel.SecretNames()...)
+	if err != nil {
+		return err
+	}
+	// Check only now, so that a concurrent change of the destination cannot escape the check.
+	if denied := access.CheckAlert(s.stateMachine, alert); denied != nil {
+		return denied
+	}
+	data, err := json.Marshal(&m.Data)
+	if err != nil {
+		return err
+	}
+	_, failed := s.notifySender.Send(ctx, &workflow.NotifyRequest{
+		Timeout: alertSendTimeout, SecretValues: secrets,
+		Message: &workflow.ChannelMessage{ID: m.ID, Channel: channel, Title: m.Title, Text: m.Text, Data: data},
+	})
+	if failed != nil {
+		return errors.New(failed.Message)
+	}
+	return nil
+}
