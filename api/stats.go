@@ -26,11 +26,9 @@ type QueueActivity struct {
 	FailedLastMinute    int64    `json:"failed_last_minute" doc:"The number of attempts that failed or timed out in the last minute. The one-minute window can lag by up to ten seconds."`
 }
 
-// Overview summarizes a namespace's agents, and lists the problems that need an
-// operator's attention.
+// Overview summarizes a namespace's agents.
 type Overview struct {
-	Agents    AgentTotals     `json:"agents"`
-	Attention []AttentionItem `json:"attention" doc:"Up to 100 problems that need an operator's attention."`
+	Agents AgentTotals `json:"agents"`
 }
 
 // AgentTotals counts the agents of a namespace by state.
@@ -40,16 +38,4 @@ type AgentTotals struct {
 	Draining int `json:"draining" doc:"The number of connected agents that are finishing their jobs before they stop."`
 	Offline  int `json:"offline" doc:"The number of agents that are disconnected or lost. Agents that shut down cleanly are not counted."`
 	Slots    int `json:"slots" doc:"The total number of jobs that the ready agents can run concurrently."`
-}
-
-// AttentionItem is a problem that persists until an operator acts.
-type AttentionItem struct {
-	Kind     string   `json:"kind" enum:"agents_offline,approvals,certificate,dead_letters,no_agent,queue_paused,type_paused" doc:"The kind of problem. agents_offline: agents disconnected unexpectedly. approvals: runs are waiting for approval (only the newest 2,000 running top-level runs are checked). certificate: this node's certificate expires within 14 days. dead_letters: jobs are in the dead-letter queue. no_agent: jobs are waiting, but no connected agent handles their type and queue. queue_paused and type_paused: jobs are waiting because their queue or type is paused."`
-	Type     string   `json:"type,omitempty" doc:"The job type. Present if the kind is no_agent or type_paused."`
-	Queue    string   `json:"queue,omitempty" doc:"The queue. Present if the kind is no_agent or queue_paused."`
-	Workflow string   `json:"workflow,omitempty" doc:"The workflow. Present if the kind is approvals."`
-	Run      job.ID   `json:"run,omitempty" doc:"The oldest run that is waiting for approval. Present if the kind is approvals."`
-	Until    job.Time `json:"until,omitempty,omitzero" doc:"When the certificate expires. Present if the kind is certificate."`
-	Count    int64    `json:"count" doc:"The number of affected agents, runs or jobs."`
-	Since    job.Time `json:"since,omitempty,omitzero" doc:"When the problem started, if known."`
 }

@@ -33,6 +33,8 @@ Exit codes:
   1    The command failed
   2    Invalid usage
   3    The job, batch or run that the command waited for did not succeed
+  4    "orrery doctor" found a warning
+  5    "orrery doctor" found a critical problem
   130  Interrupted`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
@@ -61,7 +63,7 @@ Exit codes:
 		{"Jobs:", []*cobra.Command{newJobCmd(a), newBatchCmd(a), newScheduleCmd(a), newDeadCmd(a), newOperationCmd(a)}},
 		{"Workflows:", []*cobra.Command{newWorkflowCmd(a), newRunCmd(a), newRolloutCmd(a)}},
 		{"Configuration:", []*cobra.Command{newQueueCmd(a), newTypeCmd(a), newLimitCmd(a), newTwinCmd(a), newSecretCmd(a), newChannelCmd(a)}},
-		{"Monitoring:", []*cobra.Command{newTopCmd(a), newStatsCmd(a), newHistoryCmd(a), newAgentsCmd(a), newEventsCmd(a), newAlertCmd(a), newAuditCmd(a)}},
+		{"Monitoring:", []*cobra.Command{newDoctorCmd(a), newTopCmd(a), newStatsCmd(a), newHistoryCmd(a), newAgentsCmd(a), newEventsCmd(a), newAlertCmd(a), newAuditCmd(a)}},
 		{"Remote execution:", []*cobra.Command{newCallCmd(a), newExecCmd(a), newCpCmd(a), newArtifactCmd(a)}},
 		{"Access control:", []*cobra.Command{
 			newLoginCmd(a), newLogoutCmd(a), newContextCmd(a), newWhoAmICmd(a), newAuthCmd(a),

@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/top"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -22,7 +24,7 @@ Keys:
   q                           Quit`,
 		Args: noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			return top.Run(ctx, c, a.out, a.rewriteHintForCLI)
+			return top.Run(ctx, c, a.out, cmp.Or(a.activeNamespace(), job.DefaultNamespace))
 		}),
 	}
 }

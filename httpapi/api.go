@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net/http"
 	"sync"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -76,8 +75,6 @@ type Config struct {
 	// CheckWritable returns an error while this node must reject writes. If it is nil, writes are
 	// always allowed.
 	CheckWritable func() error
-	// CertificateExpiry returns when the node's TLS certificate expires. It is nil without TLS.
-	CertificateExpiry func() time.Time
 	// CheckHealth returns the health report for all namespaces. If it is nil, the health is unknown.
 	CheckHealth func(context.Context) api.HealthReport
 	// ClusterCAs returns the DER certificates of the CAs that issue the nodes' HTTPS certificates,

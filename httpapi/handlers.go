@@ -66,7 +66,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	enrollment := &identityapi.EnrollmentHandler{Backend: b, Machine: m, ClusterCAs: cfg.ClusterCAs}
 	history := &historyapi.Handler{Backend: b, Machine: m, Node: cfg.Node}
 	events := &eventapi.Handler{Backend: b, Machine: m, Node: cfg.Node}
-	overview := &overviewapi.Handler{Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, CertificateExpiry: cfg.CertificateExpiry}
+	overview := &overviewapi.Handler{Backend: b}
 	namespaces := &namespaceapi.Handler{Backend: b, Machine: m}
 	secrets := &secretapi.Handler{Backend: b, Machine: m, Keys: cfg.SecretKeys}
 	channels := &channelapi.Handler{Backend: b, Machine: m, Keys: cfg.SecretKeys, Send: cfg.SendNotification}

@@ -252,6 +252,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	check("DeadLetters", get("/v1/dead-letters?consistency=linearizable"))
 	check("History", get("/v1/history?consistency=linearizable&group_by=type&compare=true"))
 	check("Stats", get("/v1/stats"))
+	check("HealthReport", get("/v1/health"))
 	check("Overview", get("/v1/overview"))
 	var o map[string]any
 	a.post("/v1/operations", `{"action":"set","filter":{"state":"pending"},"set":{"priority":1,"queue":"q"},"per_second":5}`).wantStatus(202).decode(&o)

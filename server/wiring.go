@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"regexp"
-	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/agentconn/relay"
@@ -286,10 +285,6 @@ func (s *Server) newAPI() *httpapi.API {
 	if s.peerNetwork != nil {
 		bootstrapStatus, readOnly = s.peerNetwork.BootstrapStatus, s.peerNetwork.CheckSplitBrain
 	}
-	var expiry func() time.Time
-	if s.secrets.Certificate != nil {
-		expiry = s.secrets.Certificate.Expiry
-	}
 	return httpapi.New(httpapi.Config{
 		CaughtUp:            s.ready,
 		Machine:             s.stateMachine,
@@ -308,7 +303,6 @@ func (s *Server) newAPI() *httpapi.API {
 		Draining:            s.draining.Load,
 		BootstrapStatus:     bootstrapStatus,
 		CheckWritable:       readOnly,
-		CertificateExpiry:   expiry,
 		CheckHealth:         s.healthChecker.Check,
 		ClusterCAs:          s.secrets.ClusterCAs,
 		TempDir:             s.dataDir.EntryPath(datadir.ScratchDir),

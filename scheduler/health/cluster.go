@@ -65,10 +65,8 @@ func (c *Checker) checkCluster(ctx context.Context) {
 
 	members, index, caughtUp := c.queryLeader(ctx)
 	f.caughtUp = caughtUp
-	if index == 0 || len(members) == 0 {
+	if index == 0 || len(members) == 0 || members[0].Stale { // only the leader's list is known to be complete
 		f.skip(memberKinds...)
-	}
-	if len(members) == 0 {
 		f.skip(api.ConditionNodeDown)
 		f.skip(statusKinds...)
 	}
@@ -118,14 +116,12 @@ func (c *Checker) queryLeader(ctx context.Context) (members []api.Member, index 
 // checkMember checks one member. reply is nil if the member did not send its status.
 func (f *clusterFindings) checkMember(m *api.Member, reply *statusReply, hasQuorum bool) {
 	if reply == nil {
+		f.skip(memberKinds...)
 		f.skip(statusKinds...)
 	} else {
 		f.checkDisk(m, &reply.NodeStatus)
 		f.checkBackups(m.ID, &reply.NodeStatus)
 		f.checkCertificate(m.ID, reply.CertificateExpiry)
-	}
-	if reply == nil || m.Stale {
-		f.skip(memberKinds...)
 	}
 	warn := func(kind, cause, fix string) {
 		f.addAfter(f.settings.HealthGrace, api.Condition{Kind: kind, Severity: api.SeverityWarning, Node: m.ID, Cause: "Node " + m.ID + " " + cause + ".", Fix: fix})

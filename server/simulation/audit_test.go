@@ -137,6 +137,16 @@ func (e *episode) checkJobCounters(ns namespaceSummary, jobs []jobSummary) {
 		check("type "+t.Type, t.Counts, func(j jobSummary) bool { return j.Type == t.Type })
 	}
 
+	var health struct {
+		Conditions []struct{ ID, Namespace, Cause, Fix string }
+	}
+	e.get(ns.Name, "/v1/health?namespace="+ns.Name, &health)
+	for i, c := range health.Conditions {
+		if c.Namespace != "" && c.Namespace != ns.Name || c.Cause == "" || c.Fix == "" || i > 0 && c.ID == health.Conditions[i-1].ID {
+			e.failf("namespace %s has an invalid or duplicate condition: %+v", ns.Name, c)
+		}
+	}
+
 	type queue struct {
 		Name   string
 		Counts stateCounts

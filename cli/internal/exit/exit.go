@@ -14,6 +14,9 @@ const (
 	Usage = 2
 	// JobFailed means that the command worked, but the job it waited for did not succeed.
 	JobFailed = 3
+	// HealthWarning and HealthCritical give the highest severity that `orrery doctor` found.
+	HealthWarning  = 4
+	HealthCritical = 5
 	// Interrupted means that Ctrl-C or SIGTERM stopped the command early.
 	Interrupted = 130
 )

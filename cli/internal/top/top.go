@@ -21,20 +21,18 @@ const streamIdleTimeout = 12 * time.Second
 
 // Run shows the overview until the user quits or ctx is cancelled. In JSON mode, or if stdout is
 // not a terminal, Run prints the overview once and returns.
-//
-// The overview may suggest CLI commands. Run calls rewriteHint on that text, so that the caller can
-// add flags such as --namespace to the commands.
-func Run(ctx context.Context, c *client.Client, out *output.Printer, rewriteHint func(string) string) error {
-	data, err := fetchSnapshot(ctx, c)
+// The namespace must be the name of the client's namespace.
+func Run(ctx context.Context, c *client.Client, out *output.Printer, namespace string) error {
+	data, err := fetchSnapshot(ctx, c, namespace)
 	if err != nil {
 		return err
 	}
-	v := &view{snapshot: data, rewriteHint: rewriteHint}
+	v := &view{snapshot: data, namespace: namespace}
 	switch {
 	case out.JSONMode:
 		return out.PrintJSON(data)
 	case !output.IsTerminal(out.Stdout):
-		for _, line := range append(v.summaryLines(0, maxAttentionItems), v.typeTableLines(0)...) {
+		for _, line := range append(v.summaryLines(0, len(data.Health.Conditions), data.FetchedAt), v.typeTableLines(0)...) {
 			out.Printf("%s\n", line.text)
 		}
 		return out.Err()
@@ -52,16 +50,20 @@ func Run(ctx context.Context, c *client.Client, out *output.Printer, rewriteHint
 
 // snapshot holds all data that the screen shows, as fetched at one time.
 type snapshot struct {
-	FetchedAt time.Time        `json:"at"`
-	Overview  *api.Overview    `json:"overview"`
-	Stats     *api.Stats       `json:"stats"`
-	History   *api.History     `json:"history"`
-	Cluster   *api.ClusterInfo `json:"cluster"` // nil if the user may not view the cluster
+	FetchedAt time.Time         `json:"at"`
+	Overview  *api.Overview     `json:"overview"`
+	Health    *api.HealthReport `json:"health"`
+	Stats     *api.Stats        `json:"stats"`
+	History   *api.History      `json:"history"`
+	Cluster   *api.ClusterInfo  `json:"cluster"` // nil if the user may not view the cluster
 }
 
-func fetchSnapshot(ctx context.Context, c *client.Client) (s snapshot, err error) {
+func fetchSnapshot(ctx context.Context, c *client.Client, namespace string) (s snapshot, err error) {
 	s.FetchedAt = time.Now()
 	if s.Overview, err = c.Overview(ctx); err != nil {
+		return s, err
+	}
+	if s.Health, err = c.HealthReport(ctx, namespace); err != nil {
 		return s, err
 	}
 	if s.Stats, err = c.Stats(ctx); err != nil {
@@ -86,7 +88,7 @@ type snapshotUpdate struct {
 // fetchSnapshotsOnChange fetches a new snapshot whenever a message arrives on the change stream,
 // and sends the snapshot to the updates channel. It reconnects after any failure and runs until ctx
 // is done.
-func fetchSnapshotsOnChange(ctx context.Context, c *client.Client, updates chan<- snapshotUpdate) {
+func fetchSnapshotsOnChange(ctx context.Context, c *client.Client, namespace string, updates chan<- snapshotUpdate) {
 	for ctx.Err() == nil {
 		connection, cancel := context.WithCancelCause(ctx)
 		idleTimer := time.AfterFunc(streamIdleTimeout, func() { cancel(fmt.Errorf("no response for %s", streamIdleTimeout)) })
@@ -94,7 +96,7 @@ func fetchSnapshotsOnChange(ctx context.Context, c *client.Client, updates chan<
 			idleTimer.Reset(streamIdleTimeout)
 			u := snapshotUpdate{err: err}
 			if err == nil {
-				u.data, u.err = fetchSnapshot(connection, c)
+				u.data, u.err = fetchSnapshot(connection, c, namespace)
 			}
 			select {
 			case updates <- u:
@@ -114,7 +116,7 @@ func (v *view) run(ctx context.Context, screen tcell.Screen, c *client.Client) e
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	updates := make(chan snapshotUpdate) // unbuffered, so that fetching cannot get ahead of drawing
-	wg.Go(func() { fetchSnapshotsOnChange(ctx, c, updates) })
+	wg.Go(func() { fetchSnapshotsOnChange(ctx, c, v.namespace, updates) })
 	tick := time.NewTicker(time.Second) // redraw every second, to keep the displayed ages current
 	defer tick.Stop()
 	for {

@@ -34,8 +34,9 @@ func setupTop(t *testing.T) (*http.ServeMux, *client.Client, *view) {
 	var agents atomic.Int32
 	mux.HandleFunc("GET /v1/overview", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		_, _ = fmt.Fprintf(w, `{"agents":{"ready":%d,"slots":8},"attention":[{"kind":"dead_letters","count":2}]}`, agents.Add(1))
+		_, _ = fmt.Fprintf(w, `{"agents":{"ready":%d,"slots":8}}`, agents.Add(1))
 	})
+	respond("GET /v1/health", `{"status":"warning","conditions":[{"severity":"warning","cause":"2 jobs failed."}]}`)
 	respond("GET /v1/stats", `{"counts":{"pending":7,"running":3},"completed_last_minute":1200,"types":[
 		{"type":"mail","counts":{"running":3}},{"type":"report","counts":{"pending":5}},{"type":"scan","counts":{"pending":2}}]}`)
 	respond("GET /v1/history", `{"series":[{"points":[{},{"completed":1},{"completed":1200,"failed_attempts":2,"wait":{"max":"250ms"}}]}]}`)
@@ -44,11 +45,11 @@ func setupTop(t *testing.T) (*http.ServeMux, *client.Client, *view) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	data, err := fetchSnapshot(t.Context(), c)
+	data, err := fetchSnapshot(t.Context(), c, "default")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return mux, c, &view{snapshot: data, rewriteHint: strings.Clone}
+	return mux, c, &view{snapshot: data, namespace: "default"}
 }
 
 func TestTopWithoutTerminal(t *testing.T) {
@@ -61,7 +62,8 @@ completed  1,200/min      ·▁█
 failed     0/min          ··█
 max wait   250ms          ··█
 
-! 2 jobs in the dead-letter queue: ` + "`orrery dead ls`" + `
+health     warning (` + "`orrery doctor`" + ` shows details and fixes)
+! 2 jobs failed.
 
 TYPE    SCHEDULED  PENDING  OLDEST  ACTIVE  DONE/MIN  FAILED/MIN  DEAD
 report  0          5        -       0       0         0           0
@@ -69,7 +71,7 @@ scan    0          2        -       0       0         0           0
 mail    0          0        -       3       0         0           0
 `
 	var out strings.Builder
-	if err := Run(t.Context(), c, &output.Printer{Stdout: &out}, strings.Clone); err != nil || out.String() != want {
+	if err := Run(t.Context(), c, &output.Printer{Stdout: &out}, "default"); err != nil || out.String() != want {
 		t.Errorf("got error %v and unexpected output:\n%s", err, &out)
 	}
 }
@@ -92,7 +94,7 @@ func TestTopKeys(t *testing.T) {
 	_, _, v := setupTop(t)
 	for i, tt := range []struct{ key, want string }{{"k", "report"}, {"j", "scan"}, {"j", "mail"}, {"j", "mail"}, {"k", "scan"}, {"s", "mail"}} {
 		v.handleKey(tcell.NewEventKey(tcell.KeyRune, tt.key, tcell.ModNone))
-		if got := v.render(80, 13, v.FetchedAt)[11].text; !strings.HasPrefix(got, tt.want) {
+		if got := v.render(80, 14, v.FetchedAt)[12].text; !strings.HasPrefix(got, tt.want) {
 			t.Errorf("after key %d (%s): got visible row %q, want %s", i, tt.key, got, tt.want)
 		}
 	}
@@ -140,7 +142,7 @@ func TestTopReconnectsAfterOutage(t *testing.T) {
 	defer cancel()
 	err = v.run(ctx, recordingScreen{screen, func(text string) {
 		switch old := strings.Contains(text, "old, reconnecting"); {
-		case old && strings.Contains(text, "1 ready"):
+		case old && strings.Contains(text, "1 ready") && strings.Contains(text, "health     unknown"):
 			back.Store(true)
 		case !old && strings.Contains(text, "2 ready"):
 			terminal.SendRaw([]byte("q"))

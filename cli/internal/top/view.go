@@ -16,22 +16,15 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-const (
-	// maxAttentionItems is the maximum number of attention items that a node returns in the
-	// overview. An attention item is a problem that an operator should look at.
-	maxAttentionItems = 100
-	// snapshotStaleAfter is the age after which the status line marks a snapshot as stale.
-	snapshotStaleAfter = 7 * time.Second
-)
+// snapshotStaleAfter is the age after which the status line marks a snapshot as stale.
+const snapshotStaleAfter = 7 * time.Second
 
 // view lays out a snapshot as lines of text.
 type view struct {
 	snapshot
 	// fetchErr is the error from the latest fetch, or nil if it succeeded.
-	fetchErr error
-	// rewriteHint takes text that may suggest CLI commands, and adds the --namespace flag to those
-	// commands.
-	rewriteHint func(string) string
+	fetchErr  error
+	namespace string
 	// sortOrderIndex is the current sort order, as an index into typeSortOrders. scrollOffset is
 	// the index of the first job type on the screen, and visibleTypeRowCount is the number of job
 	// types that are shown.
@@ -62,7 +55,7 @@ func (v *view) render(width, height int, now time.Time) []styledLine {
 		return nil
 	}
 	types := v.typeTableLines(width)
-	all := append(v.summaryLines(width, height/5), types[0])
+	all := append(v.summaryLines(width, height/5, now), types[0])
 	rows := types[1:]
 	v.visibleTypeRowCount = min(max(height-1-len(all), 0), len(rows))
 	v.scrollOffset = min(max(v.scrollOffset, 0), len(rows)-v.visibleTypeRowCount)
@@ -75,10 +68,14 @@ func (v *view) render(width, height int, now time.Time) []styledLine {
 	return page
 }
 
+func (v *view) isStale(now time.Time) bool {
+	return v.fetchErr != nil || now.Sub(v.FetchedAt) > snapshotStaleAfter
+}
+
 // statusLine returns the bottom line. It shows the key bindings, or a warning if the snapshot is
 // stale.
 func (v *view) statusLine(now time.Time) styledLine {
-	if v.fetchErr != nil || now.Sub(v.FetchedAt) > snapshotStaleAfter {
+	if v.isStale(now) {
 		text := fmt.Sprintf("data is %s old, reconnecting", output.FormatAge(job.TimeOf(v.FetchedAt), now))
 		if v.fetchErr != nil {
 			text += ": " + strings.Join(strings.Fields(output.Sanitize(v.fetchErr.Error())), " ")
@@ -92,7 +89,7 @@ func (v *view) statusLine(now time.Time) styledLine {
 
 // summaryLines returns the lines that appear above the table of job types. They list up to maxItems
 // problems that need an operator's attention. A width of 0 means no limit.
-func (v *view) summaryLines(width, maxItems int) (all []styledLine) {
+func (v *view) summaryLines(width, maxItems int, now time.Time) (all []styledLine) {
 	add := func(c color.Color, format string, args ...any) {
 		all = append(all, styledLine{output.Sanitize(fmt.Sprintf(format, args...)), tcell.StyleDefault.Foreground(c)})
 	}
@@ -126,17 +123,32 @@ func (v *view) summaryLines(width, maxItems int) (all []styledLine) {
 	add(color.Teal, "max wait   %-14s %s", output.FormatElapsed(wait.Duration()), output.Sparkline(waits))
 	all = append(all, styledLine{})
 
-	for i, item := range v.Overview.Attention {
+	switch {
+	case v.isStale(now):
+		add(color.Red, "health     unknown (no connection)")
+	case v.Health.Status == api.HealthOK:
+		add(color.Default, "health     ok")
+	default:
+		add(severityColor(v.Health.Status), "health     %s (`orrery doctor` shows details and fixes)", v.Health.Status)
+	}
+	for i, c := range v.Health.Conditions {
 		if i == maxItems {
-			add(color.Olive, "! and %d more", len(v.Overview.Attention)-i)
+			add(color.Olive, "! and %d more", len(v.Health.Conditions)-i)
 			break
 		}
-		add(color.Olive, "! %s", v.rewriteHint(attentionText(item)))
+		add(severityColor(c.Severity), "! %s", c.Cause)
 	}
-	if len(v.Overview.Attention) > 0 {
-		all = append(all, styledLine{})
+	return append(all, styledLine{})
+}
+
+func severityColor(severity string) color.Color {
+	switch severity {
+	case api.SeverityCritical:
+		return color.Red
+	case api.SeverityInfo:
+		return color.Default
 	}
-	return all
+	return color.Olive
 }
 
 // typeTableLines returns the lines of the job type table, starting with its header.
@@ -173,27 +185,6 @@ func nodeSummaryText(c *api.ClusterInfo) (string, color.Color) {
 		}
 	}
 	return strings.Join(parts, ", "), textColor
-}
-
-func attentionText(i api.AttentionItem) string {
-	jobs := textutil.FormatCount(i.Count, "job")
-	switch i.Kind {
-	case "agents_offline":
-		return textutil.FormatCount(i.Count, "agent") + " went offline: `orrery agents`"
-	case "approvals":
-		return textutil.FormatCount(i.Count, "run") + " waiting for approval: `orrery run ls`"
-	case "certificate":
-		return "the node's TLS certificate has expired or will expire soon"
-	case "dead_letters":
-		return jobs + " in the dead-letter queue: `orrery dead ls`"
-	case "no_agent":
-		return fmt.Sprintf("no agent handles type %s in queue %s: %s waiting", i.Type, i.Queue, jobs)
-	case "queue_paused":
-		return fmt.Sprintf("queue %s is paused and has %s waiting: `orrery queue resume %[1]s`", i.Queue, jobs)
-	case "type_paused":
-		return fmt.Sprintf("type %s is paused and has %s waiting: `orrery type resume %[1]s`", i.Type, jobs)
-	}
-	return fmt.Sprintf("%s: %d", strings.ReplaceAll(i.Kind, "_", " "), i.Count) // a newer node may report a kind that this CLI does not know
 }
 
 // TypeStatsTable returns a table of job counts and rates by type. `orrery stats` and `orrery queue

@@ -32,6 +32,7 @@ async function pages_and_actions_survive_node_failures(t) {
   const paths = await makeExamples(api, "some text");
   const { own, leader, third } = await roles(t);
   await visit("jobs/new?type=once");
+  await api("PATCH", "/v1/settings", { health_grace: "1s" });
   await leader.kill();
   await button("Submit").click();
   await state("pending");
@@ -41,13 +42,18 @@ async function pages_and_actions_survive_node_failures(t) {
   await visit("jobs");
   await third.kill();
   await expectText("no leader");
+  await page.locator(".health.critical").getByText("cannot reach a leader").waitFor();
   await own.kill();
+  await page.locator(".health.unknown").getByText("Cannot reach the node").waitFor();
   await expectText(/^updated .* ago$/);
   assert.ok(
     await page.getByRole("row", { name: "once" }).isVisible(),
     "the job list must stay visible while the node is down",
   );
-  await Promise.all([own, leader, third].map((n) => n.restart()));
+  const restarted = own.restart();
+  await page.locator(".health.critical").getByText("cannot verify your session").waitFor();
+  await Promise.all([restarted, leader.restart(), third.restart()]);
+  await page.locator(".health.critical").waitFor({ state: "detached" });
   await api("POST", "/v1/jobs", { type: "afterwards" });
   await expectText("afterwards");
   await expectText(/^live$/);

@@ -21,7 +21,7 @@ export async function first_steps_and_what_needs_attention({ page, api, visit, e
   await visit("");
   await api("POST", "/v1/jobs", { type: "video.encode" });
   await api("POST", "/v1/jobs", { type: "fail", payload: { message: "out of paper", permanent: true } });
-  await expectText("1 job of type video.encode is waiting in queue default with no matching agent");
+  await expectText("1 job of type video.encode in queue default cannot start");
   await expectText("fail: out of paper");
   const live = page.getByRole("slider", { name: "Jobs per second" });
   // Step back through the seconds since the page opened.

@@ -1,6 +1,7 @@
 // Tests of the workflow and run pages.
 
 import assert from "node:assert/strict";
+import { until } from "../harness.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
 
@@ -55,6 +56,7 @@ export async function editor_completes_validates_and_dry_runs({ page, visit, exp
 
 /** @param {Tools} t */
 export async function run_is_approved_signaled_rejected_and_cancelled({
+  namespace,
   page,
   api,
   visit,
@@ -68,14 +70,13 @@ export async function run_is_approved_signaled_rejected_and_cancelled({
   await runAction("Run", { names: Array.from({ length: 60 }, (_, i) => "name-" + i).join("\n") });
   await button("Approve").waitFor();
   await visit("");
-  await page.getByText("1 run of welcome is waiting for approval").click();
+  await page.getByText("welcome has 1 run waiting for approval").click();
   await page.getByLabel("ticket").fill("T-17");
   await button("Approve").click();
   await button("Send").waitFor();
-  assert.deepEqual(
-    (await api("GET", "/v1/overview")).attention,
-    [],
-    "a run that waits for a signal must not be listed as waiting for approval",
+  // A run that waits for a signal must not be listed as waiting for approval.
+  await until(
+    async () => !JSON.stringify(await api("GET", "/v1/health?namespace=" + namespace)).includes("approvals_pending"),
   );
   await button(/^each 60 of 60/).click();
   await button("Next 50").click();

@@ -525,41 +525,6 @@ export interface components {
              */
             output_size?: number;
         };
-        AttentionItem: {
-            /**
-             * Format: int64
-             * @description The number of affected agents, runs or jobs.
-             */
-            count: number;
-            /**
-             * @description The kind of problem. agents_offline: agents disconnected unexpectedly. approvals: runs are waiting for approval (only the newest 2,000 running top-level runs are checked). certificate: this node's certificate expires within 14 days. dead_letters: jobs are in the dead-letter queue. no_agent: jobs are waiting, but no connected agent handles their type and queue. queue_paused and type_paused: jobs are waiting because their queue or type is paused.
-             * @enum {string}
-             */
-            kind: "agents_offline" | "approvals" | "certificate" | "dead_letters" | "no_agent" | "queue_paused" | "type_paused";
-            /** @description The queue. Present if the kind is no_agent or queue_paused. */
-            queue?: string;
-            /**
-             * Format: int64
-             * @description The oldest run that is waiting for approval. Present if the kind is approvals.
-             */
-            run?: number;
-            /**
-             * Format: date-time
-             * @description When the problem started, if known.
-             * @example 2027-01-31T08:00:00.000Z
-             */
-            since?: string;
-            /** @description The job type. Present if the kind is no_agent or type_paused. */
-            type?: string;
-            /**
-             * Format: date-time
-             * @description When the certificate expires. Present if the kind is certificate.
-             * @example 2027-01-31T08:00:00.000Z
-             */
-            until?: string;
-            /** @description The workflow. Present if the kind is approvals. */
-            workflow?: string;
-        };
         AuditEntry: {
             /** @description The action, which is usually the ID of an API operation, such as deleteQueue. */
             action: string;
@@ -2804,8 +2769,6 @@ export interface components {
         };
         Overview: {
             agents: components["schemas"]["AgentTotals"];
-            /** @description Up to 100 problems that need an operator's attention. */
-            attention: components["schemas"]["AttentionItem"][];
         };
         PauseRequest: {
             /**

@@ -6,6 +6,7 @@ import { hasPermission, principal, principalError } from "./access.js";
 import { namespace } from "./api.js";
 import { Dialogs, openDialog } from "./dialog.js";
 import { leader, connectionStatus } from "./changes.js";
+import { HealthBanner } from "./health.js";
 import { Icon } from "./icons.js";
 import { commands, formatShortcut, useCommands } from "./shortcuts.js";
 import { openPalette } from "./palette.js";
@@ -48,6 +49,7 @@ export function App() {
   if (!session.value || !principal.value) {
     const error = sessionError.value ?? principalError.value;
     return html`<main class="sign-in">
+      ${principalError.value && html`<${HealthBanner} />`}
       ${error ? html`<${ErrorMessage} error=${error} />` : html`<${Loading} />`}
     </main>`;
   }
@@ -78,6 +80,7 @@ function Shell() {
     <${Menu} current=${found?.page.path.split("/")[0]} />
     <${TopBar} />
     <main id="main" tabindex="-1">
+      ${hasPermission("view", { part: true }) && html`<${HealthBanner} />`}
       ${found ? html`<${PageView} key=${currentRoute.value.path + namespace.value} page=${found.page} params=${found.params} />` : html`<${NotFoundPage} />`}
     </main>
     <${Toasts} /><${Dialogs} />`;

@@ -6,8 +6,8 @@ import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 import { hasPermission } from "../lib/access.js";
 import { Card, PageHeader, Loaded, StateBadge } from "../lib/components.js";
-import { formatCompact, formatCount, formatDuration, formatTime, now, formatNumber, Time } from "../lib/format.js";
-import { Link } from "../lib/link.js";
+import { formatCompact, formatCount, formatDuration, now, formatNumber } from "../lib/format.js";
+import { HealthConditions } from "../lib/health.js";
 import { HistoryCharts } from "./history.js";
 import { ThroughputChart } from "./overview-live.js";
 import { Quickstart } from "./overview-quickstart.js";
@@ -29,7 +29,7 @@ export default function Overview() {
 
 /** @param {{stats: any, overview: any}} props */
 function OverviewContent({ stats, overview }) {
-  const { agents, attention } = overview;
+  const { agents } = overview;
   const counts = stats.counts;
   const waiting = counts.pending ?? 0;
   const running = (counts.running ?? 0) + (counts.dispatched ?? 0);
@@ -59,7 +59,7 @@ function OverviewContent({ stats, overview }) {
     </div>
     <div class="beside edits even">
       <${Card} title="Jobs per second" actions=${html`<small>live, since you opened this page</small>`}><${ThroughputChart} /></>
-      <${Attention} of=${attention} />
+      <${Card} title="Needs attention"><${HealthConditions} /></>
     </div>
     <${HistoryCharts} />
     <div class="beside even">
@@ -77,55 +77,6 @@ const StatCard = ({ name, value, note, href, look = "" }) =>
     <b>${value}</b>
     <small>${note}</small>
   </div>`;
-
-/**
- * Returns the message and link for an item in the "Needs attention" list.
- * @param {any} a
- * @returns {[string, string]}
- */
-function describeAttentionItem(a) {
-  const jobs = formatCount(a.count, "job");
-  const be = a.count === 1 ? "is" : "are";
-  switch (a.kind) {
-    case "agents_offline":
-      return [`${formatCount(a.count, "agent")} ${be} offline`, link("agents")];
-    case "approvals":
-      return [`${formatCount(a.count, "run")} of ${a.workflow} ${be} waiting for approval`, link(["runs", a.run])];
-    case "certificate":
-      return [`This node's TLS certificate expires at ${formatTime(a.until)}`, link("cluster")];
-    case "dead_letters":
-      return [`${jobs} in the dead-letter queue`, link("dead-letters")];
-    case "no_agent":
-      return [
-        `${jobs} of type ${a.type} ${be} waiting in queue ${a.queue} with no matching agent`,
-        link("jobs", { filter: `state=pending type=${a.type} queue=${a.queue}` }),
-      ];
-    case "queue_paused":
-      return [`${jobs} ${be} waiting in paused queue ${a.queue}`, link(["queues", a.queue])];
-    case "type_paused":
-      return [
-        `${jobs} ${be} waiting because type ${a.type} is paused`,
-        link("jobs", { filter: `state=pending type=${a.type}` }),
-      ];
-    default:
-      return [`${a.kind.replaceAll("_", " ")}: ${formatNumber(a.count)}`, link("jobs")];
-  }
-}
-
-/** @param {{of: any[]}} props */
-function Attention({ of }) {
-  return html`<${Card} title="Needs attention" actions=${of.length > 0 && html`<span class="state waiting">${of.length}</span>`}>
-    ${!of.length && html`<p class="dim">No dead-lettered jobs, pending approvals, stuck jobs or offline agents.</p>`}
-    <ul class="attention">
-      ${of.map((a) => {
-        const [text, href] = describeAttentionItem(a);
-        return html`<li>
-          <${Link} href=${href}>${text}</> ${a.since && html`<small><${Time} at=${a.since} ago /></small>`}
-        </li>`;
-      })}
-    </ul>
-  </>`;
-}
 
 /**
  * Renders the number of pending jobs of each type. The types are sorted by how long their oldest

@@ -1,4 +1,4 @@
-package overviewapi
+package health
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -16,11 +15,12 @@ import (
 func TestRestoreDropsCachedApprovals(t *testing.T) {
 	t.Parallel()
 	ctx, m := t.Context(), startTestMachine(t)
-	h := &Handler{Machine: m}
+	c := New(Config{Machine: m})
 	wantApprovals := func(when string, want int) {
 		t.Helper()
-		if found, err := h.pendingApprovalItems(ctx, job.DefaultNamespace); err != nil || len(found) != want {
-			t.Fatalf("%s: got %v, %v; want %d entries", when, found, err, want)
+		n := &namespace{name: job.DefaultNamespace}
+		if err := c.checkApprovals(ctx, n); err != nil || len(n.conditions) != want {
+			t.Fatalf("%s: got %v, %v; want %d entries", when, n.conditions, err, want)
 		}
 	}
 	backup := filepath.Join(t.TempDir(), "backup.db")
@@ -28,7 +28,7 @@ func TestRestoreDropsCachedApprovals(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantApprovals("without runs", 0)
-	h.approvalCache.scansByNamespace[job.DefaultNamespace] = approvalScan{attentionItems: []api.AttentionItem{{Kind: "approvals"}}, expiresAt: time.Now().Add(time.Hour)}
+	c.approvals.scansByNamespace[job.DefaultNamespace] = approvalScan{sinceByRun: map[runRef]job.Time{{"w", 1}: 1}, expiresAt: time.Now().Add(time.Hour)}
 	wantApprovals("while cached", 1)
 
 	index, term := m.AppliedPosition()

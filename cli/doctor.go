@@ -1,0 +1,96 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/scheduler/health"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/spf13/cobra"
+)
+
+func newDoctorCmd(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "doctor",
+		SuggestFor: []string{"health"},
+		Short:      "Check for problems and show how to fix them",
+		Long: `Check the cluster and every namespace that you can view, and show the cause and the fix of
+each problem. With --namespace, other namespaces are omitted. This command works even if the
+cluster has no leader.
+
+Exit codes:
+  0  There is no warning or critical problem
+  1  The health is unknown, because a check could not run or the request failed
+  4  There is a warning
+  5  There is a critical problem`,
+		Example: `  orrery doctor
+  orrery doctor --namespace billing
+  orrery doctor --json | jq -r '.conditions[].cause'`,
+		Args: noArgs(),
+	}
+	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+		namespace := ""
+		if cmd.Flags().Changed("namespace") { // ignore the namespace of the context or the environment
+			namespace = a.namespaceFlag
+		}
+		report, err := c.HealthReport(ctx, namespace)
+		if err != nil {
+			report = &api.HealthReport{Status: api.HealthUnknown, CheckedAt: job.TimeOf(time.Now()), Conditions: []api.Condition{}, Unchecked: health.Kinds()}
+		}
+		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "token_unverifiable" {
+			report.Status, err = api.SeverityCritical, nil
+			report.Conditions = []api.Condition{{
+				ID: api.ConditionQuorumLost, Kind: api.ConditionQuorumLost, Severity: api.SeverityCritical,
+				Cause: "The node cannot reach a leader, so it cannot verify your token.",
+				Fix:   "Start or reconnect the missing nodes. For details, run `orrery doctor --token-file FILE` with the node's token file.",
+			}}
+		}
+		if a.out.JSONMode {
+			a.out.RecordError(a.out.PrintJSON(report))
+		} else if err == nil {
+			a.showHealth(report)
+		}
+		switch {
+		case err != nil:
+			return err
+		case a.out.Err() != nil, report.Status == api.HealthOK:
+			return a.out.Err()
+		case report.Status == api.SeverityWarning:
+			return &exit.Error{Code: exit.HealthWarning}
+		case report.Status == api.SeverityCritical:
+			return &exit.Error{Code: exit.HealthCritical}
+		}
+		return &exit.Error{Code: exit.Failure}
+	})
+	return cmd
+}
+
+func (a *app) showHealth(r *api.HealthReport) {
+	for _, c := range r.Conditions {
+		heading := c.Severity + ": " + c.Kind
+		if c.Namespace != "" {
+			heading += " in namespace " + c.Namespace
+		}
+		a.out.Printf("%s\n  %s\n  Fix: %s\n\n", output.Sanitize(heading), output.Sanitize(c.Cause), output.Sanitize(c.Fix))
+	}
+	var unchecked []string
+	for _, kind := range r.Unchecked {
+		if namespaces := r.UncheckedIn[kind]; len(namespaces) > 0 {
+			kind += " (in " + strings.Join(namespaces, ", ") + ")"
+		}
+		unchecked = append(unchecked, kind)
+	}
+	if len(unchecked) > 0 {
+		a.out.Printf("not fully checked: %s\n", output.Sanitize(strings.Join(unchecked, ", ")))
+	}
+	a.out.Printf("status: %s\n", output.Sanitize(r.Status))
+	if r.Status == api.HealthUnknown {
+		a.out.Printf("A node may be restarting, unreachable or overloaded. Try again shortly, or run `orrery cluster status`.\n")
+	}
+}
