@@ -28,16 +28,17 @@ check:
 
 # Run the full-size tests, the fuzzers, a full chaos run and the benchmark tools' own tests.
 test-long:
-	scripts/check.sh long-tests long-race fuzz long-chaos long-pages long-python long-node long-relay bench-tools
+	scripts/check.sh long-tests long-race fuzz long-chaos long-pages long-python long-node long-relay long-tracing bench-tools
 
 # Remove one safeguard at a time and check that a test fails. Run it as root.
 test-mutants:
 	scripts/mutants.sh
 
 # Measure performance and update docs/internals/performance.md (about an hour).
-# Then print the cost of access control, and compare the SDKs with Celery and BullMQ,
+# Then print the cost of access control and tracing, and compare the SDKs with Celery and BullMQ,
 # which needs micromamba and Node.js.
 bench:
 	scripts/bench.sh
 	scripts/bench.sh --access 3
+	scripts/bench.sh --tracing 1
 	scripts/compare-sdks.sh

@@ -61,8 +61,9 @@ type MultiplexedCall struct {
 	PayloadBytes []byte   `json:"payload_bytes,omitempty" doc:"The payload as base64-encoded bytes, instead of the payload field."`
 	// Timeout is in milliseconds, unlike a time.Duration. Set it with a constant such as
 	// [job.Minute], or convert a time.Duration with [job.DurationOf].
-	Timeout job.Duration `json:"timeout,omitempty" doc:"The time limit for the handler. The default is 30s and the maximum is 24h."`
-	Cancel  bool         `json:"cancel,omitempty" doc:"Cancel the in-flight call with this ID. Set no other field except id."`
+	Timeout     job.Duration `json:"timeout,omitempty" doc:"The time limit for the handler. The default is 30s and the maximum is 24h."`
+	Cancel      bool         `json:"cancel,omitempty" doc:"Cancel the in-flight call with this ID. Set no other field except id."`
+	Traceparent string       `json:"traceparent,omitempty" doc:"The W3C trace context of this call. The traceparent header of the request is not used."`
 }
 
 // MultiplexedReply is one line of the response stream of POST /v1/calls.

@@ -98,12 +98,18 @@ func newAgentCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			flushSpans, err := traceAgent(ctx, ag, cfg.Log)
+			if err != nil {
+				return err
+			}
+			defer flushSpans()
 			watchCtx, stopWatching := context.WithCancel(ctx)
 			defer stopWatching()
 			if err := a.startWatchers(watchCtx, watch, ag.ID(), cfg.Log); err != nil {
 				return errors.Join(err, ag.Close())
 			}
 			err = a.runAgentWithDrainNotice(ctx, ag, cfg.DrainTimeout)
+			flushSpans() // a restart skips deferred calls
 			switch {
 			case !errors.Is(err, agent.ErrRestart):
 				return err

@@ -81,6 +81,11 @@ func (a *app) runDevAgent(ctx context.Context, s *server.Server, cfg server.Conf
 	if err != nil {
 		return err
 	}
+	flushSpans, err := traceAgent(ctx, ag, cfg.Log.With(slog.String("part", "agent")))
+	if err != nil {
+		return err
+	}
+	defer flushSpans()
 	return a.runAgentWithDrainNotice(ctx, ag, devAgentDrainTimeout)
 }
 

@@ -86,6 +86,7 @@ func (a *app) showJob(j *job.Job, now time.Time, reasons []string) error {
 		"secrets", strings.Join(j.Secrets, ", "),
 		"metadata", labelsText(j.Metadata),
 		"correlation ID", j.CorrelationID,
+		"trace ID", describeTrace(j.Traceparent),
 		"idempotency key", j.IdempotencyKey,
 	)
 	if err != nil {

@@ -75,6 +75,7 @@ func (a *app) runWithRestartOnResync(ctx context.Context, run func() error) erro
 }
 
 func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.Context, *server.Server) error) error {
+	cfg.Tracing.FromEnvironment = true
 	srv, err := server.New(cfg)
 	a.markStarted()
 	if errors.Is(err, server.ErrConfig) {

@@ -22,6 +22,7 @@ Environment variables:
   ORRERY_ADDR             Node addresses (same as --addr)
   ORRERY_CONTEXT          Saved context (same as --context)
   ORRERY_NAMESPACE        Namespace (same as --namespace)
+  TRACEPARENT             W3C trace context for new jobs, runs and calls
   ORRERY_TOKEN_FILE       Token file (same as --token-file)
   ORRERY_TOKEN            Token, used if no token file is set
   ORRERY_CA_FILE          CA certificate file (same as --ca-file)

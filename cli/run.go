@@ -134,6 +134,7 @@ func (a *app) showRun(r *api.Run, reasons []string, now time.Time) error {
 		"deadline", output.FormatTimestampWithAge(r.Deadline, now),
 		"paused", output.FormatTimestampWithAge(r.PausedAt, now),
 		"tags", strings.Join(r.Tags, ", "),
+		"trace ID", describeTrace(r.Traceparent),
 	); err != nil {
 		return err
 	}

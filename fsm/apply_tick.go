@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -47,12 +48,12 @@ func (a *entryApplier) recordTick(c *command.RecordTick, r *command.Result) erro
 	}
 	switch c.Action {
 	case job.TickFired, job.TickCaughtUp:
-		a.createTickJobOrRun(s, &t, c.RunSpec)
+		a.createTickJobOrRun(s, &t, c.RunSpec, c.Traceparent)
 		r.Job, r.Run = t.Job, t.Run
 		a.appendTickHistory(s, t)
 	case job.TickQueued:
 		a.queueTick(s, c.Planned)
-		s.QueuedRun = c.RunSpec
+		s.QueuedRun, s.QueuedTraceparent = c.RunSpec, c.Traceparent
 		a.events.emitUnfiredTicks(job.ScheduleQueued, s, &t)
 		a.appendTickHistory(s, t)
 	case job.TickSkipped, job.TickMissed, job.TickPaused:
@@ -144,7 +145,7 @@ func (a *entryApplier) fireQueuedTicks() error {
 		s := new(*old)
 		t := model.Tick{Planned: s.Queued, Count: 1, Action: job.TickFired, Reason: "the previous jobs have finished"}
 		run := s.QueuedRun
-		s.Queued, s.QueuedRun = 0, nil
+		s.Queued, s.QueuedRun, s.QueuedTraceparent = 0, nil, ""
 		if reason != "" {
 			t.Action, t.Reason = job.TickSkipped, reason
 			if rejected {
@@ -152,7 +153,7 @@ func (a *entryApplier) fireQueuedTicks() error {
 			}
 			a.recordUnfiredTicks(s, t)
 		} else {
-			a.createTickJobOrRun(s, &t, run)
+			a.createTickJobOrRun(s, &t, run, old.QueuedTraceparent)
 			a.appendTickHistory(s, t)
 		}
 		a.tables.Schedules.Put(s.Key(), s)
@@ -173,22 +174,22 @@ func matchesScheduleTarget(s *model.Schedule, run *model.RunSpec) bool {
 
 // createTickJobOrRun creates the job or starts the workflow run for a tick. It modifies s, which
 // the caller must store.
-func (a *entryApplier) createTickJobOrRun(s *model.Schedule, t *model.Tick, run *model.RunSpec) {
+func (a *entryApplier) createTickJobOrRun(s *model.Schedule, t *model.Tick, run *model.RunSpec, traceparent string) {
 	a.countSubmissions(s.Namespace, 1)
 	s.Ticks.Fired++
 	s.LastTick = max(s.LastTick, t.Planned)
 	if run != nil {
-		t.Run = a.startScheduledRun(s, t.Planned, run, "")
+		t.Run = a.startScheduledRun(s, t.Planned, run, "", traceparent)
 		return
 	}
-	t.Job = a.insertScheduledJob(s, t.Planned)
+	t.Job = a.insertScheduledJob(s, t.Planned, traceparent)
 }
 
 // startScheduledRun starts a run of s. The argument requestedBy is the identity that ran or backfilled
 // the schedule manually, or "" for a regular tick.
-func (a *entryApplier) startScheduledRun(s *model.Schedule, planned job.Time, spec *model.RunSpec, requestedBy string) job.ID {
+func (a *entryApplier) startScheduledRun(s *model.Schedule, planned job.Time, spec *model.RunSpec, requestedBy, traceparent string) job.ID {
 	own := *spec
-	own.Schedule, own.Tick = s.Name, planned
+	own.Schedule, own.Tick, own.Traceparent = s.Name, planned, traceparent
 	own.Cause = model.RunCause{Kind: record.RunCauseSchedule, Name: s.Name}
 	if planned != 0 {
 		own.Cause.ID = planned.String()
@@ -209,8 +210,9 @@ func (a *entryApplier) startScheduledRun(s *model.Schedule, planned job.Time, sp
 	return run.ID
 }
 
-func (a *entryApplier) insertScheduledJob(s *model.Schedule, planned job.Time) job.ID {
+func (a *entryApplier) insertScheduledJob(s *model.Schedule, planned job.Time, traceparent string) job.ID {
 	j := a.newScheduledJob(s, planned)
+	j.Traceparent = cmp.Or(traceparent, j.Traceparent)
 	if j.Unique != nil {
 		a.dedup.acquire(j)
 	}
@@ -281,9 +283,9 @@ func (a *entryApplier) triggerScheduleManually(c *command.TriggerSchedule, r *co
 	c.TemplateKeys.StoreIn(&s.Template)
 	make := func(planned job.Time) job.ID {
 		if c.RunSpec != nil {
-			return a.startScheduledRun(s, planned, c.RunSpec, a.actor)
+			return a.startScheduledRun(s, planned, c.RunSpec, a.actor, c.Traceparent)
 		}
-		return a.insertScheduledJob(s, planned)
+		return a.insertScheduledJob(s, planned, c.Traceparent)
 	}
 	addHistory := func(t model.Tick, created job.ID) {
 		if c.RunSpec != nil {

@@ -28,6 +28,7 @@ import (
 	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/internal/sso"
 	"github.com/orrery-io/orrery/internal/token"
+	"github.com/orrery-io/orrery/internal/tracing"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/runs"
@@ -57,6 +58,8 @@ type Config struct {
 	Node      Node
 	Scheduler Scheduler
 	Hub       Hub
+	// Tracer is nil if tracing is off.
+	Tracer *tracing.Tracer
 	// Admitter validates jobs before they are accepted. If it is nil, New creates one for Machine.
 	Admitter *admission.Admitter
 	// WorkflowDefinitions caches parsed workflows. If it is nil, New creates a cache.
@@ -150,7 +153,7 @@ func New(cfg Config) *API {
 	a := &API{
 		caughtUp:      cfg.CaughtUp,
 		restServer:    rest.NewServer(cfg.MemoryBudget, cfg.Log),
-		backend:       backend.New(cfg.Machine, cfg.Node, cfg.Log),
+		backend:       backend.New(cfg.Machine, cfg.Node, cfg.Tracer, cfg.Log),
 		machine:       cfg.Machine,
 		authenticator: auth.New(cfg.Tokens, cfg.Machine, cfg.AllowedHosts),
 		log:           cfg.Log,

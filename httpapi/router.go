@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/token"
+	"github.com/orrery-io/orrery/internal/traceparent"
 )
 
 // router is an http.ServeMux that records its patterns.
@@ -49,6 +50,7 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	response := a.restServer.NewResponse(rw)
 	response.Audit.Request = r
+	response.Traceparent = traceparent.Sanitize(r.Header.Get(traceparent.Header))
 	defer response.ReleaseAllMemory()
 	defer a.auditRequest(response, r)
 	a.metrics.requestsInFlight.Inc()
@@ -60,7 +62,7 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		took := time.Since(start)
 		a.metrics.observeRequest(r.Pattern, response, took)
 		if ctx := r.Context(); a.log.Enabled(ctx, slog.LevelDebug) {
-			a.log.DebugContext(ctx, "request served", rest.MethodAttr(r.Method), rest.URLPathAttr(r.URL.Path), statusAttr(response.Status), obs.Elapsed(took), tokenNameAttr(response.Principal))
+			a.log.DebugContext(ctx, "request served", rest.MethodAttr(r.Method), rest.URLPathAttr(r.URL.Path), statusAttr(response.Status), obs.Elapsed(took), tokenNameAttr(response.Principal), traceparent.LogAttr(response.Traceparent))
 		}
 	}()
 	response.Header().Set("X-Content-Type-Options", "nosniff")

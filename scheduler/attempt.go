@@ -192,7 +192,7 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 		Attempt: row.LatestAttemptNumber(), MaxAttempts: row.MaxAttempts, Priority: row.Priority,
 		Payload: row.Payload, PayloadBytes: row.PayloadBytes, CreatedUnixMillis: int64(row.CreatedAt),
 		TimeoutMillis: int64(row.Timeout), LeaseMillis: int64(row.Lease), Metadata: row.Metadata.Map(), Tags: row.Tags,
-		CorrelationID: row.CorrelationID, Traceparent: row.Traceparent, Schedule: row.Schedule, PlannedTickMillis: int64(row.Tick),
+		CorrelationID: row.CorrelationID, Traceparent: t.scheduler.cfg.Tracer.AttemptTraceparent(row), Schedule: row.Schedule, PlannedTickMillis: int64(row.Tick),
 		Batch: row.Batch, CallbackOfBatch: row.CallbackOf,
 		SnoozeCount: row.Snoozed, Checkpoint: row.CheckpointData(), CompletedSteps: completedStepsToWire(row), PendingWaits: pendingWaitNames(row),
 		DispatchSeq: att.dispatchSeq, StartWithinMillis: startWithinMillis, Secrets: secrets,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/secret"
+	"github.com/orrery-io/orrery/internal/tracing"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/prometheus/client_golang/prometheus"
@@ -38,6 +39,8 @@ type Config struct {
 	// DiskCritical reports whether dispatching must stop for lack of disk space. It must not block.
 	// If the field is nil, dispatching never stops for this reason.
 	DiskCritical func() bool
+	// Tracer is nil if tracing is off.
+	Tracer *tracing.Tracer
 	// SecretKeys decrypts the secrets of jobs. If it is nil, the attempts of jobs with secrets fail.
 	SecretKeys *secret.Keyring
 	// Log receives the scheduler's log messages. Nil discards them.

@@ -17,12 +17,16 @@
 #   scripts/bench.sh --access N        alternate between N plain nodes and N nodes with TLS, roles
 #                                      and enrolled agents, print the throughput ratios and leave
 #                                      the document unchanged (about three minutes)
+#   scripts/bench.sh --tracing N       alternate between N nodes without tracing and with 1%
+#                                      sampling, print the ratios of throughput and CPU time and
+#                                      leave the document unchanged (about three minutes)
 #   scripts/bench.sh --render          regenerate the document from the stored results
 #   scripts/bench.sh --peers ...       compare Orrery with other job systems; the remaining
 #                                      arguments are passed to scripts/peers.sh
 #
 #   --out FILE   document to update (default docs/internals/performance.md); its results and
 #                plots are stored next to it, and a new file starts as a copy of the default
+#   --baseline BINARY   with --tracing, also compare with this build of orrery
 #   --dir DIR    data directory (default /var/tmp), which must be on a real disk
 #
 # New measurements replace earlier results of the same benchmark, and other results are kept. Keep
@@ -34,7 +38,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 if [[ ${1-} == --peers ]]; then exec scripts/peers.sh "${@:2}"; fi
 
-runs=5 quick=false soak=false large=false only='' compare='' access='' render=false out=docs/internals/performance.md dir=/var/tmp
+runs=5 quick=false soak=false large=false only='' compare='' access='' tracing='' baseline='' render=false out=docs/internals/performance.md dir=/var/tmp
 need() { [[ $# -ge 2 && -n $2 ]] || { echo "bench.sh: $1 needs a value" >&2 && exit 2; }; }
 while (($# > 0)); do
 	case "$1" in
@@ -45,6 +49,8 @@ while (($# > 0)); do
 	--quick) quick=true ;;
 	--compare) need "$@" && compare=$2 && shift ;;
 	--access) need "$@" && access=$2 && shift ;;
+	--tracing) need "$@" && tracing=$2 && shift ;;
+	--baseline) need "$@" && baseline=$(cd "$OLDPWD" && realpath "$2") && shift ;;
 	--render) render=true ;;
 	--peers) echo "bench.sh: --peers must be the first argument; the rest are passed to scripts/peers.sh" >&2 && exit 2 ;;
 	--out) need "$@" && out=$2 && shift ;;
@@ -106,7 +112,7 @@ mkdir "$results"
 nodes=()   # PID of each node
 urls=()    # URL of each node
 args=()    # space-separated arguments of each node
-busy=0     # PID of the background load generator, or 0
+busy=0     # PID of the background load generator or span receiver, or 0
 worktree='' # checkout of the revision to compare with
 
 kill_hard() {
@@ -148,7 +154,7 @@ trap finish EXIT
 trap 'exit 130' INT TERM
 
 # Unset the variables that would affect the measurements.
-unset ORRERY_ADDR ORRERY_TOKEN ORRERY_TOKEN_FILE GOGC GOMEMLIMIT GOMAXPROCS GODEBUG
+unset ORRERY_ADDR ORRERY_TOKEN ORRERY_TOKEN_FILE GOGC GOMEMLIMIT GOMAXPROCS GODEBUG TRACEPARENT "${!OTEL_@}"
 
 go build -modfile=tools.mod -o "$work/perf" $(find scripts/perf -name '*.go' ! -name '*_test.go')
 perf=$work/perf
@@ -494,6 +500,40 @@ access_cost() {
 	"$perf" access "$results"
 }
 
+# tracing_cost implements --tracing.
+tracing_cost() {
+	local submissions which flags endpoint metrics order=(${baseline:+baseline} off sampled)
+	mkfifo "$work/endpoint"
+	"$perf" discard >"$work/endpoint" &
+	busy=$!
+	read -r endpoint <"$work/endpoint"
+	export OTEL_EXPORTER_OTLP_ENDPOINT=$endpoint OTEL_TRACES_SAMPLER=parentbased_traceidratio OTEL_TRACES_SAMPLER_ARG=0.01
+	for ((run = 1; run <= runs; run++)); do
+		for submissions in batched single; do
+			for which in "${order[@]}"; do
+				say "run $run of $runs: $submissions submissions, $which"
+				flags=(--random-payloads --duration "$short" --warmup "$warmup" --keep)
+				if [[ $submissions == single ]]; then flags+=(--batch 1 --connections 64); fi
+				if [[ $which == baseline ]]; then program=$baseline; else program=$orrery; fi
+				OTEL_TRACES_EXPORTER=$([[ $which == sampled ]] && echo otlp || echo none) start "$tracing"
+				bench "$which/$submissions" e2e "${flags[@]}"
+				if [[ $which == sampled ]] && ! $quick; then # a quick run may be too short to sample a job
+					metrics=$(curl -fsS "${urls[@]/%//metrics}")
+					grep -q '^orrery_server_spans_exported_total [1-9]' <<<"$metrics" || fail "the nodes exported no spans"
+				fi
+				kill_hard 2>/dev/null
+			done
+		done
+		order=("${order[@]:1}" "${order[0]}")
+	done
+	echo "$revision, $tracing node(s), medians of $runs rounds; the targets are a cost below 2% when off, and below 10% when sampled"
+	"$perf" tracing "$results"
+}
+
+if [[ -n $tracing ]]; then
+	tracing_cost
+	exit 0
+fi
 if [[ -n $access ]]; then
 	access_cost
 	exit 0

@@ -34,6 +34,7 @@
 #   long-node   the Node.js SDK, with every combination of handler kind and compiler
 #   long-python the Python SDK, with every combination of test and agent
 #   long-relay  orrery-relay and the outbox helpers, with PostgreSQL, Redis and RabbitMQ
+#   long-tracing one trace through all three SDKs, received by an OpenTelemetry Collector
 #   bench-tools the benchmark programs build and work
 
 set -euo pipefail
@@ -222,6 +223,7 @@ step_relay() {
 	go -C sdk/relay test
 }
 step_long_relay() { use_binary && scripts/relay.sh; }
+step_long_tracing() { use_binary && scripts/tracing.sh; }
 
 step_bench_tools() {
 	go vet -modfile=tools.mod scripts/perf/*.go
@@ -231,6 +233,7 @@ step_bench_tools() {
 	go -C scripts/peers test ./...
 	timeout --foreground -k 10 300 scripts/bench.sh --quick
 	timeout --foreground -k 10 300 scripts/bench.sh --quick --access 1
+	timeout --foreground -k 10 300 scripts/bench.sh --quick --tracing 1
 }
 
 # run_all runs all CI steps except "tests". The integration tests spend most of their time waiting.

@@ -45,6 +45,8 @@ type Config struct {
 	// is sent unencrypted.
 	Insecure bool
 
+	// Tracing configures OpenTelemetry tracing, which is off by default.
+	Tracing TracingConfig
 	// PprofAddr is the loopback address (host:port) on which to serve /debug/pprof. If it is empty,
 	// profiling is disabled.
 	PprofAddr string

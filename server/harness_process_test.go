@@ -111,6 +111,7 @@ func runChildNode(ctx context.Context) error {
 		Cluster:        os.Getenv(clusterAddrEnv),
 		ClusterKeyFile: os.Getenv(clusterKeyFileEnv),
 		Version:        "test",
+		Tracing:        TracingConfig{FromEnvironment: true},
 		// A repair means that the leader's in-memory record of attempts was wrong. No test should
 		// cause that, so treat it as a bug.
 		OnRepair: func(description string) { panic("the leader repaired its accounting: " + description) },

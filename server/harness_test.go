@@ -94,7 +94,12 @@ func runAgent(t *testing.T, c *client.Client, url, id string, register func(a *a
 	case err := <-ended:
 		t.Fatal(err)
 	}
-	if _, err := c.Agent(t.Context(), id); err != nil {
-		t.Fatal(err)
+	// A follower may welcome the agent before it has applied the registration.
+	for limit := timeoutContext(t); ; time.Sleep(10 * time.Millisecond) {
+		if _, err := c.Agent(limit, id); err == nil {
+			return
+		} else if limit.Err() != nil {
+			t.Fatal(err)
+		}
 	}
 }

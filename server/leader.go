@@ -30,6 +30,7 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 		{Name: "scheduler", Lead: s.scheduler.Lead},
 		{Name: "ticks", Lead: schedules.New(schedules.Config{
 			Machine: s.stateMachine, Admitter: s.admitter, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metricsRegistry,
+			Tracer: s.tracer,
 			NewRunSpec: func(ctx context.Context, namespace, workflow string, input job.JSON) (*model.RunSpec, error) {
 				return workflows.Definitions.NewRunSpec(ctx, namespace, workflow, 0, input)
 			},
@@ -79,10 +80,11 @@ const serviceRestartDelay = time.Second
 
 // runLeaderServices runs the leader's services until the term is over or one of them fails.
 func (s *Server) runLeaderServices(ctx context.Context, term uint64) error {
+	services := append(s.tracingServices(), s.leaderServiceList...)
 	end := s.agentRelay.BeginTerm(term)
 	defer end()
 	s.readyOnce.Do(func() { close(s.ready) })
-	return leader.Run(ctx, term, s.leaderServiceList)
+	return leader.Run(ctx, term, services)
 }
 
 // propose calls Propose on the Raft node. The leader's services cannot be given the Raft node's
@@ -117,6 +119,7 @@ func (s *Server) newRunService() (*runs.Service, error) {
 		Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metricsRegistry,
 		Definitions: s.workflowDefinitionCache,
 		Admitter:    s.admitter,
+		Tracer:      s.tracer,
 		DiskLevel:   func() disk.SpaceLevel { return s.raftNode.DiskLevel() },
 		SelectAgents: func(namespace, selector string) (ids, undecided []string) {
 			return s.httpAPI.MatchingAgentIDs(namespace, selector)

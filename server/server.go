@@ -16,7 +16,9 @@ import (
 	"github.com/orrery-io/orrery/internal/logqueue"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/otlp"
 	"github.com/orrery-io/orrery/internal/sso"
+	"github.com/orrery-io/orrery/internal/tracing"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/health"
@@ -64,6 +66,8 @@ type Server struct {
 	diskBudget              *disk.Budget
 	socketLimits            fdbudget.Limits
 	metricsRegistry         *prometheus.Registry
+	spanPipeline            *otlp.Pipeline  // nil if tracing is off
+	tracer                  *tracing.Tracer // nil if tracing is off
 	draining                atomic.Bool
 	stopping                atomic.Bool // set when shutdown starts
 	ready                   chan struct{}
@@ -93,7 +97,7 @@ func New(cfg Config) (_ *Server, err error) {
 		}
 	}()
 	ctx := context.Background()
-	for _, open := range []func(context.Context) error{s.computeSocketLimits, s.loadSecrets, s.configureSSO, s.openHTTPListeners, s.openDataDir, s.openDiskBudget, s.openStateMachine, s.openClusterComponents, s.openAgentHub, s.openBackups, s.openHealthChecker} {
+	for _, open := range []func(context.Context) error{s.computeSocketLimits, s.loadSecrets, s.configureSSO, s.openHTTPListeners, s.openDataDir, s.openDiskBudget, s.openStateMachine, s.openTracing, s.openClusterComponents, s.openAgentHub, s.openBackups, s.openHealthChecker} {
 		if err = open(ctx); err != nil {
 			return nil, err
 		}
@@ -141,6 +145,7 @@ func (s *Server) Reload(ctx context.Context) { s.configReloader.Reload(ctx) }
 func (s *Server) Close() {
 	s.closeOnce.Do(func() {
 		defer s.logQueue.Flush()
+		defer s.spanPipeline.Close()
 		if s.httpListener != nil {
 			_ = s.httpListener.Close()
 		}

@@ -840,6 +840,8 @@ type RunSpec struct {
 	// ConcurrencyKey groups the runs that share the workflow's concurrency limit. It is "" if the
 	// run has no key.
 	ConcurrencyKey string `json:"concurrency_key,omitempty"`
+	// Traceparent is the W3C trace context in which the run was started, or "".
+	Traceparent string `json:"traceparent,omitempty"`
 	// Tags are labels for finding the run.
 	Tags []string `json:"tags,omitempty"`
 	// Retention is how long the run is kept after it finishes. Zero means the default.

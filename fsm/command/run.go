@@ -76,6 +76,11 @@ type StartRun struct {
 // Kind implements Command.
 func (*StartRun) Kind() Kind { return KindStartRun }
 
+// MinSchemaVersion implements VersionGated.
+func (r *StartRun) MinSchemaVersion() int {
+	return schemaVersionIf(r.Spec.Traceparent != "", schema.VersionMonitoring)
+}
+
 // Unassign implements Assignable.
 func (r *StartRun) Unassign() { r.FirstTransition = nil }
 

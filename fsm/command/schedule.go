@@ -108,6 +108,8 @@ type RecordTick struct {
 	// TemplateKeys, if not nil, replaces the concurrency, rate and fairness keys in the schedule's
 	// job template.
 	TemplateKeys *TemplateKeys `msg:"k,omitempty"`
+	// Traceparent, if set, is the trace context of the job or run. It overrides the template's.
+	Traceparent string `msg:"tp,omitempty"`
 }
 
 // Kind implements Command.
@@ -115,7 +117,7 @@ func (*RecordTick) Kind() Kind { return KindRecordTick }
 
 // MinSchemaVersion implements Versioned.
 func (c *RecordTick) MinSchemaVersion() int {
-	return schemaVersionIf(c.Rejected, schema.VersionMonitoring)
+	return schemaVersionIf(c.Rejected || c.Traceparent != "", schema.VersionMonitoring)
 }
 
 // TemplateKeys holds the concurrency, rate and fairness keys of a model.Template. The leader
@@ -158,10 +160,17 @@ type TriggerSchedule struct {
 	// RunSpec and TemplateKeys have the same meaning as in Tick.
 	RunSpec      *model.RunSpec `msg:"rn,omitempty"`
 	TemplateKeys *TemplateKeys  `msg:"k,omitempty"`
+	// Traceparent, if set, is the trace context of the jobs or runs. It overrides the template's.
+	Traceparent string `msg:"tp,omitempty"`
 }
 
 // Kind implements Command.
 func (*TriggerSchedule) Kind() Kind { return KindTriggerSchedule }
+
+// MinSchemaVersion implements VersionGated.
+func (t *TriggerSchedule) MinSchemaVersion() int {
+	return schemaVersionIf(t.Traceparent != "", schema.VersionMonitoring)
+}
 
 // ReportTicks records ticks that an agent has processed for a local schedule. Like Tick, it
 // advances the cursor. Ticks at or before the cursor are skipped, so each tick is recorded once.

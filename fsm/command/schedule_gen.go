@@ -598,8 +598,8 @@ func (z *PauseSchedule) Msgsize() (s int) {
 func (z *RecordTick) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(13)
-	var zb0001Mask uint16 /* 13 bits */
+	zb0001Len := uint32(14)
+	var zb0001Mask uint16 /* 14 bits */
 	_ = zb0001Mask
 	if z.RequiredCursor == 0 {
 		zb0001Len--
@@ -632,6 +632,10 @@ func (z *RecordTick) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.TemplateKeys == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000
+	}
+	if z.Traceparent == "" {
+		zb0001Len--
+		zb0001Mask |= 0x2000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -708,6 +712,11 @@ func (z *RecordTick) MarshalMsg(b []byte) (o []byte, err error) {
 					return
 				}
 			}
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "tp"
+			o = append(o, 0xa2, 0x74, 0x70)
+			o = msgp.AppendString(o, z.Traceparent)
 		}
 	}
 	return
@@ -855,6 +864,12 @@ func (z *RecordTick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "tp":
+			z.Traceparent, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Traceparent")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -881,6 +896,7 @@ func (z *RecordTick) Msgsize() (s int) {
 	} else {
 		s += z.TemplateKeys.Msgsize()
 	}
+	s += 3 + msgp.StringPrefixSize + len(z.Traceparent)
 	return
 }
 
@@ -1409,8 +1425,8 @@ func (z *TemplateKeys) Msgsize() (s int) {
 func (z *TriggerSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
 	if z.ExpectedRev == 0 {
 		zb0001Len--
@@ -1431,6 +1447,10 @@ func (z *TriggerSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.TemplateKeys == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if z.Traceparent == "" {
+		zb0001Len--
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1486,6 +1506,11 @@ func (z *TriggerSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 					return
 				}
 			}
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "tp"
+			o = append(o, 0xa2, 0x74, 0x70)
+			o = msgp.AppendString(o, z.Traceparent)
 		}
 	}
 	return
@@ -1592,6 +1617,12 @@ func (z *TriggerSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "tp":
+			z.Traceparent, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Traceparent")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1618,5 +1649,6 @@ func (z *TriggerSchedule) Msgsize() (s int) {
 	} else {
 		s += z.TemplateKeys.Msgsize()
 	}
+	s += 3 + msgp.StringPrefixSize + len(z.Traceparent)
 	return
 }

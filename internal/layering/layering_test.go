@@ -32,7 +32,7 @@ var sdkImporterDirs = []string{"examples", "cli", "server", "sdk"}
 // leaderServices lists the packages whose services run concurrently on the leader. They communicate
 // with each other only through the Raft log.
 var leaderServices = []string{
-	"scheduler", "scheduler/alerts", "scheduler/batches", "scheduler/operations", "scheduler/pauses", "scheduler/retention", "scheduler/runs", "scheduler/schedules",
+	"scheduler", "scheduler/alerts", "scheduler/batches", "scheduler/jobspans", "scheduler/operations", "scheduler/pauses", "scheduler/retention", "scheduler/runs", "scheduler/schedules",
 }
 
 // isTestSupport reports whether rel is a test support package, which only tests and other test
@@ -102,6 +102,17 @@ func TestImportsFollowLayerOrder(t *testing.T) {
 			}
 			if problem := importProblem(p.relativePath(), trimModulePath(imported)); problem != "" {
 				t.Errorf("%s imports %s: %s", p.relativePath(), trimModulePath(imported), problem)
+			}
+		}
+	}
+}
+
+func TestOpenTelemetryIsOptionalInTheSDK(t *testing.T) {
+	for _, p := range listPackages(t) {
+		if rel := p.relativePath(); strings.HasPrefix(rel, "sdk/") {
+			got := slices.ContainsFunc(p.Deps, func(dep string) bool { return strings.HasPrefix(dep, "go.opentelemetry.io/") })
+			if want := rel == "sdk/go/otelorrery"; got != want {
+				t.Errorf("%s depends on OpenTelemetry: got %t, want %t", rel, got, want)
 			}
 		}
 	}

@@ -744,6 +744,7 @@ func (r *RunSpec) publicValue() job.RunSpec {
 		Schedule:       r.Schedule,
 		Tick:           r.Tick,
 		ConcurrencyKey: r.ConcurrencyKey,
+		Traceparent:    r.Traceparent,
 		Tags:           r.Tags,
 		Retention:      r.Retention,
 	}

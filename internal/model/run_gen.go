@@ -2342,8 +2342,8 @@ func (z RunMessageKind) Msgsize() (s int) {
 func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(21)
-	var zb0001Mask uint32 /* 21 bits */
+	zb0001Len := uint32(22)
+	var zb0001Mask uint32 /* 22 bits */
 	_ = zb0001Mask
 	if z.RunAs == "" {
 		zb0001Len--
@@ -2409,13 +2409,17 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if len(z.Tags) == 0 {
+	if z.Traceparent == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.Retention == 0 {
+	if len(z.Tags) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
+	}
+	if z.Retention == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2592,6 +2596,11 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.ConcurrencyKey)
 		}
 		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+			// string "tp"
+			o = append(o, 0xa2, 0x74, 0x70)
+			o = msgp.AppendString(o, z.Traceparent)
+		}
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "tg"
 			o = append(o, 0xa2, 0x74, 0x67)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Tags)))
@@ -2599,7 +2608,7 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Tags[za0002])
 			}
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "re"
 			o = append(o, 0xa2, 0x72, 0x65)
 			o = msgp.AppendInt64(o, int64(z.Retention))
@@ -2862,6 +2871,12 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "ConcurrencyKey")
 				return
 			}
+		case "tp":
+			z.Traceparent, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Traceparent")
+				return
+			}
 		case "tg":
 			var zb0008 uint32
 			zb0008, bts, err = msgp.ReadArrayHeaderBytes(bts)
@@ -2927,7 +2942,7 @@ func (z *RunSpec) Msgsize() (s int) {
 	} else {
 		s += z.Agent.Msgsize()
 	}
-	s += 2 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + 1 + 2 + msgp.StringPrefixSize + len(z.Cause.Kind) + 2 + msgp.StringPrefixSize + len(z.Cause.Name) + 2 + msgp.StringPrefixSize + len(z.Cause.ID) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.ConcurrencyKey) + 3 + msgp.ArrayHeaderSize
+	s += 2 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + 1 + 2 + msgp.StringPrefixSize + len(z.Cause.Kind) + 2 + msgp.StringPrefixSize + len(z.Cause.Name) + 2 + msgp.StringPrefixSize + len(z.Cause.ID) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.ConcurrencyKey) + 3 + msgp.StringPrefixSize + len(z.Traceparent) + 3 + msgp.ArrayHeaderSize
 	for za0002 := range z.Tags {
 		s += msgp.StringPrefixSize + len(z.Tags[za0002])
 	}

@@ -133,6 +133,8 @@ type Schedule struct {
 	Queued job.Time `json:"queued,omitempty,omitzero" msg:"qu,omitempty"`
 	// QueuedRun is the run that the queued tick will start. It is nil if the tick submits a job.
 	QueuedRun *RunSpec `json:"-" msg:"qr,omitempty"`
+	// QueuedTraceparent is the trace context of the queued tick, or "".
+	QueuedTraceparent string `json:"-" msg:"qtp,omitempty"`
 	// Open is the number of the schedule's unfinished jobs or runs. OpenJobs lists up to
 	// MaxOpenJobs of the most recent ones, oldest first.
 	Open     int64    `json:"open" msg:"op,omitempty"`

@@ -11,8 +11,8 @@ import (
 func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(28)
-	var zb0001Mask uint32 /* 28 bits */
+	zb0001Len := uint32(29)
+	var zb0001Mask uint32 /* 29 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -66,29 +66,33 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.Open == 0 {
+	if z.QueuedTraceparent == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if len(z.OpenJobs) == 0 {
+	if z.Open == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.LastTick == 0 {
+	if len(z.OpenJobs) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x1000000
+		zb0001Mask |= 0x800000
 	}
-	if z.LastJob == 0 {
+	if z.LastTick == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Outcomes == nil {
+	if z.LastJob == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.LastHistorySeq == 0 {
+	if z.Outcomes == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
+	}
+	if z.LastHistorySeq == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -200,11 +204,16 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+			// string "qtp"
+			o = append(o, 0xa3, 0x71, 0x74, 0x70)
+			o = msgp.AppendString(o, z.QueuedTraceparent)
+		}
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "op"
 			o = append(o, 0xa2, 0x6f, 0x70)
 			o = msgp.AppendInt64(o, z.Open)
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "oj"
 			o = append(o, 0xa2, 0x6f, 0x6a)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.OpenJobs)))
@@ -219,17 +228,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Ticks")
 			return
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "lt"
 			o = append(o, 0xa2, 0x6c, 0x74)
 			o = msgp.AppendInt64(o, int64(z.LastTick))
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "lj"
 			o = append(o, 0xa2, 0x6c, 0x6a)
 			o = msgp.AppendInt64(o, int64(z.LastJob))
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "oc"
 			o = append(o, 0xa2, 0x6f, 0x63)
 			if z.Outcomes == nil {
@@ -242,7 +251,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "sq"
 			o = append(o, 0xa2, 0x73, 0x71)
 			o = msgp.AppendInt64(o, z.LastHistorySeq)
@@ -459,6 +468,12 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "qtp":
+			z.QueuedTraceparent, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "QueuedTraceparent")
+				return
+			}
 		case "op":
 			z.Open, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -561,7 +576,7 @@ func (z *Schedule) Msgsize() (s int) {
 	} else {
 		s += z.QueuedRun.Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.OpenJobs) * (msgp.Int64Size)) + 3 + z.Ticks.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
+	s += 4 + msgp.StringPrefixSize + len(z.QueuedTraceparent) + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.OpenJobs) * (msgp.Int64Size)) + 3 + z.Ticks.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
 	if z.Outcomes == nil {
 		s += msgp.NilSize
 	} else {

@@ -207,6 +207,8 @@ type Call struct {
 	RunAs string
 	// Timeout is never zero.
 	Timeout job.Duration
+	// Traceparent is the trace context to send, or "". The leader sets it.
+	Traceparent string
 }
 
 // NotifyRequest is the HTTP request or the message that a notify step sends.
@@ -227,4 +229,6 @@ type NotifyRequest struct {
 	Workflow, RunAs string
 	// Timeout is never zero.
 	Timeout job.Duration
+	// Traceparent is the trace context to send, or "". The leader sets it.
+	Traceparent string
 }

@@ -135,6 +135,7 @@ func (t *leaderTerm) renderAction(ctx context.Context, a *leaderAction) (rendere
 	if rendered = d.RenderAction(r, e, a.step, a.attempt); e.firstErr != nil {
 		return nil, e.firstErr
 	}
+	t.setActionTraceparent(r, a.step, rendered)
 	return rendered, nil
 }
 
@@ -170,7 +171,7 @@ func (t *leaderTerm) executeAction(ctx context.Context, a *leaderAction, rendere
 	case rendered.Call != nil && t.CallAgent != nil:
 		output, failed = t.CallAgent(ctx, a.namespace, rendered.Call)
 	case rendered.Notify != nil && t.SendNotification != nil:
-		output, failed = t.sendNotification(ctx, a, rendered.Notify)
+		output, failed = t.sendTracedNotification(ctx, a, rendered.Notify)
 	}
 	if ctx.Err() != nil {
 		return // either the action was cancelled and needs no result, or the term ended and the next leader will report the result

@@ -85,6 +85,7 @@ func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, erro
 			}
 			x, id := p.transition, results[p.itemIndex].Run
 			t.actions.settlePermits(p.permits, id)
+			t.Tracer.RecordTransition(x.runBefore, x.runAfter, t.wallNow())
 			if x.runAfter.WakeAt != 0 || len(x.leaderActions) > 0 || x.runBefore.NeedsLeader {
 				t.requestActionSync(x.runBefore.Namespace, id)
 			}
@@ -97,6 +98,9 @@ func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, erro
 func (t *leaderTerm) firstTransition(namespace, creator string, spec *model.RunSpec, b *budget.Budget) *transition {
 	if spec.ConcurrencyKey != "" {
 		return nil
+	}
+	if t.Tracer.Records(spec.Traceparent) {
+		return nil // the IDs of the run's spans depend on its ID
 	}
 	r := &model.Run{Namespace: namespace, CreatedBy: creator, RunSpec: *spec, RunStatus: model.RunStatus{State: job.RunRunning}}
 	if t.Definitions.usesRunID(model.KeyOf(namespace, spec.Workflow), spec.Version) {

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/secret"
+	"github.com/orrery-io/orrery/internal/tracing"
 	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/admission"
@@ -66,6 +67,8 @@ type Config struct {
 	// IsMemoryFull reports whether the node is low on memory. While it returns true, only a few
 	// steps are sent per second. If it is nil, memory is never full.
 	IsMemoryFull func() bool
+	// Tracer is nil if tracing is off.
+	Tracer *tracing.Tracer
 	// Log is the service's logger. If it is nil, nothing is logged.
 	Log *slog.Logger
 	// Registerer registers the service's metrics. It may be nil.

@@ -107,6 +107,7 @@ func (t *leaderTerm) commitTransitions(ctx context.Context, s *runShard, batch [
 				t.handOverStopRequest(x)
 			}
 			t.metrics.transitions.Inc()
+			t.Tracer.RecordTransition(x.runBefore, x.runAfter, t.wallNow())
 			t.reportTransitionFailures(ctx, x)
 			t.afterCommit(ctx, x)
 			if x.runAfter.State.Ended() {
@@ -375,6 +376,7 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 			continue
 		}
 		submit.RunStep = &job.StepRef{Run: r.ID, Step: j.Step, Item: j.Item}
+		submit.Spec.Traceparent = t.stepJobTraceparent(x.runAfter, j.Step, &submit.Spec)
 		c.JobsToSubmit = append(c.JobsToSubmit, *submit)
 		if err := limit.chargeStart(c.JobsToSubmit[len(c.JobsToSubmit)-1].Msgsize()); err != nil {
 			return err
@@ -396,6 +398,7 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 			fail(child.Step, child.Item, e)
 			continue
 		}
+		spec.Traceparent = t.Tracer.StepTraceparent(x.runAfter, child.Step)
 		c.RunsToStart = append(c.RunsToStart, *spec)
 		if err := limit.chargeStart(spec.Msgsize()); err != nil {
 			return err

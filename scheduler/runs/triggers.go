@@ -311,6 +311,7 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *m
 		case spec != nil:
 			work.refundInputCost(spec)
 			spec.Cause = model.RunCause{Kind: "event", Name: trigger.name, ID: e.ID.String()}
+			spec.Traceparent = t.triggeredRunTraceparent(ctx, e, name)
 			out.addStart(f, &command.StartRun{
 				Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + trigger.name + "/" + e.ID.String(), TriggeringRunID: f.originRunID, AfterTriggerError: f.causedByTriggerError,
 				CreatedBy: trigger.runAs, Initiator: e.Initiator,

@@ -162,6 +162,9 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 					admitted = t.admitJobOrRun(ctx, row, now, v.Action == job.TickQueued)
 				}
 				t.applyAdmission(v, admitted)
+				if t.machine.SchemaVersion() >= schema.VersionMonitoring {
+					v.Traceparent = t.tracer.NewTrace(row.Name)
+				}
 			}
 			if v.Action == job.TickFired {
 				at = due.JitteredFireTime(row, v.Planned)

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/tracing"
 	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/leader"
@@ -30,6 +31,8 @@ type Config struct {
 	// NewRunSpec validates the input and returns the spec for a new run of a workflow. If it is
 	// nil, ticks that would start a run are skipped.
 	NewRunSpec func(ctx context.Context, namespace, workflow string, input job.JSON) (*model.RunSpec, error)
+	// Tracer is nil if tracing is off.
+	Tracer *tracing.Tracer
 	// Log is the service's logger. If it is nil, nothing is logged.
 	Log *slog.Logger
 	// Registerer registers the service's metrics. It may be nil.
@@ -40,6 +43,7 @@ type Config struct {
 type Service struct {
 	machine    *fsm.Machine
 	admitter   *admission.Admitter
+	tracer     *tracing.Tracer
 	propose    leader.ProposeFunc
 	newRunSpec func(ctx context.Context, namespace, workflow string, input job.JSON) (*model.RunSpec, error)
 	log        *slog.Logger
@@ -51,7 +55,7 @@ type Service struct {
 // New returns a Service, which is idle until Lead is called.
 func New(cfg Config) *Service {
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
-	s := &Service{machine: cfg.Machine, propose: leader.WithRetryExceptDiskFull(cfg.Propose, log), newRunSpec: cfg.NewRunSpec, log: log}
+	s := &Service{machine: cfg.Machine, propose: leader.WithRetryExceptDiskFull(cfg.Propose, log), newRunSpec: cfg.NewRunSpec, tracer: cfg.Tracer, log: log}
 	s.admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
 	s.metrics = newMetrics(s, cfg.Registerer)
 	return s

@@ -12,6 +12,8 @@
 //	perf render STORE DOCUMENT         update the document's tables and plots
 //	perf compare OLD NEW               print the ratios between two sets of results
 //	perf access RESULTS                print the throughput cost of TLS, roles and enrollment
+//	perf tracing RESULTS               print the cost of tracing
+//	perf discard                       print a URL, and accept and discard the spans sent to it
 //
 // A results directory contains RESULTS/FIGURE/RUN.json files, which are reports of `orrery bench
 // --json`, and RESULTS/FIGURE/RUN.num files, which have a name and a number on each line.
@@ -46,6 +48,8 @@ func run(args []string) error {
 		"render":  {2, render},
 		"compare": {2, compare},
 		"access":  {1, printAccessCost},
+		"tracing": {1, printTracingCost},
+		"discard": {0, discardSpans},
 	}
 	if len(args) == 0 {
 		return errUsage

@@ -18,6 +18,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/server"
 )
 
 // operation is one operation of an episode.
@@ -81,6 +82,7 @@ type episode struct {
 	definitionCheckedRuns  map[job.ID]bool
 	schedulerMaxGroupBytes int  // the scheduler's budget for groups of pending jobs, or zero for the default
 	secretsKeysSwapped     bool // selects the order of the keys in the secrets key file
+	tracing                server.TracingConfig
 	asyncRequestWG         sync.WaitGroup
 	operationIndex         atomic.Int64 // line number of the current operation in the saved case's operations file
 	failureCount           atomic.Int64
@@ -95,6 +97,9 @@ type seenIDsKey struct{ namespace, kind string }
 func newEpisode(t *testing.T, dir string, seed uint64) *episode {
 	e := &episode{t: t, dir: dir, agents: map[string]*simulatedAgent{}, definitionCheckedRuns: map[job.ID]bool{}, seenIDs: map[seenIDsKey][]job.ID{}, credentials: map[string][]string{}}
 	e.raftLog = &fakeRaftLog{dir: dir, failTest: e.failf, highestRevisionByJob: map[job.ID]uint64{}, terminations: newTerminationChecker(), rand: rand.New(rand.NewPCG(seed, 1))}
+	if seed%3 == 0 {
+		e.tracing.Exporter = spanChecker{e}
+	}
 	if seed%2 == 1 {
 		e.schedulerMaxGroupBytes = 8 << 10 // a tiny budget, so that the scheduler spills most groups to the database
 	}

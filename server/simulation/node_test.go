@@ -34,6 +34,7 @@ func (e *episode) startNode() {
 	srv, api, err := server.NewSimulated(server.Config{
 		Data: filepath.Join(e.dir, "node"), Memory: 8 << 30, BackupEvery: -1, SecretsKeyFile: e.writeSecretsKeyFile(),
 		Log:      slog.New(failOnErrorHandler{e}),
+		Tracing:  e.tracing,
 		OnRepair: func(description string) { e.failf("the scheduler's soft state was wrong: %s", description) },
 	}, seam.Overrides{HTTPListener: n.listener, SchedulerMaxGroupBytes: e.schedulerMaxGroupBytes, NewNode: func(cfg cluster.Config) seam.Node {
 		n.consensus, n.machine = newFakeConsensus(cfg, e.raftLog), cfg.Machine.(*fsm.Machine)

@@ -8,10 +8,14 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/tracing"
 )
 
 // Backend connects request handlers to the replicated state. It is safe for concurrent use.
 type Backend struct {
+	// Tracer is nil if tracing is off.
+	Tracer *tracing.Tracer
+
 	machine  *fsm.Machine
 	node     Node
 	watchers *watcherSet
@@ -22,9 +26,9 @@ type Backend struct {
 }
 
 // New returns a Backend that reads from machine and proposes commands through node.
-func New(machine *fsm.Machine, node Node, log *slog.Logger) *Backend {
+func New(machine *fsm.Machine, node Node, tracer *tracing.Tracer, log *slog.Logger) *Backend {
 	subscribe := func() EventSubscription { return machine.Feed().Subscribe(machine.Feed().LastEvent()) }
-	return &Backend{machine: machine, node: node, log: log, watchers: &watcherSet{subscribeToFeed: subscribe, log: log}}
+	return &Backend{Tracer: tracer, machine: machine, node: node, log: log, watchers: &watcherSet{subscribeToFeed: subscribe, log: log}}
 }
 
 // Close stops the goroutine that notifies watchers. It is idempotent.

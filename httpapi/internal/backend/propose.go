@@ -59,6 +59,7 @@ func (b *Backend) ProposeItems(ctx context.Context, r *rest.Response, items ...c
 	if r.TokenGrant != nil && r.Audit.Route != nil { // signing in and out have no route, and check their own tokens
 		credential = r.TokenGrant.Credential
 	}
+	b.attachTraces(ctx, r, items)
 	for i := range items {
 		items[i].Actor, items[i].Credential, items[i].Namespace = r.Principal.Name, credential, r.Namespace
 		if err := b.CheckCommandSupported(ctx, items[i].Command); err != nil {

@@ -115,6 +115,7 @@ func (h *Handler) createBatch(response *rest.Response, r *http.Request, q *rest.
 		return err
 	}
 	defer rest.PutBuffer(b)
+	response.Traceparent = h.Backend.Tracer.StartGroup(response.Traceparent, "batch", response.Namespace)
 	c, err := h.decodeBatch(r.Context(), response, b.Bytes(), job.TimeOf(time.Now()))
 	if err == nil {
 		c.CallerAttempt = from
@@ -204,6 +205,7 @@ func (h *Handler) decodeCallbackTemplate(r *rest.Response, p rest.FieldPath, raw
 	model.NormalizeSpec(&t.Spec)
 	if err == nil {
 		err = h.SubmitHandler.AdmitTemplate(r.Principal, r.Namespace, &t, p)
+		t.Traceparent = h.SubmitHandler.SampleJob(r, &t.Spec)
 	}
 	return &t, err
 }

@@ -182,7 +182,7 @@ func (h *Handler) readCallRequest(response *rest.Response, r *http.Request, q *r
 	if err != nil {
 		return nil, err
 	}
-	c := &activeCall{callMessage: wire.Call{Type: typ, FireAndForget: parseFireAndForget(q), Traceparent: r.Header.Get("traceparent")}}
+	c := &activeCall{callMessage: wire.Call{Type: typ, FireAndForget: parseFireAndForget(q), Traceparent: h.Backend.Tracer.Sample(response.Traceparent, typ)}}
 	c.audit = response.NewAuditEntry()
 	input := q.Boolean("input", false)
 	defaultTimeout := defaultCallTimeout

@@ -31,6 +31,8 @@ var (
 func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc, c *activeCall, each func(p *api.CallPart) error) (end api.CallEnd, err error) {
 	h.auditCall(ctx, c)
 	defer h.auditCallOutcome(ctx, c, &end)
+	endSpan := h.traceCall(c)
+	defer func() { endSpan(&end, err) }()
 	start := time.Now()
 	total := time.AfterFunc(c.timeout+callTimeoutGracePeriod, func() { stop(errCallTimedOut) })
 	defer total.Stop()

@@ -22,6 +22,7 @@ import (
 	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/traceparent"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -185,7 +186,7 @@ func (cs *multiplexSession) readCalls(ctx context.Context, body io.Reader) error
 	}
 }
 
-var callLineFieldNames = []string{"id", "agent", "type", "payload", "payload_bytes", "timeout", "cancel"}
+var callLineFieldNames = []string{"id", "agent", "type", "payload", "payload_bytes", "timeout", "cancel", "traceparent"}
 
 // startCall decodes a request line. Depending on the line, it either starts a new call or cancels a
 // running call.
@@ -213,6 +214,8 @@ func (cs *multiplexSession) startCall(ctx context.Context, line []byte) error {
 			c.Timeout = d.Duration(p, value, false)
 		case 6:
 			c.Cancel = d.Boolean(p, value)
+		case 7:
+			c.Traceparent = traceparent.Sanitize(d.String(p, value))
 		}
 	})
 	if c.Timeout > 24*job.Hour {
@@ -265,6 +268,7 @@ func (cs *multiplexSession) startCall(ctx context.Context, line []byte) error {
 func (cs *multiplexSession) runCall(ctx context.Context, cancelCall context.CancelCauseFunc, c *api.MultiplexedCall, row *model.Agent) {
 	one := activeCall{audit: cs.w.NewAuditEntry(), targetAgents: []*model.Agent{row}, timeout: c.Timeout.Duration(), callMessage: wire.Call{
 		Type: c.Type, Payload: c.Payload, PayloadBytes: c.PayloadBytes, TimeoutMillis: c.Timeout.Duration().Milliseconds(),
+		Traceparent: cs.h.Backend.Tracer.Sample(c.Traceparent, c.Type),
 	}}
 	var last *api.CallReply
 	var err error

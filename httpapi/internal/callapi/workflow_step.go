@@ -44,7 +44,7 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 	if err != nil {
 		return nil, &job.RunError{Kind: "invalid", Message: err.Error()}
 	}
-	call := wire.Call{Type: step.Type, Payload: step.Payload, TimeoutMillis: int64(step.Timeout)}
+	call := wire.Call{Type: step.Type, Payload: step.Payload, TimeoutMillis: int64(step.Timeout), Traceparent: step.Traceparent}
 	if err := h.admitCall(access.Resolve(h.Machine, step.RunAs), namespace, &call); err != nil {
 		return nil, toRunError(err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/traceparent"
 )
 
 // HTTPError adds HTTP details to a job.Error, such as the invalid fields or a specific status.
@@ -225,7 +226,7 @@ func (re *Response) logAndHideInternalError(ctx context.Context, err error, attr
 	}
 	p.Detail = "internal error; for details, search the node's log for reference " + p.Reference
 	setTypeAndTitle(p)
-	re.server.log.ErrorContext(ctx, "request failed", append([]any{referenceAttr(p.Reference), obs.Err(err)}, attrs...)...)
+	re.server.log.ErrorContext(ctx, "request failed", append([]any{referenceAttr(p.Reference), obs.Err(err), traceparent.LogAttr(re.Traceparent)}, attrs...)...)
 	return p
 }
 
@@ -251,7 +252,7 @@ func (re *Response) WriteError(r *http.Request, err error) {
 	}
 	if re.Status != 0 {
 		// The status has already been sent, so the error can only be logged.
-		re.server.log.DebugContext(r.Context(), "response aborted", obs.Err(err))
+		re.server.log.DebugContext(r.Context(), "response aborted", obs.Err(err), traceparent.LogAttr(re.Traceparent))
 		return
 	}
 	if revoked := re.CheckNotRevoked(); revoked != nil && errors.Is(err, context.Canceled) && r.Method == http.MethodGet {

@@ -40,6 +40,8 @@ type Response struct {
 	AuthError error
 	// Namespace is the request's namespace. It is "" for the default one.
 	Namespace string
+	// Traceparent is the trace context for the work that the request starts, or "".
+	Traceparent string
 	// StreamNamespace is the namespace whose quota a stream counts toward if its route has no Namespace.
 	StreamNamespace string
 	// TokenGrant represents the client's validated token and signals its revocation. It is nil if

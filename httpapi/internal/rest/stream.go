@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/traceparent"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -199,7 +200,7 @@ func (s *Stream) WriteReconnectDelay() {
 // "error" event. The other formats have no way to report it.
 func (s *Stream) EndWithError(ctx context.Context, err error) {
 	if errors.Is(err, ErrClientWriteFailed) || ctx.Err() != nil {
-		s.w.server.log.DebugContext(ctx, "stream ended", obs.Err(err))
+		s.w.server.log.DebugContext(ctx, "stream ended", obs.Err(err), traceparent.LogAttr(s.w.Traceparent))
 		return
 	}
 	restored := s.ClusterRestored != nil && s.ClusterRestored()

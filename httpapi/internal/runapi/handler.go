@@ -48,6 +48,7 @@ func runFieldDocs() rest.FieldDocs {
 			"tick":            "The planned time of the schedule's tick. Omitted if the schedule was run manually.",
 			"concurrency_key": "Runs with the same key share the workflow's concurrency limit.",
 			"tags":            "Tags by which you can filter runs.",
+			"traceparent":     "The W3C trace context in which the run was started.",
 			"retention":       "How long the run is retained after it finishes. Defaults to the cluster's retention for completed jobs.",
 			"state": "The run's state. A pending run is waiting for other runs with the same concurrency key. A paused run starts no new steps. " +
 				"A stopping run is waiting for its active steps to finish. A compensating run is rolling back its completed steps.",

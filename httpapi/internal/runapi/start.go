@@ -32,6 +32,7 @@ func (h *Handler) runWriteRoutes() []rest.Route {
 				{Name: "wait", Kind: "duration", Doc: "Wait up to this long for the run to finish before responding. The maximum is 10m.", Example: "30s"},
 				{Name: "Prefer", In: "header", Kind: "string", Doc: "An alternative to the wait parameter, in seconds. For example, wait=30 waits up to 30 seconds.", Example: "wait=30"},
 				{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "A request that repeats this key with the same input and version returns the original run, for as long as that run is retained.", Example: "order-17"},
+				{Name: "traceparent", In: "header", Kind: "string", Doc: "The W3C trace context, which is stored with the run and passed on to its steps."},
 				rest.RequestIDParam(),
 			},
 			RequestBodyType: reflect.TypeFor[api.RunRequest](), BodyOptional: true,

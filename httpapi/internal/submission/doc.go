@@ -6,6 +6,6 @@
 //   - submission.go: Submission, and its hash for idempotency keys
 //   - fields.go: the field table
 //   - limits.go, relations.go: nested objects such as concurrency and unique
-//   - headers.go: the Idempotency-Key and traceparent headers
+//   - headers.go: the Idempotency-Key header
 //   - template.go, type_defaults.go: templates and type defaults
 package submission

@@ -8,7 +8,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
-// DecodeRequest decodes a request body and applies the Idempotency-Key and traceparent headers. The
+// DecodeRequest decodes a request body and applies the Idempotency-Key header. The
 // result shares no memory with body.
 func DecodeRequest(r *http.Request, body []byte) (*Submission, error) {
 	if e := rest.CheckJSON("the body", body); e != nil {
@@ -24,7 +24,7 @@ func DecodeRequest(r *http.Request, body []byte) (*Submission, error) {
 	return s, nil
 }
 
-// applyHeaders copies the Idempotency-Key and traceparent headers into the submission.
+// applyHeaders copies the Idempotency-Key header into the submission.
 func (s *Submission) applyHeaders(r *http.Request) error {
 	if keys := r.Header.Values("Idempotency-Key"); len(keys) > 0 {
 		// Accept the key with or without quotes. The IETF draft requires them, but most clients
@@ -43,25 +43,5 @@ func (s *Submission) applyHeaders(r *http.Request) error {
 		}
 		s.Spec.IdempotencyKey = key
 	}
-	if s.Spec.Traceparent == "" {
-		// A malformed header is ignored (W3C Trace Context, section 3.2.2).
-		if tp := r.Header.Get("Traceparent"); validTraceparent(tp) {
-			s.Spec.Traceparent = tp
-		}
-	}
 	return nil
-}
-
-// validTraceparent reports whether s has the form version-traceid-parentid-flags, with each part in
-// lowercase hexadecimal.
-func validTraceparent(s string) bool {
-	if len(s) != 55 || s[2] != '-' || s[35] != '-' || s[52] != '-' {
-		return false
-	}
-	for i, c := range []byte(s) {
-		if i != 2 && i != 35 && i != 52 && (c < '0' || c > '9') && (c < 'a' || c > 'f') {
-			return false
-		}
-	}
-	return s[:2] != "ff"
 }

@@ -2,6 +2,7 @@ package submitapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -121,10 +122,18 @@ func (h *Handler) admitSingleSubmission(ctx context.Context, r *rest.Response, s
 func (h *Handler) AdmitSubmission(r *rest.Response, s *submission.Submission, p rest.FieldPath, now job.Time) (*command.Submit, error) {
 	t := s.Template()
 	c, rejection := h.Admitter.WithBudget(r.AdmissionWorkBudget).AdmitJob(r.Principal, r.Namespace, &t, now)
+	if c != nil {
+		c.Spec.Traceparent = h.SampleJob(r, &c.Spec)
+	}
 	if c != nil && s.Spec.IdempotencyKey != "" {
 		c.BodyHash = s.IdempotencyHash()
 	}
 	return c, submission.RejectionError(p, rejection)
+}
+
+// SampleJob returns the traceparent to store with a job that the request creates.
+func (h *Handler) SampleJob(r *rest.Response, s *model.Spec) string {
+	return h.Backend.Tracer.Sample(cmp.Or(s.Traceparent, r.Traceparent), s.Type)
 }
 
 // ResolveDependencies checks that the jobs that c depends on exist, and adds the completed ones to

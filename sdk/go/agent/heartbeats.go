@@ -178,7 +178,7 @@ func (e *executor) checkRunningAttempt(at *attempt, now time.Time) {
 		at.leaseLost = true
 		e.notifyLeaseChange()
 		at.cancelHandler(&stopCause{sentinel: ErrLeaseLost})
-		e.log.Warn("lease expired; cancelling the attempt", "job_id", int64(at.id()), "fence", uint64(at.fence()))
+		e.log.With(at.rawJob.traceAttr()).Warn("lease expired; cancelling the attempt", "job_id", int64(at.id()), "fence", uint64(at.fence()))
 	}
 	e.checkStuckHandler(at, now)
 	if ran := now.Sub(at.startedAt); e.connected && !at.startSent && ran >= startReportDelay && !at.revoked.Load() {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/traceparent"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -54,7 +55,8 @@ type RawJob struct {
 	Metadata      map[string]string
 	Tags          []string
 	CorrelationID string
-	Traceparent   string
+	// Traceparent is the W3C trace context for the handler's spans and outgoing requests, or "".
+	Traceparent string
 	// Schedule is the name of the schedule that created the job or its workflow run. Tick is the time at which
 	// the schedule was due to create the job. Tick is zero for a directly submitted job, and for a
 	// job that was triggered manually.
@@ -116,6 +118,9 @@ func (j *RawJob) Secrets() map[string]string {
 	}
 	return maps.Clone(*j.secrets)
 }
+
+// traceAttr returns the trace_id attribute for the agent's log.
+func (j *RawJob) traceAttr() slog.Attr { return traceparent.LogAttr(j.Traceparent) }
 
 // hasAttempt reports whether j belongs to an attempt that the cluster dispatched. j may be nil.
 func (j *RawJob) hasAttempt() bool { return j != nil && j.attempt != nil }

@@ -57,7 +57,7 @@ func Observe(fn func(ctx context.Context, j *RawJob, o HandlerOutcome)) Middlewa
 func LogTo(log *slog.Logger) Middleware {
 	return Observe(func(ctx context.Context, j *RawJob, o HandlerOutcome) {
 		level := slog.LevelInfo
-		attrs := []slog.Attr{slog.String("type", j.Type), slog.String("outcome", o.Outcome), slog.Duration("duration", o.Duration)}
+		attrs := []slog.Attr{slog.String("type", j.Type), slog.String("outcome", o.Outcome), slog.Duration("duration", o.Duration), j.traceAttr()}
 		if !j.IsCall() {
 			attrs = append(attrs, slog.Int64("job_id", int64(j.ID)), slog.Int("attempt", j.Attempt))
 		}

@@ -77,7 +77,7 @@ func (e *executor) removeAckedResult(ack *wire.ResultAck) *attempt {
 		return nil
 	}
 	if !ack.Accepted {
-		e.log.Info("the cluster rejected a result", "job_id", int64(ack.Job), "fence", uint64(ack.Fence), "reason", ack.Reason)
+		e.log.With(at.rawJob.traceAttr()).Info("the cluster rejected a result", "job_id", int64(ack.Job), "fence", uint64(ack.Fence), "reason", ack.Reason)
 	}
 	full := e.outbox.full()
 	e.removeAttempt(at)

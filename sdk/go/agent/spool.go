@@ -224,7 +224,7 @@ func (e *executor) spoolResults() bool {
 		}
 		if err != nil {
 			at.spooled, ok = false, false // keep the result in memory and retry later
-			e.log.Warn("cannot write a result to disk; the result will be lost if the agent exits before delivering it",
+			e.log.With(at.rawJob.traceAttr()).Warn("cannot write a result to disk; the result will be lost if the agent exits before delivering it",
 				"job_id", int64(at.id()), "error", err)
 		}
 		e.mu.Unlock()

@@ -26,7 +26,7 @@ func (e *executor) checkStuckHandler(at *attempt, now time.Time) {
 	s := &at.stuck
 	if at.revoked.Load() && !s.delayLogged && now.Sub(at.revokedAt) >= e.lease.safetyMargin {
 		s.delayLogged = true
-		e.log.Warn("a handler is ignoring its cancelled context; it keeps its job and its slot until it returns or the agent is restarted",
+		e.log.With(at.rawJob.traceAttr()).Warn("a handler is ignoring its cancelled context; it keeps its job and its slot until it returns or the agent is restarted",
 			"job_id", int64(at.id()), "type", at.rawJob.Type)
 	}
 	switch {
@@ -68,7 +68,7 @@ func (e *executor) reportPossibleOverlap(at *attempt) {
 		return
 	}
 	at.stuck.overlapReported = true
-	e.log.Error("a handler is still running after its lease was lost; its job may also start on another agent",
+	e.log.With(at.rawJob.traceAttr()).Error("a handler is still running after its lease was lost; its job may also start on another agent",
 		"job_id", int64(at.id()), "type", at.rawJob.Type)
 	if e.hooks.Stuck != nil {
 		go e.hooks.Stuck(&at.rawJob)

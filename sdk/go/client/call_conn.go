@@ -57,7 +57,7 @@ type callReply struct {
 //
 // The error is nil even if the handler fails, so check the reply's Outcome.
 func (c *CallConn) Invoke(ctx context.Context, agent, typ string, args any, timeout time.Duration) (*api.CallReply, error) {
-	call := api.MultiplexedCall{Agent: agent, Type: typ, Timeout: job.DurationOf(timeout)}
+	call := api.MultiplexedCall{Agent: agent, Type: typ, Timeout: job.DurationOf(timeout), Traceparent: c.client.traceparent(ctx)}
 	if raw, ok := args.([]byte); ok {
 		call.PayloadBytes = raw
 	} else if args != nil {

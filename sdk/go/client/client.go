@@ -56,6 +56,8 @@ type Config struct {
 	// OnThrottled, if not nil, is called before the client waits to repeat a request that got status
 	// 429. It may be called concurrently.
 	OnThrottled func(*Error)
+	// Tracer, if not nil, adds the jobs, runs and calls that the client starts to the caller's trace.
+	Tracer Tracer
 }
 
 // Client is a client for the HTTP API of an Orrery cluster. Create one with [New]. A Client is safe
@@ -68,6 +70,7 @@ type Client struct {
 	requestTimeout time.Duration
 	userAgent      string
 	onThrottled    func(*Error)
+	tracer         Tracer
 	// namespace is sent with every request, unless it is empty.
 	namespace string
 	// currentAddrIndex is the index in nodeAddrs of the node to try first. It advances on failover.
@@ -79,7 +82,7 @@ type Client struct {
 // New returns a client for the given configuration, or an error if the configuration is invalid. It
 // does not connect to the cluster.
 func New(cfg Config) (*Client, error) {
-	c := &Client{token: cfg.Token, httpClient: cfg.HTTP, requestTimeout: cfg.Timeout, userAgent: cfg.UserAgent, namespace: cfg.Namespace}
+	c := &Client{token: cfg.Token, httpClient: cfg.HTTP, requestTimeout: cfg.Timeout, userAgent: cfg.UserAgent, namespace: cfg.Namespace, tracer: cfg.Tracer}
 	c.batcher.client, c.onThrottled = c, cfg.OnThrottled
 	for _, a := range slices.Concat([]string{cfg.Addr}, cfg.Addrs) {
 		if a == "" {

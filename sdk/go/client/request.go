@@ -287,6 +287,9 @@ func (c *Client) sendOnce(ctx context.Context, addr string, r request, body []by
 	req.URL.RawQuery = r.query.Encode()
 	maps.Copy(req.Header, r.header)
 	req.Header.Set("User-Agent", c.userAgent)
+	if parent := c.traceparent(ctx); parent != "" {
+		req.Header.Set("Traceparent", parent)
+	}
 	if c.namespace != "" {
 		req.Header.Set(job.NamespaceHeader, c.namespace)
 	}

@@ -25,7 +25,9 @@ const (
 //
 // Concurrent calls are automatically combined into batch requests, but each job is accepted or
 // rejected independently.
-func (c *Client) Submit(ctx context.Context, s api.Submission) (*job.Job, error) {
+func (c *Client) Submit(ctx context.Context, s api.Submission) (j *job.Job, err error) {
+	ctx, endSpan := c.traceSubmit(ctx, &s)
+	defer func() { endSpan(j, err) }()
 	body, err := encodeSubmission(&s)
 	if err != nil {
 		return nil, err
@@ -40,10 +42,12 @@ func (c *Client) Submit(ctx context.Context, s api.Submission) (*job.Job, error)
 //
 // Unlike Submit, SubmitWithOutcome never combines concurrent calls into one request.
 func (c *Client) SubmitWithOutcome(ctx context.Context, s api.Submission) (*job.Job, job.DedupOutcome, error) {
+	ctx, endSpan := c.traceSubmit(ctx, &s)
 	var heads http.Header
 	var outcome job.DedupOutcome
 	j := newJobToDecodeInto()
 	err := c.doAndDecode(ctx, request{method: http.MethodPost, path: "/v1/jobs", body: s, idempotent: true, responseHeaderOut: &heads}, j)
+	endSpan(j, err)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -182,7 +182,7 @@ func (s *submitBatcher) sendBatch(batch []*pendingSubmit) {
 	}
 	ctx, cancel := contextUntilAllCancel(batch)
 	defer cancel()
-	res, err := s.client.submitPendingAsBatch(ctx, batch)
+	res, err := s.client.submitPendingAsBatch(context.WithValue(ctx, sharedRequestKey{}, true), batch)
 	var rest sync.WaitGroup
 	for i, submit := range batch {
 		var item api.BatchItem

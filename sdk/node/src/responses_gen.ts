@@ -1481,6 +1481,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             tick?: string;
+            /** @description The W3C trace context in which the run was started. */
+            traceparent?: string;
             /** @description Lists which of resume, rollback, delete and retry the run's state does not allow. If a retry is allowed, it can also list retry_with_input, and retry_from:STEP for the first 100 steps. Present only with the graph. */
             unavailable?: string[];
             /**

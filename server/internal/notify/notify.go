@@ -19,6 +19,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/secret"
+	"github.com/orrery-io/orrery/internal/traceparent"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 )
@@ -143,6 +144,9 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyReque
 		req.Header.Set("Content-Type", "application/json")
 	}
 	req.Header.Set("User-Agent", "orrery")
+	if n.Traceparent != "" {
+		req.Header.Set(traceparent.Header, n.Traceparent)
+	}
 	for _, l := range n.Headers {
 		req.Header.Set(l.Key, l.Value)
 	}

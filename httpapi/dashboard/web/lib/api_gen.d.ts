@@ -2487,6 +2487,8 @@ export interface components {
              * @example 1h30m
              */
             timeout?: string;
+            /** @description The W3C trace context of this call. The traceparent header of the request is not used. */
+            traceparent?: string;
             /** @description The job type whose handler runs the call. */
             type: string;
         };
@@ -3464,6 +3466,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             tick?: string;
+            /** @description The W3C trace context in which the run was started. */
+            traceparent?: string;
             /** @description Lists which of resume, rollback, delete and retry the run's state does not allow. If a retry is allowed, it can also list retry_with_input, and retry_from:STEP for the first 100 steps. Present only with the graph. */
             unavailable?: string[];
             /**

@@ -19,6 +19,7 @@ import { Steps } from "./job-steps.js";
 import { Suggestions } from "./suggestions.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
+import { describeTrace } from "../lib/trace.js";
 
 /** @param {{params: Record<string, string>}} props */
 export default function Job({ params }) {
@@ -168,6 +169,7 @@ function Details({ job }) {
         ],
         ["Tags", job.tags?.map((/** @type {string} */ t) => html`${jobs("tag", t)} `)],
         ["Correlation ID", job.correlation_id && jobs("correlation_id", job.correlation_id)],
+        ["Trace ID", describeTrace(job.traceparent)],
         ["Tenant", job.fairness_key],
         ["Idempotency key", job.idempotency_key],
         ...Object.entries(job.metadata ?? {}).map(([k, v]) => [k, jobs("meta." + k, String(v))]),

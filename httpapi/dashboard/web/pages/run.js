@@ -20,6 +20,7 @@ import { nestedStates } from "./run-nested.js";
 import { Timeline, useTimeline } from "./run-timeline.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
+import { describeTrace } from "../lib/trace.js";
 
 const terminalStates = ["completed", "failed", "cancelled", "timed_out"];
 
@@ -133,6 +134,7 @@ function RunDetails({ run, step, reload }) {
             run.concurrency_key && ["Concurrency key", run.concurrency_key],
             run.tags && ["Tags", run.tags.join(", ")],
             run.retries && ["Retries", run.retries],
+            ["Trace ID", describeTrace(run.traceparent)],
           ]}
         />
       </>

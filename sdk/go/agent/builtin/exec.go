@@ -16,6 +16,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/supervise"
+	"github.com/orrery-io/orrery/internal/traceparent"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -99,6 +100,7 @@ const previousAgentTimeout = 15 * time.Second
 //   - ORRERY_ADDR lists the agent's node addresses.
 //   - ORRERY_NAMESPACE is the agent's namespace, if it has one.
 //   - ORRERY_JOB_ID, ORRERY_ATTEMPT and ORRERY_FENCE identify the attempt.
+//   - TRACEPARENT is the W3C trace context, if the job has one.
 //   - ORRERY_SCHEDULE and ORRERY_TICK are the schedule's name and the planned time (RFC 3339)
 //     of a scheduled job.
 //   - ORRERY_BATCH is set for a job in a batch, and ORRERY_CALLBACK_OF for a batch callback.
@@ -312,7 +314,7 @@ func (h *execHandler) buildResult(ctx context.Context, payload *execPayload, p *
 	if alive := p.exitStatus.UnkillableProcesses; len(alive) > 0 {
 		names := strings.Join(alive, ", ")
 		p.job.LogLine("error", "cannot kill processes started by the program; they are still running: "+names)
-		h.cfg.Log.Error("cannot kill processes started by a program; they are still running", "processes", names, "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence))
+		h.cfg.Log.With(traceparent.LogAttr(p.job.Traceparent)).Error("cannot kill processes started by a program; they are still running", "processes", names, "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence))
 	}
 	if p.exitStatus.SupervisorLost {
 		text := "the program's supervisor process " + supervise.ProcessTitle + " was killed; "
@@ -324,7 +326,7 @@ func (h *execHandler) buildResult(ctx context.Context, payload *execPayload, p *
 		default:
 			text += "the agent killed the program and all of its descendants"
 		}
-		h.cfg.Log.Error("a program's supervisor process was killed", "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence), "outcome", text)
+		h.cfg.Log.With(traceparent.LogAttr(p.job.Traceparent)).Error("a program's supervisor process was killed", "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence), "outcome", text)
 		return nil, &agent.Error{Kind: "supervisor_killed", Message: p.failureMessage(text)}
 	}
 	// Return an error if the program was stopped.

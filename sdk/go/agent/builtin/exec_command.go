@@ -15,6 +15,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/supervise"
+	"github.com/orrery-io/orrery/internal/traceparent"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -204,6 +205,9 @@ func buildEnv(own []string, dir string, added map[string]scalarText, j *agent.Ra
 	}
 	maps.Copy(env, j.Secrets())
 	env["PWD"] = dir
+	if parent := traceparent.Sanitize(j.Traceparent); parent != "" {
+		env["TRACEPARENT"] = parent
+	}
 	if !j.IsCall() {
 		env["ORRERY_ATTEMPT"] = strconv.Itoa(j.Attempt)
 	}

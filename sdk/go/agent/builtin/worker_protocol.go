@@ -14,22 +14,23 @@ const maxWorkerLineBytes = 4 * job.MaxPayloadBytes
 // workerJob is the job description that is sent to a worker.
 type workerJob struct {
 	// ID is omitted for a call.
-	ID       job.ID            `json:"id,omitempty"`
-	Type     string            `json:"type"`
-	Attempt  int               `json:"attempt"`
-	Fence    job.Fence         `json:"fence,omitempty"`
-	Payload  job.JSON          `json:"payload,omitempty"`
-	Bytes    []byte            `json:"payload_bytes,omitempty"`
-	Timeout  job.Duration      `json:"timeout,omitempty"`
-	Tags     []string          `json:"tags,omitempty"`
-	Metadata map[string]string `json:"metadata,omitempty"`
-	Secrets  map[string]string `json:"secrets,omitempty"`
+	ID          job.ID            `json:"id,omitempty"`
+	Type        string            `json:"type"`
+	Attempt     int               `json:"attempt"`
+	Fence       job.Fence         `json:"fence,omitempty"`
+	Payload     job.JSON          `json:"payload,omitempty"`
+	Bytes       []byte            `json:"payload_bytes,omitempty"`
+	Timeout     job.Duration      `json:"timeout,omitempty"`
+	Tags        []string          `json:"tags,omitempty"`
+	Metadata    map[string]string `json:"metadata,omitempty"`
+	Secrets     map[string]string `json:"secrets,omitempty"`
+	Traceparent string            `json:"traceparent,omitempty"`
 }
 
 func encodeWorkerJob(j *agent.RawJob) ([]byte, error) {
 	line, err := json.Marshal(map[string]workerJob{"job": {
 		ID: j.ID, Type: j.Type, Attempt: j.Attempt, Fence: j.Fence, Payload: j.Payload, Bytes: j.PayloadBytes,
-		Timeout: job.DurationOf(j.Timeout), Tags: j.Tags, Metadata: j.Metadata, Secrets: j.Secrets(),
+		Timeout: job.DurationOf(j.Timeout), Tags: j.Tags, Metadata: j.Metadata, Secrets: j.Secrets(), Traceparent: j.Traceparent,
 	}})
 	return append(line, '\n'), err
 }

@@ -894,6 +894,8 @@ class Run(Waitable):
     """Tags by which you can filter runs."""
     tick: datetime | None
     """The planned time of the schedule's tick. Omitted if the schedule was run manually."""
+    traceparent: str | None
+    """The W3C trace context in which the run was started."""
     unavailable: list[str]
     """Lists which of resume, rollback, delete and retry the run's state does not allow. If a retry is
     allowed, it can also list retry_with_input, and retry_from:STEP for the first 100 steps. Present only

@@ -1,0 +1,41 @@
+package callapi
+
+import (
+	"log/slog"
+
+	"github.com/orrery-io/orrery/api"
+)
+
+// traceCall starts a call's span and makes it the parent of the handlers' spans. The returned
+// function ends the span, given the results of executeCall.
+func (h *Handler) traceCall(c *activeCall) func(*api.CallEnd, error) {
+	m, tracer := &c.callMessage, h.Backend.Tracer
+	if tracer == nil || len(c.targetAgents) == 0 {
+		return func(*api.CallEnd, error) {}
+	}
+	parent, endSpan := tracer.StartRequest(m.Traceparent, "call "+m.Type, c.targetAgents[0].Namespace)
+	m.Traceparent = parent
+	return func(end *api.CallEnd, err error) {
+		attrs := []slog.Attr{slog.String("orrery.job.type", m.Type), slog.Int("orrery.call.agents", end.CalledAgentCount)}
+		if len(end.Targets) == 1 {
+			attrs = append(attrs, slog.String("orrery.agent.id", end.Targets[0].Agent))
+		}
+		endSpan(callErrorKind(end, err), attrs...)
+	}
+}
+
+// callErrorKind returns "" if the call succeeded.
+func callErrorKind(end *api.CallEnd, err error) string {
+	switch {
+	case err != nil:
+		return "interrupted"
+	case end.Reason == "timeout" || end.Reason == "idle_timeout":
+		return end.Reason
+	}
+	for _, t := range end.Targets {
+		if t.Status == api.TargetFailed || t.Status == api.TargetUnreachable || t.Status == api.TargetUnknown && end.Reason == "all_replied" {
+			return string(t.Status)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,6 @@
+// Package otlp exports the spans of nodes and of `orrery agent` with the OpenTelemetry SDK.
+//
+//   - pipeline.go: the buffer in front of an exporter, and shutdown
+//   - environment.go: choosing an exporter from the OTEL_* variables
+//   - backend.go: sampling and converting the spans of package tracing
+package otlp

@@ -1,0 +1,92 @@
+package traceparent
+
+import (
+	"encoding/hex"
+	"log/slog"
+	"strings"
+)
+
+// Header is the name of the HTTP header, in canonical form.
+const Header = "Traceparent"
+
+const (
+	encodedLength = 55
+	sampledFlag   = 1
+)
+
+// Context identifies a span in a trace. The zero value means no trace.
+type Context struct {
+	TraceID [16]byte
+	SpanID  [8]byte
+	Flags   byte
+}
+
+// Parse decodes "version-traceid-spanid-flags". It returns the zero Context if s is malformed.
+func Parse(s string) Context {
+	if len(s) != encodedLength || s[2] != '-' || s[35] != '-' || s[52] != '-' || strings.ContainsAny(s, "ABCDEF") {
+		return Context{}
+	}
+	decode := func(dst []byte, src string) bool {
+		_, err := hex.Decode(dst, []byte(src))
+		return err == nil
+	}
+	var c Context
+	var version, flags [1]byte
+	ok := decode(version[:], s[:2]) && decode(c.TraceID[:], s[3:35]) && decode(c.SpanID[:], s[36:52]) && decode(flags[:], s[53:])
+	if !ok || version[0] == 0xff || !c.IsValid() {
+		return Context{}
+	}
+	c.Flags = flags[0]
+	return c
+}
+
+// IsValid reports whether c has a trace ID and a span ID.
+func (c Context) IsValid() bool { return c.TraceID != [16]byte{} && c.SpanID != [8]byte{} }
+
+// IsSampled reports whether the spans of the trace are recorded.
+func (c Context) IsSampled() bool { return c.Flags&sampledFlag != 0 }
+
+// WithSampled returns a copy of c with the sampled flag set or cleared.
+func (c Context) WithSampled(sampled bool) Context {
+	if c.Flags &^= sampledFlag; sampled {
+		c.Flags |= sampledFlag
+	}
+	return c
+}
+
+// String returns the header's value, or "" if c is not valid.
+func (c Context) String() string {
+	if !c.IsValid() {
+		return ""
+	}
+	b := append(make([]byte, 0, encodedLength), "00-"...)
+	b = append(hex.AppendEncode(b, c.TraceID[:]), '-')
+	b = append(hex.AppendEncode(b, c.SpanID[:]), '-')
+	return string(hex.AppendEncode(b, []byte{c.Flags}))
+}
+
+// Sanitize returns s if it is well formed, and otherwise "". The standard requires ignoring a
+// malformed header.
+func Sanitize(s string) string {
+	if !Parse(s).IsValid() {
+		return ""
+	}
+	return s
+}
+
+// TraceID returns the trace ID in s as 32 hexadecimal digits, or "" if s is malformed.
+func TraceID(s string) string {
+	if Sanitize(s) == "" {
+		return ""
+	}
+	return s[3:35]
+}
+
+// LogAttr returns the trace_id log attribute for s. If s is malformed, it returns an empty attribute,
+// which log handlers omit.
+func LogAttr(s string) slog.Attr {
+	if id := TraceID(s); id != "" {
+		return slog.String("trace_id", id)
+	}
+	return slog.Attr{}
+}

@@ -1,0 +1,67 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/traceparent"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// stepJobTraceparent returns the traceparent of a step's job. The job belongs to the run's trace,
+// unless the step sets the field itself.
+func (t *leaderTerm) stepJobTraceparent(r *model.Run, step string, spec *model.Spec) string {
+	if spec.Traceparent != "" {
+		return t.Tracer.Sample(spec.Traceparent, spec.Type)
+	}
+	return t.Tracer.StepTraceparent(r, step)
+}
+
+// triggeredRunTraceparent returns the traceparent of a run that an event starts. The run continues the
+// trace of the job or run that caused the event, if there is one.
+func (t *leaderTerm) triggeredRunTraceparent(ctx context.Context, e *model.Event, workflowName string) string {
+	if t.Machine.SchemaVersion() < schema.VersionMonitoring {
+		return ""
+	}
+	parent := ""
+	switch {
+	case e.Row != nil:
+		parent = t.Tracer.JobTraceparent(e.Row)
+	case e.Job != 0:
+		if j, err := t.Machine.Job(ctx, e.Job); err == nil {
+			parent = t.Tracer.JobTraceparent(j)
+		}
+	case e.Run != 0 || e.Subject.Kind == job.KindRun:
+		if r, err := t.Machine.WorkflowRun(ctx, cmp.Or(e.Run, e.Subject.ID)); err == nil {
+			parent = t.Tracer.RunTraceparent(r)
+		}
+	}
+	return t.Tracer.Sample(traceparent.Sanitize(parent), workflowName)
+}
+
+// setActionTraceparent makes the request of a call or notify step a child of the step's span.
+func (t *leaderTerm) setActionTraceparent(r *model.Run, step string, a *workflow.RenderedAction) {
+	switch {
+	case a == nil:
+	case a.Call != nil:
+		a.Call.Traceparent = t.Tracer.StepTraceparent(r, step)
+	case a.Notify != nil:
+		a.Notify.Traceparent = t.Tracer.StepTraceparent(r, step)
+	}
+}
+
+// sendTracedNotification calls sendNotification in a span. The span omits the URL, which is often a secret.
+func (t *leaderTerm) sendTracedNotification(ctx context.Context, a *leaderAction, n *workflow.NotifyRequest) (job.JSON, *job.RunError) {
+	parent, endSpan := t.Tracer.StartRequest(n.Traceparent, "notify", a.namespace)
+	n.Traceparent = parent
+	output, failed := t.sendNotification(ctx, a, n)
+	if failed != nil {
+		endSpan(failed.Kind)
+	} else {
+		endSpan("")
+	}
+	return output, failed
+}

@@ -1,0 +1,128 @@
+package server
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
+	"google.golang.org/protobuf/proto"
+)
+
+// spanCanary appears in payloads, errors and URLs, and must not appear in a span.
+const spanCanary = "hunter2"
+
+// spanReceiver is an OTLP/HTTP server.
+type spanReceiver struct {
+	t      *testing.T
+	url    string
+	mu     sync.Mutex
+	traces map[string][]*tracepb.Span
+}
+
+func newSpanReceiver(t *testing.T) *spanReceiver {
+	r := &spanReceiver{t: t, traces: map[string][]*tracepb.Span{}}
+	srv := httptest.NewServer(r)
+	t.Cleanup(srv.Close)
+	r.url = srv.URL
+	return r
+}
+
+func (r *spanReceiver) ServeHTTP(_ http.ResponseWriter, req *http.Request) {
+	body, err := io.ReadAll(req.Body)
+	if err != nil {
+		return // the sender was killed
+	}
+	var data tracepb.TracesData
+	if err := proto.Unmarshal(body, &data); err != nil || strings.Contains(string(body), spanCanary) {
+		r.t.Errorf("invalid or revealing spans (error %v): %q", err, body)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, resource := range data.ResourceSpans {
+		for _, scope := range resource.ScopeSpans {
+			for _, s := range scope.Spans {
+				id := hex.EncodeToString(s.TraceId)
+				r.traces[id] = append(r.traces[id], s)
+			}
+		}
+	}
+}
+
+func newSpanExporter(t *testing.T, url string) sdktrace.SpanExporter {
+	e, err := otlptracehttp.New(t.Context(), otlptracehttp.WithEndpointURL(url+"/v1/traces"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { e.Shutdown(context.WithoutCancel(t.Context())) })
+	return e
+}
+
+// tree formats a trace as "parent(child, child)", with the children sorted. It marks a span that has
+// failed with "!", and a span whose parent is missing with "orphan".
+func (r *spanReceiver) tree(traceID string) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	known, children := map[string]bool{"": true}, map[string][]*tracepb.Span{}
+	for _, s := range r.traces[traceID] {
+		if known[string(s.SpanId)] || s.StartTimeUnixNano > s.EndTimeUnixNano || time.Since(time.Unix(0, int64(s.StartTimeUnixNano))).Abs() > time.Hour {
+			return fmt.Sprintf("duplicate or invalid span %v", s)
+		}
+		known[string(s.SpanId)] = true
+	}
+	for _, s := range r.traces[traceID] {
+		parent := string(s.ParentSpanId)
+		if !known[parent] {
+			parent = ""
+		}
+		children[parent] = append(children[parent], s)
+	}
+	var format func(parent string) string
+	format = func(parent string) string {
+		var parts []string
+		for _, s := range children[parent] {
+			text := s.Name
+			if !known[string(s.ParentSpanId)] {
+				text = "orphan " + text
+			}
+			if s.Status.GetCode() == tracepb.Status_STATUS_CODE_ERROR {
+				text += "!"
+			}
+			if inner := format(string(s.SpanId)); inner != "" {
+				text += "(" + inner + ")"
+			}
+			parts = append(parts, text)
+		}
+		slices.Sort(parts)
+		return strings.Join(parts, ", ")
+	}
+	return format("")
+}
+
+// waitForTree waits until a trace has exactly the given spans.
+func (r *spanReceiver) waitForTree(t *testing.T, traceID, want string) {
+	t.Helper()
+	for deadline := time.Now().Add(testTimeout); r.tree(traceID) != want; time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("trace %q:\n got %s\nwant %s", traceID, r.tree(traceID), want)
+		}
+	}
+}
+
+// jobTree is the tree of a job whose first attempt succeeds.
+func jobTree(typ string) string {
+	return fmt.Sprintf("job %[1]s(attempt %[1]s(process %[1]s), queue default)", typ)
+}
+
+// flakyAttempts is the tree below a job whose second attempt succeeds.
+const flakyAttempts = "(attempt flaky!(process flaky!), attempt flaky(process flaky), queue default, queue default)"
