@@ -116,13 +116,6 @@ export async function startCluster() {
         ...process.env,
         XDG_CACHE_HOME: data, // agents cache artifacts there
       }),
-    /** Starts a node that forms its own cluster, and returns its URL. */
-    startSeparateNode: async () => {
-      const { url = "", args = [] } = planCluster(mkdtempSync(join(data, "separate-")), 1)[0] ?? {};
-      await start([...args, "--token-file", tokenFile], url);
-      await until(async () => (await fetch(url + "/readyz")).ok);
-      return url;
-    },
     stop: async () => {
       sso.server.closeAllConnections();
       children.forEach((c) => c.kill("SIGKILL"));

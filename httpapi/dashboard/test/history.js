@@ -5,7 +5,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 import { openTab } from "./browser.js";
-import { binaryPath, token, until } from "./harness.js";
+import { startNodeFromBackup, until } from "./harness.js";
 
 /** @typedef {import("./browser.js").Tab} Tab */
 
@@ -25,7 +25,7 @@ const incident = (Math.floor(Date.now() / hour) - 6) * hour;
 const hoursWest = ((new Date(incident).getUTCHours() + 9) % 24) - 12;
 const timeZone = `Etc/GMT${hoursWest < 0 ? "" : "+"}${hoursWest}`;
 
-/** @type {Promise<string> | undefined} */
+/** @type {string | undefined} */
 let nodeUrl;
 
 /**
@@ -35,19 +35,24 @@ let nodeUrl;
 let latestHistory;
 
 /**
- * Opens a tab for the node with history. The first call starts the node.
+ * Opens a tab for the node with history. The first call starts the node, and cluster.stop kills it.
  * @param {import("playwright-core").Browser} browser
  * @param {import("./harness.js").Cluster} cluster
  */
 export async function openHistoryTab(browser, cluster) {
-  nodeUrl ??= cluster.startSeparateNode().then((url) => {
-    const dir = mkdtempSync(join(cluster.data, "history-"));
-    const options = { cwd: join(import.meta.dirname, "../../.."), env: { ...process.env, ORRERY_TOKEN: token } };
-    execFileSync("go", ["run", "scripts/history-backup.go", dir, new Date(incident).toISOString()], options);
-    execFileSync(binaryPath, ["restore", join(dir, "backup.db"), "--yes", "--addr", url], options);
-    return url;
+  if (!nodeUrl) {
+    const [source, data] = [mkdtempSync(join(cluster.data, "source-")), mkdtempSync(join(cluster.data, "history-"))];
+    const cwd = join(import.meta.dirname, "../../..");
+    execFileSync("go", ["run", "scripts/history-backup.go", source, new Date(incident).toISOString()], { cwd });
+    nodeUrl = (await startNodeFromBackup(data, join(source, "backup.db"))).url;
+  }
+  const tab = await openTab(browser, nodeUrl, "default", timeZone);
+  // The health report can change at any time, which would move a chart away from the pointer.
+  await tab.page.addInitScript(() => {
+    const sheet = new CSSStyleSheet();
+    sheet.replaceSync(".health, .attention { display: none }");
+    document.adoptedStyleSheets = [sheet];
   });
-  const tab = await openTab(browser, await nodeUrl, "default", timeZone);
   tab.page.on("response", (r) => r.url().includes("compare=true") && (latestHistory = r));
   return tab;
 }
