@@ -146,6 +146,7 @@ func newAlertLsCmd(a *app) *cobra.Command {
 				RowCells: func(x *api.Alert) []any {
 					return []any{x.Name, x.Status, x.Channel, alertDeliveryText(x), alertSelectionText(&x.AlertSpec)}
 				},
+				EmptyMessage: "no alerts yet; create one with `orrery alert set NAME --channel CHANNEL`",
 			}.Print(a.out, output.SliceSeq(c.Alerts(ctx)))
 		}),
 	}
@@ -205,6 +206,7 @@ func newAlertDeliveriesCmd(a *app) *cobra.Command {
 				RowCells: func(d *job.AlertDelivery) []any {
 					return []any{output.FormatAge(d.CreatedAt, time.Now()), d.State, d.Attempts, d.Title, d.Error}
 				},
+				EmptyMessage: "the alert has sent no messages yet",
 			}.Print(a.out, output.SliceSeq(c.AlertDeliveries(ctx, args[0])))
 		}),
 	}

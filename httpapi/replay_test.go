@@ -130,6 +130,8 @@ func configReplayCases() []replayCase {
 		{operation: "deleteArtifact", before: `PUT ` + emptyArtifactPath, request: `DELETE ` + emptyArtifactPath},
 		{operation: "putChannel", request: `PUT /v1/channels/c {"type":"webhook","url":"http://127.0.0.1:1"}`, between: `DELETE /v1/channels/c`},
 		{operation: "deleteChannel", before: `PUT /v1/channels/c {"type":"webhook","url":"http://127.0.0.1:1"}`, request: `DELETE /v1/channels/c`},
+		{operation: "putAlert", before: `PUT /v1/channels/c {"type":"webhook","url":"http://127.0.0.1:1"}`, request: `PUT /v1/alerts/a {"channel":"c"}`, between: `DELETE /v1/alerts/a`},
+		{operation: "deleteAlert", before: `PUT /v1/channels/c {"type":"webhook","url":"http://127.0.0.1:1"} ; PUT /v1/alerts/a {"channel":"c"}`, request: `DELETE /v1/alerts/a`},
 		{operation: "putSecret", request: `PUT /v1/secrets/S {"value":"hunter2"}`, between: `DELETE /v1/secrets/S`},
 		{operation: "deleteSecret", before: `PUT /v1/secrets/S {"value":"hunter2"}`, request: `DELETE /v1/secrets/S`},
 		{operation: "setNamespace", request: `PUT /v1/namespaces/n`},

@@ -202,6 +202,7 @@ func declaredMetrics(registries ...*prometheus.Registry) map[string]*metricDoc {
 // metricSections groups the metrics by name prefix, and describes which nodes report each group.
 var metricSections = []struct{ prefix, title, text string }{
 	{"orrery_agentconn_", "Agent connections", "Each node reports these metrics for the agents that are connected to it."},
+	{"orrery_alert_", "Alerts", "The leader reports these metrics."},
 	{"orrery_batches_", "Batches", "Only the leader reports this metric."},
 	{"orrery_cluster_", "Consensus", "Every node reports these metrics. `orrery_cluster_throttled` and the counters of proposals, entries, rejections and terms " +
 		"cover only the time during which the node was the leader."},

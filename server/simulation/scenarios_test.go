@@ -164,6 +164,13 @@ var scenarios = append([]weightedGenerator{
 		g.put(path+"?retention=1m", jsonObject{})
 		g.sleep(125 * time.Second)
 	}},
+	{1, func(g *opBuilder) { // an alert whose delivery fails
+		g.put("/v1/channels/pager", jsonObject{"type": "webhook", "url": "http://127.0.0.1:9/"})
+		g.put("/v1/alerts/a1", jsonObject{"channel": "pager", "events": []string{"job.submitted"}, "group_wait": "1s"})
+		g.post("/v1/jobs", jsonObject{"type": "work"})
+		g.sleep(5 * time.Second)
+		g.delete("/v1/alerts/a1")
+	}},
 	{1, func(g *opBuilder) { // a namespace
 		g.put("/v1/namespaces/spare", nil)
 		g.delete("/v1/namespaces/spare")
