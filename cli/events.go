@@ -218,6 +218,9 @@ func eventText(e job.Event) string {
 	if e.Queue != "" {
 		add("in %v", e.Queue)
 	}
+	if e.Schedule != "" {
+		add("from schedule %v", e.Schedule)
+	}
 	if e.Attempt > 0 {
 		add("attempt %v", e.Attempt)
 	}

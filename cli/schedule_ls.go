@@ -15,7 +15,7 @@ func newScheduleLsCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},
-		Short:   "List schedules and when they fire next",
+		Short:   "List schedules with their next ticks and latest results",
 		Example: `  orrery schedule ls
   orrery schedule ls --state paused
   orrery schedule ls --text report --json | jq -r .name`,
@@ -31,9 +31,12 @@ func newScheduleLsCmd(a *app) *cobra.Command {
 			}
 			now := time.Now()
 			return output.ListFormat[*api.Schedule]{
-				Header: []string{"NAME", "SCHEDULE", "TIMEZONE", "NEXT", "LAST", "ACTIVE", "STATE"},
+				Header: []string{"NAME", "SCHEDULE", "TIMEZONE", "NEXT", "LAST", "RESULT", "SUCCEEDED", "ACTIVE", "STATE"},
 				RowCells: func(s *api.Schedule) []any {
-					return []any{s.Name, scheduleSummaryText(s), s.Timezone, output.FormatTimeUntil(s.NextAt, now), output.FormatAge(s.LastTick, now), s.Open, scheduleStateColumn(s, now)}
+					return []any{
+						s.Name, scheduleSummaryText(s), s.Timezone, output.FormatTimeUntil(s.NextAt, now), output.FormatAge(s.LastTick, now),
+						scheduleResultColumn(s), output.FormatAge(lastSuccessTime(s), now), s.Open, scheduleStateColumn(s, now),
+					}
 				},
 				EmptyMessage: empty,
 			}.Print(a.out, c.Schedules(cmd.Context(), opts))

@@ -21,7 +21,7 @@ const recentTickCount = 5
 func newScheduleShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "show NAME",
-		Short:   "Show a schedule with its upcoming and recent ticks",
+		Short:   "Show a schedule with its results and ticks",
 		Example: `  orrery schedule show nightly`,
 		Args:    requireArgCount(1, 1, "a schedule name"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -53,6 +53,8 @@ func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Ti
 		"description", s.Description,
 		"fires", s.Summary,
 		"state", scheduleStateText(s, now),
+		"failing", scheduleFailuresText(s, now),
+		"succeeded", output.FormatTimestampWithAge(lastSuccessTime(s), now),
 		"expressions", strings.Join(s.Expressions, "  |  "),
 		"timezone", s.Timezone,
 		"start", output.FormatTimestampWithAge(s.Start, now),
@@ -87,6 +89,9 @@ func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Ti
 	if len(s.Warnings) > 0 {
 		a.out.Printf("\n")
 		a.printWarnings(s.Warnings)
+	}
+	if err := a.showScheduleResults(s.OutcomesOrZero().Recent); err != nil {
+		return err
 	}
 	head := "next"
 	if next.Paused && next.PausedUntil == 0 {

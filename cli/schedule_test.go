@@ -179,7 +179,7 @@ func TestScheduleLs(t *testing.T) {
 	if code != 0 || !strings.Contains(rows[1], "at 03:00 every day  Europe/Berlin  in ") || !strings.HasSuffix(rows[1], "7       active") {
 		t.Errorf("got exit code %d and unexpected output:\n%s", code, out)
 	}
-	if got := strings.Join(strings.Fields(rows[2]), " "); got != "old at 00:00 every day UTC - - 0 paused (too loud)" {
+	if got := strings.Join(strings.Fields(rows[2]), " "); got != "old at 00:00 every day UTC - - - - 0 paused (too loud)" {
 		t.Errorf("unexpected row for the paused schedule: %s", got)
 	}
 	if f.requestLog[0] != "GET /v1/schedules?consistency=linearizable&limit=500&state=active%2Cpaused&text=x" {

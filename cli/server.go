@@ -118,8 +118,8 @@ func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 		"free space falls below this reserve plus the database size (default: 25% of the disk, at most 512MiB)")
 	flags.IntVar(&cfg.MaxConnections, "max-connections", 0, "maximum number of client and agent connections; the node lowers this number if the open file limit is too low "+
 		"(default: as many as fit in 1/16 of --memory, from 256 to 65536)")
-	flags.IntVar(&cfg.MetricsLabelLimit, "metrics-label-limit", 100, "maximum number of queues that get their own series in /metrics; job types have a separate limit of the same size; "+
-		"the rest are summed under the label value _other; set 0 to sum them all")
+	flags.IntVar(&cfg.MetricsLabelLimit, "metrics-label-limit", 100, "maximum number of queues that get their own series in /metrics; job types and schedules have separate limits of the same size; "+
+		"the remaining queues and types are summed under the label value _other; set 0 to sum them all")
 	flags.Var(flagtypes.ByteSize(&cfg.SnapshotThreshold, minSnapshotThreshold), "snapshot-threshold", "Raft log `size` at which the node takes a snapshot and compacts the log (default 64MiB)")
 	flags.Var(flagtypes.DurationOrOff(&cfg.BackupEvery, time.Minute), "backup-every", "interval between automatic backups to the data directory, or off (default 1d)")
 	flags.IntVar(&cfg.BackupKeep, "backup-keep", 3, "number of automatic backups to keep")

@@ -95,7 +95,7 @@ type Config struct {
 	// MetricsLabelLimit is the maximum number of queues that get their own metric series. The same
 	// limit applies separately to job types. The remaining queues and job types are summed under
 	// the label "_other". Zero means 100. If the value is negative, no queue or job type gets its
-	// own series.
+	// own series. Schedules are limited in the same way, but the remaining ones are omitted.
 	MetricsLabelLimit int
 	// Watchdog is how long the Go runtime or a write to the Raft log may hang before the kernel
 	// kills the whole process (Linux only). Time that the process spends stopped by a signal also

@@ -30,7 +30,8 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 		{Name: "scheduler", Lead: s.scheduler.Lead},
 		{Name: "ticks", Lead: schedules.New(schedules.Config{
 			Machine: s.stateMachine, Admitter: s.admitter, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metricsRegistry,
-			Tracer: s.tracer,
+			Tracer:          s.tracer,
+			MaxMetricLabels: s.cfg.MetricsLabelLimit,
 			NewRunSpec: func(ctx context.Context, namespace, workflow string, input job.JSON) (*model.RunSpec, error) {
 				return workflows.Definitions.NewRunSpec(ctx, namespace, workflow, 0, input)
 			},

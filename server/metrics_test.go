@@ -18,6 +18,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server/internal/secrets"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
@@ -103,6 +104,10 @@ func generateMetricActivity(ctx context.Context, t *testing.T, s *Server) {
 	defer wg.Wait()
 	defer end()
 	c := newClient(t, s.Addr())
+	yearly := api.ScheduleDefinition{Expressions: api.Expressions{"@yearly"}, Template: api.ScheduleTemplate{Type: "fail"}}
+	if _, err := c.PutSchedule(ctx, "yearly", yearly, client.Precondition{}); err != nil {
+		t.Fatal(err)
+	}
 	j, err := c.Submit(ctx, api.Submission{Type: "fail", MaxAttempts: 1})
 	if err != nil {
 		t.Fatal(err)
@@ -241,6 +246,9 @@ rest are summed as ` + "`_other`" + `. Each node selects these queues and job ty
   for queues with their own series.
 - **Job types** get a series in the order in which they first run. A type that has been idle for an
   hour loses its series if another type needs one. Its values restart from 0 if it gets a series again.
+
+The same number of active **schedules** get series. Namespaces share that limit equally, and each namespace's schedules are
+selected in alphabetical order. The remaining schedules are omitted, but the health checks still cover them.
 `)
 	done := 0
 	for _, w := range metricSections {

@@ -87,3 +87,14 @@ func TestChildOfAManuallyScheduledRunInheritsItsTime(t *testing.T) {
 		}
 	})
 }
+
+func TestTriggerSelectsTheRunsOfASchedule(t *testing.T) {
+	runTestInBothModes(t, "{workflow: w, steps: [{workflow: other}]}", func(h *harness) {
+		h.setWorkflow("other", "steps: [{fail: stop}]")
+		h.setWorkflow("page", `{triggers: [{event: {type: run.failed, if: "${{ has(event.schedule) && event.schedule == 's' }}"}}], steps: [{job: page, with: 1}]}`)
+		h.startRun("{}")
+		h.runSchedule()
+		time.Sleep(time.Minute)
+		h.executeJobsAndWant(`[page 1]`)
+	})
+}

@@ -37,6 +37,9 @@ type Config struct {
 	Log *slog.Logger
 	// Registerer registers the service's metrics. It may be nil.
 	Registerer prometheus.Registerer
+	// MaxMetricLabels is the maximum number of schedules that have their own metric series. Zero means
+	// 100, and a negative value means none.
+	MaxMetricLabels int
 }
 
 // Service fires schedules while this node is the leader.
@@ -58,6 +61,9 @@ func New(cfg Config) *Service {
 	s := &Service{machine: cfg.Machine, propose: leader.WithRetryExceptDiskFull(cfg.Propose, log), newRunSpec: cfg.NewRunSpec, tracer: cfg.Tracer, log: log}
 	s.admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
 	s.metrics = newMetrics(s, cfg.Registerer)
+	if cfg.Registerer != nil {
+		cfg.Registerer.MustRegister(newOutcomeCollector(s, cfg.MaxMetricLabels))
+	}
 	return s
 }
 

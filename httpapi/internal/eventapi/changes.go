@@ -219,17 +219,24 @@ func (c *changeAggregator) addEvent(e *model.Event) {
 	if c.changedByKind == nil {
 		c.changedByKind = map[string]*changedResourceSet{}
 	}
-	set := c.changedByKind[e.Subject.Kind]
+	c.addResource(&e.Subject)
+	if e.Schedule != "" { // the job or run may have changed the schedule's outcomes
+		c.addResource(&model.Subject{Kind: job.KindSchedule, Name: e.Schedule})
+	}
+}
+
+func (c *changeAggregator) addResource(s *model.Subject) {
+	set := c.changedByKind[s.Kind]
 	if set == nil {
 		set = &changedResourceSet{keys: map[string]struct{}{}}
-		c.changedByKind[e.Subject.Kind] = set
+		c.changedByKind[s.Kind] = set
 	}
 	if set.truncated {
 		return
 	}
-	key := e.Subject.Name // the ID takes precedence below, because all runs of a workflow have the same name
-	if e.Subject.ID != 0 {
-		key = strconv.FormatInt(int64(e.Subject.ID), 10)
+	key := s.Name // the ID takes precedence below, because all runs of a workflow have the same name
+	if s.ID != 0 {
+		key = strconv.FormatInt(int64(s.ID), 10)
 	}
 	if _, known := set.keys[key]; known {
 		return

@@ -26,7 +26,7 @@ type EventOptions struct {
 	Kinds, Namespaces, Subjects []string
 	// Queues selects events about these queues and their jobs. Jobs selects events about the jobs
 	// with these IDs, and JobTypes selects events about jobs of these types. Schedules selects
-	// events about the schedules with these names. An empty list does not filter.
+	// events about the schedules with these names and their jobs and runs. An empty list does not filter.
 	Queues    []string
 	Jobs      []job.ID
 	JobTypes  []string

@@ -59,3 +59,30 @@ export async function schedule_of_a_workflow({
   await state("completed");
   await expectText("report, version 1");
 }
+
+/** @param {Tools} t */
+export async function schedule_shows_whether_the_backup_succeeded({ page, api, visit, expectText, state }) {
+  const at = "/v1/schedules/backup";
+  const daysAgo = (/** @type {number} */ n) => new Date(Date.now() - n * 86400_000).toISOString();
+  const hour = (new Date().getUTCHours() + 12) % 24; // no tick is due during the test
+  await api("PUT", at, { expressions: `0 ${hour} * * *`, template: { type: "echo", max_attempts: 1 } });
+  await api("POST", at + "/backfill", { from: daysAgo(4), to: daysAgo(1) });
+  await api("PATCH", at, { template: { type: "fail" } });
+  await api("POST", at + "/backfill", { from: daysAgo(1) });
+
+  // The first click shows the answer, and the second shows the error.
+  await visit("");
+  await page.getByRole("link", { name: "Schedules", exact: true }).click();
+  const row = page.getByRole("row").filter({ hasText: "backup" });
+  await row.getByRole("img", { name: "completed, completed, completed, failed" }).waitFor();
+  await row.getByText("failing", { exact: true }).waitFor();
+  await row.getByRole("link", { name: "backup" }).click();
+  await expectText("1 failure since");
+  await expectText((await api("GET", at)).outcomes.last_error);
+
+  // The page updates when the job finishes, which is after the last event about the schedule itself.
+  await api("PATCH", at, { template: { type: "sleep", payload: { for: "1500ms" } } });
+  await api("POST", at + "/run");
+  await state("active");
+  await api("DELETE", at);
+}

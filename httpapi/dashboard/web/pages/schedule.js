@@ -15,6 +15,7 @@ import { Time, formatCount, formatNumber } from "../lib/format.js";
 import { Link, returnToList } from "../lib/link.js";
 import { HistoryCharts } from "./history.js";
 import { Calendar } from "./schedule-calendar.js";
+import { Results, scheduleStatus } from "./schedule-results.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -34,7 +35,7 @@ function ScheduleDetails({ schedule: s }) {
     watch: ["schedule:" + s.name],
   }).data;
   const given = s.workflow ? s.input : s.template?.payload;
-  return html`<${PageHeader} title=${s.name} note=${html`<${StateBadge} of=${s.state} /> ${s.summary}${s.description && ` · ${s.description}`}`}>
+  return html`<${PageHeader} title=${s.name} note=${html`<${StateBadge} of=${scheduleStatus(s)} /> ${s.summary}${s.description && ` · ${s.description}`}`}>
       <${ScheduleActions} schedule=${s} />
     </>
     ${s.warnings?.map((/** @type {string} */ w) => html`<p class="card why waiting" key=${w}>${w}</p>`)}
@@ -46,6 +47,7 @@ function ScheduleDetails({ schedule: s }) {
         ${s.paused_until && html` Resumes at <${Time} at=${s.paused_until} />.`}
       </p>`
     }
+    <${Results} schedule=${s} />
     <div class="beside">
       <${Card} title="Upcoming ticks" actions=${s.next_at && html`<span>next <${Time} at=${s.next_at} ago /></span>`}>
         ${next && html`<${Calendar} next=${next.next} more=${next.next.length === maxUpcomingTicks} />`}
@@ -209,13 +211,11 @@ async function backfill(name, workflow) {
 const tickLink = (t) => (t.run ? link(["runs", t.run]) : t.job ? link(["jobs", t.job]) : "");
 
 /**
- * Maps each value of a tick's `action` field to a color class.
+ * Maps each value of a tick's `action` field to a color class. A tick that fired has no color, because
+ * its job may have failed.
  * @type {Record<string, string>}
  */
 const tickColors = {
-  fired: "good",
-  manual: "good",
-  backfilled: "good",
   caught_up: "waiting",
   missed: "bad",
   skipped: "waiting",
@@ -244,7 +244,7 @@ function History({ name }) {
           html`<${Time} at=${t.planned_at} />${t.count > 1 && ` and ${formatNumber(t.count - 1)} more`}`,
       },
       {
-        title: "Outcome",
+        title: "Action",
         width: "6.5rem",
         cell: (/** @type {any} */ t) =>
           html`<span class=${"state " + (tickColors[t.action] ?? "")}>${t.action.replaceAll("_", " ")}</span>`,

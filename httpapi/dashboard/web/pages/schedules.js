@@ -1,4 +1,4 @@
-// The list of schedules, with a summary and the next tick of each.
+// The list of schedules, with the recent results and the next tick of each.
 
 import { html } from "../lib/ui.js";
 import { Filter } from "../lib/filter.js";
@@ -9,6 +9,7 @@ import { hasPermission } from "../lib/access.js";
 import { PageHeader, StateBadge } from "../lib/components.js";
 import { Table } from "../lib/table.js";
 import { Time } from "../lib/format.js";
+import { LastResult, ResultStrip, scheduleStatus } from "./schedule-results.js";
 
 /** @param {{query: Record<string, string>}} props */
 export default function Schedules({ query }) {
@@ -41,7 +42,7 @@ export default function Schedules({ query }) {
           width: "2fr",
           cell: (/** @type {any} */ s) => html`<a href=${link(["schedules", s.name])}>${s.name}</a>`,
         },
-        { title: "Schedule", width: "3fr", cell: (/** @type {any} */ s) => s.summary },
+        { title: "Schedule", width: "3fr", wide: true, cell: (/** @type {any} */ s) => s.summary },
         {
           title: "Target",
           width: "1.5fr",
@@ -50,20 +51,32 @@ export default function Schedules({ query }) {
         },
         {
           title: "State",
-          width: "6rem",
+          width: "7rem",
           wide: true,
-          cell: (/** @type {any} */ s) => html`<${StateBadge} of=${s.state} />`,
+          cell: (/** @type {any} */ s) => html`<${StateBadge} of=${scheduleStatus(s)} />`,
         },
         {
-          title: "Last tick",
+          title: "Last result",
+          width: "11rem",
+          cell: (/** @type {any} */ s) => html`<${LastResult} schedule=${s} />`,
+        },
+        {
+          title: "Recent",
+          width: "5.5rem",
+          wide: true,
+          cell: (/** @type {any} */ s) => html`<${ResultStrip} schedule=${s} />`,
+        },
+        {
+          title: "Last success",
           width: "7rem",
           wide: true,
           end: true,
-          cell: (/** @type {any} */ s) => html`<${Time} at=${s.last_tick} ago />`,
+          cell: (/** @type {any} */ s) => html`<${Time} at=${s.outcomes?.last_success?.finished_at} ago />`,
         },
         {
           title: "Next tick",
           width: "7rem",
+          wide: true,
           end: true,
           cell: (/** @type {any} */ s) => html`<${Time} at=${s.next_at} ago />`,
         },

@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
+)
+
+// scheduleResultColumn returns the schedule's latest result. A cancellation does not hide earlier failures.
+func scheduleResultColumn(s *api.Schedule) string {
+	switch o := s.OutcomesOrZero(); {
+	case o.ConsecutiveFailures > 1 && o.LastFailure != nil:
+		return fmt.Sprintf("%s ×%d", o.LastFailure.State, o.ConsecutiveFailures)
+	case o.ConsecutiveFailures > 0 && o.LastFailure != nil:
+		return o.LastFailure.State
+	case o.MissedTicks > 0:
+		return "missed"
+	case len(o.Recent) > 0:
+		return o.Recent[0].State
+	}
+	return ""
+}
+
+// lastSuccessTime returns when the schedule last succeeded, or zero.
+func lastSuccessTime(s *api.Schedule) job.Time {
+	if r := s.OutcomesOrZero().LastSuccess; r != nil {
+		return r.FinishedAt
+	}
+	return 0
+}
+
+// scheduleFailuresText describes the failures since the last success, or returns "".
+func scheduleFailuresText(s *api.Schedule, now time.Time) string {
+	o := s.OutcomesOrZero()
+	if o.ConsecutiveFailures == 0 {
+		return ""
+	}
+	text := textutil.FormatCount(o.ConsecutiveFailures, "failure") + " since " + output.FormatTimestampWithAge(o.FailingSince, now)
+	if o.LastError != "" {
+		text += ": " + o.LastError
+	}
+	return text
+}
+
+func (a *app) showScheduleResults(results []job.ScheduleResult) error {
+	if len(results) == 0 {
+		return nil
+	}
+	a.out.Printf("\nresults\n")
+	t := a.out.NewTable("PLANNED", "RESULT", "DURATION", "JOB")
+	for _, r := range results {
+		var id string
+		if r.Job != 0 {
+			id = r.Job.String()
+		} else if r.Run != 0 {
+			id = "run " + r.Run.String()
+		}
+		if r.Manual {
+			id += " (manual)"
+		}
+		t.AddRow(r.PlannedAt, r.State, output.FormatElapsed(r.Duration.Duration()), id)
+	}
+	return t.Flush()
+}

@@ -1,0 +1,89 @@
+package schedules
+
+import (
+	"cmp"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// defaultMaxMetricLabels is the default of Config.MaxMetricLabels.
+const defaultMaxMetricLabels = 100
+
+// outcomeCollector reports the outcomes of active schedules while this node is the leader.
+type outcomeCollector struct {
+	service *Service
+	limit   int
+
+	failures, lastSuccess, duration, omitted *prometheus.Desc
+}
+
+func newOutcomeCollector(s *Service, limit int) *outcomeCollector {
+	labels := []string{"namespace", "schedule"}
+	return &outcomeCollector{
+		service: s, limit: cmp.Or(limit, defaultMaxMetricLabels),
+		failures: prometheus.NewDesc("orrery_scheduler_schedule_consecutive_failures",
+			"Number of times that an active schedule has failed since its last success.", labels, nil),
+		lastSuccess: prometheus.NewDesc("orrery_scheduler_schedule_last_success_timestamp_seconds",
+			"When an active schedule last succeeded, in seconds since the Unix epoch, or 0 if it has not succeeded yet.", labels, nil),
+		duration: prometheus.NewDesc("orrery_scheduler_schedule_last_duration_seconds",
+			"Duration of the latest finished job or run of an active schedule, or 0 if there is none.", labels, nil),
+		omitted: prometheus.NewDesc("orrery_scheduler_schedules_omitted",
+			"Number of active schedules that have no series because of --metrics-label-limit.", nil, nil),
+	}
+}
+
+// Describe implements prometheus.Collector.
+func (c *outcomeCollector) Describe(out chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{c.failures, c.lastSuccess, c.duration, c.omitted} {
+		out <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c *outcomeCollector) Collect(out chan<- prometheus.Metric) {
+	var rows []*model.Schedule
+	if c.service.activeTerm.Load() != nil {
+		rows = c.service.machine.Schedules()
+	}
+	rows, omitted := selectLabeled(rows, c.limit)
+	out <- prometheus.MustNewConstMetric(c.omitted, prometheus.GaugeValue, float64(omitted))
+	for _, s := range rows {
+		o, namespace := s.OutcomesOrZero(), cmp.Or(s.Namespace, job.DefaultNamespace)
+		var lastSuccess, duration float64
+		if o.LastSuccess != nil {
+			lastSuccess = float64(o.LastSuccess.FinishedAt.Time().Unix())
+		}
+		if len(o.Recent) > 0 {
+			duration = o.Recent[0].Duration.Duration().Seconds()
+		}
+		out <- prometheus.MustNewConstMetric(c.failures, prometheus.GaugeValue, float64(o.ConsecutiveFailures), namespace, s.Name)
+		out <- prometheus.MustNewConstMetric(c.lastSuccess, prometheus.GaugeValue, lastSuccess, namespace, s.Name)
+		out <- prometheus.MustNewConstMetric(c.duration, prometheus.GaugeValue, duration, namespace, s.Name)
+	}
+}
+
+// selectLabeled selects up to limit active schedules, and counts the other active ones. It takes one
+// schedule from each namespace in turn, so that no namespace can crowd out another.
+func selectLabeled(rows []*model.Schedule, limit int) (selected []*model.Schedule, omitted int) {
+	var rounds [][]*model.Schedule // rounds[i] holds the schedule at index i of each namespace
+	seen, active := make(map[string]int), 0
+	for _, s := range rows {
+		if !s.Active() {
+			continue
+		}
+		active++
+		if i := seen[s.Namespace]; i < limit {
+			if i == len(rounds) {
+				rounds = append(rounds, nil)
+			}
+			rounds[i] = append(rounds[i], s)
+			seen[s.Namespace]++
+		}
+	}
+	for _, round := range rounds {
+		selected = append(selected, round[:min(len(round), limit-len(selected))]...)
+	}
+	return selected, active - len(selected)
+}
