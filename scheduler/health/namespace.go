@@ -22,6 +22,7 @@ var namespaceChecks = []struct {
 	run   func(*Checker, context.Context, *namespace) error
 }{
 	{[]string{api.ConditionAgentsOffline}, (*Checker).checkOfflineAgents},
+	{[]string{api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning}, (*Checker).checkSchedules},
 	{[]string{api.ConditionDeadLetters}, (*Checker).checkDeadLetters},
 	{[]string{api.ConditionDeliveryFailing}, (*Checker).checkDeliveries},
 	{[]string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionQueuePaused, api.ConditionTypePaused}, (*Checker).checkPendingJobs},

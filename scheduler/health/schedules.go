@@ -2,12 +2,132 @@ package health
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
+
+// checkSchedules reports the active schedules that fail, miss ticks or overrun.
+func (c *Checker) checkSchedules(ctx context.Context, n *namespace) error {
+	for _, s := range n.schedules {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if !s.Active() {
+			continue
+		}
+		var defaults *job.Defaults
+		add := func(condition api.Condition) {
+			condition.Queue = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, defaults).Queue
+			n.add(condition)
+		}
+		if t := c.cfg.Machine.Type(model.KeyOf(s.Namespace, s.Template.Type)); t != nil {
+			defaults = t.Defaults
+		}
+		late, isLate := c.checkNextTick(n, s, defaults)
+		if isLate {
+			add(late)
+		}
+		o := s.OutcomesOrZero()
+		if o.ConsecutiveFailures > 0 && o.LastFailure != nil && late.Kind != api.ConditionScheduleFailing {
+			add(scheduleFailing(s))
+		}
+		if o.MissedTicks > 0 && late.Kind != api.ConditionScheduleMissed {
+			add(scheduleMissed(s))
+		}
+		if o.OverrunTicks > 0 && late.Kind != api.ConditionScheduleOverrunning {
+			add(scheduleOverrunning(s))
+		}
+	}
+	return nil
+}
+
+func scheduleFailing(s *model.Schedule) api.Condition {
+	c, o := newScheduleCondition(api.ConditionScheduleFailing, s), s.Outcomes
+	c.Count, c.Since, c.Job, c.Run = o.ConsecutiveFailures, o.FailingSince, o.LastFailure.Job, o.LastFailure.Run
+	c.Cause = "Schedule " + s.Name + " failed"
+	if c.Count > 1 {
+		c.Cause += fmt.Sprintf(" %d times in a row", c.Count)
+	}
+	c.Cause += ": " + cmp.Or(o.LastError, "the latest result is "+o.LastFailure.State) + "."
+	c.Fix = fmt.Sprintf("See its results with %s. After you fix the cause, run %s or wait for the next tick.", scheduleCommand("show", s), scheduleCommand("run", s))
+	return c
+}
+
+func scheduleMissed(s *model.Schedule) api.Condition {
+	c := newScheduleCondition(api.ConditionScheduleMissed, s)
+	c.Count, c.Since = s.Outcomes.MissedTicks, s.Outcomes.MissedSince
+	c.Cause = fmt.Sprintf("Schedule %s missed %s, starting at %s, and has not fired since.", s.Name, textutil.FormatCount(c.Count, "tick"), c.Since)
+	c.Fix = fmt.Sprintf("Run it now with %s. To fire late ticks automatically, change its catch-up policy.", scheduleCommand("run", s))
+	return c
+}
+
+func scheduleOverrunning(s *model.Schedule) api.Condition {
+	c, o := newScheduleCondition(api.ConditionScheduleOverrunning, s), s.Outcomes
+	c.Count, c.Since = o.OverrunTicks, o.OverrunSince
+	c.Cause = fmt.Sprintf("Schedule %s had %s while an earlier job or run was unfinished.", s.Name, textutil.FormatCount(c.Count, "tick"))
+	c.Fix = fmt.Sprintf("See its durations with %s. Cancel stuck work, speed it up, or make the schedule less frequent.", scheduleCommand("show", s))
+	if s.Overlap == job.OverlapAllow && s.Template.Unique == nil && keepsFinishing(o) {
+		c.Severity = api.SeverityInfo // the schedule loses no ticks, and the overlap may be intended
+	}
+	return c
+}
+
+// keepsFinishing reports whether an overrunning schedule had a result shortly before its latest
+// tick. The allowed gap is 1.5 times the average tick interval, plus the time that the result took.
+func keepsFinishing(o *job.ScheduleOutcomes) bool {
+	if len(o.Recent) == 0 {
+		return false
+	}
+	last, interval := o.Recent[0], o.LastOverrun.Sub(o.OpenSince)/job.Duration(o.OverrunTicks)
+	return o.LastOverrun.Sub(last.FinishedAt) < interval+interval/2+last.FinishedAt.Sub(last.PlannedAt)
+}
+
+// checkNextTick returns a condition if the next tick of s should have been recorded by now.
+func (c *Checker) checkNextTick(n *namespace, s *model.Schedule, defaults *job.Defaults) (api.Condition, bool) {
+	isLate := func(planned job.Time) bool { return planned != 0 && n.now.Sub(planned) > s.Jitter+job.TickGracePeriod }
+	if !isLate(s.Next) {
+		return api.Condition{}, false
+	}
+	next, following := s.Next, s.Next
+	if rule, err := due.CompileRule(s); err == nil {
+		if next <= s.LastResumedAt {
+			next = due.NextTick(rule, s.LastResumedAt)
+		}
+		following = due.NextTick(rule, next)
+	}
+	if !isLate(next) {
+		return api.Condition{}, false
+	}
+	found := func(kind, cause, fix string) (api.Condition, bool) {
+		condition := newScheduleCondition(kind, s)
+		condition.Since, condition.Cause, condition.Fix = next, cause, fix
+		return condition, true
+	}
+	if s.Agent == "" {
+		return found(api.ConditionScheduleMissed, fmt.Sprintf("The tick of schedule %s for %s has not fired.", s.Name, next),
+			"Check the leader's disk space and load, and look for warnings in "+scheduleCommand("show", s)+".")
+	}
+	if denied := access.Resolve(c.cfg.Machine, s.ResponsibleIdentity()).CheckSchedule(s.Namespace, &s.ScheduleSpec, defaults); denied != nil {
+		return found(api.ConditionScheduleFailing, fmt.Sprintf("Schedule %s cannot fire: %s.", s.Name, denied.Message),
+			"Restore the identity's role, or set the schedule's run_as field to another identity.")
+	}
+	cause := fmt.Sprintf("Agent %s has not reported the ticks of schedule %s since the one planned for %s.", s.Agent, s.Name, next)
+	a, err := c.cfg.Machine.Agent(model.KeyOf(s.Namespace, s.Agent))
+	switch {
+	case err != nil, s.AgentRev == 0, a.Status != job.AgentReady && a.Status != job.AgentDraining && n.now.Sub(a.DisconnectedAt) >= n.settings.HealthGrace:
+		return found(api.ConditionScheduleMissed, cause, "Make sure that the agent is connected and was started with --outbox. An offline agent reports its ticks when it reconnects.")
+	case isLate(following): // an agent reports a tick only when its job has finished
+		return found(api.ConditionScheduleOverrunning, cause, "The agent is connected. Check whether the job is stuck there, and whether the agent was started with --outbox.")
+	}
+	return api.Condition{}, false
+}
 
 // ScheduleOverdue returns a schedule_missed condition if s has gone longer than within without a
 // success. The period starts again when the schedule is created or resumed. A paused or ended
@@ -40,9 +160,5 @@ func newScheduleCondition(kind string, s *model.Schedule) api.Condition {
 
 // scheduleCommand returns a quoted `orrery schedule` command line for s.
 func scheduleCommand(verb string, s *model.Schedule) string {
-	line := "orrery schedule " + verb + " " + s.Name
-	if s.Namespace != "" {
-		line += " --namespace " + s.Namespace
-	}
-	return "`" + line + "`"
+	return fmt.Sprintf("`orrery schedule %s %s --namespace %s`", verb, s.Name, cmp.Or(s.Namespace, job.DefaultNamespace))
 }

@@ -28,7 +28,8 @@ const settleTimeout = time.Hour
 //  4. Cancel or terminate all work, and check that it ends.
 func (e *episode) checkLiveness() {
 	for _, ns := range e.fetchNamespaces() {
-		for _, s := range listAll[struct{ Name string }](e, ns.Name, "/v1/schedules?limit=500", "schedules") {
+		for _, s := range listAll[*job.Schedule](e, ns.Name, "/v1/schedules?limit=500", "schedules") {
+			e.checkScheduleOutcomes(s)
 			e.send(operation{MethodOrAction: http.MethodDelete, Namespace: ns.Name, Path: "/v1/schedules/" + s.Name, MustSucceed: true})
 		}
 	}
