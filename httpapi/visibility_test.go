@@ -60,10 +60,15 @@ func TestMetricsAreFilteredByRole(t *testing.T) {
 	for _, queue := range []string{"mail", "team~bills", "_other"} {
 		jobs.WithLabelValues(queue).Set(1)
 	}
+	labeled := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "labeled", Help: "A metric by namespace."}, []string{"namespace", "name"})
+	registry.MustRegister(labeled)
+	for namespace, name := range map[string]string{"": "quorum", "default": "nightly", "team": "weekly"} {
+		labeled.WithLabelValues(namespace, name).Set(1)
+	}
 	a := newTestAPI(t, func(c *Config) { c.MetricsGatherer = registry })
 	a.put("/v1/namespaces/team", `{}`).wantStatus(201)
-	all := []string{"mail", "bills", "_other", "node_wide"}
-	for namespace, want := range map[string][]string{"*": all, "default": {"mail"}, "team": {"bills"}} {
+	all := []string{"mail", "bills", "_other", "node_wide", "quorum", "nightly", "weekly"}
+	for namespace, want := range map[string][]string{"*": all, "default": {"mail", "nightly"}, "team": {"bills", "weekly"}} {
 		body := string(a.get("/metrics", a.signInAs("scraper", `{"role":"metrics","namespace":"`+namespace+`"}`)...).wantStatus(200).body)
 		if got := slices.DeleteFunc(slices.Clone(all), func(s string) bool { return !strings.Contains(body, s) }); !slices.Equal(got, want) {
 			t.Errorf("role in %s: got series %q, want %q", namespace, got, want)

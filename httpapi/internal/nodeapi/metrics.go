@@ -19,7 +19,8 @@ import (
 const maxConcurrentScrapes = 4
 
 // namespacedLabels maps each metric whose series belong to namespaces to the label that holds a
-// model.Key. Every other metric describes the node or the cluster. That includes the metrics by job
+// model.Key. A series with a nonempty "namespace" label also belongs to a namespace. Every other
+// series describes the node or the cluster. That includes the metrics by job
 // type, which add up all namespaces.
 var namespacedLabels = map[string]string{
 	"orrery_scheduler_queue_jobs":                   "queue",
@@ -63,6 +64,9 @@ func visibleSeries(families []*dto.MetricFamily, p access.Principal) []*dto.Metr
 		label := namespacedLabels[family.GetName()]
 		family.Metric = slices.DeleteFunc(family.Metric, func(series *dto.Metric) bool {
 			return !slices.ContainsFunc(series.GetLabel(), func(l *dto.LabelPair) bool {
+				if l.GetName() == "namespace" {
+					return l.GetValue() != "" && p.Can(access.Metrics, access.Target{Namespace: l.GetValue()})
+				}
 				namespace, _ := model.Key(l.GetValue()).Split()
 				return l.GetName() == label && l.GetValue() != overflowLabel && p.Can(access.Metrics, access.Target{Namespace: namespace})
 			})

@@ -75,7 +75,7 @@ func (h *Handler) nodeRoutes() []rest.Route {
 		{
 			Method: http.MethodGet, Path: "/metrics", OperationID: "metrics", Tag: "node", Permission: access.Authenticated, ServedWithoutCluster: true,
 			Summary:          "Get Prometheus metrics",
-			Description:      "With the metrics permission in all namespaces (*), you get every metric. With it in some namespaces, you get only the series of their queues.",
+			Description:      "With the metrics permission in all namespaces (*), you get every metric. With it in some namespaces, you get only the series of their queues, schedules and health conditions.",
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The node's metrics.", DocsByMediaType: map[string]string{rest.MediaText: "The Prometheus text exposition format."}}},
 			CurlExample:      `$ORRERY/metrics`,
 			Handle:           h.newMetricsHandler(),
