@@ -71,7 +71,7 @@ export async function schedule_shows_whether_the_backup_succeeded({ page, api, v
   await api("POST", at + "/backfill", { from: daysAgo(1) });
 
   // The first click shows the answer, and the second shows the error.
-  await visit("");
+  await visit("jobs");
   await page.getByRole("link", { name: "Schedules", exact: true }).click();
   const row = page.getByRole("row").filter({ hasText: "backup" });
   await row.getByRole("img", { name: "completed, completed, completed, failed" }).waitFor();
