@@ -35,6 +35,7 @@
 #   long-python the Python SDK, with every combination of test and agent
 #   long-relay  orrery-relay and the outbox helpers, with PostgreSQL, Redis and RabbitMQ
 #   long-tracing one trace through all three SDKs, received by an OpenTelemetry Collector
+#   long-prometheus  the alert rules and the Grafana dashboard's queries, with Prometheus and three nodes
 #   bench-tools the benchmark programs build and work
 
 set -euo pipefail
@@ -224,6 +225,7 @@ step_relay() {
 }
 step_long_relay() { use_binary && scripts/relay.sh; }
 step_long_tracing() { use_binary && scripts/tracing.sh; }
+step_long_prometheus() { use_binary && scripts/prometheus.sh; }
 
 step_bench_tools() {
 	go vet -modfile=tools.mod scripts/perf/*.go

@@ -230,7 +230,7 @@ func renderMetricsDocument(t *testing.T, all map[string]*metricDoc) []byte {
 	var b bytes.Buffer
 	b.WriteString(`# Metrics
 
-<!-- keywords: Prometheus, metrics, monitoring -->
+<!-- keywords: metrics, monitoring -->
 
 Every node serves metrics at ` + "`/metrics`" + ` in the Prometheus text format. In addition to the metrics
 below, it reports the standard Go runtime and process metrics (` + "`go_`" + `, ` + "`process_`" + `). This page is

@@ -24,7 +24,7 @@ const (
 )
 
 // layers lists the top-level directories from top to bottom. Each may import only those below it.
-var layers = []string{"examples", ".", "cli", "server", "httpapi", "agentconn", "scheduler", "cluster", "fsm", "sdk", "internal", "api", "docs"}
+var layers = []string{"examples", "deploy", ".", "cli", "server", "httpapi", "agentconn", "scheduler", "cluster", "fsm", "sdk", "internal", "api", "docs"}
 
 // sdkImporterDirs are the directories that may import the Go SDK.
 var sdkImporterDirs = []string{"examples", "cli", "server", "sdk"}

@@ -70,7 +70,7 @@ func TestSearchFindsStandardTerms(t *testing.T) {
 		"delayed job":       "guides/jobs",
 		"retries exhausted": "guides/dead-letter-queue",
 		"systemd":           "operations/cluster",
-		"prometheus":        "reference/metrics",
+		"prometheus":        "operations/prometheus",
 		"quorum":            "operations/high-availability",
 		"high availability": "operations/high-availability",
 	} {
