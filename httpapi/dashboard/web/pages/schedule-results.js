@@ -28,12 +28,14 @@ const resultColor = (r) => (r.state === "completed" ? "good" : r.state === "canc
 const ResultBadge = ({ of }) => html`<span class=${"state " + resultColor(of)}>${of.state.replace("_", " ")}</span>`;
 
 /**
- * Renders the latest result and its age.
+ * Renders the latest result and its age. An earlier success is hidden while the latest job is unfinished.
  * @param {{schedule: Api<"Schedule">}} props
  */
 export function LastResult({ schedule }) {
   const last = schedule.outcomes?.recent?.[0];
-  if (!last) return schedule.open ? html`<${StateBadge} of="unfinished" />` : "–";
+  const latestIsOpen = schedule.open_jobs?.some((id) => id === schedule.last_job);
+  if (latestIsOpen && !schedule.outcomes?.consecutive_failures) return html`<${StateBadge} of="unfinished" />`;
+  if (!last) return "–";
   return html`<${ResultBadge} of=${last} /> <${Time} at=${last.finished_at} ago />`;
 }
 

@@ -39,42 +39,41 @@ export default function Schedules({ query }) {
       columns=${[
         {
           title: "Name",
+          sort: (/** @type {any} */ s) => s.name,
           width: "2fr",
           cell: (/** @type {any} */ s) => html`<a href=${link(["schedules", s.name])}>${s.name}</a>`,
         },
         { title: "Schedule", width: "3fr", wide: true, cell: (/** @type {any} */ s) => s.summary },
         {
           title: "Target",
+          sort: (/** @type {any} */ s) => s.workflow ?? s.template.type,
           width: "1.5fr",
           wide: true,
           cell: (/** @type {any} */ s) => (s.workflow ? "workflow " + s.workflow : s.template.type),
         },
         {
           title: "State",
+          sort: scheduleStatus,
           width: "7rem",
           wide: true,
           cell: (/** @type {any} */ s) => html`<${StateBadge} of=${scheduleStatus(s)} />`,
         },
         {
           title: "Last result",
+          sort: (/** @type {any} */ s) => s.outcomes?.recent?.[0].finished_at,
           width: "11rem",
           cell: (/** @type {any} */ s) => html`<${LastResult} schedule=${s} />`,
         },
         {
           title: "Recent",
+          sort: (/** @type {any} */ s) => s.outcomes?.consecutive_failures,
           width: "5.5rem",
           wide: true,
           cell: (/** @type {any} */ s) => html`<${ResultStrip} schedule=${s} />`,
         },
         {
-          title: "Last success",
-          width: "7rem",
-          wide: true,
-          end: true,
-          cell: (/** @type {any} */ s) => html`<${Time} at=${s.outcomes?.last_success?.finished_at} ago />`,
-        },
-        {
           title: "Next tick",
+          sort: (/** @type {any} */ s) => s.next_at,
           width: "7rem",
           wide: true,
           end: true,
