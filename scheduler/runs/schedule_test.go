@@ -91,7 +91,7 @@ func TestChildOfAManuallyScheduledRunInheritsItsTime(t *testing.T) {
 func TestTriggerSelectsTheRunsOfASchedule(t *testing.T) {
 	runTestInBothModes(t, "{workflow: w, steps: [{workflow: other}]}", func(h *harness) {
 		h.setWorkflow("other", "steps: [{fail: stop}]")
-		h.setWorkflow("page", `{triggers: [{event: {type: run.ended, if: "${{ has(event.schedule) && event.schedule == 's' }}"}}], steps: [{job: page, with: 1}]}`)
+		h.setWorkflow("page", `triggers: [{event: {type: run.ended, if: "${{ has(event.schedule) && event.schedule == 's' }}"}}], steps: [{job: page, with: 1}]`)
 		h.startRun("{}")
 		h.runSchedule()
 		time.Sleep(time.Minute)
