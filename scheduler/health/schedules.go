@@ -129,25 +129,6 @@ func (c *Checker) checkNextTick(n *namespace, s *model.Schedule, defaults *job.D
 	return api.Condition{}, false
 }
 
-// ScheduleOverdue returns a schedule_missed condition if s has gone longer than within without a
-// success. The period starts again when the schedule is created or resumed. A paused or ended
-// schedule is never overdue.
-func ScheduleOverdue(s *model.Schedule, within job.Duration, now job.Time) (api.Condition, bool) {
-	start, last := max(s.CreatedAt, s.LastResumedAt), "It has no recorded success."
-	if r := s.OutcomesOrZero().LastSuccess; r != nil {
-		start, last = max(start, r.FinishedAt), "Its last success was at "+r.FinishedAt.String()+"."
-	}
-	if !s.Active() || now.Sub(start) <= within {
-		return api.Condition{}, false
-	}
-	c := newScheduleCondition(api.ConditionScheduleMissed, s)
-	c.ID += "/overdue"
-	c.Since = start + job.Time(within)
-	c.Cause = fmt.Sprintf("Schedule %s has not succeeded in %s. %s", s.Name, within, last)
-	c.Fix = fmt.Sprintf("Check its results and ticks with %s. After you fix the cause, run %s.", scheduleCommand("show", s), scheduleCommand("run", s))
-	return c, true
-}
-
 // newScheduleCondition returns a warning about s without a cause or a fix.
 func newScheduleCondition(kind string, s *model.Schedule) api.Condition {
 	namespace := cmp.Or(s.Namespace, job.DefaultNamespace)
