@@ -87,7 +87,7 @@ export async function startCluster() {
   const sso = await planSso(data, plan[0]?.url ?? "");
   const nodes = await Promise.all(
     plan.map(async ({ url, args }) => {
-      args.push("--token-file", tokenFile, "--secrets-key-file", keyFile, ...sso.flags);
+      args.push("--token-file", tokenFile, "--secrets-key-file", keyFile, "--notify-allow", "127.0.0.1", ...sso.flags);
       let kill = await start(args, url);
       await until(async () => (await fetch(url + "/readyz")).ok);
       const id = String((await apiClient(url)("GET", "/v1/cluster")).node);

@@ -40,6 +40,8 @@ try {
       "--worker",
       "node screenshots-worker.js",
     );
+  await api("PUT", "/v1/channels/ops", { type: "webhook", url: "http://127.0.0.1:1/alerts" });
+  await api("PUT", "/v1/alerts/failures", { channel: "ops", events: ["job.failed"], group_wait: "1s" });
   await api("PUT", "/v1/workflows/release", release);
   const run = await api("POST", "/v1/workflows/release/runs", {});
   const job = await api("POST", "/v1/jobs", {
@@ -80,6 +82,7 @@ try {
     queues: "default",
     types: "email.send",
     limits: "smtp",
+    alerts: "failures",
     batches: batch.id,
     agents: "web-1",
     artifacts: await uploadArtifact(api, "release-notes.txt", "Version 1.4.2"),

@@ -64,6 +64,15 @@ export const pages = [
     on: part,
     load: () => import("./pages/schedule-edit.js"),
   },
+  { path: "alerts", title: "Alerts", icon: "alerts", group: "Notifications", load: () => import("./pages/alerts.js") },
+  { path: "alerts/:name", title: "Alert", load: () => import("./pages/alert.js") },
+  {
+    path: "channels",
+    title: "Channels",
+    icon: "channels",
+    group: "Notifications",
+    load: () => import("./pages/channels.js"),
+  },
   {
     path: "queues",
     title: "Queues",

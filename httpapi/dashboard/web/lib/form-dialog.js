@@ -16,6 +16,7 @@ import { ErrorMessage } from "./components.js";
  * @property {string} [pointer]  The JSON Pointer of the value in the request body, such as "/input".
  * @property {string} yes  The label of the submit button.
  * @property {(value: any) => import("./api.js").ApiRequest} call
+ * @property {(value: any) => Promise<void>} [prepare]  Runs before call is sent. An error is shown in the form.
  * @property {(value: any) => (string | number)[]} [cli]
  * @property {boolean} [wide]
  */
@@ -39,6 +40,7 @@ function Form({ of, close }) {
     e.preventDefault();
     setBusy(true);
     try {
+      await of.prepare?.(value);
       close((await mutate(of.call(value))) ?? null);
     } catch (err) {
       setProblem(/** @type {import("./api.js").Problem} */ (err));

@@ -9,6 +9,8 @@ const paths = {
   queues: "M4 5h16v4H4zM4 11h16v4H4zM8 19h8",
   types: "M4 4v16h16M8 15l4-5 3 3 5-7",
   limits: "M4 15a8 8 0 0 1 16 0M12 15l4-5M4 19h16",
+  alerts: "M6 16v-5a6 6 0 0 1 12 0v5l2 2H4zM10 21h4",
+  channels: "M21 3L3 10l7 4 4 7zM21 3L10 14",
   dead: "M12 4l9 16H3zM12 10v4M12 17v.5",
   batches: "M4 8l8-4 8 4-8 4zM4 12l8 4 8-4M4 16l8 4 8-4",
   workflows: "M5 4h5v5H5zM14 15h5v5h-5zM7.5 9v5.5a3 3 0 0 0 3 3H14",

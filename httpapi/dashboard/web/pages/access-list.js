@@ -29,11 +29,15 @@ export const ItemList = ({ list, empty, children }) =>
  * @param {string} title
  * @param {string} text  The credential, or a command that contains it.
  */
-export const showOnce = (title, text) =>
+export const showOnce = (
+  title,
+  text,
+  advice = "Copy it now. The cluster stores only a hash of the token, so you cannot see it again.",
+) =>
   openDialog(
     title,
     (close) =>
-      html`<p>Copy it now. The cluster stores only a hash of the token, so you cannot see it again.</p>
+      html`<p>${advice}</p>
         <${CopyableCommand} text=${text} />
         <footer><button type="button" class="primary" onClick=${() => close()}>Done</button></footer>`,
     { wide: true },

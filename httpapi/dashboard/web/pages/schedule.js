@@ -16,6 +16,7 @@ import { Link, returnToList } from "../lib/link.js";
 import { HistoryCharts } from "./history.js";
 import { Calendar } from "./schedule-calendar.js";
 import { Results, scheduleStatus } from "./schedule-results.js";
+import { scheduleAlertAction } from "./alert-form.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -109,6 +110,7 @@ function ScheduleActions({ schedule: s }) {
             action: { label: "View", run: () => navigate(link([s.workflow ? "runs" : "jobs", id])) },
           }),
       },
+      scheduleAlertAction(s.name),
       s.paused
         ? {
             label: "Resume",

@@ -1,0 +1,142 @@
+// The form that creates or edits an alert, and the actions that open it.
+
+import { hasPermission } from "../lib/access.js";
+import { cliFlags, get, path } from "../lib/api.js";
+import { openFormDialog } from "../lib/form-dialog.js";
+import { schemaOf } from "../lib/openapi.js";
+import { link, navigate } from "../lib/router.js";
+import { toast, toastError } from "../lib/toast.js";
+import { withoutBlankLines } from "./access-list.js";
+import { editChannel } from "./channel-form.js";
+
+/** @typedef {import("../lib/api_gen.js").Api<"Alert">} Alert */
+
+/** The titles of an alert's settings, in the order in which they are shown. */
+export const alertFields = {
+  channel: "Channel",
+  min_severity: "Minimum severity",
+  conditions: "Conditions",
+  events: "Built-in events",
+  custom_events: "Custom events",
+  schedule: "Schedule",
+  no_success_for: "No success for",
+  queue: "Queue",
+  type: "Job type",
+  workflow: "Workflow",
+  all_namespaces: "All namespaces",
+  group_wait: "Group wait",
+  interval: "Interval",
+  resolve_after: "Resolve after",
+  remind_every: "Remind every",
+  run_as: "Run as",
+};
+
+/**
+ * Returns the fields of an alert that the user may send back. Only administrators can keep another identity.
+ * @param {object} alert
+ */
+const specOf = (alert) =>
+  withoutBlankLines(
+    Object.fromEntries(
+      Object.entries(alert).filter(([k]) => k in alertFields && (k !== "run_as" || hasPermission("admin"))),
+    ),
+  );
+
+/** @param {Record<string, any>} alert */
+const request = (alert) => ({ method: "PUT", path: path`/v1/alerts/${alert["name"] ?? "NAME"}`, body: specOf(alert) });
+
+/** @param {Record<string, any>} alert */
+function command(alert) {
+  const { conditions, events, custom_events, all_namespaces, ...rest } = specOf(alert);
+  const lists = { condition: conditions?.join(), event: events?.join(), custom_event: custom_events?.join() };
+  return [
+    "alert",
+    "set",
+    alert["name"] ?? "NAME",
+    ...cliFlags({ ...rest, ...lists }),
+    ...(all_namespaces ? ["--all-namespaces"] : []),
+  ];
+}
+
+/** @param {"alerts" | "channels"} kind */
+const namesOf = async (kind) => (await get("/v1/" + kind))[kind].map((/** @type {{name: string}} */ x) => x.name);
+
+/**
+ * Opens the form. If the namespace has no channel, the user creates one first.
+ * @param {{title: string, text: string, value: Record<string, any>, isNew: boolean, fields?: string[]}} form
+ */
+async function openAlertForm({ title, text, value, isNew, fields = Object.keys(specOf(alertFields)) }) {
+  let channels = await namesOf("channels");
+  if (!channels.length) {
+    if (!(await editChannel())) return;
+    channels = await namesOf("channels");
+  }
+  const { properties: documented } = await schemaOf("AlertSpec");
+  documented.channel.enum = channels;
+  const shown = Object.entries(alertFields)
+    .filter(([k]) => fields.includes(k) && (k !== "all_namespaces" || hasPermission("operate", { cluster: true })))
+    .map(([k, title]) => [k, { ...documented[k], title, examples: [] }]);
+  const saved = await openFormDialog({
+    title,
+    text,
+    schema: {
+      type: "object",
+      required: ["name", "channel"],
+      properties: { ...(isNew && { name: { type: "string", title: "Alert name" } }), ...Object.fromEntries(shown) },
+    },
+    value: { ...(channels.length === 1 && { channel: channels[0] }), ...value },
+    yes: "Save",
+    prepare: async ({ name }) => {
+      if (isNew && (await namesOf("alerts")).includes(name)) throw new Error(`The alert ${name} already exists.`);
+    },
+    call: request,
+    cli: command,
+  });
+  if (saved)
+    toast({
+      text: `Alert ${saved.name} saved`,
+      action: { label: "View", run: () => navigate(link(["alerts", saved.name])) },
+    });
+}
+
+/**
+ * @param {string} label
+ * @param {Record<string, any>} example  The alert that the equivalent commands show.
+ * @param {() => Promise<void>} open
+ */
+const formAction = (label, example, open) => ({
+  label,
+  needs: "operate",
+  on: { cluster: !!example["all_namespaces"] },
+  call: request({ channel: "CHANNEL", ...example }),
+  cli: command({ channel: "CHANNEL", ...example }),
+  run: () => void open().catch((e) => toastError(e, label)),
+});
+
+/** @param {Alert} [alert]  The alert to edit. Omit it to create one. */
+export const editAlertAction = (alert) =>
+  formAction(alert ? "Edit" : "New alert", alert ?? {}, () =>
+    openAlertForm({
+      title: alert ? `Edit alert ${alert.name}` : "New alert",
+      text: "With only a name and a channel, an alert reports every warning and critical health condition.",
+      value: alert ?? {},
+      isNew: !alert,
+    }),
+  );
+
+/**
+ * Returns the action that creates a schedule's alert, or edits it if it exists.
+ * @param {string} schedule
+ */
+export const scheduleAlertAction = (schedule) =>
+  formAction("Alert me", { name: schedule, schedule }, async () => {
+    const { alerts } = await get("/v1/alerts");
+    const existing = alerts.find((/** @type {Alert} */ a) => a.name === schedule && a.schedule === schedule);
+    await openAlertForm({
+      title: existing ? `Edit alert ${schedule}` : `Alert me about ${schedule}`,
+      text: "You receive a message when the schedule fails, and another when it recovers. To detect a schedule that stops running, enter a duration such as 26h.",
+      value: existing ?? { name: schedule, schedule },
+      isNew: !existing,
+      fields: ["channel", "no_success_for"],
+    });
+  });

@@ -1,0 +1,141 @@
+// The form that creates or edits a channel. It stores the credentials that the user enters as secrets.
+
+import { html } from "../lib/ui.js";
+import { hasPermission } from "../lib/access.js";
+import { mutate } from "../lib/action.js";
+import { cliFlags, get, path } from "../lib/api.js";
+import { openDialog } from "../lib/dialog.js";
+import { openFormDialog } from "../lib/form-dialog.js";
+import { toast } from "../lib/toast.js";
+import { patternList, showOnce, withoutBlankLines } from "./access-list.js";
+
+/** @typedef {import("../lib/api_gen.js").Api<"Channel">} Channel */
+
+/** @type {Record<string, string>} */
+export const channelTypes = { slack: "Slack", teams: "Microsoft Teams", email: "Email", webhook: "Webhook" };
+
+/**
+ * @param {string} title
+ * @param {string} [description]
+ */
+const text = (title, description = "") => ({ type: "string", title, description });
+
+/**
+ * Returns the form's fields. Only an administrator can store a new credential.
+ * @param {string} type
+ * @param {string[]} secrets  The names of the existing secrets.
+ */
+function fieldsOf(type, secrets) {
+  const admin = hasPermission("admin");
+  const secret = (/** @type {string} */ key, /** @type {string} */ what) =>
+    (secrets.length > 0 || !admin) && { [key]: { title: `Existing secret with the ${what}`, enum: secrets } };
+  const credential = (/** @type {string} */ key, /** @type {string} */ title) =>
+    admin && { [key]: { ...text(title, "It is stored as a secret and never shown again."), format: "password" } };
+  if (type === "email") {
+    return {
+      smtp: { ...text("Mail server"), examples: ["smtp.example.com:587"] },
+      from: text("Sender"),
+      to: patternList("Recipients", ""),
+      tls: {
+        ...text("Encryption", "The default is implicit for port 465, and otherwise starttls."),
+        enum: ["starttls", "implicit", "none"],
+      },
+      username: text("User"),
+      ...credential("new_password", "New password"),
+      ...secret("password_secret", "password"),
+    };
+  }
+  if (type !== "webhook") return { ...credential("new_url", "Webhook URL"), ...secret("url_secret", "URL") };
+  return {
+    url: text("Webhook URL", "Viewers can read it. If it contains a token, store it in a secret instead."),
+    ...secret("url_secret", "URL"),
+    ...(admin && { new_key: { type: "boolean", title: "Generate a signing key" } }),
+    ...secret("signing_secret", "signing key"),
+  };
+}
+
+/**
+ * Splits a form's value into the channel's definition and the new secrets, which are named as in the CLI.
+ * @param {Record<string, any>} value
+ * @param {string} signingKey
+ */
+function splitCredentials({ name = "NAME", new_url, new_password, new_key, ...rest }, signingKey) {
+  const spec = withoutBlankLines(rest);
+  /** @type {Record<string, string>} */
+  const secrets = {};
+  for (const [field, suffix, value] of [
+    ["url_secret", "URL", new_url],
+    ["password_secret", "PASSWORD", new_password],
+    ["signing_secret", "KEY", new_key && signingKey],
+  ]) {
+    if (!value) continue;
+    spec[field] = `CHANNEL_${name.toUpperCase().replaceAll("-", "_")}_${suffix}`;
+    secrets[spec[field]] = value;
+  }
+  return { spec, secrets };
+}
+
+/**
+ * Rejects a name before it can overwrite another channel or that channel's secrets.
+ * @param {string} name
+ */
+async function checkNewName(name) {
+  if (!/^[a-z\d][a-z\d-]{0,62}$/.test(name))
+    throw new Error("Use up to 63 lowercase letters, digits and hyphens in the name.");
+  const { channels } = await get("/v1/channels");
+  if (channels.some((/** @type {Channel} */ c) => c.name === name))
+    throw new Error(`The channel ${name} already exists.`);
+}
+
+const chooseType = () =>
+  openDialog(
+    "New channel",
+    (close) =>
+      html`<p>Where do you want to receive messages?</p>
+        <div class="actions">
+          ${Object.entries(channelTypes).map(([type, label]) => html`<button type="button" onClick=${() => close(type)}>${label}</button>`)}
+        </div>`,
+  );
+
+/**
+ * Opens the form, and resolves to whether the channel was saved.
+ * @param {Channel} [channel]  The channel to edit. Omit it to create one.
+ */
+export async function editChannel(channel) {
+  const type = channel?.type ?? (await chooseType());
+  if (!type) return false;
+  const fields = fieldsOf(
+    type,
+    (await get("/v1/secrets")).secrets.map((/** @type {{name: string}} */ s) => s.name),
+  );
+  const key = "whsec_" + btoa(String.fromCharCode(...crypto.getRandomValues(new Uint8Array(32))));
+  let storedKey = false;
+  const saved = await openFormDialog({
+    title: channel ? `Edit channel ${channel.name}` : `New channel: ${channelTypes[type]}`,
+    text: !hasPermission("admin") && "If the channel needs a credential, ask an administrator to store it as a secret.",
+    schema: {
+      type: "object",
+      required: ["name", "smtp", "from", "to"],
+      properties: { ...(!channel && { name: { ...text("Name"), examples: ["ops"] } }), ...fields },
+    },
+    value: { type, ...Object.fromEntries(Object.entries(channel ?? {}).filter(([k]) => k === "name" || k in fields)) },
+    yes: "Save",
+    prepare: async (v) => {
+      if (!channel) await checkNewName(v.name);
+      if (v.new_url && !/^\s*https?:\/\/\S+\s*$/.test(v.new_url)) throw new Error("Enter an https:// or http:// URL.");
+      for (const [name, value] of Object.entries(splitCredentials(v, key).secrets)) {
+        await mutate({ method: "PUT", path: path`/v1/secrets/${name}`, body: { value } });
+        storedKey ||= value === key;
+      }
+    },
+    call: (v) => ({ method: "PUT", path: path`/v1/channels/${v.name ?? "NAME"}`, body: splitCredentials(v, key).spec }),
+    cli: (v) => {
+      const { spec } = splitCredentials(v, key);
+      return ["channel", "set", v.name ?? "NAME", ...cliFlags({ ...spec, to: spec["to"]?.join(",") })];
+    },
+  });
+  if (saved !== undefined) toast({ text: "Channel saved" });
+  // An existing channel uses the new key even if the rest of the form was not saved.
+  if (storedKey) await showOnce("Signing key", key, "Copy it to the receiver now. You cannot see it again.");
+  return saved !== undefined;
+}

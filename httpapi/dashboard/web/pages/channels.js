@@ -1,0 +1,75 @@
+// The namespace's notification channels.
+
+import { html, useState } from "../lib/ui.js";
+import { Actions } from "../lib/action.js";
+import { path, send } from "../lib/api.js";
+import { Card, Loaded, PageHeader, StateBadge } from "../lib/components.js";
+import { useResource } from "../lib/resource.js";
+import { toastError } from "../lib/toast.js";
+import { pollInterval } from "./access-list.js";
+import { channelTypes, editChannel } from "./channel-form.js";
+
+/** @typedef {import("./channel-form.js").Channel} Channel */
+
+/** @param {Channel} [channel] */
+const editAction = (channel) => ({
+  label: channel ? "Edit" : "New channel",
+  needs: "operate",
+  primary: !channel,
+  call: { method: "PUT", path: path`/v1/channels/${channel?.name ?? "NAME"}`, body: { type: channel?.type ?? "TYPE" } },
+  cli: ["channel", "set", channel?.name ?? "NAME", "--type", channel?.type ?? "TYPE"],
+  run: () => void editChannel(channel).catch((e) => toastError(e, "Channel")),
+});
+
+/** @param {{channel: Channel, reload: () => void}} props */
+function ChannelItem({ channel: c, reload }) {
+  const [test, setTest] = useState({ state: "", error: "" });
+  const at = path`/v1/channels/${c.name}`;
+  const testCall = { method: "POST", path: at + "/test" };
+  // Do not retry, because each request sends a message.
+  const runTest = async () => {
+    if (test.state === "pending") return;
+    setTest({ state: "pending", error: "" });
+    const result = await send(testCall).catch((e) => ({ error: e.message }));
+    setTest({ state: result.delivered ? "delivered" : "failed", error: result.error });
+  };
+  return html`<li>
+    <b>${c.name}</b>
+    <small>${channelTypes[c.type]}${c.signing_secret && ", signed"}</small>
+    <span class="summary">${c.url ?? c.to?.join(", ") ?? `URL in secret ${c.url_secret}`}</span>
+    <${Actions}
+      about=${c.name}
+      of=${[
+        { label: "Send test", needs: "operate", call: testCall, cli: ["channel", "test", c.name], run: runTest },
+        editAction(c),
+        {
+          label: "Delete",
+          needs: "operate",
+          danger: true,
+          confirm: `Workflow steps that send to ${c.name} will fail. The channel's secrets are kept.`,
+          call: { method: "DELETE", path: at },
+          cli: ["channel", "rm", c.name],
+          done: `Channel ${c.name} deleted`,
+          then: reload,
+        },
+      ]}
+    />
+    <div class="detail" role="status">
+      ${test.state && html`Test message <${StateBadge} of=${test.state} /> ${test.error}`}
+    </div>
+  </li>`;
+}
+
+export default function Channels() {
+  const list = useResource("/v1/channels", { watch: ["channel"], every: pollInterval });
+  return html`<${PageHeader} title="Channels" note="Where alerts and workflows send messages"><${Actions} of=${[editAction()]} /></>
+    <${Card} title="Destinations">
+      <${Loaded} of=${list}>
+        ${(/** @type {{channels: Channel[]}} */ { channels }) =>
+          html`${!channels.length && html`<p class="dim">No channels yet. A channel sends to Slack, Microsoft Teams, email or a webhook.</p>`}
+            <ul class="items">
+              ${channels.map((c) => html`<${ChannelItem} key=${c.name + c.updated_at} channel=${c} reload=${list.reload} />`)}
+            </ul>`}
+      </>
+    </>`;
+}
