@@ -32,9 +32,15 @@ type Config struct {
 	CreateSecretsKey bool
 	// OIDC configures single sign-on, which requires Token or TokenFile. The zero value disables it.
 	OIDC OIDCConfig
-	// NotifyAllow lists the non-public addresses and networks that a workflow's "notify" steps may
-	// send requests to. By default, these steps can reach only public addresses.
+	// NotifyAllow lists the non-public addresses and networks that channels, heartbeats and a
+	// workflow's "notify" steps may connect to. By default, they can reach only public addresses.
 	NotifyAllow []string
+	// HeartbeatURLFile is the path of a file with the URL of an external dead man's switch. The leader
+	// requests that URL periodically while it can record alerts.
+	HeartbeatURLFile string
+	// HeartbeatEvery is the interval between those requests. Zero means one minute, and a negative
+	// value disables them.
+	HeartbeatEvery time.Duration
 	// TLSCert and TLSKey are the paths of PEM files with the certificate chain and its private key.
 	// The files are reloaded when they change. If both are empty, the API uses plain HTTP.
 	TLSCert, TLSKey string

@@ -147,6 +147,9 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 		return err
 	}
 	s.leaderServiceList = s.leaderServices(workflows)
+	if err := s.addHeartbeatService(); err != nil {
+		return err
+	}
 	conf := withClusterMemoryLimits(s.memoryBudget, s.clusterConfig(s.prepareEntryFunc(workflows)))
 	conf.DiskReserveBytes, conf.DiskAllowance = s.diskBudget.ReserveBytes, s.diskBudget.WriteAllowance
 	if s.cfg.DiskReserve >= 0 { // a negative reserve disables the disk budget, whose cached free space is then rarely refreshed
