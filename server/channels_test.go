@@ -68,12 +68,16 @@ func TestWebhookAndHeartbeatSurviveFailover(t *testing.T) {
 			sent[n].Store(0)
 		}
 		c.eventually("the leader sends heartbeats", func() (bool, string) {
-			leader = c.waitForLeader(nodes...)
-			return sent[leader].Load() >= 2, ""
+			for _, leader = range nodes {
+				if sent[leader].Load() >= 2 {
+					return true, ""
+				}
+			}
+			return false, "no node has sent two heartbeats"
 		})
 		return leader
 	}
-	first := waitForHeartbeats(c.nodes...)
+	first := waitForHeartbeats(c.waitForLeader(c.nodes...))
 	other := c.nodeOtherThan(first)
 	setPath := func(path string) {
 		mustSucceed(t, other.client.SetChannel(ctx, "ops", job.ChannelSpec{Type: job.ChannelWebhook, URL: receiver.URL + path, SigningSecret: "KEY"}))

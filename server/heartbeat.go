@@ -28,7 +28,7 @@ func (s *Server) addHeartbeatService() error {
 }
 
 // checkCanRecordAlerts commits an update that matches no alert. The update changes nothing, but it needs
-// everything that a real one does: disk space, a quorum and a state machine that applies entries.
+// everything that a real one does: a quorum, a writable log and a state machine that applies entries.
 func (s *Server) checkCanRecordAlerts(ctx context.Context, term uint64) error {
 	if _, err := s.proposeBackground(ctx, command.Item{Command: &command.AdvanceAlert{}}); err != nil {
 		return err

@@ -3,6 +3,7 @@ package channelapi
 import (
 	"crypto/rand"
 	"net/http"
+	"strings"
 	"sync"
 
 	"github.com/orrery-io/orrery/api"
@@ -34,6 +35,9 @@ func (h *Handler) testChannel(response *rest.Response, r *http.Request, _ *rest.
 		return job.Errorf(job.Overloaded, "overloaded", "too many test messages are in flight; try again in a few seconds")
 	}
 	defer h.tests.release(c.Namespace)
+	entry := response.NewAuditEntry()
+	entry.Category, entry.Result, entry.Detail = job.AuditExecution, job.AuditStarted, strings.Join(c.SecretNames(), " ")
+	h.Backend.RecordAudit(r.Context(), entry)
 	n := &workflow.NotifyRequest{Timeout: testTimeout, Message: &workflow.ChannelMessage{
 		ID: "msg_" + rand.Text(), Channel: c, Title: "Test message from Orrery", Text: "The channel " + name + " works.", Data: job.JSON(`{"test":true}`),
 	}}

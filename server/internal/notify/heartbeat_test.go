@@ -19,7 +19,7 @@ func TestHeartbeatRequiresCheckAndHidesURL(t *testing.T) {
 		http.Error(w, "unknown check "+r.URL.Path, http.StatusNotFound)
 	}))
 	defer monitor.Close()
-	url, checkErr := monitor.URL+"/ToKeN0123456789", errors.New("disk full")
+	url, checkErr := monitor.URL+"/ToKeN0123456789", errors.New("no quorum")
 	h := &Heartbeat{Sender: senderAllowing(t, "127.0.0.1"), URLFile: url, Check: func(context.Context, uint64) error { return checkErr }}
 	want := func(text string, count int64) {
 		t.Helper()
@@ -32,7 +32,7 @@ func TestHeartbeatRequiresCheckAndHidesURL(t *testing.T) {
 	os.WriteFile(h.URLFile, []byte("x"+url), 0o600)
 	want("must be an https://", 0)
 	os.WriteFile(h.URLFile, []byte(url+"\n"), 0o600)
-	want("disk full", 0)
+	want("no quorum", 0)
 	checkErr = nil
 	want("unknown check", 1)
 	h.Sender = senderAllowing(t)

@@ -16,8 +16,8 @@ const editAction = (channel) => ({
   label: channel ? "Edit" : "New channel",
   needs: "operate",
   primary: !channel,
-  call: { method: "PUT", path: path`/v1/channels/${channel?.name ?? "NAME"}`, body: { type: channel?.type ?? "TYPE" } },
-  cli: ["channel", "set", channel?.name ?? "NAME", "--type", channel?.type ?? "TYPE"],
+  call: { method: "PUT", path: path`/v1/channels/${channel?.name ?? "NAME"}`, body: { type: channel?.type ?? "slack" } },
+  cli: ["channel", "set", channel?.name ?? "NAME", "--type", channel?.type ?? "slack"],
   run: () => void editChannel(channel).catch((e) => toastError(e, "Channel")),
 });
 
