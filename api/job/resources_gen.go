@@ -108,22 +108,22 @@ type PendingStop struct {
 // AlertSpec defines an alert. An alert with Events or CustomEvents reports events. Any other alert
 // reports health conditions.
 type AlertSpec struct {
-	Channel       string   `json:"channel"`
-	Conditions    []string `json:"conditions,omitempty"`
-	MinSeverity   string   `json:"min_severity,omitempty"`
-	NoSuccessFor  Duration `json:"no_success_for,omitempty"`
-	Events        []string `json:"events,omitempty"`
-	CustomEvents  []string `json:"custom_events,omitempty"`
-	Schedule      string   `json:"schedule,omitempty"`
-	Queue         string   `json:"queue,omitempty"`
-	Type          string   `json:"type,omitempty"`
-	Workflow      string   `json:"workflow,omitempty"`
-	AllNamespaces bool     `json:"all_namespaces,omitempty"`
-	GroupWait     Duration `json:"group_wait,omitempty"`
-	Interval      Duration `json:"interval,omitempty"`
-	ResolveAfter  Duration `json:"resolve_after,omitempty"`
-	RemindEvery   Duration `json:"remind_every,omitempty"`
-	RunAs         string   `json:"run_as,omitempty"`
+	Channel       string   `json:"channel" doc:"The channel that receives the messages."`
+	Conditions    []string `json:"conditions,omitempty" doc:"The kinds of health condition to report. The default is all kinds."`
+	MinSeverity   string   `json:"min_severity,omitempty" enum:"info,warning,critical" doc:"The lowest severity to report. The default is warning, or info if conditions is set."`
+	NoSuccessFor  Duration `json:"no_success_for,omitempty" doc:"Also report if the schedule has not succeeded for this long, or is deleted. Requires schedule."`
+	Events        []string `json:"events,omitempty" doc:"The built-in event types to report instead of health conditions. The additional types run.failed and batch.failed select runs and batches that failed."`
+	CustomEvents  []string `json:"custom_events,omitempty" doc:"The custom event types to report instead of health conditions."`
+	Schedule      string   `json:"schedule,omitempty" doc:"Report only on this schedule."`
+	Queue         string   `json:"queue,omitempty" doc:"Report only on this queue."`
+	Type          string   `json:"type,omitempty" doc:"Report only on this job type."`
+	Workflow      string   `json:"workflow,omitempty" doc:"Report only on this workflow."`
+	AllNamespaces bool     `json:"all_namespaces,omitempty" doc:"Report on all namespaces. Requires the operate permission for all namespaces."`
+	GroupWait     Duration `json:"group_wait,omitempty" doc:"How long to collect further changes before sending a message. The default is 10s."`
+	Interval      Duration `json:"interval,omitempty" doc:"The minimum time between two messages. The default is 5m."`
+	ResolveAfter  Duration `json:"resolve_after,omitempty" doc:"How long a group of events must be quiet before it is resolved. The default is 15m."`
+	RemindEvery   Duration `json:"remind_every,omitempty" doc:"Repeat the unresolved problems after this long without a message. By default, there are no reminders."`
+	RunAs         string   `json:"run_as,omitempty" doc:"The identity whose permissions limit what the alert reports. The default is the identity that saves the alert."`
 }
 
 // WatchesEvents reports whether the alert reports events rather than health conditions.
@@ -131,36 +131,36 @@ func (s *AlertSpec) WatchesEvents() bool { return len(s.Events)+len(s.CustomEven
 
 // AlertProblem is a health condition or a group of similar events that an alert reports.
 type AlertProblem struct {
-	ID         string `json:"id"`
-	Kind       string `json:"kind"`
-	Severity   string `json:"severity,omitempty"`
-	Cause      string `json:"cause"`
-	Fix        string `json:"fix,omitempty"`
-	Namespace  string `json:"namespace,omitempty"`
-	Queue      string `json:"queue,omitempty"`
-	Type       string `json:"type,omitempty"`
-	Schedule   string `json:"schedule,omitempty"`
-	Workflow   string `json:"workflow,omitempty"`
-	Job        ID     `json:"job,omitempty"`
-	Run        ID     `json:"run,omitempty"`
-	Overflow   bool   `json:"overflow,omitempty"`
-	Count      int64  `json:"count,omitempty"`
-	Total      int64  `json:"total,omitempty"`
-	Since      Time   `json:"since"`
-	LastEvent  Time   `json:"last_event,omitempty,omitzero"`
-	ResolvedAt Time   `json:"resolved_at,omitempty,omitzero"`
+	ID         string `json:"id" doc:"Identifies the problem in all messages of the alert."`
+	Kind       string `json:"kind" doc:"The kind of condition, the event type, or events_missed."`
+	Severity   string `json:"severity,omitempty" enum:"info,warning,critical" doc:"The severity of a condition. Events have none."`
+	Cause      string `json:"cause" doc:"What is wrong. For events, this and the following fields describe the latest event in the group."`
+	Fix        string `json:"fix,omitempty" doc:"What to do about it."`
+	Namespace  string `json:"namespace,omitempty" doc:"The affected namespace. Absent for a problem with the cluster or a node."`
+	Queue      string `json:"queue,omitempty" doc:"The affected queue."`
+	Type       string `json:"type,omitempty" doc:"The affected job type."`
+	Schedule   string `json:"schedule,omitempty" doc:"The affected schedule."`
+	Workflow   string `json:"workflow,omitempty" doc:"The affected workflow."`
+	Job        ID     `json:"job,omitempty" doc:"An example of an affected job."`
+	Run        ID     `json:"run,omitempty" doc:"An example of an affected run."`
+	Overflow   bool   `json:"overflow,omitempty" doc:"Whether this entry summarizes the problems of its kind that exceed the alert's limit."`
+	Count      int64  `json:"count,omitempty" doc:"The number of events since the previous message."`
+	Total      int64  `json:"total,omitempty" doc:"The number of events since the problem started, or the number of conditions in an overflow entry."`
+	Since      Time   `json:"since" doc:"When the problem started, or when the alert first saw it."`
+	LastEvent  Time   `json:"last_event,omitempty,omitzero" doc:"The time of the latest event."`
+	ResolvedAt Time   `json:"resolved_at,omitempty,omitzero" doc:"When the problem ended. Absent while it lasts."`
 }
 
 // AlertDelivery records the attempts to send one message of an alert.
 type AlertDelivery struct {
-	ID            string `json:"id"`
-	State         string `json:"state"`
-	Title         string `json:"title,omitempty"`
-	CreatedAt     Time   `json:"created_at"`
-	Attempts      int    `json:"attempts"`
-	LastAttemptAt Time   `json:"last_attempt_at,omitempty,omitzero"`
-	NextAttemptAt Time   `json:"next_attempt_at,omitempty,omitzero"`
-	Error         string `json:"error,omitempty"`
+	ID            string `json:"id" doc:"The ID of the message, which is the same in every attempt."`
+	State         string `json:"state" enum:"pending,delivered,dropped" doc:"A pending delivery is retried until it succeeds. It is dropped if the alert no longer covers any of its problems."`
+	Title         string `json:"title,omitempty" doc:"The title of the message. Absent if you may not view the message's problems."`
+	CreatedAt     Time   `json:"created_at" doc:"When the message was created."`
+	Attempts      int    `json:"attempts" doc:"The number of finished attempts."`
+	LastAttemptAt Time   `json:"last_attempt_at,omitempty,omitzero" doc:"When the latest attempt started."`
+	NextAttemptAt Time   `json:"next_attempt_at,omitempty,omitzero" doc:"When a failed attempt will be repeated."`
+	Error         string `json:"error,omitempty" doc:"Why the latest attempt failed. Absent if you may not view the message's problems."`
 }
 
 // AuditEntry is an entry in the audit log. It never holds a request body, a payload or a secret.

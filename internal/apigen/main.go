@@ -161,7 +161,8 @@ func (g *generator) copyStruct(decl *ast.GenDecl) (string, error) {
 			b.WriteString("\n") // preserve blank lines between groups of fields
 		}
 		lastLine = g.fset.Position(field.End()).Line
-		jsonTag, tagged := reflect.StructTag(strings.Trim(field.Tag.Value, "`")).Lookup("json")
+		tags := reflect.StructTag(strings.Trim(field.Tag.Value, "`"))
+		jsonTag, tagged := tags.Lookup("json")
 		if jsonTag == "-" {
 			continue
 		}
@@ -172,7 +173,13 @@ func (g *generator) copyStruct(decl *ast.GenDecl) (string, error) {
 		}
 		b.WriteString(types.ExprString(field.Type))
 		if tagged {
-			fmt.Fprintf(&b, " `json:%q`", jsonTag)
+			fmt.Fprintf(&b, " `json:%q", jsonTag)
+			for _, key := range []string{"enum", "doc"} { // for the OpenAPI document
+				if value, ok := tags.Lookup(key); ok {
+					fmt.Fprintf(&b, " %s:%q", key, value)
+				}
+			}
+			b.WriteByte('`')
 		}
 		b.WriteString("\n")
 	}

@@ -250,52 +250,65 @@ export interface components {
             value?: number;
         };
         Alert: {
+            /** @description Report on all namespaces. Requires the operate permission for all namespaces. */
             all_namespaces?: boolean;
+            /** @description The channel that receives the messages. */
             channel: string;
+            /** @description The kinds of health condition to report. The default is all kinds. */
             conditions?: string[];
+            /** @description The custom event types to report instead of health conditions. */
             custom_events?: string[];
             /** @description Why the alert is not permitted to send messages, if it is not. */
             error?: string;
+            /** @description The built-in event types to report instead of health conditions. The additional types run.failed and batch.failed select runs and batches that failed. */
             events?: string[];
             /**
-             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @description How long to collect further changes before sending a message. The default is 10s.
              * @example 1h30m
              */
             group_wait?: string;
             /**
-             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @description The minimum time between two messages. The default is 5m.
              * @example 1h30m
              */
             interval?: string;
             /** @description The newest delivery. */
             last_delivery?: components["schemas"]["AlertDelivery"];
-            min_severity?: string;
+            /**
+             * @description The lowest severity to report. The default is warning, or info if conditions is set.
+             * @enum {string}
+             */
+            min_severity?: "info" | "warning" | "critical";
             name: string;
             /**
-             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @description Also report if the schedule has not succeeded for this long, or is deleted. Requires schedule.
              * @example 1h30m
              */
             no_success_for?: string;
             /** @description The unresolved problems that you may view. Their details can be 30 seconds old. */
             problems: components["schemas"]["AlertProblem"][];
+            /** @description Report only on this queue. */
             queue?: string;
             /**
-             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @description Repeat the unresolved problems after this long without a message. By default, there are no reminders.
              * @example 1h30m
              */
             remind_every?: string;
             /**
-             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @description How long a group of events must be quiet before it is resolved. The default is 15m.
              * @example 1h30m
              */
             resolve_after?: string;
+            /** @description The identity whose permissions limit what the alert reports. The default is the identity that saves the alert. */
             run_as?: string;
+            /** @description Report only on this schedule. */
             schedule?: string;
             /**
              * @description The status is firing while the alert has an unresolved problem.
              * @enum {string}
              */
             status: "ok" | "firing";
+            /** @description Report only on this job type. */
             type?: string;
             /**
              * Format: date-time
@@ -305,29 +318,43 @@ export interface components {
             updated_at: string;
             /** @description The identity that saved the alert. */
             updated_by?: string;
+            /** @description Report only on this workflow. */
             workflow?: string;
         };
         AlertDelivery: {
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of finished attempts.
+             */
             attempts: number;
             /**
              * Format: date-time
+             * @description When the message was created.
              * @example 2027-01-31T08:00:00.000Z
              */
             created_at: string;
+            /** @description Why the latest attempt failed. Absent if you may not view the message's problems. */
             error?: string;
+            /** @description The ID of the message, which is the same in every attempt. */
             id: string;
             /**
              * Format: date-time
+             * @description When the latest attempt started.
              * @example 2027-01-31T08:00:00.000Z
              */
             last_attempt_at?: string;
             /**
              * Format: date-time
+             * @description When a failed attempt will be repeated.
              * @example 2027-01-31T08:00:00.000Z
              */
             next_attempt_at?: string;
-            state: string;
+            /**
+             * @description A pending delivery is retried until it succeeds. It is dropped if the alert no longer covers any of its problems.
+             * @enum {string}
+             */
+            state: "pending" | "delivered" | "dropped";
+            /** @description The title of the message. Absent if you may not view the message's problems. */
             title?: string;
         };
         AlertDeliveryList: {
@@ -339,77 +366,120 @@ export interface components {
             alerts: components["schemas"]["Alert"][];
         };
         AlertProblem: {
+            /** @description What is wrong. For events, this and the following fields describe the latest event in the group. */
             cause: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of events since the previous message.
+             */
             count?: number;
+            /** @description What to do about it. */
             fix?: string;
+            /** @description Identifies the problem in all messages of the alert. */
             id: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description An example of an affected job.
+             */
             job?: number;
+            /** @description The kind of condition, the event type, or events_missed. */
             kind: string;
             /**
              * Format: date-time
+             * @description The time of the latest event.
              * @example 2027-01-31T08:00:00.000Z
              */
             last_event?: string;
+            /** @description The affected namespace. Absent for a problem with the cluster or a node. */
             namespace?: string;
+            /** @description Whether this entry summarizes the problems of its kind that exceed the alert's limit. */
             overflow?: boolean;
+            /** @description The affected queue. */
             queue?: string;
             /**
              * Format: date-time
+             * @description When the problem ended. Absent while it lasts.
              * @example 2027-01-31T08:00:00.000Z
              */
             resolved_at?: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description An example of an affected run.
+             */
             run?: number;
+            /** @description The affected schedule. */
             schedule?: string;
-            severity?: string;
+            /**
+             * @description The severity of a condition. Events have none.
+             * @enum {string}
+             */
+            severity?: "info" | "warning" | "critical";
             /**
              * Format: date-time
+             * @description When the problem started, or when the alert first saw it.
              * @example 2027-01-31T08:00:00.000Z
              */
             since: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of events since the problem started, or the number of conditions in an overflow entry.
+             */
             total?: number;
+            /** @description The affected job type. */
             type?: string;
+            /** @description The affected workflow. */
             workflow?: string;
         };
         AlertSpec: {
+            /** @description Report on all namespaces. Requires the operate permission for all namespaces. */
             all_namespaces?: boolean;
+            /** @description The channel that receives the messages. */
             channel: string;
+            /** @description The kinds of health condition to report. The default is all kinds. */
             conditions?: string[];
+            /** @description The custom event types to report instead of health conditions. */
             custom_events?: string[];
+            /** @description The built-in event types to report instead of health conditions. The additional types run.failed and batch.failed select runs and batches that failed. */
             events?: string[];
             /**
-             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @description How long to collect further changes before sending a message. The default is 10s.
              * @example 1h30m
              */
             group_wait?: string;
             /**
-             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @description The minimum time between two messages. The default is 5m.
              * @example 1h30m
              */
             interval?: string;
-            min_severity?: string;
             /**
-             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @description The lowest severity to report. The default is warning, or info if conditions is set.
+             * @enum {string}
+             */
+            min_severity?: "info" | "warning" | "critical";
+            /**
+             * @description Also report if the schedule has not succeeded for this long, or is deleted. Requires schedule.
              * @example 1h30m
              */
             no_success_for?: string;
+            /** @description Report only on this queue. */
             queue?: string;
             /**
-             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @description Repeat the unresolved problems after this long without a message. By default, there are no reminders.
              * @example 1h30m
              */
             remind_every?: string;
             /**
-             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @description How long a group of events must be quiet before it is resolved. The default is 15m.
              * @example 1h30m
              */
             resolve_after?: string;
+            /** @description The identity whose permissions limit what the alert reports. The default is the identity that saves the alert. */
             run_as?: string;
+            /** @description Report only on this schedule. */
             schedule?: string;
+            /** @description Report only on this job type. */
             type?: string;
+            /** @description Report only on this workflow. */
             workflow?: string;
         };
         Anomaly: {
