@@ -1,7 +1,7 @@
 // A dialog that renders a form from a JSON Schema and submits it to the API. If the request fails,
 // the form keeps its values and shows each validation error next to its field.
 
-import { html, useState } from "./ui.js";
+import { html, useEffect, useRef, useState } from "./ui.js";
 import { mutate, showCommands } from "./action.js";
 import { openDialog } from "./dialog.js";
 import { initialValue, JsonInput, SchemaField } from "./form.js";
@@ -36,6 +36,11 @@ function Form({ of, close }) {
   const [value, setValue] = useState(() => of.value ?? (schema ? initialValue(schema) : undefined));
   const [problem, setProblem] = useState(/** @type {import("./api.js").Problem | null} */ (null));
   const [busy, setBusy] = useState(false);
+  const footer = useRef(/** @type {HTMLElement | null} */ (null));
+  // In a long form, the error above the footer may be out of view.
+  useEffect(() => {
+    if (problem) footer.current?.scrollIntoView({ block: "nearest" });
+  }, [problem]);
   const submit = async (/** @type {Event} */ e) => {
     e.preventDefault();
     setBusy(true);
@@ -58,7 +63,7 @@ function Form({ of, close }) {
       errors=${problem?.errors ?? []}
     />
     ${problem && html`<${ErrorMessage} error=${problem} />`}
-    <footer>
+    <footer ref=${footer}>
       <button type="button" class="plain" onClick=${show}>Show command</button>
       <button type="button" onClick=${() => close()}>Cancel</button>
       <button class="primary" disabled=${busy}>${of.yes}</button>

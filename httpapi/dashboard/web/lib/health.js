@@ -94,7 +94,7 @@ function pageOf(c) {
 }
 
 /** @param {string} text  Text with commands in backticks. */
-const withCode = (text) => text.split("`").map((part, i) => (i % 2 ? html`<code>${part}</code>` : part));
+export const withCode = (text) => text.split("`").map((part, i) => (i % 2 ? html`<code>${part}</code>` : part));
 
 /** Lists the conditions of the cluster and the selected namespace. */
 export function HealthConditions() {

@@ -5,6 +5,7 @@ import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
 import { Card, DetailList, Loaded, PageHeader, StateBadge } from "../lib/components.js";
 import { Time, formatNumber } from "../lib/format.js";
+import { withCode } from "../lib/health.js";
 import { useResource } from "../lib/resource.js";
 import { link, navigate } from "../lib/router.js";
 import { pollInterval } from "./access-list.js";
@@ -19,7 +20,7 @@ function ProblemItem({ of: p }) {
     <span class="summary">${p.cause}</span>
     ${subjects.map(([kind, id]) => id && html`<a href=${link([kind + "s", id], {}, p.namespace)}>${kind} ${id}</a>`)}
     <small>${p.total && `${formatNumber(p.total)} in total, `}started <${Time} at=${p.since} ago /></small>
-    ${p.fix && html`<div class="detail dim">${p.fix}</div>`}
+    ${p.fix && html`<div class="detail dim">${withCode(p.fix)}</div>`}
   </li>`;
 }
 

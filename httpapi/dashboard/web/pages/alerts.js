@@ -35,7 +35,7 @@ export function DeliveryOutcome({ of: d }) {
         ago
       />${(retrying || d.attempts > 1) && `, ${formatCount(d.attempts, "attempt")}`}</small
     >
-    ${retrying && d.next_attempt_at && html`<small>next attempt <${Time} at=${d.next_attempt_at} ago /></small>`}
+    ${retrying && d.next_attempt_at && html`<small>retry due <${Time} at=${d.next_attempt_at} ago /></small>`}
     ${d.error && html`<div class="detail">${d.error}</div>`}`;
 }
 
