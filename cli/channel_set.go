@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/internal/channel"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -73,7 +74,7 @@ func (a *app) setChannel(ctx context.Context, c *client.Client, name string, f *
 	}
 	// Validate first, so that a mistake does not overwrite the secrets of a working channel.
 	spec := model.ChannelSpec(f.spec)
-	if errs := spec.Validate(); len(errs) > 0 {
+	if errs := channel.Validate(&spec); len(errs) > 0 {
 		field, _, _ := strings.Cut(errs[0].Pointer[1:], "/")
 		return exit.Usagef("--%s %s", strings.ReplaceAll(field, "_", "-"), channelErrorToFlags.Replace(errs[0].Detail))
 	}
@@ -100,10 +101,10 @@ var channelErrorToFlags = strings.NewReplacer(
 	"url_secret", "--url-secret", "store the URL in a secret", "use --url-file", "is required, because", "or --url-file is required, because")
 
 // readChannelCredentials returns the secrets to store, by name, and adds their names to f.spec.
-func (a *app) readChannelCredentials(channel string, f *channelFlags) (_ map[string]string, err error) {
+func (a *app) readChannelCredentials(channelName string, f *channelFlags) (_ map[string]string, err error) {
 	secrets := map[string]string{}
 	add := func(suffix, value string) (name string) {
-		name = "CHANNEL_" + strings.ToUpper(strings.ReplaceAll(channel, "-", "_")) + "_" + suffix
+		name = "CHANNEL_" + strings.ToUpper(strings.ReplaceAll(channelName, "-", "_")) + "_" + suffix
 		secrets[name] = value
 		return name
 	}
@@ -121,7 +122,7 @@ func (a *app) readChannelCredentials(channel string, f *channelFlags) (_ map[str
 	}
 	if f.urlFile != "" || s.URL != "" && (s.Type == job.ChannelSlack || s.Type == job.ChannelTeams) {
 		url := strings.TrimSpace(s.URL)
-		if _, problem := model.ParseOutboundURL(url); problem != "" {
+		if _, problem := channel.ParseURL(url); problem != "" {
 			return nil, exit.Usagef("the channel's address %s", problem)
 		}
 		s.URL, s.URLSecret = "", add("URL", url)

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/channel"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/internal/workflow"
@@ -138,7 +139,7 @@ func (h *Handler) putChannel(response *rest.Response, r *http.Request, _ *rest.Q
 	if err != nil {
 		return err
 	}
-	if errs := s.Validate(); len(errs) > 0 {
+	if errs := channel.Validate(&s); len(errs) > 0 {
 		return rest.InvalidFields("invalid_value", errs)
 	}
 	if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {

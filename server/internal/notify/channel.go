@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/channel"
 	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
@@ -37,7 +37,7 @@ func (s *Sender) postMessage(ctx context.Context, m *workflow.ChannelMessage, se
 	r := &workflow.NotifyRequest{Method: http.MethodPost, URL: c.URL, SecretValues: map[string]string{}}
 	if c.URLSecret != "" {
 		r.URL = strings.TrimSpace(secrets[c.URLSecret])
-		u, problem := model.ParseOutboundURL(r.URL)
+		u, problem := channel.ParseURL(r.URL)
 		if problem != "" {
 			return &sendError{kind: secret.ErrorKind, message: fmt.Sprintf("the value of secret %s %s", c.URLSecret, problem)}
 		}

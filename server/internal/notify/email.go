@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/channel"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/wneessen/go-mail"
@@ -64,7 +65,7 @@ func newEmail(m *workflow.ChannelMessage) (*mail.Msg, error) {
 
 // newMailClient returns a client whose connection is closed when ctx ends. ctx must have a deadline.
 func (s *Sender) newMailClient(ctx context.Context, c *model.Channel, password string) (*mail.Client, error) {
-	host, port := c.SMTPHostPort()
+	host, port := channel.SplitHostPort(c.SMTP)
 	implicitTLS := c.TLS == job.SMTPImplicitTLS || c.TLS == "" && port == mail.DefaultPortSSL
 	tlsConfig := &tls.Config{ServerName: host, RootCAs: s.mailRootCAs}
 	dial := func(context.Context, string, string) (net.Conn, error) {

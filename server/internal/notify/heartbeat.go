@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/channel"
 	"github.com/orrery-io/orrery/internal/ctxutil"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
@@ -48,7 +48,7 @@ func (h *Heartbeat) readRequest() (*workflow.NotifyRequest, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", heartbeatFlag, err)
 	}
-	u, problem := model.ParseOutboundURL(strings.TrimSpace(string(data)))
+	u, problem := channel.ParseURL(strings.TrimSpace(string(data)))
 	if problem != "" {
 		return nil, fmt.Errorf("%s: the content of %s %s", heartbeatFlag, h.URLFile, problem)
 	}

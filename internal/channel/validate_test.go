@@ -1,9 +1,11 @@
-package model
+package channel
 
 import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func TestValidateChannel(t *testing.T) {
@@ -25,12 +27,12 @@ func TestValidateChannel(t *testing.T) {
 		{email + `,"username":"u"`, "/username"},
 		{email + `,"username":"u","password_secret":"P","tls":"none"`, "/tls"},
 	} {
-		var s ChannelSpec
+		var s model.ChannelSpec
 		if err := json.Unmarshal([]byte("{"+c[0]+"}"), &s); err != nil {
 			t.Fatal(err)
 		}
 		var got strings.Builder
-		for _, e := range s.Validate() {
+		for _, e := range Validate(&s) {
 			if got.WriteString(e.Pointer); strings.Contains(e.Detail, "TOKEN") {
 				t.Errorf("%s: the error quotes a value: %s", c[0], e.Detail)
 			}

@@ -1,4 +1,4 @@
-package model
+package channel
 
 import (
 	"fmt"
@@ -7,8 +7,10 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // maxMailFieldBytes limits an email address, a mail server's address and a user name.
@@ -16,13 +18,13 @@ const maxMailFieldBytes = 256
 
 // Validate returns the problems with a channel. They quote no values, because a client may have put a
 // credential into the wrong field.
-func (s *ChannelSpec) Validate() (errs []job.FieldError) {
+func Validate(s *model.ChannelSpec) (errs []job.FieldError) {
 	bad := func(field, detail string) { errs = append(errs, job.FieldError{Pointer: "/" + field, Detail: detail}) }
 	switch s.Type {
 	case job.ChannelEmail:
-		s.validateEmail(bad)
+		validateEmail(s, bad)
 	case job.ChannelWebhook:
-		s.validateWebhook(bad)
+		validateWebhook(s, bad)
 	case job.ChannelSlack, job.ChannelTeams:
 		if s.URLSecret == "" {
 			bad("url_secret", "is required, because the URL of a "+s.Type+" channel is a credential")
@@ -57,8 +59,8 @@ func (s *ChannelSpec) Validate() (errs []job.FieldError) {
 	return errs
 }
 
-func (s *ChannelSpec) validateWebhook(bad func(field, detail string)) {
-	switch u, problem := ParseOutboundURL(s.URL); {
+func validateWebhook(s *model.ChannelSpec, bad func(field, detail string)) {
+	switch u, problem := ParseURL(s.URL); {
 	case (s.URL == "") == (s.URLSecret == ""):
 		bad("url", "or url_secret is required, but not both")
 	case s.URL == "":
@@ -69,9 +71,9 @@ func (s *ChannelSpec) validateWebhook(bad func(field, detail string)) {
 	}
 }
 
-// ParseOutboundURL parses the URL of a channel or heartbeat. If the URL is invalid, it describes the
+// ParseURL parses the URL of a channel or heartbeat. If the URL is invalid, it describes the
 // problem without quoting the URL.
-func ParseOutboundURL(text string) (_ *url.URL, problem string) {
+func ParseURL(text string) (_ *url.URL, problem string) {
 	u, err := url.Parse(text)
 	if err != nil || len(text) > job.MaxChannelURLBytes || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return nil, fmt.Sprintf("must be an https:// or http:// URL of at most %d bytes", job.MaxChannelURLBytes)
@@ -79,14 +81,16 @@ func ParseOutboundURL(text string) (_ *url.URL, problem string) {
 	return u, ""
 }
 
-func (s *ChannelSpec) validateEmail(bad func(field, detail string)) {
-	isText := func(text string) bool { return len(text) <= maxMailFieldBytes && isPrintable(text) }
+func validateEmail(s *model.ChannelSpec, bad func(field, detail string)) {
+	isText := func(text string) bool {
+		return len(text) <= maxMailFieldBytes && !strings.ContainsFunc(text, unicode.IsControl)
+	}
 	checkAddress := func(field, text string) {
 		if _, err := mail.ParseAddress(text); err != nil || !isText(text) {
 			bad(field, "must be one email address, such as ops@example.com")
 		}
 	}
-	if host, port := s.SMTPHostPort(); host == "" || port == 0 || !isText(s.SMTP) || strings.ContainsAny(host, "/@ ") {
+	if host, port := SplitHostPort(s.SMTP); host == "" || port == 0 || !isText(s.SMTP) || strings.ContainsAny(host, "/@ ") {
 		bad("smtp", "must be a host and a port, such as smtp.example.com:587")
 	}
 	if s.TLS != "" && s.TLS != job.SMTPStartTLS && s.TLS != job.SMTPImplicitTLS && s.TLS != job.SMTPNoTLS {
@@ -109,9 +113,9 @@ func (s *ChannelSpec) validateEmail(bad func(field, detail string)) {
 	}
 }
 
-// SMTPHostPort splits the mail server's address. It returns zero values if the address is invalid.
-func (s *ChannelSpec) SMTPHostPort() (host string, port int) {
-	host, portText, _ := net.SplitHostPort(s.SMTP)
+// SplitHostPort splits a mail server's address. It returns zero values if the address is invalid.
+func SplitHostPort(address string) (host string, port int) {
+	host, portText, _ := net.SplitHostPort(address)
 	n, err := strconv.ParseUint(portText, 10, 16)
 	if err != nil {
 		return "", 0
