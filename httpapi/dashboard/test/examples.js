@@ -13,7 +13,7 @@ import { until, uploadArtifact } from "./harness.js";
 export async function makeExamples(api, text) {
   const [data, reason, description, tags] = [{ [text]: text }, text, text, [text]];
   const field = { type: "string", title: text, description, default: text };
-  await api("PUT", "/v1/channels/ops", { type: "webhook", url: "http://127.0.0.1:1/alerts" });
+  await api("PUT", "/v1/channels/ops", { type: "webhook", url: "http://127.0.0.1:1/" + text });
   await api("PUT", "/v1/alerts/failures", { channel: "ops", events: ["job.failed"], group_wait: "1s" });
   const job = await api("POST", "/v1/jobs?wait=30s", {
     ...{ type: "exec", payload: { argv: ["sh", "-c", 'echo "$0"; echo "$0" >&2', text] }, tags, metadata: data },

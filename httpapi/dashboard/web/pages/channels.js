@@ -16,7 +16,11 @@ const editAction = (channel) => ({
   label: channel ? "Edit" : "New channel",
   needs: "operate",
   primary: !channel,
-  call: { method: "PUT", path: path`/v1/channels/${channel?.name ?? "NAME"}`, body: { type: channel?.type ?? "slack" } },
+  call: {
+    method: "PUT",
+    path: path`/v1/channels/${channel?.name ?? "NAME"}`,
+    body: { type: channel?.type ?? "slack" },
+  },
   cli: ["channel", "set", channel?.name ?? "NAME", "--type", channel?.type ?? "slack"],
   run: () => void editChannel(channel).catch((e) => toastError(e, "Channel")),
 });
