@@ -90,7 +90,10 @@ func (a *app) showHealth(r *api.HealthReport) {
 		a.out.Printf("not fully checked: %s\n", output.Sanitize(strings.Join(unchecked, ", ")))
 	}
 	a.out.Printf("status: %s\n", output.Sanitize(r.Status))
-	if r.Status == api.HealthUnknown {
+	if len(r.UncheckedIn) > 0 {
+		a.out.Printf("The named namespaces have too many problems to list, or took too long to check. Fix their known problems, and check again.\n")
+	}
+	if r.Status == api.HealthUnknown && len(r.Unchecked) > len(r.UncheckedIn) {
 		a.out.Printf("A node may be restarting, unreachable or overloaded. Try again shortly, or run `orrery cluster status`.\n")
 	}
 }

@@ -22,7 +22,7 @@ func ErrNoAlert(name string) *job.Error {
 func (a *entryApplier) setAlert(c *command.SetAlert, r *command.Result) error {
 	next := &model.Alert{
 		Namespace: a.namespace, Name: c.Name, AlertSpec: c.Spec, UpdatedAt: a.now, UpdatedBy: a.actor, Version: a.index,
-		AuthorViewsCluster: a.principalNamed(a.actor).Can(access.View, access.Cluster()),
+		AuthorViewsCluster: a.principalNamed(a.actor).Can(access.View, access.Cluster()) && a.principalNamed(c.Spec.RunAs).Can(access.View, access.Cluster()),
 	}
 	old, _ := a.tables.Alerts.Peek(next.Key())
 	if err := a.checkMayChangeAlerts(old, next); err != nil {

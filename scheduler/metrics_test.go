@@ -239,3 +239,16 @@ func BenchmarkObserveAttempt(b *testing.B) {
 		})
 	}
 }
+
+func TestQueueSeriesAreSharedBetweenNamespaces(t *testing.T) {
+	t.Parallel()
+	all := make([]record.QueueInfo, 20)
+	for i := range all {
+		all[i].Namespace, all[i].Name, all[i].CountsByState[job.Pending] = "noisy", fmt.Sprint(i), int64(i+1)
+	}
+	all[0].Namespace = "quiet"
+	named, _ := new(labeledKeySet).selectBusiest(all, 3)
+	if len(named) != 3 || named[0].Name != "19" || named[1].Namespace != "quiet" || named[2].Name != "18" {
+		t.Errorf("got %+v", named)
+	}
+}

@@ -15,8 +15,8 @@ import (
 type labeledKeySet map[model.Key]struct{}
 
 // selectBusiest chooses which queues or job types get their own metric series. The first result
-// holds the entries with the most jobs, up to the given limit. The second result holds the
-// remaining entries. The input slice may be reordered.
+// holds the entries with the most jobs from each namespace in turn, up to the given limit. The second
+// result holds the remaining entries. The input slice may be reordered.
 //
 // k remembers the chosen keys. The next call doubles their job counts when it ranks the entries,
 // which keeps the choice stable.
@@ -47,6 +47,12 @@ func (k *labeledKeySet) selectBusiest(all []record.QueueInfo, limit int) (named,
 		slices.SortFunc(all, func(a, b record.QueueInfo) int {
 			return cmp.Or(cmp.Compare(weights[b.Key()], weights[a.Key()]), unnamed(a.Key())-unnamed(b.Key()), a.Key().Compare(b.Key()))
 		})
+		busy := all
+		if i := slices.IndexFunc(all, func(x record.QueueInfo) bool { return weights[x.Key()] <= 0 }); i >= 0 {
+			busy = all[:i]
+		}
+		interleaveNamespaces(busy)
+		interleaveNamespaces(all[len(busy):])
 	}
 	n := min(len(all), limit)
 	if i := slices.IndexFunc(all[:n], func(x record.QueueInfo) bool { return x.Key() == overflowMetricLabel }); i >= 0 {
@@ -60,6 +66,22 @@ func (k *labeledKeySet) selectBusiest(all []record.QueueInfo, limit int) (named,
 		(*k)[named[i].Key()] = struct{}{}
 	}
 	return named, others
+}
+
+// interleaveNamespaces moves the first entry of each namespace to the front, then the second, and so on.
+func interleaveNamespaces(list []record.QueueInfo) {
+	var rounds [][]record.QueueInfo
+	seen := map[string]int{}
+	for i := range list {
+		round := seen[list[i].Namespace]
+		if seen[list[i].Namespace]++; round == len(rounds) {
+			rounds = append(rounds, nil)
+		}
+		rounds[round] = append(rounds[round], list[i])
+	}
+	for _, round := range rounds {
+		list = list[copy(list, round):]
+	}
 }
 
 // typeDepthCollector collects the number of unfinished jobs of each type across all queues. As with

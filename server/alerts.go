@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -37,6 +38,11 @@ func (s *Server) sendAlertMessage(ctx context.Context, alert *model.Alert, m *al
 	// Check only now, so that a concurrent change of the destination cannot escape the check.
 	if denied := access.CheckAlert(s.stateMachine, alert); denied != nil {
 		return denied
+	}
+	if slices.ContainsFunc(m.Data.Problems, func(p *job.AlertProblem) bool { return p.Namespace == "" }) {
+		if denied := access.CheckAlertForCluster(s.stateMachine, alert); denied != nil {
+			return denied
+		}
 	}
 	data, err := json.Marshal(&m.Data)
 	if err != nil {

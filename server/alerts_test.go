@@ -186,6 +186,7 @@ func TestAlertIsDeliveredOnFullDisk(t *testing.T) {
 	mustSucceed(t, err)
 	mustSucceed(t, os.WriteFile(filepath.Join(mount, "ballast"), make([]byte, free-12<<20), 0o600))
 	r.await("Critical")
+	mustSucceed(t, c.SetChannel(timeoutContext(t), "ops", r.channel))
 }
 
 func TestAlertForAllNamespacesIsHiddenFromTenant(t *testing.T) {

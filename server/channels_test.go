@@ -139,7 +139,7 @@ func TestChannelsProtectSecrets(t *testing.T) {
 		{"CANARY", "channel: ops, title: accept", `"id":"msg_`},
 		{"CANARY", "channel: ops, title: t", "410 Gone"},
 		{"CANARY", "channel: missing, title: t", "channel_not_found"},
-		{"OTHER", "channel: ops, title: accept", "may not use the step's secrets"},
+		{"OTHER", `channel: "${{ run.id > 0 ? 'ops' : '' }}", title: accept`, "may not use the step's secrets"},
 	} {
 		_, err := n.SetIdentity(ctx, "ci", api.IdentityRequest{Roles: []job.RoleBinding{
 			{Role: "submitter", Namespace: "default", Types: []string{"http"}, Workflows: []string{"w"}, Secrets: []string{c.granted}},
@@ -149,6 +149,14 @@ func TestChannelsProtectSecrets(t *testing.T) {
 		_, err = n.WaitRun(ctx, id)
 		n.must(err)
 		n.wantResponse("/v1/runs/"+id.String(), c.want)
+	}
+	for jobType, want := range map[string]string{"http": "lists the secret", "mail": "a notify step needs"} {
+		_, err := n.SetIdentity(ctx, "ci", api.IdentityRequest{Roles: []job.RoleBinding{{Role: "submitter", Namespace: "default", Types: []string{jobType}, Workflows: []string{"w"}}}})
+		n.must(err)
+		_, err = n.PutWorkflow(ctx, "w", []byte("{workflow: w, run_as: ci, steps: [{notify: {channel: ops, title: t}}]}"), client.Precondition{})
+		if problem, _ := json.Marshal(err); !strings.Contains(fmt.Sprint(err, string(problem)), want) {
+			t.Errorf("saving with the type %s: got %v, want %q", jobType, err, want)
+		}
 	}
 	for _, action := range []string{"putChannel", "testChannel", "useSecrets"} {
 		n.wantResponse("/v1/audit", action)

@@ -228,6 +228,8 @@ func TestHealthIsolatesNamespacesAndRoles(t *testing.T) {
 	}
 	noisy.await("a truncated report", func(r *api.HealthReport) bool { return len(r.Conditions) == 50 && !r.Checked("no_agent", "noisy") })
 	admin.await("a complete default namespace", func(r *api.HealthReport) bool { return len(r.Conditions) >= 52 && r.Checked("no_agent", "default") })
+	as("last", job.RoleBinding{Role: "viewer", Namespace: "noisy", Types: []string{"t9"}}).
+		await("a condition beyond the limit", func(r *api.HealthReport) bool { return len(r.Conditions) == 1 && r.Checked("no_agent", "noisy") })
 	mail := as("mail", job.RoleBinding{Role: "viewer", Namespace: "default", Types: []string{"mail"}})
 	mail.await("only the role's type", func(r *api.HealthReport) bool {
 		return len(r.Conditions) == 1 && r.Conditions[0].Type == "mail" && len(r.Unchecked)+len(r.UncheckedIn) == 0

@@ -40,12 +40,13 @@ func AllowedOnFullDisk(c Command, from Origin) bool {
 //   - It starts a bulk deletion.
 //   - It changes an identity or creates a token, which an operator may need in order to delete data.
 //   - It replaces a workflow with a version that has no triggers.
+//   - It sets an alert, a channel or a secret, which may be needed to tell an operator about the disk.
 //
 // These commands are allowed while the disk is full. A client could send any number of them, so the
 // leader limits their total size.
 func MayFreeDiskSpace(c Command) bool {
 	switch c := c.(type) {
-	case *SetSettings, *SetRetention, *SetIdentity, *CreateToken:
+	case *SetSettings, *SetRetention, *SetIdentity, *CreateToken, *SetAlert, *SetChannel, *SetSecret:
 		return true
 	case *SetJobType:
 		return c.Spec.Retention != nil

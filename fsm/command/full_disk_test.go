@@ -15,7 +15,7 @@ func TestFullDiskAllowList(t *testing.T) {
 		KindMigrate, KindTrimFeed, KindVerifyState, KindDeleteSchedule, KindSetSettings, KindConfirmShorterLease,
 		KindDeleteQueue, KindDeleteNamespace, KindDeleteBatches, KindDeleteJobType, KindSetRetention, KindStopOperation,
 		KindPruneOperations, KindDeleteLimit, KindPruneRateLimiters, KindDeleteTwin, KindDeleteWorkflow, KindDeleteRuns,
-		KindPruneStickyKeys, KindFinishAttempt, KindCancel, KindCancelBatch, KindAdvanceRun, KindDeleteSecret, KindDeleteChannel, KindDeleteAlert,
+		KindPruneStickyKeys, KindFinishAttempt, KindCancel, KindCancelBatch, KindAdvanceRun, KindDeleteSecret, KindDeleteChannel, KindDeleteAlert, KindSetAlert, KindSetChannel, KindSetSecret,
 		KindRevokeJoinToken, KindRevokeEnrollment, KindDeleteEnrollment, KindPruneEnrollments,
 		KindDeleteArtifact, KindExpireArtifact, KindSetIdentity, KindDeleteIdentity, KindCreateToken, KindRevokeToken,
 	}

@@ -13,33 +13,41 @@ type AlertStore interface {
 }
 
 // AlertViewsCluster reports whether an alert may report on the cluster and its nodes.
-func AlertViewsCluster(store IdentityStore, a *model.Alert) bool {
-	return a.AuthorViewsCluster && Resolve(store, a.RunAs).Can(View, Cluster())
+func AlertViewsCluster(store AlertStore, a *model.Alert) bool {
+	return a.AuthorViewsCluster && CheckAlertForCluster(store, a) == nil
 }
 
-// CheckAlert returns an error unless an alert may send messages. Its identity must be allowed to view
-// everything that the alert covers. If it covers all namespaces, the same applies to the identities that
-// chose the destination, because the operators of one namespace can change its channels.
+// CheckAlert returns an error unless an alert may send messages about the namespaces that it covers.
 func CheckAlert(store AlertStore, a *model.Alert) *job.Error {
-	scope := Target{Namespace: a.Namespace}
 	if a.AllNamespaces {
-		scope = Cluster()
+		return CheckAlertForCluster(store, a)
 	}
-	check := func(identity, role, fix string) *job.Error {
-		if Resolve(store, identity).Can(View, scope) {
-			return nil
-		}
-		return job.Errorf(job.Forbidden, CodeDenied, "%s %s, but lacks the %q permission for %s; %s as an identity that has it", identity, role, View, scope, fix)
-	}
-	err := check(a.RunAs, "is the alert's identity", "set the alert")
+	return checkAlertIdentity(store, a, Target{Namespace: a.Namespace})
+}
+
+// CheckAlertForCluster returns an error unless an alert's identity may view all namespaces. The same
+// applies to the identities that chose the destination, because the operators of one namespace can
+// change its channels.
+func CheckAlertForCluster(store AlertStore, a *model.Alert) *job.Error {
 	channel := store.Channel(model.KeyOf(a.Namespace, a.Channel))
-	if err != nil || !a.AllNamespaces || channel == nil {
+	if err := checkAlertIdentity(store, a, Cluster()); err != nil || channel == nil {
 		return err
 	}
 	if url := store.Secret(model.KeyOf(a.Namespace, channel.URLSecret)); url != nil {
-		if err := check(url.UpdatedBy, "set the URL in secret "+url.Name, "set the secret again"); err != nil {
+		if err := checkAlertViewer(store, Cluster(), url.UpdatedBy, "set the URL in secret "+url.Name, "set the secret again"); err != nil {
 			return err
 		}
 	}
-	return check(channel.UpdatedBy, "saved channel "+channel.Name, "check the channel and set it again")
+	return checkAlertViewer(store, Cluster(), channel.UpdatedBy, "saved channel "+channel.Name, "check the channel and set it again")
+}
+
+func checkAlertIdentity(store IdentityStore, a *model.Alert, scope Target) *job.Error {
+	return checkAlertViewer(store, scope, a.RunAs, "is the alert's identity", "set the alert")
+}
+
+func checkAlertViewer(store IdentityStore, scope Target, identity, role, fix string) *job.Error {
+	if Resolve(store, identity).Can(View, scope) {
+		return nil
+	}
+	return job.Errorf(job.Forbidden, CodeDenied, "%s %s, but lacks the %q permission for %s; %s as an identity that has it", identity, role, View, scope, fix)
 }

@@ -43,7 +43,7 @@ type Alert struct {
 	AlertSpec `msg:"s"`
 	UpdatedAt job.Time `msg:"ua"`
 	UpdatedBy string   `msg:"ub,omitempty"`
-	// AuthorViewsCluster is set if UpdatedBy could view all namespaces when it saved the alert. Without
+	// AuthorViewsCluster is set if UpdatedBy and RunAs could view all namespaces at UpdatedAt. Without
 	// it, a namespace's administrator could learn about the cluster by naming another identity in RunAs.
 	AuthorViewsCluster bool `msg:"vc,omitempty"`
 	// Version increases with every change to the row. It is not reused after a deletion.

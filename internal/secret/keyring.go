@@ -1,6 +1,7 @@
 package secret
 
 import (
+	"cmp"
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/hmac"
@@ -209,7 +210,7 @@ func (k *Keyring) Values(store Store, namespace string, names ...string) (map[st
 	for _, name := range names {
 		row := store.Secret(model.KeyOf(namespace, name))
 		if row == nil {
-			return nil, fmt.Errorf("secret %s does not exist; create it with `orrery secret set %s`", name, name)
+			return nil, fmt.Errorf("secret %s does not exist; create it with `orrery secret set %s --namespace %s`", name, name, cmp.Or(namespace, job.DefaultNamespace))
 		}
 		value, err := k.Decrypt(row)
 		if err != nil {

@@ -26,7 +26,7 @@ const (
 type Effect struct {
 	Kind EffectKind
 	Step string
-	// Name is the handler type of a call, or the name of a child workflow.
+	// Name is the handler type of a call, or the name of a child workflow or a channel.
 	Name string
 	// Computed is set if an expression chose Name.
 	Computed bool
@@ -87,6 +87,12 @@ func (s *step) constantEffect() Effect {
 	case *workflowStep:
 		return Effect{Kind: StartsWorkflow, Name: a.workflow}
 	case *notifyStep:
+		if a.message != nil {
+			if raw, ok := a.message.channel.constantValue(); ok {
+				name, _ := decodeJSONString(raw)
+				return Effect{Kind: SendsRequest, Name: name}
+			}
+		}
 		request := NotifyRequest{SecretHeaders: a.secretHeaders, SigningSecret: a.signingSecret}
 		return Effect{Kind: SendsRequest, Secrets: request.SecretNames()}
 	case *emitStep:

@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/health"
 )
@@ -53,6 +54,9 @@ func (h *harness) start() {
 			return h.report
 		},
 		Send: func(ctx context.Context, a *model.Alert, m *Message) error {
+			if strings.HasPrefix(a.Channel, "slow") {
+				ctxutil.Sleep(ctx, 20*time.Second)
+			}
 			if a.Channel == "hangs" {
 				<-ctx.Done()
 			}

@@ -58,6 +58,7 @@ func (t *term) observeConditions(ctx context.Context, all []*tracker) {
 	for i := range report.Conditions {
 		conditions.add(&report.Conditions[i], now)
 	}
+	t.reports.record(&report, now)
 	// A schedule can fail and succeed between two reports, or while there is no leader.
 	stillFailing := map[string]bool{}
 	for _, s := range t.cfg.Machine.Schedules() {
@@ -83,7 +84,9 @@ func (t *term) observeConditions(ctx context.Context, all []*tracker) {
 		if p := k.noSuccessProblem(t.schedule(k), now); p != nil {
 			current = append(current, p)
 		}
+		current = append(current, t.reports.uncheckedProblems(k, now)...)
 		k.updateConditions(current, &report, now)
+		k.announceNewMembers(current, t.reports.appearedAt)
 	}
 }
 
@@ -142,7 +145,7 @@ func (k *tracker) updateConditions(current []*model.AlertProblem, report *api.He
 	for i := range k.state.Problems {
 		e := &k.state.Problems[i]
 		complete := e.ID == noSuccessID || report.Checked(e.Kind, e.Namespace)
-		if e.Overflow && k.row.AllNamespaces {
+		if e.ID == sharedOverflowID(e.Kind) && k.row.AllNamespaces {
 			complete = !slices.Contains(report.Unchecked, e.Kind)
 		}
 		switch n := members[e.ID]; {

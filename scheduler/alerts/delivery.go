@@ -1,7 +1,6 @@
 package alerts
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -17,6 +16,8 @@ const (
 	// them and a channel one, so a receiver that hangs does not delay the others.
 	maxConcurrentSends   = 12
 	maxSendsPerNamespace = 3
+	// reservedSends slots are only for namespaces that have no attempt in flight.
+	reservedSends = 6
 	// The delay before a retry doubles from minBackoff to maxBackoff.
 	minBackoff = 2 * job.Second
 	maxBackoff = 5 * job.Minute
@@ -31,7 +32,7 @@ type attempt struct {
 	err               error
 }
 
-// startAttempts sends the messages that are due. First attempts come before retries.
+// startAttempts sends the messages that are due.
 func (t *term) startAttempts(ctx context.Context) {
 	var due []*tracker
 	for _, k := range t.trackers {
@@ -40,15 +41,16 @@ func (t *term) startAttempts(ctx context.Context) {
 			due = append(due, k)
 		}
 	}
-	slices.SortFunc(due, func(a, b *tracker) int {
-		x, y := a.state.PendingDelivery(), b.state.PendingDelivery()
-		return cmp.Or(cmp.Compare(x.LastAttemptAt, y.LastAttemptAt), cmp.Compare(x.CreatedAt, y.CreatedAt), a.row.Key().Compare(b.row.Key()))
-	})
+	if len(due) == 0 {
+		return
+	}
+	order := t.newSendOrder()
+	slices.SortFunc(due, order.compare)
 	now := wallNow()
 	for _, k := range due {
 		row, d := k.row, k.state.PendingDelivery()
 		channel := t.cfg.Machine.Channel(model.KeyOf(row.Namespace, row.Channel))
-		if channel == nil || !isDue(d, max(row.UpdatedAt, channel.UpdatedAt), now) || !t.hasSlotFor(row) {
+		if channel == nil || !isDue(d, max(row.UpdatedAt, channel.UpdatedAt), now) || !t.hasSlotFor(row, order.channelOf(row).status) {
 			continue
 		}
 		t.sending[row.Key()] = row.Channel
@@ -66,7 +68,7 @@ func isDue(d *model.AlertDelivery, editedAt, now job.Time) bool {
 	return hasElapsed(d.LastAttemptAt, now, d.NextAttemptAt.Sub(d.LastAttemptAt)) || d.LastAttemptAt < editedAt && editedAt <= now
 }
 
-func (t *term) hasSlotFor(row *model.Alert) bool {
+func (t *term) hasSlotFor(row *model.Alert, status channelStatus) bool {
 	inNamespace := 0
 	for key, channel := range t.sending {
 		if namespace, name := key.Split(); namespace == row.Namespace {
@@ -76,7 +78,14 @@ func (t *term) hasSlotFor(row *model.Alert) bool {
 			inNamespace++
 		}
 	}
-	return inNamespace < maxSendsPerNamespace && len(t.sending) < maxConcurrentSends
+	free := maxConcurrentSends - len(t.sending)
+	if inNamespace > 0 {
+		free -= reservedSends
+	}
+	if status == channelFailing {
+		inNamespace++ // leave a slot for the other channels
+	}
+	return inNamespace < maxSendsPerNamespace && free > 0
 }
 
 // finishAttempt records an outcome. It saves a success immediately, because a new leader would send the

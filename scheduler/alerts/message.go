@@ -47,7 +47,7 @@ func compareUrgency(a, b model.AlertProblem) int {
 	group := func(p model.AlertProblem) int {
 		return slices.Index([]bool{hasChanged(p) && !isResolved(p), isResolved(p), true}, true)
 	}
-	return cmp.Or(cmp.Compare(group(a), group(b)), cmp.Compare(severityRank[b.Severity], severityRank[a.Severity]), cmp.Compare(b.Count, a.Count))
+	return cmp.Or(cmp.Compare(group(a), group(b)), cmp.Compare(severityRank[b.Severity], severityRank[a.Severity]))
 }
 
 // title names the alert and its most urgent problem.

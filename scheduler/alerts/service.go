@@ -69,6 +69,7 @@ type term struct {
 	trackers map[model.Key]*tracker
 	// healthCheckedAt is when conditions were last evaluated, or when the term started.
 	healthCheckedAt time.Time
+	reports         reportHistory
 	// sending maps each alert that has an attempt in flight to its channel.
 	sending  map[model.Key]string
 	finished chan attempt

@@ -127,11 +127,13 @@ func (k *tracker) entryFor(p *model.AlertProblem) *model.AlertProblem {
 		return e
 	}
 	added := model.AlertProblem{ID: p.ID, Since: p.Since}
-	overflowID := "other_" + p.Kind
-	if e := k.find(overflowID); e != nil {
+	overflowID := sharedOverflowID(p.Kind) + "/" + p.Namespace
+	if e := cmp.Or(k.find(overflowID), k.find(sharedOverflowID(p.Kind))); e != nil {
 		return e
 	}
-	if len(k.state.Problems) >= job.MaxAlertProblems {
+	if n := len(k.state.Problems); n >= maxEntries {
+		added.ID, added.Overflow = sharedOverflowID(p.Kind), true
+	} else if n >= job.MaxAlertProblems {
 		added.ID, added.Overflow = overflowID, true
 	}
 	k.state.Problems, k.mustSave = append(k.state.Problems, added), true
@@ -190,7 +192,7 @@ func (k *tracker) createMessageIfDue(now job.Time) {
 			p.Announced, p.Count = true, 0
 		}
 	}
-	slices.SortStableFunc(d.Problems, compareUrgency)
+	sortForMessage(d.Problems)
 	d.StillFiring = countFiringExcept(s.Problems, d.Problems)
 	d.Title = title(k.row.Name, d.Problems)
 	s.Problems, s.ChangedAt, k.mustSave = slices.DeleteFunc(s.Problems, isResolved), 0, true

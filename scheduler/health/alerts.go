@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -12,8 +13,11 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// minFailedAttempts is how often a delivery must fail before it is reported.
-const minFailedAttempts = 2
+// A delivery is reported when it has failed minFailedAttempts times, or has waited for maxDeliveryAge.
+const (
+	minFailedAttempts = 2
+	maxDeliveryAge    = job.Minute
+)
 
 // DeliveryConditionID returns the ID of an alert's delivery_failing condition.
 func DeliveryConditionID(a *model.Alert) string {
@@ -24,22 +28,60 @@ func DeliveryConditionID(a *model.Alert) string {
 // permitted to send one.
 func (c *Checker) checkDeliveries(_ context.Context, n *namespace) error {
 	for _, a := range n.alerts {
+		c.checkClusterCoverage(n, a)
+		missing := c.missingSecret(a)
 		found := api.Condition{ID: DeliveryConditionID(a), Kind: api.ConditionDeliveryFailing, Severity: api.SeverityWarning}
 		switch d, denied := a.State.PendingDelivery(), access.CheckAlert(c.cfg.Machine, a); {
 		case denied != nil:
 			found.Cause = fmt.Sprintf("Alert %s is not permitted to send messages.", a.Name)
 			found.Fix = denied.Message + "."
+		case missing != "":
+			found.Cause = fmt.Sprintf("Alert %s cannot send messages, because secret %s of channel %s does not exist.", a.Name, missing, a.Channel)
+			found.Fix = "Create it with " + n.command("secret set %s", missing) + ", or set the channel again."
 		case d != nil && d.Attempts >= minFailedAttempts:
 			// The receiver's error is left out, because it can quote a message about other namespaces.
 			found.Since = d.CreatedAt
 			found.Cause = fmt.Sprintf("Alert %s has failed %d times to deliver a message to channel %s.", a.Name, d.Attempts, a.Channel)
 			found.Fix = fmt.Sprintf("See the error with %s, and repair the channel or its receiver. The message is retried automatically.", n.command("alert deliveries %s", a.Name))
+		case d != nil && n.now.Sub(d.CreatedAt) >= maxDeliveryAge:
+			found.Since = d.CreatedAt
+			found.Cause = fmt.Sprintf("Alert %s has waited %s to deliver a message to channel %s.", a.Name, n.age(d.CreatedAt), a.Channel)
+			found.Fix = "Find the failing channels with " + n.command("alert ls") + ", and repair their receivers. A receiver that hangs delays other messages."
 		default:
 			continue
 		}
 		n.add(found)
 	}
 	return nil
+}
+
+// missingSecret returns the name of a deleted secret that an alert's channel needs, or "".
+func (c *Checker) missingSecret(a *model.Alert) string {
+	if channel := c.cfg.Machine.Channel(model.KeyOf(a.Namespace, a.Channel)); channel != nil {
+		for _, name := range channel.SecretNames() {
+			if c.cfg.Machine.Secret(model.KeyOf(a.Namespace, name)) == nil {
+				return name
+			}
+		}
+	}
+	return ""
+}
+
+// checkClusterCoverage reports an alert that was meant to cover the cluster, but may report only on its
+// namespace. The condition has its own ID, so that the alert itself can send it.
+func (c *Checker) checkClusterCoverage(n *namespace, a *model.Alert) {
+	kinds := slices.Concat(a.Conditions, a.Events, a.CustomEvents)
+	selectsCluster := a.Schedule+a.Queue+a.Type+a.Workflow == "" && (len(kinds) == 0 || slices.ContainsFunc(kinds, IsAboutCluster))
+	if !selectsCluster || !a.AuthorViewsCluster || access.CheckAlert(c.cfg.Machine, a) != nil {
+		return
+	}
+	if denied := access.CheckAlertForCluster(c.cfg.Machine, a); denied != nil {
+		n.add(api.Condition{
+			ID: DeliveryConditionID(a) + "/cluster", Kind: api.ConditionDeliveryFailing, Severity: api.SeverityWarning,
+			Cause: fmt.Sprintf("Alert %s is not permitted to report problems of the cluster.", a.Name),
+			Fix:   denied.Message + ". To cover only the namespace, set the alert as one of its operators.",
+		})
+	}
 }
 
 // LatestScheduleFailure describes the latest failure of s, even if s has succeeded since or is no longer

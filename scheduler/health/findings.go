@@ -11,8 +11,9 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// maxConditionsPerKind limits the conditions of one kind in one namespace.
-const maxConditionsPerKind = 50
+// maxConditionsPerKind limits the conditions of one kind in one namespace. It only bounds memory. A
+// reader that needs a short list must apply its filters first.
+const maxConditionsPerKind = 1000
 
 // Kinds returns every kind of condition.
 func Kinds() []string { return append(ClusterKinds(), namespaceKinds()...) }
@@ -96,9 +97,7 @@ func Status(r *api.HealthReport) string {
 		return r.Conditions[0].Severity
 	}
 	for _, kind := range r.Unchecked {
-		switch kind {
-		case api.ConditionQueuePaused, api.ConditionTypePaused, api.ConditionApprovalsPending: // these never affect the status
-		default:
+		if MaxSeverity(kind) != api.SeverityInfo {
 			return api.HealthUnknown
 		}
 	}

@@ -24,7 +24,10 @@ func checkEffect(p access.Principal, namespace string, e workflow.Effect) *job.E
 	case workflow.StartsWorkflow:
 		return p.Check(access.Submit, access.Target{Namespace: namespace, Workflow: e.Name})
 	case workflow.SendsRequest: // as powerful as an http job
-		return p.CheckCall(namespace, "http")
+		if err := p.CheckCall(namespace, "http"); err != nil {
+			return err.WithHint(`a notify step needs the operator role, or a submitter role that lists the type "http" and the secrets of the step or its channel`)
+		}
+		return nil
 	case workflow.EmitsEvent:
 		return p.Check(access.Submit, whole)
 	case workflow.SelectsAgents, workflow.ReadsEvents:
@@ -70,7 +73,7 @@ func (d *DefinitionCache) AuthorizeDefinition(by access.Principal, namespace str
 	}
 	for _, e := range def.Effects() {
 		if e.Kind != workflow.SubmitsJob {
-			err = cmp.Or(checkEffect(p, namespace, e), p.CheckSecrets(access.Target{Namespace: namespace, Workflow: def.Name}, e.Secrets))
+			err = cmp.Or(checkEffect(p, namespace, e), p.CheckSecrets(access.Target{Namespace: namespace, Workflow: def.Name}, d.secretsOf(namespace, e)))
 		} else if _, rejection := admitter.AdmitJob(p, namespace, e.Job, 0); rejection != nil {
 			err = rejection.Denied // other problems may be fixed by the time the step starts
 		}
@@ -79,6 +82,16 @@ func (d *DefinitionCache) AuthorizeDefinition(by access.Principal, namespace str
 		}
 	}
 	return runAs, nil
+}
+
+// secretsOf returns the names of the secrets that an effect would use now.
+func (d *DefinitionCache) secretsOf(namespace string, e workflow.Effect) []string {
+	if e.Kind == workflow.SendsRequest {
+		if c := d.machine.Channel(model.KeyOf(namespace, e.Name)); c != nil {
+			return c.SecretNames()
+		}
+	}
+	return e.Secrets
 }
 
 // checkTrigger returns an error unless p, the identity of the named workflow, may use a trigger.

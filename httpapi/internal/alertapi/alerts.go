@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -15,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/health"
 )
 
 // Handler serves the routes for alerts.
@@ -140,7 +142,7 @@ func (h *Handler) putAlert(response *rest.Response, r *http.Request, _ *rest.Que
 	by := response.Principal
 	spec.RunAs = cmp.Or(spec.RunAs, by.Name)
 	row := &model.Alert{Namespace: response.Namespace, Name: name, AlertSpec: *spec, UpdatedBy: by.Name, AuthorViewsCluster: by.Can(access.View, access.Cluster())}
-	var rejection error
+	rejection := h.checkMatchesSchedule(row)
 	if err := cmp.Or(by.CheckRunAs(h.Machine, row.Namespace, row.RunAs), access.CheckAlert(h.Machine, row), h.checkKindsVisible(row)); err != nil {
 		rejection = err
 	}
@@ -159,9 +161,32 @@ func (h *Handler) putAlert(response *rest.Response, r *http.Request, _ *rest.Que
 // checkKindsVisible rejects an alert that names a condition or an event that it could never report.
 func (h *Handler) checkKindsVisible(row *model.Alert) *job.Error {
 	for _, kind := range slices.Concat(row.Conditions, row.Events) {
-		if isAboutCluster(kind) && !access.AlertViewsCluster(h.Machine, row) {
-			return job.Errorf(job.Forbidden, access.CodeDenied, "%s is about the whole cluster, so you and the alert's identity need the %q permission for %s", kind, access.View, access.Cluster())
+		if health.IsAboutCluster(kind) && !access.AlertViewsCluster(h.Machine, row) {
+			return job.Errorf(job.Forbidden, access.CodeDenied, "%s is about the whole cluster, so you, the alert's identity and the channel's author need the %q permission for %s", kind, access.View, access.Cluster())
 		}
+	}
+	return nil
+}
+
+// checkMatchesSchedule rejects filters and events that the alert's schedule, as it is now, cannot match.
+func (h *Handler) checkMatchesSchedule(row *model.Alert) error {
+	s, _ := h.Machine.Schedule(model.KeyOf(row.Namespace, row.Schedule))
+	if s == nil {
+		return nil
+	}
+	var defaults *job.Defaults
+	if t := h.Machine.Type(model.KeyOf(s.Namespace, s.Template.Type)); t != nil {
+		defaults = t.Defaults
+	}
+	target := access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, defaults)
+	for _, f := range []struct{ field, filter, actual string }{{"queue", row.Queue, target.Queue}, {"type", row.Type, target.Type}, {"workflow", row.Workflow, target.Workflow}} {
+		if f.filter != "" && f.filter != f.actual {
+			return rest.InvalidField("invalid_value", "/"+f.field, "never matches, because the schedule does not use it; remove this filter")
+		}
+	}
+	// Accept a list such as job.failed,run.failed, which suits every schedule.
+	if s.Workflow == "" && len(row.Events) > 0 && !slices.ContainsFunc(row.Events, func(e string) bool { return !strings.HasPrefix(e, "run.") }) {
+		return rest.InvalidField("invalid_value", "/events", "never matches, because the schedule starts no workflow runs; use job events")
 	}
 	return nil
 }

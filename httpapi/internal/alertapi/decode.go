@@ -57,17 +57,11 @@ func decodeSpec(response *rest.Response, r *http.Request) (*model.AlertSpec, err
 	return s, nil
 }
 
-// filtersByKind lists the filters that can match each kind of condition, and the events of each kind of resource.
+// filtersByKind lists the filters that can match the events of each kind of resource.
 var filtersByKind = map[string]string{
-	api.ConditionNoAgent: "queue type", api.ConditionBacklogOld: "queue type", api.ConditionDeadLetters: "queue type",
-	api.ConditionQueuePaused: "queue", api.ConditionTypePaused: "type", api.ConditionApprovalsPending: "workflow",
-	api.ConditionScheduleFailing: allFilters, api.ConditionScheduleMissed: allFilters, api.ConditionScheduleOverrunning: allFilters,
-
 	job.KindJob: "schedule queue type", job.KindRun: "schedule workflow",
 	job.KindSchedule: "schedule", job.KindQueue: "queue", job.KindType: "type", "workflow": "workflow",
 }
-
-const allFilters = "schedule queue type workflow"
 
 // validate rejects misspelled names, and combinations with which the alert would silently never fire.
 func validate(s *model.AlertSpec) (errs []job.FieldError) {
@@ -79,7 +73,7 @@ func validate(s *model.AlertSpec) (errs []job.FieldError) {
 	}
 	checkFilters := func(name, kind string) {
 		for _, f := range [][2]string{{"schedule", s.Schedule}, {"queue", s.Queue}, {"type", s.Type}, {"workflow", s.Workflow}} {
-			reject(f[1] != "" && !strings.Contains(filtersByKind[kind], f[0]), f[0], "never matches %s, which names no %s; use a separate alert", name, f[0])
+			reject(f[1] != "" && !health.CanName(kind, f[0]) && !strings.Contains(filtersByKind[kind], f[0]), f[0], "never matches %s, which names no %s; use a separate alert", name, f[0])
 		}
 	}
 	reject(s.Channel == "", "channel", "is required")
@@ -110,6 +104,8 @@ func validate(s *model.AlertSpec) (errs []job.FieldError) {
 	} else {
 		severities := []string{api.SeverityInfo, api.SeverityWarning, api.SeverityCritical}
 		reject(!slices.Contains(severities, s.MinSeverity), "min_severity", "must be %s", textutil.FormatChoices(severities))
+		unreachable := belowMinSeverity(s)
+		reject(unreachable != "", "min_severity", "is higher than the severity of %s; lower it", unreachable)
 		reject(s.ResolveAfter != 0, "resolve_after", "applies only to events; a condition is resolved when it clears")
 		reject(s.NoSuccessFor != 0 && s.Schedule == "", "no_success_for", "requires a schedule")
 		reject(s.Workflow != "" && s.Queue+s.Type != "", "workflow", "cannot be combined with a queue or type; use a separate alert")
@@ -119,7 +115,19 @@ func validate(s *model.AlertSpec) (errs []job.FieldError) {
 	return errs
 }
 
-// isAboutCluster reports whether a kind of condition or an event type belongs to no namespace.
-func isAboutCluster(name string) bool {
-	return slices.Contains(health.ClusterKinds(), name) || slices.Contains([]job.EventType{job.SettingsChanged, job.NamespaceSet, job.NamespaceDeleted}, job.EventType(name))
+// belowMinSeverity describes selected conditions that never reach the alert's severity, or returns "".
+func belowMinSeverity(s *model.AlertSpec) string {
+	critical := s.MinSeverity == api.SeverityCritical
+	if s.NoSuccessFor != 0 { // its problem is critical
+		return ""
+	}
+	for _, kind := range s.Conditions {
+		if highest := health.MaxSeverity(kind); highest != s.MinSeverity && (critical || highest == api.SeverityInfo) {
+			return "every " + kind + " condition"
+		}
+	}
+	if critical && s.Schedule+s.Queue+s.Type+s.Workflow != "" {
+		return "every condition of a schedule, queue, type or workflow"
+	}
+	return ""
 }

@@ -92,8 +92,29 @@ func (h *Handler) filter(all *api.HealthReport, p access.Principal, only string)
 		}
 		out.Unchecked = append(out.Unchecked, kind)
 	}
+	truncate(out)
 	out.Status = health.Status(out)
 	return out
+}
+
+// maxListedPerKind limits the conditions of one kind and namespace in a response.
+const maxListedPerKind = 50
+
+// truncate removes the conditions beyond maxListedPerKind, and marks their kinds as unchecked.
+func truncate(r *api.HealthReport) {
+	counts := map[[2]string]int{}
+	kept := r.Conditions[:0]
+	for _, c := range r.Conditions {
+		key := [2]string{c.Kind, c.Namespace}
+		if counts[key]++; counts[key] <= maxListedPerKind || c.Namespace == "" {
+			kept = append(kept, c)
+		} else if r.Checked(c.Kind, c.Namespace) {
+			r.Unchecked, r.UncheckedIn[c.Kind] = append(r.Unchecked, c.Kind), append(r.UncheckedIn[c.Kind], c.Namespace)
+			slices.Sort(r.UncheckedIn[c.Kind])
+		}
+	}
+	slices.Sort(r.Unchecked)
+	r.Conditions, r.Unchecked = kept, slices.Compact(r.Unchecked)
 }
 
 func redact(c *api.Condition) api.Condition {

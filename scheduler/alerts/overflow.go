@@ -1,0 +1,45 @@
+package alerts
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// maxEntries is the number of entries from which further namespaces share one overflow entry per kind.
+const maxEntries = 4 * job.MaxAlertProblems
+
+func sharedOverflowID(kind string) string { return "other_" + kind }
+
+// announceNewMembers marks an overflow entry as changed if a condition has joined it since the last
+// message, and makes that condition its example. The count misses a condition that replaces another.
+func (k *tracker) announceNewMembers(current []*model.AlertProblem, appearedAt map[string]job.Time) {
+	if len(k.state.Deliveries) == 0 {
+		return
+	}
+	for _, p := range current {
+		if appearedAt[p.ID] <= k.state.Deliveries[0].CreatedAt || severityRank[p.Severity] < severityRank[k.row.MinSeverity] {
+			continue
+		}
+		if e := k.entryFor(p); e.Overflow {
+			highest := e.Severity
+			refresh(e, *p)
+			k.mustSave = k.mustSave || e.Announced
+			e.Severity, e.Announced = highest, false
+		}
+	}
+}
+
+// sortForMessage sorts problems by urgency. Among equally urgent problems, the namespaces with the
+// fewest come first, so that a shortened message still includes them.
+func sortForMessage(problems []model.AlertProblem) {
+	sizes := map[string]int{}
+	for i := range problems {
+		sizes[problems[i].Namespace]++
+	}
+	slices.SortStableFunc(problems, func(a, b model.AlertProblem) int {
+		return cmp.Or(compareUrgency(a, b), cmp.Compare(sizes[a.Namespace], sizes[b.Namespace]), cmp.Compare(b.Count, a.Count))
+	})
+}

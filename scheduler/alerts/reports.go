@@ -1,0 +1,70 @@
+package alerts
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/health"
+)
+
+// uncheckedGrace is how long a check may be incomplete in a namespace before alerts report that.
+const uncheckedGrace = job.Minute
+
+type kindInNamespace struct{ kind, namespace string }
+
+// reportHistory tracks the changes between the health reports of one term.
+type reportHistory struct {
+	latest *api.HealthReport
+	// appearedAt maps the problem ID of each current condition to when it appeared, or to zero if that is unknown.
+	appearedAt     map[string]job.Time
+	uncheckedSince map[kindInNamespace]job.Time
+}
+
+func (h *reportHistory) record(r *api.HealthReport, now job.Time) {
+	next := reportHistory{latest: r, appearedAt: map[string]job.Time{}, uncheckedSince: map[kindInNamespace]job.Time{}}
+	for i := range r.Conditions {
+		c := &r.Conditions[i]
+		id := problemID(c.ID)
+		at, known := h.appearedAt[id]
+		if !known && h.latest != nil && h.latest.Checked(c.Kind, c.Namespace) {
+			at = now
+		}
+		next.appearedAt[id] = min(at, now)
+	}
+	for kind, namespaces := range r.UncheckedIn {
+		for _, namespace := range namespaces {
+			key := kindInNamespace{kind, namespace}
+			next.uncheckedSince[key] = cmp.Or(h.uncheckedSince[key], now)
+		}
+	}
+	*h = next
+}
+
+// uncheckedProblems returns a problem for each incomplete check that may hide a condition from an alert.
+func (h *reportHistory) uncheckedProblems(k *tracker, now job.Time) (list []*model.AlertProblem) {
+	for _, kind := range h.latest.Unchecked {
+		filter := func(subject, value string) string {
+			if health.CanName(kind, subject) {
+				return value
+			}
+			return ""
+		}
+		for _, namespace := range h.latest.UncheckedIn[kind] {
+			p := model.AlertProblem{
+				Kind: kind, Severity: health.MaxSeverity(kind), Namespace: namespace, Since: h.uncheckedSince[kindInNamespace{kind, namespace}],
+				Schedule: filter("schedule", k.row.Schedule), Queue: filter("queue", k.row.Queue), Type: filter("type", k.row.Type), Workflow: filter("workflow", k.row.Workflow),
+			}
+			if k.excludes(p) || !hasElapsed(p.Since, now, uncheckedGrace) {
+				continue
+			}
+			p.ID = problemID("unchecked", kind, namespace)
+			p.Cause = fmt.Sprintf("The check for %s is incomplete, so this alert may miss problems.", kind)
+			p.Fix = fmt.Sprintf("The namespace has too many problems, or takes too long to check. Fix those that `orrery doctor%s` lists.", namespaceFlag(namespace))
+			list = append(list, new(p))
+		}
+	}
+	return list
+}

@@ -1,0 +1,67 @@
+package alerts
+
+import (
+	"cmp"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// channelStatus is the outcome of the latest attempt to send to a channel. Higher values are served first.
+type channelStatus int
+
+const (
+	channelFailing channelStatus = iota - 1
+	channelUntried
+	channelWorking
+)
+
+type channelUse struct {
+	status        channelStatus
+	lastAttemptAt job.Time
+}
+
+// sendOrder decides which message gets the next free slot. Namespaces take turns, and so do the
+// channels that have the same status.
+type sendOrder struct {
+	channels               map[model.Key]channelUse
+	lastAttemptByNamespace map[string]job.Time
+}
+
+func (t *term) newSendOrder() sendOrder {
+	o := sendOrder{channels: map[model.Key]channelUse{}, lastAttemptByNamespace: map[string]job.Time{}}
+	for _, k := range t.trackers {
+		namespace := k.row.Namespace
+		for i := range min(len(k.state.Deliveries), 2) { // the first one may have no attempt yet
+			d := &k.state.Deliveries[i]
+			if d.LastAttemptAt <= o.channelOf(k.row).lastAttemptAt {
+				continue
+			}
+			use := channelUse{channelFailing, d.LastAttemptAt}
+			if d.State == job.DeliveryDelivered {
+				use.status = channelWorking
+			}
+			o.channels[model.KeyOf(namespace, k.row.Channel)] = use
+			o.lastAttemptByNamespace[namespace] = max(o.lastAttemptByNamespace[namespace], d.LastAttemptAt)
+		}
+	}
+	return o
+}
+
+func (o sendOrder) channelOf(row *model.Alert) channelUse {
+	return o.channels[model.KeyOf(row.Namespace, row.Channel)]
+}
+
+func (o sendOrder) compare(a, b *tracker) int {
+	x, y := a.state.PendingDelivery(), b.state.PendingDelivery()
+	channelA, channelB := o.channelOf(a.row), o.channelOf(b.row)
+	byAge := cmp.Compare(x.CreatedAt, y.CreatedAt)
+	if channelA.status == channelUntried {
+		byAge = -byAge // a new message should not wait until every channel in a backlog has timed out
+	}
+	return cmp.Or(
+		cmp.Compare(o.lastAttemptByNamespace[a.row.Namespace], o.lastAttemptByNamespace[b.row.Namespace]),
+		cmp.Compare(channelB.status, channelA.status), cmp.Compare(channelA.lastAttemptAt, channelB.lastAttemptAt),
+		cmp.Compare(x.LastAttemptAt, y.LastAttemptAt), byAge, a.row.Key().Compare(b.row.Key()),
+	)
+}

@@ -1,0 +1,38 @@
+package health
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/fsmtest"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+func TestAlertsThatCannotDeliver(t *testing.T) {
+	t.Parallel()
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+		want := func(cause string, commands ...command.Command) {
+			t.Helper()
+			l.MustApply(commands...)
+			n := &namespace{findings: findings{now: job.Time(1).Add(maxDeliveryAge)}, name: job.DefaultNamespace, alerts: l.Machine.Alerts()}
+			err := New(Config{Machine: l.Machine}).checkDeliveries(t.Context(), n)
+			if err != nil || len(n.conditions) != min(len(cause), 1) || cause != "" && !strings.Contains(n.conditions[0].Cause, cause) {
+				t.Fatalf("got %+v, %v; want %q", n.conditions, err, cause)
+			}
+		}
+		grant := func(namespace string) command.Command {
+			return &command.SetIdentity{Name: "ann", Roles: []model.RoleBinding{{Role: access.RoleAdmin, Namespace: namespace}}}
+		}
+		channel, alert := &command.SetChannel{Name: "ops"}, &command.SetAlert{Name: "a", Spec: model.AlertSpec{Channel: "ops", RunAs: "ann"}}
+		want("", grant("*"), channel, alert)
+		want("problems of the cluster", grant("default"))
+		want("", alert)
+		want("secret URL of channel ops", &command.SetChannel{Name: "ops", Spec: model.ChannelSpec{URLSecret: "URL"}})
+		want("", channel)
+		pending := model.AlertState{Deliveries: []model.AlertDelivery{{ID: "m", State: job.DeliveryPending, CreatedAt: 1}}}
+		want("has waited", &command.AdvanceAlert{Name: "a", ExpectedVersion: l.Machine.Alert("a").Version, State: pending})
+	})
+}

@@ -1,0 +1,35 @@
+package health
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// MaxSeverity returns the highest severity that a kind of condition can have.
+func MaxSeverity(kind string) string {
+	switch kind {
+	case api.ConditionQuorumLost, api.ConditionNodeDiverged, api.ConditionDiskLow, api.ConditionCertificateExpiring:
+		return api.SeverityCritical
+	case api.ConditionQueuePaused, api.ConditionTypePaused, api.ConditionApprovalsPending:
+		return api.SeverityInfo
+	}
+	return api.SeverityWarning
+}
+
+var subjectsByKind = map[string][]string{
+	api.ConditionNoAgent: {"queue", "type"}, api.ConditionBacklogOld: {"queue", "type"}, api.ConditionDeadLetters: {"queue", "type"},
+	api.ConditionQueuePaused: {"queue"}, api.ConditionTypePaused: {"type"}, api.ConditionApprovalsPending: {"workflow"},
+	api.ConditionScheduleFailing: allSubjects, api.ConditionScheduleMissed: allSubjects, api.ConditionScheduleOverrunning: allSubjects,
+}
+
+var allSubjects = []string{"schedule", "queue", "type", "workflow"}
+
+// CanName reports whether a kind of condition can name a "schedule", "queue", "type" or "workflow".
+func CanName(kind, subject string) bool { return slices.Contains(subjectsByKind[kind], subject) }
+
+// IsAboutCluster reports whether a kind of condition or an event type belongs to no namespace.
+func IsAboutCluster(name string) bool {
+	return slices.Contains(ClusterKinds(), name) || slices.Contains([]job.EventType{job.SettingsChanged, job.NamespaceSet, job.NamespaceDeleted}, job.EventType(name))
+}
