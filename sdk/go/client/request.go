@@ -149,6 +149,7 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 	tries := max(2, len(c.nodeAddrs))
 	start := time.Now()
 	unreachable := 0
+	var reached error // the latest error from a reachable node, which explains more than a failed connection
 	for try := 1; ; try++ {
 		at, sentAt := c.currentAddrIndex.Load(), time.Now()
 		resp, err := c.sendOnce(ctx, c.nodeAddrs[at], r, body)
@@ -183,6 +184,8 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 		}
 		if e.Code == CodeUnreachable {
 			unreachable++
+		} else {
+			reached = err
 		}
 		if try >= tries || !canRetry(e, r.idempotent) {
 			if e.Code == CodeNoResponse {
@@ -192,7 +195,7 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 			if n := len(c.nodeAddrs); n > 1 && unreachable == n {
 				e.Detail = fmt.Sprintf("all nodes are unreachable (%s): %s", strings.Join(c.nodeAddrs, ", "), e.Detail)
 			}
-			return nil, cmp.Or(outcome, err)
+			return nil, cmp.Or(outcome, reached, err)
 		}
 		c.failOverFrom(at)
 		if len(c.nodeAddrs) > 1 && (e.Status == 0 || e.Code == job.ErrClosed.Code) {

@@ -74,3 +74,20 @@ func TestUnknownOutcomeSurvivesRetry(t *testing.T) {
 		}
 	}
 }
+
+func TestUnreachableNodeDoesNotHideLostQuorum(t *testing.T) {
+	up := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/problem+json")
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_, _ = w.Write([]byte(`{"code":"no_leader"}`))
+	}))
+	defer up.Close()
+	c, err := client.New(client.Config{Addrs: []string{up.URL, "http://127.0.0.1:1"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = c.Queues(t.Context())
+	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != job.ErrNotLeader.Code {
+		t.Errorf("got %v, want the error from the node that responded", err)
+	}
+}
