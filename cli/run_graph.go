@@ -54,6 +54,8 @@ func formatWorkflowGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) st
 				}
 			} else if text = waitingInLoopText(r, s.ID); text != "" {
 				mark = stepStateSymbols[job.StepWaiting]
+			} else if loop := startedLoopAround(steps, &s, r); loop != "" {
+				mark, text = "↻", "see the iterations of "+loop
 			}
 			if step := r.Step(job.CompensationPrefix + s.ID); step != nil {
 				text += "; compensation: " + step.State.String()
@@ -117,6 +119,21 @@ func stepDescriptionText(s *api.WorkflowStep, before string) string {
 		text += ", after " + strings.Join(s.Needs, " and ")
 	}
 	return text
+}
+
+// startedLoopAround returns the ID of the loop whose iterations hold the state of s, or "" if there is
+// none or it has no iterations. A loop's catch and finally steps belong to r itself.
+func startedLoopAround(steps []api.WorkflowStep, s *api.WorkflowStep, r *api.Run) string {
+	for i := range slices.Backward(steps) { // a parent precedes its nested steps
+		if steps[i].ID != s.ParentStep {
+			continue
+		}
+		if st := r.Step(s.ParentStep); st != nil && st.Loop != nil && st.Loop.Total > 0 && s.Finally == steps[i].Finally && s.Branch == "" {
+			return st.ID
+		}
+		s = &steps[i]
+	}
+	return ""
 }
 
 // waitingInLoopText describes the loop iterations in which a step is waiting for an approval or a

@@ -64,6 +64,9 @@ func TestDrawGraphWithRaceCatchAndLoop(t *testing.T) {
 		{ID: "fallback", ParentStep: "fetch", Branch: "catch 1"},
 		{ID: "each", Kind: "steps", IsLoop: true},
 		{ID: "ask", Kind: "approval", ParentStep: "each"},
+		{ID: "group", ParentStep: "each"},
+		{ID: "send", ParentStep: "group"},
+		{ID: "handler", ParentStep: "each", Branch: "catch 1"},
 	}
 	r := &api.Run{Waiting: []api.WaitingStep{{Step: "ask", Run: 9, Loop: "each", Iteration: 2}}}
 	r.Steps = []job.RunStep{
@@ -72,7 +75,7 @@ func TestDrawGraphWithRaceCatchAndLoop(t *testing.T) {
 		{ID: "each", State: job.StepRunning, Loop: &job.LoopProgress{Total: 3, Running: 1, Cancelled: 1}},
 	}
 	got := formatWorkflowGraph(graph, r, time.Now())
-	for _, want := range []string{"won by right", "┌ catch 1", "catch handler 1 caught status: busy (HTTP status 503)", "1 cancelled", "◷ ask", "waiting for approval in iteration 2 (run 9)"} {
+	for _, want := range []string{"won by right", "┌ catch 1", "catch handler 1 caught status: busy (HTTP status 503)", "1 cancelled", "↻ send", "· handler", "◷ ask", "waiting for approval in iteration 2 (run 9)"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("the graph lacks %q:\n%s", want, got)
 		}
