@@ -3,6 +3,7 @@ package model
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -12,8 +13,9 @@ import (
 const maxErrorPatternBytes = 200
 
 // NormalizeErrorMessage normalizes an error message so that similar errors can be grouped. It returns the
-// first line, with numbers, IDs, email and IP addresses, dates and quoted strings replaced by #. The
-// leader computes the pattern, and the state machine uses it unchanged.
+// first line, with numbers, IDs, email and IP addresses, dates and quoted strings replaced by #. HTTP
+// statuses and exit codes are kept. The leader computes the pattern, and the state machine uses it
+// unchanged.
 func NormalizeErrorMessage(message string) string {
 	message, _, _ = strings.Cut(strings.TrimSpace(message), "\n")
 	var b strings.Builder
@@ -28,7 +30,11 @@ func NormalizeErrorMessage(message string) string {
 			n = len(message)
 		}
 		if n > 0 {
-			maskWord(&b, message[:n])
+			if isStatusCode(b.String(), message[:n], message[n:]) {
+				b.WriteString(message[:n])
+			} else {
+				maskWord(&b, message[:n])
+			}
 			message = message[n:]
 			if strings.HasPrefix(message, "'") { // an apostrophe, as in "can't", does not start a quoted string
 				b.WriteByte('\'')
@@ -40,6 +46,24 @@ func NormalizeErrorMessage(message string) string {
 	}
 	pattern := b.String()
 	return strings.ToValidUTF8(pattern[:min(len(pattern), maxErrorPatternBytes)], "")
+}
+
+var (
+	exitCodePrefix   = regexp.MustCompile(`(?i)\bexit(ed with)?[ _]?(status|code)?[ :=]+$`)
+	httpStatusPrefix = regexp.MustCompile(`(?i)\b(http(/[#.]+| ?error)?|(http_)?status([ _]?code)?|(response|error) code)[ :=]+$`)
+	httpReasonPhrase = regexp.MustCompile(`^ (Bad |Unauthorized|Forbidden|Not |Conflict|Gone|Unprocessable|Too Many|Internal Server|Service Unavailable|Gateway Time|(Client|Server) Error)`)
+)
+
+// isStatusCode reports whether word is an HTTP status or an exit code, given the normalized text before
+// it and the original text after it.
+func isStatusCode(before, word, after string) bool {
+	const maxPrefixBytes = 24
+	if len(word) > 3 || strings.Trim(word, "0123456789") != "" {
+		return false
+	}
+	before = before[max(0, len(before)-maxPrefixBytes):]
+	inHTTPRange := len(word) == 3 && word >= "100" && word < "600"
+	return exitCodePrefix.MatchString(before) || inHTTPRange && (httpStatusPrefix.MatchString(before) || httpReasonPhrase.MatchString(after))
 }
 
 func isWordRune(r rune) bool {

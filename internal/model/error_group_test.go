@@ -29,6 +29,10 @@ func TestErrorPattern(t *testing.T) {
 		{"a C++ name is not an address", "std::bad_alloc in Db::add", "std::bad_alloc in Db::add"},
 		{"a date", "expired on Tue, 29 Dec 2026 and Mon Jan  2", "expired on #, # # # and # # #"},
 		{"identifiers are not IDs", "NullPointerException in get_userProfileById: ERR_CONNECTION_REFUSED", "NullPointerException in get_userProfileById: ERR_CONNECTION_REFUSED"},
+		{"HTTP statuses", "order 404: HTTP 503, HTTP/1.1 401, status_code=429", "order #: HTTP 503, HTTP/#.# 401, status_code=429"},
+		{"a reason phrase", "GET /users/500: 404 Not Found", "GET /users/#: 404 Not Found"},
+		{"exit codes", "exit status 2; process 12 exited with code 137", "exit status 2; process # exited with code 137"},
+		{"other numbers are not statuses", "status 12345, HTTP 900, user 404 not found", "status #, HTTP #, user # not found"},
 		{"nothing", "", ""},
 	}
 	for _, tt := range tests {
