@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
@@ -18,10 +19,15 @@ const (
 	maxHistoryPoints = 20_000
 	// maxRankedNames limits the names that a query ranks. The most recently used names are ranked.
 	maxRankedNames = 20_000
+	// historyTimeout limits a query, including its wait for other queries.
+	historyTimeout = 20 * time.Second
 
 	sqlHistoryPeriods = "SELECT seq, doc FROM history_periods WHERE step = ? ORDER BY seq"
 	sqlFromHistory    = " FROM history WHERE step = ? AND seq = ? AND namespace = ?"
 )
+
+var errHistoryTimeout = job.Errorf(job.Unavailable, "timeout", "the history query did not finish within %s", historyTimeout).
+	WithHint("filter by type, choose a shorter range, or try again later")
 
 // HistoryGroups returns the values of HistoryQuery.GroupBy, which are also column names.
 func HistoryGroups() []string { return []string{"type", "queue", "schedule"} }
@@ -69,6 +75,8 @@ type HistorySeries struct {
 
 // History returns the history that q selects, as of the last flush.
 func (rd *Reader) History(ctx context.Context, q *HistoryQuery) (*History, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, historyTimeout, errHistoryTimeout)
+	defer cancel()
 	release, err := rd.historyLimiter.acquire(ctx, q.Namespace)
 	if err != nil {
 		return nil, err
@@ -84,7 +92,7 @@ func (rd *Reader) History(ctx context.Context, q *HistoryQuery) (*History, error
 	defer rd.live.SwapMu.RUnlock()
 	if rd.live.SchemaVersion() >= schema.VersionMonitoring {
 		if err := rd.live.DB.InReadTx(ctx, func(tx database.Queryer) error { return s.read(ctx, tx) }); err != nil {
-			return nil, rd.live.HandleReadError(err)
+			return nil, cmp.Or(context.Cause(ctx), rd.live.HandleReadError(err))
 		}
 	}
 	if q.GroupBy == "" || s.remainder.Total.Activity()+s.remainder.Previous.Activity() > 0 {

@@ -14,6 +14,8 @@ const (
 	binsPerDoubling = 8
 	binIndexBits    = 8
 	binIndexMask    = 1<<binIndexBits - 1
+	// maxStoredBins keeps a row below about 1,000 bytes, above which SQLite adds a whole overflow page.
+	maxStoredBins = 64
 	// maxSample, about 199 days, is the end of the last bin.
 	maxSample job.Duration = 1<<34 - 1
 )
@@ -72,6 +74,21 @@ func (h *Histogram) addToBin(i int, bin int64) int {
 		h.Bins = slices.Insert(h.Bins, i, bin)
 	}
 	return i
+}
+
+// compact reduces h to maxStoredBins, and reports whether it had more. Starting with the shortest
+// durations, it combines the bins of each pair and then, if necessary, of each group of four.
+func (h *Histogram) compact() bool {
+	before := len(h.Bins)
+	for shift := 1; len(h.Bins) > maxStoredBins; shift++ {
+		for i := 1; i < len(h.Bins) && len(h.Bins) > maxStoredBins; i++ {
+			if a, b := h.Bins[i-1], h.Bins[i]; (a&binIndexMask)>>shift == (b&binIndexMask)>>shift {
+				h.Bins[i-1] = max(a, b) + min(a, b)&^binIndexMask // the fuller bin receives the samples
+				h.Bins = slices.Delete(h.Bins, i, i+1)
+			}
+		}
+	}
+	return len(h.Bins) < before
 }
 
 // Percentile estimates the smallest sample that at least the given percentage of samples do not

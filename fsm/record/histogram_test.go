@@ -49,3 +49,22 @@ func TestPercentilesOfMergedHistograms(t *testing.T) {
 		}
 	}
 }
+
+func TestCompactKeepsPercentilesClose(t *testing.T) {
+	for _, tt := range []struct{ bins, errorPercent int64 }{{64, 0}, {128, 25}, {256, 50}} {
+		var exact, h Histogram
+		for index := range tt.bins {
+			low, _ := binRange(index)
+			exact.Add(low)
+			h.Add(low)
+		}
+		if h.compact() != (tt.bins > maxStoredBins) || len(h.Bins) != maxStoredBins {
+			t.Errorf("%d bins became %d", tt.bins, len(h.Bins))
+		}
+		for _, p := range []int64{50, 95, 99} {
+			if got, want := int64(h.Percentile(p)), int64(exact.Percentile(p)); max(got-want, want-got) > want*tt.errorPercent/100 {
+				t.Errorf("%d bins: p%d is %d, want about %d", tt.bins, p, got, want)
+			}
+		}
+	}
+}

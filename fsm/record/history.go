@@ -87,6 +87,12 @@ func (s *HistoryStats) Merge(other *HistoryStats) {
 	s.Run.Merge(&other.Run)
 }
 
+// Compact limits the stored size of s at some cost in precision, and reports whether s changed.
+func (s *HistoryStats) Compact() bool {
+	wait, run := s.Wait.compact(), s.Run.compact()
+	return wait || run
+}
+
 // Activity returns the number of recorded events. It is zero only if s is empty.
 func (s *HistoryStats) Activity() int64 {
 	return s.Submitted + s.Completed + s.Failed + s.FailedAttempts + s.Wait.Count + s.Run.Count

@@ -95,7 +95,11 @@ func (t *HistoryTable) closeMinute() {
 		}
 		for i := 1; i < len(s.stats); i++ {
 			s.stats[i].Merge(&s.stats[0])
+			s.stats[i].Compact()
 			t.queueRow(s, i)
+		}
+		if s.stats[0].Compact() {
+			t.queueRow(s, 0)
 		}
 	}
 }
