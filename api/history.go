@@ -48,10 +48,10 @@ type HistoryPoint struct {
 type HistoryStats struct {
 	Submitted      int64          `json:"submitted" doc:"The number of jobs created."`
 	Completed      int64          `json:"completed" doc:"The number of jobs that completed."`
-	Failed         int64          `json:"failed" doc:"The number of jobs that entered the dead-letter queue."`
+	Failed         int64          `json:"failed" doc:"The number of jobs that expired or entered the dead-letter queue."`
 	FailedAttempts int64          `json:"failed_attempts" doc:"The number of attempts that failed or timed out, including those that were retried."`
 	Wait           *DurationStats `json:"wait,omitempty" doc:"The time from ready to dispatched, for the attempts that started. Absent if there were none."`
-	Run            *DurationStats `json:"run,omitempty" doc:"The time from dispatched to finished, for the attempts that completed, failed or timed out. Absent if there were none."`
+	Run            *DurationStats `json:"run,omitempty" doc:"The run time, summed across suspensions and snoozes, of the attempts that completed, failed or timed out. Absent if there were none."`
 }
 
 // DurationStats summarizes a set of durations. The percentiles are estimates; the other fields are exact.

@@ -26,7 +26,7 @@ func newHistoryCmd(a *app) *cobra.Command {
 job type in the last 24 hours. Each duration is followed by its change from the preceding
 range of the same length, if both ranges have samples.
 
-With --step, there is one row for each step instead. FAILED counts jobs that entered the
+With --step, there is one row for each step instead. FAILED counts jobs that expired or entered the
 dead-letter queue, and ERRORS counts failed attempts, including those that were retried.`,
 		Example: `  orrery history
   orrery history --type report.build --since 7d

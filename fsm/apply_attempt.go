@@ -69,6 +69,9 @@ func (a *entryApplier) openAttempt(j *model.Job, to *command.Assignment) {
 	number := j.LatestAttemptNumber() + 1
 	kept := j.Attempts
 	if len(kept) >= job.MaxAttemptsKept {
+		if a.recordsHistory() {
+			j.DroppedRunTime = j.RunTimeBefore(1)
+		}
 		kept = kept[1:]
 		j.AttemptsDropped++
 	}
@@ -219,7 +222,7 @@ func (a *entryApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
 	last.Outcome = c.Outcome
 	last.Error = c.Error
 	last.OutputBytes = c.OutputBytes
-	a.recordAttemptHistory(j, last)
+	a.recordAttemptHistory(j, len(j.Attempts)-1)
 	shortenOldErrors(j.Attempts)
 	if c.Outcome != job.OutcomeSnoozed || len(c.Waits) == 0 {
 		incrementOutcomeCounter(j, c.Outcome)

@@ -48,10 +48,10 @@ func (a *entryApplier) recordJobHistory(old, next *model.Job) {
 	switch {
 	case next.State == job.Completed:
 		a.jobHistory(next).Completed++
-	case next.State.DeadLetter():
+	case next.State.DeadLetter(), next.State == job.Expired:
 		a.jobHistory(next).Failed++
 	case next.State == job.Dispatched && a.canMeasureDurations():
-		readyAt := max(next.ReadyAt, next.CreatedAt)
+		readyAt := max(next.WaitingSince(), next.CreatedAt)
 		if n := len(next.Attempts); n > 1 { // a lost attempt leaves ReadyAt unchanged
 			readyAt = max(readyAt, next.Attempts[n-2].FinishedAt)
 		}
@@ -59,8 +59,9 @@ func (a *entryApplier) recordJobHistory(old, next *model.Job) {
 	}
 }
 
-// recordAttemptHistory counts a finished attempt of j.
-func (a *entryApplier) recordAttemptHistory(j *model.Job, at *job.Attempt) {
+// recordAttemptHistory counts the finished attempt j.Attempts[i].
+func (a *entryApplier) recordAttemptHistory(j *model.Job, i int) {
+	at := &j.Attempts[i]
 	failed := at.Outcome == job.OutcomeFailed || at.Outcome == job.OutcomeTimedOut
 	if !a.recordsHistory() || !failed && at.Outcome != job.OutcomeCompleted {
 		return
@@ -69,7 +70,7 @@ func (a *entryApplier) recordAttemptHistory(j *model.Job, at *job.Attempt) {
 		a.jobHistory(j).FailedAttempts++
 	}
 	if a.canMeasureDurations() {
-		a.jobHistory(j).Run.Add(job.Duration(at.FinishedAt - at.DispatchedAt))
+		a.jobHistory(j).Run.Add(j.RunTime(i))
 	}
 }
 
@@ -84,8 +85,7 @@ func (a *entryApplier) recordRunHistory(old, next *model.Run) {
 		a.tables.History.Edit(key).Submitted++
 		old = new(model.Run)
 	}
-	// The timestamps of a retried run include the time for which it waited for an operator.
-	timed := next.StartedAt != 0 && next.Retries == 0 && a.canMeasureDurations()
+	timed := hasMeasurableDuration(next) && a.canMeasureDurations()
 	if timed && old.StartedAt == 0 {
 		a.tables.History.Edit(key).Wait.Add(job.Duration(next.StartedAt - next.CreatedAt))
 	}
@@ -102,4 +102,10 @@ func (a *entryApplier) recordRunHistory(old, next *model.Run) {
 	if timed {
 		stats.Run.Add(job.Duration(next.FinishedAt - next.StartedAt))
 	}
+}
+
+// hasMeasurableDuration reports whether r has started and was never reopened. After a retry or a
+// requested rollback, its timestamps include the time for which it waited for an operator.
+func hasMeasurableDuration(r *model.Run) bool {
+	return r.StartedAt != 0 && r.Retries == 0 && !r.CompensationRequested
 }

@@ -145,7 +145,7 @@ func (a *entryApplier) insertLocalJob(s *model.Schedule, c *command.LocalTick) (
 		at.Agent, at.Fence = s.Agent, fence
 		fence = max(fence-1, 1)
 		incrementOutcomeCounter(j, at.Outcome)
-		a.recordAttemptHistory(j, at)
+		a.recordAttemptHistory(j, i)
 	}
 	shortenOldErrors(j.Attempts)
 	last := &j.Attempts[len(j.Attempts)-1]

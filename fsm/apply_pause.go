@@ -52,6 +52,9 @@ func (a *entryApplier) pauseOrResumeJob(c *command.PauseJob, r *command.Result) 
 func (a *entryApplier) resumeJob(old *model.Job, detail string) {
 	j := new(*old)
 	j.Paused = nil
+	if a.recordsHistory() {
+		j.ResumedAt = a.now
+	}
 	if j.ReadyAt != 0 && j.ReadyAt <= a.now {
 		j.State = job.Pending
 	}

@@ -29,7 +29,7 @@ func (a *entryApplier) recordJobResult(s *model.Schedule, j *model.Job) {
 	r := job.ScheduleResult{State: j.State.String(), PlannedAt: cmp.Or(j.Tick, j.CreatedAt), FinishedAt: a.leaderClock, Job: j.ID, Manual: j.Tick == 0}
 	if n := len(j.Attempts); n > 0 {
 		last := &j.Attempts[n-1]
-		r.Duration = max(0, last.FinishedAt.Sub(last.DispatchedAt))
+		r.Duration = j.RunTime(n - 1)
 		if s.Agent != "" { // the agent may report the job long after it ran
 			r.FinishedAt = min(r.FinishedAt, last.FinishedAt)
 		}
@@ -44,7 +44,7 @@ func (a *entryApplier) recordJobResult(s *model.Schedule, j *model.Job) {
 // recordRunResult records the result of a finished run that s started.
 func (a *entryApplier) recordRunResult(s *model.Schedule, run *model.Run) {
 	r := job.ScheduleResult{State: run.State.String(), PlannedAt: cmp.Or(run.Tick, run.CreatedAt), FinishedAt: a.leaderClock, Run: run.ID, Manual: run.Tick == 0}
-	if run.StartedAt != 0 {
+	if hasMeasurableDuration(run) {
 		r.Duration = max(0, run.FinishedAt.Sub(run.StartedAt))
 	}
 	var message string

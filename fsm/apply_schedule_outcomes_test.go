@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -150,4 +151,17 @@ func TestScheduleCountsOverrunsAndMissedTicks(t *testing.T) {
 	want(1, 0)
 	h.completeJob(h.tickNow(job.TickFired))
 	want(0, 0)
+}
+
+func TestRetriedRunHasNoScheduleDuration(t *testing.T) {
+	t.Parallel()
+	a := &entryApplier{state: new(state)}
+	a.schemaVersion = schema.VersionMonitoring
+	for retries, want := range []job.Duration{5, 0} {
+		var s model.Schedule
+		a.recordRunResult(&s, &model.Run{RunStatus: model.RunStatus{State: job.RunCompleted, StartedAt: 1, FinishedAt: 6, Retries: retries}})
+		if got := s.Outcomes.LastSuccess.Duration; got != want {
+			t.Errorf("after %d retries, the duration is %s, want %s", retries, got, want)
+		}
+	}
 }

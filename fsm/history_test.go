@@ -238,3 +238,81 @@ func TestErrorGroupTrend(t *testing.T) {
 		}
 	}
 }
+
+func TestRunTimeIncludesAllSegments(t *testing.T) {
+	t.Parallel()
+	h := harnessWithSchedule(t, job.OverlapAllow)
+	id := h.tickNow(job.TickFired)
+	segment := func(outcome job.Outcome, state job.State) {
+		h.now = h.now.Add(5 * job.Second)
+		if h.job(id).State == job.Scheduled {
+			h.mustApply(&command.Promote{Job: id})
+		}
+		h.dispatch(id)
+		h.now = h.now.Add(job.Second - 1)
+		h.finishAttempt(id, outcome, state, nil)
+	}
+	segment(job.OutcomeSnoozed, job.Scheduled)
+	segment(job.OutcomeFailed, job.Pending)
+	for range job.MaxAttemptsKept + 5 {
+		segment(job.OutcomeSnoozed, job.Scheduled)
+	}
+	h.flush()
+	h.reopen()
+	segment(job.OutcomeLost, job.Pending)
+	segment(job.OutcomeCompleted, job.Completed)
+	const want = (job.MaxAttemptsKept + 6) * job.Second
+	if got := h.history(job.Day, query.HistoryQuery{}).Series[0].Total.Run; got.Count != 2 || got.Min != 2*job.Second || got.Max != want {
+		t.Errorf("got run times %+v, want 2s and %s", got, want)
+	}
+	if got := h.wantOutcomes(0, "completed").LastSuccess.Duration; got != want {
+		t.Errorf("the schedule's result took %s, want %s", got, want)
+	}
+}
+
+func TestPausedTimeIsNotWaitTime(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	id, other := h.mustApply(submitCommand(nil)).Job, h.mustApply(submitCommand(nil)).Job
+	h.mustApply(&command.PauseJob{Job: id, Paused: true})
+	h.now = h.now.Add(job.Hour)
+	h.mustApply(&command.PauseJob{Job: id})
+	h.flush()
+	groups, err := h.machine.Query().FirstPendingJobs(t.Context(), h.job(id).QueueKey(), "email.send")
+	if err != nil || len(groups) != 1 || groups[0].Job != other {
+		t.Errorf("got %+v, %v; want job %d to have waited longest", groups, err, other)
+	}
+	h.dispatch(id)
+	if got := h.history(job.Day, query.HistoryQuery{}).Series[0].Total.Wait; got.Max != 1 {
+		t.Errorf("got wait times %+v, want 1ms", got)
+	}
+}
+
+func TestHistoryCountsExpiredJobsAsFailed(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	id := h.mustApply(submitCommand(func(s *model.Spec) { s.ExpiresAt = h.now + 10 })).Job
+	h.now += 20
+	h.mustApply(&command.Expire{Job: id})
+	if got := h.history(job.Hour, query.HistoryQuery{}).Series[0].Total; got.Failed != 1 {
+		t.Errorf("got %+v, want one failure", got)
+	}
+}
+
+func TestHistoryCompactionIsDeterministic(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	h.now = record.StartOfStep(h.now, job.Day).Add(job.Day)
+	for d := job.Duration(1); d < job.Minute; d += d/8 + 1 {
+		if h.runTimedJob(d, job.OutcomeCompleted, job.Completed); d > 40*job.Second {
+			h.flush()
+			h.reopen()
+		}
+	}
+	h.now = h.now.Add(job.Minute)
+	h.mustApply(&command.RecordUptime{})
+	if got := h.history(30*job.Day, query.HistoryQuery{}).Series[0].Total.Run; len(got.Bins) != 64 {
+		t.Errorf("got %d bins, want 64", len(got.Bins))
+	}
+	h.wantSameHashAfterReplay()
+}

@@ -107,7 +107,7 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 
 func (m *metrics) observeDispatch(row *model.Job) {
 	m.dispatches.Inc()
-	m.dispatchLatency.Observe((time.Duration(max(0, row.StartedAt.Sub(row.ReadyAt))) * time.Millisecond).Seconds())
+	m.dispatchLatency.Observe((time.Duration(max(0, row.StartedAt.Sub(row.WaitingSince()))) * time.Millisecond).Seconds())
 }
 
 // observeOutcome records a finished attempt of a job type. The took argument is the time since the

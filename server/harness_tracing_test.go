@@ -126,3 +126,15 @@ func jobTree(typ string) string {
 
 // flakyAttempts is the tree below a job whose second attempt succeeds.
 const flakyAttempts = "(attempt flaky!(process flaky!), attempt flaky(process flaky), queue default, queue default)"
+
+// lastStart returns the latest start time of the spans with the given name.
+func (r *spanReceiver) lastStart(traceID, name string) (start uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, s := range r.traces[traceID] {
+		if s.Name == name {
+			start = max(start, s.StartTimeUnixNano)
+		}
+	}
+	return start
+}

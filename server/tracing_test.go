@@ -123,6 +123,13 @@ func TestTracesAreConnected(t *testing.T) {
 	succeeds(app.RetryRun(ctx, app.runToEnd(ctx, t, "w").ID, api.RetryRunRequest{}))(t)
 	want[id] = "app(run w!(retry w(step b!), step a, step b!))"
 	ctx, id = app.newTrace(t)
+	app.define(t, "w", "steps: [{id: a, foreach: [1], steps: [{id: c, delay: 5ms}, {id: b, fail: broken}]}]")
+	succeeds(app.RetryRun(ctx, app.runToEnd(ctx, t, "w").ID, api.RetryRunRequest{}))(t)
+	spans.waitForTree(t, id, "app(run w!(retry w(step a!(retry a(step b!))), step a!(iteration a!(step b!, step c))))")
+	if retry, loop := spans.lastStart(id, "retry w"), spans.lastStart(id, "step a"); loop < retry {
+		t.Errorf("the retried loop starts at %d, before its retry at %d", loop, retry)
+	}
+	ctx, id = app.newTrace(t)
 	succeeds(app.Retry(ctx, succeeds(app.SubmitAndWait(ctx, api.Submission{Type: "flaky", MaxAttempts: 1}))(t).ID))(t)
 	want[id] = "app(send flaky(job flaky!" + flakyAttempts + "))"
 

@@ -40,7 +40,7 @@ type ScheduleResult struct {
 	State      string   `json:"state" msg:"s" enum:"completed,failed,timed_out,expired,cancelled,rejected" doc:"The final state of the job or run, or rejected if the tick could not create one."`
 	PlannedAt  Time     `json:"planned_at" msg:"p" doc:"The planned time of the tick. For a manual run, this is the time of the request."`
 	FinishedAt Time     `json:"finished_at" msg:"f" doc:"When the job or run finished."`
-	Duration   Duration `json:"duration,omitempty" msg:"d,omitempty" doc:"The duration of the run, or of the job's last attempt."`
+	Duration   Duration `json:"duration,omitempty" msg:"d,omitempty" doc:"The run time of the job or run. Absent for a retried run."`
 	Job        ID       `json:"job,omitempty" msg:"j,omitempty" doc:"The ID of the job, which may have been deleted since."`
 	Run        ID       `json:"run,omitempty" msg:"r,omitempty" doc:"The ID of the run, which may have been deleted since."`
 	Manual     bool     `json:"manual,omitempty" msg:"m,omitempty" doc:"True if the schedule was run manually."`

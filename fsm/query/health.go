@@ -50,7 +50,7 @@ func (rd *Reader) PendingTypes(ctx context.Context, queue model.Key) iter.Seq2[s
 type PendingGroup struct {
 	Selector string
 	Count    int64
-	// Job is the job that has waited longest, and ReadyAt is when it became ready.
+	// Job is the job that has waited longest, and ReadyAt is when it became ready or was resumed.
 	Job     job.ID
 	ReadyAt job.Time
 }
@@ -58,6 +58,12 @@ type PendingGroup struct {
 // FirstPendingJobs groups the 100 earliest submitted pending jobs of a queue and type by their selector.
 // The group that has waited longest comes first.
 func (rd *Reader) FirstPendingJobs(ctx context.Context, queue model.Key, jobType string) (groups []PendingGroup, err error) {
+	type candidate struct {
+		id      job.ID
+		readyAt job.Time
+		group   int
+	}
+	var candidates []candidate
 	err = rd.querySample(ctx, sqlFirstPendingJobs, record.QueueTypeColumn(queue, jobType), job.Pending, func(r database.RowScanner) (bool, error) {
 		var id int64
 		var readyAt job.Time
@@ -70,12 +76,26 @@ func (rd *Reader) FirstPendingJobs(ctx context.Context, queue model.Key, jobType
 		if i < 0 {
 			i, groups = len(groups), append(groups, PendingGroup{Selector: constraints.AgentSelector})
 		}
-		g := &groups[i]
-		if g.Count++; g.Count == 1 || readyAt < g.ReadyAt {
-			g.Job, g.ReadyAt = job.ID(id), readyAt
-		}
+		groups[i].Count++
+		candidates = append(candidates, candidate{job.ID(id), readyAt, i})
 		return true, err
 	})
+	// Only a job's document shows whether it was paused. Unless it was, each group reads one document.
+	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.readyAt, b.readyAt) })
+	for _, c := range candidates {
+		g := &groups[c.group]
+		if err != nil || g.Job != 0 && c.readyAt >= g.ReadyAt {
+			continue
+		}
+		err = rd.queryReady(ctx, "SELECT doc FROM jobs WHERE id = ?", []any{int64(c.id)}, func(r database.RowScanner) (bool, error) {
+			j, err := database.DecodeRow[model.Job](r)
+			if err == nil && (g.Job == 0 || j.WaitingSince() < g.ReadyAt) {
+				g.Job, g.ReadyAt = j.ID, j.WaitingSince()
+			}
+			return false, err
+		})
+	}
+	groups = slices.DeleteFunc(groups, func(g PendingGroup) bool { return g.Job == 0 }) // removed since the first query
 	slices.SortStableFunc(groups, func(a, b PendingGroup) int { return cmp.Compare(a.ReadyAt, b.ReadyAt) })
 	return groups, err
 }

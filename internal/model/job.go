@@ -175,6 +175,11 @@ type Job struct {
 	// dispatch.
 	QueueChanged bool `json:"-" msg:"mv,omitempty"`
 
+	// ResumedAt is when the job's latest pause ended, or zero.
+	ResumedAt job.Time `json:"-" msg:"rsa,omitempty"`
+	// DroppedRunTime is the part of RunTime that comes from attempts that are no longer kept.
+	DroppedRunTime job.Duration `json:"-" msg:"drt,omitempty"`
+
 	// ExcludedFromTypeCounts is set if the per-type counters do not include this job. That happens
 	// when there are too many job types to count separately.
 	ExcludedFromTypeCounts bool `json:"-" msg:"uc,omitempty"`
@@ -269,6 +274,34 @@ type Queue struct {
 	// retention applies.
 	Retention *job.Retention `json:"retention,omitempty" msg:"re,omitempty"`
 }
+
+// WaitingSince returns the time from which a job's wait for an agent is measured. It differs from
+// ReadyAt after a pause, because a resumed job keeps its position in the queue.
+func (j *Job) WaitingSince() job.Time { return max(j.ReadyAt, j.ResumedAt) }
+
+// RunTime returns the duration of the finished attempt j.Attempts[i], including the attempts that it
+// continues.
+func (j *Job) RunTime(i int) job.Duration {
+	return j.RunTimeBefore(i) + attemptDuration(&j.Attempts[i])
+}
+
+// RunTimeBefore returns the total duration of the attempts that j.Attempts[i] continues. Those are the
+// attempts that suspended or snoozed the job since it last had a result.
+func (j *Job) RunTimeBefore(i int) job.Duration {
+	total := j.DroppedRunTime
+	for k := range i {
+		switch a := &j.Attempts[k]; a.Outcome {
+		case job.OutcomeSnoozed:
+			total += attemptDuration(a)
+		case job.OutcomeLost, job.OutcomeRevoked: // it is unknown how long the handler ran
+		default:
+			total = 0
+		}
+	}
+	return total
+}
+
+func attemptDuration(a *job.Attempt) job.Duration { return max(0, a.FinishedAt.Sub(a.DispatchedAt)) }
 
 // WakesAt returns the time at which a scheduled job stops waiting. For a paused job, that is the
 // end of the pause. For any other job, it is ReadyAt. Zero means that no such time is set.

@@ -11,8 +11,8 @@ import (
 func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(37)
-	var zb0001Mask uint64 /* 37 bits */
+	zb0001Len := uint32(39)
+	var zb0001Mask uint64 /* 39 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -130,17 +130,25 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
 	}
-	if z.ExcludedFromTypeCounts == false {
+	if z.ResumedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
 	}
-	if z.UnvalidatedInput == false {
+	if z.DroppedRunTime == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
 	}
-	if len(z.EventIndexes) == 0 {
+	if z.ExcludedFromTypeCounts == false {
 		zb0001Len--
 		zb0001Mask |= 0x1000000000
+	}
+	if z.UnvalidatedInput == false {
+		zb0001Len--
+		zb0001Mask |= 0x2000000000
+	}
+	if len(z.EventIndexes) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -390,16 +398,26 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.QueueChanged)
 		}
 		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+			// string "rsa"
+			o = append(o, 0xa3, 0x72, 0x73, 0x61)
+			o = msgp.AppendInt64(o, int64(z.ResumedAt))
+		}
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+			// string "drt"
+			o = append(o, 0xa3, 0x64, 0x72, 0x74)
+			o = msgp.AppendInt64(o, int64(z.DroppedRunTime))
+		}
+		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
 			// string "uc"
 			o = append(o, 0xa2, 0x75, 0x63)
 			o = msgp.AppendBool(o, z.ExcludedFromTypeCounts)
 		}
-		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
 			// string "ua"
 			o = append(o, 0xa2, 0x75, 0x61)
 			o = msgp.AppendBool(o, z.UnvalidatedInput)
 		}
-		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
 			// string "tr"
 			o = append(o, 0xa2, 0x74, 0x72)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.EventIndexes)))
@@ -802,6 +820,26 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "QueueChanged")
 				return
 			}
+		case "rsa":
+			{
+				var zb0015 int64
+				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "ResumedAt")
+					return
+				}
+				z.ResumedAt = job.Time(zb0015)
+			}
+		case "drt":
+			{
+				var zb0016 int64
+				zb0016, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "DroppedRunTime")
+					return
+				}
+				z.DroppedRunTime = job.Duration(zb0016)
+			}
 		case "uc":
 			z.ExcludedFromTypeCounts, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -815,16 +853,16 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "tr":
-			var zb0015 uint32
-			zb0015, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0017 uint32
+			zb0017, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "EventIndexes")
 				return
 			}
-			if cap(z.EventIndexes) >= int(zb0015) {
-				z.EventIndexes = (z.EventIndexes)[:zb0015]
+			if cap(z.EventIndexes) >= int(zb0017) {
+				z.EventIndexes = (z.EventIndexes)[:zb0017]
 			} else {
-				z.EventIndexes = make([]uint64, zb0015)
+				z.EventIndexes = make([]uint64, zb0017)
 			}
 			for za0003 := range z.EventIndexes {
 				z.EventIndexes[za0003], bts, err = msgp.ReadUint64Bytes(bts)
@@ -905,7 +943,7 @@ func (z *Job) Msgsize() (s int) {
 	} else {
 		s += z.Relations.Msgsize()
 	}
-	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize + (len(z.EventIndexes) * (msgp.Uint64Size))
+	s += 3 + msgp.BoolSize + 4 + msgp.Int64Size + 4 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize + (len(z.EventIndexes) * (msgp.Uint64Size))
 	return
 }
 

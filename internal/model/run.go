@@ -290,6 +290,8 @@ type RunStatus struct {
 	SignalSync int `json:"-" msg:"sy,omitempty"`
 	// Input overrides RunSpec.Input after a retry with new input. It is nil otherwise.
 	Input job.JSON `json:"-" msg:"ip,omitempty"`
+	// RetriedAt is when the latest retry started. It is set only if the run is traced.
+	RetriedAt job.Time `json:"-" msg:"rta,omitempty"`
 	// Retries is the number of times that the run was retried from the point of failure.
 	Retries int `json:"retries,omitempty" msg:"rt,omitempty"`
 	// QueuedRetry is set while the run is pending because a retry is waiting for the concurrency key.
@@ -646,6 +648,8 @@ type RunMessage struct {
 	Terminate bool `msg:"tm,omitempty"`
 	// JobSteps lists the durable steps of the finished job, or is nil if there are none.
 	JobSteps *job.Steps `msg:"in,omitempty"`
+	// Traceparent identifies the span of the step that sent a RunRetry message to its child run.
+	Traceparent string `msg:"tp,omitempty"`
 	// SpilledPayloadRow is nonzero if Payload is stored in a separate row. See
 	// [SpilledPayloadItemRef].
 	SpilledPayloadRow int64 `msg:"sl,omitempty"`

@@ -1825,8 +1825,8 @@ func (z *RunItem) Msgsize() (s int) {
 func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(20)
-	var zb0001Mask uint32 /* 20 bits */
+	zb0001Len := uint32(21)
+	var zb0001Mask uint32 /* 21 bits */
 	_ = zb0001Mask
 	if z.By == "" {
 		zb0001Len--
@@ -1896,9 +1896,13 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.SpilledPayloadRow == 0 {
+	if z.Traceparent == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80000
+	}
+	if z.SpilledPayloadRow == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2038,6 +2042,11 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+			// string "tp"
+			o = append(o, 0xa2, 0x74, 0x70)
+			o = msgp.AppendString(o, z.Traceparent)
+		}
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "sl"
 			o = append(o, 0xa2, 0x73, 0x6c)
 			o = msgp.AppendInt64(o, z.SpilledPayloadRow)
@@ -2268,6 +2277,12 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "tp":
+			z.Traceparent, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Traceparent")
+				return
+			}
 		case "sl":
 			z.SpilledPayloadRow, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -2306,7 +2321,7 @@ func (z *RunMessage) Msgsize() (s int) {
 	} else {
 		s += z.JobSteps.Msgsize()
 	}
-	s += 3 + msgp.Int64Size
+	s += 3 + msgp.StringPrefixSize + len(z.Traceparent) + 3 + msgp.Int64Size
 	return
 }
 
@@ -2954,8 +2969,8 @@ func (z *RunSpec) Msgsize() (s int) {
 func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(36)
-	var zb0001Mask uint64 /* 36 bits */
+	zb0001Len := uint32(37)
+	var zb0001Mask uint64 /* 37 bits */
 	_ = zb0001Mask
 	if z.StateVersion == 0 {
 		zb0001Len--
@@ -3061,41 +3076,45 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.Retries == 0 {
+	if z.RetriedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.QueuedRetry == nil {
+	if z.Retries == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.CompensationRequested == false {
+	if z.QueuedRetry == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.RollBackWhenStopped == false {
+	if z.CompensationRequested == false {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.CompletedEarlier == false {
+	if z.RollBackWhenStopped == false {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.OutcomeBeforeRollback == 0 {
+	if z.CompletedEarlier == false {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.ErrorBeforeRollback == nil {
+	if z.OutcomeBeforeRollback == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
 	}
-	if z.Recovery == nil {
+	if z.ErrorBeforeRollback == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
 	}
-	if len(z.Seed) == 0 {
+	if z.Recovery == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
+	}
+	if len(z.Seed) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -3276,11 +3295,16 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBytes(o, []byte(z.Input))
 		}
 		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+			// string "rta"
+			o = append(o, 0xa3, 0x72, 0x74, 0x61)
+			o = msgp.AppendInt64(o, int64(z.RetriedAt))
+		}
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "rt"
 			o = append(o, 0xa2, 0x72, 0x74)
 			o = msgp.AppendInt(o, z.Retries)
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "qr"
 			o = append(o, 0xa2, 0x71, 0x72)
 			if z.QueuedRetry == nil {
@@ -3293,27 +3317,27 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "ud"
 			o = append(o, 0xa2, 0x75, 0x64)
 			o = msgp.AppendBool(o, z.CompensationRequested)
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "rw"
 			o = append(o, 0xa2, 0x72, 0x77)
 			o = msgp.AppendBool(o, z.RollBackWhenStopped)
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "ce"
 			o = append(o, 0xa2, 0x63, 0x65)
 			o = msgp.AppendBool(o, z.CompletedEarlier)
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "bo"
 			o = append(o, 0xa2, 0x62, 0x6f)
 			o = msgp.AppendUint8(o, uint8(z.OutcomeBeforeRollback))
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "be"
 			o = append(o, 0xa2, 0x62, 0x65)
 			if z.ErrorBeforeRollback == nil {
@@ -3326,7 +3350,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "rc"
 			o = append(o, 0xa2, 0x72, 0x63)
 			if z.Recovery == nil {
@@ -3371,7 +3395,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
 			// string "sd"
 			o = append(o, 0xa2, 0x73, 0x64)
 			o = msgp.AppendBytes(o, z.Seed)
@@ -3680,6 +3704,16 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Input = job.JSON(zb0017)
 			}
+		case "rta":
+			{
+				var zb0018 int64
+				zb0018, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "RetriedAt")
+					return
+				}
+				z.RetriedAt = job.Time(zb0018)
+			}
 		case "rt":
 			z.Retries, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
@@ -3723,13 +3757,13 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "bo":
 			{
-				var zb0018 uint8
-				zb0018, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0019 uint8
+				zb0019, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "OutcomeBeforeRollback")
 					return
 				}
-				z.OutcomeBeforeRollback = job.RunState(zb0018)
+				z.OutcomeBeforeRollback = job.RunState(zb0019)
 			}
 		case "be":
 			if msgp.IsNil(bts) {
@@ -3759,14 +3793,14 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Recovery == nil {
 					z.Recovery = new(RollbackRecovery)
 				}
-				var zb0019 uint32
-				zb0019, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0020 uint32
+				zb0020, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Recovery")
 					return
 				}
-				for zb0019 > 0 {
-					zb0019--
+				for zb0020 > 0 {
+					zb0020--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Recovery")
@@ -3836,7 +3870,7 @@ func (z *RunStatus) Msgsize() (s int) {
 	for za0001 := range z.Signals {
 		s += z.Signals[za0001].Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 3 + msgp.IntSize + 3
+	s += 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 4 + msgp.Int64Size + 3 + msgp.IntSize + 3
 	if z.QueuedRetry == nil {
 		s += msgp.NilSize
 	} else {

@@ -52,6 +52,9 @@ func (t *Tracer) RecordQueueWait(j *model.Job, fence job.Fence) {
 	if j.ReadyAt <= a.DispatchedAt { // otherwise, ReadyAt already belongs to a later attempt
 		start = max(start, j.ReadyAt)
 	}
+	if j.ResumedAt <= a.DispatchedAt {
+		start = max(start, j.ResumedAt)
+	}
 	t.export(j.Namespace, &Span{
 		Name: "queue " + j.Queue, Context: derive(c, "queue", int64(j.ID), int64(fence)), Parent: jobSpan(c, j),
 		Start: start.Time(), End: a.DispatchedAt.Time(), Attrs: jobAttrs(j, slog.Int("orrery.job.attempt", a.Number)),

@@ -75,20 +75,31 @@ func (t *Tracer) RecordTransition(before, after *model.Run, now job.Time) {
 		t.recordRun(c, after, now)
 	}
 	if reopened && generation(after) != 0 {
-		verb := "retry "
+		verb, at := "retry ", cmp.Or(after.RetriedAt, now)
 		if after.CompensationRequested {
-			verb = "rollback "
+			verb, at = "rollback ", now
 		}
 		t.export(after.Namespace, &Span{
-			Name: verb + after.Workflow, Context: runSpan(c, after, generation(after)), Parent: runSpan(c, after, 0),
-			Start: now.Time(), End: now.Time(), Attrs: runAttrs(after),
+			Name: verb + cmp.Or(after.LoopStep, after.Workflow), Context: runSpan(c, after, generation(after)), Parent: reopenedBy(c, before),
+			Start: at.Time(), End: at.Time(), Attrs: runAttrs(after),
 		})
 	}
 }
 
+// reopenedBy returns the parent of a retry or rollback span: the step that retried r, or else r itself.
+func reopenedBy(c traceparent.Context, r *model.Run) traceparent.Context {
+	for i := range r.Inbox {
+		if step := traceparent.Parse(r.Inbox[i].Traceparent); step.IsValid() {
+			return step
+		}
+	}
+	return runSpan(c, r, 0)
+}
+
 func (t *Tracer) recordStep(c traceparent.Context, r *model.Run, step *model.RunStep, now job.Time) {
+	start := max(cmp.Or(step.StartedAt, now), r.RetriedAt) // a retried loop keeps its StartedAt
 	s := &Span{
-		Name: "step " + step.ID, Context: stepSpan(c, r, step), Parent: runSpan(c, r, generation(r)), Start: cmp.Or(step.StartedAt, now).Time(), End: now.Time(),
+		Name: "step " + step.ID, Context: stepSpan(c, r, step), Parent: runSpan(c, r, generation(r)), Start: start.Time(), End: now.Time(),
 		Attrs: runAttrs(r, slog.String("orrery.step.id", step.ID), slog.Int("orrery.step.attempt", step.StartCount)),
 	}
 	if step.State.Ended() {

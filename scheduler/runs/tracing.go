@@ -65,3 +65,12 @@ func (t *leaderTerm) sendTracedNotification(ctx context.Context, a *leaderAction
 	}
 	return output, failed
 }
+
+// reopenMessage returns the message with which a step of r reopens its finished child run.
+func (t *leaderTerm) reopenMessage(r *model.Run, step string, kind model.RunMessageKind) model.RunMessage {
+	m := model.RunMessage{Kind: kind}
+	if kind == model.RunRetry && t.Tracer.Records(r.Traceparent) {
+		m.Traceparent = t.Tracer.StepTraceparent(r, step)
+	}
+	return m
+}

@@ -329,6 +329,9 @@ func (t *leaderTerm) computeWithStartLimit(ctx context.Context, d *workflow.Defi
 	if e.validationBudget.Err() != nil {
 		return nil, errNeedsBackground
 	}
+	if change.Status.Retries != r.Retries && t.Tracer.Records(r.Traceparent) {
+		change.Status.RetriedAt = e.now
+	}
 	next := model.ApplyTransition(r, &change.RunTransition)
 	x := &transition{runBefore: r, runAfter: next, leaderActions: change.Actions}
 	if isNoop(r, change) {
@@ -409,7 +412,7 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 	}
 	for _, reopen := range change.RunsToReopen {
 		of := &job.StepRef{Run: r.ID, Step: reopen.Step, Item: reopen.Item}
-		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: reopen.Run, Message: model.RunMessage{Kind: reopen.MessageKind}, NewParentStep: of})
+		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: reopen.Run, Message: t.reopenMessage(x.runAfter, reopen.Step, reopen.MessageKind), NewParentStep: of})
 	}
 	for i := range change.Messages {
 		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: change.Messages[i].Run, Message: change.Messages[i].Message})

@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// outcomeCounts counts job events. A timeout counts as a failure.
+// outcomeCounts counts job events. A timeout or expiry counts as a failure.
 type outcomeCounts map[outcomeKey]int64
 
 type outcomeKey struct {
@@ -26,7 +26,7 @@ func (c outcomeCounts) addEvents(events []model.Event) {
 		switch e.Type {
 		case job.JobSubmitted, job.JobDispatched, job.JobCompleted, job.JobFailed:
 			c[key]++
-		case job.JobTimedOut:
+		case job.JobTimedOut, job.JobExpired:
 			key.event = job.JobFailed
 			c[key]++
 		case job.NamespaceDeleted:

@@ -1888,7 +1888,7 @@ export interface components {
         };
         ScheduleResult: {
             /**
-             * @description The duration of the run, or of the job's last attempt.
+             * @description The run time of the job or run. Absent for a retried run.
              * @example 1h30m
              */
             duration?: string;

@@ -1760,7 +1760,7 @@ export interface components {
             completed: number;
             /**
              * Format: int64
-             * @description The number of jobs that entered the dead-letter queue.
+             * @description The number of jobs that expired or entered the dead-letter queue.
              */
             failed: number;
             /**
@@ -1770,7 +1770,7 @@ export interface components {
             failed_attempts: number;
             /** @description True if the whole step lies in a gap. Its counts are then unknown, not zero. */
             no_data?: boolean;
-            /** @description The time from dispatched to finished, for the attempts that completed, failed or timed out. Absent if there were none. */
+            /** @description The run time, summed across suspensions and snoozes, of the attempts that completed, failed or timed out. Absent if there were none. */
             run?: components["schemas"]["DurationStats"];
             /**
              * Format: int64
@@ -1800,7 +1800,7 @@ export interface components {
             completed: number;
             /**
              * Format: int64
-             * @description The number of jobs that entered the dead-letter queue.
+             * @description The number of jobs that expired or entered the dead-letter queue.
              */
             failed: number;
             /**
@@ -1808,7 +1808,7 @@ export interface components {
              * @description The number of attempts that failed or timed out, including those that were retried.
              */
             failed_attempts: number;
-            /** @description The time from dispatched to finished, for the attempts that completed, failed or timed out. Absent if there were none. */
+            /** @description The run time, summed across suspensions and snoozes, of the attempts that completed, failed or timed out. Absent if there were none. */
             run?: components["schemas"]["DurationStats"];
             /**
              * Format: int64
@@ -4109,7 +4109,7 @@ export interface components {
         };
         ScheduleResult: {
             /**
-             * @description The duration of the run, or of the job's last attempt.
+             * @description The run time of the job or run. Absent for a retried run.
              * @example 1h30m
              */
             duration?: string;

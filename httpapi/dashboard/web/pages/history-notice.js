@@ -29,5 +29,6 @@ export function CountedNotice({ found }) {
   else if (found === undefined) text += ` Jobs that have since been ${fate} are not listed.`;
   else if (missing > 0)
     text += ` ${formatNumber(missing)} of them ${missing === 1 ? "has" : "have"} since been ${fate}. ${retention}`;
+  if (missing > 0 && state !== "completed") text += " The chart also counts expired jobs, which are not listed.";
   return html`<p class="card why" role="status"><b>${formatPeriod(from, to)}.</b> ${text}</p>`;
 }

@@ -1157,7 +1157,7 @@ class SchedulePreview(Record):
 
 class ScheduleResult(Record):
     duration: timedelta | None
-    """The duration of the run, or of the job's last attempt."""
+    """The run time of the job or run. Absent for a retried run."""
     finished_at: datetime
     """When the job or run finished."""
     job: int | None
