@@ -245,7 +245,14 @@ func expectPong(ctx context.Context, r *caseRun, _ []string) error {
 // expectOtherNodeConnection waits for the agent to fail over to the other node. Reconnecting to the
 // same node first is a violation.
 func expectOtherNodeConnection(ctx context.Context, r *caseRun, _ []string) error {
+	// The new connection's hello may have arrived during the previous step, so compare with the
+	// latest connection that was welcomed.
 	last := r.currentConn
+	for _, c := range r.allConns {
+		if c.welcomed {
+			last = c
+		}
+	}
 	return r.awaitOrViolation(ctx, r.stepTimeout, "a connection to the other node", func() (bool, error) {
 		newest := r.allConns[len(r.allConns)-1]
 		if newest != last && newest.node == last.node {
