@@ -125,7 +125,7 @@ func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 	flags.IntVar(&cfg.BackupKeep, "backup-keep", 3, "number of automatic backups to keep")
 	flags.StringVar(&cfg.TLSCert, "tls-cert", "", "PEM `file` with the TLS certificate chain for the HTTP API; reloaded when the file changes")
 	flags.StringSliceVar(&cfg.NotifyAllow, "notify-allow", nil, "non-public `addresses` that channels, heartbeats and notify steps may connect to, such as 10.1.0.0/16,127.0.0.1:9000")
-	flags.StringVar(&cfg.HeartbeatURLFile, "heartbeat-url-file", "", "`file` with the URL of a dead man's switch, which the leader requests while it can record alerts")
+	flags.StringVar(&cfg.HeartbeatURLFile, "heartbeat-url-file", "", "`file` with the URL of a dead man's switch, which the leader requests while the cluster accepts writes")
 	flags.Var(flagtypes.DurationOrOff(&cfg.HeartbeatEvery, time.Second), "heartbeat-every", "interval between requests to the heartbeat URL, or off (default 1m)")
 	flags.BoolVar(&cfg.TLSAuto, "tls-auto", false, "serve HTTPS with a certificate from a CA that is derived from --cluster-key-file; see \"orrery cluster ca\"")
 	flags.StringVar(&cfg.TLSKey, "tls-key", "", "PEM `file` with the private key for --tls-cert")

@@ -100,7 +100,7 @@ type Config struct {
 	Tokens *token.Set
 	// SecretKeys encrypts and decrypts secrets. It is nil if the node has no key file.
 	SecretKeys *secret.Keyring
-	// SendNotification sends the test messages of channels.
+	// SendNotification sends a test message to a channel.
 	SendNotification func(context.Context, *workflow.NotifyRequest) (job.JSON, *job.RunError)
 	// SSO is the provider for single sign-on. It may be nil, and requires Tokens.
 	SSO *sso.Provider

@@ -222,7 +222,7 @@ func TestRoutesBeforeJoiningCluster(t *testing.T) {
 		c.Machine, c.BootstrapStatus = empty, func() string { return "waiting for 2 more nodes" }
 	})
 	a.node.status = cluster.Status{ID: "n1", State: "starting"}
-	servedPaths := []string{"/healthz", "/readyz", "/metrics", "/openapi.json", "/docs", "/v1/cluster", "/v1/cluster/join", "/v1/agents/connect", "/v1/auth/whoami", "/v1/ca"}
+	servedPaths := []string{"/healthz", "/readyz", "/metrics", "/openapi.json", "/docs", "/v1/cluster", "/v1/cluster/join", "/v1/agents/connect", "/v1/auth/whoami", "/v1/ca", "/v1/health"}
 	for i := range a.routes {
 		rt := &a.routes[i]
 		if slices.Contains(servedPaths, rt.Path) {

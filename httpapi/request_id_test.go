@@ -247,7 +247,7 @@ func TestEveryWriteAcceptsRequestID(t *testing.T) {
 	t.Parallel()
 	// These operations do not need to accept the header. They do not store their results for
 	// replay, in most cases because they change nothing or are idempotent.
-	without := []string{"previewSchedule", "explainSubmission", "validateWorkflow", "receiveWebhook", "planRun", "planRollout", "multiplexCalls", "callAgent", "callAgents", "sendMessage", "joinCluster", "removeMember", "transferLeadership", "drainNode", "verifyCluster", "takeSnapshot", "rotateSecrets", "createBackup", "restoreBackup", "uploadArtifact", "createToken"}
+	without := []string{"previewSchedule", "explainSubmission", "validateWorkflow", "receiveWebhook", "planRun", "planRollout", "multiplexCalls", "callAgent", "callAgents", "sendMessage", "joinCluster", "removeMember", "transferLeadership", "drainNode", "verifyCluster", "takeSnapshot", "rotateSecrets", "createBackup", "restoreBackup", "uploadArtifact", "createToken", "testChannel"}
 	without = append(without, "createJoinToken", "enrollAgent") // each try returns a new secret; a repeated enrollment has no effect
 	a := newTestAPI(t)
 	for _, rt := range a.routes {

@@ -36,7 +36,7 @@ type Config struct {
 	// workflow's "notify" steps may connect to. By default, they can reach only public addresses.
 	NotifyAllow []string
 	// HeartbeatURLFile is the path of a file with the URL of an external dead man's switch. The leader
-	// requests that URL periodically while it can record alerts.
+	// requests that URL periodically while the cluster accepts writes.
 	HeartbeatURLFile string
 	// HeartbeatEvery is the interval between those requests. Zero means one minute, and a negative
 	// value disables them.

@@ -24,8 +24,8 @@ import (
 type TracingConfig struct {
 	// Exporter receives the node's spans in batches, from one goroutine. The node does not shut it down.
 	Exporter sdktrace.SpanExporter
-	// FromEnvironment applies if Exporter is nil. It lets the standard OTEL_* variables enable and
-	// configure an OTLP exporter, as they do for the orrery command.
+	// FromEnvironment configures an OTLP exporter from the standard OTEL_* variables, as the orrery
+	// command does. It is ignored if Exporter is set.
 	FromEnvironment bool
 	// Sampler decides which work is traced. The name that it receives is that of the job type, workflow or
 	// schedule. It must not block. If it is nil, OTEL_TRACES_SAMPLER applies.

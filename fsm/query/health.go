@@ -14,7 +14,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// Queries for the health checks. They reflect only the last flush, and read at most healthSampleSize rows.
+// Queries for the health checks. They do not see changes that have not been flushed to SQLite, and
+// read at most healthSampleSize rows.
 const (
 	healthSampleSize = 100
 

@@ -28,8 +28,8 @@ const (
 	UptimeInterval = 5 * job.Minute
 	// MinHistoryGap is the shortest outage that is recorded. An ordinary failover is shorter.
 	MinHistoryGap = 30 * job.Second
-	// MaxHistoryClockSkew is how far the leader's clock can move backward before the history
-	// follows it. Until then, jobs are counted in the latest minute.
+	// MaxHistoryClockSkew is the largest backward clock change that the history ignores. After a
+	// smaller change, jobs are still counted in the latest minute.
 	MaxHistoryClockSkew = 2 * job.Minute
 	// OverflowName replaces the names in a SeriesKey once a namespace has too many series.
 	OverflowName = "*"

@@ -33,6 +33,7 @@ func SystemLimits() []job.SystemLimit {
 		limit("schedule_expression", job.MaxExpressionBytes, job.UnitSize, "The maximum length of a schedule expression or exclusion."),
 		limit("schedule_open_jobs", job.MaxOpenJobs, job.UnitCount, "The maximum number of unfinished jobs listed in a schedule's details. Jobs beyond this limit are counted but not listed."),
 		limit("schedule_history", job.MaxTicksKept, job.UnitCount, "The number of entries kept in a schedule's history."),
+		limit("schedule_results", job.MaxRecentResults, job.UnitCount, "The number of recent results that a schedule keeps."),
 		limit("schedule_backfill", job.MaxBackfillJobs, job.UnitCount, "The maximum number of jobs that one backfill submits."),
 		limit("schedule_catch_up", job.MaxCatchUpTicks, job.UnitCount, "The maximum value of catch_up.max."),
 		limit("local_schedules", job.MaxLocalSchedules, job.UnitCount, "The maximum number of local schedules per agent."),

@@ -79,8 +79,9 @@ func scheduleOverrunning(s *model.Schedule) api.Condition {
 	return c
 }
 
-// keepsFinishing reports whether an overrunning schedule had a result shortly before its latest
-// tick. The allowed gap is 1.5 times the average tick interval, plus the time that the result took.
+// keepsFinishing reports whether an overrunning schedule's jobs are still finishing, rather than stuck.
+// It measures the time from the latest result to the latest tick.
+// The limit is 1.5 times the average tick interval, plus the time that the result took.
 func keepsFinishing(o *job.ScheduleOutcomes) bool {
 	if len(o.Recent) == 0 {
 		return false

@@ -6,7 +6,7 @@ import { formatPeriod, parseDuration } from "./format.js";
 import { currentRoute, setQuery } from "./router.js";
 
 const presets = { "1h": "1 hour", "6h": "6 hours", "24h": "24 hours", "7d": "7 days", "30d": "30 days" };
-const maxLength = parseDuration("30d");
+const maxRangeDuration = parseDuration("30d");
 
 /**
  * Returns the selected range, as query parameters and in Unix milliseconds. If the URL has no valid
@@ -36,7 +36,7 @@ export function TimePicker() {
   const edit = () => openDialog("Custom range", (close) => html`<${RangeForm} close=${close} />`);
   const zoomOut = () => {
     const end = Math.min(to + (to - from), Math.ceil(Date.now() / 60_000) * 60_000);
-    setTimeRange(end - Math.min(3 * (to - from), maxLength), end);
+    setTimeRange(end - Math.min(3 * (to - from), maxRangeDuration), end);
   };
   return html`<div class="tabs time-picker" role="group" aria-label="Time range">
     ${Object.entries(presets).map(
@@ -68,7 +68,7 @@ function RangeForm({ close }) {
   const problem =
     (!(from < to) && "Choose a start that is before the end.") ||
     (from > Date.now() && "Choose a start in the past.") ||
-    (to - from > maxLength && "Choose a range of at most 30 days.");
+    (to - from > maxRangeDuration && "Choose a range of at most 30 days.");
   const submit = (/** @type {Event} */ e) => {
     e.preventDefault();
     setTimeRange(from, to);

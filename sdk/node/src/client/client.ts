@@ -25,7 +25,7 @@ import { Twins } from "./twins.js";
 import { Workflows } from "./workflows.js";
 
 /** Matches the endpoints that do not deduplicate by request ID. Writes to them must not be resent. */
-const ignoresRequestID = /^\/v1\/(calls?|cluster|hooks|agents\/[^/]+\/(call|messages))([/?]|$)/;
+const ignoresRequestID = /^\/v1\/(calls?|channels\/[^/]+\/test|cluster|hooks|agents\/[^/]+\/(call|messages))([/?]|$)/;
 
 /** The arguments of `enqueue` after the task. The payload is optional if its type includes undefined. */
 type EnqueueArguments<Input> = undefined extends Input ? [payload?: Input, options?: JobOptions & Abortable] : [payload: Input, options?: JobOptions & Abortable];

@@ -13,7 +13,7 @@ from ..errors import Internal
 from .values import to_query_value
 
 # These endpoints ignore the request ID, so a write that is resent could take effect twice.
-_IGNORES_REQUEST_ID = re.compile(r"/v1/(calls?|cluster|hooks|agents/[^/]+/(call|messages))([/?]|$)")
+_IGNORES_REQUEST_ID = re.compile(r"/v1/(calls?|channels/[^/]+/test|cluster|hooks|agents/[^/]+/(call|messages))([/?]|$)")
 _METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE")
 _PATH = re.compile(r'/[!"$-~]*')  # printable ASCII without spaces and "#"
 
