@@ -28,6 +28,7 @@ const (
 	ConditionNoAgent             = "no_agent"
 	ConditionBacklogOld          = "backlog_old"
 	ConditionDeadLetters         = "dead_letters"
+	ConditionJobsExpired         = "jobs_expired"
 	ConditionAgentsOffline       = "agents_offline"
 	ConditionScheduleFailing     = "schedule_failing"
 	ConditionScheduleMissed      = "schedule_missed"

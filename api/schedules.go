@@ -38,6 +38,7 @@ type Schedule struct {
 	job.Schedule
 	State    string   `json:"state" doc:"The schedule's state: active, paused or ended. A schedule has ended if it is not paused and has no future or queued ticks." enum:"active,paused,ended"`
 	NextAt   job.Time `json:"next_at,omitempty,omitzero" doc:"The planned time of the next tick. Absent if there is none or the schedule is paused indefinitely."`
+	Overdue  bool     `json:"overdue,omitempty" doc:"Whether a tick should have been recorded by now, for example by the agent of a local schedule. The health report gives the cause."`
 	Summary  string   `json:"summary" doc:"A plain-English description of when the schedule fires."`
 	Warnings []string `json:"warnings,omitempty" doc:"Warnings about potentially surprising behavior of the schedule. Omitted in schedule lists."`
 }

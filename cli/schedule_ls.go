@@ -65,6 +65,9 @@ func scheduleSummaryText(s *api.Schedule) string {
 // when the pause ends and gives the reason for the pause.
 func scheduleStateColumn(s *api.Schedule, now time.Time) string {
 	text := s.State
+	if s.Overdue {
+		text = "overdue"
+	}
 	if s.PausedUntil != 0 {
 		text += ", resumes " + output.FormatTimeUntil(s.PausedUntil, now)
 	}

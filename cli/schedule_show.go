@@ -118,6 +118,8 @@ func scheduleStateText(s *api.Schedule, now time.Time) string {
 			text += ": " + s.PauseReason
 		}
 		return text
+	case s.Overdue:
+		return "overdue (see `orrery doctor`)"
 	case s.State == "ended":
 		return "ended (no upcoming ticks)"
 	}

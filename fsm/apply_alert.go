@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -67,13 +68,32 @@ func (a *entryApplier) checkAlertReferences(s *model.AlertSpec) *job.Error {
 	if row, _ := a.tables.Channels.Peek(model.KeyOf(a.namespace, s.Channel)); row == nil {
 		return unknown("channel", s.Channel)
 	}
-	if row, _ := a.tables.Schedules.Peek(model.KeyOf(a.namespace, s.Schedule)); row == nil && s.Schedule != "" {
+	schedule, _ := a.tables.Schedules.Peek(model.KeyOf(a.namespace, s.Schedule))
+	if schedule == nil && s.Schedule != "" {
 		return unknown("schedule", s.Schedule)
 	}
 	if row, _ := a.tables.Workflows.Peek(model.KeyOf(a.namespace, s.Workflow)); row == nil && s.Workflow != "" {
 		return unknown("workflow", s.Workflow)
 	}
+	if schedule != nil {
+		return checkAlertMatchesSchedule(s, schedule)
+	}
 	return nil
+}
+
+// checkAlertMatchesSchedule rejects an alert that selects only the jobs of a schedule that starts runs,
+// or the reverse.
+func checkAlertMatchesSchedule(s *model.AlertSpec, schedule *model.Schedule) *job.Error {
+	starts, other, otherFilters := job.KindJob, job.KindRun, s.Workflow
+	if schedule.Workflow != "" {
+		starts, other, otherFilters = job.KindRun, job.KindJob, s.Queue+s.Type
+	}
+	canMatch := func(event string) bool { return !strings.HasPrefix(event, other+".") }
+	if otherFilters == "" && (len(s.Events) == 0 || slices.ContainsFunc(s.Events, canMatch)) {
+		return nil
+	}
+	return job.Errorf(job.Invalid, "invalid_value", "the alert would never fire, because it selects %ss and schedule %q starts %ss", other, s.Schedule, starts).
+		WithHint("filter only by the schedule, and report its conditions or %s.failed events", starts)
 }
 
 // alertNames returns the sorted names of the matching alerts in the command's namespace.

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
@@ -48,12 +47,12 @@ func (s *Server) sendAlertMessage(ctx context.Context, alert *model.Alert, m *al
 	if err != nil {
 		return err
 	}
-	_, failed := s.notifySender.Send(ctx, &workflow.NotifyRequest{
-		Timeout: alertSendTimeout, SecretValues: secrets,
-		Message: &workflow.ChannelMessage{ID: m.ID, Channel: channel, Title: m.Title, Text: m.Text, Data: data},
-	})
-	if failed != nil {
-		return errors.New(failed.Message)
+	text := m.Text
+	if channel.Type == job.ChannelSlack || channel.Type == job.ChannelTeams {
+		text = m.ChatText
 	}
-	return nil
+	return s.notifySender.SendMessage(ctx, &workflow.NotifyRequest{
+		Timeout: alertSendTimeout, SecretValues: secrets,
+		Message: &workflow.ChannelMessage{ID: m.ID, Channel: channel, Title: m.Title, Text: text, Data: data},
+	})
 }

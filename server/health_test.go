@@ -146,6 +146,7 @@ func TestHealthOfAgentsAndBacklogs(t *testing.T) {
 	p.set("health_window", "1s")
 	p.cleared("agents_offline")
 	p.reported(noAgent, "no connected agent")
+	p.reported("backlog_old", "the oldest has waited")
 	p.set("health_window", "1h")
 	writeFile(t, release, "")
 	startChild(t, "agent", httpAddrEnv+"="+s.Addr(), agentIDEnv+"=worker")
@@ -191,18 +192,41 @@ func TestHealthReportsOnlyNewDeadLetters(t *testing.T) {
 	p.cleared(id)
 }
 
+func TestHealthOfExpiredJobsAndFailedSteps(t *testing.T) {
+	t.Parallel()
+	s, p := startProbedNode(t, Config{})
+	ctx := t.Context()
+	runAgent(t, p.Client, s.URL(), "worker", func(a *agent.Agent) {
+		agent.Handle(a, "mail", func(context.Context, *agent.Job[any]) (string, error) {
+			return "", agent.Permanent(errors.New("bounced"))
+		})
+	})
+	p.submit(api.Submission{Type: "otp", ExpiresIn: time.Second})
+	p.must(p.PutWorkflow(ctx, "w", []byte("{workflow: w, steps: [{job: mail}]}"), client.Precondition{}))
+	p.must(p.StartRun(ctx, "w", nil, client.RunOptions{}))
+	if fix := p.reported("dead_letters", "1 job").Fix; !strings.Contains(fix, "run retry") || !strings.Contains(fix, "dead purge") {
+		t.Errorf("got the fix %q", fix)
+	}
+	p.reported("jobs_expired/default/default/otp", "warning: 1 job")
+	p.must(p.Purge(ctx, client.DeadLetterSelection{Filter: &client.Filter{}}))
+	p.cleared("dead_letters")
+	p.set("health_window", "1s")
+	p.cleared("jobs_expired")
+}
+
 func TestHealthOfPausesAndApprovals(t *testing.T) {
 	t.Parallel()
 	_, p := startProbedNode(t, Config{})
 	ctx := t.Context()
 	p.submit(api.Submission{Type: "a", Queue: "slow"})
 	p.submit(api.Submission{Type: "b"})
+	p.submit(api.Submission{Type: "b", Queue: "slow"})
 	mustSucceed(t, p.PauseQueue(ctx, "slow", ""))
 	p.must(p.PauseType(ctx, "b", "", time.Time{}))
 	p.must(p.PutWorkflow(ctx, "w", []byte("{workflow: w, steps: [{id: ask, approval: {}}]}"), client.Precondition{}))
 	p.must(p.StartRun(ctx, "w", nil, client.RunOptions{}))
-	p.reported("queue_paused/default/slow", "info: 1 job")
-	p.reported("type_paused/default/b", "info: 1 job")
+	p.reported("queue_paused/default/slow", "info: 2 jobs")
+	p.reported("type_paused/default/b", "info: 2 jobs")
 	run := p.reported("approvals_pending/default/w", "info: Workflow w has 1 run").Run
 	p.cleared("no_agent")
 	mustSucceed(t, p.ResumeQueue(ctx, "slow"))

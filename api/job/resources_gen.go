@@ -149,6 +149,7 @@ type AlertProblem struct {
 	Since      Time   `json:"since" doc:"When the problem started, or when the alert first saw it."`
 	LastEvent  Time   `json:"last_event,omitempty,omitzero" doc:"The time of the latest event."`
 	ResolvedAt Time   `json:"resolved_at,omitempty,omitzero" doc:"When the problem ended. Absent while it lasts."`
+	EndReason  string `json:"end_reason,omitempty" doc:"Why the problem is no longer reported, if it ended without a recovery."`
 }
 
 // AlertDelivery records the attempts to send one message of an alert.

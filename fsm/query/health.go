@@ -19,8 +19,8 @@ import (
 const (
 	healthSampleSize = 100
 
-	sqlFirstPendingJobs  = `SELECT id, ready_at, claims FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state = ? ORDER BY id LIMIT ?`
-	sqlNewestDeadLetters = `SELECT id, coalesce(finished_at, 0) FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state = ? ORDER BY id DESC LIMIT ?`
+	sqlFirstPendingJobs = `SELECT id, ready_at, claims FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state = ? ORDER BY id LIMIT ?`
+	sqlNewestFinished   = `SELECT id, coalesce(finished_at, 0) FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state = ? ORDER BY id DESC LIMIT ?`
 )
 
 // querySample runs one of the queries above.
@@ -183,7 +183,7 @@ func (rd *Reader) countRecentDeadLetters(ctx context.Context, namespace string, 
 	d := DeadLetterCount{Queue: t.queue, Type: t.jobType}
 	var examined int64
 	for _, state := range []job.State{job.Failed, job.TimedOut} {
-		err := rd.querySample(ctx, sqlNewestDeadLetters, record.QueueTypeColumn(model.KeyOf(namespace, t.queue), t.jobType), state, func(r database.RowScanner) (bool, error) {
+		err := rd.querySample(ctx, sqlNewestFinished, record.QueueTypeColumn(model.KeyOf(namespace, t.queue), t.jobType), state, func(r database.RowScanner) (bool, error) {
 			var id int64
 			var at job.Time
 			err := r.Scan(&id, &at)
@@ -213,4 +213,27 @@ func (rd *Reader) countRecentDeadLetters(ctx context.Context, namespace string, 
 		d.Count, d.Job = max(d.Count, 1), j.ID
 	}
 	return d, err
+}
+
+// ExpiredCount describes the recently expired jobs of one type in one queue.
+type ExpiredCount struct {
+	Count             int64
+	CountIsLowerBound bool
+	NewestJob         job.ID
+}
+
+// RecentlyExpired counts the jobs that have expired since the given time, among the 100 newest expired
+// jobs of a queue and type.
+func (rd *Reader) RecentlyExpired(ctx context.Context, queue model.Key, jobType string, since job.Time) (e ExpiredCount, err error) {
+	err = rd.querySample(ctx, sqlNewestFinished, record.QueueTypeColumn(queue, jobType), job.Expired, func(r database.RowScanner) (bool, error) {
+		var id int64
+		var at job.Time
+		err := r.Scan(&id, &at)
+		if at >= since {
+			e.Count, e.NewestJob = e.Count+1, max(e.NewestJob, job.ID(id))
+		}
+		return true, err
+	})
+	e.CountIsLowerBound = e.Count == healthSampleSize
+	return e, err
 }

@@ -51,7 +51,7 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "next queue or type of ready jobs", SQL: sqlNextReadyGroup},
 		{Name: "oldest ready job of a lower priority", SQL: sqlOldestReady},
 		{Name: "first pending jobs of a type", SQL: sqlFirstPendingJobs},
-		{Name: "newest dead letters of a type", SQL: sqlNewestDeadLetters},
+		{Name: "newest dead letters of a type", SQL: sqlNewestFinished},
 		{Name: "due jobs", SQL: sqlDueJobs},
 		{Name: "artifacts of a namespace", SQL: sqlListArtifacts},
 		{Name: "audit log", SQL: sqlAudit},

@@ -98,6 +98,7 @@ type AlertProblem struct {
 	Since      job.Time `json:"since" msg:"si" doc:"When the problem started, or when the alert first saw it."`
 	LastEvent  job.Time `json:"last_event,omitempty,omitzero" msg:"le,omitempty" doc:"The time of the latest event."`
 	ResolvedAt job.Time `json:"resolved_at,omitempty,omitzero" msg:"ra,omitempty" doc:"When the problem ended. Absent while it lasts."`
+	EndReason  string   `json:"end_reason,omitempty" msg:"er,omitempty" doc:"Why the problem is no longer reported, if it ended without a recovery."`
 	// Announced is set if a message has included the problem, and the problem has not become worse since.
 	Announced bool `json:"-" msg:"a,omitempty"`
 }

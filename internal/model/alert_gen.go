@@ -400,8 +400,8 @@ func (z *AlertDelivery) Msgsize() (s int) {
 func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(19)
-	var zb0001Mask uint32 /* 19 bits */
+	zb0001Len := uint32(20)
+	var zb0001Mask uint32 /* 20 bits */
 	_ = zb0001Mask
 	if z.Severity == "" {
 		zb0001Len--
@@ -463,9 +463,13 @@ func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.Announced == false {
+	if z.EndReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40000
+	}
+	if z.Announced == false {
+		zb0001Len--
+		zb0001Mask |= 0x80000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -557,6 +561,11 @@ func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.ResolvedAt))
 		}
 		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+			// string "er"
+			o = append(o, 0xa2, 0x65, 0x72)
+			o = msgp.AppendString(o, z.EndReason)
+		}
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "a"
 			o = append(o, 0xa1, 0x61)
 			o = msgp.AppendBool(o, z.Announced)
@@ -711,6 +720,12 @@ func (z *AlertProblem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.ResolvedAt = job.Time(zb0006)
 			}
+		case "er":
+			z.EndReason, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "EndReason")
+				return
+			}
 		case "a":
 			z.Announced, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -731,7 +746,7 @@ func (z *AlertProblem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *AlertProblem) Msgsize() (s int) {
-	s = 3 + 3 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Severity) + 2 + msgp.StringPrefixSize + len(z.Cause) + 2 + msgp.StringPrefixSize + len(z.Fix) + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.Type) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.StringPrefixSize + len(z.Workflow) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize
+	s = 3 + 3 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Severity) + 2 + msgp.StringPrefixSize + len(z.Cause) + 2 + msgp.StringPrefixSize + len(z.Fix) + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.Type) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.StringPrefixSize + len(z.Workflow) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.EndReason) + 2 + msgp.BoolSize
 	return
 }
 

@@ -112,6 +112,7 @@ func (r *AlertProblem) publicValue() job.AlertProblem {
 		Since:      r.Since,
 		LastEvent:  r.LastEvent,
 		ResolvedAt: r.ResolvedAt,
+		EndReason:  r.EndReason,
 	}
 }
 

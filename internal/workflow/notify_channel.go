@@ -15,6 +15,9 @@ import (
 const (
 	MaxMessageTitleBytes = 250
 	MaxMessageTextBytes  = 16 << 10
+	// MaxChatTextBytes keeps a message below Slack's 40,000 characters and Teams' 28 KB, even if every
+	// character must be escaped.
+	MaxChatTextBytes = 6000
 	MaxMessageDataBytes  = 128 << 10
 )
 

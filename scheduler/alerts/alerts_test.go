@@ -19,6 +19,7 @@ import (
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/health"
 )
 
@@ -51,6 +52,7 @@ func (h *harness) start() {
 		CheckHealth: func(context.Context) api.HealthReport {
 			h.mu.Lock()
 			defer h.mu.Unlock()
+			h.report.CheckedAt = wallNow()
 			return h.report
 		},
 		Send: func(ctx context.Context, a *model.Alert, m *Message) error {
@@ -195,6 +197,10 @@ func TestReminders(t *testing.T) {
 		h.set(model.AlertSpec{RemindEvery: 5 * job.Minute})
 		h.setConditions(warning("x"))
 		h.want(11*time.Minute, "Warning: x", "Still unresolved: x", "Still unresolved: x")
+		h.setConditions(warning("x"), warning("y"))
+		h.want(time.Minute, "Warning: y (and 1 more)")
+		h.setConditions(warning("x"))
+		h.want(time.Minute, "Resolved: y (1 still firing)")
 		h.setConditions()
 		h.want(11*time.Minute, "Resolved: x")
 	})
@@ -442,6 +448,44 @@ func TestRestoreKeepsUnsentEvents(t *testing.T) {
 		h.start()
 		if m := h.want(time.Minute, "2 job.failed events")[0]; len(m.Data.Problems) != 1 {
 			t.Errorf("got text %q", m.Text)
+		}
+	})
+}
+
+func TestChatTextNamesEveryProblem(t *testing.T) {
+	d, long := &model.AlertDelivery{}, strings.Repeat("é", maxTextBytes/2)
+	for i := range maxEntries + 2*job.MaxAlertEventTypes + 1 {
+		d.Problems = append(d.Problems, model.AlertProblem{Kind: "job.failed", Namespace: fmt.Sprint("n", i), LastEvent: 1, Count: 1, Cause: fmt.Sprint("problem-", i, long), Fix: long})
+		text := newMessage(&model.Alert{Name: "a"}, d).ChatText
+		if n := strings.Count(text, "problem-"); len(text) > workflow.MaxChatTextBytes || n != i+1 {
+			t.Fatalf("%d bytes name %d of %d problems", len(text), n, i+1)
+		}
+	}
+}
+
+type throttledError time.Duration
+
+func (throttledError) Error() string               { return "throttled" }
+func (e throttledError) RetryAfter() time.Duration { return time.Duration(e) }
+
+func TestRetryAfterDelaysNextAttempt(t *testing.T) {
+	for requested, want := range map[time.Duration]job.Duration{0: minBackoff, time.Minute: job.Minute, 100 * time.Hour: job.Hour} {
+		k := &tracker{lastAttempt: &attempt{number: 1, finished: wallNow(), err: throttledError(requested)}}
+		k.state.Deliveries = []model.AlertDelivery{{State: job.DeliveryPending}}
+		k.recordAttempt()
+		if got := k.state.Deliveries[0].NextAttemptAt.Sub(k.lastAttempt.finished); got != want {
+			t.Errorf("Retry-After %s: got %s, want %s", requested, got, want)
+		}
+	}
+}
+
+func TestAlertThatCannotMatchItsScheduleIsRejected(t *testing.T) {
+	run(t, func(t *testing.T, h *harness) {
+		h.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")}, &command.SetSchedule{Name: "s", Spec: model.ScheduleSpec{Workflow: "w"}})
+		h.set(model.AlertSpec{Schedule: "s", Events: []string{"job.failed", job.AlertRunFailed}})
+		r, err := h.Propose(t.Context(), command.Item{Command: setAlert("a", model.AlertSpec{Schedule: "s", Events: jobFailures.Events})})
+		if err != nil || r[0].Err == nil {
+			t.Errorf("got %+v, %v; want a rejection", r, err)
 		}
 	})
 }

@@ -60,13 +60,14 @@ func (t *term) observeConditions(ctx context.Context, all []*tracker) {
 	}
 	t.reports.record(&report, now)
 	// A schedule can fail and succeed between two reports, or while there is no leader.
-	stillFailing := map[string]bool{}
+	stillFailing, window := map[string]bool{}, t.cfg.Machine.Settings().EffectiveSettings().HealthWindow
 	for _, s := range t.cfg.Machine.Schedules() {
 		if c, ok := health.LatestScheduleFailure(t.cfg.Machine, s); ok {
 			failures.add(&c, now)
-			stillFailing[problemID(c.ID)] = s.Outcomes.ConsecutiveFailures > 0
+			stillFailing[problemID(c.ID)] = health.IsFailing(s, now, window)
 		}
 	}
+	recovery := &recoveryCheck{machine: t.cfg.Machine, report: &report, conditions: conditions, now: now}
 	for _, k := range list {
 		current := conditions.selectFor(k)
 		k.state.FailuresThrough = min(k.state.FailuresThrough, now) // the clock may have been set back
@@ -85,7 +86,7 @@ func (t *term) observeConditions(ctx context.Context, all []*tracker) {
 			current = append(current, p)
 		}
 		current = append(current, t.reports.uncheckedProblems(k, now)...)
-		k.updateConditions(current, &report, now)
+		k.updateConditions(ctx, current, recovery)
 		k.announceNewMembers(current, t.reports.appearedAt)
 	}
 }
@@ -109,10 +110,7 @@ func (k *tracker) noSuccessProblem(s *model.Schedule, now job.Time) *model.Alert
 		p.Fix = fmt.Sprintf("Create the schedule again, or run `orrery alert rm %s%s`.", k.row.Name, flag)
 		return p
 	}
-	if p.Since = s.CreatedAt; s.OutcomesOrZero().LastSuccess != nil {
-		p.Since = s.Outcomes.LastSuccess.FinishedAt
-	}
-	if now.Sub(p.Since) <= k.row.NoSuccessFor {
+	if p.Since = lastSuccessTime(s, k.row.NoSuccessFor); now.Sub(p.Since) <= k.row.NoSuccessFor {
 		return nil
 	}
 	p.Cause = fmt.Sprintf("Schedule %s has not succeeded in %s.", name, k.row.NoSuccessFor)
@@ -124,9 +122,22 @@ func (k *tracker) noSuccessProblem(s *model.Schedule, now job.Time) *model.Alert
 	return p
 }
 
+// lastSuccessTime returns when s last succeeded, or when it was created. A tick that started more than
+// maxDelay late, such as a backfill, counts as of its planned time.
+func lastSuccessTime(s *model.Schedule, maxDelay job.Duration) job.Time {
+	switch r := s.OutcomesOrZero().LastSuccess; {
+	case r == nil:
+		return s.CreatedAt
+	case !r.Manual && r.FinishedAt.Sub(r.PlannedAt)-r.Duration-s.Jitter-s.Template.Delay > maxDelay:
+		return max(r.PlannedAt, s.CreatedAt)
+	default:
+		return r.FinishedAt
+	}
+}
+
 // updateConditions adds and refreshes the current problems, which must be sorted by descending severity
-// within each kind. It resolves the other problems, unless their kind could not be checked.
-func (k *tracker) updateConditions(current []*model.AlertProblem, report *api.HealthReport, now job.Time) {
+// within each kind. It ends the other problems, unless they are only hidden.
+func (k *tracker) updateConditions(ctx context.Context, current []*model.AlertProblem, recovery *recoveryCheck) {
 	seen, members := map[string]bool{}, map[string]int64{}
 	for _, p := range current {
 		if seen[p.ID] || severityRank[p.Severity] < severityRank[k.row.MinSeverity] && k.find(p.ID) == nil {
@@ -144,16 +155,12 @@ func (k *tracker) updateConditions(current []*model.AlertProblem, report *api.He
 	}
 	for i := range k.state.Problems {
 		e := &k.state.Problems[i]
-		complete := e.ID == noSuccessID || report.Checked(e.Kind, e.Namespace)
-		if e.ID == sharedOverflowID(e.Kind) && k.row.AllNamespaces {
-			complete = !slices.Contains(report.Unchecked, e.Kind)
-		}
 		switch n := members[e.ID]; {
-		case n == 0 && complete && !isResolved(*e):
-			e.ResolvedAt, k.mustSave = now, true
+		case n == 0 && !isResolved(*e) && !recovery.isHidden(e, k.row.AllNamespaces):
+			e.ResolvedAt, e.EndReason, k.mustSave = recovery.now, recovery.endReason(ctx, e), true
 		case e.Overflow && n > e.Total:
 			e.Total, e.Announced, k.mustSave = n, false, true
-		case e.Overflow && n > 0 && complete && e.Announced:
+		case e.Overflow && n > 0 && e.Announced && !recovery.isHidden(e, k.row.AllNamespaces):
 			e.Total = n
 		}
 	}

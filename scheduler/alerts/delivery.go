@@ -2,8 +2,10 @@ package alerts
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
@@ -21,6 +23,8 @@ const (
 	// The delay before a retry doubles from minBackoff to maxBackoff.
 	minBackoff = 2 * job.Second
 	maxBackoff = 5 * job.Minute
+	// maxRetryAfter limits the delay that a receiver can request.
+	maxRetryAfter = time.Hour
 )
 
 // attempt is the outcome of one attempt to deliver a message.
@@ -120,4 +124,8 @@ func (k *tracker) recordAttempt() {
 	}
 	d.Error = textutil.Truncate(a.err.Error(), maxTextBytes)
 	d.NextAttemptAt = a.finished.Add(min(minBackoff<<min(a.number-1, 10), maxBackoff))
+	var throttled interface{ RetryAfter() time.Duration }
+	if errors.As(a.err, &throttled) {
+		d.NextAttemptAt = max(d.NextAttemptAt, job.TimeOf(a.finished.Time().Add(min(throttled.RetryAfter(), maxRetryAfter))))
+	}
 }

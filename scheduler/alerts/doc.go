@@ -9,5 +9,6 @@
 //   - service.go: the loop, and saving the state
 //   - tracker.go: the problems of one alert, and when they become a message
 //   - conditions.go, events.go: the sources of problems
+//   - recovery.go: whether a condition that has left the health report has recovered
 //   - delivery.go: sending and retrying; message.go: the text of a message
 package alerts

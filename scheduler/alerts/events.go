@@ -82,6 +82,9 @@ func (t *term) observeEvents(ctx context.Context, all []*tracker) error {
 		}
 	}
 	for _, k := range list {
+		if time.Since(k.observingSince) < k.row.ResolveAfter.Duration() {
+			continue
+		}
 		for i := range k.state.Problems {
 			if p := &k.state.Problems[i]; p.ResolvedAt == 0 && now.Sub(p.LastEvent) >= k.row.ResolveAfter {
 				p.ResolvedAt = now
@@ -96,7 +99,7 @@ func (k *tracker) skipTrimmed(trimmed uint64, now job.Time) {
 	if k.state.Cursor >= trimmed {
 		return
 	}
-	k.state.Cursor, k.mustSave = trimmed, true
+	k.state.Cursor, k.observingSince, k.mustSave = trimmed, time.Now(), true
 	if k.find(job.AlertEventsMissed) == nil {
 		k.state.Problems = append(k.state.Problems, model.AlertProblem{
 			ID: job.AlertEventsMissed, Kind: job.AlertEventsMissed, Severity: api.SeverityWarning, Namespace: k.namespace(), Since: now, ResolvedAt: now,

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 const maxHeadlineRunes = 100
@@ -19,11 +20,13 @@ type Message struct {
 	// ID is the same in every attempt.
 	ID          string
 	Title, Text string
-	Data        api.AlertMessage
+	// ChatText names the same problems as Text in at most workflow.MaxChatTextBytes.
+	ChatText string
+	Data     api.AlertMessage
 }
 
 func newMessage(row *model.Alert, d *model.AlertDelivery) *Message {
-	m := &Message{ID: d.ID, Title: title(row.Name, d.Problems), Data: api.AlertMessage{
+	m := &Message{ID: d.ID, Title: title(row.Name, d), Data: api.AlertMessage{
 		Alert: row.Name, Namespace: cmp.Or(row.Namespace, job.DefaultNamespace), Status: api.AlertResolved, StillFiring: d.StillFiring,
 	}}
 	if d.StillFiring+countFiringExcept(d.Problems, nil) > 0 {
@@ -34,27 +37,58 @@ func newMessage(row *model.Alert, d *model.AlertDelivery) *Message {
 		p := &d.Problems[i]
 		m.Data.Problems, paragraphs = append(m.Data.Problems, p.Public()), append(paragraphs, describe(p))
 	}
+	var footer string
 	if d.StillFiring > 0 {
-		paragraphs = append(paragraphs, fmt.Sprintf("Still unresolved: %s. See `orrery alert show %s%s`.",
-			textutil.FormatCount(d.StillFiring, "other problem"), row.Name, namespaceFlag(m.Data.Namespace)))
+		footer = fmt.Sprintf("Still unresolved: %s. See `orrery alert show %s%s`.",
+			textutil.FormatCount(d.StillFiring, "other problem"), row.Name, namespaceFlag(m.Data.Namespace))
 	}
-	m.Text = strings.Join(paragraphs, "\n\n")
+	m.Text = joinNonEmpty("\n\n", append(paragraphs, footer)...)
+	if m.ChatText = m.Text; len(m.Text) > workflow.MaxChatTextBytes {
+		footer = cmp.Or(footer, fmt.Sprintf("For details, see `orrery alert show %s%s`.", row.Name, namespaceFlag(m.Data.Namespace)))
+		m.ChatText = summarize(d.Problems, workflow.MaxChatTextBytes-len(footer)) + footer
+	}
 	return m
 }
 
-// compareUrgency sorts new and worsening problems first, then resolved ones, and then unchanged ones.
+// summarize returns one line for each problem, without its fix. The lines share maxBytes.
+func summarize(problems []model.AlertProblem, maxBytes int) string {
+	var b strings.Builder
+	mixed := slices.ContainsFunc(problems, func(p model.AlertProblem) bool { return p.Namespace != problems[0].Namespace })
+	for i, p := range problems {
+		var prefix string
+		if mixed && p.Namespace != "" {
+			prefix, p.Namespace = "["+p.Namespace+"] ", ""
+		}
+		p.Fix = ""
+		share := (maxBytes - b.Len()) / (len(problems) - i)
+		b.WriteString(textutil.Truncate(prefix+strings.ReplaceAll(describe(&p), "\n", " | "), share-len("…\n")) + "\n")
+	}
+	return b.String()
+}
+
+// compareUrgency sorts new and worsening problems first, then those that ended without a recovery, then
+// recovered ones, and then unchanged ones.
 func compareUrgency(a, b model.AlertProblem) int {
 	group := func(p model.AlertProblem) int {
-		return slices.Index([]bool{hasChanged(p) && !isResolved(p), isResolved(p), true}, true)
+		return slices.Index([]bool{hasChanged(p) && !isResolved(p), p.EndReason != "", isResolved(p), true}, true)
 	}
 	return cmp.Or(cmp.Compare(group(a), group(b)), cmp.Compare(severityRank[b.Severity], severityRank[a.Severity]))
 }
 
-// title names the alert and its most urgent problem.
-func title(alert string, problems []model.AlertProblem) string {
-	text := "[" + alert + "] " + textutil.TruncateRunes(headline(&problems[0]), maxHeadlineRunes)
-	if len(problems) > 1 {
-		text += fmt.Sprintf(" (and %d more)", len(problems)-1)
+// title names the alert and its most urgent problem. If that problem has ended, the title counts the
+// ended and the firing problems separately.
+func title(alert string, d *model.AlertDelivery) string {
+	text := "[" + alert + "] " + textutil.TruncateRunes(headline(&d.Problems[0]), maxHeadlineRunes)
+	more, firing := len(d.Problems)-1, 0
+	if isResolved(d.Problems[0]) {
+		listed := countFiringExcept(d.Problems, nil)
+		more, firing = more-listed, listed+d.StillFiring
+	}
+	if more > 0 {
+		text += fmt.Sprintf(" (and %d more)", more)
+	}
+	if firing > 0 {
+		text += fmt.Sprintf(" (%d still firing)", firing)
 	}
 	return text
 }
@@ -64,6 +98,10 @@ func headline(p *model.AlertProblem) string {
 	status := severityLabels[p.Severity]
 	switch {
 	case p.Kind == job.AlertEventsMissed:
+	case p.EndReason != "" && !p.Announced:
+		status = "Occurred and is no longer reported (" + p.EndReason + ")"
+	case p.EndReason != "":
+		status = "No longer reported (" + p.EndReason + ")"
 	case isResolved(*p) && (!p.Announced || p.Count > 0):
 		status = "Occurred and resolved"
 	case isResolved(*p):

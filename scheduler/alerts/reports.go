@@ -43,6 +43,9 @@ func (h *reportHistory) record(r *api.HealthReport, now job.Time) {
 	*h = next
 }
 
+// uncheckedID returns the ID of the problem that reports an incomplete check for p's kind and namespace.
+func uncheckedID(p *model.AlertProblem) string { return problemID("unchecked", p.Kind, p.Namespace) }
+
 // uncheckedProblems returns a problem for each incomplete check that may hide a condition from an alert.
 func (h *reportHistory) uncheckedProblems(k *tracker, now job.Time) (list []*model.AlertProblem) {
 	for _, kind := range h.latest.Unchecked {
@@ -60,7 +63,7 @@ func (h *reportHistory) uncheckedProblems(k *tracker, now job.Time) (list []*mod
 			if k.excludes(p) || !hasElapsed(p.Since, now, uncheckedGrace) {
 				continue
 			}
-			p.ID = problemID("unchecked", kind, namespace)
+			p.ID = uncheckedID(&p)
 			p.Cause = fmt.Sprintf("The check for %s is incomplete, so this alert may miss problems.", kind)
 			p.Fix = fmt.Sprintf("The namespace has too many problems, or takes too long to check. Fix those that `orrery doctor%s` lists.", namespaceFlag(namespace))
 			list = append(list, new(p))

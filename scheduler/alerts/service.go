@@ -37,7 +37,8 @@ type Config struct {
 	// CheckHealth returns the conditions of all namespaces.
 	CheckHealth func(context.Context) api.HealthReport
 	// Send makes one attempt to deliver a message to the alert's channel. It must enforce
-	// access.CheckAlert and a timeout, and its error must not contain secrets.
+	// access.CheckAlert and a timeout, and its error must not contain secrets. The error may have a
+	// RetryAfter method, which returns the minimum time.Duration until the next attempt.
 	Send func(ctx context.Context, alert *model.Alert, m *Message) error
 	// Log and Registerer may be nil.
 	Log        *slog.Logger
@@ -125,7 +126,7 @@ func (t *term) loadTrackers() (list []*tracker) {
 	for _, row := range t.cfg.Machine.Alerts() {
 		k := old[row.Key()]
 		if k == nil {
-			k = new(tracker)
+			k = &tracker{observingSince: time.Now()}
 		}
 		k.load(row, access.AlertViewsCluster(t.cfg.Machine, row))
 		t.trackers[row.Key()], list = k, append(list, k)

@@ -24,6 +24,9 @@ type tracker struct {
 	// mustSave is set if state has a change that should not wait for saveInterval.
 	mustSave     bool
 	viewsCluster bool
+	// observingSince is when this leader started to see all of the alert's events. Only the time since
+	// then counts as quiet, because no job can fail while the cluster is down.
+	observingSince time.Time
 	// lastAttempt outlives a reload, so that editing an alert does not repeat a delivered message.
 	lastAttempt *attempt
 }
@@ -194,7 +197,7 @@ func (k *tracker) createMessageIfDue(now job.Time) {
 	}
 	sortForMessage(d.Problems)
 	d.StillFiring = countFiringExcept(s.Problems, d.Problems)
-	d.Title = title(k.row.Name, d.Problems)
+	d.Title = title(k.row.Name, &d)
 	s.Problems, s.ChangedAt, k.mustSave = slices.DeleteFunc(s.Problems, isResolved), 0, true
 	s.Deliveries = slices.Insert(s.Deliveries[:min(len(s.Deliveries), job.MaxAlertDeliveries-1)], 0, d)
 }

@@ -96,7 +96,7 @@ func LatestScheduleFailure(m *fsm.Machine, s *model.Schedule) (api.Condition, bo
 		c.Queue = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, t.Defaults).Queue
 	}
 	c.Since, c.Job, c.Run = last.FinishedAt, last.Job, last.Run
-	c.Cause = fmt.Sprintf("Schedule %s failed: %s.", s.Name, cmp.Or(s.Outcomes.LastError, "the result is "+last.State))
+	c.Cause = "Schedule " + s.Name + " failed" + failureDetail(s.Outcomes) + "."
 	c.Fix = "See its results with " + scheduleCommand("show", s) + "."
 	return c, true
 }

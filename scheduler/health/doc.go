@@ -10,7 +10,7 @@
 //   - findings.go: collects conditions, and limits their number
 //   - cluster.go: quorum and the state of each member
 //   - node.go: disk space, backups and certificates
-//   - namespace.go: the list of checks for each namespace; dead letters and offline agents
+//   - namespace.go: the list of checks for each namespace; dead letters, expired jobs and offline agents
 //   - pending.go: pending jobs that are paused, have no agent or have waited too long
 //   - schedules.go: schedules that fail, miss ticks or overrun
 //   - approvals.go: runs that wait for an approval

@@ -24,6 +24,7 @@ var namespaceChecks = []struct {
 	{[]string{api.ConditionAgentsOffline}, (*Checker).checkOfflineAgents},
 	{[]string{api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning}, (*Checker).checkSchedules},
 	{[]string{api.ConditionDeadLetters}, (*Checker).checkDeadLetters},
+	{[]string{api.ConditionJobsExpired}, (*Checker).checkExpiredJobs},
 	{[]string{api.ConditionDeliveryFailing}, (*Checker).checkDeliveries},
 	{[]string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionQueuePaused, api.ConditionTypePaused}, (*Checker).checkPendingJobs},
 	{[]string{api.ConditionApprovalsPending}, (*Checker).checkApprovals},
@@ -171,13 +172,53 @@ func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace) error {
 	}
 	for _, d := range list {
 		filter := fmt.Sprintf("--type %s --queue %s", d.Type, d.Queue)
+		retry := n.command("dead redrive %s", filter)
+		if j, err := c.cfg.Machine.Job(ctx, d.Job); err == nil && j.RunStep != nil { // the job of a step cannot be redriven
+			retry = fmt.Sprintf("%s if that run has failed. Then delete the dead letters with %s", n.command("run retry %s", c.rootRun(ctx, j.RunStep.Run)), n.command("dead purge %s", filter))
+		}
 		n.add(api.Condition{
 			Kind: api.ConditionDeadLetters, Severity: api.SeverityWarning, Queue: d.Queue, Type: d.Type, Job: d.Job, Count: d.Count, Since: d.FirstFailedAt,
 			Cause: fmt.Sprintf("%s of type %s in queue %s failed permanently in the last %s.", formatJobCount(d.Count, d.CountIsLowerBound), d.Type, d.Queue, n.settings.HealthWindow),
-			Fix:   fmt.Sprintf("See the errors with %s. After you fix the cause, run %s.", n.command("dead ls %s", filter), n.command("dead redrive %s", filter)),
+			Fix:   fmt.Sprintf("See the errors with %s. After you fix the cause, run %s.", n.command("dead ls %s", filter), retry),
 		})
 	}
 	return err
+}
+
+// rootRun returns the top-level run that contains a run.
+func (c *Checker) rootRun(ctx context.Context, id job.ID) job.ID {
+	for {
+		r, err := c.cfg.Machine.WorkflowRun(ctx, id)
+		if err != nil || r.Parent == nil {
+			return id
+		}
+		id = r.Parent.Run
+	}
+}
+
+// checkExpiredJobs reports jobs that recently expired. They may never be pending for long enough to cause
+// another condition.
+func (c *Checker) checkExpiredJobs(ctx context.Context, n *namespace) error {
+	if n.jobCounts[job.Expired] == 0 {
+		return nil
+	}
+	for _, row := range c.cfg.Machine.JobCountsByQueueAndType(n.storedName) {
+		if row.CountsByState[job.Expired] == 0 {
+			continue
+		}
+		e, err := c.cfg.Machine.Query().RecentlyExpired(ctx, model.KeyOf(n.storedName, row.Queue), row.Type, n.now.Add(-n.settings.HealthWindow))
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		if e.Count > 0 {
+			n.add(api.Condition{
+				Kind: api.ConditionJobsExpired, Severity: api.SeverityWarning, Queue: row.Queue, Type: row.Type, Job: e.NewestJob, Count: e.Count,
+				Cause: fmt.Sprintf("%s of type %s in queue %s expired without starting in the last %s.", formatJobCount(e.Count, e.CountIsLowerBound), row.Type, row.Queue, n.settings.HealthWindow),
+				Fix:   "Check with " + n.command("agents ls") + " that enough agents handle them, or give the jobs more time to start.",
+			})
+		}
+	}
+	return nil
 }
 
 // formatJobCount formats a number of jobs for the start of a sentence.

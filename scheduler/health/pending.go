@@ -40,7 +40,6 @@ func (c *Checker) checkPendingJobs(ctx context.Context, n *namespace) error {
 		}
 		if q.Paused {
 			n.addPause(api.Condition{Kind: api.ConditionQueuePaused, Queue: q.Name, Count: q.PendingCount(), Since: q.PausedAt}, "queue", q.Name)
-			continue
 		}
 		for jobType, err := range m.Query().PendingTypes(ctx, q.Key()) {
 			if err != nil {
@@ -49,8 +48,10 @@ func (c *Checker) checkPendingJobs(ctx context.Context, n *namespace) error {
 			b := backlog{q.Name, jobType, max(counts[[2]string{q.Name, jobType}], 1)} // some types have no counters
 			if t := m.Type(model.KeyOf(n.storedName, jobType)); t != nil && t.Paused {
 				pausedTypes[t] += b.count
-			} else if err := c.checkBacklog(ctx, n, b); err != nil {
-				return err
+			} else if !q.Paused {
+				if err := c.checkBacklog(ctx, n, b); err != nil {
+					return err
+				}
 			}
 		}
 	}
@@ -71,12 +72,11 @@ func (n *namespace) addPause(c api.Condition, noun, name string) {
 // the jobs before it finish. If they do not finish, the backlog is reported as old.
 func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog) error {
 	groups, err := c.cfg.Machine.Query().FirstPendingJobs(ctx, model.KeyOf(n.storedName, b.queue), b.jobType)
-	if err != nil {
+	if err != nil || len(groups) == 0 {
 		return err
 	}
 	noAgent := api.Condition{Kind: api.ConditionNoAgent, Severity: api.SeverityWarning, Queue: b.queue, Type: b.jobType}
 	var reason string
-	var oldest *query.PendingGroup // of the groups that an agent can take
 	var examined int64
 	work := budget.New(ctx, selectorBudget)
 	for i := range groups {
@@ -94,8 +94,6 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog) err
 			if noAgent.Count += g.Count; reason == "" {
 				reason, noAgent.Fix, noAgent.Job, noAgent.Since = problem, fix, g.Job, g.ReadyAt
 			}
-		} else if oldest == nil {
-			oldest = g
 		}
 	}
 	if reason != "" {
@@ -105,7 +103,7 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog) err
 		noAgent.Cause = fmt.Sprintf("%s of type %s in queue %s cannot start because %s.", formatJobCount(noAgent.Count, examined < b.count), b.jobType, b.queue, reason)
 		n.add(noAgent)
 	}
-	if limit := n.settings.HealthBacklogAge; oldest != nil && limit != model.SettingOff && n.now.Sub(oldest.ReadyAt) >= limit {
+	if oldest, limit := &groups[0], n.settings.HealthBacklogAge; limit != model.SettingOff && n.now.Sub(oldest.ReadyAt) >= limit {
 		n.add(api.Condition{
 			Kind: api.ConditionBacklogOld, Severity: api.SeverityWarning, Queue: b.queue, Type: b.jobType, Job: oldest.Job, Count: b.count, Since: oldest.ReadyAt.Add(limit),
 			Cause: fmt.Sprintf("Queue %s has %s of type %s, and the oldest has waited %s.", b.queue, textutil.FormatCount(b.count, "pending job"), b.jobType, n.age(oldest.ReadyAt)),

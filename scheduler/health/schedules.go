@@ -7,35 +7,38 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// checkSchedules reports the active schedules that fail, miss ticks or overrun.
+// checkSchedules reports the active schedules that fail, miss ticks or overrun, and the ended ones that
+// recently failed.
 func (c *Checker) checkSchedules(ctx context.Context, n *namespace) error {
 	for _, s := range n.schedules {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if !s.Active() {
+		failing := IsFailing(s, n.now, n.settings.HealthWindow)
+		if s.Paused || !s.Active() && !failing {
 			continue
 		}
-		var defaults *job.Defaults
 		add := func(condition api.Condition) {
-			condition.Queue = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, defaults).Queue
+			condition.Queue = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, typeDefaults(c.cfg.Machine, s)).Queue
 			n.add(condition)
 		}
-		if t := c.cfg.Machine.Type(model.KeyOf(s.Namespace, s.Template.Type)); t != nil {
-			defaults = t.Defaults
+		if !s.Active() {
+			add(scheduleFailing(s))
+			continue
 		}
-		late, isLate := c.checkNextTick(n, s, defaults)
+		late, isLate := checkNextTick(c.cfg.Machine, s, n.now)
 		if isLate {
 			add(late)
 		}
 		o := s.OutcomesOrZero()
-		if o.ConsecutiveFailures > 0 && o.LastFailure != nil && late.Kind != api.ConditionScheduleFailing {
+		if failing && late.Kind != api.ConditionScheduleFailing {
 			add(scheduleFailing(s))
 		}
 		if o.MissedTicks > 0 && late.Kind != api.ConditionScheduleMissed {
@@ -48,6 +51,37 @@ func (c *Checker) checkSchedules(ctx context.Context, n *namespace) error {
 	return nil
 }
 
+func typeDefaults(m *fsm.Machine, s *model.Schedule) *job.Defaults {
+	if t := m.Type(model.KeyOf(s.Namespace, s.Template.Type)); t != nil {
+		return t.Defaults
+	}
+	return nil
+}
+
+// IsFailing reports whether s has failed since its last success. An ended schedule has no tick that could
+// succeed, so its failure counts only for the given window.
+func IsFailing(s *model.Schedule, now job.Time, window job.Duration) bool {
+	o := s.OutcomesOrZero()
+	return o.ConsecutiveFailures > 0 && o.LastFailure != nil && (s.Active() || s.Paused || now.Sub(o.LastFailure.FinishedAt) < window)
+}
+
+// IsOverdue reports whether s is active and its next tick should have been recorded by now.
+func IsOverdue(m *fsm.Machine, s *model.Schedule, now job.Time) bool {
+	if !s.Active() {
+		return false
+	}
+	_, late := checkNextTick(m, s, now)
+	return late
+}
+
+// failureDetail returns what is known about the latest failure, as the end of a sentence.
+func failureDetail(o *job.ScheduleOutcomes) string {
+	if o.LastError == "" && o.LastFailure.State == job.Failed.String() {
+		return ""
+	}
+	return ": " + cmp.Or(o.LastError, "the latest result is "+o.LastFailure.State)
+}
+
 func scheduleFailing(s *model.Schedule) api.Condition {
 	c, o := newScheduleCondition(api.ConditionScheduleFailing, s), s.Outcomes
 	c.Count, c.Since, c.Job, c.Run = o.ConsecutiveFailures, o.FailingSince, o.LastFailure.Job, o.LastFailure.Run
@@ -55,8 +89,12 @@ func scheduleFailing(s *model.Schedule) api.Condition {
 	if c.Count > 1 {
 		c.Cause += fmt.Sprintf(" %d times in a row", c.Count)
 	}
-	c.Cause += ": " + cmp.Or(o.LastError, "the latest result is "+o.LastFailure.State) + "."
-	c.Fix = fmt.Sprintf("See its results with %s. After you fix the cause, run %s or wait for the next tick.", scheduleCommand("show", s), scheduleCommand("run", s))
+	c.Cause += failureDetail(o) + "."
+	c.Fix = fmt.Sprintf("See its results with %s. After you fix the cause, run %s", scheduleCommand("show", s), scheduleCommand("run", s))
+	if s.Active() {
+		c.Fix += " or wait for the next tick"
+	}
+	c.Fix += "."
 	return c
 }
 
@@ -91,8 +129,8 @@ func keepsFinishing(o *job.ScheduleOutcomes) bool {
 }
 
 // checkNextTick returns a condition if the next tick of s should have been recorded by now.
-func (c *Checker) checkNextTick(n *namespace, s *model.Schedule, defaults *job.Defaults) (api.Condition, bool) {
-	isLate := func(planned job.Time) bool { return planned != 0 && n.now.Sub(planned) > s.Jitter+job.TickGracePeriod }
+func checkNextTick(m *fsm.Machine, s *model.Schedule, now job.Time) (api.Condition, bool) {
+	isLate := func(planned job.Time) bool { return planned != 0 && now.Sub(planned) > s.Jitter+job.TickGracePeriod }
 	if !isLate(s.Next) {
 		return api.Condition{}, false
 	}
@@ -115,14 +153,14 @@ func (c *Checker) checkNextTick(n *namespace, s *model.Schedule, defaults *job.D
 		return found(api.ConditionScheduleMissed, fmt.Sprintf("The tick of schedule %s for %s has not fired.", s.Name, next),
 			"Check the leader's disk space and load, and look for warnings in "+scheduleCommand("show", s)+".")
 	}
-	if denied := access.Resolve(c.cfg.Machine, s.ResponsibleIdentity()).CheckSchedule(s.Namespace, &s.ScheduleSpec, defaults); denied != nil {
+	if denied := access.Resolve(m, s.ResponsibleIdentity()).CheckSchedule(s.Namespace, &s.ScheduleSpec, typeDefaults(m, s)); denied != nil {
 		return found(api.ConditionScheduleFailing, fmt.Sprintf("Schedule %s cannot fire: %s.", s.Name, denied.Message),
 			"Restore the identity's role, or set the schedule's run_as field to another identity.")
 	}
 	cause := fmt.Sprintf("Agent %s has not reported the ticks of schedule %s since the one planned for %s.", s.Agent, s.Name, next)
-	a, err := c.cfg.Machine.Agent(model.KeyOf(s.Namespace, s.Agent))
+	a, err := m.Agent(model.KeyOf(s.Namespace, s.Agent))
 	switch {
-	case err != nil, s.AgentRev == 0, a.Status != job.AgentReady && a.Status != job.AgentDraining && n.now.Sub(a.DisconnectedAt) >= n.settings.HealthGrace:
+	case err != nil, s.AgentRev == 0, a.Status != job.AgentReady && a.Status != job.AgentDraining && now.Sub(a.DisconnectedAt) >= m.Settings().EffectiveSettings().HealthGrace:
 		return found(api.ConditionScheduleMissed, cause, "Make sure that the agent is connected and was started with --outbox. An offline agent reports its ticks when it reconnects.")
 	case isLate(following): // an agent reports a tick only when its job has finished
 		return found(api.ConditionScheduleOverrunning, cause, "The agent is connected. Check whether the job is stuck there, and whether the agent was started with --outbox.")

@@ -88,6 +88,8 @@ func TestScheduleFailing(t *testing.T) {
 	runScheduleScenario(t, "the schedule ends", func(s scheduleScenario) {
 		s.request(http.MethodPut, scenarioSchedule, `{"expressions":"@every 10s","end":"`+time.Now().Add(2*period).Format(time.RFC3339)+`","template":{"type":"work","payload":{"end":"permanent"}}}`)
 		s.wantAfter(period, failing, "failed")
+		s.wantAfter(2*period, failing, "failed")
+		s.execute(operation{MethodOrAction: doOutage, Duration: time.Hour})
 		s.wantClearAfter(period)
 	})
 	runScheduleScenario(t, "the workflow is deleted", func(s scheduleScenario) {
@@ -138,6 +140,10 @@ func TestScheduleMissed(t *testing.T) {
 		s.wantClearAfter(30 * time.Second)
 		s.execute(operation{MethodOrAction: doKillAgent, Agent: edgeAgent})
 		s.wantAfter(3*time.Minute, api.ConditionScheduleMissed, "Agent edge")
+		var view api.Schedule
+		if s.get("", scenarioSchedule, &view); !view.Overdue {
+			s.test.Error("the schedule is not overdue")
+		}
 		s.startAgent(edgeAgent)
 		s.wantClearAfter(30 * time.Second)
 	})

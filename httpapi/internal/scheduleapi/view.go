@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/scheduler/admission"
+	"github.com/orrery-io/orrery/scheduler/health"
 )
 
 // scheduleStates returns the values that scheduleState can return.
@@ -50,7 +51,7 @@ func (h *Handler) withTypeDefaults(row *model.Schedule) *model.Schedule {
 // of scheduleWarnings.
 func (h *Handler) scheduleView(row *model.Schedule, now job.Time, warn bool) *api.Schedule {
 	effective := h.withTypeDefaults(row)
-	s := &api.Schedule{Schedule: *effective.Public(), State: scheduleState(row), NextAt: row.Next}
+	s := &api.Schedule{Schedule: *effective.Public(), State: scheduleState(row), NextAt: row.Next, Overdue: health.IsOverdue(h.Machine, row, now)}
 	rule, err := compileCronRule(row)
 	if err != nil {
 		// The schedule passed validation when it was saved, but it can fail to compile now if it

@@ -1743,6 +1743,8 @@ export interface components {
             open_jobs?: ID[];
             /** @description How the schedule's jobs or runs have ended. Omitted until the first tick or manual run. */
             outcomes?: components["schemas"]["ScheduleOutcomes"];
+            /** @description Whether a tick should have been recorded by now, for example by the agent of a local schedule. The health report gives the cause. */
+            overdue?: boolean;
             /**
              * @description The policy for a tick that is due while earlier jobs of the schedule are unfinished.
              * @enum {string}

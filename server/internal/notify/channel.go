@@ -16,6 +16,16 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
+// SendMessage is like Send for a request that has a Message. Its error has a RetryAfter method.
+func (s *Sender) SendMessage(ctx context.Context, n *workflow.NotifyRequest) error {
+	ctx, cancel := context.WithTimeout(ctx, n.Timeout.Duration())
+	defer cancel()
+	if _, err := s.sendToChannel(ctx, n.Message, n.SecretValues); err != nil {
+		return maskError(err, n.SecretValues)
+	}
+	return nil
+}
+
 // sendToChannel delivers a message and returns the step's output. The output omits the response, which
 // the sender of a message has no need to read.
 func (s *Sender) sendToChannel(ctx context.Context, m *workflow.ChannelMessage, secrets map[string]string) (job.JSON, error) {

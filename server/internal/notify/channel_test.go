@@ -2,12 +2,14 @@ package notify
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
@@ -74,10 +76,10 @@ func TestTeamsMessageIsAdaptiveCard(t *testing.T) {
 }
 
 func TestChatMessagesFitSizeLimits(t *testing.T) {
-	for _, channelType := range []string{job.ChannelSlack, job.ChannelTeams} {
-		for _, unit := range []string{"&", "\x01", "\"", "a\n", "é"} {
+	for channelType, limit := range map[string]int{job.ChannelSlack: 40_000, job.ChannelTeams: 25_000} {
+		for _, unit := range []string{"&", "\x01", "\"", "a\n", "é", "a\xff"} {
 			body := postedBody(t, channelType, strings.Repeat(unit, workflow.MaxMessageTitleBytes), strings.Repeat(unit, workflow.MaxMessageTextBytes))
-			if len(body) > 25_000 {
+			if len(body) > limit {
 				t.Errorf("a %s message of %q has %d bytes", channelType, unit, len(body))
 			}
 		}
@@ -117,5 +119,18 @@ func TestWebhookIsNotSentWithInvalidKey(t *testing.T) {
 		if failed == nil || !strings.Contains(failed.Message, "must hold a base64 key") {
 			t.Errorf("%s: got %+v", key, failed)
 		}
+	}
+}
+
+func TestSendMessageReturnsRetryAfter(t *testing.T) {
+	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Retry-After", "60")
+		w.WriteHeader(http.StatusTooManyRequests)
+	}))
+	defer receiver.Close()
+	m := &workflow.ChannelMessage{Channel: &model.Channel{ChannelSpec: model.ChannelSpec{Type: job.ChannelSlack, URL: receiver.URL}}}
+	err := senderAllowing(t, "127.0.0.1").SendMessage(t.Context(), &workflow.NotifyRequest{Timeout: job.Minute, Message: m})
+	if e, ok := errors.AsType[*sendError](err); !ok || e.RetryAfter() != time.Minute {
+		t.Errorf("got %#v", err)
 	}
 }

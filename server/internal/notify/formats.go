@@ -19,12 +19,8 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// These limits keep a chat message below Slack's 40,000 characters and Teams' 28 KB, even if every
-// character must be escaped.
-const (
-	maxChatTextBytes = 3000
-	maxTeamsLines    = 50
-)
+// maxTeamsLines limits the elements of a card. The last element holds all remaining lines.
+const maxTeamsLines = 50
 
 // minSigningKeyBytes is the shortest key that Standard Webhooks allows.
 const minSigningKeyBytes = 24
@@ -72,9 +68,14 @@ var (
 	bareMention  = regexp.MustCompile(`(?i)@(all|channel|everyone|here)`)
 )
 
+// chatText returns the text for a chat service. It replaces invalid bytes, each of which takes six in JSON.
+func chatText(m *workflow.ChannelMessage) string {
+	return textutil.Truncate(strings.ToValidUTF8(m.Text, "?"), workflow.MaxChatTextBytes)
+}
+
 // slackMessage uses no blocks, because most Slack-compatible services ignore them.
 func slackMessage(m *workflow.ChannelMessage) object {
-	text := strings.TrimSpace("*" + singleLine(m.Title) + "*\n" + textutil.Truncate(m.Text, maxChatTextBytes))
+	text := strings.TrimSpace("*" + singleLine(m.Title) + "*\n" + chatText(m))
 	return object{"text": bareMention.ReplaceAllString(slackEscaper.Replace(text), "@\u200b$1"), "unfurl_links": false, "unfurl_media": false}
 }
 
@@ -82,7 +83,7 @@ func slackMessage(m *workflow.ChannelMessage) object {
 func teamsMessage(m *workflow.ChannelMessage) object {
 	title := object{"type": "TextRun", "text": singleLine(m.Title), "weight": "Bolder", "size": "Medium"}
 	body := []object{{"type": "RichTextBlock", "inlines": []object{title}}}
-	for _, line := range strings.SplitN(textutil.Truncate(m.Text, maxChatTextBytes), "\n", maxTeamsLines) {
+	for _, line := range strings.SplitN(chatText(m), "\n", maxTeamsLines) {
 		if line = singleLine(line); line != "" {
 			body = append(body, object{"type": "RichTextBlock", "spacing": "Small", "inlines": []object{{"type": "TextRun", "text": line}}})
 		}

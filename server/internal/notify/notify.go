@@ -13,8 +13,10 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strconv"
 	"strings"
 	"syscall"
+	"time"
 	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -118,15 +120,30 @@ const (
 type sendError struct {
 	kind, message string
 	httpStatus    int
+	retryAfter    time.Duration
 }
 
 func (e *sendError) Error() string { return e.message }
+
+// RetryAfter returns the delay that the receiver requested, or zero.
+func (e *sendError) RetryAfter() time.Duration { return e.retryAfter }
+
+// parseRetryAfter parses a number of seconds or an HTTP date. It returns zero for anything else.
+func parseRetryAfter(text string) time.Duration {
+	if seconds, err := strconv.ParseInt(text, 10, 32); err == nil {
+		return time.Duration(max(seconds, 0)) * time.Second
+	}
+	if at, err := http.ParseTime(text); err == nil {
+		return max(time.Until(at), 0)
+	}
+	return 0
+}
 
 // maskError removes secrets from an error, which can quote any part of a response.
 func maskError(err error, secrets map[string]string) *sendError {
 	masked := &sendError{kind: unreachableKind, message: err.Error()}
 	if e, ok := errors.AsType[*sendError](err); ok {
-		masked.kind, masked.httpStatus = e.kind, e.httpStatus
+		masked.kind, masked.httpStatus, masked.retryAfter = e.kind, e.httpStatus, e.retryAfter
 	}
 	if len(secrets) > 0 {
 		masked.message = new(secret.Masker).With(secrets).Text(masked.message, secret.Edges{})
@@ -163,6 +180,7 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyReque
 		return nil, err
 	}
 	defer resp.Body.Close()
+	retryAfter := parseRetryAfter(resp.Header.Get("Retry-After"))
 	resp.Header, resp.Trailer = nil, nil // free the headers, because the body may be slow to arrive
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err != nil {
@@ -176,7 +194,7 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyReque
 		body = masker.JSON(body) // also masks a body that is not JSON
 	}
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
-		return nil, &sendError{kind: rejectedKind, httpStatus: resp.StatusCode, message: fmt.Sprintf("the request was rejected with status %s: %.200s", resp.Status, body)}
+		return nil, &sendError{kind: rejectedKind, httpStatus: resp.StatusCode, retryAfter: retryAfter, message: fmt.Sprintf("the request was rejected with status %s: %.200s", resp.Status, body)}
 	}
 	return encodeOutput(resp.StatusCode, body)
 }

@@ -373,6 +373,8 @@ export interface components {
              * @description The number of events since the previous message.
              */
             count?: number;
+            /** @description Why the problem is no longer reported, if it ended without a recovery. */
+            end_reason?: string;
             /** @description What to do about it. */
             fix?: string;
             /** @description Identifies the problem in all messages of the alert. */
@@ -3842,6 +3844,8 @@ export interface components {
             open_jobs?: number[];
             /** @description How the schedule's jobs or runs have ended. Omitted until the first tick or manual run. */
             outcomes?: components["schemas"]["ScheduleOutcomes"];
+            /** @description Whether a tick should have been recorded by now, for example by the agent of a local schedule. The health report gives the cause. */
+            overdue?: boolean;
             /**
              * @description The policy for a tick that is due while earlier jobs of the schedule are unfinished.
              * @enum {string}

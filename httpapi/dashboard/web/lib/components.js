@@ -50,6 +50,7 @@ const stateColors = {
   timed_out: "bad",
   failing: "bad",
   missed: "bad",
+  overdue: "waiting",
   overrunning: "waiting",
   lost: "bad",
   offline: "bad",

@@ -89,6 +89,7 @@ function pageOf(c) {
   if (c.run) return link(["runs", c.run]);
   if (c.kind === "agents_offline") return link("agents");
   if (c.kind === "dead_letters") return link("dead-letters", { filter });
+  if (c.kind === "jobs_expired") return link("jobs", { filter: "state=expired " + filter });
   if (c.kind === "queue_paused") return link(["queues", c.queue ?? ""]);
   return filter ? link("jobs", { filter: "state=pending " + filter }) : link("");
 }

@@ -14,9 +14,10 @@ import { Table } from "../lib/table.js";
  * Returns the schedule's state, or its most serious problem if it is active.
  * @param {Api<"Schedule">} s
  */
-export function scheduleStatus({ state, overlap, outcomes }) {
+export function scheduleStatus({ state, overdue, overlap, outcomes }) {
   if (state !== "active") return state;
   if (outcomes?.consecutive_failures) return "failing";
+  if (overdue) return "overdue";
   if (outcomes?.missed_ticks) return "missed";
   return outcomes?.overrun_ticks && overlap !== "allow" ? "overrunning" : state;
 }

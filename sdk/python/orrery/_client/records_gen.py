@@ -1067,6 +1067,9 @@ class Schedule(Record):
     """The IDs of the 100 most recent unfinished jobs or runs, oldest first."""
     outcomes: ScheduleOutcomes | None
     """How the schedule's jobs or runs have ended. Omitted until the first tick or manual run."""
+    overdue: bool
+    """Whether a tick should have been recorded by now, for example by the agent of a local schedule. The
+    health report gives the cause."""
     overlap: Literal["allow", "skip", "queue_one", "cancel_running"]
     """The policy for a tick that is due while earlier jobs of the schedule are unfinished."""
     pause_reason: str | None

@@ -1,0 +1,108 @@
+package alerts
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+func TestPauseIsNotARecovery(t *testing.T) {
+	run(t, func(t *testing.T, h *harness) {
+		h.createSchedule()
+		h.set(model.AlertSpec{})
+		overrun, pause := warning("y"), warning("x")
+		overrun.Kind, overrun.Schedule = api.ConditionScheduleOverrunning, "backup"
+		pause.ID, pause.Kind, pause.Severity = "pause", api.ConditionQueuePaused, api.SeverityInfo
+		h.setConditions(warning("x"), overrun)
+		h.want(time.Minute, "Warning: x (and 1 more)")
+		h.MustApply(&command.PauseSchedule{Name: "backup", Paused: true})
+		h.setConditions(pause)
+		h.want(2 * time.Minute)
+		h.setConditions()
+		h.want(2*time.Minute, "Resolved: x (1 still firing)")
+		h.MustApply(&command.DeleteSchedule{Name: "backup"})
+		if m := h.want(time.Minute, "No longer reported (the schedule was deleted): y")[0]; m.Data.Problems[0].EndReason == "" {
+			t.Error("the webhook data has no reason")
+		}
+	})
+}
+
+func TestFilteredConditionIsNotARecovery(t *testing.T) {
+	run(t, func(t *testing.T, h *harness) {
+		h.set(model.AlertSpec{Queue: "x"})
+		x := warning("x")
+		h.setConditions(x)
+		h.want(time.Minute, "Warning: x")
+		x.Queue = "moved"
+		h.setConditions(x)
+		h.want(time.Minute, "No longer reported (it no longer matches")
+	})
+}
+
+func TestOldDeadLetterIsNotARecovery(t *testing.T) {
+	run(t, func(t *testing.T, h *harness) {
+		h.set(model.AlertSpec{})
+		x := warning("x")
+		x.Kind, x.Job = api.ConditionDeadLetters, h.MustApply(&command.Submit{Spec: model.Spec{Type: "mail", Queue: "default"}})[0].Job
+		h.finish(x.Job, "boom")
+		h.setConditions(x)
+		h.want(time.Minute, "Warning: x")
+		h.setConditions()
+		h.want(time.Minute, fmt.Sprintf("No longer reported (job %d is an old dead letter", x.Job))
+	})
+}
+
+func TestFailureOfEndedScheduleIsReportedForLimitedTime(t *testing.T) {
+	run(t, func(t *testing.T, h *harness) {
+		h.createSchedule() // it has no ticks
+		h.set(model.AlertSpec{})
+		h.runSchedule("boom")
+		h.want(59*time.Minute, "Warning: Schedule backup")
+		h.want(2*time.Minute, "No longer reported (the schedule has ended)")
+	})
+}
+
+func TestDowntimeDoesNotResolveEvents(t *testing.T) {
+	run(t, func(t *testing.T, h *harness) {
+		h.set(jobFailures)
+		h.fail("mail", "boom")
+		h.want(time.Minute, "1 job.failed")
+		h.stop()
+		time.Sleep(10 * time.Minute)
+		h.start()
+		h.want(4 * time.Minute)
+		h.want(2*time.Minute, "Resolved")
+	})
+}
+
+func TestBackfillIsNotARecovery(t *testing.T) {
+	now := wallNow()
+	success := &job.ScheduleResult{PlannedAt: now.Add(-30 * job.Day), FinishedAt: now}
+	s := &model.Schedule{CreatedAt: now.Add(-job.Day), Next: now, Outcomes: &job.ScheduleOutcomes{LastSuccess: success}}
+	k := &tracker{row: &model.Alert{AlertSpec: model.AlertSpec{NoSuccessFor: job.Hour}}}
+	if k.noSuccessProblem(s, now) == nil {
+		t.Error("an old tick counts as a recent success")
+	}
+	success.PlannedAt, success.Duration = now.Add(-3*job.Hour), 3*job.Hour
+	if p := k.noSuccessProblem(s, now); p != nil {
+		t.Errorf("a slow job does not count as a success: %+v", p)
+	}
+	failure := &model.AlertProblem{Kind: api.ConditionScheduleFailing, Job: 1, Since: now.Add(job.Second)}
+	if got := scheduleEndReason(s, failure); !strings.Contains(got, "newer tick") {
+		t.Errorf("a failed backfill ends with the reason %q", got)
+	}
+}
+
+func TestJobsThatNeverStartedAreNotARecovery(t *testing.T) {
+	for state, want := range map[job.State]string{job.Expired: "job 1 expired", job.Cancelled: "job 1 was cancelled", job.Completed: ""} {
+		if got := jobEndReason(&model.Job{ID: 1, State: state}, api.ConditionNoAgent); got != want {
+			t.Errorf("%s: got %q, want %q", state, got, want)
+		}
+	}
+}
