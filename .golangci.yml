@@ -139,8 +139,12 @@ linters:
       - _gen_test\.go$
     rules:
       - linters: [forbidigo]
-        path: ^internal/yamldoc/
+        path: ^(internal/yamldoc/|deploy/.*_test\.go$)
         text: read YAML with internal/yamldoc
+      # Span attributes use OpenTelemetry's dotted names.
+      - linters: [sloglint]
+        path: ^internal/tracing/|/tracing\.go$
+        text: snake_case
       # Reading the clock is forbidden only in the state machine.
       - path-except: fsm/apply[^/]*\.go$
         linters: [forbidigo]

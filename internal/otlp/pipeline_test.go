@@ -33,7 +33,9 @@ func TestEnvironment(t *testing.T) {
 				t.Setenv("OTEL_"+name, value)
 			}
 			p, err := Open(t.Context(), Config{Log: slog.New(slog.DiscardHandler)})
-			defer p.Close()
+			if err == nil {
+				defer p.Close()
+			}
 			if got := fmt.Sprintf("enabled=%t %v", p != nil, err); !strings.Contains(got, want) {
 				t.Errorf("got %s, want %s", got, want)
 			}
