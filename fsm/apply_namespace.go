@@ -132,6 +132,7 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	a.removeRolesInNamespace(c.Name)
 	if a.recordsHistory() {
 		a.tables.History.RemoveNamespace(c.Name)
+		a.tables.ErrorGroups.RemoveNamespace(c.Name)
 	}
 	a.pausedLimitKeys = nil
 	a.removeQuotas(c.Name)

@@ -316,3 +316,42 @@ func TestHistoryCompactionIsDeterministic(t *testing.T) {
 	}
 	h.wantSameHashAfterReplay()
 }
+
+func TestErrorGroupSurvivesRedrive(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	fail := func(id job.ID) {
+		h.dispatch(id)
+		h.finishAttempt(id, job.OutcomeFailed, job.Failed, nil)
+	}
+	groups := func() []query.DeadLetterGroup {
+		got, err := h.machine.Query().DeadLetterGroups(t.Context(), model.JobFilter{}, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return got.Groups
+	}
+	h.now = record.StartOfStep(h.now, job.Hour).Add(job.Hour)
+	var id job.ID
+	var first job.Time
+	for i := range 205 {
+		h.now = h.now.Add(job.Second)
+		id = h.mustApply(submitCommand(func(s *model.Spec) { s.Type = fmt.Sprint("t", i) })).Job
+		fail(id)
+		first = h.job(id).FinishedAt
+		h.mustApply(&command.Redrive{Jobs: []job.ID{id}})
+	}
+	rows := 0
+	h.machine.liveStore.Tables.ErrorGroups.Each(func(model.Key, *record.DeadLetterGroup) { rows++ })
+	if listed := len(groups()); listed != 0 || rows != 200 {
+		t.Errorf("%d empty groups are listed and %d are stored, want 0 and 200", listed, rows)
+	}
+	h.flush()
+	h.now = h.now.Add(job.Hour)
+	fail(id)
+	if got := groups(); len(got) != 1 || got[0].Count != 1 || got[0].FirstFailedAt != first || got[0].Trend != (record.ErrorTrend{1, 1}) {
+		t.Errorf("got %+v, want one job, first seen at %v, and the trend 1, 1", got, first)
+	}
+	h.checkCountersMatchJobs()
+	h.wantSameHashAfterReplay()
+}

@@ -54,7 +54,9 @@ func (ha *harness) checkCountersMatchJobs() {
 	}
 	n = 0
 	ha.machine.liveStore.Tables.ErrorGroups.Each(func(key model.Key, g *record.DeadLetterGroup) {
-		n++
+		if g.Count > 0 {
+			n++
+		}
 		if g.Count != groups[key] {
 			ha.t.Errorf("group %s: got count %d, want %d", key, g.Count, groups[key])
 		}

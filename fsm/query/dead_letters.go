@@ -123,7 +123,7 @@ func (rd *Reader) tryGroupFromCounters(f *model.JobFilter, g *deadLetterGrouper)
 	})
 	rd.live.Tables.ErrorGroups.Each(func(_ model.Key, group *record.DeadLetterGroup) {
 		ungrouped -= group.Count
-		if group.Namespace == f.Namespace && emptyOrContains(f.Queues, group.Queue) && emptyOrContains(f.Types, group.Type) &&
+		if group.Count > 0 && group.Namespace == f.Namespace && emptyOrContains(f.Queues, group.Queue) && emptyOrContains(f.Types, group.Type) &&
 			emptyOrContains(f.ErrorKinds, group.ErrorKind) && (f.ErrorGroup == "" || f.ErrorGroup == group.ID) {
 			g.add(DeadLetterGroup{
 				ID: group.ID, Type: group.Type, ErrorKind: group.ErrorKind, NewestMessage: group.NewestMessage, Count: group.Count, FirstFailedAt: group.FirstFailedAt, LastFailedAt: group.LastFailedAt, NewestJob: group.NewestJob,

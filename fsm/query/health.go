@@ -162,7 +162,7 @@ func (rd *Reader) sumDeadLetters(namespace string, since job.Time) (totals map[[
 	rd.live.Tables.ErrorGroups.Each(func(_ model.Key, g *record.DeadLetterGroup) {
 		t := totals[[2]string{g.Queue, g.Type}]
 		switch {
-		case g.Namespace != namespace || t == nil:
+		case g.Namespace != namespace || t == nil || g.Count == 0:
 			return
 		case g.LastFailedAt < since:
 			t.old += g.Count
