@@ -213,6 +213,10 @@ func TestAlertForAllNamespacesIsHiddenFromTenant(t *testing.T) {
 	spec := job.AlertSpec{CustomEvents: []string{"order.lost"}, AllNamespaces: true, RunAs: "auditor"}
 	wantDenied(setPromptAlert(t, tenant, spec))
 	wantDenied(setPromptAlert(t, tenant, job.AlertSpec{Conditions: []string{api.ConditionDiskLow}, RunAs: "auditor"}))
+	mustSucceed(t, setPromptAlert(t, tenant, job.AlertSpec{}))
+	mustSucceed(t, setPromptAlert(t, admin, job.AlertSpec{}))
+	wantDenied(setPromptAlert(t, tenant, job.AlertSpec{})) // would drop the cluster's conditions
+	mustSucceed(t, setPromptAlert(t, tenant, job.AlertSpec{Conditions: []string{api.ConditionDeadLetters}}))
 	mustSucceed(t, setPromptAlert(t, admin, spec))
 	wantDenied(setPromptAlert(t, tenant, job.AlertSpec{}))
 	wantDenied(tenant.DeleteAlert(ctx, "a"))

@@ -143,7 +143,7 @@ func (h *Handler) putAlert(response *rest.Response, r *http.Request, _ *rest.Que
 	spec.RunAs = cmp.Or(spec.RunAs, by.Name)
 	row := &model.Alert{Namespace: response.Namespace, Name: name, AlertSpec: *spec, UpdatedBy: by.Name, AuthorViewsCluster: by.Can(access.View, access.Cluster())}
 	rejection := h.checkMatchesSchedule(row)
-	if err := cmp.Or(by.CheckRunAs(h.Machine, row.Namespace, row.RunAs), access.CheckAlert(h.Machine, row), h.checkKindsVisible(row)); err != nil {
+	if err := cmp.Or(by.CheckRunAs(h.Machine, row.Namespace, row.RunAs), access.CheckAlert(h.Machine, row), h.checkKindsVisible(row), h.checkKeepsClusterConditions(row)); err != nil {
 		rejection = err
 	}
 	result, err := h.Backend.ProposeChecked(response, r, 0, &command.SetAlert{Name: name, Spec: *spec}, rejection)
@@ -166,6 +166,25 @@ func (h *Handler) checkKindsVisible(row *model.Alert) *job.Error {
 		}
 	}
 	return nil
+}
+
+// checkKeepsClusterConditions rejects an edit after which an alert would still select the cluster's
+// conditions, but would no longer be allowed to report them.
+func (h *Handler) checkKeepsClusterConditions(row *model.Alert) *job.Error {
+	old := h.Machine.Alert(row.Key())
+	if old == nil || !selectsClusterConditions(old) || !selectsClusterConditions(row) ||
+		!access.AlertViewsCluster(h.Machine, old) || access.AlertViewsCluster(h.Machine, row) {
+		return nil
+	}
+	return job.Errorf(job.Forbidden, access.CodeDenied, "the alert would stop reporting cluster conditions such as node_down, because you, its identity or the channel's author lack the %q permission for %s", access.View, access.Cluster()).
+		WithHint("ask someone with that permission to save it, or list the conditions that it should report")
+}
+
+func selectsClusterConditions(a *model.Alert) bool {
+	if cmp.Or(a.Schedule, a.Queue, a.Type, a.Workflow) != "" {
+		return false
+	}
+	return len(a.Conditions) == 0 && !a.WatchesEvents() || slices.ContainsFunc(a.Conditions, health.IsAboutCluster)
 }
 
 // checkMatchesSchedule rejects filters and events that the alert's schedule, as it is now, cannot match.
