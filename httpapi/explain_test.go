@@ -33,6 +33,12 @@ func TestExplain(t *testing.T) {
 	id := a.submitJob(email)
 	check(explain(id), false, "no leader is available, and jobs are not dispatched without one")
 
+	gpu := a.submitJob(func(s *model.Spec) { s.Requires = "gpu=yes" })
+	a.explainer[gpu] = []scheduler.WaitReason{{Kind: scheduler.NoAgent, Text: "no agent"}}
+	if got := explain(gpu).Suggestions; len(got) == 0 || !strings.Contains(got[0], "gpu=yes") {
+		t.Errorf("got suggestions %q, want the selector in the first", got)
+	}
+
 	const busy, drains, free = "agent a1 is busy", "agent a2 is draining", "an agent has a free slot, and the job is about to be dispatched"
 	for _, tt := range []struct {
 		reasons []scheduler.WaitReason

@@ -261,8 +261,10 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 	switch {
 	case start && !wait:
 		e.Stuck = true
-		e.addNextStep("start an agent that handles job type %s and serves queue %s", j.Type, j.Queue)
-		if j.Requires != "" {
+		if j.Requires == "" {
+			e.addNextStep("start an agent that handles job type %s and serves queue %s", j.Type, j.Queue)
+		} else {
+			e.addNextStep("start an agent that handles job type %s, serves queue %s and has labels that match %s", j.Type, j.Queue, j.Requires)
 			e.addNextStep("PATCH /v1/agents/ID adds labels to an agent that does not match the job's selector")
 		}
 	case !e.Stuck && len(e.Suggestions) == 0:
