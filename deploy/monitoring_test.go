@@ -101,3 +101,15 @@ func TestQueriesUseExistingNames(t *testing.T) {
 		}
 	}
 }
+
+func TestFailuresQueryHasARuleTest(t *testing.T) {
+	tests := readFile(t, "prometheus/orrery.rules.test.yml")
+	variables := strings.NewReplacer("$cluster", "c", "$__rate_interval", "5m")
+	for _, panel := range readDashboard(t).Panels {
+		for _, target := range panel.Targets {
+			if query := variables.Replace(target.Expr); strings.Contains(query, "type_failures_total") && !strings.Contains(tests, query) {
+				t.Errorf("orrery.rules.test.yml does not test %s", query)
+			}
+		}
+	}
+}

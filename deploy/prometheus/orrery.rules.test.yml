@@ -193,3 +193,13 @@ tests:
       - expr: sum without (alertstate) (ALERTS{alertstate="firing"})
         eval_time: 25m
         exp_samples: []
+
+  - name: the dashboard shows a type's first failure
+    interval: 1m
+    input_series:
+      - {series: 'up{job="orrery", instance="a"}', values: 1x30}
+      - {series: 'orrery_scheduler_type_failures_total{job="orrery", instance="a", cluster="c", type="backup"}', values: _x10 3x20}
+    promql_expr_test:
+      - expr: 'topk(10, sum by (type) (((orrery_scheduler_type_failures_total{job="orrery", cluster="c"} unless last_over_time(orrery_scheduler_type_failures_total{job="orrery", cluster="c"}[1h] offset 5m)) and on (job, instance) (up offset 5m == 1)) / 300 or rate(orrery_scheduler_type_failures_total{job="orrery", cluster="c"}[5m])))'
+        eval_time: 12m
+        exp_samples: [{labels: '{type="backup"}', value: 0.01}]
