@@ -35,3 +35,22 @@ export async function first_steps_and_what_needs_attention({ page, api, visit, e
   await expectText("for lunch");
   assert.equal(await page.locator(".rows .row").count(), 1);
 }
+
+/** @param {Tools} t */
+export async function four_problems_fit_and_tiles_catch_up({ page, api, visit }) {
+  await visit("");
+  await api("POST", "/v1/jobs", { type: "fail", payload: { permanent: true } });
+  for (const type of ["a", "b", "c"]) await api("POST", "/v1/jobs", { type });
+  await page.locator(".card .attention li").nth(3).waitFor();
+  assert.ok(await page.locator(".card .attention").evaluate((e) => e.scrollHeight <= e.clientHeight));
+  await page.locator(".figure.bad", { hasText: "Failed attempts" }).waitFor({ timeout: 19_000 });
+}
+
+/** @param {Tools} t */
+export async function navigation_closes_dialogs({ page, visit }) {
+  await visit("");
+  await page.keyboard.press("?");
+  await page.getByRole("dialog").waitFor();
+  await page.evaluate(() => (location.hash = "#/jobs"));
+  await page.getByRole("dialog").waitFor({ state: "hidden" });
+}

@@ -26,6 +26,11 @@ export function openDialog(title, content, options = {}) {
   return new Promise((resolve) => (dialogs.value = [...dialogs.value, { title, content, resolve, ...options }]));
 }
 
+/** Dismisses every open dialog. */
+export function closeDialogs() {
+  for (const dialog of document.querySelectorAll("dialog")) dialog.close();
+}
+
 /** Renders the open dialogs. Mount this component only once in the application. */
 export const Dialogs = () => dialogs.value.map((d) => html`<${Dialog} key=${d} of=${d} />`);
 

@@ -3,6 +3,7 @@
 
 import { batch, effect, loadPreference, savePreference, signal, untracked } from "./ui.js";
 import { namespace } from "./api.js";
+import { closeDialogs } from "./dialog.js";
 import { confirmLeave } from "./unsaved.js";
 import { restoreScroll, scrollPositions } from "./scroll.js";
 import { restoreSsoRoute } from "./sso.js";
@@ -53,6 +54,7 @@ addEventListener("popstate", () => {
   const selected = linkedNamespace() ?? namespace.value;
   const leavesPage = route.path !== currentRoute.value.path || selected !== namespace.value;
   if (leavesPage && !confirmLeave()) return index === entryIndex ? writeEntry() : history.go(entryIndex - index);
+  if (leavesPage) closeDialogs();
   savedScroll.set(entryIndex, scrollPositions()).delete(entryIndex - maxEntries);
   restoreScroll(history.state ? savedScroll.get(index) : undefined);
   entryIndex = index;

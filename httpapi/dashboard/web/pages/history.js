@@ -68,6 +68,7 @@ const duration = (field, percentile) => ({
 export const measures = {
   completed: { of: (s) => s.completed, format: formatCompact, neutral: true },
   failed: { of: (s) => s.failed, format: formatCompact },
+  // This is a lower bound, because a job can fail without a failed attempt, for example by expiring.
   retried: { of: (s) => Math.max(0, s.failed_attempts - s.failed), format: formatCompact },
   run: duration("run", "p95"),
   wait: duration("wait", "p95"),
@@ -189,7 +190,7 @@ function Charts({ history, scope, runs }) {
   const noun = runs ? "runs" : "jobs";
   /** @type {[string, string, Measure][]} */
   const failures = [["failed", "bad", measures.failed]];
-  if (!runs) failures.push(["retried", "waiting", measures.retried]);
+  if (!runs) failures.push(["retried (at least)", "waiting", measures.retried]);
   const charts = [
     chart("Completed " + noun, "counts", [["completed", "good", measures.completed]], (i, count) =>
       link("jobs", { filter: "state=completed " + finishedIn(i), ...countedQuery(count) }),

@@ -14,7 +14,8 @@ import { Quickstart } from "./overview-quickstart.js";
 import { cliCommand } from "../lib/api.js";
 
 export default function Overview() {
-  const stats = useResource("/v1/stats", { watch: ["job", "queue"], every: 20_000 });
+  // The counts for the last minute advance every ten seconds, without an event.
+  const stats = useResource("/v1/stats", { watch: ["job", "queue"], every: 3000 });
   const overview = useResource("/v1/overview", { watch: ["job", "agent", "queue", "type", "run"], every: 20_000 });
   return html`<${PageHeader} title="Overview">
       ${hasPermission("submit", { part: "jobs" }) && html`<a class="button primary" href=${link("jobs/new")}><${Icon} name="plus" />Submit a job</a>`}
@@ -38,7 +39,7 @@ function OverviewContent({ stats, overview }) {
     <div class="figures">
       <${StatCard} name="Completed" note="in the last minute" href=${link("jobs", { filter: "state=completed" })} value=${formatCompact(stats.completed_last_minute)} />
       <${StatCard}
-        name="Failed"
+        name="Failed attempts"
         note="in the last minute"
         href=${link("jobs", { filter: "state=failed,timed_out" })}
         value=${formatCompact(stats.failed_last_minute)}
@@ -57,10 +58,8 @@ function OverviewContent({ stats, overview }) {
         note=${`of ${formatCount(agents.slots, "slot")}`}
       />
     </div>
-    <div class="beside edits even">
-      <${Card} title="Jobs per second" actions=${html`<small>live, since you opened this page</small>`}><${ThroughputChart} /></>
-      <${Card} title="Needs attention"><${HealthConditions} /></>
-    </div>
+    <${Card} title="Needs attention"><${HealthConditions} /></>
+    <${Card} title="Jobs per second" actions=${html`<small>live, since you opened this page</small>`}><${ThroughputChart} /></>
     <${HistoryCharts} />
     <div class="beside even">
       <${Backlog} stats=${stats} />
