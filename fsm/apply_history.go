@@ -52,9 +52,6 @@ func (a *entryApplier) recordJobHistory(old, next *model.Job) {
 		a.jobHistory(next).Failed++
 	case next.State == job.Dispatched && a.canMeasureDurations():
 		readyAt := max(next.WaitingSince(), next.CreatedAt)
-		if n := len(next.Attempts); n > 1 { // a lost attempt leaves ReadyAt unchanged
-			readyAt = max(readyAt, next.Attempts[n-2].FinishedAt)
-		}
 		a.jobHistory(next).Wait.Add(job.Duration(next.StartedAt - readyAt))
 	}
 }

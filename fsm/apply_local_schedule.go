@@ -105,7 +105,7 @@ func (a *entryApplier) recordLocalTick(s *model.Schedule, c *command.LocalTick) 
 	t.Job = j.ID
 	s.Ticks.Fired++
 	s.LastTick = t.Planned
-	a.recordScheduleStart(s, j.ID)
+	a.recordScheduleStart(s, j.ID, t.Planned)
 	a.recordJobResult(s, j)
 	if j.State == job.Cancelled && s.Overlap == job.OverlapCancelRunning { // the next tick replaced the job
 		a.recordOverrun(s, &t)

@@ -69,6 +69,9 @@ func (a *entryApplier) recordScheduleResult(s *model.Schedule, r job.ScheduleRes
 	r.PlannedAt = min(r.PlannedAt, a.leaderClock) // a time from a clock that was ahead would hide all later results
 	o := a.editOutcomes(s)
 	addScheduleResult(o, r, record.TruncateEventDetail(message))
+	if overlapsByDelay(s) { // such a schedule may always have unfinished jobs
+		clearOverrun(o)
+	}
 	if s.Open > 0 || r.State == job.ResultRejected {
 		return
 	}
@@ -139,9 +142,21 @@ func supersedes(r job.ScheduleResult, other *job.ScheduleResult) bool {
 
 // overruns reports whether s had an unfinished job or run at the planned time of a tick. Ticks that
 // catch up together overlap, but they do not overrun. Neither do jobs that overlap because the
-// template delays them.
+// template delays them, unless none has finished since one was ready before the previous tick.
 func overruns(s *model.Schedule, planned job.Time) bool {
-	return s.Open > 0 && planned > s.OutcomesOrZero().OpenSince && (s.Overlap != job.OverlapAllow || s.Template.Delay == 0)
+	o := s.OutcomesOrZero()
+	if s.Open == 0 || planned <= o.OpenSince {
+		return false
+	}
+	progressAt := o.OpenSince
+	for _, r := range o.Recent {
+		progressAt = max(progressAt, r.FinishedAt)
+	}
+	return !overlapsByDelay(s) || s.TickCursor.Sub(progressAt) > s.Template.Delay
+}
+
+func overlapsByDelay(s *model.Schedule) bool {
+	return s.Overlap == job.OverlapAllow && s.Template.Delay != 0
 }
 
 func (a *entryApplier) recordOverrun(s *model.Schedule, t *model.Tick) {
@@ -156,13 +171,27 @@ func (a *entryApplier) recordMissedTicks(s *model.Schedule, t *model.Tick) {
 	o := a.editOutcomes(s)
 	o.MissedTicks += int64(t.Count)
 	o.MissedSince = cmp.Or(o.MissedSince, t.Planned)
+	if a.schemaVersion >= schema.VersionMonitoring {
+		s.LastMiss, s.LastMissAt = &model.Tick{Planned: t.Planned, Count: t.Count, Action: t.Action, Reason: record.TruncateEventDetail(t.Reason)}, a.leaderClock
+	}
 }
 
-// recordScheduleStart records that s has created a job or run, which makes up for missed ticks.
-func (a *entryApplier) recordScheduleStart(s *model.Schedule, id job.ID) {
+// recordBlockedTick counts a duplicate or obsolete tick as missed, unless the result of one of the
+// schedule's own jobs covers it. That job is either unfinished, or holds the unique key for a fixed period.
+func (a *entryApplier) recordBlockedTick(s *model.Schedule, t *model.Tick) {
+	u := s.Template.Unique
+	if covered := s.Open > 0 || u != nil && u.Period > 0 && t.Reason == duplicateTickReason(s.LastJob); !covered {
+		a.recordMissedTicks(s, t)
+	}
+}
+
+// recordScheduleStart records that s has created a job or run. That makes up for missed ticks, unless
+// it is for an earlier tick. For a manual run, planned is zero.
+func (a *entryApplier) recordScheduleStart(s *model.Schedule, id job.ID, planned job.Time) {
 	s.LastJob = id
-	o := a.editOutcomes(s)
-	o.MissedTicks, o.MissedSince = 0, 0
+	if o := a.editOutcomes(s); planned == 0 || planned >= min(o.MissedSince, s.TickCursor) {
+		o.MissedTicks, o.MissedSince = 0, 0
+	}
 }
 
 // adjustOutcomesForEdit drops the parts of a schedule's outcomes that do not apply to its new definition.

@@ -41,10 +41,13 @@ func (a *entryApplier) recordTick(c *command.RecordTick, r *command.Result) erro
 	s.TickCursor, s.Next = max(c.Planned, c.LastPlanned), c.NextTickAt
 	c.TemplateKeys.StoreIn(&s.Template)
 	t := model.Tick{Planned: c.Planned, Through: c.LastPlanned, Count: max(1, c.Count), CountIsLowerBound: c.CountIsLowerBound, Action: c.Action, Reason: c.Reason}
-	if c.Rejected {
+	switch {
+	case c.Rejected:
 		a.recordRejectedTick(s, &t)
-	} else if c.Action != job.TickPaused && c.Action != job.TickMissed && overruns(s, t.Planned) {
+	case c.Action != job.TickPaused && c.Action != job.TickMissed && overruns(old, t.Planned):
 		a.recordOverrun(s, &t)
+	case fires && c.Action == job.TickSkipped:
+		a.recordBlockedTick(s, &t)
 	}
 	switch c.Action {
 	case job.TickFired, job.TickCaughtUp:
@@ -110,7 +113,11 @@ func (a *entryApplier) tickSkipReason(s *model.Schedule, run *model.RunSpec) (re
 	if err != nil || other == 0 {
 		return "", false, err
 	}
-	return fmt.Sprintf("job %d has the same unique key", other), false, nil
+	return duplicateTickReason(other), false, nil
+}
+
+func duplicateTickReason(holder job.ID) string {
+	return fmt.Sprintf("job %d has the same unique key", holder)
 }
 
 // queueTick queues a tick until all of the schedule's jobs have finished. The new tick replaces any
@@ -150,6 +157,8 @@ func (a *entryApplier) fireQueuedTicks() error {
 			t.Action, t.Reason = job.TickSkipped, reason
 			if rejected {
 				a.recordRejectedTick(s, &t)
+			} else {
+				a.recordBlockedTick(s, &t)
 			}
 			a.recordUnfiredTicks(s, t)
 		} else {
@@ -206,7 +215,7 @@ func (a *entryApplier) startScheduledRun(s *model.Schedule, planned job.Time, sp
 	a.events.emitRun(job.RunSubmitted, run, run.Workflow)
 	a.events.emit(job.ScheduleFired, s.Key(), planned.String()).Initiator = run.CreatedBy
 	a.addOpenJobToSchedule(s, run.ID)
-	a.recordScheduleStart(s, run.ID)
+	a.recordScheduleStart(s, run.ID, planned)
 	return run.ID
 }
 
@@ -221,7 +230,7 @@ func (a *entryApplier) insertScheduledJob(s *model.Schedule, planned job.Time, t
 	a.events.emitJob(job.JobSubmitted, j)
 	a.events.emitScheduleFired(s, j)
 	a.addOpenJobToSchedule(s, j.ID)
-	a.recordScheduleStart(s, j.ID)
+	a.recordScheduleStart(s, j.ID, planned)
 	return j.ID
 }
 

@@ -288,6 +288,21 @@ func TestPausedTimeIsNotWaitTime(t *testing.T) {
 	}
 }
 
+func TestLostAttemptIsNotWaitTime(t *testing.T) {
+	t.Parallel()
+	h := newHarnessWithLatestSchema(t)
+	id := h.mustApply(submitCommand(nil)).Job
+	h.dispatch(id)
+	h.now = h.now.Add(job.Hour)
+	lostAt := h.now
+	h.mustApply(&command.FinishAttempt{Job: id, Fence: h.job(id).Fence, Outcome: job.OutcomeLost, NextState: job.Pending})
+	h.flush()
+	groups, err := h.machine.Query().FirstPendingJobs(t.Context(), h.job(id).QueueKey(), "email.send")
+	if err != nil || len(groups) != 1 || groups[0].ReadyAt < lostAt {
+		t.Errorf("got %+v, %v; want a wait since %s", groups, err, lostAt)
+	}
+}
+
 func TestHistoryCountsExpiredJobsAsFailed(t *testing.T) {
 	t.Parallel()
 	h := newHarnessWithLatestSchema(t)

@@ -81,7 +81,7 @@ func (rd *Reader) FirstPendingJobs(ctx context.Context, queue model.Key, jobType
 		candidates = append(candidates, candidate{job.ID(id), readyAt, i})
 		return true, err
 	})
-	// Only a job's document shows whether it was paused. Unless it was, each group reads one document.
+	// Only a job's document shows whether it was paused or lost an attempt. Usually, each group reads one document.
 	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.readyAt, b.readyAt) })
 	for _, c := range candidates {
 		g := &groups[c.group]

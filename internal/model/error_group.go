@@ -17,12 +17,21 @@ const maxErrorPatternBytes = 200
 // statuses and exit codes are kept. The leader computes the pattern, and the state machine uses it
 // unchanged.
 func NormalizeErrorMessage(message string) string {
-	message, _, _ = strings.Cut(strings.TrimSpace(message), "\n")
+	message, rest, _ := strings.Cut(strings.TrimSpace(message), "\n")
+	if heading := strings.TrimSpace(message); rest != "" && strings.HasSuffix(heading, ":") { // the cause is on the next line
+		cause, _, _ := strings.Cut(strings.TrimSpace(rest), "\n")
+		message = heading + " " + cause
+	}
 	var b strings.Builder
 	for message != "" && b.Len() < maxErrorPatternBytes {
 		if n := variableLength(message); n > 0 {
 			b.WriteByte('#')
 			message = message[n:]
+			continue
+		}
+		if name := temporaryName.FindString(message); name != "" {
+			b.WriteString("/tmp#")
+			message = message[len(name):]
 			continue
 		}
 		n := strings.IndexFunc(message, func(r rune) bool { return !isWordRune(r) })
@@ -47,6 +56,9 @@ func NormalizeErrorMessage(message string) string {
 	pattern := b.String()
 	return strings.ToValidUTF8(pattern[:min(len(pattern), maxErrorPatternBytes)], "")
 }
+
+// temporaryName matches the default file names of Python's tempfile module and of mktemp.
+var temporaryName = regexp.MustCompile(`^/tmp([a-z0-9_]{8}|\.[A-Za-z0-9]{10})\b`)
 
 var (
 	exitCodePrefix   = regexp.MustCompile(`(?i)\bexit(ed with)?[ _]?(status|code)?[ :=]+$`)

@@ -33,6 +33,8 @@ func TestErrorPattern(t *testing.T) {
 		{"a reason phrase", "GET /users/500: 404 Not Found", "GET /users/#: 404 Not Found"},
 		{"exit codes", "exit status 2; process 12 exited with code 137", "exit status 2; process # exited with code 137"},
 		{"other numbers are not statuses", "status 12345, HTTP 900, user 404 not found", "status #, HTTP #, user # not found"},
+		{"a heading", "Deploy failed:\r\n  disk full\nat main", "Deploy failed: disk full"},
+		{"temporary files", "copy /tmp/tmpg731723n.csv /tmp/tmpab_cdxyz /tmp/tmp.aBcdefghiZ /tmpfs", "copy /tmp/tmp#.csv /tmp/tmp# /tmp/tmp# /tmpfs"},
 		{"nothing", "", ""},
 	}
 	for _, tt := range tests {

@@ -276,8 +276,14 @@ type Queue struct {
 }
 
 // WaitingSince returns the time from which a job's wait for an agent is measured. It differs from
-// ReadyAt after a pause, because a resumed job keeps its position in the queue.
-func (j *Job) WaitingSince() job.Time { return max(j.ReadyAt, j.ResumedAt) }
+// ReadyAt after a pause or a lost attempt, because the job then keeps its position in the queue.
+func (j *Job) WaitingSince() job.Time {
+	since := max(j.ReadyAt, j.ResumedAt)
+	for i := max(0, len(j.Attempts)-2); i < len(j.Attempts); i++ { // the last attempt may be unfinished
+		since = max(since, j.Attempts[i].FinishedAt)
+	}
+	return since
+}
 
 // RunTime returns the duration of the finished attempt j.Attempts[i], including the attempts that it
 // continues.

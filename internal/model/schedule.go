@@ -123,6 +123,11 @@ type Schedule struct {
 	// is at or before LastResumedAt.
 	LastResumedAt job.Time `json:"-" msg:"pt,omitempty"`
 
+	// LastMiss describes the latest missed ticks, and LastMissAt is when they were recorded. Both remain
+	// after the schedule fires again, so that alerts can still report the miss.
+	LastMiss   *Tick    `json:"-" msg:"lms,omitempty"`
+	LastMissAt job.Time `json:"-" msg:"lma,omitempty"`
+
 	// TickCursor marks how far the schedule has been processed. Every tick planned at or before
 	// this time has a recorded outcome.
 	TickCursor job.Time `json:"-" msg:"cu"`

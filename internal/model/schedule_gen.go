@@ -11,8 +11,8 @@ import (
 func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(29)
-	var zb0001Mask uint32 /* 29 bits */
+	zb0001Len := uint32(31)
+	var zb0001Mask uint32 /* 31 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -54,45 +54,53 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.Next == 0 {
+	if z.LastMiss == nil {
+		zb0001Len--
+		zb0001Mask |= 0x20000
+	}
+	if z.LastMissAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.Queued == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x80000
-	}
-	if z.QueuedRun == nil {
+	if z.Next == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.QueuedTraceparent == "" {
+	if z.Queued == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.Open == 0 {
+	if z.QueuedRun == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if len(z.OpenJobs) == 0 {
+	if z.QueuedTraceparent == "" {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.LastTick == 0 {
+	if z.Open == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1000000
+	}
+	if len(z.OpenJobs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.LastJob == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x4000000
-	}
-	if z.Outcomes == nil {
+	if z.LastTick == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.LastHistorySeq == 0 {
+	if z.LastJob == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
+	}
+	if z.Outcomes == nil {
+		zb0001Len--
+		zb0001Mask |= 0x20000000
+	}
+	if z.LastHistorySeq == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -177,20 +185,38 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa2, 0x70, 0x74)
 			o = msgp.AppendInt64(o, int64(z.LastResumedAt))
 		}
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+			// string "lms"
+			o = append(o, 0xa3, 0x6c, 0x6d, 0x73)
+			if z.LastMiss == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.LastMiss.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "LastMiss")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+			// string "lma"
+			o = append(o, 0xa3, 0x6c, 0x6d, 0x61)
+			o = msgp.AppendInt64(o, int64(z.LastMissAt))
+		}
 		// string "cu"
 		o = append(o, 0xa2, 0x63, 0x75)
 		o = msgp.AppendInt64(o, int64(z.TickCursor))
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "nx"
 			o = append(o, 0xa2, 0x6e, 0x78)
 			o = msgp.AppendInt64(o, int64(z.Next))
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "qu"
 			o = append(o, 0xa2, 0x71, 0x75)
 			o = msgp.AppendInt64(o, int64(z.Queued))
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "qr"
 			o = append(o, 0xa2, 0x71, 0x72)
 			if z.QueuedRun == nil {
@@ -203,17 +229,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "qtp"
 			o = append(o, 0xa3, 0x71, 0x74, 0x70)
 			o = msgp.AppendString(o, z.QueuedTraceparent)
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "op"
 			o = append(o, 0xa2, 0x6f, 0x70)
 			o = msgp.AppendInt64(o, z.Open)
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "oj"
 			o = append(o, 0xa2, 0x6f, 0x6a)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.OpenJobs)))
@@ -228,17 +254,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Ticks")
 			return
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "lt"
 			o = append(o, 0xa2, 0x6c, 0x74)
 			o = msgp.AppendInt64(o, int64(z.LastTick))
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "lj"
 			o = append(o, 0xa2, 0x6c, 0x6a)
 			o = msgp.AppendInt64(o, int64(z.LastJob))
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "oc"
 			o = append(o, 0xa2, 0x6f, 0x63)
 			if z.Outcomes == nil {
@@ -251,7 +277,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "sq"
 			o = append(o, 0xa2, 0x73, 0x71)
 			o = msgp.AppendInt64(o, z.LastHistorySeq)
@@ -421,35 +447,62 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.LastResumedAt = job.Time(zb0009)
 			}
-		case "cu":
+		case "lms":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.LastMiss = nil
+			} else {
+				if z.LastMiss == nil {
+					z.LastMiss = new(Tick)
+				}
+				bts, err = z.LastMiss.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "LastMiss")
+					return
+				}
+			}
+		case "lma":
 			{
 				var zb0010 int64
 				zb0010, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "TickCursor")
+					err = msgp.WrapError(err, "LastMissAt")
 					return
 				}
-				z.TickCursor = job.Time(zb0010)
+				z.LastMissAt = job.Time(zb0010)
 			}
-		case "nx":
+		case "cu":
 			{
 				var zb0011 int64
 				zb0011, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Next")
+					err = msgp.WrapError(err, "TickCursor")
 					return
 				}
-				z.Next = job.Time(zb0011)
+				z.TickCursor = job.Time(zb0011)
 			}
-		case "qu":
+		case "nx":
 			{
 				var zb0012 int64
 				zb0012, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
+					err = msgp.WrapError(err, "Next")
+					return
+				}
+				z.Next = job.Time(zb0012)
+			}
+		case "qu":
+			{
+				var zb0013 int64
+				zb0013, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
 					err = msgp.WrapError(err, "Queued")
 					return
 				}
-				z.Queued = job.Time(zb0012)
+				z.Queued = job.Time(zb0013)
 			}
 		case "qr":
 			if msgp.IsNil(bts) {
@@ -481,26 +534,26 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "oj":
-			var zb0013 uint32
-			zb0013, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0014 uint32
+			zb0014, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "OpenJobs")
 				return
 			}
-			if cap(z.OpenJobs) >= int(zb0013) {
-				z.OpenJobs = (z.OpenJobs)[:zb0013]
+			if cap(z.OpenJobs) >= int(zb0014) {
+				z.OpenJobs = (z.OpenJobs)[:zb0014]
 			} else {
-				z.OpenJobs = make([]job.ID, zb0013)
+				z.OpenJobs = make([]job.ID, zb0014)
 			}
 			for za0002 := range z.OpenJobs {
 				{
-					var zb0014 int64
-					zb0014, bts, err = msgp.ReadInt64Bytes(bts)
+					var zb0015 int64
+					zb0015, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "OpenJobs", za0002)
 						return
 					}
-					z.OpenJobs[za0002] = job.ID(zb0014)
+					z.OpenJobs[za0002] = job.ID(zb0015)
 				}
 			}
 		case "tc":
@@ -511,23 +564,23 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "lt":
 			{
-				var zb0015 int64
-				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0016 int64
+				zb0016, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastTick")
 					return
 				}
-				z.LastTick = job.Time(zb0015)
+				z.LastTick = job.Time(zb0016)
 			}
 		case "lj":
 			{
-				var zb0016 int64
-				zb0016, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0017 int64
+				zb0017, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastJob")
 					return
 				}
-				z.LastJob = job.ID(zb0016)
+				z.LastJob = job.ID(zb0017)
 			}
 		case "oc":
 			if msgp.IsNil(bts) {
@@ -570,7 +623,13 @@ func (z *Schedule) Msgsize() (s int) {
 	for za0001 := range z.FormerTypes {
 		s += msgp.StringPrefixSize + len(z.FormerTypes[za0001])
 	}
-	s += 3 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.PauseReason) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
+	s += 3 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.PauseReason) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 4
+	if z.LastMiss == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.LastMiss.Msgsize()
+	}
+	s += 4 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
 	if z.QueuedRun == nil {
 		s += msgp.NilSize
 	} else {

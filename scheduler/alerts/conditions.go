@@ -59,12 +59,16 @@ func (t *term) observeConditions(ctx context.Context, all []*tracker) {
 		conditions.add(&report.Conditions[i], now)
 	}
 	t.reports.record(&report, now)
-	// A schedule can fail and succeed between two reports, or while there is no leader.
+	// A schedule can fail or miss a tick, and then recover, between two reports, or while there is no leader.
 	stillFailing, window := map[string]bool{}, t.cfg.Machine.Settings().EffectiveSettings().HealthWindow
 	for _, s := range t.cfg.Machine.Schedules() {
 		if c, ok := health.LatestScheduleFailure(t.cfg.Machine, s); ok {
 			failures.add(&c, now)
 			stillFailing[problemID(c.ID)] = health.IsFailing(s, now, window)
+		}
+		if c, ok := health.LatestScheduleMiss(t.cfg.Machine, s); ok {
+			failures.add(&c, now)
+			stillFailing[problemID(c.ID)] = health.HasMissedTicks(s, now, window)
 		}
 	}
 	recovery := &recoveryCheck{machine: t.cfg.Machine, report: &report, conditions: conditions, now: now}

@@ -100,12 +100,15 @@ func (r *recoveryCheck) hasOfflineAgent(p *model.AlertProblem) bool {
 }
 
 func scheduleEndReason(s *model.Schedule, p *model.AlertProblem) string {
+	missed := p.Kind == api.ConditionScheduleMissed && p.ID != noSuccessID
 	switch {
 	case s == nil:
 		return "the schedule was deleted"
+	case missed && s.OutcomesOrZero().MissedTicks > 0 && !s.Active() && !s.Paused:
+		return "the schedule has ended"
 	case succeededSince(s, p.Since):
 		return ""
-	case p.Kind == api.ConditionScheduleMissed && p.ID != noSuccessID && s.Open > 0:
+	case missed && (s.Open > 0 || p.Since <= s.LastMissAt && s.OutcomesOrZero().MissedTicks == 0):
 		return "" // the schedule is firing again
 	case !s.Active() && !s.Paused:
 		return "the schedule has ended"
@@ -124,6 +127,8 @@ func jobEndReason(j *model.Job, kind string) string {
 		return "" // no more jobs have expired
 	case kind == api.ConditionDeadLetters && j.State.DeadLetter():
 		outcome = "is an old dead letter now"
+	case kind == api.ConditionDeadLetters && j.State == job.Pending:
+		outcome = "was redriven, but has not started"
 	case kind == api.ConditionBacklogOld && j.State == job.Pending:
 		outcome = "is still pending"
 	case j.State == job.Expired:

@@ -99,7 +99,29 @@ func TestBackfillIsNotARecovery(t *testing.T) {
 	}
 }
 
+func TestMissedTicksBetweenChecks(t *testing.T) {
+	run(t, func(t *testing.T, h *harness) {
+		h.createSchedule()
+		h.set(model.AlertSpec{Schedule: "backup"})
+		miss := func() {
+			h.want(time.Minute + time.Second)
+			s, _ := h.Machine.Schedule("backup")
+			h.MustApply(&command.RecordTick{Schedule: s.Name, ScheduleRev: s.Rev, Planned: wallNow(), Count: 13, Action: job.TickMissed})
+		}
+		miss()
+		h.runSchedule("")
+		h.want(time.Minute, "Occurred and resolved: Schedule backup missed 13 ticks")
+		h.failover()
+		miss()
+		h.want(59*time.Minute, "Warning: Schedule backup missed")
+		h.want(2*time.Minute, "No longer reported (the schedule has ended)")
+	})
+}
+
 func TestJobsThatNeverStartedAreNotARecovery(t *testing.T) {
+	if jobEndReason(&model.Job{State: job.Pending}, api.ConditionDeadLetters) == "" {
+		t.Error("a redriven job that is still pending counts as a recovery")
+	}
 	for state, want := range map[job.State]string{job.Expired: "job 1 expired", job.Cancelled: "job 1 was cancelled", job.Completed: ""} {
 		if got := jobEndReason(&model.Job{ID: 1, State: state}, api.ConditionNoAgent); got != want {
 			t.Errorf("%s: got %q, want %q", state, got, want)

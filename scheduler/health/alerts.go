@@ -5,12 +5,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // A delivery is reported when it has failed minFailedAttempts times, or has waited for maxDeliveryAge.
@@ -30,6 +32,7 @@ func (c *Checker) checkDeliveries(_ context.Context, n *namespace) error {
 	for _, a := range n.alerts {
 		c.checkClusterCoverage(n, a)
 		missing := c.missingSecret(a)
+		field, mismatch := ScheduleMismatch(c.cfg.Machine, a)
 		found := api.Condition{ID: DeliveryConditionID(a), Kind: api.ConditionDeliveryFailing, Severity: api.SeverityWarning}
 		switch d, denied := a.State.PendingDelivery(), access.CheckAlert(c.cfg.Machine, a); {
 		case denied != nil:
@@ -47,6 +50,9 @@ func (c *Checker) checkDeliveries(_ context.Context, n *namespace) error {
 			found.Since = d.CreatedAt
 			found.Cause = fmt.Sprintf("Alert %s has waited %s to deliver a message to channel %s.", a.Name, n.age(d.CreatedAt), a.Channel)
 			found.Fix = "Find the failing channels with " + n.command("alert ls") + ", and repair their receivers. A receiver that hangs delays other messages."
+		case field != "":
+			found.Cause = fmt.Sprintf("Alert %s cannot fire, because schedule %s has changed.", a.Name, a.Schedule)
+			found.Fix = fmt.Sprintf("Set the alert again. Its %s field %s.", field, mismatch)
 		default:
 			continue
 		}
@@ -99,4 +105,43 @@ func LatestScheduleFailure(m *fsm.Machine, s *model.Schedule) (api.Condition, bo
 	c.Cause = "Schedule " + s.Name + " failed" + failureDetail(s.Outcomes) + "."
 	c.Fix = "See its results with " + scheduleCommand("show", s) + "."
 	return c, true
+}
+
+// LatestScheduleMiss is like LatestScheduleFailure, but for the schedule_missed condition.
+func LatestScheduleMiss(m *fsm.Machine, s *model.Schedule) (api.Condition, bool) {
+	t := s.LastMiss
+	if t == nil {
+		return api.Condition{}, false
+	}
+	c := newScheduleCondition(api.ConditionScheduleMissed, s)
+	c.Queue, c.Since = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, typeDefaults(m, s)).Queue, s.LastMissAt
+	c.Cause = fmt.Sprintf("Schedule %s missed %s, starting at %s.", s.Name, textutil.FormatCount(int64(t.Count), "tick"), t.Planned)
+	c.Fix = "See why with " + scheduleCommand("ticks", s) + "."
+	return c, true
+}
+
+// ScheduleMismatch returns a field of an alert that its schedule, as it is now, cannot match, and an
+// explanation. Both are "" if there is no such field.
+func ScheduleMismatch(m *fsm.Machine, a *model.Alert) (field, problem string) {
+	s, _ := m.Schedule(model.KeyOf(a.Namespace, a.Schedule))
+	if s == nil {
+		return "", ""
+	}
+	target := access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, typeDefaults(m, s))
+	for _, f := range []struct{ field, filter, actual string }{{"queue", a.Queue, target.Queue}, {"type", a.Type, target.Type}, {"workflow", a.Workflow, target.Workflow}} {
+		if f.filter != "" && f.filter != f.actual {
+			return f.field, "never matches, because the schedule does not use it; remove this filter"
+		}
+	}
+	// Accept a list such as job.failed,run.failed, which suits every schedule.
+	hasOnly := func(prefix string) bool {
+		return len(a.Events) > 0 && !slices.ContainsFunc(a.Events, func(e string) bool { return !strings.HasPrefix(e, prefix) })
+	}
+	switch {
+	case s.Workflow == "" && hasOnly("run."):
+		return "events", "never matches, because the schedule starts no workflow runs; use job events"
+	case s.Workflow != "" && hasOnly("job."):
+		return "events", "never matches, because the schedule starts workflow runs; use run events, such as run.failed"
+	}
+	return "", ""
 }

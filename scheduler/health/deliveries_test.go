@@ -32,6 +32,11 @@ func TestAlertsThatCannotDeliver(t *testing.T) {
 		want("", alert)
 		want("secret URL of channel ops", &command.SetChannel{Name: "ops", Spec: model.ChannelSpec{URLSecret: "URL"}})
 		want("", channel)
+		schedule := &command.SetSchedule{Name: "s", Spec: model.ScheduleSpec{Template: model.Template{Spec: model.Spec{Type: "t", Queue: "default"}}}}
+		want("", schedule, &command.SetAlert{Name: "a", Spec: model.AlertSpec{Channel: "ops", Schedule: "s", Events: []string{"job.failed"}}})
+		s, _ := l.Machine.Schedule("s")
+		want("schedule s has changed", &command.SetWorkflow{Name: "w", Source: []byte("x")}, &command.SetSchedule{Name: "s", ExpectedRev: s.Rev, Spec: model.ScheduleSpec{Workflow: "w"}})
+		want("", alert)
 		pending := model.AlertState{Deliveries: []model.AlertDelivery{{ID: "m", State: job.DeliveryPending, CreatedAt: 1}}}
 		want("has waited", &command.AdvanceAlert{Name: "a", ExpectedVersion: l.Machine.Alert("a").Version, State: pending})
 	})

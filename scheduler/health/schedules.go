@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -15,36 +16,35 @@ import (
 )
 
 // checkSchedules reports the active schedules that fail, miss ticks or overrun, and the ended ones that
-// recently failed.
+// recently failed or missed a tick.
 func (c *Checker) checkSchedules(ctx context.Context, n *namespace) error {
 	for _, s := range n.schedules {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		failing := IsFailing(s, n.now, n.settings.HealthWindow)
-		if s.Paused || !s.Active() && !failing {
+		if s.Paused {
 			continue
 		}
 		add := func(condition api.Condition) {
 			condition.Queue = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, typeDefaults(c.cfg.Machine, s)).Queue
 			n.add(condition)
 		}
-		if !s.Active() {
-			add(scheduleFailing(s))
-			continue
-		}
 		late, isLate := checkNextTick(c.cfg.Machine, s, n.now)
 		if isLate {
 			add(late)
 		}
 		o := s.OutcomesOrZero()
-		if failing && late.Kind != api.ConditionScheduleFailing {
+		switch {
+		case late.Kind == api.ConditionScheduleFailing:
+		case IsFailing(s, n.now, n.settings.HealthWindow):
 			add(scheduleFailing(s))
+		case s.Active() && keepsBeingCancelled(s):
+			add(scheduleCancelled(s))
 		}
-		if o.MissedTicks > 0 && late.Kind != api.ConditionScheduleMissed {
+		if HasMissedTicks(s, n.now, n.settings.HealthWindow) && late.Kind != api.ConditionScheduleMissed {
 			add(scheduleMissed(s))
 		}
-		if o.OverrunTicks > 0 && late.Kind != api.ConditionScheduleOverrunning {
+		if s.Active() && o.OverrunTicks > 0 && late.Kind != api.ConditionScheduleOverrunning {
 			add(scheduleOverrunning(s))
 		}
 	}
@@ -63,6 +63,31 @@ func typeDefaults(m *fsm.Machine, s *model.Schedule) *job.Defaults {
 func IsFailing(s *model.Schedule, now job.Time, window job.Duration) bool {
 	o := s.OutcomesOrZero()
 	return o.ConsecutiveFailures > 0 && o.LastFailure != nil && (s.Active() || s.Paused || now.Sub(o.LastFailure.FinishedAt) < window)
+}
+
+// HasMissedTicks reports whether s has yet to make up for a missed tick. The window applies as in IsFailing.
+func HasMissedTicks(s *model.Schedule, now job.Time, window job.Duration) bool {
+	return s.OutcomesOrZero().MissedTicks > 0 && (s.Active() || s.Paused || now.Sub(s.LastMissAt) < window)
+}
+
+// minCancellations is the number of consecutive cancelled results at which a schedule is reported.
+const minCancellations = 3
+
+// keepsBeingCancelled reports whether the latest results of s were all cancelled, other than by an overrun.
+func keepsBeingCancelled(s *model.Schedule) bool {
+	o := s.OutcomesOrZero()
+	if len(o.Recent) < minCancellations || s.Overlap == job.OverlapCancelRunning && o.OverrunTicks > 0 {
+		return false
+	}
+	return !slices.ContainsFunc(o.Recent[:minCancellations], func(r job.ScheduleResult) bool { return r.Succeeded() || r.Failed() })
+}
+
+func scheduleCancelled(s *model.Schedule) api.Condition {
+	c, last := newScheduleCondition(api.ConditionScheduleFailing, s), s.Outcomes.Recent[0]
+	c.Since, c.Job, c.Run = s.Outcomes.Recent[minCancellations-1].FinishedAt, last.Job, last.Run
+	c.Cause = fmt.Sprintf("The last %d jobs or runs of schedule %s were cancelled.", minCancellations, s.Name)
+	c.Fix = fmt.Sprintf("List them with %s, and check what cancelled them. If the schedule should not run, pause it.", scheduleCommand("show", s))
+	return c
 }
 
 // IsOverdue reports whether s is active and its next tick should have been recorded by now.
@@ -103,6 +128,10 @@ func scheduleMissed(s *model.Schedule) api.Condition {
 	c.Count, c.Since = s.Outcomes.MissedTicks, s.Outcomes.MissedSince
 	c.Cause = fmt.Sprintf("Schedule %s missed %s, starting at %s, and has not fired since.", s.Name, textutil.FormatCount(c.Count, "tick"), c.Since)
 	c.Fix = fmt.Sprintf("Run it now with %s. To fire late ticks automatically, change its catch-up policy.", scheduleCommand("run", s))
+	if t := s.LastMiss; t != nil && t.Action == job.TickSkipped {
+		c.Cause += " The latest was skipped because " + t.Reason + "."
+		c.Fix = fmt.Sprintf("If a stuck job holds the unique key, cancel it. Then run %s.", scheduleCommand("run", s))
+	}
 	return c
 }
 

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -189,23 +188,8 @@ func selectsClusterConditions(a *model.Alert) bool {
 
 // checkMatchesSchedule rejects filters and events that the alert's schedule, as it is now, cannot match.
 func (h *Handler) checkMatchesSchedule(row *model.Alert) error {
-	s, _ := h.Machine.Schedule(model.KeyOf(row.Namespace, row.Schedule))
-	if s == nil {
-		return nil
-	}
-	var defaults *job.Defaults
-	if t := h.Machine.Type(model.KeyOf(s.Namespace, s.Template.Type)); t != nil {
-		defaults = t.Defaults
-	}
-	target := access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, defaults)
-	for _, f := range []struct{ field, filter, actual string }{{"queue", row.Queue, target.Queue}, {"type", row.Type, target.Type}, {"workflow", row.Workflow, target.Workflow}} {
-		if f.filter != "" && f.filter != f.actual {
-			return rest.InvalidField("invalid_value", "/"+f.field, "never matches, because the schedule does not use it; remove this filter")
-		}
-	}
-	// Accept a list such as job.failed,run.failed, which suits every schedule.
-	if s.Workflow == "" && len(row.Events) > 0 && !slices.ContainsFunc(row.Events, func(e string) bool { return !strings.HasPrefix(e, "run.") }) {
-		return rest.InvalidField("invalid_value", "/events", "never matches, because the schedule starts no workflow runs; use job events")
+	if field, problem := health.ScheduleMismatch(h.Machine, row); field != "" {
+		return rest.InvalidField("invalid_value", "/"+field, problem)
 	}
 	return nil
 }

@@ -76,7 +76,10 @@ func (s *Sender) postMessage(ctx context.Context, m *workflow.ChannelMessage, se
 // sendWithoutRevealingURL sends a request and discards the response. Its error contains neither the
 // URL nor any of r.SecretValues.
 func sendWithoutRevealingURL(ctx context.Context, dialer *net.Dialer, r *workflow.NotifyRequest) error {
-	_, err := roundTrip(ctx, newSingleUseClient(ctx, dialer.DialContext), r)
+	output, err := roundTrip(ctx, newSingleUseClient(ctx, dialer.DialContext), r)
+	if strings.Contains(string(output), `"body":"Webhook message delivery failed`) { // Teams connectors send this with status 200
+		err = errors.New("the Teams connector could not deliver the message; it may be rate limited")
+	}
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err
 	}

@@ -75,6 +75,17 @@ func TestTeamsMessageIsAdaptiveCard(t *testing.T) {
 	}
 }
 
+func TestThrottledTeamsMessageIsNotDelivered(t *testing.T) {
+	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, "Webhook message delivery failed with error: Microsoft Teams endpoint returned HTTP error 429")
+	}))
+	defer receiver.Close()
+	failed := sendMessage(t, senderAllowing(t, "127.0.0.1"), model.ChannelSpec{Type: job.ChannelTeams, URLSecret: "S"}, receiver.URL, "title", "text")
+	if failed == nil || !strings.Contains(failed.Message, "could not deliver") {
+		t.Errorf("got %v, want a failed delivery", failed)
+	}
+}
+
 func TestChatMessagesFitSizeLimits(t *testing.T) {
 	for channelType, limit := range map[string]int{job.ChannelSlack: 40_000, job.ChannelTeams: 25_000} {
 		for _, unit := range []string{"&", "\x01", "\"", "a\n", "é", "a\xff"} {
