@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -39,6 +40,7 @@ when the problem is resolved. Create the channel first, with "orrery channel set
 
 func newAlertSetCmd(a *app) *cobra.Command {
 	var spec job.AlertSpec
+	var keep bool
 	cmd := &cobra.Command{
 		Use:   "set NAME --channel CHANNEL",
 		Short: "Create or replace an alert",
@@ -52,6 +54,17 @@ flags are reset to their defaults.`,
 	}
 	f := cmd.Flags()
 	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		if keep {
+			if !reflect.DeepEqual(spec, job.AlertSpec{RunAs: spec.RunAs}) {
+				return exit.Usagef("--keep-definition can be combined only with --run-as")
+			}
+			old, err := c.Alert(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			old.RunAs = spec.RunAs
+			spec = old.AlertSpec
+		}
 		if spec.Channel == "" {
 			return exit.Usagef("--channel is required; `orrery channel ls` lists the channels")
 		}
@@ -70,9 +83,10 @@ flags are reset to their defaults.`,
 	f.StringVar(&spec.Schedule, "schedule", "", "report only on this `schedule`")
 	f.StringVar(&spec.Queue, "queue", "", "report only on this `queue`")
 	f.StringVar(&spec.Type, "type", "", "report only on this job `type`")
-	f.StringVar(&spec.Workflow, "workflow", "", "report only on this `workflow`")
+	f.StringVar(&spec.Workflow, "workflow", "", "report only on this `workflow`; for its failures, add --event run.failed")
 	f.BoolVar(&spec.AllNamespaces, "all-namespaces", false, "report on all namespaces")
 	f.StringVar(&spec.RunAs, "run-as", "", "`identity` whose permissions limit what the alert reports (default: yours)")
+	f.BoolVar(&keep, "keep-definition", false, "save the existing alert again, and change only its identity")
 	duration := func(to *job.Duration, name, usage string) { f.Var(flagtypes.Text(positiveDuration{to}), name, usage) }
 	duration(&spec.NoSuccessFor, "no-success-for", "also report if the schedule has not succeeded for this `duration`")
 	duration(&spec.GroupWait, "group-wait", "collect changes for this `duration` before sending a message (default: "+job.DefaultAlertGroupWait.String()+")")

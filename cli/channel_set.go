@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"fmt"
+	"reflect"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -25,6 +26,7 @@ type channelFlags struct {
 
 func newChannelSetCmd(a *app) *cobra.Command {
 	var f channelFlags
+	var keep bool
 	cmd := &cobra.Command{
 		Use:   "set NAME",
 		Short: "Create or replace a channel",
@@ -43,6 +45,9 @@ admin role. An operator can refer to existing secrets with the flags that end in
 			return nil
 		},
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			if keep {
+				return a.resaveChannel(ctx, c, args[0], &f)
+			}
 			return a.setChannel(ctx, c, args[0], &f)
 		}),
 	}
@@ -61,10 +66,22 @@ admin role. An operator can refer to existing secrets with the flags that end in
 	flags.StringVar(&f.spec.PasswordSecret, "password-secret", "", "`name` of an existing secret that holds the SMTP password")
 	flags.StringVar(&f.spec.From, "from", "", "the sender's email `address`")
 	flags.StringSliceVar(&f.spec.To, "to", nil, "the recipients' email `addresses`")
+	flags.BoolVar(&keep, "keep-definition", false, "save the existing channel again, unchanged, as your identity")
 	cmd.MarkFlagsMutuallyExclusive("url", "url-file", "url-secret")
 	cmd.MarkFlagsMutuallyExclusive("generate-signing-key", "signing-secret")
 	cmd.MarkFlagsMutuallyExclusive("password-file", "password-secret")
 	return cmd
+}
+
+func (a *app) resaveChannel(ctx context.Context, c *client.Client, name string, f *channelFlags) error {
+	if !reflect.DeepEqual(f, &channelFlags{}) {
+		return exit.Usagef("--keep-definition cannot be combined with flags that define the channel")
+	}
+	old, err := c.Channel(ctx, name)
+	if err != nil {
+		return err
+	}
+	return a.setChannel(ctx, c, name, &channelFlags{spec: old.ChannelSpec})
 }
 
 func (a *app) setChannel(ctx context.Context, c *client.Client, name string, f *channelFlags) error {
@@ -91,8 +108,13 @@ func (a *app) setChannel(ctx context.Context, c *client.Client, name string, f *
 		result["signing_key"] = secrets[spec.SigningSecret]
 		a.out.PrintfUnlessJSON("signing key (shown only once): %s\n", result["signing_key"])
 	}
+	old, err := c.Channel(ctx, name)
+	dropsKey := err == nil && old.SigningSecret != "" && spec.SigningSecret == "" && spec.Type == job.ChannelWebhook
 	if err := c.SetChannel(ctx, name, f.spec); err != nil {
 		return err
+	}
+	if dropsKey {
+		a.out.StderrPrintf("warning: the channel no longer signs its messages; to sign them, repeat the command with --signing-secret %s\n", old.SigningSecret)
 	}
 	return a.out.PrintResult(result, "channel %s set\n", name)
 }

@@ -36,7 +36,7 @@ func (a *entryApplier) setAlert(c *command.SetAlert, r *command.Result) error {
 		next.State, next.Version = old.State, max(old.Version+1, a.index)
 	} else if n := len(a.alertNames(func(*model.Alert) bool { return true })); n >= job.MaxAlertsPerNamespace {
 		return reject(job.Errorf(job.Conflict, "too_many_alerts", "the namespace already has %d alerts, which is the limit", n).
-			WithHint("delete an alert; one alert without filters covers all schedules and queues"))
+			WithHint("delete an alert that you no longer need; one alert without filters covers all schedules and queues"))
 	}
 	if old == nil || !old.WatchesEvents() {
 		next.State.Cursor = a.index
@@ -114,7 +114,7 @@ func (a *entryApplier) checkChannelUnused(channel string) error {
 		return nil
 	}
 	return reject(job.Errorf(job.Conflict, "channel_in_use", "channel %q is used by these alerts: %s", channel, textutil.ListNames(names)).
-		WithHint("delete the alerts with `orrery alert rm`, or give them another channel"))
+		WithHint("give the alerts another channel, or delete them with `orrery alert rm` if you no longer need them"))
 }
 
 func (a *entryApplier) deleteAlert(c *command.DeleteAlert) error {

@@ -29,7 +29,7 @@ func TestAdvanceAlertRejectsOutdatedState(t *testing.T) {
 	h.verifyAndHash()
 }
 
-func TestAlertsAreLimitedAndDeletedWithTheirNamespace(t *testing.T) {
+func TestAlertsAreLimitedAndPreventNamespaceDeletion(t *testing.T) {
 	t.Parallel()
 	h := newHarnessWithLatestSchema(t)
 	h.mustApply(&command.SetNamespace{Name: "n"})
@@ -41,6 +41,10 @@ func TestAlertsAreLimitedAndDeletedWithTheirNamespace(t *testing.T) {
 	}
 	h.mustReject(&command.SetAlert{Name: "extra", Spec: spec}, "too_many_alerts")
 	h.applyInNamespace("n", &command.SetAlert{Name: "extra", Spec: spec})
+	for _, c := range []command.Command{&command.DeleteAlert{Name: "extra"}, &command.DeleteChannel{Name: "c"}} {
+		h.mustReject(&command.DeleteNamespace{Name: "n"}, "namespace_not_empty")
+		h.applyInNamespace("n", c)
+	}
 	h.mustApply(&command.DeleteNamespace{Name: "n"})
 	if n := len(h.machine.Alerts()); n != job.MaxAlertsPerNamespace {
 		t.Errorf("got %d alerts", n)

@@ -109,7 +109,7 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	}
 	has := []NamespaceInfo{{Namespace: *row}}
 	countNamespaceResources(a.tables, has)
-	if err := has[0].checkEmpty(); err != nil {
+	if err := a.checkNamespaceEmpty(&has[0]); err != nil {
 		return reject(err)
 	}
 	for _, q := range a.tables.Queues.All() {
@@ -122,8 +122,6 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	tables.RemoveWhere(a.tables.Limits, func(x *model.Limit) bool { return x.Namespace == c.Name })
 	tables.RemoveWhere(a.tables.Twins, func(x *model.Twin) bool { return x.Namespace == c.Name })
 	tables.RemoveWhere(a.tables.Secrets, func(x *model.Secret) bool { return x.Namespace == c.Name })
-	tables.RemoveInNamespace(a.tables.Channels, c.Name)
-	tables.RemoveInNamespace(a.tables.Alerts, c.Name)
 	if a.enforcesRoles() {
 		tables.RemoveInNamespace(a.tables.StickyKeys, c.Name)
 		tables.RemoveInNamespace(a.tables.RateLimitStates, c.Name)
@@ -141,9 +139,9 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	return nil
 }
 
-// checkEmpty returns an error that lists the resources that prevent the namespace from being
+// checkNamespaceEmpty returns an error that lists the resources that prevent the namespace from being
 // deleted, or nil if there are none.
-func (n *NamespaceInfo) checkEmpty() *job.Error {
+func (a *entryApplier) checkNamespaceEmpty(n *NamespaceInfo) *job.Error {
 	var has []string
 	addCount := func(count int64, noun string) {
 		if count > 0 {
@@ -153,6 +151,8 @@ func (n *NamespaceInfo) checkEmpty() *job.Error {
 	addCount(int64(n.Schedules), "schedule")
 	addCount(int64(n.Workflows), "workflow")
 	addCount(int64(n.Types), "type")
+	addCount(countInNamespace(a.tables.Alerts.Each, n.Name), "alert")
+	addCount(countInNamespace(a.tables.Channels.Each, n.Name), "channel")
 	addCount(n.Artifacts, "artifact")
 	addCount(int64(n.Agents), "connected agent")
 	for _, s := range job.States {
@@ -162,6 +162,16 @@ func (n *NamespaceInfo) checkEmpty() *job.Error {
 		return nil
 	}
 	return job.Errorf(job.Conflict, "namespace_not_empty", "namespace %q is not empty: it contains %s", n.Name, strings.Join(has, ", ")).
-		WithHint("delete its schedules, workflows, types and artifacts, stop its agents, cancel its waiting jobs and purge its " +
+		WithHint("delete its schedules, workflows, types, alerts, channels and artifacts, stop its agents, cancel its waiting jobs and purge its " +
 			"dead-letter queue; other finished jobs are deleted when their retention period ends")
+}
+
+// countInNamespace counts a namespace's rows, given the Each method of a table.
+func countInNamespace[T any](each func(func(model.Key, T)), namespace string) (n int64) {
+	each(func(key model.Key, _ T) {
+		if owner, _ := key.Split(); owner == namespace {
+			n++
+		}
+	})
+	return n
 }

@@ -217,6 +217,10 @@ func TestAlertForAllNamespacesIsHiddenFromTenant(t *testing.T) {
 	mustSucceed(t, setPromptAlert(t, admin, job.AlertSpec{}))
 	wantDenied(setPromptAlert(t, tenant, job.AlertSpec{})) // would drop the cluster's conditions
 	mustSucceed(t, setPromptAlert(t, tenant, job.AlertSpec{Conditions: []string{api.ConditionDeadLetters}}))
+	wantDenied(setPromptAlert(t, tenant, job.AlertSpec{MinSeverity: api.SeverityCritical})) // would never fire
+	mustSucceed(t, setPromptAlert(t, admin, job.AlertSpec{Conditions: []string{api.ConditionDiskLow}}))
+	wantDenied(setPromptAlert(t, tenant, job.AlertSpec{Queue: "q"}))
+	wantDenied(tenant.DeleteAlert(ctx, "a"))
 	mustSucceed(t, setPromptAlert(t, admin, spec))
 	wantDenied(setPromptAlert(t, tenant, job.AlertSpec{}))
 	wantDenied(tenant.DeleteAlert(ctx, "a"))

@@ -204,7 +204,7 @@ func TestHealthOfExpiredJobsAndFailedSteps(t *testing.T) {
 	p.submit(api.Submission{Type: "otp", ExpiresIn: time.Second})
 	p.must(p.PutWorkflow(ctx, "w", []byte("{workflow: w, steps: [{job: mail}]}"), client.Precondition{}))
 	p.must(p.StartRun(ctx, "w", nil, client.RunOptions{}))
-	if fix := p.reported("dead_letters", "1 job").Fix; !strings.Contains(fix, "run retry") || !strings.Contains(fix, "dead purge") {
+	if fix := p.reported("dead_letters", "1 job").Fix; !strings.Contains(fix, "run retry") || !strings.Contains(fix, "dead redrive") || strings.Contains(fix, "purge") {
 		t.Errorf("got the fix %q", fix)
 	}
 	p.reported("jobs_expired/default/default/otp", "warning: 1 job")

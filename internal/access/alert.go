@@ -1,6 +1,9 @@
 package access
 
 import (
+	"cmp"
+	"fmt"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -38,11 +41,20 @@ func CheckAlertForCluster(store AlertStore, a *model.Alert) *job.Error {
 			return err
 		}
 	}
-	return checkAlertViewer(store, Cluster(), channel.UpdatedBy, "saved channel "+channel.Name, "check the channel and set it again")
+	return checkAlertViewer(store, Cluster(), channel.UpdatedBy, "saved channel "+channel.Name, "check the channel's destination, and then "+resaveAdvice("channel", a.Namespace, channel.Name))
 }
 
 func checkAlertIdentity(store IdentityStore, a *model.Alert, scope Target) *job.Error {
-	return checkAlertViewer(store, scope, a.RunAs, "is the alert's identity", "set the alert")
+	fix := "run the alert"
+	if a.Version != 0 { // the alert has been saved
+		fix = resaveAdvice("alert", a.Namespace, a.Name)
+	}
+	return checkAlertViewer(store, scope, a.RunAs, "is the alert's identity", fix)
+}
+
+// resaveAdvice explains how to take over an alert or a channel without losing its definition.
+func resaveAdvice(noun, namespace, name string) string {
+	return fmt.Sprintf("run `orrery %s set --keep-definition --namespace %s -- %s`", noun, cmp.Or(namespace, job.DefaultNamespace), name)
 }
 
 func checkAlertViewer(store IdentityStore, scope Target, identity, role, fix string) *job.Error {

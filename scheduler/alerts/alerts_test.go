@@ -371,6 +371,28 @@ func TestNoSuccessFor(t *testing.T) {
 	})
 }
 
+func TestSettingSecretEndsBackoff(t *testing.T) {
+	run(t, func(t *testing.T, h *harness) {
+		h.MustApply(&command.SetChannel{Name: "down", Spec: model.ChannelSpec{URLSecret: "URL"}})
+		h.set(model.AlertSpec{Channel: "down"})
+		h.setConditions(warning("x"))
+		h.want(3 * time.Minute)
+		before := h.Machine.Alert("a").State.PendingDelivery().Attempts
+		h.MustApply(&command.SetSecret{Name: "URL", KeyID: "k", Ciphertext: []byte("new")})
+		h.want(5 * time.Second)
+		if got := h.Machine.Alert("a").State.PendingDelivery().Attempts; got != before+1 {
+			t.Errorf("got %d attempts, want %d", got, before+1)
+		}
+	})
+}
+
+func TestTruncatedFixHasNoPartialCommand(t *testing.T) {
+	t.Parallel()
+	if got := truncateFix("Run `orrery agents rm " + strings.Repeat("a ", maxTextBytes) + "--namespace n`."); strings.Contains(got, "agents rm") {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestEditAndDeletionSendNoRecovery(t *testing.T) {
 	run(t, func(t *testing.T, h *harness) {
 		h.set(model.AlertSpec{})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -28,10 +29,19 @@ type problemIndex map[string][]*model.AlertProblem
 
 func (x problemIndex) add(c *api.Condition, now job.Time) {
 	p := &model.AlertProblem{
-		ID: problemID(c.ID), Kind: c.Kind, Severity: c.Severity, Cause: textutil.Truncate(c.Cause, maxTextBytes), Fix: textutil.Truncate(c.Fix, maxTextBytes),
+		ID: problemID(c.ID), Kind: c.Kind, Severity: c.Severity, Cause: textutil.Truncate(c.Cause, maxTextBytes), Fix: truncateFix(c.Fix),
 		Namespace: c.Namespace, Queue: c.Queue, Type: c.Type, Schedule: c.Schedule, Workflow: c.Workflow, Job: c.Job, Run: c.Run, Since: cmp.Or(c.Since, now),
 	}
 	x[p.Namespace], x[anyNamespace] = append(x[p.Namespace], p), append(x[anyNamespace], p)
+}
+
+// truncateFix shortens a fix. It never keeps part of a command, which would lack its filters or namespace.
+func truncateFix(fix string) string {
+	short := textutil.Truncate(fix, maxTextBytes)
+	if strings.Count(short, "`")%2 == 0 {
+		return short
+	}
+	return short[:strings.LastIndex(short, "`")] + "the command that `orrery doctor` shows."
 }
 
 // selectFor returns the problems that an alert selects. An alert does not report its own failing
@@ -107,21 +117,21 @@ func (k *tracker) noSuccessProblem(s *model.Schedule, now job.Time) *model.Alert
 	if k.row.NoSuccessFor == 0 {
 		return nil
 	}
-	name, flag := k.row.Schedule, namespaceFlag(k.namespace())
+	name := k.row.Schedule
 	p := &model.AlertProblem{ID: noSuccessID, Kind: api.ConditionScheduleMissed, Severity: api.SeverityCritical, Namespace: k.namespace(), Schedule: name, Since: now}
 	if s == nil {
 		p.Cause = fmt.Sprintf("Schedule %s was deleted, but is expected to succeed every %s.", name, k.row.NoSuccessFor)
-		p.Fix = fmt.Sprintf("Create the schedule again, or run `orrery alert rm %s%s`.", k.row.Name, flag)
+		p.Fix = "Create the schedule again. If the alert is no longer needed, run " + health.Command(p.Namespace, "alert rm", k.row.Name) + "."
 		return p
 	}
 	if p.Since = lastSuccessTime(s, k.row.NoSuccessFor); now.Sub(p.Since) <= k.row.NoSuccessFor {
 		return nil
 	}
 	p.Cause = fmt.Sprintf("Schedule %s has not succeeded in %s.", name, k.row.NoSuccessFor)
-	p.Fix = fmt.Sprintf("Check its results and ticks with `orrery schedule show %s%s`.", name, flag)
+	p.Fix = "Check its results and ticks with " + health.Command(p.Namespace, "schedule show", name) + "."
 	if s.Paused {
 		p.Cause += " It is paused."
-		p.Fix = fmt.Sprintf("Resume it with `orrery schedule resume %s%s`.", name, flag)
+		p.Fix = "Resume it with " + health.Command(p.Namespace, "schedule resume", name) + "."
 	}
 	return p
 }

@@ -54,7 +54,7 @@ func (t *term) startAttempts(ctx context.Context) {
 	for _, k := range due {
 		row, d := k.row, k.state.PendingDelivery()
 		channel := t.cfg.Machine.Channel(model.KeyOf(row.Namespace, row.Channel))
-		if channel == nil || !isDue(d, max(row.UpdatedAt, channel.UpdatedAt), now) || !t.hasSlotFor(row, order.channelOf(row).status) {
+		if channel == nil || !isDue(d, t.lastEditTime(row, channel), now) || !t.hasSlotFor(row, order.channelOf(row).status) {
 			continue
 		}
 		t.sending[row.Key()] = row.Channel
@@ -67,7 +67,18 @@ func (t *term) startAttempts(ctx context.Context) {
 	}
 }
 
-// isDue reports whether the next attempt may start. An edit of the alert or its channel ends the backoff.
+// lastEditTime returns when an alert, its channel or one of the channel's secrets was last saved.
+func (t *term) lastEditTime(row *model.Alert, channel *model.Channel) job.Time {
+	last := max(row.UpdatedAt, channel.UpdatedAt)
+	for _, name := range channel.SecretNames() {
+		if s := t.cfg.Machine.Secret(model.KeyOf(row.Namespace, name)); s != nil {
+			last = max(last, s.UpdatedAt)
+		}
+	}
+	return last
+}
+
+// isDue reports whether the next attempt may start. An edit ends the backoff.
 func isDue(d *model.AlertDelivery, editedAt, now job.Time) bool {
 	return hasElapsed(d.LastAttemptAt, now, d.NextAttemptAt.Sub(d.LastAttemptAt)) || d.LastAttemptAt < editedAt && editedAt <= now
 }

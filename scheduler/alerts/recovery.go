@@ -48,7 +48,7 @@ func (r *recoveryCheck) isHidden(p *model.AlertProblem, allNamespaces bool) bool
 		return false
 	case unchecked(p.Kind):
 		return true
-	case p.ID == uncheckedID(p):
+	case p.ID == uncheckedID(p), p.Kind == api.ConditionDeliveryFailing:
 		return false
 	case p.Kind == api.ConditionNoAgent, p.Kind == api.ConditionBacklogOld:
 		return unchecked(api.ConditionQueuePaused) || unchecked(api.ConditionTypePaused) ||
@@ -78,7 +78,7 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 		return ""
 	case slices.ContainsFunc(r.conditions[p.Namespace], func(c *model.AlertProblem) bool { return c.ID == p.ID }):
 		return "it no longer matches the alert's filters"
-	case p.Schedule != "":
+	case p.Schedule != "" && p.Kind != api.ConditionDeliveryFailing:
 		return scheduleEndReason(r.schedule(p), p)
 	case p.Kind == api.ConditionAgentsOffline && r.hasOfflineAgent(p):
 		return "an agent is still offline"

@@ -31,6 +31,7 @@ func DeliveryConditionID(a *model.Alert) string {
 func (c *Checker) checkDeliveries(_ context.Context, n *namespace) error {
 	for _, a := range n.alerts {
 		c.checkClusterCoverage(n, a)
+		c.checkAlertSubject(n, a)
 		missing := c.missingSecret(a)
 		field, mismatch := ScheduleMismatch(c.cfg.Machine, a)
 		found := api.Condition{ID: DeliveryConditionID(a), Kind: api.ConditionDeliveryFailing, Severity: api.SeverityWarning}
@@ -40,12 +41,12 @@ func (c *Checker) checkDeliveries(_ context.Context, n *namespace) error {
 			found.Fix = denied.Message + "."
 		case missing != "":
 			found.Cause = fmt.Sprintf("Alert %s cannot send messages, because secret %s of channel %s does not exist.", a.Name, missing, a.Channel)
-			found.Fix = "Create it with " + n.command("secret set %s", missing) + ", or set the channel again."
+			found.Fix = "Create it with " + n.command("secret set %s", missing) + "."
 		case d != nil && d.Attempts >= minFailedAttempts:
 			// The receiver's error is left out, because it can quote a message about other namespaces.
 			found.Since = d.CreatedAt
 			found.Cause = fmt.Sprintf("Alert %s has failed %d times to deliver a message to channel %s.", a.Name, d.Attempts, a.Channel)
-			found.Fix = fmt.Sprintf("See the error with %s, and repair the channel or its receiver. The message is retried automatically.", n.command("alert deliveries %s", a.Name))
+			found.Fix = fmt.Sprintf("See the error with %s, and repair the channel or its receiver. The message is retried automatically.", Command(n.name, "alert deliveries", a.Name))
 		case d != nil && n.now.Sub(d.CreatedAt) >= maxDeliveryAge:
 			found.Since = d.CreatedAt
 			found.Cause = fmt.Sprintf("Alert %s has waited %s to deliver a message to channel %s.", a.Name, n.age(d.CreatedAt), a.Channel)
@@ -59,6 +60,25 @@ func (c *Checker) checkDeliveries(_ context.Context, n *namespace) error {
 		n.add(found)
 	}
 	return nil
+}
+
+// checkAlertSubject reports an alert whose schedule or workflow was deleted. The condition names the
+// schedule, so that an alert on the schedule's conditions can send it.
+func (c *Checker) checkAlertSubject(n *namespace, a *model.Alert) {
+	var subject string
+	switch s, _ := c.cfg.Machine.Schedule(model.KeyOf(a.Namespace, a.Schedule)); {
+	case a.Schedule != "" && s == nil && a.NoSuccessFor == 0: // NoSuccessFor causes its own problem
+		subject = "schedule " + a.Schedule
+	case a.Workflow != "" && c.cfg.Machine.Workflow(model.KeyOf(a.Namespace, a.Workflow)) == nil:
+		subject = "workflow " + a.Workflow
+	default:
+		return
+	}
+	n.add(api.Condition{
+		ID: DeliveryConditionID(a) + "/subject", Kind: api.ConditionDeliveryFailing, Severity: api.SeverityWarning, Schedule: a.Schedule,
+		Cause: fmt.Sprintf("Alert %s watches nothing, because %s was deleted.", a.Name, subject),
+		Fix:   fmt.Sprintf("Create %s again. If the alert is no longer needed, run %s.", subject, Command(n.name, "alert rm", a.Name)),
+	})
 }
 
 // missingSecret returns the name of a deleted secret that an alert's channel needs, or "".
@@ -85,7 +105,7 @@ func (c *Checker) checkClusterCoverage(n *namespace, a *model.Alert) {
 		n.add(api.Condition{
 			ID: DeliveryConditionID(a) + "/cluster", Kind: api.ConditionDeliveryFailing, Severity: api.SeverityWarning,
 			Cause: fmt.Sprintf("Alert %s is not permitted to report problems of the cluster.", a.Name),
-			Fix:   denied.Message + ". To cover only the namespace, set the alert as one of its operators.",
+			Fix:   denied.Message + ". To cover only the namespace, run " + Command(n.name, "alert set --keep-definition", a.Name) + " as one of its operators.",
 		})
 	}
 }

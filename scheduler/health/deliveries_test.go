@@ -36,8 +36,16 @@ func TestAlertsThatCannotDeliver(t *testing.T) {
 		want("", schedule, &command.SetAlert{Name: "a", Spec: model.AlertSpec{Channel: "ops", Schedule: "s", Events: []string{"job.failed"}}})
 		s, _ := l.Machine.Schedule("s")
 		want("schedule s has changed", &command.SetWorkflow{Name: "w", Source: []byte("x")}, &command.SetSchedule{Name: "s", ExpectedRev: s.Rev, Spec: model.ScheduleSpec{Workflow: "w"}})
-		want("", alert)
+		want("schedule s was deleted", &command.DeleteSchedule{Name: "s"})
+		want("", schedule)
 		pending := model.AlertState{Deliveries: []model.AlertDelivery{{ID: "m", State: job.DeliveryPending, CreatedAt: 1}}}
 		want("has waited", &command.AdvanceAlert{Name: "a", ExpectedVersion: l.Machine.Alert("a").Version, State: pending})
 	})
+}
+
+func TestCommandWithNameThatLooksLikeFlag(t *testing.T) {
+	t.Parallel()
+	if got, want := Command("", "agents rm", "a", "--all"), "`orrery agents rm --namespace default -- a --all`"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
 }

@@ -60,6 +60,15 @@ func (n *namespace) command(format string, args ...any) string {
 	return "`orrery " + fmt.Sprintf(format, args...) + " --namespace " + n.name + "`"
 }
 
+// Command formats a command line whose arguments are names, which may look like flags.
+func Command(namespace, verb string, names ...string) string {
+	namespace, args := cmp.Or(namespace, job.DefaultNamespace), strings.Join(names, " ")
+	if strings.Contains(" "+args, " -") {
+		return fmt.Sprintf("`orrery %s --namespace %s -- %s`", verb, namespace, args)
+	}
+	return fmt.Sprintf("`orrery %s %s --namespace %s`", verb, args, namespace)
+}
+
 func namespaceKinds() (kinds []string) {
 	for _, check := range namespaceChecks {
 		kinds = append(kinds, check.kinds...)
@@ -157,7 +166,7 @@ func (c *Checker) checkOfflineAgents(_ context.Context, n *namespace) error {
 	n.add(api.Condition{
 		Kind: api.ConditionAgentsOffline, Severity: api.SeverityWarning, Count: int64(len(ids)), Since: since,
 		Cause: fmt.Sprintf("%s went offline unexpectedly: %s.", textutil.FormatCount(len(ids), "agent"), names),
-		Fix:   "Restart the agents. If they are no longer needed, run " + n.command("agents rm %s", strings.Join(shown, " ")) + ".",
+		Fix:   "Restart the agents. If they are no longer needed, delete them and their labels with " + Command(n.name, "agents rm", shown...) + ".",
 	})
 	return nil
 }
@@ -172,9 +181,10 @@ func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace) error {
 	}
 	for _, d := range list {
 		filter := fmt.Sprintf("--type %s --queue %s", d.Type, d.Queue)
-		retry := n.command("dead redrive %s", filter)
-		if j, err := c.cfg.Machine.Job(ctx, d.Job); err == nil && j.RunStep != nil { // the job of a step cannot be redriven
-			retry = fmt.Sprintf("%s if that run has failed. Then delete the dead letters with %s", n.command("run retry %s", c.rootRun(ctx, j.RunStep.Run)), n.command("dead purge %s", filter))
+		// The same type and queue can hold both ordinary jobs and the jobs of steps, which cannot be redriven.
+		retry := n.command("dead redrive %s", filter) + ". For jobs of workflow steps, retry each affected run in " + n.command("run ls --state failed,timed_out")
+		if j, err := c.cfg.Machine.Job(ctx, d.Job); err == nil && j.RunStep != nil {
+			retry += ", as in " + n.command("run retry %s", c.rootRun(ctx, j.RunStep.Run))
 		}
 		n.add(api.Condition{
 			Kind: api.ConditionDeadLetters, Severity: api.SeverityWarning, Queue: d.Queue, Type: d.Type, Job: d.Job, Count: d.Count, Since: d.FirstFailedAt,

@@ -64,7 +64,7 @@ func (c *Checker) checkPendingJobs(ctx context.Context, n *namespace) error {
 func (n *namespace) addPause(c api.Condition, noun, name string) {
 	c.Severity = api.SeverityInfo
 	c.Cause = fmt.Sprintf("%s cannot start because %s %s is paused.", textutil.FormatCount(c.Count, "job"), noun, name)
-	c.Fix = "Run " + n.command("%s resume %s", noun, name) + "."
+	c.Fix = "Run " + Command(n.name, noun+" resume", name) + "."
 	n.add(c)
 }
 
@@ -126,7 +126,7 @@ func (c *Checker) explainNoAgent(n *namespace, b backlog, g *query.PendingGroup,
 	details := " For details, run " + n.command("job explain %s", g.Job) + "."
 	s, err := c.selectors.ParseWithin(g.Selector, work)
 	if err != nil {
-		return "the selector in requires is invalid", "Change the selector, or cancel the jobs." + details
+		return "the selector in requires is invalid", "Change the selector." + details
 	}
 	served, cordoned := false, ""
 	for _, a := range n.agents {
@@ -145,9 +145,9 @@ func (c *Checker) explainNoAgent(n *namespace, b backlog, g *query.PendingGroup,
 	}
 	switch {
 	case cordoned != "":
-		return "every suitable agent is cordoned", "Start another agent, or run " + n.command("agents uncordon %s", cordoned) + "."
+		return "every suitable agent is cordoned", "Start another agent, or run " + Command(n.name, "agents uncordon", cordoned) + "."
 	case served:
-		return fmt.Sprintf("no connected agent matches the selector %.100q", g.Selector), "Start or label a matching agent, or cancel the jobs." + details
+		return fmt.Sprintf("no connected agent matches the selector %.100q", g.Selector), "Start or label a matching agent." + details
 	}
-	return "no connected agent handles that type and queue", "Start an agent that handles them, or cancel the jobs." + details
+	return "no connected agent handles that type and queue", "Start an agent that handles them." + details
 }

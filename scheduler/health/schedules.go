@@ -209,5 +209,5 @@ func newScheduleCondition(kind string, s *model.Schedule) api.Condition {
 
 // scheduleCommand returns a quoted `orrery schedule` command line for s.
 func scheduleCommand(verb string, s *model.Schedule) string {
-	return fmt.Sprintf("`orrery schedule %s %s --namespace %s`", verb, s.Name, cmp.Or(s.Namespace, job.DefaultNamespace))
+	return Command(s.Namespace, "schedule "+verb, s.Name)
 }

@@ -18,7 +18,7 @@ func ResolveChannel(m *fsm.Machine, namespace, name string) (*model.Channel, *jo
 	}
 	if c.PasswordSecret != "" && !access.Resolve(m, c.UpdatedBy).Can(access.Operate, access.Target{Namespace: namespace}) {
 		return nil, job.Errorf(job.Conflict, "channel_author_denied",
-			"channel %s was saved by %s, who may no longer use its password; check its mail server and save the channel again", name, c.UpdatedBy)
+			"channel %s was saved by %s, who may no longer use its password; check its mail server and save the channel again with --keep-definition", name, c.UpdatedBy)
 	}
 	return c, nil
 }

@@ -141,8 +141,8 @@ func (h *Handler) putAlert(response *rest.Response, r *http.Request, _ *rest.Que
 	by := response.Principal
 	spec.RunAs = cmp.Or(spec.RunAs, by.Name)
 	row := &model.Alert{Namespace: response.Namespace, Name: name, AlertSpec: *spec, UpdatedBy: by.Name, AuthorViewsCluster: by.Can(access.View, access.Cluster())}
-	rejection := h.checkMatchesSchedule(row)
-	if err := cmp.Or(by.CheckRunAs(h.Machine, row.Namespace, row.RunAs), access.CheckAlert(h.Machine, row), h.checkKindsVisible(row), h.checkKeepsClusterConditions(row)); err != nil {
+	rejection := cmp.Or(h.checkMatchesSchedule(row), h.checkWorkflowIsScheduled(row))
+	if err := cmp.Or(h.checkMayChange(by, row.Key()), by.CheckRunAs(h.Machine, row.Namespace, row.RunAs), access.CheckAlert(h.Machine, row), h.checkKindsVisible(row), h.checkKeepsClusterConditions(row)); err != nil {
 		rejection = err
 	}
 	result, err := h.Backend.ProposeChecked(response, r, 0, &command.SetAlert{Name: name, Spec: *spec}, rejection)
@@ -164,7 +164,34 @@ func (h *Handler) checkKindsVisible(row *model.Alert) *job.Error {
 			return job.Errorf(job.Forbidden, access.CodeDenied, "%s is about the whole cluster, so you, the alert's identity and the channel's author need the %q permission for %s", kind, access.View, access.Cluster())
 		}
 	}
+	if row.MinSeverity == api.SeverityCritical && row.NoSuccessFor == 0 && !access.AlertViewsCluster(h.Machine, row) {
+		return job.Errorf(job.Forbidden, access.CodeDenied, "only conditions of the whole cluster are critical, so you, the alert's identity and the channel's author need the %q permission for %s", access.View, access.Cluster()).
+			WithHint("lower the minimum severity")
+	}
 	return nil
+}
+
+// checkMayChange keeps the operators of one namespace from replacing or deleting an alert that they could
+// not have created, because it explicitly selects problems of the cluster.
+func (h *Handler) checkMayChange(by access.Principal, key model.Key) *job.Error {
+	old := h.Machine.Alert(key)
+	if old == nil {
+		return nil
+	}
+	if slices.ContainsFunc(slices.Concat(old.Conditions, old.Events), health.IsAboutCluster) || old.MinSeverity == api.SeverityCritical && old.NoSuccessFor == 0 {
+		return by.Check(access.View, access.Cluster())
+	}
+	return nil
+}
+
+// checkWorkflowIsScheduled rejects an alert that selects only the schedule conditions of a workflow that
+// has no schedule.
+func (h *Handler) checkWorkflowIsScheduled(row *model.Alert) error {
+	startsWorkflow := func(s *model.Schedule) bool { return s.Namespace == row.Namespace && s.Workflow == row.Workflow }
+	if row.Workflow == "" || row.WatchesEvents() || slices.Contains(row.Conditions, api.ConditionApprovalsPending) || slices.ContainsFunc(h.Machine.Schedules(), startsWorkflow) {
+		return nil
+	}
+	return rest.InvalidField("invalid_value", "/workflow", "never matches these conditions, because no schedule starts it; to report failed runs, use --event run.failed")
 }
 
 // checkKeepsClusterConditions rejects an edit after which an alert would still select the cluster's
@@ -195,6 +222,12 @@ func (h *Handler) checkMatchesSchedule(row *model.Alert) error {
 }
 
 func (h *Handler) deleteAlert(response *rest.Response, r *http.Request, _ *rest.Query, name string) error {
+	if err := h.Backend.CatchUpOnce(r.Context(), response); err != nil {
+		return err
+	}
+	if err := h.checkMayChange(response.Principal, response.NamespacedKey(name)); err != nil {
+		return err
+	}
 	return h.Backend.ProposeAndWriteNoContent(response, r, &command.DeleteAlert{Name: name})
 }
 
