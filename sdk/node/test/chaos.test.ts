@@ -56,7 +56,7 @@ describe("fault tolerance", { concurrency: 2, timeout: 300_000 }, () => {
 		await until("the first agent has stopped its handler", () => events().some((line) => line.startsWith("one stops")));
 		const all = events();
 		assert(all.includes("one stops: lease_lost") || all.includes("one stops: dropped"), all.slice(-5).join("\n"));
-		assert(all.lastIndexOf("one works") < all.indexOf("two begins"), "both agents ran the job concurrently");
+		assert(!all.includes("one overlaps"), "both agents ran the job concurrently");
 		await client.cancel(id);
 		assert.equal((await client.wait(id)).state, "cancelled");
 		client.close();

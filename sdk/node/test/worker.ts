@@ -1,6 +1,6 @@
 // An agent that runs as a separate process, so that tests can kill, suspend or terminate it. Its
 // handlers log one line per event to the file named on the command line.
-import { appendFileSync } from "node:fs";
+import { appendFileSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Agent } from "orrery";
@@ -20,8 +20,14 @@ const agent = new Agent({
 // Runs until it is aborted.
 agent.handle("endless", async (job) => {
 	recordEvent("begins");
-	while (!job.signal.aborted) {
-		recordEvent("works");
+	for (;;) {
+		// Look for a later attempt before checking the signal. The order of the lines alone proves
+		// nothing, because the process can be suspended between the check and the write.
+		const replaced = readFileSync(file, "utf8").match(/\S+ begins$/gm)?.at(-1) !== `${id} begins`;
+		if (job.signal.aborted) {
+			break;
+		}
+		recordEvent(replaced ? "overlaps" : "works");
 		await sleep(5);
 	}
 	recordEvent(`stops: ${job.signal.reason.reason}`);
