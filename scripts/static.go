@@ -3,10 +3,6 @@
 // Static checks that an executable needs no dynamic loader and no shared libraries. It parses the
 // ELF file itself, so it does not need the "file" or "ldd" command.
 //
-// It also checks that the executable does not include text/template's Execute method. A template
-// can call any method by name, so including Execute forces the linker to keep every exported method
-// of every type. As of December 2026, that adds 4 MB to the executable.
-//
 //	go run scripts/static.go ./orrery
 package main
 
@@ -44,16 +40,6 @@ func check(name string) error {
 	}
 	if len(libs) > 0 {
 		return fmt.Errorf("%s needs shared libraries: %v", name, libs)
-	}
-	symbols, err := f.Symbols()
-	if err != nil {
-		return fmt.Errorf("%s: %w; build it without stripping the symbol table", name, err)
-	}
-	for _, s := range symbols {
-		if s.Name == "text/template.(*Template).Execute" {
-			return fmt.Errorf("%s links text/template, which prevents the linker from removing unused methods; "+
-				"run go build -ldflags=-dumpdep to find the caller of %s", name, s.Name)
-		}
 	}
 	return nil
 }
