@@ -17,8 +17,8 @@ const (
 	MaxMessageTextBytes  = 16 << 10
 	// MaxChatTextBytes keeps a message below Slack's 40,000 characters and Teams' 28 KB, even if every
 	// character must be escaped.
-	MaxChatTextBytes = 6000
-	MaxMessageDataBytes  = 128 << 10
+	MaxChatTextBytes    = 6000
+	MaxMessageDataBytes = 128 << 10
 )
 
 // ChannelMessage is the message that a notify step sends to a channel.

@@ -326,7 +326,7 @@ func TestOverflowOfConditions(t *testing.T) {
 		h.setConditions(list[job.MaxAlertProblems:]...)
 		h.want(5*time.Minute, "Resolved: q0 (and 19 more)")
 		h.setConditions()
-		h.want(2*time.Minute, "Resolved: 3 other no_agent problems")
+		h.want(2*time.Minute, "No longer reported (recovery is not checked for grouped problems): 3 other no_agent problems")
 	})
 }
 

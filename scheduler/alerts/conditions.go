@@ -89,7 +89,7 @@ func (t *term) observeConditions(ctx context.Context, all []*tracker) {
 		for _, p := range failures.selectFor(k) {
 			// Only a success resolves a failure. The report may be outdated, and it omits paused schedules.
 			isNew := examined < p.Since && p.Since <= now
-			if isNew || stillFailing[p.ID] && k.find(p.ID) != nil {
+			if isNew || stillFailing[p.ID] && k.existingEntry(p) != nil {
 				current = append(current, p)
 			}
 			if isNew {

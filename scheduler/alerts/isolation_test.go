@@ -36,7 +36,7 @@ func TestNoisyNamespaceHidesNoOther(t *testing.T) {
 		h.failover()
 		h.want(2 * time.Minute)
 		report()
-		h.want(2*time.Minute, "Resolved: 1 other")
+		h.want(2*time.Minute, "No longer reported (recovery is not checked for grouped problems): 1 other")
 
 		var many []api.Condition
 		for i := range 2 * maxEntries {

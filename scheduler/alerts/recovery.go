@@ -76,6 +76,8 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 		return "the namespace was deleted"
 	case p.ID == uncheckedID(p):
 		return ""
+	case p.Overflow:
+		return "recovery is not checked for grouped problems" // the entry does not store its members
 	case slices.ContainsFunc(r.conditions[p.Namespace], func(c *model.AlertProblem) bool { return c.ID == p.ID }):
 		return "it no longer matches the alert's filters"
 	case p.Schedule != "" && p.Kind != api.ConditionDeliveryFailing:
@@ -129,7 +131,7 @@ func jobEndReason(j *model.Job, kind string) string {
 		outcome = "is an old dead letter now"
 	case kind == api.ConditionDeadLetters && j.State == job.Pending:
 		outcome = "was redriven, but has not started"
-	case kind == api.ConditionBacklogOld && j.State == job.Pending:
+	case j.State == job.Pending && j.Paused == nil:
 		outcome = "is still pending"
 	case j.State == job.Expired:
 		outcome = "expired"
@@ -137,6 +139,8 @@ func jobEndReason(j *model.Job, kind string) string {
 		outcome = "was cancelled"
 	case j.Paused != nil:
 		outcome = "was paused"
+	case j.State == job.Scheduled && len(j.Attempts) == 0:
+		outcome = "was postponed"
 	default:
 		return ""
 	}

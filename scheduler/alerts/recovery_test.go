@@ -122,9 +122,29 @@ func TestJobsThatNeverStartedAreNotARecovery(t *testing.T) {
 	if jobEndReason(&model.Job{State: job.Pending}, api.ConditionDeadLetters) == "" {
 		t.Error("a redriven job that is still pending counts as a recovery")
 	}
-	for state, want := range map[job.State]string{job.Expired: "job 1 expired", job.Cancelled: "job 1 was cancelled", job.Completed: ""} {
+	for state, want := range map[job.State]string{
+		job.Expired: "job 1 expired", job.Cancelled: "job 1 was cancelled", job.Pending: "job 1 is still pending", job.Scheduled: "job 1 was postponed", job.Completed: "",
+	} {
 		if got := jobEndReason(&model.Job{ID: 1, State: state}, api.ConditionNoAgent); got != want {
 			t.Errorf("%s: got %q, want %q", state, got, want)
 		}
 	}
+}
+
+func TestOverflowEntryKeepsFailingSchedule(t *testing.T) {
+	run(t, func(t *testing.T, h *harness) {
+		h.createSchedule()
+		h.set(model.AlertSpec{})
+		var list []api.Condition
+		for i := range job.MaxAlertProblems {
+			list = append(list, warning(fmt.Sprint("q", i)))
+		}
+		h.setConditions(list...)
+		h.want(2*time.Minute, "Warning: q0")
+		h.runSchedule("boom") // as for a paused schedule, the health report omits this failure
+		time.Sleep(10 * time.Minute)
+		if n := countFiringExcept(h.Machine.Alert("a").State.Problems, nil); n != len(list)+1 {
+			t.Errorf("%d problems are firing, want %d", n, len(list)+1)
+		}
+	})
 }

@@ -122,22 +122,27 @@ func (k *tracker) find(id string) *model.AlertProblem {
 	return nil
 }
 
+func namespaceOverflowID(p *model.AlertProblem) string {
+	return sharedOverflowID(p.Kind) + "/" + p.Namespace
+}
+
+// existingEntry returns p's own entry, or the overflow entry that covers p, or nil.
+func (k *tracker) existingEntry(p *model.AlertProblem) *model.AlertProblem {
+	return cmp.Or(k.find(p.ID), k.find(namespaceOverflowID(p)), k.find(sharedOverflowID(p.Kind)))
+}
+
 // entryFor returns the entry that tracks p, and adds one if necessary. The result is valid until the
 // next call. An overflow entry keeps its members when there is room again, because it would otherwise
 // be reported as resolved.
 func (k *tracker) entryFor(p *model.AlertProblem) *model.AlertProblem {
-	if e := k.find(p.ID); e != nil {
+	if e := k.existingEntry(p); e != nil {
 		return e
 	}
 	added := model.AlertProblem{ID: p.ID, Since: p.Since}
-	overflowID := sharedOverflowID(p.Kind) + "/" + p.Namespace
-	if e := cmp.Or(k.find(overflowID), k.find(sharedOverflowID(p.Kind))); e != nil {
-		return e
-	}
 	if n := len(k.state.Problems); n >= maxEntries {
 		added.ID, added.Overflow = sharedOverflowID(p.Kind), true
 	} else if n >= job.MaxAlertProblems {
-		added.ID, added.Overflow = overflowID, true
+		added.ID, added.Overflow = namespaceOverflowID(p), true
 	}
 	k.state.Problems, k.mustSave = append(k.state.Problems, added), true
 	return &k.state.Problems[len(k.state.Problems)-1]
