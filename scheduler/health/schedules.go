@@ -16,7 +16,7 @@ import (
 )
 
 // checkSchedules reports the active schedules that fail, miss ticks or overrun, and the ended ones that
-// recently failed or missed a tick.
+// did so recently.
 func (c *Checker) checkSchedules(ctx context.Context, n *namespace) error {
 	for _, s := range n.schedules {
 		if err := ctx.Err(); err != nil {
@@ -38,13 +38,13 @@ func (c *Checker) checkSchedules(ctx context.Context, n *namespace) error {
 		case late.Kind == api.ConditionScheduleFailing:
 		case IsFailing(s, n.now, n.settings.HealthWindow):
 			add(scheduleFailing(s))
-		case s.Active() && keepsBeingCancelled(s):
+		case keepsBeingCancelled(s) && isReportable(s, o.Recent[0].FinishedAt, n.now, n.settings.HealthWindow):
 			add(scheduleCancelled(s))
 		}
 		if HasMissedTicks(s, n.now, n.settings.HealthWindow) && late.Kind != api.ConditionScheduleMissed {
 			add(scheduleMissed(s))
 		}
-		if s.Active() && o.OverrunTicks > 0 && late.Kind != api.ConditionScheduleOverrunning {
+		if isOverrunning(s, n.now, n.settings.HealthWindow) && late.Kind != api.ConditionScheduleOverrunning {
 			add(scheduleOverrunning(s))
 		}
 	}
@@ -58,16 +58,28 @@ func typeDefaults(m *fsm.Machine, s *model.Schedule) *job.Defaults {
 	return nil
 }
 
-// IsFailing reports whether s has failed since its last success. An ended schedule has no tick that could
-// succeed, so its failure counts only for the given window.
+// isReportable reports whether a problem that s had at the given time still counts. An ended schedule
+// has no tick that could clear the problem, so it counts only for the given window.
+func isReportable(s *model.Schedule, at, now job.Time, window job.Duration) bool {
+	return s.Active() || s.Paused || now.Sub(at) < window
+}
+
+// isOverrunning reports whether s has an overrun. The window applies only if all its work has finished.
+func isOverrunning(s *model.Schedule, now job.Time, window job.Duration) bool {
+	o := s.OutcomesOrZero()
+	return o.OverrunTicks > 0 && (s.Open > 0 && o.OpenSince <= o.LastOverrun || isReportable(s, o.LastOverrun, now, window))
+}
+
+// IsFailing reports whether s has failed since its last success. If s has ended, the failure counts
+// only for the given window.
 func IsFailing(s *model.Schedule, now job.Time, window job.Duration) bool {
 	o := s.OutcomesOrZero()
-	return o.ConsecutiveFailures > 0 && o.LastFailure != nil && (s.Active() || s.Paused || now.Sub(o.LastFailure.FinishedAt) < window)
+	return o.ConsecutiveFailures > 0 && o.LastFailure != nil && isReportable(s, o.LastFailure.FinishedAt, now, window)
 }
 
 // HasMissedTicks reports whether s has yet to make up for a missed tick. The window applies as in IsFailing.
 func HasMissedTicks(s *model.Schedule, now job.Time, window job.Duration) bool {
-	return s.OutcomesOrZero().MissedTicks > 0 && (s.Active() || s.Paused || now.Sub(s.LastMissAt) < window)
+	return s.OutcomesOrZero().MissedTicks > 0 && isReportable(s, s.LastMissAt, now, window)
 }
 
 // minCancellations is the number of consecutive cancelled results at which a schedule is reported.
@@ -140,7 +152,10 @@ func scheduleOverrunning(s *model.Schedule) api.Condition {
 	c.Count, c.Since = o.OverrunTicks, o.OverrunSince
 	c.Cause = fmt.Sprintf("Schedule %s had %s while an earlier job or run was unfinished.", s.Name, textutil.FormatCount(c.Count, "tick"))
 	c.Fix = fmt.Sprintf("See its durations with %s. Cancel stuck work, speed it up, or make the schedule less frequent.", scheduleCommand("show", s))
-	if s.Overlap == job.OverlapAllow && s.Template.Unique == nil && keepsFinishing(o) {
+	switch {
+	case s.Overlap != job.OverlapAllow || s.Template.Unique != nil:
+		c.Fix += fmt.Sprintf(" The warning clears when a later job or run finishes in time. To start one, run %s.", scheduleCommand("run", s))
+	case keepsFinishing(o):
 		c.Severity = api.SeverityInfo // the schedule loses no ticks, and the overlap may be intended
 	}
 	return c

@@ -22,6 +22,7 @@ func TestTicksWithoutSuccessAreReported(t *testing.T) {
 		unique    *model.Unique
 		delay     job.Duration
 		ends      bool
+		wait      time.Duration
 		afterTick func(job.ID) command.Command
 		cause     string
 	}{
@@ -30,6 +31,10 @@ func TestTicksWithoutSuccessAreReported(t *testing.T) {
 		"the last tick is missed":    {action: job.TickMissed, ends: true, cause: "missed 4 ticks"},
 		"older ticks are backfilled": {action: job.TickMissed, afterTick: backfill, cause: "missed 4 ticks"},
 		"every job is cancelled":     {action: job.TickFired, afterTick: cancel, cause: "were cancelled"},
+		"the last tick overruns":     {action: job.TickFired, ends: true, cause: "was unfinished"},
+		"stuck long after the end":   {action: job.TickFired, ends: true, wait: 2 * time.Hour, cause: "was unfinished"},
+		"cancelled until the end":    {action: job.TickFired, ends: true, afterTick: cancel, cause: "were cancelled"},
+		"cancelled long ago":         {action: job.TickFired, ends: true, afterTick: cancel, wait: 2 * time.Hour},
 		"delayed jobs are stuck":     {action: job.TickFired, delay: job.Second, cause: "was unfinished"},
 		"delayed jobs are not ready": {action: job.TickFired, delay: job.Hour},
 	} {
@@ -49,6 +54,7 @@ func TestTicksWithoutSuccessAreReported(t *testing.T) {
 						l.MustApply(c.afterTick(id))
 					}
 				}
+				time.Sleep(c.wait)
 				n := &namespace{findings: findings{now: job.TimeOf(time.Now())}, name: job.DefaultNamespace, schedules: l.Machine.Schedules()}
 				n.settings = l.Machine.Settings().EffectiveSettings()
 				err := New(Config{Machine: l.Machine}).checkSchedules(t.Context(), n)
@@ -57,5 +63,16 @@ func TestTicksWithoutSuccessAreReported(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestFinishedOverrunOfEndedScheduleExpires(t *testing.T) {
+	t.Parallel()
+	s, at := new(model.Schedule), job.Time(1)
+	s.Outcomes = &job.ScheduleOutcomes{OverrunTicks: 1, LastOverrun: at}
+	for age, want := range map[job.Duration]bool{job.Minute: true, job.Hour: false} {
+		if got := isOverrunning(s, at.Add(age), job.Hour); got != want {
+			t.Errorf("after %s: got %t, want %t", age, got, want)
+		}
 	}
 }
