@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -29,10 +30,18 @@ type problemIndex map[string][]*model.AlertProblem
 
 func (x problemIndex) add(c *api.Condition, now job.Time) {
 	p := &model.AlertProblem{
-		ID: problemID(c.ID), Kind: c.Kind, Severity: c.Severity, Cause: textutil.Truncate(c.Cause, maxTextBytes), Fix: truncateFix(c.Fix),
+		ID: problemID(c.ID), Kind: c.Kind, Severity: c.Severity, Cause: plainCause(c.Cause), Fix: truncateFix(c.Fix),
 		Namespace: c.Namespace, Queue: c.Queue, Type: c.Type, Schedule: c.Schedule, Workflow: c.Workflow, Job: c.Job, Run: c.Run, Since: cmp.Or(c.Since, now),
 	}
 	x[p.Namespace], x[anyNamespace] = append(x[p.Namespace], p), append(x[anyNamespace], p)
+}
+
+// controlCodes matches ANSI control sequences, and control characters other than tabs and line breaks.
+var controlCodes = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]|[^\P{Cc}\t\n\r]`)
+
+// plainCause shortens a cause and removes the control codes that a command's output may contain.
+func plainCause(cause string) string {
+	return textutil.Truncate(controlCodes.ReplaceAllString(cause, ""), maxTextBytes)
 }
 
 // truncateFix shortens a fix. It never keeps part of a command, which would lack its filters or namespace.

@@ -13,7 +13,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // feedTypes maps the event types that only alerts have to the types in the feed.
@@ -175,7 +174,7 @@ func eventProblem(kind string, e *model.Event) model.AlertProblem {
 	if kind == job.AlertRunFailed {
 		detail = strings.TrimPrefix(detail, "failed: ")
 	}
-	p.Cause = textutil.Truncate(joinNonEmpty(": ", subject, detail), maxTextBytes)
+	p.Cause = plainCause(joinNonEmpty(": ", subject, detail))
 	p.ID = problemID(kind, p.Namespace, p.Type, p.Workflow, p.Schedule, model.NormalizeErrorMessage(detail))
 	return p
 }
