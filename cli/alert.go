@@ -204,7 +204,11 @@ func (a *app) showAlert(x *api.Alert) error {
 	a.out.Printf("\n")
 	t := a.out.NewTable("PROBLEM", "NAMESPACE", "AGE", "COUNT", "CAUSE")
 	for _, p := range x.Problems {
-		t.AddRow(p.Kind, p.Namespace, output.FormatAge(p.Since, time.Now()), max(p.Total, 1), p.Cause)
+		var count any = "-" // only events and grouped conditions are counted
+		if p.Total > 0 {
+			count = p.Total
+		}
+		t.AddRow(p.Kind, p.Namespace, output.FormatAge(p.Since, time.Now()), count, p.Cause)
 	}
 	return t.Flush()
 }
