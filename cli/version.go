@@ -50,9 +50,8 @@ func versionLine() string {
 
 // registerVersionFlag adds --version to root.
 //
-// It does not use Cobra's built-in version flag, in order to keep the binary small. Customizing the
-// output of that flag requires text/template. If a program executes templates, the linker can no
-// longer discard unused exported methods. That would add about 4 MB to the binary.
+// Cobra's built-in version flag returns before PersistentPreRunE, so it would ignore invalid global
+// flags, such as an unknown --context.
 func registerVersionFlag(a *app, root *cobra.Command) {
 	show := root.Flags().Bool("version", false, "print the version and exit")
 	defaultRun := root.RunE
