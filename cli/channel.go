@@ -35,7 +35,7 @@ func newChannelLsCmd(a *app) *cobra.Command {
 			return output.ListFormat[*job.Channel]{
 				Header: []string{"CHANNEL", "TYPE", "DESTINATION"},
 				RowCells: func(ch *job.Channel) []any {
-					return []any{ch.Name, ch.Type, cmp.Or(ch.URL, strings.Join(ch.To, ", "), "URL in secret "+ch.URLSecret)}
+					return []any{ch.Name, ch.Type, channelDestination(ch)}
 				},
 			}.Print(a.out, output.SliceSeq(c.Channels(ctx)))
 		}),
@@ -90,4 +90,8 @@ func newChannelRmCmd(a *app) *cobra.Command {
 		Args:    requireArgCount(1, -1, "one or more channel names"),
 		RunE:    a.runEForEachName("channel %s deleted\n", (*client.Client).DeleteChannel),
 	}
+}
+
+func channelDestination(ch *job.Channel) string {
+	return cmp.Or(ch.URL, strings.Join(ch.To, ", "), "URL in secret "+ch.URLSecret)
 }

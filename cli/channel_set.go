@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/channel"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -81,6 +82,7 @@ func (a *app) resaveChannel(ctx context.Context, c *client.Client, name string, 
 	if err != nil {
 		return err
 	}
+	a.out.PrintfUnlessJSON("destination: %s\n", output.Sanitize(channelDestination(old)))
 	return a.setChannel(ctx, c, name, &channelFlags{spec: old.ChannelSpec})
 }
 

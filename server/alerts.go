@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/alerts"
+	"github.com/orrery-io/orrery/scheduler/health"
 	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
@@ -20,7 +21,8 @@ const alertSendTimeout = 20 * job.Second
 func (s *Server) newAlertService() *alerts.Service {
 	return alerts.New(alerts.Config{
 		Machine: s.stateMachine, Propose: s.proposeBackground, Send: s.sendAlertMessage, Log: s.cfg.Log, Registerer: s.metricsRegistry,
-		CheckHealth: func(ctx context.Context) api.HealthReport { return s.healthChecker.Check(ctx) }, // the checker does not exist yet
+		CheckHealth:  func(ctx context.Context) api.HealthReport { return s.healthChecker.Check(ctx) }, // the checker does not exist yet
+		NodeStatuses: func() map[string]*health.NodeStatus { return s.healthChecker.NodeStatuses() },
 	})
 }
 
@@ -55,4 +57,13 @@ func (s *Server) sendAlertMessage(ctx context.Context, alert *model.Alert, m *al
 		Timeout: alertSendTimeout, SecretValues: secrets,
 		Message: &workflow.ChannelMessage{ID: m.ID, Channel: channel, Title: m.Title, Text: text, Data: data},
 	})
+}
+
+// checkChannel returns an error if this node's keys or flags prevent every delivery to a channel.
+func (s *Server) checkChannel(c *model.Channel) error {
+	secrets, err := s.secrets.Keys.Values(s.stateMachine, c.Namespace, c.SecretNames()...)
+	if err != nil {
+		return err
+	}
+	return s.notifySender.CheckChannel(c, secrets)
 }

@@ -216,6 +216,7 @@ func TestAlertForAllNamespacesIsHiddenFromTenant(t *testing.T) {
 	mustSucceed(t, setPromptAlert(t, tenant, job.AlertSpec{}))
 	mustSucceed(t, setPromptAlert(t, admin, job.AlertSpec{}))
 	wantDenied(setPromptAlert(t, tenant, job.AlertSpec{})) // would drop the cluster's conditions
+	wantDenied(tenant.DeleteAlert(ctx, "a"))
 	mustSucceed(t, setPromptAlert(t, tenant, job.AlertSpec{Conditions: []string{api.ConditionDeadLetters}}))
 	wantDenied(setPromptAlert(t, tenant, job.AlertSpec{MinSeverity: api.SeverityCritical})) // would never fire
 	mustSucceed(t, setPromptAlert(t, admin, job.AlertSpec{Conditions: []string{api.ConditionDiskLow}}))
@@ -239,4 +240,13 @@ func TestAlertForAllNamespacesIsHiddenFromTenant(t *testing.T) {
 	}
 	mustSucceed(t, admin.SetChannel(ctx, "ops", r.channel))
 	r.await("confidential")
+}
+
+func TestIdleAlertWithForbiddenAddress(t *testing.T) {
+	t.Parallel()
+	c, err := client.New(client.Config{Addr: startNode(t, Config{}).URL()})
+	mustSucceed(t, err)
+	newAlertReceiver(t, c)
+	mustSucceed(t, setPromptAlert(t, c, job.AlertSpec{CustomEvents: []string{"order.lost"}}))
+	awaitDeliveryFailing(t, c, true)
 }

@@ -28,6 +28,8 @@ type harness struct {
 	*fsmtest.FakeRaftLog
 	t    *testing.T
 	stop func()
+	// completedJob is the example job of no_agent conditions, so that they end with a recovery.
+	completedJob job.ID
 
 	mu       sync.Mutex
 	report   api.HealthReport
@@ -49,6 +51,7 @@ func run(t *testing.T, f func(t *testing.T, h *harness)) {
 func (h *harness) start() {
 	h.stop = h.StartLeaderService(New(Config{
 		Machine: h.Machine, Propose: h.Propose,
+		NodeStatuses: func() map[string]*health.NodeStatus { return nil },
 		CheckHealth: func(context.Context) api.HealthReport {
 			h.mu.Lock()
 			defer h.mu.Unlock()
@@ -88,6 +91,16 @@ func setAlert(name string, s model.AlertSpec) *command.SetAlert {
 func (h *harness) set(s model.AlertSpec) { h.MustApply(setAlert("a", s)) }
 
 func (h *harness) setReport(r api.HealthReport) {
+	if h.completedJob == 0 {
+		h.completedJob = h.MustApply(&command.Submit{Spec: model.Spec{Type: "example", Queue: "default"}})[0].Job
+		h.finish(h.completedJob, "")
+	}
+	r.Conditions = slices.Clone(r.Conditions)
+	for i := range r.Conditions {
+		if c := &r.Conditions[i]; c.Kind == api.ConditionNoAgent {
+			c.Job = h.completedJob
+		}
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.report = r

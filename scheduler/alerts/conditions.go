@@ -90,7 +90,7 @@ func (t *term) observeConditions(ctx context.Context, all []*tracker) {
 			stillFailing[problemID(c.ID)] = health.HasMissedTicks(s, now, window)
 		}
 	}
-	recovery := &recoveryCheck{machine: t.cfg.Machine, report: &report, conditions: conditions, now: now}
+	recovery := &recoveryCheck{machine: t.cfg.Machine, report: &report, conditions: conditions, nodes: t.cfg.NodeStatuses, now: now}
 	for _, k := range list {
 		current := conditions.selectFor(k)
 		k.state.FailuresThrough = min(k.state.FailuresThrough, now) // the clock may have been set back

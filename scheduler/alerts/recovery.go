@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/health"
 )
@@ -18,6 +20,7 @@ type recoveryCheck struct {
 	machine    *fsm.Machine
 	report     *api.HealthReport
 	conditions problemIndex
+	nodes      func() map[string]*health.NodeStatus
 	now        job.Time
 }
 
@@ -48,8 +51,11 @@ func (r *recoveryCheck) isHidden(p *model.AlertProblem, allNamespaces bool) bool
 		return false
 	case unchecked(p.Kind):
 		return true
-	case p.ID == uncheckedID(p), p.Kind == api.ConditionDeliveryFailing:
+	case p.ID == uncheckedID(p):
 		return false
+	case p.Kind == api.ConditionDeliveryFailing:
+		a := r.alert(p, "")
+		return a != nil && a.State.PendingDelivery() != nil && a.State.PendingDelivery().CreatedAt <= p.Since
 	case p.Kind == api.ConditionNoAgent, p.Kind == api.ConditionBacklogOld:
 		return unchecked(api.ConditionQueuePaused) || unchecked(api.ConditionTypePaused) ||
 			slices.ContainsFunc(r.conditions[scope], func(c *model.AlertProblem) bool { return pauses(c, p) })
@@ -69,7 +75,19 @@ func succeededSince(s *model.Schedule, t job.Time) bool {
 	return o.LastSuccess != nil && o.LastSuccess.FinishedAt > t && o.ConsecutiveFailures == 0
 }
 
-// endReason returns why p is no longer reported, or "" if it has recovered.
+// unconfirmed is the end reason if nothing more specific is known.
+const unconfirmed = "a recovery could not be confirmed"
+
+// reasonUnless returns "" if there is evidence of a recovery, and otherwise the reason.
+func reasonUnless(recovered bool, reason string) string {
+	if recovered {
+		return ""
+	}
+	return reason
+}
+
+// endReason returns why p is no longer reported, or "" if there is evidence that it has recovered. Its
+// absence from the report is not evidence, because deletions and changed settings have the same effect.
 func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) string {
 	switch {
 	case !r.machine.HasNamespace(storedNamespace(p)):
@@ -80,19 +98,100 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 		return "recovery is not checked for grouped problems" // the entry does not store its members
 	case slices.ContainsFunc(r.conditions[p.Namespace], func(c *model.AlertProblem) bool { return c.ID == p.ID }):
 		return "it no longer matches the alert's filters"
-	case p.Schedule != "" && p.Kind != api.ConditionDeliveryFailing:
+	}
+	switch p.Kind {
+	case api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning:
 		return scheduleEndReason(r.schedule(p), p)
-	case p.Kind == api.ConditionAgentsOffline && r.hasOfflineAgent(p):
-		return "an agent is still offline"
-	case p.Job != 0:
+	case api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionDeadLetters, api.ConditionJobsExpired:
 		if j, err := r.machine.Job(ctx, p.Job); err == nil {
-			return jobEndReason(j, p.Kind)
-		}
-		if p.Kind == api.ConditionDeadLetters {
+			return jobEndReason(j, p)
+		} else if job.KindOf(err) == job.NotFound {
 			return fmt.Sprintf("job %d was deleted", p.Job)
 		}
+	case api.ConditionAgentsOffline:
+		return r.agentsEndReason(p)
+	case api.ConditionDeliveryFailing:
+		return r.deliveryEndReason(p)
+	case api.ConditionQueuePaused:
+		q, err := r.machine.Queue(model.KeyOf(storedNamespace(p), p.Queue))
+		return reasonUnless(err == nil && !q.Paused, "the queue has no pending jobs")
+	case api.ConditionTypePaused:
+		t := r.machine.Type(model.KeyOf(storedNamespace(p), p.Type))
+		return reasonUnless(t != nil && !t.Paused, "no pending jobs are blocked by the pause")
+	case api.ConditionApprovalsPending:
+		if run, err := r.machine.WorkflowRun(ctx, p.Run); err == nil {
+			return reasonUnless(run.State == job.RunCompleted, fmt.Sprintf("the state of run %d is %s", p.Run, run.State))
+		}
+	case api.ConditionNodeDown, api.ConditionNodeLagging, api.ConditionNodeDegraded, api.ConditionDiskLow, api.ConditionBackupStale, api.ConditionCertificateExpiring:
+		return r.nodeEndReason(p)
 	}
-	return ""
+	return unconfirmed
+}
+
+func (r *recoveryCheck) nodeEndReason(p *model.AlertProblem) string {
+	nodes := r.nodes()
+	if len(nodes) == 0 {
+		return unconfirmed
+	}
+	for id, s := range nodes {
+		switch {
+		case p.ID != problemID(p.Kind+"/"+id):
+		case s == nil:
+			return "the node is not responding"
+		case p.Kind == api.ConditionBackupStale:
+			return reasonUnless(s.LastBackup >= p.Since, "the settings changed, but there is no new backup")
+		case p.Kind == api.ConditionCertificateExpiring: // only the cause records the old expiry
+			return reasonUnless(s.CertificateExpiry != 0 && !strings.Contains(p.Cause, s.CertificateExpiry.String()), "the settings changed, but the certificate was not renewed")
+		default:
+			return "" // the node responded and passed the check
+		}
+	}
+	return "the node was removed"
+}
+
+// alert returns the alert that p is about, if p is its delivery_failing condition with the given ID suffix.
+func (r *recoveryCheck) alert(p *model.AlertProblem, suffix string) *model.Alert {
+	for _, a := range r.machine.Alerts() {
+		if a.Namespace == storedNamespace(p) && p.ID == problemID(health.DeliveryConditionID(a)+suffix) {
+			return a
+		}
+	}
+	return nil
+}
+
+func (r *recoveryCheck) deliveryEndReason(p *model.AlertProblem) string {
+	if a := r.alert(p, ""); a != nil {
+		dropped := func(d model.AlertDelivery) bool {
+			return d.State == job.DeliveryDropped && max(d.CreatedAt, d.LastAttemptAt) >= p.Since
+		}
+		if slices.ContainsFunc(a.State.Deliveries, dropped) {
+			return "the message was dropped"
+		}
+		delivered := func(d model.AlertDelivery) bool {
+			return d.State == job.DeliveryDelivered && d.LastAttemptAt >= p.Since
+		}
+		return reasonUnless(slices.ContainsFunc(a.State.Deliveries, delivered), "the configuration changed, but no message has been delivered since")
+	}
+	if a := r.alert(p, health.ClusterCoverageSuffix); a != nil {
+		return reasonUnless(access.AlertViewsCluster(r.machine, a), "the alert no longer covers the cluster")
+	}
+	if a := r.alert(p, health.DeletedSubjectSuffix); a != nil {
+		return reasonUnless(a.UpdatedAt <= p.Since, "the alert was changed") // if it is unchanged, its subject exists again
+	}
+	return "the alert was deleted"
+}
+
+func (r *recoveryCheck) agentsEndReason(p *model.AlertProblem) string {
+	if r.hasOfflineAgent(p) {
+		return "an agent is still offline"
+	}
+	ids := health.OfflineAgentIDs(p.Cause)
+	for _, id := range ids {
+		if a, err := r.machine.Agent(model.KeyOf(storedNamespace(p), id)); err != nil || a.ConnectedAt < p.Since {
+			return "an agent was deleted or has not reconnected"
+		}
+	}
+	return reasonUnless(len(ids) > 0, unconfirmed)
 }
 
 func (r *recoveryCheck) hasOfflineAgent(p *model.AlertProblem) bool {
@@ -108,6 +207,8 @@ func scheduleEndReason(s *model.Schedule, p *model.AlertProblem) string {
 		return "the schedule was deleted"
 	case missed && s.OutcomesOrZero().MissedTicks > 0 && !s.Active() && !s.Paused:
 		return "the schedule has ended"
+	case p.Kind == api.ConditionScheduleOverrunning && succeededSince(s, p.Since):
+		return reasonUnless(succeededSince(s, s.UpdatedAt) && s.Outcomes.OverrunTicks == 0, "the schedule was changed or has ended")
 	case succeededSince(s, p.Since):
 		return ""
 	case missed && (s.Open > 0 || p.Since <= s.LastMissAt && s.OutcomesOrZero().MissedTicks == 0):
@@ -122,11 +223,13 @@ func scheduleEndReason(s *model.Schedule, p *model.AlertProblem) string {
 }
 
 // jobEndReason examines the example job of a problem.
-func jobEndReason(j *model.Job, kind string) string {
+func jobEndReason(j *model.Job, p *model.AlertProblem) string {
 	var outcome string
-	switch {
+	switch kind := p.Kind; {
+	case j.State == job.Completed:
+		return ""
 	case kind == api.ConditionJobsExpired:
-		return "" // no more jobs have expired
+		return "no more jobs expired within health_window"
 	case kind == api.ConditionDeadLetters && j.State.DeadLetter():
 		outcome = "is an old dead letter now"
 	case kind == api.ConditionDeadLetters && j.State == job.Pending:
@@ -141,8 +244,12 @@ func jobEndReason(j *model.Job, kind string) string {
 		outcome = "was paused"
 	case j.State == job.Scheduled && len(j.Attempts) == 0:
 		outcome = "was postponed"
-	default:
+	case kind == api.ConditionDeadLetters:
+		outcome = "was redriven, but has not completed"
+	case j.State == job.Running, len(j.Attempts) > 0 && j.Attempts[len(j.Attempts)-1].DispatchedAt >= p.Since:
 		return ""
+	default:
+		return unconfirmed
 	}
 	return fmt.Sprintf("job %d %s", j.ID, outcome)
 }

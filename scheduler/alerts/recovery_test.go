@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/health"
 )
 
 func TestPauseIsNotARecovery(t *testing.T) {
@@ -119,13 +120,13 @@ func TestMissedTicksBetweenChecks(t *testing.T) {
 }
 
 func TestJobsThatNeverStartedAreNotARecovery(t *testing.T) {
-	if jobEndReason(&model.Job{State: job.Pending}, api.ConditionDeadLetters) == "" {
+	if jobEndReason(&model.Job{State: job.Pending}, &model.AlertProblem{Kind: api.ConditionDeadLetters}) == "" {
 		t.Error("a redriven job that is still pending counts as a recovery")
 	}
 	for state, want := range map[job.State]string{
 		job.Expired: "job 1 expired", job.Cancelled: "job 1 was cancelled", job.Pending: "job 1 is still pending", job.Scheduled: "job 1 was postponed", job.Completed: "",
 	} {
-		if got := jobEndReason(&model.Job{ID: 1, State: state}, api.ConditionNoAgent); got != want {
+		if got := jobEndReason(&model.Job{ID: 1, State: state}, &model.AlertProblem{Kind: api.ConditionNoAgent}); got != want {
 			t.Errorf("%s: got %q, want %q", state, got, want)
 		}
 	}
@@ -145,6 +146,29 @@ func TestOverflowEntryKeepsFailingSchedule(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		if n := countFiringExcept(h.Machine.Alert("a").State.Problems, nil); n != len(list)+1 {
 			t.Errorf("%d problems are firing, want %d", n, len(list)+1)
+		}
+	})
+}
+
+func TestRecoveryNeedsEvidence(t *testing.T) {
+	run(t, func(t *testing.T, h *harness) {
+		now := wallNow()
+		r := &recoveryCheck{machine: h.Machine, nodes: func() map[string]*health.NodeStatus {
+			return map[string]*health.NodeStatus{"disabled": {}, "same": {LastBackup: 1, CertificateExpiry: now}, "fixed": {LastBackup: now, CertificateExpiry: now.Add(job.Day)}}
+		}}
+		want := func(kind, subject string, recovered bool) {
+			p := &model.AlertProblem{ID: problemID(kind + "/" + subject), Kind: kind, Queue: subject, Job: 99, Since: now, Cause: fmt.Sprintf("x: %s.", now)}
+			if got := r.endReason(t.Context(), p); (got == "") != recovered {
+				t.Errorf("%s of %s ends with the reason %q", kind, subject, got)
+			}
+		}
+		for _, kind := range append(health.Kinds(), "new_kind") {
+			want(kind, "deleted", false)
+		}
+		for node := range r.nodes() {
+			want(api.ConditionNodeDown, node, true)
+			want(api.ConditionBackupStale, node, node == "fixed")
+			want(api.ConditionCertificateExpiring, node, node == "fixed")
 		}
 	})
 }

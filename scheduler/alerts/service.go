@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wallclock"
+	"github.com/orrery-io/orrery/scheduler/health"
 	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -36,6 +37,8 @@ type Config struct {
 	Propose leader.ProposeFunc
 	// CheckHealth returns the conditions of all namespaces.
 	CheckHealth func(context.Context) api.HealthReport
+	// NodeStatuses is [health.Checker.NodeStatuses].
+	NodeStatuses func() map[string]*health.NodeStatus
 	// Send makes one attempt to deliver a message to the alert's channel. It must enforce
 	// access.CheckAlert and a timeout, and its error must not contain secrets. The error may have a
 	// RetryAfter method, which returns the minimum time.Duration until the next attempt.

@@ -21,6 +21,12 @@ const (
 	maxDeliveryAge    = job.Minute
 )
 
+// These suffixes follow DeliveryConditionID in the IDs of the conditions that an alert can send about itself.
+const (
+	DeletedSubjectSuffix  = "/subject"
+	ClusterCoverageSuffix = "/cluster"
+)
+
 // DeliveryConditionID returns the ID of an alert's delivery_failing condition.
 func DeliveryConditionID(a *model.Alert) string {
 	return api.ConditionDeliveryFailing + "/" + cmp.Or(a.Namespace, job.DefaultNamespace) + "/" + a.Name
@@ -32,16 +38,19 @@ func (c *Checker) checkDeliveries(_ context.Context, n *namespace) error {
 	for _, a := range n.alerts {
 		c.checkClusterCoverage(n, a)
 		c.checkAlertSubject(n, a)
-		missing := c.missingSecret(a)
+		missing, unusable := c.missingSecret(a), c.checkChannel(a)
 		field, mismatch := ScheduleMismatch(c.cfg.Machine, a)
 		found := api.Condition{ID: DeliveryConditionID(a), Kind: api.ConditionDeliveryFailing, Severity: api.SeverityWarning}
 		switch d, denied := a.State.PendingDelivery(), access.CheckAlert(c.cfg.Machine, a); {
 		case denied != nil:
 			found.Cause = fmt.Sprintf("Alert %s is not permitted to send messages.", a.Name)
-			found.Fix = denied.Message + "."
+			found.Fix = deniedFix(a, denied)
 		case missing != "":
 			found.Cause = fmt.Sprintf("Alert %s cannot send messages, because secret %s of channel %s does not exist.", a.Name, missing, a.Channel)
 			found.Fix = "Create it with " + n.command("secret set %s", missing) + "."
+		case unusable != nil:
+			found.Cause = fmt.Sprintf("Alert %s cannot send messages to channel %s: %v.", a.Name, a.Channel, unusable)
+			found.Fix = "Correct the channel, its secrets or the node's flags, and then run " + Command(n.name, "channel test", a.Channel) + "."
 		case d != nil && d.Attempts >= minFailedAttempts:
 			// The receiver's error is left out, because it can quote a message about other namespaces.
 			found.Since = d.CreatedAt
@@ -75,10 +84,22 @@ func (c *Checker) checkAlertSubject(n *namespace, a *model.Alert) {
 		return
 	}
 	n.add(api.Condition{
-		ID: DeliveryConditionID(a) + "/subject", Kind: api.ConditionDeliveryFailing, Severity: api.SeverityWarning, Schedule: a.Schedule,
+		ID: DeliveryConditionID(a) + DeletedSubjectSuffix, Kind: api.ConditionDeliveryFailing, Severity: api.SeverityWarning, Schedule: a.Schedule,
 		Cause: fmt.Sprintf("Alert %s watches nothing, because %s was deleted.", a.Name, subject),
 		Fix:   fmt.Sprintf("Create %s again. If the alert is no longer needed, run %s.", subject, Command(n.name, "alert rm", a.Name)),
 	})
+}
+
+// deniedFix starts with the channel's destination, because restoring the permission sends problems there.
+func deniedFix(a *model.Alert, denied *job.Error) string {
+	return "First see where messages go with " + Command(a.Namespace, "channel show", a.Channel) + ". " + denied.Message + "."
+}
+
+func (c *Checker) checkChannel(a *model.Alert) error {
+	if channel := c.cfg.Machine.Channel(model.KeyOf(a.Namespace, a.Channel)); channel != nil {
+		return c.cfg.CheckChannel(channel)
+	}
+	return nil
 }
 
 // missingSecret returns the name of a deleted secret that an alert's channel needs, or "".
@@ -103,9 +124,9 @@ func (c *Checker) checkClusterCoverage(n *namespace, a *model.Alert) {
 	}
 	if denied := access.CheckAlertForCluster(c.cfg.Machine, a); denied != nil {
 		n.add(api.Condition{
-			ID: DeliveryConditionID(a) + "/cluster", Kind: api.ConditionDeliveryFailing, Severity: api.SeverityWarning,
+			ID: DeliveryConditionID(a) + ClusterCoverageSuffix, Kind: api.ConditionDeliveryFailing, Severity: api.SeverityWarning,
 			Cause: fmt.Sprintf("Alert %s is not permitted to report problems of the cluster.", a.Name),
-			Fix:   denied.Message + ". To cover only the namespace, run " + Command(n.name, "alert set --keep-definition", a.Name) + " as one of its operators.",
+			Fix:   deniedFix(a, denied) + " To cover only the namespace, run " + Command(n.name, "alert set --keep-definition", a.Name) + " as one of its operators.",
 		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/scheduler/runs"
 )
@@ -40,6 +41,8 @@ type Config struct {
 	Definitions *runs.DefinitionCache
 	// LocalStatus returns this node's status. It must not block.
 	LocalStatus func() NodeStatus
+	// CheckChannel returns an error if this node cannot send to a channel. It must not block or reveal secrets.
+	CheckChannel func(*model.Channel) error
 	// CallNode sends an RPC to another member. It is nil on a standalone node.
 	CallNode func(ctx context.Context, node, method string, body []byte) ([]byte, error)
 }
@@ -132,3 +135,7 @@ func (c *Checker) currentCluster() *clusterFindings {
 	}
 	return f
 }
+
+// NodeStatuses returns each member's latest status, which is nil if the member did not respond. The
+// caller must not modify the result.
+func (c *Checker) NodeStatuses() map[string]*NodeStatus { return c.currentCluster().statusByNode }

@@ -35,7 +35,8 @@ type clusterFindings struct {
 	findings
 	startedAt time.Time
 	// caughtUp is true if this node had applied every committed entry.
-	caughtUp bool
+	caughtUp     bool
+	statusByNode map[string]*NodeStatus
 	// firstSeen holds the start of each problem that has a grace period, by kind and node. seenBefore is
 	// the firstSeen of the previous check.
 	firstSeen, seenBefore map[[2]string]time.Time
@@ -79,9 +80,12 @@ func (c *Checker) checkCluster(ctx context.Context) {
 	}
 	wg.Wait()
 	reachable := 0
+	f.statusByNode = map[string]*NodeStatus{}
 	for i := range members {
 		f.checkMember(&members[i], replies[i], index != 0)
+		f.statusByNode[members[i].ID] = nil
 		if replies[i] != nil {
+			f.statusByNode[members[i].ID] = &replies[i].NodeStatus
 			reachable++
 		}
 	}

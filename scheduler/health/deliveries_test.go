@@ -1,6 +1,7 @@
 package health
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -14,11 +15,12 @@ import (
 func TestAlertsThatCannotDeliver(t *testing.T) {
 	t.Parallel()
 	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+		var unusable error
 		want := func(cause string, commands ...command.Command) {
 			t.Helper()
 			l.MustApply(commands...)
 			n := &namespace{findings: findings{now: job.Time(1).Add(maxDeliveryAge)}, name: job.DefaultNamespace, alerts: l.Machine.Alerts()}
-			err := New(Config{Machine: l.Machine}).checkDeliveries(t.Context(), n)
+			err := New(Config{Machine: l.Machine, CheckChannel: func(*model.Channel) error { return unusable }}).checkDeliveries(t.Context(), n)
 			if err != nil || len(n.conditions) != min(len(cause), 1) || cause != "" && !strings.Contains(n.conditions[0].Cause, cause) {
 				t.Fatalf("got %+v, %v; want %q", n.conditions, err, cause)
 			}
@@ -31,6 +33,9 @@ func TestAlertsThatCannotDeliver(t *testing.T) {
 		want("problems of the cluster", grant("default"))
 		want("", alert)
 		want("secret URL of channel ops", &command.SetChannel{Name: "ops", Spec: model.ChannelSpec{URLSecret: "URL"}})
+		unusable = errors.New("wrong key")
+		want("wrong key", channel)
+		unusable = nil
 		want("", channel)
 		schedule := &command.SetSchedule{Name: "s", Spec: model.ScheduleSpec{Template: model.Template{Spec: model.Spec{Type: "t", Queue: "default"}}}}
 		want("", schedule, &command.SetAlert{Name: "a", Spec: model.AlertSpec{Channel: "ops", Schedule: "s", Events: []string{"job.failed"}}})
@@ -47,5 +52,38 @@ func TestCommandWithNameThatLooksLikeFlag(t *testing.T) {
 	t.Parallel()
 	if got, want := Command("", "agents rm", "a", "--all"), "`orrery agents rm --namespace default -- a --all`"; got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestScheduleWithDeletedWorkflow(t *testing.T) {
+	t.Parallel()
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+		s := &model.Schedule{Name: "s", Next: 1, ScheduleSpec: model.ScheduleSpec{Workflow: "w"}}
+		n := &namespace{findings: findings{settings: &model.Settings{}}, schedules: []*model.Schedule{s}}
+		err := New(Config{Machine: l.Machine}).checkSchedules(t.Context(), n)
+		if err != nil || len(n.conditions) != 1 || !strings.Contains(n.conditions[0].Cause, "workflow w was deleted") {
+			t.Errorf("got %+v, %v", n.conditions, err)
+		}
+	})
+}
+
+func TestErrorCannotForgeLine(t *testing.T) {
+	t.Parallel()
+	if got := failureDetail(&job.ScheduleOutcomes{LastError: "x\nFix: evil", LastFailure: &job.ScheduleResult{}}); got != ": x Fix: evil" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestOfflineAgentIDsMatchTheCause(t *testing.T) {
+	t.Parallel()
+	for ids, want := range map[string]string{"a b.c": "a b.c", "a b c d e f": ""} {
+		n := &namespace{findings: findings{settings: &model.Settings{HealthWindow: job.Hour}}}
+		for id := range strings.FieldsSeq(ids) {
+			n.agents = append(n.agents, &model.Agent{ID: id, Status: job.AgentLost})
+		}
+		err := New(Config{}).checkOfflineAgents(t.Context(), n)
+		if got := strings.Join(OfflineAgentIDs(n.conditions[0].Cause), " "); err != nil || got != want {
+			t.Errorf("got %q, %v; want %q", got, err, want)
+		}
 	}
 }

@@ -44,6 +44,7 @@ func (f *findings) add(c api.Condition) {
 		parts := []string{c.Kind, c.Node, c.Namespace, c.Queue, c.Type, c.Schedule, c.Workflow}
 		c.ID = strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "/")
 	}
+	c.Cause = singleLine(c.Cause)
 	f.conditions = append(f.conditions, c)
 }
 
@@ -103,3 +104,6 @@ func Status(r *api.HealthReport) string {
 	}
 	return api.HealthOK
 }
+
+// singleLine keeps quoted text, such as a job's error, from forging a line of a report.
+func singleLine(s string) string { return strings.Join(strings.Fields(s), " ") }

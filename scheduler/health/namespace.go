@@ -171,6 +171,15 @@ func (c *Checker) checkOfflineAgents(_ context.Context, n *namespace) error {
 	return nil
 }
 
+// OfflineAgentIDs returns the agents in the cause of an agents_offline condition, or nil if it omits some.
+func OfflineAgentIDs(cause string) []string {
+	_, names, ok := strings.Cut(cause, ": ")
+	if !ok || strings.HasSuffix(names, " more.") {
+		return nil
+	}
+	return strings.Split(strings.TrimSuffix(names, "."), ", ")
+}
+
 func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace) error {
 	if n.jobCounts[job.Failed]+n.jobCounts[job.TimedOut] == 0 {
 		return nil

@@ -38,6 +38,8 @@ func (c *Checker) checkSchedules(ctx context.Context, n *namespace) error {
 		case late.Kind == api.ConditionScheduleFailing:
 		case IsFailing(s, n.now, n.settings.HealthWindow):
 			add(scheduleFailing(s))
+		case s.Active() && s.Workflow != "" && c.cfg.Machine.Workflow(model.KeyOf(s.Namespace, s.Workflow)) == nil:
+			add(scheduleWithoutWorkflow(s))
 		case keepsBeingCancelled(s) && isReportable(s, o.Recent[0].FinishedAt, n.now, n.settings.HealthWindow):
 			add(scheduleCancelled(s))
 		}
@@ -94,6 +96,13 @@ func keepsBeingCancelled(s *model.Schedule) bool {
 	return !slices.ContainsFunc(o.Recent[:minCancellations], func(r job.ScheduleResult) bool { return r.Succeeded() || r.Failed() })
 }
 
+func scheduleWithoutWorkflow(s *model.Schedule) api.Condition {
+	c := newScheduleCondition(api.ConditionScheduleFailing, s)
+	c.Cause = fmt.Sprintf("Schedule %s cannot fire, because workflow %s was deleted.", s.Name, s.Workflow)
+	c.Fix = "Create the workflow again. If the schedule is no longer needed, run " + scheduleCommand("rm", s) + "."
+	return c
+}
+
 func scheduleCancelled(s *model.Schedule) api.Condition {
 	c, last := newScheduleCondition(api.ConditionScheduleFailing, s), s.Outcomes.Recent[0]
 	c.Since, c.Job, c.Run = s.Outcomes.Recent[minCancellations-1].FinishedAt, last.Job, last.Run
@@ -116,7 +125,7 @@ func failureDetail(o *job.ScheduleOutcomes) string {
 	if o.LastError == "" && o.LastFailure.State == job.Failed.String() {
 		return ""
 	}
-	return ": " + cmp.Or(o.LastError, "the latest result is "+o.LastFailure.State)
+	return ": " + cmp.Or(singleLine(o.LastError), "the latest result is "+o.LastFailure.State)
 }
 
 func scheduleFailing(s *model.Schedule) api.Condition {

@@ -228,6 +228,11 @@ func (h *Handler) deleteAlert(response *rest.Response, r *http.Request, _ *rest.
 	if err := h.checkMayChange(response.Principal, response.NamespacedKey(name)); err != nil {
 		return err
 	}
+	if old := h.Machine.Alert(response.NamespacedKey(name)); old != nil && selectsClusterConditions(old) && old.AuthorViewsCluster {
+		if err := response.Principal.Check(access.View, access.Cluster()); err != nil {
+			return err
+		}
+	}
 	return h.Backend.ProposeAndWriteNoContent(response, r, &command.DeleteAlert{Name: name})
 }
 

@@ -1,17 +1,20 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/channel"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
@@ -59,7 +62,7 @@ func (s *Sender) postMessage(ctx context.Context, m *workflow.ChannelMessage, se
 	case job.ChannelTeams:
 		r.Body, err = encodeJSON(teamsMessage(m))
 	default:
-		key := strings.TrimPrefix(strings.TrimSpace(secrets[c.SigningSecret]), "whsec_")
+		key := signingKey(secrets[c.SigningSecret])
 		if key != "" {
 			r.SecretValues[key] = key
 		}
@@ -111,4 +114,28 @@ func secretURLParts(u *url.URL) map[string]string {
 		add(minTokenBytes, u.Hostname())
 	}
 	return parts
+}
+
+func signingKey(value string) string { return strings.TrimPrefix(strings.TrimSpace(value), "whsec_") }
+
+// CheckChannel finds the mistakes in a channel that can be found without using the network. Its error
+// contains no secrets.
+func (s *Sender) CheckChannel(c *model.Channel, secrets map[string]string) error {
+	address := c.SMTP
+	if c.Type != job.ChannelEmail {
+		u, problem := channel.ParseURL(cmp.Or(c.URL, strings.TrimSpace(secrets[c.URLSecret])))
+		if problem != "" {
+			return errors.New("its URL is invalid")
+		}
+		port := "443"
+		if u.Scheme == "http" {
+			port = "80"
+		}
+		address = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
+	}
+	if _, err := netip.ParseAddrPort(address); err == nil && s.restrictedDialer.Control("tcp", address, nil) != nil {
+		return errors.New("its address is neither public nor listed in --notify-allow")
+	}
+	_, err := webhookHeaders(&workflow.ChannelMessage{Channel: c}, time.Now(), nil, signingKey(secrets[c.SigningSecret]))
+	return err
 }
