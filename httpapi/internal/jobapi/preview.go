@@ -2,6 +2,7 @@ package jobapi
 
 import (
 	"fmt"
+	"sync"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -13,7 +14,7 @@ import (
 const payloadPreviewBytes = 120
 
 // preview summarizes a job for a list that omits large fields.
-func (h *Handler) preview(response *rest.Response, j *model.Job) api.JobPreview {
+func (h *Handler) preview(response *rest.Response, j *model.Job, handled func() map[string]bool) api.JobPreview {
 	start := j.Payload[:min(len(j.Payload), payloadPreviewBytes+1)]
 	p := api.JobPreview{Payload: textutil.Truncate(string(start), payloadPreviewBytes)}
 	if len(j.PayloadBytes) > 0 {
@@ -24,7 +25,7 @@ func (h *Handler) preview(response *rest.Response, j *model.Job) api.JobPreview 
 	case j.State == job.Scheduled:
 		p.Waiting = scheduledReason(j)
 	case j.State == job.Pending:
-		p.Waiting = h.pendingReason(response, j)
+		p.Waiting = h.pendingReason(response, j, handled)
 	}
 	return p
 }
@@ -51,12 +52,31 @@ func scheduledReason(j *model.Job) string {
 }
 
 // pendingReason uses only this node's state, so that listing jobs puts no load on the scheduler.
-func (h *Handler) pendingReason(response *rest.Response, j *model.Job) string {
+func (h *Handler) pendingReason(response *rest.Response, j *model.Job, handled func() map[string]bool) string {
 	if q, err := h.Machine.Queue(response.NamespacedKey(j.Queue)); err == nil && q.Paused {
 		return "the queue is paused"
 	}
 	if t := h.Machine.Type(response.NamespacedKey(j.Type)); t != nil && t.Paused {
 		return "the job type is paused"
 	}
+	if !handled()[j.Type] {
+		return "no agent handles the job type"
+	}
 	return "waiting for an agent or a limit"
+}
+
+// handledTypes returns a function that returns the job types of a namespace's connected agents. Only
+// its first call reads the agents.
+func (h *Handler) handledTypes(namespace string) func() map[string]bool {
+	return sync.OnceValue(func() map[string]bool {
+		types := make(map[string]bool)
+		for _, a := range h.Machine.Agents() {
+			if a.Namespace == namespace && (a.Status == job.AgentReady || a.Status == job.AgentDraining) {
+				for _, c := range a.Capabilities {
+					types[c.Type] = true
+				}
+			}
+		}
+		return types
+	})
 }

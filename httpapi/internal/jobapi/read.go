@@ -68,9 +68,10 @@ func (h *Handler) listJobs(response *rest.Response, r *http.Request, q *rest.Que
 	rest.SetSearchTiming(response, start)
 	list := api.JobList{Jobs: append([]*job.Job{}, model.ToPublicSlice(found.Jobs)...), Scanned: found.ScannedJobCount}
 	if brief {
+		handled := h.handledTypes(response.Namespace)
 		for i, j := range list.Jobs {
 			list.Jobs[i] = withoutLargeFields(j)
-			list.Previews = append(list.Previews, h.preview(response, found.Jobs[i]))
+			list.Previews = append(list.Previews, h.preview(response, found.Jobs[i], handled))
 		}
 	}
 	if found.NextAfterID != 0 {

@@ -26,6 +26,8 @@ import { toastError, toast } from "./toast.js";
  * @property {any} [confirm]  The text of the confirmation dialog. There is no dialog unless confirm or reason is
  *   set.
  * @property {boolean} [reason]  Whether to prompt for a reason, which is added to the request body.
+ * @property {string | false} [unavailable]  Why the action cannot succeed. The button is then disabled, and pressing
+ *   it shows this text.
  * @property {boolean} [danger]
  * @property {boolean} [primary]
  * @property {import("./icons.js").IconName} [icon]
@@ -68,6 +70,10 @@ export async function mutate(call) {
  * @param {Action} action
  */
 export async function performAction(action) {
+  if (action.unavailable) {
+    toast({ kind: "error", text: `${action.label} is not available`, detail: action.unavailable });
+    return false;
+  }
   if (action.run) {
     action.run();
     return false;
@@ -111,14 +117,20 @@ function ActionButton({ of }) {
     setBusy(false);
   };
   const look = cx(of.danger && "danger", of.primary && "primary");
-  return html`<button type="button" class=${look} aria-disabled=${busy} onClick=${run}>
+  return html`<button
+    type="button"
+    class=${look}
+    aria-disabled=${busy || !!of.unavailable}
+    title=${of.unavailable || undefined}
+    onClick=${run}
+  >
     ${of.icon && html`<${Icon} name=${of.icon} />`}${of.label}
   </button>`;
 }
 
 /**
  * Renders a button for each action that the user is permitted to perform. An extra button shows the
- * equivalent CLI and curl commands. The actions are also added to the command palette.
+ * equivalent CLI and curl commands. Available actions are also added to the command palette.
  * @param {{of: (Action | false | null | undefined)[], about?: string, on?: import("./roles.js").Target}} props  about
  *   is the name of the actions' group in the command palette. on is their target; the default is the whole namespace.
  */
@@ -126,8 +138,9 @@ export function Actions({ of, about = "This page", on }) {
   const all = /** @type {Action[]} */ (of.filter((a) => a && hasPermission(a.needs ?? "admin", a.on ?? on)));
   const newest = useRef(all);
   newest.current = all;
+  const available = all.filter((a) => !a.unavailable);
   useCommands(
-    all.map(({ label }) => ({
+    available.map(({ label }) => ({
       group: about,
       label,
       run: () => {
@@ -135,7 +148,7 @@ export function Actions({ of, about = "This page", on }) {
         if (action) void performAction(action);
       },
     })),
-    [all.map((a) => a.label).join("\n")],
+    [available.map((a) => a.label).join("\n")],
   );
   if (!all.length) return null;
   return html`<div class="actions">

@@ -9,11 +9,11 @@ export const Loading = () => html`<p class="loading" role="status">Loading…</p
  * @param {{error: Error, retry?: () => void}} props
  */
 export function ErrorMessage({ error, retry }) {
-  const { hint, reference } = /** @type {import("./api.js").Problem} */ (error);
+  const { hint, reference, status } = /** @type {import("./api.js").Problem} */ (error);
   return html`<div class="failure" role="alert">
     <p><strong>${error.message}</strong></p>
     ${hint && html`<p>${hint}</p>`} ${reference && html`<p>For details, search the node's log for ${reference}.</p>`}
-    ${retry && html`<button type="button" onClick=${retry}>Try again</button>`}
+    ${retry && status !== 404 && html`<button type="button" onClick=${retry}>Try again</button>`}
   </div>`;
 }
 

@@ -25,8 +25,9 @@ const editAction = (channel) => ({
   run: () => void editChannel(channel).catch((e) => toastError(e, "Channel")),
 });
 
-/** @param {{channel: Channel, reload: () => void}} props */
-function ChannelItem({ channel: c, reload }) {
+/** @param {{channel: Channel, alerts?: import("./alert-form.js").Alert[], reload: () => void}} props */
+function ChannelItem({ channel: c, alerts = [], reload }) {
+  const usedBy = alerts.filter((a) => a.channel === c.name).map((a) => a.name);
   const [test, setTest] = useState({ state: "", error: "" });
   const at = path`/v1/channels/${c.name}`;
   const testCall = { method: "POST", path: at + "/test" };
@@ -48,6 +49,8 @@ function ChannelItem({ channel: c, reload }) {
         editAction(c),
         {
           label: "Delete",
+          unavailable:
+            usedBy.length > 0 && `These alerts use the channel: ${usedBy.join(", ")}. Edit or delete them first.`,
           needs: "operate",
           danger: true,
           confirm: `Workflow steps that send to ${c.name} will fail. The channel's secrets are kept.`,
@@ -66,13 +69,14 @@ function ChannelItem({ channel: c, reload }) {
 
 export default function Channels() {
   const list = useResource("/v1/channels", { watch: ["channel"], every: pollInterval });
+  const alerts = useResource("/v1/alerts", { watch: ["alert"], every: pollInterval }).data?.alerts;
   return html`<${PageHeader} title="Channels" note="Where alerts and workflows send messages"><${Actions} of=${[editAction()]} /></>
     <${Card} title="Destinations">
       <${Loaded} of=${list}>
         ${(/** @type {{channels: Channel[]}} */ { channels }) =>
           html`${!channels.length && html`<p class="dim">No channels yet. A channel sends to Slack, Microsoft Teams, email or a webhook.</p>`}
             <ul class="items">
-              ${channels.map((c) => html`<${ChannelItem} key=${c.name + c.updated_at} channel=${c} reload=${list.reload} />`)}
+              ${channels.map((c) => html`<${ChannelItem} key=${c.name + c.updated_at} channel=${c} alerts=${alerts} reload=${list.reload} />`)}
             </ul>`}
       </>
     </>`;

@@ -21,6 +21,16 @@ import { CountedNotice } from "./history-notice.js";
 
 /** @typedef {Record<string, string>} Query */
 /** @typedef {import("../lib/api_gen.js").Api<"DeadLetterGroup">} ErrorGroup */
+/** @typedef {import("../lib/api_gen.js").Api<"Job">} Job */
+
+const stepAdvice = "The job of a workflow step can be retried only through its run.";
+
+/**
+ * Reports whether all jobs of a set are known to have executed workflow steps.
+ * @param {Job[]} loaded  The jobs of the set that the page has loaded.
+ * @param {number} total  The size of the set.
+ */
+const onlySteps = (loaded, total) => loaded.length >= Math.max(total, 1) && loaded.every((j) => j.run_step);
 
 /**
  * Returns the orrery flags that select the same jobs as a filter.
@@ -40,6 +50,12 @@ function toastResult(response, verb) {
     toast({
       text: `${formatCount(operation.total, "job")} will be ${verb} in the background`,
       action: { label: "View", run: () => navigate(link("operations")) },
+    });
+  else if (verb === "retried" && response.changed < response.matched)
+    toast({
+      kind: response.changed ? "done" : "error",
+      text: `${formatNumber(response.changed)} of ${formatCount(response.matched, "job")} retried`,
+      detail: `${stepAdvice} A job is also skipped if another job has its unique key.`,
     });
   else toast({ text: `${formatCount(response.changed, "job")} ${verb}` });
 }
@@ -126,6 +142,8 @@ export default function DeadLetters({ query }) {
   const total = all.data?.total ?? 0;
   const setFilter = (/** @type {string} */ t) => setQuery({ filter: t, counted: undefined });
   const groups = useGroupLifetimes(all.data?.groups, filter);
+  const list = useDeadLetters(filter);
+  const unavailable = !all.data?.total_is_lower_bound && onlySteps(list.rows, total) && stepAdvice;
   const which = filterFlags(filter);
   const redrive = { method: "POST", path: "/v1/dead-letters/redrive", body: { filter } };
   return html`<${PageHeader} title="Dead-letter queue" note=${all.data && `${formatCount(total, "job")}${all.data.total_is_lower_bound ? " or more" : ""} failed with no attempts left`}>
@@ -135,15 +153,17 @@ export default function DeadLetters({ query }) {
           of=${[
             {
               label: "Retry",
+              unavailable,
               needs: "operate",
               primary: true,
-              confirm: `${formatCount(total, "job")} will be retried without changes.`,
+              confirm: `${formatCount(total, "job")} will be retried without changes.${list.rows.some((j) => j.run_step) ? " Workflow steps will be skipped." : ""}`,
               call: redrive,
               cli: ["dead", "redrive", ...which],
               then: (/** @type {any} */ a) => toastResult(a, "retried"),
             },
             {
               label: "Retry with changes",
+              unavailable,
               needs: "operate",
               call: redrive,
               cli: ["dead", "redrive", ...which, "--payload", "@payload.json"],
@@ -170,11 +190,12 @@ export default function DeadLetters({ query }) {
     <${ErrorGroups}
       title="Errors"
       groups=${groups}
+      jobs=${list.rows}
       omitted=${all.data?.omitted_groups}
       filter=${filter}
       onOpen=${(/** @type {string} */ id) => setFilter(withTerm(text, "error_group", filter["error_group"] ? "" : id))}
     />
-    <${DeadLetterTable} filter=${filter} />`;
+    <${DeadLetterTable} list=${list} />`;
 }
 
 /**
@@ -196,9 +217,9 @@ const retryGroup = (group, filter) =>
 
 /**
  * Renders the error groups of the dead letters that match a filter.
- * @param {{title: string, groups?: ErrorGroup[], omitted?: number, filter: Query, onOpen: (id: string) => void}} props
+ * @param {{title: string, groups?: ErrorGroup[], jobs: Job[], omitted?: number, filter: Query, onOpen: (id: string) => void}} props
  */
-export function ErrorGroups({ title, groups, omitted, filter, onOpen }) {
+export function ErrorGroups({ title, groups, jobs, omitted, filter, onOpen }) {
   if (!groups?.length) return null;
   const recent = (/** @type {ErrorGroup} */ g) => g.trend.reduce((sum, n) => sum + n, 0);
   /** @type {import("../lib/table.js").Column[]} */
@@ -249,13 +270,19 @@ export function ErrorGroups({ title, groups, omitted, filter, onOpen }) {
   if (hasPermission("operate"))
     columns.push({
       title: "Action",
-      width: "3.6rem",
+      width: "4.6rem",
       end: true,
-      cell: (g) =>
-        g.error_group &&
-        html`<button type="button" class="small" aria-label="Retry group" onClick=${() => retryGroup(g, filter)}>
-          Retry
-        </button>`,
+      cell: (g) => {
+        const members = jobs.filter((j) => j.error_group === g.error_group);
+        if (onlySteps(members, g.count))
+          return html`<a href=${link(["runs", members[0]?.run_step?.run ?? ""])} title=${stepAdvice}>View run</a>`;
+        return (
+          g.error_group &&
+          html`<button type="button" class="small" aria-label="Retry group" onClick=${() => retryGroup(g, filter)}>
+            Retry
+          </button>`
+        );
+      },
     });
   return html`<${Card} title=${title} class="holds-table" actions=${omitted && html`<small>${formatCount(omitted, "smaller group")} not listed</small>`}>
     <${Table}
@@ -269,11 +296,15 @@ export function ErrorGroups({ title, groups, omitted, filter, onOpen }) {
   </>`;
 }
 
-/** @param {{filter: Query}} props */
-function DeadLetterTable({ filter }) {
+/** @param {Query} filter */
+function useDeadLetters(filter) {
   // Request the brief form of each job, which omits payloads and stack traces.
   const query = { brief: true, state: "failed,timed_out", ...filter };
-  const list = useList("/v1/jobs", { items: "jobs", key: (j) => String(j.id), kind: "job", query });
+  return useList("/v1/jobs", { items: "jobs", key: (j) => String(j.id), kind: "job", query });
+}
+
+/** @param {{list: ReturnType<typeof useDeadLetters>}} props */
+function DeadLetterTable({ list }) {
   return html`<${Table}
     label="Dead-letter queue"
     list=${list}

@@ -25,6 +25,11 @@ import { describeTrace } from "../lib/trace.js";
 export default function Job({ params }) {
   const id = params["id"] ?? "";
   const job = useResource(path`/v1/jobs/${id}`, { watch: ["job:" + id] });
+  if (job.error?.status === 404)
+    return html`<div class="failure" role="alert">
+      <p><strong>${job.error.message}</strong></p>
+      <p><${Link} optional href=${link("jobs")}>Go to Jobs</></p>
+    </div>`;
   return html`<${Loaded} of=${job}>${(/** @type {any} */ j) => html`<${JobPage} job=${j} />`}</>`;
 }
 

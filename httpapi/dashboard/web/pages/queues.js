@@ -9,7 +9,7 @@ import { Time, formatNumber, elapsed } from "../lib/format.js";
 import { deadLettersColumn, sumStates } from "./state-counts.js";
 
 export default function Queues() {
-  const queues = useResource("/v1/queues", { watch: ["queue", "job"] });
+  const queues = useResource("/v1/queues", { watch: ["queue", "job"], every: 3000 });
   return html`<${PageHeader} title="Queues" />
     <${Loaded} of=${queues}>
       ${(/** @type {any} */ all) => {

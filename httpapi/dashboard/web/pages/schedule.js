@@ -22,10 +22,13 @@ import { scheduleAlertAction } from "./alert-form.js";
 
 const maxUpcomingTicks = 1000;
 
+/** Matches the warnings that mean that the node would reject the schedule's job or run. */
+const blockingWarning = /^the (schedule's workflow can|schedule's job template is|payload) no longer /;
+
 /** @param {{params: Record<string, string>}} props */
 export default function Schedule({ params }) {
   const name = params["name"] ?? "";
-  const schedule = useResource(path`/v1/schedules/${name}`, { watch: ["schedule:" + name] });
+  const schedule = useResource(path`/v1/schedules/${name}`, { watch: ["schedule:" + name, "workflow", "type"] });
   return html`<${Loaded} of=${schedule}>${(/** @type {any} */ s) => html`<${ScheduleDetails} schedule=${s} />`}</>`;
 }
 
@@ -94,11 +97,13 @@ function ScheduleActions({ schedule: s }) {
   const target = { workflow: s.workflow, queue: s.template?.queue ?? "default", type: s.template?.type };
   // A local schedule runs regardless of its queue, so a role that is narrowed to queues cannot start it.
   const start = { ...target, ...(s.agent && { queue: "" }), secrets: s.template?.secrets };
+  const unavailable = s.warnings?.find((w) => blockingWarning.test(w));
   return html`<${Actions}
     on=${target}
     of=${[
       {
         label: "Run now",
+        unavailable,
         needs: "operate",
         on: start,
         primary: true,
@@ -131,6 +136,7 @@ function ScheduleActions({ schedule: s }) {
           },
       {
         label: "Backfill",
+        unavailable,
         needs: "operate",
         on: start,
         call: { method: "POST", path: at + "/backfill", body: { from: "2026-01-01T00:00:00Z" } },
