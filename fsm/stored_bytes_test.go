@@ -71,10 +71,12 @@ func TestStoredBytesFallWhenCompressedJobsAreDeleted(t *testing.T) {
 	t.Parallel()
 	h := newHarnessWithLatestSchema(t)
 	ids := make([]job.ID, 200)
+	var finish []command.Command
 	for i := range ids {
 		ids[i] = h.mustApply(submitCommand(nil)).Job
-		h.completeJob(ids[i])
+		finish = append(finish, &command.FinishAttempt{Job: ids[i], Fence: h.dispatch(ids[i]), Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	}
+	h.apply(finish...) // in one entry, because a flush does not pack just a few jobs
 	h.flush()
 	h.reopen()
 	var segments int

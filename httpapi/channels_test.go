@@ -27,9 +27,9 @@ func TestChannelsBelongToNamespace(t *testing.T) {
 	a.get("/v1/channels/c0?namespace=n").wantProblem(http.StatusNotFound, "channel_not_found")
 	a.put("/v1/channels/more?namespace=n", `{"type":"slack","url_secret":"S"}`).wantProblem(http.StatusBadRequest, "invalid_value")
 	a.put("/v1/channels/more?namespace=n", localWebhookJSON).wantStatus(204)
+	a.sendRequest(http.MethodDelete, "/v1/namespaces/n", "").wantProblem(http.StatusConflict, "namespace_not_empty")
+	a.sendRequest(http.MethodDelete, "/v1/channels/more?namespace=n", "").wantStatus(204)
 	a.sendRequest(http.MethodDelete, "/v1/namespaces/n", "").wantStatus(204)
-	a.put("/v1/namespaces/n", "")
-	a.get("/v1/channels/more?namespace=n").wantProblem(http.StatusNotFound, "channel_not_found")
 }
 
 func TestFormerOperatorsChannelGetsNoPassword(t *testing.T) {
