@@ -136,7 +136,7 @@ func alertSelectionText(s *job.AlertSpec) string {
 func alertDeliveryText(alert *api.Alert) string {
 	switch d := alert.LastDelivery; {
 	case alert.Error != "":
-		return "not permitted"
+		return "cannot send"
 	case d == nil:
 		return ""
 	case d.State == job.DeliveryPending && d.Attempts > 0:

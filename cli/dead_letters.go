@@ -222,6 +222,9 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 			return nil
 		}
 		question := fmt.Sprintf("%s will be %s. Continue?", textutil.FormatCount(r.Matched, "dead letter"), all)
+		if done == "redriven" {
+			question = "Jobs of workflow steps are skipped. Up to " + question
+		}
 		if err := a.requireConfirmation(cmd.Context(), question); err != nil {
 			return err
 		}

@@ -25,6 +25,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/runapi"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/internal/sso"
 	"github.com/orrery-io/orrery/internal/token"
@@ -80,6 +81,8 @@ type Config struct {
 	CheckWritable func() error
 	// CheckHealth returns the health report for all namespaces. If it is nil, the health is unknown.
 	CheckHealth func(context.Context) api.HealthReport
+	// ChannelError returns why the leader cannot use an alert's channel. It may be nil.
+	ChannelError func(*model.Alert) (problem string, known bool)
 	// ClusterCAs returns the DER certificates of the CAs that issue the nodes' HTTPS certificates,
 	// starting with the CA in use. It is nil unless the cluster issues the certificates itself.
 	ClusterCAs func() [][]byte

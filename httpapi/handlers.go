@@ -97,7 +97,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 		queues.Resource(), limits.Resource(), types.Resource(), statsResource,
 		schedules.Resource(), operations.DeadLetterResource(), operations.Resource(),
 		a.agentHandler.Resource(), a.agentHandler.TwinResource(), a.callHandler.Resource(), events.Resource(),
-		artifactapi.New(b, m).Resource(), secrets.Resource(), channels.Resource(), (&alertapi.Handler{Backend: b, Machine: m}).Resource(),
+		artifactapi.New(b, m).Resource(), secrets.Resource(), channels.Resource(), (&alertapi.Handler{Backend: b, Machine: m, ChannelError: cfg.ChannelError}).Resource(),
 		identities.Resource(), (&auditapi.Handler{Backend: b, Machine: m}).Resource(),
 		(&healthapi.Handler{Machine: m, Check: cfg.CheckHealth}).Resource(),
 		namespaces.Resource(), settings.Resource(), clusterResource, a.nodeHandler.Resource(),

@@ -249,4 +249,7 @@ func TestIdleAlertWithForbiddenAddress(t *testing.T) {
 	newAlertReceiver(t, c)
 	mustSucceed(t, setPromptAlert(t, c, job.AlertSpec{CustomEvents: []string{"order.lost"}}))
 	awaitDeliveryFailing(t, c, true)
+	if a, err := c.Alert(t.Context(), "a"); err != nil || !strings.Contains(a.Error, "--notify-allow") {
+		t.Errorf("got %+v, %v", a, err)
+	}
 }

@@ -309,6 +309,7 @@ func (s *Server) newAPI() *httpapi.API {
 		BootstrapStatus:     bootstrapStatus,
 		CheckWritable:       readOnly,
 		CheckHealth:         s.healthChecker.Check,
+		ChannelError:        s.healthChecker.ChannelError,
 		ClusterCAs:          s.secrets.ClusterCAs,
 		TempDir:             s.dataDir.EntryPath(datadir.ScratchDir),
 		DiskReserveBytes:    s.diskBudget.ReserveBytes,

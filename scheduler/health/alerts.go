@@ -38,7 +38,11 @@ func (c *Checker) checkDeliveries(_ context.Context, n *namespace) error {
 	for _, a := range n.alerts {
 		c.checkClusterCoverage(n, a)
 		c.checkAlertSubject(n, a)
-		missing, unusable := c.missingSecret(a), c.checkChannel(a)
+		missing := c.missingSecret(a)
+		unusable, known := c.ChannelError(a)
+		if !known {
+			n.skip(api.ConditionDeliveryFailing)
+		}
 		field, mismatch := ScheduleMismatch(c.cfg.Machine, a)
 		found := api.Condition{ID: DeliveryConditionID(a), Kind: api.ConditionDeliveryFailing, Severity: api.SeverityWarning}
 		switch d, denied := a.State.PendingDelivery(), access.CheckAlert(c.cfg.Machine, a); {
@@ -48,9 +52,9 @@ func (c *Checker) checkDeliveries(_ context.Context, n *namespace) error {
 		case missing != "":
 			found.Cause = fmt.Sprintf("Alert %s cannot send messages, because secret %s of channel %s does not exist.", a.Name, missing, a.Channel)
 			found.Fix = "Create it with " + n.command("secret set %s", missing) + "."
-		case unusable != nil:
-			found.Cause = fmt.Sprintf("Alert %s cannot send messages to channel %s: %v.", a.Name, a.Channel, unusable)
-			found.Fix = "Correct the channel, its secrets or the node's flags, and then run " + Command(n.name, "channel test", a.Channel) + "."
+		case unusable != "":
+			found.Cause = fmt.Sprintf("Alert %s cannot send messages, because %s.", a.Name, unusable)
+			found.Fix = "Correct the channel, its secrets or the node's flags, and then run " + Command(n.name, "channel test", a.Channel) + " against that node."
 		case d != nil && d.Attempts >= minFailedAttempts:
 			// The receiver's error is left out, because it can quote a message about other namespaces.
 			found.Since = d.CreatedAt
@@ -93,13 +97,6 @@ func (c *Checker) checkAlertSubject(n *namespace, a *model.Alert) {
 // deniedFix starts with the channel's destination, because restoring the permission sends problems there.
 func deniedFix(a *model.Alert, denied *job.Error) string {
 	return "First see where messages go with " + Command(a.Namespace, "channel show", a.Channel) + ". " + denied.Message + "."
-}
-
-func (c *Checker) checkChannel(a *model.Alert) error {
-	if channel := c.cfg.Machine.Channel(model.KeyOf(a.Namespace, a.Channel)); channel != nil {
-		return c.cfg.CheckChannel(channel)
-	}
-	return nil
 }
 
 // missingSecret returns the name of a deleted secret that an alert's channel needs, or "".

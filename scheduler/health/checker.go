@@ -51,8 +51,9 @@ type Config struct {
 type Checker struct {
 	cfg Config
 	// requests carries a buffered channel for the results of the namespace checks.
-	requests      chan chan *findings
-	latestCluster atomic.Pointer[clusterFindings]
+	requests       chan chan *findings
+	latestCluster  atomic.Pointer[clusterFindings]
+	latestChannels atomic.Pointer[channelReport]
 
 	// Only the goroutine that runs the namespace checks uses the remaining fields.
 	selectors       selector.Cache

@@ -1,9 +1,11 @@
 package health
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -45,6 +47,38 @@ func TestAlertsThatCannotDeliver(t *testing.T) {
 		want("", schedule)
 		pending := model.AlertState{Deliveries: []model.AlertDelivery{{ID: "m", State: job.DeliveryPending, CreatedAt: 1}}}
 		want("has waited", &command.AdvanceAlert{Name: "a", ExpectedVersion: l.Machine.Alert("a").Version, State: pending})
+	})
+}
+
+type clusterLedByA struct{ Cluster }
+
+func (clusterLedByA) Leader() string { return "a" }
+
+func TestFollowerReportsChannelThatLeaderCannotUse(t *testing.T) {
+	t.Parallel()
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+		l.MustApply(&command.SetChannel{Name: "ops"}, &command.SetAlert{Name: "x", Spec: model.AlertSpec{Channel: "ops"}})
+		var leader *Checker
+		newNode := func(id string, unusable error) *Checker {
+			return New(Config{
+				NodeID: id, Machine: l.Machine, Cluster: clusterLedByA{},
+				LocalStatus:  func() NodeStatus { return NodeStatus{} },
+				CheckChannel: func(*model.Channel) error { return unusable },
+				CallNode: func(ctx context.Context, _, _ string, body []byte) ([]byte, error) {
+					return leader.ServeStatus(ctx, id, body)
+				},
+			})
+		}
+		leader = newNode("a", errors.New("wrong key"))
+		follower := newNode("b", nil)
+		if _, known := follower.ChannelError(l.Machine.Alert("x")); known {
+			t.Error("the result is known before the leader has reported")
+		}
+		reply := follower.fetchStatus(t.Context(), "a", 0)
+		follower.latestCluster.Store(&clusterFindings{startedAt: time.Now(), statusByNode: map[string]*NodeStatus{"a": &reply.NodeStatus}})
+		if got, known := follower.ChannelError(l.Machine.Alert("x")); !known || got != "node a cannot use channel ops: wrong key" {
+			t.Errorf("got %q, %v", got, known)
+		}
 	})
 }
 

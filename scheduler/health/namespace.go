@@ -166,7 +166,7 @@ func (c *Checker) checkOfflineAgents(_ context.Context, n *namespace) error {
 	n.add(api.Condition{
 		Kind: api.ConditionAgentsOffline, Severity: api.SeverityWarning, Count: int64(len(ids)), Since: since,
 		Cause: fmt.Sprintf("%s went offline unexpectedly: %s.", textutil.FormatCount(len(ids), "agent"), names),
-		Fix:   "Restart the agents. If they are no longer needed, delete them and their labels with " + Command(n.name, "agents rm", shown...) + ".",
+		Fix:   "Restart the agents with the same --id. If they have new IDs or are no longer needed, delete them and their labels with " + Command(n.name, "agents rm", shown...) + ".",
 	})
 	return nil
 }
@@ -193,7 +193,12 @@ func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace) error {
 		// The same type and queue can hold both ordinary jobs and the jobs of steps, which cannot be redriven.
 		retry := n.command("dead redrive %s", filter) + ". For jobs of workflow steps, retry each affected run in " + n.command("run ls --state failed,timed_out")
 		if j, err := c.cfg.Machine.Job(ctx, d.Job); err == nil && j.RunStep != nil {
-			retry += ", as in " + n.command("run retry %s", c.rootRun(ctx, j.RunStep.Run))
+			root := c.rootRun(ctx, j.RunStep.Run)
+			if r, err := c.cfg.Machine.WorkflowRun(ctx, root); err != nil || r.State != job.RunCompleted {
+				retry += ", as in " + n.command("run retry %s", root)
+			} else {
+				retry += ". Then wait for this warning to expire, or purge them by ID, as in " + n.command("dead purge %s", d.Job)
+			}
 		}
 		n.add(api.Condition{
 			Kind: api.ConditionDeadLetters, Severity: api.SeverityWarning, Queue: d.Queue, Type: d.Type, Job: d.Job, Count: d.Count, Since: d.FirstFailedAt,

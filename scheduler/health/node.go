@@ -38,6 +38,8 @@ type NodeStatus struct {
 	BackupStarting bool `json:"backup_starting,omitempty"`
 	// CertificateExpiry is zero without TLS.
 	CertificateExpiry job.Time `json:"certificate_expiry,omitzero"`
+	// Channels is set by the Checker, and only on the leader.
+	Channels *channelReport `json:"channels,omitempty"`
 }
 
 type statusReply struct {
@@ -52,7 +54,9 @@ func (c *Checker) ServeStatus(ctx context.Context, _ string, body []byte) ([]byt
 	if err := json.Unmarshal(body, &index); err != nil {
 		return nil, fmt.Errorf("decode the status request: %w", err)
 	}
-	return json.Marshal(c.localStatus(ctx, index))
+	reply := c.localStatus(ctx, index)
+	reply.Channels = c.reportChannels()
+	return json.Marshal(reply)
 }
 
 func (c *Checker) localStatus(ctx context.Context, index uint64) *statusReply {

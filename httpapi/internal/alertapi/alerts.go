@@ -22,6 +22,8 @@ import (
 type Handler struct {
 	Backend *backend.Backend
 	Machine *fsm.Machine
+	// ChannelError returns why the leader cannot use an alert's channel. It may be nil.
+	ChannelError func(*model.Alert) (problem string, known bool)
 }
 
 // Resource returns the routes and documentation for a namespace's alerts.
@@ -254,6 +256,8 @@ func (h *Handler) publicAlert(client access.Principal, row *model.Alert) *api.Al
 	}
 	if err := access.CheckAlert(h.Machine, row); err != nil {
 		a.Error = err.Message
+	} else if h.ChannelError != nil {
+		a.Error, _ = h.ChannelError(row)
 	}
 	return a
 }

@@ -80,6 +80,9 @@ func (s *Sender) postMessage(ctx context.Context, m *workflow.ChannelMessage, se
 // URL nor any of r.SecretValues.
 func sendWithoutRevealingURL(ctx context.Context, dialer *net.Dialer, r *workflow.NotifyRequest) error {
 	output, err := roundTrip(ctx, newSingleUseClient(ctx, dialer.DialContext), r)
+	if errors.Is(err, errIncompleteSuccess) {
+		return nil
+	}
 	if strings.Contains(string(output), `"body":"Webhook message delivery failed`) { // Teams connectors send this with status 200
 		err = errors.New("the Teams connector could not deliver the message; it may be rate limited")
 	}

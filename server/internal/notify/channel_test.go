@@ -57,6 +57,20 @@ func TestSlackMessageCannotMentionOrLink(t *testing.T) {
 	}
 }
 
+func TestSlackLimitIncludesEscapes(t *testing.T) {
+	if n := len(postedBody(t, job.ChannelSlack, "t", strings.Repeat("<&>", 2000))); n > workflow.MaxChatTextBytes+100 {
+		t.Errorf("the body has %d bytes", n)
+	}
+}
+
+func TestSuccessWithIncompleteBodyIsDelivered(t *testing.T) {
+	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Content-Length", "5") }))
+	defer receiver.Close()
+	if failed := sendMessage(t, senderAllowing(t, "127.0.0.1"), model.ChannelSpec{Type: job.ChannelSlack, URLSecret: "S"}, receiver.URL, "t", ""); failed != nil {
+		t.Error(failed)
+	}
+}
+
 func TestTeamsMessageIsAdaptiveCard(t *testing.T) {
 	var got struct {
 		Type        string

@@ -73,10 +73,14 @@ func chatText(m *workflow.ChannelMessage) string {
 	return textutil.Truncate(strings.ToValidUTF8(m.Text, "?"), workflow.MaxChatTextBytes)
 }
 
+func escapeSlack(text string) string {
+	return bareMention.ReplaceAllString(slackEscaper.Replace(text), "@\u200b$1")
+}
+
 // slackMessage uses no blocks, because most Slack-compatible services ignore them.
 func slackMessage(m *workflow.ChannelMessage) object {
-	text := strings.TrimSpace("*" + singleLine(m.Title) + "*\n" + chatText(m))
-	return object{"text": bareMention.ReplaceAllString(slackEscaper.Replace(text), "@\u200b$1"), "unfurl_links": false, "unfurl_media": false}
+	text := "*" + escapeSlack(singleLine(m.Title)) + "*\n" + textutil.Truncate(escapeSlack(chatText(m)), workflow.MaxChatTextBytes)
+	return object{"text": strings.TrimSpace(text), "unfurl_links": false, "unfurl_media": false}
 }
 
 // teamsMessage returns an Adaptive Card. It uses TextRun elements, which never interpret Markdown.

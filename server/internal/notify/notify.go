@@ -116,6 +116,9 @@ const (
 	unreachableKind = "unreachable"
 )
 
+// errIncompleteSuccess means that the status was 2xx, but the body did not arrive.
+var errIncompleteSuccess = errors.New("read the response")
+
 // sendError is a failure with a known error kind.
 type sendError struct {
 	kind, message string
@@ -184,6 +187,9 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyReque
 	resp.Header, resp.Trailer = nil, nil // free the headers, because the body may be slow to arrive
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err != nil {
+		if resp.StatusCode/100 == 2 {
+			err = fmt.Errorf("%w: %w", errIncompleteSuccess, err)
+		}
 		return nil, err
 	}
 	if len(n.SecretValues) > 0 {

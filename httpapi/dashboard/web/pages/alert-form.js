@@ -120,7 +120,7 @@ export const editAlertAction = (alert) =>
   formAction(alert ? "Edit" : "New alert", alert ?? {}, () =>
     openAlertForm({
       title: alert ? `Edit alert ${alert.name}` : "New alert",
-      text: "With only a name and a channel, an alert reports every warning and critical health condition.",
+      text: `With only a name and a channel, an alert reports every warning and critical health condition.${alert ? " To edit an alert that covers the cluster, you need permission to view the cluster." : ""}`,
       value: alert ?? {},
       isNew: !alert,
     }),

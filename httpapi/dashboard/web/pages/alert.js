@@ -50,7 +50,7 @@ export default function AlertPage({ params: { name = "" } }) {
     label: "Delete",
     needs: "operate",
     danger: true,
-    confirm: `This also discards any message of ${name} that has not been delivered.`,
+    confirm: `This also discards any message of ${name} that has not been delivered. If the alert covers the cluster, you need permission to view the cluster.`,
     call: { method: "DELETE", path: at },
     cli: ["alert", "rm", name],
     done: `Alert ${name} deleted`,

@@ -23,7 +23,7 @@ export function describeAlert(a) {
 }
 
 /** @param {{of: Alert}} props */
-export const AlertBadge = ({ of }) => html`<${StateBadge} of=${of.error ? "denied" : of.status} />`;
+export const AlertBadge = ({ of }) => html`<${StateBadge} of=${of.error ? "failing" : of.status} />`;
 
 /** @param {{of: Delivery}} props */
 export function DeliveryOutcome({ of: d }) {

@@ -205,8 +205,8 @@ export default function DeadLetters({ query }) {
  */
 const retryGroup = (group, filter) =>
   performAction({
-    label: `Retry ${formatCount(group.count, "job")}`,
-    confirm: `This retries the matching ${group.type} jobs that failed with an error like "${group.message ?? group.error_kind}".`,
+    label: `Retry up to ${formatCount(group.count, "job")}`,
+    confirm: `This retries the matching ${group.type} jobs that failed with an error like "${group.message ?? group.error_kind}". Workflow steps will be skipped.`,
     call: {
       method: "POST",
       path: "/v1/dead-letters/redrive",

@@ -65,12 +65,19 @@ const rotateAction = {
 
 export default function Secrets() {
   const list = useResource("/v1/secrets", { watch: ["secret"], every: pollInterval });
+  const channels = useResource("/v1/channels", { watch: ["channel"], every: pollInterval });
+  /** @param {string} name */
+  const channelWarnings = (name) =>
+    /** @type {any[]} */ (channels.data?.channels ?? [])
+      .filter((c) => [c.url_secret, c.signing_secret, c.password_secret].includes(name))
+      .map((c) => ` Channel ${c.name} and its alerts will stop sending messages.`)
+      .join("");
   /** @param {string} name */
   const deleteAction = (name) => ({
     label: "Delete",
     needs: "admin",
     danger: true,
-    confirm: `Jobs and workflows that need ${name} will no longer work.`,
+    confirm: `Jobs and workflows that need ${name} will no longer work.${channelWarnings(name)}`,
     call: { method: "DELETE", path: path`/v1/secrets/${name}` },
     cli: ["secret", "rm", name],
     done: `Secret ${name} deleted`,
