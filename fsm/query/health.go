@@ -237,3 +237,18 @@ func (rd *Reader) RecentlyExpired(ctx context.Context, queue model.Key, jobType 
 	e.CountIsLowerBound = e.Count == healthSampleSize
 	return e, err
 }
+
+// RecentlyFinished returns the jobs that have finished since the given time, among the 100 newest jobs
+// of a queue, type and state.
+func (rd *Reader) RecentlyFinished(ctx context.Context, queue model.Key, jobType string, state job.State, since job.Time) (ids []job.ID, err error) {
+	err = rd.querySample(ctx, sqlNewestFinished, record.QueueTypeColumn(queue, jobType), state, func(r database.RowScanner) (bool, error) {
+		var id int64
+		var at job.Time
+		err := r.Scan(&id, &at)
+		if at >= since {
+			ids = append(ids, job.ID(id))
+		}
+		return true, err
+	})
+	return ids, err
+}

@@ -91,6 +91,8 @@ func (t *term) observeConditions(ctx context.Context, all []*tracker) {
 		}
 	}
 	recovery := &recoveryCheck{machine: t.cfg.Machine, report: &report, conditions: conditions, nodes: t.cfg.NodeStatuses, now: now}
+	recovery.previous, recovery.observed = t.observed, map[string]*observation{}
+	t.observed = recovery.observed
 	for _, k := range list {
 		current := conditions.selectFor(k)
 		k.state.FailuresThrough = min(k.state.FailuresThrough, now) // the clock may have been set back
@@ -178,8 +180,9 @@ func (k *tracker) updateConditions(ctx context.Context, current []*model.AlertPr
 	}
 	for i := range k.state.Problems {
 		e := &k.state.Problems[i]
+		recovery.observe(ctx, e, members[e.ID] > 0)
 		switch n := members[e.ID]; {
-		case n == 0 && !isResolved(*e) && !recovery.isHidden(e, k.row.AllNamespaces):
+		case n == 0 && !isResolved(*e) && !recovery.isHidden(e, k.row.AllNamespaces) && !recovery.awaitsRedrive(ctx, e):
 			e.ResolvedAt, e.EndReason, k.mustSave = recovery.now, recovery.endReason(ctx, e), true
 		case e.Overflow && n > e.Total:
 			e.Total, e.Announced, k.mustSave = n, false, true

@@ -3,7 +3,10 @@ package alerts
 import (
 	"context"
 	"fmt"
+	"math"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
@@ -22,6 +25,8 @@ type recoveryCheck struct {
 	conditions problemIndex
 	nodes      func() map[string]*health.NodeStatus
 	now        job.Time
+	// previous and observed hold the observations of the last check and this one, by problem ID.
+	previous, observed map[string]*observation
 }
 
 func storedNamespace(p *model.AlertProblem) string {
@@ -101,13 +106,11 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 	}
 	switch p.Kind {
 	case api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning:
-		return scheduleEndReason(r.schedule(p), p)
-	case api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionDeadLetters, api.ConditionJobsExpired:
-		if j, err := r.machine.Job(ctx, p.Job); err == nil {
-			return jobEndReason(j, p)
-		} else if job.KindOf(err) == job.NotFound {
-			return fmt.Sprintf("job %d was deleted", p.Job)
-		}
+		return reasonUnless(r.workflowWasRestored(p), scheduleEndReason(r.schedule(p), p))
+	case api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionJobsExpired:
+		return r.waitingJobsEndReason(ctx, p)
+	case api.ConditionDeadLetters:
+		return r.deadLettersEndReason(ctx, p)
 	case api.ConditionAgentsOffline:
 		return r.agentsEndReason(p)
 	case api.ConditionDeliveryFailing:
@@ -120,12 +123,50 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 		return reasonUnless(t != nil && !t.Paused, "no pending jobs are blocked by the pause")
 	case api.ConditionApprovalsPending:
 		if run, err := r.machine.WorkflowRun(ctx, p.Run); err == nil {
-			return reasonUnless(run.State == job.RunCompleted, fmt.Sprintf("the state of run %d is %s", p.Run, run.State))
+			return reasonUnless(wasDecided(run, p.Since), fmt.Sprintf("the state of run %d is %s", p.Run, run.State))
 		}
 	case api.ConditionNodeDown, api.ConditionNodeLagging, api.ConditionNodeDegraded, api.ConditionDiskLow, api.ConditionBackupStale, api.ConditionCertificateExpiring:
 		return r.nodeEndReason(p)
 	}
 	return unconfirmed
+}
+
+func (r *recoveryCheck) workflowWasRestored(p *model.AlertProblem) bool {
+	s := r.schedule(p)
+	return s != nil && p.Cause == health.DeletedWorkflowCause(s) && r.machine.Workflow(model.KeyOf(s.Namespace, s.Workflow)) != nil
+}
+
+// wasDecided reports whether a run's approvals have ended with a decision after the given time.
+func wasDecided(run *model.Run, since job.Time) (decided bool) {
+	for i := range run.Steps {
+		switch s := &run.Steps[i]; {
+		case s.State == job.StepWaiting && run.State == job.RunPaused:
+			return false
+		case s.FinishedAt <= since:
+		case s.State == job.StepTimedOut:
+			return false
+		case len(s.Votes) > 0 && (s.State == job.StepCompleted || s.State == job.StepFailed), s.Loop != nil && s.State == job.StepCompleted:
+			decided = true
+		}
+	}
+	return decided
+}
+
+// byteSize matches the result of textutil.FormatBytes, or a number of MiB.
+var byteSize = regexp.MustCompile(`([\d.]+) (Mi|[kMGTPE]?)B\b`)
+
+// hasMoreSpace reports whether the free space exceeds that in the cause of a disk_low condition by more
+// than its rounding error. Only the cause outlasts the restart that changes the disk reserve.
+func hasMoreSpace(cause string, free int64) bool {
+	m := byteSize.FindStringSubmatch(cause)
+	if m == nil {
+		return false
+	}
+	n, err := strconv.ParseFloat(m[1], 64)
+	if m[2] == "Mi" {
+		n, m[2] = (n+1)*(1<<20), "" // the number was rounded down
+	}
+	return err == nil && float64(free) > 1.05*n*math.Pow10(3*strings.Index(" kMGTPE", m[2]))
 }
 
 func (r *recoveryCheck) nodeEndReason(p *model.AlertProblem) string {
@@ -138,6 +179,8 @@ func (r *recoveryCheck) nodeEndReason(p *model.AlertProblem) string {
 		case p.ID != problemID(p.Kind+"/"+id):
 		case s == nil:
 			return "the node is not responding"
+		case p.Kind == api.ConditionDiskLow:
+			return reasonUnless(hasMoreSpace(p.Cause, s.DiskFreeBytes), "the free space is above the threshold, but has not grown much")
 		case p.Kind == api.ConditionBackupStale:
 			return reasonUnless(s.LastBackup >= p.Since, "the settings changed, but there is no new backup")
 		case p.Kind == api.ConditionCertificateExpiring: // only the cause records the old expiry
@@ -222,7 +265,7 @@ func scheduleEndReason(s *model.Schedule, p *model.AlertProblem) string {
 	return "the schedule has yet to succeed"
 }
 
-// jobEndReason examines the example job of a problem.
+// jobEndReason examines one job of a problem.
 func jobEndReason(j *model.Job, p *model.AlertProblem) string {
 	var outcome string
 	switch kind := p.Kind; {

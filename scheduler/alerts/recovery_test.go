@@ -153,7 +153,7 @@ func TestOverflowEntryKeepsFailingSchedule(t *testing.T) {
 func TestRecoveryNeedsEvidence(t *testing.T) {
 	run(t, func(t *testing.T, h *harness) {
 		now := wallNow()
-		r := &recoveryCheck{machine: h.Machine, nodes: func() map[string]*health.NodeStatus {
+		r := &recoveryCheck{machine: h.Machine, observed: map[string]*observation{}, nodes: func() map[string]*health.NodeStatus {
 			return map[string]*health.NodeStatus{"disabled": {}, "same": {LastBackup: 1, CertificateExpiry: now}, "fixed": {LastBackup: now, CertificateExpiry: now.Add(job.Day)}}
 		}}
 		want := func(kind, subject string, recovered bool) {
@@ -169,6 +169,75 @@ func TestRecoveryNeedsEvidence(t *testing.T) {
 			want(api.ConditionNodeDown, node, true)
 			want(api.ConditionBackupStale, node, node == "fixed")
 			want(api.ConditionCertificateExpiring, node, node == "fixed")
+		}
+	})
+}
+
+func TestEveryRedrivenJobDecidesRecovery(t *testing.T) {
+	for _, outcome := range []string{"completes", "fails", "waits", "failover"} {
+		t.Run(outcome, func(t *testing.T) {
+			run(t, func(t *testing.T, h *harness) {
+				h.set(model.AlertSpec{})
+				ids := make([]job.ID, 2)
+				for i := range ids {
+					ids[i] = h.MustApply(&command.Submit{Spec: model.Spec{Type: "mail", Queue: "default"}})[0].Job
+					h.finish(ids[i], "boom")
+				}
+				x := warning("2 jobs")
+				x.Kind, x.Queue, x.Type, x.Job = api.ConditionDeadLetters, "default", "mail", ids[1]
+				h.setConditions(x)
+				h.want(time.Minute, "Warning")
+				h.MustApply(&command.Redrive{Jobs: ids})
+				h.finish(ids[1], "")
+				h.setConditions()
+				h.want(5 * time.Minute)
+				want := "No longer reported"
+				switch outcome {
+				case "completes":
+					h.finish(ids[0], "")
+					want = "Resolved"
+				case "fails":
+					h.finish(ids[0], "boom")
+				case "failover":
+					h.failover()
+				}
+				h.want(time.Hour, want)
+			})
+		})
+	}
+}
+
+func TestDiskRecoveryNeedsMoreSpace(t *testing.T) {
+	for free, want := range map[int64]bool{210e6: false, 600e6: true} {
+		if got := hasMoreSpace("low on disk space (199 MiB free)", free); got != want {
+			t.Errorf("%d bytes after a critical condition: got %t", free, got)
+		}
+		if got := hasMoreSpace("Node n1 has only 209 MB of free disk space.", free); got != want {
+			t.Errorf("%d bytes: got %t", free, got)
+		}
+	}
+}
+
+func TestApprovalRecoveryNeedsDecision(t *testing.T) {
+	for state, want := range map[job.RunStepState]bool{job.StepCompleted: true, job.StepFailed: true, job.StepCancelled: false, job.StepTimedOut: false} {
+		r := &model.Run{Steps: []model.RunStep{{State: state, FinishedAt: 2, Votes: []job.Vote{{}}}, {State: job.StepWaiting}}}
+		if wasDecided(r, 1) != want || wasDecided(r, 3) {
+			t.Errorf("wrong result for a step in state %s", state)
+		}
+	}
+}
+
+func TestNoAgentRecoveryNeedsSuitableAgent(t *testing.T) {
+	run(t, func(t *testing.T, h *harness) {
+		id := h.MustApply(&command.Submit{Spec: model.Spec{Type: "mail", Queue: "default", Requires: "gpu=yes"}})[0].Job
+		p := &model.AlertProblem{Kind: api.ConditionNoAgent, Namespace: job.DefaultNamespace, Queue: "default", Type: "mail", Job: id}
+		for _, gpu := range []string{"no", "yes"} {
+			h.MustApply(&command.SetAgent{Agent: model.Agent{
+				ID: gpu, Status: job.AgentReady, Queues: []string{"default"}, Capabilities: []job.Capability{{Type: "mail"}}, Labels: job.Labels{{Key: "gpu", Value: gpu}},
+			}})
+			if got := (&recoveryCheck{machine: h.Machine}).endReason(t.Context(), p); (got == "") != (gpu == "yes") {
+				t.Errorf("gpu=%s: got the reason %q", gpu, got)
+			}
 		}
 	})
 }

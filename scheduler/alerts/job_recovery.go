@@ -1,0 +1,171 @@
+package alerts
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/selector"
+)
+
+const (
+	maxFollowedJobs = 100
+	// maxRedriveWait limits how long unfinished redriven jobs keep a problem open.
+	maxRedriveWait = job.Hour
+	// selectorBudget limits the steps spent on the selectors of one problem.
+	selectorBudget = 4_000_000
+)
+
+// observation is what the leader saw while a problem was reported. It is not replicated.
+type observation struct {
+	reportedAt   job.Time
+	backlogLimit job.Duration
+	deadLetters  []job.ID
+}
+
+func queueKey(p *model.AlertProblem) model.Key { return model.KeyOf(storedNamespace(p), p.Queue) }
+
+// observation returns the observation of p, and keeps it for the next check.
+func (r *recoveryCheck) observation(p *model.AlertProblem) *observation {
+	o := cmp.Or(r.observed[p.ID], r.previous[p.ID], &observation{reportedAt: r.now})
+	r.observed[p.ID] = o
+	return o
+}
+
+// observe runs once per check for each tracked problem, however many alerts track it.
+func (r *recoveryCheck) observe(ctx context.Context, p *model.AlertProblem, reported bool) {
+	if p.Overflow || r.observed[p.ID] != nil {
+		return
+	}
+	o, settings := r.observation(p), r.machine.Settings().EffectiveSettings()
+	if !reported {
+		return
+	}
+	o.reportedAt, o.backlogLimit = r.now, cmp.Or(o.backlogLimit, settings.HealthBacklogAge)
+	if p.Kind != api.ConditionDeadLetters || len(o.deadLetters) == maxFollowedJobs {
+		return
+	}
+	for _, state := range []job.State{job.Failed, job.TimedOut} {
+		// After an error, the list is incomplete, which deadLettersEndReason detects.
+		ids, _ := r.machine.Query().RecentlyFinished(ctx, queueKey(p), p.Type, state, r.now.Add(-settings.HealthWindow))
+		for _, id := range ids {
+			if len(o.deadLetters) < maxFollowedJobs && !slices.Contains(o.deadLetters, id) {
+				o.deadLetters = append(o.deadLetters, id)
+			}
+		}
+	}
+}
+
+func (r *recoveryCheck) followedJobs(p *model.AlertProblem) []job.ID {
+	ids := r.observation(p).deadLetters
+	if p.Job == 0 || slices.Contains(ids, p.Job) {
+		return ids
+	}
+	return append([]job.ID{p.Job}, ids...)
+}
+
+// awaitsRedrive reports whether a dead letter of p is unfinished, or has failed again since the report.
+func (r *recoveryCheck) awaitsRedrive(ctx context.Context, p *model.AlertProblem) bool {
+	if p.Kind != api.ConditionDeadLetters || p.Overflow || hasElapsed(r.observation(p).reportedAt, r.now, maxRedriveWait) {
+		return false
+	}
+	return slices.ContainsFunc(r.followedJobs(p), func(id job.ID) bool {
+		j, err := r.machine.Job(ctx, id)
+		return err == nil && (!j.State.Terminal() || j.State.DeadLetter() && j.FinishedAt >= r.report.CheckedAt.Add(-job.Second))
+	})
+}
+
+func unreadableJobReason(id job.ID, err error) string {
+	if job.KindOf(err) == job.NotFound {
+		return fmt.Sprintf("job %d was deleted", id)
+	}
+	return unconfirmed
+}
+
+// deadLettersEndReason requires that every followed job has completed. If those are only a sample, it
+// adds that to the cause.
+func (r *recoveryCheck) deadLettersEndReason(ctx context.Context, p *model.AlertProblem) string {
+	ids := r.followedJobs(p)
+	for _, id := range ids {
+		j, err := r.machine.Job(ctx, id)
+		if err != nil {
+			return unreadableJobReason(id, err)
+		}
+		if j.State != job.Completed && !r.completedByRunRetry(ctx, j) {
+			return jobEndReason(j, p)
+		}
+	}
+	if len(ids) >= maxFollowedJobs {
+		p.Cause += fmt.Sprintf(" A sample of %d jobs was checked, and those have completed.", len(ids))
+		return ""
+	}
+	var count int
+	_, err := fmt.Sscan(p.Cause, &count)
+	return reasonUnless(err == nil && count <= len(ids), unconfirmed)
+}
+
+func (r *recoveryCheck) completedByRunRetry(ctx context.Context, j *model.Job) bool {
+	if j.RunStep == nil {
+		return false
+	}
+	run, err := r.machine.WorkflowRun(ctx, j.RunStep.Run)
+	return err == nil && run.Retries > 0 && run.State == job.RunCompleted
+}
+
+// waitingJobsEndReason handles the conditions about jobs that did not start.
+func (r *recoveryCheck) waitingJobsEndReason(ctx context.Context, p *model.AlertProblem) string {
+	j, err := r.machine.Job(ctx, p.Job)
+	if err != nil {
+		return unreadableJobReason(p.Job, err)
+	}
+	if j.QueueChanged && j.Queue != p.Queue {
+		return fmt.Sprintf("job %d was moved to another queue", j.ID)
+	}
+	pending, err := r.machine.Query().FirstPendingJobs(ctx, queueKey(p), p.Type)
+	if err != nil {
+		return unconfirmed
+	}
+	reason := jobEndReason(j, p)
+	switch p.Kind {
+	case api.ConditionNoAgent:
+		work := budget.New(ctx, selectorBudget)
+		agents := slices.DeleteFunc(slices.Clone(r.machine.Agents()), func(a *model.Agent) bool { return !serves(a, p) })
+		for _, g := range pending {
+			if !anyMatches(agents, g.Selector, work) {
+				return fmt.Sprintf("job %d is still pending", g.Job)
+			}
+		}
+		return reasonUnless(anyMatches(agents, j.Requires, work), reason)
+	case api.ConditionBacklogOld:
+		limit := cmp.Or(r.observation(p).backlogLimit, r.machine.Settings().EffectiveSettings().HealthBacklogAge)
+		if len(pending) > 0 && r.report.CheckedAt.Sub(pending[0].ReadyAt) >= limit {
+			return fmt.Sprintf("job %d is still pending", pending[0].Job)
+		}
+		if j.State == job.Expired {
+			completed, err := r.machine.Query().RecentlyFinished(ctx, queueKey(p), p.Type, job.Completed, j.FinishedAt)
+			return reasonUnless(err == nil && len(completed) > 0, reason)
+		}
+	case api.ConditionJobsExpired:
+		return reasonUnless(reason == "" && strings.HasPrefix(p.Cause, "1 job "), cmp.Or(reason, unconfirmed))
+	}
+	return reason
+}
+
+// serves reports whether an agent accepts jobs of p's queue and type. Unlike the health check, it has no grace period.
+func serves(a *model.Agent, p *model.AlertProblem) bool {
+	return a.Namespace == storedNamespace(p) && a.Status == job.AgentReady && a.Cordoned == nil && slices.Contains(a.Queues, p.Queue) &&
+		slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool { return c.Type == p.Type })
+}
+
+func anyMatches(agents []*model.Agent, requires string, work *budget.Budget) bool {
+	s, err := (&selector.Cache{MaxBytes: 1 << 20}).ParseWithin(requires, work)
+	return err == nil && slices.ContainsFunc(agents, func(a *model.Agent) bool {
+		return s.NeedsGauges() || s.MatchesWithin(selector.AgentAttributes{Agent: a}, work)
+	}) && work.Err() == nil
+}
