@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -17,6 +18,8 @@ const (
 	maxFollowedJobs = 100
 	// maxRedriveWait limits how long unfinished redriven jobs keep a problem open.
 	maxRedriveWait = job.Hour
+	// redriveSearchTimeout limits each search for redriven jobs.
+	redriveSearchTimeout = 50 * time.Millisecond
 	// selectorBudget limits the steps spent on the selectors of one problem.
 	selectorBudget = 4_000_000
 )
@@ -44,6 +47,7 @@ func (r *recoveryCheck) observe(ctx context.Context, p *model.AlertProblem, repo
 	}
 	o, settings := r.observation(p), r.machine.Settings().EffectiveSettings()
 	if !reported {
+		r.followRedrivenJobs(ctx, p, o)
 		return
 	}
 	o.reportedAt, o.backlogLimit = r.now, cmp.Or(o.backlogLimit, settings.HealthBacklogAge)
@@ -54,11 +58,45 @@ func (r *recoveryCheck) observe(ctx context.Context, p *model.AlertProblem, repo
 		// After an error, the list is incomplete, which deadLettersEndReason detects.
 		ids, _ := r.machine.Query().RecentlyFinished(ctx, queueKey(p), p.Type, state, r.now.Add(-settings.HealthWindow))
 		for _, id := range ids {
-			if len(o.deadLetters) < maxFollowedJobs && !slices.Contains(o.deadLetters, id) {
-				o.deadLetters = append(o.deadLetters, id)
+			o.follow(id)
+		}
+	}
+}
+
+func (o *observation) follow(id job.ID) {
+	if len(o.deadLetters) < maxFollowedJobs && !slices.Contains(o.deadLetters, id) {
+		o.deadLetters = append(o.deadLetters, id)
+	}
+}
+
+// followRedrivenJobs finds unfinished jobs that were redriven before this leader saw them as dead letters.
+func (r *recoveryCheck) followRedrivenJobs(ctx context.Context, p *model.AlertProblem, o *observation) {
+	if p.Kind != api.ConditionDeadLetters {
+		return
+	}
+	for _, state := range []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running} {
+		filter := model.JobFilter{Namespace: storedNamespace(p), Queues: []string{p.Queue}, Types: []string{p.Type}, States: []job.State{state}}
+		page, err := r.machine.Query().ListJobs(ctx, filter, 0, maxFollowedJobs, redriveSearchTimeout)
+		if err != nil {
+			return
+		}
+		for _, j := range page.Jobs {
+			if wasRedriven(j) {
+				o.follow(j.ID)
 			}
 		}
 	}
+}
+
+// wasRedriven reports whether j has more failed attempts than its counter, which a redrive resets.
+func wasRedriven(j *model.Job) bool {
+	uncounted := -j.Failures
+	for i := range j.Attempts {
+		if outcome := j.Attempts[i].Outcome; outcome == job.OutcomeFailed || outcome == job.OutcomeTimedOut {
+			uncounted++
+		}
+	}
+	return uncounted > 0
 }
 
 func (r *recoveryCheck) followedJobs(p *model.AlertProblem) []job.ID {

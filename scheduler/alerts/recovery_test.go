@@ -174,7 +174,7 @@ func TestRecoveryNeedsEvidence(t *testing.T) {
 }
 
 func TestEveryRedrivenJobDecidesRecovery(t *testing.T) {
-	for _, outcome := range []string{"completes", "fails", "waits", "failover"} {
+	for _, outcome := range []string{"completes", "fails", "waits", "failover", "unobserved"} {
 		t.Run(outcome, func(t *testing.T) {
 			run(t, func(t *testing.T, h *harness) {
 				h.set(model.AlertSpec{})
@@ -201,6 +201,14 @@ func TestEveryRedrivenJobDecidesRecovery(t *testing.T) {
 					h.finish(ids[0], "boom")
 				case "failover":
 					h.failover()
+					h.want(5 * time.Minute)
+					h.finish(ids[0], "")
+					want = "Resolved"
+				case "unobserved":
+					late := h.MustApply(&command.Submit{Spec: model.Spec{Type: "mail", Queue: "default"}})[0].Job
+					h.finish(late, "boom")
+					h.MustApply(&command.Redrive{Jobs: []job.ID{late}})
+					h.finish(ids[0], "")
 				}
 				h.want(time.Hour, want)
 			})
