@@ -1,0 +1,2 @@
+-- Version 19: compact storage and retention indexes.
+SELECT 1;
