@@ -190,6 +190,10 @@ type Job struct {
 	// redriven.
 	UnvalidatedInput bool `json:"-" msg:"ua,omitempty"`
 
+	// InlineLogs holds the logs of the attempts that logged only a few lines, encoded by package
+	// record. Longer logs have rows of their own.
+	InlineLogs []byte `json:"-" msg:"il,omitempty"`
+
 	// EventIndexes holds the log indexes of the job's most recent changes, oldest first. The
 	// indexes are used to find the job's events in the event feed. At most MaxEventIndexes are
 	// kept.

@@ -11,8 +11,8 @@ import (
 func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(39)
-	var zb0001Mask uint64 /* 39 bits */
+	zb0001Len := uint32(40)
+	var zb0001Mask uint64 /* 40 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -146,9 +146,13 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2000000000
 	}
-	if len(z.EventIndexes) == 0 {
+	if len(z.InlineLogs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000000000
+	}
+	if len(z.EventIndexes) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -418,6 +422,11 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.UnvalidatedInput)
 		}
 		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
+			// string "il"
+			o = append(o, 0xa2, 0x69, 0x6c)
+			o = msgp.AppendBytes(o, z.InlineLogs)
+		}
+		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
 			// string "tr"
 			o = append(o, 0xa2, 0x74, 0x72)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.EventIndexes)))
@@ -852,6 +861,12 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "UnvalidatedInput")
 				return
 			}
+		case "il":
+			z.InlineLogs, bts, err = msgp.ReadBytesBytes(bts, z.InlineLogs)
+			if err != nil {
+				err = msgp.WrapError(err, "InlineLogs")
+				return
+			}
 		case "tr":
 			var zb0017 uint32
 			zb0017, bts, err = msgp.ReadArrayHeaderBytes(bts)
@@ -943,7 +958,7 @@ func (z *Job) Msgsize() (s int) {
 	} else {
 		s += z.Relations.Msgsize()
 	}
-	s += 3 + msgp.BoolSize + 4 + msgp.Int64Size + 4 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize + (len(z.EventIndexes) * (msgp.Uint64Size))
+	s += 3 + msgp.BoolSize + 4 + msgp.Int64Size + 4 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BytesPrefixSize + len(z.InlineLogs) + 3 + msgp.ArrayHeaderSize + (len(z.EventIndexes) * (msgp.Uint64Size))
 	return
 }
 
