@@ -484,7 +484,7 @@ access_cost() {
 		for submissions in batched single; do
 			for which in $( ((run % 2)) && echo plain secured || echo secured plain); do
 				say "run $run of $runs: $submissions submissions, $which cluster"
-				flags=(--random-payloads --duration "$short" --warmup "$warmup" --keep)
+				flags=(--duration "$short" --warmup "$warmup" --keep)
 				if [[ $submissions == single ]]; then flags+=(--batch 1 --connections 64); fi
 				start "$access" "$which"
 				if [[ $which == secured ]]; then
@@ -512,7 +512,7 @@ tracing_cost() {
 		for submissions in batched single; do
 			for which in "${order[@]}"; do
 				say "run $run of $runs: $submissions submissions, $which"
-				flags=(--random-payloads --duration "$short" --warmup "$warmup" --keep)
+				flags=(--duration "$short" --warmup "$warmup" --keep)
 				if [[ $submissions == single ]]; then flags+=(--batch 1 --connections 64); fi
 				if [[ $which == baseline ]]; then program=$baseline; else program=$orrery; fi
 				OTEL_TRACES_EXPORTER=$([[ $which == sampled ]] && echo otlp || echo none) start "$tracing"
