@@ -272,3 +272,13 @@ func TestNoAgentRecoveryNeedsSuitableAgent(t *testing.T) {
 		}
 	})
 }
+
+func TestOpenConditionsAreAnnouncedAgainAfterRestore(t *testing.T) {
+	run(t, func(t *testing.T, h *harness) {
+		h.set(model.AlertSpec{})
+		h.setConditions(warning("x"))
+		h.want(time.Minute, "Warning: x")
+		h.MustApply(&command.InitCluster{PreviousClusterID: h.Machine.ClusterID(), ClusterID: "new", AfterRecovery: true})
+		h.want(time.Hour, "Warning: x")
+	})
+}

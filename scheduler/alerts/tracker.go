@@ -57,6 +57,16 @@ func (k *tracker) load(row *model.Alert, viewsCluster bool) {
 	}
 }
 
+// announceAgain puts the open conditions into the next message. A restore needs this, because they may
+// have been announced as resolved after the backup was taken.
+func (k *tracker) announceAgain() {
+	for i := range k.state.Problems {
+		if p := &k.state.Problems[i]; p.Announced && !isResolved(*p) && !k.row.WatchesEvents() {
+			p.Announced, k.mustSave = false, true
+		}
+	}
+}
+
 func (k *tracker) needsSave() bool {
 	saved := &k.row.State
 	return k.mustSave || time.Since(k.loadedAt) >= saveInterval &&
