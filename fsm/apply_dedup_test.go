@@ -135,7 +135,7 @@ func TestUnique(t *testing.T) {
 			t.Errorf("within the period: got %+v, want the existing job", r)
 		}
 		h.checkConsistency()
-		rows, _, err := h.machine.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{Limit: 10, Now: h.now})
+		rows, _, err := h.machine.Query().FinishedJobs(t.Context(), query.FinishedCursor{}, 10)
 		if err != nil || len(rows) != 1 || rows[0].UniqueUntil != h.job(first).CreatedAt.Add(job.Hour) || rows[0].HasIdempotencyKey {
 			t.Errorf("FinishedJobs = %+v, %v; want one job that is unique for an hour", rows, err)
 		}

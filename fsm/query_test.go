@@ -318,6 +318,7 @@ func TestExpiringJobs(t *testing.T) {
 func TestActiveAndEndedJobs(t *testing.T) {
 	t.Parallel()
 	h := harnessWithMixedJobs(t)
+	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	var active, ended []job.ID
 	for id := job.ID(1); id <= 28; id++ {
 		switch s := h.job(id).State; {
@@ -327,6 +328,7 @@ func TestActiveAndEndedJobs(t *testing.T) {
 			ended = append(ended, id)
 		}
 	}
+	slices.SortStableFunc(ended, func(a, b job.ID) int { return int(h.job(a).FinishedAt - h.job(b).FinishedAt) })
 	for _, limit := range []int{1, 2, 100} {
 		var got []job.ID
 		after := job.ID(0)
@@ -344,9 +346,9 @@ func TestActiveAndEndedJobs(t *testing.T) {
 		if !slices.Equal(got, active) {
 			t.Errorf("limit %d: got active jobs %v, want %v", limit, got, active)
 		}
-		got, after = nil, 0
-		for {
-			rows, next, err := h.machine.Query().FinishedJobs(t.Context(), query.FinishedJobsQuery{AfterID: after, Limit: limit, Now: h.now})
+		got = nil
+		for after := (query.FinishedCursor{}); ; {
+			rows, next, err := h.machine.Query().FinishedJobs(t.Context(), after, limit)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -357,7 +359,7 @@ func TestActiveAndEndedJobs(t *testing.T) {
 				}
 				got = append(got, e.ID)
 			}
-			if next == 0 {
+			if len(rows) < limit {
 				break
 			}
 			after = next

@@ -230,14 +230,6 @@ func (m *Machine) HasNamespace(name string) bool {
 	return m.liveStore.Tables.HasNamespace(name)
 }
 
-// InDeletedNamespace reports whether the run or batch with the given ID belongs to a namespace that was
-// deleted, even if a new namespace has the same name.
-func (m *Machine) InDeletedNamespace(namespace string, id job.ID) bool {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	return m.liveStore.Tables.InDeletedNamespace(namespace, id)
-}
-
 // NamespaceInfo is a namespace with the counts of its resources.
 type NamespaceInfo struct {
 	model.Namespace

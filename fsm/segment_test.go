@@ -202,8 +202,8 @@ func (c *segmentComparison) compareQueryResults() {
 // "keep" is the default retention period.
 func jobsPastRetention(h *harness, keep job.Duration) (ids []job.ID) {
 	h.t.Helper()
-	for after := job.ID(0); ; {
-		rows, next, err := h.machine.Query().FinishedJobs(h.t.Context(), query.FinishedJobsQuery{AfterID: after, Limit: 700, Now: h.now, MinRetention: keep})
+	for after := (query.FinishedCursor{}); ; {
+		rows, next, err := h.machine.Query().FinishedJobs(h.t.Context(), after, 700)
 		if err != nil {
 			h.t.Fatal(err)
 		}
@@ -216,7 +216,8 @@ func jobsPastRetention(h *harness, keep job.Duration) (ids []job.ID) {
 				ids = append(ids, j.ID)
 			}
 		}
-		if after = next; next == 0 {
+		if after = next; len(rows) == 0 {
+			slices.Sort(ids)
 			return ids
 		}
 	}

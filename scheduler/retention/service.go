@@ -22,7 +22,6 @@ import (
 type Machine interface {
 	WorkflowRun(ctx context.Context, id job.ID) (*model.Run, error)
 	Flush(ctx context.Context) error
-	InDeletedNamespace(namespace string, id job.ID) bool
 	Agents() []*model.Agent
 	AbandonedEnrollments(before job.Time) []string
 	Settings() *model.SettingsRow
@@ -58,7 +57,6 @@ type Config struct {
 // Service deletes data whose retention period has expired.
 type Service struct {
 	machine            Machine
-	queryFinishedJobs  func(context.Context, query.FinishedJobsQuery) ([]query.FinishedJob, job.ID, error) // replaced in tests
 	propose            leader.ProposeFunc
 	schedulerFeedIndex func() uint64
 	eventWaitIndex     func() uint64
@@ -74,7 +72,6 @@ func New(cfg Config) *Service {
 	}
 	return &Service{
 		machine: cfg.Machine, propose: leader.WithRetry(cfg.Propose, log), schedulerFeedIndex: cfg.SchedulerFeedIndex, eventWaitIndex: cfg.EventWaitIndex, log: log,
-		queryFinishedJobs: cfg.Machine.Query().FinishedJobs,
 		deletedJobsCounter: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
 			Name: "orrery_scheduler_deleted_jobs_total", Help: "Finished jobs deleted because their retention period expired.",
 		}),

@@ -10,6 +10,7 @@ import (
 
 	"github.com/minio/minlz"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/expiry"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -71,6 +72,7 @@ type segmentSummary struct {
 	finishedFrom, finishedTo job.Time
 	earliestExpiry           job.Time // earliest expiry among jobs that set their own retention; 0 if there are none
 	queues, types            nameSet
+	expiry                   expiry.Summary
 }
 
 // nameSet is a set of queue or type names. It is marked as overflowed if it would hold more than
@@ -143,6 +145,7 @@ func (b *segmentBuilder) indexJob(j *model.Job, size int) {
 	}
 	b.queues.add(string(j.QueueKey()))
 	b.types.add(j.Type)
+	b.expiry.Add(j)
 	b.searchTermHashes.addJobTerms(j)
 }
 

@@ -12,5 +12,5 @@
 //   - builder.go, decode.go: the format
 //   - store.go: writing, deleting, compacting and reading by ID; cache.go: recently read blocks
 //   - scan.go: reading in ID order; terms.go: skipping segments in a search
-//   - check.go: checking segments
+//   - check.go: checking segments; expiry.go: reading segments for retention
 package segment

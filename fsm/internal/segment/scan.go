@@ -20,8 +20,8 @@ import (
 
 const (
 	sqlFindSegments       = "SELECT id, doc FROM segments WHERE id >= ? AND id <= ? AND last >= ? ORDER BY id DESC"
-	sqlSegmentsDescending = "SELECT id, finished_to FROM segments INDEXED BY segments_brief WHERE id < ?"
-	sqlSegmentsAscending  = "SELECT id, finished_to FROM segments INDEXED BY segments_brief WHERE id >= ? AND last > ?"
+	sqlSegmentsDescending = "SELECT id FROM segments INDEXED BY segments_brief WHERE id < ?"
+	sqlSegmentsAscending  = "SELECT id FROM segments INDEXED BY segments_brief WHERE id >= ? AND last > ?"
 	sqlSegmentsInRange    = "SELECT id, doc FROM segments WHERE id >= ? AND id < ?"
 )
 
@@ -35,10 +35,6 @@ type Scan struct {
 	SkipSegments     bool                           // visit rows only
 	NoSegmentIndex   bool                           // do not use the segments_brief index, which older schemas lack
 	Visit            func(*PackedJob) (bool, error) // called for each packed job until it returns false
-	// SkipRange, if not nil, reports whether to skip a segment. Its first argument is the start of
-	// the ID range that contains the segment. Its second argument is the latest finish time among
-	// the segment's jobs.
-	SkipRange func(job.ID, job.Time) bool
 
 	UnvisitedJobs []PackedJob // remaining jobs of the current ID range, in scan order
 	stopped       bool
@@ -110,14 +106,7 @@ func (s *Scan) LoadNextRange(ctx context.Context) error {
 		}
 		found := job.ID(-1)
 		err := database.QueryRows(ctx, s.DB, query+s.SegmentWhereSQL+order, slices.Concat(args, s.SegmentWhereArgs), func(r database.RowScanner) (bool, error) {
-			var id job.ID
-			var newest job.Time
-			err := r.Scan(&id, &newest)
-			if s.SkipRange != nil && s.SkipRange(RangeStart(id), newest) {
-				return true, err
-			}
-			found = id
-			return false, err
+			return false, r.Scan(&found)
 		})
 		if err != nil || found < 0 {
 			return err

@@ -96,6 +96,11 @@ func (s *Store) WriteOpenSegment(tx *database.Tx) error {
 	if err != nil {
 		return err
 	}
+	if tx.SchemaVersion >= schema.VersionCompactStorage {
+		if err := b.expiry.Insert(tx, b.firstID); err != nil {
+			return err
+		}
+	}
 	columns := b.summaryColumnValues()
 	columns[segmentColumnCount-1] = doc
 	if tx.SchemaVersion >= schema.VersionTypesBatchesLimits {

@@ -143,8 +143,19 @@ func (s *Set) TakeDirty(f FlushInfo) (rows int) {
 // Write stores the rows that TakeDirty collected. If compact is set, it also compacts the completed
 // jobs in at most one ID range.
 func (s *Set) Write(tx *database.Tx, compact bool) error {
+	indexed := tx.SchemaVersion >= schema.VersionCompactStorage
+	if indexed && s.Jobs.db.SchemaVersion() < schema.VersionCompactStorage {
+		if err := indexStoredRows(tx); err != nil {
+			return fmt.Errorf("build the retention indexes: %w", err)
+		}
+	}
 	for _, t := range s.allTables {
 		if err := t.write(tx); err != nil {
+			return err
+		}
+	}
+	if indexed {
+		if err := indexJobs(tx, s.Jobs.flushingChanges); err != nil {
 			return err
 		}
 	}
