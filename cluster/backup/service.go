@@ -26,7 +26,7 @@ import (
 type Config struct {
 	// Dir is the backup directory. It is required, and is created if it does not exist.
 	Dir string
-	// WriteBackup writes a backup to a file, as fsm.Machine.Backup does. It is required.
+	// WriteBackup writes a backup to a file, as fsm.Machine.CompressedBackup does. It is required.
 	WriteBackup func(ctx context.Context, path string, madeAt time.Time) (backupfile.Info, error)
 	// Interval is the time between backups. The default is 24h. A negative value disables backups.
 	Interval time.Duration
@@ -134,6 +134,7 @@ func (s *Service) Run(ctx context.Context) error {
 const (
 	filePrefix     = "orrery-"
 	fileSuffix     = ".db"
+	zstdSuffix     = ".zst" // follows fileSuffix, except in the names of older, uncompressed backups
 	fileTimeLayout = "20060102T150405Z"
 )
 
@@ -151,7 +152,7 @@ func (s *Service) listBackups() ([]backupFile, error) {
 	var found []backupFile
 	for _, e := range entries {
 		text, ok := strings.CutPrefix(e.Name(), filePrefix)
-		text, suffix := strings.CutSuffix(text, fileSuffix)
+		text, suffix := strings.CutSuffix(strings.TrimSuffix(text, zstdSuffix), fileSuffix)
 		if !ok || !suffix {
 			continue
 		}
@@ -180,7 +181,7 @@ func (s *Service) createBackup(ctx context.Context) error {
 		return err
 	}
 	now := time.Now().UTC()
-	if _, err := s.cfg.WriteBackup(ctx, filepath.Join(s.cfg.Dir, filePrefix+now.Format(fileTimeLayout)+fileSuffix), now); err != nil {
+	if _, err := s.cfg.WriteBackup(ctx, filepath.Join(s.cfg.Dir, filePrefix+now.Format(fileTimeLayout)+fileSuffix+zstdSuffix), now); err != nil {
 		return err
 	}
 	s.backupsCreated.Inc()
@@ -199,7 +200,7 @@ func (s *Service) createBackup(ctx context.Context) error {
 
 // removeTempFiles deletes partial backups left by a killed process.
 func (s *Service) removeTempFiles() error {
-	left, err := filepath.Glob(filepath.Join(s.cfg.Dir, filePrefix+"*"+fileSuffix+".part*"))
+	left, err := filepath.Glob(filepath.Join(s.cfg.Dir, filePrefix+"*"+fileSuffix+"*.part*"))
 	if err != nil {
 		return err
 	}
