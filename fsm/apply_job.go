@@ -281,7 +281,7 @@ func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) error {
 			continue // keep the job, because a job that depends on it has not been notified yet or is waiting for it to be retried
 		}
 		for i := range old.Attempts {
-			if err := a.attemptLogs.delete(id, &old.Attempts[i]); err != nil {
+			if err := a.attemptLogs.deleteChunks(old, i); err != nil {
 				return err
 			}
 		}

@@ -191,6 +191,10 @@ func TestAlteredBackups(t *testing.T) {
 		job          func(*model.Job)
 	}{
 		{name: "nothing", want: harmless},
+		{name: "segment with the wrong owner", want: rejected, query: "INSERT INTO segment_owners SELECT 'snone', id FROM segments"},
+		{name: "segment with the wrong members", want: rejected, query: "INSERT OR REPLACE INTO segment_members SELECT id, x'8000' FROM segments"},
+		{name: "members of a missing segment", want: rejected, query: "INSERT INTO segment_members VALUES (99999, x'8000')"},
+		{name: "damaged inline log", want: rejected, table: "jobs", change: func(j map[string]any) { j["il"] = []byte{0, 9} }},
 		{name: "missing log chunk", want: rejected, query: "DELETE FROM log_chunks WHERE id = (SELECT max(id) FROM log_chunks)"},
 		{name: "all logs missing", want: rejected, query: "DELETE FROM log_chunks; DELETE FROM log_heads"},
 		{name: "missing log head", want: rejected, query: "DELETE FROM log_heads WHERE rowid_is_not_there"},
@@ -384,6 +388,9 @@ func alterDocument(t *testing.T, db *sql.DB, table string, change func(map[strin
 func decodeDocumentFields(t *testing.T, sealed []byte) map[string]any {
 	t.Helper()
 	plain, err := record.VerifyChecksum(sealed)
+	if err == nil {
+		plain, err = record.DecompressDoc(plain)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}

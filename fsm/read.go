@@ -94,15 +94,17 @@ func (m *Machine) HasIdempotencyKey(ctx context.Context, key model.Key) (bool, e
 func (m *Machine) LastLogLineSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	head, err := m.liveStore.Tables.LogHeads.Get(ctx, record.AttemptKey{Job: id, Fence: fence})
-	switch {
-	case err != nil:
-		return 0, m.liveStore.HandleReadError(err)
-	case head == nil:
-		return 0, nil
-	default:
-		return head.LastSeq, nil
+	j, err := m.liveStore.Tables.Jobs.Get(ctx, id)
+	var seq int64
+	if j != nil {
+		if i := slices.IndexFunc(j.Attempts, func(at job.Attempt) bool { return at.Fence == fence }); i >= 0 {
+			seq, err = m.liveStore.Tables.LastLogLineSeq(ctx, j, i)
+		}
 	}
+	if err != nil {
+		return 0, m.liveStore.HandleReadError(err)
+	}
+	return seq, nil
 }
 
 // Settings returns the stored cluster settings. The row's EffectiveSettings method adds the

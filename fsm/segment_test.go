@@ -100,8 +100,8 @@ func (c *segmentComparison) runWorkload(n int) {
 		c.withSegments.flush()
 	}
 	// Give a few jobs their first log line. Some of these jobs may already be finished and packed
-	// into a segment. They must then leave the segment, because segments cannot hold jobs with
-	// logs.
+	// into a segment. They must then leave the segment, because at this schema version segments
+	// cannot hold jobs with logs.
 	for range 5 {
 		id := c.waitingJobs[keep+c.rng.IntN(len(c.waitingJobs)-keep)]
 		c.apply(&command.AppendLog{Job: id, Fence: fence, Agent: testAssignment().Agent, Lines: []job.LogLine{{Seq: 1, Text: "late"}}})

@@ -9,6 +9,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
@@ -44,6 +45,7 @@ func (h *rowHasher) hashAll(ctx context.Context, tx database.Queryer) error {
 	for i, query := range ReplicatedRowQueries(version) {
 		h.writeNumber('t', int64(i))
 		h.scanTargets = h.scanTargets[:0]
+		h.mayBeCompressed = strings.Contains(query, " FROM jobs ") || strings.Contains(query, " FROM log_chunks ")
 		var err error
 		if query == tables.Specs[0].SelectAllSQL() && version >= schema.VersionSegments {
 			err = h.hashJobs(ctx, tx, query)
@@ -86,10 +88,11 @@ func (h *rowHasher) hashJobs(ctx context.Context, tx database.Queryer, query str
 
 // rowHasher writes rows to a hash, prefixing each value with its length.
 type rowHasher struct {
-	hashWriter     *bufio.Writer
-	columnValues   []sql.RawBytes
-	scanTargets    []any
-	docColumnIndex int // index of the doc column, or -1 if there is none
+	hashWriter      *bufio.Writer
+	columnValues    []sql.RawBytes
+	scanTargets     []any
+	docColumnIndex  int  // index of the doc column, or -1 if there is none
+	mayBeCompressed bool // the current table has documents that must be decompressed before hashing
 }
 
 func (h *rowHasher) hashRow(r database.RowScanner) error {
@@ -115,12 +118,15 @@ func (h *rowHasher) scanAndVerifyRow(r database.RowScanner) error {
 	if err := r.Scan(h.scanTargets...); err != nil {
 		return err
 	}
-	if h.docColumnIndex >= 0 {
-		if _, err := record.VerifyChecksum(h.columnValues[h.docColumnIndex]); err != nil {
-			return err
-		}
+	if h.docColumnIndex < 0 {
+		return nil
 	}
-	return nil
+	doc, err := record.VerifyChecksum(h.columnValues[h.docColumnIndex])
+	if err == nil && h.mayBeCompressed && record.IsFrame(doc) {
+		doc, err = record.DecompressDoc(doc)
+		h.columnValues[h.docColumnIndex] = record.AppendChecksum(doc)
+	}
+	return err
 }
 
 // writeRow writes the last scanned row to the hash.

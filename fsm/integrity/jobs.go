@@ -39,6 +39,8 @@ func jobCorruption(j *model.Job, index uint64) string {
 		return "is missing its latest attempt"
 	case slices.ContainsFunc(j.Attempts, func(at job.Attempt) bool { return at.Outcome > job.OutcomeSnoozed }):
 		return "has an attempt with an unknown outcome"
+	case !record.InlineLogsAreValid(j):
+		return "has a damaged log"
 	}
 	return ""
 }
@@ -113,7 +115,7 @@ func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
 		}
 		c.addRelationsToBalances(j)
 		for i := range j.Attempts {
-			if j.Attempts[i].HasLog {
+			if j.Attempts[i].HasLog && !record.HasInlineLog(j, i) {
 				addToHash(&c.logHeadBalance, record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence})
 			}
 		}

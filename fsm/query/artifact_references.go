@@ -160,7 +160,18 @@ func scanRow[T any, P record.DocumentPtr[T]](s *referenceScan, doc []byte, names
 }
 
 func (s *referenceScan) scanJob(_ context.Context, doc []byte) error {
-	return scanRow(s, doc, func(j *model.Job) string { return j.Namespace })
+	doc, err := record.DecompressDoc(doc)
+	if err != nil || !bytes.Contains(doc, []byte(api.DigestPrefix)) {
+		return err
+	}
+	j, err := record.DecodeDoc[model.Job](doc)
+	if err != nil {
+		return err
+	}
+	j.InlineLogs = nil // a digest in a log is not a reference
+	doc, err = j.MarshalMsg(nil)
+	s.markReferences(j.Namespace, doc)
+	return err
 }
 
 func (s *referenceScan) scanBatch(_ context.Context, doc []byte) error {

@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -40,7 +41,16 @@ func newLogChunkTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 		Hash: hashID[int64], RowBytes: logChunkSize, Load: e.loadLogChunk,
 		MaxRows: 1024, MaxBytes: int64(e.cfg.MaxLogCacheBytes),
 	})
-	return newCachedTable(spec, s.LogChunks, documentEncoder[int64, model.LogChunk](integerKeyColumn))
+	return newCachedTable(spec, s.LogChunks, rowEncoder[int64, model.LogChunk]{
+		keyColumns: integerKeyColumn,
+		appendValueColumns: func(tx *database.Tx, columns []driver.Value, chunk *model.LogChunk) ([]driver.Value, error) {
+			doc, err := chunk.MarshalMsg(nil)
+			if tx.SchemaVersion >= schema.VersionCompactStorage {
+				doc = record.CompressDoc(doc)
+			}
+			return append(columns, record.AppendChecksum(doc)), err
+		},
+	})
 }
 
 // newTickTable creates the table of schedule history. Only unflushed ticks are in memory.

@@ -7,7 +7,9 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -69,6 +71,10 @@ func (w *jobWriter) put(j *model.Job) error {
 	doc, err := j.MarshalMsg(b.docBuffers[b.bufferedRowCount][:0])
 	if err != nil {
 		return fmt.Errorf("encode job %d: %w", j.ID, err)
+	}
+	awaitsPacking := segment.IsPackable(j, w.schemaVersion) && len(doc) <= segment.MaxPackedJobBytes
+	if w.schemaVersion >= schema.VersionCompactStorage && j.State.Terminal() && !awaitsPacking {
+		doc = record.CompressDoc(doc)
 	}
 	doc = record.AppendChecksum(doc)
 	b.docBuffers[b.bufferedRowCount] = doc

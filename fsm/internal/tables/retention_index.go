@@ -34,6 +34,7 @@ func indexReferences(tx *database.Tx, kind expiry.Kind, id job.ID, namespace str
 
 // indexJobs indexes the references of finished jobs. It is fastest if the changes are sorted by ID.
 func indexJobs(tx *database.Tx, changes []jobChange) (err error) {
+	withoutLogs := new(model.Job)
 	for i := 0; i < len(changes) && err == nil; i++ {
 		switch c := &changes[i]; {
 		case c.Row == nil:
@@ -42,7 +43,9 @@ func indexJobs(tx *database.Tx, changes []jobChange) (err error) {
 			}
 			err = expiry.DeleteReferences(tx, expiry.Job, c.Key, changes[i].Key)
 		case c.Row.State.Terminal():
-			err = indexReferences(tx, expiry.Job, c.Key, c.Row.Namespace, c.Row)
+			*withoutLogs = *c.Row
+			withoutLogs.InlineLogs = nil // a digest in a log is not a reference
+			err = indexReferences(tx, expiry.Job, c.Key, c.Row.Namespace, withoutLogs)
 		}
 	}
 	return err

@@ -123,8 +123,8 @@ func (s *Set) ResidentBytes() (n int64) {
 
 // FlushInfo holds the details of a flush that TakeDirty needs.
 type FlushInfo struct {
-	// PreviousIndex is the log index of the previous flush.
-	PreviousIndex uint64
+	// LastEntryTime is the timestamp of the last applied log entry.
+	LastEntryTime job.Time
 	// LastIssuedID is the highest ID that has been issued.
 	LastIssuedID job.ID
 }
@@ -140,9 +140,8 @@ func (s *Set) TakeDirty(f FlushInfo) (rows int) {
 	return rows
 }
 
-// Write stores the rows that TakeDirty collected. If compact is set, it also compacts the completed
-// jobs in at most one ID range.
-func (s *Set) Write(tx *database.Tx, compact bool) error {
+// Write stores the rows that TakeDirty collected.
+func (s *Set) Write(tx *database.Tx) error {
 	indexed := tx.SchemaVersion >= schema.VersionCompactStorage
 	if indexed && s.Jobs.db.SchemaVersion() < schema.VersionCompactStorage {
 		if err := indexStoredRows(tx); err != nil {
@@ -155,14 +154,9 @@ func (s *Set) Write(tx *database.Tx, compact bool) error {
 		}
 	}
 	if indexed {
-		if err := indexJobs(tx, s.Jobs.flushingChanges); err != nil {
-			return err
-		}
+		return indexJobs(tx, s.Jobs.flushingChanges)
 	}
-	if !compact || tx.SchemaVersion < schema.VersionSegments {
-		return nil
-	}
-	return s.Jobs.segments.CompactOneRange(tx, s.Jobs.currentFlush.LastIssuedID)
+	return nil
 }
 
 // MarkFlushed makes the collected rows evictable. It must be called after the transaction passed to
@@ -172,6 +166,19 @@ func (s *Set) MarkFlushed() {
 		t.markFlushed()
 		t.releaseFlushed()
 	}
+}
+
+// LastLogLineSeq returns the sequence number of the last line in the log of j.Attempts[i], or 0 if
+// there is none.
+func (s *Set) LastLogLineSeq(ctx context.Context, j *model.Job, i int) (int64, error) {
+	if seq, err := record.LastInlineLogSeq(j, i); seq != 0 || err != nil || !j.Attempts[i].HasLog {
+		return seq, err
+	}
+	head, err := s.LogHeads.Get(ctx, record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence})
+	if err != nil || head == nil {
+		return 0, err
+	}
+	return head.LastSeq, nil
 }
 
 // SettingsRow returns the cluster settings, or an empty row if none were ever set.

@@ -58,3 +58,23 @@ CREATE TABLE artifact_refs (
 	PRIMARY KEY (kind, id, hash)
 ) WITHOUT ROWID;
 CREATE INDEX artifact_refs_hash ON artifact_refs (hash);
+
+-- The segments that hold jobs of a schedule or batch (fsm/internal/segment/index.go).
+CREATE TABLE segment_owners (
+	owner TEXT NOT NULL,
+	segment INTEGER NOT NULL,
+	PRIMARY KEY (owner, segment)
+) WITHOUT ROWID;
+CREATE INDEX segment_owners_segment ON segment_owners (segment);
+
+-- The jobs of a segment whose IDs are not consecutive.
+CREATE TABLE segment_members (
+	segment INTEGER PRIMARY KEY,
+	jobs BLOB NOT NULL
+);
+
+-- The first ID of each range that is waiting for compaction (fsm/internal/segment/compact.go).
+CREATE TABLE fragmented_ranges (
+	id INTEGER PRIMARY KEY
+);
+INSERT INTO fragmented_ranges SELECT DISTINCT id & ~1023 FROM jobs WHERE state = 5;
