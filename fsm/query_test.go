@@ -413,7 +413,7 @@ func TestColumnsMatchDocuments(t *testing.T) {
 func checkColumnsMatchDocuments(t *testing.T, h *harness, rows int) {
 	t.Helper()
 	n, jobColumns := 0, strings.Count(record.JobColumnsSQL(h.machine.SchemaVersion()), ",")+1
-	err := h.machine.liveStore.DB.ForEachRow(t.Context(), "SELECT * FROM jobs ORDER BY id", func(r database.RowScanner) error {
+	err := h.machine.liveStore.DB.ForEachRow(t.Context(), "SELECT "+record.JobColumnsSQL(h.machine.SchemaVersion())+" FROM jobs ORDER BY id", func(r database.RowScanner) error {
 		n++
 		got := make([]any, jobColumns)
 		to := make([]any, jobColumns)

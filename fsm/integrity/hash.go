@@ -30,7 +30,7 @@ func ReplicatedRowQueries(version int) []string {
 	}
 	for i := range tables.Specs {
 		if tables.Specs[i].SinceSchemaVersion <= version {
-			all = append(all, tables.Specs[i].SelectAllSQL())
+			all = append(all, record.WithJobPayloads(version, tables.Specs[i].SelectAllSQL()))
 		}
 	}
 	return all
@@ -47,7 +47,7 @@ func (h *rowHasher) hashAll(ctx context.Context, tx database.Queryer) error {
 		h.scanTargets = h.scanTargets[:0]
 		h.mayBeCompressed = strings.Contains(query, " FROM jobs ") || strings.Contains(query, " FROM log_chunks ")
 		var err error
-		if query == tables.Specs[0].SelectAllSQL() && version >= schema.VersionSegments {
+		if query == record.WithJobPayloads(version, tables.Specs[0].SelectAllSQL()) && version >= schema.VersionSegments {
 			err = h.hashJobs(ctx, tx, query)
 		} else {
 			err = h.hashTable(ctx, tx, query)

@@ -14,7 +14,7 @@ import (
 func TestTableSpecs(t *testing.T) {
 	t.Parallel()
 	special := []string{"meta", "feed", "requests"} // hashed, but not listed in tables.Specs
-	partOfJobs := []string{"segments", "young"}
+	partOfJobs := []string{"segments", "young", "job_payloads"}
 	tablesOf := func(version int) (names []string) {
 		t.Helper()
 		objects, err := database.ExpectedSchemaObjects(t.Context(), schema.Migrations(), version)

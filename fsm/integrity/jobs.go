@@ -164,7 +164,8 @@ func (v *dbView) forEachVerifiedJob(ctx context.Context, f func(*model.Job) erro
 	if err := segment.Check(ctx, v, v.schemaVersion, f); err != nil {
 		return err
 	}
-	return v.forEachRow(ctx, "SELECT "+record.JobColumnsSQL(v.schemaVersion)+" FROM jobs", func(r database.RowScanner) error {
+	names[record.DocColumnIndex] = record.JobDocSQL(v.schemaVersion)
+	return v.forEachRow(ctx, "SELECT "+strings.Join(names, ", ")+" FROM jobs", func(r database.RowScanner) error {
 		have, to := make([]any, len(args)), make([]any, len(args))
 		var doc sql.RawBytes
 		for i := range have {

@@ -90,7 +90,7 @@ func (s *referenceScan) scanCurrentWork(ctx context.Context) error {
 		{sqlOpenJobDocs, s.scanJob},
 		{sqlPendingJobDocs, s.scanJob},
 	} {
-		if err := s.eachDoc(ctx, source.query, nil, func(doc []byte) error { return source.scan(ctx, doc) }); err != nil {
+		if err := s.eachDoc(ctx, record.WithJobPayloads(s.reader.live.DB.SchemaVersion(), source.query), nil, func(doc []byte) error { return source.scan(ctx, doc) }); err != nil {
 			return err
 		}
 	}

@@ -342,7 +342,7 @@ func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 	}
 	size, stopped := 0, false
 	var id job.ID // the last row scanned
-	query := "SELECT id, doc" + s.fromWhereSQL + s.residualWhereSQL + js.orderedIDRangeSQL()
+	query := "SELECT id, " + record.JobDocSQL(js.schemaVersion) + s.fromWhereSQL + s.residualWhereSQL + js.orderedIDRangeSQL()
 	err = database.QueryRows(ctx, js.readTx, query, slices.Concat(s.args, s.residualWhereArgs, []any{int64(s.readThroughID), int64(end)}), func(r database.RowScanner) (bool, error) {
 		if s.bytesSinceDeadlineCheck >= deadlineCheckBytes {
 			s.bytesSinceDeadlineCheck = 0

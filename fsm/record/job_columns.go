@@ -103,10 +103,10 @@ func ConstraintKeyColumn(k model.ConstraintKey) any {
 
 // AdaptQueryToSchema rewrites a query on jobs for schemas older than
 // schema.VersionTypesBatchesLimits, which lack the "place" and "claims" columns. The rewritten
-// query is slower, but is needed only until all nodes are upgraded.
+// query is slower, but is needed only until all nodes are upgraded. It also applies WithJobPayloads.
 func AdaptQueryToSchema(version int, query string) string {
 	if version >= schema.VersionTypesBatchesLimits {
-		return query
+		return WithJobPayloads(version, query)
 	}
 	return strings.NewReplacer("place", "(queue || ' ' || type)", "claims", "NULL").Replace(query)
 }

@@ -5,6 +5,7 @@ import (
 	"database/sql/driver"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
@@ -146,7 +147,11 @@ func docBytes(jobs []PackedJob) (n int) {
 // takePackableRows deletes the packable rows of an ID range and returns their jobs.
 func takePackableRows(tx *database.Tx, start job.ID) (jobs []PackedJob, err error) {
 	var ids []job.ID
-	err = tx.Query(sqlUnpackedJobs, []int64{int64(start), int64(start + 1<<idRangeBits), MaxPackedJobBytes + record.ChecksumSize}, func(row []driver.Value) error {
+	query := sqlUnpackedJobs
+	if tx.SchemaVersion >= schema.VersionCompactStorage { // jobs with separate payloads stay rows
+		query = strings.Replace(query, " WHERE ", " WHERE payload_at IS NULL AND ", 1)
+	}
+	err = tx.Query(query, []int64{int64(start), int64(start + 1<<idRangeBits), MaxPackedJobBytes + record.ChecksumSize}, func(row []driver.Value) error {
 		id, _ := row[0].(int64)
 		sealed, _ := row[1].([]byte)
 		doc, err := record.VerifyChecksum(sealed)

@@ -53,7 +53,7 @@ func (t *JobTable) ReadStored(ctx context.Context, id job.ID) (*model.Job, error
 	if p != nil {
 		return p.Decode()
 	}
-	j, err := database.LookupDoc[model.Job](ctx, t.db, sqlGetJob, int64(id))
+	j, err := database.LookupDoc[model.Job](ctx, t.db, record.WithJobPayloads(t.db.SchemaVersion(), sqlGetJob), int64(id))
 	if err == nil && j == nil && t.db.SchemaVersion() >= schema.VersionSegments {
 		j, err = t.segments.Read(ctx, t.db, id, epoch)
 	}
@@ -73,9 +73,13 @@ func (t *JobTable) JobBytesWithoutLoading(id job.ID) int {
 	if n, ok := t.CachedRowBytes(id); ok {
 		return n
 	}
+	query := sqlJobSizeWithPayload
+	if t.db.SchemaVersion() < schema.VersionCompactStorage {
+		query = sqlJobSize
+	}
 	var n int
 	var header []byte
-	if t.db.LookupRow(context.Background(), sqlJobSize, []any{int64(id)}, &n, &header) != nil {
+	if t.db.LookupRow(context.Background(), query, []any{int64(id)}, &n, &header) != nil {
 		return 0
 	}
 	return max(n, record.FrameContentSize(header))
@@ -122,6 +126,9 @@ func (t *JobTable) write(tx *database.Tx) error {
 	if err := t.rowWriter.insertBufferedRows(); err != nil {
 		return err
 	}
+	if err := deleteUnusedPayloads(tx, t.flushingChanges); err != nil {
+		return err
+	}
 	return t.segments.Compact(tx, t.currentFlush.LastEntryTime, t.currentFlush.LastIssuedID, len(t.flushingChanges))
 }
 
@@ -137,7 +144,7 @@ func (t *JobTable) writeRange(tx *database.Tx, changes []jobChange) error {
 		switch {
 		case c.Row == nil:
 			continue
-		case !segment.IsPackable(c.Row, tx.SchemaVersion):
+		case !segment.IsPackable(c.Row, tx.SchemaVersion), t.rowWriter.payloads.isMostlyRandomPayload(c.Row):
 		case pack:
 			packed, err = t.segments.AddJob(tx, c.Row)
 		default:

@@ -4,12 +4,17 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/fsm/internal/plantest"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 func TestQueryPlans(t *testing.T) {
 	t.Parallel()
 	plantest.CheckQueryPlans(t, []plantest.Query{
-		{Name: "job by ID", SQL: sqlGetJob},
+		{Name: "job by ID", SQL: record.WithJobPayloads(schema.NewestSupportedVersion, sqlGetJob)},
+		{Name: "job size", SQL: sqlJobSizeWithPayload},
+		{Name: "find payload", SQL: sqlFindPayload},
+		{Name: "delete unused payloads", SQL: sqlDeleteUnusedPayloads},
 		{Name: "idempotency key", SQL: sqlGetKey},
 		{Name: "log head", SQL: sqlGetLogHead},
 		{Name: "log chunk", SQL: sqlGetLogChunk},

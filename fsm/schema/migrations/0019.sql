@@ -78,3 +78,7 @@ CREATE TABLE fragmented_ranges (
 	id INTEGER PRIMARY KEY
 );
 INSERT INTO fragmented_ranges SELECT DISTINCT id & ~1023 FROM jobs WHERE state = 5;
+
+-- A large payload is stored once, outside its job's document. payload_at is its offset in the document.
+CREATE TABLE job_payloads (job INTEGER PRIMARY KEY, payload BLOB NOT NULL);
+ALTER TABLE jobs ADD COLUMN payload_at INTEGER;
