@@ -21,8 +21,6 @@
 #                                      sampling, print the ratios of throughput and CPU time and
 #                                      leave the document unchanged (about three minutes)
 #   scripts/bench.sh --render          regenerate the document from the stored results
-#   scripts/bench.sh --peers ...       compare Orrery with other job systems; the remaining
-#                                      arguments are passed to scripts/peers.sh
 #
 #   --out FILE   document to update (default docs/internals/performance.md); its results and
 #                plots are stored next to it, and a new file starts as a copy of the default
@@ -36,7 +34,6 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-if [[ ${1-} == --peers ]]; then exec scripts/peers.sh "${@:2}"; fi
 
 runs=5 quick=false soak=false large=false only='' compare='' access='' tracing='' baseline='' render=false out=docs/internals/performance.md dir=/var/tmp
 need() { [[ $# -ge 2 && -n $2 ]] || { echo "bench.sh: $1 needs a value" >&2 && exit 2; }; }
@@ -52,7 +49,6 @@ while (($# > 0)); do
 	--tracing) need "$@" && tracing=$2 && shift ;;
 	--baseline) need "$@" && baseline=$(cd "$OLDPWD" && realpath "$2") && shift ;;
 	--render) render=true ;;
-	--peers) echo "bench.sh: --peers must be the first argument; the rest are passed to scripts/peers.sh" >&2 && exit 2 ;;
 	--out) need "$@" && out=$2 && shift ;;
 	--dir) need "$@" && dir=$2 && shift ;;
 	-h | --help)
