@@ -53,6 +53,15 @@ func (m *Machine) JobCountsByType() []record.QueueInfo {
 	return m.liveStore.Tables.TypeCounts.TotalsByType()
 }
 
+// LastChangeIndex returns a log index after which no entry has done more than record uptime.
+func (m *Machine) LastChangeIndex() uint64 {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	m.liveStore.ApplyMu.Lock()
+	defer m.liveStore.ApplyMu.Unlock()
+	return m.state.lastChangeIndex
+}
+
 // UptimeRecordDue reports whether the leader of the given term should propose command.RecordUptime,
 // because no recent entry shows that the cluster is up.
 func (m *Machine) UptimeRecordDue(now job.Time, term uint64) bool {

@@ -58,6 +58,7 @@ func New(cfg Config) (s *Service, err error) {
 	s.periodicBackups, err = backup.New(backup.Config{
 		Dir:               s.cfg.DataDir.EntryPath(datadir.BackupsDir),
 		WriteBackup:       s.Write,
+		LastChangeIndex:   s.cfg.Machine.LastChangeIndex,
 		Interval:          s.cfg.Interval,
 		KeepCount:         s.cfg.KeepCount,
 		RequiredFreeBytes: s.requiredFreeBytes,
