@@ -123,9 +123,7 @@ func (s *referenceScan) scanReferrer(ctx context.Context, kind expiry.Kind, id j
 		if err != nil || j == nil {
 			return err
 		}
-		doc, err := j.MarshalMsg(nil)
-		s.markReferences(j.Namespace, doc)
-		return err
+		return s.markJobReferences(j)
 	}
 	query, scan := sqlRunDoc, s.scanRun
 	if kind == expiry.Batch {
@@ -168,8 +166,13 @@ func (s *referenceScan) scanJob(_ context.Context, doc []byte) error {
 	if err != nil {
 		return err
 	}
-	j.InlineLogs = nil // a digest in a log is not a reference
-	doc, err = j.MarshalMsg(nil)
+	return s.markJobReferences(j)
+}
+
+func (s *referenceScan) markJobReferences(j *model.Job) error {
+	withoutLogs := *j
+	withoutLogs.InlineLogs = nil // a digest in a log is not a reference
+	doc, err := withoutLogs.MarshalMsg(nil)
 	s.markReferences(j.Namespace, doc)
 	return err
 }

@@ -19,6 +19,9 @@ const maxIndexedDigests = 32
 // AnyDigest is the index key of documents that may refer to any artifact in their namespace.
 const AnyDigest = "*"
 
+// MayHaveDigests returns false if a document contains no digest.
+func MayHaveDigests(doc []byte) bool { return bytes.Contains(doc, []byte(api.DigestPrefix)) }
+
 // Digests iterates over the strings in a document that may be artifact digests.
 func Digests(doc []byte) iter.Seq[string] {
 	return func(yield func(string) bool) {

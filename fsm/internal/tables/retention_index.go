@@ -1,11 +1,9 @@
 package tables
 
 import (
-	"bytes"
 	"database/sql/driver"
 	"errors"
 
-	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/expiry"
@@ -122,7 +120,7 @@ func indexRunItems(tx *database.Tx, changes []rowcache.Change[job.StepRef, model
 // indexRunItem indexes an item's references under its run, which must already be stored.
 func indexRunItem(tx *database.Tx, run job.ID, item *model.RunItem) error {
 	doc, err := tx.Encode(item)
-	if err != nil || !bytes.Contains(doc, []byte(api.DigestPrefix)) {
+	if err != nil || !expiry.MayHaveDigests(doc) {
 		return err
 	}
 	return tx.Query("SELECT namespace FROM runs WHERE id = ?", []int64{int64(run)}, func(row []driver.Value) error {
