@@ -7,6 +7,7 @@ import (
 	"os"
 	"runtime/debug"
 	"runtime/pprof"
+	"strconv"
 	"time"
 
 	"github.com/orrery-io/orrery/cli/internal/bench"
@@ -310,6 +311,8 @@ measures latency with one run at a time, then throughput with many concurrent ru
 	flags := cmd.Flags()
 	flags.IntVar(&cfg.StepsPerRun, "steps", 3, "number of steps per run")
 	flags.IntVar(&cfg.TotalRuns, "runs", 20_000, "total number of runs to start")
+	flags.IntVar(&cfg.LatencySampleRuns, "latency-runs", 200, "number of runs to time one at a time")
+	flagtypes.RestrictRange(cmd, "latency-runs", &cfg.LatencySampleRuns, 1, 1_000_000, strconv.Itoa)
 	flags.IntVar(&cfg.RunsPerRequest, "batch", 100, "number of runs to start per request")
 	flags.IntVar(&cfg.Connections, "connections", 16, "number of connections that send requests concurrently")
 	flags.IntVar(&cfg.MaxRunsInFlight, "in-flight", 2500, "maximum number of unfinished runs")
