@@ -236,12 +236,10 @@ func (s *Server) openAgentHub(context.Context) error {
 		LeaderCongested:      s.resultsCongested,
 		AttemptSecrets:       s.attemptSecrets,
 		HasSeveralNamespaces: s.stateMachine.HasSeveralNamespaces,
-		// Let agents use at most three quarters of the connections, so that a quarter remains for
-		// clients.
-		MaxSessions: min(20_000, s.socketLimits.MaxClientConns/4*3),
-		NodeURLs:    s.nodeURLsForAgents,
-		Log:         s.log,
-		Registerer:  s.metricsRegistry,
+		MaxSessions:          s.socketLimits.MaxAgentConns(),
+		NodeURLs:             s.nodeURLsForAgents,
+		Log:                  s.log,
+		Registerer:           s.metricsRegistry,
 	}))
 	s.agentRelay.Bind(s.agentHub, s.scheduler)
 	s.rejectAgentsIfSecondCluster()
