@@ -52,7 +52,7 @@ func (a *entryApplier) requireLogAttempt(c *command.AppendLog) (*model.Job, int,
 	}
 	for i := range j.Attempts {
 		at := &j.Attempts[i]
-		if at.Fence == c.Fence && at.Agent == c.Agent && (at.FinishedAt == 0 || a.now-at.FinishedAt <= lateLogGraceMillis) {
+		if !j.Trimmed && at.Fence == c.Fence && at.Agent == c.Agent && (at.FinishedAt == 0 || a.now-at.FinishedAt <= lateLogGraceMillis) {
 			return j, i, nil
 		}
 	}

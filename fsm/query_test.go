@@ -346,28 +346,27 @@ func TestActiveAndEndedJobs(t *testing.T) {
 		if !slices.Equal(got, active) {
 			t.Errorf("limit %d: got active jobs %v, want %v", limit, got, active)
 		}
-		got = nil
-		for after := (query.FinishedCursor{}); ; {
-			rows, next, err := h.machine.Query().FinishedJobs(t.Context(), after, limit)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, e := range rows {
-				j := h.job(e.ID)
-				if e.State != j.State || e.FinishedAt != j.FinishedAt || e.Retention != j.Retention || e.CreatedAt != j.CreatedAt {
-					t.Errorf("row %+v does not match job %+v", e, j)
-				}
-				got = append(got, e.ID)
-			}
-			if len(rows) < limit {
-				break
-			}
-			after = next
-		}
-		if !slices.Equal(got, ended) {
-			t.Errorf("limit %d: got finished jobs %v, want %v", limit, got, ended)
+	}
+	for _, failed := range []bool{false, true} {
+		want := slices.DeleteFunc(slices.Clone(ended), func(id job.ID) bool { return h.job(id).State.DeadLetter() != failed })
+		if got := idsOfJobs(finishedJobs(h, failed)); !slices.Equal(got, want) {
+			t.Errorf("failed=%t: got finished jobs %v, want %v", failed, got, want)
 		}
 	}
+}
+
+func finishedJobs(h *harness, failed bool) (jobs []*model.Job) {
+	h.t.Helper()
+	err := h.machine.Query().EachFinished(h.t.Context(), &query.FinishedScan{Failed: failed}, h.now, func(f *query.Finished) bool {
+		for _, j := range f.Jobs {
+			jobs = append(jobs, j.Job)
+		}
+		return true
+	})
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	return jobs
 }
 
 // TestQueueCountersMatchRows compares the maintained counters with a count of the rows.

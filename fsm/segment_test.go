@@ -14,7 +14,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
@@ -202,25 +201,17 @@ func (c *segmentComparison) compareQueryResults() {
 // "keep" is the default retention period.
 func jobsPastRetention(h *harness, keep job.Duration) (ids []job.ID) {
 	h.t.Helper()
-	for after := (query.FinishedCursor{}); ; {
-		rows, next, err := h.machine.Query().FinishedJobs(h.t.Context(), after, 700)
-		if err != nil {
-			h.t.Fatal(err)
+	for _, j := range finishedJobs(h, false) {
+		until := j.FinishedAt.Add(keep)
+		if j.Retention != 0 {
+			until = j.FinishedAt.Add(j.Retention)
 		}
-		for _, j := range rows {
-			until := j.FinishedAt.Add(keep)
-			if j.Retention != 0 {
-				until = j.FinishedAt.Add(j.Retention)
-			}
-			if j.State == job.Completed && until <= h.now {
-				ids = append(ids, j.ID)
-			}
-		}
-		if after = next; len(rows) == 0 {
-			slices.Sort(ids)
-			return ids
+		if j.State == job.Completed && until <= h.now {
+			ids = append(ids, j.ID)
 		}
 	}
+	slices.Sort(ids)
+	return ids
 }
 
 func TestSegments(t *testing.T) {

@@ -7,5 +7,6 @@
 //   - sweep.go paces the deletion of runs and batches.
 //   - batches.go and runs.go sweep batches and runs.
 //   - orphans.go deletes the descendants of deleted runs.
+//   - size.go enforces the size limit, and eviction.go chooses what to remove.
 //   - uptime.go advances the history while the cluster is idle.
 package retention

@@ -1,6 +1,8 @@
 package expiry
 
 import (
+	"cmp"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -73,6 +75,9 @@ type Entry struct {
 	UniqueUntil job.Time
 	// Held is set for a loop item's run, which is deleted only with its parent.
 	Held bool
+
+	// finishedAt orders the rows that the size limit can remove. It is zero for other rows.
+	finishedAt job.Time
 }
 
 // ExpiresAt returns when the row may be deleted. keep is the result of Class.Retention.
@@ -82,7 +87,7 @@ func (e *Entry) ExpiresAt(keep, keyLifetime job.Duration) job.Time {
 
 func newEntry(id job.ID, place string, state job.State, finishedAt job.Time, retention job.Duration) Entry {
 	base := finishedAt.Add(retention)
-	e := Entry{Group: Group{place, 1 << state}, ID: id, At: base, Base: base}
+	e := Entry{Group: Group{place, 1 << state}, ID: id, At: base, Base: base, finishedAt: finishedAt}
 	if retention != 0 {
 		e.Class |= ownRetention
 	}
@@ -91,7 +96,10 @@ func newEntry(id job.ID, place string, state job.State, finishedAt job.Time, ret
 
 // OfJob returns the entry of a finished job. The view job_expiry computes the same values in SQL.
 func OfJob(j *model.Job) Entry {
-	e := newEntry(j.ID, record.QueueTypeColumn(j.QueueKey(), j.Type), j.State, j.FinishedAt, j.Retention)
+	e := newEntry(j.ID, record.QueueTypeColumn(j.QueueKey(), j.Type), j.State, j.FinishedAt, record.OwnRetention(j))
+	if j.Trimmed {
+		e.finishedAt = 0
+	}
 	if j.IdempotencyKey != "" {
 		e.Class |= hasKey
 	}
@@ -137,8 +145,8 @@ func (e *Entry) Insert(tx *database.Tx, kind Kind) error {
 	if e.Held {
 		held = 1
 	}
-	return tx.Exec("INSERT OR REPLACE INTO expiry (kind, id, place, class, at, base, unique_until, held) VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
-		int64(kind), int64(e.ID), e.Place, int64(e.Class), int64(e.At), int64(e.Base), int64(e.UniqueUntil), held)
+	return tx.Exec("INSERT OR REPLACE INTO expiry (kind, id, place, class, at, base, unique_until, held, finished_at) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)",
+		int64(kind), int64(e.ID), e.Place, int64(e.Class), int64(e.At), int64(e.Base), int64(e.UniqueUntil), held, int64(e.finishedAt))
 }
 
 // Delete removes the entries of a row, and reports whether it had any.
@@ -154,6 +162,10 @@ type Summary []Entry
 // Add adds a job to the summary.
 func (s *Summary) Add(j *model.Job) {
 	e := OfJob(j)
+	if len(*s) > 0 && e.finishedAt != 0 { // only the first entry has a finish time, so that the segment is listed once
+		first := &(*s)[0]
+		first.finishedAt, e.finishedAt = min(cmp.Or(first.finishedAt, e.finishedAt), e.finishedAt), 0
+	}
 	for i := range *s {
 		if x := &(*s)[i]; x.Group == e.Group {
 			x.At, x.Base, x.UniqueUntil = min(x.At, e.At), min(x.Base, e.Base), min(x.UniqueUntil, e.UniqueUntil)

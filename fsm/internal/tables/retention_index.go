@@ -17,9 +17,10 @@ import (
 // This file maintains the indexes of package expiry, in the transaction that writes the rows.
 
 const (
-	sqlHoldChildRun     = "UPDATE expiry SET held = 2 WHERE kind = 2 AND id = ? AND +held = 0 AND (SELECT parent FROM runs WHERE runs.id = expiry.id) = ?"
-	sqlReleaseChildRuns = "UPDATE expiry SET held = 0 WHERE kind = 2 AND +held = 2 AND id IN (SELECT id FROM runs WHERE parent = ?)"
-	sqlAddDeletedParent = "INSERT OR IGNORE INTO deleted_parents SELECT parent FROM runs WHERE parent = ? LIMIT 1"
+	sqlDeleteDependencies = "DELETE FROM open_dependencies WHERE job BETWEEN ? AND ?"
+	sqlHoldChildRun       = "UPDATE expiry SET held = 2 WHERE kind = 2 AND id = ? AND +held = 0 AND (SELECT parent FROM runs WHERE runs.id = expiry.id) = ?"
+	sqlReleaseChildRuns   = "UPDATE expiry SET held = 0 WHERE kind = 2 AND +held = 2 AND id IN (SELECT id FROM runs WHERE parent = ?)"
+	sqlAddDeletedParent   = "INSERT OR IGNORE INTO deleted_parents SELECT parent FROM runs WHERE parent = ? LIMIT 1"
 )
 
 func indexReferences(tx *database.Tx, kind expiry.Kind, id job.ID, namespace string, row msgp.Marshaler) error {
@@ -39,14 +40,33 @@ func indexJobs(tx *database.Tx, changes []jobChange) (err error) {
 			for i+1 < len(changes) && changes[i+1].Row == nil && changes[i+1].Key == changes[i].Key+1 {
 				i++
 			}
-			err = expiry.DeleteReferences(tx, expiry.Job, c.Key, changes[i].Key)
+			err = errors.Join(expiry.DeleteReferences(tx, expiry.Job, c.Key, changes[i].Key), tx.Exec(sqlDeleteDependencies, int64(c.Key), int64(changes[i].Key)))
 		case c.Row.State.Terminal():
 			*withoutLogs = *c.Row
 			withoutLogs.InlineLogs = nil // a digest in a log is not a reference
-			err = indexReferences(tx, expiry.Job, c.Key, c.Row.Namespace, withoutLogs)
+			err = errors.Join(indexReferences(tx, expiry.Job, c.Key, c.Row.Namespace, withoutLogs), indexDependencies(tx, c.Row))
+		default:
+			err = indexDependencies(tx, c.Row)
 		}
 	}
 	return err
+}
+
+// indexDependencies records the jobs whose results j may read until it finishes.
+func indexDependencies(tx *database.Tx, j *model.Job) error {
+	if j.DependsOn == nil {
+		return nil
+	}
+	if j.State.Terminal() {
+		return tx.Exec(sqlDeleteDependencies, int64(j.ID), int64(j.ID))
+	}
+	for i, id := range j.DependsOn.Jobs {
+		n, err := tx.ExecCount("INSERT OR IGNORE INTO open_dependencies VALUES (?, ?)", int64(j.ID), int64(id))
+		if err != nil || i == 0 && n == 0 { // the list never changes, so it is already indexed
+			return err
+		}
+	}
+	return nil
 }
 
 func indexRuns(tx *database.Tx, changes []rowcache.Change[job.ID, model.Run]) error {
@@ -160,6 +180,9 @@ func indexStoredRows(tx *database.Tx) error {
 	err := segment.IndexAll(tx, indexJob)
 	if err == nil {
 		err = eachStoredRow(tx, "SELECT id, doc FROM jobs NOT INDEXED WHERE state >= 5", func(_ job.ID, j *model.Job) error { return indexJob(j) })
+	}
+	if err == nil {
+		err = eachStoredRow(tx, "SELECT id, doc FROM jobs NOT INDEXED WHERE state < 5", func(_ job.ID, j *model.Job) error { return indexDependencies(tx, j) })
 	}
 	if err == nil { // in descending order, children come before their parents
 		err = eachStoredRow(tx, "SELECT id, doc FROM runs ORDER BY id DESC", func(_ job.ID, r *model.Run) error {

@@ -1,8 +1,11 @@
 -- Version 19: compact storage and retention indexes.
 
--- Finished jobs in order of finish time.
-CREATE INDEX jobs_finished ON jobs (finished_at) WHERE state >= 5;
-CREATE INDEX segments_finished ON segments (finished_to);
+-- Finished jobs in the order in which the size limit removes them: dead letters last, and without trimmed jobs.
+CREATE INDEX jobs_finished ON jobs (state IN (6, 7), finished_at) WHERE state >= 5 AND retention IS NOT -1;
+
+-- The depends_on lists of unfinished jobs, derived from their documents.
+CREATE TABLE open_dependencies (job INTEGER NOT NULL, dependency INTEGER NOT NULL, PRIMARY KEY (job, dependency)) WITHOUT ROWID;
+CREATE INDEX open_dependencies_target ON open_dependencies (dependency);
 
 -- The expiry index of segments (kind 1), runs (2) and batches (3). Package expiry explains the
 -- columns. Like artifact_refs, it is derived from the documents, is local to a node, and is first
@@ -17,9 +20,12 @@ CREATE TABLE expiry (
 	unique_until INTEGER NOT NULL,
 	-- Not 0 for a run that is deleted with its parent: 1 always, 2 unless the parent is retried.
 	held INTEGER NOT NULL,
+	finished_at INTEGER NOT NULL,
 	PRIMARY KEY (kind, id, place, class)
 ) WITHOUT ROWID;
 CREATE INDEX expiry_due ON expiry (kind, held, place, class, at, id, base, unique_until);
+-- Like jobs_finished. 192 selects the states failed and timed_out.
+CREATE INDEX expiry_finished ON expiry (class & 192 != 0, finished_at, id) WHERE finished_at != 0 AND held = 0;
 CREATE TRIGGER segments_unindex AFTER DELETE ON segments BEGIN
 	DELETE FROM expiry WHERE kind = 1 AND id = old.id;
 END;
