@@ -13,6 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/keyindex"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -56,7 +57,21 @@ func (h *rowHasher) hashAll(ctx context.Context, tx database.Queryer) error {
 			return fmt.Errorf("%s: %w", query, err)
 		}
 	}
+	if version >= schema.VersionCompactStorage {
+		if err := h.hashKeyIndex(ctx, tx); err != nil {
+			return err
+		}
+	}
 	return h.hashWriter.Flush()
+}
+
+// hashKeyIndex hashes the keys in the index, regardless of how they are divided into rows.
+func (h *rowHasher) hashKeyIndex(ctx context.Context, tx database.Queryer) error {
+	var encoded []byte
+	return keyindex.ForEach(ctx, tx, func(e *keyindex.Entry) {
+		encoded = e.Append(encoded[:0])
+		h.writeBytes('k', encoded)
+	})
 }
 
 func (h *rowHasher) hashTable(ctx context.Context, tx database.Queryer, query string) error {

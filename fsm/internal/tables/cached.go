@@ -10,21 +10,6 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// newKeyTable creates the table of idempotency and deduplication keys. Its rows are stored as plain
-// columns, without a document.
-func newKeyTable(s *Set, k *Spec, e *tableEnv) stateTable {
-	s.IdempotencyAndDedupKeys = rowcache.New(rowcache.Config[model.Key, record.KeyOwnerRow]{
-		Hash: e.hashKey, Load: e.loadKey, MaxRows: e.cfg.MaxCachedJobs,
-		RowBytes: func(k *record.KeyOwnerRow) int { return 100 + len(k.BodyHashOrExpiry) },
-	})
-	return newCachedTable(k, s.IdempotencyAndDedupKeys, rowEncoder[model.Key, record.KeyOwnerRow]{
-		keyColumns: textKeyColumn,
-		appendValueColumns: func(_ *database.Tx, columns []driver.Value, row *record.KeyOwnerRow) ([]driver.Value, error) {
-			return append(columns, int64(row.JobOrRunID), row.BodyHashOrExpiry), nil
-		},
-	})
-}
-
 func newLogHeadTable(s *Set, k *Spec, e *tableEnv) stateTable {
 	s.LogHeads = rowcache.New(rowcache.Config[record.AttemptKey, record.LogManifest]{
 		Hash:     func(k record.AttemptKey) uint32 { return hashID(k.Job) },

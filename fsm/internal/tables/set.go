@@ -17,7 +17,7 @@ import (
 // Set holds every table of one database.
 type Set struct {
 	Jobs                    *JobTable
-	IdempotencyAndDedupKeys *rowcache.Table[model.Key, record.KeyOwnerRow]
+	IdempotencyAndDedupKeys *KeyTable
 	LogHeads                *rowcache.Table[record.AttemptKey, record.LogManifest]
 	LogChunks               *rowcache.Table[int64, model.LogChunk]
 	Queues                  *QueueTable
@@ -78,6 +78,8 @@ type Config struct {
 	MaxJobCacheBytes int
 	// MaxLogCacheBytes limits the total size of cached log chunks.
 	MaxLogCacheBytes int
+	// MaxKeyIndexBytes limits the memory of the key index.
+	MaxKeyIndexBytes int
 }
 
 // Load creates the tables for db and reads all resident rows into memory.

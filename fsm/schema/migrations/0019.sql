@@ -88,3 +88,19 @@ INSERT INTO fragmented_ranges SELECT DISTINCT id & ~1023 FROM jobs WHERE state =
 -- A large payload is stored once, outside its job's document. payload_at is its offset in the document.
 CREATE TABLE job_payloads (job INTEGER PRIMARY KEY, payload BLOB NOT NULL);
 ALTER TABLE jobs ADD COLUMN payload_at INTEGER;
+
+-- The index of idempotency and deduplication keys (fsm/internal/keyindex). The keys table receives
+-- no new rows from this version on.
+CREATE TABLE key_buckets (
+	first_prefix INTEGER PRIMARY KEY,
+	last_change INTEGER NOT NULL,
+	doc BLOB NOT NULL
+);
+
+-- Lets a starting node list the buckets without reading their pages.
+CREATE INDEX key_buckets_directory ON key_buckets (first_prefix, last_change);
+
+CREATE TABLE key_changes (
+	last_change INTEGER PRIMARY KEY,
+	doc BLOB NOT NULL
+);
