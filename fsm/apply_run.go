@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -76,7 +77,7 @@ func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
 			if err := a.checkMayShareRunKey(c.IdempotencyKey, row.JobOrRunID); err != nil {
 				return err
 			}
-			if !row.MatchesBody(c.BodyHash) {
+			if !bytes.Equal(row.BodyHashOrExpiry, c.BodyHash) {
 				return reject(errIdempotencyKeyReused(c.IdempotencyKey))
 			}
 			r.Job, r.Existing = row.JobOrRunID, true

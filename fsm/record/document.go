@@ -19,12 +19,8 @@ type DocumentPtr[T any] interface {
 var ErrNoSpec = errors.New("decode job: missing spec")
 
 // DecodeDoc decodes a document whose checksum has been removed. The result does not share memory
-// with doc. The document may be compressed.
+// with doc.
 func DecodeDoc[T any, P DocumentPtr[T]](doc []byte) (*T, error) {
-	doc, err := DecompressDoc(doc)
-	if err != nil {
-		return nil, err
-	}
 	v := P(new(T))
 	if _, err := v.UnmarshalMsg(doc); err != nil {
 		return nil, fmt.Errorf("decode %T: %w", v, err)

@@ -552,7 +552,6 @@ func (r *Job) publicValue() job.Job {
 		Error:           r.Error,
 		ErrorGroup:      r.ErrorGroup,
 		Progress:        r.Progress,
-		Trimmed:         r.Trimmed,
 		CancelRequested: r.CancelRequested,
 		CancelReason:    r.CancelReason,
 		Paused:          r.Paused,

@@ -4,9 +4,8 @@
 //
 //   - retention.go has the loops that sweep jobs and trim the feed.
 //   - rules.go determines how long a job is kept.
-//   - sweep.go paces the deletion of runs and batches.
-//   - batches.go and runs.go sweep batches and runs.
+//   - block_cache.go and pages.go cache expiry times, so that sweeps can skip unexpired rows.
+//   - batches.go and runs.go determine when batches and runs expire.
 //   - orphans.go deletes the descendants of deleted runs.
-//   - size.go enforces the size limit, and eviction.go chooses what to remove.
 //   - uptime.go advances the history while the cluster is idle.
 package retention

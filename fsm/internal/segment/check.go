@@ -17,11 +17,6 @@ func Check(ctx context.Context, q database.Queryer, version int, f func(*model.J
 	if version < schema.VersionSegments {
 		return nil
 	}
-	if version >= schema.VersionCompactStorage {
-		if err := checkNoOrphanedEntries(ctx, q); err != nil {
-			return err
-		}
-	}
 	var block job.ID
 	seen := make(map[job.ID]bool) // jobs seen in the current ID range
 	var rebuilt segmentBuilder    // recomputes the summary from the jobs
@@ -53,7 +48,7 @@ func Check(ctx context.Context, q database.Queryer, version int, f func(*model.J
 			if err != nil {
 				return err
 			}
-			if j.ID != p.ID || seen[j.ID] || RangeStart(j.ID) != block || !IsPackable(j, version) {
+			if j.ID != p.ID || seen[j.ID] || RangeStart(j.ID) != block || !IsPackable(j) {
 				return fmt.Errorf("segment %d contains job %d, which does not belong in it", id, p.ID)
 			}
 			seen[j.ID] = true
@@ -63,23 +58,15 @@ func Check(ctx context.Context, q database.Queryer, version int, f func(*model.J
 				return err
 			}
 		}
-		if err := rebuilt.checkColumns(have); err != nil || version < schema.VersionCompactStorage {
-			return err
+		if w, ok := have[segmentColumnCount].([]byte); ok && !bytes.Equal(w, rebuilt.searchTermHashes) {
+			return fmt.Errorf("the search terms of segment %d do not match its jobs", id)
 		}
-		return rebuilt.checkIndexEntries(ctx, q)
+		columns := rebuilt.summaryColumnValues()
+		for i, want := range columns[:segmentColumnCount-1] {
+			if have[i] != want {
+				return fmt.Errorf("column %d of segment %d is %v, but the value computed from its jobs is %v", i, id, have[i], want)
+			}
+		}
+		return nil
 	})
-}
-
-// checkColumns compares the stored columns of a segment with the jobs in b.
-func (b *segmentBuilder) checkColumns(have []any) error {
-	if w, ok := have[segmentColumnCount].([]byte); ok && !bytes.Equal(w, b.searchTermHashes) {
-		return fmt.Errorf("the search terms of segment %d do not match its jobs", have[0])
-	}
-	columns := b.summaryColumnValues()
-	for i, want := range columns[:segmentColumnCount-1] {
-		if have[i] != want {
-			return fmt.Errorf("column %d of segment %d is %v, but the value computed from its jobs is %v", i, have[0], have[i], want)
-		}
-	}
-	return nil
 }

@@ -74,8 +74,9 @@ func (re *Response) storeRequestBodyDigest(r *http.Request, body []byte) {
 	if r.Header.Get(RequestIDHeader) == "" {
 		return
 	}
-	b := getBufferFor(len(body) + len(body)/4)
+	b := GetBuffer()
 	defer PutBuffer(b)
+	b.Grow(len(body) + len(body)/4)
 	text := b.AvailableBuffer()
 	if media := r.Header.Get("Content-Type"); strings.Contains(media, "ndjson") || strings.Contains(media, "jsonl") {
 		for line := range bytes.Lines(body) {
