@@ -74,17 +74,4 @@ type Condition struct {
 	Run       job.ID   `json:"run,omitempty" doc:"An example of an affected run."`
 	Count     int64    `json:"count,omitempty" doc:"The number of affected jobs, runs, ticks or agents."`
 	Since     job.Time `json:"since,omitempty,omitzero" doc:"When the problem started, if known."`
-
-	// The following fields let alerts confirm a recovery. They are not sent to clients.
-
-	// CountIsLowerBound is set if a dead_letters or jobs_expired check stopped counting.
-	CountIsLowerBound bool `json:"-"`
-	// DiskFreeBytes is set for disk_low.
-	DiskFreeBytes int64 `json:"-"`
-	// CertificateExpiry is set for certificate_expiring.
-	CertificateExpiry job.Time `json:"-"`
-	// OfflineAgents holds the sorted IDs for agents_offline, or nil if there are more than five.
-	OfflineAgents []string `json:"-"`
-	// DeletedWorkflow is set for schedule_failing if the schedule's workflow does not exist.
-	DeletedWorkflow string `json:"-"`
 }
