@@ -25,7 +25,7 @@ const (
 	selectorBudget = 4_000_000
 )
 
-// observation is what the leader saw while a problem was reported. It is not replicated.
+// observation holds the details that the leader collected about an open problem. It is not replicated.
 type observation struct {
 	reportedAt   job.Time
 	backlogLimit job.Duration

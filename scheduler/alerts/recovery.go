@@ -17,7 +17,7 @@ import (
 	"github.com/orrery-io/orrery/scheduler/health"
 )
 
-// recoveryCheck decides what it means that a problem is missing from a health report. The problem may
+// recoveryCheck determines why a problem is missing from a health report. The problem may
 // be hidden, it may have ended without a recovery, or it has recovered.
 type recoveryCheck struct {
 	machine    *fsm.Machine

@@ -125,7 +125,7 @@ func IsOverdue(m *fsm.Machine, s *model.Schedule, now job.Time) bool {
 	return late
 }
 
-// failureDetail returns what is known about the latest failure, as the end of a sentence.
+// failureDetail describes the latest failure, as the end of a sentence.
 func failureDetail(o *job.ScheduleOutcomes) string {
 	if o.LastError == "" && o.LastFailure.State == job.Failed.String() {
 		return ""
