@@ -113,7 +113,7 @@ class Agent:
                     self.stop(key)
             if self.ws and clock() > self.sent[-1] + self.every:
                 self.heartbeat()
-            if self.ws and clock() > self.base + 3 * self.every:
+            if self.ws and clock() > max(self.base, self.welcomed) + 3 * self.every:
                 self.ws.close()  # the node stopped acknowledging heartbeats
         self.heartbeat()
         self.send("bye", reason="done")
@@ -128,12 +128,12 @@ class Agent:
                 while True:
                     for message in json.loads(await asyncio.wait_for(ws.read(), None if self.ws else 10)):
                         if "welcome" in message and not self.ws:
-                            self.ws, self.base = ws, max(self.base, began)
+                            self.ws, self.base, self.welcomed = ws, max(self.base, began), clock()
                         self.take(*next(iter(message.items())))
             except (OSError, EOFError, asyncio.TimeoutError) as why:
                 print(f"{address}: {why}", file=sys.stderr)
             self.ws = ws and ws.close()
-            pause = 0.1 if clock() > began + 5000 else min(10, random.uniform(0.1, 3 * pause))
+            pause = 0.1 if clock() > began + 5000 else min(1 if self.held else 10, random.uniform(0.1, 3 * pause))
             await asyncio.sleep(pause)
 
 
