@@ -83,6 +83,9 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, e *batchExplainer,
 	e.addNextStep("GET /v1/jobs?batch=%d&state=scheduled,pending,dispatched,running lists the unfinished jobs", b.ID)
 	// Explain only one of the waiting jobs. The jobs in a batch usually all wait for the same
 	// reason.
+	if err := h.Machine.WaitFlushed(ctx); err != nil {
+		return err
+	}
 	f := model.JobFilter{Namespace: b.Namespace, Batches: []job.ID{b.ID}, States: []job.State{job.Scheduled, job.Pending}}
 	jobs, _, err := h.Machine.Query().ListJobsWithoutTimeout(ctx, f, 0, 1)
 	if err != nil || len(jobs) == 0 {
