@@ -115,7 +115,7 @@ func (a *minimalAgent) run(ctx context.Context) {
 			a.cfg.Hooks.Disconnected("", err)
 			backoff = minBackoff
 		} else {
-			backoff = min(10*time.Second, minBackoff+rand.N(3*backoff-minBackoff))
+			backoff = min(time.Second, minBackoff+rand.N(3*backoff-minBackoff))
 			ctxutil.Sleep(ctx, backoff)
 		}
 	}
@@ -127,6 +127,9 @@ func (a *minimalAgent) runSession(ctx context.Context, addr string) error {
 	cancel()
 	if err != nil {
 		failedDials.Add(1)
+		if errors.Is(err, context.DeadlineExceeded) {
+			timedOutDials.Add(1)
+		}
 		return err
 	}
 	defer conn.CloseNow()
@@ -202,8 +205,8 @@ func (a *minimalAgent) send(ctx context.Context, conn *websocket.Conn, m wire.Me
 	conn.Write(ctx, websocket.MessageBinary, frame)
 }
 
-// failedDials counts the failed connection attempts of the process's minimalAgents.
-var failedDials atomic.Int64
+// failedDials counts the failed connection attempts of the process's minimalAgents. It includes timedOutDials.
+var failedDials, timedOutDials atomic.Int64
 
 // httpClientFrom returns a client that connects from the given address. With a single address, the
 // kernel would spend most of its time searching for free ports.
@@ -249,5 +252,6 @@ func (s *outageStats) hooks(onFirstConnect func()) agent.Hooks {
 func (s *outageStats) String() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return fmt.Sprintf("%d disconnects and %d reconnects within %s; %d failed dials", s.disconnects, s.reconnects, s.last.Sub(s.first).Round(time.Millisecond), failedDials.Load())
+	return fmt.Sprintf("%d disconnects and %d reconnects within %s; %d failed dials, of which %d timed out",
+		s.disconnects, s.reconnects, s.last.Sub(s.first).Round(time.Millisecond), failedDials.Load(), timedOutDials.Load())
 }

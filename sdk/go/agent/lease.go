@@ -127,6 +127,12 @@ func (l *sessionLease) validAt(own time.Duration, now time.Time) bool {
 	return !l.renewedAt.IsZero() && now.Before(l.expiresAt(own))
 }
 
+func (e *executor) hasValidLease() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.lease.validAt(0, e.now())
+}
+
 // leaseRemaining returns the time left on an attempt's lease, and a channel that is closed when the
 // lease is renewed or revoked.
 func (e *executor) leaseRemaining(at *attempt) (time.Duration, <-chan struct{}) {

@@ -15,6 +15,9 @@ const (
 	// minReconnectBackoff and maxReconnectBackoff bound the delay before reconnecting.
 	minReconnectBackoff = 100 * time.Millisecond
 	maxReconnectBackoff = 10 * time.Second
+	// maxBackoffDuringLease applies instead while the lease is valid, so that the agent does not lose
+	// its jobs by sleeping after a node has become reachable.
+	maxBackoffDuringLease = time.Second
 	// These constants apply when two processes use the same agent ID. Each time one process
 	// connects, the node disconnects the other process. To slow this cycle down, the disconnected
 	// agent backs off exponentially, from duplicateIDMinBackoff to duplicateIDMaxBackoff. The
@@ -98,6 +101,9 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 			continue
 		}
 		pause = nextReconnectBackoff(pause)
+		if a.executor.hasValidLease() {
+			pause = min(pause, maxBackoffDuringLease)
+		}
 		a.log.Warn("not connected", "addr", addr, "error", err, "retry_in", pause)
 		if !ctxutil.Sleep(ctx, pause) {
 			return nil

@@ -187,6 +187,24 @@ func TestReconnect(t *testing.T) {
 			}
 		})
 	})
+	t.Run("the agent does not back off until its lease expires", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			h := newBlockingHandler()
+			n := startAgent(t, Config{}, func(a *Agent) { Handle(a, "hold", h.run) })
+			conn := n.acceptAndWelcome()
+			conn.send(dispatchMessage(1, 10, "hold"))
+			expectEqual(t, "running", len(h.takeStartedJobIDs()), 1)
+			for range 30 {
+				n.failDialsWith(errors.New("no route"))
+				conn.closeNow()
+				time.Sleep(9 * time.Second)
+				n.failDialsWith(nil)
+				conn = n.acceptAndWelcome()
+				synctest.Wait()
+			}
+			expectEqual(t, "cancelled handlers", len(h.stopCauseCh), 0)
+		})
+	})
 	t.Run("the agent reconnects if the node ignores the hello", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := startAgent(t, Config{}, func(*Agent) {})

@@ -12,6 +12,7 @@ from typing import Any
 
 from .._addresses import NodeList, TlsConfig, is_trusted, normalize
 from .._timeout import with_timeout
+from . import clock
 from .calls import CallRegistry
 from .enrollment import JOIN_PREFIX, Enrollment
 from .executor import Executor
@@ -24,6 +25,9 @@ from .websocket import HandshakeRejected, WebSocket
 
 # The minimum and maximum delay before reconnecting. All durations in this module are in seconds.
 _MIN_BACKOFF, _MAX_BACKOFF = 0.1, 10.0
+# The maximum while the lease is valid, so that the agent does not lose its jobs by sleeping after a
+# node has become reachable.
+_MAX_BACKOFF_DURING_LEASE = 1.0
 # The minimum and maximum delay before reconnecting when another process uses the same agent ID.
 # Each time one of the two processes connects, the cluster disconnects the other process. To slow
 # this cycle down, the delay doubles after each such disconnect. The delay resets once a session
@@ -105,7 +109,8 @@ class Connection:
         """
         backoff = _MIN_BACKOFF
         while await is_leaderless(self._nodes, self._config.tls):
-            backoff = min(_MAX_BACKOFF, random.uniform(_MIN_BACKOFF, 3 * backoff))
+            limit = _MAX_BACKOFF_DURING_LEASE if self._executor.lease.valid(0, clock.now()) else _MAX_BACKOFF
+            backoff = min(limit, random.uniform(_MIN_BACKOFF, 3 * backoff))
             await asyncio.sleep(backoff)
         log.warning("the node is not acknowledging heartbeats")
         ws.abort()

@@ -236,7 +236,8 @@ export class Core implements ToCore {
 			if (reason instanceof OtherClusterError) {
 				await this.#leaveCluster();
 			}
-			await backoff.wait({ addr, welcomed, reason, duration: performance.now() - startedAt }, lifetime);
+			const leaseValid = this.#executor.lease.valid(0, this.#executor.now());
+			await backoff.wait({ addr, welcomed, reason, duration: performance.now() - startedAt, leaseValid }, lifetime);
 		}
 	}
 

@@ -11,6 +11,11 @@ import { DuplicateIDError, TryOtherNodeError } from "./session.js";
 const minBackoff = 100;
 const maxBackoff = 10_000;
 /**
+ * The maximum while the lease is valid, so that the agent does not lose its jobs by sleeping after a
+ * node has become reachable.
+ */
+const maxBackoffDuringLease = 1000;
+/**
  * The minimum and maximum delay before reconnecting when another process uses the same agent ID.
  * Each time one of the two processes connects, the cluster disconnects the other process. To slow
  * this cycle down, the delay doubles after each such disconnect. The delay resets once a session
@@ -29,6 +34,7 @@ export interface SessionEnd {
 	welcomed: boolean;
 	reason: Error;
 	duration: number;
+	leaseValid: boolean;
 }
 
 /**
@@ -56,7 +62,7 @@ export class ReconnectBackoff {
 	 * Waits until the agent may reconnect. Throws RejectedError if a node has rejected the agent
 	 * permanently.
 	 */
-	async wait({ addr, welcomed, reason, duration }: SessionEnd, lifetime: AbortSignal): Promise<void> {
+	async wait({ addr, welcomed, reason, duration, leaseValid }: SessionEnd, lifetime: AbortSignal): Promise<void> {
 		this.#everWelcomed ||= welcomed;
 		// A rejection normally stops the agent, so that a problem such as bad credentials is
 		// reported immediately on startup.
@@ -92,7 +98,8 @@ export class ReconnectBackoff {
 			// Use decorrelated jitter, so that agents that lost the same node do not reconnect at
 			// the same time (Marc Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog,
 			// 2015).
-			wait = this.#backoff = Math.min(maxBackoff, minBackoff + Math.random() * (3 * this.#backoff - minBackoff));
+			const limit = leaseValid ? maxBackoffDuringLease : maxBackoff;
+			wait = this.#backoff = Math.min(limit, minBackoff + Math.random() * (3 * this.#backoff - minBackoff));
 		}
 		this.logger.warn(`not connected to ${addr}: ${reason.message}; retrying in ${Math.ceil(wait)} ms`);
 		await sleep(wait, lifetime).catch(() => undefined); // the caller checks whether the signal was aborted
