@@ -41,7 +41,7 @@ func TestRedisReclaimsOverSlowNetwork(t *testing.T) {
 		}
 	}()
 
-	cfg, err := parseConfig("redis", []string{"--url", "redis://" + proxy.Addr().String(), "--stream", b.name})
+	cfg, err := parseConfig("redis", []string{"--url", "redis://:" + c.Options().Password + "@" + proxy.Addr().String(), "--stream", b.name})
 	check(t, err)
 	cfg.claimTimeout = 0
 	connect, err := redisConnector(cfg)

@@ -78,10 +78,11 @@ describe("fault tolerance", { concurrency: 2, timeout: 300_000 }, () => {
 		const client = new Client({ addrs: node.addr });
 		const { worker, events } = workerPool(node.addr, node.dir);
 		const one = worker("one");
-		const jobs = await Promise.all(Array.from({ length: 4 }, () => client.submit({ type: "slow", payload: 500 })));
+		const jobs = await Promise.all(Array.from({ length: 4 }, () => client.submit({ type: "until", payload: "two begins" })));
 		await until("two jobs have started", () => events().filter((line) => line.includes("begins")).length === 2);
 		const end = once(one, "exit");
 		one.kill("SIGTERM");
+		await until("the first agent is draining", () => run("agents", "ls", "--addr", node.addr).includes("draining"));
 		worker("two");
 		assert.deepEqual(await end, [0, null]);
 		const results = await Promise.all(jobs.map((job) => client.result<string>(job.id)));

@@ -41,6 +41,15 @@ agent.handle<number>("slow", async (job) => {
 	return id;
 });
 
+// Runs until any agent has logged the text in the payload.
+agent.handle<string>("until", async (job) => {
+	recordEvent(`begins ${job.id}`);
+	while (!readFileSync(file, "utf8").includes(job.payload)) {
+		await sleep(20);
+	}
+	return id;
+});
+
 // Resumes from the previous attempt's checkpoint.
 agent.handle<number>("rows", async (job) => {
 	const from = Number(job.lastCheckpoint ?? 0);
