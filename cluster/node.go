@@ -282,9 +282,19 @@ func (n *Node) Status() Status {
 	}
 	st.FirstLogIndex, _ = n.logStore.FirstIndex() // ignore errors: the indexes are zero if the log is already closed
 	st.LastLogIndex, _ = n.logStore.LastIndex()
-	for _, s := range r.GetConfiguration().Configuration().Servers {
-		st.Servers = append(st.Servers, api.Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
-	}
+	st.Servers = n.Servers()
 	st.JoinPendingReason, st.JoinRejection = n.membership.JoinPendingReason(st.Servers), n.membership.JoinRejection()
 	return st
+}
+
+// Servers returns the members in the Raft configuration, or nil if Raft is not running. It never blocks.
+func (n *Node) Servers() (servers []api.Server) {
+	r := n.raft.Load()
+	if r == nil || r.State() == raft.Shutdown {
+		return nil
+	}
+	for _, s := range r.GetConfiguration().Configuration().Servers {
+		servers = append(servers, api.Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
+	}
+	return servers
 }

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/orrery-io/orrery/cluster/gossip"
 	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/internal/obs"
 )
@@ -14,7 +15,7 @@ import (
 // PeerIDs returns the IDs of the other members in the Raft configuration.
 func (n *Network) PeerIDs() []string {
 	var ids []string
-	for _, s := range n.raftNode.Status().Servers {
+	for _, s := range n.raftNode.Servers() {
 		if s.ID != n.cfg.DataDir.NodeID() {
 			ids = append(ids, s.ID)
 		}
@@ -120,10 +121,24 @@ func (n *Network) SaveMembersOrWarn(ctx context.Context) {
 }
 
 // PeerURLs returns the sorted API URLs of the other nodes that accept agents.
-func (n *Network) PeerURLs() []string {
-	var urls []string
-	for _, p := range n.gossip.Peers() {
-		if p.Alive && p.HTTPAddress != "" && !p.Draining && !p.BootstrapUndecided {
+func (n *Network) PeerURLs() []string { return urlsForAgents(n.gossip.Peers(), n.PeerIDs()) }
+
+// urlsForAgents omits dead members only if a majority is alive. Otherwise, this node may be the one
+// that is cut off, and its agents need the other addresses to leave it. memberIDs excludes this node.
+func urlsForAgents(peers []gossip.Peer, memberIDs []string) (urls []string) {
+	alive := 1
+	for _, p := range peers {
+		if p.Alive && slices.Contains(memberIDs, p.NodeID) {
+			alive++
+		}
+	}
+	inMinority := 2*alive <= 1+len(memberIDs)
+	for _, p := range peers {
+		usable := p.Alive && !p.BootstrapUndecided
+		if slices.Contains(memberIDs, p.NodeID) { // gossip may still report a new member as undecided
+			usable = p.Alive || inMinority
+		}
+		if usable && p.HTTPAddress != "" && !p.Draining {
 			urls = append(urls, p.HTTPAddress)
 		}
 	}

@@ -69,6 +69,7 @@ type Machine interface {
 type Node interface {
 	Members(ctx context.Context) ([]api.Member, error)
 	Status() cluster.Status
+	Servers() []api.Server
 	IsLeader() bool
 	Handlers() map[string]cluster.Handler
 }

@@ -17,6 +17,7 @@ type Node interface {
 	Close()
 	StartupChecked() <-chan struct{}
 	Status() cluster.Status
+	Servers() []api.Server
 	ReportCorruption(err error)
 	DiskLevel() disk.SpaceLevel
 
