@@ -122,7 +122,8 @@ func (a *minimalAgent) run(ctx context.Context) {
 }
 
 func (a *minimalAgent) runSession(ctx context.Context, addr string) error {
-	dialCtx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	lease := time.Duration(a.welcome.LeaseMillis) * time.Millisecond
+	dialCtx, cancel := context.WithTimeout(ctx, min(max(lease/5, 3*time.Second), 10*time.Second))
 	conn, _, err := websocket.Dial(dialCtx, addr+wire.ConnectPath, &websocket.DialOptions{HTTPClient: a.cfg.HTTP, Subprotocols: []string{wire.Msgpack.Subprotocol()}})
 	cancel()
 	if err != nil {

@@ -133,6 +133,12 @@ func (e *executor) hasValidLease() bool {
 	return e.lease.validAt(0, e.now())
 }
 
+func (e *executor) leaseDuration() time.Duration {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.lease.duration
+}
+
 // leaseRemaining returns the time left on an attempt's lease, and a channel that is closed when the
 // lease is renewed or revoked.
 func (e *executor) leaseRemaining(at *attempt) (time.Duration, <-chan struct{}) {

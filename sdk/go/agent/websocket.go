@@ -35,11 +35,11 @@ type frameConn interface {
 }
 
 // dialTimeout limits the WebSocket handshake when the agent knows only one node. If there are other
-// nodes to try, the agent uses the shorter failoverDialTimeout. A long wait for a dead node could
-// otherwise let the agent's lease expire.
+// nodes to try, the agent waits for a fifth of its lease, between minDialTimeout and dialTimeout. A long
+// wait for a dead node could let the lease expire, and a short wait for a busy node wastes its work.
 const (
-	dialTimeout         = 10 * time.Second
-	failoverDialTimeout = 3 * time.Second
+	dialTimeout    = 10 * time.Second
+	minDialTimeout = 3 * time.Second
 )
 
 // webSocketConn implements frameConn over a WebSocket.
@@ -66,7 +66,7 @@ func (a *Agent) dialWebSocket(ctx context.Context, addr string) (frameConn, erro
 	}
 	timeout := dialTimeout
 	if a.nodeAddrs.count() > 1 {
-		timeout = failoverDialTimeout
+		timeout = min(max(a.executor.leaseDuration()/5, minDialTimeout), dialTimeout)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

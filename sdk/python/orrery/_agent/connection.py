@@ -34,10 +34,10 @@ _MAX_BACKOFF_DURING_LEASE = 1.0
 # has lasted three times the maximum delay.
 _DUPLICATE_ID_MIN_BACKOFF, _DUPLICATE_ID_MAX_BACKOFF = 1.0, 60.0
 _STABLE_SESSION = 5.0  # a session that lasts this long resets the reconnect backoff
-# Handshake timeouts. If there are other nodes to try, the agent uses the shorter timeout. The
-# agent needs to reconnect quickly, because the leases of running jobs are not renewed while it is
-# disconnected.
-_DIAL_TIMEOUT, _FAILOVER_DIAL_TIMEOUT = 10.0, 3.0
+# Handshake timeouts. If there are other nodes to try, the agent waits for a fifth of its lease, within
+# these bounds. A long wait for a dead node could let the lease expire, and a short wait for a busy
+# node wastes its work.
+_MIN_DIAL_TIMEOUT, _MAX_DIAL_TIMEOUT = 3.0, 10.0
 
 _NAMESPACE_HEADER = "Orrery-Namespace"
 
@@ -198,7 +198,9 @@ class Connection:
     async def _dial(self, address: str) -> WebSocket:
         config, headers = self._config, {}
         token, namespace = config.token(), config.namespace
-        timeout = _FAILOVER_DIAL_TIMEOUT if len(self._nodes) > 1 else _DIAL_TIMEOUT
+        timeout = _MAX_DIAL_TIMEOUT
+        if len(self._nodes) > 1:
+            timeout = min(max(self._executor.lease.terms.duration / 5, _MIN_DIAL_TIMEOUT), timeout)
         try:
             if token.startswith(JOIN_PREFIX):
                 token, namespace = await config.enrollment.credentials(address, token, namespace, config.tls)

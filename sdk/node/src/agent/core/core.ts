@@ -270,9 +270,9 @@ export class Core implements ToCore {
 			if (namespace) {
 				headers["orrery-namespace"] = namespace;
 			}
-			// If there are other nodes to try, use a shorter timeout. The agent needs to reconnect
-			// quickly, because its leases are not renewed while it is disconnected.
-			const timeout = this.#nodes.count > 1 ? 3000 : 10_000;
+			// If there are other nodes to try, wait for about a fifth of the lease. A long wait for a
+			// dead node could let the lease expire, and a short wait for a busy node wastes its work.
+			const timeout = this.#nodes.count > 1 ? Math.min(Math.max(this.#executor.lease.length / 5, 3000), 10_000) : 10_000;
 			session = new Session(addr, await dial(addr, timeout, lifetime, { ...(this.#enrollment.tls as ClientOptions), headers }));
 		} catch (error) {
 			this.#enrollment.enrolled &&= !(error instanceof RejectedError);

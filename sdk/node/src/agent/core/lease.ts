@@ -58,6 +58,10 @@ export class Lease {
 		return this.#terms.heartbeat;
 	}
 
+	get length(): number {
+		return this.#terms.length;
+	}
+
 	get margin(): number {
 		return this.#terms.margin;
 	}
