@@ -23,7 +23,7 @@ const readinessProbeTimeout = time.Second
 // the session would not help, because no other node could accept the agent. An open session also
 // lets the current node keep delivering calls.
 func (s *session) closeIfUnresponsive(ctx context.Context) {
-	for pause := minReconnectBackoff; s.heartbeatAckOverdue.Load() && s.agent.isLeaderless(ctx); pause = nextReconnectBackoff(pause) {
+	for pause := minReconnectBackoff; s.heartbeatAckOverdue.Load() && s.agent.isLeaderless(ctx); pause = s.agent.nextReconnectBackoff(pause) {
 		select {
 		case <-s.ended:
 			return

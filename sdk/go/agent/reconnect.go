@@ -100,10 +100,7 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 			a.log.Info("connecting to another node", "addr", addr, "error", err)
 			continue
 		}
-		pause = nextReconnectBackoff(pause)
-		if a.executor.hasValidLease() {
-			pause = min(pause, maxBackoffDuringLease)
-		}
+		pause = a.nextReconnectBackoff(pause)
 		a.log.Warn("not connected", "addr", addr, "error", err, "retry_in", pause)
 		if !ctxutil.Sleep(ctx, pause) {
 			return nil
@@ -123,8 +120,12 @@ func (a *Agent) dialAndRunSession(ctx context.Context, addr string) (welcomed bo
 // nextReconnectBackoff returns the next reconnect delay, given the previous one. It uses
 // decorrelated jitter, so that agents that lost the same node do not reconnect simultaneously. See
 // Marc Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog, 2015.
-func nextReconnectBackoff(last time.Duration) time.Duration {
-	return min(maxReconnectBackoff, minReconnectBackoff+rand.N(3*last-minReconnectBackoff))
+func (a *Agent) nextReconnectBackoff(last time.Duration) time.Duration {
+	limit := maxReconnectBackoff
+	if a.executor.hasValidLease() {
+		limit = maxBackoffDuringLease
+	}
+	return min(limit, minReconnectBackoff+rand.N(3*last-minReconnectBackoff))
 }
 
 // learnNodeAddrs stores the node addresses that a node advertised. It skips any address that

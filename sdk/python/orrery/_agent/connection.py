@@ -109,11 +109,14 @@ class Connection:
         """
         backoff = _MIN_BACKOFF
         while await is_leaderless(self._nodes, self._config.tls):
-            limit = _MAX_BACKOFF_DURING_LEASE if self._executor.lease.valid(0, clock.now()) else _MAX_BACKOFF
-            backoff = min(limit, random.uniform(_MIN_BACKOFF, 3 * backoff))
+            backoff = self._next_backoff(backoff)
             await asyncio.sleep(backoff)
         log.warning("the node is not acknowledging heartbeats")
         ws.abort()
+
+    def _next_backoff(self, previous: float) -> float:
+        limit = _MAX_BACKOFF_DURING_LEASE if self._executor.lease.valid(0, clock.now()) else _MAX_BACKOFF
+        return min(limit, random.uniform(_MIN_BACKOFF, 3 * previous))
 
     def _cancel_close(self) -> None:
         if self._close_task is not None:
@@ -170,7 +173,7 @@ class Connection:
             # Use decorrelated jitter, so that agents that lost the same node do not reconnect at
             # the same time (Marc Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog,
             # 2015).
-            backoff = min(_MAX_BACKOFF, random.uniform(_MIN_BACKOFF, 3 * backoff))
+            backoff = self._next_backoff(backoff)
             log.warning("not connected to %s: %s; retrying in %.1f s", address, error, backoff)
             await asyncio.sleep(backoff)
 

@@ -19,7 +19,7 @@ import { Heartbeats } from "./heartbeats.js";
 import { Lease } from "./lease.js";
 import { NodeList } from "./node-list.js";
 import { waitWhileLeaderless } from "./probe.js";
-import { ReconnectBackoff } from "./reconnection.js";
+import { backoffLimit, ReconnectBackoff } from "./reconnection.js";
 import { SendQueue } from "./send-queue.js";
 import { dial, OtherClusterError, Session } from "./session.js";
 import { Twin } from "./twin.js";
@@ -404,7 +404,8 @@ export class Core implements ToCore {
 		}
 		this.#unresponsiveSession = session;
 		const unresponsive = () => this.#session === session && this.#heartbeats.ackOverdue;
-		await waitWhileLeaderless(this.#nodes, this.#enrollment.tls, unresponsive);
+		const maxDelay = () => backoffLimit(this.#executor.lease.valid(0, this.#executor.now()));
+		await waitWhileLeaderless(this.#nodes, this.#enrollment.tls, unresponsive, maxDelay);
 		this.#unresponsiveSession = undefined;
 		if (unresponsive()) {
 			session.fail(new Error("the node is not acknowledging heartbeats"));

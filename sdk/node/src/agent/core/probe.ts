@@ -15,8 +15,8 @@ const probeTimeout = 1000;
  * acknowledged. Switching nodes is pointless without a leader, because no other node could accept
  * the agent. Meanwhile, the current node can still deliver calls.
  */
-export async function waitWhileLeaderless(nodes: NodeList, tls: https.RequestOptions, unresponsive: () => boolean): Promise<void> {
-	for (let delay = 200; unresponsive() && (await isLeaderless(nodes.all, tls)); delay = Math.min(2 * delay, 10_000)) {
+export async function waitWhileLeaderless(nodes: NodeList, tls: https.RequestOptions, unresponsive: () => boolean, maxDelay: () => number): Promise<void> {
+	for (let delay = 200; unresponsive() && (await isLeaderless(nodes.all, tls)); delay = Math.min(2 * delay, maxDelay())) {
 		await sleep(delay * (0.5 + Math.random() / 2), undefined, { ref: false });
 	}
 }

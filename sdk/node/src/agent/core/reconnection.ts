@@ -27,6 +27,11 @@ const duplicateIDResetAfter = 3 * duplicateIDMaxBackoff;
 /** A session that lasts this long resets the reconnect backoff. */
 const stableSessionDuration = 5000;
 
+/** Returns the longest delay between attempts to reach a node. */
+export function backoffLimit(leaseValid: boolean): number {
+	return leaseValid ? maxBackoffDuringLease : maxBackoff;
+}
+
 /** Describes how a connection ended. */
 export interface SessionEnd {
 	addr: string;
@@ -98,8 +103,7 @@ export class ReconnectBackoff {
 			// Use decorrelated jitter, so that agents that lost the same node do not reconnect at
 			// the same time (Marc Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog,
 			// 2015).
-			const limit = leaseValid ? maxBackoffDuringLease : maxBackoff;
-			wait = this.#backoff = Math.min(limit, minBackoff + Math.random() * (3 * this.#backoff - minBackoff));
+			wait = this.#backoff = Math.min(backoffLimit(leaseValid), minBackoff + Math.random() * (3 * this.#backoff - minBackoff));
 		}
 		this.logger.warn(`not connected to ${addr}: ${reason.message}; retrying in ${Math.ceil(wait)} ms`);
 		await sleep(wait, lifetime).catch(() => undefined); // the caller checks whether the signal was aborted
