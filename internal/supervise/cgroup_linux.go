@@ -30,6 +30,9 @@ type CgroupLimits struct {
 // cgroupPrefix is the name prefix of the cgroups created for commands.
 const cgroupPrefix = "orrery-"
 
+// agentCgroup is the name of the child cgroup that holds the agent itself.
+const agentCgroup = "agent"
+
 // OpenCgroups returns a Cgroups that creates cgroups under dir. It creates dir if necessary.
 //
 // If dir is "", OpenCgroups uses this process's own cgroup, which systemd must have delegated
@@ -64,15 +67,13 @@ func prepareDelegatedCgroup() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	flag := make([]byte, 8)
-	n, err := unix.Getxattr(own, "user.delegate", flag)
-	if err != nil {
-		n, err = unix.Getxattr(own, "trusted.delegate", flag)
+	if filepath.Base(own) == agentCgroup && !isDelegated(own) {
+		own = filepath.Dir(own) // the agent moved itself here before it restarted or updated itself
 	}
-	if err != nil || string(flag[:n]) != "1" {
+	if !isDelegated(own) {
 		return "", errors.New("the agent's cgroup is not delegated, so the agent cannot manage it; set Delegate=yes in the agent's systemd unit")
 	}
-	leaf := filepath.Join(own, "agent")
+	leaf := filepath.Join(own, agentCgroup)
 	if err := os.Mkdir(leaf, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
 		return "", err
 	}
@@ -86,6 +87,16 @@ func prepareDelegatedCgroup() (string, error) {
 		}
 	}
 	return own, nil
+}
+
+// isDelegated reports whether systemd has marked the cgroup as delegated.
+func isDelegated(dir string) bool {
+	flag := make([]byte, 8)
+	n, err := unix.Getxattr(dir, "user.delegate", flag)
+	if err != nil {
+		n, err = unix.Getxattr(dir, "trusted.delegate", flag)
+	}
+	return err == nil && string(flag[:n]) == "1"
 }
 
 // ownCgroup returns the directory of this process's cgroup.
