@@ -2,14 +2,12 @@ package disk
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"math"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"golang.org/x/sys/unix"
 )
 
 // SpaceLevel classifies the available disk space. Higher is worse.
@@ -31,16 +29,6 @@ const (
 	maxWarningMargin = 5 << 30
 	checkInterval    = 100 * time.Millisecond
 )
-
-// Usage returns the bytes available to this process, and the total size, of the file system that
-// holds dir.
-func Usage(dir string) (free, total int64, err error) {
-	var s unix.Statfs_t
-	if err := unix.Statfs(dir, &s); err != nil {
-		return 0, 0, fmt.Errorf("read the free space of %s: %w", dir, err)
-	}
-	return int64(s.Bavail) * int64(s.Bsize), int64(s.Blocks) * int64(s.Bsize), nil //nolint:gosec,unconvert // the types differ between systems
-}
 
 // FreeBytes returns the bytes available to this process on the file system that holds dir.
 func FreeBytes(dir string) (int64, error) {

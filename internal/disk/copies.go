@@ -3,11 +3,7 @@ package disk
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // CopySpaceError reports that there is not enough disk space for a temporary copy of the database. All
@@ -71,17 +67,4 @@ func CancelWhenLow(ctx context.Context, dir string, reserve func() int64) (_ con
 		cancel(nil)
 		<-done
 	}
-}
-
-// dirSize returns the disk space used by the files in dir, including preallocated space but not
-// subdirectories. It returns zero if dir cannot be read.
-func dirSize(dir string) (size int64) {
-	entries, _ := os.ReadDir(dir)
-	for _, e := range entries {
-		var s unix.Stat_t
-		if unix.Stat(filepath.Join(dir, e.Name()), &s) == nil {
-			size += max(s.Size, s.Blocks*512)
-		}
-	}
-	return size
 }

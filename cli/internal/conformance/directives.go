@@ -320,7 +320,7 @@ func stopCurrentNode(_ context.Context, r *caseRun, _ []string) error {
 // not all stop at the same instant.
 func suspendProcess(ctx context.Context, r *caseRun, _ []string) error {
 	r.processSuspended = true
-	if err := r.agentProcess.signalGroup(syscall.SIGSTOP); err != nil {
+	if err := r.agentProcess.suspendGroup(); err != nil {
 		return err
 	}
 	_, err := r.processEvents(ctx, 500*time.Millisecond, nil)
@@ -330,7 +330,7 @@ func suspendProcess(ctx context.Context, r *caseRun, _ []string) error {
 func resumeProcess(_ context.Context, r *caseRun, _ []string) error {
 	r.processSuspended = false
 	r.invariants.processResumedAt = time.Now()
-	return r.agentProcess.signalGroup(syscall.SIGCONT)
+	return r.agentProcess.resumeGroup()
 }
 
 func terminateProcess(_ context.Context, r *caseRun, _ []string) error {

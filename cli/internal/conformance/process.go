@@ -28,9 +28,8 @@ func startProcess(ctx context.Context, command []string, env ...string) (*agentP
 	p.cmd = exec.CommandContext(context.WithoutCancel(ctx), command[0], command[1:]...)
 	p.cmd.Env = append(os.Environ(), env...)
 	p.cmd.Stdout, p.cmd.Stderr = p.outputTail, p.outputTail
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	p.cmd.WaitDelay = time.Second
-	if err := p.cmd.Start(); err != nil {
+	if err := p.startInGroup(); err != nil {
 		return nil, fmt.Errorf("start the agent: %w", err)
 	}
 	go func() {
@@ -43,23 +42,18 @@ func startProcess(ctx context.Context, command []string, env ...string) (*agentP
 // signal sends a signal to the agent's main process only.
 func (p *agentProcess) signal(s syscall.Signal) error { return p.cmd.Process.Signal(s) }
 
-// signalGroup sends a signal to the agent's whole process group.
-func (p *agentProcess) signalGroup(s syscall.Signal) error {
-	return syscall.Kill(-p.cmd.Process.Pid, s)
-}
-
 // processStopGracePeriod is how long the agent has to exit after its case has finished.
 const processStopGracePeriod = 500 * time.Millisecond
 
 // stop sends SIGTERM to the agent and kills its process group after the grace period.
 func (p *agentProcess) stop() {
-	_ = p.signalGroup(syscall.SIGCONT)
+	_ = p.resumeGroup()
 	_ = p.signal(syscall.SIGTERM)
 	select {
 	case <-p.exited:
 	case <-time.After(processStopGracePeriod):
 	}
-	_ = p.signalGroup(syscall.SIGKILL)
+	_ = p.killGroup()
 	<-p.exited
 }
 

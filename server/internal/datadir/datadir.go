@@ -16,7 +16,6 @@ import (
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/remedy"
 	"github.com/orrery-io/orrery/server/internal/configerr"
-	"golang.org/x/sys/unix"
 )
 
 // The entries of a data directory, apart from LOCK.
@@ -128,7 +127,7 @@ func lockDir(path, version, inUseAdvice string) (*Dir, error) {
 		return nil, explainPathError(abs, err)
 	}
 	d := &Dir{path: abs, programVersion: version, lockFile: lock}
-	if err := d.acquireLock(unix.LOCK_EX, inUseAdvice); err != nil {
+	if err := d.acquireLock(lockExclusive, inUseAdvice); err != nil {
 		return nil, err
 	}
 	// Write the process ID to the lock file, so that an operator can find the process that holds
@@ -155,7 +154,7 @@ func lockDirReadOnly(path, version, inUseAdvice string) (*Dir, error) {
 	case err != nil:
 		return nil, explainPathError(abs, err)
 	}
-	if err := d.acquireLock(unix.LOCK_SH, inUseAdvice); err != nil {
+	if err := d.acquireLock(lockShared, inUseAdvice); err != nil {
 		return nil, err
 	}
 	return d, nil
@@ -163,12 +162,12 @@ func lockDirReadOnly(path, version, inUseAdvice string) (*Dir, error) {
 
 // acquireLock locks the lock file in the given flock mode. It closes the file if that fails.
 func (d *Dir) acquireLock(mode int, inUseAdvice string) error {
-	err := unix.Flock(int(d.lockFile.Fd()), mode|unix.LOCK_NB)
+	err := tryLock(d.lockFile, mode)
 	if err == nil {
 		return nil
 	}
 	defer d.lockFile.Close()
-	if errors.Is(err, unix.EWOULDBLOCK) {
+	if errors.Is(err, syscall.EWOULDBLOCK) {
 		return fmt.Errorf("the data directory %s is in use by another node%s; %s", d.path, d.describeLockHolder(), inUseAdvice)
 	}
 	return explainPathError(d.path, err)
@@ -176,7 +175,7 @@ func (d *Dir) acquireLock(mode int, inUseAdvice string) error {
 
 // describeLockHolder describes the process that holds the lock, for an error message.
 func (d *Dir) describeLockHolder() string {
-	if unix.Flock(int(d.lockFile.Fd()), unix.LOCK_SH|unix.LOCK_NB) == nil {
+	if tryLock(d.lockFile, lockShared) == nil {
 		return " or a recovery dry run" // a shared lock means a dry run, which does not write its process ID to the lock file
 	}
 	b, err := os.ReadFile(d.lockFile.Name())

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"syscall"
 
 	"github.com/orrery-io/orrery/internal/remedy"
 )
@@ -109,14 +108,6 @@ func dataDirOwner(path string) (uid int, known bool) {
 	_, err = os.Lstat(filepath.Join(path, RebuildDir))
 	rebuilding := err == nil
 	return ownerID(info), ownerID(info) != 0 || !rebuilding
-}
-
-// ownerID returns the user ID of a file's owner, or 0 if the file system does not report one.
-func ownerID(info fs.FileInfo) int {
-	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
-		return int(stat.Uid)
-	}
-	return 0
 }
 
 // userName returns the name of a user, or the numeric ID if the user has no name.

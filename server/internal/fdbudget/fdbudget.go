@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"syscall"
 
 	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/memory"
@@ -80,11 +79,10 @@ func allocateDescriptors(b *memory.Budget, limit, inUse, clients int) (Limits, e
 // Compute does not try to raise the open file limit, because the Go runtime has already raised the
 // soft limit to the hard limit.
 func Compute(ctx context.Context, b *memory.Budget, requested int, log *slog.Logger) (l Limits, err error) {
-	var rlimit syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &rlimit); err != nil {
-		return l, fmt.Errorf("read the limit on open files: %w", err)
+	limit, err := openFileLimit()
+	if err != nil {
+		return l, err
 	}
-	limit := int(min(rlimit.Cur, 1<<30))
 	open, _ := os.ReadDir("/dev/fd") // count the descriptors that are already open, such as inherited ones or those of an embedding program
 	desired := cmp.Or(requested, maxConnectionsForMemory(b))
 	if l, err = allocateDescriptors(b, limit, len(open), desired); err != nil {

@@ -18,7 +18,6 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 	"github.com/prometheus/client_golang/prometheus"
-	"golang.org/x/sys/unix"
 )
 
 // The backups directory may be on another file system, through a mount point or a link. That file
@@ -124,12 +123,6 @@ func (s *Service) Write(ctx context.Context, path string, madeAt time.Time) (bac
 	}
 	defer os.Remove(staged)
 	return info, copyDurably(ctx, staged, path)
-}
-
-// sameFileSystem reports whether two directories exist and are on the same device.
-func sameFileSystem(a, b string) bool {
-	var x, y unix.Stat_t
-	return unix.Stat(a, &x) == nil && unix.Stat(b, &y) == nil && x.Dev == y.Dev
 }
 
 // copyDurably copies a file and syncs the copy. The target appears only when it is complete.

@@ -1,0 +1,5 @@
+//go:build !unix
+
+package localbackup
+
+func sameFileSystem(_, _ string) bool { return false }

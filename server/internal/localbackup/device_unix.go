@@ -1,0 +1,11 @@
+//go:build unix
+
+package localbackup
+
+import "golang.org/x/sys/unix"
+
+// sameFileSystem reports whether two directories exist and are on the same device.
+func sameFileSystem(a, b string) bool {
+	var x, y unix.Stat_t
+	return unix.Stat(a, &x) == nil && unix.Stat(b, &y) == nil && x.Dev == y.Dev
+}
