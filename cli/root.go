@@ -78,7 +78,7 @@ Exit codes:
 			root.AddCommand(c)
 		}
 	}
-	root.AddCommand(newVersionCmd(a), newDemoAgentCmd(a))
+	root.AddCommand(newVersionCmd(a), newDemoAgentCmd(a), newManCmd())
 	registerSuggestions(root)
 	a.registerCompletions(root)
 	flagtypes.RejectRepeatedFlags(root)
