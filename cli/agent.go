@@ -76,7 +76,7 @@ func newAgentCmd(a *app) *cobra.Command {
 				return err
 			}
 			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
-			ctx, ended, err := a.runUpdaterIfEnabled(cmd.Context(), &builtins.selfUpdate, cfg.Log)
+			ctx, ended, err := a.runUpdaterIfEnabled(cmd.Context(), &builtins.selfUpdate, drain, cfg.Log)
 			if ended || err != nil {
 				return err
 			}

@@ -32,7 +32,7 @@ type selfUpdateConfig struct {
 //     call blocks until the updater is done, and then returns ended = true.
 //   - In the agent process, the call returns immediately. The returned context is cancelled when
 //     the updater asks the agent to stop.
-func (a *app) runUpdaterIfEnabled(ctx context.Context, u *selfUpdateConfig, log *slog.Logger) (_ context.Context, ended bool, err error) {
+func (a *app) runUpdaterIfEnabled(ctx context.Context, u *selfUpdateConfig, drain time.Duration, log *slog.Logger) (_ context.Context, ended bool, err error) {
 	if u.publicKeyFile == "" {
 		return ctx, false, nil
 	}
@@ -48,7 +48,7 @@ func (a *app) runUpdaterIfEnabled(ctx context.Context, u *selfUpdateConfig, log 
 	}
 	agentCtx, cancel := context.WithCancelCause(ctx)
 	if u.updaterClient = updater.Connect(func() { cancel(exit.ErrInterrupted) }, func() { a.flushAndExit(exit.Failure) }); u.updaterClient != nil {
-		return agentCtx, false, nil
+		return agentCtx, false, os.Unsetenv("NOTIFY_SOCKET") // the updater notifies systemd
 	}
 	cancel(nil)
 	path, err := os.Executable()
@@ -64,6 +64,9 @@ func (a *app) runUpdaterIfEnabled(ctx context.Context, u *selfUpdateConfig, log 
 		log.Warn("cannot hide the agent process from job commands", "error", err)
 	}
 	a.markStarted()
+	// systemd accepts notifications only from the main process, which is the updater.
+	a.notifyStarted("Running")
+	defer context.AfterFunc(ctx, func() { a.notifyDraining(drain) })()
 	streams := a.daemonOutput.Load()
 	code, err := updater.Run(ctx, updater.Config{ExecutablePath: path, Args: os.Args[1:], Log: log, Stdout: streams.unqueuedStdout, Stderr: streams.unqueuedStderr})
 	if err == nil && code != 0 {

@@ -76,6 +76,7 @@ func (a *app) runWithRestartOnResync(ctx context.Context, run func() error) erro
 
 func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.Context, *server.Server) error) error {
 	cfg.Tracing.FromEnvironment = true
+	a.notifySystemd("STATUS=Opening the database")
 	srv, err := server.New(cfg)
 	a.markStarted()
 	if errors.Is(err, server.ErrConfig) {
@@ -88,7 +89,8 @@ func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.
 	nodeCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	if cfg.Watchdog > 0 { // only `orrery server` reloads on SIGHUP, and it is the only command that sets Watchdog
-		defer a.hangupHandler.OnReload(func() { srv.Reload(nodeCtx) })()
+		a.hangupHandler.OnReload(func() { srv.Reload(nodeCtx) })
+		defer a.hangupHandler.OnReload(func() {}) // a reload must not stop a node that is restarting to resynchronize
 	}
 	ended := make(chan error, 1)
 	go func() {
@@ -129,10 +131,13 @@ func (a *app) waitNodeReady(ctx context.Context, srv *server.Server, cfg server.
 	for {
 		select {
 		case <-srv.Ready():
+			a.notifyStarted("Listening at " + srv.URL())
 			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-notice:
+			// The operator may not start the other nodes until `systemctl start` has returned.
+			a.notifyStarted("Waiting to join the cluster and catch up")
 			a.out.StderrPrintf("waiting for the other nodes; check with `orrery cluster status --addr %s`, or press Ctrl-C to stop\n", loopbackURL(srv))
 		}
 	}
@@ -142,9 +147,11 @@ func (a *app) waitNodeReady(ctx context.Context, srv *server.Server, cfg server.
 // the running jobs are given to finish.
 func (a *app) runAgentWithDrainNotice(ctx context.Context, ag *agent.Agent, drain time.Duration) error {
 	a.markStarted()
+	a.notifyStarted("Running") // do not wait for a connection, because local schedules run without one
 	noticePrinted := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(noticePrinted)
+		a.notifyDraining(drain)
 		a.out.StderrPrintf("stopping; running jobs have %s to finish (press Ctrl-C again to exit immediately)\n", output.FormatElapsed(drain))
 	})
 	err := ag.Run(ctx)

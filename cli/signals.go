@@ -20,16 +20,11 @@ type SIGHUPHandler struct {
 	reloadFunc func()
 }
 
-// OnReload arranges for f to be called on each SIGHUP. Call the returned function to unregister f.
-func (h *SIGHUPHandler) OnReload(f func()) (end func()) {
+// OnReload arranges for f to be called on each SIGHUP. It replaces the previous function.
+func (h *SIGHUPHandler) OnReload(f func()) {
 	if h == nil {
-		return func() {}
+		return
 	}
-	h.setReload(f)
-	return func() { h.setReload(nil) }
-}
-
-func (h *SIGHUPHandler) setReload(f func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.reloadFunc = f

@@ -69,7 +69,7 @@ func TestSearchFindsStandardTerms(t *testing.T) {
 		"graceful shutdown": "guides/graceful-shutdown",
 		"delayed job":       "guides/jobs",
 		"retries exhausted": "guides/dead-letter-queue",
-		"systemd":           "operations/cluster",
+		"systemd":           "operations/systemd",
 		"prometheus":        "operations/prometheus",
 		"quorum":            "operations/high-availability",
 		"high availability": "operations/high-availability",
