@@ -1,10 +1,14 @@
 # Common development tasks. Only Go and git are needed for `build` and `test`.
 
-.PHONY: build test lint generate check test-long test-mutants bench
+.PHONY: build release test lint generate check test-long test-mutants bench
 
 # Build ./orrery as a static binary.
 build:
 	CGO_ENABLED=0 go build -trimpath -o orrery .
+
+# Build the archives, packages and SDKs in dist/. See docs/internals/releasing.md.
+release:
+	scripts/goreleaser.sh release --clean --snapshot
 
 # Run the default tests (three to four minutes on two cores).
 test:
@@ -28,7 +32,7 @@ check:
 
 # Run the full-size tests, the fuzzers, a full chaos run and the benchmark tools' own tests.
 test-long:
-	scripts/check.sh long-tests long-race fuzz long-chaos long-pages long-python long-node long-relay long-prometheus long-tracing bench-tools
+	scripts/check.sh long-tests long-race fuzz long-chaos long-pages long-python long-node long-release long-systemd long-relay long-prometheus long-tracing bench-tools
 
 # Remove one safeguard at a time and check that a test fails. Run it as root.
 test-mutants:

@@ -31,6 +31,8 @@
 #   fuzz        every fuzz test, for ORRERY_FUZZ_TIME each (default 5s)
 #   long-chaos  a longer chaos run (scripts/chaos.sh --soak runs for as long as you like)
 #   long-pages  every page of the dashboard, on states from the simulation
+#   long-release every release file for every platform, built twice and compared
+#   long-systemd the deb and its units under a real systemd (needs root)
 #   long-node   the Node.js SDK, with every combination of handler kind and compiler
 #   long-python the Python SDK, with every combination of test and agent
 #   long-relay  orrery-relay and the outbox helpers, with PostgreSQL, Redis and RabbitMQ
@@ -128,7 +130,7 @@ step_release() {
 	use_binary
 	if [[ $(go env GOOS) == linux ]]; then go run scripts/static.go "$ORRERY_BINARY"; fi
 	"$ORRERY_BINARY" version
-	scripts/release.sh --check
+	scripts/release/reproduce.sh
 	scripts/module.sh
 }
 
@@ -189,6 +191,8 @@ step_long_race() {
 		-run 'TestNodeKilled$|TestLossyLinksLoseNoAttempts|TestPartitions|TestConcurrentUniqueSubmissions' ./server ./agentconn/relay ./cluster/clustertest
 }
 step_long_pages() { use_binary && ORRERY_TEST_LONG=1 scripts/dashboard.sh --simulated; }
+step_long_release() { use_binary && scripts/release/reproduce.sh --all; }
+step_long_systemd() { use_binary && scripts/release/systemd.sh "$ORRERY_BINARY"; }
 step_long_node() { use_binary && ORRERY_TEST_LONG=1 scripts/sdk-node.sh; }
 step_long_python() { ORRERY_TEST_LONG=1 step_python; }
 step_long_chaos() { scripts/chaos.sh --quick && scripts/chaos.sh --sdks-full; }

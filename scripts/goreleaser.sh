@@ -1,0 +1,36 @@
+#!/usr/bin/env bash
+#
+# Runs the pinned GoReleaser with the given arguments. It publishes nothing.
+#
+#   scripts/goreleaser.sh release --clean              build the tagged commit
+#   scripts/goreleaser.sh release --clean --snapshot   build the working tree
+#
+# Environment variables:
+#   DIST      the output directory (default: dist), which --clean deletes first
+#   TARGETS   the platforms, such as linux_amd64,darwin_arm64 (default: all)
+#   VERSION   the version of a snapshot, such as 0.1.0
+
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+umask 022
+
+goreleaser=$(scripts/release/tool.sh goreleaser)
+dist=${DIST:-dist}
+
+# ASSETS holds the generated files. GoReleaser's patterns must be relative to the repository.
+ASSETS=$(mktemp -d .release.XXXXXX)
+trap 'rm -rf "$ASSETS"' EXIT
+SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
+export ASSETS SOURCE_DATE_EPOCH TZ=UTC
+
+# GoReleaser does not read the commit or the tag of a repository that has no remote.
+if [[ -z $(git remote) ]]; then
+	export GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=remote.origin.url GIT_CONFIG_VALUE_0=https://github.com/orrery-io/orrery
+fi
+
+# GoReleaser has no flags or templates for these two settings.
+sed "${TARGETS:+s/targets: .*/targets: [$TARGETS]/}" .goreleaser.yaml >"$ASSETS/config.yaml"
+echo "dist: '$dist'" >>"$ASSETS/config.yaml"
+
+"$goreleaser" "$@" --config "$ASSETS/config.yaml"
+if [[ -e $dist/SHA256SUMS ]]; then find "$ASSETS" -path '*/sdks/*' -exec cp {} "$dist" \;; fi

@@ -1,0 +1,32 @@
+#!/usr/bin/env bash
+#
+# Prints the path of a pinned release tool: goreleaser or syft. The first call installs the tool from
+# conda-forge into your cache directory. Without micromamba, the tool must be on your PATH.
+
+set -euo pipefail
+
+case ${1-} in
+goreleaser) version=2.11.2 ;;
+syft) version=1.44.0 ;;
+*)
+	echo "usage: scripts/release/tool.sh goreleaser|syft" >&2
+	exit 2
+	;;
+esac
+
+if ! command -v micromamba >/dev/null; then
+	command -v "$1" && exit
+	echo "release/tool.sh: $1 is missing; install micromamba or $1 $version" >&2
+	exit 1
+fi
+
+env=${XDG_CACHE_HOME:-$HOME/.cache}/orrery/$1-$version
+mkdir -p "$(dirname "$env")"
+exec 9>"$env.lock"
+if command -v flock >/dev/null; then flock 9; fi
+if [[ ! -e $env/complete ]]; then
+	rm -rf "$env"
+	micromamba create --quiet --yes --prefix "$env" --channel conda-forge "$1=$version" >&2
+	touch "$env/complete"
+fi
+echo "$env/bin/$1"
