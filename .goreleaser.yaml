@@ -67,6 +67,7 @@ sboms:
   - artifacts: binary
     documents: ["orrery_{{ .Version }}_{{ .Os }}_{{ .Arch }}.cdx.json"]
     cmd: bash
+    env: ["SYFT={{ .Env.SYFT }}"]
     args: ["{{ .Env.PWD }}/scripts/release/sbom.sh", $artifact, $document, "{{ .Version }}"]
 
 checksum:

@@ -15,13 +15,14 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 umask 022
 
 goreleaser=$(scripts/release/tool.sh goreleaser)
+if [[ ${1-} == release && $* != *--skip*sbom* ]]; then SYFT=$(scripts/release/tool.sh syft); fi
 dist=${DIST:-dist}
 
 # ASSETS holds the generated files. GoReleaser's patterns must be relative to the repository.
 ASSETS=$(mktemp -d .release.XXXXXX)
 trap 'rm -rf "$ASSETS"' EXIT
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
-export ASSETS SOURCE_DATE_EPOCH TZ=UTC
+export ASSETS SOURCE_DATE_EPOCH SYFT TZ=UTC
 
 # GoReleaser does not read the commit or the tag of a repository that has no remote.
 if [[ -z $(git remote) ]]; then

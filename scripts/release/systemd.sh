@@ -12,6 +12,8 @@ set -euo pipefail
 # await COMMAND... waits up to a minute for the command to succeed.
 await() {
 	local deadline=$((SECONDS + 60))
+	local -
+	set +x
 	until "$@" &>/dev/null; do
 		((SECONDS < deadline)) || { echo "timed out: $*" >&2 && return 1; }
 		sleep 0.2
@@ -97,6 +99,11 @@ check() {
 	kill -KILL "$pid"
 	await property_is orrery-server NRestarts 1
 	await orrery job show 1
+
+	: A rescue file outlives the node that saved it.
+	rm -r /var/lib/orrery/db
+	await property_is orrery-server NRestarts 2
+	ls /tmp/orrery-rescue-*/*.db
 
 	: Purging the package stops the node and keeps its data.
 	dpkg --purge orrery
