@@ -128,6 +128,7 @@ func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 	flags.StringVar(&cfg.HeartbeatURLFile, "heartbeat-url-file", "", "`file` with the URL of a dead man's switch, which the leader requests while the cluster accepts writes")
 	flags.Var(flagtypes.DurationOrOff(&cfg.HeartbeatEvery, time.Second), "heartbeat-every", "interval between requests to the heartbeat URL, or off (default 1m)")
 	flags.BoolVar(&cfg.TLSAuto, "tls-auto", false, "serve HTTPS with a certificate from a CA that is derived from --cluster-key-file; see \"orrery cluster ca\"")
+	flags.StringSliceVar(&cfg.TLSNames, "tls-names", nil, "additional comma-separated host `names` or IP addresses for the --tls-auto certificate, such as a load balancer's name")
 	flags.StringVar(&cfg.TLSKey, "tls-key", "", "PEM `file` with the private key for --tls-cert")
 	flagtypes.RestrictRange(cmd, "bootstrap-expect", &cfg.BootstrapExpect, 0, maxBootstrapExpect, strconv.Itoa)
 	flagtypes.RestrictRange(cmd, "election-timeout", &cfg.ElectionTimeout, 50*time.Millisecond, time.Minute, flagtypes.FormatDuration)

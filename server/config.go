@@ -47,6 +47,9 @@ type Config struct {
 	// TLSAuto serves HTTPS with a certificate from a CA that is derived from the cluster key. It
 	// requires ClusterKeyFile, even on a standalone node, and excludes TLSCert and TLSKey.
 	TLSAuto bool
+	// TLSNames lists additional host names and IP addresses for the automatic certificate, such as the
+	// name of a load balancer. It requires TLSAuto.
+	TLSNames []string
 	// Insecure allows plain HTTP on an address other than loopback. A token is still required, and
 	// is sent unencrypted.
 	Insecure bool

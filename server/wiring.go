@@ -36,7 +36,7 @@ func (s *Server) loadSecrets(ctx context.Context) (err error) {
 	s.secrets, err = secrets.Load(ctx, secrets.Config{
 		Token: s.cfg.Token, TokenFile: s.cfg.TokenFile, TLSCert: s.cfg.TLSCert, TLSKey: s.cfg.TLSKey,
 		SecretsKeyFile: s.cfg.SecretsKeyFile, CreateSecretsKey: s.cfg.CreateSecretsKey, DataDir: s.cfg.Data,
-		TLSAuto: s.cfg.TLSAuto, ClusterKeyFile: s.cfg.ClusterKeyFile, Addresses: []string{s.cfg.HTTP, s.cfg.HTTPAdvertise, s.cfg.Advertise},
+		TLSAuto: s.cfg.TLSAuto, TLSNames: s.cfg.TLSNames, ClusterKeyFile: s.cfg.ClusterKeyFile, Addresses: []string{s.cfg.HTTP, s.cfg.HTTPAdvertise, s.cfg.Advertise},
 		Reloader: s.configReloader, Log: s.log, Registerer: s.metricsRegistry,
 	})
 	return err

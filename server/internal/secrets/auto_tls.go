@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +20,9 @@ import (
 // renewBefore is how long before its expiry an automatic certificate is replaced.
 const renewBefore = 180 * 24 * time.Hour
 
+// dnsName matches a host name with an optional leading wildcard.
+var dnsName = regexp.MustCompile(`^(\*\.)?[\w-]+(\.[\w-]+)*$`)
+
 // loadAutoTLS issues the API's certificate from the cluster key.
 func (s *Secrets) loadAutoTLS(ctx context.Context) error {
 	cfg := &s.cfg
@@ -29,11 +33,16 @@ func (s *Secrets) loadAutoTLS(ctx context.Context) error {
 		return configerr.Errorf("--tls-auto issues the certificate from the cluster key; set --cluster-key-file FILE, " +
 			"and if no node has a key yet, create it with `orrery cluster key --out FILE`")
 	}
+	for _, name := range cfg.TLSNames {
+		if net.ParseIP(name) == nil && !dnsName.MatchString(name) {
+			return configerr.Errorf("--tls-names contains %q; use a host name or IP address without a scheme or port, such as orrery.example.com", name)
+		}
+	}
 	ring, err := keyring.Load(cfg.ClusterKeyFile)
 	if err != nil {
 		return err
 	}
-	hosts := certificateHosts(cfg.Addresses)
+	hosts := append(certificateHosts(cfg.Addresses), cfg.TLSNames...)
 	c := NewCertificate("", "", cfg.Registerer)
 	c.issue = func() (*tls.Certificate, error) { return ring.IssueHTTPSCert(hosts, time.Now()) }
 	if err := c.reissue(); err != nil {

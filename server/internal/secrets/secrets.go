@@ -23,6 +23,7 @@ type Config struct {
 	CreateSecretsKey bool
 	DataDir          string
 	TLSAuto          bool
+	TLSNames         []string
 	ClusterKeyFile   string
 	Addresses        []string // the addresses and URLs that an automatic certificate must cover
 	Reloader         *reload.Registry
@@ -70,6 +71,8 @@ func (s *Secrets) load(ctx context.Context) (err error) {
 		s.Tokens = token.NewSet(token.Token{Name: "default", Secret: cfg.Token})
 	}
 	switch {
+	case len(cfg.TLSNames) > 0 && !cfg.TLSAuto:
+		return configerr.Errorf("--tls-names applies only to automatic certificates; add --tls-auto or remove --tls-names")
 	case cfg.TLSAuto:
 		return s.loadAutoTLS(ctx)
 	case cfg.TLSCert == "" && cfg.TLSKey == "":
