@@ -1,0 +1,18 @@
+# Build this image with scripts/image.sh, which prepares the build context.
+FROM scratch
+
+LABEL org.opencontainers.image.title="Orrery" \
+      org.opencontainers.image.description="A job orchestrator in one binary"
+
+COPY root/ /
+# A new named volume inherits the owner of /var/lib/orrery.
+COPY --chown=65532:65532 state/ /var/lib/
+
+# Kubernetes can enforce runAsNonRoot only for a numeric user.
+USER 65532:65532
+WORKDIR /var/lib/orrery
+# The data is in a subdirectory of the volume, because a node writes rescue files next to its data directory.
+ENV PATH=/usr/bin HOME=/var/lib/orrery ORRERY_DATA=/var/lib/orrery/data
+EXPOSE 7700 7701 7701/udp
+ENTRYPOINT ["/usr/bin/orrery"]
+CMD ["--help"]
