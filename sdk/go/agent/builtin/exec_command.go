@@ -128,17 +128,21 @@ func (p *execPayload) needsWorkdir() bool {
 
 // buildCommand resolves the program's path, working directory and environment.
 func (h *execHandler) buildCommand(payload *execPayload, p *execProcess) (*supervise.Command, error) {
+	account, err := loginAccount(payload.User, p.runAsUser)
+	if err != nil {
+		return nil, err
+	}
 	dir, base := payload.Dir, ""
 	switch {
 	case p.workdir != nil:
 		base = p.workdir.path
-	case dir == "" && p.runAsUser != nil:
-		base = p.runAsUser.defaultDir()
+	case dir == "" && account != nil:
+		base = account.defaultDir()
 	}
 	if !filepath.IsAbs(dir) {
 		dir = filepath.Join(base, dir)
 	}
-	dir, err := filepath.Abs(dir)
+	dir, err = filepath.Abs(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -158,7 +162,9 @@ func (h *execHandler) buildCommand(payload *execPayload, p *execProcess) (*super
 	own := h.inheritedEnv(os.Environ())
 	if p.runAsUser != nil {
 		cmd.User = &p.runAsUser.User
-		own = append(own, "HOME="+p.runAsUser.home, "USER="+p.runAsUser.name, "LOGNAME="+p.runAsUser.name)
+	}
+	if account != nil {
+		own = append(own, "HOME="+account.home, "USER="+account.name, "LOGNAME="+account.name)
 	}
 	cmd.Env = buildEnv(append(own, h.clusterEnv...), dir, payload.Env, p.job.RawJob)
 	return cmd, nil

@@ -56,6 +56,20 @@ func resolveUser(name, group string, allowed []string) (*processUser, error) {
 	return newProcessUser(u, group, len(allowed) > 0)
 }
 
+// loginAccount returns the user that determines a program's HOME, USER, LOGNAME and default working
+// directory, or nil if the program inherits them. A payload that names a user gets the same values
+// whether or not the agent has to switch to that user.
+func loginAccount(requested string, runAs *processUser) (*processUser, error) {
+	if runAs != nil || requested == "" {
+		return runAs, nil
+	}
+	own, err := user.Current()
+	if err != nil {
+		return nil, fmt.Errorf("look up the agent's user: %w", err)
+	}
+	return &processUser{name: own.Username, home: own.HomeDir}, nil
+}
+
 // newProcessUser returns a processUser with the user and group IDs of u. If the "group" argument is
 // not empty, that group replaces the user's primary group. If "members" is true, u must be a member
 // of that group.
