@@ -61,7 +61,7 @@ Exit codes:
 		commands []*cobra.Command
 	}{
 		{"Nodes and agents:", []*cobra.Command{newDemoCmd(a), newDevCmd(a), newServerCmd(a), newAgentCmd(a)}},
-		{"Jobs:", []*cobra.Command{newJobCmd(a), newBatchCmd(a), newScheduleCmd(a), newDeadCmd(a), newOperationCmd(a)}},
+		{"Jobs:", []*cobra.Command{newJobCmd(a), newBatchCmd(a), newScheduleCmd(a), newImportCmd(a), newDeadCmd(a), newOperationCmd(a)}},
 		{"Workflows:", []*cobra.Command{newWorkflowCmd(a), newRunCmd(a), newRolloutCmd(a)}},
 		{"Configuration:", []*cobra.Command{newQueueCmd(a), newTypeCmd(a), newLimitCmd(a), newTwinCmd(a), newSecretCmd(a), newChannelCmd(a)}},
 		{"Monitoring:", []*cobra.Command{newDoctorCmd(a), newTopCmd(a), newStatsCmd(a), newHistoryCmd(a), newAgentsCmd(a), newEventsCmd(a), newAlertCmd(a), newAuditCmd(a)}},

@@ -37,6 +37,7 @@
 #   long-python the Python SDK, with every combination of test and agent
 #   long-relay  orrery-relay and the outbox helpers, with PostgreSQL, Redis and RabbitMQ
 #   long-containers  the container image, the Compose file and the Helm chart (needs root)
+#   long-crontab  imported crontabs of ten Debian packages, compared with the real cron (needs root)
 #   long-tracing one trace through all three SDKs, received by an OpenTelemetry Collector
 #   long-prometheus  the alert rules and the Grafana dashboard's queries, with Prometheus and three nodes
 #   bench-tools the benchmark programs build and work
@@ -241,6 +242,7 @@ step_relay() {
 }
 step_long_relay() { use_binary && scripts/relay.sh; }
 step_long_containers() { use_binary && scripts/containers.sh; }
+step_long_crontab() { use_binary && scripts/crontab.sh; }
 step_long_tracing() { use_binary && scripts/tracing.sh; }
 step_long_prometheus() { use_binary && scripts/prometheus.sh; }
 

@@ -1,0 +1,175 @@
+package cli
+
+import (
+	"cmp"
+	"maps"
+	"os"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/crontab"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/spf13/cobra"
+)
+
+const maxCrontabBytes = 256 << 10
+
+func newImportCmd(a *app) *cobra.Command {
+	cmd := asCommandGroup(&cobra.Command{Use: "import", Short: "Convert another scheduler's configuration to resource files"})
+	cmd.AddCommand(newImportCrontabCmd(a))
+	return cmd
+}
+
+type importCrontabFlags struct {
+	config crontab.Config
+	user   string
+	system bool
+}
+
+func newImportCrontabCmd(a *app) *cobra.Command {
+	var f importCrontabFlags
+	cmd := &cobra.Command{
+		Use:   "crontab PATH...",
+		Short: "Convert crontabs to schedules",
+		Long: `Convert crontabs to schedules, and print them as YAML for "orrery apply". The command does
+not need a running node and does not change the crontabs.
+
+PATH is a file, a directory, or - for stdin. /etc/crontab and the files in a cron.d directory
+have a user column. A file in /var/spool/cron belongs to the user that it is named after.
+Any other file is treated as your own crontab, unless you pass --user or --system.
+
+Warnings on stderr describe behavior that cannot be preserved. If any line is invalid, the
+command fails and prints no schedules.`,
+		Example: `  crontab -l | orrery import crontab - > cron.yaml
+  orrery import crontab /etc/crontab /etc/cron.d --mailto root=ops > cron.yaml
+  orrery import crontab db1.cron --host db1 --user postgres --timezone UTC --dialect cronie`,
+		Args:              requireArgCount(1, -1, "one or more files or directories, or - for stdin"),
+		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
+		RunE: func(_ *cobra.Command, paths []string) error {
+			f.config.Namespace = a.namespaceFlag
+			importer, err := f.newImporter()
+			if err != nil {
+				return err
+			}
+			if err := a.readCrontabs(importer, &f, paths); err != nil {
+				return err
+			}
+			return a.printImportedCrontabs(importer, &f.config)
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&f.config.Host, "host", "", "run the jobs on the agent whose host label has this `name` (default: this machine's hostname)")
+	flags.StringVar(&f.config.Timezone, "timezone", "", "time `zone` of the cron daemon (default: this machine's time zone)")
+	flags.StringVar((*string)(&f.config.Dialect), "dialect", "", "cron `implementation`: debian or cronie (default: debian on Debian and its derivatives, otherwise cronie)")
+	flags.StringVar(&f.user, "user", "", "treat every file as the crontab of this `user`")
+	flags.BoolVar(&f.system, "system", false, "treat every file as a system crontab, which has a user column")
+	flags.Var(flagtypes.KeyValues(&f.config.Env), "env", "default environment variable, such as LANG=C.UTF-8; may be repeated")
+	flags.Var(flagtypes.KeyValues(&f.config.Channels), "mailto", "replace a recipient's mail with failure alerts to a channel, such as root=ops; may be repeated")
+	return cmd
+}
+
+// newImporter validates the flags and takes their defaults from this machine.
+func (f *importCrontabFlags) newImporter() (*crontab.Importer, error) {
+	if f.system && f.user != "" {
+		return nil, exit.Usagef("--system and --user cannot be combined, because a system crontab specifies a user on each line")
+	}
+	cfg, root := &f.config, os.DirFS("/")
+	for _, channel := range slices.Sorted(maps.Values(cfg.Channels)) {
+		if problem := job.ValidateChannelName(channel); problem != "" {
+			return nil, exit.Usagef("--mailto: channel name %q %s", channel, problem)
+		}
+	}
+	hostname, _ := os.Hostname()
+	if cfg.Host = cmp.Or(cfg.Host, hostname); cfg.Host == "" {
+		return nil, exit.Usagef("cannot determine this machine's hostname; pass --host")
+	}
+	if cfg.Timezone = cmp.Or(cfg.Timezone, crontab.DetectTimezone(root)); cfg.Timezone == "" {
+		return nil, exit.Usagef("cannot determine this machine's time zone; pass --timezone")
+	}
+	cfg.Dialect, cfg.Now = cmp.Or(cfg.Dialect, crontab.DetectDialect(root)), time.Now()
+	importer, err := crontab.NewImporter(*cfg)
+	if err != nil {
+		return nil, exit.Usagef("%s", err)
+	}
+	if cfg.Host == hostname {
+		importer.CheckPAMEnvironment(root)
+	}
+	return importer, nil
+}
+
+// readCrontabs adds the crontabs at paths to the importer. It reads each file only once.
+func (a *app) readCrontabs(importer *crontab.Importer, f *importCrontabFlags, paths []string) error {
+	owner, explicit := f.user, f.system || f.user != ""
+	if !explicit {
+		current, err := user.Current()
+		if err != nil {
+			return exit.Failuref("pass --user or --system", "look up the current user: %s", err)
+		}
+		owner = current.Username
+	}
+	seen := map[string]bool{}
+	add := func(file crontab.File, source string) error {
+		absolute, err := filepath.Abs(file.Path)
+		if err != nil || seen[absolute] {
+			return err
+		}
+		seen[absolute] = true
+		content, err := a.readLiteralFileOrStdin(source, maxCrontabBytes)
+		if err != nil {
+			return err
+		}
+		if explicit {
+			file.User = owner
+		}
+		importer.Add(file, string(content))
+		return nil
+	}
+	for _, path := range paths {
+		if path == "-" {
+			if err := add(crontab.File{Path: "<stdin>", User: owner}, "-"); err != nil {
+				return err
+			}
+			continue
+		}
+		files, ignored, err := crontab.Find(path, f.config.Dialect, owner)
+		if err != nil {
+			return exit.Failuref("", "%s", err)
+		}
+		for _, path := range ignored {
+			a.out.StderrPrintf("warning: %s: skipped: cron ignores files with this name or type\n", path)
+		}
+		for _, file := range files {
+			if err := add(file, "@"+file.Path); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (a *app) printImportedCrontabs(importer *crontab.Importer, cfg *crontab.Config) error {
+	for _, d := range importer.Warnings {
+		a.out.StderrPrintf("warning: %s\n", d)
+	}
+	for _, d := range importer.Errors {
+		a.out.StderrPrintf("error: %s\n", d)
+	}
+	switch {
+	case len(importer.Errors) > 0:
+		return exit.Failuref("correct or comment out those lines, or check --dialect", "nothing was converted, because some lines are invalid in the %s dialect", cfg.Dialect)
+	case len(importer.Schedules) == 0:
+		return exit.Failuref("", "found no crontab entries that can be converted")
+	}
+	a.out.StderrPrintf("schedules: %d, alerts: %d, dialect: %s, default time zone: %s\n", len(importer.Schedules), len(importer.Alerts), cfg.Dialect, cfg.Timezone)
+	a.out.StderrPrintf("run `orrery agent --exec --slots 64 --label host=%s` as root or as the crontab's user\n", cfg.Host)
+	a.out.StderrPrintf("remove the entries from cron when you apply the schedules, or the commands will run twice\n")
+	if a.out.JSONMode {
+		return output.PrintJSONLines(a.out, importer.Resources())
+	}
+	return importer.WriteYAML(a.out)
+}

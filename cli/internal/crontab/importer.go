@@ -1,0 +1,271 @@
+package crontab
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/orrery-io/orrery/internal/cron"
+)
+
+// Dialect identifies the cron implementation whose behavior is preserved.
+type Dialect string
+
+// The supported dialects.
+const (
+	Debian Dialect = "debian"
+	Cronie Dialect = "cronie"
+)
+
+// maxTextBytes is the length of the longest command or assignment that Debian's cron accepts.
+const maxTextBytes = 998
+
+// maxVariables bounds the environment, which every schedule repeats.
+const maxVariables = 200
+
+var (
+	hostPattern   = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
+	userPattern   = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9._@\\$-]*$`)
+	secretPattern = regexp.MustCompile(`(?i)PASSW|_PASS$|_PWD$|SECRET|TOKEN$|_KEY$`)
+)
+
+// Config describes the machine that the crontabs come from.
+type Config struct {
+	Dialect Dialect
+	// Host is the value of the "host" label that agents must have. It also prefixes every name.
+	Host string
+	// Timezone is the IANA name of the machine's time zone.
+	Timezone string
+	// Namespace is optional.
+	Namespace string
+	// Env holds default variables, which a crontab can override.
+	Env map[string]string
+	// Channels maps mail recipients to notification channels.
+	Channels map[string]string
+	// Now starts the year that is checked for daylight saving time changes. It affects only warnings.
+	Now time.Time
+}
+
+// Diagnostic is a warning or an error about one line of a crontab.
+type Diagnostic struct {
+	Path    string
+	Line    int
+	Message string
+}
+
+// String returns the diagnostic in the form "path:line: message".
+func (d Diagnostic) String() string { return fmt.Sprintf("%s:%d: %s", d.Path, d.Line, d.Message) }
+
+// Importer collects the resources for the crontabs of one machine. It is not safe for concurrent use.
+type Importer struct {
+	Schedules []*Schedule
+	Alerts    []*Alert
+	// Warnings lists behavior that is not preserved or is likely to be unintended.
+	Warnings []Diagnostic
+	// Errors lists invalid lines. If there are any, the resources must not be used.
+	Errors []Diagnostic
+
+	cfg        Config
+	zone       *time.Location
+	nameCounts map[string]int
+}
+
+// NewImporter returns an error if the dialect, host or time zone is invalid.
+func NewImporter(cfg Config) (*Importer, error) {
+	if cfg.Dialect != Debian && cfg.Dialect != Cronie {
+		return nil, fmt.Errorf("unknown dialect %q; use debian or cronie", cfg.Dialect)
+	}
+	if !hostPattern.MatchString(cfg.Host) {
+		return nil, fmt.Errorf("invalid host %q; use up to 64 letters, digits, periods, underscores and hyphens", cfg.Host)
+	}
+	zone, err := loadZone(cfg.Timezone)
+	if err != nil {
+		return nil, err
+	}
+	return &Importer{cfg: cfg, zone: zone, nameCounts: map[string]int{}}, nil
+}
+
+// loadZone accepts the same names as a schedule's timezone field.
+func loadZone(name string) (*time.Location, error) {
+	rule, err := cron.New(cron.Config{Expressions: []string{"@daily"}, Zone: name})
+	if err != nil {
+		return nil, err
+	}
+	return rule.Location(), nil
+}
+
+// fileParser holds the settings that apply to the current line of a crontab.
+type fileParser struct {
+	out     *Importer
+	dialect Dialect
+	file    File
+	line    int
+	env     map[text]text
+	zone    *time.Location
+	// delayMinutes is the value of RANDOM_DELAY.
+	delayMinutes int
+}
+
+// Add converts one crontab.
+func (im *Importer) Add(file File, content string) {
+	p := fileParser{out: im, dialect: im.cfg.Dialect, file: file, zone: im.zone}
+	p.env = map[text]text{"SHELL": "/bin/sh", "PATH": "/usr/bin:/bin"}
+	if p.dialect == Cronie {
+		p.env["PATH"] += ":/usr/sbin:/sbin"
+	}
+	for name, value := range im.cfg.Env {
+		p.env[text(name)] = text(value)
+	}
+	for line := range strings.Lines(content) {
+		p.line++
+		if err := p.parseLine(line); err != nil {
+			im.Errors = append(im.Errors, Diagnostic{file.Path, p.line, err.Error()})
+		}
+	}
+}
+
+func (p *fileParser) warnf(format string, args ...any) {
+	p.out.Warnings = append(p.out.Warnings, Diagnostic{p.file.Path, p.line, fmt.Sprintf(format, args...)})
+}
+
+func (p *fileParser) parseLine(line string) error {
+	line, terminated := strings.CutSuffix(strings.TrimLeft(line, blanks), "\n")
+	switch {
+	case line == "" || line[0] == '#':
+		return nil
+	case !utf8.ValidString(line) || strings.Contains(line, "\x00"):
+		return errors.New("the line is not UTF-8 text; convert the file, for example with iconv")
+	case strings.HasSuffix(line, "\r"):
+		return errors.New("the line ends with a carriage return; convert the file to Unix line endings")
+	case !terminated:
+		return errors.New("cron ignores this line because it does not end with a newline; add a newline, or delete the line")
+	}
+	match := assignmentPattern.FindStringSubmatch(line)
+	if match == nil {
+		return p.parseEntry(line)
+	}
+	if p.dialect == Debian && len(line) > maxTextBytes {
+		return fmt.Errorf("the assignment exceeds cron's limit of %d bytes; set the variable in a script", maxTextBytes)
+	}
+	name := cmp.Or(match[1], match[2], match[3])
+	value, err := parseValue(match[4], p.dialect)
+	if err != nil {
+		return fmt.Errorf("variable %q: %w", name, err)
+	}
+	return p.setVariable(name, value)
+}
+
+func (p *fileParser) setVariable(name, value string) error {
+	switch {
+	case name == "LOGNAME", name == "USER" && p.dialect == Cronie:
+		p.warnf("%s is ignored, because cron always sets it to the user's name", name)
+		return nil
+	case p.dialect == Debian && (name == "CRON_TZ" || name == "RANDOM_DELAY"):
+		p.warnf("%s does not affect the schedules, because Debian's cron ignores it; if this crontab is for cronie, pass --dialect cronie", name)
+	case name == "CRON_TZ":
+		zone, err := loadZone(cmp.Or(strings.TrimPrefix(value, ":"), p.out.cfg.Timezone))
+		if err != nil {
+			return fmt.Errorf("CRON_TZ: %w", err)
+		}
+		p.zone = zone
+	case name == "RANDOM_DELAY":
+		minutes, err := strconv.Atoi(cmp.Or(value, "0"))
+		if err != nil || minutes < 0 || minutes > 24*60 {
+			return fmt.Errorf("RANDOM_DELAY is %q; use a number of minutes from 0 to 1440", value)
+		}
+		p.delayMinutes = minutes
+	case name == "TZ" && value != p.zone.String():
+		p.warnf("as in cron, TZ affects only the commands; the schedules use %s", p.zone)
+	case (name == "SHELL" || name == "HOME") && !strings.HasPrefix(value, "/"):
+		return fmt.Errorf("%s is %q; use an absolute path", name, value)
+	case name == "MAILTO":
+		for _, to := range splitRecipients(value) {
+			if p.out.cfg.Channels[to] == "" {
+				p.warnf("output goes to the job's log and is not mailed to %q; to be alerted of failures, pass --mailto %q", to, to+"=CHANNEL")
+			}
+		}
+	case secretPattern.MatchString(name):
+		p.warnf("anyone who can view the schedules can read %q; consider moving it to a secret with `orrery secret set`", name)
+	case name == "PATH" && strings.ContainsAny(value, "$~"):
+		p.warnf("as in cron, $ and ~ are not expanded in PATH")
+	}
+	if _, exists := p.env[text(name)]; !exists && len(p.env) >= maxVariables {
+		return fmt.Errorf("the crontab sets more than %d variables; set them in a script", maxVariables)
+	}
+	p.env[text(name)] = text(value)
+	return nil
+}
+
+func (p *fileParser) parseEntry(line string) error {
+	if p.dialect == Cronie {
+		line = strings.TrimPrefix(line, "-") // disables syslog messages
+	}
+	if first, _ := cutWord(line); first == "@reboot" {
+		p.warnf("skipped: @reboot has no equivalent; use a systemd service, or leave this line in the crontab")
+		return nil
+	}
+	fields, rest, err := cutTimeFields(line)
+	if err != nil {
+		return err
+	}
+	command, err := p.parseCommand(rest)
+	if err != nil {
+		return err
+	}
+	name := p.scheduleName(fields, command)
+	times, err := p.parseTimes(fields, name)
+	if err != nil {
+		return err
+	}
+	if !times.canFire() {
+		p.warnf("skipped: %q never matches, so cron never runs this command", strings.Join(fields, " "))
+		return nil
+	}
+	if times.differsAtClockChange(p.out.cfg.Now.In(p.zone)) {
+		p.warnf("when daylight saving time starts or ends in %s, %q can fire more or less often than in cron", p.zone, strings.Join(fields, " "))
+	}
+	return p.addSchedule(name, times, command)
+}
+
+// parseCommand parses the text after the time fields.
+func (p *fileParser) parseCommand(rest string) (*Payload, error) {
+	user := p.file.User
+	if first, after := cutWord(rest); user == "" {
+		if user, rest = first, after; !userPattern.MatchString(user) || rest == "" {
+			return nil, errors.New("expected a user and a command after the time fields; if the crontab has no user column, pass --user")
+		}
+	} else if first == "root" || first == "www-data" || first == user {
+		p.warnf("the command starts with the user name %q; if the crontab has a user column, pass --system", first)
+	}
+	if first, after := cutWord(rest); p.dialect == Cronie && first == "-n" {
+		rest = after // restricts mail to failures, which is how alerts work
+	}
+	switch {
+	case rest == "":
+		return nil, errors.New("expected a command after the time fields")
+	case rest[0] == '*' || rest[0] == '-':
+		return nil, fmt.Errorf("the command starts with %q; an entry has five time fields, and only cronie has the option -n", rest[:1])
+	case p.dialect == Debian && len(rest) > maxTextBytes:
+		return nil, fmt.Errorf("the command exceeds cron's limit of %d bytes; move it to a script", maxTextBytes)
+	}
+	command, stdin := splitCommand(rest, p.dialect)
+	if stdin != "" {
+		p.warnf(`as in cron, the text after the first %% is standard input; write \%% for a literal percent sign`)
+	}
+	shell := p.env["SHELL"]
+	switch operators := backgroundOperators(command); {
+	case operators["&"]:
+		p.warnf(`"&" starts a background process, which is killed when the shell exits; remove the "&", or end the command with "wait"`)
+	case operators["&>"] && p.dialect == Debian && strings.HasSuffix(string(shell), "/sh"):
+		p.warnf(`in Debian's /bin/sh, "&>FILE" starts a background process, which is killed when the shell exits; write ">FILE 2>&1"`)
+	}
+	return &Payload{
+		Argv: []text{shell, "-c", text(command)}, User: text(user), Dir: p.env["HOME"], Env: maps.Clone(p.env), Stdin: text(stdin),
+	}, nil
+}

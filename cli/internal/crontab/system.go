@@ -1,0 +1,113 @@
+package crontab
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+// File identifies a crontab.
+type File struct {
+	Path string
+	// User owns a user crontab. It is empty for a system crontab, which has a user column.
+	User string
+}
+
+var (
+	systemPathPattern = regexp.MustCompile(`/(etc/crontab|cron\.d/[^/]+)$`)
+	spoolPathPattern  = regexp.MustCompile(`/(spool/cron|cron/crontabs|cron/tabs)/[^/]+$`)
+	debianNamePattern = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
+	backupNamePattern = regexp.MustCompile(`^[.#]|(~|\.rpm(save|orig|new))$`)
+)
+
+// Find returns the crontab at path, or the crontabs in that directory. It derives each file's format
+// and owner from its location. A file in an unknown location belongs to defaultUser. The second
+// result lists the files that cron would ignore.
+func Find(path string, dialect Dialect, defaultUser string) (files []File, ignored []string, err error) {
+	paths := []string{path}
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, nil, err
+	}
+	if info.IsDir() {
+		if paths, ignored, err = listDirectory(path); err != nil {
+			return nil, nil, err
+		}
+	}
+	for _, path := range paths {
+		absolute, err := filepath.Abs(path)
+		if err != nil {
+			return nil, nil, err
+		}
+		name := filepath.Base(path)
+		system, spool := systemPathPattern.MatchString(filepath.ToSlash(absolute)), spoolPathPattern.MatchString(filepath.ToSlash(absolute))
+		switch {
+		case (system || spool || info.IsDir()) && backupNamePattern.MatchString(name),
+			system && dialect == Debian && !debianNamePattern.MatchString(name):
+			ignored = append(ignored, path)
+		case system:
+			files = append(files, File{Path: path})
+		case spool:
+			files = append(files, File{path, name})
+		default:
+			files = append(files, File{path, defaultUser})
+		}
+	}
+	return files, ignored, nil
+}
+
+// listDirectory separates a directory's regular files from its other entries. It omits hidden files.
+func listDirectory(dir string) (regular, other []string, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, entry := range entries {
+		path := filepath.Join(dir, entry.Name())
+		switch info, err := os.Stat(path); {
+		case strings.HasPrefix(entry.Name(), "."):
+		case err != nil && !errors.Is(err, fs.ErrNotExist):
+			return nil, nil, err
+		case err == nil && info.Mode().IsRegular():
+			regular = append(regular, path)
+		default:
+			other = append(other, path)
+		}
+	}
+	return regular, other, nil
+}
+
+// DetectDialect returns the usual cron implementation of the system with the given root directory.
+func DetectDialect(root fs.FS) Dialect {
+	if _, err := fs.Stat(root, "etc/debian_version"); err == nil {
+		return Debian
+	}
+	return Cronie
+}
+
+// DetectTimezone returns the name of the system's time zone, or "" if it is unknown. It ignores TZ,
+// because the caller's environment does not affect the cron daemon.
+func DetectTimezone(root fs.FS) string {
+	target, _ := fs.ReadLink(root, "etc/localtime")
+	if _, name, ok := strings.Cut(target, "zoneinfo/"); ok {
+		return strings.TrimPrefix(name, "posix/")
+	}
+	name, _ := fs.ReadFile(root, "etc/timezone")
+	return strings.TrimSpace(string(name))
+}
+
+// CheckPAMEnvironment warns about variables that cron may load through pam_env and that Config.Env lacks.
+func (im *Importer) CheckPAMEnvironment(root fs.FS) {
+	for _, path := range []string{"etc/environment", "etc/default/locale"} {
+		content, _ := fs.ReadFile(root, path) // both files are optional
+		for i, line := range strings.Split(string(content), "\n") {
+			name, _, isAssignment := strings.Cut(strings.TrimPrefix(strings.TrimSpace(line), "export "), "=")
+			if _, given := im.cfg.Env[name]; isAssignment && !given && !strings.HasPrefix(name, "#") {
+				im.Warnings = append(im.Warnings, Diagnostic{"/" + path, i + 1, "cron may pass " + name + " to commands; to keep it, pass --env " + name + "=VALUE"})
+			}
+		}
+	}
+}
