@@ -49,7 +49,11 @@ DIR. A workflow trigger can start a run from it. See /docs/guides/file-watch.
 
 Commands run as the agent's user. Use a dedicated user, or run the agent as root with
 --exec-user. /docs/reference/builtin-handlers describes each payload field, and what happens to a command
-when its job is cancelled or its agent is killed or disconnected.`
+when its job is cancelled or its agent is killed or disconnected.
+
+You can also set each flag with an environment variable, such as ORRERY_SLOTS for --slots, or
+in a YAML file (--config) that uses the flag names as keys. Flags override environment
+variables, which override the file.`
 
 func newAgentCmd(a *app) *cobra.Command {
 	var cfg agent.Config
@@ -63,7 +67,8 @@ func newAgentCmd(a *app) *cobra.Command {
 		Long:  agentHelp,
 		Example: `  orrery agent --exec --slots 8
   orrery agent --addr https://node1:7700,https://node2:7700 --token-file token \
-    --exec --queues build,default --group builders --label os=linux`,
+    --exec --queues build,default --group builders --label os=linux
+  orrery agent --config /etc/orrery/agent.yaml`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			err := noArgs()(cmd, args)
 			if e, ok := errors.AsType[*exit.Error](err); ok {
@@ -72,6 +77,9 @@ func newAgentCmd(a *app) *cobra.Command {
 			return err
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := a.loadConfig(cmd, &builtins.agentConfigFile, "context"); err != nil {
+				return err
+			}
 			if err := watch.validate(cmd); err != nil {
 				return err
 			}
@@ -123,6 +131,7 @@ func newAgentCmd(a *app) *cobra.Command {
 	flags := cmd.Flags()
 	builtins.register(cmd)
 	watch.register(cmd)
+	registerConfigFlag(cmd, &builtins.agentConfigFile)
 	flags.StringSliceVar(&cfg.Queues, "queues", nil, "comma-separated `queues` to take jobs from (default \"default\")")
 	flags.IntVar(&cfg.Slots, "slots", 0, "maximum number of jobs to run concurrently (default: the number of CPUs)")
 	flags.StringVar(&cfg.ID, "id", "", "agent `id` that stays the same across restarts (default: the hostname plus a random suffix)")

@@ -15,6 +15,9 @@ import (
 // builtinHandlerFlags holds the flags that enable and configure the optional built-in handlers.
 // Only echo, sleep and fail are enabled by default.
 type builtinHandlerFlags struct {
+	// agentConfigFile is the value of --config. The file handlers must not be able to change that file.
+	agentConfigFile string
+
 	enableExec               bool
 	execConfig               builtin.ExecConfig
 	execLimits               map[string]string

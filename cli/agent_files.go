@@ -16,7 +16,8 @@ func (b *builtinHandlerFlags) checkFileDir(cfg *agent.Config) error {
 	}
 	protected := [][2]string{{"--key-file", cfg.KeyFile}, {"--token-file", cfg.TokenFile}, {"--outbox", cfg.Outbox}}
 	if !b.fileConfig.ReadOnly {
-		protected = append(protected, [2]string{"--ca-file", cfg.CAFile}, [2]string{"--update-key", b.selfUpdate.publicKeyFile})
+		protected = append(protected, [2]string{"--ca-file", cfg.CAFile}, [2]string{"--update-key", b.selfUpdate.publicKeyFile},
+			[2]string{"--config", b.agentConfigFile})
 	}
 	for _, p := range protected {
 		if flag, path := p[0], p[1]; path != "" && dirContains(b.fileConfig.Dir, path) {

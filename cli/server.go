@@ -93,8 +93,7 @@ override environment variables, which override the file.`,
 	registerNodeFlags(cmd, &cfg)
 	registerServerFlags(cmd, &cfg)
 	registerOIDCFlags(cmd.Flags(), &cfg.OIDC)
-	cmd.Flags().StringVar(&file, "config", "", "YAML configuration `file` that uses the flag names as keys")
-	_ = cmd.MarkFlagFilename("config", "yaml", "yml")
+	registerConfigFlag(cmd, &file)
 	_ = cmd.MarkFlagFilename("cluster-key-file")
 	logs.register(cmd, "info")
 	return cmd
@@ -147,15 +146,24 @@ func registerOIDCFlags(flags *pflag.FlagSet, cfg *server.OIDCConfig) {
 	flags.StringSliceVar(&cfg.Scopes, "oidc-scopes", nil, "comma-separated `scopes` to request besides openid (default: email, profile, and groups if the provider lists it)")
 }
 
-// loadServerConfig reads flag values from the environment and the configuration file. It does not
-// change flags that were given on the command line.
+func registerConfigFlag(cmd *cobra.Command, file *string) {
+	cmd.Flags().StringVar(file, "config", "", "YAML configuration `file` that uses the flag names as keys")
+	_ = cmd.MarkFlagFilename("config", "yaml", "yml")
+}
+
 func (a *app) loadServerConfig(cmd *cobra.Command, file string) error {
-	if file == "" {
-		file = a.getenv(config.EnvVarForFlag("config"))
+	return a.loadConfig(cmd, &file, "addr", "ca-file", "pin")
+}
+
+// loadConfig reads flag values from the environment and the configuration file. It does not change
+// the excluded flags, or flags that were given on the command line. It sets an empty *file to ORRERY_CONFIG.
+func (a *app) loadConfig(cmd *cobra.Command, file *string, excluded ...string) error {
+	if *file == "" {
+		*file = a.getenv(config.EnvVarForFlag("config"))
 	}
 	err := config.FillUnsetFlags(cmd.Flags(), config.Sources{
-		YAMLPath: file, Getenv: a.getenv, SuggestName: textutil.ClosestMatch,
-		ExcludedFlags: []string{"help", "config", "addr", "json", "ca-file", "pin"},
+		YAMLPath: *file, Getenv: a.getenv, SuggestName: textutil.ClosestMatch,
+		ExcludedFlags: append(excluded, "help", "config", "json"),
 	})
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		return exit.Usagef("%s%s", strings.TrimSuffix(err.Error(), invalid.Error()), invalidValueText(invalid))

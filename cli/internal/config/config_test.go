@@ -98,7 +98,7 @@ func TestFill_files(t *testing.T) {
 		{"an excluded flag", "help: true\n", `unknown setting "help"`},
 		{"twice", "data: a\nlease: 1s\ndata: b\n", `orrery.yaml: line 3: duplicate field "data"; it is already set on line 1`},
 		{"a list for a scalar setting", "\ndata: [a, b]\n", "orrery.yaml:2: data: must be a single value, not a list"},
-		{"a nested mapping", "data:\n  a: b\n", "data must be a value, not a nested mapping"},
+		{"a nested mapping", "data:\n  a: b\n", "data: must be a value, not a nested mapping"},
 		{"a nested list", "join: [[a]]\n", "join must be a list of plain values"},
 		{"an invalid value", "lease: soon\n", `orrery.yaml:1: lease: invalid argument "soon"`},
 		{"a top-level list", "- a\n", "expected one setting per line"},

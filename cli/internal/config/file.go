@@ -24,11 +24,22 @@ type fileSetting struct {
 	// settings are skipped and have no fileSetting.
 	values []string
 	isList bool
+	// isMapping is set for a mapping, whose entries are in values as key=value.
+	isMapping bool
 }
 
 func (s fileSetting) applyToFlag(flags *pflag.FlagSet, f *pflag.Flag) error {
 	list, isSlice := f.Value.(pflag.SliceValue)
 	switch {
+	case f.Value.Type() == "key=value":
+		for _, pair := range s.values {
+			if err := flags.Set(f.Name, pair); err != nil {
+				return err
+			}
+		}
+		return nil
+	case s.isMapping:
+		return errors.New("must be a value, not a nested mapping")
 	case isSlice && s.isList:
 		f.Changed = true
 		return list.Replace(s.values)
@@ -39,7 +50,7 @@ func (s fileSetting) applyToFlag(flags *pflag.FlagSet, f *pflag.Flag) error {
 }
 
 // readSettingsFile parses a configuration file. The file must be a single YAML document that maps
-// setting names to scalars or lists of scalars.
+// setting names to scalars, or to lists or mappings of scalars.
 func readSettingsFile(path string, names []string, nearest func(string, []string) string) (map[string]fileSetting, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -67,7 +78,7 @@ func readSettingsFile(path string, names []string, nearest func(string, []string
 		return nil, nil
 	}
 	if top.Kind != yaml.MappingNode {
-		return nil, fmt.Errorf("%s:%d: expected one setting per line, such as data: /var/lib/orrery", path, top.Line)
+		return nil, fmt.Errorf("%s:%d: expected one setting per line, such as log-level: debug", path, top.Line)
 	}
 	all := map[string]fileSetting{}
 	for i := 0; i+1 < len(top.Content); i += 2 {
@@ -108,7 +119,14 @@ func addSetting(all map[string]fileSetting, key, value *yaml.Node, names []strin
 			s.values = append(s.values, v.Value)
 		}
 	default:
-		return fmt.Errorf("%s must be a value, not a nested mapping", name)
+		s.lineNumber, s.isMapping = key.Line, true
+		for pair := range slices.Chunk(value.Content, 2) {
+			k, v := pair[0], pair[1]
+			if v.Kind != yaml.ScalarNode || v.Tag == "!!null" {
+				return fmt.Errorf("%s: %q must have a plain value", name, textutil.TruncateRunes(k.Value, 40))
+			}
+			s.values = append(s.values, k.Value+"="+v.Value)
+		}
 	}
 	all[name] = s
 	return nil
