@@ -60,7 +60,7 @@ Exit codes:
 		title    string
 		commands []*cobra.Command
 	}{
-		{"Nodes and agents:", []*cobra.Command{newDemoCmd(a), newDevCmd(a), newServerCmd(a), newAgentCmd(a)}},
+		{"Nodes and agents:", []*cobra.Command{newDemoCmd(a), newDevCmd(a), newInitCmd(a), newServerCmd(a), newAgentCmd(a)}},
 		{"Jobs:", []*cobra.Command{newJobCmd(a), newBatchCmd(a), newScheduleCmd(a), newImportCmd(a), newDeadCmd(a), newOperationCmd(a)}},
 		{"Workflows:", []*cobra.Command{newWorkflowCmd(a), newRunCmd(a), newRolloutCmd(a)}},
 		{"Configuration:", []*cobra.Command{newQueueCmd(a), newTypeCmd(a), newLimitCmd(a), newTwinCmd(a), newSecretCmd(a), newChannelCmd(a)}},
