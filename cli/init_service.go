@@ -33,7 +33,8 @@ In /etc/orrery, only root and the group orrery can read the keys. The command ne
 a file, and does not start the node.`,
 		Example: `  sudo orrery init node 10.0.0.1 < orrery-cluster/setup.json
   sudo orrery init node 10.0.0.4 --add < orrery-cluster/setup.json`,
-		Args: requireArgCount(1, 1, "this machine's address"),
+		Args:              requireArgCount(1, 1, "this machine's address"),
+		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			target, err := install.NewTarget(dir, "orrery")
 			if err != nil {

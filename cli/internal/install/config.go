@@ -46,7 +46,7 @@ func (s *Setup) NodeFiles(t Target, host string, joinOnly bool) ([]File, error) 
 	}
 	add("cluster-key-file", "cluster.key", s.ClusterKey)
 	add("secrets-key-file", "secrets.key", s.SecretsKey)
-	add("token-file", TokenFile, s.AdminToken)
+	add("token-file", TokenFile, "admin: "+s.AdminToken)
 	if s.HeartbeatURL != "" {
 		add("heartbeat-url-file", "heartbeat-url", s.HeartbeatURL)
 	}
