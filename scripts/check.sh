@@ -33,6 +33,7 @@
 #   long-pages  every page of the dashboard, on states from the simulation
 #   long-release every release file for every platform, built twice and compared
 #   long-systemd the deb and its units under a real systemd (needs root)
+#   long-install the installation guide, word for word, on five systemd containers (needs root)
 #   long-node   the Node.js SDK, with every combination of handler kind and compiler
 #   long-python the Python SDK, with every combination of test and agent
 #   long-relay  orrery-relay and the outbox helpers, with PostgreSQL, Redis and RabbitMQ
@@ -194,6 +195,7 @@ step_long_race() {
 }
 step_long_pages() { use_binary && ORRERY_TEST_LONG=1 scripts/dashboard.sh --simulated; }
 step_long_release() { use_binary && scripts/release/reproduce.sh --all; }
+step_long_install() { use_binary && scripts/install-guide.sh; }
 step_long_systemd() { use_binary && scripts/release/systemd.sh "$ORRERY_BINARY"; }
 step_long_node() { use_binary && ORRERY_TEST_LONG=1 scripts/sdk-node.sh; }
 step_long_python() { ORRERY_TEST_LONG=1 step_python; }
