@@ -13,10 +13,11 @@ import (
 // newManCmd returns the hidden command that generates the man pages for a release.
 func newManCmd() *cobra.Command {
 	return &cobra.Command{
-		Use:    "man DIR",
-		Short:  "Write a man page for each command to a directory",
-		Hidden: true,
-		Args:   requireArgCount(1, 1, "a directory"),
+		Use:               "man DIR",
+		Short:             "Write a man page for each command to a directory",
+		Hidden:            true,
+		Args:              requireArgCount(1, 1, "a directory"),
+		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := os.MkdirAll(args[0], 0o755); err != nil {
 				return err
