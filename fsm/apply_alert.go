@@ -126,6 +126,7 @@ func (a *entryApplier) deleteAlert(c *command.DeleteAlert) error {
 		return err
 	}
 	a.tables.Alerts.Remove(old.Key())
+	a.removeOwner("alert", a.namespace, c.Name)
 	return nil
 }
 

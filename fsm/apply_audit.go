@@ -88,6 +88,8 @@ func auditDetail(c command.Command, r *command.Result) string {
 			}
 		}
 		return "roles: " + cmp.Or(strings.Join(roles, ", "), "none")
+	case *command.SetResourceOwner:
+		return fmt.Sprintf("%s=%s set=%s", c.ResourceKind, c.Name, c.Set)
 	case *command.SetQuotas:
 		l := &c.Limits
 		return strings.ReplaceAll(fmt.Sprintf("pending_jobs=%d unfinished_runs=%d submissions_per_minute=%d stored_bytes=%d resident_bytes=%d agents=%d streams=%d",

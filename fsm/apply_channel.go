@@ -37,5 +37,6 @@ func (a *entryApplier) deleteChannel(c *command.DeleteChannel) error {
 		return err
 	}
 	a.tables.Channels.Remove(key)
+	a.removeOwner("channel", a.namespace, c.Name)
 	return nil
 }

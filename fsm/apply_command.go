@@ -108,6 +108,7 @@ var commandHandlers = [...]commandHandler{
 	command.KindRevokeEnrollment:     handlerWithoutResult((*entryApplier).revokeEnrollment),
 	command.KindDeleteEnrollment:     handlerWithoutResult((*entryApplier).deleteEnrollment),
 	command.KindPruneEnrollments:     handlerWithoutResult((*entryApplier).pruneEnrollments),
+	command.KindSetResourceOwner:     handlerWithoutResult((*entryApplier).setResourceOwner),
 }
 
 // handlerWithResult adapts a function that fills in the result to a commandHandler.

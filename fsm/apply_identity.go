@@ -58,6 +58,7 @@ func (a *entryApplier) deleteIdentity(c *command.DeleteIdentity) error {
 		return reject(ErrNoIdentity(c.Name))
 	}
 	a.tables.Identities.Remove(model.Key(c.Name))
+	a.removeOwner("identity", "", c.Name)
 	a.tables.Tokens.Each(func(_ model.Key, t *model.Token) {
 		if t.Identity == c.Name && t.Kind == model.AgentKeyKind { // an agent has only one key
 			a.recordRevokedKey(t.ID, t.Identity)

@@ -151,6 +151,7 @@ func (a *entryApplier) deleteLimit(c *command.DeleteLimit) error {
 		return err
 	}
 	a.storeOrRemoveLimit(&model.Limit{Namespace: a.namespace, Key: c.Key, Paused: old.Paused, Rev: a.index})
+	a.removeOwner("limit", a.namespace, c.Key)
 	a.events.emit(job.LimitDeleted, id, "")
 	return nil
 }

@@ -134,7 +134,9 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	}
 	a.pausedLimitKeys = nil
 	a.removeQuotas(c.Name)
+	tables.RemoveInNamespace(a.tables.ResourceOwners, c.Name)
 	a.tables.Namespaces.Remove(key)
+	a.removeOwner("namespace", "", c.Name)
 	a.events.emit(job.NamespaceDeleted, key, "").Subject.Namespace = ""
 	return nil
 }

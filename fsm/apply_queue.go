@@ -57,6 +57,7 @@ func (a *entryApplier) deleteQueue(c *command.DeleteQueue) error {
 		return reject(err)
 	}
 	a.tables.Queues.Remove(key)
+	a.removeOwner("queue", a.namespace, c.Queue)
 	a.events.emit(job.QueueDeleted, key, "")
 	return nil
 }

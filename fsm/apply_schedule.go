@@ -149,6 +149,7 @@ func (a *entryApplier) deleteSchedule(c *command.DeleteSchedule) error {
 		a.tables.Ticks.Remove(record.TickKey{Schedule: old.Key(), Seq: seq})
 	}
 	a.tables.Schedules.Remove(old.Key())
+	a.removeOwner("schedule", a.namespace, c.Name)
 	a.events.emit(job.ScheduleDeleted, old.Key(), "")
 	return nil
 }

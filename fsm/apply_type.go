@@ -78,6 +78,7 @@ func (a *entryApplier) deleteType(c *command.DeleteJobType) error {
 		return reject(denied)
 	}
 	a.tables.Types.Remove(old.Key())
+	a.removeOwner("type", a.namespace, c.Name)
 	a.events.emit(job.TypeDeleted, old.Key(), "")
 	return nil
 }

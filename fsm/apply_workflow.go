@@ -114,6 +114,7 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 	}
 	a.tables.StoredBytes.AddToTotal(old.Namespace, -old.VersionBytes)
 	a.tables.Workflows.Remove(old.Key())
+	a.removeOwner("workflow", a.namespace, c.Name)
 	a.events.emit(job.WorkflowDeleted, old.Key(), "")
 	return nil
 }

@@ -19,7 +19,7 @@ var commandsByBound = map[string]string{
 	"checked against stored_bytes":                   "record_tick trigger_schedule report_ticks signal_job send_run_message",
 	"limited by the maximum size of an admitted job": "append_log save_checkpoint save_step finish_attempt",
 	"checked against resident_bytes": `pause_queue set_agent set_schedule set_job_type pause_job_type set_retention set_limit
-		pause_limit label_agents change_twin set_secret set_channel set_alert create_join_token enroll_agent`,
+		pause_limit label_agents change_twin set_secret set_channel set_alert set_resource_owner create_join_token enroll_agent`,
 	"checked against both":           "submit submit_all create_batch edit_job redrive advance_operation set_workflow start_run advance_run",
 	"checked against artifact_quota": "start_upload append_upload",
 	"evicts older rows":              "start_operation stop_operation emit_event record_audit",
@@ -38,7 +38,7 @@ var commandsByBound = map[string]string{
 // tablesByBound says what limits a namespace's part of each table.
 var tablesByBound = map[string]string{
 	"stored_bytes":                     "jobs keys log_heads log_chunks batches workflow_versions runs run_items",
-	"resident_bytes":                   "queues agents schedules limits rates types workflows twins sticky secrets channels alerts join_tokens enrollments",
+	"resident_bytes":                   "queues agents schedules limits rates types workflows twins sticky secrets channels alerts resource_owners join_tokens enrollments",
 	"artifact_quota":                   "artifacts artifact_chunks",
 	"a maximum row count":              "ticks operations type_counts error_groups history history_periods identities tokens audit audit_streams revoked_keys",
 	"one row per namespace or cluster": "namespaces settings artifact_usage quotas access_state stored_bytes",

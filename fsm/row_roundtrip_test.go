@@ -48,6 +48,7 @@ func (ha *harness) checkRowsRoundTrip() {
 	checkDirtyRowsRoundTrip(ha.t, "artifactUsage", s.ArtifactUsage)
 	checkDirtyRowsRoundTrip(ha.t, "secrets", s.Secrets)
 	checkDirtyRowsRoundTrip(ha.t, "channels", s.Channels)
+	checkDirtyRowsRoundTrip(ha.t, "resource_owners", s.ResourceOwners)
 	checkDirtyRowsRoundTrip(ha.t, "alerts", s.Alerts)
 	checkDirtyRowsRoundTrip(ha.t, "identities", s.Identities)
 	checkDirtyRowsRoundTrip(ha.t, "tokens", s.Tokens)

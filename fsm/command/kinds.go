@@ -108,6 +108,7 @@ const (
 	KindSetAlert
 	KindDeleteAlert
 	KindAdvanceAlert
+	KindSetResourceOwner
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -231,6 +232,7 @@ var kindTable = [kindEnd]kindInfo{
 	KindPruneEnrollments:     {"prune_enrollments", newCommand[PruneEnrollments], createsNoRows, schema.VersionAccess, allowAlways},
 	KindSetQuotas:            {"set_quotas", newCommand[SetQuotas], createsNoRows, schema.VersionAccess, allowNever},
 	KindRecordUptime:         {"record_uptime", newCommand[RecordUptime], createsNoRows, schema.VersionMonitoring, allowNever},
+	KindSetResourceOwner:     {"set_resource_owner", newCommand[SetResourceOwner], createsNoRows, schema.VersionResourceOwners, allowNever},
 }
 
 func newCommand[T any, P interface {

@@ -114,6 +114,8 @@ func (e *Estimator) GrowsResidentMemory(it *command.Item) bool {
 	case *command.SetSecret: // replacing a leaked value must always be possible
 		old, _ := t.Secrets.Peek(model.KeyOf(it.Namespace, c.Name))
 		return old == nil
+	case *command.SetResourceOwner:
+		return c.Set != ""
 	case *command.SetAlert:
 		old, _ := t.Alerts.Peek(model.KeyOf(it.Namespace, c.Name))
 		return old == nil

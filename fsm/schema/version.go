@@ -37,4 +37,6 @@ const (
 	VersionMonitoring = 18 // schedule outcomes, job history, notification channels and alerts
 
 	VersionCompactStorage = 19 // compact logs, keys and payloads, and retention by size
+
+	VersionResourceOwners = 20 // the sets that manage declarative resources
 )

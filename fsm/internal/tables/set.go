@@ -49,6 +49,7 @@ type Set struct {
 	Secrets                 *rowcache.Table[model.Key, model.Secret]
 	Channels                *rowcache.Table[model.Key, model.Channel]
 	Alerts                  *rowcache.Table[model.Key, model.Alert]
+	ResourceOwners          *rowcache.Table[model.Key, record.ResourceOwner]
 	Identities              *rowcache.Table[model.Key, model.Identity]
 	Tokens                  *rowcache.Table[model.Key, model.Token] // by ID
 	RevokedKeys             *rowcache.Table[model.Key, model.Token] // by ID; CreatedAt is the time of revocation
@@ -82,8 +83,8 @@ type Config struct {
 	MaxKeyIndexBytes int
 }
 
-// Load creates the tables for db and reads all resident rows into memory.
-func Load(ctx context.Context, db *database.DB, cfg Config) (*Set, error) {
+// newSet returns empty tables.
+func newSet(db *database.DB, cfg Config) *Set {
 	s := new(Set)
 	seed := maphash.MakeSeed() // a random seed is safe, because it affects only the layout in memory
 	env := &tableEnv{cfg: cfg, db: db, hashKey: func(k model.Key) uint32 { return uint32(maphash.String(seed, string(k))) }}
@@ -91,6 +92,12 @@ func Load(ctx context.Context, db *database.DB, cfg Config) (*Set, error) {
 		s.allTables = append(s.allTables, Specs[i].newTable(s, &Specs[i], env))
 	}
 	s.trackUsage()
+	return s
+}
+
+// Load creates the tables for db and reads all resident rows into memory.
+func Load(ctx context.Context, db *database.DB, cfg Config) (*Set, error) {
+	s := newSet(db, cfg)
 	for i, t := range s.allTables {
 		spec := &Specs[i]
 		if spec.SinceSchemaVersion > db.SchemaVersion() {

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -109,6 +110,9 @@ var Specs = [...]Spec{
 	{"alerts", "name", "", schema.VersionMonitoring, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		// No quota may block an alert's state, so an alert is charged for a large state from the start.
 		return newResidentTable(&s.Alerts, k, m, func(x *model.Alert) int { return max(64<<10, x.Msgsize()) })
+	}},
+	{"resource_owners", "name", "", schema.VersionResourceOwners, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.ResourceOwners, k, m, func(x *record.ResourceOwner) int { return 200 + 2*x.Msgsize() })
 	}},
 }
 

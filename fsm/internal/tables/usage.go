@@ -63,6 +63,7 @@ func (s *Set) trackUsage() {
 	trackRows(s, s.Secrets, nil)
 	trackRows(s, s.Channels, nil)
 	trackRows(s, s.Alerts, nil)
+	trackRows(s, s.ResourceOwners, nil)
 	trackRows(s, s.JoinTokens, nil)
 	trackRows(s, s.Enrollments, func(u *Usage, _ *model.Enrollment, sign, size int64) { u.AgentBytes.Add(sign * size) })
 	trackRows(s, s.Operations, nil)

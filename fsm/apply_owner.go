@@ -1,0 +1,28 @@
+package fsm
+
+import (
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+func ownerKey(kind, namespace, name string) model.Key { return model.KeyOf(namespace, kind+"/"+name) }
+
+func (a *entryApplier) setResourceOwner(c *command.SetResourceOwner) error {
+	if c.Set == "" {
+		a.removeOwner(c.ResourceKind, a.namespace, c.Name)
+		return nil
+	}
+	row := &record.ResourceOwner{Kind: c.ResourceKind, Namespace: a.namespace, Name: c.Name, Set: c.Set}
+	a.tables.ResourceOwners.Put(ownerKey(row.Kind, row.Namespace, row.Name), row)
+	return nil
+}
+
+// removeOwner makes a resource unmanaged. Every deletion calls it, so that a resource that is later
+// created by hand with the same name is not pruned.
+func (a *entryApplier) removeOwner(kind, namespace, name string) {
+	key := ownerKey(kind, namespace, name)
+	if row, _ := a.tables.ResourceOwners.Peek(key); row != nil { // older schema versions have no table to delete from
+		a.tables.ResourceOwners.Remove(key)
+	}
+}

@@ -1,0 +1,3 @@
+package command
+
+var _ = registerSamples(&SetResourceOwner{ResourceKind: "schedule", Name: "nightly", Set: "default/main"})

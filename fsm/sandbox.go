@@ -1,0 +1,63 @@
+package fsm
+
+import (
+	"context"
+	"math"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/cost"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+)
+
+// Sandbox is a disposable in-memory copy of the declarative resources, such as job types and
+// schedules. Applying commands to it predicts their results without changing the cluster. It is not
+// safe for concurrent use.
+type Sandbox struct {
+	// Machine reads the copy. It has no database of its own, so do not run or close it.
+	Machine *Machine
+}
+
+// NewSandbox copies the declarative resources. It does not block Apply, so the copy may include only
+// some of the changes that are made during the call.
+func (m *Machine) NewSandbox() *Sandbox {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	const cacheBytes = 1 << 20
+	set := m.liveStore.Tables.CopyConfiguration(tables.Config{MaxCachedJobs: 1024, MaxJobCacheBytes: cacheBytes, MaxLogCacheBytes: cacheBytes, MaxKeyIndexBytes: cacheBytes})
+	c := &Machine{cfg: m.cfg, log: m.log, queryReader: m.queryReader, stoppedCh: m.stoppedCh}
+	c.liveStore.Tables, c.liveStore.MachineErr, c.liveStore.OnDamage = set, m.fatalError, func(error) {}
+	c.estimator = cost.NewEstimator(&c.liveStore, m.cfg.MaxResidentBytes, m.cfg.MaxTriggerBytes)
+	c.flusher.flushedIndex.Store(math.MaxUint64) // makes Flush return immediately
+	c.clusterID.Store(m.clusterID.Load())
+
+	m.liveStore.ApplyMu.Lock()
+	defer m.liveStore.ApplyMu.Unlock()
+	s := m.state
+	c.state = &state{
+		tables: set, activeSettings: s.activeSettings, lastEntryTime: s.lastEntryTime, lastIssuedID: s.lastIssuedID,
+		schemaVersion: s.schemaVersion, maxSchemaVersion: s.maxSchemaVersion,
+	}
+	c.liveStore.CurrentSchemaVersion.Store(int64(s.schemaVersion))
+	c.setAppliedPosition(s.appliedIndex, s.appliedTerm)
+	return &Sandbox{Machine: c}
+}
+
+// Apply applies commands that change declarative resources, as one log entry with the given time. It
+// ignores the items' credentials, request IDs and audit entries.
+func (s *Sandbox) Apply(ctx context.Context, now job.Time, items ...command.Item) ([]command.Result, error) {
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	m := s.Machine
+	a := newEntryApplier(m.state, m.state.appliedIndex+1, now, nil)
+	results := make([]command.Result, len(items))
+	for i := range items {
+		item := command.Item{Command: items[i].Command, Namespace: items[i].Namespace, Actor: items[i].Actor}
+		if err := a.applyItem(&item, &results[i]); err != nil {
+			return nil, err
+		}
+	}
+	m.setAppliedPosition(a.index, m.state.appliedTerm)
+	return results, nil
+}
