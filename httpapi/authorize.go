@@ -107,6 +107,7 @@ type targetCheck func(response *rest.Response, r *http.Request, q *rest.Query, r
 var checkedByHandler = []string{
 	"submitJob", "submitBatch", "createBatch", "explainSubmission", "callAgent", "callAgents", "multiplexCalls",
 	"connectAgent", "previewSchedule", "validateWorkflow", "getWorkflowSchema", "getArtifact", "downloadArtifact", "uploadArtifact",
+	"applyResources", "getResourceSchema",
 }
 
 // targetCheckFor returns a route's targetCheck. It returns nil if the route needs a permission for

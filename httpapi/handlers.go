@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
 	"github.com/orrery-io/orrery/httpapi/internal/alertapi"
+	"github.com/orrery-io/orrery/httpapi/internal/applyapi"
 	"github.com/orrery-io/orrery/httpapi/internal/artifactapi"
 	"github.com/orrery-io/orrery/httpapi/internal/auditapi"
 	"github.com/orrery-io/orrery/httpapi/internal/batchapi"
@@ -82,6 +83,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	}
 
 	identities := &identityapi.Handler{Backend: b, Machine: m}
+	apply := applyapi.New(b, a.applyTarget(cfg), func() *applyapi.Target { return a.newSandbox(*cfg) }, a.openAPIDocument)
 	a.runHandler, a.batchHandler = runs, batches
 
 	// These resources combine the routes of several handlers.
@@ -101,6 +103,6 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 		identities.Resource(), (&auditapi.Handler{Backend: b, Machine: m}).Resource(),
 		(&healthapi.Handler{Machine: m, Check: cfg.CheckHealth}).Resource(),
 		namespaces.Resource(), settings.Resource(), clusterResource, a.nodeHandler.Resource(),
-		enrollment.Resource(),
+		enrollment.Resource(), apply.Resource(),
 	}
 }

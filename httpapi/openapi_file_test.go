@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"encoding/json"
 	"flag"
 	"os"
 	"testing"
@@ -15,20 +16,32 @@ const openAPIFile = "../api/openapi.json"
 
 var updateOpenAPIFile = flag.Bool("update", false, "rewrite api/openapi.json")
 
-// TestOpenAPIFile checks that api/openapi.json is the document that a node serves.
+// TestOpenAPIFile checks that api/openapi.json and api/resources.schema.json are the documents that
+// a node serves.
 func TestOpenAPIFile(t *testing.T) {
 	t.Parallel()
-	_, served := loadOpenAPI(t, newTestAPI(t, func(c *Config) { c.Version = "devel" }))
+	a := newTestAPI(t, func(c *Config) { c.Version = "devel" })
+	_, served := loadOpenAPI(t, a)
+	checkGeneratedFile(t, openAPIFile, served)
+	var schema bytes.Buffer
+	if err := json.Indent(&schema, a.get("/v1/schemas/resources.json").wantStatus(200).body, "", " "); err != nil {
+		t.Fatal(err)
+	}
+	checkGeneratedFile(t, "../api/resources.schema.json", schema.Bytes())
+}
+
+func checkGeneratedFile(t *testing.T, path string, served []byte) {
+	t.Helper()
 	if *updateOpenAPIFile {
-		if err := os.WriteFile(openAPIFile, served, 0o644); err != nil { //nolint:gosec // a public document
+		if err := os.WriteFile(path, served, 0o644); err != nil { //nolint:gosec // a public document
 			t.Fatal(err)
 		}
 	}
-	saved, err := os.ReadFile(openAPIFile)
+	saved, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(served, saved) {
-		t.Error("api/openapi.json is out of date; run make generate")
+		t.Errorf("%s is out of date; run make generate", path)
 	}
 }

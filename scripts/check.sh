@@ -120,10 +120,10 @@ step_lint() {
 # and after regenerating them. It does not use git diff, which would wrongly flag files that are up
 # to date but not yet committed.
 step_generated() {
-	files '*_gen.go' '*_gen_test.go' api/openapi.json docs/reference | xargs -0 -r sha256sum | sort >"$tmp/before"
+	files '*_gen.go' '*_gen_test.go' api/openapi.json api/resources.schema.json docs/reference | xargs -0 -r sha256sum | sort >"$tmp/before"
 	go generate -skip 'go test' ./... # same order as `make generate`
 	go generate -run 'go test' ./...
-	files '*_gen.go' '*_gen_test.go' api/openapi.json docs/reference | xargs -0 -r sha256sum | sort >"$tmp/after"
+	files '*_gen.go' '*_gen_test.go' api/openapi.json api/resources.schema.json docs/reference | xargs -0 -r sha256sum | sort >"$tmp/after"
 	diff "$tmp/before" "$tmp/after" || fail "the generated code was out of date and has now been updated"
 	scripts/generate-types.sh --check
 	echo "$(wc -l <"$tmp/after") generated files are up to date"

@@ -25,6 +25,12 @@ var accessScenarios = []weightedGenerator{
 		g.post("/v1/tokens", jsonObject{"identity": "spare"}) // deleting the identity revokes this token
 		g.delete("/v1/identities/spare")
 	}},
+	{1, func(g *opBuilder) { // a set of resources is applied, and then partly pruned
+		const kept = "{kind: limit, name: managed, concurrency: 2}"
+		for _, content := range []string{kept + "\n---\n{kind: type, name: managed}\n---\n{workflow: managed, steps: [{job: managed}]}", kept} {
+			g.post("/v1/apply", jsonObject{"set": "main", "prune": true, "files": []jsonObject{{"path": "all.yaml", "content": content}}})
+		}
+	}},
 	{1, func(g *opBuilder) { // a channel is deleted while a step retries; the address guard rejects every attempt
 		g.put("/v1/secrets/CHAT", jsonObject{"value": "http://127.0.0.1:1/chat"})
 		g.put("/v1/channels/chat", jsonObject{"type": "slack", "url_secret": "CHAT"})

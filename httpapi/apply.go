@@ -1,0 +1,112 @@
+package httpapi
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/applyapi"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/token"
+)
+
+func (a *API) applyTarget(cfg *Config) *applyapi.Target {
+	return &applyapi.Target{Machine: a.machine, Definitions: cfg.WorkflowDefinitions, Send: a.sendAs, Propose: a.proposeAs}
+}
+
+// newSandbox returns a second set of handlers, whose commands change only a copy of the resources.
+func (a *API) newSandbox(cfg Config) *applyapi.Target {
+	sandbox := cfg.Machine.NewSandbox()
+	cfg.Machine, cfg.Node = sandbox.Machine, sandboxNode{cfg.Node, sandbox}
+	cfg.Admitter, cfg.WorkflowDefinitions, cfg.ChannelError = nil, nil, nil
+	cfg.setDefaults()
+	s := &API{restServer: a.restServer, backend: backend.New(cfg.Machine, cfg.Node, nil, a.log), machine: cfg.Machine, log: a.log, mux: new(router)}
+	for _, r := range s.newHandlersAndResources(&cfg) {
+		addNamespaceParams(&r)
+		s.routes = append(s.routes, r.Routes...)
+	}
+	return s.applyTarget(&cfg)
+}
+
+// sandboxNode applies commands to a sandbox instead of the Raft log.
+type sandboxNode struct {
+	Node
+	sandbox *fsm.Sandbox
+}
+
+func (n sandboxNode) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+	return n.sandbox.Apply(ctx, job.TimeOf(time.Now()), items...)
+}
+
+func (n sandboxNode) ReadIndex(context.Context) (uint64, error) {
+	index, _ := n.sandbox.Machine.AppliedPosition()
+	return index, nil
+}
+
+// responseBuffer collects the body of an internal request's response.
+type responseBuffer struct{ bytes.Buffer }
+
+func (*responseBuffer) Header() http.Header { return http.Header{} }
+func (*responseBuffer) WriteHeader(int)     {}
+
+// responseAs starts an internal request with the caller's current roles, which an earlier internal
+// request may have changed. The state machine checks the token and the roles again for each command.
+func (a *API) responseAs(ctx context.Context, caller *rest.Response, w http.ResponseWriter) *rest.Response {
+	r := a.restServer.NewResponse(w)
+	r.Principal, r.TokenGrant, r.Tenant, r.Audit = caller.Principal, caller.TokenGrant, caller.Tenant, caller.Audit
+	if g := caller.TokenGrant; g != nil && g.Credential != "" {
+		r.Principal = access.Resolve(a.machine, caller.Principal.Name)
+		r.TokenGrant = &token.Grant{ID: g.ID, Name: g.Name, Credential: access.Credential(g.ID, r.Principal), RevocationCtx: ctx}
+	}
+	return r
+}
+
+// sendAs implements applyapi.Target.Send. The request is authorized and audited like an external one.
+func (a *API) sendAs(ctx context.Context, caller *rest.Response, in applyapi.Request) ([]byte, error) {
+	if token.AppearsIn("/"+in.Name) || in.Name == "." || in.Name == ".." {
+		return nil, rest.InvalidField("invalid_name", "/name", `must not be ".", ".." or a token`)
+	}
+	rt := &a.routes[slices.IndexFunc(a.routes, func(rt rest.Route) bool { return rt.OperationID == in.OperationID })]
+	r, err := http.NewRequestWithContext(ctx, rt.Method, rt.Path, bytes.NewReader(in.Body))
+	if err != nil {
+		return nil, err
+	}
+	for _, param := range rt.PathParamNames() {
+		r.SetPathValue(param, in.Name)
+		r.URL.Path = strings.Replace(rt.Path, "{"+param+"}", in.Name, 1)
+	}
+	r.RemoteAddr = caller.Audit.Request.RemoteAddr
+	r.Header.Set("Content-Type", rest.MediaJSON)
+	r.Header.Set(job.NamespaceHeader, cmp.Or(in.Namespace, job.DefaultNamespace))
+
+	var body responseBuffer
+	response := a.responseAs(ctx, caller, &body)
+	defer response.ReleaseAllMemory()
+	response.Audit = rest.AuditState{Request: r, Route: rt}
+	q, err := rest.ParseQuery("", rt.QueryParamNames())
+	if err == nil {
+		err = cmp.Or(ctx.Err(), a.authorize(response, r, q, rt, a.targetCheckFor(rt)))
+	}
+	if err == nil {
+		err = rt.Handle(response, r, q)
+	}
+	return body.Bytes(), err
+}
+
+// proposeAs implements applyapi.Target.Propose.
+func (a *API) proposeAs(ctx context.Context, caller *rest.Response, namespace string, c command.Command) error {
+	response := a.responseAs(ctx, caller, new(responseBuffer))
+	defer response.ReleaseAllMemory()
+	response.Namespace = namespace
+	_, err := a.backend.ProposeItemAndAwaitApply(ctx, response, command.Item{Command: c})
+	return err
+}

@@ -1,0 +1,80 @@
+package applyapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
+)
+
+func (h *Handler) export(response *rest.Response, r *http.Request, q *rest.Query) error {
+	all := q.Boolean("all", false)
+	if all {
+		if err := response.Require(access.Admin, access.Cluster()); err != nil {
+			return err
+		}
+	}
+	if err := h.backend.PrepareJSONRead(response, r, q); err != nil {
+		return err
+	}
+	response.ReleaseAllMemory() // a running apply may need the memory before it can finish
+	files, size := map[string][]string{}, 0
+	err := h.exclusively(r.Context(), func(ctx context.Context) error {
+		for _, x := range storedRefs(h.cluster.Machine) {
+			if !all && (!x.kind.isNamespaced() || x.namespace != response.Namespace) {
+				continue
+			}
+			file, text, err := exportResource(ctx, h.cluster.Machine, x)
+			if err != nil {
+				return err
+			}
+			if size += len(text); size > maxBytes {
+				return rest.TooLarge("", fmt.Sprintf("the export exceeds %d MiB; export one namespace at a time, or use `orrery backup`", maxBytes>>20))
+			}
+			if text != "" {
+				files[file] = append(files[file], text)
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		err = response.ReserveEncodingMemory(r, size)
+	}
+	if err != nil {
+		return err
+	}
+	out := api.ResourceExport{Files: []api.ResourceFile{}}
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		out.Files = append(out.Files, api.ResourceFile{Path: name, Content: strings.Join(files[name], "---\n")})
+	}
+	return response.WriteJSON(http.StatusOK, &out)
+}
+
+// exportResource returns a resource's document and the path of its file. Both are empty if the resource
+// has no definition.
+func exportResource(ctx context.Context, m *fsm.Machine, r ref) (file, text string, err error) {
+	n, err := storedFields(ctx, m, r)
+	if n == nil {
+		return "", "", err
+	}
+	if author, ok := alertAuthor(m, r); ok && access.ValidateName(author) != "" {
+		n = without(n, "run_as") // the identity would not exist in another cluster
+	}
+	if file = kinds[r.kind].file; r.kind.isNamespaced() {
+		namespace := cmp.Or(r.namespace, job.DefaultNamespace)
+		file, n = namespace+"/"+file, withDefault(n, "namespace", stringNode(namespace))
+	}
+	if r.name != "" {
+		n = withDefault(n, "name", stringNode(r.name))
+	}
+	return file, string(encodeYAML(withDefault(n, "kind", stringNode(r.kind.String())))), nil
+}

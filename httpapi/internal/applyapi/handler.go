@@ -1,0 +1,175 @@
+package applyapi
+
+import (
+	"context"
+	"net/http"
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/scheduler/runs"
+)
+
+const (
+	// maxFiles, maxBytes and maxValues limit all files of a request together, with aliases expanded.
+	maxFiles  = 10_000
+	maxBytes  = rest.MaxBulkBodyBytes
+	maxValues = 500_000
+	// timeout limits how long one request can make others wait.
+	timeout = 2 * time.Minute
+)
+
+// Request is a call of another API operation.
+type Request struct {
+	OperationID string
+	// Namespace is "" for the default namespace. Name is the value of the path parameter.
+	Namespace, Name string
+	Body            []byte
+}
+
+// Target is the cluster or a sandbox.
+type Target struct {
+	Machine *fsm.Machine
+	// Definitions parses the workflows in Machine.
+	Definitions *runs.DefinitionCache
+	// Send authorizes and serves a request as the caller, and returns the response body.
+	Send func(ctx context.Context, caller *rest.Response, r Request) ([]byte, error)
+	// Propose commits a command as the caller, without checking permissions.
+	Propose func(ctx context.Context, caller *rest.Response, namespace string, c command.Command) error
+}
+
+// Handler serves the routes for resource files.
+type Handler struct {
+	backend    *backend.Backend
+	cluster    *Target
+	newSandbox func() *Target
+	schema     func() ([]byte, error)
+	semaphore  chan struct{} // limits memory use to one sandbox or export at a time
+}
+
+// New returns a Handler. It calls openAPIDocument when the JSON Schema is first requested.
+func New(b *backend.Backend, cluster *Target, newSandbox func() *Target, openAPIDocument func() ([]byte, error)) *Handler {
+	schema := sync.OnceValues(func() ([]byte, error) { return buildSchema(openAPIDocument) })
+	return &Handler{backend: b, cluster: cluster, newSandbox: newSandbox, schema: schema, semaphore: make(chan struct{}, 1)}
+}
+
+// Resource returns the routes.
+func (h *Handler) Resource() rest.Resource {
+	ok := func(doc string, t reflect.Type) []rest.ResponseSpec {
+		return []rest.ResponseSpec{{Status: http.StatusOK, Doc: doc, JSONBodyType: t}}
+	}
+	return rest.Resource{
+		Tag: "apply", Doc: "Configure the cluster from resource files, and export its configuration.",
+		Routes: []rest.Route{
+			{
+				Method: http.MethodPost, Path: "/v1/apply", OperationID: "applyResources", Tag: "apply", Permission: access.Operate,
+				Summary: "Apply resource files",
+				Description: "Validates every file, and then creates, updates and optionally deletes resources. You need the permission to change each resource. " +
+					"If a file is invalid, nothing changes: the error has the code invalid_resources, and each pointer is a file and a line. " +
+					"After any other error, some changes may have been made, and it is safe to repeat the request.",
+				RequestBodyType:  reflect.TypeFor[api.ApplyRequest](),
+				SuccessResponses: ok("The changes.", reflect.TypeFor[api.ApplyResult]()),
+				ErrorStatuses:    []int{http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+				CurlExample:      `$ORRERY/v1/apply --json '{"dry_run":true,"files":[{"path":"limits.yaml","content":"{kind: limit, name: smtp, concurrency: 5}"}]}'`,
+				Handle:           h.apply,
+			},
+			{
+				Method: http.MethodGet, Path: "/v1/export", OperationID: "exportResources", Tag: "apply", Permission: access.View,
+				Summary:     "Export resources as files",
+				Description: "Secrets and tokens are never exported.",
+				Params: append([]rest.Param{
+					{Name: "all", Kind: "boolean", Doc: "Export every namespace, the identities and the settings. Requires the admin role for the cluster."},
+				}, backend.ConsistencyParams()...),
+				SuccessResponses: ok("The files.", reflect.TypeFor[api.ResourceExport]()),
+				ErrorStatuses:    []int{http.StatusRequestEntityTooLarge},
+				CurlExample:      `$ORRERY/v1/export`,
+				Handle:           h.export,
+			},
+			{
+				Method: http.MethodGet, Path: "/v1/schemas/resources.json", OperationID: "getResourceSchema", Tag: "apply", Permission: access.View,
+				Summary:          "Get the JSON Schema for resource files",
+				SuccessResponses: ok("The schema, which editors can use for validation and completion.", reflect.TypeFor[api.JSONObject]()),
+				CurlExample:      `$ORRERY/v1/schemas/resources.json`,
+				Handle:           h.getSchema,
+			},
+		},
+	}
+}
+
+// exclusively calls f while no other request applies or exports resources on this node.
+func (h *Handler) exclusively(ctx context.Context, f func(context.Context) error) error {
+	select {
+	case h.semaphore <- struct{}{}:
+		defer func() { <-h.semaphore }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return f(ctx)
+}
+
+func readRequest(response *rest.Response, r *http.Request) (*api.ApplyRequest, error) {
+	in := new(api.ApplyRequest)
+	err := response.DecodeBody(r, maxBytes, false, rest.Fields{
+		rest.ArrayField("files", "files", maxFiles, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
+			var f api.ResourceFile
+			d.Object(p, raw, rest.Fields{rest.StringField("path", &f.Path), rest.StringField("content", &f.Content)})
+			in.Files = append(in.Files, f)
+		}),
+		rest.StringField("default_kind", &in.DefaultKind), rest.ValueField("set", &in.Set, (*rest.Decoder).Name),
+		rest.BoolField("prune", &in.Prune), rest.BoolField("take_over", &in.TakeOver), rest.BoolField("dry_run", &in.DryRun),
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case in.Set != "":
+		return in, response.Require(access.Operate, access.Target{Namespace: response.Namespace})
+	case in.Prune || in.TakeOver:
+		return nil, rest.InvalidField("missing_field", "/set", "is required with prune and take_over")
+	}
+	return in, nil
+}
+
+func (h *Handler) apply(response *rest.Response, r *http.Request, _ *rest.Query) error {
+	in, err := readRequest(response, r)
+	if err != nil {
+		return err
+	}
+	var result *api.ApplyResult
+	err = h.exclusively(r.Context(), func(ctx context.Context) error {
+		if err := h.backend.CatchUpWithLeader(ctx); err != nil {
+			return err
+		}
+		if err := response.CheckNotRevoked(); err != nil {
+			return err
+		}
+		p := &plan{request: in, caller: response, cluster: h.cluster, sandbox: h.newSandbox()}
+		if err := p.build(ctx); err != nil {
+			return err
+		}
+		if result = p.result(); in.DryRun {
+			return nil
+		}
+		return p.execute(ctx)
+	})
+	if err != nil {
+		return err
+	}
+	applied, _ := h.cluster.Machine.AppliedPosition()
+	response.RaiseIndexHeader(applied)
+	size := 0
+	for _, c := range result.Changes {
+		size += len(c.Name) + len(c.Diff)
+	}
+	if err := response.ReserveEncodingMemory(r, size); err != nil {
+		return err
+	}
+	return response.WriteJSON(http.StatusOK, result)
+}

@@ -1,0 +1,243 @@
+package applyapi
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/yamldoc"
+	"github.com/rogpeppe/go-internal/diff"
+	"go.yaml.in/yaml/v3"
+)
+
+// plan is the list of changes for one request.
+type plan struct {
+	request          *api.ApplyRequest
+	caller           *rest.Response
+	cluster, sandbox *Target
+
+	set       string // NAMESPACE/NAME, or "" if the request names no set
+	changes   []*change
+	unchanged int
+	diffBytes int
+	problems  problems
+}
+
+type change struct {
+	ref
+	action   string
+	steps    []step
+	diff     string
+	warnings []string
+}
+
+func (t *Target) owner(r ref) string {
+	return t.Machine.ResourceOwner(r.kind.String(), r.namespace, r.name)
+}
+
+// build makes every change in the sandbox. It returns an error unless all of them succeed.
+func (p *plan) build(ctx context.Context) error {
+	if p.request.Set != "" {
+		p.set = cmp.Or(p.caller.Namespace, job.DefaultNamespace) + "/" + p.request.Set
+	}
+	documents := parseFiles(p.request, p.caller.Namespace, &p.problems)
+	if len(documents)+len(p.problems) == 0 { // a wrong path or a failed generator must not prune a whole set
+		return rest.BadRequest("invalid_value", "the files define no resources")
+	}
+	for _, d := range documents {
+		if err := p.report(d.ref, d.locate, p.put(ctx, d)); err != nil {
+			return err
+		}
+	}
+	if p.request.Prune && len(p.problems) == 0 {
+		if err := p.prune(ctx, documents); err != nil {
+			return err
+		}
+	}
+	return p.problems.err()
+}
+
+// report records err if it is a rejection of the resource. It returns an error if planning must stop.
+func (p *plan) report(r ref, locate func(pointer string) string, err error) error {
+	problem, ok := rest.ProblemFromError(err)
+	if !ok || problem.Status >= http.StatusInternalServerError || errors.Is(err, rest.ErrNoMemory) {
+		return err
+	}
+	for _, f := range problem.Errors {
+		message := rest.FormatFieldError(f)
+		if r.kind == kindWorkflow && linePrefix.MatchString(f.Detail) {
+			message = linePrefix.ReplaceAllString(f.Detail, "")
+		}
+		p.problems.add(locate(f.Pointer), fmt.Sprintf("%s: %s", r, message))
+	}
+	if len(problem.Errors) == 0 {
+		if problem.Code == "namespace_not_found" {
+			problem.Hint = `define it in a document with "kind: namespace"`
+		}
+		p.problems.add(locate(""), strings.TrimSuffix(fmt.Sprintf("%s: %s; %s", r, problem.Detail, problem.Hint), "; "))
+	}
+	if errors.Is(err, errLockout) { // every later request would be denied
+		return p.problems.err()
+	}
+	return nil
+}
+
+func (p *plan) put(ctx context.Context, d *document) (err error) {
+	m, c := p.sandbox.Machine, &change{ref: d.ref, action: api.ResourceUpdate}
+	if c.steps, err = d.putSteps(d.fields); err != nil {
+		return err
+	}
+	if d.source != "" {
+		c.steps[0].Body = []byte(d.source)
+	}
+	before, err := storedFields(ctx, m, d.ref)
+	if err != nil {
+		return err
+	}
+	owner := p.sandbox.owner(d.ref)
+	_, ranAsAuthor := alertAuthor(m, d.ref)
+	// This checks the caller's permission, so it precedes every error that describes the resource.
+	if err := p.perform(ctx, p.sandbox, c); err != nil {
+		return err
+	}
+	if p.set != "" && owner != "" && owner != p.set && !p.request.TakeOver {
+		return conflictf("the set %s manages it; remove it from these files, or use --take-over to move it to %s", owner, p.set)
+	}
+	if name := omittedRetention(before, d.fields); name != "" {
+		return conflictf("omitting %s would reset it, which can delete finished jobs; add its current value, or write \"%s: null\" to reset it", name, name)
+	}
+	after, err := storedFields(ctx, m, d.ref)
+	if err != nil {
+		return err
+	}
+	if ranAsAuthor && field(d.fields, "run_as") == nil && sameFields(without(before, "run_as"), without(after, "run_as")) {
+		after = before // a different caller is not a change
+	}
+	switch same := sameFields(before, after); {
+	case same && owner == p.sandbox.owner(d.ref):
+		p.unchanged++
+		return nil
+	case same:
+		c.action, c.steps, c.warnings = api.ResourceAdopt, nil, nil
+	case before == nil && !d.isImplicit():
+		c.action = api.ResourceCreate
+	}
+	p.add(c, before, after)
+	return nil
+}
+
+func conflictf(format string, args ...any) error {
+	return job.Errorf(job.Conflict, "resource_conflict", format, args...)
+}
+
+// omittedRetention returns the name of a retention field that only the stored definition has, or "".
+func omittedRetention(stored, fields *yaml.Node) string {
+	if stored == nil {
+		return ""
+	}
+	for pair := range slices.Chunk(stored.Content, 2) {
+		// A workflow's retention is copied into each run, so changing it affects no existing run.
+		if name := pair[0].Value; strings.HasPrefix(name, "retention") && field(fields, name) == nil && field(stored, "steps") == nil {
+			return name
+		}
+	}
+	return ""
+}
+
+func sameFields(a, b *yaml.Node) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return bytes.Equal(yamldoc.AppendJSON(nil, a), yamldoc.AppendJSON(nil, b))
+}
+
+func (p *plan) add(c *change, before, after *yaml.Node) {
+	if p.changes = append(p.changes, c); !p.request.DryRun {
+		return
+	}
+	if p.diffBytes > maxBytes {
+		c.warnings = append(c.warnings, "the diff is omitted because the response is too large")
+		return
+	}
+	format := func(n *yaml.Node) []byte {
+		if n == nil {
+			return nil
+		}
+		return encodeYAML(fromJSON(yamldoc.AppendJSON(nil, n))) // drops comments and styles
+	}
+	_, c.diff, _ = strings.Cut(string(diff.Diff("cluster", format(before), "files", format(after))), "+++ files\n")
+	p.diffBytes += len(c.diff)
+}
+
+var errLockout = job.Errorf(job.Conflict, "lockout", "this change would remove your own admin role").WithHint("apply it as another administrator")
+
+// perform makes a change in the sandbox or the cluster, and then records the resource's owner.
+func (p *plan) perform(ctx context.Context, t *Target, c *change) error {
+	for _, s := range c.steps {
+		body, err := t.Send(ctx, p.caller, s.Request)
+		if e, ok := errors.AsType[*rest.HTTPError](err); ok && s.pointer != "" && len(e.FieldErrors) > 0 {
+			return rest.InvalidFields(e.Cause.Code, rest.PrefixFieldErrorPointers(rest.FieldPath{ParentPointer: s.pointer}, e.FieldErrors))
+		}
+		if err != nil && !errors.Is(err, job.ErrQueueNotFound) { // an unused queue has no retention policy to remove
+			return err
+		}
+		var response struct {
+			Warnings []string `json:"warnings"`
+		}
+		if json.Unmarshal(body, &response) == nil {
+			c.warnings = response.Warnings
+		}
+	}
+	if c.kind == kindIdentity && !access.Resolve(t.Machine, p.caller.Principal.Name).Can(access.Admin, access.Cluster()) {
+		return errLockout
+	}
+	owner := p.set
+	if c.action == api.ResourceDelete {
+		owner = ""
+	}
+	if p.set == "" || t.owner(c.ref) == owner {
+		return nil
+	}
+	return t.Propose(ctx, p.caller, c.namespace, &command.SetResourceOwner{ResourceKind: c.kind.String(), Name: c.name, Set: owner})
+}
+
+// execute makes the changes in the cluster, and stops at the first error.
+func (p *plan) execute(ctx context.Context) error {
+	for i, c := range p.changes {
+		var err error
+		if c.action == api.ResourceDelete {
+			err = p.checkPrunable(ctx, p.cluster, c.ref) // the cluster may have changed since the dry run
+		}
+		if err == nil {
+			err = p.perform(ctx, p.cluster, c)
+		}
+		if cause, ok := errors.AsType[*job.Error](err); ok {
+			e := *cause
+			e.Message = fmt.Sprintf("stopped after %d of %d changes (it is safe to apply the files again): %s %s: %s", i, len(p.changes), c.action, c.ref, e.Message)
+			return &e
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *plan) result() *api.ApplyResult {
+	r := &api.ApplyResult{Changes: []api.ResourceChange{}, Unchanged: p.unchanged}
+	for _, c := range p.changes {
+		r.Changes = append(r.Changes, api.ResourceChange{Action: c.action, Kind: c.kind.String(), Namespace: c.namespace, Name: c.name, Diff: c.diff, Warnings: c.warnings})
+	}
+	return r
+}

@@ -1,0 +1,188 @@
+package applyapi
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// prune deletes from the sandbox the resources of the set that no document defines.
+func (p *plan) prune(ctx context.Context, documents []*document) error {
+	obsolete := map[ref]bool{}
+	for _, x := range p.sandbox.Machine.ResourcesInSet(p.set) {
+		if k := slices.Index(kindNames(), x.Kind); k >= 0 {
+			obsolete[ref{kind(k), x.Namespace, x.Name}] = true
+		}
+	}
+	for _, d := range documents {
+		delete(obsolete, d.ref)
+	}
+	if len(obsolete) == 0 {
+		return nil
+	}
+	users, err := p.findUsers(ctx, obsolete)
+	if err != nil {
+		return err
+	}
+	for _, r := range slices.Backward(slices.SortedFunc(maps.Keys(obsolete), ref.compare)) {
+		if !p.mayPrune(r) {
+			return job.Errorf(job.Forbidden, access.CodeDenied, "the set %s manages resources that you lack the permission to delete", p.set)
+		}
+		if user, ok := users[r]; ok {
+			err = conflictf("%s still uses it; change or remove that resource first", user)
+		} else {
+			err = p.remove(ctx, r)
+		}
+		if err := p.report(r, func(string) string { return "prune" }, err); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mayPrune keeps the errors of checkPrunable from describing another tenant's resources.
+func (p *plan) mayPrune(r ref) bool {
+	if r.kind.isNamespaced() {
+		return p.caller.Principal.Can(access.Operate, access.Target{Namespace: r.namespace})
+	}
+	return p.caller.Principal.Can(access.Admin, access.Cluster())
+}
+
+func (p *plan) remove(ctx context.Context, r ref) error {
+	if err := p.checkPrunable(ctx, p.sandbox, r); err != nil {
+		return err
+	}
+	c := &change{ref: r, action: api.ResourceDelete}
+	before, err := storedFields(ctx, p.sandbox.Machine, r)
+	if before != nil {
+		c.steps, err = r.deleteSteps()
+	}
+	if err != nil {
+		return err
+	}
+	p.add(c, before, nil)
+	return p.perform(ctx, p.sandbox, c)
+}
+
+// checkPrunable rejects deletions that the API allows, but whose side effects a diff would not show.
+func (p *plan) checkPrunable(ctx context.Context, t *Target, r ref) error {
+	m := t.Machine
+	fields, err := storedFields(ctx, m, r)
+	if fields == nil {
+		return err
+	}
+	switch retention := omittedRetention(fields, nil); {
+	case t.owner(r) != p.set:
+		return conflictf("the set %s no longer manages it", p.set)
+	case retention != "" && p.hasJobs(r):
+		return conflictf("removing its %s field can delete finished jobs; first apply it with \"%s: null\"", retention, retention)
+	case r.kind == kindType:
+		if row := m.Type(r.key()); row != nil && row.Paused {
+			return conflictf("it is paused, and deleting it would start its jobs; first resume it with `orrery type resume`")
+		}
+	case r.kind == kindNamespace && r != defaultNamespace:
+		return checkNamespaceUnused(m, r.name)
+	}
+	return nil
+}
+
+// hasJobs reports whether the cluster stores any job to which the resource's retention policy applies.
+func (p *plan) hasJobs(r ref) bool {
+	if r.kind == kindType {
+		return slices.ContainsFunc(p.cluster.Machine.JobCountsByQueueAndType(r.namespace), func(c record.JobTypeCounts) bool {
+			return c.Type == r.name && slices.Max(c.CountsByState[:]) > 0
+		})
+	}
+	return slices.ContainsFunc(p.cluster.Machine.QueuesIncludingRemoved(), func(q record.QueueInfo) bool {
+		applies := r.kind == kindSettings || r == ref{kindNamespace, "", q.Namespace} || r == ref{kindQueue, q.Namespace, q.Name}
+		return applies && slices.Max(q.CountsByState[:]) > 0
+	})
+}
+
+// checkNamespaceUnused returns an error if deleting the namespace would also delete other resources.
+func checkNamespaceUnused(m *fsm.Machine, name string) error {
+	if contents := m.DeletedWithNamespace(name); len(contents) > 0 {
+		return conflictf("it still has %s; delete them first, or delete everything with `orrery namespace rm`", strings.Join(contents, ", "))
+	}
+	return nil
+}
+
+// findUsers maps each obsolete resource that is still needed to a remaining resource that refers to it.
+func (p *plan) findUsers(ctx context.Context, obsolete map[ref]bool) (map[ref]ref, error) {
+	users := map[ref]ref{}
+	for _, r := range storedRefs(p.sandbox.Machine) {
+		if obsolete[r] || !p.mayPrune(r) { // a resource refers only to its own namespace, or to resources that only admins can prune
+			continue
+		}
+		// The sandbox has saved unchanged resources again, which made them run as the caller.
+		t := p.cluster
+		if i, ok := slices.BinarySearchFunc(p.changes, r, (*change).compare); ok && len(p.changes[i].steps) > 0 {
+			t = p.sandbox
+		}
+		needs, err := t.references(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		for _, needed := range needs {
+			if obsolete[needed] {
+				users[needed] = r
+			}
+		}
+	}
+	return users, nil
+}
+
+// references returns the resources that r needs in order to work. Unused references have an empty name.
+func (t *Target) references(ctx context.Context, r ref) (list []ref, _ error) {
+	m := t.Machine
+	switch r.kind {
+	case kindIdentity:
+		if x := m.Identity(r.name); x != nil {
+			for i := range x.Roles {
+				list = append(list, ref{kindNamespace, "", storedNamespace(x.Roles[i].Namespace)})
+			}
+		}
+	case kindSchedule:
+		if x, err := m.Schedule(r.key()); err == nil {
+			list = []ref{{kindWorkflow, r.namespace, x.Workflow}, {kindIdentity, "", x.ResponsibleIdentity()}}
+		}
+	case kindAlert:
+		if x := m.Alert(r.key()); x != nil {
+			list = []ref{{kindChannel, r.namespace, x.Channel}, {kindWorkflow, r.namespace, x.Workflow}, {kindSchedule, r.namespace, x.Schedule}, {kindIdentity, "", x.RunAs}}
+		}
+	case kindWorkflow:
+		return t.workflowReferences(ctx, r)
+	default:
+	}
+	return list, nil
+}
+
+func (t *Target) workflowReferences(ctx context.Context, r ref) ([]ref, error) {
+	v, err := latestVersion(ctx, t.Machine, r.key())
+	if v == nil {
+		return nil, err
+	}
+	d, err := t.Definitions.Get(ctx, r.key(), v.Version)
+	if err != nil {
+		return nil, err
+	}
+	list := []ref{{kindIdentity, "", v.RunAs}}
+	for _, e := range d.Effects() {
+		switch e.Kind {
+		case workflow.StartsWorkflow:
+			list = append(list, ref{kindWorkflow, r.namespace, e.Name})
+		case workflow.SendsRequest:
+			list = append(list, ref{kindChannel, r.namespace, e.Name})
+		default:
+		}
+	}
+	return list, nil
+}

@@ -1,0 +1,148 @@
+package applyapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"regexp"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+func (h *Handler) getSchema(response *rest.Response, r *http.Request, _ *rest.Query) error {
+	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
+		return err
+	}
+	schema, err := h.schema()
+	if err != nil {
+		return err
+	}
+	return response.WriteJSON(http.StatusOK, api.JSONObject(schema))
+}
+
+type object = map[string]any
+
+const defsPrefix = "#/$defs/"
+
+// objectSchema holds the keywords that are copied from the schema of a request body.
+type objectSchema struct {
+	Ref        string   `json:"$ref"`
+	Properties object   `json:"properties"`
+	Required   []string `json:"required"`
+	Defs       object   `json:"$defs"`
+}
+
+type openAPI struct {
+	Paths map[string]map[string]struct {
+		OperationID string `json:"operationId"`
+		RequestBody struct {
+			Content map[string]struct {
+				Schema json.RawMessage `json:"schema"`
+			} `json:"content"`
+		} `json:"requestBody"`
+	} `json:"paths"`
+	Components struct {
+		Schemas map[string]json.RawMessage `json:"schemas"`
+	} `json:"components"`
+}
+
+// bodySchema returns the schema of an operation's request body, or an empty schema for an empty ID.
+func (o *openAPI) bodySchema(operationID string) json.RawMessage {
+	for _, operations := range o.Paths {
+		for _, op := range operations {
+			if op.OperationID == operationID {
+				return op.RequestBody.Content[rest.MediaJSON].Schema
+			}
+		}
+	}
+	return json.RawMessage("{}")
+}
+
+var schemaRef = regexp.MustCompile(`#/\$defs/(\w+)`)
+
+// copyReferenced adds to defs every component that schema refers to, directly or indirectly.
+func (o *openAPI) copyReferenced(defs object, schema []byte) {
+	for _, m := range schemaRef.FindAllStringSubmatch(string(schema), -1) {
+		if s := o.Components.Schemas[m[1]]; s != nil && defs[m[1]] == nil {
+			defs[m[1]] = s
+			o.copyReferenced(defs, s)
+		}
+	}
+}
+
+// kindSchema returns the schema for documents of one kind, and adds the definitions that it needs to defs.
+func (o *openAPI) kindSchema(k kind, defs object) (object, error) {
+	body, s := o.bodySchema(kinds[k].put), objectSchema{Properties: object{}}
+	if k == kindWorkflow {
+		body = json.RawMessage(workflow.Schema())
+	}
+	err := json.Unmarshal(body, &s)
+	if name, ok := strings.CutPrefix(s.Ref, defsPrefix); ok {
+		body = o.Components.Schemas[name]
+		err = json.Unmarshal(body, &s)
+	}
+	maps.Copy(defs, s.Defs)
+	o.copyReferenced(defs, body)
+	for _, p := range kinds[k].parts {
+		s.Properties[p.field] = o.bodySchema(p.operationID)
+		o.copyReferenced(defs, o.bodySchema(p.operationID))
+	}
+	if retention := s.Properties["retention"]; retention != nil && k != kindWorkflow {
+		s.Properties["retention"] = object{"anyOf": []any{retention, object{"type": "null"}}}
+	}
+	s.Properties["kind"] = object{"const": k.String()}
+	s.Properties["name"] = object{"type": "string", "description": "The resource's name."}
+	if k.isNamespaced() {
+		s.Properties["namespace"] = object{"type": "string", "description": "Defaults to the namespace in which the files are applied."}
+	}
+	out := object{"properties": s.Properties, "additionalProperties": false}
+	switch k {
+	case kindSettings:
+		for _, setting := range model.AllSettings() {
+			if p, ok := s.Properties[setting.Name].(object); ok && setting.Unit != job.UnitDuration {
+				p["type"] = []string{"string", "integer", "null"}
+			}
+		}
+	case kindWorkflow:
+		out["anyOf"] = []object{{"required": s.Required}, {"required": []string{"kind", "name", "steps"}}}
+	default:
+		out["required"] = append(s.Required, "name")
+	}
+	return out, err
+}
+
+// buildSchema returns the JSON Schema of a document in a resource file.
+func buildSchema(openAPIDocument func() ([]byte, error)) ([]byte, error) {
+	text, err := openAPIDocument()
+	if err != nil {
+		return nil, err
+	}
+	var o openAPI
+	if err := json.Unmarshal(bytes.ReplaceAll(text, []byte("#/components/schemas/"), []byte(defsPrefix)), &o); err != nil {
+		return nil, fmt.Errorf("decode the OpenAPI document: %w", err)
+	}
+	var cases []object
+	defs := object{}
+	for k := range kind(len(kinds)) {
+		s, err := o.kindSchema(k, defs)
+		if err != nil {
+			return nil, fmt.Errorf("decode the schema of the kind %s: %w", k, err)
+		}
+		condition := object{"properties": object{"kind": object{"const": k.String()}}}
+		if k != kindWorkflow { // an ordinary workflow file has no kind
+			condition["required"] = []string{"kind"}
+		}
+		cases = append(cases, object{"if": condition, "then": s})
+	}
+	return json.Marshal(object{
+		"$schema": "https://json-schema.org/draft/2020-12/schema", "title": "Orrery resource", "type": "object",
+		"properties": object{"kind": object{"enum": kindNames()}}, "allOf": cases, "$defs": defs,
+	})
+}

@@ -1,0 +1,174 @@
+package applyapi
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
+	"go.yaml.in/yaml/v3"
+)
+
+// storedRefs returns the resources that may have a definition, in dependency order.
+func storedRefs(m *fsm.Machine) []ref {
+	list := []ref{{kind: kindSettings}}
+	for _, n := range m.Namespaces() {
+		list = append(list, ref{kindNamespace, "", n.Name})
+		for _, x := range m.Channels(storedNamespace(n.Name)) {
+			list = append(list, ref{kindChannel, x.Namespace, x.Name})
+		}
+	}
+	for _, x := range m.Identities() {
+		if access.ValidateName(x.Name) == "" { // only enrollment and single sign-on can create the others
+			list = append(list, ref{kindIdentity, "", x.Name})
+		}
+	}
+	for _, x := range m.Queues() {
+		list = append(list, ref{kindQueue, x.Namespace, x.Name})
+	}
+	for _, x := range m.Limits() {
+		list = append(list, ref{kindLimit, x.Namespace, x.Key})
+	}
+	for _, x := range m.Types() {
+		list = append(list, ref{kindType, x.Namespace, x.Name})
+	}
+	for _, x := range m.Workflows() {
+		list = append(list, ref{kindWorkflow, x.Namespace, x.Name})
+	}
+	for _, x := range m.Schedules() {
+		list = append(list, ref{kindSchedule, x.Namespace, x.Name})
+	}
+	for _, x := range m.Alerts() {
+		list = append(list, ref{kindAlert, x.Namespace, x.Name})
+	}
+	slices.SortFunc(list, ref.compare)
+	return list
+}
+
+// storedFields returns a resource's definition as the fields of a document. It returns nil if the
+// resource does not exist, or is implicit and has only default values.
+func storedFields(ctx context.Context, m *fsm.Machine, r ref) (fields *yaml.Node, err error) {
+	if r.kind == kindWorkflow {
+		v, err := latestVersion(ctx, m, r.key())
+		if v == nil {
+			return nil, err
+		}
+		docs, err := readYAML(v.Source)
+		if len(docs) == 0 {
+			return nil, fmt.Errorf("read %s: %w", r, err)
+		}
+		return without(docs[0].Content[0], "workflow"), nil
+	}
+	text, err := json.Marshal(storedDefinition(m, r))
+	if err != nil {
+		return nil, fmt.Errorf("encode %s: %w", r, err)
+	}
+	if n := fromJSON(text); n.Tag != nullTag && (len(n.Content) > 0 || !r.isImplicit()) {
+		fields = n
+	}
+	return fields, nil
+}
+
+// latestVersion returns nil if the workflow does not exist.
+func latestVersion(ctx context.Context, m *fsm.Machine, key model.Key) (v *model.WorkflowVersion, err error) {
+	if w := m.Workflow(key); w != nil {
+		v, err = m.WorkflowVersion(ctx, key, w.Version)
+	}
+	return v, err
+}
+
+// containerDefinition holds the fields of a namespace or queue.
+type containerDefinition struct {
+	api.NamespaceRequest
+	Retention *job.Retention  `json:"retention,omitempty"`
+	Quotas    api.QuotaLimits `json:"quotas,omitzero"`
+}
+
+// scheduleDefinition omits the template fields that come from the job type's defaults.
+type scheduleDefinition struct{ spec *model.ScheduleSpec }
+
+func (s scheduleDefinition) MarshalJSON() ([]byte, error) {
+	text, err := json.Marshal(s.spec)
+	if err != nil {
+		return nil, err
+	}
+	return job.JSON(text).MergePatch(submission.PatchRemovingInheritedFields(s.spec.Template.OmittedFields)), nil
+}
+
+// storedDefinition returns a value whose JSON encoding is the resource's definition, or nil.
+func storedDefinition(m *fsm.Machine, r ref) any {
+	switch r.kind {
+	case kindSettings:
+		return settingOverrides(m.Settings())
+	case kindNamespace:
+		return namespaceDefinition(m, r.name)
+	case kindIdentity:
+		if x := m.Identity(r.name); x != nil {
+			return api.IdentityRequest{Description: x.Description, Roles: x.Public().Roles}
+		}
+	case kindQueue:
+		if x, err := m.Queue(r.key()); err == nil {
+			return containerDefinition{Retention: x.Retention}
+		}
+	case kindLimit:
+		if x, ok := m.Limit(r.key()); ok && x.Declared() {
+			return api.LimitRequest{Description: x.Description, Concurrency: x.Concurrency, Rate: x.Rate, Weight: x.Weight}
+		}
+	case kindType:
+		if x := m.Type(r.key()); x != nil {
+			return &x.TypeSpec
+		}
+	case kindChannel:
+		if x := m.Channel(r.key()); x != nil {
+			return &x.ChannelSpec
+		}
+	case kindSchedule:
+		if x, err := m.Schedule(r.key()); err == nil {
+			return scheduleDefinition{&x.ScheduleSpec}
+		}
+	case kindAlert:
+		if x := m.Alert(r.key()); x != nil {
+			return &x.AlertSpec
+		}
+	case kindWorkflow: // stored as text
+	}
+	return nil
+}
+
+func settingOverrides(row *model.SettingsRow) map[string]string {
+	overrides := map[string]string{}
+	for _, s := range model.AllSettings() {
+		if v, ok := row.Value(s.Name); ok {
+			overrides[s.Name] = s.Format(v)
+		}
+	}
+	return overrides
+}
+
+func namespaceDefinition(m *fsm.Machine, name string) *containerDefinition {
+	quotas, _ := m.Quotas(storedNamespace(name))
+	d := &containerDefinition{Quotas: api.QuotaLimits(quotas)}
+	if name == job.DefaultNamespace {
+		return d
+	}
+	if n := m.Namespace(name); n != nil {
+		d.Description, d.Retention = n.Description, n.Retention
+		return d
+	}
+	return nil
+}
+
+// alertAuthor reports whether r is an alert that runs as the identity that saved it, and returns that
+// identity. Unlike other resources, an alert stores this default in its run_as field.
+func alertAuthor(m *fsm.Machine, r ref) (string, bool) {
+	if a := m.Alert(r.key()); r.kind == kindAlert && a != nil && a.RunAs == a.UpdatedBy {
+		return a.RunAs, true
+	}
+	return "", false
+}

@@ -1,0 +1,139 @@
+package applyapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+	"strconv"
+
+	"github.com/orrery-io/orrery/internal/yamldoc"
+	"go.yaml.in/yaml/v3"
+)
+
+const nullTag = "!!null"
+
+func readYAML(text []byte) ([]*yaml.Node, error) {
+	return yamldoc.Read(text, yamldoc.Limits{MaxValues: maxValues, MaxBytes: maxBytes})
+}
+
+func stringNode(s string) *yaml.Node {
+	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s}
+}
+
+// entry returns the key and value of a field, or nils if n is not a mapping with that field.
+func entry(n *yaml.Node, name string) (key, value *yaml.Node) {
+	if n == nil || n.Kind != yaml.MappingNode {
+		return nil, nil
+	}
+	for pair := range slices.Chunk(n.Content, 2) {
+		if pair[0].Value == name {
+			return pair[0], pair[1]
+		}
+	}
+	return nil, nil
+}
+
+func field(n *yaml.Node, name string) *yaml.Node {
+	_, value := entry(n, name)
+	return value
+}
+
+// without returns a copy of a mapping without the named fields.
+func without(n *yaml.Node, names ...string) *yaml.Node {
+	c := &yaml.Node{Kind: yaml.MappingNode}
+	for pair := range slices.Chunk(n.Content, 2) {
+		if !slices.Contains(names, pair[0].Value) {
+			c.Content = append(c.Content, pair...)
+		}
+	}
+	return c
+}
+
+// withDefault returns a mapping that starts with the given field, or n if n already has that field.
+func withDefault(n *yaml.Node, name string, value *yaml.Node) *yaml.Node {
+	if field(n, name) != nil {
+		return n
+	}
+	return &yaml.Node{Kind: yaml.MappingNode, Content: append([]*yaml.Node{stringNode(name), value}, n.Content...)}
+}
+
+// measure returns the number of values in n and the total length of its scalars and comments.
+func measure(n *yaml.Node) (values, size int) {
+	values, size = 1, len(n.Value)+len(n.HeadComment)+len(n.LineComment)+len(n.FootComment)
+	for _, child := range n.Content {
+		v, s := measure(child)
+		values, size = values+v, size+s
+	}
+	return values, size
+}
+
+// fromJSON converts valid JSON to a node. It keeps the order of fields and the spelling of numbers.
+func fromJSON(text []byte) *yaml.Node {
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.UseNumber()
+	return nextJSONValue(d)
+}
+
+func nextJSONValue(d *json.Decoder) *yaml.Node {
+	t, _ := d.Token() // the JSON is valid
+	switch t := t.(type) {
+	case json.Delim:
+		n := &yaml.Node{Kind: yaml.SequenceNode}
+		if t == '{' {
+			n.Kind = yaml.MappingNode
+		}
+		for d.More() {
+			n.Content = append(n.Content, nextJSONValue(d))
+		}
+		_, _ = d.Token()
+		return n
+	case string:
+		return stringNode(t)
+	case json.Number:
+		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!float", Value: t.String()}
+	case bool:
+		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!bool", Value: strconv.FormatBool(t)}
+	}
+	return &yaml.Node{Kind: yaml.ScalarNode, Tag: nullTag, Value: "null"}
+}
+
+// encodeYAML returns a document that reads back as n. The YAML encoder alters some unusual strings,
+// such as those that start with a blank line, so encodeYAML checks the result and falls back to
+// quoted strings, and then to JSON.
+func encodeYAML(n *yaml.Node) []byte {
+	want := yamldoc.AppendJSON(nil, n)
+	for _, quote := range []bool{false, true} {
+		var b bytes.Buffer
+		e := yaml.NewEncoder(&b)
+		e.SetIndent(2)
+		if e.Encode(forEncoding(n, quote, 0)) != nil || e.Close() != nil {
+			continue
+		}
+		if docs, err := readYAML(b.Bytes()); err == nil && len(docs) == 1 && bytes.Equal(yamldoc.AppendJSON(nil, docs[0].Content[0]), want) {
+			return b.Bytes()
+		}
+	}
+	return append(want, '\n')
+}
+
+// maxBlockDepth keeps indentation from multiplying the size of deeply nested data.
+const maxBlockDepth = 16
+
+// forEncoding returns a copy of n without anchors and explicit tags.
+func forEncoding(n *yaml.Node, quote bool, depth int) *yaml.Node {
+	c := *n
+	c.Anchor, c.Content = "", nil
+	switch {
+	case c.Tag != "!!str":
+		c.Tag = ""
+	case quote:
+		c.Style = yaml.DoubleQuotedStyle
+	}
+	if depth > maxBlockDepth {
+		c.Style |= yaml.FlowStyle
+	}
+	for _, child := range n.Content {
+		c.Content = append(c.Content, forEncoding(child, quote, depth+1))
+	}
+	return &c
+}

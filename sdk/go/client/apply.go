@@ -1,0 +1,29 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+)
+
+// CodeInvalidResources is the code of the error that [Client.Apply] returns for invalid files. The
+// pointer of each field error is a location such as "jobs.yaml:12".
+const CodeInvalidResources = "invalid_resources"
+
+// Apply makes the cluster's resources match the files. If any file is invalid, nothing changes. After
+// any other error, some changes may have been made, and it is safe to call Apply again.
+func (c *Client) Apply(ctx context.Context, r api.ApplyRequest) (*api.ApplyResult, error) {
+	return requestAndDecodeNew[api.ApplyResult](ctx, c, request{method: http.MethodPost, path: "/v1/apply", body: r, idempotent: true, longPollWait: 5 * time.Minute})
+}
+
+// Export returns the resources of the client's namespace as files for [Client.Apply]. If all is true,
+// it returns those of the whole cluster, which requires the admin role. Secrets and tokens are never
+// exported.
+func (c *Client) Export(ctx context.Context, all bool) ([]api.ResourceFile, error) {
+	var export api.ResourceExport
+	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/export", query: listQuery(true, map[string]string{"all": strconv.FormatBool(all)})}, &export)
+	return export.Files, err
+}

@@ -1,0 +1,213 @@
+package server
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/yamldoc"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/santhosh-tekuri/jsonschema/v6"
+)
+
+// applyFixture is an empty cluster with the secret CHAT, and an administrator's client.
+type applyFixture struct {
+	*client.Client
+	t   *testing.T
+	url string
+}
+
+const chatSecret = "http://127.0.0.1:9/do-not-export"
+
+func newApplyFixture(t *testing.T) *applyFixture {
+	t.Helper()
+	s := startNode(t, Config{Token: tokenA, SecretsKeyFile: filepath.Join(t.TempDir(), "key"), CreateSecretsKey: true})
+	f := (&applyFixture{t: t, url: s.URL()}).connect(tokenA, "")
+	mustSucceed(t, f.SetSecret(t.Context(), "CHAT", chatSecret))
+	return f
+}
+
+func (f *applyFixture) connect(secret, namespace string) *applyFixture {
+	c, err := client.New(client.Config{Addr: f.url, Token: secret, Namespace: namespace})
+	mustSucceed(f.t, err)
+	return &applyFixture{c, f.t, f.url}
+}
+
+// apply applies the documents, and checks that the list of changes or errors matches a pattern.
+func (f *applyFixture) apply(r api.ApplyRequest, want string, documents ...string) {
+	f.t.Helper()
+	r.Files = append(r.Files, api.ResourceFile{Path: "f", Content: strings.Join(documents, "\n---\n")})
+	before := f.exportAll()
+	result, err := f.Apply(f.t.Context(), r)
+	var got []string
+	if e, ok := errors.AsType[*client.Error](err); ok && len(e.Errors) > 0 {
+		for _, x := range e.Errors {
+			got = append(got, x.Error())
+		}
+	} else if err != nil {
+		got = []string{err.Error()}
+	} else {
+		for _, c := range result.Changes {
+			got = append(got, c.Action+" "+c.Kind+" "+c.Name)
+		}
+	}
+	if text := strings.Join(got, "\n"); !regexp.MustCompile("^" + want + "$").MatchString(text) {
+		f.t.Errorf("got:\n%s\nwant:\n%s", text, want)
+	}
+	if (err != nil || r.DryRun) && !slices.Equal(before, f.exportAll()) {
+		f.t.Error("a dry run or a rejected request changed the cluster")
+	}
+}
+
+func (f *applyFixture) exportAll() []api.ResourceFile {
+	files, err := f.connect(tokenA, "").Export(f.t.Context(), true)
+	mustSucceed(f.t, err)
+	return files
+}
+
+func everyResource(t *testing.T) string {
+	text, err := os.ReadFile("testdata/resources.yaml")
+	mustSucceed(t, err)
+	return string(text)
+}
+
+const (
+	spareLimit = "{kind: limit, name: spare, concurrency: 1}"
+	// allApplied matches the changes of everyResource in an empty cluster.
+	allApplied = `((create|update) .*\n?){14}`
+)
+
+func TestExportAppliesToAnEmptyCluster(t *testing.T) {
+	t.Parallel()
+	from, to, all := newApplyFixture(t), newApplyFixture(t), everyResource(t)
+	from.apply(api.ApplyRequest{DryRun: true}, allApplied, all)
+	from.apply(api.ApplyRequest{}, allApplied, all)
+	files := from.exportAll()
+	if text := fmt.Sprint(files); strings.Contains(text, chatSecret) || !strings.Contains(text, "# This comment") {
+		t.Errorf("the export has a secret, or lacks the workflow's comment:\n%s", text)
+	}
+	to.apply(api.ApplyRequest{Files: files}, allApplied)
+	other := to.connect(createToken(t, to.Client, "other", job.RoleBinding{Role: "admin", Namespace: "*"}).Secret, "")
+	for _, f := range []*applyFixture{from, to, other} {
+		f.apply(api.ApplyRequest{Files: files, DryRun: true}, "")
+		f.apply(api.ApplyRequest{DryRun: true}, "", all)
+	}
+}
+
+func TestResourceSchemaMatchesFiles(t *testing.T) {
+	t.Parallel()
+	f, all := newApplyFixture(t), everyResource(t)
+	f.apply(api.ApplyRequest{}, allApplied, all)
+	for _, file := range f.exportAll() {
+		all += "---\n" + file.Content
+	}
+	s, err := jsonschema.NewCompiler().Compile("../api/resources.schema.json")
+	mustSucceed(t, err)
+	documents, err := yamldoc.Read([]byte(all+"---\n{workflow: plain, steps: [{job: echo}]}"), yamldoc.DefaultLimits())
+	mustSucceed(t, err)
+	for _, d := range documents {
+		var v map[string]any
+		mustSucceed(t, json.Unmarshal(yamldoc.AppendJSON(nil, d.Content[0]), &v))
+		if err := s.Validate(v); err != nil {
+			t.Errorf("%v: %v", v, err)
+		}
+		if v["typo"] = true; s.Validate(v) == nil {
+			t.Errorf("the schema accepts %v", v)
+		}
+	}
+}
+
+func TestApplyReportsEveryErrorWithItsLine(t *testing.T) {
+	t.Parallel()
+	f := newApplyFixture(t)
+	f.apply(api.ApplyRequest{}, `f:3: limit spare is already defined at f:1
+f:5: unknown kind "cron".*
+f:10: namespace n: quotas/agnets .*
+f:16: workflow w: .*
+f:25: schedule s: template/payload.*
+f:27: alert a: .*"missing".*`,
+		spareLimit, spareLimit, "kind: cron",
+		"kind: namespace\nname: n\nquotas:\n  agnets: 1",
+		"kind: workflow\nname: w\nsteps:\n  - job: echo\n    timout: 1s",
+		"{kind: type, name: t, schema: {required: [to]}}",
+		"kind: schedule\nname: s\nexpressions: '@daily'\ntemplate:\n  type: t\n  payload: {}",
+		"{kind: alert, name: a, channel: missing}")
+}
+
+func TestPruneDeletesOnlyItsOwnSet(t *testing.T) {
+	t.Parallel()
+	f, a, b := newApplyFixture(t), api.ApplyRequest{Set: "a", Prune: true}, api.ApplyRequest{Set: "b", Prune: true}
+	const typeB = "{kind: type, name: b}"
+	f.apply(api.ApplyRequest{}, "create limit spare\ncreate type manual", spareLimit, "{kind: type, name: manual}")
+	f.apply(b, "create type b", typeB)
+	f.apply(a, allApplied, everyResource(t))
+	f.apply(a, ".*define no resources.*", "# empty")
+	f.apply(a, `adopt limit spare(\ndelete .*){14}`, spareLimit)
+	f.apply(a, "", spareLimit)
+	if files := f.exportAll(); len(files) != 2 || strings.Count(fmt.Sprint(files), "kind:") != 3 {
+		t.Errorf("want one limit and two types, got %v", files)
+	}
+	f.apply(b, ".*the set default/a manages it.*", typeB, spareLimit)
+	f.apply(api.ApplyRequest{Set: "b", TakeOver: true}, "adopt limit spare", spareLimit)
+
+	// A resource that is deleted and created again by hand belongs to no set.
+	mustSucceed(t, f.DeleteType(t.Context(), "b", client.Precondition{}))
+	f.apply(api.ApplyRequest{}, "create type b", typeB)
+	f.apply(b, "", spareLimit)
+}
+
+func TestPruneRejectsHarmfulDeletions(t *testing.T) {
+	t.Parallel()
+	f := newApplyFixture(t)
+	_, err := f.Submit(t.Context(), api.Submission{Type: "kept", Queue: "kept"})
+	mustSucceed(t, err)
+	for i, c := range []struct{ managed, manual, want string }{
+		{"{kind: queue, name: kept, retention: {completed: 90d}}", "", "can delete finished jobs"},
+		{"{kind: type, name: kept, retention: {completed: 90d}}", "", "can delete finished jobs"},
+		{"{kind: settings, retention_completed: 90d}", "", "can delete finished jobs"},
+		{"{kind: namespace, name: a}", "{kind: limit, namespace: a, name: x, weight: 2}", "still has 1 limit"},
+		{"{kind: namespace, name: b}", "{kind: identity, name: x, roles: [{role: viewer, namespace: b}]}", "identity x still uses it"},
+		{"{workflow: child, steps: [{job: echo}]}", "{workflow: parent, steps: [{workflow: child}]}", "workflow parent still uses it"},
+		{"{kind: identity, name: r, roles: [{role: operator, namespace: default}]}", "{kind: schedule, name: s, expressions: '@yearly', run_as: r, template: {type: t}}", "schedule s still uses it"},
+	} {
+		set := api.ApplyRequest{Set: fmt.Sprint("set", i), Prune: true}
+		f.apply(set, "(create|update) .*", c.managed)
+		if c.manual != "" {
+			f.apply(api.ApplyRequest{}, "create .*", c.manual)
+		}
+		f.apply(set, "prune: .*"+c.want+".*", spareLimit)
+	}
+	f.apply(api.ApplyRequest{}, ".*omitting retention_completed.*", "{kind: settings, max_lost: 1}")
+	f.apply(api.ApplyRequest{}, "update settings \nupdate queue kept\nupdate type kept",
+		"{kind: settings, retention_completed: null}", "{kind: queue, name: kept, retention: null}", "{kind: type, name: kept, retention: null}")
+}
+
+func TestApplyUsesTheCallersRoles(t *testing.T) {
+	t.Parallel()
+	root, set := newApplyFixture(t), api.ApplyRequest{Set: "main", Prune: true}
+	admin := root.connect(createToken(t, root.Client, "ci", job.RoleBinding{Role: "admin", Namespace: "*"}).Secret, "")
+	const team = "{kind: namespace, name: team}"
+	admin.apply(set, "create namespace team\nupdate identity ci\ncreate limit spare",
+		team, spareLimit, "{kind: identity, name: ci, roles: [{role: admin, namespace: '*'}, {role: viewer, namespace: team}]}")
+	admin.apply(set, "prune: .*your own admin role.*", team)
+	admin.apply(set, "f:1: .*your own admin role.*", "{kind: identity, name: ci}", spareLimit)
+
+	tenant := root.connect(createToken(t, root.Client, "tenant", job.RoleBinding{Role: "operator", Namespace: "team"}).Secret, "team")
+	tenant.apply(set, "create type own", "{kind: type, name: own}") // a different set, because the namespace differs
+	tenant.apply(api.ApplyRequest{DryRun: true}, `(f:.* lacks the .*\n?){3}`,
+		"{kind: settings}", "{kind: identity, name: tenant}", "{kind: limit, namespace: default, name: spare, concurrency: 1}")
+	if _, err := tenant.Export(t.Context(), true); err == nil {
+		t.Error("a tenant exported the whole cluster")
+	}
+	if files, err := tenant.Export(t.Context(), false); err != nil || len(files) != 1 {
+		t.Errorf("want only the tenant's type, got %v, %v", files, err)
+	}
+}
