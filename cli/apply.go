@@ -1,67 +1,211 @@
 package cli
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode/utf8"
 
-	"github.com/orrery-io/orrery/cli/internal/definitions"
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
 
-// readDefinitions reads the schedules or job types in files and rejects duplicate names. kind is
-// "schedule" or "type".
-func (a *app) readDefinitions(files []string, kind string) ([]definitions.Definition, error) {
-	if len(files) == 0 {
-		return nil, exit.Usagef("no file specified; use -f FILE, or -f - to read stdin")
-	}
-	var all []definitions.Definition
-	definedIn := map[string]string{}
-	for _, file := range files {
-		source := file
-		if file != "-" {
-			source = "@" + file
-		}
-		text, err := a.readLiteralFileOrStdin(source, definitions.MaxFileBytes)
-		if err != nil {
-			return nil, err
-		}
-		list, err := definitions.Parse(text, kind)
-		if err != nil {
-			if len(files) > 1 {
-				return nil, exit.Usagef("%s: %s", file, err)
-			}
-			return nil, err
-		}
-		for _, d := range list {
-			if first, ok := definedIn[d.Name]; ok {
-				return nil, exit.Usagef("%s %s is defined in both %s and %s; remove one definition", kind, d.Name, first, file)
-			}
-			definedIn[d.Name] = file
-		}
-		all = append(all, list...)
-	}
-	return all, nil
+// maxResourceFileBytes is the size of the largest request that a node accepts.
+const maxResourceFileBytes = 16 << 20
+
+// applyOptions holds the flags that "orrery apply" and "orrery diff" share.
+type applyOptions struct {
+	paths   []string
+	request api.ApplyRequest
 }
 
-// applyDefinitions stores each definition in list by calling put, and stops at the first error. In
-// JSON mode, it prints each result as a line of JSON. Otherwise, it passes each result to the show
-// function.
-func applyDefinitions[T any](a *app, kind string, list []definitions.Definition, put func(definitions.Definition) (T, error), show func(T)) error {
-	for i, d := range list {
-		v, err := put(d)
-		if err != nil {
-			if i > 0 {
-				a.out.StderrPrintf("applied %d of %d %ss; it is safe to apply the file again\n", i, len(list), kind)
-			}
-			return fmt.Errorf("%s %s: %w", kind, d.Name, err)
-		}
-		if !a.out.JSONMode {
-			show(v)
-		} else if err := a.out.PrintJSONLine(v); err != nil {
+func (o *applyOptions) register(cmd *cobra.Command) {
+	registerFileFlag(cmd, &o.paths, "resource `file` or directory")
+	cmd.Flags().StringVar(&o.request.Set, "set", "", "`name` of the set that manages these resources, such as the name of their repository")
+	cmd.Flags().BoolVar(&o.request.Prune, "prune", false, "delete the set's resources that the files no longer define")
+	cmd.Flags().BoolVar(&o.request.TakeOver, "take-over", false, "move resources from other sets into this set")
+}
+
+func newApplyCmd(a *app) *cobra.Command {
+	var o applyOptions
+	cmd := &cobra.Command{
+		Use:   "apply -f DIR",
+		Short: "Create, update and prune resources from files",
+		Long: `Make the cluster match the .yaml, .yml and .json files in a directory and its subdirectories.
+Each document has a kind, a name, an optional namespace and the fields of the resource.
+The kinds are namespace, queue, type, limit, schedule, workflow, identity, channel, alert
+and settings. Omitted fields are reset to their defaults.
+
+All files are validated first. If any is invalid, nothing changes.
+
+With --set, the cluster records that the named set manages these resources. --prune deletes
+only resources of that set, so always pass all of the set's files with it.`,
+		Example: `  orrery apply -f config/
+  orrery apply -f config/ --set platform --prune`,
+		Args: noArgsExceptFileFlag,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			_, err := a.applyFiles(cmd.Context(), &o)
 			return err
+		},
+	}
+	o.register(cmd)
+	return cmd
+}
+
+// newKindApplyCmd returns a form of "orrery apply" for documents that omit their kind.
+func newKindApplyCmd(a *app, kind string) *cobra.Command {
+	o := applyOptions{request: api.ApplyRequest{DefaultKind: kind}}
+	cmd := &cobra.Command{
+		Use:   "apply -f FILE",
+		Short: "Create or replace " + kind + "s from files",
+		Long: fmt.Sprintf(`Create or replace %[1]ss from YAML or JSON files. Each definition has a name and the
+fields of PUT /v1/%[1]ss/NAME. Separate definitions with "---".
+
+This command works like "orrery apply", but definitions can omit "kind: %[1]s".`, kind),
+		Example: fmt.Sprintf("  orrery %[1]s apply -f %[1]ss.yaml", kind),
+		Args:    noArgsExceptFileFlag,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			_, err := a.applyFiles(cmd.Context(), &o)
+			return err
+		},
+	}
+	registerFileFlag(cmd, &o.paths, "resource `file` or directory")
+	return cmd
+}
+
+func newDiffCmd(a *app) *cobra.Command {
+	o := applyOptions{request: api.ApplyRequest{DryRun: true}}
+	var exitCode bool
+	cmd := &cobra.Command{
+		Use:   "diff -f DIR",
+		Short: "Validate resource files and preview their changes",
+		Long: `Show the changes that "orrery apply" would make with the same flags, without making them.
+You need the same permissions as for applying the files.`,
+		Example: `  orrery diff -f config/
+  orrery diff -f config/ --set platform --prune --exit-code`,
+		Args: noArgsExceptFileFlag,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			result, err := a.applyFiles(cmd.Context(), &o)
+			if err == nil && exitCode && len(result.Changes) > 0 {
+				return &exit.Error{Code: exit.Differences, Message: "the cluster differs from the files"}
+			}
+			return err
+		},
+	}
+	o.register(cmd)
+	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with status 6 if there are differences")
+	return cmd
+}
+
+// applyFiles sends the files to the cluster, and prints the changes or the validation errors.
+func (a *app) applyFiles(ctx context.Context, o *applyOptions) (*api.ApplyResult, error) {
+	switch {
+	case len(o.paths) == 0:
+		return nil, exit.Usagef("no file specified; use -f FILE, -f DIRECTORY, or -f - to read stdin")
+	case o.request.Set == "" && (o.request.Prune || o.request.TakeOver):
+		return nil, exit.Usagef("--prune and --take-over require --set NAME, which identifies the resources that these files manage")
+	}
+	for _, path := range o.paths {
+		files, err := a.readResourceFiles(path, nil)
+		if err != nil {
+			return nil, err
 		}
+		if len(files) == 0 {
+			return nil, exit.Usagef("%s contains no .yaml, .yml or .json files", path)
+		}
+		o.request.Files = append(o.request.Files, files...)
+	}
+	c, err := a.newClient()
+	if err != nil {
+		return nil, err
+	}
+	result, err := c.Apply(ctx, o.request)
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == client.CodeInvalidResources && !a.out.JSONMode {
+		for _, f := range e.Errors {
+			a.out.StderrPrintf("%s: %s\n", f.Pointer, f.Detail)
+		}
+		return nil, exit.Usagef("found %s; nothing was changed", textutil.FormatCount(len(e.Errors), "problem"))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return result, a.printApplyResult(result, o.request.DryRun)
+}
+
+func (a *app) printApplyResult(r *api.ApplyResult, dryRun bool) error {
+	if a.out.JSONMode {
+		return a.out.PrintJSON(r)
+	}
+	for _, c := range r.Changes {
+		if c.Namespace != "" {
+			c.Name = c.Namespace + "/" + c.Name
+		}
+		implicit := c.Kind == "queue" || c.Kind == "settings" || c.Kind == "namespace" && c.Name == job.DefaultNamespace
+		if implicit && c.Action == api.ResourceDelete {
+			c.Action = "reset" // only its definition is deleted
+		} else if !dryRun {
+			c.Action = strings.TrimSuffix(c.Action, "e") + "ed"
+		}
+		a.out.Printf("%s %s\n%s", c.Action, strings.TrimSpace(c.Kind+" "+c.Name), c.Diff)
+		a.printWarnings(c.Warnings)
+	}
+	if dryRun {
+		a.out.StderrPrintf("%d to change, %d unchanged\n", len(r.Changes), r.Unchanged)
+	} else {
+		a.out.StderrPrintf("%d changed, %d unchanged\n", len(r.Changes), r.Unchanged)
 	}
 	return nil
+}
+
+// readResourceFiles reads a file, stdin or a directory tree. It follows symbolic links, because skipping
+// a file would prune its resources. parents holds the directories that are being read.
+func (a *app) readResourceFiles(path string, parents []os.FileInfo) (files []api.ResourceFile, _ error) {
+	if path == "-" && parents == nil {
+		return a.readResourceFile("stdin", path)
+	}
+	info, err := os.Stat(path)
+	switch {
+	case err != nil:
+		return nil, err
+	case slices.ContainsFunc(parents, func(p os.FileInfo) bool { return os.SameFile(p, info) }):
+		return nil, exit.Usagef("%s links to a directory that contains it; remove the link", path)
+	case info.IsDir():
+	case parents == nil || slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(path))):
+		return a.readResourceFile(path, "@"+path)
+	default:
+		return nil, nil
+	}
+	entries, err := os.ReadDir(path)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), ".") || strings.HasSuffix(e.Name(), workflowTestSuffix) {
+			continue
+		}
+		found, err := a.readResourceFiles(filepath.Join(path, e.Name()), append(parents, info))
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, found...)
+	}
+	return files, nil
+}
+
+func (a *app) readResourceFile(name, source string) ([]api.ResourceFile, error) {
+	text, err := a.readLiteralFileOrStdin(source, maxResourceFileBytes)
+	if err == nil && !utf8.Valid(text) { // encoding the request would replace the invalid bytes
+		err = exit.Usagef("%s is not valid UTF-8", name)
+	}
+	return []api.ResourceFile{{Path: name, Content: string(text)}}, err
 }
 
 // registerFileFlag adds the repeatable -f flag to cmd. The flag's help text starts with the usage

@@ -13,7 +13,7 @@
 //   - node.go, daemon.go, signals.go: running a node or an agent as a process
 //
 // The packages in cli/internal provide formatting (output), exit codes (exit), flag values
-// (flagtypes), server configuration (config) and YAML definitions (definitions), and implement the
+// (flagtypes) and server configuration (config), and implement the
 // larger commands (bench, conformance, demo, filecopy, top).
 //
 // Script tests that use real nodes and agents are in testdata/cli at the root of the repository.

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -25,29 +23,6 @@ func TestRepeatedFlagsAreRejected(t *testing.T) {
 		code, _, errs := f.runCLI(strings.Fields(line)...)
 		if code != exit.Usage || !strings.Contains(errs, "specified twice") || len(f.requests()) > 0 {
 			t.Errorf("%s: got exit code %d and unexpected output:\n%s", line, code, errs)
-		}
-	}
-}
-
-func TestApplyReadsEveryFile(t *testing.T) {
-	dir := t.TempDir()
-	for _, name := range []string{"a", "b"} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte("name: "+name), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	first, second := filepath.Join(dir, "a"), filepath.Join(dir, "b")
-	for _, kind := range []string{"schedule", "type"} {
-		f := newFixture(t)
-		f.stubResponse("/", 200, `{}`)
-		code, _, errs := f.runCLI(kind, "apply", "-f", first, "-f", second)
-		seen := strings.Join(f.requests(), "\n")
-		if code != 0 || !strings.Contains(seen, "PUT /v1/"+kind+"s/a") || !strings.Contains(seen, "PUT /v1/"+kind+"s/b") {
-			t.Errorf("%s: got exit code %d and unexpected output:\n%s\n%s", kind, code, errs, seen)
-		}
-		f.resetRequests()
-		if code, _, errs := f.runCLI(kind, "apply", "-f", first, "-f", first); code != exit.Usage || len(f.requests()) > 0 {
-			t.Errorf("%s defined twice: got exit code %d and unexpected output:\n%s", kind, code, errs)
 		}
 	}
 }

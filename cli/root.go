@@ -36,6 +36,7 @@ Exit codes:
   3    The job, batch or run that the command waited for did not succeed
   4    "orrery doctor" found a warning
   5    "orrery doctor" found a critical problem
+  6    "orrery diff --exit-code" found differences
   130  Interrupted`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
@@ -63,7 +64,7 @@ Exit codes:
 		{"Nodes and agents:", []*cobra.Command{newDemoCmd(a), newDevCmd(a), newInitCmd(a), newServerCmd(a), newAgentCmd(a)}},
 		{"Jobs:", []*cobra.Command{newJobCmd(a), newBatchCmd(a), newScheduleCmd(a), newImportCmd(a), newDeadCmd(a), newOperationCmd(a)}},
 		{"Workflows:", []*cobra.Command{newWorkflowCmd(a), newRunCmd(a), newRolloutCmd(a)}},
-		{"Configuration:", []*cobra.Command{newQueueCmd(a), newTypeCmd(a), newLimitCmd(a), newTwinCmd(a), newSecretCmd(a), newChannelCmd(a)}},
+		{"Configuration:", []*cobra.Command{newApplyCmd(a), newDiffCmd(a), newExportCmd(a), newQueueCmd(a), newTypeCmd(a), newLimitCmd(a), newTwinCmd(a), newSecretCmd(a), newChannelCmd(a)}},
 		{"Monitoring:", []*cobra.Command{newDoctorCmd(a), newTopCmd(a), newStatsCmd(a), newHistoryCmd(a), newAgentsCmd(a), newEventsCmd(a), newAlertCmd(a), newAuditCmd(a)}},
 		{"Remote execution:", []*cobra.Command{newCallCmd(a), newExecCmd(a), newCpCmd(a), newArtifactCmd(a)}},
 		{"Access control:", []*cobra.Command{

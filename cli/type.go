@@ -9,7 +9,6 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cli/internal/definitions"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -25,7 +24,7 @@ values for its jobs, and error rules.
 
 Definitions are optional: you can submit jobs of any type without defining it.`,
 	})
-	cmd.AddCommand(newTypeLsCmd(a), newTypeShowCmd(a), newTypeApplyCmd(a), newTypePauseCmd(a), newTypeResumeCmd(a), newTypeRmCmd(a))
+	cmd.AddCommand(newTypeLsCmd(a), newTypeShowCmd(a), newKindApplyCmd(a, "type"), newTypePauseCmd(a), newTypeResumeCmd(a), newTypeRmCmd(a))
 	return cmd
 }
 
@@ -132,36 +131,6 @@ func (a *app) showType(t *api.JobType, now time.Time) error {
 	a.out.PrintSection("error rules", strings.Join(policies, "\n"))
 	a.out.PrintSection("schema", output.IndentJSON(t.Schema))
 	return nil
-}
-
-func newTypeApplyCmd(a *app) *cobra.Command {
-	var files []string
-	cmd := &cobra.Command{
-		Use:   "apply -f FILE",
-		Short: "Create or replace job type definitions from a file",
-		Long: `Create or replace job type definitions from a YAML or JSON file. Each definition has a name
-and the fields of PUT /v1/types/NAME. Separate definitions with "---".
-
-Omitted fields are reset to their defaults. A paused type stays paused.`,
-		Example: `  orrery type apply -f types.yaml
-  echo '{name: email.send, defaults: {timeout: 30s, queue: mail}}' | orrery type apply -f -`,
-		Args: noArgsExceptFileFlag,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			list, err := a.readDefinitions(files, "type")
-			if err != nil {
-				return err
-			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			return applyDefinitions(a, "type", list, func(d definitions.Definition) (*api.JobType, error) {
-				return c.PutTypeBody(cmd.Context(), d.Name, d.JSONBody, client.Precondition{})
-			}, func(t *api.JobType) { a.out.Printf("type %s applied\n", t.Name) })
-		},
-	}
-	registerFileFlag(cmd, &files, "YAML or JSON `file`")
-	return cmd
 }
 
 func newTypePauseCmd(a *app) *cobra.Command {

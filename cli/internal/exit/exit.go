@@ -17,6 +17,8 @@ const (
 	// HealthWarning and HealthCritical give the highest severity that `orrery doctor` found.
 	HealthWarning  = 4
 	HealthCritical = 5
+	// Differences means that "orrery diff --exit-code" found differences.
+	Differences = 6
 	// Interrupted means that Ctrl-C or SIGTERM stopped the command early.
 	Interrupted = 130
 )
