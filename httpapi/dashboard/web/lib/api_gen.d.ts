@@ -501,6 +501,29 @@ export interface components {
             /** @description The first 100 anomalies. */
             list?: components["schemas"]["Anomaly"][];
         };
+        ApplyRequest: {
+            /** @description The kind of documents that specify none, such as schedule. */
+            default_kind?: string;
+            /** @description Validate the files and return the changes without making them. */
+            dry_run?: boolean;
+            /** @description The resource files. */
+            files: components["schemas"]["ResourceFile"][];
+            /** @description Delete the set's resources that the files no longer define. Requires set. */
+            prune?: boolean;
+            /** @description The name of the set that manages these resources. A set belongs to the request's namespace. If omitted, ownership does not change. */
+            set?: string;
+            /** @description Move resources from other sets into this set. Requires set. */
+            take_over?: boolean;
+        };
+        ApplyResult: {
+            /** @description The changes, in the order in which they are made. */
+            changes: components["schemas"]["ResourceChange"][];
+            /**
+             * Format: int64
+             * @description The number of resources that already match the files.
+             */
+            unchanged: number;
+        };
         Approval: {
             /** @description Whether the identity that started the run may approve the step. */
             allow_self?: boolean;
@@ -3280,6 +3303,33 @@ export interface components {
              * @example n-k3xq7w2abc
              */
             id: string;
+        };
+        ResourceChange: {
+            /**
+             * @description The type of change. adopt adds a resource to the set without changing its definition.
+             * @enum {string}
+             */
+            action: "create" | "update" | "delete" | "adopt";
+            /** @description A unified diff of the definition as YAML. Only a dry run returns it. */
+            diff?: string;
+            /** @description The kind of resource, such as schedule. */
+            kind: string;
+            /** @description The resource's name. Omitted for the settings. */
+            name?: string;
+            /** @description The resource's namespace. Omitted for the default namespace and for cluster-wide resources. */
+            namespace?: string;
+            /** @description Possible mistakes in a valid definition. */
+            warnings?: string[];
+        };
+        ResourceExport: {
+            /** @description One file for each kind of resource in each namespace. */
+            files: components["schemas"]["ResourceFile"][];
+        };
+        ResourceFile: {
+            /** @description One or more YAML documents. GET /v1/schemas/resources.json describes them. */
+            content: string;
+            /** @description The file's name, which is used in error messages. */
+            path: string;
         };
         Retention: {
             /**
