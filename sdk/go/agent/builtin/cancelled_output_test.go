@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -15,7 +16,7 @@ func TestCancelledOutputFailsAttempt(t *testing.T) {
 	cancel(agent.ErrCancelled)
 
 	p := &execProcess{job: &agent.Job[job.JSON]{RawJob: &agent.RawJob{}}, stdout: newOutputCapture(100, new(closeRecorder)), stderr: newOutputCapture(100, new(closeRecorder))}
-	if _, err := new(execHandler).buildResult(ctx, &execPayload{Raw: true}, p); !errors.Is(err, agent.ErrCancelled) {
+	if _, err := new(execHandler).buildResult(ctx, &payloads.Exec{Raw: true}, p); !errors.Is(err, agent.ErrCancelled) {
 		t.Errorf("exec: got the error %v, want ErrCancelled", err)
 	}
 

@@ -13,7 +13,7 @@ import (
 
 func TestTooManyRedirectsKeepsErrorKind(t *testing.T) {
 	req := httptest.NewRequest(http.MethodGet, "https://a.example/", nil)
-	cause := new(httpPayload).checkRedirect(req, make([]*http.Request, defaultMaxRedirects+1))
+	cause := new(redirectPolicy).checkRedirect(req, make([]*http.Request, defaultMaxRedirects+1))
 	err := transportError(t.Context(), req, &url.Error{Op: "Get", URL: req.URL.String(), Err: cause})
 	if e, ok := errors.AsType[*agent.Error](err); !ok || e.Kind != "redirects" {
 		t.Errorf("got %v, want an error of kind redirects", err)

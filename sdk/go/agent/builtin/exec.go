@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/internal/supervise"
 	"github.com/orrery-io/orrery/internal/traceparent"
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -166,7 +167,7 @@ type execResult struct {
 	StdoutTruncated string  `json:"stdout_truncated,omitempty"`
 	Stderr          string  `json:"stderr"`
 	// Files holds the contents of the files that match the payload's "outputs" field.
-	Files map[string]textOrBase64 `json:"files,omitempty"`
+	Files map[string]payloads.Content `json:"files,omitempty"`
 	// Artifacts maps the files in the payload's "artifacts" field to their digests.
 	Artifacts map[string]string `json:"artifacts,omitempty"`
 }
@@ -195,11 +196,8 @@ func clusterEnv(a *agent.Agent) []string {
 var errPayloadTimeout = errors.New("the program took longer than the payload's timeout")
 
 func (h *execHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (job.JSON, error) {
-	var payload execPayload
+	var payload payloads.Exec
 	if err := decodePayload(j, &payload, `{"argv":["ls","-l"]}`); err != nil {
-		return nil, err
-	}
-	if err := payload.validate(); err != nil {
 		return nil, err
 	}
 	if payload.Timeout > 0 {
@@ -231,6 +229,7 @@ type execProcess struct {
 	runAsUser      *processUser // nil means the agent's user
 	workdir        *workdir     // nil if the program has no temporary directory
 	cgroupPath     string       // empty if the program has no cgroup
+	limits         Limits
 	stdout, stderr *outputCapture
 	exitStatus     supervise.Exit
 }
@@ -245,11 +244,11 @@ func (p *execProcess) cleanup() {
 
 // prepareProcess resolves the program's limits and user, and creates its temporary directory if it
 // needs one.
-func (h *execHandler) prepareProcess(payload *execPayload, p *execProcess) (err error) {
-	if payload.Limits, err = payload.Limits.boundedBy(h.cfg.Limits); err != nil {
+func (h *execHandler) prepareProcess(payload *payloads.Exec, p *execProcess) (err error) {
+	if p.limits, err = Limits(payload.Limits).boundedBy(h.cfg.Limits); err != nil {
 		return err
 	}
-	if p.runAsUser, err = resolveUser(payload.User, payload.Group, h.cfg.Users); err != nil || !payload.needsWorkdir() {
+	if p.runAsUser, err = resolveUser(payload.User, payload.Group, h.cfg.Users); err != nil || !payload.NeedsWorkdir() {
 		return err
 	}
 	if p.workdir, err = newWorkdir(payload.Files, p.runAsUser); err != nil {
@@ -260,12 +259,12 @@ func (h *execHandler) prepareProcess(payload *execPayload, p *execProcess) (err 
 
 // runSupervised runs the program and waits for it and all of its descendants to exit. It returns an
 // error if the program could not be started.
-func (h *execHandler) runSupervised(ctx context.Context, payload *execPayload, p *execProcess) error {
+func (h *execHandler) runSupervised(ctx context.Context, payload *payloads.Exec, p *execProcess) error {
 	cmd, err := h.buildCommand(payload, p)
 	if err != nil {
 		return err
 	}
-	if err := payload.Limits.applyToCommand(cmd, h.cgroups, h.cgroupsErr); err != nil {
+	if err := p.limits.applyToCommand(cmd, h.cgroups, h.cgroupsErr); err != nil {
 		return err
 	}
 	p.cgroupPath = cmd.CgroupDir
@@ -310,7 +309,7 @@ func gracePeriodFor(cause error, grace time.Duration) time.Duration {
 }
 
 // buildResult converts the program's exit status and output to a result or an error.
-func (h *execHandler) buildResult(ctx context.Context, payload *execPayload, p *execProcess) (job.JSON, error) {
+func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p *execProcess) (job.JSON, error) {
 	if alive := p.exitStatus.UnkillableProcesses; len(alive) > 0 {
 		names := strings.Join(alive, ", ")
 		p.job.LogLine("error", "cannot kill processes started by the program; they are still running: "+names)

@@ -23,6 +23,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/sdk/go/internal/download"
@@ -106,7 +107,7 @@ func (s *artifactStore) newClient(ctx context.Context) (*client.Client, error) {
 
 // copyInputs copies the input files into the working directory. The program gets its own copies, so it
 // cannot change the cache.
-func (s *artifactStore) copyInputs(ctx context.Context, inputs map[string]execInput, w *workdir) error {
+func (s *artifactStore) copyInputs(ctx context.Context, inputs map[string]payloads.Input, w *workdir) error {
 	for name, in := range inputs {
 		src, err := s.open(ctx, in)
 		if err == nil {
@@ -136,15 +137,15 @@ func (s *artifactStore) copyOrEvict(src io.Seeker, copyFile func() error) error 
 }
 
 // open opens the cached copy of an input, and downloads the input first if necessary.
-func (s *artifactStore) open(ctx context.Context, in execInput) (*os.File, error) {
+func (s *artifactStore) open(ctx context.Context, in payloads.Input) (*os.File, error) {
 	dir, err := s.cacheDir()
 	if err != nil {
 		return nil, err
 	}
-	path := filepath.Join(dir, strings.TrimPrefix(in.digest, api.DigestPrefix))
+	path := filepath.Join(dir, strings.TrimPrefix(in.Digest(), api.DigestPrefix))
 	source := ""
-	if in.url != nil {
-		source = redactURL(in.url) // a new signature must not prevent resuming
+	if in.URL.Parsed != nil {
+		source = redactURL(in.URL.Parsed) // a new signature must not prevent resuming
 	}
 	downloadPath := path + "-" + shortHash(source)
 	for size, grownAt := int64(0), time.Now(); ; {
@@ -190,29 +191,29 @@ func (s *artifactStore) open(ctx context.Context, in execInput) (*os.File, error
 
 // download writes an input to path. It fails with errTooLarge if the input exceeds its max_size, or if
 // the disk has no space for the program's copy even after the cache is emptied.
-func (s *artifactStore) download(ctx context.Context, in execInput, path string) error {
+func (s *artifactStore) download(ctx context.Context, in payloads.Input, path string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	dir := filepath.Dir(path)
 	checkSize := func(done, total int64) {
 		size := max(done, total)
 		fits := func() bool { return size <= s.freeBytes(dir)/2+done/2 }
-		if in.maxSize > 0 && Size(size) > in.maxSize {
-			cancel(fmt.Errorf("%w: it exceeds its max_size of %s", errTooLarge, in.maxSize))
+		if in.MaxSize > 0 && Size(size) > in.MaxSize {
+			cancel(fmt.Errorf("%w: it exceeds its max_size of %s", errTooLarge, in.MaxSize))
 		} else if !fits() {
 			if evictOldest(dir, 0); !fits() {
 				cancel(fmt.Errorf("%w: it has at least %s, and the disk of %s has no space for two copies", errTooLarge, Size(size), dir))
 			}
 		}
 	}
-	if in.url != nil {
+	if in.URL.Parsed != nil {
 		return downloadURL(ctx, s.urlClient, in, path, checkSize)
 	}
 	c, err := s.newClient(ctx)
 	if err != nil {
 		return err
 	}
-	return c.DownloadArtifact(ctx, in.digest, path, checkSize)
+	return c.DownloadArtifact(ctx, in.Digest(), path, checkSize)
 }
 
 // openIntact opens a cache file, whose name is the SHA-256 hash of its content. It returns nil if the

@@ -1,7 +1,6 @@
 package builtin
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,121 +12,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/internal/supervise"
 	"github.com/orrery-io/orrery/internal/traceparent"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-type execPayload struct {
-	Argv    []scalarText          `json:"argv"`
-	Env     map[string]scalarText `json:"env"`
-	Dir     string                `json:"dir"`
-	Stdin   string                `json:"stdin"`
-	Timeout job.Duration          `json:"timeout"`
-	User    string                `json:"user"`
-	Group   string                `json:"group"`
-	Limits  Limits                `json:"limits"`
-	// If Raw is true, stdout is streamed as raw bytes and appears in neither the log nor the
-	// result. For a call, the bytes go to the caller. For a job, they go to the job's output.
-	Raw bool `json:"raw"`
-	// Files holds the files to write to a temporary working directory before the program starts.
-	// Outputs lists the files to read from that directory afterward. If both fields are empty, the
-	// directory is not created.
-	Files   map[string]textOrBase64 `json:"files"`
-	Outputs []string                `json:"outputs"`
-	// Inputs lists the files to download to that directory. Artifacts lists the files to upload
-	// afterward. Either field also creates the directory.
-	Inputs    map[string]execInput `json:"inputs"`
-	Artifacts []string             `json:"artifacts"`
-}
-
-// scalarText is a string that may be written as a JSON number or boolean, as in ["sleep", 5].
-type scalarText string
-
-// UnmarshalJSON keeps a number or boolean exactly as written. It rejects null, which would
-// otherwise become an empty string.
-func (s *scalarText) UnmarshalJSON(b []byte) error {
-	switch string(b) {
-	case "null":
-		return errors.New(`an argument, variable or header cannot be null; in YAML, put quotes around "~" and "null"`)
-	case "true", "false":
-		*s = scalarText(b)
-		return nil
-	}
-	return (*stringOrNumber)(s).UnmarshalJSON(b)
-}
-
-// stringOrNumber is a string that may be written as a JSON number.
-type stringOrNumber string
-
-// UnmarshalJSON accepts a string or a number. It keeps a number exactly as written.
-func (n *stringOrNumber) UnmarshalJSON(b []byte) error {
-	if b[0] == '-' || b[0] >= '0' && b[0] <= '9' {
-		*n = stringOrNumber(b)
-		return nil
-	}
-	return json.Unmarshal(b, (*string)(n))
-}
-
-func (p *execPayload) argvStrings() []string {
-	argv := make([]string, len(p.Argv))
-	for i, w := range p.Argv {
-		argv[i] = string(w)
-	}
-	return argv
-}
-
-func (p *execPayload) validate() error {
-	if len(p.Argv) == 0 || p.Argv[0] == "" {
-		return badPayloadError("must specify a program, such as {\"argv\":[\"ls\",\"-l\"]}")
-	}
-	for i, arg := range p.Argv {
-		if strings.ContainsRune(string(arg), 0) {
-			return badPayloadError("has a NUL byte in argv[%d]", i)
-		}
-	}
-	for key, value := range p.Env {
-		if key == "" || strings.ContainsAny(key, "=\x00") {
-			return badPayloadError("has the invalid variable name %q in env", key)
-		}
-		if strings.ContainsRune(string(value), 0) {
-			return badPayloadError("has a NUL byte in env.%s", key)
-		}
-	}
-	if strings.ContainsRune(p.Dir, 0) {
-		return badPayloadError("has a NUL byte in dir")
-	}
-	for name := range p.Files {
-		if escapesDir(name) {
-			return badPayloadError("has a files entry with the path %q, which is not inside the program's working directory", name)
-		}
-	}
-	for _, name := range p.Outputs {
-		if escapesDir(name) {
-			return badPayloadError("has the path %q in outputs, which is not inside the program's working directory", name)
-		}
-	}
-	if err := p.validateInputs(); err != nil {
-		return err
-	}
-	if i := slices.IndexFunc(p.Artifacts, escapesDir); i >= 0 {
-		return badPayloadError("has the path %q in artifacts, which is not inside the program's working directory", p.Artifacts[i])
-	}
-	if p.needsWorkdir() && p.Dir != "" && escapesDir(p.Dir) {
-		return badPayloadError("has files, outputs, inputs or artifacts, so \"dir\" must be a relative path inside the program's " +
-			"temporary directory, such as \"src\"")
-	}
-	return p.Limits.validate()
-}
-
-// needsWorkdir reports whether the program needs a temporary working directory.
-func (p *execPayload) needsWorkdir() bool {
-	return len(p.Files)+len(p.Outputs)+len(p.Inputs)+len(p.Artifacts) > 0
-}
-
 // buildCommand resolves the program's path, working directory and environment.
-func (h *execHandler) buildCommand(payload *execPayload, p *execProcess) (*supervise.Command, error) {
+func (h *execHandler) buildCommand(payload *payloads.Exec, p *execProcess) (*supervise.Command, error) {
 	account, err := loginAccount(payload.User, p.runAsUser)
 	if err != nil {
 		return nil, err
@@ -146,7 +38,7 @@ func (h *execHandler) buildCommand(payload *execPayload, p *execProcess) (*super
 	if err != nil {
 		return nil, err
 	}
-	argv := payload.argvStrings()
+	argv := payload.ArgvStrings()
 	path := argv[0]
 	if filepath.Base(path) == path {
 		if path, err = exec.LookPath(path); err != nil {
@@ -203,7 +95,7 @@ func matchesEnvPattern(pattern, name string) bool {
 //   - The job's secrets.
 //   - The variables that describe the job.
 //   - The payload's variables, from the "added" parameter.
-func buildEnv(own []string, dir string, added map[string]scalarText, j *agent.RawJob) []string {
+func buildEnv(own []string, dir string, added map[string]payloads.Scalar, j *agent.RawJob) []string {
 	env := make(map[string]string, len(own)+8)
 	for _, kv := range own {
 		key, value, _ := strings.Cut(kv, "=")
@@ -244,7 +136,7 @@ func buildEnv(own []string, dir string, added map[string]scalarText, j *agent.Ra
 }
 
 // describeStartError explains why a program could not be started.
-func describeStartError(p *execPayload, err error) string {
+func describeStartError(p *payloads.Exec, err error) string {
 	if p.Dir != "" {
 		if info, statErr := os.Stat(p.Dir); statErr != nil || !info.IsDir() {
 			return fmt.Sprintf("cannot start %s: directory %s does not exist on this agent", p.Argv[0], p.Dir)

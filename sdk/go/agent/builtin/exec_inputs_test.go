@@ -3,6 +3,7 @@ package builtin
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +20,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -108,20 +110,16 @@ func TestExecRejectsInvalidInputs(t *testing.T) {
 		`"files":{"x":""},"inputs":{"./x":` + digest + `}`:         "more than once",
 		`"inputs":{"x":` + digest + `,"a/../x":` + digest + `}`:    "more than once",
 		`"inputs":{"../x":` + digest + `}`:                         "not inside",
-		`"inputs":{"x":null}`:                                      `invalid entry "x"`,
-		`"inputs":{"x":"https://h/?secret"}`:                       `invalid entry "x"`,
+		`"inputs":{"x":null}`:                                      "must be an artifact digest",
+		`"inputs":{"x":"https://h/?secret"}`:                       "must be an artifact digest",
 		`"inputs":{"x":{"url":"https://h/?secret"}}`:               "64 hexadecimal digits",
 		`"inputs":{"x":{"url":"file://secret@h/x"}}`:               "http or https URL",
 		`"inputs":{"x":{"url":"https://u:secret%@h/"}}`:            "http or https URL",
 		`"inputs":{"x":{"url":"https://h/?secret","sha265":"00"}}`: `did you mean "sha256"`,
-		`"artifacts":["x"],"dir":"/tmp"`:                           "or artifacts, so",
+		`"artifacts":["x"],"dir":"/tmp"`:                           "or artifacts",
 	} {
-		var p execPayload
-		err := decodeStrict([]byte(`{"argv":["true"],`+fields+`}`), &p)
-		if err == nil {
-			err = p.validate()
-		}
-		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
+		err := payloads.Validate("exec", []byte(`{"argv":["true"],`+fields+`}`))
+		if err == nil || !strings.Contains(err.Detail, want) || strings.Contains(err.Detail, "secret") {
 			t.Errorf("%s: got %v, want %q without credentials", fields, err, want)
 		}
 	}
@@ -171,8 +169,8 @@ func newTestStore(dir string) *artifactStore {
 
 // fetchInput gets the content "data" from the given URL path of a store from newTestStore.
 func fetchInput(ctx context.Context, s *artifactStore, path, extraFields string) error {
-	var in execInput
-	if err := in.UnmarshalJSON(fmt.Appendf(nil, `{"url":"http://h%s","sha256":"%x"%s}`, path, sha256.Sum256([]byte("data")), extraFields)); err != nil {
+	var in payloads.Input
+	if err := json.Unmarshal(fmt.Appendf(nil, `{"url":"http://h%s","sha256":"%x"%s}`, path, sha256.Sum256([]byte("data")), extraFields), &in); err != nil {
 		return err
 	}
 	f, err := s.open(ctx, in)

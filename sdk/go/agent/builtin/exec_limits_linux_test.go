@@ -89,7 +89,7 @@ func TestExecLimits(t *testing.T) {
 	for _, tt := range []struct{ name, payload, kind, words string }{
 		{"a missing program", `{"argv":["/no/such"]}`, "not_started", "no such file"},
 		{"a limit above the agent's maximum", `{"argv":["true"],"limits":{"open_files":51}}`, "not_allowed", "limits.open_files is 51, but this agent allows at most 50"},
-		{"an unknown limit", `{"argv":["true"],"limits":{"memroy":"1GiB"}}`, "bad_payload", `unknown field "memroy" (did you mean "memory"?)`},
+		{"an unknown limit", `{"argv":["true"],"limits":{"memroy":"1GiB"}}`, "bad_payload", `payload/limits/memroy is an unknown field (did you mean "memory"?)`},
 		{"an invalid size", `{"argv":["true"],"limits":{"memory":"much"}}`, "bad_payload", `invalid size "much"`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

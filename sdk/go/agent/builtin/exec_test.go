@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/internal/supervise"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -245,14 +246,14 @@ func TestExec(t *testing.T) {
 		}
 	})
 	for _, tt := range []struct{ name, payload, kind, message string }{
-		{"an object as an argument", `{"argv":["echo",{}]}`, "bad_payload", `in the field "argv"`},
-		{"an array as a variable", `{"argv":["ls"],"env":{"A":["b"]}}`, "bad_payload", `has a JSON array in the field "env`},
+		{"an object as an argument", `{"argv":["echo",{}]}`, "bad_payload", `payload/argv/1 is a JSON object`},
+		{"an array as a variable", `{"argv":["ls"],"env":{"A":["b"]}}`, "bad_payload", `payload/env/A is a JSON array`},
 		{"no program", `{}`, "bad_payload", "must specify a program"},
 		{"an empty program", `{"argv":[""]}`, "bad_payload", "must specify a program"},
-		{"a command line", `{"argv":"ls -l"}`, "bad_payload", `has a JSON string in the field "argv"`},
-		{"an unknown field", `{"argv":["ls"],"cwd":"/"}`, "bad_payload", `unknown field "cwd"; valid fields: argv, env, dir, stdin, timeout, user, group, limits, raw, files, outputs`},
-		{"a misspelled field", `{"argv":["ls"],"time_out":"3s"}`, "bad_payload", `unknown field "time_out" (did you mean "timeout"?); valid fields: argv`},
-		{"a NUL byte", `{"argv":["ls","a\u0000b"]}`, "bad_payload", "NUL byte in argv[1]"},
+		{"a command line", `{"argv":"ls -l"}`, "bad_payload", `payload/argv is a JSON string; it must be an array`},
+		{"an unknown field", `{"argv":["ls"],"cwd":"/"}`, "bad_payload", `cwd is an unknown field; valid fields: argv, env, dir, stdin, timeout, user, group, limits, raw, files, outputs`},
+		{"a misspelled field", `{"argv":["ls"],"time_out":"3s"}`, "bad_payload", `time_out is an unknown field (did you mean "timeout"?); valid fields: argv`},
+		{"a NUL byte", `{"argv":["ls","a\u0000b"]}`, "bad_payload", "argv/1 contains a NUL byte"},
 		{"a bad variable", `{"argv":["ls"],"env":{"A=B":"c"}}`, "bad_payload", `"A=B"`},
 		{"a bad timeout", `{"argv":["ls"],"timeout":"-3s"}`, "bad_payload", "negative"},
 		{"a missing program", `{"argv":["no-such-program"]}`, "not_started", "program no-such-program was not found in this agent's PATH"},
@@ -383,7 +384,7 @@ func TestExecReportsUnkillableProcesses(t *testing.T) {
 	var log strings.Builder
 	h := &execHandler{cfg: ExecConfig{MaxOutput: 100, Log: slog.New(slog.NewTextHandler(&log, nil))}}
 	p := &execProcess{job: &agent.Job[job.JSON]{RawJob: &agent.RawJob{ID: 7}}, stdout: newOutputCapture(100, new(closeRecorder)), stderr: newOutputCapture(100, new(closeRecorder)), exitStatus: supervise.Exit{UnkillableProcesses: []string{"12 (su)", "15 (sleep)"}}}
-	if _, err := h.buildResult(t.Context(), &execPayload{}, p); err != nil || !strings.Contains(log.String(), "still running") || !strings.Contains(log.String(), "12 (su), 15 (sleep)") {
+	if _, err := h.buildResult(t.Context(), &payloads.Exec{}, p); err != nil || !strings.Contains(log.String(), "still running") || !strings.Contains(log.String(), "12 (su), 15 (sleep)") {
 		t.Errorf("want no error and a log entry about the processes, got error %v and log %s", err, &log)
 	}
 }

@@ -8,13 +8,13 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/filetree"
+	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -75,20 +75,6 @@ type FileInfo struct {
 	Error string `json:"error,omitempty"`
 }
 
-// cleanRelativePath decodes and cleans a path from a payload. It returns an error if the path leads
-// outside the root directory. Both "" and "." refer to the root directory.
-func cleanRelativePath(text string) (string, error) {
-	name, ok := filetree.DecodeName(text)
-	if !ok {
-		return "", badPayloadError(`has the path %q, which contains an invalid escape; separate directories with / and write a backslash as \x5c`, text)
-	}
-	if name = path.Clean(name); !filetree.IsLocal(name) {
-		return "", badPayloadError("has the path %q, which is outside the agent's file directory; "+
-			"use a relative path such as \"logs/today.txt\"", name)
-	}
-	return name, nil
-}
-
 // handlerErrorFromFSError converts a file system error to a job error. If the file is missing or
 // access is denied, the job error is permanent, because a retry would not help.
 func handlerErrorFromFSError(name string, err error) error {
@@ -143,18 +129,11 @@ func (f *fileHandler) stat(ctx context.Context, name string, sum, follow bool) (
 }
 
 func (f *fileHandler) handleInfo(ctx context.Context, j *agent.Job[job.JSON]) (*FileInfo, error) {
-	var p struct {
-		Path     string `json:"path"`
-		Checksum bool   `json:"checksum"`
-		Follow   bool   `json:"follow"`
-	}
+	var p payloads.FileInfo
 	if err := decodePayload(j, &p, `{"path":"logs/today.txt"}`); err != nil {
 		return nil, err
 	}
-	name, err := cleanRelativePath(p.Path)
-	if err != nil {
-		return nil, err
-	}
+	name := p.Path.Name()
 	i, err := f.stat(ctx, name, p.Checksum, p.Follow)
 	if err != nil {
 		return nil, handlerErrorFromFSError(name, err)
@@ -178,25 +157,14 @@ const (
 )
 
 func (f *fileHandler) handleList(ctx context.Context, j *agent.Job[job.JSON]) (*FileList, error) {
-	var p struct {
-		Path      string `json:"path"`
-		Recursive bool   `json:"recursive"`
-		Checksum  bool   `json:"checksum"`
-		After     string `json:"after"`
-	}
+	var p payloads.FileList
 	if err := decodePayload(j, &p, `{"path":"logs"}`); err != nil {
 		return nil, err
 	}
-	top, err := cleanRelativePath(p.Path)
-	if err != nil {
-		return nil, err
-	}
-	after, ok := filetree.DecodeName(p.After)
-	if !ok {
-		return nil, badPayloadError("has an invalid value in \"after\"; use the value of \"next\" from the previous page")
-	}
+	top := p.Path.Name()
+	after, _ := filetree.DecodeName(p.After)
 	l, bytes := &FileList{Files: []*FileInfo{}}, 0
-	err = filetree.Walk(f.rootDir, top, func(name string, d fs.DirEntry, err error) error {
+	err := filetree.Walk(f.rootDir, top, func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil && name == top:
 			return err
@@ -270,21 +238,11 @@ const downloadChunkSize = 256 << 10
 // result and must fit the result size limit. For a call, the data is streamed to the caller and can
 // be any size.
 func (f *fileHandler) handleGet(ctx context.Context, j *agent.Job[job.JSON]) ([]byte, error) {
-	var p struct {
-		Path   string `json:"path"`
-		Offset int64  `json:"offset"`
-		Size   Size   `json:"size"`
-	}
+	var p payloads.FileGet
 	if err := decodePayload(j, &p, `{"path":"logs/today.txt"}`); err != nil {
 		return nil, err
 	}
-	name, err := cleanRelativePath(p.Path)
-	if err != nil {
-		return nil, err
-	}
-	if p.Offset < 0 {
-		return nil, badPayloadError("has a negative offset")
-	}
+	name := p.Path.Name()
 	file, err := filetree.OpenRegular(f.rootDir.OpenFile, name)
 	if err != nil {
 		return nil, handlerErrorFromFSError(name, err)
@@ -327,20 +285,12 @@ func (f *fileHandler) handleGet(ctx context.Context, j *agent.Job[job.JSON]) ([]
 }
 
 func (f *fileHandler) handleDelete(_ context.Context, j *agent.Job[job.JSON]) (any, error) {
-	var p struct {
-		Path      string `json:"path"`
-		Recursive bool   `json:"recursive"`
-	}
+	var p payloads.FileDelete
 	if err := decodePayload(j, &p, `{"path":"logs/today.txt"}`); err != nil {
 		return nil, err
 	}
-	name, err := cleanRelativePath(p.Path)
-	if err != nil {
-		return nil, err
-	}
-	if name == "." {
-		return nil, badPayloadError("must specify a file in \"path\"")
-	}
+	name := p.Path.Name()
+	var err error
 	if p.Recursive {
 		err = f.rootDir.RemoveAll(name)
 	} else if err = f.rootDir.Remove(name); errors.Is(err, fs.ErrNotExist) {

@@ -11,25 +11,9 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/filetree"
+	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
-
-// filePutPayload is the payload of file.put. It holds a whole file or one part of a file.
-type filePutPayload struct {
-	Path string       `json:"path"`
-	Data textOrBase64 `json:"data"`
-	// If Directory is true, file.put creates an empty directory instead of a file.
-	Directory bool `json:"directory"`
-	// Mode is the permissions of the file or directory in octal, such as "755".
-	Mode stringOrNumber `json:"mode"`
-	// The remaining fields are for multipart uploads. SHA256 is the checksum of the whole file, and
-	// Size is the size of the whole file. They identify which upload this part belongs to.
-	// DataSHA256 is the checksum of this part's Data.
-	SHA256     string `json:"sha256"`
-	Size       *int64 `json:"size"`
-	Offset     int64  `json:"offset"`
-	DataSHA256 string `json:"data_sha256"`
-}
 
 // FilePutResult is the result of file.put.
 type FilePutResult struct {
@@ -44,11 +28,11 @@ type FilePutResult struct {
 func splitPath(name string) []string { return strings.Split(name, "/") }
 
 func (f *fileHandler) handlePut(ctx context.Context, j *agent.Job[job.JSON]) (*FilePutResult, error) {
-	var p filePutPayload
+	var p payloads.FilePut
 	if err := decodePayload(j, &p, `{"path":"hello.txt","data":"hello"}`); err != nil {
 		return nil, err
 	}
-	mode, err := p.normalizeAndParseMode()
+	mode, err := normalizeAndParseMode(&p)
 	if err != nil {
 		return nil, err
 	}
@@ -56,25 +40,14 @@ func (f *fileHandler) handlePut(ctx context.Context, j *agent.Job[job.JSON]) (*F
 	defer f.putMu.Unlock()
 	r, err := f.writePartAndMaybeCommit(ctx, &p, mode)
 	if err != nil {
-		return nil, handlerErrorFromFSError(p.Path, err)
+		return nil, handlerErrorFromFSError(p.Path.Name(), err)
 	}
 	return r, nil
 }
 
-// normalizeAndParseMode validates the payload, fills in defaults and returns the file mode. If the
+// normalizeAndParseMode checks the part's data, fills in defaults and returns the file mode. If the
 // payload has neither a size nor an offset, its data is the whole file.
-func (p *filePutPayload) normalizeAndParseMode() (fs.FileMode, error) {
-	name, err := cleanRelativePath(p.Path)
-	if err != nil {
-		return 0, err
-	}
-	if name == "." || filetree.IsPart(name) {
-		return 0, badPayloadError("must specify a file in \"path\"")
-	}
-	if p.Directory && len(p.Data) > 0 {
-		return 0, badPayloadError("cannot have data when \"directory\" is true")
-	}
-	p.Path = name
+func normalizeAndParseMode(p *payloads.FilePut) (fs.FileMode, error) {
 	sum := sha256.Sum256(p.Data)
 	dataSum := hex.EncodeToString(sum[:])
 	if p.DataSHA256 != "" && p.DataSHA256 != dataSum {
@@ -96,9 +69,6 @@ func (p *filePutPayload) normalizeAndParseMode() (fs.FileMode, error) {
 	}
 	mode := fs.FileMode(0)
 	for _, c := range p.Mode {
-		if c < '0' || c > '7' || len(p.Mode) > 4 {
-			return 0, badPayloadError("has the invalid mode %q; use octal digits such as \"644\"", p.Mode)
-		}
 		mode = mode<<3 | fs.FileMode(c-'0')
 	}
 	if mode&0o1000 != 0 {
@@ -109,23 +79,23 @@ func (p *filePutPayload) normalizeAndParseMode() (fs.FileMode, error) {
 
 // writePartAndMaybeCommit writes one part. If the upload is then complete, it moves the file to its
 // final path.
-func (f *fileHandler) writePartAndMaybeCommit(ctx context.Context, p *filePutPayload, mode fs.FileMode) (*FilePutResult, error) {
-	r := &FilePutResult{Path: filetree.EncodeName(p.Path), Done: p.Directory}
+func (f *fileHandler) writePartAndMaybeCommit(ctx context.Context, p *payloads.FilePut, mode fs.FileMode) (*FilePutResult, error) {
+	r := &FilePutResult{Path: filetree.EncodeName(p.Path.Name()), Done: p.Directory}
 	if p.Directory && p.Mode == "" {
-		return r, f.mkdirAll(p.Path)
+		return r, f.mkdirAll(p.Path.Name())
 	}
-	dir := path.Dir(p.Path)
+	dir := path.Dir(p.Path.Name())
 	if err := f.mkdirAll(dir); err != nil {
 		return nil, err
 	}
 	if p.Directory {
 		defer f.syncDir(f.rootDir, dir)
-		return r, filetree.EnsureDir(f.rootDir, p.Path, mode)
+		return r, filetree.EnsureDir(f.rootDir, p.Path.Name(), mode)
 	}
 	if p.Offset == 0 {
 		filetree.RemoveStaleParts(f.rootDir, dir)
 	}
-	part, err := filetree.OpenPart(f.rootDir, p.Path, p.SHA256, *p.Size)
+	part, err := filetree.OpenPart(f.rootDir, p.Path.Name(), p.SHA256, *p.Size)
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +112,7 @@ func (f *fileHandler) writePartAndMaybeCommit(ctx context.Context, p *filePutPay
 	}
 	if p.Mode == "" {
 		mode = 0o644
-		if old, err := f.rootDir.Lstat(p.Path); err == nil {
+		if old, err := f.rootDir.Lstat(p.Path.Name()); err == nil {
 			mode = filetree.Mode(old)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -149,15 +150,15 @@ func TestFilePutSyncsNewDirectories(t *testing.T) {
 	var synced []string
 	f := &fileHandler{rootDir: root, syncDir: func(_ *os.Root, name string) { synced = append(synced, name) }}
 	for _, tt := range []struct {
-		put  filePutPayload
+		put  payloads.FilePut
 		want string
 	}{
-		{filePutPayload{Path: "a/b/file"}, "[. a a/b]"},
-		{filePutPayload{Path: "a/b/other"}, "[a/b]"},
-		{filePutPayload{Path: "a/c/d", Directory: true}, "[a a/c]"},
+		{payloads.FilePut{Path: "a/b/file"}, "[. a a/b]"},
+		{payloads.FilePut{Path: "a/b/other"}, "[a/b]"},
+		{payloads.FilePut{Path: "a/c/d", Directory: true}, "[a a/c]"},
 	} {
 		synced = nil
-		mode, err := tt.put.normalizeAndParseMode()
+		mode, err := normalizeAndParseMode(&tt.put)
 		if err == nil {
 			_, err = f.writePartAndMaybeCommit(t.Context(), &tt.put, mode)
 		}

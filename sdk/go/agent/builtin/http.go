@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -35,9 +36,6 @@ const (
 	// defaultMaxRedirects applies if the payload has no max_redirects.
 	defaultMaxRedirects    = 10
 	maxResponseHeaderBytes = 64 << 10
-	// maxResponseBodyBytes limits the size of a response body. The limit is half the maximum result
-	// size, because the result also needs room for the headers and for encoding overhead.
-	maxResponseBodyBytes = job.MaxPayloadBytes / 2
 	// These constants limit the memory used for reading large response bodies. A body counts as
 	// large once it reaches smallResponseBytes. The handler reads at most
 	// maxConcurrentLargeResponses large bodies at a time, for a total of 32 MiB. Other large bodies
@@ -80,57 +78,36 @@ type httpHandler struct {
 	largeBodySem chan struct{}
 }
 
-type httpPayload struct {
-	URL     string                `json:"url"`
-	Method  string                `json:"method"`
-	Headers map[string]scalarText `json:"headers"`
-	// JSON or Body is the request body. At most one may be set.
-	JSON json.RawMessage `json:"json"`
-	Body textOrBase64    `json:"body"`
-	// ExpectedStatus lists the status codes that count as success. It defaults to 200-299.
-	ExpectedStatus []stringOrNumber `json:"expected_status"`
-	MaxRedirects   *int             `json:"max_redirects"`
-	MaxBody        Size             `json:"max_body"`
-	Timeout        job.Duration     `json:"timeout"`
-}
-
 type httpResult struct {
 	Status  int               `json:"status"`
 	Headers map[string]string `json:"headers"`
 	JSON    json.RawMessage   `json:"json,omitempty"`
-	Body    *textOrBase64     `json:"body,omitempty"`
+	Body    *payloads.Content `json:"body,omitempty"`
 }
 
 func (h *httpHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*httpResult, error) {
-	var p httpPayload
+	var p payloads.HTTP
 	if err := decodePayload(j, &p, `{"url":"https://example.org/"}`); err != nil {
 		return nil, err
 	}
-	expected, err := parseExpectedStatuses(p.ExpectedStatus)
-	if err != nil {
-		return nil, err
-	}
-	if p.MaxBody < 0 || p.MaxBody > maxResponseBodyBytes {
-		return nil, badPayloadError("sets max_body to %s, but the limit is %s", p.MaxBody, Size(maxResponseBodyBytes))
-	}
 	ctx, cancel := context.WithTimeoutCause(ctx, cmp.Or(p.Timeout.Duration(), defaultHTTPTimeout), errRequestTimeout)
 	defer cancel()
-	req, err := p.buildRequest(ctx, j)
+	req, err := buildRequest(ctx, &p, j)
 	if err != nil {
 		return nil, err
 	}
-	client := &http.Client{Transport: h.transport, CheckRedirect: p.checkRedirect}
+	client := &http.Client{Transport: h.transport, CheckRedirect: (*redirectPolicy)(&p).checkRedirect}
 	resp, err := client.Do(req)
 	if err != nil {
 		return nil, transportError(ctx, req, err)
 	}
 	defer resp.Body.Close()
-	maxBytes := cmp.Or(p.MaxBody, maxResponseBodyBytes)
+	maxBytes := cmp.Or(p.MaxBody, payloads.MaxResponseBodyBytes)
 	body, err := h.readBody(ctx, io.LimitReader(resp.Body, int64(maxBytes)+1))
 	if err != nil {
 		return nil, transportError(ctx, req, err)
 	}
-	if !expected(resp.StatusCode) {
+	if !p.ExpectsStatus(resp.StatusCode) {
 		return nil, unexpectedStatusError(resp, body)
 	}
 	if Size(len(body)) > maxBytes {
@@ -155,14 +132,7 @@ func (h *httpHandler) readBody(ctx context.Context, body io.Reader) ([]byte, err
 	}
 }
 
-func (p *httpPayload) buildRequest(ctx context.Context, j *agent.Job[job.JSON]) (*http.Request, error) {
-	u, err := url.Parse(p.URL)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, badPayloadError("must have an http or https URL in \"url\", such as https://example.org/")
-	}
-	if p.JSON != nil && p.Body != nil {
-		return nil, badPayloadError("has both json and body; use only one of them")
-	}
+func buildRequest(ctx context.Context, p *payloads.HTTP, j *agent.Job[job.JSON]) (*http.Request, error) {
 	body, method := []byte(p.Body), http.MethodGet
 	if p.JSON != nil {
 		body = p.JSON
@@ -170,9 +140,9 @@ func (p *httpPayload) buildRequest(ctx context.Context, j *agent.Job[job.JSON]) 
 	if body != nil {
 		method = http.MethodPost
 	}
-	req, err := http.NewRequestWithContext(ctx, cmp.Or(p.Method, method), p.URL, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, cmp.Or(p.Method, method), p.URL.Parsed.String(), bytes.NewReader(body))
 	if err != nil {
-		return nil, badPayloadError("has the invalid method %q", p.Method)
+		return nil, badPayloadError("has an invalid URL") // err would repeat the URL, which may contain secrets
 	}
 	req.Header.Set("User-Agent", "orrery")
 	if p.JSON != nil {
@@ -191,9 +161,6 @@ func (p *httpPayload) buildRequest(ctx context.Context, j *agent.Job[job.JSON]) 
 		req.Header.Set("Idempotency-Key", fmt.Sprintf("orrery-%d-%s", j.CreatedAt.UnixMilli(), name))
 	}
 	for name, value := range p.Headers {
-		if !validHeader(name, string(value)) {
-			return nil, badPayloadError("has an invalid name or value for the header %q", name)
-		}
 		req.Header.Set(name, string(value))
 		if strings.EqualFold(name, "Host") {
 			req.Host = string(value)
@@ -202,16 +169,13 @@ func (p *httpPayload) buildRequest(ctx context.Context, j *agent.Job[job.JSON]) 
 	return req, nil
 }
 
-func validHeader(name, value string) bool {
-	return name != "" && !strings.ContainsFunc(name, func(r rune) bool {
-		return r <= ' ' || r >= 0x7f || strings.ContainsRune(`()<>@,;:\"/[]?={}`, r)
-	}) && !strings.ContainsFunc(value, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f })
-}
+// redirectPolicy decides how to follow the redirects of a request.
+type redirectPolicy payloads.HTTP
 
 // checkRedirect enforces the redirect limit and keeps credentials from leaking. If a redirect leads
 // to another host or from HTTPS to HTTP, it removes the headers that the payload set. It keeps only
 // Accept, Accept-Language, Content-Type and User-Agent.
-func (p *httpPayload) checkRedirect(next *http.Request, before []*http.Request) error {
+func (p *redirectPolicy) checkRedirect(next *http.Request, before []*http.Request) error {
 	limit := defaultMaxRedirects
 	if p.MaxRedirects != nil {
 		limit = *p.MaxRedirects
@@ -230,31 +194,6 @@ func (p *httpPayload) checkRedirect(next *http.Request, before []*http.Request) 
 		}
 	}
 	return nil
-}
-
-// parseExpectedStatuses parses status codes and ranges, such as 200 or "200-299", and returns a
-// function that matches them.
-func parseExpectedStatuses(expect []stringOrNumber) (func(int) bool, error) {
-	if len(expect) == 0 {
-		expect = []stringOrNumber{"200-299"}
-	}
-	type span struct{ from, to int }
-	var spans []span
-	for _, w := range expect {
-		from, to, many := strings.Cut(string(w), "-")
-		if !many {
-			to = from
-		}
-		a, err1 := strconv.Atoi(from)
-		b, err2 := strconv.Atoi(to)
-		if errors.Join(err1, err2) != nil || a < 100 || b > 599 || a > b {
-			return nil, badPayloadError("has the invalid value %q in expected_status; use a status code or a range such as \"200-299\"", w)
-		}
-		spans = append(spans, span{a, b})
-	}
-	return func(status int) bool {
-		return slices.ContainsFunc(spans, func(s span) bool { return s.from <= status && status <= s.to })
-	}, nil
 }
 
 var errRequestTimeout = errors.New("the request took longer than the payload's timeout")
@@ -330,7 +269,7 @@ func newHTTPResult(resp *http.Response, body []byte) *httpResult {
 	case (kind == "application/json" || strings.HasSuffix(kind, "+json")) && json.Valid(body):
 		r.JSON = body
 	default:
-		r.Body = (*textOrBase64)(&body)
+		r.Body = (*payloads.Content)(&body)
 	}
 	return r
 }

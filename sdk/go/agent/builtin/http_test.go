@@ -11,6 +11,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -122,7 +123,7 @@ func TestHTTP(t *testing.T) {
 		{"larger than max_body", `{"url":"BASE/text","max_body":4}`, "too_large", "larger than 4B", true, 0},
 		{"slow", `{"url":"BASE/hang","timeout":"50ms"}`, "timeout", "longer than the payload's timeout", false, 0},
 		{"an invalid URL", `{"url":"ftp://x/"}`, "bad_payload", "https://example.org/", true, 0},
-		{"a header with a newline", `{"url":"BASE/","headers":{"A":"b\r\nC: d"}}`, "bad_payload", `"A"`, true, 0},
+		{"a header with a newline", `{"url":"BASE/","headers":{"A":"b\r\nC: d"}}`, "bad_payload", "payload/headers/A", true, 0},
 		{"an invalid expected status", `{"url":"BASE/","expected_status":["2xx"]}`, "bad_payload", `"2xx"`, true, 0},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -141,7 +142,7 @@ func TestHTTP(t *testing.T) {
 
 func TestHTTPRedirectDropsCredentials(t *testing.T) {
 	t.Parallel()
-	p := httpPayload{Headers: map[string]scalarText{"X-Api-Key": "secret", "Accept": "text/plain"}}
+	p := redirectPolicy{Headers: map[string]payloads.Scalar{"X-Api-Key": "secret", "Accept": "text/plain"}}
 	ask := func(u string) *http.Request {
 		r := httptest.NewRequest(http.MethodGet, u, nil)
 		for name, value := range p.Headers {
@@ -165,7 +166,7 @@ func TestLargeResponsesAreLimited(t *testing.T) {
 		h := &httpHandler{largeBodySem: make(chan struct{}, 1)}
 		h.largeBodySem <- struct{}{}
 		read := make(chan int, 2)
-		for _, size := range []int{maxResponseBodyBytes, 10} {
+		for _, size := range []int{payloads.MaxResponseBodyBytes, 10} {
 			go func() {
 				body, _ := h.readBody(t.Context(), strings.NewReader(strings.Repeat("x", size)))
 				read <- len(body)
@@ -176,7 +177,7 @@ func TestLargeResponsesAreLimited(t *testing.T) {
 			t.Fatal("want only the small body to be read while the semaphore is full")
 		}
 		<-h.largeBodySem
-		if n := <-read; n != maxResponseBodyBytes || len(h.largeBodySem) != 0 {
+		if n := <-read; n != payloads.MaxResponseBodyBytes || len(h.largeBodySem) != 0 {
 			t.Errorf("read %d bytes with %d semaphore slots still held, want the whole body and no slots", n, len(h.largeBodySem))
 		}
 	})

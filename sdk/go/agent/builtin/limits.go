@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/internal/supervise"
 )
 
@@ -26,10 +26,12 @@ type Limits struct {
 	FileSize  Size         `json:"file_size"`
 }
 
-// UnmarshalJSON implements json.Unmarshaler. It rejects unknown fields.
+// UnmarshalJSON implements json.Unmarshaler. It rejects unknown fields and negative limits.
 func (l *Limits) UnmarshalJSON(b []byte) error {
-	type plain Limits
-	return decodeStrict(b, (*plain)(l))
+	if e := payloads.Decode(b, (*payloads.Limits)(l)); e != nil {
+		return errors.New("limits" + e.Pointer + " " + e.Detail)
+	}
+	return nil
 }
 
 // ParseLimits parses limits from command-line strings. The keys are the JSON field names of
@@ -48,22 +50,8 @@ func ParseLimits(values map[string]string) (Limits, error) {
 	if err != nil {
 		return l, errors.New("the values of cpus, processes and open_files must be numbers")
 	}
-	if err = decodeStrict(b, &l); err == nil {
-		err = l.validate()
-	}
-	if err != nil {
-		// The error message starts with "the payload", because the validation code is written for
-		// job payloads. Replace that prefix, because these values came from the command line.
-		return l, errors.New("the list of limits " + strings.TrimPrefix(err.Error(), badPayloadPrefix))
-	}
-	return l, nil
-}
-
-func (l *Limits) validate() error {
-	if l.CPUs < 0 || l.Processes < 0 || l.CPUTime < 0 || l.OpenFiles < 0 {
-		return badPayloadError("has a negative limit")
-	}
-	return nil
+	err = l.UnmarshalJSON(b)
+	return l, err
 }
 
 // boundedBy checks the limits that a job requested (l) against the agent's limits (ceiling), and

@@ -13,6 +13,7 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 	godbus "github.com/godbus/dbus/v5"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -90,14 +91,9 @@ type ServiceStatus struct {
 // run performs an action, such as "restart", on the unit named in the payload, and returns the
 // unit's new status. If the action is empty, run only reads the status.
 func (s *serviceHandler) run(ctx context.Context, j *agent.Job[job.JSON], action string) (*ServiceStatus, error) {
-	var p struct {
-		Unit string `json:"unit"`
-	}
+	var p payloads.Service
 	if err := decodePayload(j, &p, `{"unit":"nginx"}`); err != nil {
 		return nil, err
-	}
-	if p.Unit == "" || strings.ContainsAny(p.Unit, "/*?[] \x00") {
-		return nil, badPayloadError("must specify a unit, such as {\"unit\":\"nginx\"}")
 	}
 	unit := normalizeUnitName(p.Unit)
 	if !slices.ContainsFunc(s.allowedUnits, func(pattern string) bool { ok, _ := path.Match(pattern, unit); return ok }) {

@@ -1,57 +1,12 @@
 package builtin
 
 import (
-	"fmt"
-	"math"
-	"strconv"
-	"strings"
+	"github.com/orrery-io/orrery/internal/payloads"
 )
 
-// Size is a number of bytes. In text, it is an integer with an optional unit, such as "512KiB",
-// "64MiB" or "2GiB". K, M and G are short for KiB, MiB and GiB.
-type Size int64
-
-var sizeUnits = []struct {
-	name string
-	size Size
-}{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"G", 1 << 30}, {"M", 1 << 20}, {"K", 1 << 10}, {"B", 1}}
-
-// String formats the size with a unit, such as "64MiB". It picks the largest unit for which the
-// number is at least 1. A fractional number is rounded to one decimal place.
-func (s Size) String() string {
-	for _, u := range sizeUnits[:3] {
-		if s >= u.size {
-			if s%u.size == 0 {
-				return strconv.FormatInt(int64(s/u.size), 10) + u.name
-			}
-			return strconv.FormatFloat(float64(s)/float64(u.size), 'f', 1, 64) + u.name
-		}
-	}
-	return strconv.FormatInt(int64(s), 10) + "B"
-}
+// Size is a number of bytes, as an int64. In text, it is an integer with an optional unit, such as
+// "512KiB", "64MiB" or "2GiB". K, M and G are short for KiB, MiB and GiB.
+type Size = payloads.Size
 
 // ParseSize parses a non-negative size such as "64MiB", "2G" or "1024".
-func ParseSize(text string) (Size, error) {
-	number, unit := text, Size(1)
-	for _, u := range sizeUnits {
-		if n, ok := strings.CutSuffix(text, u.name); ok {
-			number, unit = n, u.size
-			break
-		}
-	}
-	n, err := strconv.ParseInt(strings.TrimSpace(number), 10, 64)
-	if err != nil || n < 0 || n > math.MaxInt64/int64(unit) {
-		return 0, fmt.Errorf("invalid size %q; use a value such as 64MiB", text)
-	}
-	return Size(n) * unit, nil
-}
-
-// UnmarshalJSON accepts a number of bytes or a string in the format of [ParseSize].
-func (s *Size) UnmarshalJSON(b []byte) (err error) {
-	var w stringOrNumber
-	if err := w.UnmarshalJSON(b); err != nil {
-		return err
-	}
-	*s, err = ParseSize(string(w))
-	return err
-}
+func ParseSize(text string) (Size, error) { return payloads.ParseSize(text) }

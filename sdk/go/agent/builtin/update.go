@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/internal/updater"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -102,16 +103,9 @@ type updateResult struct {
 }
 
 func (u *updateHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*updateResult, error) {
-	var p struct {
-		URL            string `json:"url"`
-		Signature      []byte `json:"signature"`
-		AllowDowngrade bool   `json:"allow_downgrade"`
-	}
+	var p payloads.Update
 	if err := decodePayload(j, &p, `{"url":"https://example.org/orrery"}`); err != nil {
 		return nil, err
-	}
-	if p.URL == "" {
-		return nil, badPayloadError("must specify the URL of the new version, such as {\"url\":\"https://example.org/orrery\"}")
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -1,57 +1,16 @@
 package builtin
 
 import (
-	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"io"
 	"io/fs"
 	"os"
 	"path"
-	"path/filepath"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/payloads"
 )
-
-// textOrBase64 is the content of a file or an HTTP body. In JSON, content that is valid UTF-8 is a
-// string. Other content has the form {"base64":"…"}.
-type textOrBase64 []byte
-
-// MarshalJSON implements json.Marshaler.
-func (c textOrBase64) MarshalJSON() ([]byte, error) {
-	if utf8.Valid(c) {
-		return json.Marshal(string(c))
-	}
-	return json.Marshal(map[string]string{"base64": base64.StdEncoding.EncodeToString(c)})
-}
-
-// UnmarshalJSON implements json.Unmarshaler.
-func (c *textOrBase64) UnmarshalJSON(b []byte) error {
-	if len(b) > 0 && b[0] == '"' {
-		return json.Unmarshal(b, (*bytesAsJSONString)(c))
-	}
-	var raw struct {
-		Base64 *[]byte `json:"base64"`
-	}
-	if err := decodeStrict(b, &raw); err != nil || raw.Base64 == nil {
-		return errors.New(`content must be a string or {"base64":"…"}`)
-	}
-	*c = *raw.Base64
-	return nil
-}
-
-// bytesAsJSONString decodes a JSON string into bytes without base64 decoding.
-type bytesAsJSONString []byte
-
-// UnmarshalJSON implements json.Unmarshaler.
-func (j *bytesAsJSONString) UnmarshalJSON(b []byte) error {
-	var s string
-	err := json.Unmarshal(b, &s)
-	*j = bytesAsJSONString(s)
-	return err
-}
 
 // workdir is a program's temporary working directory. It is removed after the program exits.
 type workdir struct {
@@ -62,7 +21,7 @@ type workdir struct {
 
 // newWorkdir creates a temporary directory that contains the given files. The directory and the
 // files belong to the given owner.
-func newWorkdir(files map[string]textOrBase64, owner *processUser) (w *workdir, err error) {
+func newWorkdir(files map[string]payloads.Content, owner *processUser) (w *workdir, err error) {
 	dir, err := os.MkdirTemp("", "orrery-exec-")
 	if err != nil {
 		return nil, err
@@ -116,20 +75,13 @@ func (w *workdir) writeFile(name string, data []byte) error {
 	return w.chown(name)
 }
 
-// escapesDir reports whether name is unsafe to use as the path of a file inside a directory. A name
-// is unsafe if it is absolute, leads out of the directory, refers to the directory itself, or
-// contains a backslash or a NUL byte.
-func escapesDir(name string) bool {
-	return !filepath.IsLocal(name) || path.Clean(name) == "." || strings.Contains(name, "\\") || strings.ContainsRune(name, 0)
-}
-
 // collectOutputs reads the files that match the patterns.
 //
 // The program could use links to trick the agent into reading other files. collectOutputs therefore
 // does not follow symbolic links that lead out of the directory. If the program ran as another
 // user, collectOutputs also requires each file to belong to that user.
-func (w *workdir) collectOutputs(patterns []string) (map[string]textOrBase64, error) {
-	files := make(map[string]textOrBase64)
+func (w *workdir) collectOutputs(patterns []string) (map[string]payloads.Content, error) {
+	files := make(map[string]payloads.Content)
 	left := int64(job.MaxPayloadBytes)
 	for _, pattern := range patterns {
 		names, err := fs.Glob(w.root.FS(), pattern)

@@ -1,4 +1,4 @@
-package builtin
+package payloads
 
 import (
 	"encoding/json"
@@ -7,9 +7,9 @@ import (
 )
 
 func TestScalarTextKeepsSpellingAndRejectsNull(t *testing.T) {
-	var argv []scalarText
+	var argv []Scalar
 	err := json.Unmarshal([]byte(`["echo", 45000, 1.10, true]`), &argv)
-	if want := []scalarText{"echo", "45000", "1.10", "true"}; err != nil || !slices.Equal(argv, want) {
+	if want := []Scalar{"echo", "45000", "1.10", "true"}; err != nil || !slices.Equal(argv, want) {
 		t.Errorf("got %q, %v; want %q", argv, err, want)
 	}
 	if err := json.Unmarshal([]byte(`["ls", null]`), &argv); err == nil {

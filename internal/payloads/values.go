@@ -1,0 +1,74 @@
+package payloads
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"unicode/utf8"
+)
+
+// Scalar is a string that may be written as a JSON number or boolean, as in ["sleep", 5].
+type Scalar string
+
+// UnmarshalJSON keeps a number or boolean exactly as written. It rejects null, which would
+// otherwise become an empty string.
+func (s *Scalar) UnmarshalJSON(b []byte) error {
+	switch string(b) {
+	case "null":
+		return errors.New(`an argument, variable or header cannot be null; in YAML, put quotes around "~" and "null"`)
+	case "true", "false":
+		*s = Scalar(b)
+		return nil
+	}
+	return (*StringOrNumber)(s).UnmarshalJSON(b)
+}
+
+// StringOrNumber is a string that may be written as a JSON number.
+type StringOrNumber string
+
+// UnmarshalJSON accepts a string or a number. It keeps a number exactly as written.
+func (n *StringOrNumber) UnmarshalJSON(b []byte) error {
+	if b[0] == '-' || b[0] >= '0' && b[0] <= '9' {
+		*n = StringOrNumber(b)
+		return nil
+	}
+	return json.Unmarshal(b, (*string)(n))
+}
+
+// Content is the content of a file or an HTTP body. In JSON, content that is valid UTF-8 is a
+// string. Other content has the form {"base64":"…"}.
+type Content []byte
+
+// MarshalJSON implements json.Marshaler.
+func (c Content) MarshalJSON() ([]byte, error) {
+	if utf8.Valid(c) {
+		return json.Marshal(string(c))
+	}
+	return json.Marshal(map[string]string{"base64": base64.StdEncoding.EncodeToString(c)})
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (c *Content) UnmarshalJSON(b []byte) error {
+	if len(b) > 0 && b[0] == '"' {
+		return json.Unmarshal(b, (*bytesAsJSONString)(c))
+	}
+	var raw struct {
+		Base64 *[]byte `json:"base64"`
+	}
+	if err := Decode(b, &raw); err != nil || raw.Base64 == nil {
+		return errors.New(`content must be a string or {"base64":"…"}`)
+	}
+	*c = *raw.Base64
+	return nil
+}
+
+// bytesAsJSONString decodes a JSON string into bytes without base64 decoding.
+type bytesAsJSONString []byte
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (j *bytesAsJSONString) UnmarshalJSON(b []byte) error {
+	var s string
+	err := json.Unmarshal(b, &s)
+	*j = bytesAsJSONString(s)
+	return err
+}
