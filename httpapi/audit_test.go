@@ -34,7 +34,7 @@ func TestAuditRecordsChangesButNotSubmissions(t *testing.T) {
 	ops := a.signInAs("ops", "operator")
 	a.post("/v1/jobs", `{"type":"echo","payload":"canary"}`, ops...).wantStatus(201)
 	a.get("/v1/jobs/1", ops...).wantStatus(200)
-	a.post("/v1/jobs", `{"type":"exec","payload":{"command":"canary"}}`, ops...).wantStatus(201)
+	a.post("/v1/jobs", `{"type":"exec","payload":{"argv":["canary"]}}`, ops...).wantStatus(201)
 	for range 2 { // the second request is replayed
 		a.post("/v1/jobs/1/cancel", `{"reason":"canary"}`, slices.Concat(ops, []string{"Orrery-Request-Id", "r1"})...).wantStatus(200)
 	}
@@ -74,7 +74,8 @@ func TestAuditRecordsMergedSubmissions(t *testing.T) {
 	t.Parallel()
 	for _, field := range []string{`"debounce":{"key":"k","wait":"1m"}`, `"unique":{"on_conflict":"replace"}`, `"collect":{"key":"k","wait":"1m","max":9}`} {
 		a := newTestAPI(t)
-		body := `{"type":"exec","payload":{"command":"true"},` + field + `}`
+		a.put("/v1/types/exec", `{"schema":{}}`).wantStatus(201) // the built-in rules reject collect
+		body := `{"type":"exec","payload":{"argv":["true"]},` + field + `}`
 		a.post("/v1/jobs", body).wantStatus(201)
 		a.post("/v1/jobs", body, a.signInAs("ops", "operator")...).wantStatus(200)
 		a.wantAudit("identity=ops", nil, "changePrivilegedJob /v1/jobs/1 ok")

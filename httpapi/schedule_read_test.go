@@ -88,8 +88,8 @@ func TestListSchedules(t *testing.T) {
 	for _, s := range []struct{ name, body string }{
 		{"report/daily", `{"expressions":"@daily","description":"For the Board","template":{"type":"report","queue":"slow","tags":["a","b"]}}`},
 		{"report/hourly", `{"expressions":"@hourly","template":{"type":"report","tags":["a"]}}`},
-		{"cleanup", `{"expressions":"@every 90s","template":{"type":"exec"}}`},
-		{"once", `{"expressions":"@at 2020-01-01T00:00:00Z","template":{"type":"exec"}}`},
+		{"cleanup", `{"expressions":"@every 90s","template":{"type":"exec","payload":{"argv":["true"]}}}`},
+		{"once", `{"expressions":"@at 2020-01-01T00:00:00Z","template":{"type":"exec","payload":{"argv":["true"]}}}`},
 	} {
 		a.put("/v1/schedules/"+strings.ReplaceAll(s.name, "/", "%2F"), s.body).wantStatus(201)
 	}

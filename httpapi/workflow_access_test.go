@@ -42,8 +42,8 @@ func TestSavingWorkflowChecksItsEffects(t *testing.T) {
 	a.put("/v1/types/pay", `{"defaults":{"queue":"money"}}`).wantStatus(201)
 	a.saveWorkflowAs(dev, "w", `steps: [{job: echo}]`).wantStatus(201)
 	for _, fields := range []string{
-		`steps: [{job: exec}]`, `steps: [{job: pay}]`, `steps: [{job: echo, queue: money}]`, `defaults: {queue: money}, steps: [{job: echo}]`,
-		`steps: [{job: echo, compensate: {job: exec}}]`, `steps: [{foreach: [1], steps: [{job: exec}]}]`, `steps: [{job: echo}], finally: [{job: exec}]`,
+		`steps: [{job: exec, with: {argv: [id]}}]`, `steps: [{job: pay}]`, `steps: [{job: echo, queue: money}]`, `defaults: {queue: money}, steps: [{job: echo}]`,
+		`steps: [{job: echo, compensate: {job: exec, with: {argv: [id]}}}]`, `steps: [{foreach: [1], steps: [{job: exec, with: {argv: [id]}}]}]`, `steps: [{job: echo}], finally: [{job: exec, with: {argv: [id]}}]`,
 		`steps: [{call: echo}]`, `steps: [{workflow: other}]`, `steps: [{job: echo, agents: env=prod}]`, `steps: [{notify: "http://127.0.0.1:1"}]`,
 		`steps: [{emit: {type: order.paid}}]`, `steps: [{wait: {event: {type: job.completed}}}]`,
 		`triggers: [{event: {type: job.completed}}], steps: [{job: echo}]`, `allow_old_versions: true, steps: [{job: echo}]`,
@@ -58,15 +58,15 @@ func TestWorkflowRunsAsItsIdentity(t *testing.T) {
 	a := newTestAPI(t)
 	admin, ops, ann := a.signInAs("root", "admin"), a.signInAs("ops", "operator"), a.signInAs("ann", workflowRole("submitter", "w"))
 	start := func() *testResponse { return a.post("/v1/workflows/w/runs", "", ann...).wantStatus(201) }
-	a.saveWorkflowAs(ops, "w", `steps: [{job: exec}]`).wantStatus(201)
+	a.saveWorkflowAs(ops, "w", `steps: [{job: exec, with: {argv: [id]}}]`).wantStatus(201)
 	start().wantRunIdentities("ann", "ops")
-	a.saveWorkflowAs(admin, "w", `steps: [{job: exec}]`).wantStatus(200)
+	a.saveWorkflowAs(admin, "w", `steps: [{job: exec, with: {argv: [id]}}]`).wantStatus(200)
 	start().wantRunIdentities("ann", "root")
 
-	a.saveWorkflowAs(ops, "w", `run_as: root, steps: [{job: exec}]`).wantProblem(403, "permission_denied")
-	a.saveWorkflowAs(admin, "w", `run_as: ann, steps: [{job: exec}]`).wantProblem(403, "permission_denied")
-	a.saveWorkflowAs(admin, "w", `run_as: "file:ci", steps: [{job: exec}]`).wantProblem(400, "unknown_identity")
-	a.saveWorkflowAs(admin, "w", `run_as: ops, steps: [{job: exec}]`).wantStatus(200)
+	a.saveWorkflowAs(ops, "w", `run_as: root, steps: [{job: exec, with: {argv: [id]}}]`).wantProblem(403, "permission_denied")
+	a.saveWorkflowAs(admin, "w", `run_as: ann, steps: [{job: exec, with: {argv: [id]}}]`).wantProblem(403, "permission_denied")
+	a.saveWorkflowAs(admin, "w", `run_as: "file:ci", steps: [{job: exec, with: {argv: [id]}}]`).wantProblem(400, "unknown_identity")
+	a.saveWorkflowAs(admin, "w", `run_as: ops, steps: [{job: exec, with: {argv: [id]}}]`).wantStatus(200)
 	start().wantRunIdentities("ann", "ops")
 }
 
@@ -193,7 +193,7 @@ func TestWebhooksDoNotRevealNames(t *testing.T) {
 	a := newTestAPI(t)
 	a.put("/v1/secrets/s", `{"value":"hush-hush"}`).wantStatus(204)
 	ops, ann, bob := a.signInAs("ops", "operator"), a.signInAs("ann", workflowRole("submitter", "w")), a.signInAs("bob", workflowRole("submitter", "other"))
-	a.saveWorkflowAs(ops, "w", `steps: [{job: exec}], triggers: [{webhook: {name: open}}, {webhook: {name: signed, secret: s}}, {webhook: {name: broken, secret: gone}}]`).wantStatus(201)
+	a.saveWorkflowAs(ops, "w", `steps: [{job: exec, with: {argv: [id]}}], triggers: [{webhook: {name: open}}, {webhook: {name: signed, secret: s}}, {webhook: {name: broken, secret: gone}}]`).wantStatus(201)
 	a.propose(&command.SetNamespace{Name: "known"})
 	a.reconfigure(func(c *Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
 

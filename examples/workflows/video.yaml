@@ -10,7 +10,7 @@ steps:
     limit: 2
     tolerate: 50%
     steps:
-      - {id: store, job: file.copy, with: {file: "${{ item }}"}, compensate: {job: file.delete, with: {file: "${{ item }}"}}}
+      - {id: store, job: file.copy, with: {file: "${{ item }}"}, compensate: {job: file.delete, with: {path: "${{ item }}"}}}
       - id: encode
         parallel:
           large: [{job: encode, with: {file: "${{ item }}", height: 1080}, requires: "gpu"}]

@@ -61,6 +61,8 @@ type Definition struct {
 	// estimatedHeapBytes estimates the heap bytes of the whole workflow. It is zero for a loop
 	// body.
 	estimatedHeapBytes int
+	// payloadProblems is empty for a stored definition; see BuiltinPayloadProblems.
+	payloadProblems []payloadProblem
 }
 
 func (d *Definition) isLoopBody() bool { return d.enclosingLoopStep != nil }

@@ -67,6 +67,7 @@ func (p *parser) readCall(s *step, n, v *yaml.Node, path string) stepHandler {
 		a.timeout = defaultCallTimeout
 	}
 	s.timeout = 0 // the timeout applies to each call, not to the whole step
+	p.checkBuiltinPayload(n, v, path)
 	inPayload := at
 	inPayload.inCommand = p.queueShellCheck(n, path)
 	if with := mappingValue(n, "with"); with != nil {

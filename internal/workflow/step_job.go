@@ -143,6 +143,7 @@ func (p *parser) readJob(s *step, n, v *yaml.Node, path string) stepHandler {
 // that belong to the step. The other fields belong to the job, and "with" is the job's payload.
 // perAgent is set if the step chooses the job's agent.
 func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []string, at exprContext, perAgent bool) stepHandler {
+	p.checkBuiltinPayload(n, v, path)
 	at.inCommand = p.queueShellCheck(n, path)
 	stepFieldNames = append(slices.Clip(stepFieldNames), allowShellField)
 	fields := []*yaml.Node{{Kind: yaml.ScalarNode, Tag: "!!str", Value: "type", Line: v.Line, Column: v.Column}, v}

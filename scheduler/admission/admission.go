@@ -28,6 +28,8 @@ type Admitter struct {
 	*compileCaches
 	// workBudget is nil unless the Admitter was returned by WithBudget.
 	workBudget *budget.Budget
+	// skipBuiltinPayloads is set by WithoutBuiltinPayloads.
+	skipBuiltinPayloads bool
 }
 
 type compileCaches struct {
@@ -64,7 +66,9 @@ const MaxRequestCost = 30_000_000
 // b. If b is nil, the work is unlimited. Once b is exhausted, the returned Admitter rejects every
 // job. The returned Admitter is not safe for concurrent use.
 func (a *Admitter) WithBudget(b *budget.Budget) *Admitter {
-	return &Admitter{jobTypes: a.jobTypes, compileCaches: a.compileCaches, workBudget: b}
+	c := *a
+	c.workBudget = b
+	return &c
 }
 
 // CompileSelector returns the compiled selector of an admitted job.
@@ -76,7 +80,8 @@ func (a *Admitter) CompileSelector(text string) (*selector.Selector, error) {
 const (
 	// CodeInvalidValue means that a field is invalid.
 	CodeInvalidValue = "invalid_value"
-	// CodeInvalidPayload means that the payload does not match the schema of the job's type.
+	// CodeInvalidPayload means that the payload does not match the schema of the job's type, or is
+	// invalid for its built-in handler.
 	CodeInvalidPayload = "invalid_payload"
 	// CodeKeyChanged means that an edit would change a job's uniqueness digest or a computed key.
 	CodeKeyChanged = "key_changed"
@@ -132,14 +137,14 @@ func (a *Admitter) AdmitJob(by access.Principal, namespace string, t *model.Temp
 
 // AdmitSimpleJob is like AdmitJob, but never evaluates a schema, expression or selector. This makes
 // it cheap enough for the Raft proposer to call. It returns nil if the job needs such an
-// evaluation. It also returns nil if the job would be rejected.
+// evaluation. It also returns nil if the job would be rejected. It implies WithoutBuiltinPayloads.
 func (a *Admitter) AdmitSimpleJob(by access.Principal, namespace string, t *model.Template, now job.Time) *command.Submit {
 	typ := a.jobTypeOrEmpty(namespace, t)
 	spec, fairness := specWithTypeDefaults(typ, t)
 	if len(typ.Schema) > 0 || spec.Requires != "" || hasKeyExpressions(&spec, fairness) {
 		return nil
 	}
-	c, rejection := a.admit(by, namespace, typ, t, now)
+	c, rejection := a.WithoutBuiltinPayloads().admit(by, namespace, typ, t, now)
 	if rejection != nil {
 		return nil
 	}
@@ -174,7 +179,7 @@ func (a *Admitter) AdmitCall(by access.Principal, namespace, jobType string, pay
 	if err := by.CheckCall(namespace, jobType); err != nil {
 		return denial(err)
 	}
-	return a.validatePayload(namespace, jobType, payload, raw)
+	return a.WithoutBuiltinPayloads().validatePayload(namespace, jobType, payload, raw)
 }
 
 // validatePayload validates the payload of a call or an edit. It checks no permissions.
@@ -250,7 +255,7 @@ func (a *Admitter) admit(by access.Principal, namespace string, typ *model.Type,
 	}
 	var mismatches []job.FieldError
 	if len(fieldErrs) == 0 {
-		mismatches = a.validatePayloadSchema(typ, &c.Spec)
+		mismatches = append(a.validatePayloadSchema(typ, &c.Spec), a.validateBuiltinPayload(typ, &c.Spec)...)
 	}
 	if a.workBudget.Err() != nil {
 		return nil, workLimitRejection()

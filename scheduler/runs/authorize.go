@@ -74,7 +74,7 @@ func (d *DefinitionCache) AuthorizeDefinition(by access.Principal, namespace str
 	for _, e := range def.Effects() {
 		if e.Kind != workflow.SubmitsJob {
 			err = cmp.Or(checkEffect(p, namespace, e), p.CheckSecrets(access.Target{Namespace: namespace, Workflow: def.Name}, d.secretsOf(namespace, e)))
-		} else if _, rejection := admitter.AdmitJob(p, namespace, e.Job, 0); rejection != nil {
+		} else if _, rejection := admitter.WithoutBuiltinPayloads().AdmitJob(p, namespace, e.Job, 0); rejection != nil {
 			err = rejection.Denied // other problems may be fixed by the time the step starts
 		}
 		if err != nil {

@@ -473,7 +473,7 @@ func (t *leaderTerm) admitStepJob(r *model.Run, template *model.Template, e *run
 		e.recordFirstErr(errNeedsStorage)
 		return nil, errNeedsStorage
 	}
-	c, rejection := t.Admitter.WithBudget(work).AdmitJob(by, r.Namespace, template, e.now)
+	c, rejection := t.Admitter.WithoutBuiltinPayloads().WithBudget(work).AdmitJob(by, r.Namespace, template, e.now)
 	if rejection != nil {
 		return nil, rejection
 	}

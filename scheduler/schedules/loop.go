@@ -235,7 +235,7 @@ func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *model.Schedule, now
 		a.rejectReason = denied.Message
 	case row.Workflow == "":
 		template := row.Template
-		if rejection := t.admitter.AdmitTemplate(by, row.Namespace, &template, now); rejection != nil {
+		if rejection := t.admitter.WithoutBuiltinPayloads().AdmitTemplate(by, row.Namespace, &template, now); rejection != nil {
 			a.rejectReason = "the job was rejected: " + rejection.Error() + "; update the schedule's template or its job type"
 		}
 		a.templateKeys = command.TemplateKeysIfChanged(&row.Template, &template)

@@ -297,6 +297,7 @@ func (s *accessSimulation) setUp() {
 		}
 		s.tokens[name] = created.Secret
 	}
+	s.mustPut("/v1/types/exec", jsonObject{"schema": jsonObject{}}) // the simulation has its own handler with this name
 	s.mustPut("/v1/types/report", jsonObject{"defaults": jsonObject{"queue": "bulk"}})
 	s.mustPut("/v1/workflows/relay", jsonObject{"workflow": "relay", "steps": []any{jsonObject{"job": "${{ input.type }}", "with": "${{ input.payload }}", "max_attempts": 1}}})
 	s.mustPut("/v1/workflows/outer", jsonObject{"workflow": "outer", "steps": []any{jsonObject{"workflow": "relay", "with": "${{ input }}"}}})

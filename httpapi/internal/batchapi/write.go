@@ -204,7 +204,7 @@ func (h *Handler) decodeCallbackTemplate(r *rest.Response, p rest.FieldPath, raw
 	t, err := submission.DecodeTemplate(p, raw)
 	model.NormalizeSpec(&t.Spec)
 	if err == nil {
-		err = h.SubmitHandler.AdmitTemplate(r.Principal, r.Namespace, &t, p)
+		err = h.SubmitHandler.AdmitTemplate(r.Principal, r.Namespace, &t, nil, p)
 		t.Traceparent = h.SubmitHandler.SampleJob(r, &t.Spec)
 	}
 	return &t, err

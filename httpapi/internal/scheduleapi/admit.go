@@ -19,10 +19,14 @@ import (
 // admitScheduleTarget validates the work that a schedule starts on each tick. If the schedule
 // creates jobs, it validates the job template and returns nil. If the schedule starts a workflow,
 // it validates the workflow's name and input. It then returns the spec of the workflow run that a
-// tick would start now. It checks no permissions.
-func (h *Handler) admitScheduleTarget(ctx context.Context, namespace string, s *model.ScheduleSpec) (*model.RunSpec, error) {
+// tick would start now. It checks no permissions. old is the stored schedule, or nil.
+func (h *Handler) admitScheduleTarget(ctx context.Context, namespace string, s *model.ScheduleSpec, old *model.Schedule) (*model.RunSpec, error) {
 	if s.Workflow == "" {
-		return nil, h.SubmitHandler.AdmitTemplate(access.Local(), namespace, &s.Template, rest.FieldPath{ParentPointer: "/template"})
+		var stored *model.Template
+		if old != nil {
+			stored = &old.Template
+		}
+		return nil, h.SubmitHandler.AdmitTemplate(access.Local(), namespace, &s.Template, stored, rest.FieldPath{ParentPointer: "/template"})
 	}
 	return h.runSpecForSchedule(ctx, namespace, s)
 }
@@ -73,7 +77,7 @@ func (h *Handler) newRunScheduleCommand(ctx context.Context, r *rest.Response, r
 	if err := h.authorizeStart(r, &spec); err != nil {
 		return nil, err
 	}
-	run, err := h.admitScheduleTarget(ctx, r.Namespace, &spec)
+	run, err := h.admitScheduleTarget(ctx, r.Namespace, &spec, row)
 	if err != nil {
 		return nil, err
 	}

@@ -27,7 +27,7 @@ func (h *Handler) previewSchedule(response *rest.Response, r *http.Request, _ *r
 	if err := h.authorizeRunAs(r.Context(), response, p.spec); err != nil {
 		return err
 	}
-	if _, err := h.admitScheduleTarget(r.Context(), response.Namespace, p.spec); err != nil {
+	if _, err := h.admitScheduleTarget(r.Context(), response.Namespace, p.spec, nil); err != nil {
 		return err
 	}
 	now := job.TimeOf(time.Now())

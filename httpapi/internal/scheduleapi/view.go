@@ -118,7 +118,7 @@ func (h *Handler) scheduleWarnings(rule *cron.Rule, s *model.Schedule, now job.T
 	}
 	if _, rejection := h.Admitter.AdmitJob(access.Local(), s.Namespace, &s.Template, now); rejection != nil {
 		problem := "the schedule's job template is no longer valid: "
-		if rejection.Code == admission.CodeInvalidPayload {
+		if rejection.Code == admission.CodeInvalidPayload && h.Admitter.HasSchema(s.Namespace, s.Template.Type) {
 			problem = "the payload no longer matches the schema of job type " + s.Template.Type + ": "
 		}
 		for _, f := range rejection.Fields {

@@ -136,7 +136,7 @@ func (h *Handler) admitSchedule(ctx context.Context, r *rest.Response, name stri
 	if err := h.authorizeRunAs(ctx, r, spec); err != nil {
 		return nil, err
 	}
-	run, err := h.admitScheduleTarget(ctx, r.Namespace, spec)
+	run, err := h.admitScheduleTarget(ctx, r.Namespace, spec, old)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package submitapi
 
 import (
+	"bytes"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -15,10 +16,15 @@ import (
 const typePoliciesSchemaVersion = 6
 
 // AdmitTemplate runs the admission checks on the job template at path p. It updates the template
-// with any keys that admission computes.
-func (h *Handler) AdmitTemplate(by access.Principal, namespace string, t *model.Template, p rest.FieldPath) error {
+// with any keys that admission computes. stored is the template's current version, or nil. An unchanged
+// payload is not checked against the rules of a built-in handler again.
+func (h *Handler) AdmitTemplate(by access.Principal, namespace string, t, stored *model.Template, p rest.FieldPath) error {
 	if h.Machine.SchemaVersion() < typePoliciesSchemaVersion {
 		t.OmittedFields = 0
 	}
-	return submission.RejectionError(p, h.Admitter.AdmitTemplate(by, namespace, t, job.TimeOf(time.Now())))
+	admitter := h.Admitter
+	if stored != nil && stored.Type == t.Type && bytes.Equal(stored.Payload, t.Payload) && bytes.Equal(stored.PayloadBytes, t.PayloadBytes) {
+		admitter = admitter.WithoutBuiltinPayloads()
+	}
+	return submission.RejectionError(p, admitter.AdmitTemplate(by, namespace, t, job.TimeOf(time.Now())))
 }

@@ -320,7 +320,7 @@ func (h *Handler) validateWorkflow(response *rest.Response, r *http.Request, q *
 	if err != nil {
 		return err
 	}
-	d, problems := h.Definitions.Parse(r.Context(), source)
+	d, problems := h.parseDefinition(r.Context(), response.Namespace, source)
 	check := api.WorkflowValidation{Valid: d != nil, Problems: nonNilProblems(problems)}
 	if d != nil {
 		check.Steps, check.Input = d.Graph(), api.JSONObject(d.InputSchema())
@@ -331,6 +331,19 @@ func (h *Handler) validateWorkflow(response *rest.Response, r *http.Request, q *
 		}
 	}
 	return response.WriteJSON(http.StatusOK, &check)
+}
+
+// parseDefinition parses a new definition and validates its payloads for built-in handlers. It returns
+// either the definition or its problems.
+func (h *Handler) parseDefinition(ctx context.Context, namespace string, source []byte) (*workflow.Definition, []api.WorkflowProblem) {
+	d, problems := h.Definitions.Parse(ctx, source)
+	if d != nil {
+		problems = d.BuiltinPayloadProblems(func(jobType string) bool { return h.Admitter.HasSchema(namespace, jobType) })
+	}
+	if len(problems) > 0 {
+		return nil, problems
+	}
+	return d, nil
 }
 
 // errInvalidDefinition converts the problems in a definition to an API error. The list must not be
@@ -365,7 +378,7 @@ func (h *Handler) putWorkflow(response *rest.Response, r *http.Request, _ *rest.
 	if err != nil {
 		return err
 	}
-	d, problems := h.Definitions.Parse(r.Context(), source)
+	d, problems := h.parseDefinition(r.Context(), response.Namespace, source)
 	if d == nil {
 		return errInvalidDefinition(problems)
 	}

@@ -1,0 +1,61 @@
+package workflow
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/internal/payloads"
+	"github.com/orrery-io/orrery/internal/yamldoc"
+	"go.yaml.in/yaml/v3"
+)
+
+// payloadProblem describes a step's payload that the built-in handler for jobType would reject.
+type payloadProblem struct {
+	jobType string
+	problem api.WorkflowProblem
+}
+
+// BuiltinPayloadProblems returns the errors in the literal parts of the payloads for built-in handlers.
+// Parse does not report them, because they do not apply to a job type that has its own schema.
+func (d *Definition) BuiltinPayloadProblems(hasSchema func(jobType string) bool) (problems []api.WorkflowProblem) {
+	for _, p := range d.payloadProblems {
+		if !hasSchema(p.jobType) {
+			problems = append(problems, p.problem)
+		}
+	}
+	return problems
+}
+
+var pointerUnescaper = strings.NewReplacer("~1", "/", "~0", "~")
+
+// checkBuiltinPayload records the first error in the payload of n, which is a job, a call or a compensation.
+func (p *parser) checkBuiltinPayload(n, jobType *yaml.Node, path string) {
+	if p.options.AlreadyStored || !payloads.IsBuiltin(jobType.Value) {
+		return
+	}
+	var payload []byte
+	if with := mappingValue(n, "with"); with != nil {
+		n, payload = with, yamldoc.AppendJSON(nil, yamldoc.StringifyPayloadFields(jobType.Value, with))
+	}
+	p.spendOrAbort(len(payload) / 4)
+	e := payloads.ValidateLiterals(jobType.Value, payload)
+	if e == nil {
+		return
+	}
+	field := "with"
+	for _, token := range strings.Split(e.Pointer, "/")[1:] {
+		if i, err := strconv.Atoi(token); err == nil && n.Kind == yaml.SequenceNode && i < len(n.Content) {
+			n, field = n.Content[i], field+"["+token+"]"
+			continue
+		}
+		name := pointerUnescaper.Replace(token)
+		field = joinPath(field, name)
+		if child := mappingValue(n, name); child != nil { // report a missing field at its parent
+			n = child
+		}
+	}
+	p.rootDef.payloadProblems = append(p.rootDef.payloadProblems, payloadProblem{jobType.Value, api.WorkflowProblem{
+		Line: n.Line, Column: n.Column, Path: joinPath(path, field), Message: field + " " + e.Detail,
+	}})
+}

@@ -1,0 +1,50 @@
+package admission
+
+import (
+	"bytes"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/payloads"
+)
+
+// These constants estimate the work units for validating a built-in handler's payload.
+const (
+	builtinBytesPerCostUnit = 8
+	builtinCostPerValue     = 10
+)
+
+// WithoutBuiltinPayloads returns an Admitter that leaves the payloads of built-in handlers to the agent.
+// Use it for the jobs of stored schedules and workflows, which an upgrade must not invalidate, and for
+// calls, whose caller receives the agent's error immediately.
+func (a *Admitter) WithoutBuiltinPayloads() *Admitter {
+	c := *a
+	c.skipBuiltinPayloads = true
+	return &c
+}
+
+// HasSchema reports whether a job type has a schema. A schema replaces the rules of a built-in handler,
+// so that an application can use a name such as "http" for its own handler.
+func (a *Admitter) HasSchema(namespace, jobType string) bool {
+	typ := a.jobTypes.Type(model.KeyOf(namespace, jobType))
+	return typ != nil && len(typ.Schema) > 0
+}
+
+func (a *Admitter) validateBuiltinPayload(typ *model.Type, s *model.Spec) []job.FieldError {
+	switch {
+	case a.skipBuiltinPayloads || len(typ.Schema) > 0 || !payloads.IsBuiltin(s.Type):
+		return nil
+	case len(s.PayloadBytes) > 0:
+		return []job.FieldError{{Pointer: "/payload_bytes", Detail: "cannot be used with the built-in handler " + s.Type + "; send JSON in payload instead"}}
+	case s.Collect != nil:
+		return []job.FieldError{{Pointer: "/collect", Detail: "cannot be used with the built-in handler " + s.Type + ", which does not accept an array of payloads"}}
+	case !a.workBudget.Spend(len(s.Payload)/builtinBytesPerCostUnit + builtinCostPerValue*bytes.Count(s.Payload, []byte(","))):
+		return workLimitRejection().Fields
+	}
+	defer budget.AcquireForValue(len(s.Payload))()
+	if e := payloads.Validate(s.Type, s.Payload); e != nil {
+		return []job.FieldError{{Pointer: "/payload" + e.Pointer, Detail: e.Detail}}
+	}
+	return nil
+}
