@@ -10,6 +10,7 @@
 # Steps that CI runs:
 #   tests       go test ./...
 #   lint        formatting, golangci-lint, go.mod and merge conflict markers
+#   api         api/openapi.json and the public Go packages are compatible with the last release
 #   spelling    American spelling in documentation and code
 #   generated   generated code and reference pages are up to date
 #   release     the binary is static and reproducible, and the module works for other programs
@@ -178,6 +179,7 @@ step_wheel() { use_binary && timeout --foreground -k 10 900 scripts/python-wheel
 step_dashboard() { use_binary && scripts/dashboard.sh; }
 step_docs() { use_binary && scripts/docs.sh; }
 step_examples() { use_binary && timeout --foreground -k 10 900 scripts/examples.sh; }
+step_api() { scripts/apicheck.sh; }
 step_spelling() { scripts/spelling.sh; }
 step_demo() { timeout --foreground -k 10 300 go run . demo --exit; }
 step_cluster() { use_binary && timeout --foreground -k 10 300 scripts/cluster.sh --check --base-port 27700; }
@@ -267,7 +269,7 @@ run_all() {
 	local name status=0
 	run_step generated # this step rewrites files, so it must finish before any other step starts
 	set -m             # starts the background job in its own process group, so that cleanup can stop the whole group
-	nice -n 19 scripts/check.sh race-build lint spelling >"$tmp/background" 2>&1 &
+	nice -n 19 scripts/check.sh race-build lint spelling api >"$tmp/background" 2>&1 &
 	background=$!
 	set +m
 	for name in release demo examples cluster node python wheel relay docs dashboard chaos; do run_step "$name"; done

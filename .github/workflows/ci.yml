@@ -31,6 +31,6 @@ jobs:
           path: |
             /go/pkg/mod
             ~/.cache/go-build
-          key: go-${{ hashFiles('go.sum', 'tools.sum') }}
+          key: go-${{ hashFiles('go.sum', 'tools.sum', 'scripts/apicheck.sum') }}
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run
