@@ -3,7 +3,7 @@
 // agent's configuration or machine are in the handlers.
 //
 // The main files are:
-//   - types.go: the job types whose payloads nodes validate
+//   - validate.go: the job types whose payloads nodes validate
 //   - decode.go: strict decoding that locates each error and can skip workflow expressions
 //   - exec.go, http.go and file.go: the fields and rules of each handler
 package payloads
