@@ -2,12 +2,34 @@ package simulation
 
 import (
 	"flag"
+	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 )
 
-var flagExport = flag.String("export", "", "`file` to which TestExportState writes a backup")
+var (
+	flagExport     = flag.String("export", "", "`file` to which TestExportState writes a backup")
+	flagExportLogs = flag.String("export-logs", "", "`directory` to which TestExportLogs writes")
+)
+
+// TestExportLogs saves the logs of two episodes: one with every scenario, and a random one. Package
+// internal/compat freezes them for each release.
+func TestExportLogs(t *testing.T) {
+	if *flagExportLogs == "" {
+		t.Skip("no -export-logs directory")
+	}
+	// A restore replaces the database, so it cannot be replayed from a log.
+	random := slices.DeleteFunc(generateOperations(*flagFirstSeed, *flagOpsPerEpisode), func(o operation) bool { return o.MethodOrAction == doRestore })
+	for name, ops := range map[string][]operation{"scenarios": allScenarioOps(), "random": random} {
+		c := &replayCase{ops: ops}
+		simulate(t, c)
+		if err := writeJSONLines(filepath.Join(*flagExportLogs, name+".jsonl"), c.logRecords); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
 
 // TestExportState runs one episode and saves a backup of its state before the remaining work is
 // drained. The dashboard's tests load the backup into a real node.

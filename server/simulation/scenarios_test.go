@@ -188,8 +188,8 @@ var scenarios = append([]weightedGenerator{
 	}},
 	{0, func(g *opBuilder) { // a database that exceeds its size limit
 		g.patch("/v1/settings", jsonObject{"retention_size": "1MiB"})
-		for seed := range uint64(2) {
-			g.post("/v1/jobs", jsonObject{"type": "orphan", "payload": string(workload.New(seed).JSON(600_000))})
+		for range 60 { // repeating one payload keeps the frozen log in internal/compat small
+			g.post("/v1/jobs", jsonObject{"type": "orphan", "payload": string(workload.New(0).JSON(20_000))})
 		}
 		g.sleep(12 * time.Second)
 		g.post("/v1/jobs", jsonObject{"type": "work", "idempotency_key": "trimmed"})
