@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
@@ -94,7 +95,7 @@ func rejectDowngrade(ctx context.Context, path string) error {
 	if err != nil {
 		return fmt.Errorf("cannot determine the version of the new executable: %w", err)
 	}
-	if mine := version(); mine != "devel" && v.Version != "devel" && selector.CompareVersions(v.Version, mine) < 0 {
+	if mine := version(); !strings.HasSuffix(mine, "devel") && !strings.HasSuffix(v.Version, "devel") && selector.CompareVersions(v.Version, mine) < 0 {
 		return fmt.Errorf("version %s is older than the running version %s", v.Version, mine)
 	}
 	return nil

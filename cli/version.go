@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"runtime/debug"
 
+	"github.com/orrery-io/orrery/internal/buildinfo"
 	"github.com/spf13/cobra"
 )
 
@@ -13,18 +15,8 @@ import (
 //	-ldflags "-X github.com/orrery-io/orrery/cli.releaseVersion=$(git describe --tags)"
 var releaseVersion string
 
-// version returns the first of these that is set: releaseVersion, the module version recorded by
-// the go command, or "devel".
-func version() string {
-	if releaseVersion != "" {
-		return releaseVersion
-	}
-	info, ok := debug.ReadBuildInfo()
-	if !ok || info.Main.Version == "" || info.Main.Version == "(devel)" {
-		return "devel"
-	}
-	return info.Main.Version
-}
+// version returns releaseVersion if it is set, and otherwise the module's version.
+func version() string { return cmp.Or(releaseVersion, buildinfo.Version()) }
 
 // vcsRevision returns the commit that the program was built from, or "" if the commit is unknown.
 // It also reports whether the working tree had uncommitted changes at build time.

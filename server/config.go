@@ -113,7 +113,7 @@ type Config struct {
 	// armed, so the program must exit.
 	Watchdog time.Duration
 	// Version is the program's version, which appears in status output and in the Raft log. The
-	// default is "devel".
+	// default is the version of Orrery's module.
 	Version string
 	// OnHang, if not nil, is called when a write to the Raft log has been blocked for several
 	// seconds. The function should exit the process, so that the hung node does not appear healthy.

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/agentconn/relay"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi"
+	"github.com/orrery-io/orrery/internal/buildinfo"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/logqueue"
 	"github.com/orrery-io/orrery/internal/memory"
@@ -85,7 +86,7 @@ type Server struct {
 // ErrConfig.
 func New(cfg Config) (_ *Server, err error) {
 	cfg.HTTP = cmp.Or(cfg.HTTP, "127.0.0.1:7700")
-	cfg.Version = cmp.Or(cfg.Version, "devel")
+	cfg.Version = cmp.Or(cfg.Version, buildinfo.Version())
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}

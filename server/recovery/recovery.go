@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/buildinfo"
 	"github.com/orrery-io/orrery/internal/remedy"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 )
@@ -73,7 +74,7 @@ type Recovery struct {
 // Unless cfg.DryRun is set, Open returns an error if the process runs as root and the node's files
 // belong to another user.
 func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
-	cfg.Version = cmp.Or(cfg.Version, "devel")
+	cfg.Version = cmp.Or(cfg.Version, buildinfo.Version())
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}

@@ -1,0 +1,39 @@
+package buildinfo
+
+import (
+	"runtime/debug"
+	"sync"
+)
+
+const (
+	modulePath = "github.com/orrery-io/orrery"
+	// sourceVersion is the release that this source tree is based on. Change it together with the
+	// SDKs' versions.
+	sourceVersion = "v0.1.0"
+)
+
+// Version returns the version of Orrery's module that the go command recorded: a tag, or a
+// pseudo-version that names the commit. This also works in a program that embeds Orrery. If no
+// version was recorded, as in a build from a source archive, the result is like "v0.1.0+devel".
+var Version = sync.OnceValue(func() string {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		info = &debug.BuildInfo{}
+	}
+	return versionOf(info)
+})
+
+func versionOf(info *debug.BuildInfo) string {
+	for _, m := range append([]*debug.Module{&info.Main}, info.Deps...) {
+		if m.Path != modulePath {
+			continue
+		}
+		if m.Replace != nil {
+			m = m.Replace
+		}
+		if m.Version != "" && m.Version != "(devel)" {
+			return m.Version
+		}
+	}
+	return sourceVersion + "+devel"
+}

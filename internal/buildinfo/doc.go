@@ -1,0 +1,2 @@
+// Package buildinfo determines which version of Orrery a program contains.
+package buildinfo
