@@ -10,6 +10,8 @@ import (
 type ClusterInfo struct {
 	ClusterID        string            `json:"cluster_id" doc:"The cluster's permanent ID. Empty until the cluster has been bootstrapped."`
 	Version          string            `json:"version" doc:"The Orrery version of this node."`
+	ClusterVersion   int               `json:"cluster_version,omitempty" doc:"The version of the data formats and behavior that the cluster uses. It rises when every member supports a newer one."`
+	Upgrade          *Upgrade          `json:"upgrade,omitempty" doc:"The progress of a rolling upgrade. Absent if no upgrade is in progress, or if there is no leader."`
 	Node             string            `json:"node" doc:"The ID of this node."`
 	Leader           string            `json:"leader" doc:"The ID of the leader. Empty while there is no leader."`
 	State            string            `json:"state" doc:"The Raft state of this node: starting, follower, candidate, leader or stopped."`
@@ -30,6 +32,14 @@ type ClusterInfo struct {
 	Anomalies        int               `json:"anomalies,omitempty" doc:"The number of anomalies (rows that break a validation or consistency rule) in the restored backup. Present only in the response to a restore. POST /v1/cluster/verify lists the remaining anomalies and how to repair them."`
 }
 
+// Upgrade is the progress of a rolling upgrade.
+type Upgrade struct {
+	Version        string   `json:"version" doc:"The newest Orrery version that any member runs."`
+	ClusterVersion int      `json:"cluster_version" doc:"The cluster version after the upgrade."`
+	Pending        []string `json:"pending,omitempty" doc:"The IDs of the members that run another build or are down."`
+	Summary        string   `json:"summary" doc:"A human-readable description of the progress."`
+}
+
 // Server is an entry in the Raft configuration.
 type Server struct {
 	ID      string `json:"id"`
@@ -45,6 +55,8 @@ type Member struct {
 	// HTTP is the address of the node's API, or "" if it is unknown.
 	HTTP    string `json:"http,omitempty"`
 	Version string `json:"version,omitempty"`
+	// MaxClusterVersion is the newest cluster version that the node supports, or 0 if it is unknown.
+	MaxClusterVersion int `json:"max_cluster_version,omitempty"`
 	// Alive is false if the leader has had no recent contact with the node. LastContact is the time
 	// of the last contact.
 	Alive       bool      `json:"alive"`

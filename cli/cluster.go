@@ -41,7 +41,8 @@ func newClusterStatusCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "Show the nodes and any health problems",
-		Long: `Show the nodes and any health problems, as reported by the leader.
+		Long: `Show the nodes, their versions, the progress of an upgrade and any health problems, as
+reported by the leader.
 
 If the cluster has no leader, this command shows the contacted node's own view and exits
 with code 1.`,
@@ -75,7 +76,7 @@ func (a *app) showCluster(cl *api.ClusterInfo, now time.Time) error {
 	case cl.Leader == "":
 		a.out.Printf("cluster %s, %s, no leader\n", name, textutil.FormatCount(len(cl.Servers), "node"))
 	default:
-		a.out.Printf("cluster %s, %s, leader %s, term %d\n", name, textutil.FormatCount(len(cl.Servers), "node"), cl.Leader, cl.Term)
+		a.out.Printf("cluster %s, %s, leader %s, term %d, cluster version %d\n", name, textutil.FormatCount(len(cl.Servers), "node"), cl.Leader, cl.Term, cl.ClusterVersion)
 	}
 	members := membersOrLocalView(cl)
 	if len(members) > 0 && name != "" {
@@ -112,7 +113,7 @@ func membersOrLocalView(cl *api.ClusterInfo) []api.Member {
 
 func membersTable(w io.Writer, members []api.Member, hasLeader bool, now time.Time) *output.Table {
 	t := output.NewTable(w, "ID", "ROLE", "STATE", "ADDRESS", "API", "VERSION", "APPLIED", "LAG", "MEMORY", "CONTACT")
-	t.DroppableHeaders = []string{"API", "VERSION", "MEMORY", "APPLIED"}
+	t.DroppableHeaders = []string{"API", "MEMORY", "APPLIED", "ADDRESS"}
 	for _, m := range members {
 		applied, lag, memory := "", "", ""
 		if m.Applied > 0 {
@@ -174,12 +175,8 @@ func clusterWarnings(cl *api.ClusterInfo, members []api.Member, now time.Time) [
 	var all []string
 	warnf := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	voters, alive, stale := 0, 0, false
-	versions := map[string]bool{}
 	for _, m := range members {
 		stale = stale || m.Stale
-		if m.Version != "" {
-			versions[m.Version] = true
-		}
 		if m.Voter {
 			voters++
 			if m.Alive {
@@ -246,8 +243,8 @@ func clusterWarnings(cl *api.ClusterInfo, members []api.Member, now time.Time) [
 			warnf("%s is draining and accepts no agents; end the drain with `orrery cluster drain %s --off`", m.ID, m.ID)
 		}
 	}
-	if len(versions) > 1 {
-		warnf("the nodes run different versions; finish the upgrade")
+	if cl.Upgrade != nil {
+		warnf("%s", cl.Upgrade.Summary)
 	}
 	return all
 }

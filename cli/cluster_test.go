@@ -19,7 +19,7 @@ import (
 	"github.com/rivo/uniseg"
 )
 
-const threeNodeClusterJSON = `{"cluster_id":"c-abc","version":"v1","node":"n-two","leader":"n-one","state":"follower","term":4,"applied":90,` +
+const threeNodeClusterJSON = `{"cluster_id":"c-abc","version":"v1","node":"n-two","leader":"n-one","state":"follower","term":4,"cluster_version":20,"applied":90,` +
 	`"servers":[{"id":"n-one","address":"10.0.0.1:7701","voter":true},{"id":"n-two","address":"10.0.0.2:7701","voter":true},{"id":"n-three","address":"10.0.0.3:7701","voter":true}],` +
 	`"members":[` +
 	`{"id":"n-one","address":"10.0.0.1:7701","voter":true,"leader":true,"http":"http://10.0.0.1:7700","version":"v1","alive":true,"applied":90,"lag":0,"memory":{"limit":268435456,"used":96000000}},` +
@@ -30,7 +30,7 @@ func TestClusterStatus(t *testing.T) {
 	f := newFixture(t)
 	f.stubResponse("GET /v1/cluster", 200, threeNodeClusterJSON)
 	code, out, errs := f.runCLI("cluster", "status")
-	want := `cluster c-abc, 3 nodes, leader n-one, term 4
+	want := `cluster c-abc, 3 nodes, leader n-one, term 4, cluster version 20
 
 ID       ROLE    STATE  ADDRESS        API                   VERSION  APPLIED  LAG  MEMORY           CONTACT
 n-one    leader  ready  10.0.0.1:7701  http://10.0.0.1:7700  v1       90       0    96 MB of 268 MB  -
@@ -123,8 +123,8 @@ func TestClusterWarnings(t *testing.T) {
 		{"stuck", nil, []api.Member{node("a"), node("b"), node("c", func(m *api.Member) { m.Stuck = "why" })}, []string{"the write path of c is stuck: why"}},
 		{"disk problem", nil, []api.Member{node("a"), node("b"), node("c", func(m *api.Member) { m.DiskProblem = "the disk is full" })}, []string{"c: the disk is full"}},
 		{"out of memory", nil, []api.Member{node("a"), node("b"), node("c", func(m *api.Member) { m.Memory = &api.Memory{Limit: 2, Used: 1, Full: true} })}, []string{"c is low on memory"}},
-		{"draining with different version", nil, []api.Member{node("a"), node("b"), node("c", func(m *api.Member) { m.Draining, m.Version = true, "v2" })}, []string{
-			"c is draining", "the nodes run different versions",
+		{"draining during an upgrade", func(cl *api.ClusterInfo) { cl.Upgrade = &api.Upgrade{Summary: "Upgrade to v2"} }, []api.Member{node("a"), node("b"), node("c", func(m *api.Member) { m.Draining, m.Version = true, "v2" })}, []string{
+			"c is draining", "Upgrade to v2",
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -111,23 +111,24 @@ func (h *Handler) Resource() rest.Resource {
 				"voter":   "Whether the node counts toward the quorum. A new node becomes a voter after it has caught up.",
 			},
 			"Member": {
-				"id":           "The node's permanent ID.",
-				"address":      "The address at which other nodes connect to this node.",
-				"voter":        "Whether the node counts toward the quorum. A new node becomes a voter after it has caught up.",
-				"leader":       "Whether the node is the leader.",
-				"http":         "The address of the node's HTTP API.",
-				"version":      "The Orrery version that the node runs.",
-				"alive":        "Whether the leader has had recent contact with the node.",
-				"last_contact": "The time of the leader's last contact with the node.",
-				"applied":      "The index of the last log entry that the node has applied.",
-				"lag":          "The number of log entries by which the node is behind the leader.",
-				"installing":   "The progress of the snapshot that the node is receiving. Omitted if it is not receiving a snapshot.",
-				"disk_problem": "A description of a problem with the node's disk. Omitted if there is no known problem.",
-				"divergence":   "A description of a data mismatch between this node and another node, with the log index and each node's checksum. Present only while the mismatch is unresolved, which means that neither node's data matches a majority of the nodes.",
-				"stuck":        "The reason that writes are stalled on the node. Omitted if writes are not stalled.",
-				"conflicts":    "Misconfigured nodes that this node has seen in the last two minutes. A node is listed if it has the same cluster key but belongs to another cluster, if it duplicates a node ID, or if it is a member that the leader has no record of. Each entry includes the fix.",
-				"stale":        "True if no leader was available, so this entry reflects only the responding node's view.",
-				"draining":     "Whether the node is moving its agents to other nodes and rejecting new agents.",
+				"id":                  "The node's permanent ID.",
+				"address":             "The address at which other nodes connect to this node.",
+				"voter":               "Whether the node counts toward the quorum. A new node becomes a voter after it has caught up.",
+				"leader":              "Whether the node is the leader.",
+				"http":                "The address of the node's HTTP API.",
+				"version":             "The Orrery version that the node runs.",
+				"alive":               "Whether the leader has had recent contact with the node.",
+				"last_contact":        "The time of the leader's last contact with the node.",
+				"applied":             "The index of the last log entry that the node has applied.",
+				"lag":                 "The number of log entries by which the node is behind the leader.",
+				"installing":          "The progress of the snapshot that the node is receiving. Omitted if it is not receiving a snapshot.",
+				"disk_problem":        "A description of a problem with the node's disk. Omitted if there is no known problem.",
+				"max_cluster_version": "The newest cluster version that the node supports. Omitted if it is unknown.",
+				"divergence":          "A description of a data mismatch between this node and another node, with the log index and each node's checksum. Present only while the mismatch is unresolved, which means that neither node's data matches a majority of the nodes.",
+				"stuck":               "The reason that writes are stalled on the node. Omitted if writes are not stalled.",
+				"conflicts":           "Misconfigured nodes that this node has seen in the last two minutes. A node is listed if it has the same cluster key but belongs to another cluster, if it duplicates a node ID, or if it is a member that the leader has no record of. Each entry includes the fix.",
+				"stale":               "True if no leader was available, so this entry reflects only the responding node's view.",
+				"draining":            "Whether the node is moving its agents to other nodes and rejecting new agents.",
 				"state": "The node's state: ready, joining, installing (receiving a snapshot), restoring, draining, degraded, " +
 					"stopping, stopped, unreachable, or unknown if no leader is available.",
 			},
@@ -270,6 +271,10 @@ func (h *Handler) clusterInfoAndSetIndex(response *rest.Response, r *http.Reques
 		info.MembersError = response.ToProblem(r.Context(), err).Detail
 	} else {
 		info.Members = members
+	}
+	if info.ClusterID != "" {
+		info.ClusterVersion = h.Machine.SchemaVersion()
+		info.Upgrade = upgradeProgress(info.ClusterVersion, info.Members)
 	}
 	if info.ClusterID == "" && !info.AwaitingSnapshot && h.BootstrapStatus != nil {
 		info.WaitingReason = h.BootstrapStatus()

@@ -14,3 +14,14 @@ export async function the_banner_leads_to_a_problem_and_clears({ page, api, visi
   await visit("");
   await expectText("No problems found");
 }
+
+/** @param {import("../pages.test.js").Tools} t */
+export async function the_cluster_page_shows_versions_and_an_upgrade({ page, api, visit, expectText }) {
+  const cluster = await api("GET", "/v1/cluster");
+  const upgrade = { summary: "Upgrade to v9.0.0: 1 of 3 nodes upgraded." };
+  await page.route(/\/v1\/cluster(\?|$)/, (route) => route.fulfill({ json: { ...cluster, upgrade } }));
+  await visit("cluster");
+  await expectText(upgrade.summary);
+  await expectText(cluster.version);
+  await expectText("Cluster version");
+}

@@ -1087,6 +1087,11 @@ export interface components {
             cluster_id: string;
             /**
              * Format: int64
+             * @description The version of the data formats and behavior that the cluster uses. It rises when every member supports a newer one.
+             */
+            cluster_version?: number;
+            /**
+             * Format: int64
              * @description The highest log index known to be committed.
              */
             commit: number;
@@ -1135,6 +1140,8 @@ export interface components {
              * @description The current Raft term.
              */
             term: number;
+            /** @description The progress of a rolling upgrade. Absent if no upgrade is in progress, or if there is no leader. */
+            upgrade?: components["schemas"]["Upgrade"];
             /** @description The Orrery version of this node. */
             version: string;
             /** @description Why this node is not yet a member of a cluster. */
@@ -2563,6 +2570,11 @@ export interface components {
             last_contact?: string;
             /** @description Whether the node is the leader. */
             leader: boolean;
+            /**
+             * Format: int64
+             * @description The newest cluster version that the node supports. Omitted if it is unknown.
+             */
+            max_cluster_version?: number;
             memory?: components["schemas"]["Memory"];
             /** @description True if no leader was available, so this entry reflects only the responding node's view. */
             stale?: boolean;
@@ -5248,6 +5260,19 @@ export interface components {
             period?: string;
             /** @description The states in which the job blocks duplicates. The default is all unfinished states. A finished job blocks duplicates only if its state is listed. */
             states?: ("scheduled" | "pending" | "dispatched" | "running" | "completed" | "failed" | "timed_out" | "cancelled" | "expired")[];
+        };
+        Upgrade: {
+            /**
+             * Format: int64
+             * @description The cluster version after the upgrade.
+             */
+            cluster_version: number;
+            /** @description The IDs of the members that run another build or are down. */
+            pending?: string[];
+            /** @description A human-readable description of the progress. */
+            summary: string;
+            /** @description The newest Orrery version that any member runs. */
+            version: string;
         };
         Verification: {
             /** @description Rows that are intact but fail a validation check. These rows do not affect backups, restores or the `equal` field. Omitted if there are no such rows. */

@@ -55,6 +55,7 @@ function ClusterDetails({ cluster: c }) {
   const members = c.members ?? c.servers;
   return html`${!c.leader && html`<p class="card why bad">The cluster has no leader. Writes are unavailable until a majority of the nodes can reach each other.</p>`}
     ${c.members_error && html`<p class="card why waiting">${c.members_error}</p>`}
+    ${c.upgrade && html`<p class="card why waiting">${c.upgrade.summary}</p>`}
     <div class="cards narrow">${members.map((/** @type {any} */ m) => html`<${Member} key=${m.id} member=${m} here=${m.id === c.node} many=${members.length > 1} />`)}</div>
     <div class="cards">
       <${Card} title="Raft log">
@@ -64,6 +65,7 @@ function ClusterDetails({ cluster: c }) {
             ["Retained entries", `${formatNumber(c.log_first)} to ${formatNumber(c.log_last)}`],
             ["Synced index", formatNumber(c.synced)],
             ["Term", formatNumber(c.term)],
+            ["Cluster version", c.cluster_version],
             ["Cluster ID", html`<code>${c.cluster_id}</code>`],
           ]}
         />
