@@ -53,6 +53,7 @@ func (p parallelTestMain) Run() int { return testenv.RunMainWithParallelism(p.m,
 //	                                 the certificate of their CA in NAME-ca.pem
 //	publish DIR                      sign the files in DIR with the key of key.pub,
 //	                                 and serve them at the URL $PUBLISHED
+//	gunzip FILE                      print the content of a gzip file
 //	freeport NAME...                 set each variable to a free port
 //	let NAME REGEXP                  set a variable to the first group that REGEXP
 //	                                 captures from the last command's stdout
@@ -73,7 +74,7 @@ func TestScripts(t *testing.T) {
 		Dir: dir, Files: files,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"start": cmdStartProcess, "signal": cmdSignalAndWaitForLine, "halt": cmdSignalAndWaitForExit, "ends": cmdWaitForExit, "exits": cmdExpectExitCode, "until": cmdPollUntilOutput, "let": cmdCaptureVariable, "freeport": cmdFindFreePorts,
-			"certificate": cmdCreateCertificate, "cli": cmdRunInTestProcess, "publish": cmdPublishUpdates,
+			"certificate": cmdCreateCertificate, "cli": cmdRunInTestProcess, "publish": cmdPublishUpdates, "gunzip": cmdGunzip,
 		},
 		Setup: func(env *testscript.Env) error {
 			env.Values[scriptProcessesEnvKey{}] = map[string]*scriptProcess{}

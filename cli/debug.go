@@ -1,0 +1,112 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/cli/internal/bundle"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/trust"
+	"github.com/spf13/cobra"
+)
+
+func newDebugCmd(a *app) *cobra.Command {
+	cmd := asCommandGroup(&cobra.Command{Use: "debug", Short: "Collect diagnostics for a bug report"})
+	cmd.AddCommand(newDebugBundleCmd(a))
+	return cmd
+}
+
+func newDebugBundleCmd(a *app) *cobra.Command {
+	var logs []string
+	timeout := 15 * time.Second
+	cmd := &cobra.Command{
+		Use:   "bundle FILE",
+		Short: "Save the nodes' diagnostics without secrets or job data",
+		Long: `Save each node's cluster status, health conditions, settings and metrics in a new .tar.gz
+file. If FILE is -, the archive is written to standard output.
+
+Only a fixed list of fields is copied. The bundle contains node IDs and addresses, but no
+tokens, secrets, channel URLs, payloads, results, error text or names of your resources.
+
+The command skips nodes that are down, and fails only if it can collect nothing. If the
+cluster has no leader, list every node in --addr and use the nodes' token file.`,
+		Example: `  orrery debug bundle debug.tar.gz
+  journalctl -u orrery-server -o cat --since yesterday > node.log
+  orrery debug bundle debug-with-log.tar.gz --log node.log`,
+		Args: requireArgCount(1, 1, "a file name, such as debug.tar.gz"),
+	}
+	cmd.Flags().StringArrayVar(&logs, "log", nil, "log `file` of \"orrery server\" to filter and include; may be repeated")
+	cmd.Flags().Var(flagtypes.Duration(&timeout), "timeout", "maximum `duration` to wait for each node")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		path := args[0]
+		switch {
+		case timeout <= 0:
+			return exit.Usagef("--timeout is %s; it must be greater than 0", timeout)
+		case path == "-" && a.out.JSONMode:
+			return exit.Usagef("cannot use --json when the bundle is written to standard output; specify a file")
+		}
+		b := bundle.New(strings.TrimSpace(versionLine()))
+		for i, log := range logs {
+			if err := b.AddLog(i+1, log); err != nil {
+				return exit.Failuref("save the log without line prefixes, as in `journalctl -u orrery-server -o cat > node.log`", "--log %s: %s", log, err)
+			}
+		}
+		if err := a.addNodesToBundle(cmd.Context(), b, timeout); err != nil {
+			return err
+		}
+		for _, m := range b.Missing {
+			a.out.StderrPrintf("skipped %s\n", output.Sanitize(m.Source+": "+m.Reason+": "+m.Detail))
+		}
+		if b.Empty() {
+			return exit.Failuref("check --addr and the token; if every node is down, pass the nodes' logs with --log", "no diagnostics could be collected")
+		}
+		if path == "-" {
+			return b.WriteArchive(a.out.Stdout)
+		}
+		if err := saveBundle(b, path); err != nil {
+			return exit.Failuref("specify a new file in a writable directory", "save the bundle: %s", err)
+		}
+		return a.out.PrintResult(b, "wrote %s with %s and %s\n", path, textutil.FormatCount(len(b.Nodes), "node"), textutil.FormatCount(len(logs), "log"))
+	}
+	return cmd
+}
+
+func (a *app) addNodesToBundle(ctx context.Context, b *bundle.Bundle, timeout time.Duration) error {
+	token, err := a.loadToken()
+	if err != nil {
+		return err
+	}
+	c, err := a.newClientWithToken(token) // validates and normalizes the addresses
+	if err != nil {
+		return err
+	}
+	tlsConfig, err := trust.Config{CAFile: a.caFilePath(), Pins: a.keyPins()}.TLS()
+	if err != nil {
+		return err
+	}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: tlsConfig, DisableKeepAlives: true}
+	b.AddNodes(ctx, bundle.Cluster{
+		Addrs: c.Addrs(), Token: token, Insecure: a.isInsecure(),
+		HTTP: trust.WithoutRedirects(&http.Client{Transport: transport, Timeout: timeout}),
+	})
+	return ctx.Err()
+}
+
+// saveBundle writes the archive to a new file. It never replaces an existing file.
+func saveBundle(b *bundle.Bundle, path string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(b.WriteArchive(f), f.Close()); err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	return nil
+}

@@ -1,0 +1,123 @@
+package bundle
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// maxLogBytes is how much is read from the end of a log file.
+const maxLogBytes = 8 << 20
+
+var (
+	logAttributes = strings.Fields("node member leader cluster term index schema count bytes duration part draining suppressed job_id batch_id run_id fence")
+	// At these levels, a node's messages are constants. Debug messages include text from libraries.
+	logLevels = []string{"INFO", "WARN", "ERROR"}
+
+	textAttribute = regexp.MustCompile(`([^ ="]+)=("(?:[^"\\]|\\.)*"|\S*)`)
+	// stackLine matches the start of a goroutine, or a frame's package, file and line, in a Go stack trace.
+	stackLine = regexp.MustCompile(`^(goroutine \d+) .*:$|^\t(?:\S*/)?([\w.@-]+/\w+\.go:\d+)(?: |$)`)
+)
+
+// AddLog adds the end of a node's log, which may be in text or JSON format. The number identifies the
+// log in the archive.
+func (b *Bundle) AddLog(number int, path string) error {
+	data, err := readTail(path)
+	if err != nil {
+		return err
+	}
+	filtered, kept := filterLog(string(data))
+	if kept == 0 {
+		return errors.New("the file contains no log records of a node")
+	}
+	b.files = append(b.files, file{fmt.Sprintf("log-%d.txt", number), filtered})
+	return nil
+}
+
+func readTail(path string) ([]byte, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() {
+		return nil, errors.New("not a regular file")
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	start := max(0, info.Size()-maxLogBytes)
+	data, err := io.ReadAll(io.NewSectionReader(f, start, maxLogBytes))
+	if start > 0 {
+		_, data, _ = bytes.Cut(data, []byte("\n")) // the first line may start inside a value
+	}
+	return data, err
+}
+
+// filterLog returns the allowed parts of a log, and the number of lines that they come from.
+func filterLog(log string) (out []byte, kept int) {
+	dropped := 0
+	for line := range strings.Lines(log) {
+		if filtered := filterLogLine(strings.TrimRight(line, "\r\n")); filtered != "" {
+			out = fmt.Appendln(out, filtered)
+			kept++
+		} else {
+			dropped++
+		}
+	}
+	return fmt.Appendf(out, "lines omitted: %d\n", dropped), kept
+}
+
+func filterLogLine(line string) string {
+	if m := stackLine.FindStringSubmatch(line); m != nil {
+		return m[1] + m[2]
+	}
+	record := parseRecord(line)
+	if record["time"] == "" || !slices.Contains(logLevels, record["level"]) {
+		return ""
+	}
+	var out strings.Builder
+	fmt.Fprintf(&out, "%s %s %q", record["time"], record["level"], record["msg"])
+	for _, key := range slices.Sorted(maps.Keys(record)) {
+		if slices.Contains(logAttributes, key) {
+			fmt.Fprintf(&out, " %s=%q", key, record[key])
+		}
+	}
+	return out.String()
+}
+
+// parseRecord returns the attributes of a line that slog wrote, or none for any other line.
+func parseRecord(line string) map[string]string {
+	record := map[string]string{}
+	add := func(key, value string) {
+		if unquoted, err := strconv.Unquote(value); err == nil {
+			value = unquoted
+		}
+		if _, ok := record[key]; !ok {
+			record[key] = value
+		}
+	}
+	var object map[string]json.RawMessage
+	if strings.HasPrefix(line, "time=") {
+		for _, m := range textAttribute.FindAllStringSubmatch(line, -1) {
+			if _, err := strconv.Unquote(m[2]); err != nil && strings.HasPrefix(m[2], `"`) {
+				break // the line was truncated, and the rest of it is inside this value
+			}
+			add(m[1], m[2])
+		}
+	} else if json.Unmarshal([]byte(line), &object) == nil {
+		for key, value := range object {
+			add(key, string(value))
+		}
+	}
+	return record
+}

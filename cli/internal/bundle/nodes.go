@@ -1,0 +1,148 @@
+package bundle
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/internal/trust"
+)
+
+// maxResponseBytes limits each response. A larger one is reported as missing.
+const maxResponseBytes = 16 << 20
+
+// Cluster specifies how to reach the nodes.
+type Cluster struct {
+	// Addrs holds the base URLs that the user specified.
+	Addrs []string
+	Token string
+	// Insecure allows sending Token over plain HTTP to other machines.
+	Insecure bool
+	// HTTP must have a timeout.
+	HTTP *http.Client
+}
+
+// AddNodes collects from the nodes at c.Addrs, and then from the other members that those nodes list.
+// It records failures in b.Missing.
+func (b *Bundle) AddNodes(ctx context.Context, c Cluster) {
+	members := b.addNodesAt(ctx, c, c.Addrs)
+	var discovered []string
+	for _, id := range slices.Sorted(maps.Keys(members)) {
+		if addr := members[id]; !b.hasNode(id) && !slices.Contains(c.Addrs, addr) && c.mayContact(addr) {
+			discovered = append(discovered, addr)
+		}
+	}
+	b.addNodesAt(ctx, c, discovered)
+	for _, id := range slices.Sorted(maps.Keys(members)) {
+		if !b.hasNode(id) {
+			b.Missing = append(b.Missing, Missing{id, "member not reached", "if the node is running, add its address to --addr"})
+		}
+	}
+}
+
+// mayContact reports whether the token is as safe at an advertised address as at the user's addresses.
+func (c Cluster) mayContact(addr string) bool {
+	isHTTPS := func(addr string) bool { return trust.RequireHTTPS(addr) == nil }
+	switch {
+	case addr == "", strings.ContainsAny(addr, "@?#"):
+		return false
+	case slices.ContainsFunc(c.Addrs, isHTTPS):
+		return isHTTPS(addr)
+	}
+	return c.Token == "" || c.Insecure || trust.RejectRemotePlaintext(addr) == nil
+}
+
+func (b *Bundle) hasNode(id string) bool {
+	return slices.Contains(slices.Collect(maps.Values(b.Nodes)), id)
+}
+
+// addNodesAt sends all requests concurrently, so that hung nodes cost only one timeout. It returns the
+// advertised address of each member by ID. The address is empty if no node reported it.
+func (b *Bundle) addNodesAt(ctx context.Context, c Cluster, addrs []string) map[string]string {
+	endpoints := [...]struct {
+		path, file string
+		filter     func([]byte) ([]byte, error)
+	}{
+		{"/v1/cluster", "cluster.json", clusterFields.filterJSON},
+		{"/v1/health", "health.json", healthFields.filterJSON},
+		{"/v1/settings", "settings.json", settingsFields.filterJSON},
+		{"/metrics", "metrics.txt", b.aliases.filterMetrics},
+	}
+	responses := make([][len(endpoints)]response, len(addrs))
+	var requests sync.WaitGroup
+	for i, addr := range addrs {
+		for j, e := range endpoints {
+			requests.Go(func() { responses[i][j] = c.get(ctx, addr+e.path) })
+		}
+	}
+	requests.Wait()
+
+	members := map[string]string{}
+	for i, addr := range addrs {
+		if !slices.ContainsFunc(responses[i][:], func(r response) bool { return r.failure == "" }) {
+			b.Missing = append(b.Missing, Missing{addr, responses[i][0].failure, responses[i][0].detail})
+			continue
+		}
+		var info api.ClusterInfo
+		_ = json.Unmarshal(responses[i][0].body, &info) // the loop below reports an invalid response
+		for _, m := range info.Members {
+			if members[m.ID] == "" {
+				members[m.ID] = strings.TrimRight(m.HTTP, "/")
+			}
+		}
+		dir := fmt.Sprintf("node-%d", len(b.Nodes)+1)
+		for j, e := range endpoints {
+			if r := responses[i][j]; r.failure != "" {
+				b.Missing = append(b.Missing, Missing{addr + e.path, r.failure, r.detail})
+			} else if data, err := e.filter(r.body); err != nil {
+				b.Missing = append(b.Missing, Missing{addr + e.path, "invalid response", err.Error()})
+			} else {
+				b.Nodes[dir] = info.Node
+				b.files = append(b.files, file{dir + "/" + e.file, data})
+			}
+		}
+	}
+	return members
+}
+
+// response holds either a body, or the Reason and Detail of a Missing entry.
+type response struct {
+	body            []byte
+	failure, detail string
+}
+
+// get sends one request. Unlike the SDK's client, it never retries or fails over to another node.
+func (c Cluster) get(ctx context.Context, url string) response {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return response{failure: "invalid address", detail: err.Error()}
+	}
+	if c.Token != "" {
+		req.Header.Set("Authorization", "Bearer "+c.Token)
+	}
+	resp, err := c.HTTP.Do(req)
+	if err != nil {
+		if text, hint := trust.ExplainTLSError(url, err); text != "" {
+			return response{failure: "TLS error", detail: text + "; " + hint}
+		}
+		return response{failure: "no response", detail: err.Error()}
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(http.MaxBytesReader(nil, resp.Body, maxResponseBytes))
+	if err != nil {
+		return response{failure: "incomplete response", detail: err.Error()}
+	}
+	if resp.StatusCode != http.StatusOK {
+		problem := struct{ Detail string }{http.StatusText(resp.StatusCode)}
+		_ = json.Unmarshal(body, &problem) // a proxy's error may not be JSON
+		return response{failure: fmt.Sprintf("HTTP %d", resp.StatusCode), detail: problem.Detail}
+	}
+	return response{body: body}
+}
