@@ -136,7 +136,7 @@ func (a *app) waitNodeReady(ctx context.Context, srv *server.Server, cfg server.
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-notice:
-			// The operator may not start the other nodes until `systemctl start` has returned.
+			// The operator might be waiting for `systemctl start` to return before starting the other nodes.
 			a.notifyStarted("Waiting to join the cluster and catch up")
 			a.out.StderrPrintf("waiting for the other nodes; check with `orrery cluster status --addr %s`, or press Ctrl-C to stop\n", loopbackURL(srv))
 		}

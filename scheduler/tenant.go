@@ -76,8 +76,8 @@ type tenantRank struct {
 	virtualTime float64
 }
 
-// rank returns the tenant's rank in a fair queue in which it has the given offset. A nil tenant
-// goes before all others.
+// rank returns the tenant's rank in a fair queue. offset is added to the tenant's virtual time.
+// A nil tenant ranks before all others.
 func (t *tenant) rank(offset float64) tenantRank {
 	if t == nil {
 		return tenantRank{round: -1}

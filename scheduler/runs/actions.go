@@ -77,9 +77,9 @@ func (t *leaderTerm) actionLoop(ctx context.Context, _ uint64) error {
 	return nil
 }
 
-// startAction renders an action that has a slot, and executes it in a new goroutine. If there is no
-// room for the payload, or a run prevents sending it, the action waits again. ctx ends with the term,
-// and actionCtx also ends when the action is cancelled or loses its slot.
+// startAction renders an action that has a slot, and executes it in a new goroutine. The action is
+// requeued if its payload exceeds the available memory, and held if findBlockingRun returns a run.
+// ctx ends with the term. actionCtx also ends when the action is cancelled or loses its slot.
 func (t *leaderTerm) startAction(ctx, actionCtx context.Context, a *leaderAction, wg *sync.WaitGroup) {
 	if t.IsMemoryFull() {
 		ctxutil.Sleep(actionCtx, memoryFullDelay)

@@ -47,7 +47,8 @@ func (b *Bundle) AddNodes(ctx context.Context, c Cluster) {
 	}
 }
 
-// mayContact reports whether the token is as safe at an advertised address as at the user's addresses.
+// mayContact reports whether the token may be sent to an advertised address. If any address in c.Addrs
+// uses HTTPS, the advertised address must too.
 func (c Cluster) mayContact(addr string) bool {
 	isHTTPS := func(addr string) bool { return trust.RequireHTTPS(addr) == nil }
 	switch {

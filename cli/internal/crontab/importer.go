@@ -48,7 +48,8 @@ type Config struct {
 	Env map[string]string
 	// Channels maps mail recipients to notification channels.
 	Channels map[string]string
-	// Now starts the year that is checked for daylight saving time changes. It affects only warnings.
+	// Now is the start of the 12 months that are checked for daylight saving time changes.
+	// It affects only warnings.
 	Now time.Time
 }
 

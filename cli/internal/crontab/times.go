@@ -205,7 +205,8 @@ func (t *entryTimes) canFire() bool {
 	return t.dayExists() || len(t.weekday.values) > 0
 }
 
-// translate returns the expression and exclusions of an equivalent schedule. It requires canFire.
+// translate returns the expression and exclusions of an equivalent schedule. Call it only if
+// canFire returns true.
 func (t *entryTimes) translate() (expression string, exclude []string) {
 	day, weekday := t.day.String(), cmp.Or(t.weekday.String(), "*")
 	if !t.dayExists() {

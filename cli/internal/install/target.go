@@ -15,7 +15,7 @@ import (
 // SystemDir is the directory from which the packaged services read their configuration.
 const SystemDir = "/etc/orrery"
 
-// ErrConflict is wrapped by the error of Target.Write if it would have to replace a file.
+// ErrConflict means that Target.Write would have to replace a file. Test for it with errors.Is.
 var ErrConflict = errors.New("already exists with different content")
 
 // File is a generated file. Every user may read a public file.

@@ -48,7 +48,8 @@ func (p *plan) prune(ctx context.Context, documents []*document) error {
 	return nil
 }
 
-// mayPrune keeps the errors of checkPrunable from describing another tenant's resources.
+// mayPrune checks the caller's permission to delete a resource. Call it before checkPrunable, whose
+// errors could otherwise describe another tenant's resources.
 func (p *plan) mayPrune(r ref) bool {
 	if r.kind.isNamespaced() {
 		return p.caller.Principal.Can(access.Operate, access.Target{Namespace: r.namespace})
