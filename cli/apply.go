@@ -205,7 +205,7 @@ func (a *app) readResourceFile(name, source string) ([]api.ResourceFile, error) 
 	if err == nil && !utf8.Valid(text) { // encoding the request would replace the invalid bytes
 		err = exit.Usagef("%s is not valid UTF-8", name)
 	}
-	return []api.ResourceFile{{Path: name, Content: string(text)}}, err
+	return []api.ResourceFile{{Path: filepath.ToSlash(name), Content: string(text)}}, err
 }
 
 // registerFileFlag adds the repeatable -f flag to cmd. The flag's help text starts with the usage

@@ -15,10 +15,8 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
-	"github.com/orrery-io/orrery/internal/yamldoc"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
-	"go.yaml.in/yaml/v3"
 )
 
 func newWorkflowCmd(a *app) *cobra.Command {
@@ -33,15 +31,15 @@ parallel or once per item, and support conditions, approvals and compensation (r
 A run is one execution of a workflow; see "orrery run".`,
 	})
 	cmd.AddCommand(
-		newWorkflowInitCmd(a), newWorkflowApplyCmd(a), newWorkflowLsCmd(a), newWorkflowShowCmd(a), newWorkflowValidateCmd(a), newWorkflowGraphCmd(a), newWorkflowRunCmd(a), newWorkflowTestCmd(a), newWorkflowVersionsCmd(a), newWorkflowDiffCmd(a), newWorkflowRmCmd(a),
+		newWorkflowInitCmd(a), newKindApplyCmd(a, "workflow"), newWorkflowLsCmd(a), newWorkflowShowCmd(a), newWorkflowValidateCmd(a), newWorkflowGraphCmd(a), newWorkflowRunCmd(a), newWorkflowTestCmd(a), newWorkflowVersionsCmd(a), newWorkflowDiffCmd(a), newWorkflowRmCmd(a),
 	)
 	return cmd
 }
 
 // workflowFile is a workflow definition that was read from a file or stdin.
 type workflowFile struct {
-	path, workflowName string
-	source             []byte
+	path   string
+	source []byte
 }
 
 // readWorkflows reads the workflow definitions at paths. The path "-" means stdin. If a path is a
@@ -70,29 +68,9 @@ func (a *app) readWorkflows(paths []string) (list []workflowFile, err error) {
 		if err != nil {
 			return nil, err
 		}
-		f := workflowFile{path: path, source: source}
-		if f.workflowName = declaredWorkflowName(source); f.workflowName == "" && path != "-" {
-			f.workflowName = strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
-		}
-		list = append(list, f)
+		list = append(list, workflowFile{path: path, source: source})
 	}
 	return list, nil
-}
-
-// declaredWorkflowName returns the workflow name that a definition declares, or "" if there is
-// none. It ignores syntax errors, because the node reports those errors when it validates the
-// definition.
-func declaredWorkflowName(source []byte) string {
-	docs, _ := yamldoc.Read(source, yamldoc.DefaultLimits())
-	if len(docs) == 0 || docs[0].Content[0].Kind != yaml.MappingNode {
-		return ""
-	}
-	for pair := range slices.Chunk(docs[0].Content[0].Content, 2) {
-		if pair[0].Value == "workflow" {
-			return pair[1].Value
-		}
-	}
-	return ""
 }
 
 // validateWorkflowFile validates a definition on the node. If it is invalid, validateWorkflowFile
@@ -108,62 +86,6 @@ func (a *app) validateWorkflowFile(ctx context.Context, c *client.Client, f *wor
 	}
 	a.out.StderrPrintf("%s", b.String())
 	return check, exit.Failuref("", "%s has %s", f.path, textutil.FormatCount(len(check.Problems), "problem"))
-}
-
-func newWorkflowApplyCmd(a *app) *cobra.Command {
-	var files []string
-	cmd := &cobra.Command{
-		Use:   "apply -f FILE",
-		Short: "Create or update workflows from files",
-		Long: `Create or update workflows from files, or from all .yaml files in a directory. A changed
-definition becomes the next version of its workflow. An unchanged definition creates no
-new version.
-
-All definitions are validated first. If any is invalid, no workflow is changed.`,
-		Example: `  orrery workflow apply -f deploy.yaml
-  orrery workflow apply -f workflows/`,
-		Args: noArgsExceptFileFlag,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if len(files) == 0 {
-				return exit.Usagef("no file specified; use -f FILE, -f DIRECTORY, or -f - to read stdin")
-			}
-			list, err := a.readWorkflows(files)
-			if err != nil {
-				return err
-			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			for i := range list {
-				if list[i].workflowName == "" {
-					return exit.Usagef("the definition has no name; add the line \"workflow: NAME\"")
-				}
-				if _, err := a.validateWorkflowFile(cmd.Context(), c, &list[i]); err != nil {
-					return err
-				}
-			}
-			for _, f := range list {
-				before, _ := c.Workflow(cmd.Context(), f.workflowName, 0)
-				w, err := c.PutWorkflow(cmd.Context(), f.workflowName, f.source, client.Precondition{})
-				switch {
-				case err != nil:
-					return fmt.Errorf("workflow %s: %w", f.workflowName, err)
-				case a.out.JSONMode:
-					if err := a.out.PrintJSONLine(w); err != nil {
-						return err
-					}
-				case before != nil && before.Version == w.Version:
-					a.out.Printf("workflow %s is unchanged at version %d\n", w.Name, w.Version)
-				default:
-					a.out.Printf("workflow %s applied as version %d; start it with `orrery workflow run %s`\n", w.Name, w.Version, w.Name)
-				}
-			}
-			return nil
-		},
-	}
-	registerFileFlag(cmd, &files, "definition `file` or directory")
-	return cmd
 }
 
 func newWorkflowValidateCmd(a *app) *cobra.Command {

@@ -2,12 +2,10 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/rogpeppe/go-internal/diff"
@@ -33,7 +31,8 @@ With -f, show the changes that "orrery workflow apply" would make.`,
 			case err != nil:
 				return err
 			case len(files) > 0 && len(args) == 0:
-				return a.diffWorkflowFiles(cmd, c, files)
+				_, err := a.applyFiles(cmd.Context(), &applyOptions{paths: files, request: api.ApplyRequest{DefaultKind: "workflow", DryRun: true}})
+				return err
 			case len(files) > 0 || len(args) == 0:
 				return exit.Usagef("specify either a workflow name or files with -f")
 			}
@@ -63,26 +62,6 @@ With -f, show the changes that "orrery workflow apply" would make.`,
 	}
 	registerFileFlag(cmd, &files, "definition `file` or directory")
 	return cmd
-}
-
-// diffWorkflowFiles prints the differences between each file and the latest stored version of its
-// workflow.
-func (a *app) diffWorkflowFiles(cmd *cobra.Command, c *client.Client, files []string) error {
-	list, err := a.readWorkflows(files)
-	if err != nil {
-		return err
-	}
-	for _, f := range list {
-		old, err := c.Workflow(cmd.Context(), f.workflowName, 0)
-		if e, ok := errors.AsType[*client.Error](err); ok && e.Status == 404 {
-			old, err = &api.Workflow{Workflow: job.Workflow{Name: f.workflowName}}, nil
-		}
-		if err != nil {
-			return err
-		}
-		a.printDiff(fmt.Sprintf("%s, version %d", f.workflowName, old.Version), old.Source, f.path, string(f.source))
-	}
-	return nil
 }
 
 func (a *app) printDiff(from, old, to, next string) {

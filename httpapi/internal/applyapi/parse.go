@@ -3,6 +3,7 @@ package applyapi
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -101,8 +102,11 @@ func (d *document) readHeader(defaultKind, namespace string) (at, problem string
 		return "", `a resource must be a mapping with a kind and a name; separate resources with "---"`
 	}
 	header := map[string]string{"kind": defaultKind}
-	if name := field(d.root, "workflow"); name != nil && field(d.root, "steps") != nil {
+	expectWorkflow := defaultKind == kindWorkflow.String() && field(d.root, "kind") == nil
+	if name := field(d.root, "workflow"); name != nil && (expectWorkflow || field(d.root, "steps") != nil) {
 		header["kind"], header["name"] = kindWorkflow.String(), name.Value
+	} else if extension := path.Ext(d.path); expectWorkflow && extension != "" {
+		header["name"] = strings.TrimSuffix(path.Base(d.path), extension)
 	}
 	for _, name := range []string{"kind", "name", "namespace"} {
 		if v := field(d.root, name); v != nil {
