@@ -254,6 +254,10 @@ func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *r
 	if err != nil {
 		return err
 	}
+	stat, err := f.Stat() // pausing the schedules may have changed the size
+	if err != nil {
+		return err
+	}
 	file := snapshot.NewRestoreSource(f, req.path)
 	if re.cfg.Peers != nil {
 		monitorCtx, cancel := context.WithCancel(ctx)
@@ -262,7 +266,7 @@ func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *r
 	}
 	re.log.InfoContext(ctx, "restoring a backup", obs.LogIndex(before))
 	// Raft installs the snapshot at the given index plus 1, so subtract 1 here.
-	err = r.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: base - 1, Term: req.backupInfo.AppliedTerm, Size: req.backupInfo.SizeBytes}, file, 0)
+	err = r.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: base - 1, Term: req.backupInfo.AppliedTerm, Size: stat.Size()}, file, 0)
 	applied, _ := re.cfg.Machine.AppliedPosition()
 	switch {
 	case err == nil:
