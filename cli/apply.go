@@ -66,8 +66,8 @@ func newKindApplyCmd(a *app, kind string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE",
 		Short: "Create or replace " + kind + "s from files",
-		Long: fmt.Sprintf(`Create or replace %[1]ss from YAML or JSON files. Each definition has a name and the
-fields of PUT /v1/%[1]ss/NAME. Separate definitions with "---".
+		Long: fmt.Sprintf(`Create or replace %[1]ss from YAML or JSON files, or from a directory of files. Each definition
+has a name and the fields of PUT /v1/%[1]ss/NAME. Separate definitions with "---".
 
 This command works like "orrery apply", but definitions can omit "kind: %[1]s".`, kind),
 		Example: fmt.Sprintf("  orrery %[1]s apply -f %[1]ss.yaml", kind),
@@ -205,7 +205,7 @@ func (a *app) readResourceFile(name, source string) ([]api.ResourceFile, error) 
 	if err == nil && !utf8.Valid(text) { // encoding the request would replace the invalid bytes
 		err = exit.Usagef("%s is not valid UTF-8", name)
 	}
-	return []api.ResourceFile{{Path: filepath.ToSlash(name), Content: string(text)}}, err
+	return []api.ResourceFile{{Path: name, Content: string(text)}}, err
 }
 
 // registerFileFlag adds the repeatable -f flag to cmd. The flag's help text starts with the usage

@@ -211,3 +211,68 @@ func TestApplyUsesTheCallersRoles(t *testing.T) {
 		t.Errorf("want only the tenant's type, got %v, %v", files, err)
 	}
 }
+
+func TestPruneKeepsWhatUnfinishedRunsNeed(t *testing.T) {
+	t.Parallel()
+	f, set := newApplyFixture(t), api.ApplyRequest{Set: "main", Prune: true}
+	f.apply(set, `(create .*\n?){3}`, "{kind: identity, name: old, roles: [{role: operator, namespace: default}]}",
+		"{workflow: child, steps: [{job: echo}]}", "{workflow: parent, run_as: old, steps: [{delay: 1h}, {workflow: child}]}")
+	_, err := f.StartRun(t.Context(), "parent", nil, client.RunOptions{})
+	mustSucceed(t, err)
+	f.apply(set, "prune: workflow child: run 1 .*\nprune: identity old: run 1 .*", "{workflow: parent, steps: [{delay: 1h}]}")
+}
+
+func TestApplyWarnsAboutAMissingChildWorkflow(t *testing.T) {
+	t.Parallel()
+	file := api.ResourceFile{Path: "flows/parent.yaml", Content: "{workflow: parent, steps: [{workflow: child}]}"}
+	result, err := newApplyFixture(t).Apply(t.Context(), api.ApplyRequest{Files: []api.ResourceFile{file}, DefaultKind: "workflow"})
+	mustSucceed(t, err)
+	if got := result.Changes[0].Warnings; !slices.Contains(got, "workflow parent uses workflow child, which does not exist") {
+		t.Errorf("warnings = %q", got)
+	}
+}
+
+func TestResourcesKeepTheirAuthorsRoles(t *testing.T) {
+	t.Parallel()
+	from, to := newApplyFixture(t), newApplyFixture(t)
+	eve := from.connect(createToken(t, from.Client, "eve", job.RoleBinding{Role: "operator", Namespace: "default"}).Secret, "")
+	from.apply(api.ApplyRequest{}, "create channel c", "{kind: channel, name: c, type: webhook, url: 'http://127.0.0.1:9/'}")
+	documents := []string{
+		"{workflow: w, steps: [{job: echo}]}",
+		"{kind: schedule, name: s, expressions: '@yearly', template: {type: echo}}",
+		"{kind: alert, name: a, channel: c}",
+	}
+	eve.apply(api.ApplyRequest{}, `(create .*\n?){3}`, documents...)
+	files := from.exportAll()
+	if text := fmt.Sprint(files); strings.Count(text, "run_as: eve") != len(documents) {
+		t.Errorf("the export omits the author:\n%s", text)
+	}
+	to.apply(api.ApplyRequest{Files: files}, `(create .*\n?){5}`)
+	to.apply(api.ApplyRequest{Files: files}, "")
+	from.apply(api.ApplyRequest{Files: files}, "")
+	from.apply(api.ApplyRequest{}, "", documents...)
+
+	// Applying the files repairs resources whose author has lost all roles.
+	from.apply(api.ApplyRequest{}, "update identity eve", "{kind: identity, name: eve}")
+	from.apply(api.ApplyRequest{}, `(update .*\n?){3}`, documents...)
+	from.apply(api.ApplyRequest{}, "", documents...)
+}
+
+// Pausing this many schedules makes the backup file grow.
+func TestRestorePausesManySchedules(t *testing.T) {
+	t.Parallel()
+	f, path := newApplyFixture(t), filepath.Join(t.TempDir(), "backup")
+	var documents []string
+	for i := range 200 {
+		documents = append(documents, fmt.Sprintf("{kind: schedule, name: s%d, expressions: '@yearly', template: {type: echo}}", i))
+	}
+	f.apply(api.ApplyRequest{}, `(create .*\n?){200}`, documents...)
+	_, err := f.Backup(t.Context(), path, nil)
+	mustSucceed(t, err)
+	_, err = f.Restore(t.Context(), path, client.RestoreOptions{PauseSchedules: true})
+	mustSucceed(t, err)
+	s, err := f.Schedule(t.Context(), "s199")
+	if err != nil || !s.Paused {
+		t.Errorf("want a paused schedule, got %+v, %v", s, err)
+	}
+}

@@ -66,8 +66,12 @@ func exportResource(ctx context.Context, m *fsm.Machine, r ref) (file, text stri
 	if n == nil {
 		return "", "", err
 	}
-	if author, ok := alertAuthor(m, r); ok && access.ValidateName(author) != "" {
-		n = without(n, "run_as") // the identity would not exist in another cluster
+	identity, err := runsAs(ctx, m, r)
+	if err != nil {
+		return "", "", err
+	}
+	if !identity.Can(access.Admin, access.Cluster()) { // it must not gain the roles of the identity that applies the export
+		n = withDefault(without(n, runAsField), runAsField, stringNode(identity.Name))
 	}
 	if file = kinds[r.kind].file; r.kind.isNamespaced() {
 		namespace := cmp.Or(r.namespace, job.DefaultNamespace)

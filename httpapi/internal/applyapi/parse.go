@@ -3,7 +3,6 @@ package applyapi
 import (
 	"cmp"
 	"fmt"
-	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -105,8 +104,6 @@ func (d *document) readHeader(defaultKind, namespace string) (at, problem string
 	expectWorkflow := defaultKind == kindWorkflow.String() && field(d.root, "kind") == nil
 	if name := field(d.root, "workflow"); name != nil && (expectWorkflow || field(d.root, "steps") != nil) {
 		header["kind"], header["name"] = kindWorkflow.String(), name.Value
-	} else if extension := path.Ext(d.path); expectWorkflow && extension != "" {
-		header["name"] = strings.TrimSuffix(path.Base(d.path), extension)
 	}
 	for _, name := range []string{"kind", "name", "namespace"} {
 		if v := field(d.root, name); v != nil {
@@ -125,6 +122,8 @@ func (d *document) readHeader(defaultKind, namespace string) (at, problem string
 		return "namespace", fmt.Sprintf("the kind %s applies to the whole cluster; remove the namespace", d.kind)
 	case d.kind == kindSettings:
 		d.name = "" // a cluster has only one set of settings
+	case d.name == "" && expectWorkflow:
+		return "", `the workflow has no name; add the line "workflow: NAME"`
 	case d.name == "":
 		return "", "name is required"
 	case d.kind.isNamespaced():
@@ -134,6 +133,14 @@ func (d *document) readHeader(defaultKind, namespace string) (at, problem string
 		return "paused", "a file cannot pause or resume a resource; remove the field paused, and use a command such as `orrery schedule pause`"
 	}
 	return "", ""
+}
+
+// locateError returns the file and line of a validation error.
+func (d *document) locateError(e job.FieldError) string {
+	if m := linePrefix.FindStringSubmatch(e.Detail); m != nil && d.source != "" {
+		return d.path + ":" + m[1]
+	}
+	return d.locate(e.Pointer)
 }
 
 // locate returns the file and line of a field, or of its closest ancestor in the document. The field is

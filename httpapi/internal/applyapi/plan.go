@@ -56,9 +56,12 @@ func (p *plan) build(ctx context.Context) error {
 		return rest.BadRequest("invalid_value", "the files define no resources")
 	}
 	for _, d := range documents {
-		if err := p.report(d.ref, d.locate, p.put(ctx, d)); err != nil {
+		if err := p.report(d.ref, d.locateError, p.put(ctx, d)); err != nil {
 			return err
 		}
+	}
+	if err := p.warnAboutMissingReferences(ctx); err != nil {
+		return err
 	}
 	if p.request.Prune && len(p.problems) == 0 {
 		if err := p.prune(ctx, documents); err != nil {
@@ -69,7 +72,7 @@ func (p *plan) build(ctx context.Context) error {
 }
 
 // report records err if it is a rejection of the resource. It returns an error if planning must stop.
-func (p *plan) report(r ref, locate func(pointer string) string, err error) error {
+func (p *plan) report(r ref, locate func(job.FieldError) string, err error) error {
 	problem, ok := rest.ProblemFromError(err)
 	if !ok || problem.Status >= http.StatusInternalServerError || errors.Is(err, rest.ErrNoMemory) {
 		return err
@@ -79,13 +82,13 @@ func (p *plan) report(r ref, locate func(pointer string) string, err error) erro
 		if r.kind == kindWorkflow && linePrefix.MatchString(f.Detail) {
 			message = linePrefix.ReplaceAllString(f.Detail, "")
 		}
-		p.problems.add(locate(f.Pointer), fmt.Sprintf("%s: %s", r, message))
+		p.problems.add(locate(f), fmt.Sprintf("%s: %s", r, message))
 	}
 	if len(problem.Errors) == 0 {
 		if problem.Code == "namespace_not_found" {
 			problem.Hint = `define it in a document with "kind: namespace"`
 		}
-		p.problems.add(locate(""), strings.TrimSuffix(fmt.Sprintf("%s: %s; %s", r, problem.Detail, problem.Hint), "; "))
+		p.problems.add(locate(job.FieldError{}), strings.TrimSuffix(fmt.Sprintf("%s: %s; %s", r, problem.Detail, problem.Hint), "; "))
 	}
 	if errors.Is(err, errLockout) { // every later request would be denied
 		return p.problems.err()
@@ -101,12 +104,17 @@ func (p *plan) put(ctx context.Context, d *document) (err error) {
 	if d.source != "" {
 		c.steps[0].Body = []byte(d.source)
 	}
-	before, err := storedFields(ctx, m, d.ref)
+	before, ranAs, err := definitionOf(ctx, m, d)
 	if err != nil {
 		return err
 	}
+	orphaned := before != nil && len(ranAs.Bindings) == 0
+	if orphaned && d.kind == kindSchedule {
+		// Saving an identical schedule keeps its author, so first save it with the caller in run_as.
+		first, _ := d.putSteps(withDefault(d.fields, runAsField, stringNode(p.caller.Principal.Name))) // cannot fail for a schedule
+		c.steps = append(first, c.steps...)
+	}
 	owner := p.sandbox.owner(d.ref)
-	_, ranAsAuthor := alertAuthor(m, d.ref)
 	// This checks the caller's permission, so it precedes every error that describes the resource.
 	if err := p.perform(ctx, p.sandbox, c); err != nil {
 		return err
@@ -117,14 +125,16 @@ func (p *plan) put(ctx context.Context, d *document) (err error) {
 	if name := omittedRetention(before, d.fields); name != "" {
 		return conflictf("omitting %s would reset it, which can delete finished jobs; add its current value, or write \"%s: null\" to reset it", name, name)
 	}
-	after, err := storedFields(ctx, m, d.ref)
+	after, willRunAs, err := definitionOf(ctx, m, d)
 	if err != nil {
 		return err
 	}
-	if ranAsAuthor && field(d.fields, "run_as") == nil && sameFields(without(before, "run_as"), without(after, "run_as")) {
-		after = before // a different caller is not a change
+	same := sameFields(before, after)
+	if same && orphaned && ranAs.Name != willRunAs.Name {
+		same = false
+		c.warnings = append(c.warnings, fmt.Sprintf("the identity %s no longer has any roles, so %s will run as %s", ranAs.Name, d.ref, willRunAs.Name))
 	}
-	switch same := sameFields(before, after); {
+	switch {
 	case same && owner == p.sandbox.owner(d.ref):
 		p.unchanged++
 		return nil

@@ -11,7 +11,6 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/access"
-	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 // prune deletes from the sandbox the resources of the set that no document defines.
@@ -28,7 +27,7 @@ func (p *plan) prune(ctx context.Context, documents []*document) error {
 	if len(obsolete) == 0 {
 		return nil
 	}
-	users, err := p.findUsers(ctx, obsolete)
+	conflicts, err := p.findConflicts(ctx, obsolete)
 	if err != nil {
 		return err
 	}
@@ -36,12 +35,10 @@ func (p *plan) prune(ctx context.Context, documents []*document) error {
 		if !p.mayPrune(r) {
 			return job.Errorf(job.Forbidden, access.CodeDenied, "the set %s manages resources that you lack the permission to delete", p.set)
 		}
-		if user, ok := users[r]; ok {
-			err = conflictf("%s still uses it; change or remove that resource first", user)
-		} else {
+		if err = conflicts[r]; err == nil {
 			err = p.remove(ctx, r)
 		}
-		if err := p.report(r, func(string) string { return "prune" }, err); err != nil {
+		if err := p.report(r, func(job.FieldError) string { return "prune" }, err); err != nil {
 			return err
 		}
 	}
@@ -114,76 +111,4 @@ func checkNamespaceUnused(m *fsm.Machine, name string) error {
 		return conflictf("it still has %s; delete them first, or delete everything with `orrery namespace rm`", strings.Join(contents, ", "))
 	}
 	return nil
-}
-
-// findUsers maps each obsolete resource that is still needed to a remaining resource that refers to it.
-func (p *plan) findUsers(ctx context.Context, obsolete map[ref]bool) (map[ref]ref, error) {
-	users := map[ref]ref{}
-	for _, r := range storedRefs(p.sandbox.Machine) {
-		if obsolete[r] || !p.mayPrune(r) { // a resource refers only to its own namespace, or to resources that only admins can prune
-			continue
-		}
-		// The sandbox has saved unchanged resources again, which made them run as the caller.
-		t := p.cluster
-		if i, ok := slices.BinarySearchFunc(p.changes, r, (*change).compare); ok && len(p.changes[i].steps) > 0 {
-			t = p.sandbox
-		}
-		needs, err := t.references(ctx, r)
-		if err != nil {
-			return nil, err
-		}
-		for _, needed := range needs {
-			if obsolete[needed] {
-				users[needed] = r
-			}
-		}
-	}
-	return users, nil
-}
-
-// references returns the resources that r needs in order to work. Unused references have an empty name.
-func (t *Target) references(ctx context.Context, r ref) (list []ref, _ error) {
-	m := t.Machine
-	switch r.kind {
-	case kindIdentity:
-		if x := m.Identity(r.name); x != nil {
-			for i := range x.Roles {
-				list = append(list, ref{kindNamespace, "", storedNamespace(x.Roles[i].Namespace)})
-			}
-		}
-	case kindSchedule:
-		if x, err := m.Schedule(r.key()); err == nil {
-			list = []ref{{kindWorkflow, r.namespace, x.Workflow}, {kindIdentity, "", x.ResponsibleIdentity()}}
-		}
-	case kindAlert:
-		if x := m.Alert(r.key()); x != nil {
-			list = []ref{{kindChannel, r.namespace, x.Channel}, {kindWorkflow, r.namespace, x.Workflow}, {kindSchedule, r.namespace, x.Schedule}, {kindIdentity, "", x.RunAs}}
-		}
-	case kindWorkflow:
-		return t.workflowReferences(ctx, r)
-	default:
-	}
-	return list, nil
-}
-
-func (t *Target) workflowReferences(ctx context.Context, r ref) ([]ref, error) {
-	v, err := latestVersion(ctx, t.Machine, r.key())
-	if v == nil {
-		return nil, err
-	}
-	d, err := t.Definitions.Get(ctx, r.key(), v.Version)
-	if err != nil {
-		return nil, err
-	}
-	list := []ref{{kindIdentity, "", v.RunAs}}
-	for _, e := range d.Effects() {
-		switch e.Kind {
-		case workflow.StartsWorkflow:
-			list = append(list, ref{kindWorkflow, r.namespace, e.Name})
-		case workflow.SendsRequest:
-			list = append(list, ref{kindChannel, r.namespace, e.Name})
-		default:
-		}
-	}
-	return list, nil
 }

@@ -134,7 +134,11 @@ func storedDefinition(m *fsm.Machine, r ref) any {
 		}
 	case kindAlert:
 		if x := m.Alert(r.key()); x != nil {
-			return &x.AlertSpec
+			spec := x.AlertSpec
+			if spec.RunAs == x.UpdatedBy { // unlike other resources, an alert stores the default
+				spec.RunAs = ""
+			}
+			return &spec
 		}
 	case kindWorkflow: // stored as text
 	}
@@ -162,13 +166,4 @@ func namespaceDefinition(m *fsm.Machine, name string) *containerDefinition {
 		return d
 	}
 	return nil
-}
-
-// alertAuthor reports whether r is an alert that runs as the identity that saved it, and returns that
-// identity. Unlike other resources, an alert stores this default in its run_as field.
-func alertAuthor(m *fsm.Machine, r ref) (string, bool) {
-	if a := m.Alert(r.key()); r.kind == kindAlert && a != nil && a.RunAs == a.UpdatedBy {
-		return a.RunAs, true
-	}
-	return "", false
 }

@@ -1,0 +1,143 @@
+package applyapi
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// maxInspectedRuns is how many unfinished runs of each workflow are checked before pruning.
+const maxInspectedRuns = 10_000
+
+// warnAboutMissingReferences adds a warning to each changed workflow that uses a workflow or channel
+// that does not exist. This is not an error, because another set may define it later.
+func (p *plan) warnAboutMissingReferences(ctx context.Context) error {
+	m := p.sandbox.Machine
+	for _, c := range p.changes {
+		if c.kind != kindWorkflow || !p.mayPrune(c.ref) { // a narrower role may not learn what exists
+			continue
+		}
+		needs, err := p.sandbox.references(ctx, c.ref)
+		if err != nil {
+			return err
+		}
+		i := slices.IndexFunc(needs, func(r ref) bool {
+			return r.kind == kindWorkflow && m.Workflow(r.key()) == nil || r.kind == kindChannel && r.name != "" && m.Channel(r.key()) == nil
+		})
+		if i >= 0 {
+			c.warnings = append(c.warnings, fmt.Sprintf("%s uses %s, which does not exist", c.ref, needs[i]))
+		}
+	}
+	return nil
+}
+
+// findConflicts returns an error for each obsolete resource that a remaining resource or an unfinished
+// run still needs.
+func (p *plan) findConflicts(ctx context.Context, obsolete map[ref]bool) (map[ref]error, error) {
+	conflicts := map[ref]error{}
+	for _, r := range storedRefs(p.sandbox.Machine) {
+		if obsolete[r] || !p.mayPrune(r) { // a resource refers only to its own namespace, or to resources that only admins can prune
+			continue
+		}
+		if r.kind == kindWorkflow {
+			if err := p.cluster.addRunConflicts(ctx, r, obsolete, conflicts); err != nil {
+				return nil, err
+			}
+		}
+		// The sandbox has saved unchanged resources again, which made them run as the caller.
+		t := p.cluster
+		if i, ok := slices.BinarySearchFunc(p.changes, r, (*change).compare); ok && len(p.changes[i].steps) > 0 {
+			t = p.sandbox
+		}
+		needs, err := t.references(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		for _, needed := range needs {
+			if obsolete[needed] {
+				conflicts[needed] = conflictf("%s still uses it; first change or remove the %s", r, r.kind)
+			}
+		}
+	}
+	return conflicts, nil
+}
+
+// addRunConflicts adds the obsolete resources that the unfinished runs of the workflow r need. A run
+// keeps its version of the definition, even if the files replace that version.
+func (t *Target) addRunConflicts(ctx context.Context, r ref, obsolete map[ref]bool, conflicts map[ref]error) error {
+	if w := t.Machine.Workflow(r.key()); w == nil || w.Runs.Open() == 0 && w.OpenChildRunCount == 0 {
+		return nil
+	}
+	open, err := t.Machine.Query().OpenRunSummaries(ctx, r.key(), maxInspectedRuns)
+	if err != nil {
+		return err
+	}
+	inspected := map[int]bool{}
+	for _, run := range open {
+		if inspected[run.Version] {
+			continue
+		}
+		inspected[run.Version] = true
+		needs, err := t.workflowReferences(ctx, r, run.Version)
+		if err != nil {
+			return err
+		}
+		for _, needed := range needs {
+			if obsolete[needed] {
+				conflicts[needed] = conflictf("run %s of %s may still use it; apply without --prune now, and prune after the older runs have finished", run.ID, r)
+			}
+		}
+	}
+	return nil
+}
+
+// references returns the resources that r needs in order to work. Unused references have an empty name.
+func (t *Target) references(ctx context.Context, r ref) (list []ref, _ error) {
+	m := t.Machine
+	switch r.kind {
+	case kindIdentity:
+		if x := m.Identity(r.name); x != nil {
+			for i := range x.Roles {
+				list = append(list, ref{kindNamespace, "", storedNamespace(x.Roles[i].Namespace)})
+			}
+		}
+	case kindSchedule:
+		if x, err := m.Schedule(r.key()); err == nil {
+			list = []ref{{kindWorkflow, r.namespace, x.Workflow}, {kindIdentity, "", x.ResponsibleIdentity()}}
+		}
+	case kindAlert:
+		if x := m.Alert(r.key()); x != nil {
+			list = []ref{{kindChannel, r.namespace, x.Channel}, {kindWorkflow, r.namespace, x.Workflow}, {kindSchedule, r.namespace, x.Schedule}, {kindIdentity, "", x.RunAs}}
+		}
+	case kindWorkflow:
+		if x := m.Workflow(r.key()); x != nil {
+			return t.workflowReferences(ctx, r, x.Version)
+		}
+	default:
+	}
+	return list, nil
+}
+
+func (t *Target) workflowReferences(ctx context.Context, r ref, version int) ([]ref, error) {
+	v, err := t.Machine.WorkflowVersion(ctx, r.key(), version)
+	if v == nil {
+		return nil, err
+	}
+	d, err := t.Definitions.Get(ctx, r.key(), v.Version)
+	if err != nil {
+		return nil, err
+	}
+	list := []ref{{kindIdentity, "", v.RunAs}}
+	for _, e := range d.Effects() {
+		switch e.Kind {
+		case workflow.StartsWorkflow:
+			list = append(list, ref{kindWorkflow, r.namespace, e.Name})
+		case workflow.SendsRequest:
+			list = append(list, ref{kindChannel, r.namespace, e.Name})
+		default:
+		}
+	}
+	return list, nil
+}

@@ -1,0 +1,51 @@
+package applyapi
+
+import (
+	"context"
+
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/access"
+	"go.yaml.in/yaml/v3"
+)
+
+const runAsField = "run_as"
+
+// runsAs returns the identity whose permissions a schedule, workflow or alert uses: its run_as field,
+// or else the identity that saved it. For other and missing resources, the identity is unrestricted.
+func runsAs(ctx context.Context, m *fsm.Machine, r ref) (access.Principal, error) {
+	name := ""
+	switch r.kind {
+	case kindSchedule:
+		if x, err := m.Schedule(r.key()); err == nil {
+			name = x.ResponsibleIdentity()
+		}
+	case kindAlert:
+		if x := m.Alert(r.key()); x != nil {
+			name = x.RunAs
+		}
+	case kindWorkflow:
+		v, err := latestVersion(ctx, m, r.key())
+		if err != nil {
+			return access.Principal{}, err
+		}
+		if v != nil {
+			name = v.RunAs
+		}
+	default:
+	}
+	return access.Resolve(m, name), nil
+}
+
+// definitionOf returns the stored fields of a document's resource, and the identity that it runs as.
+// If the document has run_as, so do the fields. Naming the current identity is therefore not a change.
+func definitionOf(ctx context.Context, m *fsm.Machine, d *document) (*yaml.Node, access.Principal, error) {
+	fields, err := storedFields(ctx, m, d.ref)
+	if fields == nil {
+		return nil, access.Principal{}, err
+	}
+	identity, err := runsAs(ctx, m, d.ref)
+	if v := field(d.fields, runAsField); v != nil && v.Value != "" && v.Tag != nullTag {
+		fields = withDefault(without(fields, runAsField), runAsField, stringNode(identity.Name))
+	}
+	return fields, identity, err
+}
