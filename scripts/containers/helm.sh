@@ -33,6 +33,14 @@ for invalid in image= server.keysSecret= server.replicas=2 server.replica=3 agen
 	if helm template "${chart[@]}" --set "$invalid" >/dev/null 2>&1; then fail "the chart accepts $invalid"; fi
 done
 helm template other "${chart[@]}" -f scripts/containers/all-values.yaml | kubectl apply --dry-run=server --validate=strict -f -
+helm create "$work/app" >/dev/null
+cp -r deploy/helm/orrery "$work/app/charts/"
+helm template app "$work/app" --set orrery.enabled=true,orrery.image=x,orrery.server.keysSecret=k |
+	kubectl create --dry-run=client -o json -f - | jq -s . |
+	expect 'map(select(.kind == "Service").metadata.name) | sort == ["app", "app-orrery", "app-orrery-nodes"]'
+helm template "${chart[@]}" --set fullnameOverride=custom >"$work/custom.yaml"
+if grep release-name "$work/custom.yaml"; then fail "a name ignores fullnameOverride"; fi
+grep -q 'kind: PersistentVolumeClaim' "$work/custom.yaml" || fail "the volume claim template has no kind"
 helm install orrery "${chart[@]}" >"$work/helm.log"
 kubectl wait pdb/orrery --for 'jsonpath={.status.desiredHealthy}=2' --timeout 2m
 

@@ -3,6 +3,9 @@
 # Required. The name and tag of an image that you built with scripts/image.sh and pushed.
 image: ""
 imagePullSecrets: []
+# The prefix of object names. The default is the release's name, or RELEASE-orrery in a subchart.
+# Do not change it after installation: the nodes would get new, empty volumes.
+fullnameOverride: ""
 # Must match the kubelet's cluster domain.
 clusterDomain: cluster.local
 

@@ -2,10 +2,16 @@
 {{ required "set image to an image that you built with scripts/image.sh" .Values.image }}
 {{- end }}
 
+{{/* The prefix of every object's name. A subchart shares its parent's release, so it appends its own name or alias. */}}
+{{- define "orrery.fullname" -}}
+{{- $isSubchart := contains "/charts/" .Template.BasePath -}}
+{{ .Values.fullnameOverride | default (ternary (printf "%s-%s" .Release.Name (kebabcase .Chart.Name)) .Release.Name $isSubchart) }}
+{{- end }}
+
 {{/* The labels of every object. Selectors use them too, so they must not change between versions. */}}
 {{- define "orrery.labels" -}}
 app.kubernetes.io/name: orrery
-app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/instance: {{ include "orrery.fullname" . | quote }}
 {{- end }}
 
 {{- define "orrery.serverLabels" -}}
@@ -20,7 +26,7 @@ app.kubernetes.io/component: agent
 
 {{/* The DNS name of the headless Service. Each node has a name below it. */}}
 {{- define "orrery.nodesDomain" -}}
-{{ .Release.Name }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{ include "orrery.fullname" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
 {{/* Pod settings for nodes and agents. The argument is a list of the root context and the component's values. */}}

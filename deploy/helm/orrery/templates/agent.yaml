@@ -3,7 +3,7 @@
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ .Release.Name }}-agent
+  name: {{ include "orrery.fullname" . }}-agent
   labels: {{- include "orrery.agentLabels" . | nindent 4 }}
 spec:
   {{- if not $agent.autoscaling.enabled }}
@@ -30,7 +30,7 @@ spec:
           {{- include "orrery.container" $agent | nindent 10 }}
           args:
             - agent
-            - --addr=https://{{ .Release.Name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:7700
+            - --addr=https://{{ include "orrery.fullname" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:7700
             - --token-file=/etc/orrery/join-token
             - {{ printf "--queues=%s" (join "," $agent.queues) | quote }}
             - --slots={{ int $agent.slots }}
@@ -56,13 +56,13 @@ spec:
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
-  name: {{ .Release.Name }}-agent
+  name: {{ include "orrery.fullname" . }}-agent
   labels: {{- include "orrery.agentLabels" . | nindent 4 }}
 spec:
   scaleTargetRef:
     apiVersion: apps/v1
     kind: Deployment
-    name: {{ .Release.Name }}-agent
+    name: {{ include "orrery.fullname" . }}-agent
   minReplicas: {{ $agent.autoscaling.minReplicas }}
   maxReplicas: {{ $agent.autoscaling.maxReplicas }}
   metrics:

@@ -1,7 +1,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "orrery.fullname" . }}
   labels: {{- include "orrery.serverLabels" . | nindent 4 }}
 spec:
   selector: {{- include "orrery.serverLabels" . | nindent 4 }}
@@ -11,7 +11,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-nodes
+  name: {{ include "orrery.fullname" . }}-nodes
   labels: {{- include "orrery.serverLabels" . | nindent 4 }}
 spec:
   clusterIP: None
@@ -25,7 +25,7 @@ spec:
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "orrery.fullname" . }}
   labels: {{- include "orrery.serverLabels" . | nindent 4 }}
 spec:
   podSelector:

@@ -1,13 +1,13 @@
 {{- $server := .Values.server }}
 {{- $domain := include "orrery.nodesDomain" . }}
-{{- $service := printf "%s.%s" .Release.Name .Release.Namespace }}
+{{- $service := printf "%s.%s" (include "orrery.fullname" .) .Release.Namespace }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "orrery.fullname" . }}
   labels: {{- include "orrery.serverLabels" . | nindent 4 }}
 spec:
-  serviceName: {{ .Release.Name }}-nodes
+  serviceName: {{ include "orrery.fullname" . }}-nodes
   replicas: {{ $server.replicas }}
   # No node is ready without a quorum, so the pods must start together. Updates still replace one at a time.
   podManagementPolicy: Parallel
@@ -50,12 +50,12 @@ spec:
             - --advertise=$(POD_NAME).{{ $domain }}:7701
             - --bootstrap-expect={{ $server.replicas }}
             {{- range until (int $server.replicas) }}
-            - --join={{ $.Release.Name }}-{{ . }}.{{ $domain }}:7701
+            - --join={{ include "orrery.fullname" $ }}-{{ . }}.{{ $domain }}:7701
             {{- end }}
             - --cluster-key-file=/etc/orrery/cluster.key
             - --secrets-key-file=/etc/orrery/secrets.key
             - --tls-auto
-            - --tls-names={{ .Release.Name }},{{ $service }},{{ $service }}.svc,{{ $service }}.svc.{{ .Values.clusterDomain }}
+            - --tls-names={{ include "orrery.fullname" . }},{{ $service }},{{ $service }}.svc,{{ $service }}.svc.{{ .Values.clusterDomain }}
             {{- range $server.tlsNames }}
             - {{ printf "--tls-names=%s" . | quote }}
             {{- end }}
@@ -103,7 +103,10 @@ spec:
             defaultMode: 0440
         - {name: tmp, emptyDir: {}}
   volumeClaimTemplates:
-    - metadata:
+    # The API server adds apiVersion and kind. Without them, Argo CD would always report a difference.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
@@ -117,7 +120,7 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "orrery.fullname" . }}
   labels: {{- include "orrery.serverLabels" . | nindent 4 }}
 spec:
   maxUnavailable: 1
