@@ -122,6 +122,9 @@ func TestExecAsAnotherUser(t *testing.T) {
 	if out := execResultOf(t, n.runJob("exec", `{"argv":["id","-un"],"user":"daemon","limits":{"open_files":30}}`)); out.Stdout != "daemon\n" {
 		t.Errorf("got %+v", out)
 	}
+	if out := execResultOf(t, n.runJob("exec", `{"argv":["sh","-c","cat /dev/stdin >/dev/stdout; echo b >/dev/stderr"],"stdin":"a"}`)); out.Stdout != "a" || out.Stderr != "b\n" {
+		t.Errorf("reopening the standard streams: got %+v", out)
+	}
 	assertFailure(t, n.runJob("exec", `{"argv":["id"],"user":"root"}`), "not_allowed", "this agent runs programs only as nobody or daemon, not as root")
 	assertFailure(t, n.runJob("exec", `{"argv":["id"],"group":"root"}`), "not_allowed", "user nobody is not a member of group root")
 	// The program tries to create a link to a file that only the agent can read.

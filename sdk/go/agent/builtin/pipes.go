@@ -45,6 +45,13 @@ func connectStdio(cmd *supervise.Command, stdin io.Reader, stdout, stderr io.Wri
 			_ = w.Close()
 		}()
 	}
+	if cmd.User != nil {
+		// On Linux, only a pipe's owner can reopen it through a path such as /dev/stderr. If the owner
+		// cannot be changed, the inherited descriptors still work.
+		for _, end := range p.childEnds {
+			_ = end.Chown(int(cmd.User.UID), int(cmd.User.GID))
+		}
+	}
 	var reading sync.WaitGroup
 	reading.Go(func() { copyOutput(stdout, out) })
 	reading.Go(func() { copyOutput(stderr, errs) })
