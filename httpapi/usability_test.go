@@ -22,6 +22,8 @@ func TestProblemDetailIsFirstFieldError(t *testing.T) {
 		{"a field", "POST", "/v1/jobs", `{"typ":"echo"}`, `typ is not a known field; did you mean "type"?`},
 		{"two fields", "POST", "/v1/jobs", `{"type":"x","priority":10,"delay":"x"}`, "priority is 10; it must be 0 to 9 (and 1 more error)"},
 		{"the body", "POST", "/v1/jobs", `[]`, "the body must be an object, not an array"},
+		{"not an object", "PUT", "/v1/limits/a", `{"rate":"10/s"}`, "rate must be an object, not a string; valid fields are n, per, burst"},
+		{"no similar field", "PUT", "/v1/limits/a", `{"rate":{"limit":1}}`, "rate/limit is not a known field; valid fields are n, per, burst"},
 		{"within", "POST", "/v1/jobs", `{"type":"x","retry":{"max":1}}`, "retry/max must be"},
 		{"too large", "POST", "/v1/jobs", `{"type":"x","payload":"` + strings.Repeat("x", 1<<20) + `"}`, "payload is 1048578 bytes"},
 		{"mutually exclusive fields", "POST", "/v1/jobs", `{"type":"x","delay":"1s","run_at":"2100-01-01T00:00:00Z"}`, "delay cannot be combined with run_at; specify only one of them"},

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"encoding"
 	"encoding/base64"
 	"errors"
@@ -108,7 +109,7 @@ func (d *Decoder) Err() error {
 func (d *Decoder) ForEachFieldIndex(p FieldPath, raw []byte, names []string, set func(name int, value []byte)) {
 	raw = jsonscan.Trim(raw)
 	if len(raw) == 0 || raw[0] != '{' {
-		d.AddWrongTypeError(p, "an object", raw)
+		d.AddErrorf("wrong_type", p, "must be an object, not %s%s", JSONTypeName(raw), d.validFieldsHint(names))
 		return
 	}
 	var seen uint64
@@ -137,16 +138,21 @@ func (d *Decoder) ForEachFieldIndex(p FieldPath, raw []byte, names []string, set
 }
 
 // unknownFieldMessage returns the error text for an unknown field. If a valid name is similar, the
-// text suggests that name. Otherwise, if FieldNoun is set, the text lists all valid names.
+// text suggests that name. Otherwise, the text lists all valid names.
 func (d *Decoder) unknownFieldMessage(name string, names []string) string {
 	suggestion := SpellingHint(d.FieldErrors, name, names)
-	switch {
-	case d.FieldNoun == "":
-		return "is not a known field" + suggestion
-	case suggestion == "":
-		suggestion = fmt.Sprintf("; valid %ss are %s", d.FieldNoun, strings.Join(names, ", "))
+	if suggestion == "" {
+		suggestion = d.validFieldsHint(names)
 	}
-	return "is not a " + d.FieldNoun + suggestion
+	return "is not a " + cmp.Or(d.FieldNoun, "known field") + suggestion
+}
+
+// validFieldsHint returns a suffix that lists names, or "" if the error will be dropped anyway.
+func (d *Decoder) validFieldsHint(names []string) string {
+	if len(names) == 0 || len(d.FieldErrors) >= MaxFieldErrors {
+		return ""
+	}
+	return fmt.Sprintf("; valid %ss are %s", cmp.Or(d.FieldNoun, "field"), strings.Join(names, ", "))
 }
 
 // indexOfQuoted returns the index of a JSON key in names, or -1 if the key is not found. The key is
