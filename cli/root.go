@@ -64,7 +64,7 @@ Exit codes:
 		{"Nodes and agents:", []*cobra.Command{newDemoCmd(a), newDevCmd(a), newInitCmd(a), newServerCmd(a), newAgentCmd(a)}},
 		{"Jobs:", []*cobra.Command{newJobCmd(a), newBatchCmd(a), newScheduleCmd(a), newImportCmd(a), newDeadCmd(a), newOperationCmd(a)}},
 		{"Workflows:", []*cobra.Command{newWorkflowCmd(a), newRunCmd(a), newRolloutCmd(a)}},
-		{"Configuration:", []*cobra.Command{newApplyCmd(a), newDiffCmd(a), newExportCmd(a), newQueueCmd(a), newTypeCmd(a), newLimitCmd(a), newTwinCmd(a), newSecretCmd(a), newChannelCmd(a)}},
+		{"Configuration:", []*cobra.Command{newApplyCmd(a), newDiffCmd(a), newExportCmd(a), newSchemaCmd(a), newQueueCmd(a), newTypeCmd(a), newLimitCmd(a), newTwinCmd(a), newSecretCmd(a), newChannelCmd(a)}},
 		{"Monitoring:", []*cobra.Command{newDoctorCmd(a), newTopCmd(a), newStatsCmd(a), newHistoryCmd(a), newAgentsCmd(a), newEventsCmd(a), newAlertCmd(a), newAuditCmd(a), newDebugCmd(a)}},
 		{"Remote execution:", []*cobra.Command{newCallCmd(a), newExecCmd(a), newCpCmd(a), newArtifactCmd(a)}},
 		{"Access control:", []*cobra.Command{

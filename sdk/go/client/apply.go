@@ -19,6 +19,13 @@ func (c *Client) Apply(ctx context.Context, r api.ApplyRequest) (*api.ApplyResul
 	return requestAndDecodeNew[api.ApplyResult](ctx, c, request{method: http.MethodPost, path: "/v1/apply", body: r, idempotent: true, longPollWait: 5 * time.Minute})
 }
 
+// ResourceSchema returns the JSON Schema of a document in a file for [Client.Apply].
+func (c *Client) ResourceSchema(ctx context.Context) (api.JSONObject, error) {
+	var schema api.JSONObject
+	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/schemas/resources.json"}, &schema)
+	return schema, err
+}
+
 // Export returns the resources of the client's namespace as files for [Client.Apply]. If all is true,
 // it returns those of the whole cluster, which requires the admin role. Secrets and tokens are never
 // exported.
