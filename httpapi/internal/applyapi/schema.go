@@ -94,13 +94,10 @@ func (o *openAPI) kindSchema(k kind, defs object) (object, error) {
 		s.Properties[p.field] = o.bodySchema(p.operationID)
 		o.copyReferenced(defs, o.bodySchema(p.operationID))
 	}
-	if retention := s.Properties["retention"]; retention != nil && k != kindWorkflow {
-		s.Properties["retention"] = object{"anyOf": []any{retention, object{"type": "null"}}}
-	}
 	s.Properties["kind"] = object{"const": k.String()}
-	s.Properties["name"] = object{"type": "string", "description": "The resource's name."}
+	s.Properties["name"] = object{"type": scalarTypes, "description": "The resource's name."}
 	if k.isNamespaced() {
-		s.Properties["namespace"] = object{"type": "string", "description": "Defaults to the namespace in which the files are applied."}
+		s.Properties["namespace"] = object{"type": scalarTypes, "description": "Defaults to the namespace in which the files are applied."}
 	}
 	out := object{"properties": s.Properties, "additionalProperties": false}
 	switch k {
@@ -141,8 +138,12 @@ func buildSchema(openAPIDocument func() ([]byte, error)) ([]byte, error) {
 		}
 		cases = append(cases, object{"if": condition, "then": s})
 	}
-	return json.Marshal(object{
+	text, err = json.Marshal(object{
 		"$schema": "https://json-schema.org/draft/2020-12/schema", "title": "Orrery resource", "type": "object",
 		"properties": object{"kind": object{"enum": kindNames()}}, "allOf": cases, "$defs": defs,
 	})
+	if err != nil {
+		return nil, err
+	}
+	return addShorthands(text)
 }

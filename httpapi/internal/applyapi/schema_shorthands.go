@@ -1,0 +1,110 @@
+package applyapi
+
+import (
+	"encoding/json"
+	"slices"
+	"unicode"
+
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/yamldoc"
+	"go.yaml.in/yaml/v3"
+)
+
+// scalarTypes are the types of a field in which a file may omit the quotes around a number or boolean.
+var scalarTypes = []any{"string", "number", "boolean"}
+
+// addShorthands extends the resource schema with the forms that files may use but that the OpenAPI
+// document omits.
+func addShorthands(schema []byte) ([]byte, error) {
+	var root object
+	if err := json.Unmarshal(schema, &root); err != nil {
+		return nil, err
+	}
+	defs := subschema(root, "$defs")
+	policies := subschema(defs, "CatchUpConfig", "properties", "policy")["enum"]
+	for _, name := range []string{"ScheduleTemplate", "TypeDefaults", "step"} {
+		allowUnquotedText(subschema(defs, name))
+	}
+	cases, _ := root["allOf"].([]any)
+	for k := range kind(len(kinds)) {
+		if s := subschema(cases[k], "then"); k == kindWorkflow {
+			allowUnquotedText(subschema(s, "properties", "defaults"))
+		} else {
+			allowUnquotedText(s)
+			allowNullAndZero(s)
+		}
+	}
+	for name := range defs {
+		if unicode.IsUpper(rune(name[0])) { // the others describe workflows, which have their own parser
+			allowNullAndZero(subschema(defs, name))
+		}
+	}
+	defs["CatchUpConfig"] = object{"anyOf": []any{defs["CatchUpConfig"], object{"enum": policies}}}
+	defs["UniquePolicy"] = object{"anyOf": []any{defs["UniquePolicy"], object{"const": true}}}
+	return json.Marshal(root)
+}
+
+// subschema returns the object at a path in v, or nil.
+func subschema(v any, path ...string) object {
+	s, _ := v.(object)
+	for _, key := range path {
+		s, _ = s[key].(object)
+	}
+	return s
+}
+
+// allowUnquotedText allows any scalar in the properties that yamldoc.StringifyJobFields converts.
+func allowUnquotedText(s object) {
+	for name, p := range subschema(s, "properties") {
+		sample := &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{stringNode(name), {Kind: yaml.ScalarNode, Tag: "!!int"}}}
+		if yamldoc.StringifyJobFields(sample).Content[1].Tag != "!!str" {
+			continue
+		}
+		for _, value := range []object{subschema(p), subschema(p, "items"), subschema(p, "additionalProperties")} {
+			if value["type"] == "string" {
+				value["type"] = scalarTypes
+			}
+		}
+	}
+}
+
+// allowNullAndZero allows null for optional properties, and "0" without a unit for durations.
+func allowNullAndZero(s object) {
+	if pattern := (rest.DurationSchema{}).Schema(nil).Pattern; s["pattern"] == pattern {
+		s["pattern"] = "^0$|" + pattern
+	}
+	if items := subschema(s, "items"); items != nil {
+		allowNullAndZero(items)
+	}
+	alternatives, _ := s["oneOf"].([]any)
+	for _, a := range alternatives {
+		allowNullAndZero(subschema(a))
+	}
+	required, _ := s["required"].([]any)
+	required = append([]any{"kind", "name", "namespace"}, required...)
+	properties := subschema(s, "properties")
+	for name, p := range properties {
+		allowNullAndZero(subschema(p))
+		if !slices.Contains(required, any(name)) {
+			properties[name] = nullable(subschema(p))
+		}
+	}
+}
+
+// nullable returns a schema that also accepts null. It may modify s.
+func nullable(s object) object {
+	switch t := s["type"].(type) {
+	case string:
+		s["type"] = []any{t, "null"}
+	case []any:
+		if !slices.Contains(t, "null") {
+			s["type"] = append(slices.Clone(t), "null")
+		}
+	default:
+		return object{"anyOf": []any{s, object{"type": "null"}}}
+	}
+	if values, ok := s["enum"].([]any); ok {
+		s["enum"] = append(slices.Clone(values), nil)
+	}
+	return s
+}
