@@ -63,7 +63,7 @@ command fails and prints no schedules.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.config.Host, "host", "", "run the jobs on the agent whose host label has this `name` (default: this machine's hostname)")
+	flags.StringVar(&f.config.Host, "host", "", "run the jobs on an agent with the label host=`name` (default: this machine's hostname)")
 	flags.StringVar(&f.config.Timezone, "timezone", "", "time `zone` of the cron daemon (default: this machine's time zone)")
 	flags.StringVar((*string)(&f.config.Dialect), "dialect", "", "cron `implementation`: debian or cronie (default: debian on Debian and its derivatives, otherwise cronie)")
 	flags.StringVar(&f.user, "user", "", "treat every file as the crontab of this `user`")
@@ -166,7 +166,8 @@ func (a *app) printImportedCrontabs(importer *crontab.Importer, cfg *crontab.Con
 		return exit.Failuref("", "found no crontab entries that can be converted")
 	}
 	a.out.StderrPrintf("schedules: %d, alerts: %d, dialect: %s, default time zone: %s\n", len(importer.Schedules), len(importer.Alerts), cfg.Dialect, cfg.Timezone)
-	a.out.StderrPrintf("run `orrery agent --exec --slots 64 --label host=%s` as root or as the crontab's user\n", cfg.Host)
+	a.out.StderrPrintf("run `orrery agent --exec --slots 64` as root or as the crontab's user\n")
+	a.out.StderrPrintf("label that agent with `orrery agents label AGENT_ID host=%s`\n", cfg.Host)
 	a.out.StderrPrintf("remove the entries from cron when you apply the schedules, or the commands will run twice\n")
 	if a.out.JSONMode {
 		return output.PrintJSONLines(a.out, importer.Resources())

@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/cron"
 	"github.com/orrery-io/orrery/internal/yamldoc"
+	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
 var testStart = time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -141,6 +142,15 @@ func TestDiagnostics(t *testing.T) {
 		{line: `MAILTO=""`},
 		{line: "@reboot root a", warning: "skipped: @reboot"},
 		{line: "@daily root a &", warning: "background"},
+		{line: `@daily root diff <(a) b | grep -c '>(&'; bash -c 'a &>b'`},
+		{line: "@daily root (a | tee >(b)) 9>&1 | cat; exit $PIPESTATUS"},
+		{line: "@daily root (a | tee >(b) | c) >log 2>&1; wait", warning: "lose its output"},
+		{line: `@daily root /bin/bash -lc "a 2> >(b)"`, warning: "lose its output"},
+		{line: "@daily root sh -c 'a &'", warning: "background"},
+		{line: "@daily root coproc a", warning: "coproc starts"},
+		{line: "@daily root setsid -f a", warning: "setsid starts"},
+		{line: "@daily root screen -dmS s a", warning: "screen starts"},
+		{line: "@daily root tmux new -d a", warning: "tmux starts"},
 		{line: "@daily root a &>/dev/null", warning: "2>&1"},
 		{line: "@daily root date +%F", warning: "standard input"},
 		{line: "0 0 31 2 * root a", warning: "never matches"},
@@ -189,6 +199,27 @@ func TestAlertsFollowMailto(t *testing.T) {
 	}
 	if fmt.Sprint(got) != "[db1-a ops db1-c team]" {
 		t.Errorf("got the alerts %v", got)
+	}
+}
+
+func TestOutputMatchesResourceSchema(t *testing.T) {
+	schema := jsonschema.NewCompiler().MustCompile("../../../api/resources.schema.json")
+	var encoded bytes.Buffer
+	if err := convert(t, Cronie, "root", "RANDOM_DELAY=5\nHOME=/srv\n0 0 */2 * 1 a%b\n").WriteYAML(&encoded); err != nil {
+		t.Fatal(err)
+	}
+	documents, err := yamldoc.Read(encoded.Bytes(), yamldoc.DefaultLimits())
+	if err != nil || len(documents) != 2 {
+		t.Fatalf("got %d documents (error: %v), want a schedule and an alert", len(documents), err)
+	}
+	for _, d := range documents {
+		var v any
+		if err := json.Unmarshal(yamldoc.AppendJSON(nil, d.Content[0]), &v); err != nil {
+			t.Fatal(err)
+		}
+		if err := schema.Validate(v); err != nil {
+			t.Error(err)
+		}
 	}
 }
 

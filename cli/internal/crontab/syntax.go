@@ -2,6 +2,7 @@ package crontab
 
 import (
 	"errors"
+	"maps"
 	"regexp"
 	"strings"
 )
@@ -13,8 +14,10 @@ var (
 	assignmentPattern = regexp.MustCompile(`^(?:"([^"=]+)"|'([^'=]+)'|([^\s="'][^\s=]*))\s*=\s*(.*?)\s*$`)
 	// commandPattern matches the text before the first unescaped percent sign.
 	commandPattern = regexp.MustCompile(`^(?:\\.?|[^%\\])*`)
-	// shellTokenPattern matches escapes, strings, comments, "wait" and the operators that contain "&".
-	shellTokenPattern = regexp.MustCompile(`\\.|'[^']*'|"(?:\\.|[^"\\])*"|\s#.*|\swait\s*(?:;|$)|[&<>|]&|&>?`)
+	// shellTokenPattern matches escapes, strings, comments, "wait", "sh -c", the operators that contain
+	// "&", and other ways to start a background process.
+	shellTokenPattern = regexp.MustCompile(`\\.|'[^']*'|"(?:\\.|[^"\\])*"|\s#.*|\swait\s*(?:;|$)|[&<>|]&|&>?|sh\s+-\w*c\b|>\(|` +
+		`\b(?:coproc|setsid\s+(?:-f|--fork)|screen\s+-d\s*-?m\w*|tmux\s+new(?:-session)?)\s`)
 )
 
 // cutWord splits s at its first run of blanks.
@@ -63,16 +66,26 @@ func splitCommand(s string, dialect Dialect) (command, stdin string) {
 	return strings.ReplaceAll(command, `\%`, "%"), stdin
 }
 
-// backgroundOperators returns which of "&" and "&>" occur outside quotes and without a later "wait".
+// backgroundOperators returns the operators and programs in a command that start a process for which
+// the shell does not wait. It ignores strings, except for the argument of "sh -c".
 func backgroundOperators(command string) map[string]bool {
-	found := map[string]bool{}
+	found, isScript := map[string]bool{}, false
 	for _, token := range shellTokenPattern.FindAllString(command, -1) {
-		switch strings.Trim(token, blanks+";") {
-		case "&", "&>":
-			found[token] = true
-		case "wait":
-			clear(found)
+		word, _ := cutWord(strings.Trim(token, blanks+";"))
+		switch word {
+		case "&", "&>", ">(", "coproc", "setsid", "screen", "tmux":
+			found[word] = true
+		case "wait": // does not cover a daemon, or a process substitution in a pipeline
+			delete(found, "&")
+			delete(found, "&>")
+			delete(found, "coproc")
 		}
+		if isScript && (token[0] == '"' || token[0] == '\'') {
+			nested := backgroundOperators(token[1 : len(token)-1])
+			delete(nested, "&>") // the nested shell is usually Bash
+			maps.Copy(found, nested)
+		}
+		isScript = word == "sh"
 	}
 	return found
 }
