@@ -246,3 +246,18 @@ func IsHTTPSRequiredResponse(status int, body []byte) bool {
 	return status == http.StatusBadRequest && strings.Contains(text, "http request") && strings.Contains(text, "to") &&
 		strings.Contains(text, "https") && !strings.HasPrefix(strings.TrimSpace(text), "{")
 }
+
+// LacksPort reports whether addr is a URL without a port, which implies port 80 or 443.
+func LacksPort(addr string) bool {
+	u, err := url.Parse(addr)
+	return err == nil && u.Host != "" && u.Port() == ""
+}
+
+// ExplainRefusedConnection returns the message for a refused connection to the URL addr.
+func ExplainRefusedConnection(addr string) string {
+	text := "no node is listening at " + addr
+	if LacksPort(addr) {
+		text += "; the address has no port, and nodes listen on port 7700 by default"
+	}
+	return text
+}

@@ -3,6 +3,7 @@ package trust
 import (
 	"crypto/sha256"
 	"encoding/base64"
+	"strings"
 	"testing"
 )
 
@@ -23,6 +24,14 @@ func TestPins(t *testing.T) {
 	for _, bad := range []string{"", "sha256/", "sha256/AAAA", "md5/" + base64.StdEncoding.EncodeToString(make([]byte, sha256.Size)), base64.StdEncoding.EncodeToString(make([]byte, sha256.Size))} {
 		if _, err := (Config{Pins: []string{bad}}).TLS(); err == nil {
 			t.Errorf("invalid pin %q was accepted", bad)
+		}
+	}
+}
+
+func TestRefusedConnectionMentionsMissingPort(t *testing.T) {
+	for addr, want := range map[string]bool{"https://n1.test": true, "http://[::1]": true, "https://n1.test:443": false} {
+		if got := ExplainRefusedConnection(addr); strings.Contains(got, "7700") != want {
+			t.Errorf("ExplainRefusedConnection(%q) = %q", addr, got)
 		}
 	}
 }

@@ -108,7 +108,7 @@ func explainDialError(addr string, err error) error {
 		return fmt.Errorf("%s; %s", text, hint)
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) {
-		return fmt.Errorf("no node is listening at %s", addr)
+		return errors.New(trust.ExplainRefusedConnection(addr))
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("timed out connecting to %s", addr)
