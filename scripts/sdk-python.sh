@@ -51,7 +51,7 @@ if (($# == 0)); then
 	# Start the slowest steps first. Files that finish faster than pytest starts share a process.
 	steps=("run test_conformance "{1,2}" 2" types "run test_"{faults,isolation}" "{1,2}" 2")
 	steps+=("run test_"{task_worker,leftovers} format)
-	steps+=("run test_imports,test_log,test_loops,test_submission,test_testing,test_transport,test_units")
+	steps+=("run test_imports,test_log,test_loops,test_retries,test_submission,test_testing,test_transport,test_units")
 	for file in tests/test_*.py; do
 		name=$(basename "$file" .py)
 		[[ "${steps[*]} " == *"$name"[,\ ]* ]] || steps+=("run $name")

@@ -49,7 +49,7 @@ type Config struct {
 	// Timeout limits the duration of each request. The default is 30 seconds. For a long poll, the
 	// requested wait time is added to Timeout. For a stream, Timeout applies only until the
 	// response starts. Timeout also limits how long a request is retried while the cluster is
-	// overloaded.
+	// overloaded, or after a node reports that it is starting or shutting down.
 	Timeout time.Duration
 	// UserAgent is the value of the User-Agent header. The default is "orrery-client".
 	UserAgent string

@@ -216,7 +216,7 @@ func transportError(addr string, err error) *Error {
 		e.Hint = "the node may be overloaded or disconnected; the request may still take effect"
 	case errors.Is(err, syscall.ECONNREFUSED):
 		e.Code = CodeUnreachable
-		e.Detail = fmt.Sprintf("no node is listening at %s", addr)
+		e.Detail = trust.ExplainRefusedConnection(addr)
 		e.Hint = `start a node with "orrery dev", or specify the address of a running node`
 	case errors.As(err, &cert) && cert.Op == "dial":
 		e.Code = CodeUnreachable
@@ -241,6 +241,11 @@ func rootCauseMessage(err error) string {
 		}
 		err = inner
 	}
+}
+
+// nodeIsRestarting reports whether e is from a node that is starting or shutting down.
+func (e *Error) nodeIsRestarting() bool {
+	return e.Code == "node_joining" || e.Code == job.ErrClosed.Code
 }
 
 // neverSent reports whether e proves that the request was never sent.

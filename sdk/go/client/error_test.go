@@ -244,6 +244,34 @@ func TestShuttingDown(t *testing.T) {
 	})
 }
 
+func TestRetriesUntilTimeoutDuringRestarts(t *testing.T) {
+	for _, code := range []string{"node_joining", "shutting_down"} {
+		for _, outage := range []time.Duration{20 * time.Second, time.Hour} {
+			synctest.Test(t, func(t *testing.T) {
+				start, ids := time.Now(), map[string]bool{}
+				node := roundTripFunc(func(r *http.Request) *httptest.ResponseRecorder {
+					w := httptest.NewRecorder()
+					ids[r.Header.Get("Orrery-Request-Id")] = true
+					if time.Since(start) < outage {
+						respondWith(503, `{"code":"`+code+`"}`)(w, r)
+					} else {
+						respondWith(201, `{"id":7,"state":"pending"}`)(w, r)
+					}
+					return w
+				})
+				c, err := client.New(client.Config{Addrs: []string{"a:1", "b:1", "c:1"}, HTTP: &http.Client{Transport: node}})
+				if err != nil {
+					t.Fatal(err)
+				}
+				_, err = c.Submit(t.Context(), api.Submission{Type: "echo"})
+				if (err != nil) != (outage == time.Hour) || time.Since(start) > 30*time.Second || len(ids) != 1 {
+					t.Errorf("%s for %s: got %v after %s, with %d request IDs", code, outage, err, time.Since(start), len(ids))
+				}
+			})
+		}
+	}
+}
+
 func TestConnectionRefused(t *testing.T) {
 	addr := unusedLoopbackURL(t)
 	c, err := client.New(client.Config{Addr: addr})

@@ -120,19 +120,12 @@ func responseNodeAddr(resp *http.Response) string {
 	return resp.Request.URL.Scheme + "://" + resp.Request.URL.Host
 }
 
-// doWithRetry sends a request to the current node. If the request fails and is safe to retry,
-// doWithRetry fails over to the next node. It tries each node at most once. If there is only one
-// node, it tries that node twice. On success, the caller must close the response body.
-//
-// A response with status 429 does not count as a try. After a 429, doWithRetry waits and repeats
-// the request until the request timeout expires.
-func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, error) {
+// prepare validates the request, sets the fields that all tries share, and returns the encoded body.
+func (r *request) prepare() (body []byte, err error) {
 	if err := validatePathName(r.path); err != nil {
 		return nil, err
 	}
-	var body []byte
 	if r.body != nil {
-		var err error
 		if body, err = encodeJSON(r.body); err != nil {
 			return nil, err
 		}
@@ -145,10 +138,25 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 		r.header.Set(requestIDHeader, rand.Text())
 	}
 	r.idempotent = r.idempotent || r.method == http.MethodGet
+	return body, nil
+}
+
+// doWithRetry sends a request to the current node. If the request fails and is safe to retry,
+// doWithRetry fails over to the next node. It tries each node at most once. If there is only one
+// node, it tries that node twice. On success, the caller must close the response body.
+//
+// A response with status 429 does not count as a try. After a 429, doWithRetry waits and repeats
+// the request until the request timeout expires. It also continues until then if a node reports that
+// it is starting or shutting down, because a rolling restart can affect each node in turn.
+func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, error) {
+	body, err := r.prepare()
+	if err != nil {
+		return nil, err
+	}
 	var outcome error // set if a failed try may have taken effect; a later rejection must not hide this error
 	tries := max(2, len(c.nodeAddrs))
 	start := time.Now()
-	unreachable := 0
+	unreachable, restarting := 0, false
 	var reached error // the latest error from a reachable node, which explains more than a failed connection
 	for try := 1; ; try++ {
 		at, sentAt := c.currentAddrIndex.Load(), time.Now()
@@ -187,7 +195,10 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 		} else {
 			reached = err
 		}
-		if try >= tries || !canRetry(e, r.idempotent) {
+		restarting = restarting || e.nodeIsRestarting()
+		delay := min(max(e.RetryAfter, 200*time.Millisecond), 2*time.Second)
+		exhausted := try >= tries && (!restarting || time.Since(start)+delay > c.requestTimeout)
+		if exhausted || !canRetry(e, r.idempotent) {
 			if e.Code == CodeNoResponse {
 				// A frozen node still accepts connections, so later requests must start at the next node.
 				c.failOverFrom(at)
@@ -198,10 +209,10 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 			return nil, cmp.Or(outcome, reached, err)
 		}
 		c.failOverFrom(at)
-		if len(c.nodeAddrs) > 1 && (e.Status == 0 || e.Code == job.ErrClosed.Code) {
+		if try < len(c.nodeAddrs) && (e.Status == 0 || e.Code == job.ErrClosed.Code) {
 			continue
 		}
-		if err := sleep(ctx, min(max(e.RetryAfter, 200*time.Millisecond), 2*time.Second)); err != nil {
+		if err := sleep(ctx, delay); err != nil {
 			return nil, err
 		}
 	}

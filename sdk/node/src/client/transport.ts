@@ -36,7 +36,7 @@ export interface ConnectOptions {
 export interface ClientOptions extends ConnectOptions {
 	/**
 	 * Milliseconds to wait for each response, in addition to any long-poll time. It also limits how
-	 * long a request is retried while the cluster is overloaded. Defaults to 30,000.
+	 * long a request is retried while the cluster is overloaded or a node is restarting. Defaults to 30,000.
 	 */
 	timeout?: number;
 }
@@ -122,7 +122,9 @@ export class Transport {
 
 	/**
 	 * Sends a request to the current node, and tries the other nodes after a retryable error. A
-	 * request that is safe to retry gets two tries even if there is only one node.
+	 * request that is safe to retry gets two tries even if there is only one node. If a node reports
+	 * that it is starting or shutting down, the tries continue until the timeout, because a rolling
+	 * restart can affect each node in turn.
 	 */
 	async send(r: Request): Promise<http.IncomingMessage> {
 		const headers = withTraceparent({ ...this.#headers, ...r.headers });
@@ -144,6 +146,7 @@ export class Transport {
 		const tries = Math.max(2, this.#nodes.length);
 		const startedAt = performance.now();
 		let outcome: OrreryError | undefined; // set if a failed try may have taken effect; later errors must not hide this error
+		let restarting = false;
 		for (let n = 1; ; n++) {
 			const index = this.#current;
 			const node = this.#nodes[index]!;
@@ -179,7 +182,9 @@ export class Transport {
 					n--;
 					continue;
 				}
-				const retry = n < tries && canRetry(error, r);
+				restarting ||= error.code === "node_joining" || error.code === "shutting_down";
+				const delay = Math.min(Math.max(error.retryAfter, 200), 2000);
+				const retry = (n < tries || (restarting && performance.now() - startedAt + delay <= this.timeout)) && canRetry(error, r);
 				// A frozen node still accepts connections, so later requests must avoid a node that
 				// did not respond, even if this request is not retried.
 				if ((retry || error.code === "no_response") && this.#current === index) {
@@ -188,8 +193,8 @@ export class Transport {
 				if (!retry) {
 					throw outcome ?? error;
 				}
-				if (this.#nodes.length === 1 || (error.status !== 0 && error.code !== "shutting_down")) {
-					await sleep(Math.min(Math.max(error.retryAfter, 200), 2000), r.signal);
+				if (n >= this.#nodes.length || (error.status !== 0 && error.code !== "shutting_down")) {
+					await sleep(delay, r.signal);
 				}
 			}
 		}

@@ -14,7 +14,11 @@ _NO_EFFECT_ERRORS = (Unavailable, Overloaded, Unauthorized, Forbidden)
 
 
 class Retries:
-    """The retry budget of one request: one try for each node, and at least two."""
+    """The retry budget of one request: one try for each node, and at least two.
+
+    If a node reports that it is starting or shutting down, the tries continue until the timeout,
+    because a rolling restart can affect each node in turn.
+    """
 
     def __init__(self, request: Request, config: Config) -> None:
         self._request = request
@@ -22,6 +26,7 @@ class Retries:
         self._deadline = time.monotonic() + config.timeout
         self._tries = max(2, len(config.addresses))
         self._unreachable = 0
+        self._restarting = False
         self._outcome: Error | None = None  # the latest error after which the request may have taken effect
 
     def delay_or_raise(self, error: Error) -> float:
@@ -36,11 +41,14 @@ class Retries:
         self._unreachable += error.code == "unreachable"
         if self._request.writes and not isinstance(error, _NO_EFFECT_ERRORS):
             self._outcome = error
-        if self._tries <= 0 or not self._can_retry(error):
+        self._restarting |= error.code in ("node_joining", "shutting_down")
+        delay = min(max(error.retry_after, 0.2), 2)
+        exhausted = self._tries <= 0 and (not self._restarting or time.monotonic() + delay > self._deadline)
+        if exhausted or not self._can_retry(error):
             raise self._outcome or self._summarize(error)
-        if len(self._addresses) > 1 and (not error.status or error.code == "shutting_down"):
+        if self._tries > 0 and len(self._addresses) > 1 and (not error.status or error.code == "shutting_down"):
             return 0
-        return min(max(error.retry_after, 0.2), 2)
+        return delay
 
     def _can_retry(self, error: Error) -> bool:
         if error.code == "unreachable":
@@ -48,7 +56,7 @@ class Retries:
         return self._request.retryable and (error.code in ("no_response", "outcome_unknown") or error.status == 503)
 
     def _summarize(self, error: Error) -> Error:
-        if self._unreachable == len(self._addresses) > 1:
+        if not self._restarting and self._unreachable == len(self._addresses) > 1:
             detail = f"cannot reach any of {', '.join(self._addresses)}: {error.detail}"
             return Unavailable(detail, code=error.code, hint=error.hint)
         return error
