@@ -37,6 +37,8 @@ type clusterFindings struct {
 	// caughtUp is true if this node had applied every committed entry.
 	caughtUp     bool
 	statusByNode map[string]*NodeStatus
+	// storedKeyIDs is set only if caughtUp is true, because outdated secrets may use a retired key.
+	storedKeyIDs []string
 	// firstSeen holds the start of each problem that has a grace period, by kind and node. seenBefore is
 	// the firstSeen of the previous check.
 	firstSeen, seenBefore map[[2]string]time.Time
@@ -65,7 +67,11 @@ func (c *Checker) checkCluster(ctx context.Context) {
 	defer c.latestCluster.Store(f)
 
 	members, index, caughtUp := c.queryLeader(ctx)
-	f.caughtUp = caughtUp
+	if f.caughtUp = caughtUp; caughtUp {
+		f.storedKeyIDs = c.storedKeyIDs()
+	} else {
+		f.skip(api.ConditionNodeDegraded)
+	}
 	if index == 0 || len(members) == 0 || members[0].Stale { // only the leader's list is known to be complete
 		f.skip(memberKinds...)
 		f.skip(api.ConditionNodeDown)
@@ -82,12 +88,14 @@ func (c *Checker) checkCluster(ctx context.Context) {
 	reachable := 0
 	f.statusByNode = map[string]*NodeStatus{}
 	for i := range members {
-		f.checkMember(&members[i], replies[i], index != 0)
 		f.statusByNode[members[i].ID] = nil
 		if replies[i] != nil {
 			f.statusByNode[members[i].ID] = &replies[i].NodeStatus
 			reachable++
 		}
+	}
+	for i := range members {
+		f.checkMember(&members[i], replies[i], index != 0)
 	}
 	if s := f.statusByNode[c.cfg.Cluster.Leader()]; s != nil {
 		f.checkSizeLimit(s)
@@ -156,10 +164,15 @@ func (f *clusterFindings) checkMember(m *api.Member, reply *statusReply, hasQuor
 	case reply != nil && !reply.CaughtUp:
 		warn(api.ConditionNodeLagging, "is not keeping up with the leader, so it serves outdated data", "Check the node's log, disk, CPU and network. `orrery cluster status` shows its lag.")
 	}
-	switch {
+	switch missingKey := f.describeMissingKey(m.ID); {
 	case len(m.Conflicts) > 0:
 		warn(api.ConditionNodeDegraded, "reports a conflict: "+strings.Join(m.Conflicts, "; "), "Resolve the conflict as described, and then check `orrery cluster status`.")
 	case m.Memory != nil && m.Memory.Full:
 		warn(api.ConditionNodeDegraded, "is low on memory and is rejecting new jobs", "Reduce the load, or restart the node with a higher --memory.")
+	case missingKey != "":
+		f.add(api.Condition{
+			Kind: api.ConditionNodeDegraded, Severity: api.SeverityWarning, Node: m.ID, Cause: missingKey,
+			Fix: "Give every node the same --secrets-key-file, with the current key first. Keep every key that `orrery secret ls` lists in any namespace. If a key is lost, set its secrets again.",
+		})
 	}
 }

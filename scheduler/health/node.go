@@ -5,6 +5,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -43,6 +45,9 @@ type NodeStatus struct {
 	BackupStarting bool `json:"backup_starting,omitempty"`
 	// CertificateExpiry is zero without TLS.
 	CertificateExpiry job.Time `json:"certificate_expiry,omitzero"`
+	// SecretKeyIDs identifies the node's secrets keys, starting with the one that encrypts. It is empty
+	// if the node has no key, and nil if the node's version does not report its keys.
+	SecretKeyIDs []string `json:"secret_key_ids,omitzero"`
 	// Channels is set by the Checker, and only on the leader.
 	Channels *channelReport `json:"channels,omitempty"`
 }
@@ -153,4 +158,32 @@ func (f *clusterFindings) checkCertificate(node string, expiry job.Time) {
 		c.Cause = fmt.Sprintf("The TLS certificate of node %s expired at %s.", node, expiry)
 	}
 	f.add(c)
+}
+
+// describeMissingKey describes a secrets key that a node needs but lacks. It returns "" if there is none.
+func (f *clusterFindings) describeMissingKey(node string) string {
+	s := f.statusByNode[node]
+	if s == nil || s.SecretKeyIDs == nil {
+		return ""
+	}
+	for _, id := range f.storedKeyIDs {
+		if !slices.Contains(s.SecretKeyIDs, id) {
+			return fmt.Sprintf("Node %s lacks the secrets key %s, so it cannot decrypt some stored secrets. Jobs that need them fail while it is the leader.", node, id)
+		}
+	}
+	for _, other := range slices.Sorted(maps.Keys(f.statusByNode)) {
+		if o := f.statusByNode[other]; o != nil && len(o.SecretKeyIDs) > 0 && !slices.Contains(s.SecretKeyIDs, o.SecretKeyIDs[0]) {
+			return fmt.Sprintf("Node %s lacks the secrets key %s, with which node %s encrypts new secrets.", node, o.SecretKeyIDs[0], other)
+		}
+	}
+	return ""
+}
+
+// storedKeyIDs returns the IDs of the keys that the stored secrets are encrypted with.
+func (c *Checker) storedKeyIDs() []string {
+	ids := map[string]bool{}
+	for _, s := range c.cfg.Machine.Secrets() {
+		ids[s.KeyID] = true
+	}
+	return slices.Sorted(maps.Keys(ids))
 }
