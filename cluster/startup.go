@@ -227,18 +227,31 @@ func (s *startupReconciler) planForLostDatabase(st persistedPositions) (startupP
 	case len(others) > 0:
 		return startupPlan{}, s.rejectIfClusterMember()
 	}
-	problem := fmt.Sprintf("the database is older than the log in %s: the database ends at entry %d, but the log shows that entry %d had already been stored in it", s.cfg.LogDir, st.appliedIndex, max(st.highestMarkerIndex+1, st.firstLogIndex)-1)
-	if st.appliedIndex == 0 {
-		problem = fmt.Sprintf("the database that belongs to the log in %s is missing", s.cfg.LogDir)
-	}
+	problem := s.describeLostDatabase(st)
 	command := remedy.RecoverCommand(s.cfg.dataDir())
 	switch {
+	case replayable && st.lastLogIndex == st.appliedIndex:
+		return startupPlan{}, fmt.Errorf("%s; the log has no later entries: run %s to continue with this database", problem, command)
 	case replayable:
 		return startupPlan{}, fmt.Errorf("%s; the log still has the missing entries: run %s to replay them", problem, command)
 	case st.appliedIndex == 0:
 		return startupPlan{}, fmt.Errorf("%s; if you cannot put the db directory back, %s", problem, remedy.RestoreAdvice)
 	}
 	return startupPlan{}, fmt.Errorf("%s; if the up-to-date db directory is lost and you have no newer backup, run %s to continue without the later entries", problem, command)
+}
+
+// describeLostDatabase explains why the node cannot start with its database.
+func (s *startupReconciler) describeLostDatabase(st persistedPositions) string {
+	older := fmt.Sprintf("the database is older than the log in %s: the database ends at entry %d", s.cfg.LogDir, st.appliedIndex)
+	switch stored := max(st.highestMarkerIndex+1, st.firstLogIndex) - 1; {
+	case st.appliedIndex == 0:
+		return fmt.Sprintf("the database that belongs to the log in %s is missing", s.cfg.LogDir)
+	case st.appliedIndex < stored:
+		return fmt.Sprintf("%s, but the log shows that entry %d had already been stored in it", older, stored)
+	case st.snapshotMarker.Index < st.highestMarkerIndex:
+		return fmt.Sprintf("%s, but has no record of the snapshot that this node took at entry %d", older, st.highestMarkerIndex)
+	}
+	return fmt.Sprintf("the database that belongs to the log in %s was marked as damaged or different from the majority's", s.cfg.LogDir)
 }
 
 func (s *startupReconciler) lostLogError(st persistedPositions) error {

@@ -134,6 +134,24 @@ func TestStartupChecks(t *testing.T) {
 			want: []string{"the database is older than the log", "ends at entry 5", "orrery cluster recover"},
 		},
 		{
+			name: "database with every entry but an older snapshot marker",
+			change: func(_ *testing.T, _ string, disk *machinetest.DurableState) {
+				disk.State.SnapshotMarker = &fsm.SnapshotMarker{Index: 5, Term: 2}
+			},
+			want: []string{"the database is older than the log", "has no record of the snapshot", "orrery cluster recover"},
+		},
+		{
+			name: "database marked as damaged",
+			change: func(t *testing.T, dir string, _ *machinetest.DurableState) {
+				editLog(t, dir, func(l *offlineLog) {
+					if err := l.rawBackend.SetUint64(logstore.KeyDiscardDatabase, 1); err != nil {
+						t.Fatal(err)
+					}
+				})
+			},
+			want: []string{"was marked as damaged", "orrery cluster recover"},
+		},
+		{
 			name:   "database from a different history",
 			change: func(_ *testing.T, _ string, disk *machinetest.DurableState) { disk.State.AppliedTerm++ },
 			want:   []string{"don't belong together", "orrery cluster recover"},
