@@ -50,6 +50,9 @@ type Dir struct {
 // Open creates the directory if it is missing, locks it, and reads or creates the node's
 // identity. Its errors are written for the operator.
 func Open(path, version string) (*Dir, error) {
+	if err := checkNodeUser(path); err != nil {
+		return nil, err
+	}
 	d, err := lockDir(path, version, "stop that node, or choose another directory with --data DIR")
 	if err != nil {
 		return nil, err

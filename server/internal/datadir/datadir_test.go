@@ -119,3 +119,31 @@ func writeFile(t *testing.T, path, content string) {
 		t.Fatal(err)
 	}
 }
+
+func TestOpenAsRootRejectsAnotherUsersData(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("requires root")
+	}
+	dir := t.TempDir()
+	for _, step := range []struct {
+		entry    string
+		owner    int
+		rejected bool
+	}{
+		{".", 54321, true},
+		{".", 0, false},
+		{".", 54321, false}, // root now owns the node's files
+		{IdentityFile, 54321, true},
+	} {
+		if err := os.Chown(filepath.Join(dir, step.entry), step.owner, -1); err != nil {
+			t.Skip("cannot change the owner of a file:", err)
+		}
+		d, err := Open(dir, "test")
+		if err == nil {
+			_ = d.Close()
+		}
+		if (err != nil) != step.rejected || err != nil && !strings.Contains(err.Error(), "sudo -u '#54321'") {
+			t.Fatalf("%+v: Open() = %v", step, err)
+		}
+	}
+}

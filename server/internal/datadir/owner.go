@@ -13,6 +13,25 @@ import (
 	"github.com/orrery-io/orrery/internal/remedy"
 )
 
+// checkNodeUser returns an error if this process runs as root and the node's identity file belongs to
+// another user. If there is no such file, it checks the owner of the directory.
+func checkNodeUser(path string) error {
+	entry := IdentityFile
+	if _, err := os.Stat(filepath.Join(path, entry)); err != nil {
+		entry = "."
+	}
+	owner, sudoUser := firstNonRootOwner(path, entry)
+	if owner == "" || path == "" {
+		return nil
+	}
+	if err := checkEmptyOrDataDir(path); err != nil {
+		return err // never advise changing the owner of an unrelated directory
+	}
+	return fmt.Errorf("%s belongs to the user %s, and a node that runs as root would create files that this user cannot open; "+
+		"start the node as that user, for example with `sudo -u %s`; to run it as root, first make root the owner of the directory and its files",
+		filepath.Join(path, entry), owner, sudoUser)
+}
+
 // checkRecoveryUser returns an error if this process runs as root and the node's files belong to
 // another user. A recovery by root would create files that the node could not open.
 //
