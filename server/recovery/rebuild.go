@@ -76,7 +76,7 @@ func (r *Recovery) lockEmptyDataDir() (err error) {
 func copyBackup(ctx context.Context, from, to string) error {
 	src, err := os.Open(from)
 	if err != nil {
-		return fmt.Errorf("cannot read the backup %s (%s); check the path and permissions of the --from-backup file", from, database.PathErrorReason(err))
+		return explainUnreadableBackup(from, err)
 	}
 	defer src.Close()
 	stat, err := src.Stat()
@@ -95,6 +95,15 @@ func copyBackup(ctx context.Context, from, to string) error {
 		return fmt.Errorf("copy the backup %s: %w", from, err)
 	}
 	return nil
+}
+
+func explainUnreadableBackup(path string, err error) error {
+	advice := "check the path and permissions of the --from-backup file"
+	if errors.Is(err, os.ErrPermission) {
+		advice = fmt.Sprintf("make a copy for this user with `sudo install -m 600 -o %d FILE /var/tmp/orrery-backup`, "+
+			"pass the copy to --from-backup, and delete it afterward", os.Geteuid())
+	}
+	return fmt.Errorf("cannot read the backup %s (%s); %s", path, database.PathErrorReason(err), advice)
 }
 
 // decompressBackup decompresses the backup at path, and checks that the disk has space for another

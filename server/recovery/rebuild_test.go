@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -22,5 +23,13 @@ func TestRebuildRejectsBackupWithoutClusterData(t *testing.T) {
 	}
 	if _, err := Open(t.Context(), Config{Data: filepath.Join(dir, "data"), Backup: backup}); err == nil || !strings.Contains(err.Error(), "contains no data") {
 		t.Errorf("Open() = %v, want the empty backup to be rejected", err)
+	}
+}
+
+func TestPrivateBackupErrorSuggestsCopy(t *testing.T) {
+	for cause, want := range map[error]string{os.ErrPermission: "sudo install -m 600 -o ", os.ErrNotExist: "check the path"} {
+		if err := explainUnreadableBackup("b.db", &os.PathError{Op: "open", Path: "b.db", Err: cause}); !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
 	}
 }
