@@ -51,7 +51,7 @@ func clientErrorHint(e *client.Error) string {
 		return "start a node with `orrery dev`, or set --addr or ORRERY_ADDR to the address of a running node"
 	case e.Code == "invalid_token":
 		return "the node rejected the token from --token-file, ORRERY_TOKEN_FILE, ORRERY_TOKEN or your context; " +
-			"replace it, or run `orrery login` again"
+			"replace it, or run `orrery login` again; if no administrator has a token, see /docs/operations/install#replace-lost-files"
 	case e.Status == 401:
 		return "run `orrery login`, or provide a token with --token-file or ORRERY_TOKEN"
 	}

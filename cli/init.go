@@ -28,7 +28,8 @@ agents. Run it once, on your workstation or on one of the nodes. It writes three
   ca.pem        The certificate with which clients verify the nodes.
 
 The command never replaces a file. If you repeat it, it keeps the keys and prints the
-commands again. See /docs/operations/install.`,
+commands again. Do not use it to replace a lost setup.json, because the new keys would not
+match your cluster. See /docs/operations/install.`,
 		Example: `  orrery init --nodes 10.0.0.1,10.0.0.2,10.0.0.3`,
 		Args:    noArgs(),
 		RunE: func(*cobra.Command, []string) error {
@@ -78,11 +79,17 @@ func loadOrCreateSetup(target install.Target, nodes []string, heartbeatFile stri
 	return setup, nil
 }
 
+const removeBootstrapAdvice = `After the cluster has formed, remove bootstrap-expect from each node's server.yaml, so that
+nodes that lose their data cannot form an empty cluster. No restart is needed.`
+
 func clusterInstructions(target install.Target, setup *install.Setup) string {
 	path := func(name string) string { return quoteForShell(target.Path(name)) }
 	var nodes strings.Builder
 	for _, host := range setup.Nodes {
 		fmt.Fprintf(&nodes, "  ssh %[1]s \"sudo orrery init node %[1]s && sudo systemctl enable --now orrery-server\" < %s\n", host, path(install.SetupFile))
+	}
+	if len(setup.Nodes) > 1 {
+		nodes.WriteString("\n" + removeBootstrapAdvice + "\n")
 	}
 	return fmt.Sprintf(`Install the Orrery package on each machine. Then configure and start the nodes:
 

@@ -53,7 +53,14 @@ a file, and does not start the node.`,
 					return err
 				}
 			}
-			return a.writeInitFiles(target, files, startInstructions(target, "server"))
+			instructions := startInstructions(target, "server")
+			if add {
+				instructions += "\n\nIf you have rotated a key or the administrator token since setup.json was written, first copy\n" +
+					"cluster.key, secrets.key and admin.token from a running node."
+			} else if len(setup.Nodes) > 1 {
+				instructions += "\n\n" + removeBootstrapAdvice
+			}
+			return a.writeInitFiles(target, files, instructions)
 		},
 	}
 	registerServiceDirFlag(cmd, &dir)
@@ -170,6 +177,11 @@ func (a *app) readAgentConnection(ctx context.Context, cfg *install.Agent) (err 
 		return err
 	}
 	cfg.Addrs, cfg.Pins, cfg.Insecure = c.Addrs(), a.keyPins(), a.isInsecure()
+	for _, addr := range cfg.Addrs {
+		if trust.LacksPort(addr) {
+			a.out.StderrPrintf("warning: %s has no port; unless it is a proxy or load balancer, add the node's port (7700 by default) in agent.yaml\n", addr)
+		}
+	}
 	if file := a.caFilePath(); file != "" {
 		cfg.CA, err = os.ReadFile(file)
 	}
@@ -177,7 +189,7 @@ func (a *app) readAgentConnection(ctx context.Context, cfg *install.Agent) (err 
 }
 
 func registerServiceDirFlag(cmd *cobra.Command, dir *string) {
-	cmd.Flags().StringVar(dir, "dir", install.SystemDir, "`directory` to write the files to; any directory but the default is private to the current user, and also holds the data")
+	cmd.Flags().StringVar(dir, "dir", install.SystemDir, "`directory` for the configuration and keys; if you change it, the data is also stored there, and only you can read the keys")
 	_ = cmd.MarkFlagDirname("dir")
 }
 

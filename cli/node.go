@@ -138,9 +138,24 @@ func (a *app) waitNodeReady(ctx context.Context, srv *server.Server, cfg server.
 		case <-notice:
 			// The operator might be waiting for `systemctl start` to return before starting the other nodes.
 			a.notifyStarted("Waiting to join the cluster and catch up")
-			a.out.StderrPrintf("waiting for the other nodes; check with `orrery cluster status --addr %s`, or press Ctrl-C to stop\n", loopbackURL(srv))
+			a.out.StderrPrintf("waiting for the other nodes; check with `%s`, or press Ctrl-C to stop\n", statusCommand(loopbackURL(srv), cfg))
 		}
 	}
+}
+
+// statusCommand returns a shell command that shows the status of the node at the loopback address url.
+func statusCommand(url string, cfg server.Config) string {
+	command := "orrery cluster status --addr " + quoteForShell(url)
+	switch {
+	case cfg.TLSAuto:
+		command = "orrery cluster ca " + quoteForShell(cfg.ClusterKeyFile) + " | " + command + " --ca-file /dev/stdin"
+	case cfg.TLSCert != "": // the certificate is unlikely to cover the loopback address
+		command = "orrery cluster status --addr NODE_URL --ca-file CA_FILE"
+	}
+	if cfg.TokenFile != "" {
+		command += " --token-file " + quoteForShell(cfg.TokenFile)
+	}
+	return command
 }
 
 // runAgentWithDrainNotice runs ag. When ctx is done, it prints a notice that states how much time

@@ -60,3 +60,10 @@ func TestLocalURL(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusCommandIncludesCredentials(t *testing.T) {
+	got := statusCommand("https://[::1]:7700", server.Config{TLSAuto: true, ClusterKeyFile: "cluster.key", TokenFile: "my token"})
+	if want := "orrery cluster ca cluster.key | orrery cluster status --addr 'https://[::1]:7700' --ca-file /dev/stdin --token-file 'my token'"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/internal/trust"
@@ -20,7 +19,7 @@ func (s *Setup) NodeFiles(t Target, host string, joinOnly bool) ([]File, error) 
 		return nil, err
 	case joinOnly && len(s.Nodes) == 1:
 		return nil, errors.New("the setup file describes a standalone node; see /docs/operations/cluster#grow-a-single-node-into-a-cluster")
-	case !joinOnly && !slices.Contains(s.Nodes, host):
+	case !joinOnly && !containsHost(s.Nodes, host):
 		return nil, fmt.Errorf("%s is not one of the initial nodes (%s); to add a node to the running cluster, pass --add", host, strings.Join(s.Nodes, ", "))
 	}
 	listen := ""

@@ -65,7 +65,7 @@ func (s *Setup) validate() error {
 		if err := checkHost(host); err != nil {
 			return err
 		}
-		if slices.ContainsFunc(s.Nodes[:i], func(h string) bool { return strings.EqualFold(h, host) }) {
+		if containsHost(s.Nodes[:i], host) {
 			return fmt.Errorf("node %s is listed twice", host)
 		}
 	}
@@ -81,12 +81,21 @@ func (s *Setup) validate() error {
 	return err
 }
 
+// containsHost reports whether hosts contains host, in any of its spellings.
+func containsHost(hosts []string, host string) bool {
+	ip := net.ParseIP(host)
+	return slices.ContainsFunc(hosts, func(h string) bool { return strings.EqualFold(h, host) || ip != nil && ip.Equal(net.ParseIP(h)) })
+}
+
 // dnsName requires a letter in the last label, so that a mistyped IP address does not match.
 var dnsName = regexp.MustCompile(`^(\w[\w-]*\.)*(\w[\w-]*)?[A-Za-z][\w-]*$`)
 
 func checkHost(host string) error {
 	if ip, err := netip.ParseAddr(host); err == nil && !ip.IsUnspecified() && ip.Zone() == "" || dnsName.MatchString(host) {
 		return nil
+	}
+	if strings.HasPrefix(host, "[") {
+		return fmt.Errorf("invalid node address %q; write an IPv6 address without brackets or a port, such as fd00::1", host)
 	}
 	return fmt.Errorf("invalid node address %q; use the machine's IP address or DNS name, without a scheme or port", host)
 }
