@@ -17,24 +17,32 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/token"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/admission"
+	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
-func (a *API) applyTarget(cfg *Config) *applyapi.Target {
-	return &applyapi.Target{Machine: a.machine, Definitions: cfg.WorkflowDefinitions, Send: a.sendAs, Propose: a.proposeAs}
+// applyTarget returns a target that uses a's handlers, and records denials in the audit log of cluster.
+func (a *API) applyTarget(cfg *Config, cluster *API) *applyapi.Target {
+	send := func(ctx context.Context, caller *rest.Response, in applyapi.Request) ([]byte, error) {
+		return a.sendAs(ctx, caller, in, cluster)
+	}
+	return &applyapi.Target{Machine: a.machine, Definitions: cfg.WorkflowDefinitions, Send: send, Propose: a.proposeAs}
 }
 
 // newSandbox returns a second set of handlers, whose commands change only a copy of the resources.
 func (a *API) newSandbox(cfg Config) *applyapi.Target {
 	sandbox := cfg.Machine.NewSandbox()
 	cfg.Machine, cfg.Node = sandbox.Machine, sandboxNode{cfg.Node, sandbox}
-	cfg.Admitter, cfg.WorkflowDefinitions, cfg.ChannelError = nil, nil, nil
+	cfg.Admitter, cfg.ChannelError = admission.NewWithCacheSize(cfg.Machine, applyapi.SandboxCacheBytes), nil
+	cfg.WorkflowDefinitions = runs.NewDefinitionCache(cfg.Machine, workflow.ParseOptions{ParseSubmission: DecodeStepTemplate}, applyapi.SandboxCacheBytes)
 	cfg.setDefaults()
 	s := &API{restServer: a.restServer, backend: backend.New(cfg.Machine, cfg.Node, nil, a.log), machine: cfg.Machine, log: a.log, mux: new(router)}
 	for _, r := range s.newHandlersAndResources(&cfg) {
 		addNamespaceParams(&r)
 		s.routes = append(s.routes, r.Routes...)
 	}
-	return s.applyTarget(&cfg)
+	return s.applyTarget(&cfg, a)
 }
 
 // sandboxNode applies commands to a sandbox instead of the Raft log.
@@ -61,7 +69,8 @@ func (*responseBuffer) WriteHeader(int)     {}
 // responseAs starts an internal request with the caller's current roles, which an earlier internal
 // request may have changed. The state machine checks the token and the roles again for each command.
 func (a *API) responseAs(ctx context.Context, caller *rest.Response, w http.ResponseWriter) *rest.Response {
-	r := a.restServer.NewResponse(w)
+	// The caller has reserved the memory. Waiting for its share of a pool here would delay other tenants.
+	r := rest.NewServer(rest.MemoryBudget{NodeMemoryExhausted: caller.MemoryExhausted}, a.log).NewResponse(w)
 	r.Principal, r.TokenGrant, r.Tenant, r.Audit = caller.Principal, caller.TokenGrant, caller.Tenant, caller.Audit
 	if g := caller.TokenGrant; g != nil && g.Credential != "" {
 		r.Principal = access.Resolve(a.machine, caller.Principal.Name)
@@ -71,7 +80,7 @@ func (a *API) responseAs(ctx context.Context, caller *rest.Response, w http.Resp
 }
 
 // sendAs implements applyapi.Target.Send. The request is authorized and audited like an external one.
-func (a *API) sendAs(ctx context.Context, caller *rest.Response, in applyapi.Request) ([]byte, error) {
+func (a *API) sendAs(ctx context.Context, caller *rest.Response, in applyapi.Request, cluster *API) ([]byte, error) {
 	if token.AppearsIn("/"+in.Name) || in.Name == "." || in.Name == ".." {
 		return nil, rest.InvalidField("invalid_name", "/name", `must not be ".", ".." or a token`)
 	}
@@ -90,7 +99,6 @@ func (a *API) sendAs(ctx context.Context, caller *rest.Response, in applyapi.Req
 
 	var body responseBuffer
 	response := a.responseAs(ctx, caller, &body)
-	defer response.ReleaseAllMemory()
 	response.Audit = rest.AuditState{Request: r, Route: rt}
 	q, err := rest.ParseQuery("", rt.QueryParamNames())
 	if err == nil {
@@ -99,14 +107,20 @@ func (a *API) sendAs(ctx context.Context, caller *rest.Response, in applyapi.Req
 	if err == nil {
 		err = rt.Handle(response, r, q)
 	}
+	if p, ok := rest.ProblemFromError(err); ok && p.Status == http.StatusForbidden {
+		cluster.backend.RecordDenial(ctx, cluster.denialEntry(response, r), p.Code)
+	}
 	return body.Bytes(), err
 }
 
 // proposeAs implements applyapi.Target.Propose.
-func (a *API) proposeAs(ctx context.Context, caller *rest.Response, namespace string, c command.Command) error {
+func (a *API) proposeAs(ctx context.Context, caller *rest.Response, scope access.Target, c command.Command) error {
 	response := a.responseAs(ctx, caller, new(responseBuffer))
-	defer response.ReleaseAllMemory()
-	response.Namespace = namespace
+	route := *caller.Audit.Route
+	if route.Namespaced = scope != access.Cluster(); route.Namespaced {
+		response.Namespace = scope.Namespace
+	}
+	response.Audit.Route = &route
 	_, err := a.backend.ProposeItemAndAwaitApply(ctx, response, command.Item{Command: c})
 	return err
 }

@@ -12,8 +12,9 @@ import (
 )
 
 // unauditedRejections lists the 401 and 403 error codes that are not recorded as denials, because they
-// indicate neither an invalid credential nor a missing permission.
-var unauditedRejections = []string{"missing_token", "cross_origin", "host_not_allowed"}
+// indicate neither an invalid credential nor a missing permission. For invalid_resources, each denied
+// resource already has an entry.
+var unauditedRejections = []string{"missing_token", "cross_origin", "host_not_allowed", "invalid_resources"}
 
 // auditRequest runs after a request has finished. It records denials, and administrative actions that
 // propose no command, such as backups. A command's audit entry is committed with the command instead.

@@ -83,6 +83,9 @@ func (a *API) authorize(response *rest.Response, r *http.Request, q *rest.Query,
 		if rt.Tag == "dead-letters" && p.CanInPartOf(rt.Permission, response.Namespace) {
 			return denied.WithHint("your role is narrowed, so use `orrery job ls`, `orrery job retry ID` or `orrery job delete ID` instead")
 		}
+		if rt.OperationID == "applyResources" {
+			return denied.WithHint("use --namespace to select a namespace in which you are an operator, even if the files name their own; `orrery whoami` shows your roles")
+		}
 		return denied
 	}
 	if rt.OperationID == "receiveWebhook" && !p.CanInPartOf(access.Submit, response.Namespace) {

@@ -83,7 +83,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	}
 
 	identities := &identityapi.Handler{Backend: b, Machine: m}
-	apply := applyapi.New(b, a.applyTarget(cfg), func() *applyapi.Target { return a.newSandbox(*cfg) }, a.openAPIDocument)
+	apply := applyapi.New(b, a.restServer.MemoryBudget.RequestBodies, a.applyTarget(cfg, a), func() *applyapi.Target { return a.newSandbox(*cfg) }, a.openAPIDocument)
 	a.runHandler, a.batchHandler = runs, batches
 
 	// These resources combine the routes of several handlers.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -210,6 +211,69 @@ func TestApplyUsesTheCallersRoles(t *testing.T) {
 	if files, err := tenant.Export(t.Context(), false); err != nil || len(files) != 1 {
 		t.Errorf("want only the tenant's type, got %v, %v", files, err)
 	}
+}
+
+func TestLargeResourcesSurviveAnExport(t *testing.T) {
+	t.Parallel()
+	from, to := newApplyFixture(t), newApplyFixture(t)
+	const schedule = `{"kind":"schedule","name":%q,"expressions":"@yearly","template":{"type":"x","payload":[%s]}}`
+	documents := []string{
+		fmt.Sprintf(schedule, "values", strings.Repeat("0,", 260_000)+"0"),
+		fmt.Sprintf(schedule, "escapes", `"`+strings.Repeat("<", 200_000)+`"`),
+		"{workflow: w, steps: [{job: x, with: {a: [" + strings.Repeat("0,", 21_000) + "0]}}]}",
+	}
+	from.apply(api.ApplyRequest{}, `(create .*\n?){3}`, documents...)
+	to.apply(api.ApplyRequest{Files: from.exportAll()}, `(create .*\n?){3}`)
+	to.apply(api.ApplyRequest{}, "", documents...)
+}
+
+func TestApplyAuditsEachResourceInItsNamespace(t *testing.T) {
+	t.Parallel()
+	root := newApplyFixture(t)
+	root.apply(api.ApplyRequest{Set: "main"}, `(create .*\n?){3}`, "{kind: namespace, name: team}", "{kind: identity, name: vic}", spareLimit)
+	secret := createToken(t, root.Client, "tenant", job.RoleBinding{Role: "admin", Namespace: "team"}).Secret
+	request := api.ApplyRequest{Files: []api.ResourceFile{{Content: "{kind: identity, name: vic}\n---\n{kind: type, name: x, namespace: default}"}}}
+	_, err := root.connect(secret, "team").Apply(t.Context(), request)
+	if e, ok := errors.AsType[*client.Error](err); !ok || e.Status != http.StatusForbidden || len(e.Errors) != 2 {
+		t.Errorf("want status 403 and two problems, got %v", err)
+	}
+	var got []string
+	for e, err := range root.AuditEntries(t.Context(), client.AuditOptions{Namespace: "*"}) {
+		mustSucceed(t, err)
+		if e.Result == job.AuditDenied {
+			got = append(got, e.Namespace+": denied "+e.Target)
+		} else if e.Action == "applyResources" {
+			got = append(got, e.Namespace+": "+e.Detail)
+		}
+	}
+	slices.Sort(got)
+	want := []string{
+		": denied /v1/identities/vic", ": identity=vic set=default/main", ": namespace=team set=default/main",
+		"default: denied /v1/types/x", "default: limit=spare set=default/main",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	_, err = root.connect(secret, "").Apply(t.Context(), request)
+	if e, ok := errors.AsType[*client.Error](err); !ok || !strings.Contains(e.Hint, "--namespace") {
+		t.Errorf("want a hint to select a namespace, got %v", err)
+	}
+}
+
+func TestApplyWarnsIfAnAlertOmitsClusterConditions(t *testing.T) {
+	t.Parallel()
+	root := newApplyFixture(t)
+	ci := root.connect(createToken(t, root.Client, "ci", job.RoleBinding{Role: "operator", Namespace: "default"}).Secret, "")
+	check := func(f *applyFixture, want bool, text string) {
+		result, err := f.Apply(t.Context(), api.ApplyRequest{Files: []api.ResourceFile{{Content: text}}})
+		mustSucceed(t, err)
+		if strings.Contains(fmt.Sprint(result), "node_down") != want {
+			t.Errorf("%s: got %v, want a warning: %t", text, result, want)
+		}
+	}
+	check(root, false, "{kind: channel, name: c, type: webhook, url: 'http://127.0.0.1:9/'}\n---\n{kind: alert, name: a, channel: c}")
+	check(ci, true, "{kind: alert, name: b, channel: c}")
+	check(ci, true, "{kind: channel, name: c, type: webhook, url: 'http://127.0.0.1:9/other'}")
 }
 
 func TestPruneKeepsWhatUnfinishedRunsNeed(t *testing.T) {

@@ -9,7 +9,8 @@
 //
 //   - handler.go: the routes
 //   - kinds.go: the kinds of resources, their order and their requests
-//   - parse.go: reads documents and finds the line of an error
+//   - limiter.go, size.go: limit the time and memory of a request
+//   - section.go, parse.go: read documents and find the line of an error
 //   - stored.go, export.go: convert stored resources back to documents
 //   - plan.go: the dry run and the real run
 //   - prune.go: the safety checks for deletions

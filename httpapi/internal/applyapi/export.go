@@ -26,29 +26,41 @@ func (h *Handler) export(response *rest.Response, r *http.Request, q *rest.Query
 	if err := h.backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
-	response.ReleaseAllMemory() // a running apply may need the memory before it can finish
+	response.ReleaseAllMemory() // the tenant's running apply may need the memory before it can finish
 	files, size := map[string][]string{}, 0
-	err := h.exclusively(r.Context(), func(ctx context.Context) error {
-		for _, x := range storedRefs(h.cluster.Machine) {
+	err := h.limiter.run(r.Context(), response, func(ctx context.Context, t *task) error {
+		if err := t.takeTurn(ctx); err != nil {
+			return err
+		}
+		refs := storedRefs(h.cluster.Machine)
+		if err := t.reserve(len(refs) * rowOverheadBytes); err != nil {
+			return err
+		}
+		for _, x := range refs {
 			if !all && (!x.kind.isNamespaced() || x.namespace != response.Namespace) {
 				continue
+			}
+			if err := t.takeTurn(ctx); err != nil {
+				return err
 			}
 			file, text, err := exportResource(ctx, h.cluster.Machine, x)
 			if err != nil {
 				return err
 			}
-			if size += len(text); size > maxBytes {
+			n := escapedSize(text)
+			if size += n; size > maxBytes {
 				return rest.TooLarge("", fmt.Sprintf("the export exceeds %d MiB; export one namespace at a time, or use `orrery backup`", maxBytes>>20))
+			}
+			if err := t.reserve(3 * n); err != nil { // encoding the response makes two copies
+				return err
 			}
 			if text != "" {
 				files[file] = append(files[file], text)
 			}
 		}
-		return nil
+		t.endTurn()
+		return response.ReserveEncodingMemory(r, size)
 	})
-	if err == nil {
-		err = response.ReserveEncodingMemory(r, size)
-	}
 	if err != nil {
 		return err
 	}

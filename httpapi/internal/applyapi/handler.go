@@ -2,10 +2,10 @@ package applyapi
 
 import (
 	"context"
+	"math"
 	"net/http"
 	"reflect"
 	"sync"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/fsm"
@@ -13,16 +13,27 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
 const (
-	// maxFiles, maxBytes and maxValues limit all files of a request together, with aliases expanded.
-	maxFiles  = 10_000
-	maxBytes  = rest.MaxBulkBodyBytes
-	maxValues = 500_000
-	// timeout limits how long one request can make others wait.
-	timeout = 2 * time.Minute
+	// maxFiles and maxBytes limit all files of a request together.
+	maxFiles = 10_000
+	maxBytes = rest.MaxBulkBodyBytes
+	// maxDiffBytes is the size of a result beyond which diffs are omitted.
+	maxDiffBytes = 4 << 20
+)
+
+// SandboxCacheBytes is the size of each of a sandbox's caches.
+const SandboxCacheBytes = 1 << 20
+
+// Estimates of the memory that a request needs in addition to the text of its resources.
+const (
+	sandboxOverheadBytes  = 4 * SandboxCacheBytes
+	rowOverheadBytes      = 128 // a reference to a stored resource
+	documentOverheadBytes = 1024
+	changeOverheadBytes   = 128
 )
 
 // Request is a call of another API operation.
@@ -40,8 +51,9 @@ type Target struct {
 	Definitions *runs.DefinitionCache
 	// Send authorizes and serves a request as the caller, and returns the response body.
 	Send func(ctx context.Context, caller *rest.Response, r Request) ([]byte, error)
-	// Propose commits a command as the caller, without checking permissions.
-	Propose func(ctx context.Context, caller *rest.Response, namespace string, c command.Command) error
+	// Propose commits a command as the caller, without checking permissions. It is audited in scope,
+	// which is a namespace or the cluster.
+	Propose func(ctx context.Context, caller *rest.Response, scope access.Target, c command.Command) error
 }
 
 // Handler serves the routes for resource files.
@@ -50,13 +62,18 @@ type Handler struct {
 	cluster    *Target
 	newSandbox func() *Target
 	schema     func() ([]byte, error)
-	semaphore  chan struct{} // limits memory use to one sandbox or export at a time
+	limiter    *limiter
 }
 
-// New returns a Handler. It calls openAPIDocument when the JSON Schema is first requested.
-func New(b *backend.Backend, cluster *Target, newSandbox func() *Target, openAPIDocument func() ([]byte, error)) *Handler {
+// New returns a Handler. It calls openAPIDocument when the JSON Schema is first requested. One request
+// may use three quarters of bodies, the pool for request bodies, which is nil if memory is not limited.
+func New(b *backend.Backend, bodies *memory.Pool, cluster *Target, newSandbox func() *Target, openAPIDocument func() ([]byte, error)) *Handler {
 	schema := sync.OnceValues(func() ([]byte, error) { return buildSchema(openAPIDocument) })
-	return &Handler{backend: b, cluster: cluster, newSandbox: newSandbox, schema: schema, semaphore: make(chan struct{}, 1)}
+	limit := int64(math.MaxInt64)
+	if bodies != nil {
+		limit = bodies.LimitBytes() / 4 * 3
+	}
+	return &Handler{backend: b, cluster: cluster, newSandbox: newSandbox, schema: schema, limiter: newLimiter(limit)}
 }
 
 // Resource returns the routes.
@@ -102,19 +119,6 @@ func (h *Handler) Resource() rest.Resource {
 	}
 }
 
-// exclusively calls f while no other request applies or exports resources on this node.
-func (h *Handler) exclusively(ctx context.Context, f func(context.Context) error) error {
-	select {
-	case h.semaphore <- struct{}{}:
-		defer func() { <-h.semaphore }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	return f(ctx)
-}
-
 func readRequest(response *rest.Response, r *http.Request) (*api.ApplyRequest, error) {
 	in := new(api.ApplyRequest)
 	err := response.DecodeBody(r, maxBytes, false, rest.Fields{
@@ -143,33 +147,47 @@ func (h *Handler) apply(response *rest.Response, r *http.Request, _ *rest.Query)
 		return err
 	}
 	var result *api.ApplyResult
-	err = h.exclusively(r.Context(), func(ctx context.Context) error {
-		if err := h.backend.CatchUpWithLeader(ctx); err != nil {
+	err = h.limiter.run(r.Context(), response, func(ctx context.Context, t *task) error {
+		p, err := h.newPlan(ctx, t, in)
+		if err != nil {
 			return err
 		}
-		if err := response.CheckNotRevoked(); err != nil {
-			return err
-		}
-		p := &plan{request: in, caller: response, cluster: h.cluster, sandbox: h.newSandbox()}
 		if err := p.build(ctx); err != nil {
 			return err
 		}
-		if result = p.result(); in.DryRun {
-			return nil
+		if result = p.result(); !in.DryRun {
+			if err := p.execute(ctx); err != nil {
+				return err
+			}
 		}
-		return p.execute(ctx)
+		t.endTurn()
+		return response.ReserveEncodingMemory(r, p.resultBytes)
 	})
 	if err != nil {
 		return err
 	}
 	applied, _ := h.cluster.Machine.AppliedPosition()
 	response.RaiseIndexHeader(applied)
-	size := 0
-	for _, c := range result.Changes {
-		size += len(c.Name) + len(c.Diff)
-	}
-	if err := response.ReserveEncodingMemory(r, size); err != nil {
-		return err
-	}
 	return response.WriteJSON(http.StatusOK, result)
+}
+
+// newPlan returns an empty plan with a current sandbox.
+func (h *Handler) newPlan(ctx context.Context, t *task, in *api.ApplyRequest) (*plan, error) {
+	if err := h.backend.CatchUpWithLeader(ctx); err != nil {
+		return nil, err
+	}
+	if err := t.takeTurn(ctx); err != nil {
+		return nil, err
+	}
+	if err := t.caller.CheckNotRevoked(); err != nil {
+		return nil, err
+	}
+	size := sandboxOverheadBytes + len(storedRefs(h.cluster.Machine))*rowOverheadBytes
+	for _, f := range in.Files {
+		size += len(f.Path) + len(f.Content)
+	}
+	if err := t.reserve(size); err != nil {
+		return nil, err
+	}
+	return &plan{request: in, caller: t.caller, task: t, cluster: h.cluster, sandbox: h.newSandbox()}, nil
 }

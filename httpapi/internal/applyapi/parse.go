@@ -2,13 +2,13 @@ package applyapi
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/textutil"
@@ -18,10 +18,9 @@ import (
 // document is the definition of one resource in a file.
 type document struct {
 	ref
-	path string
-	root *yaml.Node
-	// fields is root without the kind, name and namespace.
-	fields *yaml.Node
+	section
+	// root and fields are set only while the document is in use. fields omits the kind, name and namespace.
+	root, fields *yaml.Node
 	// source is the text of an ordinary workflow file, which is stored exactly as written.
 	source string
 }
@@ -32,6 +31,7 @@ type problems []job.FieldError
 const (
 	maxProblems     = 100
 	maxProblemBytes = 2000
+	maxPathBytes    = 1000
 )
 
 func (p *problems) add(location, message string) {
@@ -40,60 +40,90 @@ func (p *problems) add(location, message string) {
 	}
 }
 
-func (p *problems) err() error {
-	if len(*p) == 0 {
+func (p *plan) problemsError() error {
+	if len(p.problems) == 0 {
 		return nil
 	}
-	first := (*p)[0]
-	return &rest.HTTPError{Cause: job.Errorf(job.Invalid, "invalid_resources", "nothing was changed: %s: %s", first.Pointer, first.Detail), FieldErrors: *p}
+	first, errorKind := p.problems[0], job.Invalid
+	if p.denied {
+		errorKind = job.Forbidden
+	}
+	return &rest.HTTPError{Cause: job.Errorf(errorKind, "invalid_resources", "nothing was changed: %s: %s", first.Pointer, first.Detail), FieldErrors: p.problems}
 }
 
 // linePrefix matches the position at the start of a YAML or workflow error.
 var linePrefix = regexp.MustCompile(`^line (\d+)(?:, column \d+)?: `)
 
-// parseFiles returns the well-formed documents in dependency order, and reports the others. A document
-// without a namespace belongs to the given one.
-func parseFiles(r *api.ApplyRequest, namespace string, report *problems) (list []*document) {
-	defined := map[ref]*document{}
-	values, size := 0, 0
-	for _, f := range r.Files {
-		if len(*report) == maxProblems {
-			return nil
+// parseFiles returns the well-formed documents in dependency order, and reports the others.
+func (p *plan) parseFiles(ctx context.Context) (list []*document, _ error) {
+	defined := map[ref]string{}
+	for _, f := range p.request.Files {
+		var plainWorkflow *document
+		count := 0
+		for s := range splitFile(textutil.Truncate(f.Path, maxPathBytes), f.Content) {
+			root, err := p.parseSection(ctx, s)
+			if err != nil {
+				return nil, err
+			}
+			if root == nil {
+				continue
+			}
+			if count++; root.Tag == nullTag {
+				continue
+			}
+			d := &document{section: s, root: root}
+			if at, problem := d.readHeader(p.request.DefaultKind, p.caller.Namespace); problem != "" {
+				p.problems.add(d.locate(at), problem)
+				continue
+			}
+			if first := defined[d.ref]; first != "" {
+				p.problems.add(d.locate(""), fmt.Sprintf("%s is already defined at %s", d.ref, first))
+				continue
+			}
+			if d.kind == kindWorkflow && len(d.fields.Content) == len(root.Content) {
+				plainWorkflow = d
+			}
+			defined[d.ref], list = d.locate(""), append(list, d)
+			d.unload()
 		}
-		nodes, err := readYAML([]byte(f.Content))
-		if err != nil {
-			if m := linePrefix.FindStringSubmatch(err.Error()); m != nil {
-				f.Path += ":" + m[1]
-			}
-			report.add(f.Path, linePrefix.ReplaceAllString(err.Error(), ""))
-		}
-		for _, n := range nodes {
-			v, s := measure(n)
-			if values, size = values+v, size+s; values > maxValues || size > maxBytes {
-				report.add(f.Path, fmt.Sprintf("the files have more than %d values or %d MiB of data in total; split them into several sets", maxValues, maxBytes>>20))
-				return nil
-			}
-			if len(n.Content) == 0 || n.Content[0].Tag == nullTag {
-				continue
-			}
-			d := &document{path: f.Path, root: n.Content[0]}
-			if at, problem := d.readHeader(r.DefaultKind, namespace); problem != "" {
-				report.add(d.locate(at), problem)
-				continue
-			}
-			if first := defined[d.ref]; first != nil {
-				report.add(d.locate(""), fmt.Sprintf("%s is already defined at %s", d.ref, first.locate("")))
-				continue
-			}
-			if d.kind == kindWorkflow && len(nodes) == 1 && len(d.fields.Content) == len(d.root.Content) {
-				d.source = f.Content
-			}
-			defined[d.ref], list = d, append(list, d)
+		if plainWorkflow != nil && count == 1 {
+			plainWorkflow.source = f.Content
 		}
 	}
 	slices.SortFunc(list, func(a, b *document) int { return a.compare(b.ref) })
-	return list
+	return list, nil
 }
+
+// parseSection parses a section and reserves memory for its resource. The root is nil if the section is
+// empty or has a problem. It returns an error if planning must stop.
+func (p *plan) parseSection(ctx context.Context, s section) (root *yaml.Node, _ error) {
+	if err := p.next(ctx); err != nil {
+		return nil, err
+	}
+	size := 0
+	if n, err := s.parse(); err != nil {
+		p.problems.add(s.describe(err))
+	} else if n != nil {
+		measured := measure(n)
+		if root, size = n, measured.jsonBytes; size > maxDocumentBytes {
+			p.problems.add(s.location(n.Line), fmt.Sprintf("the document is larger than %d MiB as JSON, after aliases are expanded", maxDocumentBytes>>20))
+			root, size = nil, 0
+		} else if field(n, "steps") != nil { // a workflow is stored as YAML
+			size += min(measured.layoutBytes, job.MaxDefinitionBytes)
+		}
+	}
+	return root, p.task.reserve(documentOverheadBytes + len(s.path) + 2*size) // the request's body and the sandbox's row
+}
+
+// load parses the document again.
+func (d *document) load() {
+	if d.root == nil {
+		d.root, _ = d.parse() // parseFiles has parsed the same text
+		d.fields = without(d.root, "kind", "name", "namespace")
+	}
+}
+
+func (d *document) unload() { d.root, d.fields = nil, nil }
 
 // readHeader sets d.ref and d.fields. If it cannot, it returns the invalid field and the problem.
 func (d *document) readHeader(defaultKind, namespace string) (at, problem string) {
@@ -150,6 +180,7 @@ func (d *document) locate(pointer string) string {
 	if strings.HasPrefix(pointer, "/") {
 		separators = "/"
 	}
+	d.load()
 	n, line := d.root, d.root.Line
 	for name := range strings.FieldsFuncSeq(pointer, func(c rune) bool { return strings.ContainsRune(separators, c) }) {
 		key, value := entry(n, name)
@@ -161,5 +192,5 @@ func (d *document) locate(pointer string) string {
 		}
 		n, line = value, key.Line
 	}
-	return fmt.Sprintf("%s:%d", d.path, line)
+	return d.location(line)
 }

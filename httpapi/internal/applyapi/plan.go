@@ -26,12 +26,16 @@ type plan struct {
 	request          *api.ApplyRequest
 	caller           *rest.Response
 	cluster, sandbox *Target
+	task             *task
 
 	set       string // NAMESPACE/NAME, or "" if the request names no set
 	changes   []*change
 	unchanged int
-	diffBytes int
 	problems  problems
+	denied    bool // whether any problem is a missing permission
+
+	// resultBytes is the encoded size of the changes. next reserves memory for them.
+	resultBytes, reservedResultBytes int
 }
 
 type change struct {
@@ -51,14 +55,21 @@ func (p *plan) build(ctx context.Context) error {
 	if p.request.Set != "" {
 		p.set = cmp.Or(p.caller.Namespace, job.DefaultNamespace) + "/" + p.request.Set
 	}
-	documents := parseFiles(p.request, p.caller.Namespace, &p.problems)
+	documents, err := p.parseFiles(ctx)
+	if err != nil {
+		return err
+	}
 	if len(documents)+len(p.problems) == 0 { // a wrong path or a failed generator must not prune a whole set
 		return rest.BadRequest("invalid_value", "the files define no resources")
 	}
 	for _, d := range documents {
+		if err := p.next(ctx); err != nil {
+			return err
+		}
 		if err := p.report(d.ref, d.locateError, p.put(ctx, d)); err != nil {
 			return err
 		}
+		d.unload()
 	}
 	if err := p.warnAboutMissingReferences(ctx); err != nil {
 		return err
@@ -68,7 +79,20 @@ func (p *plan) build(ctx context.Context) error {
 			return err
 		}
 	}
-	return p.problems.err()
+	return p.problemsError()
+}
+
+// next waits until the plan may work on another resource. It returns an error if planning must stop.
+func (p *plan) next(ctx context.Context) error {
+	if len(p.problems) == maxProblems {
+		return p.problemsError()
+	}
+	unreserved := p.resultBytes - p.reservedResultBytes
+	p.reservedResultBytes = p.resultBytes
+	if err := p.task.reserve(unreserved); err != nil {
+		return err
+	}
+	return p.task.takeTurn(ctx)
 }
 
 // report records err if it is a rejection of the resource. It returns an error if planning must stop.
@@ -77,6 +101,7 @@ func (p *plan) report(r ref, locate func(job.FieldError) string, err error) erro
 	if !ok || problem.Status >= http.StatusInternalServerError || errors.Is(err, rest.ErrNoMemory) {
 		return err
 	}
+	p.denied = p.denied || problem.Status == http.StatusForbidden
 	for _, f := range problem.Errors {
 		message := rest.FormatFieldError(f)
 		if r.kind == kindWorkflow && linePrefix.MatchString(f.Detail) {
@@ -91,18 +116,22 @@ func (p *plan) report(r ref, locate func(job.FieldError) string, err error) erro
 		p.problems.add(locate(job.FieldError{}), strings.TrimSuffix(fmt.Sprintf("%s: %s; %s", r, problem.Detail, problem.Hint), "; "))
 	}
 	if errors.Is(err, errLockout) { // every later request would be denied
-		return p.problems.err()
+		return p.problemsError()
 	}
 	return nil
 }
 
 func (p *plan) put(ctx context.Context, d *document) (err error) {
 	m, c := p.sandbox.Machine, &change{ref: d.ref, action: api.ResourceUpdate}
+	d.load()
 	if c.steps, err = d.putSteps(d.fields); err != nil {
 		return err
 	}
 	if d.source != "" {
 		c.steps[0].Body = []byte(d.source)
+	}
+	if d.kind == kindWorkflow { // free the nodes, because the workflow is parsed three more times
+		d.root, d.fields = nil, compact(d.fields)
 	}
 	before, ranAs, err := definitionOf(ctx, m, d)
 	if err != nil {
@@ -143,6 +172,7 @@ func (p *plan) put(ctx context.Context, d *document) (err error) {
 	case before == nil && !d.isImplicit():
 		c.action = api.ResourceCreate
 	}
+	c.warnings = append(c.warnings, p.alertCoverageWarnings(c)...)
 	p.add(c, before, after)
 	return nil
 }
@@ -173,21 +203,26 @@ func sameFields(a, b *yaml.Node) bool {
 }
 
 func (p *plan) add(c *change, before, after *yaml.Node) {
+	p.resultBytes += changeOverheadBytes + len(c.name) + escapedSize(strings.Join(c.warnings, ""))
 	if p.changes = append(p.changes, c); !p.request.DryRun {
 		return
 	}
-	if p.diffBytes > maxBytes {
+	if p.resultBytes > maxDiffBytes {
 		c.warnings = append(c.warnings, "the diff is omitted because the response is too large")
+		return
+	}
+	if before != nil && isLarge(before) || after != nil && isLarge(after) {
+		c.warnings = append(c.warnings, "the diff is omitted because the resource is too large")
 		return
 	}
 	format := func(n *yaml.Node) []byte {
 		if n == nil {
 			return nil
 		}
-		return encodeYAML(fromJSON(yamldoc.AppendJSON(nil, n))) // drops comments and styles
+		return encodeYAML(parseJSON(yamldoc.AppendJSON(nil, n))) // drops comments and styles
 	}
 	_, c.diff, _ = strings.Cut(string(diff.Diff("cluster", format(before), "files", format(after))), "+++ files\n")
-	p.diffBytes += len(c.diff)
+	p.resultBytes += escapedSize(c.diff)
 }
 
 var errLockout = job.Errorf(job.Conflict, "lockout", "this change would remove your own admin role").WithHint("apply it as another administrator")
@@ -219,7 +254,11 @@ func (p *plan) perform(ctx context.Context, t *Target, c *change) error {
 	if p.set == "" || t.owner(c.ref) == owner {
 		return nil
 	}
-	return t.Propose(ctx, p.caller, c.namespace, &command.SetResourceOwner{ResourceKind: c.kind.String(), Name: c.name, Set: owner})
+	scope := access.Cluster()
+	if c.kind.isNamespaced() {
+		scope = access.Target{Namespace: c.namespace}
+	}
+	return t.Propose(ctx, p.caller, scope, &command.SetResourceOwner{ResourceKind: c.kind.String(), Name: c.name, Set: owner})
 }
 
 // execute makes the changes in the cluster, and stops at the first error.
@@ -227,8 +266,11 @@ func (p *plan) execute(ctx context.Context) error {
 	for i, c := range p.changes {
 		var err error
 		if c.action == api.ResourceDelete {
-			err = p.checkPrunable(ctx, p.cluster, c.ref) // the cluster may have changed since the dry run
+			if err = p.task.takeTurn(ctx); err == nil {
+				err = p.checkPrunable(ctx, p.cluster, c.ref) // the cluster may have changed since the dry run
+			}
 		}
+		p.task.endTurn() // the handlers have their own limits, and wait for commits
 		if err == nil {
 			err = p.perform(ctx, p.cluster, c)
 		}

@@ -32,6 +32,9 @@ func (p *plan) prune(ctx context.Context, documents []*document) error {
 		return err
 	}
 	for _, r := range slices.Backward(slices.SortedFunc(maps.Keys(obsolete), ref.compare)) {
+		if err := p.next(ctx); err != nil {
+			return err
+		}
 		if !p.mayPrune(r) {
 			return job.Errorf(job.Forbidden, access.CodeDenied, "the set %s manages resources that you lack the permission to delete", p.set)
 		}

@@ -19,6 +19,9 @@ func (p *plan) warnAboutMissingReferences(ctx context.Context) error {
 		if c.kind != kindWorkflow || !p.mayPrune(c.ref) { // a narrower role may not learn what exists
 			continue
 		}
+		if err := p.task.takeTurn(ctx); err != nil {
+			return err
+		}
 		needs, err := p.sandbox.references(ctx, c.ref)
 		if err != nil {
 			return err
@@ -41,8 +44,11 @@ func (p *plan) findConflicts(ctx context.Context, obsolete map[ref]bool) (map[re
 		if obsolete[r] || !p.mayPrune(r) { // a resource refers only to its own namespace, or to resources that only admins can prune
 			continue
 		}
+		if err := p.task.takeTurn(ctx); err != nil {
+			return nil, err
+		}
 		if r.kind == kindWorkflow {
-			if err := p.cluster.addRunConflicts(ctx, r, obsolete, conflicts); err != nil {
+			if err := p.addRunConflicts(ctx, r, obsolete, conflicts); err != nil {
 				return nil, err
 			}
 		}
@@ -66,7 +72,8 @@ func (p *plan) findConflicts(ctx context.Context, obsolete map[ref]bool) (map[re
 
 // addRunConflicts adds the obsolete resources that the unfinished runs of the workflow r need. A run
 // keeps its version of the definition, even if the files replace that version.
-func (t *Target) addRunConflicts(ctx context.Context, r ref, obsolete map[ref]bool, conflicts map[ref]error) error {
+func (p *plan) addRunConflicts(ctx context.Context, r ref, obsolete map[ref]bool, conflicts map[ref]error) error {
+	t := p.cluster
 	if w := t.Machine.Workflow(r.key()); w == nil || w.Runs.Open() == 0 && w.OpenChildRunCount == 0 {
 		return nil
 	}
@@ -80,6 +87,9 @@ func (t *Target) addRunConflicts(ctx context.Context, r ref, obsolete map[ref]bo
 			continue
 		}
 		inspected[run.Version] = true
+		if err := p.task.takeTurn(ctx); err != nil {
+			return err
+		}
 		needs, err := t.workflowReferences(ctx, r, run.Version)
 		if err != nil {
 			return err

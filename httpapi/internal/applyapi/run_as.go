@@ -1,7 +1,9 @@
 package applyapi
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/access"
@@ -48,4 +50,22 @@ func definitionOf(ctx context.Context, m *fsm.Machine, d *document) (*yaml.Node,
 		fields = withDefault(without(fields, runAsField), runAsField, stringNode(identity.Name))
 	}
 	return fields, identity, err
+}
+
+// alertCoverageWarnings warns if a change leaves an unfiltered alert unable to report the cluster's conditions.
+func (p *plan) alertCoverageWarnings(c *change) []string {
+	if len(c.steps) == 0 || c.kind != kindAlert && c.kind != kindChannel {
+		return nil
+	}
+	for _, a := range p.sandbox.Machine.Alerts() {
+		if a.Namespace != c.namespace || cmp.Or(a.Schedule, a.Queue, a.Type, a.Workflow) != "" || len(a.Conditions) > 0 || a.WatchesEvents() {
+			continue
+		}
+		affected := c.kind == kindAlert && a.Name == c.name || c.kind == kindChannel && a.Channel == c.name && a.AuthorViewsCluster
+		if affected && !access.AlertViewsCluster(p.sandbox.Machine, a) {
+			return []string{fmt.Sprintf("alert %s will not report cluster conditions such as node_down; "+
+				"for those, you, its identity and the channel's author need the viewer role in all namespaces", a.Name)}
+		}
+	}
+	return nil
 }

@@ -2,7 +2,6 @@ package applyapi
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -63,9 +62,12 @@ func storedFields(ctx context.Context, m *fsm.Machine, r ref) (fields *yaml.Node
 		if len(docs) == 0 {
 			return nil, fmt.Errorf("read %s: %w", r, err)
 		}
-		return without(docs[0].Content[0], "workflow"), nil
+		if measure(docs[0].Content[0]).jsonBytes > maxDocumentBytes { // too large to expand, but it can still be replaced or pruned
+			return withDefault(new(yaml.Node), "source", stringNode(string(v.Source))), nil
+		}
+		return compact(without(docs[0].Content[0], "workflow")), nil
 	}
-	text, err := json.Marshal(storedDefinition(m, r))
+	text, err := marshalJSON(storedDefinition(m, r))
 	if err != nil {
 		return nil, fmt.Errorf("encode %s: %w", r, err)
 	}
@@ -94,7 +96,7 @@ type containerDefinition struct {
 type scheduleDefinition struct{ spec *model.ScheduleSpec }
 
 func (s scheduleDefinition) MarshalJSON() ([]byte, error) {
-	text, err := json.Marshal(s.spec)
+	text, err := marshalJSON(s.spec)
 	if err != nil {
 		return nil, err
 	}

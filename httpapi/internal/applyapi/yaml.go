@@ -13,7 +13,7 @@ import (
 const nullTag = "!!null"
 
 func readYAML(text []byte) ([]*yaml.Node, error) {
-	return yamldoc.Read(text, yamldoc.Limits{MaxValues: maxValues, MaxBytes: maxBytes})
+	return yamldoc.Read(text, yamldoc.DefaultLimits())
 }
 
 func stringNode(s string) *yaml.Node {
@@ -57,18 +57,18 @@ func withDefault(n *yaml.Node, name string, value *yaml.Node) *yaml.Node {
 	return &yaml.Node{Kind: yaml.MappingNode, Content: append([]*yaml.Node{stringNode(name), value}, n.Content...)}
 }
 
-// measure returns the number of values in n and the total length of its scalars and comments.
-func measure(n *yaml.Node) (values, size int) {
-	values, size = 1, len(n.Value)+len(n.HeadComment)+len(n.LineComment)+len(n.FootComment)
-	for _, child := range n.Content {
-		v, s := measure(child)
-		values, size = values+v, size+s
+// fromJSON converts a stored definition to a node. It parses only the top level of a large one.
+func fromJSON(text []byte) *yaml.Node {
+	if isLargeJSON(string(text)) {
+		if n := fromLargeJSON(text); n != nil {
+			return n
+		}
 	}
-	return values, size
+	return parseJSON(text)
 }
 
-// fromJSON converts valid JSON to a node. It keeps the order of fields and the spelling of numbers.
-func fromJSON(text []byte) *yaml.Node {
+// parseJSON converts valid JSON to a node. It keeps the order of fields and the spelling of numbers.
+func parseJSON(text []byte) *yaml.Node {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
 	return nextJSONValue(d)
@@ -99,9 +99,12 @@ func nextJSONValue(d *json.Decoder) *yaml.Node {
 
 // encodeYAML returns a document that reads back as n. The YAML encoder alters some unusual strings,
 // such as those that start with a blank line, so encodeYAML checks the result and falls back to
-// quoted strings, and then to JSON.
+// quoted strings, and then to JSON. A large document is always JSON.
 func encodeYAML(n *yaml.Node) []byte {
 	want := yamldoc.AppendJSON(nil, n)
+	if isLarge(n) {
+		return append(want, '\n')
+	}
 	for _, quote := range []bool{false, true} {
 		var b bytes.Buffer
 		e := yaml.NewEncoder(&b)

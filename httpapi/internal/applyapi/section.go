@@ -1,0 +1,80 @@
+package applyapi
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// section is the text of at most one YAML document. Parsing a file by section limits the memory that
+// the parser needs.
+type section struct {
+	path, text  string
+	linesBefore int
+}
+
+// splitFile splits a file before each line that starts a document. YAML allows no such line inside a value.
+func splitFile(path, text string) iter.Seq[section] {
+	return func(yield func(section) bool) {
+		start, end, linesBefore, lines, afterDirective := 0, 0, 0, 0, false
+		for line := range strings.Lines(text) {
+			isMarker := line == "---" || strings.HasPrefix(line, "---") && strings.ContainsAny(line[3:4], " \t\r\n")
+			if isMarker || strings.HasPrefix(line, "%YAML ") {
+				if !afterDirective {
+					if !yield(section{path, text[start:end], linesBefore}) {
+						return
+					}
+					start, linesBefore = end, lines
+				}
+				afterDirective = !isMarker
+			}
+			end, lines = end+len(line), lines+1
+		}
+		yield(section{path, text[start:], linesBefore})
+	}
+}
+
+// parse returns the document's root, or nil if the section has only comments.
+func (s section) parse() (*yaml.Node, error) {
+	// An export writes a large resource as one line of JSON, which can have too many values for the YAML parser.
+	if line := strings.TrimSpace(strings.TrimPrefix(s.text, "---")); strings.HasPrefix(line, "{") && len(line) <= maxDocumentBytes &&
+		!strings.Contains(line, "\n") && isLargeJSON(line) && json.Valid([]byte(line)) {
+		if n := fromLargeJSON([]byte(line)); n != nil {
+			return n, nil
+		}
+	}
+	docs, err := readYAML([]byte(s.text))
+	switch {
+	case len(docs) == 0:
+		return nil, err
+	case len(docs) > 1:
+		return nil, errors.New(`separate documents with a "---" line, and end lines with LF or CRLF`)
+	}
+	return docs[0].Content[0], nil
+}
+
+// location returns the position in the file of one of the section's lines.
+func (s section) location(line int) string {
+	return fmt.Sprintf("%s:%d", s.path, s.linesBefore+max(line, 1))
+}
+
+// lineNumber matches the positions in a YAML error.
+var lineNumber = regexp.MustCompile(`^line \d+|line \d+$`)
+
+// describe returns the location and message of an error from parse.
+func (s section) describe(err error) (location, message string) {
+	message = lineNumber.ReplaceAllStringFunc(err.Error(), func(m string) string {
+		line, _ := strconv.Atoi(strings.TrimPrefix(m, "line ")) // the pattern matched digits
+		return "line " + strconv.Itoa(s.linesBefore+line)
+	})
+	if m := linePrefix.FindStringSubmatch(message); m != nil {
+		return s.path + ":" + m[1], message[len(m[0]):]
+	}
+	return s.location(1), message
+}

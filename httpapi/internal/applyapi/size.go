@@ -1,0 +1,124 @@
+package applyapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/yamldoc"
+	"go.yaml.in/yaml/v3"
+)
+
+const (
+	// maxDocumentBytes limits the encoded size of one document, with its aliases expanded.
+	maxDocumentBytes = 4 << 20
+	// A resource beyond either of these sizes is large, and stays in compact JSON. The YAML encoder
+	// needs about a kilobyte for each value.
+	maxYAMLValues, maxYAMLBytes = 20_000, 1 << 20
+	// maxFields is more than the number of top-level fields of any resource that can be large.
+	maxFields = 100
+)
+
+// escapedSize returns an upper bound on the length of s inside a JSON string.
+func escapedSize(s string) int {
+	size := len(s)
+	for _, c := range s {
+		switch {
+		case c == '"', c == '\\', c == '\n':
+			size++
+		case c < ' ', c == '<', c == '>', c == '&', c == '\u2028', c == '\u2029':
+			size += 5
+		}
+	}
+	return size
+}
+
+// nodeSize is the size of a node with its aliases expanded.
+type nodeSize struct {
+	values, jsonBytes int
+	// layoutBytes counts the comments and indentation that YAML adds.
+	layoutBytes int
+}
+
+func measure(n *yaml.Node) (s nodeSize) {
+	s.add(n, 0)
+	return s
+}
+
+func (s *nodeSize) add(n *yaml.Node, indent int) {
+	s.values++
+	if isRaw(n) {
+		s.jsonBytes += len(n.Value)
+		return
+	}
+	s.jsonBytes += escapedSize(n.Value) + len(`"",`)
+	if s.layoutBytes <= maxYAMLBytes { // nothing else limits how often aliases repeat a comment
+		comments := n.HeadComment + n.LineComment + n.FootComment
+		s.layoutBytes += len(comments) + indent*(1+lineBreaks(comments)+lineBreaks(n.Value))
+	}
+	for _, child := range n.Content {
+		s.add(child, indent+2)
+	}
+}
+
+func lineBreaks(s string) int {
+	return strings.Count(s, "\n") + strings.Count(s, "\u2028") + strings.Count(s, "\u2029")
+}
+
+func isLarge(n *yaml.Node) bool {
+	s := measure(n)
+	return s.values > maxYAMLValues || s.jsonBytes+s.layoutBytes > maxYAMLBytes || slices.ContainsFunc(n.Content, isRaw)
+}
+
+// isLargeJSON can overestimate, because it also counts the separators inside strings.
+func isLargeJSON(text string) bool {
+	return strings.Count(text, ",")+strings.Count(text, ":")*2+strings.Count(text, "[") > maxYAMLValues || escapedSize(text) > maxYAMLBytes
+}
+
+// rawNode returns a node for JSON text that is not parsed. Package yamldoc copies the text of a number
+// verbatim, and converts only nodes of the scalar kind to strings.
+func rawNode(text []byte) *yaml.Node { return &yaml.Node{Tag: "!!float", Value: string(text)} }
+
+func isRaw(n *yaml.Node) bool { return n.Kind == 0 }
+
+// compact returns a mapping with the same JSON encoding as n. If n is large, its collections become raw nodes.
+func compact(n *yaml.Node) *yaml.Node {
+	if !isLarge(n) {
+		return n
+	}
+	c := without(n)
+	for i, child := range c.Content {
+		if len(child.Content) > 0 {
+			c.Content[i] = rawNode(yamldoc.AppendJSON(nil, child))
+		}
+	}
+	return c
+}
+
+// fromLargeJSON converts a valid JSON object to a mapping whose collections are raw nodes. It returns nil
+// if the object has duplicate fields or more than maxFields.
+func fromLargeJSON(text []byte) *yaml.Node {
+	n := &yaml.Node{Kind: yaml.MappingNode}
+	for quoted, value := range jsonscan.Members(text) {
+		key, convert := parseJSON(quoted), parseJSON
+		if len(n.Content) == 2*maxFields || field(n, key.Value) != nil {
+			return nil
+		}
+		if value[0] == '{' || value[0] == '[' {
+			convert = rawNode
+		}
+		n.Content = append(n.Content, key, convert(value))
+	}
+	return n
+}
+
+// marshalJSON does not escape HTML characters, which could make a payload too large to apply.
+func marshalJSON(v any) ([]byte, error) {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	err := e.Encode(v)
+	return bytes.TrimSpace(b.Bytes()), err
+}
