@@ -25,6 +25,7 @@ import (
 const (
 	// requestTimeout limits each request to the provider.
 	requestTimeout = 8 * time.Second
+	maxRedirects   = 10
 	// discoveryRetryDelay is how long a failed discovery is cached, so that anonymous clients cannot
 	// make the node flood the provider or its own log.
 	discoveryRetryDelay = 5 * time.Second
@@ -73,7 +74,17 @@ func New(cfg Config, log *slog.Logger) (*Provider, error) {
 		return nil, err
 	}
 	cfg.UsernameClaim, cfg.GroupsClaim = cmp.Or(cfg.UsernameClaim, emailClaim), cmp.Or(cfg.GroupsClaim, "groups")
-	return &Provider{cfg: cfg, client: &http.Client{Timeout: requestTimeout}, log: log}, nil
+	return &Provider{cfg: cfg, client: newHTTPClient(), log: log}, nil
+}
+
+func newHTTPClient() *http.Client {
+	return &http.Client{Timeout: requestTimeout, CheckRedirect: func(next *http.Request, before []*http.Request) error {
+		if len(before) > maxRedirects {
+			return fmt.Errorf("more than %d redirects", maxRedirects)
+		}
+		next.Header.Del("Referer") // the previous URL may contain a secret
+		return nil
+	}}
 }
 
 // BaseURL returns the dashboard's URL, without a trailing slash.
