@@ -73,7 +73,7 @@ output: "${{ [steps.sum.output, steps.count.output, size(steps.text.output), ste
 
 func TestPrintedLinesBecomeItems(t *testing.T) {
 	t.Parallel()
-	const source = `steps: [{id: a, job: seq}, {id: b, foreach: "${{ steps.a.output.stdout.trim().split('\\n') }}", steps: [{succeed: "${{ item }}"}]}]`
+	const source = `steps: [{id: a, job: seq}, {id: b, foreach: "${{ steps.a.output.stdout.split('\\n').filter(line, line != '') }}", steps: [{succeed: "${{ item }}"}]}]`
 	lines := strconv.Quote(strings.Repeat("12345\n", 100_000))
 	r, _ := runWithResults(t, source, map[string]string{"seq": `{"stdout":` + lines + `}`})
 	if wantRunOutput(t, r, `"12345"`); r.Step("b").Loop.Total != 100_000 {
