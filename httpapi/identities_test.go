@@ -83,7 +83,7 @@ func TestPrivilegedJobTypesMustBeListed(t *testing.T) {
 	t.Parallel()
 	a := newTestAPI(t)
 	for types, status := range map[string]int{``: 403, `,"types":["*"]`: 403, `,"types":["f*"]`: 403, `,"types":["file.*"]`: 201, `,"types":["file.put"]`: 201} {
-		a.post("/v1/jobs", `{"type":"file.put","payload":{"path":"a"}}`, a.signInAs("app", `{"role":"submitter","namespace":"default"`+types+`}`)...).wantStatus(status)
+		a.post("/v1/jobs", `{"type":"file.put","payload":{"path":"a","data":""}}`, a.signInAs("app", `{"role":"submitter","namespace":"default"`+types+`}`)...).wantStatus(status)
 	}
 }
 

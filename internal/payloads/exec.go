@@ -19,8 +19,8 @@ type Exec struct {
 	Dir     string            `json:"dir"`
 	Stdin   string            `json:"stdin"`
 	Timeout job.Duration      `json:"timeout"`
-	User    string            `json:"user"`
-	Group   string            `json:"group"`
+	User    StringOrNumber    `json:"user"`
+	Group   StringOrNumber    `json:"group"`
 	Limits  Limits            `json:"limits"`
 	// If Raw is true, stdout is streamed as raw bytes and appears in neither the log nor the
 	// result. For a call, the bytes go to the caller. For a job, they go to the job's output.
@@ -70,7 +70,7 @@ func (p *Exec) validate(d *decoder) {
 	if hasNUL(p.Dir) {
 		d.reject("/dir", "contains a NUL byte")
 	}
-	if p.NeedsWorkdir() && p.Dir != "" && escapesDir(p.Dir) {
+	if p.NeedsWorkdir() && path.Clean(p.Dir) != "." && escapesDir(p.Dir) {
 		d.reject("/dir", `must be a relative path inside the program's temporary directory, such as "src", `+
 			"because the payload has files, outputs, inputs or artifacts")
 	}

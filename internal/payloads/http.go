@@ -2,6 +2,7 @@ package payloads
 
 import (
 	"encoding/json"
+	"fmt"
 	"maps"
 	"net/url"
 	"slices"
@@ -89,8 +90,22 @@ type URL struct{ Parsed *url.URL }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (u *URL) UnmarshalText(text []byte) error {
-	u.Parsed, _ = url.Parse(string(text)) // validateAt rejects nil
+	u.Parsed, _ = url.Parse(EscapeURL(string(text))) // validateAt rejects nil
 	return nil
+}
+
+// EscapeURL percent-encodes the spaces and non-ASCII bytes in a URL. In a query, net/http would send
+// them unchanged, which makes the request invalid.
+func EscapeURL(text string) string {
+	escaped := make([]byte, 0, len(text))
+	for _, c := range []byte(text) {
+		if c == ' ' || c > 0x7f {
+			escaped = fmt.Appendf(escaped, "%%%02X", c)
+		} else {
+			escaped = append(escaped, c)
+		}
+	}
+	return string(escaped)
 }
 
 func (u *URL) validateAt(d *decoder, pointer string) {

@@ -1,6 +1,7 @@
 package payloads
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -41,9 +42,18 @@ type Content []byte
 
 // MarshalJSON implements json.Marshaler.
 func (c Content) MarshalJSON() ([]byte, error) {
-	if utf8.Valid(c) {
-		return json.Marshal(string(c))
+	if !utf8.Valid(c) {
+		return c.MarshalBase64()
 	}
+	var b bytes.Buffer
+	enc := json.NewEncoder(&b)
+	enc.SetEscapeHTML(false) // escaping could make the content six times larger
+	err := enc.Encode(string(c))
+	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
+}
+
+// MarshalBase64 encodes the content as {"base64":"…"}, even if it is valid UTF-8.
+func (c Content) MarshalBase64() ([]byte, error) {
 	return json.Marshal(map[string]string{"base64": base64.StdEncoding.EncodeToString(c)})
 }
 

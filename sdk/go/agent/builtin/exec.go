@@ -248,7 +248,7 @@ func (h *execHandler) prepareProcess(payload *payloads.Exec, p *execProcess) (er
 	if p.limits, err = Limits(payload.Limits).boundedBy(h.cfg.Limits); err != nil {
 		return err
 	}
-	if p.runAsUser, err = resolveUser(payload.User, payload.Group, h.cfg.Users); err != nil || !payload.NeedsWorkdir() {
+	if p.runAsUser, err = resolveUser(string(payload.User), string(payload.Group), h.cfg.Users); err != nil || !payload.NeedsWorkdir() {
 		return err
 	}
 	if p.workdir, err = newWorkdir(payload.Files, p.runAsUser); err != nil {

@@ -20,7 +20,7 @@ import (
 
 // buildCommand resolves the program's path, working directory and environment.
 func (h *execHandler) buildCommand(payload *payloads.Exec, p *execProcess) (*supervise.Command, error) {
-	account, err := loginAccount(payload.User, p.runAsUser)
+	account, err := loginAccount(string(payload.User), p.runAsUser)
 	if err != nil {
 		return nil, err
 	}

@@ -12,16 +12,13 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/internal/download"
 )
 
-// newURLClient returns the client for inputs that have a URL. If dialer is nil, the client connects
+// newURLClient returns the client that downloads inputs and updates. If dialer is nil, the client connects
 // only to public addresses.
 func newURLClient(dialer *net.Dialer) *http.Client {
 	if dialer == nil {
 		dialer, _ = PublicDialer(nil) // an empty list is always valid
 	}
-	return &http.Client{Transport: newHTTPTransport(dialer), CheckRedirect: func(next *http.Request, before []*http.Request) error {
-		next.Header.Del("Referer") // it includes the query, which may contain a signature
-		return new(redirectPolicy).checkRedirect(next, before)
-	}}
+	return &http.Client{Transport: newHTTPTransport(dialer), CheckRedirect: new(redirectPolicy).checkRedirect}
 }
 
 // downloadURL downloads an input to the file at path, and verifies its digest. Its errors omit the

@@ -30,6 +30,13 @@ func TestExecFiles(t *testing.T) {
 			t.Errorf("got %+v", out)
 		}
 	})
+	t.Run("output names are cleaned", func(t *testing.T) {
+		n.t = t
+		out := execResultOf(t, n.runJob("exec", `{"argv":["true"],"files":{"a":"1","d/b":"2","d/c":"3"},"outputs":["./a","d//b","./d/c*"]}`))
+		if got, _ := json.Marshal(out.Files); string(got) != `{"a":"1","d/b":"2","d/c":"3"}` {
+			t.Errorf("got the files %s", got)
+		}
+	})
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte("orr_secret"), 0o600); err != nil {
 		t.Fatal(err)
@@ -40,6 +47,8 @@ func TestExecFiles(t *testing.T) {
 		{"an absolute dir", `{"argv":["true"],"dir":"/etc","outputs":["passwd"]}`, "bad_payload", "inside the program's temporary directory"},
 		{"a symlink to an outside file", fmt.Sprintf(`{"argv":["ln","-s",%q,"x"],"outputs":["x"]}`, secret), "output_file_missing", "did not create"},
 		{"a symlink to an outside directory", fmt.Sprintf(`{"argv":["ln","-s",%q,"x"],"outputs":["x/secret"]}`, filepath.Dir(secret)), "output_file_missing", "did not create"},
+		{"a directory as an output", `{"argv":["mkdir","d"],"outputs":["d"]}`, "output_file_missing", "d/*"},
+		{"a named pipe as an output", `{"argv":["mkfifo","x"],"outputs":["x"]}`, "output_file_missing", "not a regular file"},
 		{"a missing output", `{"argv":["true"],"outputs":["x"]}`, "output_file_missing", "did not create the output file x"},
 		{"output too large", `{"argv":["sh","-c","head -c 2000000 /dev/zero >x"],"outputs":["x"]}`, "too_large", "x is 1.9MiB"},
 		{"output too large after JSON escaping", `{"argv":["sh","-c","head -c 300000 /dev/zero >x"],"outputs":["x"]}`, "too_large", "1MiB"},
@@ -51,7 +60,7 @@ func TestExecFiles(t *testing.T) {
 	}
 	t.Run("a named pipe does not block", func(t *testing.T) {
 		n.t = t
-		if out := execResultOf(t, n.runJob("exec", `{"argv":["mkfifo","x"],"outputs":["x"]}`)); len(out.Files) != 0 {
+		if out := execResultOf(t, n.runJob("exec", `{"argv":["mkfifo","x"],"outputs":["*"]}`)); len(out.Files) != 0 {
 			t.Errorf("got %+v", out)
 		}
 	})
@@ -129,4 +138,19 @@ func TestExecAsAnotherUser(t *testing.T) {
 	assertFailure(t, n.runJob("exec", `{"argv":["id"],"group":"root"}`), "not_allowed", "user nobody is not a member of group root")
 	// The program tries to create a link to a file that only the agent can read.
 	assertFailure(t, n.runJob("exec", `{"argv":["sh","-c","ln /etc/shadow x || : >x; exit 0"],"outputs":["y"]}`), "output_file_missing", "y")
+}
+
+func TestExecAcceptsNumericUserAndGroup(t *testing.T) {
+	t.Parallel()
+	n := startDefaultAgent(t)
+	out := execResultOf(t, n.runJob("exec", fmt.Sprintf(`{"argv":["id","-u"],"user":"%d"}`, os.Getuid())))
+	if out.Stdout != fmt.Sprintln(os.Getuid()) {
+		t.Errorf("got %+v, want the agent's user ID", out)
+	}
+	if os.Geteuid() == 0 {
+		out = execResultOf(t, n.runJob("exec", `{"argv":["sh","-c","id -u; id -g"],"user":65534,"group":0}`))
+		if out.Stdout != "65534\n0\n" {
+			t.Errorf("got %+v, want user 65534 and group 0", out)
+		}
+	}
 }

@@ -174,7 +174,7 @@ func TestFileListReportsUnreadableEntries(t *testing.T) {
 		t.Skip("needs a Unix user other than root")
 	}
 	n, jail, _ := startFileAgentWithSymlinks(t)
-	for _, payload := range []string{`{"path":"d/dir","directory":true,"mode":"0"}`, `{"path":"d/file","mode":"0"}`} {
+	for _, payload := range []string{`{"path":"d/dir","directory":true,"mode":"0"}`, `{"path":"d/file","data":"","mode":"0"}`} {
 		if o := n.runJob("file.put", payload); o.Error != nil {
 			t.Fatal(o.Error)
 		}

@@ -36,6 +36,9 @@ const (
 	// defaultMaxRedirects applies if the payload has no max_redirects.
 	defaultMaxRedirects    = 10
 	maxResponseHeaderBytes = 64 << 10
+	// maxEncodedBodyBytes limits the size of a body as a JSON string, and leaves room in the result for
+	// the escaped headers. A body that exceeds it is returned as base64, which always fits.
+	maxEncodedBodyBytes = job.MaxPayloadBytes - 3*maxResponseHeaderBytes
 	// These constants limit the memory used for reading large response bodies. A body counts as
 	// large once it reaches smallResponseBytes. The handler reads at most
 	// maxConcurrentLargeResponses large bodies at a time, for a total of 32 MiB. Other large bodies
@@ -82,7 +85,7 @@ type httpResult struct {
 	Status  int               `json:"status"`
 	Headers map[string]string `json:"headers"`
 	JSON    json.RawMessage   `json:"json,omitempty"`
-	Body    *payloads.Content `json:"body,omitempty"`
+	Body    json.RawMessage   `json:"body,omitempty"` // an encoded payloads.Content
 }
 
 func (h *httpHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*httpResult, error) {
@@ -113,7 +116,7 @@ func (h *httpHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*httpRes
 	if Size(len(body)) > maxBytes {
 		return nil, agent.Permanent(newHandlerError("too_large", "the response body from %s is larger than %s", redactURL(resp.Request.URL), maxBytes))
 	}
-	return newHTTPResult(resp, body), nil
+	return newHTTPResult(resp, body)
 }
 
 // readBody reads a response body. It acquires largeBodySem before reading more than
@@ -140,7 +143,7 @@ func buildRequest(ctx context.Context, p *payloads.HTTP, j *agent.Job[job.JSON])
 	if body != nil {
 		method = http.MethodPost
 	}
-	req, err := http.NewRequestWithContext(ctx, cmp.Or(p.Method, method), p.URL.Parsed.String(), bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, cmp.Or(strings.ToUpper(p.Method), method), p.URL.Parsed.String(), bytes.NewReader(body))
 	if err != nil {
 		return nil, badPayloadError("has an invalid URL") // err would repeat the URL, which may contain secrets
 	}
@@ -185,6 +188,9 @@ func (p *redirectPolicy) checkRedirect(next *http.Request, before []*http.Reques
 			return http.ErrUseLastResponse
 		}
 		return newHandlerError("redirects", "more than %d redirects", limit)
+	}
+	if before[0].Referer() == "" {
+		next.Header.Del("Referer") // net/http sets it to the previous URL, which may contain a secret
 	}
 	if first := before[0].URL; next.URL.Host != first.Host || next.URL.Scheme != first.Scheme && next.URL.Scheme != "https" {
 		for name := range p.Headers {
@@ -257,19 +263,24 @@ func parseRetryAfter(text string) (time.Duration, bool) {
 	return time.Until(at), err == nil
 }
 
-// newHTTPResult builds the job's result. A JSON body is embedded as JSON instead of as a string.
-func newHTTPResult(resp *http.Response, body []byte) *httpResult {
+// newHTTPResult builds the job's result. A JSON body is embedded as JSON instead of as a string,
+// if the result is then still valid.
+func newHTTPResult(resp *http.Response, body []byte) (*httpResult, error) {
 	r := &httpResult{Status: resp.StatusCode, Headers: make(map[string]string, len(resp.Header))}
 	for name, values := range resp.Header {
 		r.Headers[strings.ToLower(name)] = toValidUTF8(strings.Join(values, ", "))
 	}
 	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
+	isJSON := kind == "application/json" || strings.HasSuffix(kind, "+json")
+	var err error
 	switch {
 	case len(body) == 0:
-	case (kind == "application/json" || strings.HasSuffix(kind, "+json")) && json.Valid(body):
+	case isJSON && job.JSON(body).Valid() && job.JSON(body).Depth() < job.MaxJSONDepth:
 		r.JSON = body
 	default:
-		r.Body = (*payloads.Content)(&body)
+		if r.Body, err = payloads.Content(body).MarshalJSON(); len(r.Body) > maxEncodedBodyBytes {
+			r.Body, err = payloads.Content(body).MarshalBase64()
+		}
 	}
-	return r
+	return r, err
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -72,6 +73,8 @@ func TestHTTP(t *testing.T) {
 			body, _ := io.ReadAll(r.Body)
 			w.Header().Set("Content-Type", "application/json")
 			_ = json.NewEncoder(w).Encode(map[string]any{"method": r.Method, "body": string(body), "type": r.Header.Get("Content-Type"), "key": r.Header.Get("X-Key"), "once": r.Header.Get("Idempotency-Key")})
+		case "/request":
+			fmt.Fprintf(w, "%s %s referer=%s.", r.Method, r.RequestURI, r.Referer())
 		case "/text":
 			fmt.Fprint(w, "hello")
 		case "/bytes":
@@ -95,6 +98,10 @@ func TestHTTP(t *testing.T) {
 		{"bytes", `{"url":"BASE/bytes"}`, `"body":{"base64":"/wA="}}`},
 		{"a body", `{"url":"BASE/echo","method":"PUT","body":{"base64":"aGk="}}`, `"body":"hi","key":"","method":"PUT"`},
 		{"an expected status", `{"url":"BASE/none","expected_status":[200,"404-410"]}`, `{"status":404,`},
+		{"a lowercase method", `{"url":"BASE/request","method":"get"}`, `"GET /request `},
+		{"an unescaped query", `{"url":"BASE/request?q=a é%2F"}`, `"GET /request?q=a%20%C3%A9%2F `},
+		{"a redirect adds no Referer", `{"url":"BASE/to?url=/request&key=secret"}`, `referer=.`},
+		{"a redirect keeps an explicit Referer", `{"url":"BASE/to?url=/request","headers":{"referer":"mine"}}`, `referer=mine.`},
 		{"a redirect", `{"url":"BASE/to?url=/text"}`, `"body":"hello"}`},
 		{"a redirect that is not followed", `{"url":"BASE/to?url=/text","max_redirects":0,"expected_status":["300-399"]}`, `"location":"/text"`},
 	} {
@@ -137,6 +144,33 @@ func TestHTTP(t *testing.T) {
 				t.Errorf("got the HTTP status %d, want %d", o.Error.HTTPStatus, want)
 			}
 		})
+	}
+}
+
+func TestHTTPReturnsAnyBodyWithinLimit(t *testing.T) {
+	t.Parallel()
+	nested := func(depth int) string { return strings.Repeat("[", depth) + strings.Repeat("]", depth) }
+	cases := map[string]struct{ body, form string }{
+		"/html":     {strings.Repeat("<", payloads.MaxResponseBodyBytes), `"body":"<`},
+		"/quotes":   {strings.Repeat(`"`, payloads.MaxResponseBodyBytes), `"body":{"base64":`},
+		"/latin1":   {"\"\xe9\"", `"body":{"base64":`},
+		"/deep":     {nested(job.MaxJSONDepth - 1), `"json":[`},
+		"/too-deep": {nested(job.MaxJSONDepth), `"body":"[`},
+	}
+	n, base, _ := setupHTTPServers(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, cases[r.URL.Path].body)
+	})
+	for path, tt := range cases {
+		o := n.runJob("http", `{"url":"`+base+path+`"}`)
+		var got struct {
+			JSON json.RawMessage  `json:"json"`
+			Body payloads.Content `json:"body"`
+		}
+		err := json.Unmarshal(o.Result.Result, &got)
+		if err != nil || string(got.JSON)+string(got.Body) != tt.body || !strings.Contains(string(o.Result.Result), tt.form) {
+			t.Errorf("%s: got %.200s %+v, want the whole body as %s", path, o.Result.Result, o.Error, tt.form)
+		}
 	}
 }
 

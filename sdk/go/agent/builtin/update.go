@@ -90,7 +90,7 @@ func RegisterUpdate(a *agent.Agent, cfg UpdateConfig) error {
 	if err != nil {
 		return err
 	}
-	u := &updateHandler{cfg: cfg, client: &http.Client{Transport: &http.Transport{DialContext: dial.DialContext, ForceAttemptHTTP2: true}}}
+	u := &updateHandler{cfg: cfg, client: newURLClient(dial)}
 	agent.Handle(a, "agent.update", u.run)
 	return nil
 }
@@ -151,7 +151,7 @@ func (u *updateHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*updat
 
 // download returns the body at url. It fails if the body exceeds maxBytes.
 func (u *updateHandler) download(ctx context.Context, url string, maxBytes int64) ([]byte, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, payloads.EscapeURL(url), nil)
 	if err != nil {
 		return nil, badPayloadError("has an invalid URL in \"url\"")
 	}
@@ -167,7 +167,7 @@ func (u *updateHandler) download(ctx context.Context, url string, maxBytes int64
 	case resp.StatusCode != http.StatusOK:
 		return nil, unexpectedStatusError(resp, data)
 	case int64(len(data)) > maxBytes:
-		return nil, agent.Permanent(newHandlerError("too_large", "%s is larger than %s", req.URL.Redacted(), Size(maxBytes)))
+		return nil, agent.Permanent(newHandlerError("too_large", "%s is larger than %s", redactURL(req.URL), Size(maxBytes)))
 	}
 	return data, nil
 }

@@ -25,6 +25,10 @@ func TestUpdate(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name, sig := strings.CutSuffix(strings.TrimPrefix(r.URL.Path, "/"), ".sig")
 		switch {
+		case r.Referer() != "":
+			t.Errorf("the redirect revealed %s", r.Referer())
+		case name == "moved":
+			http.Redirect(w, r, "/unsigned.sig", http.StatusFound)
 		case sig && name == "forged":
 			_, _ = w.Write(make([]byte, ed25519.SignatureSize))
 		case sig && name != "unsigned":
@@ -60,6 +64,7 @@ func TestUpdate(t *testing.T) {
 	update := func(name string) jobOutcome { return n.runJob("agent.update", `{"url":"`+server.URL+`/`+name+`"}`) }
 	assertFailure(t, update("forged"), "signature", "does not match this agent's update key")
 	assertFailure(t, update("unsigned"), "status", "404")
+	assertFailure(t, update("moved?key=a secret"), "status", "404")
 	assertFailure(t, update("v0"), "rolled_back", "did not connect to the cluster in time")
 	assertFailure(t, n.runJob("agent.update", `{}`), "bad_payload", "the URL of the new version")
 	assertFailure(t, n.runJob("agent.update", `{"url":"http://127.0.0.1:1/x"}`), "not_allowed", "public")

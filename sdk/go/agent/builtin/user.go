@@ -18,7 +18,8 @@ type processUser struct {
 	name, home string
 }
 
-// resolveUser returns the user that a program runs as, or nil for the agent's own user.
+// resolveUser returns the user that a program runs as, or nil for the agent's own user. The user
+// and the group are names or numeric IDs.
 //
 // If the list of allowed users is not empty, the requested user must be in the list. The first
 // entry is the default.
@@ -44,6 +45,9 @@ func resolveUser(name, group string, allowed []string) (*processUser, error) {
 	u := own
 	if name != "" && name != own.Username {
 		if u, err = user.Lookup(name); err != nil {
+			u, err = user.LookupId(name)
+		}
+		if err != nil {
 			return nil, notAllowedError("user %s does not exist on this agent", name)
 		}
 	}
@@ -81,6 +85,9 @@ func newProcessUser(u *user.User, group string, members bool) (*processUser, err
 	first := u.Gid
 	if group != "" {
 		g, err := user.LookupGroup(group)
+		if err != nil {
+			g, err = user.LookupGroupId(group)
+		}
 		if err != nil {
 			return nil, notAllowedError("group %s does not exist on this agent", group)
 		}

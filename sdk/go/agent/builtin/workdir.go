@@ -84,11 +84,12 @@ func (w *workdir) collectOutputs(patterns []string) (map[string]payloads.Content
 	files := make(map[string]payloads.Content)
 	left := int64(job.MaxPayloadBytes)
 	for _, pattern := range patterns {
-		names, err := fs.Glob(w.root.FS(), pattern)
+		isLiteral := !strings.ContainsAny(pattern, `*?[`)
+		names, err := fs.Glob(w.root.FS(), path.Clean(pattern))
 		if err != nil {
 			return nil, badPayloadError("has the invalid pattern %q in outputs", pattern)
 		}
-		if len(names) == 0 && !strings.ContainsAny(pattern, `*?[`) {
+		if len(names) == 0 && isLiteral {
 			return nil, newHandlerError("output_file_missing", "the program did not create the output file %s", pattern)
 		}
 		for _, name := range names {
@@ -99,6 +100,8 @@ func (w *workdir) collectOutputs(patterns []string) (map[string]payloads.Content
 			if data != nil {
 				files[name] = data
 				left -= int64(len(data))
+			} else if isLiteral {
+				return nil, newHandlerError("output_file_missing", "the output %s is not a regular file; for the files in a directory, use the pattern %s/*", name, name)
 			}
 		}
 	}
