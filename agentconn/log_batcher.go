@@ -104,6 +104,12 @@ func (s *session) bufferLog(out []wire.Message, l *wire.Log) []wire.Message {
 	s.hub.metrics.logLinesReceived.Add(float64(len(l.Lines)))
 	a := attemptKey{l.Job, l.Fence}
 	b := s.logBufferFor(a)
+	if len(b.lines) > 0 && len(l.Lines) > 0 && l.Lines[0].Seq < b.lines[0].Seq-b.lines[0].DroppedLinesBefore {
+		// The agent is resending from an earlier line, which the leader may need. The buffered
+		// lines are unacknowledged too, so they will arrive again.
+		s.bufferedLogBytes -= b.bufferedBytes
+		b.lines, b.bufferedBytes = nil, 0
+	}
 	b.lines = slices.Grow(b.lines, min(len(l.Lines), 16))
 	for _, line := range l.Lines {
 		if n := len(b.lines); n > 0 && line.Seq <= b.lines[n-1].Seq {

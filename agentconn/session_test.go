@@ -105,6 +105,17 @@ func TestLogBatching(t *testing.T) {
 		})
 	})
 
+	t.Run("forwards_resent_lines_that_precede_the_buffer", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			s, l := newDetachedSession(wire.Msgpack)
+			relay(t, s, logMessageFrom(1, 2, 3, "c"), logMessage(1, 2, "a", "b", "c"), resultMessage(1, 2))
+			want(t, "after the result", l, "log 1 of 2: 3 lines", "result")
+			if s.bufferedLogBytes != 0 {
+				t.Errorf("got %d buffered bytes, want 0", s.bufferedLogBytes)
+			}
+		})
+	})
+
 	t.Run("flushes_before_the_result", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s, l := newDetachedSession(wire.Msgpack)
