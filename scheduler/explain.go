@@ -67,7 +67,7 @@ type WaitReason struct {
 	//   - The job is waiting for a cordoned agent.
 	//   - The job is waiting for an absent agent that owns the job's sticky key.
 	Agent string `json:"agent,omitempty"`
-	// Until is when a timed pause or cordon ends. It is zero otherwise.
+	// Until is when a timed pause, a timed cordon or the restore hold ends. It is zero otherwise.
 	Until job.Time `json:"until,omitempty,omitzero"`
 }
 

@@ -181,13 +181,15 @@ func (r *restoreGate) blockerFor(*readyGroup) *dispatchBlocker { return r.dispat
 // holdDispatchAfterRestore blocks dispatch for the rest of the waiting period that follows a
 // restore. It does nothing if no such period is in effect.
 func (t *leaderTerm) holdDispatchAfterRestore(row *model.SettingsRow) {
-	left := row.RestoreHoldRemaining(wallNow())
+	now := wallNow()
+	left := row.RestoreHoldRemaining(now)
 	if left <= 0 {
 		return
 	}
 	t.log.Info("dispatch is on hold until the leases from before the restore or recovery have expired", obs.Elapsed(left.Duration()))
 	t.gates.restoreGate.dispatchBlocker = newBlocker(func() WaitReason {
-		return WaitReason{Kind: RestoreHold, Text: "dispatch is on hold for " + row.RestoreHoldDuration.String() + " after the cluster was restored or recovered, because agents may still be running earlier attempts"}
+		until := now.Add(left)
+		return WaitReason{Kind: RestoreHold, Until: until, Text: "dispatch is on hold until " + until.String() + ", because agents may still be running attempts from before the restore or recovery"}
 	})
 	t.timers.Set(&timerq.Timer{Owner: &t.gates.restoreGate}, t.clock.now()+left.Duration())
 }

@@ -249,6 +249,11 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 		case scheduler.AgentCordoned:
 			start, wait = start || r.Until == 0, wait || r.Until != 0
 			e.addNextStep("POST /v1/agents/%s/uncordon lets the agent receive jobs again", r.Agent)
+		case scheduler.RestoreHold:
+			e.addNextStep("wait until %s, when dispatching resumes automatically", r.Until)
+		case scheduler.DiskCritical:
+			wait = true
+			e.addNextStep("free or add disk space on the nodes; dispatching then resumes automatically")
 		case scheduler.InvalidSelector:
 			e.Stuck = true
 			e.suggestJobAction(j, "cancel", "cancels the job; its selector cannot be edited, so submit it again with a valid selector")

@@ -1,12 +1,14 @@
 package jobapi
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler"
 )
 
 // TestExplainRescheduledJob checks that the explanation shows the job's current ready time,
@@ -25,6 +27,21 @@ func TestExplainRescheduledJob(t *testing.T) {
 		new(Handler).ExplainJobState(t.Context(), &e, j, now)
 		if got := strings.Join(e.Reasons, "; "); !strings.Contains(got, later.String()) {
 			t.Errorf("%s: %q does not mention %s", name, got, later)
+		}
+	}
+}
+
+func TestExplainClusterWideHold(t *testing.T) {
+	t.Parallel()
+	until := job.TimeOf(time.Now())
+	for want, reason := range map[string]scheduler.WaitReason{
+		"wait until " + until.String(): {Kind: scheduler.RestoreHold, Until: until},
+		"disk space":                   {Kind: scheduler.DiskCritical},
+	} {
+		var e Explainer
+		e.ExplainPending(&model.Job{Spec: &model.Spec{}}, []scheduler.WaitReason{reason}, nil)
+		if got := fmt.Sprint(e.Suggestions); len(e.Suggestions) != 1 || !strings.Contains(got, want) {
+			t.Errorf("%s: got suggestions %s, want one with %q", reason.Kind, got, want)
 		}
 	}
 }
