@@ -52,6 +52,10 @@ func (a *app) followLog(ctx context.Context, c *client.Client, id job.ID) error 
 
 func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts client.LogOptions, raw bool) error {
 	opts.OnGap = func(cut api.LogGap) {
+		if cut.Bytes == 0 { // the size is unknown
+			a.out.StderrPrintf("… %s dropped\n", textutil.FormatCount(cut.Lines, "line"))
+			return
+		}
 		a.out.StderrPrintf("… %s (%d bytes) dropped\n", textutil.FormatCount(cut.Lines, "line"), cut.Bytes)
 	}
 	attempt, n := 0, 0
