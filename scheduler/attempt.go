@@ -121,6 +121,9 @@ type attemptReportState struct {
 	// acceptedLogSeq is the sequence number of the last accepted log line. committedLogSeq is the
 	// sequence number of the last log line that is known to be committed.
 	acceptedLogSeq, committedLogSeq int64
+	// lowestReceivedLogSeq is the first line that any log message in this term contained or
+	// reported as dropped. It is set only for an attempt that predates a restore or recovery.
+	lowestReceivedLogSeq int64
 	// savingCheckpoint is set while a checkpoint is being committed.
 	savingCheckpoint bool
 	nextLogResendAt  time.Duration

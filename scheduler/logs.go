@@ -45,7 +45,7 @@ func (buf *reportProposer) proposeNewLogLines(att *attempt, m *wire.Log, now tim
 	if att.phase.finishingOrFinished() {
 		return // drop the lines: either they are duplicates, or the agent will resend them with its result
 	}
-	lines, size, gap := logLinesAfter(m.Lines, att.acceptedLogSeq)
+	lines, size, gap := logLinesAfter(buf.markLinesLostInRestore(att, m.Lines), att.acceptedLogSeq)
 	if gap && now >= att.nextLogResendAt {
 		att.nextLogResendAt = now + logResendInterval
 		fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, AckedThroughSeq: att.acceptedLogSeq, Resend: true}})
@@ -72,6 +72,28 @@ func (buf *reportProposer) proposeNewLogLines(att *attempt, m *wire.Log, now tim
 			}
 		}
 	})
+}
+
+// markLinesLostInRestore returns the received lines, with any preceding lines that a restore or
+// recovery discarded counted as dropped. The agent cannot resend those lines, because it deleted
+// them when they were acknowledged.
+//
+// A gap may also be a message that was lost in transit, so the gap is accepted only when the agent
+// resends its lines. A resend starts with the oldest line that the agent still has.
+func (buf *reportProposer) markLinesLostInRestore(att *attempt, lines []wire.LogLine) []wire.LogLine {
+	if len(lines) == 0 || !buf.predatesRestore(att.fence) {
+		return lines
+	}
+	start := lines[0].Seq - lines[0].DroppedLinesBefore
+	resent := start <= att.lowestReceivedLogSeq
+	if resent || att.lowestReceivedLogSeq == 0 {
+		att.lowestReceivedLogSeq = start
+	}
+	if lost := start - att.acceptedLogSeq - 1; resent && lost > 0 {
+		lines = slices.Clone(lines)
+		lines[0].DroppedLinesBefore += lost
+	}
+	return lines
 }
 
 // handleLateLog handles log lines of an attempt that the agent no longer owns. The lines are stored
@@ -118,6 +140,11 @@ func (buf *reportProposer) recordLateLog(a *agent, m *wire.Log, recent bool, fx 
 	for i := range m.Lines {
 		c.Lines[i] = logLineFromWire(&m.Lines[i])
 		size += logLineBytes(&m.Lines[i])
+	}
+	if buf.predatesRestore(m.Fence) {
+		// The restore may have discarded any of the earlier lines. The state machine reduces this
+		// count to the lines that it lacks.
+		c.Lines[0].DroppedLines = max(0, c.Lines[0].Seq-1)
 	}
 	if !buf.fits(size) {
 		buf.droppedLogLinesCounter.Add(float64(len(m.Lines)))

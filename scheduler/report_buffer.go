@@ -36,6 +36,12 @@ type reportStore interface {
 // uncommitted reports.
 func (buf *reportProposer) fits(size int) bool { return buf.usedBytes+size <= buf.maxBytes }
 
+// predatesRestore reports whether fence was issued before the last restore or recovery. The cluster
+// may have lost reports that it acknowledged for such an attempt.
+func (buf *reportProposer) predatesRestore(fence job.Fence) bool {
+	return uint64(fence) < buf.restoreIndex
+}
+
 // handleCheckpoint proposes a checkpoint and acknowledges it once it is committed. Each attempt has
 // at most one checkpoint in flight.
 func (buf *reportProposer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *deferredEffects) {

@@ -16,7 +16,7 @@ func (buf *reportProposer) handleStep(a *agent, m *wire.Step, fx *deferredEffect
 	if att == nil || att.phase.finishingOrFinished() {
 		return
 	}
-	if m.Wait == nil && uint64(m.Fence) < buf.restoreIndex {
+	if m.Wait == nil && buf.predatesRestore(m.Fence) {
 		// The restore may have discarded steps that this attempt recorded earlier. Storing a later
 		// step would leave a gap: a replay would repeat the earlier step, and skip this one, which
 		// used the earlier step's first result. So let the attempt continue without storing the step.
@@ -81,7 +81,7 @@ func (buf *reportProposer) storedWaitAck(m *wire.Step) (ack *wire.StepAck, mayEn
 	}
 	now := wallNow()
 	ack.Pending = true
-	if uint64(m.Fence) < buf.restoreIndex && model.SignalForWait(row.Steps, w, now) >= 0 {
+	if buf.predatesRestore(m.Fence) && model.SignalForWait(row.Steps, w, now) >= 0 {
 		// An attempt that started before a restore receives no signals, so this wait cannot end until
 		// the job is suspended. Omit the deadline, because agents do not suspend a wait that ends soon.
 		return ack, w.Signal != m.Wait.Signal
