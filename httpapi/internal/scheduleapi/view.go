@@ -98,6 +98,9 @@ func (h *Handler) writeSchedule(response *rest.Response, r *http.Request, status
 	return response.WriteJSON(status, h.scheduleView(row, job.TimeOf(time.Now()), true))
 }
 
+// maxRecheckedPayloadBytes is the largest payload of a built-in handler that each read validates again.
+const maxRecheckedPayloadBytes = 16 << 10
+
 // scheduleWarnings returns warnings about a valid schedule. It checks the schedule's timing, and
 // the job or workflow run that the next tick would create.
 func (h *Handler) scheduleWarnings(rule *cron.Rule, s *model.Schedule, now job.Time) []string {
@@ -116,7 +119,11 @@ func (h *Handler) scheduleWarnings(rule *cron.Rule, s *model.Schedule, now job.T
 	} else if text := scheduler.ExplainMissingHandler(h.Machine.Agents(), s.Namespace, &s.Template.Spec); text != "" {
 		list = append(list, text)
 	}
-	if _, rejection := h.Admitter.AdmitJob(access.Local(), s.Namespace, &s.Template, now); rejection != nil {
+	admitter := h.Admitter
+	if len(s.Template.Payload) > maxRecheckedPayloadBytes {
+		admitter = admitter.WithoutBuiltinPayloads()
+	}
+	if _, rejection := admitter.AdmitJob(access.Local(), s.Namespace, &s.Template, now); rejection != nil {
 		problem := "the schedule's job template is no longer valid: "
 		if rejection.Code == admission.CodeInvalidPayload && h.Admitter.HasSchema(s.Namespace, s.Template.Type) {
 			problem = "the payload no longer matches the schema of job type " + s.Template.Type + ": "
