@@ -313,7 +313,7 @@ func TestResourcesKeepTheirAuthorsRoles(t *testing.T) {
 	}
 	to.apply(api.ApplyRequest{Files: files}, `(create .*\n?){5}`)
 	to.apply(api.ApplyRequest{Files: files}, "")
-	from.apply(api.ApplyRequest{Files: files}, "")
+	from.apply(api.ApplyRequest{Files: files, DryRun: true}, "update workflow w\nupdate schedule s") // run_as becomes explicit
 	from.apply(api.ApplyRequest{}, "", documents...)
 
 	// Applying the files repairs resources whose author has lost all roles.
@@ -339,4 +339,20 @@ func TestRestorePausesManySchedules(t *testing.T) {
 	if err != nil || !s.Paused {
 		t.Errorf("want a paused schedule, got %+v, %v", s, err)
 	}
+}
+
+func TestPruneKeepsWhatOldChildVersionsNeed(t *testing.T) {
+	t.Parallel()
+	f, set := newApplyFixture(t), api.ApplyRequest{Set: "main", Prune: true}
+	const parent = "{workflow: parent, steps: [{workflow: child, version: 1}, {workflow: child, version: 9}]}"
+	f.apply(set, `(create .*\n?){3}`, parent, "{workflow: child, steps: [{workflow: leaf}]}", "{workflow: leaf, steps: [{job: echo}]}")
+	f.apply(set, "prune: workflow leaf: workflow parent still uses it.*", parent, "{workflow: child, allow_old_versions: true, steps: [{job: echo}]}")
+}
+
+func TestExportOfAPayloadBeyondTheYAMLLimits(t *testing.T) {
+	t.Parallel()
+	f := newApplyFixture(t)
+	f.apply(api.ApplyRequest{}, "create schedule s",
+		`{"kind":"schedule","name":"s","expressions":"@yearly","template":{"type":"t","payload":[`+strings.Repeat("1e-200,", 2500)+`0]}}`)
+	f.apply(api.ApplyRequest{Files: f.exportAll()}, "")
 }

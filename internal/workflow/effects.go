@@ -28,6 +28,8 @@ type Effect struct {
 	Step string
 	// Name is the handler type of a call, or the name of a child workflow or a channel.
 	Name string
+	// Version is the version of a child workflow, or 0 for the latest. Only Definition.Effects sets it.
+	Version int
 	// Computed is set if an expression chose Name.
 	Computed bool
 	// Job holds the constant fields of a job. It must not be modified.
@@ -85,7 +87,7 @@ func (s *step) constantEffect() Effect {
 			return Effect{Kind: CallsAgent, Name: name}
 		}
 	case *workflowStep:
-		return Effect{Kind: StartsWorkflow, Name: a.workflow}
+		return Effect{Kind: StartsWorkflow, Name: a.workflow, Version: a.version}
 	case *notifyStep:
 		if a.message != nil {
 			if raw, ok := a.message.channel.constantValue(); ok {

@@ -137,7 +137,7 @@ func (p *plan) put(ctx context.Context, d *document) (err error) {
 	if err != nil {
 		return err
 	}
-	orphaned := before != nil && len(ranAs.Bindings) == 0
+	orphaned := before != nil && p.isOrphaned(ranAs)
 	if orphaned && d.kind == kindSchedule {
 		// Saving an identical schedule keeps its author, so first save it with the caller in run_as.
 		first, _ := d.putSteps(withDefault(d.fields, runAsField, stringNode(p.caller.Principal.Name))) // cannot fail for a schedule
@@ -159,9 +159,9 @@ func (p *plan) put(ctx context.Context, d *document) (err error) {
 		return err
 	}
 	same := sameFields(before, after)
-	if same && orphaned && ranAs.Name != willRunAs.Name {
-		same = false
-		c.warnings = append(c.warnings, fmt.Sprintf("the identity %s no longer has any roles, so %s will run as %s", ranAs.Name, d.ref, willRunAs.Name))
+	if before != nil && ranAs.Name != willRunAs.Name {
+		same = same && !orphaned
+		c.warnings = append(c.warnings, fmt.Sprintf("%s will run as %s instead of %s", d.ref, describeIdentity(willRunAs), describeIdentity(ranAs)))
 	}
 	switch {
 	case same && owner == p.sandbox.owner(d.ref):

@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// maxInspectedRuns is how many unfinished runs of each workflow are checked before pruning.
-const maxInspectedRuns = 10_000
+// These limit how many unfinished runs and child versions are checked for each workflow.
+const maxInspectedRuns, maxInspectedVersions = 10_000, 100
 
 // warnAboutMissingReferences adds a warning to each changed workflow that uses a workflow or channel
 // that does not exist. This is not an error, because another set may define it later.
@@ -62,7 +62,9 @@ func (p *plan) findConflicts(ctx context.Context, obsolete map[ref]bool) (map[re
 			return nil, err
 		}
 		for _, needed := range needs {
-			if obsolete[needed] {
+			if obsolete[needed] && needed.kind == kindIdentity {
+				conflicts[needed] = conflictf("%s still uses it; set run_as to another identity", r)
+			} else if obsolete[needed] {
 				conflicts[needed] = conflictf("%s still uses it; first change or remove the %s", r, r.kind)
 			}
 		}
@@ -130,23 +132,38 @@ func (t *Target) references(ctx context.Context, r ref) (list []ref, _ error) {
 	return list, nil
 }
 
-func (t *Target) workflowReferences(ctx context.Context, r ref, version int) ([]ref, error) {
-	v, err := t.Machine.WorkflowVersion(ctx, r.key(), version)
-	if v == nil {
-		return nil, err
+// workflowReferences returns the resources that a version of the workflow r needs. These include the needs
+// of the child versions that its steps specify, because the children's latest versions may differ.
+func (t *Target) workflowReferences(ctx context.Context, r ref, version int) (list []ref, _ error) {
+	type versionRef struct {
+		ref
+		version int
 	}
-	d, err := t.Definitions.Get(ctx, r.key(), v.Version)
-	if err != nil {
-		return nil, err
-	}
-	list := []ref{{kindIdentity, "", v.RunAs}}
-	for _, e := range d.Effects() {
-		switch e.Kind {
-		case workflow.StartsWorkflow:
-			list = append(list, ref{kindWorkflow, r.namespace, e.Name})
-		case workflow.SendsRequest:
-			list = append(list, ref{kindChannel, r.namespace, e.Name})
-		default:
+	queue := []versionRef{{r, version}}
+	for i := 0; i < len(queue); i++ {
+		v, err := t.Machine.WorkflowVersion(ctx, queue[i].key(), queue[i].version)
+		if err != nil {
+			return nil, err
+		}
+		if v == nil {
+			continue
+		}
+		d, err := t.Definitions.Get(ctx, queue[i].key(), v.Version)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, ref{kindIdentity, "", v.RunAs})
+		for _, e := range d.Effects() {
+			switch e.Kind {
+			case workflow.StartsWorkflow:
+				child := versionRef{ref{kindWorkflow, r.namespace, e.Name}, e.Version}
+				if list = append(list, child.ref); e.Version != 0 && len(queue) <= maxInspectedVersions && !slices.Contains(queue, child) {
+					queue = append(queue, child)
+				}
+			case workflow.SendsRequest:
+				list = append(list, ref{kindChannel, r.namespace, e.Name})
+			default:
+			}
 		}
 	}
 	return list, nil

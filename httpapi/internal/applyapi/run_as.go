@@ -39,14 +39,14 @@ func runsAs(ctx context.Context, m *fsm.Machine, r ref) (access.Principal, error
 }
 
 // definitionOf returns the stored fields of a document's resource, and the identity that it runs as.
-// If the document has run_as, so do the fields. Naming the current identity is therefore not a change.
+// An alert does not record whether its run_as was explicit, so its fields have one if the document does.
 func definitionOf(ctx context.Context, m *fsm.Machine, d *document) (*yaml.Node, access.Principal, error) {
 	fields, err := storedFields(ctx, m, d.ref)
 	if fields == nil {
 		return nil, access.Principal{}, err
 	}
 	identity, err := runsAs(ctx, m, d.ref)
-	if v := field(d.fields, runAsField); v != nil && v.Value != "" && v.Tag != nullTag {
+	if v := field(d.fields, runAsField); d.kind == kindAlert && v != nil && v.Value != "" && v.Tag != nullTag {
 		fields = withDefault(without(fields, runAsField), runAsField, stringNode(identity.Name))
 	}
 	return fields, identity, err
@@ -69,3 +69,11 @@ func (p *plan) alertCoverageWarnings(c *change) []string {
 	}
 	return nil
 }
+
+// isOrphaned reports whether the caller takes over even an unchanged resource that runs as the identity.
+// That happens if the identity has no roles left, or if the resource was saved without a token.
+func (p *plan) isOrphaned(identity access.Principal) bool {
+	return len(identity.Bindings) == 0 || identity.Name == "" && p.caller.Principal.HasStoredIdentity()
+}
+
+func describeIdentity(p access.Principal) string { return cmp.Or(p.Name, "an unrestricted client") }

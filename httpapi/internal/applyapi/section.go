@@ -42,15 +42,18 @@ func splitFile(path, text string) iter.Seq[section] {
 
 // parse returns the document's root, or nil if the section has only comments.
 func (s section) parse() (*yaml.Node, error) {
-	// An export writes a large resource as one line of JSON, which can have too many values for the YAML parser.
-	if line := strings.TrimSpace(strings.TrimPrefix(s.text, "---")); strings.HasPrefix(line, "{") && len(line) <= maxDocumentBytes &&
-		!strings.Contains(line, "\n") && isLargeJSON(line) && json.Valid([]byte(line)) {
-		if n := fromLargeJSON([]byte(line)); n != nil {
-			return n, nil
+	// An export writes a resource as one line of JSON if it exceeds a limit of the YAML parser.
+	line := strings.TrimSpace(strings.TrimPrefix(s.text, "---"))
+	var fromLine *yaml.Node
+	if strings.HasPrefix(line, "{") && len(line) <= maxDocumentBytes && !strings.Contains(line, "\n") && json.Valid([]byte(line)) {
+		if fromLine = fromLargeJSON([]byte(line)); fromLine != nil && isLargeJSON(line) {
+			return fromLine, nil
 		}
 	}
 	docs, err := readYAML([]byte(s.text))
 	switch {
+	case err != nil && fromLine != nil:
+		return fromLine, nil
 	case len(docs) == 0:
 		return nil, err
 	case len(docs) > 1:
