@@ -12,9 +12,9 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// PauseSchedules pauses all active schedules in a backup file and returns how many it paused. The
-// file must not be in use. When a schedule is resumed later, it skips the ticks that it has missed
-// since the backup was created.
+// PauseSchedules pauses all schedules in a backup file indefinitely, including those with a timed
+// pause, and returns how many it changed. The file must not be in use. When a schedule is resumed
+// later, it skips the ticks that it has missed since the backup was created.
 func PauseSchedules(ctx context.Context, path, reason string) (n int, err error) {
 	err = EditInTx(ctx, path, func(tx *sql.Tx) (err error) {
 		n, err = pauseAllSchedules(ctx, tx, reason)
@@ -47,7 +47,7 @@ func pauseAllSchedules(ctx context.Context, tx *sql.Tx, reason string) (int, err
 	var list []*model.Schedule
 	err := database.ForEachRow(ctx, tx, "SELECT doc FROM schedules ORDER BY name", func(r database.RowScanner) error {
 		s, err := database.DecodeRow[model.Schedule](r)
-		if err == nil && !s.Paused {
+		if err == nil && (!s.Paused || s.PausedUntil != 0) {
 			list = append(list, s)
 		}
 		return err
@@ -56,7 +56,10 @@ func pauseAllSchedules(ctx context.Context, tx *sql.Tx, reason string) (int, err
 		return 0, err
 	}
 	for _, s := range list {
-		s.Paused, s.PauseReason, s.PausedAt, s.PausedUntil = true, reason, job.Time(now), 0
+		if !s.Paused {
+			s.Paused, s.PauseReason, s.PausedAt = true, reason, job.Time(now)
+		}
+		s.PausedUntil = 0
 		if s.Queued != 0 { // pausing a schedule always drops its queued tick
 			s.Queued, s.QueuedRun = 0, nil
 			s.Ticks.Paused++
