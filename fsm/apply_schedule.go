@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -133,6 +134,11 @@ func (a *entryApplier) pauseOrResumeSchedule(c *command.PauseSchedule) error {
 	} else {
 		next.PausedAt, next.PauseReason, next.PausedUntil, next.PausedBy = 0, "", 0, ""
 		next.LastResumedAt = a.leaderClock
+		if old.PausedUntil != 0 && a.schemaVersion >= schema.VersionResourceOwners {
+			// The pause may have expired long ago, while there was no leader. Ticks after its expiry
+			// follow the catch-up policy.
+			next.LastResumedAt = min(a.leaderClock, max(old.PausedUntil, old.LastResumedAt))
+		}
 	}
 	a.tables.Schedules.Put(next.Key(), next)
 	a.events.emit(t, next.Key(), c.Reason)

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/feed"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -452,4 +453,36 @@ func TestScheduleDoesNotStartDeletedWorkflow(t *testing.T) {
 	}
 	h.mustReject(&command.TriggerSchedule{Schedule: "s", RunSpec: run}, ErrNoWorkflow("w").Code)
 	h.mustReject(&command.TriggerSchedule{Schedule: "s", RunSpec: run, BackfillTimes: []job.Time{5}}, ErrNoWorkflow("w").Code)
+}
+
+func TestTimedPauseEnd(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name         string
+		version      int
+		resumeAfter  job.Duration
+		endsAtExpiry bool
+	}{
+		{"early resume", schema.VersionResourceOwners, job.Minute, false},
+		{"late resume", schema.VersionResourceOwners, 2 * job.Hour, true},
+		{"late resume at an older cluster version", schema.VersionResourceOwners - 1, 2 * job.Hour, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			h := newHarness(t, Config{})
+			h.mustApply(&command.Migrate{ToVersion: tt.version})
+			h.setSchedule("s", job.OverlapAllow)
+			until := h.now.Add(job.Hour)
+			h.mustApply(&command.PauseSchedule{Name: "s", Paused: true, Until: until})
+			h.now = h.now.Add(tt.resumeAfter)
+			h.mustApply(&command.PauseSchedule{Name: "s"})
+			want := h.now
+			if tt.endsAtExpiry {
+				want = until
+			}
+			if got := h.scheduleRow("s").LastResumedAt; got != want {
+				t.Errorf("the pause ended at %s, want %s", got, want)
+			}
+		})
+	}
 }

@@ -166,6 +166,9 @@ func (l *localSchedules) encodeForAgent(a *agent) (*wire.ScheduleSync, error) {
 			ID: row.ID, Namespace: row.Namespace, Name: row.Name, ScheduleSpec: row.ScheduleSpec, Rev: row.Rev,
 			CreatedAt: row.CreatedAt, UpdatedAt: row.UpdatedAt, IntervalAnchor: row.IntervalAnchor, Paused: row.Paused, PausedUntil: row.PausedUntil,
 		}
+		if !row.Paused {
+			def.PausedUntil = row.LastResumedAt // for an agent that was down when the pause ended
+		}
 		def.RunAs = "" // the agent does not need it
 		var defaults *job.Defaults
 		if of := l.store.Type(model.KeyOf(row.Namespace, row.Template.Type)); of != nil {

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -46,6 +47,33 @@ func TestLocalSchedulesAreSentInRounds(t *testing.T) {
 		h.advanceClock(time.Second)
 		if n := served(); n != len(agents) {
 			t.Errorf("%d agents received their schedules, want %d", n, len(agents))
+		}
+	})
+}
+
+func TestLocalScheduleIncludesEndOfLastPause(t *testing.T) {
+	t.Parallel()
+	runWithHarness(t, Config{}, func(h *harness) {
+		spec := model.ScheduleSpec{Expressions: []string{"* * * * *"}, Agent: "a", Template: model.Template{Spec: specWithTestDefaults(model.Spec{})}}
+		model.NormalizeScheduleSpec(&spec)
+		h.mustApply(&command.SetSchedule{Name: "s", Spec: spec})
+		until := wallNow().Add(job.Second)
+		h.mustApply(&command.PauseSchedule{Name: "s", Paused: true, Until: until})
+		h.advanceClock(time.Minute)
+		h.mustApply(&command.PauseSchedule{Name: "s"})
+		a := h.connectAgent("a", 1)
+		a.sendMessages(wire.Message{Schedules: &wire.ScheduleSync{}})
+		h.advanceClock(time.Second)
+		var got model.Schedule
+		for _, m := range a.peekInbox() {
+			if m.Schedules != nil {
+				if err := json.Unmarshal(m.Schedules.LocalSchedules[0].ScheduleJSON, &got); err != nil {
+					h.t.Fatal(err)
+				}
+			}
+		}
+		if got.Paused || got.PausedUntil != until {
+			h.t.Errorf("got paused = %t until %s, want a pause that ended at %s", got.Paused, got.PausedUntil, until)
 		}
 	})
 }

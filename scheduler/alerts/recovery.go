@@ -62,8 +62,13 @@ func (r *recoveryCheck) isHidden(p *model.AlertProblem, allNamespaces bool) bool
 			slices.ContainsFunc(r.conditions[scope], func(c *model.AlertProblem) bool { return pauses(c, p) })
 	}
 	s := r.schedule(p)
+	if s == nil || succeededSince(s, p.Since) {
+		return false
+	}
+	// A schedule stays paused until the leader updates it, which can be later than LastResumedAt.
+	mayHaveBeenPaused := s.LastResumedAt != 0 && s.UpdatedAt >= r.report.CheckedAt
 	// An overdue tick is reported as one of three kinds, depending on the state of the schedule's agent.
-	return s != nil && !succeededSince(s, p.Since) && (s.Paused || s.LastResumedAt >= r.report.CheckedAt || health.IsOverdue(r.machine, s, r.now))
+	return s.Paused || mayHaveBeenPaused || health.IsOverdue(r.machine, s, r.now)
 }
 
 // pauses reports whether c is a pause that may cover the jobs of p.

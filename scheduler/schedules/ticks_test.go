@@ -313,6 +313,19 @@ func TestPause(t *testing.T) {
 			h.wantTickHistory("s", "paused 00:00:10-00:00:20 2", "fired 00:00:30")
 		})
 	})
+	for policy, after := range map[job.CatchUpPolicy]string{job.CatchUpAll: "caught_up 00:00:30", job.CatchUpLast: "missed 00:00:30"} {
+		t.Run("catch-up policy "+policy.String()+" applies after a pause that expires without a leader", func(t *testing.T) {
+			runTest(t, func(h *harness) {
+				h.putSchedule("s", "@every 10s", func(s *model.ScheduleSpec) { s.CatchUp.Policy = policy })
+				h.applyCommands(&command.PauseSchedule{Name: "s", Paused: true, Until: job.TimeOf(time.Now().Add(25 * time.Second))})
+				h.stopTerm()
+				time.Sleep(45 * time.Second)
+				h.startTerm()
+				h.advanceClock(time.Second)
+				h.wantTickHistory("s", "paused 00:00:10-00:00:20 2", after, "fired 00:00:40")
+			})
+		})
+	}
 	t.Run("a pause between ticks records nothing", func(t *testing.T) {
 		runTest(t, func(h *harness) {
 			h.putSchedule("s", "@every 10s", nil)

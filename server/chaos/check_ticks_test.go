@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"regexp"
 	"strconv"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 )
@@ -75,6 +76,7 @@ type tickReplay struct {
 	unresolvedTimesChangeAt job.Time
 	queuedTick              job.Time // zero if no tick is queued
 	paused                  bool
+	pausedUntil             job.Time // zero if the most recent pause has no expiry
 	lastResumedAt           job.Time // end of the most recent pause
 	// expectedPauseEventIndex is the Raft log index that the next event must have, or zero if there
 	// is no such requirement. It is set when an event reports that a pause dropped the queued tick.
@@ -200,10 +202,13 @@ func (r *tickReplay) applyEvent(ev job.Event) {
 	r.expectedPauseEventIndex = 0
 	switch ev.Type {
 	case job.SchedulePaused:
-		r.paused = true
+		r.paused, r.pausedUntil = true, 0
+		if until, err := time.Parse(time.RFC3339, ev.Detail); err == nil {
+			r.pausedUntil = max(job.TimeOf(until), r.lastResumedAt)
+		}
 		return
 	case job.ScheduleResumed:
-		r.paused, r.lastResumedAt = false, ev.Time
+		r.paused, r.lastResumedAt = false, min(ev.Time, cmp.Or(r.pausedUntil, ev.Time))
 		return
 	default:
 	}

@@ -219,10 +219,12 @@ func (w *scheduleWorkload) pause(ctx context.Context, r *rand.Rand, t scheduleCa
 	autoResume := r.IntN(2) == 0
 	w.retryUntilDone(ctx, r, "pausing schedule "+t.name, func(ctx context.Context, c *client.Client) error {
 		var until time.Time
+		reason := "chaos"
 		if autoResume {
-			until = time.Now().Add(2500 * time.Millisecond)
+			until = time.Now().Add(2500 * time.Millisecond).Truncate(time.Millisecond)
+			reason = job.TimeOf(until).String() // tickReplay reads the expiry from the pause event
 		}
-		_, err := c.PauseSchedule(ctx, t.name, "chaos", until)
+		_, err := c.PauseSchedule(ctx, t.name, reason, until)
 		if e, ok := errors.AsType[*client.Error](err); ok && autoResume && e.Status == http.StatusBadRequest {
 			return errors.New(e.Detail) // the resume time has already passed; return a plain error, so that retryUntilDone tries again
 		}

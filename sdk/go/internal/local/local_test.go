@@ -101,6 +101,19 @@ func (f *runnerFixture) sendSchedules() {
 	f.deliverToRunner(wire.Message{Schedules: &wire.ScheduleSync{LeaderUnixMillis: int64(now()), LocalSchedules: []wire.LocalSchedule{{ScheduleJSON: text, RecordedThroughMillis: int64(f.startedAt)}}}})
 }
 
+// restartAfterTimedPause pauses the schedule until 150 seconds after the start, and stops the Runner
+// until minute 5. The leader then reports that the pause ended at the given offset from the start.
+func (f *runnerFixture) restartAfterTimedPause(ended job.Duration) {
+	f.scheduleRow.Paused, f.scheduleRow.PausedUntil = true, f.startedAt.Add(150*job.Second)
+	f.sendSchedules()
+	f.killRunner()
+	f.advancePastMinute(5)
+	f.startRunner()
+	f.scheduleRow.Paused, f.scheduleRow.PausedUntil = false, f.startedAt.Add(ended)
+	f.sendSchedules()
+	<-time.After(20 * time.Second)
+}
+
 // advancePastMinute advances the simulated clock to 30 seconds after the given minute.
 func (f *runnerFixture) advancePastMinute(minute time.Duration) {
 	<-time.After(time.Until(f.startedAt.Time().Add(minute*time.Minute + 30*time.Second)))
@@ -293,6 +306,18 @@ func TestRunner(t *testing.T) {
 				f.advancePastMinute(4)
 			},
 			executed: "1 4", reported: "1 completed, 2-3 paused, 4 completed",
+		},
+		{
+			name: "a pause that expires while the agent is down does not cover later ticks",
+			play: func(f *runnerFixture) { f.restartAfterTimedPause(150 * job.Second) },
+
+			executed: "5", reported: "1-2 paused, 3-4 missed, 5 completed",
+		},
+		{
+			name: "a pause that is extended while the agent is down covers the extension",
+			play: func(f *runnerFixture) { f.restartAfterTimedPause(210 * job.Second) },
+
+			executed: "5", reported: "1-3 paused, 4 missed, 5 completed",
 		},
 		{
 			name:  "a pause drops a queued tick",

@@ -210,6 +210,11 @@ func (r *Runner) upsertSchedule(row *model.Schedule, sent job.Time) error {
 	}
 	if s.Row.Paused && !row.Paused {
 		next.ResumedAt = sent
+		if until := s.Row.PausedUntil; until != 0 {
+			// The pause may have expired while the agent was down. If it was extended in the
+			// meantime, the leader reports the later end in row.PausedUntil.
+			next.ResumedAt = min(sent, max(until, row.PausedUntil))
+		}
 	}
 	if err := r.saveSchedule(&next); err != nil {
 		return err
