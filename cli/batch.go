@@ -157,6 +157,15 @@ func nestedBatchesText(n job.NestedCounts) string {
 	return fmt.Sprintf("%d unfinished, %d succeeded, %d failed", n.Unfinished, n.Succeeded, n.Failed)
 }
 
+// nestedBatchesSuffix returns the counts of b's nested batches for the end of a message, or "" if
+// there are none.
+func nestedBatchesSuffix(b *api.Batch) string {
+	if text := nestedBatchesText(b.Batches); text != "" {
+		return "; nested batches: " + text
+	}
+	return ""
+}
+
 // batchCallbackText returns a callback's job type, and its job ID if it has been submitted.
 func batchCallbackText(t *job.Template, jobID job.ID) string {
 	switch {
@@ -211,6 +220,11 @@ func (a *app) waitBatch(ctx context.Context, c *client.Client, id job.ID) error 
 		return nil
 	}
 	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, b.State, bad, textutil.FormatCount(b.Progress.Total, "job"))}
+	if bad == 0 && b.Batches.Failed > 0 {
+		e.Message = fmt.Sprintf("batch %d %s: %s", id, b.State, batchProgressText(b))
+		e.Hint = fmt.Sprintf("list the failed batches with `orrery batch ls --parent %d --state failed,cancelled`", id)
+	}
+	e.Message += nestedBatchesSuffix(b)
 	if b.State == job.BatchFailed && bad > 0 {
 		e.Hint = fmt.Sprintf("list these jobs with `orrery job ls --batch %d --state failed,timed_out,cancelled,expired`; "+
 			"if you retry them and they all complete, the batch succeeds", id)

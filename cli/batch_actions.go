@@ -273,7 +273,7 @@ func (a *app) applyToEachBatch(ctx context.Context, args []string, do func(*clie
 		if a.out.JSONMode {
 			return a.out.PrintJSONLine(b)
 		}
-		a.out.Printf("batch %d %s: %s\n", id, batchStatePhrase(b.State), batchProgressText(b))
+		a.out.Printf("batch %d %s: %s\n", id, batchStatePhrase(b.State), batchProgressText(b)+nestedBatchesSuffix(b))
 		return nil
 	})
 }

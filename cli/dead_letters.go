@@ -248,10 +248,12 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 		} else if missed == 1 {
 			subject = fmt.Sprintf("1 of the %d jobs was", len(ids))
 		}
+		explain := explainUnpurgedJob
 		if cmd.Name() == "redrive" {
-			if err := explainStepJob(cmd.Context(), c, ids); err != nil {
-				return err
-			}
+			explain = explainStepJob
+		}
+		if err := explain(cmd.Context(), c, ids); err != nil {
+			return err
 		}
 		return exit.Failuref("run `orrery dead ls` to list the dead letters", "%s not in the dead-letter queue", subject)
 	}
@@ -265,6 +267,18 @@ func explainStepJob(ctx context.Context, c *client.Client, ids []job.ID) error {
 		if j, err := c.Get(ctx, id); err == nil && j.RunStep != nil && j.State.Terminal() {
 			hint := fmt.Sprintf("retry the step with `orrery run retry %d`; if that run was terminated, start a new run instead", j.RunStep.Run)
 			return exit.Failuref(hint, "job %d cannot be redriven because it executed a step of run %d", id, j.RunStep.Run)
+		}
+	}
+	return nil
+}
+
+// explainUnpurgedJob returns an error for the first of the jobs that is still a dead letter. A purge
+// skips a dead letter only if it has dependents. It returns nil if it finds none.
+func explainUnpurgedJob(ctx context.Context, c *client.Client, ids []job.ID) error {
+	for _, id := range ids {
+		if j, err := c.Get(ctx, id); err == nil && j.State.DeadLetter() {
+			return exit.Failuref("retry the job, or cancel its dependents; `orrery job ls --state scheduled` lists waiting jobs",
+				"cannot delete job %d because dependent jobs are waiting for it to be retried", id)
 		}
 	}
 	return nil

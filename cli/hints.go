@@ -18,6 +18,7 @@ var requestToCommandRules = []struct {
 	{regexp.MustCompile(`POST /v1/jobs/(\d+)/signals/(\S+)`), "orrery job signal $1 $2"},
 	{regexp.MustCompile(`POST /v1/jobs/(\d+)/(retry|promote|resume|cancel)`), "orrery job $2 $1"},
 	{regexp.MustCompile(`GET /v1/jobs\?batch=(\d+)&state=([a-z_,]+)`), "orrery job ls --batch $1 --state $2"},
+	{regexp.MustCompile(`GET /v1/jobs\?state=([a-z_,]+)`), "orrery job ls --state $1"},
 	{regexp.MustCompile(`GET /v1/batches\?parent=(\d+)&state=([a-z_,]+)`), "orrery batch ls --parent $1 --state $2"},
 	{regexp.MustCompile(`POST /v1/batches/(\d+)/close`), "orrery batch close $1"},
 	{regexp.MustCompile(`POST /v1/(queue|type|schedule)s/(\S+)/resume`), "orrery $1 resume $2"},

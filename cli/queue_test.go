@@ -38,7 +38,7 @@ func TestDeadPurge(t *testing.T) {
 		{"no input at prompt", []string{"--all"}, "", exit.Failure, "", []string{`POST /v1/dead-letters/purge?dry_run=true {"filter":{}}`}},
 		{"prompt skipped", []string{"--all", "--yes"}, "", 0, "2 dead letters permanently deleted\n", []string{`POST /v1/dead-letters/purge {"filter":{}}`}},
 		{"by ID", []string{"7", "8"}, "", 0, "2 dead letters permanently deleted\n", []string{`POST /v1/dead-letters/purge {"ids":[7,8]}`}},
-		{"some IDs are not dead letters", []string{"7", "8", "9"}, "", exit.Failure, "2 dead letters permanently deleted\n", []string{`POST /v1/dead-letters/purge {"ids":[7,8,9]}`}},
+		{"some IDs are not dead letters", []string{"7", "8", "9"}, "", exit.Failure, "2 dead letters permanently deleted\n", []string{`POST /v1/dead-letters/purge {"ids":[7,8,9]}`, "GET /v1/jobs/7", "GET /v1/jobs/8", "GET /v1/jobs/9"}},
 		{"dry run", []string{"--all", "--dry-run"}, "", 0, "2 dead letters would be permanently deleted\n", []string{`POST /v1/dead-letters/purge?dry_run=true {"filter":{}}`}},
 	}
 	for _, tt := range tests {
