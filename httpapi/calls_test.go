@@ -271,3 +271,27 @@ func TestSelectionIncludesDisconnectedAgents(t *testing.T) {
 		}
 	})
 }
+
+// lateCaller delivers every reply, and then returns only when the call times out.
+type lateCaller struct{ connectionAwareCaller }
+
+func (c lateCaller) CallAgents(ctx context.Context, req *agentconn.CallAgentsRequest, onMessage func(model.Key, *wire.Message) error) error {
+	if err := c.connectionAwareCaller.CallAgents(ctx, req, onMessage); err != nil {
+		return err
+	}
+	<-ctx.Done()
+	return context.Cause(ctx)
+}
+
+func TestCallWithEveryReplyDoesNotTimeOut(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := newCallTestAPI(t)
+		a.reconfigure(func(c *Config) { c.Caller = lateCaller{} })
+		for _, limit := range []string{"timeout=1s", "idle_timeout=1s"} {
+			if body := string(a.post("/v1/call/echo?target=all&"+limit, "1").wantStatus(200).body); !strings.Contains(body, "all_replied") {
+				t.Errorf("%s: got %s", limit, body)
+			}
+		}
+	})
+}

@@ -72,6 +72,8 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 		end.Reason = "max_replies"
 	case errors.Is(err, errSentinelSeen):
 		end.Reason = "sentinel"
+	case (errors.Is(err, errCallTimedOut) || errors.Is(err, errCallStalled)) && len(end.UnresponsiveAgents)+len(report.offlineReplies) == 0:
+		// The last reply arrived just as the timer fired.
 	case errors.Is(err, errCallTimedOut):
 		end.Reason = "timeout"
 	case errors.Is(err, errCallStalled):
