@@ -100,8 +100,9 @@ func (ha *harness) commandSubmission(steps int) api.Submission {
 	}
 }
 
-// startOverdueCommand submits a command that will outlast its timeout, and returns the agent that
-// is running it. It returns nil if no agent starts the command within two seconds.
+// startOverdueCommand submits a command that will outlast its timeout, or on every other call
+// its lease, and returns the agent that is running it.
+// It returns nil if no agent starts the command within two seconds.
 //
 // The caller then pauses that agent while the command is running. A randomly chosen agent would
 // rarely be in the middle of such a command, because the commands are short.
@@ -110,6 +111,10 @@ func (ha *harness) startOverdueCommand(ctx context.Context, r *rand.Rand) *agent
 	defer cancel()
 	s, c := ha.commandSubmission(300), ha.jobWorkload.newShuffledClient(r, credentials.submitter)
 	s.Lease, s.Timeout, s.MaxAttempts = 8*time.Second, time.Second, 4
+	if ha.overdueCommands.Add(1)%2 == 0 {
+		s = ha.commandSubmission(400)
+		s.Lease = defaultLease
+	}
 	j, err := c.Submit(ctx, s)
 	for err == nil && j.State != job.Running && ctxutil.Sleep(ctx, 50*time.Millisecond) {
 		j, err = c.Get(ctx, j.ID)

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -102,6 +103,8 @@ type harness struct {
 	faultCounts               map[string]int // by fault name
 	leaderKills               []leaderKill   // used to measure failover time
 	recoveryTimes             []time.Duration
+	// overdueCommands counts the calls of startOverdueCommand.
+	overdueCommands atomic.Int64
 }
 
 // agentWorkloads holds the workloads for calls, streamed output and twins.

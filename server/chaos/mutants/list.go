@@ -139,7 +139,7 @@ func (p *Proposer) encodeEntry(`},
 	},
 	{
 		name: "grace", removedSafeguard: "a command gets its grace period after its lease has expired",
-		detectingInvariants: "12", chaosFaults: "agent-pause", chaosRunDuration: "25s",
+		detectingInvariants: "12", chaosFaults: "agent-pause", chaosRunDuration: "40s",
 		needsRootReason: "to run commands on agents",
 		sourceEdits: []sourceEdit{
 			{"sdk/go/agent/builtin/exec.go", "			left, changed := p.job.Lease()\n", "			left, changed := p.job.Lease()\n			left += h.cfg.Grace\n"},
