@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -89,6 +90,9 @@ func (w *workdir) collectOutputs(patterns []string) (map[string]payloads.Content
 		if err != nil {
 			return nil, badPayloadError("has the invalid pattern %q in outputs", pattern)
 		}
+		if _, err := w.root.Lstat(pattern); err == nil && !isLiteral { // a name such as "report[1].txt"
+			names = slices.Compact(slices.Sorted(slices.Values(append(names, path.Clean(pattern)))))
+		}
 		if len(names) == 0 && isLiteral {
 			return nil, newHandlerError("output_file_missing", "the program did not create the output file %s", pattern)
 		}
@@ -137,8 +141,18 @@ func (w *workdir) readFile(name string, maxBytes int64) ([]byte, error) {
 	return data, nil
 }
 
+// remove deletes the directory, even if the program has made its subdirectories read-only.
 func (w *workdir) remove() {
 	if w.root != nil {
+		if errors.Is(os.RemoveAll(w.path), fs.ErrPermission) && os.Geteuid() != 0 {
+			_ = os.Chmod(w.path, 0o700) //nolint:gosec // a directory needs the execute bit
+			_ = fs.WalkDir(w.root.FS(), ".", func(name string, d fs.DirEntry, _ error) error {
+				if d != nil && d.IsDir() {
+					_ = w.root.Chmod(name, 0o700)
+				}
+				return nil
+			})
+		}
 		_ = w.root.Close()
 	}
 	_ = os.RemoveAll(w.path)
