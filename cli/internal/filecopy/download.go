@@ -8,7 +8,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"strings"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/internal/filetree"
@@ -27,7 +26,7 @@ func (c *copier) download(ctx context.Context, source, target string, multipleSo
 		return exit.Usagef("%s is a directory; use --recursive to copy it", source)
 	}
 	old := lookupLocal(os.Stat, target)
-	if multipleSources || !e.isDir() && (old.isDir() || strings.HasSuffix(target, "/")) {
+	if multipleSources || copiesInto(source, target, e.isDir(), old.isDir()) {
 		target = filepath.Join(target, baseName(source, false))
 		old = lookupLocal(os.Lstat, target)
 	}

@@ -38,7 +38,7 @@ func (c *copier) upload(ctx context.Context, source, target string, multipleSour
 	if err != nil {
 		return err
 	}
-	if multipleSources || !e.isDir() && (old.isDir() || strings.HasSuffix(target, "/")) {
+	if multipleSources || copiesInto(source, target, e.isDir(), old.isDir()) {
 		target = path.Join(target, baseName(source, true))
 		if old, err = c.lookupRemote(ctx, target, statOptions{}); err != nil {
 			return err
@@ -141,4 +141,14 @@ func (c *copier) uploadFile(ctx context.Context, f *os.File, target string, old 
 		part := sha256.Sum256(buf[:n])
 		args["offset"], args["data"], args["data_sha256"] = offset, map[string][]byte{"base64": buf[:n]}, hex.EncodeToString(part[:])
 	}
+}
+
+// copiesInto reports whether a single source is copied into the target directory under its own name.
+// Otherwise, the target is the name of the copy. As in rsync, "dir/" stands for a directory's contents.
+func copiesInto(source, target string, sourceIsDir, targetIsDir bool) bool {
+	if !sourceIsDir {
+		return targetIsDir || strings.HasSuffix(target, "/")
+	}
+	_, name := path.Split(source)
+	return strings.HasSuffix(target, "/") && name != "" && name != "." && name != ".."
 }
