@@ -79,6 +79,14 @@ var scenarios = append([]weightedGenerator{
 		g.delete("/v1/schedules/spare")
 		g.delete("/v1/schedules/spare-local")
 	}},
+	{0, func(g *opBuilder) { // a schedule changes from a job to a workflow while a tick is queued
+		g.put("/v1/workflows/edited", g.workflowWithMarkerStep("edited", jsonObject{"delay": "1s"}))
+		g.put("/v1/schedules/edited", jsonObject{"expressions": "@every 2s", "overlap": "queue_one", "template": jsonObject{"type": "work", "payload": jsonObject{"ms": 5000}}})
+		g.sleep(5 * time.Second)
+		g.patch("/v1/schedules/edited", jsonObject{"expressions": "@yearly", "template": nil, "workflow": "edited"})
+		g.sleep(6 * time.Second)
+		g.delete("/v1/schedules/edited")
+	}},
 	{1, func(g *opBuilder) { // a triggered run and a signaled run
 		trigger := jsonObject{"name": "spare", "event": jsonObject{"type": "limit.set"}}
 		g.put("/v1/workflows/spare", withFields(g.workflowWithMarkerStep("spare", jsonObject{"wait": jsonObject{"signal": "go", "timeout": "2s"}}), jsonObject{"triggers": []jsonObject{trigger}}))

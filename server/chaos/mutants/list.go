@@ -213,7 +213,7 @@ func (p *Proposer) encodeEntry(`},
 	},
 	{
 		name: "schedule-edit", removedSafeguard: "a queued tick ignores an edit of its schedule's target",
-		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
+		testPackage: "./server/simulation", testNamePrefix: "TestEveryCommandKind",
 		sourceEdits: []sourceEdit{
 			{"fsm/apply_schedule.go", "	if next.Queued != 0 {\n		next.QueuedRun = c.QueuedRunSpec", "	if false {\n		next.QueuedRun = c.QueuedRunSpec"},
 			{"fsm/apply_tick.go", `if !matchesScheduleTarget(s, run) {`, `if false {`},
