@@ -356,3 +356,23 @@ func TestExportOfAPayloadBeyondTheYAMLLimits(t *testing.T) {
 		`{"kind":"schedule","name":"s","expressions":"@yearly","template":{"type":"t","payload":[`+strings.Repeat("1e-200,", 2500)+`0]}}`)
 	f.apply(api.ApplyRequest{Files: f.exportAll()}, "")
 }
+
+func TestApplyNeverShortensRetentionByAccident(t *testing.T) {
+	t.Parallel()
+	f, plain := newApplyFixture(t), api.ApplyRequest{}
+	j, err := f.Submit(t.Context(), api.Submission{Type: "t", Queue: "q"})
+	mustSucceed(t, err)
+	_, err = f.Cancel(t.Context(), j.ID, "")
+	mustSucceed(t, err)
+	const shorter, exemption = "{kind: settings, retention_cancelled: 1h}", "{kind: type, name: t, retention: {cancelled: 90d}}"
+	f.apply(plain, "retention: cancelled jobs of type t .*", shorter, exemption)
+	f.apply(plain, "create type t", exemption)
+	f.apply(plain, "update settings ", shorter, exemption)
+
+	for _, resource := range []string{"kind: queue\nname: q", "kind: type\nname: t", "kind: namespace\nname: n"} {
+		f.apply(plain, "(create|update) .*", resource+"\nretention: {completed: 30d, cancelled: 90d}")
+		f.apply(plain, ".*omitting retention.cancelled .*", resource+"\nretention: {completed: 30d}")
+		f.apply(plain, ".*omitting retention .*", resource+"\nretention:")
+		f.apply(plain, "update .*", resource+"\nretention: {completed: 30d, cancelled: null}")
+	}
+}

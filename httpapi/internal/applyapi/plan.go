@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
@@ -70,6 +69,9 @@ func (p *plan) build(ctx context.Context) error {
 			return err
 		}
 		d.unload()
+	}
+	if len(p.problems) == 0 {
+		p.checkRetentionOrder()
 	}
 	if err := p.warnAboutMissingReferences(ctx); err != nil {
 		return err
@@ -152,7 +154,7 @@ func (p *plan) put(ctx context.Context, d *document) (err error) {
 		return conflictf("the set %s manages it; remove it from these files, or use --take-over to move it to %s", owner, p.set)
 	}
 	if name := omittedRetention(before, d.fields); name != "" {
-		return conflictf("omitting %s would reset it, which can delete finished jobs; add its current value, or write \"%s: null\" to reset it", name, name)
+		return conflictf("omitting %s would reset it, which can delete finished jobs; add its current value, or set it to null to reset it", name)
 	}
 	after, willRunAs, err := definitionOf(ctx, m, d)
 	if err != nil {
@@ -179,20 +181,6 @@ func (p *plan) put(ctx context.Context, d *document) (err error) {
 
 func conflictf(format string, args ...any) error {
 	return job.Errorf(job.Conflict, "resource_conflict", format, args...)
-}
-
-// omittedRetention returns the name of a retention field that only the stored definition has, or "".
-func omittedRetention(stored, fields *yaml.Node) string {
-	if stored == nil {
-		return ""
-	}
-	for pair := range slices.Chunk(stored.Content, 2) {
-		// A workflow's retention is copied into each run, so changing it affects no existing run.
-		if name := pair[0].Value; strings.HasPrefix(name, "retention") && field(fields, name) == nil && field(stored, "steps") == nil {
-			return name
-		}
-	}
-	return ""
 }
 
 func sameFields(a, b *yaml.Node) bool {
