@@ -46,10 +46,13 @@ type Config struct {
 	// the Timeout field of the http.Client, because that timeout would interrupt long polls and
 	// streams.
 	HTTP *http.Client
-	// Timeout limits the duration of each request. The default is 30 seconds. For a long poll, the
+	// Timeout limits the duration of each try. The default is 30 seconds. For a long poll, the
 	// requested wait time is added to Timeout. For a stream, Timeout applies only until the
 	// response starts. Timeout also limits how long a request is retried while the cluster is
 	// overloaded, or after a node reports that it is starting or shutting down.
+	//
+	// If there are several addresses and a node does not respond within half of Timeout, a request
+	// that is safe to retry goes to the next node, which gets the whole Timeout.
 	Timeout time.Duration
 	// UserAgent is the value of the User-Agent header. The default is "orrery-client".
 	UserAgent string

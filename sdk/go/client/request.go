@@ -47,6 +47,8 @@ type request struct {
 	longPollWait time.Duration
 	// idempotent means that the request is safe to retry. GET requests are always idempotent.
 	idempotent bool
+	// failOverEarly makes a try wait only half of the request timeout for the response to start.
+	failOverEarly bool
 	// If streamsResponse is true, the request timeout stops applying once the response starts. If
 	// lastEventID is set, an event stream resumes after the event with that ID.
 	streamsResponse bool
@@ -148,6 +150,10 @@ func (r *request) prepare() (body []byte, err error) {
 // A response with status 429 does not count as a try. After a 429, doWithRetry waits and repeats
 // the request until the request timeout expires. It also continues until then if a node reports that
 // it is starting or shutting down, because a rolling restart can affect each node in turn.
+//
+// A node that is frozen or has lost power leaves its connections open, so a request that can fail
+// over does so after half of the timeout. The request may only be slow, so the tries then start
+// again, each with the whole timeout.
 func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, error) {
 	body, err := r.prepare()
 	if err != nil {
@@ -155,6 +161,7 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 	}
 	var outcome error // set if a failed try may have taken effect; a later rejection must not hide this error
 	tries := max(2, len(c.nodeAddrs))
+	r.failOverEarly = r.idempotent && len(c.nodeAddrs) > 1
 	start := time.Now()
 	unreachable, restarting := 0, false
 	var reached error // the latest error from a reachable node, which explains more than a failed connection
@@ -174,17 +181,15 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 		if r.method != http.MethodGet && !e.rejectedWithoutEffect() {
 			outcome = err
 		}
+		if r.failOverEarly && errors.Is(e, errRequestTimeout) {
+			r.failOverEarly, try, unreachable = false, 0, 0
+			c.failOverFrom(at)
+			continue
+		}
 		if e.Status == http.StatusTooManyRequests {
 			// The cluster is overloaded and did not record the request. Any other node would reject
 			// the request too, so wait and retry instead of failing over.
-			d := overloadDelay(e.RetryAfter)
-			if time.Since(start)+d > c.requestTimeout {
-				return nil, cmp.Or(outcome, err)
-			}
-			if c.onThrottled != nil {
-				c.onThrottled(e)
-			}
-			if err := sleep(ctx, d); err != nil {
+			if err := c.waitWhileOverloaded(ctx, e, start, cmp.Or(outcome, err)); err != nil {
 				return nil, err
 			}
 			try--
@@ -216,6 +221,19 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 			return nil, err
 		}
 	}
+}
+
+// waitWhileOverloaded waits before the retry of a request that was rejected with e. If the wait would
+// end more than the request timeout after start, it returns finalErr immediately.
+func (c *Client) waitWhileOverloaded(ctx context.Context, e *Error, start time.Time, finalErr error) error {
+	d := overloadDelay(e.RetryAfter)
+	if time.Since(start)+d > c.requestTimeout {
+		return finalErr
+	}
+	if c.onThrottled != nil {
+		c.onThrottled(e)
+	}
+	return sleep(ctx, d)
 }
 
 // minSilenceBeforeFailover applies to a request that the caller cancels. If the node has not
@@ -281,7 +299,12 @@ func canRetry(e *Error, idempotent bool) bool {
 // *Error, or the context's cause if ctx is done.
 func (c *Client) sendOnce(ctx context.Context, addr string, r request, body []byte) (*http.Response, error) {
 	inner, cancel := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(c.requestTimeout+r.longPollWait, func() { cancel(errRequestTimeout) })
+	timeout := c.requestTimeout + r.longPollWait
+	deadline := time.Now().Add(timeout)
+	if r.failOverEarly {
+		timeout -= c.requestTimeout / 2
+	}
+	timer := time.AfterFunc(timeout, func() { cancel(errRequestTimeout) })
 	stop := func() {
 		timer.Stop()
 		cancel(nil)
@@ -327,6 +350,7 @@ func (c *Client) sendOnce(ctx context.Context, addr string, r request, body []by
 		}
 		return nil, transportError(addr, err)
 	}
+	timer.Reset(time.Until(deadline))
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
 		defer stop()
 		defer resp.Body.Close()

@@ -9,9 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
+// CreateToken is not safe to retry, so its first call fails.
 func TestLaterRequestsUseNextNodeAfterTimeout(t *testing.T) {
 	// The kernel accepts connections for a frozen node, but the node never reads them.
 	frozen, err := net.Listen("tcp", "127.0.0.1:0")
@@ -35,10 +37,10 @@ func TestLaterRequestsUseNextNodeAfterTimeout(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), limit.caller)
 			defer cancel()
-			if _, err := c.Signal(ctx, 1, "go", nil); err == nil {
+			if _, err := c.CreateToken(ctx, api.TokenRequest{}); err == nil {
 				t.Fatal("the request to the frozen node succeeded")
 			}
-			if _, err := c.Signal(t.Context(), 1, "go", nil); err != nil {
+			if _, err := c.CreateToken(t.Context(), api.TokenRequest{}); err != nil {
 				t.Fatalf("the request after the timeout failed: %v", err)
 			}
 		})

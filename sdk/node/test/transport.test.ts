@@ -62,12 +62,10 @@ it("sends later requests to the next node after a timeout", async (t) => {
 	await Promise.all(servers.map((server) => once(server.listen(0, "127.0.0.1"), "listening")));
 	t.after(() => servers.forEach((server) => server.close().closeAllConnections()));
 	const addrs = servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`);
-	for (const method of ["GET", "POST"] as const) {
-		const client = new Client({ addrs, timeout: 1000 });
-		t.after(() => client.close());
-		await assert.rejects(client.request(method, "/v1/jobs"), { code: "no_response" });
-		assert.deepEqual(await client.request(method, "/v1/jobs"), {});
-	}
+	const client = new Client({ addrs, timeout: 1000 });
+	t.after(() => client.close());
+	await assert.rejects(client.request("POST", "/v1/call/t"), { code: "no_response" });
+	assert.deepEqual(await client.request("POST", "/v1/call/t"), {});
 });
 
 it("leaves a frozen node even if every request is aborted before the timeout", async (t) => {
@@ -80,4 +78,31 @@ it("leaves a frozen node even if every request is aborted before the timeout", a
 		await client.request("GET", "/v1/cluster", { signal: AbortSignal.timeout(600) }).catch((error: Error) => assert.equal(error.name, "TimeoutError"));
 	}
 	assert.deepEqual(await client.request("GET", "/v1/cluster", { signal: AbortSignal.timeout(10_000) }), {});
+});
+
+it("retries on the next node if an established connection becomes silent", async (t) => {
+	const ids: unknown[] = [];
+	const servers = [0, 1].map((i) =>
+		http.createServer((req, res) => {
+			if (ids.push(req.headers["orrery-request-id"]) === 1 || i === 1) {
+				res.end(String(i));
+			}
+		}),
+	);
+	await Promise.all(servers.map((server) => once(server.listen(0, "127.0.0.1"), "listening")));
+	t.after(() => servers.forEach((server) => server.close().closeAllConnections()));
+	const client = new Client({ addrs: servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`), timeout: 2000 });
+	t.after(() => client.close());
+	assert.equal(await client.request("POST", "/v1/jobs"), 0);
+	assert.equal(await client.request("POST", "/v1/jobs"), 1);
+	assert.equal(ids[1], ids[2]);
+});
+
+it("gives a slow node the whole timeout if the other nodes are down", async (t) => {
+	const server = http.createServer((_, res) => setTimeout(() => res.end("{}"), 1100));
+	await once(server.listen(0, "127.0.0.1"), "listening");
+	t.after(() => server.close().closeAllConnections());
+	const client = new Client({ addrs: ["127.0.0.1:1", `127.0.0.1:${(server.address() as AddressInfo).port}`], timeout: 2000 });
+	t.after(() => client.close());
+	assert.deepEqual(await client.request("POST", "/v1/jobs"), {});
 });

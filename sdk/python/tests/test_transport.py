@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import unittest
+from contextlib import closing, suppress
 
 import orrery
 
@@ -34,3 +36,42 @@ class RetryTest(unittest.IsolatedAsyncioTestCase):
             with self.assertRaises(orrery.Error if method == "GET" else orrery.OutcomeUnknown):
                 await client.request(method, path)
             self.assertEqual(len(received), tries, f"{method} {path}")
+
+
+class SilentNodeTest(unittest.IsolatedAsyncioTestCase):
+    async def start_node(self, request_ids: list[bytes], *, responses: int = 9, delay: float = 0) -> str:
+        """Starts a node that becomes silent after some responses, and keeps its connections open."""
+
+        async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            nonlocal responses
+            with closing(writer), suppress(asyncio.IncompleteReadError, ConnectionError, asyncio.CancelledError):
+                while True:
+                    request_ids.extend(re.findall(rb"Request-Id: (\w+)", await reader.readuntil(b"\r\n\r\n")))
+                    if (responses := responses - 1) >= 0:
+                        await asyncio.sleep(delay)
+                        writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
+
+        server = await asyncio.start_server(serve, "127.0.0.1", 0)
+        self.addCleanup(server.close)
+        return f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+
+    async def test_async_client_retries_on_next_node(self) -> None:
+        ids: list[bytes] = []
+        addresses = [await self.start_node(ids, responses=1), await self.start_node(ids)]
+        async with orrery.AsyncClient(addresses, timeout=2) as client:
+            for _ in range(2):
+                await client.request("POST", "/v1/jobs")
+        self.assertEqual(ids[1], ids[2])
+
+    async def test_sync_client_retries_on_next_node(self) -> None:
+        ids: list[bytes] = []
+        addresses = [await self.start_node(ids, responses=1), await self.start_node(ids)]
+        with orrery.Client(addresses, timeout=2) as client:
+            for _ in range(2):
+                await asyncio.to_thread(client.request, "POST", "/v1/jobs")
+        self.assertEqual(ids[1], ids[2])
+
+    async def test_slow_node_gets_whole_timeout_if_others_are_down(self) -> None:
+        ids: list[bytes] = []
+        async with orrery.AsyncClient(["127.0.0.1:1", await self.start_node(ids, delay=1.1)], timeout=2) as client:
+            self.assertEqual(await client.request("POST", "/v1/jobs"), {})

@@ -14,6 +14,9 @@ import { optionalDuration, toQuery, type ListOptions, type ReadOptions } from ".
 import { readResumable } from "./streams.js";
 import type { Upload } from "./upload.js";
 
+/** How long a node may take to replicate an upload, in milliseconds, in addition to the timeout. */
+const replicationWait = 120_000;
+
 /** Options for uploading an artifact. */
 export interface UploadOptions extends Abortable {
 	/** A label of up to 255 bytes. For a file, it defaults to the file's name. */
@@ -56,7 +59,7 @@ export class Artifacts {
 			hash.update(chunk);
 		}
 		const query = toQuery({ name: name ?? (isFile && basename(source)), retention: optionalDuration(retention) });
-		return this.#api.transport.json({ method: "PUT", path: path(`sha256:${hash.digest("hex")}`), query, upload, retryable: true, signal });
+		return this.#api.transport.json({ method: "PUT", path: path(`sha256:${hash.digest("hex")}`), query, upload, wait: replicationWait, retryable: true, signal });
 	}
 
 	/**

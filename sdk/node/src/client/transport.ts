@@ -37,6 +37,9 @@ export interface ClientOptions extends ConnectOptions {
 	/**
 	 * Milliseconds to wait for each response, in addition to any long-poll time. It also limits how
 	 * long a request is retried while the cluster is overloaded or a node is restarting. Defaults to 30,000.
+	 *
+	 * If there are several addresses and a node does not respond within half of this time, a request
+	 * that is safe to retry goes to the next node, which gets the whole timeout.
 	 */
 	timeout?: number;
 }
@@ -125,6 +128,10 @@ export class Transport {
 	 * request that is safe to retry gets two tries even if there is only one node. If a node reports
 	 * that it is starting or shutting down, the tries continue until the timeout, because a rolling
 	 * restart can affect each node in turn.
+	 *
+	 * A node that is frozen or has lost power leaves its connections open, so a request that can fail
+	 * over does so after half of the timeout. The request may only be slow, so the tries then start
+	 * again, each with the whole timeout.
 	 */
 	async send(r: Request): Promise<http.IncomingMessage> {
 		const headers = withTraceparent({ ...this.#headers, ...r.headers });
@@ -147,12 +154,14 @@ export class Transport {
 		const startedAt = performance.now();
 		let outcome: OrreryError | undefined; // set if a failed try may have taken effect; later errors must not hide this error
 		let restarting = false;
+		let failOverEarly = isRetryable(r) && this.#nodes.length > 1;
+		const timeout = this.timeout + (r.wait ?? 0);
 		for (let n = 1; ; n++) {
 			const index = this.#current;
 			const node = this.#nodes[index]!;
 			node.silentSince ??= performance.now();
 			try {
-				const response = await node.send(r, headers, this.timeout + (r.wait ?? 0));
+				const response = await node.send(r, headers, failOverEarly ? timeout - this.timeout / 2 : timeout, timeout);
 				node.silentSince = undefined;
 				return response;
 			} catch (error) {
@@ -167,6 +176,12 @@ export class Transport {
 				node.silentSince = undefined;
 				if (r.method !== "GET" && !hadNoEffect(error)) {
 					outcome = error;
+				}
+				if (failOverEarly && error.cause === timeoutError) {
+					failOverEarly = false;
+					n = 0;
+					this.#failOverFrom(index);
+					continue;
 				}
 				if (error.status === 429) {
 					// The cluster is overloaded, so wait and then retry the same node. Retrying is
@@ -187,8 +202,8 @@ export class Transport {
 				const retry = (n < tries || (restarting && performance.now() - startedAt + delay <= this.timeout)) && canRetry(error, r);
 				// A frozen node still accepts connections, so later requests must avoid a node that
 				// did not respond, even if this request is not retried.
-				if ((retry || error.code === "no_response") && this.#current === index) {
-					this.#current = (index + 1) % this.#nodes.length;
+				if (retry || error.code === "no_response") {
+					this.#failOverFrom(index);
 				}
 				if (!retry) {
 					throw outcome ?? error;
@@ -199,6 +214,17 @@ export class Transport {
 			}
 		}
 	}
+
+	/** Selects the node after the one at `index`, unless another request has already failed over. */
+	#failOverFrom(index: number): void {
+		if (this.#current === index) {
+			this.#current = (index + 1) % this.#nodes.length;
+		}
+	}
+}
+
+function isRetryable(r: Request): boolean {
+	return r.retryable === true || r.method === "GET";
 }
 
 /**
@@ -214,7 +240,7 @@ function canRetry(error: OrreryError, r: Request): boolean {
 	if (error.notSent) {
 		return true;
 	}
-	if (!r.retryable && r.method !== "GET") {
+	if (!isRetryable(r)) {
 		return false;
 	}
 	return (error.code === "no_response" && error.cause !== timeoutError) || error.status === 503 || error.code === "outcome_unknown";
@@ -253,7 +279,7 @@ class NodeConnection {
 	 * Sends the request once, without retrying. The promise rejects with an OrreryError, or with
 	 * the abort reason if `r.signal` is aborted.
 	 */
-	send(r: Request, headers: Record<string, string>, timeout: number): Promise<http.IncomingMessage> {
+	send(r: Request, headers: Record<string, string>, headersTimeout: number, bodyTimeout: number): Promise<http.IncomingMessage> {
 		return new Promise((resolve, reject) => {
 			const { signal } = r;
 			if (signal?.aborted) {
@@ -267,7 +293,7 @@ class NodeConnection {
 			let cancelResponseTimeout = () => {};
 			const restartResponseTimeout = () => {
 				cancelResponseTimeout();
-				cancelResponseTimeout = deadline(timeout, () => req.destroy(timeoutError));
+				cancelResponseTimeout = deadline(headersTimeout, () => req.destroy(timeoutError));
 			};
 			restartResponseTimeout();
 			const unsubscribe = onAbort(signal, () => req.destroy());
@@ -293,8 +319,9 @@ class NodeConnection {
 			});
 			req.on("response", (response) => {
 				response.once("close", cleanup);
-				if (r.stream) {
-					cancelResponseTimeout();
+				cancelResponseTimeout();
+				if (!r.stream) {
+					cancelResponseTimeout = deadline(bodyTimeout, () => req.destroy(timeoutError));
 				}
 				const status = response.statusCode ?? 0;
 				if (status >= 200 && status < 300) {

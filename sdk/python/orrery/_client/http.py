@@ -33,9 +33,8 @@ def connection_options(config: Config, address: str) -> dict[str, Any]:
     return {"verify": config.tls.context(address) or _UNUSED_CONTEXT, "limits": _LIMITS, "trust_env": False}
 
 
-def to_httpx(config: Config, address: str, request: Request) -> httpx.Request:
-    silence = config.timeout + request.wait
-    timeout = {"connect": min(_CONNECT_TIMEOUT, config.timeout), "read": silence, "write": silence}
+def to_httpx(config: Config, address: str, request: Request, max_silence: float) -> httpx.Request:
+    timeout = {"connect": min(_CONNECT_TIMEOUT, config.timeout), "read": max_silence, "write": max_silence}
     try:
         url = _parse_url(address + request.target)
     except httpx.InvalidURL as exc:
@@ -50,7 +49,9 @@ def is_upload(request: Request) -> bool:
     return request.retryable and not small
 
 
-def send_upload(config: Config, address: str, request: Request, abandoned: threading.Event) -> httpx.Response:
+def send_upload(
+    config: Config, address: str, request: Request, max_silence: float, abandoned: threading.Event
+) -> httpx.Response:
     """Sends a request on a blocking socket and reads the response. Setting `abandoned` stops a streamed body.
 
     A node rejects an oversized body without reading it and closes the connection. A blocking
@@ -60,7 +61,7 @@ def send_upload(config: Config, address: str, request: Request, abandoned: threa
         request = copy.copy(request)
         request.content = itertools.takewhile(lambda _: not abandoned.is_set(), request.content)
     with httpx.HTTPTransport(**connection_options(config, address)) as connection:
-        response = connection.handle_request(to_httpx(config, address, request))
+        response = connection.handle_request(to_httpx(config, address, request, max_silence))
         response.read()
         return response
 

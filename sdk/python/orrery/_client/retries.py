@@ -18,6 +18,10 @@ class Retries:
 
     If a node reports that it is starting or shutting down, the tries continue until the timeout,
     because a rolling restart can affect each node in turn.
+
+    A node that is frozen or has lost power leaves its connections open, so a request that can fail
+    over does so after half of the timeout. The request may only be slow, so the tries then start
+    again, each with the whole timeout.
     """
 
     def __init__(self, request: Request, config: Config) -> None:
@@ -25,9 +29,16 @@ class Retries:
         self._addresses = config.addresses
         self._deadline = time.monotonic() + config.timeout
         self._tries = max(2, len(config.addresses))
+        self._timeout = config.timeout
+        self._fail_over_early = request.retryable and len(config.addresses) > 1
         self._unreachable = 0
         self._restarting = False
         self._outcome: Error | None = None  # the latest error after which the request may have taken effect
+
+    @property
+    def max_silence(self) -> float:
+        """The seconds for which the node may send nothing during the next try."""
+        return self._request.wait + (self._timeout / 2 if self._fail_over_early else self._timeout)
 
     def delay_or_raise(self, error: Error) -> float:
         """Returns the seconds to wait before the next try, or raises the request's final error."""
@@ -41,6 +52,9 @@ class Retries:
         self._unreachable += error.code == "unreachable"
         if self._request.writes and not isinstance(error, _NO_EFFECT_ERRORS):
             self._outcome = error
+        if self._fail_over_early and error.code == "slow":
+            self._fail_over_early, self._tries, self._unreachable = False, len(self._addresses), 0
+            return 0
         self._restarting |= error.code in ("node_joining", "shutting_down")
         delay = min(max(error.retry_after, 0.2), 2)
         exhausted = self._tries <= 0 and (not self._restarting or time.monotonic() + delay > self._deadline)

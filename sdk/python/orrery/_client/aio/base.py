@@ -54,6 +54,8 @@ class BaseClient:
             namespace: The namespace for all requests (ORRERY_NAMESPACE, or else "default").
             timeout: Seconds for which a node may send nothing, in addition to any long-poll time.
                 It also limits how long a request is retried while the cluster is overloaded.
+                With several addresses, a request that is safe to retry goes to the next node after
+                half of this time. That node gets the whole timeout.
             ca_file: A PEM file with CA certificates to trust instead of the system's (ORRERY_CA_FILE).
             ssl_context: A custom TLS context. It cannot be combined with ca_file.
             insecure: Allows sending the token over plain HTTP to other machines (ORRERY_INSECURE).

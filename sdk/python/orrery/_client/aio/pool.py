@@ -32,11 +32,11 @@ class Pool:
         self._idle: deque[httpx.AsyncHTTPTransport] = deque()
         self._closed = False
 
-    async def send(self, request: Request) -> Response:
+    async def send(self, request: Request, max_silence: float) -> Response:
         """Sends a request once, and returns when the response headers arrive."""
         if is_upload(request):
-            return await self._upload(request)
-        message = to_httpx(self._config, self.address, request)
+            return await self._upload(request, max_silence)
+        message = to_httpx(self._config, self.address, request, max_silence)
         # The node may be closing an idle connection, so use one only if the request can be resent.
         connection = self._take_idle() if request.retryable else None
         connection = connection or httpx.AsyncHTTPTransport(**connection_options(self._config, self.address))
@@ -49,11 +49,13 @@ class Pool:
                 await self._close_idle()  # they are probably broken too, and the retry must not use one
             raise
 
-    async def _upload(self, request: Request) -> Response:
+    async def _upload(self, request: Request, max_silence: float) -> Response:
         abandoned = threading.Event()
         try:
             with translate_errors(self.address):
-                response = await runtime.run_blocking(send_upload, self._config, self.address, request, abandoned)
+                response = await runtime.run_blocking(
+                    send_upload, self._config, self.address, request, max_silence, abandoned
+                )
             return Response(self, None, response)
         finally:
             abandoned.set()

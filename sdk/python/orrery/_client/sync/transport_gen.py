@@ -60,7 +60,7 @@ class Transport:
         retries, index = Retries(request, self._config), self._current.index
         while True:
             try:
-                response = self._send_to(index, request)
+                response = self._send_to(index, request, retries.max_silence)
                 return response if stream else response.read_all()
             except Error as exc:
                 if is_node_failure(exc):
@@ -70,13 +70,13 @@ class Transport:
                 delay = retries.delay_or_raise(exc)
             runtime.sleep(delay)
 
-    def _send_to(self, index: int, request: Request) -> Response:
+    def _send_to(self, index: int, request: Request, max_silence: float) -> Response:
         """Sends a request once. If it is cancelled while the node is silent, later requests go to the next node."""
         current = self._current
         if current.silent_since is None:
             current.silent_since = time.monotonic()
         try:
-            response = _send_once(self._pools[index], request)
+            response = _send_once(self._pools[index], request, max_silence)
         except Exception:
             current.silent_since = None
             raise
@@ -90,8 +90,8 @@ class Transport:
         return response
 
 
-def _send_once(pool: Pool, request: Request) -> Response:
-    response = pool.send(request)
+def _send_once(pool: Pool, request: Request, max_silence: float) -> Response:
+    response = pool.send(request, max_silence)
     if 200 <= response.status < 300:
         return response
     raise error_from_response(pool.address, response.status, response.headers, response.read_all())
