@@ -166,7 +166,8 @@ func (a *app) printImportedCrontabs(importer *crontab.Importer, cfg *crontab.Con
 		return exit.Failuref("", "found no crontab entries that can be converted")
 	}
 	a.out.StderrPrintf("schedules: %d, alerts: %d, dialect: %s, default time zone: %s\n", len(importer.Schedules), len(importer.Alerts), cfg.Dialect, cfg.Timezone)
-	a.out.StderrPrintf("run `orrery agent --exec --slots 64` as root or as the crontab's user\n")
+	a.out.StderrPrintf("the machine needs an agent with `--exec --slots 64` that runs as root or as the crontab's user\n")
+	a.out.StderrPrintf("for the agent service, set `exec: true` and `slots: 64` in /etc/orrery/agent.yaml, change its user and restart it; see /docs/getting-started/from-cron\n")
 	a.out.StderrPrintf("label that agent with `orrery agents label AGENT_ID host=%s`\n", cfg.Host)
 	a.out.StderrPrintf("remove the entries from cron when you apply the schedules, or the commands will run twice\n")
 	if a.out.JSONMode {
