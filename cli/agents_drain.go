@@ -124,11 +124,10 @@ func newAgentsHistoryCmd(a *app) *cobra.Command {
 		Example: `  orrery agents history web-1`,
 		Args:    requireArgCount(1, 1, "an agent ID"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			now := time.Now()
 			return output.ListFormat[job.AgentChange]{
 				Header: []string{"TIME", "EVENT", "DETAIL", "NODE", "BY"},
 				RowCells: func(change job.AgentChange) []any {
-					return []any{output.FormatAge(change.At, now), change.Event, change.Detail, change.Node, change.By}
+					return []any{output.FormatAge(change.At, time.Now()), change.Event, change.Detail, change.Node, change.By}
 				},
 			}.Print(a.out, output.SliceSeq(c.AgentHistory(ctx, args[0])))
 		}),

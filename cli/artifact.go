@@ -107,11 +107,10 @@ func newArtifactLsCmd(a *app) *cobra.Command {
 		Short:   "List artifacts",
 		Args:    noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			now := time.Now()
 			return output.ListFormat[api.Artifact]{
 				Header: []string{"DIGEST", "SIZE", "EXPIRES", "NAME"}, EmptyMessage: "no artifacts",
 				RowCells: func(x api.Artifact) []any {
-					return []any{x.Digest, textutil.FormatBytes(x.Size), output.FormatTimeUntil(x.ExpiresAt, now), x.Name}
+					return []any{x.Digest, textutil.FormatBytes(x.Size), output.FormatTimeUntil(x.ExpiresAt, time.Now()), x.Name}
 				},
 			}.Print(a.out, c.Artifacts(ctx, 0))
 		}),

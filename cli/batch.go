@@ -61,13 +61,13 @@ func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) erro
 	if err != nil {
 		return err
 	}
-	limit, now := opts.Limit, time.Now()
+	limit := opts.Limit
 	opts.Limit = output.LimitPlusOne(limit)
 	opts.Linearizable = true
 	return output.ListFormat[*api.Batch]{
 		Header: []string{"ID", "STATE", "JOBS", "FINISHED", "UNSUCCESSFUL", "AGE", "PARENT", "DESCRIPTION"},
 		RowCells: func(b *api.Batch) []any {
-			return []any{b.ID, b.State, b.Progress.Total, b.Progress.Ended, b.Progress.Ended - b.Jobs[job.Completed], output.FormatAge(b.CreatedAt, now), output.NumberOrEmpty(int(b.Parent)), b.Description}
+			return []any{b.ID, b.State, b.Progress.Total, b.Progress.Ended, b.Progress.Ended - b.Jobs[job.Completed], output.FormatAge(b.CreatedAt, time.Now()), output.NumberOrEmpty(int(b.Parent)), b.Description}
 		},
 		EmptyMessage: "no batches" + emptyListFilterSuffix(cmd),
 		MaxItems:     limit,

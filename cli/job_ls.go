@@ -82,12 +82,13 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 	if err != nil {
 		return err
 	}
-	limit, now := opts.Limit, time.Now()
+	limit := opts.Limit
 	opts.Limit = output.LimitPlusOne(limit)
 	opts.Linearizable, opts.PageSize = true, 500
 	return output.ListFormat[*job.Job]{
 		Header: []string{"ID", "TYPE", "QUEUE", "STATE", "PRI", "ATTEMPT", "AGE", "DURATION", "AGENT", "NOTE"},
 		RowCells: func(j *job.Job) []any {
+			now := time.Now()
 			return []any{j.ID, j.Type, j.Queue, j.State, j.Priority, attemptsOfMaxText(j), output.FormatAge(j.CreatedAt, now), lastAttemptDurationText(j, now), j.Agent, jobNoteColumn(j, now)}
 		},
 		EmptyMessage: "no jobs" + emptyListFilterSuffix(cmd),

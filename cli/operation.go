@@ -36,11 +36,10 @@ func newOperationLsCmd(a *app) *cobra.Command {
 		Short:   "List bulk operations, newest first",
 		Args:    noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			now := time.Now()
 			return output.ListFormat[api.Operation]{
 				Header: []string{"ID", "ACTION", "STATE", "DONE", "SKIPPED", "FAILED", "TOTAL", "AGE", "BY", "FILTER"},
 				RowCells: func(o api.Operation) []any {
-					return []any{o.ID, o.Action, operationStateText(&o), o.Done, o.Skipped, o.Failed, operationTotalText(&o), output.FormatAge(o.CreatedAt, now), o.CreatedBy, o.Filter}
+					return []any{o.ID, o.Action, operationStateText(&o), o.Done, o.Skipped, o.Failed, operationTotalText(&o), output.FormatAge(o.CreatedAt, time.Now()), o.CreatedBy, o.Filter}
 				},
 				EmptyMessage: "no operations",
 			}.Print(a.out, output.SliceSeq(c.Operations(ctx)))

@@ -32,10 +32,10 @@ func newQueueLsCmd(a *app) *cobra.Command {
 		Short:   "List queues with their job counts",
 		Args:    noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			now := time.Now()
 			return output.ListFormat[api.Queue]{
 				Header: []string{"QUEUE", "SCHEDULED", "PENDING", "ACTIVE", "COMPLETED", "DEAD", "OTHER", "OLDEST", "DONE/MIN", "PAUSED"},
 				RowCells: func(q api.Queue) []any {
+					now := time.Now()
 					n := q.Counts
 					paused := ""
 					if q.Paused {

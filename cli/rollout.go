@@ -49,7 +49,7 @@ func newRolloutLsCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			limit, now := opts.Limit, time.Now()
+			limit := opts.Limit
 			opts.Limit, opts.Tags = output.LimitPlusOne(limit), append(opts.Tags, api.RolloutTag)
 			return output.ListFormat[*api.Run]{
 				Header: []string{"ID", "STATE", "SUCCEEDED", "AGE", "AGENTS", "WORK"},
@@ -60,7 +60,7 @@ func newRolloutLsCmd(a *app) *cobra.Command {
 						succeeded = fmt.Sprintf("%d/%d", loop.Completed, loop.Total)
 					}
 					match, work := describeRollout(r)
-					return []any{r.ID, runStateText(r), succeeded, output.FormatAge(r.CreatedAt, now), match, work}
+					return []any{r.ID, runStateText(r), succeeded, output.FormatAge(r.CreatedAt, time.Now()), match, work}
 				},
 				EmptyMessage: "no rollouts" + emptyListFilterSuffix(cmd),
 				MaxItems:     limit,

@@ -57,7 +57,7 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 	if err != nil {
 		return err
 	}
-	limit, now := opts.Limit, time.Now()
+	limit := opts.Limit
 	opts.Limit = output.LimitPlusOne(limit)
 	return output.ListFormat[*api.Run]{
 		Header: []string{"ID", "WORKFLOW", "VERSION", "STATE", "STEPS", "AGE", "DURATION", "ERROR"},
@@ -74,7 +74,7 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 			if r.FinishedAt != 0 {
 				elapsed = output.FormatElapsed(r.FinishedAt.Sub(r.CreatedAt).Duration())
 			}
-			return []any{r.ID, r.Workflow, r.Version, r.State, fmt.Sprintf("%d/%d", ended, len(r.Steps)), output.FormatAge(r.CreatedAt, now), elapsed, errorText}
+			return []any{r.ID, r.Workflow, r.Version, r.State, fmt.Sprintf("%d/%d", ended, len(r.Steps)), output.FormatAge(r.CreatedAt, time.Now()), elapsed, errorText}
 		},
 		EmptyMessage: "no runs" + emptyListFilterSuffix(cmd),
 		MaxItems:     limit,

@@ -29,10 +29,10 @@ func newScheduleLsCmd(a *app) *cobra.Command {
 			if suffix := emptyListFilterSuffix(cmd); suffix != "" {
 				empty = "no schedules" + suffix
 			}
-			now := time.Now()
 			return output.ListFormat[*api.Schedule]{
 				Header: []string{"NAME", "SCHEDULE", "TIMEZONE", "NEXT", "LAST", "RESULT", "SUCCEEDED", "ACTIVE", "STATE"},
 				RowCells: func(s *api.Schedule) []any {
+					now := time.Now()
 					return []any{
 						s.Name, scheduleSummaryText(s), s.Timezone, output.FormatTimeUntil(s.NextAt, now), output.FormatAge(s.LastTick, now),
 						scheduleResultColumn(s), output.FormatAge(lastSuccessTime(s), now), s.Open, scheduleStateColumn(s, now),

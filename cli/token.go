@@ -56,10 +56,10 @@ func newTokenLsCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "ls", Aliases: []string{"list"}, Short: "List your tokens, or all tokens if you are a cluster administrator", Args: noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			now := time.Now()
 			return output.ListFormat[*job.Token]{
 				Header: []string{"ID", "IDENTITY", "KIND", "AGE", "EXPIRES", "CREATED BY", "DESCRIPTION"},
 				RowCells: func(t *job.Token) []any {
+					now := time.Now()
 					return []any{t.ID, t.Identity, t.Kind, output.FormatAge(t.CreatedAt, now), cmp.Or(output.FormatAge(t.ExpiresAt, now), "never"), t.CreatedBy, t.Description}
 				},
 			}.Print(a.out, c.Tokens(ctx, identity))

@@ -52,7 +52,6 @@ func newTwinLsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "ls", Aliases: []string{"list"}, Short: "List twins and whether they have converged", Args: noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			now := time.Now()
 			return output.ListFormat[api.TwinSummary]{
 				Header: []string{"AGENT", "CONVERGED", "DESIRED", "REPORTED", "OBSERVED", "UPDATED", "ERROR"},
 				RowCells: func(s api.TwinSummary) []any {
@@ -60,7 +59,7 @@ func newTwinLsCmd(a *app) *cobra.Command {
 					if s.Differs {
 						as = "no"
 					}
-					return []any{s.Agent, as, output.NumberOrEmpty(s.DesiredVersion), output.NumberOrEmpty(s.ReportedVersion), output.NumberOrEmpty(s.ObservedVersion), output.FormatAge(s.UpdatedAt, now), s.Error}
+					return []any{s.Agent, as, output.NumberOrEmpty(s.DesiredVersion), output.NumberOrEmpty(s.ReportedVersion), output.NumberOrEmpty(s.ObservedVersion), output.FormatAge(s.UpdatedAt, time.Now()), s.Error}
 				},
 				EmptyMessage: "no twins yet; create one with `orrery twin set AGENT FIELD=VALUE`",
 			}.Print(a.out, output.SliceSeq(c.Twins(ctx)))

@@ -35,7 +35,6 @@ func newTypeLsCmd(a *app) *cobra.Command {
 		Short:   "List defined job types",
 		Args:    noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			now := time.Now()
 			return output.ListFormat[*api.JobType]{
 				Header: []string{"TYPE", "AGENTS", "SCHEMA", "DEFAULTS", "ERROR RULES", "PAUSED", "DESCRIPTION"},
 				RowCells: func(t *api.JobType) []any {
@@ -43,7 +42,7 @@ func newTypeLsCmd(a *app) *cobra.Command {
 					if len(t.Schema) > 0 {
 						schema = "yes"
 					}
-					return []any{t.Name, t.Agents, schema, typeDefaultsText(t.Defaults), output.NumberOrEmpty(len(t.ErrorRules)), typePauseText(t, now), t.Description}
+					return []any{t.Name, t.Agents, schema, typeDefaultsText(t.Defaults), output.NumberOrEmpty(len(t.ErrorRules)), typePauseText(t, time.Now()), t.Description}
 				},
 				EmptyMessage: "no job types are defined; define them with `orrery type apply -f FILE`",
 			}.Print(a.out, output.SliceSeq(collectItems(c.Types(ctx, client.TypeOptions{}))))

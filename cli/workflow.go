@@ -129,11 +129,10 @@ func newWorkflowLsCmd(a *app) *cobra.Command {
 		Short:   "List workflows",
 		Args:    noArgs(),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			now := time.Now()
 			return output.ListFormat[*api.Workflow]{
 				Header: []string{"NAME", "VERSION", "ACTIVE", "COMPLETED", "FAILED", "UPDATED", "DESCRIPTION"},
 				RowCells: func(w *api.Workflow) []any {
-					return []any{w.Name, w.Version, w.Runs.Open(), w.Runs[job.RunCompleted], w.Runs[job.RunFailed] + w.Runs[job.RunTimedOut], output.FormatAge(w.UpdatedAt, now), w.Description}
+					return []any{w.Name, w.Version, w.Runs.Open(), w.Runs[job.RunCompleted], w.Runs[job.RunFailed] + w.Runs[job.RunTimedOut], output.FormatAge(w.UpdatedAt, time.Now()), w.Description}
 				},
 				EmptyMessage: "no workflows; create one with `orrery workflow apply -f FILE`",
 			}.Print(a.out, c.Workflows(ctx))
