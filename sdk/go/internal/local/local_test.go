@@ -320,6 +320,18 @@ func TestRunner(t *testing.T) {
 			executed: "5", reported: "1-3 paused, 4 missed, 5 completed",
 		},
 		{
+			name: "a pause that starts and ends while the agent is down covers its ticks",
+			play: func(f *runnerFixture) {
+				f.killRunner()
+				f.advancePastMinute(5)
+				f.startRunner()
+				f.scheduleRow.PausedUntil = f.startedAt.Add(210 * job.Second)
+				f.sendSchedules()
+				<-time.After(20 * time.Second)
+			},
+			executed: "5", reported: "1-3 paused, 4 missed, 5 completed",
+		},
+		{
 			name:  "a pause drops a queued tick",
 			setup: overlap(job.OverlapQueueOne),
 			play: func(f *runnerFixture) {

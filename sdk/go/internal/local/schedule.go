@@ -215,6 +215,8 @@ func (r *Runner) upsertSchedule(row *model.Schedule, sent job.Time) error {
 			// meantime, the leader reports the later end in row.PausedUntil.
 			next.ResumedAt = min(sent, max(until, row.PausedUntil))
 		}
+	} else if !row.Paused { // a whole pause may have passed while the agent was down
+		next.ResumedAt = max(next.ResumedAt, min(sent, row.PausedUntil))
 	}
 	if err := r.saveSchedule(&next); err != nil {
 		return err
