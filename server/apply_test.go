@@ -151,6 +151,7 @@ func TestPruneDeletesOnlyItsOwnSet(t *testing.T) {
 	f.apply(b, "create type b", typeB)
 	f.apply(a, allApplied, everyResource(t))
 	f.apply(a, ".*define no resources.*", "# empty")
+	f.apply(a, "f: the file is empty.*", "")
 	f.apply(a, `adopt limit spare(\ndelete .*){14}`, spareLimit)
 	f.apply(a, "", spareLimit)
 	if files := f.exportAll(); len(files) != 2 || strings.Count(fmt.Sprint(files), "kind:") != 3 {
@@ -368,6 +369,8 @@ func TestApplyNeverShortensRetentionByAccident(t *testing.T) {
 	f.apply(plain, "retention: cancelled jobs of type t .*", shorter, exemption)
 	f.apply(plain, "create type t", exemption)
 	f.apply(plain, "update settings ", shorter, exemption)
+	f.apply(plain, "update settings ", "{kind: settings, retention_cancelled: 1h, artifact_retention: 90d}")
+	f.apply(plain, ".*omitting artifact_retention .*", shorter)
 
 	for _, resource := range []string{"kind: queue\nname: q", "kind: type\nname: t", "kind: namespace\nname: n"} {
 		f.apply(plain, "(create|update) .*", resource+"\nretention: {completed: 30d, cancelled: 90d}")

@@ -58,6 +58,9 @@ var linePrefix = regexp.MustCompile(`^line (\d+)(?:, column \d+)?: `)
 func (p *plan) parseFiles(ctx context.Context) (list []*document, _ error) {
 	defined := map[ref]string{}
 	for _, f := range p.request.Files {
+		if p.request.Prune && strings.TrimSpace(f.Content) == "" { // the output of a generator that failed
+			p.problems.add(f.Path, "the file is empty; delete it to prune its resources")
+		}
 		var plainWorkflow *document
 		count := 0
 		for s := range splitFile(textutil.Truncate(f.Path, maxPathBytes), f.Content) {

@@ -154,7 +154,7 @@ func (p *plan) put(ctx context.Context, d *document) (err error) {
 		return conflictf("the set %s manages it; remove it from these files, or use --take-over to move it to %s", owner, p.set)
 	}
 	if name := omittedRetention(before, d.fields); name != "" {
-		return conflictf("omitting %s would reset it, which can delete finished jobs; add its current value, or set it to null to reset it", name)
+		return conflictf("omitting %s would reset it, which can delete stored data; add its current value, or set it to null to reset it", name)
 	}
 	after, willRunAs, err := definitionOf(ctx, m, d)
 	if err != nil {

@@ -83,8 +83,8 @@ func (p *plan) checkPrunable(ctx context.Context, t *Target, r ref) error {
 	switch retention := omittedRetention(fields, nil); {
 	case t.owner(r) != p.set:
 		return conflictf("the set %s no longer manages it", p.set)
-	case retention != "" && p.hasJobs(r):
-		return conflictf("removing its %s field can delete finished jobs; first apply it with \"%s: null\"", retention, retention)
+	case retention != "" && (p.hasJobs(r) || !strings.HasPrefix(retention, "retention")): // artifact_retention, for example
+		return conflictf("removing its %s field can delete finished jobs or other data; first apply it with \"%s: null\"", retention, retention)
 	case r.kind == kindType:
 		if row := m.Type(r.key()); row != nil && row.Paused {
 			return conflictf("it is paused, and deleting it would start its jobs; first resume it with `orrery type resume`")

@@ -29,7 +29,7 @@ func omittedRetention(stored, fields *yaml.Node) string {
 	}
 	for pair := range slices.Chunk(stored.Content, 2) {
 		name := pair[0].Value
-		if !strings.HasPrefix(name, "retention") {
+		if !strings.Contains(name, "retention") {
 			continue
 		}
 		given := field(fields, name)
