@@ -30,9 +30,10 @@ const maxTextBytes = 998
 const maxVariables = 200
 
 var (
-	hostPattern   = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
-	userPattern   = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9._@\\$-]*$`)
-	secretPattern = regexp.MustCompile(`(?i)PASSW|_PASS$|_PWD$|SECRET|TOKEN$|_KEY$`)
+	hostPattern        = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
+	userPattern        = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9._@\\$-]*$`)
+	secretPattern      = regexp.MustCompile(`(?i)PASSW|_PASS$|_PWD$|SECRET|TOKEN$|_KEY$`)
+	urlPasswordPattern = regexp.MustCompile(`://[^/:]*:[^/]+@`)
 )
 
 // Config describes the machine that the crontabs come from.
@@ -191,7 +192,7 @@ func (p *fileParser) setVariable(name, value string) error {
 				p.warnf("output goes to the job's log and is not mailed to %q; to be alerted of failures, pass --mailto %q", to, to+"=CHANNEL")
 			}
 		}
-	case secretPattern.MatchString(name):
+	case secretPattern.MatchString(name), urlPasswordPattern.MatchString(value):
 		p.warnf("anyone who can view the schedules can read %q; consider moving it to a secret with `orrery secret set`", name)
 	case name == "PATH" && strings.ContainsAny(value, "$~"):
 		p.warnf("as in cron, $ and ~ are not expanded in PATH")
