@@ -332,6 +332,26 @@ func TestRunner(t *testing.T) {
 			executed: "5", reported: "1-3 paused, 4 missed, 5 completed",
 		},
 		{
+			name: "a timed pause that is ended early while the agent is down does not cover later ticks",
+			play: func(f *runnerFixture) { f.restartAfterTimedPause(90 * job.Second) },
+
+			executed: "5", reported: "1 paused, 2-4 missed, 5 completed",
+		},
+		{
+			name: "a pause that is ended while the agent is down does not cover later ticks",
+			play: func(f *runnerFixture) {
+				f.scheduleRow.Paused = true
+				f.sendSchedules()
+				f.killRunner()
+				f.advancePastMinute(5)
+				f.startRunner()
+				f.scheduleRow.Paused, f.scheduleRow.PausedUntil = false, f.startedAt.Add(150*job.Second)
+				f.sendSchedules()
+				<-time.After(20 * time.Second)
+			},
+			executed: "5", reported: "1-2 paused, 3-4 missed, 5 completed",
+		},
+		{
 			name:  "a pause drops a queued tick",
 			setup: overlap(job.OverlapQueueOne),
 			play: func(f *runnerFixture) {

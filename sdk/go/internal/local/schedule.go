@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -208,15 +209,13 @@ func (r *Runner) upsertSchedule(row *model.Schedule, sent job.Time) error {
 	if changed {
 		next.TimesChangedAt = sent
 	}
-	if s.Row.Paused && !row.Paused {
-		next.ResumedAt = sent
-		if until := s.Row.PausedUntil; until != 0 {
-			// The pause may have expired while the agent was down. If it was extended in the
-			// meantime, the leader reports the later end in row.PausedUntil.
-			next.ResumedAt = min(sent, max(until, row.PausedUntil))
+	if !row.Paused {
+		// The leader reports when the last pause ended, which may have been while the agent was down.
+		ended := row.PausedUntil
+		if s.Row.Paused && (ended == 0 || ended < s.Row.UpdatedAt) { // a restore discarded the pause, or the leader is older
+			ended = cmp.Or(s.Row.PausedUntil, sent)
 		}
-	} else if !row.Paused { // a whole pause may have passed while the agent was down
-		next.ResumedAt = max(next.ResumedAt, min(sent, row.PausedUntil))
+		next.ResumedAt = max(next.ResumedAt, min(sent, ended))
 	}
 	if err := r.saveSchedule(&next); err != nil {
 		return err
