@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -144,17 +145,18 @@ func (w *workdir) readFile(name string, maxBytes int64) ([]byte, error) {
 // remove deletes the directory, even if the program has made its subdirectories read-only.
 func (w *workdir) remove() {
 	if w.root != nil {
-		if errors.Is(os.RemoveAll(w.path), fs.ErrPermission) && os.Geteuid() != 0 {
-			_ = os.Chmod(w.path, 0o700) //nolint:gosec // a directory needs the execute bit
-			_ = fs.WalkDir(w.root.FS(), ".", func(name string, d fs.DirEntry, _ error) error {
-				if d != nil && d.IsDir() {
-					_ = w.root.Chmod(name, 0o700)
-				}
-				return nil
-			})
-		}
 		_ = w.root.Close()
 	}
+	// Root ignores permissions, and must not change the mode of paths that another user controls.
+	if !errors.Is(os.RemoveAll(w.path), fs.ErrPermission) || os.Geteuid() == 0 {
+		return
+	}
+	_ = filepath.WalkDir(w.path, func(name string, d fs.DirEntry, _ error) error {
+		if d != nil && d.IsDir() {
+			_ = os.Chmod(name, 0o700) //nolint:gosec // a directory needs the execute bit
+		}
+		return nil
+	})
 	_ = os.RemoveAll(w.path)
 }
 
