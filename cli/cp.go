@@ -20,6 +20,7 @@ final name only after it is complete and its checksum is verified.
 --recursive copies directories and skips files that are already identical. Add --delete to
 also remove files that are not in the source, so that the destination mirrors it. Copying the
 directory "site" to "www" creates www/FILE, and copying it to "www/" creates www/site/FILE.
+A single source that ends in a slash, such as "site/", stands for the directory's contents.
 
 A copy has the permissions of its source. If it replaces a file, it keeps that file's owner
 and gives other users no new read or write access. Symbolic links and special files inside
