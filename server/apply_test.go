@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/orrery-io/orrery/api"
@@ -377,5 +379,32 @@ func TestApplyNeverShortensRetentionByAccident(t *testing.T) {
 		f.apply(plain, ".*omitting retention.cancelled .*", resource+"\nretention: {completed: 30d}")
 		f.apply(plain, ".*omitting retention .*", resource+"\nretention:")
 		f.apply(plain, "update .*", resource+"\nretention: {completed: 30d, cancelled: null}")
+	}
+}
+
+func TestCancelledApplyLeavesNoResourceOutsideItsSet(t *testing.T) {
+	t.Parallel()
+	f, set := newApplyFixture(t), api.ApplyRequest{Set: "main", Prune: true}
+	many := set
+	for i := range 200 {
+		many.Files = append(many.Files, api.ResourceFile{Path: "f", Content: fmt.Sprintf("{kind: type, name: t%03d}", i)})
+	}
+	for range 6 {
+		ctx, cancel := context.WithCancel(t.Context())
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			defer cancel()
+			_, _ = f.Apply(ctx, many)
+		})
+		for ctx.Err() == nil {
+			if _, err := f.Type(ctx, "t001"); err == nil {
+				cancel()
+			}
+		}
+		wg.Wait()
+		f.apply(set, "(?s).*delete type t000", spareLimit)
+		if files := f.exportAll(); len(files) != 1 {
+			t.Fatalf("pruning left these resources: %v", files)
+		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -249,6 +250,9 @@ func (p *plan) perform(ctx context.Context, t *Target, c *change) error {
 	return t.Propose(ctx, p.caller, scope, &command.SetResourceOwner{ResourceKind: c.kind.String(), Name: c.name, Set: owner})
 }
 
+// changeTimeout limits the time for the writes of one change.
+const changeTimeout = 30 * time.Second
+
 // execute makes the changes in the cluster, and stops at the first error.
 func (p *plan) execute(ctx context.Context) error {
 	for i, c := range p.changes {
@@ -259,8 +263,11 @@ func (p *plan) execute(ctx context.Context) error {
 			}
 		}
 		p.task.endTurn() // the handlers have their own limits, and wait for commits
-		if err == nil {
-			err = p.perform(ctx, p.cluster, c)
+		if err = cmp.Or(err, context.Cause(ctx)); err == nil {
+			// Finish the change even if the client disconnects, or the resource could be left outside its set.
+			changeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeTimeout)
+			err = p.perform(changeCtx, p.cluster, c)
+			cancel()
 		}
 		if cause, ok := errors.AsType[*job.Error](err); ok {
 			e := *cause
