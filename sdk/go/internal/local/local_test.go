@@ -388,6 +388,19 @@ func TestRunner(t *testing.T) {
 			executed: "4", reported: "4 completed",
 		},
 		{
+			name:  "times that change while the agent is down apply from the edit",
+			setup: func(f *runnerFixture) { f.scheduleRow.Expressions = []string{"@daily"} },
+			play: func(f *runnerFixture) {
+				f.killRunner()
+				f.advancePastMinute(5)
+				f.startRunner()
+				f.scheduleRow.Expressions, f.scheduleRow.UpdatedAt = []string{"* * * * *"}, f.startedAt.Add(150*job.Second)
+				f.sendSchedules()
+				<-time.After(20 * time.Second)
+			},
+			executed: "5", reported: "3-4 missed, 5 completed",
+		},
+		{
 			name: "removing a schedule deletes its files",
 			play: func(f *runnerFixture) {
 				f.advancePastMinute(1)

@@ -197,8 +197,13 @@ func (r *Runner) upsertSchedule(row *model.Schedule, sent job.Time) error {
 	}
 	s.Cursor = max(s.Cursor, row.TickCursor) // the cluster's cursor may be ahead if the agent's directory was restored from an old copy
 	changed := !model.SameTickTimes(&s.Row.ScheduleSpec, &row.ScheduleSpec)
+	// New times apply from the edit, unless the agent has used the old times since then.
+	changedAt := sent
+	if row.UpdatedAt > max(s.Row.UpdatedAt, s.decidedThrough()) {
+		changedAt = min(sent, row.UpdatedAt)
+	}
 	if changed {
-		for _, t := range due.SummarizeSkippedTicks(s.cronRule, s.decidedThrough(), sent, job.TickChanged, "the schedule's times changed before the tick fired") {
+		for _, t := range due.SummarizeSkippedTicks(s.cronRule, s.decidedThrough(), changedAt, job.TickChanged, "the schedule's times changed before the tick fired") {
 			if err := r.enqueueTick(s, t); err != nil {
 				return err
 			}
@@ -207,12 +212,12 @@ func (r *Runner) upsertSchedule(row *model.Schedule, sent job.Time) error {
 	next := s.storedSchedule
 	next.Row = *row
 	if changed {
-		next.TimesChangedAt = sent
+		next.TimesChangedAt = changedAt
 	}
 	if !row.Paused {
 		// The leader reports when the last pause ended, which may have been while the agent was down.
 		ended := row.PausedUntil
-		if s.Row.Paused && (ended == 0 || ended < s.Row.UpdatedAt) { // a restore discarded the pause, or the leader is older
+		if s.Row.Paused && ended <= s.Row.UpdatedAt { // the pause ended without a resume, for example through a restore
 			ended = cmp.Or(s.Row.PausedUntil, sent)
 		}
 		next.ResumedAt = max(next.ResumedAt, min(sent, ended))
