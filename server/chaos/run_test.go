@@ -248,7 +248,11 @@ func (ha *harness) injectFaults(ctx context.Context, plan []plannedFault) (err e
 	if ha.mode == "failover" {
 		return ha.runFailovers(ctx)
 	}
+	start := time.Now()
 	for i, p := range plan {
+		if ha.mode == "soak" && time.Since(start) >= ha.faultPhaseDuration { // recovery takes longer than planned as the database grows
+			break
+		}
 		if !ctxutil.Sleep(ctx, p.delayBefore) {
 			return context.Cause(ctx)
 		}
