@@ -170,7 +170,7 @@ export async function every_address_has_the_namespace({ page, context, url, name
 
   const second = await context.newPage();
   await second.goto(address); // the link takes precedence over the last selection
-  await second.getByText("mine").waitFor();
+  await second.getByRole("gridcell", { name: "mine" }).waitFor();
   await page.goBack();
   await expectText("mine");
   assert.equal(await page.getByLabel("Namespace").inputValue(), namespace);
@@ -179,7 +179,7 @@ export async function every_address_has_the_namespace({ page, context, url, name
   await second.goto(url + "/#/jobs?namespace=missing");
   await second.reload();
   await second.getByLabel("Namespace").selectOption(namespace);
-  await second.getByText("mine").waitFor();
+  await second.getByRole("gridcell", { name: "mine" }).waitFor();
 }
 
 /** @param {Tools} t */
