@@ -68,11 +68,11 @@ export async function tabs_share_one_stream({ page, context, url, api, visit, ex
   await second.goto(url + "/#/jobs");
   await second.getByText("No jobs yet").waitFor();
   await api("POST", "/v1/jobs", { type: "for.both" });
-  await Promise.all([expectText("for.both"), second.getByText("for.both").waitFor()]);
+  await Promise.all([expectText("for.both"), second.getByRole("gridcell", { name: "for.both" }).waitFor()]);
   assert.equal(streams, 1);
   await page.close();
   await api("POST", "/v1/jobs", { type: "for.the.second" });
-  await second.getByText("for.the.second").waitFor();
+  await second.getByRole("gridcell", { name: "for.the.second" }).waitFor();
   assert.equal(streams, 2);
 }
 
