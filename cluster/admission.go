@@ -475,7 +475,7 @@ func hasEventTriggers(it command.Item) bool {
 // It adds the rejections and returns one result for each original item, in the original order.
 func (a *admissionControl) filterAndReserveDisk(service bool, items []command.Item) (accepted []command.Item, size int64, mergeResults func([]command.Result) []command.Result, err error) {
 	size = a.estimateWriteBytes(items)
-	accepted, mergeResults, err = a.applyFilter(a.currentCommandFilter(service, size, a.unmeasuredWrites.addAdmitted(size)), service, items)
+	accepted, mergeResults, err = a.applyFilter(a.currentCommandFilter(service, size, a.addAdmitted(size)), service, items)
 	if len(accepted) < len(items) {
 		rejected := size - a.estimateWriteBytes(accepted)
 		a.unmeasuredWrites.subtractRejected(rejected)

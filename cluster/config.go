@@ -211,6 +211,9 @@ type Config struct {
 	// DiskAllowance returns how many bytes may be written to this node's disk before its level is
 	// measured again. Nil means disk.UnlimitedWriteAllowance.
 	DiskAllowance func() disk.WriteAllowance
+	// RefreshDiskAllowance updates the value of DiskAllowance from the file system. The leader calls
+	// it once for every MiB of commands, before it admits them. It may be nil.
+	RefreshDiskAllowance func()
 	// CachedDiskFreeBytes returns the latest measurement of free disk space in bytes, without
 	// blocking. It lets the node respond to status polls without accessing the file system. If it
 	// is nil, the node measures the free space for each poll.

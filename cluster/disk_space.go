@@ -141,10 +141,22 @@ type unmeasuredWrites struct {
 	diskAllowance atomic.Pointer[disk.WriteAllowance]
 }
 
+// diskRefreshBytes is how many bytes of commands the leader admits before it measures its own free
+// space again. The periodic measurement is not enough: if another process has just taken most of
+// the space, a burst of commands could use up the rest before the next one.
+const diskRefreshBytes = 1 << 20
+
 // addAdmitted records that commands of the given size were admitted. It returns the new total of
 // bytes that are not yet reflected in the measured disk usage.
-func (w *unmeasuredWrites) addAdmitted(size int64) int64 {
-	return w.admittedBytes.Add(size) - w.measuredBytes.Load()
+func (a *admissionControl) addAdmitted(size int64) int64 {
+	w := &a.unmeasuredWrites
+	total := w.admittedBytes.Add(size)
+	refreshDue := total/diskRefreshBytes != (total-size)/diskRefreshBytes
+	if refreshDue && a.cfg.RefreshDiskAllowance != nil && a.node.activeLeaderTerm.Load() != 0 {
+		a.cfg.RefreshDiskAllowance()
+		w.diskAllowance.Store(new(quorumDiskAllowance(a.cfg.DiskAllowance(), a.node.membership.Followers())))
+	}
+	return total - w.measuredBytes.Load()
 }
 
 // subtractRejected reverses addAdmitted for commands that were rejected.

@@ -143,6 +143,34 @@ func TestBurstIsLimitedToTheQuorumDiskAllowance(t *testing.T) {
 	})
 }
 
+// Another process takes the free space just before a burst, so no periodic check has noticed yet.
+func TestBurstIsLimitedAfterSuddenLossOfDiskSpace(t *testing.T) {
+	t.Parallel()
+	runSynctestCase(t, "one node", func(t *testing.T) {
+		const size = diskRefreshBytes / 4
+		var actual, measured atomic.Pointer[disk.WriteAllowance]
+		actual.Store(&disk.UnlimitedWriteAllowance)
+		measured.Store(actual.Load())
+		c := newMemCluster(t, 1, func(cfg *Config) {
+			cfg.DiskAllowance = func() disk.WriteAllowance { return *measured.Load() }
+			cfg.RefreshDiskAllowance = func() { measured.Store(actual.Load()) }
+		})
+		c.submitJob("1")
+		actual.Store(&disk.WriteAllowance{NewWorkBytes: 2 * size, AnyWriteBytes: 2 * size})
+		accepted := 0
+		for range 20 {
+			if _, err := c.awaitLeader().Propose(t.Context(), newSubmitItem(strings.Repeat("1", size))); err == nil {
+				accepted += size
+			} else if !errors.Is(err, errWriteBurstExceedsDisk) {
+				t.Fatal(err)
+			}
+		}
+		if accepted > diskRefreshBytes {
+			t.Errorf("the leader accepted %d bytes, want at most %d", accepted, diskRefreshBytes)
+		}
+	})
+}
+
 // A follower forwards a large Propose call to the leader in chunks. If the leader accepts the first
 // chunk and rejects later ones, the results must show which items were committed.
 func TestForwardedCallReportsRejectedChunks(t *testing.T) {

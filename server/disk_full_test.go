@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -70,19 +71,15 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 	c.eventually("all jobs are running", func() (bool, string) { return started.Load() == int64(jobs), fmt.Sprint(started.Load()) })
 
 	// Leave 44 MiB free, which is 12 MiB above the 32 MiB at which the disk counts as full.
-	free, err := disk.FreeBytes(mount)
-	if err != nil {
-		t.Fatal(err)
-	}
+	// The results usually arrive before the node's next periodic check of the disk.
 	ballast := filepath.Join(mount, "ballast")
-	if err := os.WriteFile(ballast, make([]byte, free-44<<20), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	leaveFreeSpace(ctx, t, ballast, 44<<20)
 	close(release)
 	c.eventually("the disk is full", func() (bool, string) {
 		return strings.Contains(n.stderr.String(), "the disk is almost full"), n.stderr.String()
 	})
 	n.stop()
+	leaveFreeSpace(ctx, t, ballast, 24<<20) // stopping frees the write-ahead log, but the disk must stay full
 	n.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
 	waitForNodesReady(t, n)
 
@@ -109,7 +106,7 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if err := os.Remove(ballast); err != nil {
+	if err := os.RemoveAll(ballast); err != nil {
 		t.Fatal(err)
 	}
 	for _, id := range withheld[1:] {
@@ -135,4 +132,18 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 	stopAgent()
 	n.stop()
 	checkDatabaseIntegrity(t, n.dataDir)
+}
+
+// leaveFreeSpace creates a file in dir that takes all but the given number of free bytes.
+func leaveFreeSpace(ctx context.Context, t *testing.T, dir string, bytes int64) {
+	t.Helper()
+	mustSucceed(t, os.MkdirAll(dir, 0o700))
+	free, err := disk.FreeBytes(dir)
+	mustSucceed(t, err)
+	if free <= bytes {
+		return
+	}
+	if out, err := exec.CommandContext(ctx, "fallocate", "-l", fmt.Sprint(free-bytes), filepath.Join(dir, rand.Text())).CombinedOutput(); err != nil {
+		t.Fatalf("fallocate: %v: %s", err, out)
+	}
 }

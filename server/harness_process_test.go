@@ -318,7 +318,7 @@ func runUntilStartupError(ctx context.Context, t *testing.T, env ...string) stri
 func (c *childProcess) signal(sig os.Signal) {
 	c.t.Helper()
 	if err := c.Signal(sig); err != nil {
-		c.t.Fatal(err)
+		c.t.Fatalf("send signal %q: %v\n%s", sig, err, c.stderr)
 	}
 }
 

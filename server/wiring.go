@@ -153,6 +153,7 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 	}
 	conf := withClusterMemoryLimits(s.memoryBudget, s.clusterConfig(s.prepareEntryFunc(workflows)))
 	conf.DiskReserveBytes, conf.DiskAllowance = s.diskBudget.ReserveBytes, s.diskBudget.WriteAllowance
+	conf.RefreshDiskAllowance = s.diskBudget.RefreshWriteAllowance
 	if s.cfg.DiskReserve >= 0 { // a negative reserve disables the disk budget, whose cached free space is then rarely refreshed
 		conf.CachedDiskFreeBytes = s.diskBudget.FreeBytes
 	}

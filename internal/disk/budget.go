@@ -85,6 +85,23 @@ func allowanceFor(free, available, needed, reserve int64) WriteAllowance {
 	}
 }
 
+// measurement is the state of the disk at one point in time, in bytes.
+type measurement struct {
+	free      int64 // free space on the file system
+	temporary int64 // the size of Config.ScratchDir
+	reserve   int64
+	db        DatabaseUsage
+}
+
+// available returns the free space plus the space that can be reused, minus pending writes.
+func (m measurement) available() int64 {
+	return m.free + m.db.FreePageBytes + m.temporary - 2*m.db.UnflushedBytes
+}
+
+func (m measurement) allowance() WriteAllowance {
+	return allowanceFor(m.free, m.available(), m.reserve+m.db.headroom(), m.reserve)
+}
+
 // Config describes a budget. Dir is required.
 type Config struct {
 	// Dir is the data directory.
@@ -121,7 +138,7 @@ type Budget struct {
 	totalBytes        atomic.Int64
 	runningLow        atomic.Bool
 	level             atomic.Int32
-	allowance         atomic.Pointer[WriteAllowance]
+	latest            atomic.Pointer[measurement]
 	lastMeasuredLevel SpaceLevel    // the result of the latest complete check; used only by Run
 	scratchBytes      int64         // the size of Config.ScratchDir at the latest check; used only by Run
 	usageAtLastShrink DatabaseUsage // the database's usage at the latest call of ShrinkDatabase; used only by Run
@@ -143,7 +160,7 @@ func New(cfg Config) (*Budget, error) {
 		return nil, err
 	}
 	b.level.Store(int32(classifyLevel(free, free, b.ReserveBytes(), b.ReserveBytes(), OK)))
-	b.allowance.Store(new(allowanceFor(free, free, b.ReserveBytes(), b.ReserveBytes())))
+	b.latest.Store(&measurement{free: free, reserve: b.ReserveBytes()})
 	if cfg.Registerer != nil {
 		gauge := func(name, help string, value func() int64) {
 			cfg.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
@@ -167,7 +184,24 @@ func (b *Budget) RunningLow() bool { return b.runningLow.Load() }
 func (b *Budget) FreeBytes() int64 { return b.freeBytes.Load() }
 
 // WriteAllowance returns the allowance as of the latest check.
-func (b *Budget) WriteAllowance() WriteAllowance { return *b.allowance.Load() }
+func (b *Budget) WriteAllowance() WriteAllowance { return b.latest.Load().allowance() }
+
+// RefreshWriteAllowance lowers the allowance if free space has dropped since the latest check, for
+// example because another process wrote a file. It accesses the file system but, unlike a full
+// check, never waits for the database.
+func (b *Budget) RefreshWriteAllowance() {
+	old := b.latest.Load()
+	if old.reserve == 0 {
+		return
+	}
+	free, _, err := b.cfg.measureFileSystem(b.cfg.Dir)
+	if err != nil || free >= old.free {
+		return
+	}
+	m := *old
+	m.free, m.temporary = free, max(m.temporary, dirSize(b.cfg.ScratchDir))
+	b.latest.CompareAndSwap(old, &m)
+}
 
 // ReserveBytes returns the reserved space in bytes, or zero if the budget is disabled.
 func (b *Budget) ReserveBytes() int64 { return b.reserveBytes.Load() }
@@ -240,8 +274,9 @@ func (b *Budget) updateLevel(ctx context.Context) {
 		return // keep the previous level; if the disk is broken, failed writes will reveal the problem
 	}
 	b.requiredBytes.Store(needed)
-	available := free + db.FreePageBytes + temporary - 2*db.UnflushedBytes
-	b.allowance.Store(new(allowanceFor(free, available, needed, reserve)))
+	m := measurement{free: free, temporary: temporary, reserve: reserve, db: db}
+	b.latest.Store(&m)
+	available := m.available()
 	level := classifyLevel(free, available, needed, reserve, b.lastMeasuredLevel)
 	b.level.Store(int32(level))
 	margin := max(needed, min(b.totalBytes.Load()/10, maxWarningMargin))

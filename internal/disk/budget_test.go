@@ -130,3 +130,34 @@ func TestReserve(t *testing.T) {
 		}
 	}
 }
+
+func TestRefreshWriteAllowance(t *testing.T) {
+	free, scratch := int64(10_000), t.TempDir()
+	b, err := New(Config{
+		ReserveBytes: 1000, ScratchDir: scratch,
+		measureFileSystem: func(string) (int64, int64, error) { return free, 20_000, nil },
+		MeasureDatabase:   func(context.Context) (DatabaseUsage, error) { return DatabaseUsage{UsedBytes: 5000}, nil },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.updateLevel(t.Context())
+	before := b.WriteAllowance()
+
+	if err := os.WriteFile(filepath.Join(scratch, "backup"), make([]byte, 5000), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	free -= 5000
+	b.RefreshWriteAllowance()
+	if got := b.WriteAllowance(); got.NewWorkBytes < before.NewWorkBytes {
+		t.Errorf("a temporary copy lowered the allowance for new work from %d to %d", before.NewWorkBytes, got.NewWorkBytes)
+	}
+
+	free = 600
+	b.RefreshWriteAllowance()
+	got := b.WriteAllowance()
+	b.updateLevel(t.Context())
+	if want := b.WriteAllowance(); got != want || got.AnyWriteBytes >= free {
+		t.Errorf("with %d bytes free, the allowance is %+v, want %+v as after a full check", free, got, want)
+	}
+}

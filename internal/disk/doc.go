@@ -17,7 +17,8 @@
 // reached before Full.
 //
 // The level is measured periodically. [WriteAllowance] limits how much may be written between two
-// measurements.
+// measurements. Other processes can take space at any time, so the leader also calls
+// [Budget.RefreshWriteAllowance] during bursts of writes.
 //
 // Requested backups, restores and Raft snapshots may use most of the fixed reserve. See
 // [MinFreeBytes].
