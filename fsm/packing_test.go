@@ -87,7 +87,8 @@ func TestStorageOverhead(t *testing.T) {
 	for name, jobsPerFlush := range map[string]int{"trickle": 3, "frequent flushes": 20, "heavy load": 1000} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h := newHarnessWithLatestSchema(t)
+			h := newHarness(t, Config{MinFlushInterval: time.Hour}) // background flushes would make the sizes depend on timing
+			h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 			h.now = 1_800_000_000_000
 			empty := h.selectNumber(usedBytes + "NOT LIKE 'key%'")
 			g, rng := workload.New(1), rand.New(rand.NewPCG(1, 2))
