@@ -21,6 +21,7 @@ var cases = []struct {
 	{"exec", `{"argv":["a"],"ARGV":["b"]}`, "/ARGV", "/ARGV"},
 	{"exec", `{"argv":["a"],"files":{"a/b":{"BASE64":"AA=="}}}`, "/files/a~1b", "/files/a~1b"},
 	{"exec", `{"argv":["a"],"outputs":["${{ x }}","["]}`, "/outputs/1", "/outputs/1"},
+	{"exec", `{"argv":["true"],"limits":{"memory":"1.5GiB"}}`, valid, valid},
 	{"exec", `{"argv":"${{ x }}","limits":{"memory":"256Mi"}}`, "/argv", "/limits/memory"},
 	{"exec", `{"argv":["${{ x }}"],"limits":{"memory":"${{ x }}MiB"}}`, "/limits/memory", valid},
 	{"exec", `{"argv":["a"],"limits":{"cpus":"${{ x }}","processes":-1}}`, "/limits/cpus", "/limits/processes"},

@@ -2,24 +2,24 @@ package payloads
 
 import (
 	"fmt"
-	"math"
 	"strconv"
-	"strings"
+
+	"github.com/orrery-io/orrery/internal/model"
 )
 
-// Size is a number of bytes. In text, it is an integer with an optional unit, such as "512KiB",
-// "64MiB" or "2GiB". K, M and G are short for KiB, MiB and GiB.
+// Size is a number of bytes. In text, it is a number with an optional unit, such as "512KiB",
+// "64MB" or "1.5GiB". K, M and G are short for KiB, MiB and GiB.
 type Size int64
 
 var sizeUnits = []struct {
 	name string
 	size Size
-}{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"G", 1 << 30}, {"M", 1 << 20}, {"K", 1 << 10}, {"B", 1}}
+}{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}}
 
 // String formats the size with a unit, such as "64MiB". It picks the largest unit for which the
 // number is at least 1. A fractional number is rounded to one decimal place.
 func (s Size) String() string {
-	for _, u := range sizeUnits[:3] {
+	for _, u := range sizeUnits {
 		if s >= u.size {
 			if s%u.size == 0 {
 				return strconv.FormatInt(int64(s/u.size), 10) + u.name
@@ -32,18 +32,11 @@ func (s Size) String() string {
 
 // ParseSize parses a non-negative size such as "64MiB", "2G" or "1024".
 func ParseSize(text string) (Size, error) {
-	number, unit := text, Size(1)
-	for _, u := range sizeUnits {
-		if n, ok := strings.CutSuffix(text, u.name); ok {
-			number, unit = n, u.size
-			break
-		}
-	}
-	n, err := strconv.ParseInt(strings.TrimSpace(number), 10, 64)
-	if err != nil || n < 0 || n > math.MaxInt64/int64(unit) {
+	n, ok := model.ParseByteSize(text)
+	if !ok {
 		return 0, fmt.Errorf("invalid size %.64q; use a value such as 64MiB", text)
 	}
-	return Size(n) * unit, nil
+	return Size(n), nil
 }
 
 // UnmarshalJSON accepts a number of bytes or a string in the format of [ParseSize].
