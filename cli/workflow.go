@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -42,33 +40,19 @@ type workflowFile struct {
 	source []byte
 }
 
-// readWorkflows reads the workflow definitions at paths. The path "-" means stdin. If a path is a
-// directory, readWorkflows reads all the YAML files in the directory, except test files.
+// readWorkflows reads the workflow definitions at paths. It selects the same files as apply does.
 func (a *app) readWorkflows(paths []string) (list []workflowFile, err error) {
 	for _, path := range paths {
-		info, err := os.Stat(path)
-		if path != "-" && err == nil && info.IsDir() {
-			matches, err := filepath.Glob(filepath.Join(path, "*.y*ml"))
-			matches = slices.DeleteFunc(matches, func(name string) bool { return strings.HasSuffix(name, workflowTestSuffix) })
-			if err != nil || len(matches) == 0 {
-				return nil, exit.Usagef("directory %s contains no workflow definitions (.yaml files)", path)
-			}
-			more, err := a.readWorkflows(matches)
-			if err != nil {
-				return nil, err
-			}
-			list = append(list, more...)
-			continue
-		}
-		from := "@" + path
-		if path == "-" {
-			from = path
-		}
-		source, err := a.readLiteralFileOrStdin(from, job.MaxDefinitionBytes)
+		files, err := a.readResourceFiles(path, nil)
 		if err != nil {
 			return nil, err
 		}
-		list = append(list, workflowFile{path: path, source: source})
+		if len(files) == 0 {
+			return nil, exit.Usagef("directory %s contains no workflow definitions (.yaml, .yml or .json files)", path)
+		}
+		for _, f := range files {
+			list = append(list, workflowFile{path: f.Path, source: []byte(f.Content)})
+		}
 	}
 	return list, nil
 }
