@@ -2,7 +2,9 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"iter"
+	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -26,14 +28,17 @@ func asCommandGroup(cmd *cobra.Command) *cobra.Command {
 }
 
 // forEachWithClient creates a client, and then calls the callback with that client and each item of
-// list. It stops at the first error.
+// list. It stops at the first error, and warns about the items that it did not reach.
 func forEachWithClient[T any](ctx context.Context, a *app, list []T, do func(context.Context, *client.Client, T) error) error {
 	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
-	for _, x := range list {
+	for i, x := range list {
 		if err := do(ctx, c, x); err != nil {
+			if rest := list[i+1:]; len(rest) > 0 && !a.out.JSONMode {
+				a.printWarnings([]string{"skipped because of the error below: " + strings.Trim(fmt.Sprint(rest), "[]")})
+			}
 			return err
 		}
 	}
