@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -50,6 +51,31 @@ func formerTypes(old *model.Schedule, next *model.ScheduleSpec) []string {
 	return list[max(0, len(list)-maxFormerTypes):]
 }
 
+// editLocalTimes records that a local schedule's tick times changed. It leaves TickCursor unchanged,
+// because the agent may still report ticks of the old definition.
+func (a *entryApplier) editLocalTimes(s *model.Schedule, c *command.SetSchedule) {
+	s.Next = c.NextTickAt
+	if a.schemaVersion < schema.VersionResourceOwners {
+		return
+	}
+	s.TimesEditedAt = c.TickCursor
+	if s.UnconfirmedTick == 0 || s.UnconfirmedTick > c.TickCursor { // keep an overdue tick of an earlier edit
+		s.UnconfirmedTick = c.NextTickAt
+	}
+}
+
+// confirmLocalTimes is called when the agent has the current definition, and processes its ticks after
+// the given time. The agent cannot report earlier ticks of edited times, so they are recorded here.
+func (a *entryApplier) confirmLocalTimes(s *model.Schedule, from job.Time) {
+	if s.UnconfirmedTick != 0 && s.UnconfirmedTick <= from {
+		a.recordUnfiredTicks(s, model.Tick{
+			Planned: s.UnconfirmedTick, Count: 1, CountIsLowerBound: true, Action: job.TickChanged,
+			Reason: "the agent had not received the edited times; the current times apply from " + from.String(),
+		})
+	}
+	s.UnconfirmedTick = 0
+}
+
 // reportTicks records the ticks that an agent has processed for a local schedule. Ticks at or
 // before the schedule's cursor are duplicates and are ignored.
 func (a *entryApplier) reportTicks(c *command.ReportTicks) error {
@@ -67,6 +93,9 @@ func (a *entryApplier) reportTicks(c *command.ReportTicks) error {
 	}
 	s := new(*old)
 	s.AgentRev = max(s.AgentRev, min(c.AgentRev, s.Rev))
+	if c.AgentRev == s.Rev {
+		a.confirmLocalTimes(s, c.TimesApplyFrom)
+	}
 	for i := range c.Ticks {
 		if err := a.recordLocalTick(s, &c.Ticks[i]); err != nil {
 			return err

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -107,5 +108,40 @@ func TestReportedJobMustMatchScheduleToRunAgain(t *testing.T) {
 		if state := h.job(id).State; (state == job.Pending) != tt.allowed {
 			t.Errorf("%s: wrong state %s after a redrive", name, state)
 		}
+	}
+}
+
+func TestLocalScheduleRecordsTicksOfEditsThatArriveLate(t *testing.T) {
+	t.Parallel()
+	type edit struct{ at, firstTick job.Time }
+	for name, tt := range map[string]struct {
+		edits       []edit
+		applyFrom   job.Time
+		wantEntries int
+	}{
+		"applied from the edit":          {[]edit{{100, 150}}, 100, 0},
+		"applied before its first tick":  {[]edit{{100, 150}}, 149, 0},
+		"applied after its first tick":   {[]edit{{100, 150}}, 150, 1},
+		"replaced before its first tick": {[]edit{{100, 150}, {120, 300}}, 200, 0},
+		"replaced after its first tick":  {[]edit{{100, 150}, {200, 300}}, 200, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHarnessWithLatestSchema(t)
+			spec := model.ScheduleSpec{Expressions: []string{"@daily"}, Agent: "edge"}
+			spec.Template.Type = "measure"
+			model.NormalizeScheduleSpec(&spec)
+			h.mustApply(&command.SetSchedule{Name: "s", TickCursor: 10, Spec: spec})
+			first := h.scheduleRow("s")
+			for _, e := range tt.edits {
+				h.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: h.scheduleRow("s").Rev, TickCursor: e.at, NextTickAt: e.firstTick, Spec: spec})
+			}
+			h.mustApply(&command.ReportTicks{Schedule: "s", ScheduleID: first.ID, Agent: "edge", AgentRev: first.Rev})
+			for range 2 { // the agent resends a report if the acknowledgment is lost
+				h.mustApply(&command.ReportTicks{Schedule: "s", ScheduleID: first.ID, Agent: "edge", AgentRev: h.scheduleRow("s").Rev, TimesApplyFrom: tt.applyFrom})
+			}
+			if got, want := h.tickActions("s"), slices.Repeat([]job.TickAction{job.TickChanged}, tt.wantEntries); !slices.Equal(got, want) {
+				t.Errorf("got history %v, want %v", got, want)
+			}
+		})
 	}
 }

@@ -73,7 +73,7 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) er
 	switch {
 	case c.TickCursor == 0:
 	case old != nil && old.Agent != "":
-		next.Next = c.NextTickAt // leave TickCursor unchanged, because the agent may still report ticks from the old definition
+		a.editLocalTimes(next, c)
 	default:
 		if old != nil && old.Next > old.TickCursor && old.Next <= c.TickCursor {
 			a.recordSupersededTicks(old, next)

@@ -185,7 +185,9 @@ func (l *localSchedules) encodeForAgent(a *agent) (*wire.ScheduleSync, error) {
 			return nil, fmt.Errorf("encode schedule %s: %w", key, err)
 		}
 		sum.Write(text.Bytes())
-		m.LocalSchedules = append(m.LocalSchedules, wire.LocalSchedule{ScheduleJSON: bytes.TrimSpace(text.Bytes()), RecordedThroughMillis: int64(row.TickCursor)})
+		m.LocalSchedules = append(m.LocalSchedules, wire.LocalSchedule{
+			ScheduleJSON: bytes.TrimSpace(text.Bytes()), RecordedThroughMillis: int64(row.TickCursor), TimesEditedMillis: int64(row.TimesEditedAt),
+		})
 	}
 	m.ListVersion = strconv.FormatUint(sum.Sum64(), 16)
 	return m, nil
@@ -201,7 +203,10 @@ func (buf *reportProposer) handleTicks(a *agent, m *wire.TickReport, fx *deferre
 	if a.scheduleSync.savingTicks || buf.usedBytes > 0 && !buf.fits(m.Msgsize()) {
 		return
 	}
-	c := &command.ReportTicks{Schedule: m.ScheduleName, ScheduleID: m.ScheduleID, Agent: a.id, AgentRev: m.ScheduleRevision, NextTickAt: job.Time(m.NextPlannedMillis)}
+	c := &command.ReportTicks{
+		Schedule: m.ScheduleName, ScheduleID: m.ScheduleID, Agent: a.id, AgentRev: m.ScheduleRevision,
+		NextTickAt: job.Time(m.NextPlannedMillis), TimesApplyFrom: job.Time(m.TimesApplyFromMillis),
+	}
 	namespace, _ := a.key.Split()
 	item := command.Item{Namespace: namespace, Command: c}
 	for i := range m.Ticks {

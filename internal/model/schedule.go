@@ -108,6 +108,11 @@ type Schedule struct {
 	// FormerTypes lists the job types that a local schedule had before its current one, oldest first.
 	// An agent that was disconnected during a change may still report jobs of those types.
 	FormerTypes []string `json:"-" msg:"ft,omitempty"`
+	// TimesEditedAt is when a local schedule's tick times were last edited, or zero if they never were.
+	TimesEditedAt job.Time `json:"-" msg:"te,omitempty"`
+	// UnconfirmedTick is the earliest tick of the edited times that a local schedule's agent has not
+	// confirmed yet, or zero. If the agent applies the edit too late for that tick, the history shows it.
+	UnconfirmedTick job.Time `json:"-" msg:"ut,omitempty"`
 	// IntervalAnchor is the starting point for the schedule's interval expressions. An expression
 	// that specifies its own anchor ignores this field.
 	IntervalAnchor job.Time `json:"anchor" msg:"an"`

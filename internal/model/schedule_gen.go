@@ -11,8 +11,8 @@ import (
 func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(31)
-	var zb0001Mask uint32 /* 31 bits */
+	zb0001Len := uint32(33)
+	var zb0001Mask uint64 /* 33 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -30,77 +30,85 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Paused == false {
+	if z.TimesEditedAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400
+	}
+	if z.UnconfirmedTick == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.PauseReason == "" {
-		zb0001Len--
-		zb0001Mask |= 0x1000
-	}
-	if z.PausedAt == 0 {
+	if z.Paused == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.PausedBy == "" {
+	if z.PauseReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.PausedUntil == 0 {
+	if z.PausedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.LastResumedAt == 0 {
+	if z.PausedBy == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.LastMiss == nil {
+	if z.PausedUntil == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.LastMissAt == 0 {
+	if z.LastResumedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.Next == 0 {
+	if z.LastMiss == nil {
+		zb0001Len--
+		zb0001Mask |= 0x80000
+	}
+	if z.LastMissAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.Queued == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x200000
-	}
-	if z.QueuedRun == nil {
+	if z.Next == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.QueuedTraceparent == "" {
+	if z.Queued == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.Open == 0 {
+	if z.QueuedRun == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if len(z.OpenJobs) == 0 {
+	if z.QueuedTraceparent == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.LastTick == 0 {
+	if z.Open == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4000000
+	}
+	if len(z.OpenJobs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.LastJob == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x10000000
-	}
-	if z.Outcomes == nil {
+	if z.LastTick == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.LastHistorySeq == 0 {
+	if z.LastJob == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
+	}
+	if z.Outcomes == nil {
+		zb0001Len--
+		zb0001Mask |= 0x80000000
+	}
+	if z.LastHistorySeq == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -152,40 +160,50 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.FormerTypes[za0001])
 			}
 		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "te"
+			o = append(o, 0xa2, 0x74, 0x65)
+			o = msgp.AppendInt64(o, int64(z.TimesEditedAt))
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "ut"
+			o = append(o, 0xa2, 0x75, 0x74)
+			o = msgp.AppendInt64(o, int64(z.UnconfirmedTick))
+		}
 		// string "an"
 		o = append(o, 0xa2, 0x61, 0x6e)
 		o = msgp.AppendInt64(o, int64(z.IntervalAnchor))
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "p"
 			o = append(o, 0xa1, 0x70)
 			o = msgp.AppendBool(o, z.Paused)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "pr"
 			o = append(o, 0xa2, 0x70, 0x72)
 			o = msgp.AppendString(o, z.PauseReason)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "pa"
 			o = append(o, 0xa2, 0x70, 0x61)
 			o = msgp.AppendInt64(o, int64(z.PausedAt))
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "pb"
 			o = append(o, 0xa2, 0x70, 0x62)
 			o = msgp.AppendString(o, z.PausedBy)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "pu"
 			o = append(o, 0xa2, 0x70, 0x75)
 			o = msgp.AppendInt64(o, int64(z.PausedUntil))
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "pt"
 			o = append(o, 0xa2, 0x70, 0x74)
 			o = msgp.AppendInt64(o, int64(z.LastResumedAt))
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "lms"
 			o = append(o, 0xa3, 0x6c, 0x6d, 0x73)
 			if z.LastMiss == nil {
@@ -198,7 +216,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "lma"
 			o = append(o, 0xa3, 0x6c, 0x6d, 0x61)
 			o = msgp.AppendInt64(o, int64(z.LastMissAt))
@@ -206,17 +224,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "cu"
 		o = append(o, 0xa2, 0x63, 0x75)
 		o = msgp.AppendInt64(o, int64(z.TickCursor))
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "nx"
 			o = append(o, 0xa2, 0x6e, 0x78)
 			o = msgp.AppendInt64(o, int64(z.Next))
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "qu"
 			o = append(o, 0xa2, 0x71, 0x75)
 			o = msgp.AppendInt64(o, int64(z.Queued))
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "qr"
 			o = append(o, 0xa2, 0x71, 0x72)
 			if z.QueuedRun == nil {
@@ -229,17 +247,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "qtp"
 			o = append(o, 0xa3, 0x71, 0x74, 0x70)
 			o = msgp.AppendString(o, z.QueuedTraceparent)
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "op"
 			o = append(o, 0xa2, 0x6f, 0x70)
 			o = msgp.AppendInt64(o, z.Open)
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "oj"
 			o = append(o, 0xa2, 0x6f, 0x6a)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.OpenJobs)))
@@ -254,17 +272,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Ticks")
 			return
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "lt"
 			o = append(o, 0xa2, 0x6c, 0x74)
 			o = msgp.AppendInt64(o, int64(z.LastTick))
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "lj"
 			o = append(o, 0xa2, 0x6c, 0x6a)
 			o = msgp.AppendInt64(o, int64(z.LastJob))
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "oc"
 			o = append(o, 0xa2, 0x6f, 0x63)
 			if z.Outcomes == nil {
@@ -277,7 +295,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "sq"
 			o = append(o, 0xa2, 0x73, 0x71)
 			o = msgp.AppendInt64(o, z.LastHistorySeq)
@@ -389,15 +407,35 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
-		case "an":
+		case "te":
 			{
 				var zb0006 int64
 				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
+					err = msgp.WrapError(err, "TimesEditedAt")
+					return
+				}
+				z.TimesEditedAt = job.Time(zb0006)
+			}
+		case "ut":
+			{
+				var zb0007 int64
+				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "UnconfirmedTick")
+					return
+				}
+				z.UnconfirmedTick = job.Time(zb0007)
+			}
+		case "an":
+			{
+				var zb0008 int64
+				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
 					err = msgp.WrapError(err, "IntervalAnchor")
 					return
 				}
-				z.IntervalAnchor = job.Time(zb0006)
+				z.IntervalAnchor = job.Time(zb0008)
 			}
 		case "p":
 			z.Paused, bts, err = msgp.ReadBoolBytes(bts)
@@ -413,13 +451,13 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "pa":
 			{
-				var zb0007 int64
-				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0009 int64
+				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "PausedAt")
 					return
 				}
-				z.PausedAt = job.Time(zb0007)
+				z.PausedAt = job.Time(zb0009)
 			}
 		case "pb":
 			z.PausedBy, bts, err = msgp.ReadStringBytes(bts)
@@ -429,23 +467,23 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "pu":
 			{
-				var zb0008 int64
-				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0010 int64
+				zb0010, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "PausedUntil")
 					return
 				}
-				z.PausedUntil = job.Time(zb0008)
+				z.PausedUntil = job.Time(zb0010)
 			}
 		case "pt":
 			{
-				var zb0009 int64
-				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0011 int64
+				zb0011, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastResumedAt")
 					return
 				}
-				z.LastResumedAt = job.Time(zb0009)
+				z.LastResumedAt = job.Time(zb0011)
 			}
 		case "lms":
 			if msgp.IsNil(bts) {
@@ -466,43 +504,43 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "lma":
 			{
-				var zb0010 int64
-				zb0010, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0012 int64
+				zb0012, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastMissAt")
 					return
 				}
-				z.LastMissAt = job.Time(zb0010)
+				z.LastMissAt = job.Time(zb0012)
 			}
 		case "cu":
-			{
-				var zb0011 int64
-				zb0011, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "TickCursor")
-					return
-				}
-				z.TickCursor = job.Time(zb0011)
-			}
-		case "nx":
-			{
-				var zb0012 int64
-				zb0012, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Next")
-					return
-				}
-				z.Next = job.Time(zb0012)
-			}
-		case "qu":
 			{
 				var zb0013 int64
 				zb0013, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
+					err = msgp.WrapError(err, "TickCursor")
+					return
+				}
+				z.TickCursor = job.Time(zb0013)
+			}
+		case "nx":
+			{
+				var zb0014 int64
+				zb0014, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Next")
+					return
+				}
+				z.Next = job.Time(zb0014)
+			}
+		case "qu":
+			{
+				var zb0015 int64
+				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
 					err = msgp.WrapError(err, "Queued")
 					return
 				}
-				z.Queued = job.Time(zb0013)
+				z.Queued = job.Time(zb0015)
 			}
 		case "qr":
 			if msgp.IsNil(bts) {
@@ -534,26 +572,26 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "oj":
-			var zb0014 uint32
-			zb0014, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0016 uint32
+			zb0016, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "OpenJobs")
 				return
 			}
-			if cap(z.OpenJobs) >= int(zb0014) {
-				z.OpenJobs = (z.OpenJobs)[:zb0014]
+			if cap(z.OpenJobs) >= int(zb0016) {
+				z.OpenJobs = (z.OpenJobs)[:zb0016]
 			} else {
-				z.OpenJobs = make([]job.ID, zb0014)
+				z.OpenJobs = make([]job.ID, zb0016)
 			}
 			for za0002 := range z.OpenJobs {
 				{
-					var zb0015 int64
-					zb0015, bts, err = msgp.ReadInt64Bytes(bts)
+					var zb0017 int64
+					zb0017, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "OpenJobs", za0002)
 						return
 					}
-					z.OpenJobs[za0002] = job.ID(zb0015)
+					z.OpenJobs[za0002] = job.ID(zb0017)
 				}
 			}
 		case "tc":
@@ -564,23 +602,23 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "lt":
 			{
-				var zb0016 int64
-				zb0016, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0018 int64
+				zb0018, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastTick")
 					return
 				}
-				z.LastTick = job.Time(zb0016)
+				z.LastTick = job.Time(zb0018)
 			}
 		case "lj":
 			{
-				var zb0017 int64
-				zb0017, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0019 int64
+				zb0019, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastJob")
 					return
 				}
-				z.LastJob = job.ID(zb0017)
+				z.LastJob = job.ID(zb0019)
 			}
 		case "oc":
 			if msgp.IsNil(bts) {
@@ -623,7 +661,7 @@ func (z *Schedule) Msgsize() (s int) {
 	for za0001 := range z.FormerTypes {
 		s += msgp.StringPrefixSize + len(z.FormerTypes[za0001])
 	}
-	s += 3 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.PauseReason) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 4
+	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.PauseReason) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 4
 	if z.LastMiss == nil {
 		s += msgp.NilSize
 	} else {

@@ -37,6 +37,8 @@ type LocalSchedule struct {
 	// RecordedThroughMillis is a Unix time in milliseconds. The cluster has already recorded all
 	// ticks of the schedule that were planned up to this time.
 	RecordedThroughMillis int64 `json:"cursor_ms" msg:"cursor_ms"`
+	// TimesEditedMillis is when the schedule's tick times were last edited, or zero if they never were.
+	TimesEditedMillis int64 `json:"times_edited_ms,omitempty" msg:"times_edited_ms,omitempty"`
 }
 
 // TickReport reports the outcomes of a local schedule's ticks, oldest first. The agent keeps the
@@ -51,6 +53,9 @@ type TickReport struct {
 	ScheduleCreatedMillis int64 `json:"created_at_ms,omitempty" msg:"created_at_ms,omitempty"`
 	// ScheduleRevision is the revision of the schedule definition stored on the agent.
 	ScheduleRevision uint64 `json:"revision" msg:"revision"`
+	// TimesApplyFromMillis is the time after which the agent uses that revision's tick times. It is
+	// zero if they were never edited.
+	TimesApplyFromMillis int64 `json:"times_apply_from_ms,omitempty" msg:"times_apply_from_ms,omitempty"`
 	// NextPlannedMillis is the first planned time after these ticks, or zero if there is none.
 	NextPlannedMillis int64  `json:"next_ms,omitempty" msg:"next_ms,omitempty"`
 	Ticks             []Tick `json:"ticks,omitempty" msg:"ticks,omitempty"`

@@ -10,13 +10,31 @@ import (
 // MarshalMsg implements msgp.Marshaler
 func (z *LocalSchedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
-	// map header, size 2
-	// string "schedule"
-	o = append(o, 0x82, 0xa8, 0x73, 0x63, 0x68, 0x65, 0x64, 0x75, 0x6c, 0x65)
-	o = msgp.AppendBytes(o, []byte(z.ScheduleJSON))
-	// string "cursor_ms"
-	o = append(o, 0xa9, 0x63, 0x75, 0x72, 0x73, 0x6f, 0x72, 0x5f, 0x6d, 0x73)
-	o = msgp.AppendInt64(o, z.RecordedThroughMillis)
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.TimesEditedMillis == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "schedule"
+		o = append(o, 0xa8, 0x73, 0x63, 0x68, 0x65, 0x64, 0x75, 0x6c, 0x65)
+		o = msgp.AppendBytes(o, []byte(z.ScheduleJSON))
+		// string "cursor_ms"
+		o = append(o, 0xa9, 0x63, 0x75, 0x72, 0x73, 0x6f, 0x72, 0x5f, 0x6d, 0x73)
+		o = msgp.AppendInt64(o, z.RecordedThroughMillis)
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "times_edited_ms"
+			o = append(o, 0xaf, 0x74, 0x69, 0x6d, 0x65, 0x73, 0x5f, 0x65, 0x64, 0x69, 0x74, 0x65, 0x64, 0x5f, 0x6d, 0x73)
+			o = msgp.AppendInt64(o, z.TimesEditedMillis)
+		}
+	}
 	return
 }
 
@@ -54,6 +72,12 @@ func (z *LocalSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "RecordedThroughMillis")
 				return
 			}
+		case "times_edited_ms":
+			z.TimesEditedMillis, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "TimesEditedMillis")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -68,7 +92,7 @@ func (z *LocalSchedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *LocalSchedule) Msgsize() (s int) {
-	s = 1 + 9 + msgp.BytesPrefixSize + len([]byte(z.ScheduleJSON)) + 10 + msgp.Int64Size
+	s = 1 + 9 + msgp.BytesPrefixSize + len([]byte(z.ScheduleJSON)) + 10 + msgp.Int64Size + 16 + msgp.Int64Size
 	return
 }
 
@@ -111,13 +135,31 @@ func (z *ScheduleSync) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa4, 0x6c, 0x69, 0x73, 0x74)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.LocalSchedules)))
 			for za0001 := range z.LocalSchedules {
-				// map header, size 2
-				// string "schedule"
-				o = append(o, 0x82, 0xa8, 0x73, 0x63, 0x68, 0x65, 0x64, 0x75, 0x6c, 0x65)
-				o = msgp.AppendBytes(o, []byte(z.LocalSchedules[za0001].ScheduleJSON))
-				// string "cursor_ms"
-				o = append(o, 0xa9, 0x63, 0x75, 0x72, 0x73, 0x6f, 0x72, 0x5f, 0x6d, 0x73)
-				o = msgp.AppendInt64(o, z.LocalSchedules[za0001].RecordedThroughMillis)
+				// check for omitted fields
+				zb0002Len := uint32(3)
+				var zb0002Mask uint8 /* 3 bits */
+				_ = zb0002Mask
+				if z.LocalSchedules[za0001].TimesEditedMillis == 0 {
+					zb0002Len--
+					zb0002Mask |= 0x4
+				}
+				// variable map header, size zb0002Len
+				o = append(o, 0x80|uint8(zb0002Len))
+
+				// skip if no fields are to be emitted
+				if zb0002Len != 0 {
+					// string "schedule"
+					o = append(o, 0xa8, 0x73, 0x63, 0x68, 0x65, 0x64, 0x75, 0x6c, 0x65)
+					o = msgp.AppendBytes(o, []byte(z.LocalSchedules[za0001].ScheduleJSON))
+					// string "cursor_ms"
+					o = append(o, 0xa9, 0x63, 0x75, 0x72, 0x73, 0x6f, 0x72, 0x5f, 0x6d, 0x73)
+					o = msgp.AppendInt64(o, z.LocalSchedules[za0001].RecordedThroughMillis)
+					if (zb0002Mask & 0x4) == 0 { // if not omitted
+						// string "times_edited_ms"
+						o = append(o, 0xaf, 0x74, 0x69, 0x6d, 0x65, 0x73, 0x5f, 0x65, 0x64, 0x69, 0x74, 0x65, 0x64, 0x5f, 0x6d, 0x73)
+						o = msgp.AppendInt64(o, z.LocalSchedules[za0001].TimesEditedMillis)
+					}
+				}
 			}
 		}
 	}
@@ -197,6 +239,12 @@ func (z *ScheduleSync) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							err = msgp.WrapError(err, "LocalSchedules", za0001, "RecordedThroughMillis")
 							return
 						}
+					case "times_edited_ms":
+						z.LocalSchedules[za0001].TimesEditedMillis, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "LocalSchedules", za0001, "TimesEditedMillis")
+							return
+						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
@@ -222,7 +270,7 @@ func (z *ScheduleSync) UnmarshalMsg(bts []byte) (o []byte, err error) {
 func (z *ScheduleSync) Msgsize() (s int) {
 	s = 1 + 8 + msgp.StringPrefixSize + len(z.ListVersion) + 7 + msgp.Int64Size + 5 + msgp.ArrayHeaderSize
 	for za0001 := range z.LocalSchedules {
-		s += 1 + 9 + msgp.BytesPrefixSize + len([]byte(z.LocalSchedules[za0001].ScheduleJSON)) + 10 + msgp.Int64Size
+		s += 1 + 9 + msgp.BytesPrefixSize + len([]byte(z.LocalSchedules[za0001].ScheduleJSON)) + 10 + msgp.Int64Size + 16 + msgp.Int64Size
 	}
 	return
 }
@@ -745,20 +793,24 @@ func (z *TickJob) Msgsize() (s int) {
 func (z *TickReport) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(8)
+	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
 	if z.ScheduleCreatedMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.NextPlannedMillis == 0 {
+	if z.TimesApplyFromMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Ticks == nil {
+	if z.NextPlannedMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
+	}
+	if z.Ticks == nil {
+		zb0001Len--
+		zb0001Mask |= 0x80
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -783,11 +835,16 @@ func (z *TickReport) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa8, 0x72, 0x65, 0x76, 0x69, 0x73, 0x69, 0x6f, 0x6e)
 		o = msgp.AppendUint64(o, z.ScheduleRevision)
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "times_apply_from_ms"
+			o = append(o, 0xb3, 0x74, 0x69, 0x6d, 0x65, 0x73, 0x5f, 0x61, 0x70, 0x70, 0x6c, 0x79, 0x5f, 0x66, 0x72, 0x6f, 0x6d, 0x5f, 0x6d, 0x73)
+			o = msgp.AppendInt64(o, z.TimesApplyFromMillis)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "next_ms"
 			o = append(o, 0xa7, 0x6e, 0x65, 0x78, 0x74, 0x5f, 0x6d, 0x73)
 			o = msgp.AppendInt64(o, z.NextPlannedMillis)
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "ticks"
 			o = append(o, 0xa5, 0x74, 0x69, 0x63, 0x6b, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Ticks)))
@@ -855,6 +912,12 @@ func (z *TickReport) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "ScheduleRevision")
 				return
 			}
+		case "times_apply_from_ms":
+			z.TimesApplyFromMillis, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "TimesApplyFromMillis")
+				return
+			}
 		case "next_ms":
 			z.NextPlannedMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -894,7 +957,7 @@ func (z *TickReport) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *TickReport) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Uint64Size + 9 + msgp.StringPrefixSize + len(z.ScheduleName) + 3 + msgp.Int64Size + 14 + msgp.Int64Size + 9 + msgp.Uint64Size + 8 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
+	s = 1 + 4 + msgp.Uint64Size + 9 + msgp.StringPrefixSize + len(z.ScheduleName) + 3 + msgp.Int64Size + 14 + msgp.Int64Size + 9 + msgp.Uint64Size + 20 + msgp.Int64Size + 8 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
 	for za0001 := range z.Ticks {
 		s += z.Ticks[za0001].Msgsize()
 	}

@@ -98,7 +98,7 @@ func (f *runnerFixture) sendSchedules() {
 	f.scheduleRow.Rev++
 	text, err := json.Marshal(&f.scheduleRow)
 	f.must(err)
-	f.deliverToRunner(wire.Message{Schedules: &wire.ScheduleSync{LeaderUnixMillis: int64(now()), LocalSchedules: []wire.LocalSchedule{{ScheduleJSON: text, RecordedThroughMillis: int64(f.startedAt)}}}})
+	f.deliverToRunner(wire.Message{Schedules: &wire.ScheduleSync{LeaderUnixMillis: int64(now()), LocalSchedules: []wire.LocalSchedule{{ScheduleJSON: text, RecordedThroughMillis: int64(f.startedAt), TimesEditedMillis: int64(f.scheduleRow.TimesEditedAt)}}}})
 }
 
 // restartAfterTimedPause pauses the schedule until 150 seconds after the start, and stops the Runner
@@ -394,11 +394,39 @@ func TestRunner(t *testing.T) {
 				f.killRunner()
 				f.advancePastMinute(5)
 				f.startRunner()
-				f.scheduleRow.Expressions, f.scheduleRow.UpdatedAt = []string{"* * * * *"}, f.startedAt.Add(150*job.Second)
+				f.scheduleRow.Expressions, f.scheduleRow.TimesEditedAt = []string{"* * * * *"}, f.startedAt.Add(150*job.Second)
+				f.scheduleRow.UpdatedAt = now() // a later edit that kept the times
 				f.sendSchedules()
 				<-time.After(20 * time.Second)
 			},
 			executed: "5", reported: "3-4 missed, 5 completed",
+		},
+		{
+			name:  "an agent that used the old times after an edit reports when the new times apply",
+			setup: func(f *runnerFixture) { f.scheduleRow.Expressions = []string{"*/3 * * * *"} },
+			play: func(f *runnerFixture) {
+				f.advancePastMinute(4)
+				f.ackAndExpectReports("3 completed")
+				f.scheduleRow.Expressions, f.scheduleRow.TimesEditedAt = []string{"* * * * *"}, f.startedAt.Add(job.Second)
+				f.sendSchedules()
+				if got := job.Time(f.lastReport.TimesApplyFromMillis); got != now() {
+					f.t.Errorf("the new times apply from %s, want %s", got, now())
+				}
+				f.advancePastMinute(5)
+			},
+			executed: "3 5", reported: "5 completed",
+		},
+		{
+			name: "times that are edited and restored while the agent is down do not fire in between",
+			play: func(f *runnerFixture) {
+				f.killRunner()
+				f.advancePastMinute(5)
+				f.startRunner()
+				f.scheduleRow.TimesEditedAt = f.startedAt.Add(310 * job.Second)
+				f.sendSchedules()
+				f.advancePastMinute(6)
+			},
+			executed: "6", reported: "1-5 changed, 6 completed",
 		},
 		{
 			name: "removing a schedule deletes its files",

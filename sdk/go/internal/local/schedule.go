@@ -25,10 +25,11 @@ type storedSchedule struct {
 	// Ticks planned before this time never fire, and are reported as unknown. The agent may have
 	// lost an earlier directory, and with it the record of which of those ticks it ran.
 	ReceivedAt job.Time `json:"adopted,omitzero"`
-	// ResumedAt is when the last pause ended. TimesChangedAt is when the schedule's tick times last
-	// changed.
+	// ResumedAt is when the last pause ended. TimesChangedAt is when the current tick times took
+	// effect on this agent. TimesEditedAt is when they were edited in the cluster, which may be earlier.
 	ResumedAt      job.Time `json:"resumed,omitzero"`
 	TimesChangedAt job.Time `json:"changed,omitzero"`
+	TimesEditedAt  job.Time `json:"edited,omitzero"`
 }
 
 // schedule is a local schedule with its queue of ticks.
@@ -153,7 +154,7 @@ func (r *Runner) replaceSchedules(m *wire.ScheduleSync) error {
 		if err := json.Unmarshal(x.ScheduleJSON, &rows[i]); err != nil {
 			return fmt.Errorf("decode a schedule: %w", err)
 		}
-		rows[i].TickCursor = job.Time(x.RecordedThroughMillis)
+		rows[i].TickCursor, rows[i].TimesEditedAt = job.Time(x.RecordedThroughMillis), job.Time(x.TimesEditedMillis)
 	}
 	r.schedules = slices.DeleteFunc(r.schedules, func(s *schedule) bool {
 		// Remove the schedule if the leader's list no longer has it. Compare CreatedAt as well as
@@ -184,7 +185,7 @@ func (r *Runner) upsertSchedule(row *model.Schedule, sent job.Time) error {
 	}
 	s := r.findSchedule(row.ID)
 	if s == nil {
-		s = &schedule{storedSchedule: storedSchedule{Row: *row, Cursor: row.TickCursor, ReceivedAt: sent}, cronRule: rule}
+		s = &schedule{storedSchedule: storedSchedule{Row: *row, Cursor: row.TickCursor, ReceivedAt: sent, TimesEditedAt: row.TimesEditedAt}, cronRule: rule}
 		if err := r.saveSchedule(&s.storedSchedule); err != nil {
 			return err
 		}
@@ -195,12 +196,12 @@ func (r *Runner) upsertSchedule(row *model.Schedule, sent job.Time) error {
 		r.cfg.Log.Info("local schedule added", "schedule", row.Name, "when", rule.Describe())
 		return nil
 	}
-	s.Cursor = max(s.Cursor, row.TickCursor) // the cluster's cursor may be ahead if the agent's directory was restored from an old copy
-	changed := !model.SameTickTimes(&s.Row.ScheduleSpec, &row.ScheduleSpec)
+	s.Cursor = max(s.Cursor, row.TickCursor)                                                                       // the cluster's cursor may be ahead if the agent's directory was restored from an old copy
+	changed := !model.SameTickTimes(&s.Row.ScheduleSpec, &row.ScheduleSpec) || row.TimesEditedAt > s.TimesEditedAt // a second edit may have restored the old times
 	// New times apply from the edit, unless the agent has used the old times since then.
 	changedAt := sent
-	if row.UpdatedAt > max(s.Row.UpdatedAt, s.decidedThrough()) {
-		changedAt = min(sent, row.UpdatedAt)
+	if row.TimesEditedAt > max(s.TimesEditedAt, s.decidedThrough()) {
+		changedAt = min(sent, row.TimesEditedAt)
 	}
 	if changed {
 		for _, t := range due.SummarizeSkippedTicks(s.cronRule, s.decidedThrough(), changedAt, job.TickChanged, "the schedule's times changed before the tick fired") {
@@ -210,7 +211,7 @@ func (r *Runner) upsertSchedule(row *model.Schedule, sent job.Time) error {
 		}
 	}
 	next := s.storedSchedule
-	next.Row = *row
+	next.Row, next.TimesEditedAt = *row, row.TimesEditedAt
 	if changed {
 		next.TimesChangedAt = changedAt
 	}
