@@ -177,15 +177,15 @@ func (m *memoryReservation) ReleaseAllMemory() {
 // Memory is reserved as the data arrives, not up front. Otherwise a client could tie up memory by
 // announcing a large body and then sending very little.
 func (m *memoryReservation) readWithReservation(b *bytes.Buffer, src io.Reader, contentLength, limit int64) (*bytes.Buffer, error) {
+	if contentLength > 0 {
+		limit = min(limit, contentLength)
+	}
 	for {
 		if b.Available() == 0 {
-			want := min(int64(4*b.Cap()), limit+bytes.MinRead)
-			if contentLength > 0 {
-				want = min(want, contentLength+bytes.MinRead)
-			}
-			want = max(want, int64(b.Len()+bytes.MinRead))
+			want := max(min(int64(4*b.Cap()), limit+bytes.MinRead), int64(b.Len()+bytes.MinRead))
 			_, capacity := largeBufferPool(int(want))
-			if want > UnmeteredBodyBytes && !m.TryReserveBodyMemory(int64(capacity)+want) {
+			decoded := min(int64(capacity), limit+bytes.MinRead) // the body can fill the whole buffer
+			if want > UnmeteredBodyBytes && !m.TryReserveBodyMemory(int64(capacity)+decoded) {
 				return b, ErrNoMemory
 			}
 			larger := getBufferFor(int(want))

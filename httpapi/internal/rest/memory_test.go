@@ -69,3 +69,15 @@ func TestWaitForResponseMemoryTimesOutUnlessCommitted(t *testing.T) {
 		}
 	})
 }
+
+func TestBodyReservationDoesNotDependOnThePooledBuffer(t *testing.T) {
+	t.Parallel()
+	const size = 1_000_000
+	for _, capacity := range []int{2048, 40_000, 140_000, maxPooledBufferBytes} {
+		r := memoryReservation{budget: &MemoryBudget{RequestBodies: memory.NewPool("bodies", 10*size)}}
+		_, err := r.readWithReservation(bytes.NewBuffer(make([]byte, 0, capacity)), bytes.NewReader(make([]byte, size)), size, 2*size)
+		if err != nil || r.bodyBytes < 2*size {
+			t.Errorf("initial capacity %d: got error %v and %d bytes reserved, want at least %d", capacity, err, r.bodyBytes, 2*size)
+		}
+	}
+}
