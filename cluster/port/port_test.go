@@ -339,6 +339,10 @@ func TestKeyRotation(t *testing.T) {
 		if ba, err = b.Dial(t.Context(), ProtoLink, a.Addr(), "n1"); err != nil {
 			t.Fatal(err)
 		}
+		// Dial can return before the other side has registered the connection.
+		if err := errors.Join(checkEcho(ab, "open"), checkEcho(ba, "open")); err != nil {
+			t.Fatal(err)
+		}
 		return ab, ba
 	}
 	set := func(r *keyring.Ring, keys ...string) {
@@ -361,7 +365,7 @@ func TestKeyRotation(t *testing.T) {
 		}
 	}
 	set(ringA, fresh)
-	a.awaitMetric(t, "orrery_port_dropped_total", "", 2)
+	a.awaitMetric(t, "orrery_port_dropped_total", "", 4) // the two pairs that were dialed before b switched keys
 	for _, c := range []*Conn{ab1, ba1} {
 		if err := checkEcho(c, "dropped"); err == nil {
 			t.Error("a connection stayed open after its key was dropped")
