@@ -4,7 +4,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -41,15 +40,13 @@ func TestGoAgent(t *testing.T) {
 	msgpackCases := slices.DeleteFunc(slices.Clone(cases), func(c Case) bool {
 		return c.Name != "messagepack" && c.Name != "log" && (!testenv.IsLongRun() || !strings.HasPrefix(c.Name, "hostile-"))
 	})
-	var all sync.WaitGroup
-	all.Go(func() { requireAllPass(t, "json", cases) })
-	all.Go(func() { requireAllPass(t, "msgpack", msgpackCases) })
-	all.Wait()
+	requireAllPass(t, "json", cases)
+	requireAllPass(t, "msgpack", msgpackCases)
 }
 
 func requireAllPass(t *testing.T, kind string, cases []Case) {
 	t.Helper()
-	if err := Run(t.Context(), Config{AgentCommand: agentCommand(t, kind), MaxParallelCases: len(cases), OnResult: func(r Result) { requirePass(t, r) }}, cases); err != nil {
+	if err := Run(t.Context(), Config{AgentCommand: agentCommand(t, kind), MaxParallelCases: 16, OnResult: func(r Result) { requirePass(t, r) }}, cases); err != nil {
 		t.Error(err)
 	}
 }

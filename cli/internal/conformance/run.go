@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"os"
+	"runtime"
+	"strings"
 	"sync"
 	"time"
 )
@@ -49,12 +51,30 @@ func Run(ctx context.Context, cfg Config, cases []Case) error {
 	}
 	cfg.MaxParallelCases = cmp.Or(max(cfg.MaxParallelCases, 0), 8)
 	cfg.StepTimeout = cmp.Or(cfg.StepTimeout, 10*time.Second)
+	// Run the cases with large frames last. They use enough CPU time to make a correct agent miss
+	// the short heartbeat deadlines of the other cases.
+	var small, large []Case
+	for _, c := range cases {
+		if c.Name == "large-frames" || strings.HasPrefix(c.Name, "hostile-") {
+			large = append(large, c)
+		} else {
+			small = append(small, c)
+		}
+	}
+	if err := cfg.runConcurrently(ctx, small, cfg.MaxParallelCases); err != nil {
+		return err
+	}
+	return cfg.runConcurrently(ctx, large, min(cfg.MaxParallelCases, runtime.GOMAXPROCS(0)))
+}
+
+// runConcurrently runs the cases, at most limit at a time.
+func (cfg *Config) runConcurrently(ctx context.Context, cases []Case, limit int) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var (
 		wg     sync.WaitGroup
 		report sync.Mutex
-		free   = make(chan struct{}, cfg.MaxParallelCases)
+		free   = make(chan struct{}, limit)
 	)
 	for i := range cases {
 		select {
