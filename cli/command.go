@@ -37,7 +37,7 @@ func forEachWithClient[T any](ctx context.Context, a *app, list []T, do func(con
 	for i, x := range list {
 		if err := do(ctx, c, x); err != nil {
 			if rest := list[i+1:]; len(rest) > 0 && !a.out.JSONMode {
-				a.printWarnings([]string{"skipped because of the error below: " + strings.Trim(fmt.Sprint(rest), "[]")})
+				a.out.StderrPrintf("skipped because of the error below: %s\n", strings.Trim(fmt.Sprint(rest), "[]"))
 			}
 			return err
 		}
