@@ -113,7 +113,7 @@ class Agent:
                     self.stop(key)
             if self.ws and clock() > self.sent[-1] + self.every:
                 self.heartbeat()
-            if self.ws and clock() > max(self.base, self.welcomed) + 3 * self.every:
+            if self.ws and clock() > max(self.base, self.welcomed) + self.every + max(self.every, 1000):
                 self.ws.close()  # the node stopped acknowledging heartbeats
         self.heartbeat()
         self.send("bye", reason="done")

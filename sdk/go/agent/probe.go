@@ -38,6 +38,9 @@ func (s *session) closeIfUnresponsive(ctx context.Context) {
 // probeLeaderless reports whether the cluster appears to have no leader. It probes every known
 // node. The result is true if no node is ready and at least one node responds that there is no
 // leader.
+//
+// A ready node becomes the next one to try. The rest of the lease is too short for a connection
+// that times out, and the list may contain the failed node under a second address.
 func (a *Agent) probeLeaderless(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, readinessProbeTimeout)
 	defer cancel()
@@ -48,6 +51,7 @@ func (a *Agent) probeLeaderless(ctx context.Context) bool {
 			switch status, code := a.probeReadiness(ctx, addr); {
 			case status == http.StatusOK:
 				ready.Store(true)
+				a.nodeAddrs.tryNext(addr)
 				cancel()
 			case code == job.ErrNotLeader.Code:
 				leaderless.Store(true)

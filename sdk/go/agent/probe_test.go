@@ -29,3 +29,21 @@ func TestProbeLeaderless(t *testing.T) {
 		}
 	}
 }
+
+func TestAgentSwitchesToNodeThatRespondedToProbe(t *testing.T) {
+	ready := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer ready.Close()
+	for range 20 { // the order of the addresses is random
+		a := &Agent{nodeAddrs: newNodeList([]string{"http://localhost:1"})}
+		a.nodeAddrs.nextAddr()
+		a.nodeAddrs.replaceLearnedAddrs([]string{"http://127.0.0.1:1", ready.URL})
+		a.probeLeaderless(t.Context())
+		if got := a.nodeAddrs.nextAddr(); got != ready.URL {
+			t.Fatalf("the agent switched to %s, which is another address of the failed node", got)
+		}
+		a.probeLeaderless(t.Context())
+		if a.nodeAddrs.nextAddr() == ready.URL {
+			t.Fatal("the agent returned to the node that is not acknowledging its heartbeats")
+		}
+	}
+}

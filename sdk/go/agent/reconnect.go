@@ -179,6 +179,17 @@ func (n *nodeList) nextAddr() string {
 	return addr
 }
 
+// tryNext makes addr the next address to try, unless it is the current one.
+func (n *nodeList) tryNext(addr string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	list := n.shuffledAddrs
+	i, next := slices.Index(list, addr), n.nextIndex%len(list)
+	if isCurrent := (i+1)%len(list) == next; i >= 0 && !isCurrent {
+		list[i], list[next] = list[next], list[i]
+	}
+}
+
 func (n *nodeList) list() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()

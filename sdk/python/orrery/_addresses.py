@@ -167,6 +167,13 @@ class NodeList:
         self._next_index += 1
         return self._addresses[self._next_index - 1]
 
+    def try_next(self, address: str) -> None:
+        """Makes an address the next one to try, unless it is the current one."""
+        addresses, position = self._addresses, self._next_index % len(self._addresses)
+        if address in addresses and address != addresses[position - 1]:
+            addresses[addresses.index(address)] = addresses[position]
+            addresses[position] = address
+
     def update(self, advertised: Iterable[str]) -> None:
         """Rebuilds the list from the configured addresses and the addresses that a node
         advertised.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import tempfile
 import unittest
 from pathlib import Path
@@ -9,6 +10,7 @@ from unittest import mock
 
 from orrery import _text
 from orrery._addresses import NodeList, is_trusted, read_token_file
+from orrery._agent import probe
 from orrery._agent.lease import Lease, LeaseTerms
 from orrery._agent.log_buffer import LogUsage, LogBuffer
 from orrery._client.request import Request
@@ -142,3 +144,14 @@ class AddressTest(unittest.TestCase):
             nodes.update(["b", "c"])
             self.assertEqual({nodes.next(), nodes.next()}, {"b", "c"})
             self.assertEqual(nodes.next(), current)
+
+    def test_node_that_responded_to_a_probe_is_tried_next(self) -> None:
+        with mock.patch.object(probe, "_probe_readiness", lambda address, _: "ready" if address == "b" else ""):
+            for _ in range(20):
+                nodes = NodeList(["a"])
+                nodes.next()
+                nodes.update(["alias of a", "b"])
+                asyncio.run(probe.is_leaderless(nodes, mock.Mock()))
+                self.assertEqual(nodes.next(), "b")
+                asyncio.run(probe.is_leaderless(nodes, mock.Mock()))
+                self.assertNotEqual(nodes.next(), "b", "b is now the node that is being left")

@@ -9,32 +9,40 @@ from __future__ import annotations
 import asyncio
 import http.client
 import json
-from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from urllib.parse import urlsplit
 
-from .._addresses import TlsConfig
+from .._addresses import NodeList, TlsConfig
 
 _PROBE_TIMEOUT = 1.0  # seconds
 
 
-async def is_leaderless(addresses: Iterable[str], tls: TlsConfig) -> bool:
+async def is_leaderless(nodes: NodeList, tls: TlsConfig) -> bool:
     """Reports whether the cluster appears to have no leader.
 
     That is the case if no node is ready and at least one node responds with the error code
     no_leader.
+
+    A ready node becomes the next one to try. The rest of the lease is too short for a connection
+    that times out, and the list may contain the failed node under a second address.
     """
-    nodes, loop = list(addresses), asyncio.get_running_loop()
+
+    def check(address: str) -> tuple[str, str]:
+        return address, _probe_readiness(address, tls)
+
+    loop = asyncio.get_running_loop()
     threads = ThreadPoolExecutor(len(nodes) or 1, "orrery-probe")  # handlers may fill the default executor
-    probes = [loop.run_in_executor(threads, _probe_readiness, address, tls) for address in nodes]
+    probes = [loop.run_in_executor(threads, check, address) for address in nodes]
     threads.shutdown(wait=False)
     statuses = set()
     try:
         for probe in asyncio.as_completed(probes, timeout=_PROBE_TIMEOUT):
-            statuses.add(await probe)
-            if "ready" in statuses:
+            address, status = await probe
+            if status == "ready":
+                nodes.try_next(address)
                 return False
+            statuses.add(status)
     except asyncio.TimeoutError:
         pass
     finally:

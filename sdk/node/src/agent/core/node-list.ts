@@ -33,6 +33,16 @@ export class NodeList {
 		return this.#addrs[this.#nextIndex++]!;
 	}
 
+	/** Makes an address the next one to try, unless it is the current one. */
+	tryNext(addr: string): void {
+		const index = this.#addrs.indexOf(addr);
+		const next = this.#nextIndex % this.#addrs.length;
+		if (index >= 0 && addr !== this.#addrs.at(next - 1)) {
+			this.#addrs[index] = this.#addrs[next]!;
+			this.#addrs[next] = addr;
+		}
+	}
+
 	/**
 	 * Rebuilds the list from the configured addresses and the addresses that a node advertised. An
 	 * advertised address is skipped if `isTrusted` returns false for it. If the list changes, it is

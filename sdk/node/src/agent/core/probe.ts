@@ -16,7 +16,7 @@ const probeTimeout = 1000;
  * the agent. Meanwhile, the current node can still deliver calls.
  */
 export async function waitWhileLeaderless(nodes: NodeList, tls: https.RequestOptions, unresponsive: () => boolean, maxDelay: () => number): Promise<void> {
-	for (let delay = 200; unresponsive() && (await isLeaderless(nodes.all, tls)); delay = Math.min(2 * delay, maxDelay())) {
+	for (let delay = 200; unresponsive() && (await isLeaderless(nodes, tls)); delay = Math.min(2 * delay, maxDelay())) {
 		await sleep(delay * (0.5 + Math.random() / 2), undefined, { ref: false });
 	}
 }
@@ -24,12 +24,16 @@ export async function waitWhileLeaderless(nodes: NodeList, tls: https.RequestOpt
 /**
  * Reports whether the cluster appears to have no leader. That is the case if no node is ready and
  * at least one node responds with the error code no_leader.
+ *
+ * A ready node becomes the next one to try. The rest of the lease is too short for a connection
+ * that times out, and the list may contain the failed node under a second address.
  */
-function isLeaderless(addrs: readonly string[], tls: https.RequestOptions): Promise<boolean> {
+function isLeaderless(nodes: NodeList, tls: https.RequestOptions): Promise<boolean> {
 	return new Promise((resolve) => {
-		const probes = addrs.map(async (addr) => {
+		const probes = nodes.all.map(async (addr) => {
 			const code = await probeReadiness(addr, tls).catch(() => undefined);
 			if (code === "ready") {
+				nodes.tryNext(addr);
 				resolve(false);
 			}
 			return code;
