@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"time"
 
@@ -57,6 +58,9 @@ func (a *app) readWorkflows(paths []string) (list []workflowFile, err error) {
 	return list, nil
 }
 
+// resourceFilePattern matches a top-level "kind" field or the start of a second YAML document.
+var resourceFilePattern = regexp.MustCompile(`(?m)^kind:|\n---$`)
+
 // validateWorkflowFile validates a definition on the node. If it is invalid, validateWorkflowFile
 // prints the problems and returns an error.
 func (a *app) validateWorkflowFile(ctx context.Context, c *client.Client, f *workflowFile) (*api.WorkflowValidation, error) {
@@ -69,14 +73,21 @@ func (a *app) validateWorkflowFile(ctx context.Context, c *client.Client, f *wor
 		fmt.Fprintf(&b, "%s:%d:%d: %s\n", f.path, p.Line, p.Column, p.Message)
 	}
 	a.out.StderrPrintf("%s", b.String())
-	return check, exit.Failuref("", "%s has %s", f.path, textutil.FormatCount(len(check.Problems), "problem"))
+	hint := ""
+	if resourceFilePattern.Match(f.source) {
+		hint = "this looks like a resource file; validate it with `orrery diff -f PATH`"
+	}
+	return check, exit.Failuref(hint, "%s has %s", f.path, textutil.FormatCount(len(check.Problems), "problem"))
 }
 
 func newWorkflowValidateCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "validate FILE...",
 		Short: "Validate workflow definitions without applying them",
-		Long:  `Validate workflow definitions without applying them. The command needs a running node.`,
+		Long: `Validate workflow definitions without applying them. The command needs a running node.
+
+Each file must hold one workflow definition. To validate resource files, which have a "kind"
+field or several documents, use "orrery diff -f PATH".`,
 		Example: `  orrery workflow validate deploy.yaml
   orrery workflow validate workflows/`,
 		Args: requireArgCount(1, -1, "one or more definition files, or - for stdin"),
