@@ -17,7 +17,7 @@ func isValidTimestamp(ms int64) bool { return ms >= 0 && ms <= maxTimestampMilli
 // validateTicks sanitizes a tick report and describes its first problem. It returns "" if the report
 // is valid.
 func validateTicks(m *wire.TickReport) string {
-	if len(m.Ticks) > wire.MaxTicksPerReport || job.ValidateName(m.ScheduleName) != "" || !isValidTimestamp(m.NextPlannedMillis) || !isValidTimestamp(m.TimesApplyFromMillis) {
+	if len(m.Ticks) > wire.MaxTicksPerReport || job.ValidateName(m.ScheduleName) != "" || !isValidTimestamp(m.NextPlannedMillis) {
 		return fmt.Sprintf("must have a valid schedule name, a valid timestamp in next_ms, and at most %d ticks", wire.MaxTicksPerReport)
 	}
 	for i := range m.Ticks {

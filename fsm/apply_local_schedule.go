@@ -54,26 +54,21 @@ func formerTypes(old *model.Schedule, next *model.ScheduleSpec) []string {
 // editLocalTimes records that a local schedule's tick times changed. It leaves TickCursor unchanged,
 // because the agent may still report ticks of the old definition.
 func (a *entryApplier) editLocalTimes(s *model.Schedule, c *command.SetSchedule) {
+	unconfirmed := s.UnconfirmedTick
+	if s.AgentRev < a.activeSettings.RestoreIndex { // the agent has not confirmed the restored times
+		unconfirmed = s.Next
+	}
 	s.Next = c.NextTickAt
 	if a.schemaVersion < schema.VersionResourceOwners {
 		return
 	}
-	s.TimesEditedAt = c.TickCursor
-	if s.UnconfirmedTick == 0 || s.UnconfirmedTick > c.TickCursor { // keep an overdue tick of an earlier edit
-		s.UnconfirmedTick = c.NextTickAt
-	}
-}
-
-// confirmLocalTimes is called when the agent has the current definition, and processes its ticks after
-// the given time. The agent cannot report earlier ticks of edited times, so they are recorded here.
-func (a *entryApplier) confirmLocalTimes(s *model.Schedule, from job.Time) {
-	if s.UnconfirmedTick != 0 && s.UnconfirmedTick <= from {
+	if unconfirmed != 0 && unconfirmed <= c.TickCursor { // the agent will never receive those times, so it cannot report their ticks
 		a.recordUnfiredTicks(s, model.Tick{
-			Planned: s.UnconfirmedTick, Count: 1, CountIsLowerBound: true, Action: job.TickChanged,
-			Reason: "the agent had not received the edited times; the current times apply from " + from.String(),
+			Planned: unconfirmed, Count: 1, CountIsLowerBound: true, Action: job.TickChanged,
+			Reason: "these times were replaced before the agent confirmed them; any tick that the agent did run has its own entry",
 		})
 	}
-	s.UnconfirmedTick = 0
+	s.TimesEditedAt, s.UnconfirmedTick = c.TickCursor, c.NextTickAt
 }
 
 // reportTicks records the ticks that an agent has processed for a local schedule. Ticks at or
@@ -94,7 +89,7 @@ func (a *entryApplier) reportTicks(c *command.ReportTicks) error {
 	s := new(*old)
 	s.AgentRev = max(s.AgentRev, min(c.AgentRev, s.Rev))
 	if c.AgentRev == s.Rev {
-		a.confirmLocalTimes(s, c.TimesApplyFrom)
+		s.UnconfirmedTick = 0
 	}
 	for i := range c.Ticks {
 		if err := a.recordLocalTick(s, &c.Ticks[i]); err != nil {

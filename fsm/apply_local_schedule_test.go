@@ -111,19 +111,16 @@ func TestReportedJobMustMatchScheduleToRunAgain(t *testing.T) {
 	}
 }
 
-func TestLocalScheduleRecordsTicksOfEditsThatArriveLate(t *testing.T) {
+func TestLocalScheduleRecordsTimesThatNeverReachedTheAgent(t *testing.T) {
 	t.Parallel()
-	type edit struct{ at, firstTick job.Time }
 	for name, tt := range map[string]struct {
-		edits       []edit
-		applyFrom   job.Time
+		confirmed   bool
+		replacedAt  job.Time
 		wantEntries int
 	}{
-		"applied from the edit":          {[]edit{{100, 150}}, 100, 0},
-		"applied before its first tick":  {[]edit{{100, 150}}, 149, 0},
-		"applied after its first tick":   {[]edit{{100, 150}}, 150, 1},
-		"replaced before its first tick": {[]edit{{100, 150}, {120, 300}}, 200, 0},
-		"replaced after its first tick":  {[]edit{{100, 150}, {200, 300}}, 200, 1},
+		"confirmed":                      {true, 200, 0},
+		"replaced before the first tick": {false, 149, 0},
+		"replaced after the first tick":  {false, 150, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHarnessWithLatestSchema(t)
@@ -131,14 +128,13 @@ func TestLocalScheduleRecordsTicksOfEditsThatArriveLate(t *testing.T) {
 			spec.Template.Type = "measure"
 			model.NormalizeScheduleSpec(&spec)
 			h.mustApply(&command.SetSchedule{Name: "s", TickCursor: 10, Spec: spec})
-			first := h.scheduleRow("s")
-			for _, e := range tt.edits {
-				h.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: h.scheduleRow("s").Rev, TickCursor: e.at, NextTickAt: e.firstTick, Spec: spec})
+			onAgent := h.scheduleRow("s")
+			h.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: onAgent.Rev, TickCursor: 100, NextTickAt: 150, Spec: spec})
+			if tt.confirmed {
+				onAgent = h.scheduleRow("s")
 			}
-			h.mustApply(&command.ReportTicks{Schedule: "s", ScheduleID: first.ID, Agent: "edge", AgentRev: first.Rev})
-			for range 2 { // the agent resends a report if the acknowledgment is lost
-				h.mustApply(&command.ReportTicks{Schedule: "s", ScheduleID: first.ID, Agent: "edge", AgentRev: h.scheduleRow("s").Rev, TimesApplyFrom: tt.applyFrom})
-			}
+			h.mustApply(&command.ReportTicks{Schedule: "s", ScheduleID: onAgent.ID, Agent: "edge", AgentRev: onAgent.Rev})
+			h.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: h.scheduleRow("s").Rev, TickCursor: tt.replacedAt, NextTickAt: 300, Spec: spec})
 			if got, want := h.tickActions("s"), slices.Repeat([]job.TickAction{job.TickChanged}, tt.wantEntries); !slices.Equal(got, want) {
 				t.Errorf("got history %v, want %v", got, want)
 			}

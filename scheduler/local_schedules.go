@@ -35,6 +35,7 @@ type scheduleStore interface {
 	access.IdentityStore
 	AccessChanged() <-chan struct{}
 	Schedule(key model.Key) (*model.Schedule, error)
+	Settings() *model.SettingsRow
 	Type(key model.Key) *model.Type
 }
 
@@ -156,7 +157,7 @@ func (l *localSchedules) sendToAgentIfChanged(a *agent) {
 // encodeForAgent returns the definitions of an agent's local schedules, including the defaults of
 // their job types. The version in the returned message is a checksum of the definitions.
 func (l *localSchedules) encodeForAgent(a *agent) (*wire.ScheduleSync, error) {
-	m, sum := &wire.ScheduleSync{LeaderUnixMillis: int64(wallNow())}, fnv.New64a()
+	m, sum := &wire.ScheduleSync{LeaderUnixMillis: int64(wallNow()), RestoredMillis: int64(l.store.Settings().RestoredAt)}, fnv.New64a()
 	for _, key := range l.keysByAgent[a.key] {
 		row, err := l.store.Schedule(key)
 		if err != nil || row.Agent != a.id {
@@ -203,10 +204,7 @@ func (buf *reportProposer) handleTicks(a *agent, m *wire.TickReport, fx *deferre
 	if a.scheduleSync.savingTicks || buf.usedBytes > 0 && !buf.fits(m.Msgsize()) {
 		return
 	}
-	c := &command.ReportTicks{
-		Schedule: m.ScheduleName, ScheduleID: m.ScheduleID, Agent: a.id, AgentRev: m.ScheduleRevision,
-		NextTickAt: job.Time(m.NextPlannedMillis), TimesApplyFrom: job.Time(m.TimesApplyFromMillis),
-	}
+	c := &command.ReportTicks{Schedule: m.ScheduleName, ScheduleID: m.ScheduleID, Agent: a.id, AgentRev: m.ScheduleRevision, NextTickAt: job.Time(m.NextPlannedMillis)}
 	namespace, _ := a.key.Split()
 	item := command.Item{Namespace: namespace, Command: c}
 	for i := range m.Ticks {

@@ -186,8 +186,6 @@ type ReportTicks struct {
 	AgentRev   uint64      `msg:"v"`
 	NextTickAt job.Time    `msg:"x,omitempty"`
 	Ticks      []LocalTick `msg:"t,omitempty"`
-	// TimesApplyFrom is the time after which the agent uses the tick times of AgentRev, or zero.
-	TimesApplyFrom job.Time `msg:"f,omitempty"`
 }
 
 // Kind implements Command.

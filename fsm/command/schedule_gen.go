@@ -904,8 +904,8 @@ func (z *RecordTick) Msgsize() (s int) {
 func (z *ReportTicks) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
 	if z.NextTickAt == 0 {
 		zb0001Len--
@@ -914,10 +914,6 @@ func (z *ReportTicks) MarshalMsg(b []byte) (o []byte, err error) {
 	if len(z.Ticks) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
-	}
-	if z.TimesApplyFrom == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -955,11 +951,6 @@ func (z *ReportTicks) MarshalMsg(b []byte) (o []byte, err error) {
 					return
 				}
 			}
-		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
-			// string "f"
-			o = append(o, 0xa1, 0x66)
-			o = msgp.AppendInt64(o, int64(z.TimesApplyFrom))
 		}
 	}
 	return
@@ -1048,16 +1039,6 @@ func (z *ReportTicks) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
-		case "f":
-			{
-				var zb0005 int64
-				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "TimesApplyFrom")
-					return
-				}
-				z.TimesApplyFrom = job.Time(zb0005)
-			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1076,7 +1057,6 @@ func (z *ReportTicks) Msgsize() (s int) {
 	for za0001 := range z.Ticks {
 		s += z.Ticks[za0001].Msgsize()
 	}
-	s += 2 + msgp.Int64Size
 	return
 }
 

@@ -110,8 +110,7 @@ type Schedule struct {
 	FormerTypes []string `json:"-" msg:"ft,omitempty"`
 	// TimesEditedAt is when a local schedule's tick times were last edited, or zero if they never were.
 	TimesEditedAt job.Time `json:"-" msg:"te,omitempty"`
-	// UnconfirmedTick is the earliest tick of the edited times that a local schedule's agent has not
-	// confirmed yet, or zero. If the agent applies the edit too late for that tick, the history shows it.
+	// UnconfirmedTick is the first tick after that edit. It is zero once the agent has confirmed the edit.
 	UnconfirmedTick job.Time `json:"-" msg:"ut,omitempty"`
 	// IntervalAnchor is the starting point for the schedule's interval expressions. An expression
 	// that specifies its own anchor ignores this field.

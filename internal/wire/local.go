@@ -28,6 +28,8 @@ type ScheduleSync struct {
 	// LeaderUnixMillis is the current time on the leader's clock.
 	LeaderUnixMillis int64           `json:"now_ms,omitempty" msg:"now_ms,omitempty"`
 	LocalSchedules   []LocalSchedule `json:"list,omitempty" msg:"list,omitempty"`
+	// RestoredMillis is the time of the cluster's latest restore or recovery, or zero if there was none.
+	RestoredMillis int64 `json:"restored_ms,omitempty" msg:"restored_ms,omitempty"`
 }
 
 // LocalSchedule is a schedule that the agent evaluates and executes itself.
@@ -53,9 +55,6 @@ type TickReport struct {
 	ScheduleCreatedMillis int64 `json:"created_at_ms,omitempty" msg:"created_at_ms,omitempty"`
 	// ScheduleRevision is the revision of the schedule definition stored on the agent.
 	ScheduleRevision uint64 `json:"revision" msg:"revision"`
-	// TimesApplyFromMillis is the time after which the agent uses that revision's tick times. It is
-	// zero if they were never edited.
-	TimesApplyFromMillis int64 `json:"times_apply_from_ms,omitempty" msg:"times_apply_from_ms,omitempty"`
 	// NextPlannedMillis is the first planned time after these ticks, or zero if there is none.
 	NextPlannedMillis int64  `json:"next_ms,omitempty" msg:"next_ms,omitempty"`
 	Ticks             []Tick `json:"ticks,omitempty" msg:"ticks,omitempty"`

@@ -100,8 +100,8 @@ func (z *LocalSchedule) Msgsize() (s int) {
 func (z *ScheduleSync) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
 	if z.ListVersion == "" {
 		zb0001Len--
@@ -114,6 +114,10 @@ func (z *ScheduleSync) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.LocalSchedules == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4
+	}
+	if z.RestoredMillis == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -161,6 +165,11 @@ func (z *ScheduleSync) MarshalMsg(b []byte) (o []byte, err error) {
 					}
 				}
 			}
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "restored_ms"
+			o = append(o, 0xab, 0x72, 0x65, 0x73, 0x74, 0x6f, 0x72, 0x65, 0x64, 0x5f, 0x6d, 0x73)
+			o = msgp.AppendInt64(o, z.RestoredMillis)
 		}
 	}
 	return
@@ -254,6 +263,12 @@ func (z *ScheduleSync) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 				}
 			}
+		case "restored_ms":
+			z.RestoredMillis, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RestoredMillis")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -272,6 +287,7 @@ func (z *ScheduleSync) Msgsize() (s int) {
 	for za0001 := range z.LocalSchedules {
 		s += 1 + 9 + msgp.BytesPrefixSize + len([]byte(z.LocalSchedules[za0001].ScheduleJSON)) + 10 + msgp.Int64Size + 16 + msgp.Int64Size
 	}
+	s += 12 + msgp.Int64Size
 	return
 }
 
@@ -793,24 +809,20 @@ func (z *TickJob) Msgsize() (s int) {
 func (z *TickReport) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(8)
-	var zb0001Mask uint8 /* 8 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
 	if z.ScheduleCreatedMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.TimesApplyFromMillis == 0 {
+	if z.NextPlannedMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.NextPlannedMillis == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x40
-	}
 	if z.Ticks == nil {
 		zb0001Len--
-		zb0001Mask |= 0x80
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -835,16 +847,11 @@ func (z *TickReport) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa8, 0x72, 0x65, 0x76, 0x69, 0x73, 0x69, 0x6f, 0x6e)
 		o = msgp.AppendUint64(o, z.ScheduleRevision)
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
-			// string "times_apply_from_ms"
-			o = append(o, 0xb3, 0x74, 0x69, 0x6d, 0x65, 0x73, 0x5f, 0x61, 0x70, 0x70, 0x6c, 0x79, 0x5f, 0x66, 0x72, 0x6f, 0x6d, 0x5f, 0x6d, 0x73)
-			o = msgp.AppendInt64(o, z.TimesApplyFromMillis)
-		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "next_ms"
 			o = append(o, 0xa7, 0x6e, 0x65, 0x78, 0x74, 0x5f, 0x6d, 0x73)
 			o = msgp.AppendInt64(o, z.NextPlannedMillis)
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "ticks"
 			o = append(o, 0xa5, 0x74, 0x69, 0x63, 0x6b, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Ticks)))
@@ -912,12 +919,6 @@ func (z *TickReport) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "ScheduleRevision")
 				return
 			}
-		case "times_apply_from_ms":
-			z.TimesApplyFromMillis, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "TimesApplyFromMillis")
-				return
-			}
 		case "next_ms":
 			z.NextPlannedMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -957,7 +958,7 @@ func (z *TickReport) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *TickReport) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Uint64Size + 9 + msgp.StringPrefixSize + len(z.ScheduleName) + 3 + msgp.Int64Size + 14 + msgp.Int64Size + 9 + msgp.Uint64Size + 20 + msgp.Int64Size + 8 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
+	s = 1 + 4 + msgp.Uint64Size + 9 + msgp.StringPrefixSize + len(z.ScheduleName) + 3 + msgp.Int64Size + 14 + msgp.Int64Size + 9 + msgp.Uint64Size + 8 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
 	for za0001 := range z.Ticks {
 		s += z.Ticks[za0001].Msgsize()
 	}

@@ -27,6 +27,7 @@ type runnerFixture struct {
 	cfg         Config
 	scheduleRow model.Schedule
 	startedAt   job.Time
+	restoredAt  job.Time
 	runner      *Runner
 	killRunner  func()
 	// Each attempt takes jobDuration, and the first failuresPerJob attempts of each job fail.
@@ -98,7 +99,10 @@ func (f *runnerFixture) sendSchedules() {
 	f.scheduleRow.Rev++
 	text, err := json.Marshal(&f.scheduleRow)
 	f.must(err)
-	f.deliverToRunner(wire.Message{Schedules: &wire.ScheduleSync{LeaderUnixMillis: int64(now()), LocalSchedules: []wire.LocalSchedule{{ScheduleJSON: text, RecordedThroughMillis: int64(f.startedAt), TimesEditedMillis: int64(f.scheduleRow.TimesEditedAt)}}}})
+	f.deliverToRunner(wire.Message{Schedules: &wire.ScheduleSync{
+		LeaderUnixMillis: int64(now()), RestoredMillis: int64(f.restoredAt),
+		LocalSchedules: []wire.LocalSchedule{{ScheduleJSON: text, RecordedThroughMillis: int64(f.startedAt), TimesEditedMillis: int64(f.scheduleRow.TimesEditedAt)}},
+	}})
 }
 
 // restartAfterTimedPause pauses the schedule until 150 seconds after the start, and stops the Runner
@@ -110,6 +114,18 @@ func (f *runnerFixture) restartAfterTimedPause(ended job.Duration) {
 	f.advancePastMinute(5)
 	f.startRunner()
 	f.scheduleRow.Paused, f.scheduleRow.PausedUntil = false, f.startedAt.Add(ended)
+	f.sendSchedules()
+	<-time.After(20 * time.Second)
+}
+
+// restartAfterRestore stops the Runner until minute 5. Meanwhile, at 150 seconds, a restore brings back
+// an unpaused schedule that fires every minute.
+func (f *runnerFixture) restartAfterRestore() {
+	f.killRunner()
+	f.advancePastMinute(5)
+	f.startRunner()
+	f.restoredAt = f.startedAt.Add(150 * job.Second)
+	f.scheduleRow.Expressions, f.scheduleRow.TimesEditedAt, f.scheduleRow.Paused = []string{"* * * * *"}, 0, false
 	f.sendSchedules()
 	<-time.After(20 * time.Second)
 }
@@ -402,19 +418,61 @@ func TestRunner(t *testing.T) {
 			executed: "5", reported: "3-4 missed, 5 completed",
 		},
 		{
-			name:  "an agent that used the old times after an edit reports when the new times apply",
+			name:  "an agent that used the old times after an edit reports the added ticks",
 			setup: func(f *runnerFixture) { f.scheduleRow.Expressions = []string{"*/3 * * * *"} },
 			play: func(f *runnerFixture) {
 				f.advancePastMinute(4)
 				f.ackAndExpectReports("3 completed")
 				f.scheduleRow.Expressions, f.scheduleRow.TimesEditedAt = []string{"* * * * *"}, f.startedAt.Add(job.Second)
 				f.sendSchedules()
-				if got := job.Time(f.lastReport.TimesApplyFromMillis); got != now() {
-					f.t.Errorf("the new times apply from %s, want %s", got, now())
-				}
 				f.advancePastMinute(5)
 			},
-			executed: "3 5", reported: "5 completed",
+			executed: "3 5", reported: "3 changed, 5 completed",
+		},
+		{
+			name: "a late edit that adds no tick is not reported",
+			play: func(f *runnerFixture) {
+				f.advancePastMinute(2)
+				f.scheduleRow.End, f.scheduleRow.TimesEditedAt = f.startedAt.Add(job.Hour), f.startedAt.Add(job.Second)
+				f.sendSchedules()
+			},
+			executed: "1 2", reported: "1 completed, 2 completed",
+		},
+		{
+			name:  "ticks stay paused when the times change during a pause",
+			setup: func(f *runnerFixture) { f.scheduleRow.Paused = true },
+			play: func(f *runnerFixture) {
+				f.advancePastMinute(2)
+				f.scheduleRow.Expressions, f.scheduleRow.TimesEditedAt = []string{"@daily"}, now()
+				f.sendSchedules()
+			},
+			reported: "1-2 paused",
+		},
+		{
+			name: "times that a restore brings back apply from the restore",
+			setup: func(f *runnerFixture) {
+				f.scheduleRow.Expressions, f.scheduleRow.TimesEditedAt = []string{"@daily"}, f.startedAt
+			},
+			play:     (*runnerFixture).restartAfterRestore,
+			executed: "5", reported: "3-4 missed, 5 completed",
+		},
+		{
+			name:     "a pause that a restore removes ends at the restore",
+			setup:    func(f *runnerFixture) { f.scheduleRow.Paused = true },
+			play:     (*runnerFixture).restartAfterRestore,
+			executed: "5", reported: "1-2 paused, 3-4 missed, 5 completed",
+		},
+		{
+			name: "ticks that a restore discards are reported once, without waiting for another tick",
+			play: func(f *runnerFixture) {
+				f.advancePastMinute(1)
+				f.ackAndExpectReports("1 completed")
+				f.restoredAt = now()
+				f.sendSchedules()
+				f.ackAndExpectReports("1 unknown")
+				f.sendSchedules()
+			},
+			executed: "1",
 		},
 		{
 			name: "times that are edited and restored while the agent is down do not fire in between",

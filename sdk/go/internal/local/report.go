@@ -55,10 +55,7 @@ func (r *Runner) sendRequestsAndReports() {
 // must be reported in order, so the report includes only the ticks that come before the first
 // unfinished tick.
 func (r *Runner) nextReport(s *schedule) *wire.TickReport {
-	m := &wire.TickReport{
-		ScheduleName: s.Row.Name, ScheduleID: s.Row.ID, ScheduleCreatedMillis: int64(s.Row.CreatedAt), ScheduleRevision: s.Row.Rev,
-		TimesApplyFromMillis: int64(max(s.TimesChangedAt, s.TimesEditedAt)),
-	}
+	m := &wire.TickReport{ScheduleName: s.Row.Name, ScheduleID: s.Row.ID, ScheduleCreatedMillis: int64(s.Row.CreatedAt), ScheduleRevision: s.Row.Rev}
 	size := 0
 	for _, e := range s.unackedTicks {
 		if !e.finished() || len(m.Ticks) == wire.MaxTicksPerReport {

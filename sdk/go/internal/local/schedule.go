@@ -1,9 +1,6 @@
 package local
 
 import (
-	"cmp"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -30,6 +27,8 @@ type storedSchedule struct {
 	ResumedAt      job.Time `json:"resumed,omitzero"`
 	TimesChangedAt job.Time `json:"changed,omitzero"`
 	TimesEditedAt  job.Time `json:"edited,omitzero"`
+	// RestoredAt is the time of the latest restore of the cluster that the agent has handled.
+	RestoredAt job.Time `json:"restored,omitzero"`
 }
 
 // schedule is a local schedule with its queue of ticks.
@@ -88,7 +87,7 @@ func (r *Runner) enqueueDueTicks(s *schedule, now job.Time) error {
 		if t.Action.Fires() && len(s.unfinishedTicks) > 0 {
 			r.applyOverlapPolicy(s, &t)
 		}
-		if err := r.enqueueTick(s, t); err != nil {
+		if err := r.enqueueTick(s, s.Cursor, t); err != nil {
 			return err
 		}
 	}
@@ -115,10 +114,10 @@ func (r *Runner) applyOverlapPolicy(s *schedule, t *model.Tick) {
 }
 
 // enqueueTick writes a tick to disk and then adds it to the schedule's queue. A tick counts as
-// processed only once it is on disk.
-func (r *Runner) enqueueTick(s *schedule, t model.Tick) error {
+// processed only once it is on disk. previous is the planned time of the tick before it.
+func (r *Runner) enqueueTick(s *schedule, previous job.Time, t model.Tick) error {
 	e := &tickEntry{schedule: s, plannedAt: t.Planned, storedTick: &storedTick{Tick: wire.Tick{
-		PreviousPlannedMillis: int64(s.Cursor), PlannedMillis: int64(t.Planned), LastPlannedMillis: int64(t.Through), Count: t.Count, CountIsLowerBound: t.CountIsLowerBound,
+		PreviousPlannedMillis: int64(previous), PlannedMillis: int64(t.Planned), LastPlannedMillis: int64(t.Through), Count: t.Count, CountIsLowerBound: t.CountIsLowerBound,
 		Action: t.Action.String(), Reason: t.Reason,
 	}}}
 	if t.Action.Fires() {
@@ -143,94 +142,6 @@ func (s *schedule) appendTick(e *tickEntry, through job.Time) {
 	if !e.finished() {
 		s.unfinishedTicks = append(s.unfinishedTicks, e)
 	}
-}
-
-// replaceSchedules replaces the agent's schedules with the leader's list. If an error occurs,
-// scheduleListVersion is left empty. The next poll then fetches the list again.
-func (r *Runner) replaceSchedules(m *wire.ScheduleSync) error {
-	r.scheduleListVersion = ""
-	rows := make([]model.Schedule, len(m.LocalSchedules))
-	for i, x := range m.LocalSchedules {
-		if err := json.Unmarshal(x.ScheduleJSON, &rows[i]); err != nil {
-			return fmt.Errorf("decode a schedule: %w", err)
-		}
-		rows[i].TickCursor, rows[i].TimesEditedAt = job.Time(x.RecordedThroughMillis), job.Time(x.TimesEditedMillis)
-	}
-	r.schedules = slices.DeleteFunc(r.schedules, func(s *schedule) bool {
-		// Remove the schedule if the leader's list no longer has it. Compare CreatedAt as well as
-		// the ID, because a cluster that was restored from a backup may reuse an ID.
-		if !slices.ContainsFunc(rows, func(x model.Schedule) bool { return x.ID == s.Row.ID && x.CreatedAt == s.Row.CreatedAt }) {
-			r.removeSchedule(s)
-		}
-		return s.removed
-	})
-	var err error
-	for i := range rows {
-		if upsertErr := r.upsertSchedule(&rows[i], job.Time(m.LeaderUnixMillis)); upsertErr != nil {
-			err = errors.Join(err, fmt.Errorf("schedule %s: %w", rows[i].Name, upsertErr))
-		}
-	}
-	if err == nil {
-		r.scheduleListVersion = m.ListVersion
-	}
-	return err
-}
-
-// upsertSchedule adds or updates a schedule. The "sent" parameter is the time when the leader sent
-// the schedule, according to the leader's clock.
-func (r *Runner) upsertSchedule(row *model.Schedule, sent job.Time) error {
-	rule, err := due.CompileRule(row)
-	if err != nil {
-		return err
-	}
-	s := r.findSchedule(row.ID)
-	if s == nil {
-		s = &schedule{storedSchedule: storedSchedule{Row: *row, Cursor: row.TickCursor, ReceivedAt: sent, TimesEditedAt: row.TimesEditedAt}, cronRule: rule}
-		if err := r.saveSchedule(&s.storedSchedule); err != nil {
-			return err
-		}
-		if err := r.loadTicks(s); err != nil { // the agent may have had this schedule before: if the schedule's file was corrupt, its tick files are still on disk
-			return err
-		}
-		r.schedules = append(r.schedules, s)
-		r.cfg.Log.Info("local schedule added", "schedule", row.Name, "when", rule.Describe())
-		return nil
-	}
-	s.Cursor = max(s.Cursor, row.TickCursor)                                                                       // the cluster's cursor may be ahead if the agent's directory was restored from an old copy
-	changed := !model.SameTickTimes(&s.Row.ScheduleSpec, &row.ScheduleSpec) || row.TimesEditedAt > s.TimesEditedAt // a second edit may have restored the old times
-	// New times apply from the edit, unless the agent has used the old times since then.
-	changedAt := sent
-	if row.TimesEditedAt > max(s.TimesEditedAt, s.decidedThrough()) {
-		changedAt = min(sent, row.TimesEditedAt)
-	}
-	if changed {
-		for _, t := range due.SummarizeSkippedTicks(s.cronRule, s.decidedThrough(), changedAt, job.TickChanged, "the schedule's times changed before the tick fired") {
-			if err := r.enqueueTick(s, t); err != nil {
-				return err
-			}
-		}
-	}
-	next := s.storedSchedule
-	next.Row, next.TimesEditedAt = *row, row.TimesEditedAt
-	if changed {
-		next.TimesChangedAt = changedAt
-	}
-	if !row.Paused {
-		// The leader reports when the last pause ended, which may have been while the agent was down.
-		ended := row.PausedUntil
-		if s.Row.Paused && ended <= s.Row.UpdatedAt { // the pause ended without a resume, for example through a restore
-			ended = cmp.Or(s.Row.PausedUntil, sent)
-		}
-		next.ResumedAt = max(next.ResumedAt, min(sent, ended))
-	}
-	if err := r.saveSchedule(&next); err != nil {
-		return err
-	}
-	s.storedSchedule, s.cronRule, s.ackedRevision = next, rule, 0
-	if n := len(s.unfinishedTicks); row.Paused && row.Overlap == job.OverlapQueueOne && n > 1 && s.unfinishedTicks[n-1].lastAttempt() == nil {
-		r.finishWithoutRunning(s.unfinishedTicks[n-1], job.TickPaused, "the schedule was paused while the tick was queued")
-	}
-	return nil
 }
 
 func (r *Runner) findSchedule(id job.ID) *schedule {
