@@ -77,8 +77,10 @@ func TestLeaderChangeFailsOnlySentRequests(t *testing.T) {
 	}
 }
 
+// A call frees the only slot just after its result is committed. The delay keeps the next iteration
+// from starting in between, which would correctly need a claim.
 func TestUnqueuedRequestsNeedNoClaim(t *testing.T) {
-	runTestInBothModes(t, `{workflow: w, steps: [{call: t, with: fast}, {job: one}, {call: t, with: fast, repeat: {until: "${{ index == 4 }}", delay: 0s}}]}`, func(h *harness) {
+	runTestInBothModes(t, `{workflow: w, steps: [{call: t, with: fast}, {job: one}, {call: t, with: fast, repeat: {until: "${{ index == 4 }}", delay: 1ms}}]}`, func(h *harness) {
 		server := h.restartWithSlowServer(1, aroundClaims(func(c *command.ClaimRequest, propose func() error) error {
 			h.t.Errorf("step %s was claimed", c.Step)
 			return propose()
