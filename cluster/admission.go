@@ -474,6 +474,9 @@ func hasEventTriggers(it command.Item) bool {
 // also returns a mergeResults function. Call mergeResults with the results of the accepted items.
 // It adds the rejections and returns one result for each original item, in the original order.
 func (a *admissionControl) filterAndReserveDisk(service bool, items []command.Item) (accepted []command.Item, size int64, mergeResults func([]command.Result) []command.Result, err error) {
+	if err := a.checkUploadsFit(items); err != nil {
+		return nil, 0, nil, err
+	}
 	size = a.estimateWriteBytes(items)
 	accepted, mergeResults, err = a.applyFilter(a.currentCommandFilter(service, size, a.addAdmitted(size)), service, items)
 	if len(accepted) < len(items) {

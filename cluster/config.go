@@ -35,6 +35,7 @@ type Machine interface {
 	SchemaVersion() int
 	Settings() *model.SettingsRow
 	Operation(key model.Key) (*model.Operation, error)
+	HasArtifact(namespace, digest string) bool
 
 	LatestSnapshotMarker() (fsm.SnapshotMarker, bool)
 	MarkSnapshot(ctx context.Context, m fsm.SnapshotMarker) error

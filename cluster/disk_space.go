@@ -14,7 +14,7 @@ import (
 
 // errDiskLow rejects new work while the cluster's disk level is not OK.
 var errDiskLow = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on disk space and is not accepting new work").
-	WithHint("cancel and delete runs, delete finished jobs, shorten retention or add disk space; `orrery cluster status` shows the affected nodes")
+	WithHint("cancel and delete runs, delete artifacts and finished jobs, shorten retention or add disk space; `orrery cluster status` shows the affected nodes")
 
 // errWriteBurstExceedsDisk rejects a write that might not fit on the disk together with the other
 // writes in flight.
@@ -24,7 +24,7 @@ var errWriteBurstExceedsDisk = job.Errorf(job.Overloaded, "overloaded", "the clu
 // errRequestExceedsDisk rejects a request that is too large for the available disk space, even if
 // nothing else is written.
 var errRequestExceedsDisk = job.Errorf(job.Overloaded, "disk_low", "the cluster does not have enough disk space for a request of this size").
-	WithHint("send a smaller batch, delete finished jobs and runs, or add disk space")
+	WithHint("send a smaller batch, delete artifacts, finished jobs and runs, or add disk space")
 
 // errCleanupAllowanceUsed rejects a command that configures cleanup, such as a retention change, if
 // the command does not fit in the remaining cleanupAllowanceBytes.
@@ -59,7 +59,7 @@ func (f commandFilter) chargeCleanupAllowance(c command.Command) *job.Error {
 // accepted may need a signal or an approval to finish.
 const maxPayloadBytesOnLowDisk = 1 << 10
 
-// attachedPayloadSize returns the number of payload bytes that the command adds to existing jobs or
+// attachedPayloadSize returns the number of payload bytes that the command adds to existing jobs, uploads or
 // workflow runs, such as the payload of a signal. It does not count the results and logs of running
 // jobs, because disk space is reserved for those.
 func attachedPayloadSize(c command.Command) int {
@@ -70,6 +70,8 @@ func attachedPayloadSize(c command.Command) int {
 		return len(c.JobChange.Payload) + len(c.JobChange.PayloadBytes)
 	case *command.Redrive:
 		return len(c.NewPayload) * len(c.Jobs)
+	case *command.AppendUpload:
+		return len(c.Data)
 	case *command.SignalJob:
 		return len(c.Payload)
 	case *command.SendRunMessage:
@@ -78,6 +80,22 @@ func attachedPayloadSize(c command.Command) int {
 		}
 	}
 	return 0
+}
+
+// checkUploadsFit rejects the start of an artifact upload that is too large for the disks. Its chunks
+// would each fit, so the upload would otherwise continue until the cluster rejects all new work.
+func (a *admissionControl) checkUploadsFit(items []command.Item) error {
+	for i := range items {
+		c, ok := items[i].Command.(*command.StartUpload)
+		if !ok || a.node.activeLeaderTerm.Load() == 0 || a.node.DiskLevel() != disk.OK {
+			continue // at other levels, the command filter rejects every upload
+		}
+		if limit := a.unmeasuredWrites.diskAllowance.Load().NewWorkBytes; c.Size > limit && !a.cfg.Machine.HasArtifact(items[i].Namespace, c.Digest) {
+			return job.Errorf(job.Overloaded, "disk_low", "the artifact has %d MiB, but the cluster has disk space for only %d MiB", disk.CeilMiB(c.Size), limit>>20).
+				WithHint("add disk space, or delete other artifacts with `orrery artifact rm`; an upload needs three times its size above the disk reserve")
+		}
+	}
+	return nil
 }
 
 // DiskLevel returns the disk level of the cluster as a whole while this node is the leader, and

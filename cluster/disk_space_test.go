@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/internal/machinetest"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/model"
@@ -168,6 +169,46 @@ func TestBurstIsLimitedAfterSuddenLossOfDiskSpace(t *testing.T) {
 		if accepted > diskRefreshBytes {
 			t.Errorf("the leader accepted %d bytes, want at most %d", accepted, diskRefreshBytes)
 		}
+	})
+}
+
+func TestUploadsCannotFillTheDisk(t *testing.T) {
+	t.Parallel()
+	runSynctestCase(t, "three nodes", func(t *testing.T) {
+		const size = 100 << 10
+		var allowance, level atomic.Int32
+		c := newMemCluster(t, 3, func(cfg *Config) {
+			cfg.DiskLevel = func() disk.SpaceLevel { return disk.SpaceLevel(level.Load()) }
+			cfg.DiskAllowance = func() disk.WriteAllowance {
+				return disk.WriteAllowance{NewWorkBytes: int64(allowance.Load()), AnyWriteBytes: 100 * size}
+			}
+		})
+		follower := c.runningNode(c.otherRunningNodeID(c.awaitLeader().cfg.ID))
+		expect := func(what string, cmd command.Command, want error) {
+			t.Helper()
+			time.Sleep(3 * time.Second)
+			results, err := follower.Propose(t.Context(), command.Item{Command: cmd})
+			if err == nil {
+				err = results[0].Error()
+			}
+			if !errors.Is(err, want) {
+				t.Errorf("%s: got %v, want %v", what, err, want)
+			}
+		}
+		digest := "sha256:" + strings.Repeat("0", 64)
+		start := &command.StartUpload{Upload: "u", Digest: digest, Size: size, Retention: job.Hour, QuotaBytes: 100 * size}
+		chunk := &command.AppendUpload{Upload: "u", Digest: digest, Data: make([]byte, size)}
+
+		allowance.Store(size / 2)
+		expect("an upload that does not fit", start, errDiskLow)
+		allowance.Store(2 * size)
+		expect("an upload that fits", start, nil)
+		level.Store(int32(disk.Low))
+		expect("a chunk after other writes have taken the space", chunk, errDiskLow)
+		level.Store(int32(disk.OK))
+		expect("a chunk that fits", chunk, nil)
+		allowance.Store(size / 2)
+		expect("an upload of stored content", &command.StartUpload{Upload: "v", Digest: machinetest.StoredArtifact, Size: size}, nil)
 	})
 }
 

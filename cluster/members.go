@@ -186,10 +186,10 @@ func (n *Node) statusReport() membership.StatusReport {
 	}
 	rep.DiskAllowance = n.cfg.DiskAllowance()
 	if rep.DiskLevel = n.cfg.DiskLevel(); rep.DiskLevel != disk.OK {
-		rep.DiskProblem = fmt.Sprintf("low on disk space (%d MiB free); cancel and delete runs, delete finished jobs, shorten retention or add space", rep.DiskFreeBytes>>20)
+		rep.DiskProblem = fmt.Sprintf("low on disk space (%d MiB free); cancel and delete runs, delete artifacts and finished jobs, shorten retention or add space", rep.DiskFreeBytes>>20)
 	}
 	if rep.DiskLevel == disk.Full {
-		rep.DiskProblem = fmt.Sprintf("disk almost full (%d MiB free); large results, bulk operations and runs may be blocked until space is freed; delete finished jobs and runs or add space", rep.DiskFreeBytes>>20)
+		rep.DiskProblem = fmt.Sprintf("disk almost full (%d MiB free); large results, bulk operations and runs may be blocked until space is freed; delete artifacts, finished jobs and runs or add space", rep.DiskFreeBytes>>20)
 	}
 	if shortage := n.snapshotStore.DiskShortageMessage(); shortage != "" {
 		rep.DiskProblem = shortage

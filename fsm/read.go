@@ -125,6 +125,12 @@ func (m *Machine) Settings() *model.SettingsRow {
 	return m.liveStore.Tables.SettingsRow()
 }
 
+// HasArtifact reports whether a namespace has the artifact. It returns false if the row cannot be read.
+func (m *Machine) HasArtifact(namespace, digest string) bool {
+	_, err := m.Query().Artifact(context.Background(), namespace, digest)
+	return err == nil
+}
+
 // Agents returns all known agents, including offline agents, sorted by key.
 func (m *Machine) Agents() []*model.Agent {
 	m.liveStore.SwapMu.RLock()

@@ -124,7 +124,7 @@ func (t *leaderTerm) explainActiveJob(id job.ID) []WaitReason {
 	case att == nil:
 	case att.diskFullRejections.resultRejected:
 		return []WaitReason{{Kind: DiskCritical, Text: "the handler has finished, but the cluster has no disk space for the result, so the agent is keeping it; " +
-			"add space, or delete finished jobs and runs"}}
+			"add space, or delete artifacts, finished jobs and runs"}}
 	case att.overdueReason != "":
 		return []WaitReason{{Kind: HandlerStuck, Agent: att.agent.id, Text: att.overdueReason + "; the attempt ends when the handler returns or the agent exits"}}
 	}

@@ -9,7 +9,7 @@ import (
 // it matches every error that has the code "disk_low".
 var ErrDiskFull = job.Errorf(job.Overloaded, "disk_low",
 	"the cluster's disks are almost full; the cluster accepts only deletions and single cancellations, and a cancellation reason is limited to %d bytes", job.MaxShortReasonBytes).
-	WithHint("delete finished jobs and runs, shorten retention or add disk space; `orrery cluster status` shows the affected nodes")
+	WithHint("delete artifacts, finished jobs and runs, shorten retention or add disk space; `orrery cluster status` shows the affected nodes")
 
 // Limits that apply while the disk is full.
 const (

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"math"
 	"sync/atomic"
@@ -159,6 +160,10 @@ func New(cfg Config) (*Budget, error) {
 	if err != nil {
 		return nil, err
 	}
+	if total := b.totalBytes.Load(); total > 0 && cfg.ReserveBytes >= total {
+		return nil, fmt.Errorf("the disk reserve is %d MiB, but the file system of %s has only %d MiB; lower --disk-reserve, or omit it to use the default",
+			cfg.ReserveBytes>>20, cfg.Dir, total>>20)
+	}
 	b.level.Store(int32(classifyLevel(free, free, b.ReserveBytes(), b.ReserveBytes(), OK)))
 	b.latest.Store(&measurement{free: free, reserve: b.ReserveBytes()})
 	if cfg.Registerer != nil {
@@ -293,11 +298,11 @@ func (b *Budget) updateLevel(ctx context.Context) {
 	case OK:
 		b.cfg.Log.InfoContext(ctx, "disk space is sufficient again", attrs...)
 	case Low:
-		b.cfg.Log.WarnContext(ctx, "disk space is low; cancel and delete runs, delete finished jobs, shorten retention or add space", attrs...)
+		b.cfg.Log.WarnContext(ctx, "disk space is low; cancel and delete runs, delete artifacts and finished jobs, shorten retention or add space", attrs...)
 	case Critical:
 		b.cfg.Log.ErrorContext(ctx, "disk space is critically low; cancel and delete runs, delete jobs or add space", attrs...)
 	case Full:
-		b.cfg.Log.ErrorContext(ctx, "the disk is almost full; delete finished jobs and runs or add space", attrs...)
+		b.cfg.Log.ErrorContext(ctx, "the disk is almost full; delete artifacts, finished jobs and runs or add space", attrs...)
 	}
 }
 

@@ -161,3 +161,9 @@ func TestRefreshWriteAllowance(t *testing.T) {
 		t.Errorf("with %d bytes free, the allowance is %+v, want %+v as after a full check", free, got, want)
 	}
 }
+
+func TestReserveMustFitOnTheDisk(t *testing.T) {
+	if _, err := New(Config{Dir: t.TempDir(), ReserveBytes: 1 << 62}); err == nil {
+		t.Error("a reserve that is larger than the file system was accepted")
+	}
+}

@@ -96,7 +96,7 @@ func (f *clusterFindings) checkDisk(m *api.Member, s *NodeStatus) {
 	c := api.Condition{
 		Kind: api.ConditionDiskLow, Severity: api.SeverityWarning, Node: m.ID, DiskFreeBytes: s.DiskFreeBytes,
 		Cause: fmt.Sprintf("Node %s has only %s of free disk space. New jobs will be rejected if the disk keeps filling.", m.ID, textutil.FormatBytes(s.DiskFreeBytes)),
-		Fix:   "Add disk space. If you no longer need finished jobs and runs, delete them, or lower retention_size or the retention periods that `orrery settings` lists.",
+		Fix:   "Add disk space. If you no longer need finished jobs, runs or artifacts, delete them, or lower retention_size or the retention periods that `orrery settings` lists.",
 	}
 	if m.DiskProblem != "" {
 		c.Severity, c.Cause = api.SeverityCritical, fmt.Sprintf("Node %s has too little disk space for new work: %s.", m.ID, m.DiskProblem)

@@ -208,6 +208,12 @@ func (m *Machine) Operation(model.Key) (*model.Operation, error) {
 	return nil, job.ErrOperationNotFound
 }
 
+// StoredArtifact is the digest of the only artifact that the fake has.
+const StoredArtifact = "sha256:stored"
+
+// HasArtifact implements cluster.Machine.
+func (m *Machine) HasArtifact(_, digest string) bool { return digest == StoredArtifact }
+
 // SchemaVersion implements cluster.Machine.
 func (m *Machine) SchemaVersion() int {
 	m.Mu.Lock()
