@@ -397,7 +397,7 @@ func TestRunner(t *testing.T) {
 			setup: func(f *runnerFixture) { f.scheduleRow.Expressions = []string{"@daily"} },
 			play: func(f *runnerFixture) {
 				f.advancePastMinute(3)
-				f.scheduleRow.Expressions = []string{"* * * * *"}
+				f.scheduleRow.Expressions, f.scheduleRow.TimesEditedAt = []string{"* * * * *"}, now()
 				f.sendSchedules()
 				f.advancePastMinute(4)
 			},
@@ -449,12 +449,23 @@ func TestRunner(t *testing.T) {
 			reported: "1-2 paused",
 		},
 		{
-			name: "times that a restore brings back apply from the restore",
+			name: "times that a restore brings back catch up from the backup",
 			setup: func(f *runnerFixture) {
 				f.scheduleRow.Expressions, f.scheduleRow.TimesEditedAt = []string{"@daily"}, f.startedAt
 			},
 			play:     (*runnerFixture).restartAfterRestore,
-			executed: "5", reported: "3-4 missed, 5 completed",
+			executed: "5", reported: "1-4 missed, 5 completed",
+		},
+		{
+			name: "restored times apply from the restore if the agent has used the discarded ones",
+			setup: func(f *runnerFixture) {
+				f.scheduleRow.Expressions, f.scheduleRow.TimesEditedAt = []string{"1 * * * *"}, f.startedAt
+			},
+			play: func(f *runnerFixture) {
+				f.advancePastMinute(1)
+				f.restartAfterRestore()
+			},
+			executed: "1 5", reported: "1 completed, 2 changed, 3-4 missed, 5 completed",
 		},
 		{
 			name:     "a pause that a restore removes ends at the restore",

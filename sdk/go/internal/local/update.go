@@ -74,8 +74,7 @@ func (r *Runner) updateSchedule(s *schedule, row *model.Schedule, rule *cron.Rul
 	next := s.storedSchedule
 	next.Row, next.TimesEditedAt, next.RestoredAt = *row, row.TimesEditedAt, restoredAt
 
-	// A restore that the agent has not handled yet counts as an edit at the time of the restore.
-	var revertedAt job.Time
+	var revertedAt job.Time // the time of a restore that the agent has not handled yet
 	if restoredAt != s.RestoredAt {
 		revertedAt = restoredAt
 		if err := r.reportTicksLostInRestore(s, row.TickCursor); err != nil {
@@ -83,12 +82,16 @@ func (r *Runner) updateSchedule(s *schedule, row *model.Schedule, rule *cron.Rul
 		}
 	}
 	if edited := row.TimesEditedAt > s.TimesEditedAt; edited || !model.SameTickTimes(&s.Row.ScheduleSpec, &row.ScheduleSpec) {
-		editedAt := cmp.Or(revertedAt, sent)
-		if edited { // the times may be equal, if a second edit reverted the first
-			editedAt = row.TimesEditedAt
+		since := row.TimesEditedAt // the times may be equal, if a second edit reverted the first
+		switch {
+		case edited:
+		case revertedAt == 0: // clusters before version 20 do not send the time of an edit
+			since = sent
+		default: // restored times are valid from the backup, but the agent may have run some of their ticks
+			since = max(since, row.TickCursor, min(s.Cursor, s.TimesChangedAt))
 		}
-		var err error
-		if next.TimesChangedAt, err = r.retireTimes(s, rule, min(editedAt, sent), sent); err != nil {
+		next.TimesChangedAt = s.earliestUnusedTime(since, revertedAt, sent)
+		if err := r.retireTimes(s, rule, since, next.TimesChangedAt); err != nil {
 			return err
 		}
 	}
@@ -123,30 +126,36 @@ func (r *Runner) reportTicksLostInRestore(s *schedule, recordedThrough job.Time)
 	})
 }
 
-// retireTimes reports the ticks that will not fire because the schedule's times change to the given
-// rule, and returns the time from which that rule applies.
-//
-// The rule applies from the edit, unless the agent has used the old times since then. Otherwise,
-// moving a daily tick from 02:00 to 03:00 while the agent is disconnected could run it twice in one day.
-func (r *Runner) retireTimes(s *schedule, rule *cron.Rule, editedAt, sent job.Time) (from job.Time, _ error) {
-	if from = editedAt; s.decidedThrough() > editedAt {
-		from = sent
+// earliestUnusedTime returns when new tick times take effect: at the first of the given times after
+// which the agent has not used the old ones. Otherwise, moving a daily tick from 02:00 to 03:00 while
+// the agent is disconnected could run it twice in one day.
+func (s *schedule) earliestUnusedTime(validSince, restoredAt, sent job.Time) job.Time {
+	for _, t := range []job.Time{validSince, restoredAt} {
+		if t >= s.Cursor {
+			return min(t, sent)
+		}
 	}
+	return sent
+}
+
+// retireTimes reports the ticks that will not fire because the schedule's times change to the given
+// rule. The rule has been valid in the cluster since validSince, and applies on this agent after from.
+func (r *Runner) retireTimes(s *schedule, rule *cron.Rule, validSince, from job.Time) error {
 	action, reason := job.TickChanged, "the schedule's times changed before the tick fired"
 	if s.Row.Paused && (s.Row.PausedUntil == 0 || s.Row.PausedUntil >= from) {
 		action, reason = job.TickPaused, "the schedule's times changed while the tick was blocked by a pause"
 	}
 	for _, t := range due.SummarizeSkippedTicks(s.cronRule, s.decidedThrough(), from, action, reason) {
 		if err := r.enqueueTick(s, s.Cursor, t); err != nil {
-			return 0, err
+			return err
 		}
 	}
-	first := firstAddedTick(s.cronRule, rule, editedAt, from)
+	first := firstAddedTick(s.cronRule, rule, validSince, from)
 	if first == 0 {
-		return from, nil
+		return nil
 	}
 	// Reports must be in order, so this entry cannot use the planned time of an earlier tick.
-	return from, r.enqueueTick(s, s.Cursor, model.Tick{
+	return r.enqueueTick(s, s.Cursor, model.Tick{
 		Planned: max(first, s.Cursor+1), Count: 1, CountIsLowerBound: true, Action: job.TickChanged,
 		Reason: fmt.Sprintf("the agent used the previous times until %s, so it did not run the added ticks from %s", from, first),
 	})
