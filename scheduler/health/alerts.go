@@ -154,6 +154,9 @@ func LatestScheduleMiss(m *fsm.Machine, s *model.Schedule) (api.Condition, bool)
 	c := newScheduleCondition(api.ConditionScheduleMissed, s)
 	c.Queue, c.Since = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, typeDefaults(m, s)).Queue, s.LastMissAt
 	c.Cause = fmt.Sprintf("Schedule %s missed %s, starting at %s.", s.Name, textutil.FormatCount(int64(t.Count), "tick"), t.Planned)
+	if t.Action == job.TickUnknown {
+		c.Cause = fmt.Sprintf("Schedule %s has no record of whether its tick at %s ran.", s.Name, t.Planned)
+	}
 	c.Fix = "See why with " + scheduleCommand("ticks", s) + "."
 	return c, true
 }

@@ -153,6 +153,9 @@ func scheduleMissed(s *model.Schedule) api.Condition {
 	if t := s.LastMiss; t != nil && t.Action == job.TickSkipped {
 		c.Cause += " The latest was skipped because " + t.Reason + "."
 		c.Fix = fmt.Sprintf("If a stuck job holds the unique key, cancel it. Then run %s.", scheduleCommand("run", s))
+	} else if t != nil && t.Action == job.TickUnknown {
+		c.Cause = fmt.Sprintf("Schedule %s has no record of whether its tick at %s ran, and has not fired since.", s.Name, t.Planned)
+		c.Fix = fmt.Sprintf("Check on agent %s whether the job ran. Run %s only if it did not, or if it is safe to repeat.", s.Agent, scheduleCommand("run", s))
 	}
 	return c
 }

@@ -76,3 +76,11 @@ func TestFinishedOverrunOfEndedScheduleExpires(t *testing.T) {
 		}
 	}
 }
+
+func TestUnknownTickIsNotDescribedAsMissed(t *testing.T) {
+	t.Parallel()
+	c := scheduleMissed(&model.Schedule{Name: "s", Outcomes: &job.ScheduleOutcomes{MissedTicks: 1}, LastMiss: &model.Tick{Action: job.TickUnknown}})
+	if strings.Contains(c.Cause, "missed") || !strings.Contains(c.Fix, "only if it did not") {
+		t.Errorf("got cause %q and fix %q, want a warning that the tick may have run", c.Cause, c.Fix)
+	}
+}
