@@ -90,7 +90,8 @@ func (a *admissionControl) checkUploadsFit(items []command.Item) error {
 		if !ok || a.node.activeLeaderTerm.Load() == 0 || a.node.DiskLevel() != disk.OK {
 			continue // at other levels, the command filter rejects every upload
 		}
-		if limit := a.unmeasuredWrites.diskAllowance.Load().NewWorkBytes; c.Size > limit && !a.cfg.Machine.HasArtifact(items[i].Namespace, c.Digest) {
+		limit := a.unmeasuredWrites.diskAllowance.Load().MaxUploadBytes(a.cfg.DiskReserveBytes())
+		if c.Size > limit && !a.cfg.Machine.HasArtifact(items[i].Namespace, c.Digest) {
 			return job.Errorf(job.Overloaded, "disk_low", "the artifact has %d MiB, but the cluster has disk space for only %d MiB", disk.CeilMiB(c.Size), limit>>20).
 				WithHint("add disk space, or delete other artifacts with `orrery artifact rm`; an upload needs three times its size above the disk reserve")
 		}

@@ -68,6 +68,12 @@ type WriteAllowance struct {
 	AnyWriteBytes int64 `json:"writes"`
 }
 
+// MaxUploadBytes returns the size of the largest artifact that may be uploaded. NewWorkBytes reaches
+// past the threshold of the Low level, but an upload must leave space for new jobs.
+func (w WriteAllowance) MaxUploadBytes(reserve int64) int64 {
+	return max(w.NewWorkBytes-reserve/8, 0)
+}
+
 // UnlimitedWriteAllowance allows any number of bytes. It applies when the disk budget is disabled.
 var UnlimitedWriteAllowance = WriteAllowance{NewWorkBytes: math.MaxInt64, AnyWriteBytes: math.MaxInt64}
 

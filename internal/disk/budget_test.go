@@ -167,3 +167,15 @@ func TestReserveMustFitOnTheDisk(t *testing.T) {
 		t.Error("a reserve that is larger than the file system was accepted")
 	}
 }
+
+func TestUploadsLeaveSpaceForNewWork(t *testing.T) {
+	m := measurement{free: 256 << 20, reserve: 64 << 20}
+	for range 20 {
+		size := m.allowance().MaxUploadBytes(m.reserve)
+		m.free -= 2 * size // in the Raft log and in the database
+		m.db.UsedBytes += size
+	}
+	if level := classifyLevel(m.free, m.available(), m.reserve+m.db.headroom(), m.reserve, OK); level != OK || m.db.UsedBytes < 50<<20 {
+		t.Errorf("got level %d after %d MiB of uploads, want level 0 and at least 50 MiB", level, m.db.UsedBytes>>20)
+	}
+}
