@@ -66,7 +66,7 @@ func (a *app) newClientWithToken(token string) (*client.Client, error) {
 		Addrs: a.nodeAddrs(), Token: token, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure(), Namespace: a.activeNamespace(), UserAgent: "orrery/" + version(),
 		Tracer: inheritedTrace(a.getenv("TRACEPARENT")),
 		OnThrottled: func(e *client.Error) {
-			if e.Code == job.CodeQuotaExceeded && !a.out.JSONMode && !reported.Swap(true) {
+			if (e.Code == job.CodeQuotaExceeded || e.Code == "disk_low") && !a.out.JSONMode && !reported.Swap(true) {
 				a.out.StderrPrintf("%s; retrying\n", output.Sanitize(e.Detail))
 			}
 		},

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // errDiskLow rejects new work while the cluster's disk level is not OK.
@@ -92,7 +93,7 @@ func (a *admissionControl) checkUploadsFit(items []command.Item) error {
 		}
 		limit := a.unmeasuredWrites.diskAllowance.Load().MaxUploadBytes(a.cfg.DiskReserveBytes())
 		if c.Size > limit && !a.cfg.Machine.HasArtifact(items[i].Namespace, c.Digest) {
-			return job.Errorf(job.Overloaded, "disk_low", "the artifact has %d MiB, but the cluster has disk space for only %d MiB", disk.CeilMiB(c.Size), limit>>20).
+			return job.Errorf(job.Overloaded, "disk_low", "the artifact has %s, but the cluster has disk space for only %s", textutil.FormatBytes(c.Size), textutil.FormatBytes(limit)).
 				WithHint("add disk space, or delete other artifacts with `orrery artifact rm`; an upload needs three times its size above the disk reserve")
 		}
 	}
