@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
-	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/orrery-io/orrery/api"
@@ -272,26 +271,19 @@ func (h *Handler) followEvents(response *rest.Response, r *http.Request, format 
 	return nil
 }
 
-// storedEventWaitTimeout limits how long forEachStoredEvent waits for the next event.
-//
-// forEachStoredEvent reads until it reaches the feed's end position, but it can run out of events
-// before that position. Without a timeout, the request would then block until a new event occurred.
-const storedEventWaitTimeout = 250 * time.Millisecond
-
 // forEachStoredEvent calls the callback for each existing event that matches the filter, until the
 // callback returns false. It returns the position from which to continue.
 func (h *Handler) forEachStoredEvent(ctx context.Context, after job.EventID, filter eventFilter, each func(*model.Event) (more bool, err error)) (position string, err error) {
 	end := h.Machine.Feed().LastEvent()
 	sub := h.Machine.Feed().SubscribeWithoutRows(after)
 	for after.Less(end) {
-		next, cancel := context.WithTimeout(ctx, storedEventWaitTimeout)
-		events, err := sub.Next(next)
-		cancel()
-		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-			break
-		}
+		before := sub.Cursor()
+		events, err := sub.Poll(ctx)
 		if err != nil {
 			return "", err
+		}
+		if sub.Cursor() == before { // the end position is not always the ID of a stored event
+			break
 		}
 		for i := range events {
 			after = events[i].ID

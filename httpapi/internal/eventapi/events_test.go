@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/resttest"
 	"github.com/orrery-io/orrery/internal/model"
@@ -57,6 +59,30 @@ func TestSubscriptionStreamSendsKeepAlives(t *testing.T) {
 		}
 		if got := w.Body.String(); got != ": keep-alive\n\n: keep-alive\nid: 7.1\n\n" {
 			t.Errorf("got stream %q, want two keep-alives, the second with ID 7.1", got)
+		}
+	})
+}
+
+// stallingContext simulates an overloaded node by delaying every caller of Done.
+type stallingContext struct{ context.Context }
+
+func (c stallingContext) Done() <-chan struct{} {
+	time.Sleep(time.Second)
+	return c.Context.Done()
+}
+
+func TestSlowNodeListsAllEvents(t *testing.T) {
+	t.Parallel()
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, log *fsmtest.FakeRaftLog) {
+		log.MustApply(&command.PauseQueue{Queue: "mail", Paused: true})
+		h, count := &Handler{Machine: log.Machine}, 0
+		filter := eventFilter{visible: visibility{all: true}, types: []string{"queue.paused"}}
+		_, err := h.forEachStoredEvent(stallingContext{t.Context()}, job.EventID{}, filter, func(*model.Event) (bool, error) {
+			count++
+			return true, nil
+		})
+		if count != 1 || err != nil {
+			t.Errorf("got %d events and error %v, want 1 event", count, err)
 		}
 	})
 }
