@@ -34,7 +34,7 @@ func TestCordon(t *testing.T) {
 			id := h.submitJob(model.Spec{})
 			a.completeAttempt(d)
 			h.wantJobState(id, job.Pending)
-			if reasons, err := h.scheduler.Explain(t.Context(), id); err != nil || len(reasons) != 1 || reasons[0].Kind != AgentCordoned || !strings.HasSuffix(reasons[0].Text, "Z: new disk") {
+			if reasons, err := h.scheduler.Explain(h.t.Context(), id); err != nil || len(reasons) != 1 || reasons[0].Kind != AgentCordoned || !strings.HasSuffix(reasons[0].Text, "Z: new disk") {
 				t.Errorf("Explain() = %+v, %v; want one AgentCordoned reason", reasons, err)
 			}
 			h.mustApply(&command.CordonAgents{IDs: []string{"a"}})

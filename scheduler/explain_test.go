@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -18,7 +19,7 @@ func TestExplain(t *testing.T) {
 	runWithHarness(t, Config{}, func(h *harness) {
 		wantExplanation := func(id job.ID, want ...string) {
 			t.Helper()
-			reasons, err := h.scheduler.Explain(t.Context(), id)
+			reasons, err := h.scheduler.Explain(h.t.Context(), id)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -59,7 +60,7 @@ func TestExplain(t *testing.T) {
 		wantExplanation(id, "agent_draining: agent x is draining and does not accept new jobs")
 
 		h.stopTerm()
-		if _, err := h.scheduler.Explain(t.Context(), id); !errors.Is(err, job.ErrNotLeader) {
+		if _, err := h.scheduler.Explain(h.t.Context(), id); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("without a leader: got %v, want ErrNotLeader", err)
 		}
 	})
@@ -72,4 +73,31 @@ func (h *harness) getQueue(name string) model.Queue {
 		h.t.Fatal(err)
 	}
 	return q.Queue
+}
+
+// slowFeedMachine delivers the event feed late.
+type slowFeedMachine struct{ stateMachine }
+
+func (m slowFeedMachine) Subscribe(after job.EventID) feedSubscription {
+	return slowSubscription{m.stateMachine.Subscribe(after)}
+}
+
+type slowSubscription struct{ feedSubscription }
+
+func (s slowSubscription) Next(ctx context.Context) ([]model.Event, error) {
+	defer time.Sleep(100 * time.Millisecond)
+	return s.feedSubscription.Next(ctx)
+}
+
+func TestExplainSeesEarlierWrites(t *testing.T) {
+	t.Parallel()
+	runWithWrappedMachine(t, Config{}, func(m stateMachine) stateMachine { return slowFeedMachine{m} }, func(h *harness) {
+		h.connectAgent("a", 1)
+		h.advanceClock(time.Second)
+		h.mustApply(&command.PauseQueue{Queue: "default", Paused: true})
+		reasons, err := h.scheduler.Explain(h.t.Context(), h.submitJob(model.Spec{}))
+		if err != nil || len(reasons) != 1 || reasons[0].Kind != QueuePaused {
+			t.Errorf("got %v, %v; want the pause as the only reason", reasons, err)
+		}
+	})
 }

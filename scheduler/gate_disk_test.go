@@ -26,7 +26,7 @@ func TestCriticalDiskStopsDispatchButNotResults(t *testing.T) {
 		h.wantJobState(first, job.Completed)
 		h.advanceClock(time.Second)
 		h.wantJobState(second, job.Pending)
-		if reasons, err := h.scheduler.Explain(t.Context(), second); err != nil || len(reasons) != 1 || reasons[0].Kind != DiskCritical {
+		if reasons, err := h.scheduler.Explain(h.t.Context(), second); err != nil || len(reasons) != 1 || reasons[0].Kind != DiskCritical {
 			t.Errorf("Explain() = %v, %v; want one DiskCritical reason", reasons, err)
 		}
 

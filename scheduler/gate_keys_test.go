@@ -28,7 +28,7 @@ func TestPausedLimitKeyBlocksDispatch(t *testing.T) {
 					h.wantJobState(id, job.Pending)
 					row, _ := h.machine.Limit(model.Key(key))
 					want := "limit " + key + " has been paused since " + row.Paused.At.String() + " by ci: moving"
-					reasons, err := h.scheduler.Explain(t.Context(), id)
+					reasons, err := h.scheduler.Explain(h.t.Context(), id)
 					if err != nil || len(reasons) != 1 || reasons[0].Kind != KeyPaused || reasons[0].Text != want {
 						t.Errorf("Explain() = %+v, %v; want %s", reasons, err, want)
 					}

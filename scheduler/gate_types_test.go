@@ -21,7 +21,7 @@ func TestPausedType(t *testing.T) {
 		id := h.submitJob(model.Spec{})
 		h.wantJobState(h.submitJob(model.Spec{Type: "walk"}), job.Dispatched) // other types are not blocked
 		h.wantJobState(id, job.Pending)
-		reasons, err := h.scheduler.Explain(t.Context(), id)
+		reasons, err := h.scheduler.Explain(h.t.Context(), id)
 		want := "type work has been paused since " + h.machine.Type("work").PausedAt.String() + " by ci: moving"
 		if err != nil || len(reasons) != 1 || reasons[0].Kind != TypePaused || reasons[0].Text != want {
 			t.Errorf("Explain() = %+v, %v; want one TypePaused reason", reasons, err)

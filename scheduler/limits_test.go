@@ -589,7 +589,7 @@ func TestExplainLimits(t *testing.T) {
 	runWithHarness(t, Config{}, func(h *harness) {
 		h.connectAgent("a", 100)
 		explain := func(id job.ID) string {
-			reasons, err := h.scheduler.Explain(t.Context(), id)
+			reasons, err := h.scheduler.Explain(h.t.Context(), id)
 			if err != nil || len(reasons) == 0 {
 				t.Fatalf("Explain() = %v, %v; want at least one reason", reasons, err)
 			}

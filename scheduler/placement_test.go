@@ -114,7 +114,7 @@ func TestStickyPlacement(t *testing.T) {
 			other := h.connectAgent("b", 5)
 			second := h.submitJob(one)
 			h.wantJobState(second, job.Pending)
-			reasons, err := h.scheduler.Explain(t.Context(), second)
+			reasons, err := h.scheduler.Explain(h.t.Context(), second)
 			if err != nil || len(reasons) != 1 || !strings.Contains(reasons[0].Text, "agent a is busy") || !strings.Contains(reasons[0].Text, `"user-1"`) {
 				t.Errorf("Explain() = %+v, %v; want one reason that names agent a and the sticky key", reasons, err)
 			}

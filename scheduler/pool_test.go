@@ -92,7 +92,7 @@ func TestAgentSelectors(t *testing.T) {
 				"evn=dev":              `(2 agents checked): no agent has the label "evn"; did you mean "env"?`,
 				`labels.env == "prod"`: `(labels.env == "prod") matches no connected agent that could run it (2 agents checked): env is "dev" (a, b)`,
 			} {
-				reasons, err := h.scheduler.Explain(t.Context(), h.submitJob(model.Spec{Requires: requires}))
+				reasons, err := h.scheduler.Explain(h.t.Context(), h.submitJob(model.Spec{Requires: requires}))
 				if err != nil || len(reasons) != 1 || reasons[0].Kind != NoAgent || !strings.Contains(reasons[0].Text, want) {
 					t.Errorf("%s: unexpected Explain() = %+v, %v", requires, reasons, err)
 				}

@@ -86,14 +86,14 @@ func TestStoredSelectorOverTheLimitAffectsOnlyItsJob(t *testing.T) {
 	runWithHarness(t, Config{}, func(h *harness) {
 		poison := h.submitJob(model.Spec{Requires: "[[1]]" + strings.Repeat(".map(a,[a,a,a,a,a,a,a,a])", 12) + ".all(a,a==a)"})
 		h.restartTerm()
-		if reasons, err := h.scheduler.Explain(t.Context(), poison); err != nil || len(reasons) != 1 || reasons[0].Kind != InvalidSelector {
+		if reasons, err := h.scheduler.Explain(h.t.Context(), poison); err != nil || len(reasons) != 1 || reasons[0].Kind != InvalidSelector {
 			t.Errorf("without agents: Explain() = %+v, %v; want one InvalidSelector reason", reasons, err)
 		}
 		a := h.connectAgent("a", 5)
 		if plain := h.submitJob(model.Spec{}); a.acceptOnlyDispatch().Job != plain {
 			t.Error("the plain job was not dispatched")
 		}
-		reasons, err := h.scheduler.Explain(t.Context(), poison)
+		reasons, err := h.scheduler.Explain(h.t.Context(), poison)
 		if err != nil || len(reasons) != 1 || !strings.Contains(reasons[0].Text, "cannot build lists") {
 			t.Errorf("Explain() = %+v, %v; want the selector's error", reasons, err)
 		}

@@ -80,7 +80,7 @@ func TestRateLimitedJobHoldsASlot(t *testing.T) {
 		p.wantRunning(0)
 		h.wantJobState(id, job.Pending)
 
-		reasons, err := h.scheduler.Explain(t.Context(), h.submitJob(model.Spec{Queue: "plain"}))
+		reasons, err := h.scheduler.Explain(h.t.Context(), h.submitJob(model.Spec{Queue: "plain"}))
 		want := "with 1 slot briefly reserved for job " + id.String() + ", which is waiting for rate limit r"
 		if err != nil || len(reasons) != 1 || !strings.HasSuffix(reasons[0].Text, want) {
 			t.Errorf("Explain() = %+v, %v; want %q", reasons, err, want)

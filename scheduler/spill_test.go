@@ -84,7 +84,7 @@ func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 			if _, _, spilled := h.groupBytesPoolsAndSpills(); groups > 15 || spilled != 0 {
 				t.Fatalf("got %d groups and %d spilled queues, want at most 15 and 0", groups, spilled)
 			}
-			if reasons, err := h.scheduler.Explain(t.Context(), first); err != nil || len(reasons) == 0 || reasons[0].Kind == FairnessWait {
+			if reasons, err := h.scheduler.Explain(h.t.Context(), first); err != nil || len(reasons) == 0 || reasons[0].Kind == FairnessWait {
 				t.Errorf("Explain() = %+v, %v; want a reason other than FairnessWait", reasons, err)
 			}
 			other := h.connectAgent("other", 5)
@@ -115,7 +115,7 @@ func TestSpilledQueueLeavesSpaceForOtherQueues(t *testing.T) {
 		for i := range 30 {
 			last = h.submitJob(model.Spec{Queue: "crowded", Requires: fmt.Sprint("env=", i)})
 		}
-		if reasons, err := h.scheduler.Explain(t.Context(), last); err != nil || len(reasons) == 0 || reasons[0].Kind != FairnessWait {
+		if reasons, err := h.scheduler.Explain(h.t.Context(), last); err != nil || len(reasons) == 0 || reasons[0].Kind != FairnessWait {
 			t.Errorf("Explain() = %+v, %v; want FairnessWait", reasons, err)
 		}
 		a := h.connectAgent("a", 5)
