@@ -77,6 +77,28 @@ func TestBackupRejectsConcurrentBackup(t *testing.T) {
 	a.post("/v1/cluster/backup", "").wantStatus(200)
 }
 
+// notifyingRecorder calls afterWrite before each write returns to the handler.
+type notifyingRecorder struct {
+	*httptest.ResponseRecorder
+	afterWrite func()
+}
+
+func (w notifyingRecorder) Write(p []byte) (int, error) {
+	defer w.afterWrite()
+	return w.ResponseRecorder.Write(p)
+}
+
+func TestBackupCanFollowAnotherImmediately(t *testing.T) {
+	t.Parallel()
+	a, c := newClusterTestAPI(t)
+	c.backupContent = []byte("content")
+	w := notifyingRecorder{httptest.NewRecorder(), func() { a.post("/v1/cluster/backup", "").wantStatus(200) }}
+	a.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost/v1/cluster/backup", http.NoBody))
+	if got := w.Body.String(); got != "content" {
+		t.Errorf("got the backup %q", got)
+	}
+}
+
 func TestChunkDeadline(t *testing.T) {
 	t.Parallel()
 	start := time.Now()

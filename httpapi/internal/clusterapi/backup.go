@@ -15,6 +15,7 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -102,7 +103,8 @@ func (h *Handler) downloadBackup(response *rest.Response, r *http.Request, _ *re
 		return job.Errorf(job.Conflict, "backup_in_progress", "this node is already creating a backup").
 			WithHint("wait for it to finish, or send the request to another node")
 	}
-	defer h.backupMu.Unlock()
+	unlock := sync.OnceFunc(h.backupMu.Unlock)
+	defer unlock()
 	if err := h.checkDiskSpace(h.Machine.Stats().DatabaseBytes, backupSpaceHint); err != nil {
 		return err
 	}
@@ -115,8 +117,12 @@ func (h *Handler) downloadBackup(response *rest.Response, r *http.Request, _ *re
 	if err != nil {
 		return wrapBackupErrorIfDiskFull(ctx, err)
 	}
-	defer os.Remove(file.Name()) // runs after Close, because the disk budget cannot see a deleted file that is still open
-	defer file.Close()
+	release := sync.OnceFunc(func() {
+		_ = file.Close() // close first, because the disk budget cannot see a deleted file that is still open
+		_ = os.Remove(file.Name())
+		unlock()
+	})
+	defer release()
 	sum := sha256.New()
 	size, err := io.Copy(sum, ctxutil.NewReader(ctx, file))
 	if err == nil {
@@ -161,6 +167,9 @@ func (h *Handler) downloadBackup(response *rest.Response, r *http.Request, _ *re
 		if err != nil {
 			h.Log.ErrorContext(r.Context(), "backup download aborted", obs.Err(err))
 			panic(http.ErrAbortHandler)
+		}
+		if int64(n) == remaining {
+			release() // a client that has the last chunk may request another backup at once
 		}
 		_ = rc.SetWriteDeadline(TransferChunkDeadline(transferStart, size-remaining))
 		if err = ctx.Err(); err == nil {
