@@ -129,8 +129,7 @@ func deduplicationText(outcome job.DedupOutcome) string {
 // reportSubmittedJob prints a submitted job. With --wait, it also waits for the job to finish. With
 // --follow, it streams the job's log while it waits.
 func (a *app) reportSubmittedJob(ctx context.Context, c *client.Client, j *job.Job, f submitFlags) (err error) {
-	known := f.waitForEnd && !f.followLog && j.State.Terminal() // true if the job has already finished, because the idempotency key matched an earlier job
-	if !a.out.JSONMode && !f.printOnlyID && !known {
+	if !a.out.JSONMode && !f.printOnlyID {
 		a.out.Printf("job %d %s: %s in queue %s%s\n", j.ID, j.State, j.Type, j.Queue, jobReadyAtSuffix(j))
 		if err := a.out.Err(); err != nil {
 			return idNotPrintedError(j.ID, err)

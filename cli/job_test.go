@@ -76,14 +76,14 @@ func TestJobSubmit_wait(t *testing.T) {
 		code           int
 		out, errs      string
 	}{
-		{"completed", completedJobJSON, nil, 0, "job 7 completed after 120ms\n{\n  \"b\": 2\n}\n", ""},
+		{"completed", completedJobJSON, nil, 0, "job 7 completed: echo in queue default\njob 7 completed after 120ms\n{\n  \"b\": 2\n}\n", ""},
 		{
-			"failed with a stack trace", strings.Replace(failedJobJSON, `"kind":`, `"stack":"Traceback","kind":`, 1), nil, exit.JobFailed, "job 8 failed after 1s\n",
+			"failed with a stack trace", strings.Replace(failedJobJSON, `"kind":`, `"stack":"Traceback","kind":`, 1), nil, exit.JobFailed, "job 8 failed: fail in queue default\njob 8 failed after 1s\n",
 			"orrery: job 8 failed (exit): exit code 3·[31m\n" +
 				"hint: view its stack trace with `orrery job show 8`, or retry it with `orrery job retry 8`\n",
 		},
 		{
-			"failed", failedJobJSON, nil, exit.JobFailed, "job 8 failed after 1s\n",
+			"failed", failedJobJSON, nil, exit.JobFailed, "job 8 failed: fail in queue default\njob 8 failed after 1s\n",
 			"orrery: job 8 failed (exit): exit code 3·[31m\n" +
 				"hint: view its log with `orrery job logs 8`, or retry it with `orrery job retry 8`\n",
 		},
