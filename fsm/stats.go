@@ -24,8 +24,8 @@ func (m *Machine) Stats() Stats {
 	defer m.liveStore.SwapMu.RUnlock()
 	main, wal := m.liveStore.DB.FileSizes()
 	s := Stats{
+		FlushedIndex:  m.flusher.flushedIndex.Load(), // read first, so that it cannot exceed AppliedIndex
 		AppliedIndex:  m.appliedIndex.Load(),
-		FlushedIndex:  m.flusher.flushedIndex.Load(),
 		DatabaseBytes: main + wal,
 		FeedBytes:     m.feed.SizeOnDisk(),
 		SchemaVersion: m.SchemaVersion(),

@@ -66,6 +66,9 @@ func dialError(addr string, kind, cause error, format string, args ...any) error
 // Every other error is a *DialError, including the error for an expired ctx deadline.
 func (p *Port) Dial(ctx context.Context, proto, addr, wantNode string) (*Conn, error) {
 	c, err := p.dial(ctx, proto, addr, wantNode)
+	if deadline, ok := ctx.Deadline(); err != nil && ok && !time.Now().Before(deadline) {
+		<-ctx.Done() // the socket's timer can fire just before the context's
+	}
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		if err = cause; errors.Is(cause, context.DeadlineExceeded) {
 			err = dialError(addr, ErrUnreachable, cause, "cannot reach %s at %s: timed out", describeNode(wantNode), addr)

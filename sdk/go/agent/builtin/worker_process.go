@@ -96,6 +96,10 @@ func (w *Worker) startProcess(ctx context.Context) (*workerProcess, error) {
 	case p.jobTypes = <-hello:
 		return p, nil
 	case <-p.exited:
+		if len(hello) > 0 { // the process announced its types and then exited
+			p.jobTypes = <-hello
+			return p, nil
+		}
 		if err := <-failed; err != nil {
 			return nil, fmt.Errorf("cannot start %s: %w", w.cfg.Argv[0], err)
 		}
