@@ -3,9 +3,11 @@ package cli
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
@@ -49,6 +51,28 @@ func TestWriteErrorFailsCommand(t *testing.T) {
 		code := Run(t.Context(), Env{In: f.stdin, Out: diskFullWriter{}, Err: &e, Getenv: func(k string) string { return f.env[k] }}, strings.Fields(line))
 		if code != exit.Failure || !strings.HasPrefix(e.String(), "orrery: job 7 was submitted, but its ID could not be printed: no space left on device\nhint: do not submit it again") {
 			t.Errorf("%s: got exit code %d and unexpected output %q", line, code, e.String())
+		}
+	}
+}
+
+func TestRetryNotice(t *testing.T) {
+	t.Parallel()
+	for problem, wantNotices := range map[string]int{"disk_low": 1, "quota_exceeded": 1, "overloaded": 0} {
+		f := newFixture(t)
+		var requests atomic.Int32
+		f.stubMux.HandleFunc("POST /v1/jobs", func(w http.ResponseWriter, _ *http.Request) {
+			if requests.Add(1) > 2 {
+				w.Header().Set("Content-Type", "application/json")
+				fmt.Fprint(w, `{"id":1,"state":"pending"}`)
+				return
+			}
+			w.Header().Set("Content-Type", "application/problem+json")
+			w.WriteHeader(http.StatusTooManyRequests)
+			fmt.Fprintf(w, `{"status":429,"code":%q,"detail":"no space"}`, problem)
+		})
+		code, _, stderr := f.runCLI("job", "submit", "mail")
+		if code != 0 || strings.Count(stderr, "no space; retrying\n") != wantNotices {
+			t.Errorf("%s: got exit code %d and %q, want 0 and %d notices", problem, code, stderr, wantNotices)
 		}
 	}
 }

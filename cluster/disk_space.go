@@ -30,7 +30,7 @@ var errRequestExceedsDisk = job.Errorf(job.Overloaded, "disk_low", "the cluster 
 // errCleanupAllowanceUsed rejects a command that configures cleanup, such as a retention change, if
 // the command does not fit in the remaining cleanupAllowanceBytes.
 var errCleanupAllowanceUsed = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on disk space and cannot store more settings, retention changes or bulk deletions").
-	WithHint("delete jobs and runs by ID, or add disk space; `orrery cluster status` shows the affected nodes")
+	WithHint("delete artifacts, delete jobs and runs by ID, or add disk space; `orrery cluster status` shows the affected nodes")
 
 const (
 	// cleanupAllowanceBytes is how many bytes of cleanup commands the leader accepts while disk

@@ -301,10 +301,10 @@ func (h *Handler) explainRun(response *rest.Response, r *http.Request, q *rest.Q
 	case h.DiskLow == nil || !h.DiskLow() || run.State.Ended():
 	case run.HasMessage(model.RunCancel):
 		reasons = slices.Insert(reasons, 0, "The run was cancelled, but the cancellation may not take effect until more disk space is free. "+
-			"Delete finished jobs and runs or add disk space; `orrery cluster status` shows which nodes are low on space.")
+			"Delete artifacts, finished jobs and runs, or add disk space; `orrery cluster status` shows which nodes are low on space.")
 	default:
 		reasons = slices.Insert(reasons, 0, "Disk space is low, so the run may be paused and may not have processed its latest signals and results. "+
-			"Cancel and delete runs, delete finished jobs or add disk space; `orrery cluster status` shows which nodes are low on space.")
+			"Cancel and delete runs, delete artifacts and finished jobs, or add disk space; `orrery cluster status` shows which nodes are low on space.")
 	}
 	return response.WriteJSON(http.StatusOK, &api.RunExplanation{State: run.State, Reasons: reasons})
 }
