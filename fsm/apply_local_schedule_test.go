@@ -114,16 +114,18 @@ func TestReportedJobMustMatchScheduleToRunAgain(t *testing.T) {
 func TestLocalScheduleRecordsTimesThatNeverReachedTheAgent(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
-		confirmed   bool
-		replacedAt  job.Time
-		wantEntries int
+		confirmed, recovered bool
+		replacedAt           job.Time
+		wantEntries          int
 	}{
-		"confirmed":                      {true, 200, 0},
-		"replaced before the first tick": {false, 149, 0},
-		"replaced after the first tick":  {false, 150, 1},
+		"confirmed":                        {confirmed: true, replacedAt: 200},
+		"confirmed only before a recovery": {confirmed: true, recovered: true, replacedAt: 200, wantEntries: 1},
+		"replaced before the first tick":   {replacedAt: 149},
+		"replaced after the first tick":    {replacedAt: 150, wantEntries: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHarnessWithLatestSchema(t)
+			h.mustApply(&command.InitCluster{ClusterID: "old"})
 			spec := model.ScheduleSpec{Expressions: []string{"@daily"}, Agent: "edge"}
 			spec.Template.Type = "measure"
 			model.NormalizeScheduleSpec(&spec)
@@ -133,7 +135,10 @@ func TestLocalScheduleRecordsTimesThatNeverReachedTheAgent(t *testing.T) {
 			if tt.confirmed {
 				onAgent = h.scheduleRow("s")
 			}
-			h.mustApply(&command.ReportTicks{Schedule: "s", ScheduleID: onAgent.ID, Agent: "edge", AgentRev: onAgent.Rev})
+			h.mustApply(&command.ReportTicks{Schedule: "s", ScheduleID: onAgent.ID, Agent: "edge", AgentRev: onAgent.Rev, NextTickAt: onAgent.Next})
+			if tt.recovered {
+				h.mustApply(&command.InitCluster{ClusterID: "new", PreviousClusterID: "old", AfterRecovery: true})
+			}
 			h.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: h.scheduleRow("s").Rev, TickCursor: tt.replacedAt, NextTickAt: 300, Spec: spec})
 			if got, want := h.tickActions("s"), slices.Repeat([]job.TickAction{job.TickChanged}, tt.wantEntries); !slices.Equal(got, want) {
 				t.Errorf("got history %v, want %v", got, want)
