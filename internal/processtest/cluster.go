@@ -75,19 +75,35 @@ func CheckReady(ctx context.Context, url string) error {
 	return err
 }
 
-// allocatedPorts contains the ports that FreePort has tried.
-var allocatedPorts sync.Map
+// portsPerBlock is the number of consecutive ports that a process claims at a time.
+const portsPerBlock = 50
+
+// portBlocks holds this process's blocks of ports. A process claims a block by listening on its first
+// port until it exits, so packages that are tested at the same time use different ports.
+var portBlocks struct {
+	sync.Mutex
+	claims []net.Listener // prevents the garbage collector from closing them
+	next   int
+}
 
 // FreePort returns a loopback port that is free for TCP and UDP. It never returns the same port
-// twice. The port is below the ephemeral range, so that an outgoing connection cannot take the port
-// while a node restarts.
+// twice, or to two running processes. The port is below the ephemeral range, so that an outgoing
+// connection cannot take the port while a node restarts.
 func FreePort() (int, error) {
+	portBlocks.Lock()
+	defer portBlocks.Unlock()
 	var lc net.ListenConfig
 	for range 1000 {
-		port := 12_000 + rand.IntN(20_000) //nolint:gosec // not a secret
-		if _, allocated := allocatedPorts.LoadOrStore(port, true); allocated {
-			continue
+		if portBlocks.next%portsPerBlock == 0 {
+			first := 12_000 + portsPerBlock*rand.IntN(20_000/portsPerBlock) //nolint:gosec // not a secret
+			claim, err := lc.Listen(context.Background(), "tcp", "127.0.0.1:"+strconv.Itoa(first))
+			if err != nil {
+				continue
+			}
+			portBlocks.claims, portBlocks.next = append(portBlocks.claims, claim), first+1
 		}
+		port := portBlocks.next
+		portBlocks.next++
 		addr := "127.0.0.1:" + strconv.Itoa(port)
 		tcp, err := lc.Listen(context.Background(), "tcp", addr)
 		if err != nil {
