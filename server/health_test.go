@@ -311,8 +311,15 @@ func TestHealthOfAnotherNode(t *testing.T) {
 		applying.Lock()
 		defer applying.Unlock()
 		p.submit(api.Submission{Type: "none"})
+		laggingSince := job.TimeOf(time.Now())
 		p.reported("node_lagging/"+other.ID(), "warning")
-		if r := other.healthChecker.Check(t.Context()); r.Status == api.HealthOK {
+		// Each node runs its checks on its own timer, so the other node's report can predate the lag.
+		var r api.HealthReport
+		(&testCluster{t: t}).eventually("a new report on the lagging node", func() (bool, string) {
+			r = other.healthChecker.Check(t.Context())
+			return r.CheckedAt > laggingSince, fmt.Sprintf("%+v", r)
+		})
+		if r.Status == api.HealthOK {
 			t.Errorf("the lagging node reports %+v", r)
 		}
 	}()
