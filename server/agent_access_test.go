@@ -74,7 +74,9 @@ func (o *owningAgent) rules(marker string) []agentMessageRule {
 // a leader and a follower. Finally the owner sends the same messages, to show that they are valid.
 func TestAgentMessagePermissions(t *testing.T) {
 	t.Parallel()
-	c := newSecuredCluster(t, leaseEnv+"=5m")
+	// A raw agent does not resend the messages that are lost in a leader change, so a short stall of a
+	// node must not cause an election.
+	c := newSecuredCluster(t, leaseEnv+"=5m", electionTimeoutEnv+"=2s")
 	leader, follower := c.leaderAndFollower()
 	_, err := leader.client.PatchSettings(t.Context(), client.SettingsChange{Values: map[string]string{"ack_timeout": "90s"}})
 	mustSucceed(t, err)

@@ -21,6 +21,9 @@ func TestCallsWorkWithoutQuorum(t *testing.T) {
 	cluster := newTestCluster(t)
 	nodes := cluster.startAndBootstrap(3)
 	c := nodes[0].client
+	// The node closes a session that is silent for one lease, and the agent cannot open another without
+	// a leader. With testLease, a short stall of this process would end the session.
+	mustSucceed(t, setLease(timeoutContext(t), client.Config{Addr: nodes[0].httpAddr}, 6*time.Second))
 	a, err := agent.New(agent.Config{Addrs: []string{"http://" + nodes[0].httpAddr}, ID: "stays", Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)

@@ -42,6 +42,8 @@ const (
 	bootstrapExpectEnv = "ORRERY_TEST_EXPECT"
 	joinAddrsEnv       = "ORRERY_TEST_JOIN"
 	clusterKeyFileEnv  = "ORRERY_TEST_KEY"
+	// electionTimeoutEnv is Config.ElectionTimeout.
+	electionTimeoutEnv = "ORRERY_TEST_ELECTION_TIMEOUT"
 	// memoryBytesEnv is Config.Memory.
 	memoryBytesEnv = "ORRERY_TEST_MEMORY"
 	// tuneGCEnv makes the node tune its garbage collector exactly as the CLI does.
@@ -121,6 +123,7 @@ func runChildNode(ctx context.Context) error {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
+	cfg.ElectionTimeout, _ = time.ParseDuration(os.Getenv(electionTimeoutEnv))
 	cfg.MaxConnections, _ = strconv.Atoi(os.Getenv(maxConnectionsEnv))
 	if n, err := strconv.ParseUint(os.Getenv(openFileLimitEnv), 10, 64); err == nil {
 		if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: n, Max: n}); err != nil {

@@ -132,14 +132,13 @@ func TestJobStream(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer out.Close()
+		// A second reader attaches before the handler continues, and disconnects partway through.
+		other := succeeds(c.Output(t.Context(), id, client.WatchOptions{}))(t)
+		succeeds(io.CopyN(io.Discard, other, 1))(t)
 		slow := make(chan error, 1)
-		go func() { // a second reader that disconnects partway through
-			other, err := c.Output(t.Context(), id, client.WatchOptions{})
-			if err == nil {
-				_, err = io.CopyN(io.Discard, other, 5_000_000)
-				err = errors.Join(err, other.Close())
-			}
-			slow <- err
+		go func() {
+			_, err := io.CopyN(io.Discard, other, 5_000_000)
+			slow <- errors.Join(err, other.Close())
 		}()
 		buf := make([]byte, 100_000)
 		for i := range parts {

@@ -229,6 +229,7 @@ func TestLowMemorySlowReaders(t *testing.T) {
 	n.mayResetConnections = true
 	ctx, cancel := context.WithCancel(t.Context())
 	var slow sync.WaitGroup
+	ids := slices.Clone(n.ackedJobIDs) // the submissions below append to the original
 	// Start three kinds of clients: some never read the response, some never finish the request
 	// body, and some send nothing.
 	for i := range 2 * largeJobCount {
@@ -242,7 +243,7 @@ func TestLowMemorySlowReaders(t *testing.T) {
 			case 0:
 				fmt.Fprintf(c, "GET /v1/jobs?limit=500 HTTP/1.1\r\nHost: localhost\r\n\r\n")
 			case 1:
-				fmt.Fprintf(c, "GET /v1/jobs/%d HTTP/1.1\r\nHost: localhost\r\n\r\n", n.ackedJobIDs[i%len(n.ackedJobIDs)])
+				fmt.Fprintf(c, "GET /v1/jobs/%d HTTP/1.1\r\nHost: localhost\r\n\r\n", ids[i%len(ids)])
 			case 2:
 				fmt.Fprintf(c, "POST /v1/jobs HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 1048576\r\n\r\n{")
 			case 3:

@@ -38,7 +38,7 @@ func TestRestoredAttemptIsNotClaimedInAnotherCluster(t *testing.T) {
 	runInNewCluster := func(releaseFile string) (*testNode, *childProcess, *job.Job) {
 		t.Helper()
 		n := c.addNodes(1)[0]
-		n.spawn(bootstrapExpectEnvFor(1))
+		n.spawn(bootstrapExpectEnvFor(1), leaseEnv+"=15s") // a stall must not expire the job's only attempt
 		waitForNodesReady(t, n)
 		agent := startChild(t, "agent", httpAddrEnv+"="+n.httpAddr, agentIDEnv+"=a")
 		n.waitForResponse("/v1/agents", `"id":"a"`)

@@ -93,7 +93,7 @@ func TestConcurrentTwinUpdatesSurviveFailover(t *testing.T) {
 	for i := range writers {
 		want.PerWriter[fmt.Sprint(i)] = rounds
 	}
-	c, err := client.New(client.Config{Addrs: urls})
+	c, err := client.New(client.Config{Addrs: urls, HTTP: &http.Client{Transport: linearizableReads{}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,6 +111,19 @@ func TestConcurrentTwinUpdatesSurviveFailover(t *testing.T) {
 		}
 		return twin.Difference == nil && twin.ObservedVersion == twin.Desired.Version && reported.Count == desired.Count, string(twin.Difference)
 	})
+}
+
+// linearizableReads is a transport that requests linearizable consistency for every GET request.
+type linearizableReads struct{}
+
+func (linearizableReads) RoundTrip(req *http.Request) (*http.Response, error) {
+	if req.Method == http.MethodGet {
+		req = req.Clone(req.Context())
+		query := req.URL.Query()
+		query.Set("consistency", "linearizable")
+		req.URL.RawQuery = query.Encode()
+	}
+	return http.DefaultTransport.RoundTrip(req)
 }
 
 // isTransient reports whether err is a temporary failure that is worth retrying.

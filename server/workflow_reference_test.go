@@ -91,7 +91,8 @@ func (s *workflowSample) connect(nodes []*testNode) {
 		addrs = append(addrs, "http://"+n.httpAddr)
 	}
 	var err error
-	if s.client, err = client.New(client.Config{Addrs: addrs}); err != nil {
+	// After a failover, a stale read could return a run's result from before its retry.
+	if s.client, err = client.New(client.Config{Addrs: addrs, HTTP: &http.Client{Transport: linearizableReads{}}}); err != nil {
 		s.t.Fatal(err)
 	}
 	for i := range 2 {
