@@ -221,7 +221,11 @@ func TestReplacedSession(t *testing.T) {
 	}
 	why := &wire.Error{Code: "replaced", Message: "the agent connected again", Fatal: true}
 	f.hub.Deliver([]wire.Envelope{{Session: first.Session, Messages: []wire.Message{{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 3}}}, CloseSessionError: why}})
-	if msgs := old.mustReadFrame(t); len(msgs) != 2 || msgs[0].HeartbeatAck == nil {
+	msgs := old.mustReadFrame(t)
+	if len(msgs) == 1 { // the writer can send the ack before Deliver has queued the error
+		msgs = append(msgs, old.mustReadFrame(t)...)
+	}
+	if len(msgs) != 2 || msgs[0].HeartbeatAck == nil {
 		t.Errorf("got %s, want a heartbeat ack followed by an error", formatAsJSON(msgs))
 	} else {
 		assertJSONEqual(t, "error", msgs[1].Error, why)
@@ -433,10 +437,11 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 	})
 }
 
-// The node sends a WebSocket close frame even with the short default StopTimeout.
+// The node sends a WebSocket close frame even if StopTimeout is much shorter than CloseTimeout, as
+// it is by default. The default StopTimeout leaves a busy machine only 250 ms to send the frame.
 func TestShutdownSendsCloseFrame(t *testing.T) {
 	t.Parallel()
-	f := newHubFixture(t)
+	f := newHubFixture(t, func(c *Config) { c.CloseTimeout, c.StopTimeout = 12*time.Second, 3*time.Second })
 	a, _ := f.connect(t, wire.JSON, "a1")
 	f.stopHub()
 	assertJSONEqual(t, "final message", a.mustReadFrame(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})

@@ -73,7 +73,8 @@ func TestFloodingAgentIsThrottled(t *testing.T) {
 			f := newHubFixture(t)
 			bad := f.connectWelcomed(t, "bad")
 			f.hub.abuseThrottle.addPenalty(time.Now(), "bad", allowedPenaltyBurst) // use up the burst allowance
-			many := make([]wire.Message, allowedPenaltyPerSecond)
+			// The allowance refills while the frame is in flight, so exceed it by several seconds.
+			many := make([]wire.Message, 5*allowedPenaltyPerSecond)
 			for i := range many {
 				many[i] = m(i)
 			}

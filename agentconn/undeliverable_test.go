@@ -96,6 +96,7 @@ func TestClosedSessionsAreReannounced(t *testing.T) {
 		return env
 	}
 	first := ended("after the disconnect")
+	f.hub.readLoopWG.Wait() // the hub removes the session only after it has sent the final envelope
 	f.hub.ReannounceSessions(t.Context())
 	assertJSONEqual(t, "after a leader change", ended("after a leader change"), first)
 	f.deliverToSession(up, dispatchMessage(2, 6, 10))

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -196,6 +197,11 @@ func TestAdmissionThrottlesOnFollowerLag(t *testing.T) {
 
 func TestThrottlingRejectsOnlyNewJobs(t *testing.T) {
 	t.Parallel()
+	// In real time, the periodic admission check would reset the flags that the test sets.
+	synctest.Test(t, testThrottlingRejectsOnlyNewJobs)
+}
+
+func testThrottlingRejectsOnlyNewJobs(t *testing.T) {
 	n := startNode(t, Config{})
 	n.awaitLeadership(t)
 	n.admission.throttlingNewJobs.Store(true)

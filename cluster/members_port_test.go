@@ -231,7 +231,9 @@ func TestMembershipOverRealPorts(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := c.address("n2")
-		c.openPort("n2")
+		for p := c.openPort("n2"); p.AdvertisedAddress() == before; p = c.openPort("n2") {
+			p.Close() // the kernel assigned the old port again
+		}
 		n2 = c.startNode("n2", n2.dir, initialVoters)
 		c.awaitMember(n4, "n2", func(m api.Member) bool { return m.Voter && m.Address == c.address("n2") && m.Address != before })
 	}

@@ -197,9 +197,9 @@ func TestClusterOverRealPorts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c.listen(t, 2)
-	if c.address("n3") == before {
-		t.Fatal("the node's address did not change")
+	for c.address("n3") == before { // the kernel can assign the old port again
+		c.stopPortFuncs[2]()
+		c.listen(t, 2)
 	}
 	c.start(t, 2)
 	c.awaitCaughtUpTo(t, 2, 1)
@@ -327,7 +327,7 @@ func TestStalledSnapshotSenderIsAbandoned(t *testing.T) {
 		go func() { done <- p.Run(ctx) }()
 		t.Cleanup(func() { cancel(); <-done })
 		tr := transport.New(transport.Config{
-			Listener: p.Listener(port.ProtoRaft), SnapshotReceiveStallTimeout: 100 * time.Millisecond, Log: newTestLogger(t),
+			Listener: p.Listener(port.ProtoRaft), SnapshotReceiveStallTimeout: time.Second, Log: newTestLogger(t),
 			Dial: func(ctx context.Context, node, addr string) (net.Conn, error) {
 				return p.Dial(ctx, port.ProtoRaft, addr, node)
 			},
@@ -339,7 +339,7 @@ func TestStalledSnapshotSenderIsAbandoned(t *testing.T) {
 	_, leader := open("n2")
 	_, candidate := open("n3")
 	addr := raft.ServerAddress(at.AdvertisedAddress())
-	startNode(t, Config{ID: "n1", LogDir: t.TempDir(), Transport: receiver, HeartbeatTimeout: time.Hour, ElectionTimeout: time.Hour, InitialVoters: []raft.Server{
+	n := startNode(t, Config{ID: "n1", LogDir: t.TempDir(), Transport: receiver, HeartbeatTimeout: time.Hour, ElectionTimeout: time.Hour, InitialVoters: []raft.Server{
 		{Suffrage: raft.Voter, ID: "n1", Address: addr}, {Suffrage: raft.Voter, ID: "n2", Address: "n2"}, {Suffrage: raft.Voter, ID: "n3", Address: "n3"},
 	}})
 	unblock, sent := make(chan struct{}), make(chan error, 1)
@@ -347,8 +347,12 @@ func TestStalledSnapshotSenderIsAbandoned(t *testing.T) {
 		data := &transporttest.SlowReader{ChunksLeft: 10, Chunk: make([]byte, 1<<20), BlockEOFUntil: unblock}
 		sent <- leader.InstallSnapshot("n1", addr, transporttest.InstallSnapshotRequest("n2", 5, 20<<20), &raft.InstallSnapshotResponse{}, data)
 	}()
-	for _, size := receiver.SnapshotProgress(); size == 0; _, size = receiver.SnapshotProgress() {
-		time.Sleep(time.Millisecond)
+	// Raft adopts the sender's term before it reads the snapshot. Unlike the transfer's progress, the
+	// term is still visible after the transfer is aborted.
+	for until := time.Now().Add(time.Minute); n.Status().Term != 5; time.Sleep(time.Millisecond) {
+		if time.Now().After(until) {
+			t.Fatal("the node did not start to receive the snapshot")
+		}
 	}
 	vote := &raft.RequestVoteResponse{}
 	err = candidate.RequestVote("n1", addr, &raft.RequestVoteRequest{RPCHeader: transporttest.RPCHeader("n3"), Term: 6, LastLogIndex: 100, LastLogTerm: 5, LeadershipTransfer: true}, vote)

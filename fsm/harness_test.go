@@ -210,6 +210,9 @@ func (ha *harness) flush() {
 	if err := ha.machine.Flush(ha.t.Context()); err != nil {
 		ha.t.Fatal(err)
 	}
+	// Flush can return while a background flush is still evicting the rows that it wrote.
+	ha.machine.flusher.mu.Lock()
+	defer ha.machine.flusher.mu.Unlock()
 }
 
 // submitCommand returns a normalized submission, as the API would build it. If the change function

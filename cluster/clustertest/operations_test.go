@@ -2,6 +2,7 @@ package clustertest
 
 import (
 	"context"
+	"crypto/rand"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -42,7 +43,10 @@ func TestBulkOperationSurvivesFailovers(t *testing.T) {
 	if err := model.RestrictFilterStates(job.BulkRedrive, &f); err != nil {
 		t.Fatal(err)
 	}
-	id := x.MustProposeWithRetry(x.AwaitLeader(), command.Item{Command: &command.StartOperation{Action: job.BulkRedrive, Filter: f.String(), MatchedJobCount: n}})[0].Job
+	id := x.MustProposeWithRetry(x.AwaitLeader(), command.Item{
+		Request: command.NewIdempotentRequest("redrive"),
+		Command: &command.StartOperation{Action: job.BulkRedrive, Filter: f.String(), MatchedJobCount: n},
+	})[0].Job
 	for _, done := range []int64{2000, 6000} {
 		node := x.AwaitLeader()
 		for o := awaitOperationOnNode(t, node, id); o.Done < done; o = awaitOperationOnNode(t, node, id) {
@@ -89,6 +93,9 @@ func awaitOperationOnNode(t *testing.T, n *Node, id job.ID) *model.Operation {
 func createDeadLetters(t *testing.T, c *Cluster, n int) (ids []job.ID) {
 	t.Helper()
 	record := func(items []command.Item) []command.Result {
+		for i := range items { // request IDs allow a retry if a busy machine causes an election
+			items[i].Request = command.NewIdempotentRequest(rand.Text())
+		}
 		results := c.MustProposeWithRetry(c.AwaitLeader(), items...)
 		for _, r := range results {
 			if r.Err != nil {

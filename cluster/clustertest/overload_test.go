@@ -55,6 +55,8 @@ func TestOverload(t *testing.T) {
 		registries[i] = prometheus.NewRegistry()
 		cfg.Registerer, cfg.SnapshotThresholdBytes = registries[i], keeps
 		cfg.TrailingLogs = testenv.NormalOrLong[uint64](1024, 8192) // throttling starts when a follower lags by half of this many entries
+		// Use long timeouts, because an election would fail the submissions in flight.
+		cfg.HeartbeatTimeout, cfg.ElectionTimeout = 2*time.Second, 2*time.Second
 		if i == 2 {
 			cfg.Machine = slowMachine{cfg.Machine, ctx.Done()}
 		}

@@ -14,9 +14,11 @@ import (
 func TestNodesFindEachOther(t *testing.T) {
 	t.Parallel()
 	t.Run("through one seed address", func(t *testing.T) {
-		a := startTestNode(t, "n-a", nodeOptions{meta: Meta{ClusterID: "c", HTTPAddress: "http://a:7700", Version: "1", BootstrapExpect: 3, Draining: true}})
-		b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
-		c := startTestNode(t, "n-c", nodeOptions{seedAddresses: []string{b.addr()}})
+		// A node logs a warning about UDP if an ack takes longer than the probe interval.
+		slowProbes := func(cfg *Config) { cfg.ProbeInterval = time.Second }
+		a := startTestNode(t, "n-a", nodeOptions{configure: slowProbes, meta: Meta{ClusterID: "c", HTTPAddress: "http://a:7700", Version: "1", BootstrapExpect: 3, Draining: true}})
+		b := startTestNode(t, "n-b", nodeOptions{configure: slowProbes, seedAddresses: []string{a.addr()}})
+		c := startTestNode(t, "n-c", nodeOptions{configure: slowProbes, seedAddresses: []string{b.addr()}})
 		a.awaitAlive("n-b", "n-c")
 		b.awaitAlive("n-a", "n-c")
 		c.awaitAlive("n-a", "n-b")
@@ -250,9 +252,9 @@ func TestKeyChangesWhileNodesRun(t *testing.T) {
 	b.awaitAlive("n-a")
 	both := []*testNode{a, b}
 	steps := [][][]byte{
-		{testKey('a'), testKey('b')}, // accept the new key
-		{testKey('b'), testKey('a')}, // encrypt with the new key
-		{testKey('b')},               // remove the old key
+		{defaultKey(t), testKey('b')}, // accept the new key
+		{testKey('b'), defaultKey(t)}, // encrypt with the new key
+		{testKey('b')},                // remove the old key
 	}
 	for i, keys := range steps {
 		for _, n := range both {
@@ -266,7 +268,7 @@ func TestKeyChangesWhileNodesRun(t *testing.T) {
 		// Packets that were in flight during a key change may be rejected.
 		t.Logf("%v and %v packets were rejected", a.rejectedPackets(), b.rejectedPackets())
 	}
-	late := startTestNode(t, "n-c", nodeOptions{keys: [][]byte{testKey('a')}, seedAddresses: []string{a.addr()}})
+	late := startTestNode(t, "n-c", nodeOptions{keys: [][]byte{defaultKey(t)}, seedAddresses: []string{a.addr()}})
 	late.awaitLog(errWrongKey.Error())
 }
 
@@ -284,7 +286,7 @@ func TestGarbagePacketsAreCounted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	garbage, err := encryptPacket([][]byte{testKey('a')}, []byte{244, 1, 2, 3})
+	garbage, err := encryptPacket([][]byte{defaultKey(t)}, []byte{244, 1, 2, 3})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,7 @@ package gossip
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"io"
 	"log/slog"
@@ -40,6 +41,13 @@ type testNode struct {
 // testKey returns a key that consists of one repeated letter.
 func testKey(letter byte) []byte { return bytes.Repeat([]byte{letter}, 32) }
 
+// defaultKey returns a key that is unique to the test. Nodes keep dialing the ports of dead peers,
+// and the kernel can assign such a port to a node of another test.
+func defaultKey(t *testing.T) []byte {
+	key := sha256.Sum256([]byte(t.Name()))
+	return key[:]
+}
+
 type nodeOptions struct {
 	listen        string // "127.0.0.1:0" by default
 	meta          Meta
@@ -73,7 +81,7 @@ func startTestNode(t *testing.T, id string, o nodeOptions) *testNode {
 		o.listen = "127.0.0.1:0"
 	}
 	if o.keys == nil {
-		o.keys = [][]byte{testKey('a')}
+		o.keys = [][]byte{defaultKey(t)}
 	}
 	p, l := listenTCPAndUDP(t, o.listen)
 	n := &testNode{t: t, registry: prometheus.NewRegistry(), log: &testenv.LogBuffer{}, udp: &lossyPacketConn{PacketConn: p}, changed: make(chan struct{})}

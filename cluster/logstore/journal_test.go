@@ -206,7 +206,7 @@ func TestJournal(t *testing.T) {
 		j.Backend = failingBackend{real, bad}
 		j.flushMu.Unlock()
 		err := error(nil)
-		for i := uint64(1); err == nil && i < 1000; i++ {
+		for i := uint64(1); err == nil && i < 60_000; i++ {
 			err = j.StoreLogs(makeEntries(1, i, i, 10))
 			time.Sleep(time.Millisecond)
 		}
