@@ -32,8 +32,8 @@ func TestCalls(t *testing.T) {
 			if len(rep.Latency) != 2 || rep.Latency[0].Count == 0 || rep.Latency[1].Count < replies || len(rep.ErrorsByKind) > 0 {
 				t.Errorf("%+v", rep)
 			}
-			if len(rep.NodeUsages) != 1 || rep.NodeUsages[0].CPUCoresUsed <= 0 {
-				t.Errorf("got node usage %+v, want one node with nonzero CPU usage", rep.NodeUsages)
+			if len(rep.NodeUsages) != 1 || !cpuWasMeasured(rep.NodeUsages[0]) {
+				t.Errorf("got node usage %+v, want one node with measured CPU usage", rep.NodeUsages)
 			}
 		})
 	}

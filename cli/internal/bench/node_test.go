@@ -146,7 +146,7 @@ func TestModes(t *testing.T) {
 				}
 			}
 			n := rep.NodeUsages[0]
-			if n.CPUCoresUsed <= 0 || n.EndSample.RSS == 0 || n.EndSample.DatabaseBytes == 0 || n.EndSample.WALBytes == 0 || n.EndSample.RaftLogBytes == 0 || n.EndSample.Goroutines == 0 || !n.IsLeader || math.IsNaN(rep.OwnCPUCoresUsed) {
+			if !cpuWasMeasured(n) || n.EndSample.RSS == 0 || n.EndSample.DatabaseBytes == 0 || n.EndSample.WALBytes == 0 || n.EndSample.RaftLogBytes == 0 || n.EndSample.Goroutines == 0 || !n.IsLeader || math.IsNaN(rep.OwnCPUCoresUsed) {
 				t.Errorf("node %+v", n)
 			}
 		})
@@ -238,4 +238,11 @@ func TestUnreachableNode(t *testing.T) {
 	if !ok || e.Code != client.CodeUnreachable {
 		t.Errorf("got error %v, want code unreachable", err)
 	}
+}
+
+// cpuWasMeasured reports whether n has the node's CPU usage. The kernel reports CPU time in steps
+// of 10 ms, so a short benchmark can correctly take two equal samples and report no usage.
+func cpuWasMeasured(n NodeUsage) bool {
+	start, end := n.StartSample, n.EndSample
+	return n.CPUCoresUsed > 0 || end.CPUSeconds > 0 && end.CPUSeconds == start.CPUSeconds && end.OffsetSeconds > start.OffsetSeconds
 }
