@@ -36,8 +36,12 @@ async function run(f) {
   await apiClient(url)("PUT", "/v1/namespaces/" + namespace, {});
   await Promise.all(cluster.nodes.map((n) => until(() => apiClient(n.url)("GET", "/v1/namespaces/" + namespace))));
   /** @type {TestEnvironment["startAgent"]} */
-  const startAgent = (id, ...flags) =>
-    cluster.startAgent("--namespace", namespace, "--id", id, "--slots", "8", ...flags);
+  const startAgent = async (id, ...flags) => {
+    const kill = await cluster.startAgent("--namespace", namespace, "--id", id, "--slots", "8", ...flags);
+    // The test's node may not have applied the agent's registration yet.
+    await until(() => apiClient(url, namespace)("GET", "/v1/agents/" + id));
+    return kill;
+  };
   const [tab, kill] = await Promise.all([openTab(browser, url, namespace), startAgent("ant")]);
   await runInTab({ ...tab, cluster, startAgent }, f).finally(kill);
 }

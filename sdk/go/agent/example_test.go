@@ -47,10 +47,9 @@ func Example() {
 		return Receipt{ID: fmt.Sprintf("mail-%d-%d", j.ID, j.Attempt)}, ctx.Err()
 	})
 
+	// The fake node stops the agent after one job.
 	// A real program would use signal.NotifyContext to stop on os.Interrupt.
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	if err := a.Run(ctx); err != nil {
+	if err := a.Run(context.Background()); err != nil {
 		fmt.Println(err)
 	}
 	// Output:
@@ -95,9 +94,7 @@ func ExampleAgent_Use() {
 		return ctx.Value(traceKey{}), nil
 	})
 
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	_ = a.Run(ctx)
+	_ = a.Run(context.Background())
 	fmt.Println(ended.String())
 	// Output:
 	// job 42: completed "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
@@ -147,7 +144,8 @@ func startFakeNodeWithJob(typ, payload string) *httptest.Server {
 					}
 				case m.Result != nil:
 					fmt.Printf("job %d: %s %s\n", m.Result.Job, m.Result.Outcome, m.Result.Result)
-					reply(wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})
+					reply(wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}},
+						wire.Message{Drain: &wire.Drain{}})
 				}
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -52,12 +53,13 @@ func TestPausedProcess(t *testing.T) {
 	}
 	c.send(wire.Message{Welcome: short})
 	c.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
-	for started := false; !started; {
+	for started, acked := false, false; !started || !acked; {
 		m := c.nextMessage()
 		if m.Heartbeat != nil {
 			c.send(wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: m.Heartbeat.Seq}})
+			acked = true
 		}
-		started = m.Log != nil && m.Log.Job == 1
+		started = started || m.Log != nil && m.Log.Job == 1
 	}
 
 	if err := cmd.Process.Signal(syscall.SIGSTOP); err != nil {
@@ -67,13 +69,17 @@ func TestPausedProcess(t *testing.T) {
 	if _, err := syscall.Wait4(cmd.Process.Pid, &status, syscall.WUNTRACED, nil); err != nil || !status.Stopped() {
 		t.Fatalf("the process is not stopped: %v, %v", status, err)
 	}
-	time.Sleep(2 * time.Duration(short.LeaseMillis) * time.Millisecond) // let the lease expire
 	c.send(dispatchMessage(3, 12, "hold"))
-	if err := cmd.Process.Signal(syscall.SIGCONT); err != nil {
-		t.Fatal(err)
-	}
+	var resumed atomic.Bool
+	resume := time.AfterFunc(2*time.Duration(short.LeaseMillis)*time.Millisecond, func() { // let the lease expire
+		resumed.Store(true)
+		if err := cmd.Process.Signal(syscall.SIGCONT); err != nil {
+			t.Error(err)
+		}
+	})
+	defer resume.Stop()
 
-	// Do not acknowledge heartbeats until the handler has been cancelled.
+	// Do not acknowledge new heartbeats until the handler has been cancelled.
 	notified := false
 	for {
 		switch m := c.nextMessage(); {
@@ -88,6 +94,10 @@ func TestPausedProcess(t *testing.T) {
 			return // job 3 started, as expected: the heartbeat acknowledgement revoked only job 2
 		case m.Result != nil:
 			t.Fatalf("got result %+v, want none", m.Result)
+		case m.Heartbeat != nil && !resumed.Load():
+			// A heartbeat from before the pause is too old to renew the lease, but the agent
+			// disconnects if it is not acknowledged.
+			c.send(wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: m.Heartbeat.Seq}})
 		case m.Heartbeat != nil && notified:
 			c.send(wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: m.Heartbeat.Seq, RevokedAttempts: []wire.HeldAttempt{{Job: 2, Fence: 11}}}})
 		}

@@ -286,17 +286,17 @@ func TestConnectionRefused(t *testing.T) {
 }
 
 func TestErrors_slowNode(t *testing.T) {
-	release := make(chan struct{})
-	s := newFakeServer(t, func(http.ResponseWriter, *http.Request) { <-release })
-	defer close(release)
-	c, err := client.New(client.Config{Addr: s.server.URL, Timeout: 10 * time.Millisecond})
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = c.Get(t.Context(), 7)
-	if err == nil || !strings.Contains(err.Error(), "did not respond in time") || len(s.requests()) != 1 {
-		t.Errorf("got error %v after %d requests, want a timeout after 1 request", err, len(s.requests()))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		node := new(frozenNodeTransport)
+		c, err := client.New(client.Config{Addr: "frozen:1", Timeout: 10 * time.Millisecond, HTTP: &http.Client{Transport: node}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = c.Get(t.Context(), 7)
+		if err == nil || !strings.Contains(err.Error(), "did not respond in time") || node.requests != 1 {
+			t.Errorf("got error %v after %d requests, want a timeout after 1 request", err, node.requests)
+		}
+	})
 }
 
 func TestErrors_cancelled(t *testing.T) {

@@ -17,12 +17,7 @@ import (
 
 // If every node is unreachable, the error must list all of their addresses.
 func TestUnreachableErrorListsAllNodes(t *testing.T) {
-	var addrs []string
-	for range 3 {
-		srv := httptest.NewServer(nil)
-		addrs = append(addrs, srv.URL)
-		srv.Close()
-	}
+	addrs := []string{"http://127.0.0.1:1", "http://127.0.0.1:2", "http://127.0.0.1:3"}
 	c, err := client.New(client.Config{Addrs: addrs})
 	if err != nil {
 		t.Fatal(err)

@@ -97,7 +97,7 @@ describe("fault tolerance", { concurrency: 2, timeout: 300_000 }, () => {
 		const { worker, events } = workerPool(nodes[0]!.addr, nodes[0]!.dir); // the agents discover the other nodes
 		worker("one");
 		worker("two");
-		await until("both agents are connected", () => events().length === 2);
+		await until("both agents are connected", () => ["one", "two"].every((id) => events().includes(`${id} is connected`)));
 		const ids: string[] = [];
 		for (let i = 0; i < 60; i++) {
 			ids.push(...(await Promise.all([1, 2].map(() => client.submit({ type: "slow", payload: 10 })))).map((job) => job.id));

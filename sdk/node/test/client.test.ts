@@ -74,7 +74,7 @@ describe("Client", () => {
 		await client.batches.cancel(batch.id);
 		assert.equal((await client.batches.wait(batch.id)).state, "cancelled");
 		const ids: string[] = [];
-		for await (const { id } of client.batches.list({ text: "night" })) {
+		for await (const { id } of client.batches.list({ text: "night", linearizable: true })) {
 			ids.push(id);
 		}
 		assert.deepEqual(ids, [batch.id]);

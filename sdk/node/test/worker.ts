@@ -50,12 +50,12 @@ agent.handle<string>("until", async (job) => {
 	return id;
 });
 
-// Resumes from the previous attempt's checkpoint.
+// Resumes from the previous attempt's checkpoint. Agent "one" never finishes, so that a test can kill it mid-job.
 agent.handle<number>("rows", async (job) => {
 	const from = Number(job.lastCheckpoint ?? 0);
 	recordEvent(`resumes at ${from}`);
 	for (let row = from; row < job.payload; row++) {
-		await sleep(5);
+		await sleep(id === "one" && row === job.payload - 1 ? 3_600_000 : 5);
 		await job.checkpoint(String(row + 1));
 		recordEvent(`row ${row}`);
 	}

@@ -23,6 +23,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         cls.addClassCleanup(cls.cluster.close)
 
     async def asyncSetUp(self) -> None:
+        self.cluster.request("PATCH", "/v1/settings", {"lease": "30s"})  # a busy machine can miss a short lease
         self.client = orrery.AsyncClient(self.cluster.addresses)
         self.addCleanup(self.client.close)
         # Give each test its own queue, so that it never receives another test's jobs.
@@ -158,17 +159,18 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
             ended = await self.client.wait(job.id)
             assert ended.error
             self.assertEqual((ended.state, ended.error["message"]), ("cancelled", "the job was cancelled: not needed"))
-            late = await self.run_job(type, timeout=0.1, max_attempts=1)
-            self.assertEqual(late.state, "timed_out")
-            await started.get()
-        self.assertEqual(reasons, [StopReason.CANCELLED, StopReason.TIMEOUT] * 2)
+        # The timeout includes the handler's start, which a busy machine can delay.
+        late = [self.run_job(type, timeout=2, max_attempts=1) for type in ("coroutine", "function")]
+        self.assertEqual([job.state for job in await asyncio.gather(*late)], ["timed_out"] * 2)
+        self.assertEqual(reasons, [StopReason.CANCELLED] * 2 + [StopReason.TIMEOUT] * 2)
 
     async def test_blocked_event_loop_keeps_lease(self) -> None:
         @self.agent.handler("block")
         async def block(job: orrery.Job) -> int:
-            time.sleep(3)  # longer than the lease
+            time.sleep(5)  # longer than the lease
             return job.attempt
 
+        self.cluster.request("PATCH", "/v1/settings", {"lease": "4s"})
         await self.start_agent()
         job = await self.run_job("block")
         self.assertEqual((job.result, job.lost), (1, 0))

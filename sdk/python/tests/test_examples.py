@@ -14,6 +14,7 @@ from typing import Any
 import orrery
 from nodes import TIMEOUT, ROOT, Cluster, AgentProcess, binary
 from orrery import Submission
+from scenarios import until
 
 
 class ExamplesTest(unittest.IsolatedAsyncioTestCase):
@@ -53,8 +54,9 @@ class ExamplesTest(unittest.IsolatedAsyncioTestCase):
         self.assertEqual((await self.client.wait_batch(batch.id)).state, "succeeded")
         last = await self.client.get(batch.job_ids[-1])
         self.assertEqual(last.result, last.payload)
-        long = await self.client.submit("sleep", {"s": 1})
-        await self.agent("python-agent", lambda agent: agent["load"]["held"] == 1)
+        long = await self.client.submit(Submission("sleep", {"s": 2}, lease=60))
+        # A draining agent rejects a job that has not started. The agent reports the start after one second.
+        until(lambda: self.cluster.request("GET", f"/v1/jobs/{long.id}")["state"] not in ("pending", "dispatched"))
         program.signal(signal.SIGTERM)
         self.assertEqual(program.wait(), 0)
         self.assertEqual((await self.client.get(long.id)).state, "completed")

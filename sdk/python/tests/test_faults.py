@@ -60,7 +60,8 @@ class FaultTest(unittest.IsolatedAsyncioTestCase):
     async def test_exit_in_child_task_fails_only_the_attempt(self) -> None:
         self.agent("exiting")
         for payload, kind in ("exit", "SystemExit"), ("interrupt", "KeyboardInterrupt"):
-            job = await asyncio.wait_for(self.client.run(Submission("test.exit", payload, max_attempts=1)), TIMEOUT)
+            submission = Submission("test.exit", payload, max_attempts=1, lease=20)
+            job = await asyncio.wait_for(self.client.run(submission), TIMEOUT)
             assert job.error
             self.assertEqual(job.error["kind"], kind)
 
@@ -76,7 +77,8 @@ class FaultTest(unittest.IsolatedAsyncioTestCase):
 
     async def test_killed_agents_job_is_reassigned(self) -> None:
         first = self.agent("killed")
-        job = await self.client.submit("test.work", {"seconds": 1.5})
+        # With the cluster's lease, a delay of one second could also cost the second agent its attempt.
+        job = await self.client.submit(Submission("test.work", {"seconds": 1.5}, lease=3))
         await self.until(lambda entries: any(e.event == "work" for e in entries))
         self.agent("heir")
         first.signal(signal.SIGKILL)
@@ -88,7 +90,7 @@ class FaultTest(unittest.IsolatedAsyncioTestCase):
 
     async def test_suspended_agent_stops_after_lease_expires(self) -> None:
         first = self.agent("stopped")
-        job = await self.client.submit("test.work", {"seconds": 4})
+        job = await self.client.submit(Submission("test.work", {"seconds": 5}, lease=3))
         await self.until(lambda entries: any(e.event == "work" for e in entries))
         first.signal(signal.SIGSTOP)
         self.agent("successor")
@@ -113,13 +115,17 @@ class FaultTest(unittest.IsolatedAsyncioTestCase):
 
     async def test_drain_finishes_running_jobs_and_returns_queued_jobs(self) -> None:
         first = self.agent("leaving")
-        jobs = [await self.client.submit(Submission("test.work", {"seconds": 1}, lease=60)) for _ in range(3)]
+        release = self.cluster.directory / "release"
+        payload = {"seconds": 0.1, "until": str(release)}
+        jobs = [await self.client.submit(Submission("test.work", payload, lease=60)) for _ in range(3)]
         await self.until(lambda entries: any(e.event == "work" for e in entries))
         first.signal(signal.SIGTERM)
+        await self.until(lambda _: self.cluster.request("GET", "/v1/agents/leaving")["status"] == "draining")
+        release.touch()
         self.assertEqual(first.wait(), 0)
         finished = [e.job for e in self.entries() if e.event == "end"]
         self.assertEqual(len(finished), 1)
-        self.assertEqual((await self.client.get(finished[0])).result, "leaving")
+        self.assertEqual((await self.client.wait(finished[0], timeout=TIMEOUT)).result, "leaving")
         self.agent("staying")
         for job in jobs:
             ended = await self.client.wait(job.id)

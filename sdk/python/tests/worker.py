@@ -26,12 +26,17 @@ def record_event(job: orrery.Job, event: str) -> None:
 
 @agent.handler("test.work")
 async def work(job: orrery.Job) -> Any:
-    """Runs for payload["seconds"] or until it is cancelled, logging 20 events per second."""
+    """Runs for payload["seconds"] or until it is cancelled, logging 20 events per second.
+
+    If payload["until"] is set, the handler then waits until that file exists.
+    """
     record_event(job, "begin")
     try:
         for _ in range(int(job.payload["seconds"] * 20)):
             await asyncio.sleep(0.05)
             record_event(job, "work")
+        while "until" in job.payload and not os.path.exists(job.payload["until"]):
+            await asyncio.sleep(0.02)
         return agent.id
     finally:
         record_event(job, "end")

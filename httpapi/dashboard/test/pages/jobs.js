@@ -356,11 +356,12 @@ export async function only_possible_actions_are_offered({ page, api, visit, butt
   await visit(`runs/${run.id}?step=child`);
   assert.equal(await button("Retry from this step").count(), 0);
 
+  await api("GET", "/v1/jobs?consistency=linearizable"); // the list shows only flushed changes
   await visit("jobs");
-  await page.getByLabel(`Select ${job.id}`).check();
+  await page.getByLabel(`Select ${job.id}`, { exact: true }).check();
   const enabled = await page.locator(".bulk button:enabled:not(.plain)").allInnerTexts();
   assert.deepEqual(enabled, ["Delete"]);
-  await page.getByLabel(`Select ${paused.id}`).check();
+  await page.getByLabel(`Select ${paused.id}`, { exact: true }).check();
   await button("Delete").click();
   await expectText("Delete 1 job");
   await confirm();

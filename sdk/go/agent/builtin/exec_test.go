@@ -207,17 +207,6 @@ func TestExec(t *testing.T) {
 			t.Errorf("got %d bytes, %q", len(last), o.Error.Message)
 		}
 	})
-	t.Run("a timeout error includes stderr", func(t *testing.T) {
-		n.t = t
-		o := n.runJob("exec", `{"argv":["sh","-c","echo stuck >&2; sleep 100"]}`, func(d *wire.Dispatch) { d.TimeoutMillis = 300 })
-		if o.Outcome != "timed_out" || o.Error.Message != "the attempt took longer than its timeout: stuck" {
-			t.Errorf("got %s, %+v", o.Outcome, o.Error)
-		}
-		o = n.runJob("exec", `{"timeout":"300ms","argv":["sh","-c","echo stuck >&2; sleep 100"]}`)
-		if o.Outcome != "failed" || o.Error.Kind != "timeout" || o.Error.Message != "stuck\nthe program took longer than the payload's timeout" {
-			t.Errorf("got %s, %+v", o.Outcome, o.Error)
-		}
-	})
 	t.Run("termination by a signal is a failure", func(t *testing.T) {
 		n.t = t
 		o := n.runJob("exec", `{"argv":["sh","-c","kill -9 $$"]}`)
@@ -267,6 +256,22 @@ func TestExec(t *testing.T) {
 				t.Errorf("got %+v", o.Error)
 			}
 		})
+	}
+}
+
+func TestExecTimeoutErrorIncludesStderr(t *testing.T) {
+	t.Parallel()
+	// The shell must start and write before the timeout, even on a busy machine. Two agents let the
+	// timeouts run concurrently.
+	jobTimeout, payloadTimeout := startDefaultAgent(t), startDefaultAgent(t)
+	jobTimeout.dispatchJob("exec", `{"argv":["sh","-c","echo stuck >&2; sleep 100"]}`, func(d *wire.Dispatch) { d.TimeoutMillis = 3000 })
+	o := payloadTimeout.runJob("exec", `{"timeout":"3s","argv":["sh","-c","echo stuck >&2; sleep 100"]}`)
+	if o.Outcome != "failed" || o.Error.Kind != "timeout" || o.Error.Message != "stuck\nthe program took longer than the payload's timeout" {
+		t.Errorf("got %s, %+v", o.Outcome, o.Error)
+	}
+	o = jobTimeout.waitForOutcome(nil)
+	if o.Outcome != "timed_out" || o.Error.Message != "the attempt took longer than its timeout: stuck" {
+		t.Errorf("got %s, %+v", o.Outcome, o.Error)
 	}
 }
 
@@ -368,7 +373,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 		expectProcessesDead(t, *ids)
 	})
 	t.Run("a program that obeys SIGTERM may finish", func(t *testing.T) {
-		n := startDefaultAgent(t)
+		n := startAgentWithHandlers(t, func(a *agent.Agent) { RegisterExec(a, ExecConfig{Grace: time.Minute}) })
 		id := n.dispatchJob("exec", helperProcessPayload("polite"))
 		ids, seen := newPIDCollector(1, func() { n.sendCancel(id) })
 		o := n.waitForOutcome(seen)
