@@ -187,6 +187,17 @@ numberOf() {
 	return 1
 }
 
+# status [FLAG...] prints the cluster's status once there is a leader. On a busy machine, an election
+# can start at any time, and "orrery cluster status" fails until it has finished.
+status() {
+	local out deadline=$((SECONDS + 60))
+	until out=$(orrery cluster status "$@"); do
+		if ((SECONDS > deadline)); then fail "the cluster has no leader after a minute: $out"; fi
+		sleep 0.2
+	done
+	say "$out"
+}
+
 submitted=0
 # submit TEXT ADDRS submits a job and fails unless it completes.
 submit() {
@@ -200,7 +211,7 @@ submit() {
 say "1. submit a job through each node"
 for i in 1 2 3; do submit "node $i" "http://$(http "$i")"; done
 
-leader=$(orrery cluster status --json | field leader)
+leader=$(status --json | field leader)
 victim=$(numberOf "$leader") || fail "cannot determine which node is the leader"
 say "2. kill the leader (node $victim) with SIGKILL while jobs are running"
 for i in 1 2 3 4; do
@@ -232,5 +243,5 @@ for i in 1 2 3; do
 done
 say "5. verify that all nodes have identical data"
 orrery cluster verify
-orrery cluster status
+status
 say "all checks passed with $submitted jobs"

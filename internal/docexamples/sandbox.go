@@ -17,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 )
 
 // Documentation pages use ports 7700 to 7799. For each page, these ports are mapped to a separate
@@ -124,7 +125,16 @@ func (s *sandbox) write(name, content string) error {
 	if err := os.MkdirAll(filepath.Dir(s.path(name)), 0o700); err != nil {
 		return err
 	}
-	return os.WriteFile(s.path(name), []byte(s.mapPorts(content)), mode)
+	return writeFileBetweenForks(s.path(name), []byte(s.mapPorts(content)), mode)
+}
+
+// writeFileBetweenForks is like os.WriteFile, but prevents other pages from forking while the file is
+// open. A child process would hold the descriptor until it calls exec, and running the file would
+// fail with "text file busy" until then. See https://go.dev/issue/22315.
+func writeFileBetweenForks(name string, content []byte, mode os.FileMode) error {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	return os.WriteFile(name, content, mode)
 }
 
 func (s *sandbox) prepare(ctx context.Context, cfg config, steps []step) error {
@@ -207,7 +217,7 @@ func (s *sandbox) installPythonSDK(ctx context.Context, repo string) error {
 	// that it was started with.
 	launcher := func(name, args string) error {
 		script := fmt.Appendf(nil, "#!/bin/sh\nexec '%s/bin/python' %s \"$@\"\n", strings.TrimSpace(string(env)), args)
-		return os.WriteFile(s.path("bin/"+name), script, 0o700) //nolint:gosec // the script must be executable
+		return writeFileBetweenForks(s.path("bin/"+name), script, 0o700)
 	}
 	return errors.Join(
 		s.copyFiles(filepath.Join(repo, "sdk/python/orrery"), "python/orrery"),

@@ -32,7 +32,6 @@ func TestUpdate(t *testing.T) {
 		{"invalid executable is rolled back", "", "old old", "old"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			t.Parallel()
 			dir := t.TempDir()
 			file, log := filepath.Join(dir, "program"), filepath.Join(dir, "log")
 			// The old version requests an update on its first run.
@@ -43,6 +42,9 @@ func TestUpdate(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+			// Write all scripts before any subtest forks. A child that inherits a script's writable
+			// descriptor makes executing that script fail with ETXTBSY.
+			t.Parallel()
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			ended := make(chan error, 1)
