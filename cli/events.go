@@ -29,7 +29,10 @@ func newEventsCmd(a *app) *cobra.Command {
 they happen instead.
 
 An event has the same ID on every node. Pass an ID to --after to resume from that point
-without gaps or duplicates.`,
+without gaps or duplicates.
+
+The command reads one node's copy of the feed, so it works even without a leader. A node that
+is behind the leader does not have the newest events yet.`,
 		Example: `  orrery events --follow
   orrery events --after 1234.0 --follow --type job.failed,job.timed_out
   orrery events --kind schedule,queue --subject nightly

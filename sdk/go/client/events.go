@@ -32,7 +32,7 @@ type EventOptions struct {
 	JobTypes  []string
 	Schedules []string
 	// NoFollow makes the stream end instead of waiting for new events. The stream ends after the
-	// newest event that existed at the time of the call.
+	// newest event that the node had at the time of the call. The node may be behind the leader.
 	NoFollow bool
 }
 
