@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // limitMemory moves the process into its own cgroup (v2 or v1), so that the kernel kills it if it
@@ -15,6 +17,11 @@ import (
 // instead.
 func (c *childProcess) limitMemory(limit int64) {
 	c.t.Helper()
+	var fs unix.Statfs_t
+	if err := unix.Statfs(c.t.TempDir(), &fs); err == nil && fs.Type == unix.TMPFS_MAGIC {
+		c.t.Logf("a cgroup would count the node's files on tmpfs as memory; checking only the node's peak memory")
+		return
+	}
 	pid := strconv.Itoa(c.PID())
 	for _, g := range []struct{ parent, limit string }{
 		{"/sys/fs/cgroup", "memory.max"},
