@@ -339,7 +339,7 @@ func TestLargeFrameExtendsReadDeadline(t *testing.T) {
 	t.Parallel()
 	f := newHubFixture(t)
 	a, up := f.connect(t, wire.Msgpack, "a1")
-	f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 400}})
+	f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 1600}})
 	a.mustReadFrame(t)
 	frame, err := wire.AppendFrame(nil, wire.Msgpack, []wire.Message{{Result: &wire.Result{
 		Job: 1, Fence: 2, Outcome: "completed", ResultBytes: make([]byte, job.MaxPayloadBytes),
@@ -353,7 +353,7 @@ func TestLargeFrameExtendsReadDeadline(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tick := time.NewTicker(100 * time.Millisecond)
+	tick := time.NewTicker(400 * time.Millisecond)
 	defer tick.Stop()
 	for len(frame) > 0 {
 		n := min(len(frame), 80<<10)

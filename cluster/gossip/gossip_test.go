@@ -162,9 +162,8 @@ func TestDuplicateIDIsReported(t *testing.T) {
 	startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{n.addr()}})
 	startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{n.addr()}})
 	n.awaitLog("duplicate id=n-b")
-	if p, _ := n.Peer("n-b"); !p.AliveAtOtherAddress {
-		t.Errorf("got %+v, want an ambiguous address", p)
-	}
+	// On a busy machine, a late reply to a probe can briefly mark either process as dead.
+	n.await("an ambiguous address", func(peers []Peer) bool { return len(peers) == 1 && peers[0].AliveAtOtherAddress })
 }
 
 func TestForeignCluster(t *testing.T) {

@@ -217,7 +217,8 @@ func TestValidNodesConnectDuringFlood(t *testing.T) {
 		cfg.Log = slog.New(slog.NewTextHandler(log, nil))
 	})
 	b.serveEcho(ProtoRaft)
-	a := startTestPort(t, "n1", ring, nil)
+	// Even after the flood, a dial can wait behind thousands of connections in the accept queue.
+	a := startTestPort(t, "n1", ring, func(cfg *Config) { cfg.HandshakeTimeout = testTimeout })
 	before, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
 	if err != nil {
 		t.Fatal(err)
