@@ -28,6 +28,7 @@ func (s *Scheduler) DryRun(ctx context.Context, namespace string, spec *model.Sp
 	if t == nil {
 		return DryRunResult{}, job.ErrNotLeader
 	}
+	s.awaitFeed(ctx)
 	row := &model.Job{Namespace: namespace, Spec: spec}
 	matches, err := t.matchSelectorForExplain(ctx, row)
 	if err != nil {

@@ -18,7 +18,7 @@ func TestDryRun(t *testing.T) {
 			t.Helper()
 			s.Type = "work"
 			model.NormalizeSpec(&s)
-			result, err := h.scheduler.DryRun(t.Context(), "", &s)
+			result, err := h.scheduler.DryRun(h.t.Context(), "", &s)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -57,7 +57,7 @@ func TestDryRun(t *testing.T) {
 			t.Errorf("got reasons %v, want no reasons and no new semaphore", reasons)
 		}
 		h.stopTerm()
-		if _, err := h.scheduler.DryRun(t.Context(), "", &model.Spec{}); !errors.Is(err, job.ErrNotLeader) {
+		if _, err := h.scheduler.DryRun(h.t.Context(), "", &model.Spec{}); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("without a leader: got %v, want ErrNotLeader", err)
 		}
 	})

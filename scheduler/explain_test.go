@@ -101,3 +101,16 @@ func TestExplainSeesEarlierWrites(t *testing.T) {
 		}
 	})
 }
+
+func TestDryRunSeesEarlierWrites(t *testing.T) {
+	t.Parallel()
+	runWithWrappedMachine(t, Config{}, func(m stateMachine) stateMachine { return slowFeedMachine{m} }, func(h *harness) {
+		h.connectAgent("a", 1)
+		h.advanceClock(time.Second)
+		h.mustApply(&command.PauseQueue{Queue: "default", Paused: true})
+		got, err := h.scheduler.DryRun(h.t.Context(), "", new(specWithTestDefaults(model.Spec{})))
+		if err != nil || len(got.Reasons) != 1 || got.Reasons[0].Kind != QueuePaused {
+			t.Errorf("got %+v, %v; want the pause as the only reason", got, err)
+		}
+	})
+}

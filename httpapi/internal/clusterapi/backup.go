@@ -169,7 +169,7 @@ func (h *Handler) downloadBackup(response *rest.Response, r *http.Request, _ *re
 			panic(http.ErrAbortHandler)
 		}
 		if int64(n) == remaining {
-			release() // a client that has the last chunk may request another backup at once
+			release() // a client that has the last chunk may immediately request another backup
 		}
 		_ = rc.SetWriteDeadline(TransferChunkDeadline(transferStart, size-remaining))
 		if err = ctx.Err(); err == nil {
