@@ -112,7 +112,7 @@ func (s *Server) confirmLeadership(ctx context.Context, term uint64) error {
 // s.httpAPI, which does not exist yet when this function runs. The service's callbacks are
 // therefore closures that read s.httpAPI only when they are called.
 func (s *Server) newRunService() (*runs.Service, error) {
-	sender, err := notify.NewSender(s.cfg.NotifyAllow)
+	sender, err := notify.NewSender(s.network(), s.cfg.NotifyAllow)
 	if err != nil {
 		return nil, fmt.Errorf("%w: notify-allow: %w", ErrConfig, err)
 	}

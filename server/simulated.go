@@ -1,11 +1,13 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/http"
 
 	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/internal/sockets"
 	"github.com/orrery-io/orrery/server/internal/httpserver"
 	"github.com/orrery-io/orrery/server/internal/seam"
 )
@@ -21,12 +23,16 @@ func NewSimulated(cfg Config, parts seam.Overrides) (*Server, http.Handler, erro
 	return s, s.httpAPI, nil
 }
 
+func (s *Server) network() sockets.Network {
+	return cmp.Or(s.cfg.simulationOverrides.Network, sockets.System)
+}
+
 // newHTTPListener opens the address of the HTTP API.
 func (s *Server) newHTTPListener(ctx context.Context) (net.Listener, error) {
 	if l := s.cfg.simulationOverrides.HTTPListener; l != nil {
 		return l, nil
 	}
-	return httpserver.Listen(ctx, s.cfg.HTTP, httpserver.Security{RequiresToken: s.secrets.Tokens != nil, UsesTLS: s.secrets.Certificate != nil, AllowPublicPlaintext: s.cfg.Insecure})
+	return httpserver.Listen(ctx, s.network(), s.cfg.HTTP, httpserver.Security{RequiresToken: s.secrets.Tokens != nil, UsesTLS: s.secrets.Certificate != nil, AllowPublicPlaintext: s.cfg.Insecure})
 }
 
 // newRaftNode creates this server's member of the Raft cluster.

@@ -171,6 +171,7 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 // openPeerNetwork opens the cluster port.
 func (s *Server) openPeerNetwork() (err error) {
 	s.peerNetwork, err = peers.Open(withLinkMemoryLimits(s.memoryBudget, peers.Config{
+		Sockets:         s.network(),
 		ListenAddr:      s.cfg.Cluster,
 		AdvertiseAddr:   s.cfg.Advertise,
 		JoinAddrs:       s.cfg.Join,

@@ -18,7 +18,7 @@ import (
 )
 
 // acceptConn starts the handshake of an inbound connection.
-func (p *Port) acceptConn(c *net.TCPConn) {
+func (p *Port) acceptConn(c net.Conn) {
 	conn := newTCPConn(c)
 	_ = conn.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
 	h := p.handshakeLimiter.add(conn)
@@ -206,7 +206,7 @@ const (
 
 // closeWriteAndDrain half-closes the connection and waits briefly for the peer to close its side.
 func closeWriteAndDrain(c *tcpConn) {
-	if c.CloseWrite() != nil {
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
 		return
 	}
 	_ = c.SetReadDeadline(time.Now().Add(closeDrainTimeout))

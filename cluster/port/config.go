@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cluster/keyring"
+	"github.com/orrery-io/orrery/internal/sockets"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -26,6 +27,8 @@ type Config struct {
 	// port, the bound port is used. If it is empty, the host comes from Config.Listen. A wildcard
 	// host in Config.Listen, such as 0.0.0.0, is replaced with a private address of the machine.
 	AdvertiseAddress string
+	// Network opens the sockets. Nil means sockets.System.
+	Network sockets.Network
 	// NodeID is the ID of this node. Required.
 	NodeID string
 	// Version is the Orrery version, which is sent to peers.
@@ -110,6 +113,7 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
+	cfg.Network = cmp.Or(cfg.Network, sockets.System)
 	cfg.HandshakeTimeout = cmp.Or(cfg.HandshakeTimeout, 5*time.Second)
 	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, 5*time.Second)
 	cfg.MaxPendingHandshakes = cmp.Or(cfg.MaxPendingHandshakes, 512)

@@ -33,7 +33,11 @@ func (c *Conn) Peer() Peer { return c.peer }
 // SetUserTimeout sets the TCP_USER_TIMEOUT socket option. The connection fails if sent data stays
 // unacknowledged for longer than d. It also fails if the peer's receive window stays closed for
 // that long. The default is 5s. On systems without this option, SetUserTimeout does nothing.
-func (c *Conn) SetUserTimeout(d time.Duration) { setUserTimeout(c.tcp.TCPConn, d) }
+func (c *Conn) SetUserTimeout(d time.Duration) {
+	if tcp, ok := c.tcp.Conn.(*net.TCPConn); ok {
+		setUserTimeout(tcp, d)
+	}
+}
 
 // Close closes the connection. It may be called more than once.
 func (c *Conn) Close() error {
@@ -52,7 +56,7 @@ func (c *Conn) abort() {
 // alert, and that write can block if the peer has stopped reading. During Close, tcpConn therefore
 // shortens the write deadline.
 type tcpConn struct {
-	*net.TCPConn
+	net.Conn
 	closing atomic.Bool
 }
 
@@ -88,7 +92,7 @@ func (c *tcpConn) SetWriteDeadline(t time.Time) error {
 	if deadline := time.Now().Add(closeNotifyTimeout); c.closing.Load() && t.After(deadline) {
 		t = deadline
 	}
-	return c.TCPConn.SetWriteDeadline(t)
+	return c.Conn.SetWriteDeadline(t)
 }
 
 // TCP settings for detecting a dead peer.
@@ -102,8 +106,10 @@ const (
 // newTCPConn enables keepalives and a user timeout. These make the connection fail quickly if the
 // peer dies or the network is partitioned. Without them, TCP would keep retransmitting for minutes.
 // TCP's growing retransmission backoff would also delay recovery after the network returns.
-func newTCPConn(c *net.TCPConn) *tcpConn {
-	_ = c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: keepAliveIdle, Interval: keepAliveInterval, Count: keepAliveCount})
-	setUserTimeout(c, tcpUserTimeout)
-	return &tcpConn{TCPConn: c}
+func newTCPConn(c net.Conn) *tcpConn {
+	if tcp, ok := c.(*net.TCPConn); ok {
+		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: keepAliveIdle, Interval: keepAliveInterval, Count: keepAliveCount})
+		setUserTimeout(tcp, tcpUserTimeout)
+	}
+	return &tcpConn{Conn: c}
 }

@@ -106,12 +106,11 @@ func (p *Port) dial(ctx context.Context, proto, addr, wantNode string) (*Conn, e
 	if p.isClosed() {
 		return nil, net.ErrClosed
 	}
-	d := net.Dialer{Timeout: p.cfg.DialTimeout}
-	raw, err := d.DialContext(ctx, "tcp", addr)
+	raw, err := p.cfg.Network.Dial(ctx, &net.Dialer{Timeout: p.cfg.DialTimeout}, addr)
 	if err != nil {
 		return nil, dialError(addr, ErrUnreachable, err, "cannot reach %s at %s: %s", describeNode(wantNode), addr, netErrorText(err))
 	}
-	conn := newTCPConn(raw.(*net.TCPConn))
+	conn := newTCPConn(raw)
 	_ = conn.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
 	// When ctx is done, interrupt the handshake by closing the connection. Setting an expired
 	// deadline would be unreliable, because a later call could overwrite the deadline.

@@ -19,8 +19,8 @@ type Port struct {
 	cfg                 Config
 	log                 *slog.Logger
 	metrics             *metrics
-	tcpListener         *net.TCPListener
-	udpConn             *net.UDPConn
+	tcpListener         net.Listener
+	udpConn             net.PacketConn
 	advertisedAddress   string
 	startedUnixNano     int64 // see hello.StartedUnixNano
 	serverTLSConfig     *tls.Config
@@ -68,16 +68,15 @@ func (p *Port) bind() error {
 	if err != nil {
 		return err
 	}
-	var lc net.ListenConfig
 	for try := 1; ; try++ {
-		l, err := lc.Listen(context.Background(), "tcp", net.JoinHostPort(host, port))
+		l, err := p.cfg.Network.Listen(context.Background(), "tcp", net.JoinHostPort(host, port))
 		if err != nil {
 			return err
 		}
 		_, bound, _ := net.SplitHostPort(l.Addr().String())
-		u, err := lc.ListenPacket(context.Background(), "udp", net.JoinHostPort(host, bound))
+		u, err := p.cfg.Network.ListenPacket(context.Background(), "udp", net.JoinHostPort(host, bound))
 		if err == nil {
-			p.tcpListener, p.udpConn = l.(*net.TCPListener), u.(*net.UDPConn)
+			p.tcpListener, p.udpConn = l, u
 			return nil
 		}
 		_ = l.Close()
@@ -123,7 +122,7 @@ func (p *Port) Run(ctx context.Context) error {
 
 	var pause time.Duration
 	for {
-		c, err := p.tcpListener.AcceptTCP()
+		c, err := p.tcpListener.Accept()
 		switch {
 		case err == nil:
 			pause = 0

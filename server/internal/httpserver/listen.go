@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/orrery-io/orrery/internal/connlimit"
+	"github.com/orrery-io/orrery/internal/sockets"
 	"github.com/orrery-io/orrery/internal/trust"
 	"github.com/orrery-io/orrery/server/internal/configerr"
 	"github.com/prometheus/client_golang/prometheus"
@@ -26,7 +27,7 @@ type Security struct {
 // Listen opens the address of the HTTP API. If the address is not a loopback address, the API must
 // require a token. The API must then also use TLS to protect the token, unless
 // s.AllowPublicPlaintext is set.
-func Listen(ctx context.Context, addr string, s Security) (net.Listener, error) {
+func Listen(ctx context.Context, network sockets.Network, addr string, s Security) (net.Listener, error) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, configerr.Errorf("%q is not an address such as 127.0.0.1:7700 or :7700; set a valid address with --http", addr)
@@ -41,7 +42,7 @@ func Listen(ctx context.Context, addr string, s Security) (net.Listener, error) 
 			"Set a certificate and key with --tls-cert FILE and --tls-key FILE, listen on 127.0.0.1 behind an HTTPS proxy, "+
 			"or use --insecure on a trusted private network", addr)
 	}
-	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", addr)
+	l, err := network.Listen(ctx, "tcp", addr)
 	switch {
 	case err == nil:
 		return l, nil

@@ -3,11 +3,13 @@ package httpserver
 import (
 	"strings"
 	"testing"
+
+	"github.com/orrery-io/orrery/internal/sockets"
 )
 
 func TestListen(t *testing.T) {
 	t.Parallel()
-	first, err := Listen(t.Context(), "127.0.0.1:0", Security{})
+	first, err := Listen(t.Context(), sockets.System, "127.0.0.1:0", Security{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +34,7 @@ func TestListen(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			l, err := Listen(t.Context(), tt.addr, Security{RequiresToken: tt.token, UsesTLS: tt.tls, AllowPublicPlaintext: tt.insecure})
+			l, err := Listen(t.Context(), sockets.System, tt.addr, Security{RequiresToken: tt.token, UsesTLS: tt.tls, AllowPublicPlaintext: tt.insecure})
 			if tt.want == "" {
 				if err != nil {
 					t.Fatal(err)

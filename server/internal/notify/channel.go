@@ -73,13 +73,13 @@ func (s *Sender) postMessage(ctx context.Context, m *workflow.ChannelMessage, se
 	if err != nil {
 		return err
 	}
-	return sendWithoutRevealingURL(ctx, s.restrictedDialer, r)
+	return s.sendWithoutRevealingURL(ctx, r)
 }
 
 // sendWithoutRevealingURL sends a request and discards the response. Its error contains neither the
 // URL nor any of r.SecretValues.
-func sendWithoutRevealingURL(ctx context.Context, dialer *net.Dialer, r *workflow.NotifyRequest) error {
-	output, err := roundTrip(ctx, newSingleUseClient(ctx, dialer.DialContext), r)
+func (s *Sender) sendWithoutRevealingURL(ctx context.Context, r *workflow.NotifyRequest) error {
+	output, err := roundTrip(ctx, newSingleUseClient(ctx, s.dial), r)
 	if errors.Is(err, errIncompleteSuccess) {
 		return nil
 	}

@@ -13,12 +13,13 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sockets"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 func senderAllowing(t *testing.T, allow ...string) *Sender {
 	t.Helper()
-	s, err := NewSender(allow)
+	s, err := NewSender(sockets.System, allow)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -69,7 +69,7 @@ func (s *Sender) newMailClient(ctx context.Context, c *model.Channel, password s
 	implicitTLS := c.TLS == job.SMTPImplicitTLS || c.TLS == "" && port == mail.DefaultPortSSL
 	tlsConfig := &tls.Config{ServerName: host, RootCAs: s.mailRootCAs}
 	dial := func(context.Context, string, string) (net.Conn, error) {
-		conn, err := s.restrictedDialer.DialContext(ctx, "tcp", c.SMTP)
+		conn, err := s.dial(ctx, "tcp", c.SMTP)
 		if err != nil {
 			return nil, err
 		}

@@ -84,5 +84,5 @@ func (h *Heartbeat) send(ctx context.Context, term uint64) error {
 	if err := h.Check(ctx, term); err != nil {
 		return fmt.Errorf("the cluster cannot record alerts: %w", err)
 	}
-	return sendWithoutRevealingURL(ctx, h.Sender.restrictedDialer, r)
+	return h.Sender.sendWithoutRevealingURL(ctx, r)
 }

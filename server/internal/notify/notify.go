@@ -21,6 +21,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/secret"
+	"github.com/orrery-io/orrery/internal/sockets"
 	"github.com/orrery-io/orrery/internal/traceparent"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
@@ -42,6 +43,7 @@ const (
 
 // Sender sends the requests and messages of notify steps. It is safe for concurrent use.
 type Sender struct {
+	network          sockets.Network
 	restrictedDialer *net.Dialer
 	// mailRootCAs verifies mail servers. It is nil, which selects the system's CAs, except in tests.
 	mailRootCAs *x509.CertPool
@@ -49,7 +51,7 @@ type Sender struct {
 
 // NewSender returns a Sender that connects only to public addresses and to the addresses and
 // networks in the allow list.
-func NewSender(allow []string) (*Sender, error) {
+func NewSender(network sockets.Network, allow []string) (*Sender, error) {
 	dialer, err := builtin.PublicDialer(allow)
 	if err != nil {
 		return nil, err
@@ -61,7 +63,11 @@ func NewSender(allow []string) (*Sender, error) {
 		}
 		return nil
 	}
-	return &Sender{restrictedDialer: dialer}, nil
+	return &Sender{network: network, restrictedDialer: dialer}, nil
+}
+
+func (s *Sender) dial(ctx context.Context, _, addr string) (net.Conn, error) {
+	return s.network.Dial(ctx, s.restrictedDialer, addr)
 }
 
 // Send sends one request and returns the step's output. The caller must limit the number of
@@ -74,7 +80,7 @@ func (s *Sender) Send(ctx context.Context, n *workflow.NotifyRequest) (job.JSON,
 	if n.Message != nil {
 		output, err = s.sendToChannel(ctx, n.Message, n.SecretValues)
 	} else {
-		output, err = roundTrip(ctx, newSingleUseClient(ctx, s.restrictedDialer.DialContext), n)
+		output, err = roundTrip(ctx, newSingleUseClient(ctx, s.dial), n)
 	}
 	if err == nil {
 		return output, nil

@@ -18,6 +18,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/chanutil"
+	"github.com/orrery-io/orrery/internal/sockets"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -34,7 +35,7 @@ func TestNotify(t *testing.T) {
 		}
 	}))
 	defer s.Close()
-	sender, err := NewSender([]string{strings.TrimPrefix(s.URL, "http://")})
+	sender, err := NewSender(sockets.System, []string{strings.TrimPrefix(s.URL, "http://")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,14 +49,14 @@ func TestNotify(t *testing.T) {
 			t.Errorf("%s: %+v", path, failed)
 		}
 	}
-	strict, err := NewSender(nil)
+	strict, err := NewSender(sockets.System, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, failed := strict.Send(t.Context(), n); failed == nil || failed.Kind != "unreachable" {
 		t.Errorf("an address that is not public was reached: %+v", failed)
 	}
-	if _, err := NewSender([]string{"nowhere"}); err == nil {
+	if _, err := NewSender(sockets.System, []string{"nowhere"}); err == nil {
 		t.Error("NewSender accepted an invalid address")
 	}
 }
@@ -67,7 +68,7 @@ func TestNotifyClosesAStalledHandshake(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	sender, err := NewSender([]string{l.Addr().String()})
+	sender, err := NewSender(sockets.System, []string{l.Addr().String()})
 	if err != nil {
 		t.Fatal(err)
 	}

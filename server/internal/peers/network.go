@@ -20,6 +20,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/port"
 	"github.com/orrery-io/orrery/cluster/transport"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sockets"
 	"github.com/orrery-io/orrery/server/internal/configerr"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 	"github.com/orrery-io/orrery/server/internal/reload"
@@ -34,6 +35,7 @@ type Config struct {
 	KeyFile                   string
 	ProgramVersion            string
 
+	Sockets sockets.Network
 	DataDir *datadir.Dir
 	Machine Machine
 	// NewClusterErr, if not nil, is the reason why this node must not bootstrap a cluster or be one
@@ -111,6 +113,7 @@ func (n *Network) open() (err error) {
 	cfg.Reloader.Add("cluster key", n.keyring.Reload, cfg.KeyFile)
 	id := n.localNodeID
 	if n.clusterPort, err = port.Listen(port.Config{
+		Network:              cfg.Sockets,
 		Listen:               cfg.ListenAddr,
 		AdvertiseAddress:     cfg.AdvertiseAddr,
 		NodeID:               id,

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/sockets"
 )
 
 // Node is the part of *cluster.Node that a server uses. The methods are documented there.
@@ -43,6 +44,8 @@ type Node interface {
 // Overrides holds the parts of a node that the simulation test replaces. A nil field selects the
 // real implementation.
 type Overrides struct {
+	// Network replaces the network of the HTTP API, the cluster port and notifications.
+	Network sockets.Network
 	// HTTPListener replaces the TCP listener of the HTTP API.
 	HTTPListener net.Listener
 	// NewNode replaces cluster.New.
