@@ -1,0 +1,59 @@
+package nettest
+
+import (
+	"context"
+	"net"
+)
+
+type packetConn struct{ queue }
+
+// ListenPacket opens a UDP port. Port 0 selects a free one.
+func (h *Host) ListenPacket(_ context.Context, _, addr string) (net.PacketConn, error) {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	local, err := bind(h, addr, h.net.packetConns)
+	if err != nil {
+		return nil, err
+	}
+	c := &packetConn{newQueue(h, local)}
+	h.net.packetConns[local] = c
+	return c, nil
+}
+
+func (c *packetConn) LocalAddr() net.Addr { return net.UDPAddrFromAddrPort(c.local) }
+
+func (c *packetConn) ReadFrom(b []byte) (int, net.Addr, error) {
+	c.host.net.mu.Lock()
+	defer c.host.net.mu.Unlock()
+	p, err := c.awaitPacket(func() bool { return false })
+	if err != nil {
+		return 0, nil, err
+	}
+	defer c.pop()
+	return copy(b, p.data), net.UDPAddrFromAddrPort(p.from), nil
+}
+
+func (c *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
+	n := c.host.net
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	to, err := c.host.resolve(addr.String())
+	if err == nil {
+		err = c.check(c.writeDeadline)
+	}
+	if err != nil {
+		return 0, opError("write", err)
+	}
+	if peer := n.packetConns[to]; peer != nil && !n.isBlocked(c.host.ip, to.Addr()) {
+		peer.push(b, c.local)
+	}
+	return len(b), nil
+}
+
+func (c *packetConn) Close() error { return c.update(c.closeLocked) }
+
+func (c *packetConn) closeLocked() {
+	c.closed = true
+	delete(c.host.net.packetConns, c.local)
+	c.changed.Broadcast()
+}
