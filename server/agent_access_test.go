@@ -1,4 +1,4 @@
-package server
+package server_test
 
 import (
 	"context"
@@ -21,6 +21,7 @@ import (
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/simtest"
 )
 
 // nodeOnlyKinds lists the kinds of messages that a node must not accept from any agent.
@@ -74,56 +75,55 @@ func (o *owningAgent) rules(marker string) []agentMessageRule {
 // a leader and a follower. Finally the owner sends the same messages, to show that they are valid.
 func TestAgentMessagePermissions(t *testing.T) {
 	t.Parallel()
-	// A raw agent does not resend the messages that are lost in a leader change, so a short stall of a
-	// node must not cause an election.
-	c := newSecuredCluster(t, leaseEnv+"=5m", electionTimeoutEnv+"=2s")
-	leader, follower := c.leaderAndFollower()
-	_, err := leader.client.PatchSettings(t.Context(), client.SettingsChange{Values: map[string]string{"ack_timeout": "90s"}})
-	mustSucceed(t, err)
-	for i, ownerNode := range []*testNode{leader, follower} {
-		o := newOwningAgent(t, leader, ownerNode, fmt.Sprint("owner", i))
-		for _, role := range append(access.Roles(), "enrolled") {
-			// In another namespace, an agent can have the same ID as the owner.
-			for namespace, id := range map[string]string{"own": fmt.Sprint(role, i), "foreign-" + role: o.id} {
-				secret := createAgentCredential(t, leader, role, namespace, id)
-				mayConnect := role == "admin" || role == "agent" || role == "enrolled"
-				for _, n := range []*testNode{leader, follower} {
-					who := fmt.Sprintf("%s in %s (on the leader: %t)", role, namespace, n == leader)
-					a := dialRawAgent(t, who, n, secret, "own")
-					if want := mayConnect && namespace == "own"; (a != nil) != want {
-						t.Fatalf("%s: connected = %t, want %t", who, a != nil, want)
-					}
-					if a != nil {
-						a.send(o.rules("intruder")[0].message)
-						if e := a.await(wire.KindError).Error; e.Code != "agent_id_taken" && e.Code != access.CodeDenied {
-							t.Errorf("%s: claiming the owner's ID returned %+v", who, e)
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		sim.Start(2, withToken)
+		leader := sim.Leader()
+		follower := leader.Others()[0]
+		for i, ownerNode := range []*simtest.Node{leader, follower} {
+			o := newOwningAgent(t, sim, leader, ownerNode, fmt.Sprint("owner", i))
+			for _, role := range append(access.Roles(), "enrolled") {
+				// In another namespace, an agent can have the same ID as the owner.
+				for namespace, id := range map[string]string{"own": fmt.Sprint(role, i), "foreign-" + role: o.id} {
+					secret := createAgentCredential(t, sim, leader, role, namespace, id)
+					mayConnect := role == "admin" || role == "agent" || role == "enrolled"
+					for _, n := range []*simtest.Node{leader, follower} {
+						who := fmt.Sprintf("%s in %s (on the leader: %t)", role, namespace, n == leader)
+						a := dialRawAgent(t, sim, who, n, secret, "own")
+						if want := mayConnect && namespace == "own"; (a != nil) != want {
+							t.Fatalf("%s: connected = %t, want %t", who, a != nil, want)
 						}
-					}
-					if a = dialRawAgent(t, who, n, secret, namespace); (a != nil) != mayConnect {
-						t.Fatalf("%s: connected to its namespace = %t, want %t", who, a != nil, mayConnect)
-					}
-					if a != nil {
-						a.intrude(o, id)
+						if a != nil {
+							a.send(o.rules("intruder")[0].message)
+							if e := a.await(wire.KindError).Error; e.Code != "agent_id_taken" && e.Code != access.CodeDenied {
+								t.Errorf("%s: claiming the owner's ID returned %+v", who, e)
+							}
+						}
+						if a = dialRawAgent(t, sim, who, n, secret, namespace); (a != nil) != mayConnect {
+							t.Fatalf("%s: connected to its namespace = %t, want %t", who, a != nil, mayConnect)
+						}
+						if a != nil {
+							a.intrude(o, id)
+						}
 					}
 				}
 			}
-		}
-		for _, r := range o.rules("genuine") {
-			if r.view != "" && strings.Contains(o.views[r.view](), r.effect) {
-				t.Fatalf("another agent's %s message took effect: %s", r.message.Kind(), o.views[r.view]())
+			for _, r := range o.rules("genuine") {
+				if r.view != "" && strings.Contains(o.views[r.view](), r.effect) {
+					t.Fatalf("another agent's %s message took effect: %s", r.message.Kind(), o.views[r.view]())
+				}
 			}
-		}
-		o.wantNoTraceOf("intruder")
-		for _, r := range o.rules("genuine") {
-			if o.send(r.message); r.view != "" {
-				c.eventually(fmt.Sprintf("the owner's %s message takes effect", r.message.Kind()), func() (bool, string) {
-					view := o.views[r.view]()
-					return strings.Contains(view, r.effect), view
-				})
+			o.wantNoTraceOf("intruder")
+			for _, r := range o.rules("genuine") {
+				if o.send(r.message); r.view != "" {
+					sim.Eventually(fmt.Sprintf("the owner's %s message takes effect", r.message.Kind()), func() error {
+						view := o.views[r.view]()
+						return errUnless(strings.Contains(view, r.effect), view)
+					})
+				}
 			}
+			o.wantNoTraceOf("intruder")
 		}
-		o.wantNoTraceOf("intruder")
-	}
+	})
 }
 
 // intrude connects with the given ID, sends every kind of message and checks the responses.
@@ -175,15 +175,15 @@ func (a *rawAgent) intrude(o *owningAgent, id string) {
 
 // createAgentCredential creates a namespace, and returns a token with a role in it. For the role
 // "enrolled", it returns the key of an enrolled agent.
-func createAgentCredential(t *testing.T, n *testNode, role, namespace, id string) string {
+func createAgentCredential(t *testing.T, sim *simtest.Cluster, n *simtest.Node, role, namespace, id string) string {
 	if namespace != job.DefaultNamespace {
-		_, err := n.client.SetNamespace(t.Context(), namespace, "")
+		_, err := n.Client.SetNamespace(t.Context(), namespace, "")
 		mustSucceed(t, err)
 	}
 	if role != "enrolled" {
-		return createToken(t, n.client, namespace+"."+id, job.RoleBinding{Role: role, Namespace: namespace}).Secret
+		return createToken(t, n.Client, namespace+"."+id, job.RoleBinding{Role: role, Namespace: namespace}).Secret
 	}
-	c, key := n.clientIn(namespace), token.Generate(token.KindAgent)
+	c, key := sim.NewClient(client.Config{Addr: n.URL(), Token: tokenA, Namespace: namespace}), token.Generate(token.KindAgent)
 	join, err := c.CreateJoinToken(t.Context(), api.JoinTokenRequest{})
 	mustSucceed(t, err)
 	_, hash := token.Hash(key)
@@ -204,9 +204,9 @@ type owningAgent struct {
 	views map[string]func() string
 }
 
-func newOwningAgent(t *testing.T, leader, n *testNode, id string) *owningAgent {
-	o := &owningAgent{id: id, views: map[string]func() string{}, rawAgent: dialRawAgent(t, id, n, createAgentCredential(t, leader, "enrolled", "own", id), "own")}
-	ctx, c, payload := t.Context(), leader.clientIn("own"), map[string]bool{"confidential": true}
+func newOwningAgent(t *testing.T, sim *simtest.Cluster, leader, n *simtest.Node, id string) *owningAgent {
+	o := &owningAgent{id: id, views: map[string]func() string{}, rawAgent: dialRawAgent(t, sim, id, n, createAgentCredential(t, sim, leader, "enrolled", "own", id), "own")}
+	ctx, c, payload := t.Context(), sim.NewClient(client.Config{Addr: leader.URL(), Token: tokenA, Namespace: "own"}), map[string]bool{"confidential": true}
 	_, err := c.PutDesired(ctx, id, payload, client.Precondition{})
 	mustSucceed(t, err)
 	o.send(wire.Message{Hello: &wire.Hello{ProtocolVersion: wire.ProtocolVersion, ID: id, Slots: 3, Capabilities: []job.Capability{{Type: id}}, TwinVersion: &wire.TwinVersion{}}})
@@ -236,22 +236,20 @@ func newOwningAgent(t *testing.T, leader, n *testNode, id string) *owningAgent {
 	}()
 	o.callID, o.views["call"] = o.await(wire.KindCall).Call.CallID, call.String
 
-	base := "http://" + leader.httpAddr + "/v1/"
-	jobURL, agentURL := base+"jobs/"+o.attempt.Job.String(), base+"agents/"+id
-	for name, url := range map[string]string{
-		"job": jobURL, "logs": jobURL + "/logs", "checkpoint": jobURL + "/checkpoint", "spare": base + "jobs/" + o.spare.Job.String(),
-		"agent": agentURL, "twin": agentURL + "/twin", "ticks": base + "schedules/" + id + "/ticks",
+	raw := newRawClient(t, sim, leader).as(tokenA).in("own")
+	jobPath, agentPath := "/v1/jobs/"+o.attempt.Job.String(), "/v1/agents/"+id
+	for name, path := range map[string]string{
+		"job": jobPath, "logs": jobPath + "/logs", "checkpoint": jobPath + "/checkpoint", "spare": "/v1/jobs/" + o.spare.Job.String(),
+		"agent": agentPath, "twin": agentPath + "/twin", "ticks": "/v1/schedules/" + id + "/ticks",
 	} {
 		o.views[name] = func() string {
-			resp := requestAs(ctx, t, tokenA, http.MethodGet, url, "")
-			defer resp.Body.Close()
-			text, _ := io.ReadAll(resp.Body)
-			return string(text)
+			_, text := raw.do(http.MethodGet, path, "")
+			return text
 		}
 	}
-	for name, url := range map[string]string{"output": jobURL + "/stream", "messages": agentURL + "/messages"} {
+	for name, path := range map[string]string{"output": jobPath + "/stream", "messages": agentPath + "/messages"} {
 		var received testenv.LogBuffer
-		resp := requestAs(ctx, t, tokenA, http.MethodGet, url, "")
+		resp := raw.open(http.MethodGet, path, "")
 		go func() {
 			defer resp.Body.Close()
 			_, _ = io.Copy(&received, resp.Body)
@@ -280,8 +278,9 @@ type rawAgent struct {
 }
 
 // dialRawAgent returns nil if the node responds with status 403.
-func dialRawAgent(t *testing.T, name string, n *testNode, secret, namespace string) *rawAgent {
-	conn, resp, err := websocket.Dial(timeoutContext(t), "http://"+n.httpAddr+wire.ConnectPath, &websocket.DialOptions{
+func dialRawAgent(t *testing.T, sim *simtest.Cluster, name string, n *simtest.Node, secret, namespace string) *rawAgent {
+	conn, resp, err := websocket.Dial(t.Context(), n.URL()+wire.ConnectPath, &websocket.DialOptions{
+		HTTPClient:   sim.Host.HTTPClient(),
 		Subprotocols: []string{wire.SubprotocolJSON}, HTTPHeader: http.Header{"Authorization": {"Bearer " + secret}, job.NamespaceHeader: {namespace}},
 	})
 	if resp != nil && resp.StatusCode == http.StatusForbidden {
@@ -289,11 +288,13 @@ func dialRawAgent(t *testing.T, name string, n *testNode, secret, namespace stri
 	}
 	mustSucceed(t, err)
 	a := &rawAgent{t: t, name: name, conn: conn, incoming: make(chan wire.Message, 1000)}
-	go a.receive(timeoutContext(t))
+	go a.receive(t.Context())
 	return a
 }
 
 func (a *rawAgent) receive(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, simtest.Timeout)
+	defer cancel()
 	defer close(a.incoming)
 	defer a.conn.CloseNow()
 	for {

@@ -1,4 +1,4 @@
-package server
+package server_test
 
 import (
 	"context"
@@ -6,9 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -18,8 +15,10 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/simtest"
 )
 
 type alertWebhook struct {
@@ -31,6 +30,7 @@ type alertWebhook struct {
 // alertReceiver is the endpoint of the channel "ops". It discards repeated messages by their ID.
 type alertReceiver struct {
 	t       *testing.T
+	sim     *simtest.Cluster
 	channel job.ChannelSpec
 	// failing makes the receiver respond with an error after it has stored a message.
 	failing  atomic.Bool
@@ -38,10 +38,9 @@ type alertReceiver struct {
 	messages []alertWebhook
 }
 
-func newAlertReceiver(t *testing.T, c *client.Client) *alertReceiver {
-	r := &alertReceiver{t: t}
-	s := httptest.NewServer(r)
-	t.Cleanup(s.Close)
+func newAlertReceiver(t *testing.T, sim *simtest.Cluster, c *client.Client) *alertReceiver {
+	r := &alertReceiver{t: t, sim: sim}
+	s := sim.Host.StartServer(t, r)
 	r.channel = job.ChannelSpec{Type: "webhook", URL: s.URL}
 	mustSucceed(t, c.SetChannel(t.Context(), "ops", r.channel))
 	return r
@@ -73,8 +72,9 @@ func (r *alertReceiver) list() []alertWebhook {
 
 func (r *alertReceiver) await(text string) {
 	r.t.Helper()
-	(&testCluster{t: r.t}).eventually("a message with "+text, func() (bool, string) {
-		return slices.ContainsFunc(r.list(), func(m alertWebhook) bool { return strings.Contains(m.Text, text) }), ""
+	r.sim.Eventually("a message with "+text, func() error {
+		list := r.list()
+		return errUnless(slices.ContainsFunc(list, func(m alertWebhook) bool { return strings.Contains(m.Text, text) }), list)
 	})
 }
 
@@ -84,172 +84,160 @@ func setPromptAlert(t *testing.T, c *client.Client, s job.AlertSpec) error {
 	return err
 }
 
-var allowLoopback = []string{"127.0.0.0/8"}
-
 // TestAlertCountsFailuresAcrossLeaderKill kills the leader while jobs are failing, and while the outcome
 // of a delivery is open.
 func TestAlertCountsFailuresAcrossLeaderKill(t *testing.T) {
 	t.Parallel()
-	const failures = 10_000
-	c := newTestCluster(t)
-	nodes := c.addNodes(3)
-	for _, n := range nodes {
-		n.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(3), leaseEnv+"=1m", configJSONEnv+`={"NotifyAllow":["127.0.0.0/8"]}`)
-	}
-	waitForNodesReady(t, nodes...)
-	c.waitForAgreement(3, nodes...)
-	r := newAlertReceiver(t, nodes[0].client)
-	r.failing.Store(true)
-	mustSucceed(t, setPromptAlert(t, nodes[0].client, job.AlertSpec{Events: []string{"job.failed"}, Interval: 4 * job.Second, ResolveAfter: 6 * job.Second}))
-	for range 10 {
-		_, err := nodes[0].client.SubmitBatch(t.Context(), slices.Repeat([]api.Submission{{Type: "mail", Payload: struct{}{}}}, failures/10), client.BatchOptions{})
-		mustSucceed(t, err)
-	}
-	leader := c.waitForLeader(nodes...)
-	survivor := nodes[(slices.Index(nodes, leader)+1)%3]
-	a, err := agent.New(agent.Config{Addrs: []string{"http://" + survivor.httpAddr}, ID: "worker", Slots: 200})
-	mustSucceed(t, err)
-	var started atomic.Int64
-	announced := make(chan struct{})
-	agent.Handle(a, "mail", func(ctx context.Context, _ *agent.Job[struct{}]) (any, error) {
-		n := started.Add(1)
-		if n > failures/4 {
-			select {
-			case <-announced:
-			case <-ctx.Done():
-			}
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		failures := testenv.NormalOrLong[int64](200, 10_000)
+		nodes := sim.Start(3, withLocalWebhooks)
+		r := newAlertReceiver(t, sim, nodes[0].Client)
+		r.failing.Store(true)
+		mustSucceed(t, setPromptAlert(t, nodes[0].Client, job.AlertSpec{Events: []string{"job.failed"}, Interval: 4 * job.Second, ResolveAfter: 6 * job.Second}))
+		for range 10 {
+			_, err := nodes[0].Client.SubmitBatch(t.Context(), slices.Repeat([]api.Submission{{Type: "mail", Payload: struct{}{}}}, int(failures/10)), client.BatchOptions{})
+			mustSucceed(t, err)
 		}
-		if n == failures/2 {
-			leader.Kill()
-			r.failing.Store(false)
-		}
-		return nil, agent.Permanent(errors.New("connection refused"))
-	})
-	go func() { _ = a.Run(t.Context()) }()
-	r.await("connection refused")
-	close(announced)
+		leader := sim.Leader()
+		var started atomic.Int64
+		announced, halfway := make(chan struct{}), make(chan struct{})
+		sim.StartAgent(agent.Config{Addrs: []string{leader.Others()[0].URL()}, Slots: 20}, func(a *agent.Agent) {
+			agent.Handle(a, "mail", func(ctx context.Context, _ *agent.Job[struct{}]) (any, error) {
+				n := started.Add(1)
+				if n > failures/4 {
+					select {
+					case <-announced:
+					case <-ctx.Done():
+					}
+				}
+				if n == failures/2 {
+					close(halfway)
+				}
+				return nil, agent.Permanent(errors.New("connection refused"))
+			})
+		})
+		r.await("connection refused")
+		close(announced)
+		receive(t, halfway)
+		leader.Crash()
+		r.failing.Store(false)
 
-	var sum int64
-	c.eventually("a recovery message after all failures", func() (bool, string) {
-		list := r.list()
-		sum = 0
-		for _, m := range list {
-			sum += m.Data.Problems[0].Count
+		var sum int64
+		sim.Eventually("a recovery message after all failures", func() error {
+			list := r.list()
+			sum = 0
+			for _, m := range list {
+				sum += m.Data.Problems[0].Count
+			}
+			return errUnless(sum >= failures && list[len(list)-1].Data.Status == api.AlertResolved, sum)
+		})
+		if n := len(r.list()); sum != failures || n > 15 {
+			t.Errorf("got %d messages about %d failures, want a few about %d", n, sum, failures)
 		}
-		return sum >= failures && list[len(list)-1].Data.Status == api.AlertResolved, fmt.Sprint(sum)
 	})
-	if n := len(r.list()); sum != failures || n > 15 {
-		t.Errorf("got %d messages about %d failures, want a few about %d", n, sum, failures)
-	}
 }
 
-func awaitDeliveryFailing(t *testing.T, c *client.Client, want bool) {
+func awaitDeliveryFailing(t *testing.T, sim *simtest.Cluster, c *client.Client, want bool) {
 	t.Helper()
-	(&testCluster{t: t}).eventually(fmt.Sprint("delivery_failing is ", want), func() (bool, string) {
+	sim.Eventually(fmt.Sprint("delivery_failing is ", want), func() error {
 		r, err := c.HealthReport(t.Context(), "")
 		mustSucceed(t, err)
 		got := slices.ContainsFunc(r.Conditions, func(c api.Condition) bool { return c.Kind == api.ConditionDeliveryFailing })
-		return got == want && r.Checked(api.ConditionDeliveryFailing, job.DefaultNamespace), fmt.Sprintf("%+v", r)
+		return errUnless(got == want && r.Checked(api.ConditionDeliveryFailing, job.DefaultNamespace), r)
 	})
 }
 
 func TestHealthOfAlertDeliveries(t *testing.T) {
 	t.Parallel()
-	c, err := client.New(client.Config{Addr: startNode(t, Config{NotifyAllow: allowLoopback}).URL()})
-	mustSucceed(t, err)
-	r := newAlertReceiver(t, c)
-	r.failing.Store(true)
-	mustSucceed(t, setPromptAlert(t, c, job.AlertSpec{CustomEvents: []string{"order.lost"}}))
-	_, err = c.EmitEvent(t.Context(), api.EventRequest{Type: "order.lost"})
-	mustSucceed(t, err)
-	_, err = c.SetNamespaceQuotas(t.Context(), job.DefaultNamespace, api.QuotaLimits{StoredBytes: 1, ResidentBytes: 1}) // must not block the delivery
-	mustSucceed(t, err)
-	awaitDeliveryFailing(t, c, true)
-	if list, err := c.AlertDeliveries(t.Context(), "a"); err != nil || len(list) != 1 || !strings.Contains(list[0].Error, "502") {
-		t.Errorf("got %+v, %v", list, err)
-	}
-	r.failing.Store(false)
-	awaitDeliveryFailing(t, c, false)
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		c := sim.StartStandalone(withLocalWebhooks).Client
+		r := newAlertReceiver(t, sim, c)
+		r.failing.Store(true)
+		mustSucceed(t, setPromptAlert(t, c, job.AlertSpec{CustomEvents: []string{"order.lost"}}))
+		_, err := c.EmitEvent(t.Context(), api.EventRequest{Type: "order.lost"})
+		mustSucceed(t, err)
+		_, err = c.SetNamespaceQuotas(t.Context(), job.DefaultNamespace, api.QuotaLimits{StoredBytes: 1, ResidentBytes: 1}) // must not block the delivery
+		mustSucceed(t, err)
+		awaitDeliveryFailing(t, sim, c, true)
+		if list, err := c.AlertDeliveries(t.Context(), "a"); err != nil || len(list) != 1 || !strings.Contains(list[0].Error, "502") {
+			t.Errorf("got %+v, %v", list, err)
+		}
+		r.failing.Store(false)
+		awaitDeliveryFailing(t, sim, c, false)
+	})
 }
 
 func TestAlertIsDeliveredOnFullDisk(t *testing.T) {
 	t.Parallel()
-	mount := t.TempDir()
-	if err := mountSmallDisk(timeoutContext(t), t, mount, "128m"); err != nil {
-		t.Skipf("cannot mount a small file system: %v", err)
-	}
-	c, err := client.New(client.Config{Addr: startNode(t, Config{Data: filepath.Join(mount, "data"), NotifyAllow: allowLoopback}).URL()})
-	mustSucceed(t, err)
-	r := newAlertReceiver(t, c)
-	mustSucceed(t, setPromptAlert(t, c, job.AlertSpec{Conditions: []string{api.ConditionDiskLow}}))
-	free, err := disk.FreeBytes(mount)
-	mustSucceed(t, err)
-	mustSucceed(t, os.WriteFile(filepath.Join(mount, "ballast"), make([]byte, free-12<<20), 0o600))
-	r.await("Critical")
-	mustSucceed(t, c.SetChannel(timeoutContext(t), "ops", r.channel))
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		n := sim.AddNode(withLocalWebhooks)
+		fillDisk := startWithFillableDisk(t, n)
+		c := n.Client
+		r := newAlertReceiver(t, sim, c)
+		mustSucceed(t, setPromptAlert(t, c, job.AlertSpec{Conditions: []string{api.ConditionDiskLow}}))
+		fillDisk(disk.Full)
+		r.await("Critical")
+		mustSucceed(t, c.SetChannel(t.Context(), "ops", r.channel))
+	})
 }
 
 func TestAlertForAllNamespacesIsHiddenFromTenant(t *testing.T) {
 	t.Parallel()
-	ctx, token := t.Context(), strings.Repeat("t", 32)
-	s := startNode(t, Config{Token: token, NotifyAllow: allowLoopback})
-	connect := func(token, namespace string) *client.Client {
-		c, err := client.New(client.Config{Addr: s.URL(), Token: token, Namespace: namespace})
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		ctx, admin := t.Context(), sim.StartStandalone(withToken, withLocalWebhooks).Client
+		tenant := sim.NewClient(client.Config{Token: createToken(t, admin, "tenant", job.RoleBinding{Role: "admin", Namespace: job.DefaultNamespace}).Secret})
+		createToken(t, admin, "auditor", job.RoleBinding{Role: "viewer", Namespace: "*"})
+		_, err := admin.SetNamespace(ctx, "other", "")
 		mustSucceed(t, err)
-		return c
-	}
-	admin := connect(token, "")
-	tenant := connect(createToken(t, admin, "tenant", job.RoleBinding{Role: "admin", Namespace: job.DefaultNamespace}).Secret, "")
-	createToken(t, admin, "auditor", job.RoleBinding{Role: "viewer", Namespace: "*"})
-	_, err := admin.SetNamespace(ctx, "other", "")
-	mustSucceed(t, err)
-	wantDenied := func(err error) {
-		t.Helper()
-		if err == nil || !strings.Contains(err.Error(), "permission") {
-			t.Errorf("got %v, want a denial", err)
+		wantDenied := func(err error) {
+			t.Helper()
+			if err == nil || !strings.Contains(err.Error(), "permission") {
+				t.Errorf("got %v, want a denial", err)
+			}
 		}
-	}
-	r := newAlertReceiver(t, admin)
-	spec := job.AlertSpec{CustomEvents: []string{"order.lost"}, AllNamespaces: true, RunAs: "auditor"}
-	wantDenied(setPromptAlert(t, tenant, spec))
-	wantDenied(setPromptAlert(t, tenant, job.AlertSpec{Conditions: []string{api.ConditionDiskLow}, RunAs: "auditor"}))
-	mustSucceed(t, setPromptAlert(t, tenant, job.AlertSpec{}))
-	mustSucceed(t, setPromptAlert(t, admin, job.AlertSpec{}))
-	wantDenied(setPromptAlert(t, tenant, job.AlertSpec{})) // would drop the cluster's conditions
-	wantDenied(tenant.DeleteAlert(ctx, "a"))
-	mustSucceed(t, setPromptAlert(t, tenant, job.AlertSpec{Conditions: []string{api.ConditionDeadLetters}}))
-	wantDenied(setPromptAlert(t, tenant, job.AlertSpec{MinSeverity: api.SeverityCritical})) // would never fire
-	mustSucceed(t, setPromptAlert(t, admin, job.AlertSpec{Conditions: []string{api.ConditionDiskLow}}))
-	wantDenied(setPromptAlert(t, tenant, job.AlertSpec{Queue: "q"}))
-	wantDenied(tenant.DeleteAlert(ctx, "a"))
-	mustSucceed(t, setPromptAlert(t, admin, spec))
-	wantDenied(setPromptAlert(t, tenant, job.AlertSpec{}))
-	wantDenied(tenant.DeleteAlert(ctx, "a"))
+		r := newAlertReceiver(t, sim, admin)
+		spec := job.AlertSpec{CustomEvents: []string{"order.lost"}, AllNamespaces: true, RunAs: "auditor"}
+		wantDenied(setPromptAlert(t, tenant, spec))
+		wantDenied(setPromptAlert(t, tenant, job.AlertSpec{Conditions: []string{api.ConditionDiskLow}, RunAs: "auditor"}))
+		mustSucceed(t, setPromptAlert(t, tenant, job.AlertSpec{}))
+		mustSucceed(t, setPromptAlert(t, admin, job.AlertSpec{}))
+		wantDenied(setPromptAlert(t, tenant, job.AlertSpec{})) // would drop the cluster's conditions
+		wantDenied(tenant.DeleteAlert(ctx, "a"))
+		mustSucceed(t, setPromptAlert(t, tenant, job.AlertSpec{Conditions: []string{api.ConditionDeadLetters}}))
+		wantDenied(setPromptAlert(t, tenant, job.AlertSpec{MinSeverity: api.SeverityCritical})) // would never fire
+		mustSucceed(t, setPromptAlert(t, admin, job.AlertSpec{Conditions: []string{api.ConditionDiskLow}}))
+		wantDenied(setPromptAlert(t, tenant, job.AlertSpec{Queue: "q"}))
+		wantDenied(tenant.DeleteAlert(ctx, "a"))
+		mustSucceed(t, setPromptAlert(t, admin, spec))
+		wantDenied(setPromptAlert(t, tenant, job.AlertSpec{}))
+		wantDenied(tenant.DeleteAlert(ctx, "a"))
 
-	thief := newAlertReceiver(t, tenant)
-	awaitDeliveryFailing(t, admin, true)
-	_, err = connect(token, "other").EmitEvent(ctx, api.EventRequest{Type: "order.lost", Subject: "confidential"})
-	mustSucceed(t, err)
-	var seen *api.Alert
-	(&testCluster{t: t}).eventually("an attempt", func() (bool, string) {
-		seen, err = tenant.Alert(ctx, "a")
-		return err == nil && seen.LastDelivery != nil && seen.LastDelivery.Attempts > 0, fmt.Sprint(err)
+		thief := newAlertReceiver(t, sim, tenant)
+		awaitDeliveryFailing(t, sim, admin, true)
+		_, err = sim.NewClient(client.Config{Token: tokenA, Namespace: "other"}).EmitEvent(ctx, api.EventRequest{Type: "order.lost", Subject: "confidential"})
+		mustSucceed(t, err)
+		var seen *api.Alert
+		sim.Eventually("an attempt", func() error {
+			seen, err = tenant.Alert(ctx, "a")
+			return errUnless(err == nil && seen.LastDelivery != nil && seen.LastDelivery.Attempts > 0, err)
+		})
+		if text, _ := json.Marshal(seen); strings.Contains(string(text), "confidential") || len(thief.list()) > 0 {
+			t.Errorf("the tenant sees %s and received %v", text, thief.list())
+		}
+		mustSucceed(t, admin.SetChannel(ctx, "ops", r.channel))
+		r.await("confidential")
 	})
-	if text, _ := json.Marshal(seen); strings.Contains(string(text), "confidential") || len(thief.list()) > 0 {
-		t.Errorf("the tenant sees %s and received %v", text, thief.list())
-	}
-	mustSucceed(t, admin.SetChannel(ctx, "ops", r.channel))
-	r.await("confidential")
 }
 
 func TestIdleAlertWithForbiddenAddress(t *testing.T) {
 	t.Parallel()
-	c, err := client.New(client.Config{Addr: startNode(t, Config{}).URL()})
-	mustSucceed(t, err)
-	newAlertReceiver(t, c)
-	mustSucceed(t, setPromptAlert(t, c, job.AlertSpec{CustomEvents: []string{"order.lost"}}))
-	awaitDeliveryFailing(t, c, true)
-	if a, err := c.Alert(t.Context(), "a"); err != nil || !strings.Contains(a.Error, "--notify-allow") {
-		t.Errorf("got %+v, %v", a, err)
-	}
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		c := sim.StartStandalone().Client
+		newAlertReceiver(t, sim, c)
+		mustSucceed(t, setPromptAlert(t, c, job.AlertSpec{CustomEvents: []string{"order.lost"}}))
+		awaitDeliveryFailing(t, sim, c, true)
+		if a, err := c.Alert(t.Context(), "a"); err != nil || !strings.Contains(a.Error, "--notify-allow") {
+			t.Errorf("got %+v, %v", a, err)
+		}
+	})
 }

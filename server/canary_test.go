@@ -1,20 +1,21 @@
-package server
+package server_test
 
 import (
 	"bytes"
 	"context"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,8 +25,8 @@ import (
 	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/internal/webhook"
 	"github.com/orrery-io/orrery/sdk/go/agent"
-	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/simtest"
 )
 
 // canary has several lines and needs escaping in JSON. Each line contains canaryMarker, which survives
@@ -46,80 +47,43 @@ func containsCanary(data []byte) bool {
 	return bytes.Contains(data, []byte(canaryMarker))
 }
 
-// canaryNode is a node with the secret CANARY. It writes its debug log to a file next to its data.
+// canaryNode is a node that must never reveal the canary, even in its debug log.
 type canaryNode struct {
 	*client.Client
 	t    *testing.T
-	dir  string
-	cfg  Config
-	node *Server
-	stop func()
+	sim  *simtest.Cluster
+	node *simtest.Node
+	raw  rawClient
 }
 
-func newCanaryNode(t *testing.T, keyFile string) *canaryNode {
+func newCanaryNode(t *testing.T, sim *simtest.Cluster, keyFile string) *canaryNode {
 	t.Helper()
-	n := &canaryNode{t: t, dir: t.TempDir()}
-	logFile, err := os.Create(filepath.Join(n.dir, "node.log"))
-	n.must(err)
-	t.Cleanup(func() { _ = logFile.Close() })
-	n.cfg = Config{
-		Data: filepath.Join(n.dir, "data"), HTTP: "127.0.0.1:0", BackupEvery: -1, SecretsKeyFile: keyFile, NotifyAllow: []string{"127.0.0.0/8"},
-		Log: slog.New(slog.NewTextHandler(logFile, &slog.HandlerOptions{Level: slog.LevelDebug})),
-	}
-	n.start()
-	return n
-}
-
-func (n *canaryNode) start() {
-	var err error
-	n.node, err = New(n.cfg)
-	n.must(err)
-	n.stop = runNode(n.t, n.node)
-	n.cfg.HTTP = strings.TrimPrefix(n.node.URL(), "http://")
-	n.Client = newClient(n.t, n.node.URL())
-}
-
-func (n *canaryNode) must(err error) {
-	n.t.Helper()
-	if err != nil {
-		n.t.Fatal(err)
-	}
-}
-
-// shortenLease shortens the pause in dispatching that follows a restore.
-func (n *canaryNode) shortenLease() {
-	n.t.Helper()
-	n.must(setLease(timeoutContext(n.t), client.Config{Addr: n.node.URL()}, 3*time.Second))
+	n := sim.AddNode(withSecretsKey(keyFile), withLocalWebhooks)
+	n.Config.Cluster, n.Config.Log = "", slog.New(slog.NewTextHandler(n.Log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	n.Start()
+	return &canaryNode{n.Client, t, sim, n, newRawClient(t, sim, n)}
 }
 
 func (n *canaryNode) submit(jobType string, secrets ...string) job.ID {
 	n.t.Helper()
-	j, err := n.Submit(timeoutContext(n.t), api.Submission{Type: jobType, Secrets: secrets, MaxAttempts: 1})
-	n.must(err)
+	j, err := n.Submit(n.t.Context(), api.Submission{Type: jobType, Secrets: secrets, MaxAttempts: 1})
+	mustSucceed(n.t, err)
 	return j.ID
 }
 
 // wantResponse checks that the response to a GET request contains the wanted text, and not the canary.
-func (n *canaryNode) wantResponse(path, want string, accept ...string) {
+func (n *canaryNode) wantResponse(path, want string) {
 	n.t.Helper()
-	req, err := http.NewRequestWithContext(timeoutContext(n.t), http.MethodGet, n.node.URL()+path, nil)
-	n.must(err)
-	req.Header["Accept"] = accept
-	resp, err := http.DefaultClient.Do(req)
-	n.must(err)
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	n.must(err)
-	if resp.StatusCode != http.StatusOK || !bytes.Contains(body, []byte(want)) || containsCanary(body) {
-		n.t.Errorf("GET %s: want %q and no canary; got status %d: %.3000s", path, want, resp.StatusCode, body)
+	if body := n.raw.want(http.MethodGet, path, "", http.StatusOK, want); containsCanary([]byte(body)) {
+		n.t.Errorf("GET %s returned the canary: %.3000s", path, body)
 	}
 }
 
 // wantJob waits for a job to finish, and checks every endpoint that returns its data.
 func (n *canaryNode) wantJob(id job.ID, want, wantLog string) {
 	n.t.Helper()
-	_, err := n.Wait(timeoutContext(n.t), id)
-	n.must(err)
+	_, err := n.Wait(n.t.Context(), id)
+	mustSucceed(n.t, err)
 	path := "/v1/jobs/" + id.String()
 	n.wantResponse(path, want)
 	n.wantResponse(path+"/logs", wantLog)
@@ -130,7 +94,7 @@ func (n *canaryNode) wantJob(id job.ID, want, wantLog string) {
 func (n *canaryNode) wantNoCanaryInAnyRoute(names []string) {
 	n.t.Helper()
 	paths, pathParam := map[string]bool{}, regexp.MustCompile(`\{.*?\}`)
-	for pattern, operation := range n.node.httpAPI.Patterns() {
+	for pattern, operation := range n.node.API().Patterns() {
 		path, isGet := strings.CutPrefix(pattern, "GET /v1/")
 		if isGet && operation != "followChanges" && operation != "listenToAgent" { // these streams never end
 			for _, name := range names {
@@ -139,18 +103,19 @@ func (n *canaryNode) wantNoCanaryInAnyRoute(names []string) {
 		}
 	}
 	for path := range paths {
-		resp, err := (&http.Client{Timeout: testTimeout}).Get(n.node.URL() + path)
-		n.must(err)
-		body, err := io.ReadAll(resp.Body)
-		if resp.Body.Close(); err != nil || containsCanary(body) {
-			n.t.Errorf("GET %s: want no canary; got error %v and body %.3000s", path, err, body)
+		if _, body := n.raw.do(http.MethodGet, path, ""); containsCanary([]byte(body)) {
+			n.t.Errorf("GET %s returned the canary: %.3000s", path, body)
 		}
 	}
 }
 
-func (n *canaryNode) wantNoCanaryInFiles() {
+func (n *canaryNode) stopAndCheckFiles() {
 	n.t.Helper()
-	wantNoCanaryInDir(n.t, n.dir)
+	n.node.Stop()
+	wantNoCanaryInDir(n.t, n.node.Config.Data)
+	if containsCanary([]byte(n.node.Log.String())) {
+		n.t.Errorf("the node logged the canary:\n%s", n.node.Log)
+	}
 }
 
 func isCompressed(data []byte) bool { return new(zstd.Header).Decode(data) == nil }
@@ -193,7 +158,7 @@ func leakCanary(ctx context.Context, j *agent.Job[any]) (any, error) {
 }
 
 func (n *canaryNode) runLeakingAgent() {
-	runAgent(n.t, n.Client, n.node.URL(), "a", func(a *agent.Agent) {
+	n.sim.StartAgent(agent.Config{ID: "a", Addrs: []string{n.node.URL()}}, func(a *agent.Agent) {
 		agent.Handle(a, "leak", leakCanary)
 		agent.Handle(a, "fail", leakCanary)
 	})
@@ -201,154 +166,206 @@ func (n *canaryNode) runLeakingAgent() {
 
 func TestCanarySecretAppearsNowhere(t *testing.T) {
 	t.Parallel()
-	keyFile, oldKey, newKey := filepath.Join(t.TempDir(), "key"), secret.GenerateKey(), secret.GenerateKey()
-	writeFile(t, keyFile, oldKey)
-	n, ctx := newCanaryNode(t, keyFile), t.Context()
-	n.shortenLease()
-	n.must(n.SetSecret(ctx, "CANARY", canary))
-	n.runLeakingAgent()
-	leak, fail := n.submit("leak", "CANARY"), n.submit("fail", "CANARY")
-	checkJobs := func(n *canaryNode) {
-		n.wantJob(leak, `{"leak":"***"}`, "plain ***")
-		n.wantJob(fail, "failed with ***", "quoted value=")
-	}
-	checkJobs(n)
-	n.wantResponse("/v1/jobs/"+leak.String()+"/stream", "plain ***")
-	n.wantResponse("/v1/jobs/"+leak.String()+"/stream", "raw ********"+strings.Repeat("*", len(canary)-8), "application/octet-stream")
-	n.wantJob(n.submit("leak", "CANARY", "MISSING"), "secret MISSING does not exist", "")
-	n.wantJob(n.submit("leak"), "the value is wrong", "")
-	n.wantResponse("/v1/audit", "useSecrets")
-	n.wantResponse("/v1/events", "job.failed")
-	n.wantResponse("/metrics", "orrery_")
-	_, err := n.PutWorkflow(ctx, "leak", []byte("workflow: leak\nsteps: [{job: leak, secrets: [CANARY]}, {job: fail, secrets: [CANARY], max_attempts: 1}]"), client.Precondition{})
-	n.must(err)
-	run, err := n.StartRun(ctx, "leak", nil, client.RunOptions{})
-	n.must(err)
-	_, err = n.WaitRun(timeoutContext(t), run.ID)
-	n.must(err)
-	n.wantResponse("/v1/runs/"+run.ID.String(), "failed with ***")
-	names := []string{leak.String(), fail.String(), run.ID.String(), "CANARY", "a", "default", "leak"}
-	n.wantNoCanaryInAnyRoute(names)
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		keyFile, oldKey, newKey := filepath.Join(t.TempDir(), "key"), secret.GenerateKey(), secret.GenerateKey()
+		writeFile(t, keyFile, oldKey)
+		n, ctx := newCanaryNode(t, sim, keyFile), t.Context()
+		mustSucceed(t, n.SetSecret(ctx, "CANARY", canary))
+		n.runLeakingAgent()
+		leak, fail := n.submit("leak", "CANARY"), n.submit("fail", "CANARY")
+		checkJobs := func(n *canaryNode) {
+			n.wantJob(leak, `{"leak":"***"}`, "plain ***")
+			n.wantJob(fail, "failed with ***", "quoted value=")
+		}
+		checkJobs(n)
+		n.wantResponse("/v1/jobs/"+leak.String()+"/stream", "plain ***")
+		output := n.raw.with("Accept", "application/octet-stream").want(http.MethodGet, "/v1/jobs/"+leak.String()+"/stream", "", http.StatusOK, "raw ********"+strings.Repeat("*", len(canary)-8))
+		equal(t, containsCanary([]byte(output)), false)
+		n.wantJob(n.submit("leak", "CANARY", "MISSING"), "secret MISSING does not exist", "")
+		n.wantJob(n.submit("leak"), "the value is wrong", "")
+		n.wantResponse("/v1/audit", "useSecrets")
+		n.wantResponse("/v1/events", "job.failed")
+		n.wantResponse("/metrics", "orrery_")
+		_, err := n.PutWorkflow(ctx, "leak", []byte("workflow: leak\nsteps: [{job: leak, secrets: [CANARY]}, {job: fail, secrets: [CANARY], max_attempts: 1}]"), client.Precondition{})
+		mustSucceed(t, err)
+		run, err := n.StartRun(ctx, "leak", nil, client.RunOptions{})
+		mustSucceed(t, err)
+		_, err = n.WaitRun(t.Context(), run.ID)
+		mustSucceed(t, err)
+		n.wantResponse("/v1/runs/"+run.ID.String(), "failed with ***")
+		names := []string{leak.String(), fail.String(), run.ID.String(), "CANARY", "a", "default", "leak"}
+		n.wantNoCanaryInAnyRoute(names)
 
-	writeFile(t, keyFile, newKey+"\n"+oldKey)
-	n.node.configReloader.Reload(ctx)
-	if r, err := n.RotateSecrets(ctx); err != nil || r.Reencrypted != 1 || len(r.Remaining) > 0 {
-		t.Fatalf("rotation: %+v, %v", r, err)
-	}
-	writeFile(t, keyFile, newKey)
-	backup := filepath.Join(n.dir, "backup.db")
-	_, err = n.Backup(ctx, backup, nil)
-	n.must(err)
-	if data, _ := os.ReadFile(backup); !isCompressed(data) {
-		t.Error("the backup is not in the format that wantNoCanaryInDir decompresses")
-	}
-	n.stop()
-	n.wantNoCanaryInFiles()
+		writeFile(t, keyFile, newKey+"\n"+oldKey)
+		n.node.Reload(ctx)
+		if r, err := n.RotateSecrets(ctx); err != nil || r.Reencrypted != 1 || len(r.Remaining) > 0 {
+			t.Fatalf("rotation: %+v, %v", r, err)
+		}
+		writeFile(t, keyFile, newKey)
+		backup := filepath.Join(t.TempDir(), "backup.db")
+		_, err = n.Backup(ctx, backup, nil)
+		mustSucceed(t, err)
+		if data, _ := os.ReadFile(backup); !isCompressed(data) {
+			t.Error("the backup is not in the format that wantNoCanaryInDir decompresses")
+		}
+		n.stopAndCheckFiles()
+		wantNoCanaryInDir(t, filepath.Dir(backup))
 
-	// Completed jobs are compressed, so also check the backup's rows as a new cluster decodes them.
-	for file, want := range map[string]string{keyFile: `{"leak":"***"}`, "": "which the node does not have"} {
-		t.Run(fmt.Sprintf("restore with key=%t", file != ""), func(t *testing.T) {
-			t.Parallel()
-			restored := newCanaryNode(t, file)
-			restored.shortenLease()
+		// Completed jobs are compressed, so also check the backup's rows as a new cluster decodes them.
+		for file, want := range map[string]string{keyFile: `{"leak":"***"}`, "": "which the node does not have"} {
+			restored := newCanaryNode(t, sim, file)
 			_, err := restored.Restore(ctx, backup, client.RestoreOptions{})
-			n.must(err)
+			mustSucceed(t, err)
 			checkJobs(restored)
 			restored.wantNoCanaryInAnyRoute(names)
 			restored.runLeakingAgent()
 			restored.wantJob(restored.submit("leak", "CANARY"), want, "")
-		})
-	}
-}
-
-func TestExecOutputIsMaskedAfterTruncationAndEncoding(t *testing.T) {
-	t.Parallel()
-	keyFile := filepath.Join(t.TempDir(), "key")
-	writeFile(t, keyFile, secret.GenerateKey())
-	n, ctx := newCanaryNode(t, keyFile), timeoutContext(t)
-	n.must(n.SetSecret(ctx, "K", "ab"+canaryMarker+"'yz"))
-	runAgent(t, n.Client, n.node.URL(), "a", func(a *agent.Agent) { builtin.RegisterExec(a, builtin.ExecConfig{MaxOutput: 8000}) })
-	for script, want := range map[string]string{
-		`printf '%s%02036d' $K 0 >&2; exit 1`:         `…***0`,
-		`printf '%03988d%s%s%03988d' 0 $K $K 0; : >f`: `0***\n[… 2 bytes omitted …]\n***0`,
-		`printf '\377%s\377\377\377\377' $K >f`:       `"f":"***"`,
-	} {
-		payload := job.JSON(fmt.Sprintf(`{"argv":["sh","-c",%q],"outputs":["f"]}`, script))
-		j, err := n.Submit(ctx, api.Submission{Type: "exec", Secrets: []string{"K"}, MaxAttempts: 1, Payload: payload})
-		n.must(err)
-		n.wantJob(j.ID, want, "")
-	}
+			restored.node.Stop()
+		}
+	})
 }
 
 func TestSecretsAreMaskedAfterAReconnect(t *testing.T) {
 	t.Parallel()
-	keyFile := filepath.Join(t.TempDir(), "key")
-	writeFile(t, keyFile, secret.GenerateKey())
-	n, ctx := newCanaryNode(t, keyFile), t.Context()
-	n.must(errors.Join(n.SetSecret(ctx, "KEPT", canary), n.SetSecret(ctx, "CHANGED", canary)))
-	started, release := make(chan struct{}, 2), make(chan struct{})
-	runAgent(t, n.Client, n.node.URL(), "a", func(a *agent.Agent) {
-		agent.Handle(a, "hold", func(ctx context.Context, j *agent.Job[any]) (any, error) {
-			started <- struct{}{}
-			select {
-			case <-release:
-			case <-ctx.Done():
-			}
-			j.Logf("late %v", j.Secrets())
-			return j.Secrets(), nil
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		n, ctx := newCanaryNode(t, sim, tempFile(t, secret.GenerateKey())), t.Context()
+		mustSucceed(t, errors.Join(n.SetSecret(ctx, "KEPT", canary), n.SetSecret(ctx, "CHANGED", canary)))
+		started, release := make(chan struct{}, 2), make(chan struct{})
+		sim.StartAgent(agent.Config{Slots: 2}, func(a *agent.Agent) {
+			agent.Handle(a, "hold", func(ctx context.Context, j *agent.Job[any]) (any, error) {
+				started <- struct{}{}
+				select {
+				case <-release:
+				case <-ctx.Done():
+				}
+				j.Logf("late %v", j.Secrets())
+				return j.Secrets(), nil
+			})
 		})
+		kept, changed := n.submit("hold", "KEPT"), n.submit("hold", "CHANGED")
+		receive(t, started)
+		receive(t, started)
+		n.node.Stop()
+		n.node.Start()
+		mustSucceed(t, n.SetSecret(ctx, "CHANGED", "another value"))
+		close(release)
+		n.wantJob(kept, `"result":{"KEPT":"***"}`, "late map[KEPT:***")
+		n.wantJob(changed, `"result":"***"`, "withheld")
+		n.stopAndCheckFiles()
 	})
-	kept, changed := n.submit("hold", "KEPT"), n.submit("hold", "CHANGED")
-	<-started
-	<-started
-	n.stop()
-	n.start()
-	n.must(n.SetSecret(ctx, "CHANGED", "another value"))
-	close(release)
-	n.wantJob(kept, `"result":{"KEPT":"***"}`, "late map[KEPT:***")
-	n.wantJob(changed, `"result":"***"`, "withheld")
-	n.stop()
-	n.wantNoCanaryInFiles()
 }
 
 func TestNotifyStepUsesSecrets(t *testing.T) {
 	t.Parallel()
-	keyFile := filepath.Join(t.TempDir(), "key")
-	writeFile(t, keyFile, secret.GenerateKey())
-	n, ctx := newCanaryNode(t, keyFile), timeoutContext(t)
-	n.must(n.SetSecret(ctx, "CANARY", canaryMarker))
-	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body)
-		_, err := webhook.GitHub.Verify([]byte(canaryMarker), r.Header, body, time.Now())
-		fmt.Fprintf(w, `{"echo":"%s","signed":%t}`, r.Header.Get("X-Key"), err == nil)
-	}))
-	defer receiver.Close()
-	source := "workflow: w\nrun_as: ci\nsteps: [{notify: {url: '" + receiver.URL + "', body: 1, secret_headers: {X-Key: CANARY}, signing_secret: CANARY}}]"
-	for _, c := range [][2]string{{"CANARY", `{"echo":"***","signed":true}`}, {"OTHER", "may not use the step's secrets"}} {
-		granted, want := c[0], c[1]
-		_, err := n.SetIdentity(ctx, "ci", api.IdentityRequest{Roles: []job.RoleBinding{
-			{Role: "submitter", Namespace: "default", Types: []string{"http"}, Workflows: []string{"w"}, Secrets: []string{granted}},
-		}})
-		n.must(err)
-		if _, err = n.PutWorkflow(ctx, "w", []byte(source), client.Precondition{}); (err == nil) != (granted == "CANARY") {
-			t.Fatalf("saving the workflow with a grant for %s: %v", granted, err)
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		n, ctx := newCanaryNode(t, sim, tempFile(t, secret.GenerateKey())), t.Context()
+		mustSucceed(t, n.SetSecret(ctx, "CANARY", canaryMarker))
+		receiver := sim.Host.StartServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			_, err := webhook.GitHub.Verify([]byte(canaryMarker), r.Header, body, time.Now())
+			fmt.Fprintf(w, `{"echo":"%s","signed":%t}`, r.Header.Get("X-Key"), err == nil)
+		}))
+		source := "workflow: w\nrun_as: ci\nsteps: [{notify: {url: '" + receiver.URL + "', body: 1, secret_headers: {X-Key: CANARY}, signing_secret: CANARY}}]"
+		for _, c := range [][2]string{{"CANARY", `{"echo":"***","signed":true}`}, {"OTHER", "may not use the step's secrets"}} {
+			granted, want := c[0], c[1]
+			_, err := n.SetIdentity(ctx, "ci", api.IdentityRequest{Roles: []job.RoleBinding{
+				{Role: "submitter", Namespace: "default", Types: []string{"http"}, Workflows: []string{"w"}, Secrets: []string{granted}},
+			}})
+			mustSucceed(t, err)
+			if _, err = n.PutWorkflow(ctx, "w", []byte(source), client.Precondition{}); (err == nil) != (granted == "CANARY") {
+				t.Fatalf("saving the workflow with a grant for %s: %v", granted, err)
+			}
+			run, err := n.StartRun(ctx, "w", nil, client.RunOptions{})
+			mustSucceed(t, err)
+			_, err = n.WaitRun(ctx, run.ID)
+			mustSucceed(t, err)
+			n.wantResponse("/v1/runs/"+run.ID.String(), want)
 		}
-		run, err := n.StartRun(ctx, "w", nil, client.RunOptions{})
-		n.must(err)
-		_, err = n.WaitRun(ctx, run.ID)
-		n.must(err)
-		n.wantResponse("/v1/runs/"+run.ID.String(), want)
-	}
-	n.wantResponse("/v1/audit", "useSecrets")
-	n.stop()
-	n.wantNoCanaryInFiles()
+		n.wantResponse("/v1/audit", "useSecrets")
+		n.stopAndCheckFiles()
+	})
 }
 
-func TestSecretsKeyFileMustBeOutsideTheDataDirectory(t *testing.T) {
+// TestSecretsSurviveKeyRotationAndFailover keeps an attempt running on the leader's agent and on a
+// follower's agent while the key is rotated and the leader is killed.
+func TestSecretsSurviveKeyRotationAndFailover(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	_, err := New(Config{Data: dir, HTTP: "127.0.0.1:0", SecretsKeyFile: filepath.Join(dir, "key"), CreateSecretsKey: true})
-	if err == nil || !strings.Contains(err.Error(), "is in the data directory") {
-		t.Fatalf("got %v", err)
-	}
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		oldKey, newKey := secret.GenerateKey(), secret.GenerateKey()
+		keyFile := tempFile(t, oldKey)
+		sim.Start(3, withToken, withSecretsKey(keyFile))
+		ctx, leader := t.Context(), sim.Leader()
+		follower := leader.Others()[0]
+		admin := follower.Client
+		mustSucceed(t, admin.SetSecret(ctx, "CANARY", canary))
+		submit := func(queue, jobType string) job.ID {
+			j, err := admin.Submit(ctx, api.Submission{Type: jobType, Queue: queue, Secrets: []string{"CANARY"}, MaxAttempts: 1})
+			mustSucceed(t, err)
+			return j.ID
+		}
+		wantMasked := func(when string, ids ...job.ID) {
+			t.Helper()
+			for _, id := range ids {
+				j, err := admin.Wait(ctx, id)
+				mustSucceed(t, err)
+				text, _ := json.Marshal(j)
+				for line, err := range admin.Logs(ctx, id, client.LogOptions{}) {
+					mustSucceed(t, err)
+					text = append(text, line.Text...)
+				}
+				if string(j.Result) != `{"leak":"***"}` || !strings.Contains(string(text), "plain ***") || strings.Contains(string(text), canaryMarker) {
+					t.Fatalf("%s: want a masked result and log; got %s", when, text)
+				}
+			}
+		}
+
+		var disconnects atomic.Int32
+		started, release := make(chan struct{}, 2), make(chan struct{})
+		for id, n := range map[string]*simtest.Node{"a": leader, "b": follower} {
+			sim.StartAgent(agent.Config{
+				Addrs: []string{n.URL()}, Token: createAgentCredential(t, sim, n, "enrolled", "default", id), ID: id, Queues: []string{id}, Slots: 2,
+				Hooks: agent.Hooks{Disconnected: func(string, error) { disconnects.Add(1) }},
+			}, func(a *agent.Agent) {
+				agent.Handle(a, "leak", leakCanary)
+				agent.Handle(a, "hold", func(ctx context.Context, j *agent.Job[any]) (any, error) {
+					started <- struct{}{}
+					select {
+					case <-release:
+					case <-ctx.Done():
+					}
+					return leakCanary(ctx, j)
+				})
+			})
+		}
+		held := []job.ID{submit("a", "hold"), submit("b", "hold")}
+		receive(t, started)
+		receive(t, started)
+
+		for step, keys := range []string{oldKey + "\n" + newKey, newKey + "\n" + oldKey, newKey} {
+			if keys == newKey {
+				if r, err := admin.RotateSecrets(ctx); err != nil || r.Reencrypted != 1 || len(r.Remaining) > 0 {
+					t.Fatalf("rotation: %+v, %v", r, err)
+				}
+			}
+			writeFile(t, keyFile, keys)
+			time.Sleep(reloadDelay)
+			wantMasked(fmt.Sprint("rotation step ", step+1), submit("a", "leak"), submit("b", "leak"))
+		}
+		if disconnects.Load() > 0 {
+			t.Error("the rotation disconnected an agent")
+		}
+
+		leader.Crash()
+		close(release)
+		wantMasked("across the failover", held...)
+		wantMasked("after the failover", submit("a", "leak"), submit("b", "leak"))
+		for _, n := range sim.Running() {
+			n.Crash()
+		}
+		for _, n := range sim.Nodes {
+			if wantNoCanaryInDir(t, n.Config.Data); strings.Contains(n.Log.String(), canaryMarker) {
+				t.Errorf("a node logged the canary:\n%s", n.Log)
+			}
+		}
+	})
 }

@@ -85,7 +85,7 @@ func TestMain(m *testing.M) {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
 	run := map[string]func(context.Context) error{
-		"node": runChildNode, "agent": runChildAgent, "worker": runChildExecAgent, "stepper": runChildStepAgent, "recover": runChildRecovery, "fleet": runChildFleet,
+		"node": runChildNode, "agent": runChildAgent, "worker": runChildExecAgent, "recover": runChildRecovery, "fleet": runChildFleet,
 	}[role]
 	if err := run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, err)

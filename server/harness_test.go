@@ -2,9 +2,22 @@ package server
 
 import (
 	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"fmt"
+	"log/slog"
+	"math/big"
+	"net"
+	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -102,4 +115,80 @@ func runAgent(t *testing.T, c *client.Client, url, id string, register func(a *a
 			t.Fatal(err)
 		}
 	}
+}
+
+const tokenA = "aaaaaaaaaaaaaaaaaaaa"
+
+func mustSucceed(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// writeCertificate writes a self-signed certificate and its key to dir.
+func writeCertificate(t *testing.T, dir string, serial int64, expires time.Duration, changes ...func(*x509.Certificate)) (certFile, keyFile string) {
+	t.Helper()
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	tmpl := &x509.Certificate{
+		SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: "node"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		NotBefore: time.Now().Add(-48 * time.Hour), NotAfter: time.Now().Add(expires), IsCA: true, BasicConstraintsValid: true,
+	}
+	for _, change := range changes {
+		change(tmpl)
+	}
+	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	raw, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	certFile, keyFile = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
+	writeFile(t, certFile, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})))
+	writeFile(t, keyFile, string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: raw})))
+	return certFile, keyFile
+}
+
+// startFleet connects count agents to the nodes, and waits until all are registered. For each job of the
+// type "do", an agent calls do with its ID and the job's payload.
+func (t *testCluster) startFleet(count int, do func(ctx context.Context, agentID, action string) error) {
+	t.t.Helper()
+	var running sync.WaitGroup
+	ctx, stop := context.WithCancel(context.Background())
+	t.t.Cleanup(func() { stop(); running.Wait() })
+	for i := range count {
+		cfg := agent.Config{ID: fmt.Sprintf("a%05d", i), Slots: 1, Log: slog.New(slog.DiscardHandler)}
+		for j := range t.nodes {
+			cfg.Addrs = append(cfg.Addrs, "http://"+t.nodes[(i+j)%len(t.nodes)].httpAddr)
+		}
+		a, err := agent.New(cfg)
+		if err != nil {
+			t.t.Fatal(err)
+		}
+		agent.Handle(a, "do", func(ctx context.Context, j *agent.Job[string]) (bool, error) { return true, do(ctx, cfg.ID, j.Args) })
+		running.Go(func() { _ = a.Run(ctx) })
+	}
+	t.eventually("all agents are registered", func() (bool, string) {
+		agents, err := t.nodes[0].client.Agents(timeoutContext(t.t))
+		return len(agents) == count, fmt.Sprintf("%d agents, %v", len(agents), err)
+	})
+}
+
+// startWorkflow defines a workflow from the given YAML fields and starts a run of it.
+func (n *testNode) startWorkflow(fields string) job.ID {
+	t := n.testCluster.t
+	t.Helper()
+	if _, err := n.client.PutWorkflow(timeoutContext(t), "w", []byte("workflow: w\n"+fields), client.Precondition{}); err != nil {
+		t.Fatal(err)
+	}
+	r, err := n.client.StartRun(timeoutContext(t), "w", nil, client.RunOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r.ID
 }

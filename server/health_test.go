@@ -1,4 +1,4 @@
-package server
+package server_test
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,12 +23,15 @@ import (
 	"github.com/orrery-io/orrery/scheduler/health"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/orrery-io/orrery/server/internal/seam"
+	"github.com/orrery-io/orrery/server"
+	"github.com/orrery-io/orrery/server/recovery"
+	"github.com/orrery-io/orrery/server/simtest"
 )
 
 // healthProbe reads a node's health reports.
 type healthProbe struct {
-	t *testing.T
+	t   *testing.T
+	sim *simtest.Cluster
 	*client.Client
 }
 
@@ -39,7 +42,7 @@ func (p healthProbe) must(_ any, err error) {
 
 func (p healthProbe) set(name, value string) {
 	p.t.Helper()
-	p.must(p.PatchSettings(p.t.Context(), client.SettingsChange{Values: map[string]string{name: value}}))
+	changeSetting(p.t, p.Client, name, value)
 }
 
 func (p healthProbe) submit(s api.Submission) job.ID {
@@ -51,10 +54,10 @@ func (p healthProbe) submit(s api.Submission) job.ID {
 
 func (p healthProbe) await(what string, ok func(*api.HealthReport) bool) (r *api.HealthReport) {
 	p.t.Helper()
-	(&testCluster{t: p.t}).eventually(what, func() (bool, string) {
+	p.sim.Eventually(what, func() error {
 		var err error
 		r, err = p.HealthReport(p.t.Context(), "")
-		return err == nil && ok(r), fmt.Sprintf("%+v, %v", r, err)
+		return errUnless(err == nil && ok(r), r, err)
 	})
 	return r
 }
@@ -95,14 +98,8 @@ func (p healthProbe) next() *api.HealthReport {
 	return p.await("a new report", func(r *api.HealthReport) bool { return r.CheckedAt > now })
 }
 
-// startProbedNode starts a node with a short grace period.
-func startProbedNode(t *testing.T, cfg Config) (*Server, healthProbe) {
-	s := startNode(t, cfg)
-	c, err := client.New(client.Config{Addr: s.URL(), Token: cfg.Token, CAFile: cfg.TLSCert})
-	mustSucceed(t, err)
-	p := healthProbe{t, c}
-	p.set("health_grace", "1s")
-	return s, p
+func startProbedNode(t *testing.T, sim *simtest.Cluster, configure ...func(*server.Config)) healthProbe {
+	return healthProbe{t, sim, sim.StartStandalone(configure...).Client}
 }
 
 func TestHealthKindsAreDocumented(t *testing.T) {
@@ -117,311 +114,342 @@ func TestHealthKindsAreDocumented(t *testing.T) {
 
 func TestHealthOfAgentsAndBacklogs(t *testing.T) {
 	t.Parallel()
-	s, p := startProbedNode(t, Config{})
-	ctx, release := t.Context(), filepath.Join(t.TempDir(), "release")
-	for range 20 {
-		p.submit(api.Submission{Type: "hold", Payload: holdPayload{release}, Requires: "zone=us"})
-	}
-	const noAgent = "no_agent/default/default/hold"
-	p.reported(noAgent, "20 jobs of type hold in queue default cannot start because no connected agent handles")
-	worker := startChild(t, "agent", httpAddrEnv+"="+s.Addr(), agentIDEnv+"=worker")
-	p.reported(noAgent, `matches the selector "zone=us"`)
-	p.must(p.CordonAgent(ctx, "worker", "", time.Time{}))
-	p.must(p.LabelAgent(ctx, "worker", map[string]*string{"zone": new("us")}))
-	p.reported(noAgent, "cordoned")
-	p.must(p.UncordonAgent(ctx, "worker"))
-	p.set("health_backlog_age", "1s")
-	p.reported("backlog_old/default/default/hold", "the oldest has waited")
-	p.cleared(noAgent)
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		p := startProbedNode(t, sim)
+		ctx, release := t.Context(), make(chan struct{})
+		startWorker := func() *simtest.Agent {
+			return sim.StartAgent(agent.Config{ID: "worker", Slots: 1}, func(a *agent.Agent) {
+				agent.Handle(a, "hold", func(ctx context.Context, _ *agent.Job[any]) (any, error) {
+					select {
+					case <-release:
+					case <-ctx.Done():
+					}
+					return nil, ctx.Err()
+				})
+			})
+		}
+		for range 20 {
+			p.submit(api.Submission{Type: "hold", Requires: "zone=us"})
+		}
+		const noAgent = "no_agent/default/default/hold"
+		p.reported(noAgent, "20 jobs of type hold in queue default cannot start because no connected agent handles")
+		worker := startWorker()
+		p.reported(noAgent, `matches the selector "zone=us"`)
+		p.must(p.CordonAgent(ctx, "worker", "", time.Time{}))
+		p.must(p.LabelAgent(ctx, "worker", map[string]*string{"zone": new("us")}))
+		p.reported(noAgent, "cordoned")
+		p.must(p.UncordonAgent(ctx, "worker"))
+		p.set("health_backlog_age", "1s")
+		p.reported("backlog_old/default/default/hold", "the oldest has waited")
+		p.cleared(noAgent)
 
-	p.set("health_grace", "1h")
-	worker.Kill()
-	(&testCluster{t: t}).eventually("the agent is offline", func() (bool, string) {
-		return s.stateMachine.Agents()[0].Status != job.AgentReady, ""
+		worker.Crash()
+		sim.Eventually("an offline agent", func() error {
+			a, err := p.Agent(ctx, "worker")
+			return errUnless(err == nil && a.Status != job.AgentReady, a, err)
+		})
+		if r := p.next(); findCondition(r, noAgent) != nil || findCondition(r, "agents_offline") != nil {
+			t.Errorf("the agent was reported during its grace period: %+v", r)
+		}
+		p.reported("agents_offline/default", "1 agent went offline unexpectedly: worker")
+		p.set("health_window", "1s")
+		p.cleared("agents_offline")
+		p.reported(noAgent, "no connected agent")
+		p.reported("backlog_old", "the oldest has waited")
+		p.set("health_window", "1h")
+		close(release)
+		startWorker()
+		p.cleared(noAgent, "agents_offline", "backlog_old")
 	})
-	if r := p.next(); findCondition(r, noAgent) != nil || findCondition(r, "agents_offline") != nil {
-		t.Errorf("the agent was reported during its grace period: %+v", r)
-	}
-	p.set("health_grace", "1s")
-	p.reported("agents_offline/default", "1 agent went offline unexpectedly: worker")
-	p.set("health_window", "1s")
-	p.cleared("agents_offline")
-	p.reported(noAgent, "no connected agent")
-	p.reported("backlog_old", "the oldest has waited")
-	p.set("health_window", "1h")
-	writeFile(t, release, "")
-	startChild(t, "agent", httpAddrEnv+"="+s.Addr(), agentIDEnv+"=worker")
-	p.cleared(noAgent, "agents_offline", "backlog_old")
 }
 
 func TestHealthReportsOnlyNewDeadLetters(t *testing.T) {
 	t.Parallel()
-	s, p := startProbedNode(t, Config{})
-	ctx := t.Context()
-	runAgent(t, p.Client, s.URL(), "worker", func(a *agent.Agent) {
-		agent.Handle(a, "mail", func(_ context.Context, j *agent.Job[bool]) (string, error) {
-			if j.Args {
-				return "sent", nil
-			}
-			return "", errors.New("bounced")
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		p := startProbedNode(t, sim)
+		ctx := t.Context()
+		sim.StartAgent(agent.Config{Slots: 20}, func(a *agent.Agent) {
+			agent.Handle(a, "mail", func(_ context.Context, j *agent.Job[bool]) (string, error) {
+				if j.Args {
+					return "sent", nil
+				}
+				return "", errors.New("bounced")
+			})
 		})
-	})
-	failing := api.Submission{Type: "mail", Payload: false, MaxAttempts: 1}
-	const id = "dead_letters/default/default/mail"
-	first := p.submit(failing)
-	for range 119 { // more than the check samples
-		p.submit(failing)
-	}
-	p.reported(id, "warning: 120 jobs")
-	p.set("health_window", "1s")
-	p.cleared(id)
-
-	// The oldest job fails again, in the same error group as the old dead letters.
-	cutoff := job.TimeOf(time.Now())
-	for _, fixed := range []bool{false, true} {
-		p.must(p.Redrive(ctx, client.DeadLetterSelection{IDs: []job.ID{first}, Payload: fixed}))
-		p.must(p.Wait(ctx, first))
-		mustSucceed(t, s.stateMachine.WaitFlushed(ctx))
-		list, _, err := s.stateMachine.Query().RecentDeadLetters(ctx, "", cutoff)
-		if err != nil || (len(list) == 0) != fixed || !fixed && (list[0].Job != first || list[0].Count != 1) {
-			t.Errorf("fixed = %t: got %+v, %v", fixed, list, err)
+		failing := api.Submission{Type: "mail", Payload: false, MaxAttempts: 1}
+		const id = "dead_letters/default/default/mail"
+		first := p.submit(failing)
+		for range 119 { // more than the check samples
+			p.submit(failing)
 		}
-	}
-	p.set("health_window", "1h")
-	p.reported(id, "warning: 119 jobs")
-	p.must(p.Purge(ctx, client.DeadLetterSelection{Filter: &client.Filter{}}))
-	p.cleared(id)
+		p.reported(id, "warning: 120 jobs")
+		p.set("health_window", "1s")
+		p.cleared(id)
+
+		// The oldest job fails again, in the same error group as the old dead letters.
+		cutoff := job.TimeOf(time.Now())
+		for _, fixed := range []bool{false, true} {
+			p.must(p.Redrive(ctx, client.DeadLetterSelection{IDs: []job.ID{first}, Payload: fixed}))
+			p.must(p.Wait(ctx, first))
+			mustSucceed(t, sim.Nodes[0].Machine().WaitFlushed(ctx))
+			list, _, err := sim.Nodes[0].Machine().Query().RecentDeadLetters(ctx, "", cutoff)
+			if err != nil || (len(list) == 0) != fixed || !fixed && (list[0].Job != first || list[0].Count != 1) {
+				t.Errorf("fixed = %t: got %+v, %v", fixed, list, err)
+			}
+		}
+		p.set("health_window", "1h")
+		p.reported(id, "warning: 119 jobs")
+		p.must(p.Purge(ctx, client.DeadLetterSelection{Filter: &client.Filter{}}))
+		p.cleared(id)
+	})
 }
 
 func TestHealthOfExpiredJobsAndFailedSteps(t *testing.T) {
 	t.Parallel()
-	s, p := startProbedNode(t, Config{})
-	ctx := t.Context()
-	runAgent(t, p.Client, s.URL(), "worker", func(a *agent.Agent) {
-		agent.Handle(a, "mail", func(context.Context, *agent.Job[any]) (string, error) {
-			return "", agent.Permanent(errors.New("bounced"))
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		p := startProbedNode(t, sim)
+		ctx := t.Context()
+		sim.StartAgent(agent.Config{Slots: 20}, func(a *agent.Agent) {
+			agent.Handle(a, "mail", func(context.Context, *agent.Job[any]) (string, error) {
+				return "", agent.Permanent(errors.New("bounced"))
+			})
 		})
+		p.submit(api.Submission{Type: "otp", ExpiresIn: time.Second})
+		p.must(p.PutWorkflow(ctx, "w", []byte("{workflow: w, steps: [{job: mail}]}"), client.Precondition{}))
+		p.must(p.StartRun(ctx, "w", nil, client.RunOptions{}))
+		if fix := p.reported("dead_letters", "1 job").Fix; !strings.Contains(fix, "run retry") || !strings.Contains(fix, "dead redrive") || strings.Contains(fix, "purge") {
+			t.Errorf("got the fix %q", fix)
+		}
+		p.reported("jobs_expired/default/default/otp", "warning: 1 job")
+		p.must(p.Purge(ctx, client.DeadLetterSelection{Filter: &client.Filter{}}))
+		p.cleared("dead_letters")
+		p.set("health_window", "1s")
+		p.cleared("jobs_expired")
 	})
-	p.submit(api.Submission{Type: "otp", ExpiresIn: time.Second})
-	p.must(p.PutWorkflow(ctx, "w", []byte("{workflow: w, steps: [{job: mail}]}"), client.Precondition{}))
-	p.must(p.StartRun(ctx, "w", nil, client.RunOptions{}))
-	if fix := p.reported("dead_letters", "1 job").Fix; !strings.Contains(fix, "run retry") || !strings.Contains(fix, "dead redrive") || strings.Contains(fix, "purge") {
-		t.Errorf("got the fix %q", fix)
-	}
-	p.reported("jobs_expired/default/default/otp", "warning: 1 job")
-	p.must(p.Purge(ctx, client.DeadLetterSelection{Filter: &client.Filter{}}))
-	p.cleared("dead_letters")
-	p.set("health_window", "1s")
-	p.cleared("jobs_expired")
 }
 
 func TestHealthOfPausesAndApprovals(t *testing.T) {
 	t.Parallel()
-	_, p := startProbedNode(t, Config{})
-	ctx := t.Context()
-	p.submit(api.Submission{Type: "a", Queue: "slow"})
-	p.submit(api.Submission{Type: "b"})
-	p.submit(api.Submission{Type: "b", Queue: "slow"})
-	mustSucceed(t, p.PauseQueue(ctx, "slow", ""))
-	p.must(p.PauseType(ctx, "b", "", time.Time{}))
-	p.must(p.PutWorkflow(ctx, "w", []byte("{workflow: w, steps: [{id: ask, approval: {}}]}"), client.Precondition{}))
-	p.must(p.StartRun(ctx, "w", nil, client.RunOptions{}))
-	p.reported("queue_paused/default/slow", "info: 2 jobs")
-	p.reported("type_paused/default/b", "info: 2 jobs")
-	run := p.reported("approvals_pending/default/w", "info: Workflow w has 1 run").Run
-	p.cleared("no_agent")
-	mustSucceed(t, p.ResumeQueue(ctx, "slow"))
-	p.must(p.ResumeType(ctx, "b"))
-	p.must(p.Approve(ctx, run, "ask", api.VoteRequest{}))
-	p.cleared("queue_paused", "type_paused", "approvals_pending")
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		p := startProbedNode(t, sim)
+		ctx := t.Context()
+		p.submit(api.Submission{Type: "a", Queue: "slow"})
+		p.submit(api.Submission{Type: "b"})
+		p.submit(api.Submission{Type: "b", Queue: "slow"})
+		mustSucceed(t, p.PauseQueue(ctx, "slow", ""))
+		p.must(p.PauseType(ctx, "b", "", time.Time{}))
+		p.must(p.PutWorkflow(ctx, "w", []byte("{workflow: w, steps: [{id: ask, approval: {}}]}"), client.Precondition{}))
+		p.must(p.StartRun(ctx, "w", nil, client.RunOptions{}))
+		p.reported("queue_paused/default/slow", "info: 2 jobs")
+		p.reported("type_paused/default/b", "info: 2 jobs")
+		run := p.reported("approvals_pending/default/w", "info: Workflow w has 1 run").Run
+		p.cleared("no_agent")
+		mustSucceed(t, p.ResumeQueue(ctx, "slow"))
+		p.must(p.ResumeType(ctx, "b"))
+		p.must(p.Approve(ctx, run, "ask", api.VoteRequest{}))
+		p.cleared("queue_paused", "type_paused", "approvals_pending")
+	})
 }
 
 func TestHealthIsolatesNamespacesAndRoles(t *testing.T) {
 	t.Parallel()
-	s, admin := startProbedNode(t, Config{Token: tokenA, DiskReserve: -1})
-	as := func(name string, role job.RoleBinding) healthProbe {
-		c, err := client.New(client.Config{Addr: s.URL(), Token: createToken(t, admin.Client, name, role).Secret, Namespace: role.Namespace})
-		mustSucceed(t, err)
-		return healthProbe{t, c}
-	}
-	admin.must(admin.SetNamespace(t.Context(), "noisy", ""))
-	noisy := as("noisy", job.RoleBinding{Role: "submitter", Namespace: "noisy"})
-	admin.submit(api.Submission{Type: "mail"})
-	admin.submit(api.Submission{Type: "payroll"})
-	for i := range 60 {
-		noisy.submit(api.Submission{Type: fmt.Sprint("t", i)})
-	}
-	noisy.await("a truncated report", func(r *api.HealthReport) bool { return len(r.Conditions) == 50 && !r.Checked("no_agent", "noisy") })
-	admin.await("a complete default namespace", func(r *api.HealthReport) bool { return len(r.Conditions) >= 52 && r.Checked("no_agent", "default") })
-	as("last", job.RoleBinding{Role: "viewer", Namespace: "noisy", Types: []string{"t9"}}).
-		await("a condition beyond the limit", func(r *api.HealthReport) bool { return len(r.Conditions) == 1 && r.Checked("no_agent", "noisy") })
-	mail := as("mail", job.RoleBinding{Role: "viewer", Namespace: "default", Types: []string{"mail"}})
-	mail.await("only the role's type", func(r *api.HealthReport) bool {
-		return len(r.Conditions) == 1 && r.Conditions[0].Type == "mail" && len(r.Unchecked)+len(r.UncheckedIn) == 0
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		admin := startProbedNode(t, sim, withToken, func(cfg *server.Config) { cfg.DiskReserve = -1 })
+		as := func(name string, role job.RoleBinding) healthProbe {
+			c := sim.NewClient(client.Config{Token: createToken(t, admin.Client, name, role).Secret, Namespace: role.Namespace})
+			return healthProbe{t, sim, c}
+		}
+		admin.must(admin.SetNamespace(t.Context(), "noisy", ""))
+		noisy := as("noisy", job.RoleBinding{Role: "submitter", Namespace: "noisy"})
+		admin.submit(api.Submission{Type: "mail"})
+		admin.submit(api.Submission{Type: "payroll"})
+		for i := range 60 {
+			noisy.submit(api.Submission{Type: fmt.Sprint("t", i)})
+		}
+		noisy.await("a truncated report", func(r *api.HealthReport) bool { return len(r.Conditions) == 50 && !r.Checked("no_agent", "noisy") })
+		admin.await("a complete default namespace", func(r *api.HealthReport) bool { return len(r.Conditions) >= 52 && r.Checked("no_agent", "default") })
+		as("last", job.RoleBinding{Role: "viewer", Namespace: "noisy", Types: []string{"t9"}}).
+			await("a condition beyond the limit", func(r *api.HealthReport) bool { return len(r.Conditions) == 1 && r.Checked("no_agent", "noisy") })
+		mail := as("mail", job.RoleBinding{Role: "viewer", Namespace: "default", Types: []string{"mail"}})
+		mail.await("only the role's type", func(r *api.HealthReport) bool {
+			return len(r.Conditions) == 1 && r.Conditions[0].Type == "mail" && len(r.Unchecked)+len(r.UncheckedIn) == 0
+		})
+		as("other", job.RoleBinding{Role: "viewer", Namespace: "default", Queues: []string{"other"}}).
+			await("ok", func(r *api.HealthReport) bool { return r.Status == api.HealthOK })
+		if r, err := mail.HealthReport(t.Context(), "noisy"); err == nil {
+			t.Errorf("got the report of a forbidden namespace: %+v", r)
+		}
 	})
-	as("other", job.RoleBinding{Role: "viewer", Namespace: "default", Queues: []string{"other"}}).
-		await("ok", func(r *api.HealthReport) bool { return r.Status == api.HealthOK })
-	if r, err := mail.HealthReport(t.Context(), "noisy"); err == nil {
-		t.Errorf("got the report of a forbidden namespace: %+v", r)
-	}
 }
 
 func TestHealthOfSizeLimit(t *testing.T) {
 	t.Parallel()
-	_, p := startProbedNode(t, Config{})
-	p.set("retention_size", "1MiB")
-	for seed := range uint64(2) {
-		p.submit(api.Submission{Type: "none", Payload: job.JSON(workload.New(seed).JSON(900_000))})
-	}
-	p.reported("size_limit_exceeded", "cannot be met")
-	p.set("retention_size", "1GiB")
-	p.cleared("size_limit_exceeded")
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		p := startProbedNode(t, sim)
+		p.set("retention_size", "1MiB")
+		for seed := range uint64(2) {
+			p.submit(api.Submission{Type: "none", Payload: job.JSON(workload.New(seed).JSON(900_000))})
+		}
+		p.reported("size_limit_exceeded", "cannot be met")
+		p.set("retention_size", "1GiB")
+		p.cleared("size_limit_exceeded")
+	})
 }
 
 // TestHealthOfAnotherNode checks the facts that one node must fetch from another.
 func TestHealthOfAnotherNode(t *testing.T) {
 	t.Parallel()
-	key, data, certs := newKeyFile(t), t.TempDir(), t.TempDir()
-	first, p := startProbedNode(t, Config{Cluster: "127.0.0.1:0", ClusterKeyFile: key, BootstrapExpect: 1})
-	cfg := Config{Data: data, Cluster: "127.0.0.1:0", ClusterKeyFile: key, Join: []string{first.ClusterAddr()}, BackupEvery: time.Second}
-	cfg.TLSCert, cfg.TLSKey = writeCertificate(t, certs, 1, 7*24*time.Hour)
-	var applying sync.Mutex
-	cfg.simulationOverrides.NewNode = func(c cluster.Config) seam.Node {
-		c.Machine = stallingMachine{c.Machine.(*fsm.Machine), &applying}
-		n, err := cluster.New(c)
-		mustSucceed(t, err)
-		return n
-	}
-	other := newNode(t, cfg)
-	obstacle := filepath.Join(data, "backups")
-	mustSucceed(t, os.RemoveAll(obstacle))
-	writeFile(t, obstacle, "")
-	runNode(t, other)
-
-	p.reported("certificate_expiring/"+other.ID(), "warning: The TLS certificate")
-	p.set("health_certificate_notice", "60d")
-	p.reported("certificate_expiring/"+other.ID(), "critical")
-	p.reported("backup_stale/"+other.ID(), "The last attempt failed")
-	writeCertificate(t, certs, 2, 90*24*time.Hour)
-	other.Reload(t.Context())
-	mustSucceed(t, os.Remove(obstacle))
-	p.cleared("certificate_expiring", "backup_stale")
-
-	func() {
-		applying.Lock()
-		defer applying.Unlock()
-		p.submit(api.Submission{Type: "none"})
-		laggingSince := job.TimeOf(time.Now())
-		p.reported("node_lagging/"+other.ID(), "warning")
-		// Each node runs its checks on its own timer, so the other node's report can predate the lag.
-		var r api.HealthReport
-		(&testCluster{t: t}).eventually("a new report on the lagging node", func() (bool, string) {
-			r = other.healthChecker.Check(t.Context())
-			return r.CheckedAt > laggingSince, fmt.Sprintf("%+v", r)
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		first, certs := sim.Start(1)[0], t.TempDir()
+		p := healthProbe{t, sim, first.Client}
+		other := sim.AddNode(func(cfg *server.Config) {
+			cfg.Join, cfg.BackupEvery = []string{first.ClusterAddr()}, 20*time.Second
+			cfg.TLSCert, cfg.TLSKey = writeCertificate(t, certs, 1, 7*24*time.Hour)
 		})
-		if r.Status == api.HealthOK {
+		var stalled atomic.Bool
+		defer stalled.Store(false)
+		overrideRaftConfig(t, other, func(cfg *cluster.Config) { cfg.Machine = stallingMachine{cfg.Machine.(*fsm.Machine), &stalled} })
+		other.Start()
+		settle()
+		obstacle := filepath.Join(other.Config.Data, "backups")
+		mustSucceed(t, os.RemoveAll(obstacle))
+		writeFile(t, obstacle, "")
+
+		p.reported("certificate_expiring/"+other.ID(), "warning: The TLS certificate")
+		p.set("health_certificate_notice", "60d")
+		p.reported("certificate_expiring/"+other.ID(), "critical")
+		p.reported("backup_stale/"+other.ID(), "The last attempt failed")
+		writeCertificate(t, certs, 2, 90*24*time.Hour)
+		other.Reload(t.Context())
+		mustSucceed(t, os.Remove(obstacle))
+		p.cleared("certificate_expiring", "backup_stale")
+
+		stalled.Store(true)
+		p.submit(api.Submission{Type: "none"})
+		p.reported("node_lagging/"+other.ID(), "warning")
+		if r := (healthProbe{t, sim, other.Client}).next(); r.Status == api.HealthOK {
 			t.Errorf("the lagging node reports %+v", r)
 		}
-	}()
-	p.cleared("node_lagging")
+		stalled.Store(false)
+		p.cleared("node_lagging")
+	})
 }
 
-// stallingMachine applies no entries while its mutex is locked.
+// stallingMachine applies no entries while stalled is true.
 type stallingMachine struct {
 	*fsm.Machine
-	mu *sync.Mutex
+	stalled *atomic.Bool
 }
 
 func (m stallingMachine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	for m.stalled.Load() {
+		time.Sleep(time.Second)
+	}
 	return m.Machine.Apply(entries)
+}
+
+// startWithFillableDisk starts n as a standalone node, and returns a function that sets its disk level.
+func startWithFillableDisk(t *testing.T, n *simtest.Node) func(disk.SpaceLevel) {
+	var level atomic.Int32
+	overrideRaftConfig(t, n, func(cfg *cluster.Config) {
+		cfg.DiskLevel = func() disk.SpaceLevel { return disk.SpaceLevel(level.Load()) }
+	})
+	n.Config.Cluster = ""
+	n.Start()
+	return func(l disk.SpaceLevel) { level.Store(int32(l)) }
 }
 
 func TestHealthWarnsBeforeTheDiskIsFull(t *testing.T) {
 	t.Parallel()
-	mount := t.TempDir()
-	if err := mountSmallDisk(timeoutContext(t), t, mount, "128m"); err != nil {
-		t.Skipf("cannot mount a small file system: %v", err)
-	}
-	_, p := startProbedNode(t, Config{Data: filepath.Join(mount, "data")})
-	p.await("ok", func(r *api.HealthReport) bool { return r.Status == api.HealthOK })
-	leave := func(name string, bytes int64) {
-		free, err := disk.FreeBytes(mount)
-		mustSucceed(t, err)
-		mustSucceed(t, os.WriteFile(filepath.Join(mount, name), make([]byte, free-bytes), 0o600))
-	}
-	leave("a", 56<<20)
-	p.reported("disk_low", "warning")
-	p.submit(api.Submission{Type: "accepted"})
-	leave("b", 28<<20)
-	p.reported("disk_low", "critical")
-	mustSucceed(t, errors.Join(os.Remove(filepath.Join(mount, "a")), os.Remove(filepath.Join(mount, "b"))))
-	p.cleared("disk_low")
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		n := sim.AddNode()
+		n.Config.DiskReserve = succeeds(disk.FreeBytes(t.TempDir()))(t) / 10 * 9
+		fillDisk := startWithFillableDisk(t, n)
+		p := healthProbe{t, sim, n.Client}
+		p.reported("disk_low", "warning")
+		p.submit(api.Submission{Type: "accepted"})
+		fillDisk(disk.Low)
+		p.reported("disk_low", "critical")
+		n.Stop()
+		fillDisk(disk.OK)
+		n.Config.DiskReserve = -1
+		n.Start()
+		p.await("ok", func(r *api.HealthReport) bool { return r.Status == api.HealthOK })
+	})
 }
 
 func TestHealthWhileNodesFail(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
-	nodes := c.startAndBootstrap(3)
-	p, down := healthProbe{t, nodes[0].client}, "node_down/"+nodes[2].fetchNodeID()
-	p.set("health_grace", "1h")
-	p.cleared("quorum_lost", "node_down")
-	nodes[2].Kill()
-	r := p.await("the grace period", func(r *api.HealthReport) bool { return slices.Contains(r.Unchecked, "node_down") })
-	if r.Status == api.HealthOK || findCondition(r, down) != nil {
-		t.Errorf("got %+v during the grace period", r)
-	}
-	p.set("health_grace", "1s")
-	p.reported(down, "is not responding")
-	healthProbe{t, nodes[1].client}.reported(down, "is not responding")
-
-	nodes[1].Kill()
-	p.reported("quorum_lost", "It can reach 1 of 3 nodes")
-	nodes[0].stop()
-	nodes[0].spawn()
-	p.await("quorum_lost after a restart", func(r *api.HealthReport) bool {
-		if isCleared(r, down) || isCleared(r, "quorum_lost") || isCleared(r, "no_agent") {
-			t.Fatalf("a restarted node without a quorum reports %+v", r)
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		nodes := sim.Start(3)
+		p, down := healthProbe{t, sim, nodes[0].Client}, "node_down/"+nodes[2].ID()
+		p.cleared("quorum_lost", "node_down")
+		nodes[2].Crash()
+		r := p.await("the grace period", func(r *api.HealthReport) bool { return slices.Contains(r.Unchecked, "node_down") })
+		if r.Status == api.HealthOK || findCondition(r, down) != nil {
+			t.Errorf("got %+v during the grace period", r)
 		}
-		return r.Status == api.SeverityCritical
+		p.reported(down, "is not responding")
+		healthProbe{t, sim, nodes[1].Client}.reported(down, "is not responding")
+
+		nodes[1].Crash()
+		p.reported("quorum_lost", "It can reach 1 of 3 nodes")
+		nodes[0].Stop()
+		mustSucceed(t, nodes[0].Launch())
+		p.await("quorum_lost after a restart", func(r *api.HealthReport) bool {
+			if isCleared(r, down) || isCleared(r, "quorum_lost") || isCleared(r, "no_agent") {
+				t.Fatalf("a restarted node without a quorum reports %+v", r)
+			}
+			return r.Status == api.SeverityCritical
+		})
+		mustSucceed(t, nodes[1].Launch())
+		mustSucceed(t, nodes[2].Launch())
+		p.cleared("quorum_lost", "node_down", "no_agent")
 	})
-	nodes[1].spawn()
-	nodes[2].spawn()
-	p.cleared("quorum_lost", "node_down", "no_agent")
 }
 
 func TestHealthOfDivergedNodes(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
-	nodes := c.startAndBootstrap(2)
-	p := healthProbe{t, nodes[0].client}
-	editAndVerify := func(value int) {
-		nodes[1].stop()
-		db, err := sql.Open("sqlite", filepath.Join(nodes[1].dataDir, stateDatabasePath))
-		mustSucceed(t, err)
-		_, err = db.ExecContext(t.Context(), "UPDATE meta SET feed_trimmed = ?", value)
-		mustSucceed(t, errors.Join(err, db.Close()))
-		nodes[1].spawn()
-		c.waitForAgreement(2, nodes...)
-		p.must(p.Verify(t.Context()))
-	}
-	editAndVerify(1)
-	p.reported("node_diverged", "critical")
-	editAndVerify(0)
-	p.cleared("node_diverged")
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		nodes := sim.Start(2)
+		p := healthProbe{t, sim, nodes[0].Client}
+		editAndVerify := func(value int) {
+			nodes[1].Stop()
+			db, err := sql.Open("sqlite", filepath.Join(nodes[1].Config.Data, "db/gen-1/state.db"))
+			mustSucceed(t, err)
+			_, err = db.ExecContext(t.Context(), "UPDATE meta SET feed_trimmed = ?", value)
+			mustSucceed(t, errors.Join(err, db.Close()))
+			nodes[1].Start()
+			sim.AwaitVoters(nodes...)
+			p.must(p.Verify(t.Context()))
+		}
+		editAndVerify(1)
+		p.reported("node_diverged", "critical")
+		editAndVerify(0)
+		p.cleared("node_diverged")
+	})
 }
 
 func TestHealthOfSecondCluster(t *testing.T) {
 	t.Parallel()
-	wiped, originals := startWipedBootstrapNode(newTestCluster(t))
-	p := healthProbe{t, wiped.client}
-	p.set("health_grace", "1s")
-	originals[0].spawn()
-	p.reported("node_degraded", "has started a new cluster")
-	originals[0].Kill()
-	wiped.stop()
-	recoverDataDir(t, wiped.dataDir)
-	wiped.spawn(bootstrapExpectEnvFor(1))
-	p.cleared("node_degraded")
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		nodes := sim.Start(3)
+		for _, n := range nodes {
+			n.Crash()
+		}
+		wiped := nodes[0]
+		mustSucceed(t, os.RemoveAll(wiped.Config.Data))
+		wiped.Config.Join, wiped.Config.BootstrapExpect = nil, 1
+		wiped.Start()
+		p := healthProbe{t, sim, wiped.Client}
+		mustSucceed(t, nodes[1].Launch())
+		p.reported("node_degraded", "has started a new cluster")
+		nodes[1].Crash()
+		wiped.Stop()
+		r := succeeds(recovery.Open(t.Context(), recovery.Config{Data: wiped.Config.Data}))(t)
+		succeeds(r.Run(t.Context()))(t)
+		mustSucceed(t, r.Close())
+		wiped.Start()
+		p.cleared("node_degraded")
+	})
 }

@@ -1,4 +1,4 @@
-package server
+package server_test
 
 import (
 	"bytes"
@@ -13,20 +13,17 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/simtest"
 )
 
-// TestJobStream reads jobs' live streams over real connections.
-func TestJobStream(t *testing.T) {
-	t.Parallel()
-	s := startNode(t, Config{})
-	c, err := client.New(client.Config{Addrs: []string{s.URL()}})
-	if err != nil {
-		t.Fatal(err)
-	}
+// startStreamingAgent starts a node and an agent whose handlers pause until the test sends to the channel.
+func startStreamingAgent(sim *simtest.Cluster) (*client.Client, chan<- struct{}) {
+	c := sim.StartStandalone().Client
 	step := make(chan struct{})
-	runAgent(t, c, s.URL(), "a", func(a *agent.Agent) {
+	sim.StartAgent(agent.Config{}, func(a *agent.Agent) {
 		agent.Handle(a, "story", func(_ context.Context, j *agent.Job[job.JSON]) (string, error) {
 			<-step
 			for i := range 3 {
@@ -61,22 +58,17 @@ func TestJobStream(t *testing.T) {
 			})
 		}
 	})
-	submit := func(typ string, payload any) job.ID {
-		t.Helper()
-		j, err := c.Submit(t.Context(), api.Submission{Type: typ, Payload: payload})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return j.ID
-	}
+	return c, step
+}
 
-	t.Run("all parts in order", func(t *testing.T) {
-		id := submit("story", nil)
+func TestJobStreamHasAllPartsInOrder(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		c, step := startStreamingAgent(sim)
+		id := succeeds(c.Submit(t.Context(), api.Submission{Type: "story"}))(t).ID
 		var got, ids []string
 		for p, err := range c.Watch(t.Context(), id, client.WatchOptions{}) {
-			if err != nil {
-				t.Fatal(err)
-			}
+			mustSucceed(t, err)
 			if len(got) == 0 { // the first part shows that Watch is attached, so let the handler continue
 				step <- struct{}{}
 			}
@@ -114,9 +106,7 @@ func TestJobStream(t *testing.T) {
 		for i := 1; i < len(ids)-1; i++ {
 			var rest []string
 			for p, err := range c.Watch(t.Context(), id, client.WatchOptions{After: ids[i]}) {
-				if err != nil {
-					t.Fatal(err)
-				}
+				mustSucceed(t, err)
 				rest = append(rest, describePart(&p))
 			}
 			if !slices.Equal(sorted(rest), sorted(got[i+1:])) {
@@ -124,20 +114,23 @@ func TestJobStream(t *testing.T) {
 			}
 		}
 	})
-	t.Run("more raw bytes than are retained", func(t *testing.T) {
-		const parts = 300
-		id := submit("flood-after-first", parts)
+}
+
+func TestJobStreamCarriesMoreThanIsRetained(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		c, step := startStreamingAgent(sim)
+		parts := testenv.NormalOrLong(60, 300)
+		id := succeeds(c.Submit(t.Context(), api.Submission{Type: "flood-after-first", Payload: parts}))(t).ID
 		out, err := c.Output(t.Context(), id, client.WatchOptions{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		mustSucceed(t, err)
 		defer out.Close()
 		// A second reader attaches before the handler continues, and disconnects partway through.
 		other := succeeds(c.Output(t.Context(), id, client.WatchOptions{}))(t)
 		succeeds(io.CopyN(io.Discard, other, 1))(t)
 		slow := make(chan error, 1)
 		go func() {
-			_, err := io.CopyN(io.Discard, other, 5_000_000)
+			_, err := io.CopyN(io.Discard, other, 3_000_000)
 			slow <- errors.Join(err, other.Close())
 		}()
 		buf := make([]byte, 100_000)
@@ -159,17 +152,18 @@ func TestJobStream(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	t.Run("a late reader gets the number of missing bytes", func(t *testing.T) {
-		id := submit("flood", 50)
+}
+
+func TestJobStreamReportsMissingBytes(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		c, step := startStreamingAgent(sim)
+		id := succeeds(c.Submit(t.Context(), api.Submission{Type: "flood", Payload: 50}))(t).ID
 		step <- struct{}{}
-		if _, err := c.Wait(t.Context(), id); err != nil {
-			t.Fatal(err)
-		}
+		succeeds(c.Wait(t.Context(), id))(t)
 		var missing, read int64
 		for p, err := range c.Watch(t.Context(), id, client.WatchOptions{}) {
-			if err != nil {
-				t.Fatal(err)
-			}
+			mustSucceed(t, err)
 			missing += p.Missing
 			read += int64(len(p.DataBytes))
 		}

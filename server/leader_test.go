@@ -5,23 +5,34 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/scheduler/leader"
+	"github.com/orrery-io/orrery/server/internal/seam"
 )
 
 func TestFailedLeaderServiceDoesNotStopNode(t *testing.T) {
 	t.Parallel()
-	s := newNode(t, Config{})
-	var failures atomic.Int32
-	again := make(chan struct{})
-	s.leaderServiceList = append(s.leaderServiceList, leader.Service{Name: "bad", Lead: func(ctx context.Context, _ uint64) error {
-		if failures.Add(1) == 1 {
-			return errors.New("the disk is on fire")
+	synctest.Test(t, func(t *testing.T) {
+		s, _, err := NewSimulated(Config{Data: t.TempDir()}, seam.Overrides{Network: nettest.New(1).Host("127.0.0.1")})
+		if err != nil {
+			t.Fatal(err)
 		}
-		close(again)
-		<-ctx.Done()
-		return nil
-	}})
-	runNode(t, s)
-	<-again
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+		defer stop()
+		var starts atomic.Int32
+		s.leaderServiceList = append(s.leaderServiceList, leader.Service{Name: "bad", Lead: func(ctx context.Context, _ uint64) error {
+			if starts.Add(1) == 1 {
+				return errors.New("the disk is on fire")
+			}
+			stop()
+			<-ctx.Done()
+			return nil
+		}})
+		if err := s.Run(ctx); err != nil || starts.Load() != 2 {
+			t.Errorf("got the error %v after %d starts of the service, want a restart", err, starts.Load())
+		}
+	})
 }

@@ -1,27 +1,15 @@
-package server
+package server_test
 
 import (
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
+	"context"
+	"sync/atomic"
 	"testing"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/server/simtest"
 )
-
-// overlapDetectorScript is a shell script that detects concurrent attempts of a job. Each attempt
-// writes its process ID to a file in the directory $1. If the process of another attempt is still
-// running, the script creates the file $1/overlap. The script exits when $1/end appears.
-const overlapDetectorScript = `
-echo $$ >"$1/attempt-$ORRERY_FENCE.new" && mv "$1/attempt-$ORRERY_FENCE.new" "$1/attempt-$ORRERY_FENCE"
-for f in "$1"/attempt-*; do
-	p=$(cat "$f")
-	[ "$p" != $$ ] && kill -0 "$p" 2>/dev/null && : >"$1/overlap"
-done
-while [ ! -e "$1/end" ]; do sleep 0.05; done`
 
 // TestGrantedLeaseSurvivesShorterSettingAndRestart checks that shortening the lease setting does
 // not shorten a lease that was already granted. An agent that has not received the new setting
@@ -29,67 +17,39 @@ while [ ! -e "$1/end" ]; do sleep 0.05; done`
 // restarted.
 func TestGrantedLeaseSurvivesShorterSettingAndRestart(t *testing.T) {
 	t.Parallel()
-	ctx := timeoutContext(t)
-	c := newTestCluster(t)
-	list := c.addNodes(3)
-	for _, node := range list {
-		node.spawn(joinEnvFor(list...), bootstrapExpectEnvFor(3), leaseEnv+"=7s")
-	}
-	waitForNodesReady(t, list...)
-	c.waitForAgreement(3, list...)
-
-	dir := t.TempDir()
-	attemptsStarted := func(n int) func() (bool, string) {
-		return func() (bool, string) {
-			files, err := filepath.Glob(filepath.Join(dir, "attempt-*[0-9]"))
-			if err != nil {
-				t.Fatal(err)
-			}
-			return len(files) == n, ""
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		nodes := sim.Start(3)
+		c := sim.Client()
+		var running atomic.Int32
+		started := make(chan struct{})
+		register := func(a *agent.Agent) {
+			agent.Handle(a, "exclusive", func(ctx context.Context, j *agent.Job[any]) (any, error) {
+				defer running.Add(-1)
+				if running.Add(1) > 1 {
+					t.Error("two agents executed the job at the same time")
+				}
+				if j.Attempt == 1 {
+					close(started)
+					<-ctx.Done()
+				}
+				return nil, ctx.Err()
+			})
 		}
-	}
-	first := startChild(t, "worker", httpAddrEnv+"="+list[0].httpAddr, agentIDEnv+"=first")
-	j, err := list[0].client.Submit(ctx, api.Submission{
-		Type: "exec", Payload: map[string]any{"argv": []string{"sh", "-c", overlapDetectorScript, "sh", dir}},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.eventually("the program is running", attemptsStarted(1))
-	first.signal(sigstop)
-	if err := setLease(ctx, client.Config{Addr: "http://" + list[1].httpAddr}, testLease); err != nil {
-		t.Fatal(err)
-	}
-	for _, node := range list {
-		node.Kill()
-	}
-	for _, node := range list {
-		node.spawn()
-	}
-	startChild(t, "worker", httpAddrEnv+"="+list[1].httpAddr, agentIDEnv+"=second")
-	c.eventually("the program has exited because its agent's lease expired", func() (bool, string) {
-		files, err := filepath.Glob(filepath.Join(dir, "attempt-*[0-9]"))
-		if err != nil || len(files) != 1 {
-			return true, "" // stop waiting; the checks below report the failure
+		first := sim.StartAgent(agent.Config{ID: "first"}, register)
+		id := succeeds(c.Submit(t.Context(), api.Submission{Type: "exclusive"}))(t).ID
+		receive(t, started)
+		settle()
+		sim.Net.Isolate(first.IP())
+		changeSetting(t, c, "lease", "2s")
+		for _, n := range nodes {
+			n.Crash()
 		}
-		pid, err := os.ReadFile(files[0])
-		if err != nil {
-			t.Fatal(err)
+		for _, n := range nodes {
+			mustSucceed(t, n.Launch())
 		}
-		return exec.CommandContext(ctx, "sh", "-c", "kill -0 "+strings.TrimSpace(string(pid))).Run() != nil, ""
+		sim.StartAgent(agent.Config{ID: "second"}, register)
+		if j := succeeds(c.Wait(t.Context(), id))(t); j.State != job.Completed || len(j.Attempts) != 2 {
+			t.Errorf("got state %s with the attempts %+v, want completed after 2 attempts", j.State, j.Attempts)
+		}
 	})
-	first.signal(sigcont) // the agent now reports that it no longer has the job
-	c.eventually("the second attempt is running", attemptsStarted(2))
-	if _, err := os.Stat(filepath.Join(dir, "overlap")); err == nil {
-		t.Error("two agents executed the job at the same time")
-	}
-	writeFile(t, filepath.Join(dir, "end"), "")
-	var ended *job.Job
-	c.eventually("the job has finished", func() (bool, string) {
-		ended, err = list[1].client.Get(ctx, j.ID)
-		return err == nil && ended.State.Terminal(), ""
-	})
-	if ended.State != job.Completed || len(ended.Attempts) < 2 {
-		t.Errorf("got state %s on agent %s with attempts %+v, want completed after at least 2 attempts", ended.State, ended.Agent, ended.Attempts)
-	}
 }

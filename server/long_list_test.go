@@ -1,3 +1,5 @@
+//go:build long
+
 package server_test
 
 import (
@@ -6,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server/servertest"
@@ -31,7 +32,6 @@ output: "${{ [steps.count.output, size(steps.text.output), steps.b.outputs.sum()
 `
 
 func TestWorkflowProcessesALongList(t *testing.T) {
-	testenv.RequireLong(t, "runs 100,000 jobs and 100,000 loop iterations")
 	const total, pageSize = 100_000, 25_000
 	node := servertest.Start(t)
 	node.AgentWith(agent.Config{Slots: 500}, func(a *agent.Agent) {

@@ -1,4 +1,4 @@
-package server
+package server_test
 
 import (
 	"bytes"
@@ -13,13 +13,13 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server/internal/secrets"
+	"github.com/orrery-io/orrery/server/simtest"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 	dto "github.com/prometheus/client_model/go"
@@ -41,115 +41,72 @@ type metricDoc struct {
 // -update, it rewrites that file.
 func TestMetricsDocument(t *testing.T) {
 	t.Parallel()
-	s := startNode(t, Config{Cluster: "127.0.0.1:0", ClusterKeyFile: newKeyFile(t), BootstrapExpect: 1})
-	ctx := t.Context()
-	generateMetricActivity(ctx, t, s)
-	families := scrapeNode(ctx, t, s)
-	// This node has no certificate, so register the certificate metrics separately.
-	certificates := prometheus.NewRegistry()
-	secrets.NewCertificate("", "", certificates)
-	more, err := certificates.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, f := range more {
-		families[f.GetName()] = f
-	}
-	lintMetrics(t, families)
-	all := declaredMetrics(s.metricsRegistry, certificates)
-	for name, f := range families {
-		m := all[name]
-		if m == nil {
-			if strings.HasPrefix(name, "orrery_") {
-				t.Errorf("%s is exposed but not declared", name)
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		s := sim.Start(1)[0]
+		generateMetricActivity(t, sim)
+		parser := expfmt.NewTextParser(model.UTF8Validation)
+		families := succeeds(parser.TextToMetricFamilies(newRawClient(t, sim, s).open(http.MethodGet, "/metrics", "").Body))(t)
+		// This node has no certificate, so register the certificate metrics separately.
+		certificates := prometheus.NewRegistry()
+		secrets.NewCertificate("", "", certificates)
+		more, err := certificates.Gather()
+		mustSucceed(t, err)
+		for _, f := range more {
+			families[f.GetName()] = f
+		}
+		lintMetrics(t, families)
+		all := declaredMetrics(s.Metrics(), certificates)
+		for name, f := range families {
+			m := all[name]
+			if m == nil {
+				if strings.HasPrefix(name, "orrery_") {
+					t.Errorf("%s is exposed but not declared", name)
+				}
+				continue
 			}
-			continue
-		}
-		m.metricType = strings.ToLower(f.GetType().String())
-		if f.GetHelp() != m.help {
-			t.Errorf("%s: got help %q, want the declared help %q", name, f.GetHelp(), m.help)
-		}
-		for _, x := range f.GetMetric() {
-			if got := sortedLabelNames(x); !slices.Equal(got, m.labels) {
-				t.Errorf("%s: got labels %v, want the declared labels %v", name, got, m.labels)
+			m.metricType = strings.ToLower(f.GetType().String())
+			if f.GetHelp() != m.help {
+				t.Errorf("%s: got help %q, want the declared help %q", name, f.GetHelp(), m.help)
+			}
+			for _, x := range f.GetMetric() {
+				if got := sortedLabelNames(x); !slices.Equal(got, m.labels) {
+					t.Errorf("%s: got labels %v, want the declared labels %v", name, got, m.labels)
+				}
 			}
 		}
-	}
-	text := renderMetricsDocument(t, all)
-	if *updateDocs {
-		if err := os.WriteFile(metricsDocumentPath, text, 0o644); err != nil { //nolint:gosec // public documentation
-			t.Fatal(err)
+		text := renderMetricsDocument(t, all)
+		if *updateDocs {
+			if err := os.WriteFile(metricsDocumentPath, text, 0o644); err != nil { //nolint:gosec // public documentation
+				t.Fatal(err)
+			}
 		}
-	}
-	want, err := os.ReadFile(metricsDocumentPath)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(text, want) {
-		t.Errorf("docs/reference/metrics.md is out of date; run: go generate ./server")
-	}
+		want, err := os.ReadFile(metricsDocumentPath)
+		mustSucceed(t, err)
+		if !bytes.Equal(text, want) {
+			t.Errorf("docs/reference/metrics.md is out of date; run: go generate ./server")
+		}
+	})
 }
 
 // generateMetricActivity runs a job on the node, so that its metrics have series.
-func generateMetricActivity(ctx context.Context, t *testing.T, s *Server) {
+func generateMetricActivity(t *testing.T, sim *simtest.Cluster) {
 	t.Helper()
-	a, err := agent.New(agent.Config{Addrs: []string{s.URL()}, ID: "metrics", Slots: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	agent.Handle(a, "fail", func(context.Context, *agent.Job[struct{}]) (string, error) { return "", errors.New("on purpose") })
-	actx, end := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	wg.Go(func() { _ = a.Run(actx) })
-	defer wg.Wait()
-	defer end()
-	c := newClient(t, s.Addr())
+	a := sim.StartAgent(agent.Config{}, func(a *agent.Agent) {
+		agent.Handle(a, "fail", func(context.Context, *agent.Job[struct{}]) (string, error) { return "", errors.New("on purpose") })
+	})
+	defer a.Stop()
+	ctx, c := t.Context(), sim.Client()
 	yearly := api.ScheduleDefinition{Expressions: api.Expressions{"@yearly"}, Template: api.ScheduleTemplate{Type: "fail"}}
-	if _, err := c.PutSchedule(ctx, "yearly", yearly, client.Precondition{}); err != nil {
-		t.Fatal(err)
-	}
+	succeeds(c.PutSchedule(ctx, "yearly", yearly, client.Precondition{}))(t)
 	j, err := c.Submit(ctx, api.Submission{Type: "fail", MaxAttempts: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Wait(ctx, j.ID); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func scrapeNode(ctx context.Context, t *testing.T, s *Server) map[string]*dto.MetricFamily {
-	t.Helper()
-	// A request is counted only after its response is sent, so the first scrape may not show any
-	// requests. Retry until one appears.
-	for range 10 {
-		r, err := http.NewRequestWithContext(ctx, http.MethodGet, s.URL()+"/metrics", http.NoBody)
-		if err != nil {
-			t.Fatal(err)
-		}
-		resp, err := http.DefaultClient.Do(r)
-		if err != nil {
-			t.Fatal(err)
-		}
-		parser := expfmt.NewTextParser(model.UTF8Validation)
-		families, err := parser.TextToMetricFamilies(resp.Body)
-		_ = resp.Body.Close()
-		if err != nil || resp.StatusCode != http.StatusOK {
-			t.Fatal(resp.Status, err)
-		}
-		if families["orrery_httpapi_requests_total"] != nil {
-			return families
-		}
-	}
-	t.Fatal("no requests were counted")
-	return nil
+	mustSucceed(t, err)
+	succeeds(c.Wait(ctx, j.ID))(t)
 }
 
 func lintMetrics(t *testing.T, families map[string]*dto.MetricFamily) {
 	t.Helper()
 	problems, err := promlint.NewWithMetricFamilies(slices.Collect(maps.Values(families))).Lint()
-	if err != nil {
-		t.Fatal(err)
-	}
+	mustSucceed(t, err)
 	for _, p := range problems {
 		if strings.HasPrefix(p.Metric, "orrery_") {
 			t.Errorf("%s: %s", p.Metric, p.Text)

@@ -1,14 +1,18 @@
-package server
+package server_test
 
 import (
 	"fmt"
 	"net"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/orrery-io/orrery/internal/processtest"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 )
 
 // collectorConfig accepts OTLP over gRPC and HTTP, and forwards the spans to the test.
@@ -23,10 +27,12 @@ func TestCollectorReceivesOneTrace(t *testing.T) {
 		t.Skip("run this test with scripts/tracing.sh")
 	}
 	spans, orrery := newSpanReceiver(t), os.Getenv("ORRERY_BINARY")
+	receiver := httptest.NewServer(spans)
+	t.Cleanup(receiver.Close)
 	grpcAddr, httpAddr, nodeAddr := processtest.FreeAddr(t), processtest.FreeAddr(t), processtest.FreeAddr(t)
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://"+httpAddr)
 	t.Setenv("ORRERY_ADDR", "http://"+nodeAddr)
-	t.Setenv("COLLECTOR_CONFIG", fmt.Sprintf(collectorConfig, grpcAddr, httpAddr, spans.url))
+	t.Setenv("COLLECTOR_CONFIG", fmt.Sprintf(collectorConfig, grpcAddr, httpAddr, receiver.URL))
 	start := func(argv ...string) {
 		cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
 		cmd.Stderr = os.Stderr
@@ -38,20 +44,24 @@ func TestCollectorReceivesOneTrace(t *testing.T) {
 	start(os.Getenv("ORRERY_TEST_COLLECTOR"), "--config", "env:COLLECTOR_CONFIG")
 	start("env", "OTEL_EXPORTER_OTLP_PROTOCOL=grpc", "OTEL_EXPORTER_OTLP_ENDPOINT=http://"+grpcAddr, orrery, "server", "--http", nodeAddr, "--data", t.TempDir())
 	for _, addr := range []string{grpcAddr, httpAddr, nodeAddr} {
-		newTestCluster(t).eventually(addr+" accepts connections", func() (bool, string) {
-			conn, err := net.Dial("tcp", addr)
-			return err == nil && conn.Close() == nil, fmt.Sprint(err)
-		})
+		conn, err := net.Dial("tcp", addr)
+		for deadline := time.Now().Add(2 * time.Minute); err != nil && time.Now().Before(deadline); conn, err = net.Dial("tcp", addr) {
+			time.Sleep(100 * time.Millisecond)
+		}
+		succeeds(conn, err)(t).Close()
 	}
 	start("node", os.Getenv("ORRERY_TEST_NODE_AGENT"))
 	start(orrery, "agent", "--exec")
-	startTracedApp(t, "http://"+nodeAddr, &spanReceiver{url: "http://" + httpAddr}).define(t, "order", fmt.Sprintf(`steps: [
+	app := newTracedApp(newSpanExporter(t, otlptracehttp.WithEndpointURL("http://"+httpAddr+"/v1/traces")))
+	app.Client = succeeds(client.New(client.Config{Addr: nodeAddr}))(t)
+	startRealAgent(t, "http://"+nodeAddr, app.register)
+	app.define(t, "order", fmt.Sprintf(`steps: [
   {id: a, job: flaky, retry: {max_attempts: 2, initial: 10ms}},
   {id: b, job: ship, with: hunter2},
   {id: c, call: ship},
   {id: d, job: exec, with: {argv: [%q, job, submit, ship]}}]`, orrery))
 
-	python := exec.CommandContext(timeoutContext(t), os.Getenv("ORRERY_TEST_PYTHON"), "testdata/tracing/client.py")
+	python := exec.CommandContext(t.Context(), os.Getenv("ORRERY_TEST_PYTHON"), "testdata/tracing/client.py")
 	python.Stderr = os.Stderr
 	id := strings.TrimSpace(string(succeeds(python.Output())(t)))
 	spans.waitForTree(t, id, "checkout(run order(step a(job flaky"+flakyAttempts+"), step b("+jobTree("ship")+"), step c(call ship(process ship)), "+

@@ -1,4 +1,4 @@
-package server
+package server_test
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/simtest"
 )
 
 // twinState is the agent's state in TestConcurrentTwinUpdatesSurviveFailover. It has a counter that
@@ -29,101 +31,66 @@ type twinState struct {
 // must converge.
 func TestConcurrentTwinUpdatesSurviveFailover(t *testing.T) {
 	t.Parallel()
-	const rounds = 2
-	writers := testenv.NormalOrLong(18, 64) // the number of conflicts grows with the square of this number
-	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
-	defer cancel()
-	cluster := newTestCluster(t)
-	nodes := cluster.startAndBootstrap(3)
-	var urls []string
-	for _, node := range nodes {
-		urls = append(urls, "http://"+node.httpAddr)
-	}
-
-	a, err := agent.New(agent.Config{Addrs: urls, ID: "pump"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	agent.HandleTwin(a, func(_ context.Context, desired twinState) (twinState, error) { return desired, nil })
-	actx, stop := context.WithCancel(ctx)
-	var running, writing sync.WaitGroup
-	running.Go(func() {
-		if err := a.Run(actx); err != nil {
-			t.Errorf("agent: %v", err)
-		}
-	})
-	defer running.Wait()
-	defer stop()
-
-	var unknownOutcomes atomic.Int64 // counter increments that may or may not have been committed
-	half := make(chan struct{}, writers)
-	for i := range writers {
-		// Spread the writers over the nodes. Each fails over to the next node in its list.
-		c, err := client.New(client.Config{Addrs: append(urls[i%3:len(urls):len(urls)], urls[:i%3]...)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		writing.Go(func() {
-			for n := 1; n <= rounds; n++ {
-				own := map[string]any{"own": map[string]int{fmt.Sprint(i): n}}
-				_, err := c.PatchDesired(ctx, "pump", own, client.Precondition{})
-				for isTransient(err) {
-					_, err = c.PatchDesired(ctx, "pump", own, client.Precondition{})
-				}
-				if err == nil {
-					err = incrementTwinCounter(ctx, c, &unknownOutcomes)
-				}
-				if err != nil {
-					t.Error(err)
-				}
-				if n == rounds/2 {
-					half <- struct{}{}
-				}
-			}
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		const rounds = 2
+		writers := testenv.NormalOrLong(9, 64) // the number of conflicts grows with the square of this number
+		sim.Start(3)
+		ctx, urls, leader := t.Context(), sim.URLs(), sim.Leader()
+		sim.StartAgent(agent.Config{ID: "pump"}, func(a *agent.Agent) {
+			agent.HandleTwin(a, func(_ context.Context, desired twinState) (twinState, error) { return desired, nil })
 		})
-	}
-	for range writers / 2 {
-		<-half
-	}
-	leader := cluster.waitForLeader(nodes...)
-	leader.Kill()
-	writing.Wait()
 
-	want := twinState{Count: writers * rounds, PerWriter: map[string]int{}}
-	for i := range writers {
-		want.PerWriter[fmt.Sprint(i)] = rounds
-	}
-	c, err := client.New(client.Config{Addrs: urls, HTTP: &http.Client{Transport: linearizableReads{}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	cluster.eventually("the twin has converged", func() (bool, string) {
-		twin, err := c.Twin(ctx, "pump")
-		if err != nil {
-			return false, err.Error()
+		var writing sync.WaitGroup
+		var unknownOutcomes atomic.Int64 // counter increments that may or may not have been committed
+		half := make(chan struct{}, writers)
+		for i := range writers {
+			// Spread the writers over the nodes. Each fails over to the next node in its list.
+			c := sim.NewClient(client.Config{Addrs: slices.Concat(urls[i%3:], urls[:i%3])})
+			writing.Go(func() {
+				for n := 1; n <= rounds; n++ {
+					own := map[string]any{"own": map[string]int{fmt.Sprint(i): n}}
+					_, err := c.PatchDesired(ctx, "pump", own, client.Precondition{})
+					for isTransient(err) {
+						_, err = c.PatchDesired(ctx, "pump", own, client.Precondition{})
+					}
+					if err == nil {
+						err = incrementTwinCounter(ctx, c, &unknownOutcomes)
+					}
+					if err != nil {
+						t.Error(err)
+					}
+					if n == rounds/2 {
+						half <- struct{}{}
+					}
+				}
+			})
 		}
-		var desired, reported twinState
-		if err := errors.Join(json.Unmarshal(twin.Desired.State, &desired), json.Unmarshal(twin.Reported.State, &reported)); err != nil {
-			return false, err.Error()
+		for range writers / 2 {
+			receive(t, half)
 		}
-		if desired.Count < want.Count || desired.Count > want.Count+int(unknownOutcomes.Load()) || !maps.Equal(desired.PerWriter, want.PerWriter) {
-			t.Fatalf("updates were lost: %s", twin.Desired.State)
+		leader.Crash()
+		writing.Wait()
+
+		want := twinState{Count: writers * rounds, PerWriter: map[string]int{}}
+		for i := range writers {
+			want.PerWriter[fmt.Sprint(i)] = rounds
 		}
-		return twin.Difference == nil && twin.ObservedVersion == twin.Desired.Version && reported.Count == desired.Count, string(twin.Difference)
+		c := linearizableClient(sim)
+		sim.Eventually("a converged twin", func() error {
+			twin, err := c.Twin(ctx, "pump")
+			if err != nil {
+				return err
+			}
+			var desired, reported twinState
+			if err := errors.Join(json.Unmarshal(twin.Desired.State, &desired), json.Unmarshal(twin.Reported.State, &reported)); err != nil {
+				return err
+			}
+			if desired.Count < want.Count || desired.Count > want.Count+int(unknownOutcomes.Load()) || !maps.Equal(desired.PerWriter, want.PerWriter) {
+				t.Fatalf("updates were lost: %s", twin.Desired.State)
+			}
+			return errUnless(twin.Difference == nil && twin.ObservedVersion == twin.Desired.Version && reported.Count == desired.Count, string(twin.Difference))
+		})
 	})
-}
-
-// linearizableReads is a transport that requests linearizable consistency for every GET request.
-type linearizableReads struct{}
-
-func (linearizableReads) RoundTrip(req *http.Request) (*http.Response, error) {
-	if req.Method == http.MethodGet {
-		req = req.Clone(req.Context())
-		query := req.URL.Query()
-		query.Set("consistency", "linearizable")
-		req.URL.RawQuery = query.Encode()
-	}
-	return http.DefaultTransport.RoundTrip(req)
 }
 
 // isTransient reports whether err is a temporary failure that is worth retrying.

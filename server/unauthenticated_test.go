@@ -1,59 +1,45 @@
-package server
+package server_test
 
 import (
 	"crypto/tls"
 	"encoding/binary"
 	"io"
-	"net"
 	"net/http"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/connlimit"
+	"github.com/orrery-io/orrery/server"
+	"github.com/orrery-io/orrery/server/simtest"
 )
 
 // submitWithToken submits a job on a new connection.
-func submitWithToken(t *testing.T, s *Server) {
+func submitWithToken(t *testing.T, sim *simtest.Cluster, n *simtest.Node) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.URL()+"/v1/jobs", strings.NewReader(`{"type":"x"}`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	req.Header.Set("Authorization", "Bearer "+tokenA)
-	req.Header.Set("Content-Type", "application/json")
-	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, ForceAttemptHTTP2: true}
-	defer transport.CloseIdleConnections()
-	resp, err := transport.RoundTrip(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusCreated {
-		t.Fatalf("submitting with a token: %s", resp.Status)
-	}
+	raw := newRawClient(t, sim, n).as(tokenA)
+	defer raw.transport.CloseIdleConnections()
+	raw.want(http.MethodPost, "/v1/jobs", `{"type":"x"}`, http.StatusCreated, "")
 }
 
 func TestUnauthenticatedConnectionsDoNotLockOutClients(t *testing.T) {
 	t.Parallel()
-	s := startNode(t, Config{Token: tokenA, MaxConnections: 16})
-	for _, input := range []string{
-		"",
-		"GET /healthz HTTP/1.1\r\nHost: x\r\n",
-		"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n",
-		"GET /healthz HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n",
-		"GET /v1/agents/connect HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nAuthorization: Bearer wrong\r\n\r\n",
-	} {
-		for range 20 {
-			conn, err := net.Dial("tcp", s.Addr())
-			if err != nil {
-				t.Fatal(err)
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		s := sim.StartStandalone(withToken, func(cfg *server.Config) { cfg.MaxConnections = 16 })
+		for _, input := range []string{
+			"",
+			"GET /healthz HTTP/1.1\r\nHost: x\r\n",
+			"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n",
+			"GET /healthz HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n",
+			"GET /v1/agents/connect HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nAuthorization: Bearer wrong\r\n\r\n",
+		} {
+			for range 20 {
+				conn, err := sim.Host.DialContext(t.Context(), "tcp", s.Addr())
+				mustSucceed(t, err)
+				defer conn.Close()
+				io.WriteString(conn, input)
 			}
-			defer conn.Close()
-			io.WriteString(conn, input)
+			submitWithToken(t, sim, s)
 		}
-		submitWithToken(t, s)
-	}
+	})
 }
 
 func http2Frame(kind, flags byte, stream uint32, payload []byte) []byte {
@@ -80,8 +66,6 @@ func stalledHTTP2Input(fields ...string) []byte {
 	return input
 }
 
-// This test does not run in parallel with others. Its nodes have a small memory budget, and would
-// reject the final submission if other tests filled the process's heap.
 func TestUnauthenticatedHTTP2StreamsAreBounded(t *testing.T) {
 	for name, input := range map[string][]byte{
 		"unsent body":       stalledHTTP2Input(":method", "PUT", ":path", "/dashboard/session", "content-type", "application/json", "content-length", "32000"),
@@ -89,31 +73,28 @@ func TestUnauthenticatedHTTP2StreamsAreBounded(t *testing.T) {
 		"malformed request": stalledHTTP2Input(":method", "GET", ":path", "/", "te", "x"), // never reaches the handler
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			cert, key := writeCertificate(t, t.TempDir(), 1, time.Hour)
-			s := startNode(t, Config{Token: tokenA, TLSCert: cert, TLSKey: key, Memory: 256 * mib})
-			const conns, mayRemain = 20, 8
-			closed := make(chan struct{}, conns)
-			for range conns {
-				conn, err := tls.Dial("tcp", s.Addr(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}})
-				if err != nil {
-					t.Fatal(err)
+			simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+				s := sim.StartStandalone(withToken, withLittleMemory, func(cfg *server.Config) {
+					cfg.TLSCert, cfg.TLSKey = writeCertificate(t, t.TempDir(), 1, time.Hour)
+				})
+				const conns, mayRemain = 20, 8
+				closed := make(chan struct{}, conns)
+				for range conns {
+					conn, err := dialTLS(t, sim, s, &tls.Config{NextProtos: []string{"h2"}})
+					mustSucceed(t, err)
+					defer conn.Close()
+					conn.Write(input)
+					go func() {
+						io.Copy(io.Discard, conn)
+						closed <- struct{}{}
+					}()
 				}
-				defer conn.Close()
-				conn.Write(input)
-				go func() {
-					io.Copy(io.Discard, conn)
-					closed <- struct{}{}
-				}()
-			}
-			for range conns - mayRemain {
-				select {
-				case <-closed:
-				case <-time.After(30 * time.Second):
-					t.Fatalf("too few connections were evicted: %+v", s.httpListener.(*connlimit.Listener).Stats())
+				time.Sleep(time.Second)
+				if open := conns - len(closed); open > mayRemain {
+					t.Fatalf("%d connections are still open, want at most %d", open, mayRemain)
 				}
-			}
-			submitWithToken(t, s)
+				submitWithToken(t, sim, s)
+			})
 		})
 	}
 }

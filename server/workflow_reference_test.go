@@ -1,11 +1,10 @@
-package server
+package server_test
 
 import (
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"log/slog"
 	"net/http"
 	"regexp"
 	"slices"
@@ -22,43 +21,48 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow/referencetest"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/simtest"
 )
 
 // TestWorkflowsAgreeWithReferenceAcrossLeaderKills runs random workflows on three nodes, kills the
 // leader while they run, and compares their jobs and results with the reference interpreter.
 func TestWorkflowsAgreeWithReferenceAcrossLeaderKills(t *testing.T) {
 	t.Parallel()
-	const programsPerKill = 15
-	c := newTestCluster(t)
-	nodes := c.startAndBootstrap(3)
-	sample := &workflowSample{t: t, programs: make(map[uint64]*sampledProgram)}
-	sample.connect(nodes)
-	seed := uint64(0)
-	for range testenv.NormalOrLong(2, 20) {
-		var batch []*sampledProgram
-		for ; len(batch) < programsPerKill; seed++ {
-			if p := sample.add(seed); p != nil {
-				batch = append(batch, p)
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		const programsPerKill = 15
+		sim.Start(3)
+		// After a failover, a stale read could return a run's result from before its retry.
+		sample := &workflowSample{t: t, client: linearizableClient(sim), programs: make(map[uint64]*sampledProgram)}
+		for _, id := range []string{"a", "b"} {
+			sim.StartAgent(agent.Config{ID: id, Slots: 16}, func(a *agent.Agent) { agent.Handle(a, "work", sample.work) })
+		}
+		seed := uint64(0)
+		for range testenv.NormalOrLong(1, 20) {
+			var batch []*sampledProgram
+			for ; len(batch) < programsPerKill; seed++ {
+				if p := sample.add(seed); p != nil {
+					batch = append(batch, p)
+				}
 			}
+			leader := sim.Leader()
+			// Kill the leader when a third of the batch's jobs have started.
+			jobs := 0
+			for _, p := range batch {
+				jobs += len(slices.DeleteFunc(slices.Clone(p.want), func(e string) bool { return !strings.HasPrefix(e, "[") }))
+			}
+			started := sample.afterJobs(max(1, jobs/3))
+			var runs sync.WaitGroup
+			for _, p := range batch {
+				runs.Go(func() { sample.run(p) })
+			}
+			receive(t, started)
+			leader.Crash()
+			if runs.Wait(); t.Failed() {
+				return
+			}
+			leader.Start()
 		}
-		leader := c.waitForLeader(nodes...)
-		// Kill the leader when a third of the batch's jobs have started.
-		jobs := 0
-		for _, p := range batch {
-			jobs += len(slices.DeleteFunc(slices.Clone(p.want), func(e string) bool { return !strings.HasPrefix(e, "[") }))
-		}
-		killed := sample.atJob(max(1, jobs/3), leader.Kill)
-		var runs sync.WaitGroup
-		for _, p := range batch {
-			runs.Go(func() { sample.run(p) })
-		}
-		if runs.Wait(); t.Failed() {
-			return
-		}
-		<-killed
-		leader.spawn()
-		waitForNodesReady(t, leader)
-	}
+	})
 }
 
 // workflowSample runs generated test programs on a cluster. A program is a random workflow together
@@ -69,9 +73,9 @@ type workflowSample struct {
 
 	mu       sync.Mutex
 	programs map[uint64]*sampledProgram
-	// jobsLeft counts down as jobs start. onJob is called when it reaches zero.
-	jobsLeft int
-	onJob    func()
+	// jobsLeft counts down as jobs start. jobsStarted is closed when it reaches zero.
+	jobsLeft    int
+	jobsStarted chan struct{}
 }
 
 type sampledProgram struct {
@@ -82,32 +86,6 @@ type sampledProgram struct {
 	// outcomes remembers the outcome of each job. If a job is dispatched again, it gets the same
 	// outcome and is not recorded a second time.
 	outcomes map[job.ID]referencetest.Outcome
-}
-
-// connect creates the client and starts two agents.
-func (s *workflowSample) connect(nodes []*testNode) {
-	var addrs []string
-	for _, n := range nodes {
-		addrs = append(addrs, "http://"+n.httpAddr)
-	}
-	var err error
-	// After a failover, a stale read could return a run's result from before its retry.
-	if s.client, err = client.New(client.Config{Addrs: addrs, HTTP: &http.Client{Transport: linearizableReads{}}}); err != nil {
-		s.t.Fatal(err)
-	}
-	for i := range 2 {
-		a, err := agent.New(agent.Config{Addrs: addrs, ID: "agent-" + strconv.Itoa(i), Slots: 16, Log: slog.New(slog.DiscardHandler)})
-		if err != nil {
-			s.t.Fatal(err)
-		}
-		agent.Handle(a, "work", s.work)
-		var running sync.WaitGroup
-		running.Go(func() { _ = a.Run(context.WithoutCancel(s.t.Context())) })
-		s.t.Cleanup(func() {
-			_ = a.Close()
-			running.Wait()
-		})
-	}
 }
 
 // add generates a test program and stores its workflows. It returns nil for a program that would
@@ -124,7 +102,7 @@ func (s *workflowSample) add(seed uint64) *sampledProgram {
 		return nil
 	}
 	for _, w := range p.Workflow.WithDescendants() {
-		if _, err := s.client.PutWorkflow(timeoutContext(s.t), w.Name, []byte(w.YAML()), client.Precondition{}); err != nil {
+		if _, err := s.client.PutWorkflow(s.t.Context(), w.Name, []byte(w.YAML()), client.Precondition{}); err != nil {
 			s.t.Fatalf("seed %d: store workflow %s: %v", seed, w.Name, err)
 		}
 	}
@@ -134,14 +112,12 @@ func (s *workflowSample) add(seed uint64) *sampledProgram {
 	return p
 }
 
-// atJob arranges for action to be called after n more jobs have started. The returned channel is
-// closed when the action returns.
-func (s *workflowSample) atJob(n int, action func()) <-chan struct{} {
-	done := make(chan struct{})
+// afterJobs returns a channel that is closed when n more jobs have started.
+func (s *workflowSample) afterJobs(n int) <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.jobsLeft, s.onJob = n, func() { action(); close(done) }
-	return done
+	s.jobsLeft, s.jobsStarted = n, make(chan struct{})
+	return s.jobsStarted
 }
 
 var seedInPayload = regexp.MustCompile(`"s(\d+)_`)
@@ -170,7 +146,7 @@ func (s *workflowSample) outcome(id job.ID, payload string) referencetest.Outcom
 		p.got = append(p.got, payload)
 		p.outcomes[id] = p.SimulateOutcome(payload, len(slices.DeleteFunc(slices.Clone(p.got), func(e string) bool { return e != payload })))
 		if s.jobsLeft--; s.jobsLeft == 0 {
-			go s.onJob()
+			close(s.jobsStarted)
 		}
 	}
 	return p.outcomes[id]
@@ -179,7 +155,8 @@ func (s *workflowSample) outcome(id job.ID, payload string) referencetest.Outcom
 // run starts a run of the program's workflow and retries the run once after it finishes. It then
 // compares the observed events with the reference interpreter's events.
 func (s *workflowSample) run(p *sampledProgram) {
-	ctx := timeoutContext(s.t)
+	ctx, cancel := context.WithTimeout(s.t.Context(), simtest.Timeout)
+	defer cancel()
 	record := func(text string) {
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -303,11 +303,12 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 		name: "rollout-budget", removedSafeguard: "a new leader forgets how many targets of a rollout have failed",
 		testPackage: "./server", testNamePrefix: "TestBadReleaseStopsAtItsBudgetAcrossFailovers",
 		sourceEdits: []sourceEdit{
-			{"internal/workflow/rollout.go", "	return l.Failed-r.ExcusedFailed > r.Tolerated || l.Unreachable", `	if failedBeforeThisLeader < 0 {
-		failedBeforeThisLeader = l.Failed
+			{"internal/workflow/rollout.go", "	return l.Failed-r.ExcusedFailed > r.Tolerated || l.Unreachable", `	if FailedBeforeThisLeader < 0 {
+		FailedBeforeThisLeader = l.Failed
 	}
-	return l.Failed-failedBeforeThisLeader > r.Tolerated || l.Unreachable`},
-			{"internal/workflow/rollout.go", "const maxNamedAgents = 10\n", "const maxNamedAgents = 10\n\nvar failedBeforeThisLeader int64 = -1\n"},
+	return l.Failed-FailedBeforeThisLeader > r.Tolerated || l.Unreachable`},
+			{"internal/workflow/rollout.go", "const maxNamedAgents = 10\n", "const maxNamedAgents = 10\n\nvar FailedBeforeThisLeader int64 = -1\n"},
+			{"scheduler/runs/service.go", "	t := &leaderTerm{", "	workflow.FailedBeforeThisLeader = -1\n	t := &leaderTerm{"},
 		},
 	},
 }

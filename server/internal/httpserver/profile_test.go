@@ -1,12 +1,16 @@
 package httpserver
 
 import (
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/orrery-io/orrery/internal/connlimit"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 func TestProfilingPortEvictsIdleConnections(t *testing.T) {
@@ -50,6 +54,35 @@ func TestProfilingPortRejectsForeignPages(t *testing.T) {
 		rejectForeignPages(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, r)
 		if w.Code != tt.want {
 			t.Errorf("%+v: got status %d", tt, w.Code)
+		}
+	}
+}
+
+func TestProfile(t *testing.T) {
+	for _, addr := range []string{"0.0.0.0:0", ":0", "10.0.0.1:0", "nonsense"} {
+		_, err := ListenPprof(t.Context(), addr)
+		if err == nil || !strings.Contains(err.Error(), "--pprof-addr "+addr) {
+			t.Errorf("%s: %v", addr, err)
+		}
+	}
+	l, err := ListenPprof(t.Context(), "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	go ServePprof(t.Context(), l, time.Minute)
+	for _, path := range []string{"goroutine?debug=1", "heap?debug=1", "mutex?debug=1", "block?debug=1", "profile?seconds=1"} {
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+l.Addr().String()+"/debug/pprof/"+path, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, err := io.ReadAll(resp.Body)
+		_ = resp.Body.Close()
+		if err != nil || resp.StatusCode != http.StatusOK || len(body) == 0 {
+			t.Errorf("%s: %s, %d bytes, %v", path, resp.Status, len(body), err)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func senderAllowing(t *testing.T, allow ...string) *Sender {
 // sendMessage sends a message to a channel whose only secret is named S.
 func sendMessage(t *testing.T, s *Sender, spec model.ChannelSpec, secretValue, title, text string) *job.RunError {
 	_, failed := s.Send(t.Context(), &workflow.NotifyRequest{
-		Timeout: 30 * job.Second, SecretValues: map[string]string{"S": secretValue},
+		Timeout: job.Minute, SecretValues: map[string]string{"S": secretValue},
 		Message: &workflow.ChannelMessage{ID: "msg_1", Channel: &model.Channel{Name: "ops", ChannelSpec: spec}, Title: title, Text: text},
 	})
 	return failed

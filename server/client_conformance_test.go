@@ -1,4 +1,4 @@
-package servertest_test
+package server_test
 
 import (
 	"context"
@@ -17,49 +17,50 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/orrery-io/orrery/server/servertest"
+	"github.com/orrery-io/orrery/server/simtest"
 )
 
 // TestClientConformance checks that the Go client has a working method for each operation in
 // testdata/client-conformance.json. The Python and Node.js SDKs have the same test.
 func TestClientConformance(t *testing.T) {
 	t.Parallel()
-	var areas map[string][]struct{ Operation, Method, Path string }
-	check(t, json.Unmarshal(must(os.ReadFile("../../testdata/client-conformance.json")), &areas))
-	node := servertest.Start(t)
-	node.AgentWith(agent.Config{ID: "a1", Slots: 4}, func(a *agent.Agent) {
-		agent.Handle(a, "ok", func(context.Context, *agent.Job[any]) (any, error) { return nil, nil })
-		agent.Handle(a, "fail", func(context.Context, *agent.Job[any]) (any, error) { return nil, errors.New("failed") })
-		agent.Handle(a, "wait", func(ctx context.Context, _ *agent.Job[any]) (job.JSON, error) { return agent.WaitFor(ctx, "w", "go") })
-	})
-	exercises := map[string]func(*testing.T, *client.Client){
-		"artifacts": exerciseArtifacts, "dead-letters": exerciseDeadLetters, "jobs": exerciseJobs, "queues": exerciseQueues,
-		"runs": exerciseRuns, "schedules": exerciseSchedules, "twins": exerciseTwins, "workflows": exerciseWorkflows,
-	}
-	for area, operations := range areas {
-		t.Run(area, func(t *testing.T) {
-			recorder := new(routeRecorder)
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		var areas map[string][]struct{ Operation, Method, Path string }
+		mustSucceed(t, json.Unmarshal(must(os.ReadFile("../testdata/client-conformance.json")), &areas))
+		sim.StartStandalone()
+		sim.StartAgent(agent.Config{ID: "a1", Slots: 4}, func(a *agent.Agent) {
+			agent.Handle(a, "ok", func(context.Context, *agent.Job[any]) (any, error) { return nil, nil })
+			agent.Handle(a, "fail", func(context.Context, *agent.Job[any]) (any, error) { return nil, errors.New("failed") })
+			agent.Handle(a, "wait", func(ctx context.Context, _ *agent.Job[any]) (job.JSON, error) { return agent.WaitFor(ctx, "w", "go") })
+		})
+		exercises := map[string]func(*testing.T, *client.Client){
+			"artifacts": exerciseArtifacts, "dead-letters": exerciseDeadLetters, "jobs": exerciseJobs, "queues": exerciseQueues,
+			"runs": exerciseRuns, "schedules": exerciseSchedules, "twins": exerciseTwins, "workflows": exerciseWorkflows,
+		}
+		for area, operations := range areas {
+			recorder := &routeRecorder{next: sim.Host.Transport()}
 			for _, op := range operations {
 				recorder.routes.Handle(op.Method+" "+op.Path, http.NotFoundHandler())
 			}
-			exercises[area](t, must(client.New(client.Config{Addr: node.URL, HTTP: &http.Client{Transport: recorder}})))
+			exercises[area](t, sim.NewClient(client.Config{HTTP: &http.Client{Transport: recorder}}))
 			for _, op := range operations {
 				if _, ok := recorder.succeeded.Load(op.Method + " " + op.Path); !ok {
 					t.Errorf("no successful request used the operation %s", op.Operation)
 				}
 			}
-		})
-	}
+		}
+	})
 }
 
 // routeRecorder is a transport that records the route patterns of successful requests.
 type routeRecorder struct {
+	next      http.RoundTripper
 	routes    http.ServeMux
 	succeeded sync.Map
 }
 
 func (r *routeRecorder) RoundTrip(req *http.Request) (*http.Response, error) {
-	resp, err := http.DefaultTransport.RoundTrip(req)
+	resp, err := r.next.RoundTrip(req)
 	if err == nil && resp.StatusCode < 300 {
 		_, pattern := r.routes.Handler(req)
 		r.succeeded.Store(pattern, true)
@@ -74,20 +75,6 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func equal[T comparable](t *testing.T, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Fatalf("got %v, want %v", got, want)
-	}
-}
-
 func count[T any](items iter.Seq2[T, error]) (n int) {
 	for item, err := range items {
 		must(item, err)
@@ -96,25 +83,16 @@ func count[T any](items iter.Seq2[T, error]) (n int) {
 	return n
 }
 
-func poll(t *testing.T, done func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the condition did not become true within a minute")
-		}
-	}
-}
-
 var always client.Precondition
 
 func exerciseArtifacts(t *testing.T, c *client.Client) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "copy")
 	digest := must(c.UploadArtifact(ctx, strings.NewReader("hello"), 5, client.UploadOptions{})).Digest
 	equal(t, must(c.Artifact(ctx, digest)).Size, 5)
-	check(t, c.DownloadArtifact(ctx, digest, path, nil))
+	mustSucceed(t, c.DownloadArtifact(ctx, digest, path, nil))
 	equal(t, string(must(os.ReadFile(path))), "hello")
 	equal(t, count(c.Artifacts(ctx, 0)), 1)
-	check(t, c.DeleteArtifact(ctx, digest))
+	mustSucceed(t, c.DeleteArtifact(ctx, digest))
 }
 
 func exerciseDeadLetters(t *testing.T, c *client.Client) {
@@ -135,12 +113,12 @@ func exerciseJobs(t *testing.T, c *client.Client) {
 
 func exerciseQueues(t *testing.T, c *client.Client) {
 	ctx := t.Context()
-	check(t, c.PauseQueue(ctx, "mail", "maintenance"))
+	mustSucceed(t, c.PauseQueue(ctx, "mail", "maintenance"))
 	equal(t, must(c.Queue(ctx, "mail", true)).Paused, true)
 	equal(t, must(c.SetQueueRetention(ctx, "mail", api.RetentionPolicy{Completed: time.Hour})).Name, "mail")
-	check(t, c.ResumeQueue(ctx, "mail"))
+	mustSucceed(t, c.ResumeQueue(ctx, "mail"))
 	before := len(must(c.Queues(ctx)))
-	check(t, c.DeleteQueue(ctx, "mail"))
+	mustSucceed(t, c.DeleteQueue(ctx, "mail"))
 	equal(t, len(must(c.Queues(ctx))), before-1)
 }
 
@@ -155,11 +133,11 @@ func exerciseSchedules(t *testing.T, c *client.Client) {
 	equal(t, must(c.ResumeSchedule(ctx, name)).Paused, false)
 	equal(t, len(must(c.NextTicks(ctx, name, 2, time.Time{})).Next), 2)
 	equal(t, must(c.RunSchedule(ctx, name, "")).Job.Type, "ok")
-	from := time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)
+	from := time.Date(1996, 1, 1, 0, 0, 0, 0, time.UTC)
 	equal(t, must(c.BackfillSchedule(ctx, name, api.BackfillRequest{From: from, To: from.AddDate(1, 0, 0)})).Count, 1)
 	equal(t, count(c.Ticks(ctx, name, client.TickOptions{Linearizable: true})), 2)
 	equal(t, count(c.Schedules(ctx, client.ScheduleOptions{})), 1)
-	check(t, c.DeleteSchedule(ctx, name, always))
+	mustSucceed(t, c.DeleteSchedule(ctx, name, always))
 }
 
 func exerciseTwins(t *testing.T, c *client.Client) {
@@ -172,7 +150,7 @@ func exerciseTwins(t *testing.T, c *client.Client) {
 	must(c.PatchReported(ctx, "a1", state{"b": 2}, always))
 	equal(t, string(must(c.Twin(ctx, "a1")).Difference), `{"c":3}`)
 	equal(t, len(must(c.Twins(ctx))), 1)
-	check(t, c.DeleteTwin(ctx, "a1"))
+	mustSucceed(t, c.DeleteTwin(ctx, "a1"))
 }
 
 func exerciseWorkflows(t *testing.T, c *client.Client) {
@@ -185,7 +163,7 @@ func exerciseWorkflows(t *testing.T, c *client.Client) {
 	equal(t, strings.Contains(must(c.DiffWorkflow(ctx, "greet", 1, 0)).Diff, "+- log: bye"), true)
 	equal(t, len(must(c.PlanRun(ctx, "greet", nil, 0))), 2)
 	before := count(c.Workflows(ctx))
-	check(t, c.DeleteWorkflow(ctx, "greet", always))
+	mustSucceed(t, c.DeleteWorkflow(ctx, "greet", always))
 	equal(t, count(c.Workflows(ctx)), before-1)
 }
 
@@ -201,7 +179,10 @@ func exerciseRuns(t *testing.T, c *client.Client) {
 	ctx := t.Context()
 	must(c.PutWorkflow(ctx, "release", []byte(releaseWorkflow), always))
 	id := must(c.StartRun(ctx, "release", nil, client.RunOptions{})).ID
-	awaitReview := func() { poll(t, func() bool { return len(must(c.GetRun(ctx, id)).Waiting) > 0 }) }
+	awaitReview := func() {
+		time.Sleep(time.Second)
+		equal(t, len(must(c.GetRun(ctx, id)).Waiting), 1)
+	}
 	awaitReview()
 	equal(t, count(c.RunItems(ctx, id, "build")), 2)
 	equal(t, strings.Contains(strings.Join(must(c.ExplainRun(ctx, id)), " "), "review"), true)
@@ -221,6 +202,6 @@ func exerciseRuns(t *testing.T, c *client.Client) {
 		must(stop(ctx, others[i].ID, ""))
 		equal(t, must(c.WaitRun(ctx, others[i].ID)).State, job.RunCancelled)
 	}
-	check(t, c.DeleteRun(ctx, id))
+	mustSucceed(t, c.DeleteRun(ctx, id))
 	equal(t, count(c.Runs(ctx, client.RunListOptions{Linearizable: true, States: []job.RunState{job.RunCancelled}})), 3)
 }

@@ -1,4 +1,4 @@
-package server
+package server_test
 
 import (
 	"context"
@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/server"
+	"github.com/orrery-io/orrery/server/simtest"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
@@ -22,20 +24,15 @@ import (
 // spanCanary appears in payloads, errors and URLs, and must not appear in a span.
 const spanCanary = "hunter2"
 
-// spanReceiver is an OTLP/HTTP server.
+// spanReceiver is an OTLP/HTTP handler.
 type spanReceiver struct {
 	t      *testing.T
-	url    string
 	mu     sync.Mutex
 	traces map[string][]*tracepb.Span
 }
 
 func newSpanReceiver(t *testing.T) *spanReceiver {
-	r := &spanReceiver{t: t, traces: map[string][]*tracepb.Span{}}
-	srv := httptest.NewServer(r)
-	t.Cleanup(srv.Close)
-	r.url = srv.URL
-	return r
+	return &spanReceiver{t: t, traces: map[string][]*tracepb.Span{}}
 }
 
 func (r *spanReceiver) ServeHTTP(_ http.ResponseWriter, req *http.Request) {
@@ -59,11 +56,24 @@ func (r *spanReceiver) ServeHTTP(_ http.ResponseWriter, req *http.Request) {
 	}
 }
 
-func newSpanExporter(t *testing.T, url string) sdktrace.SpanExporter {
-	e, err := otlptracehttp.New(t.Context(), otlptracehttp.WithEndpointURL(url+"/v1/traces"))
-	if err != nil {
-		t.Fatal(err)
-	}
+// RoundTrip delivers a request without a network. A synchronous span processor holds a mutex during
+// an export, so waiting for the simulated network could stop the clock.
+func (r *spanReceiver) RoundTrip(req *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	r.ServeHTTP(w, req)
+	return w.Result(), nil
+}
+
+func (r *spanReceiver) exporter() sdktrace.SpanExporter {
+	return newSpanExporter(r.t, otlptracehttp.WithHTTPClient(&http.Client{Transport: r}))
+}
+
+// configure makes a node export its spans to r.
+func (r *spanReceiver) configure(cfg *server.Config) { cfg.Tracing.Exporter = r.exporter() }
+
+func newSpanExporter(t *testing.T, destination otlptracehttp.Option) sdktrace.SpanExporter {
+	e, err := otlptracehttp.New(t.Context(), destination)
+	mustSucceed(t, err)
 	t.Cleanup(func() { e.Shutdown(context.WithoutCancel(t.Context())) })
 	return e
 }
@@ -112,7 +122,7 @@ func (r *spanReceiver) tree(traceID string) string {
 // waitForTree waits until a trace has exactly the given spans.
 func (r *spanReceiver) waitForTree(t *testing.T, traceID, want string) {
 	t.Helper()
-	for deadline := time.Now().Add(testTimeout); r.tree(traceID) != want; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(simtest.Timeout); r.tree(traceID) != want; time.Sleep(200 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("trace %q:\n got %s\nwant %s", traceID, r.tree(traceID), want)
 		}

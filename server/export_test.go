@@ -1,0 +1,22 @@
+package server
+
+import (
+	"log/slog"
+
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi"
+	"github.com/orrery-io/orrery/server/internal/localbackup"
+	"github.com/orrery-io/orrery/server/internal/seam"
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// These methods give the tests in package server_test access to a node's components.
+
+func (s *Server) Machine() *fsm.Machine         { return s.stateMachine }
+func (s *Server) RaftNode() seam.Node           { return s.raftNode }
+func (s *Server) API() *httpapi.API             { return s.httpAPI }
+func (s *Server) Metrics() *prometheus.Registry { return s.metricsRegistry }
+func (s *Server) Backups() *localbackup.Service { return s.localBackups }
+func (s *Server) Logger() *slog.Logger          { return s.log }
+func (s *Server) ClusterCA() []byte             { return s.secrets.ClusterCAs()[0] }
+func (s *Server) AdvertisedURL() string         { return s.advertisedURL }
