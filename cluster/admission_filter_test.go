@@ -12,19 +12,24 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// gatedCommand stands in for a command that a future release adds.
+type gatedCommand struct{ command.VerifyState }
+
+func (*gatedCommand) MinSchemaVersion() int { return 2 }
+
 // A node on an older version would stop if the log contained a command that it cannot apply, so the
 // leader must reject such commands.
 func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		known := [3]int{2, 2, 2} // the newest schema version that each node supports
+		known := [3]int{1, 1, 1} // the newest schema version that each node supports
 		c := newDBCluster(t, 3, 0, func(i int, cfg *Config) { cfg.newestSchemaVersion = known[i] })
 		c.submitJob(t, 0, `"before"`)
 		old := c.awaitLeaderIndex(t)
 		for i := range known {
 			if i != old {
 				c.stop(t, i)
-				known[i] = 3
+				known[i] = 2
 				c.start(t, i)
 				c.submitJob(t, i, `"x"`) // wait until the node has caught up
 			}
@@ -35,15 +40,13 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 		c.submitJob(t, old, `"x"`)
 		c.verifyReplicasEqual(t)
 
-		settings := command.Item{Command: &command.SetSettings{ResetNames: []string{"lease"}}}
-		for i := range known {
-			_, err := c.node(i).Propose(t.Context(), settings)
-			if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != "schema_too_old" || e.Kind != job.Unavailable {
-				t.Errorf("node %d: got %v, want schema_too_old", i, err)
-			}
+		gated := command.Item{Command: new(gatedCommand)}
+		_, err := c.node(l).Propose(t.Context(), gated)
+		if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != "schema_too_old" || e.Kind != job.Unavailable {
+			t.Errorf("got %v, want schema_too_old", err)
 		}
 		before := c.node(l).applier.LastCommandIndex()
-		results, err := c.node(l).Propose(t.Context(), validSubmitItem("1"), settings, validSubmitItem("2"))
+		results, err := c.node(l).Propose(t.Context(), validSubmitItem("1"), gated, validSubmitItem("2"))
 		if err != nil {
 			t.Fatal(err)
 		}

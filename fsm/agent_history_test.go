@@ -12,7 +12,7 @@ import (
 
 func TestAgentHistory(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	here := func(session, node, version string, status job.AgentStatus) {
 		h.mustApply(&command.SetAgent{Agent: model.Agent{ID: "a", Session: session, Node: node, Version: version, Status: status}})
 	}

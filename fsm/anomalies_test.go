@@ -57,7 +57,7 @@ func restoreIntoNew(t *testing.T, path string) (*harness, job.AnomalyReport) {
 // the rows.
 func TestCommittedRowsNeverBlockBackups(t *testing.T) {
 	t.Parallel()
-	b := newHarnessWithLatestSchema(t)
+	b := newHarness(t, Config{})
 	b.allowAnomalies = true
 	typeless := b.mustApply(&command.Submit{}).Job
 	tagged := b.mustApply(submitCommand(func(s *model.Spec) { s.Tags = []string{" b"} })).Job

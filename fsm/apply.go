@@ -10,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -55,7 +54,7 @@ func newEntryApplier(s *state, index uint64, leaderClock job.Time, eventBuf []mo
 	now := max(leaderClock, s.lastEntryTime)
 	return entryApplier{
 		state: s, index: index, leaderClock: leaderClock, now: now,
-		events:      eventBuffer{logIndex: index, now: now, events: eventBuf[:0], namesSchedules: s.schemaVersion >= schema.VersionMonitoring},
+		events:      eventBuffer{logIndex: index, now: now, events: eventBuf[:0]},
 		batches:     batchEditor{table: s.tables.Batches},
 		dedup:       dedupKeyStore{table: s.tables.IdempotencyAndDedupKeys, now: now},
 		attemptLogs: attemptLogStore{s},
@@ -179,7 +178,7 @@ func (a *entryApplier) storeJob(old, next *model.Job) {
 	if next.State != job.Scheduled {
 		next.Paused = nil
 	}
-	if old.Queue != next.Queue && a.schemaVersion >= schema.VersionTypesBatchesLimits {
+	if old.Queue != next.Queue {
 		next.QueueChanged = true
 	}
 	if old.Spec != next.Spec {
@@ -206,7 +205,7 @@ func (a *entryApplier) storeJob(old, next *model.Job) {
 // must go through it. old is nil for a new job, and next is nil for a deleted job.
 func (a *entryApplier) putJobRow(old, next *model.Job) {
 	j := cmp.Or(next, old)
-	a.tables.StoredBytes.Add(j.Namespace, j.ID, record.StoredJobSize(next)-record.StoredJobSize(old))
+	a.tables.StoredBytes.Add(j.Namespace, record.StoredJobSize(next)-record.StoredJobSize(old))
 	switch {
 	case old == nil:
 		a.tables.Jobs.Insert(j.ID, j)

@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -79,13 +78,9 @@ func (a *entryApplier) recordConnectionHistory(old, next *model.Agent) {
 	}
 }
 
-// appendAgentHistory adds an entry to an agent's history. It does nothing if the cluster's schema
-// is older than schema.VersionPlacement, because such a cluster may include nodes that do not store
-// the history.
+// appendAgentHistory adds an entry to an agent's history.
 func (a *entryApplier) appendAgentHistory(next *model.Agent, event, detail string) {
-	if a.schemaVersion >= schema.VersionPlacement {
-		next.History = model.AppendAgentHistory(next.History, job.AgentChange{At: a.now, Event: event, Detail: record.TruncateEventDetail(detail), Node: next.Node, By: a.actor})
-	}
+	next.History = model.AppendAgentHistory(next.History, job.AgentChange{At: a.now, Event: event, Detail: record.TruncateEventDetail(detail), Node: next.Node, By: a.actor})
 }
 
 // disconnectReasons maps each offline status to the detail recorded in the agent's history.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -15,7 +14,6 @@ import (
 func TestOperatorSettingsSurviveReconnect(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
-	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	here := func(session string, status job.AgentStatus) *command.SetAgent {
 		return &command.SetAgent{Agent: model.Agent{
 			ID: "a", Slots: 1, Session: session, Status: status,

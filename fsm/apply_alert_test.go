@@ -11,7 +11,7 @@ import (
 
 func TestAdvanceAlertRejectsOutdatedState(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetChannel{Name: "c"})
 	set := &command.SetAlert{Name: "a", Spec: model.AlertSpec{Channel: "c"}}
 	h.mustApply(set)
@@ -31,7 +31,7 @@ func TestAdvanceAlertRejectsOutdatedState(t *testing.T) {
 
 func TestAlertsAreLimitedAndPreventNamespaceDeletion(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetNamespace{Name: "n"})
 	h.applyInNamespace("n", &command.SetChannel{Name: "c"})
 	h.mustApply(&command.SetChannel{Name: "c"})

@@ -69,9 +69,7 @@ func (a *entryApplier) openAttempt(j *model.Job, to *command.Assignment) {
 	number := j.LatestAttemptNumber() + 1
 	kept := j.Attempts
 	if len(kept) >= job.MaxAttemptsKept {
-		if a.recordsHistory() {
-			j.DroppedRunTime = j.RunTimeBefore(1)
-		}
+		j.DroppedRunTime = j.RunTimeBefore(1)
 		record.SetInlineLog(j, 0, nil)
 		kept = kept[1:]
 		j.AttemptsDropped++

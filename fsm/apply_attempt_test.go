@@ -39,7 +39,7 @@ func (ha *harness) lastEvent(id job.ID) model.Event {
 
 func TestStaleFenceIsRejected(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	id := h.mustApply(submitCommand(nil)).Job
 	old := h.dispatch(id)
 	h.finishAttempt(id, job.OutcomeLost, job.Pending, nil)
@@ -72,7 +72,7 @@ func TestStaleFenceIsRejected(t *testing.T) {
 
 func TestSaveCheckpoint(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	id := h.mustApply(submitCommand(nil)).Job
 	save := func(seq int64, data string) {
 		t.Helper()

@@ -9,7 +9,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
@@ -24,9 +23,6 @@ const (
 
 // appendAudit adds an entry to the audit log.
 func (a *entryApplier) appendAudit(e model.AuditEntry) {
-	if a.schemaVersion < schema.VersionAccess {
-		return
-	}
 	state := a.tables.AccessState()
 	state.LastAuditID++
 	state.AuditEntries++

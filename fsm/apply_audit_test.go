@@ -7,7 +7,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/query"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -33,7 +32,7 @@ func auditCommand(identity, action string) *command.RecordAudit {
 
 func TestFullAuditLogEvictsFromLargestStream(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(auditCommand("ann", "first"))
 	for range 30 {
 		h.mustApply(auditCommand("mallory", "noise"))
@@ -55,7 +54,7 @@ func TestFullAuditLogEvictsFromLargestStream(t *testing.T) {
 
 func TestAuditEntriesExpire(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(auditCommand("ann", "old"))
 	h.mustApply(auditCommand("bob", "old"))
 	h.now = h.now.Add(job.AuditRetention / 2)
@@ -80,13 +79,13 @@ func TestRestoreDoesNotReviveCredentials(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.InitCluster{ClusterID: "source"})
 	h.mustApply(&command.SetIdentity{Name: "ann", Roles: []model.RoleBinding{{Role: "admin", Namespace: "*"}}})
 	h.mustApply(newToken("revoked"))
 
 	// A new cluster takes the backup's identities, but only once.
-	other := newHarnessWithLatestSchema(t)
+	other := newHarness(t, Config{})
 	other.mustApply(&command.InitCluster{ClusterID: "other"})
 	if restore(other, h.writeBackupFile()); other.machine.Token("revoked") == nil {
 		t.Fatal("a new cluster did not take the backup's token")
@@ -96,24 +95,20 @@ func TestRestoreDoesNotReviveCredentials(t *testing.T) {
 		t.Error("a second restore revived the deleted identity")
 	}
 
-	old := newHarness(t, Config{})
-	old.mustApply(&command.Migrate{ToVersion: schema.VersionAccess - 1})
-	backups := []string{h.writeBackupFile(), old.writeBackupFile()}
+	path := h.writeBackupFile()
 	h.mustApply(&command.SetNamespace{Name: "later"})
 	h.mustApply(&command.SetIdentity{Name: "ann", Roles: []model.RoleBinding{{Role: "viewer", Namespace: "default"}, {Role: "admin", Namespace: "later"}}})
 	h.mustApply(&command.RevokeToken{ID: "revoked"})
 	h.mustApply(newToken("new"))
 	h.mustApply(auditCommand("ann", "after the backup"))
-	for _, path := range backups {
-		restore(h, path)
-		if h.machine.Token("revoked") != nil || h.machine.Token("new") == nil {
-			t.Errorf("got tokens %v, want only the new one", h.machine.Tokens())
-		}
-		if roles := h.machine.Identity("ann").Roles; len(roles) != 1 || roles[0].Role != "viewer" {
-			t.Errorf("got roles %v, want only viewer", roles)
-		}
-		if got := h.auditActions("ann"); len(got) != 1 {
-			t.Errorf("got audit entries %q, want the one from after the backup", got)
-		}
+	restore(h, path)
+	if h.machine.Token("revoked") != nil || h.machine.Token("new") == nil {
+		t.Errorf("got tokens %v, want only the new one", h.machine.Tokens())
+	}
+	if roles := h.machine.Identity("ann").Roles; len(roles) != 1 || roles[0].Role != "viewer" {
+		t.Errorf("got roles %v, want only viewer", roles)
+	}
+	if got := h.auditActions("ann"); len(got) != 1 {
+		t.Errorf("got audit entries %q, want the one from after the backup", got)
 	}
 }

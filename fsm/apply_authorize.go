@@ -3,7 +3,6 @@ package fsm
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -11,16 +10,8 @@ import (
 // This file holds the permission checks that depend on stored jobs, runs, batches and schedules. They
 // run during apply, so that the state cannot change between a check and its effect.
 
-// enforcesRoles reports whether permissions are checked during apply. Before schema.VersionAccess,
-// every token had every permission. Log entries from that time skip the checks, so that replaying them
-// gives the original results.
-func (a *entryApplier) enforcesRoles() bool { return a.schemaVersion >= schema.VersionAccess }
-
 // principalNamed returns the current roles of an identity.
 func (a *entryApplier) principalNamed(name string) access.Principal {
-	if !a.enforcesRoles() {
-		return access.Local()
-	}
 	return access.Resolve(a.tables, name)
 }
 
@@ -93,7 +84,7 @@ func (a *entryApplier) checkMayResubmit(old *model.Job, next *model.Spec) error 
 // assignResponsibility makes the actor the creator of the edited or retried job j, if the actor
 // changed its payload or queue, or if its creator may no longer submit it.
 func (a *entryApplier) assignResponsibility(j *model.Job, changedInput bool) {
-	if !a.enforcesRoles() || j.CreatedBy == a.actor {
+	if j.CreatedBy == a.actor {
 		return
 	}
 	if changedInput || a.principalNamed(j.CreatedBy).CheckJobOfType(j.Namespace, j.Spec, "", a.typeDefaults(j.Namespace, j.Type)) != nil {

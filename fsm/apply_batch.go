@@ -7,7 +7,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -92,7 +91,7 @@ func (a *entryApplier) insertBatch(b *model.Batch) error {
 	a.batches.storeEditedBatch()
 	a.batches.unstoredBatch = b
 	a.tables.Batches.AddToTotals(b, 1)
-	a.tables.StoredBytes.Add(b.Namespace, b.ID, record.StoredBatchSize(b))
+	a.tables.StoredBytes.Add(b.Namespace, record.StoredBatchSize(b))
 	a.events.emitBatch(job.BatchSubmitted, b, b.Description)
 	a.batches.queueEndCheck(b)
 	if b.Parent == 0 {
@@ -155,11 +154,8 @@ func errNoBatch(id job.ID) *job.Error {
 
 // checkBatchAccepts rejects a submission to a batch that does not accept new jobs.
 func (a *entryApplier) checkBatchAccepts(c *command.Submit) error {
-	switch {
-	case c.Spec.Batch == 0:
+	if c.Spec.Batch == 0 {
 		return nil
-	case a.schemaVersion < schema.VersionTypesBatchesLimits:
-		return reject(command.ErrTooNew(c.Kind()))
 	}
 	_, err := a.requireAcceptingBatch(c.Spec.CreatedBy, c.Spec.Batch, c.CallerAttempt)
 	return err
@@ -249,7 +245,7 @@ func (a *entryApplier) deleteBatches(c *command.DeleteBatches, r *command.Result
 			continue
 		}
 		a.tables.Batches.Remove(id)
-		a.tables.StoredBytes.Add(b.Namespace, b.ID, -record.StoredBatchSize(b))
+		a.tables.StoredBytes.Add(b.Namespace, -record.StoredBatchSize(b))
 		a.tables.Batches.AddToTotals(b, -1)
 		if !a.predatesNamespace(b.Namespace, id) {
 			a.events.emitBatch(job.BatchDeleted, b, "")

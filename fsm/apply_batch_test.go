@@ -69,7 +69,7 @@ func (ha *harness) wantBatch(id job.ID, state job.BatchState, callbacks ...strin
 func TestBatch(t *testing.T) {
 	t.Parallel()
 	t.Run("ends with its last job and creates its callbacks once", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		r := h.mustApply(createBatchCommand(3))
 		if len(r.Jobs) != 3 || r.AffectedCount != 3 || r.Jobs[0] != r.Job+1 {
 			t.Fatalf("result %+v", r)
@@ -93,7 +93,7 @@ func TestBatch(t *testing.T) {
 		h.wantBatch(r.Job, job.BatchSucceeded, "on-success", "on-complete")
 	})
 	t.Run("an empty batch ends immediately unless it is open", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		h.wantBatch(h.mustApply(createBatchCommand(0)).Job, job.BatchSucceeded, "on-success", "on-complete")
 		c := createBatchCommand(0)
 		c.KeepOpen = true
@@ -105,7 +105,7 @@ func TestBatch(t *testing.T) {
 		h.wantBatch(id, job.BatchSucceeded, "on-success", "on-complete")
 	})
 	t.Run("an open batch does not end until it is closed", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		c := createBatchCommand(1)
 		c.KeepOpen = true
 		r := h.mustApply(c)
@@ -118,7 +118,7 @@ func TestBatch(t *testing.T) {
 		h.wantBatch(r.Job, job.BatchSucceeded, "on-success", "on-complete")
 	})
 	t.Run("ends when its jobs reach any terminal state", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		c := createBatchCommand(5)
 		c.Jobs[4].Spec.ExpiresAt = h.now + 20
 		r := h.mustApply(c)
@@ -138,7 +138,7 @@ func TestBatch(t *testing.T) {
 		}
 	})
 	t.Run("waits for a job that is retried", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		r := h.mustApply(createBatchCommand(1))
 		for _, end := range []command.FinishAttempt{
 			{Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: h.now + 50}, {Outcome: job.OutcomeLost, NextState: job.Pending}, {Outcome: job.OutcomeRevoked, NextState: job.Pending},
@@ -160,7 +160,7 @@ func TestBatch(t *testing.T) {
 func TestBatchEndsAgainAfterRetry(t *testing.T) {
 	t.Parallel()
 	t.Run("a failed batch succeeds after its failed jobs are retried", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		r := h.mustApply(createBatchCommand(3))
 		h.completeJob(r.Jobs[0])
 		h.failJob(r.Jobs[1])
@@ -183,7 +183,7 @@ func TestBatchEndsAgainAfterRetry(t *testing.T) {
 		}
 	})
 	t.Run("a deleted job is still counted", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		r := h.mustApply(createBatchCommand(3))
 		h.completeJob(r.Jobs[0])
 		h.failJob(r.Jobs[1])
@@ -197,7 +197,7 @@ func TestBatchEndsAgainAfterRetry(t *testing.T) {
 		}
 	})
 	t.Run("deleting a batch does not affect its jobs", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		r := h.mustApply(createBatchCommand(2))
 		h.completeJob(r.Jobs[0])
 		if n := h.mustApply(&command.DeleteBatches{Batches: []job.ID{r.Job}}).AffectedCount; n != 0 {
@@ -229,7 +229,7 @@ func TestAddJobsToBatch(t *testing.T) {
 		return c
 	}
 	t.Run("a running job adds to its closed batch", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		r := h.mustApply(createBatchCommand(2))
 		unrelated := h.mustApply(submitCommand(nil)).Job
 		h.dispatch(unrelated)
@@ -253,7 +253,7 @@ func TestAddJobsToBatch(t *testing.T) {
 	})
 	t.Run("adding in the same entry as the last job finishes", func(t *testing.T) {
 		for _, before := range []bool{true, false} {
-			h := newHarnessWithLatestSchema(t)
+			h := newHarness(t, Config{})
 			r := h.mustApply(createBatchCommand(1))
 			fence := h.dispatch(r.Jobs[0])
 			add := in(r.Job, &command.AttemptRef{Job: r.Jobs[0], Fence: fence})
@@ -272,7 +272,7 @@ func TestAddJobsToBatch(t *testing.T) {
 		}
 	})
 	t.Run("an idempotency key that belongs to a job outside the batch is rejected", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		keyed := func(batch job.ID) *command.Submit {
 			return submitCommand(func(s *model.Spec) { s.IdempotencyKey, s.Batch = "once", batch })
 		}
@@ -295,7 +295,7 @@ func TestAddJobsToBatch(t *testing.T) {
 		h.mustReject(c, "idempotency_key_reused")
 	})
 	t.Run("a batch is visible only in its namespace", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		h.mustApply(&command.SetNamespace{Name: "a"})
 		c := createBatchCommand(0)
 		c.KeepOpen = true
@@ -320,7 +320,7 @@ func TestBatch_nested(t *testing.T) {
 		return c
 	}
 	t.Run("a batch waits for its child batches and their callbacks", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		outer := createBatchCommand(0)
 		outer.KeepOpen = true
 		o := h.mustApply(outer).Job
@@ -357,7 +357,7 @@ func TestBatch_nested(t *testing.T) {
 		h.wantBatch(o, job.BatchSucceeded, "on-failure", "on-complete", "on-success")
 	})
 	t.Run("nesting depth is limited", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		parent := job.ID(0)
 		for range job.MaxBatchDepth {
 			parent = h.mustApply(&command.CreateBatch{KeepOpen: true, Spec: model.BatchSpec{Parent: parent}}).Job
@@ -375,7 +375,7 @@ func TestBatch_nested(t *testing.T) {
 
 func TestCancelBatch(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	c := createBatchCommand(2)
 	c.KeepOpen = true
 	r := h.mustApply(c)
@@ -407,7 +407,7 @@ func TestCancelBatch(t *testing.T) {
 
 func TestBatch_events(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	from := h.machine.Feed().LastEvent()
 	c := createBatchCommand(1)
 	c.Spec.Description, c.KeepOpen = "import", true
@@ -437,7 +437,7 @@ func TestBatch_events(t *testing.T) {
 // remaining entries. The batch must always reach the same final state.
 func TestBatch_restart(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	r := h.mustApply(createBatchCommand(4))
 	for _, id := range r.Jobs[:3] {
 		h.completeJob(id)
@@ -467,7 +467,7 @@ func TestBatch_restart(t *testing.T) {
 
 func TestListBatches(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetNamespace{Name: "a"})
 	h.applyInNamespace("a", createBatchCommand(1))
 	var open, all []job.ID
@@ -535,7 +535,7 @@ func TestListBatches(t *testing.T) {
 func TestBatchesAreEvictedFromCache(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	const n = 2 * tables.MaxCachedBatches / 500 * 500
 	for range n / 500 {
 		commands := make([]command.Command, 500)

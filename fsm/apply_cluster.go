@@ -32,17 +32,7 @@ func (a *entryApplier) migrateSchema(c *command.Migrate) error {
 	if c.ToVersion > a.maxSchemaVersion {
 		return schema.NewSchemaTooNewError(c.ToVersion, a.maxSchemaVersion)
 	}
-	if c.ToVersion >= schema.VersionTypesBatchesLimits && a.schemaVersion < schema.VersionTypesBatchesLimits {
-		a.tables.TypeCounts.StartCounting(a.lastIssuedID)
-	}
-	if c.ToVersion >= schema.VersionStoredBytes && a.schemaVersion < schema.VersionStoredBytes {
-		a.tables.StoredBytes.StartCounting(a.lastIssuedID)
-	}
-	if c.ToVersion >= schema.VersionCompactStorage {
-		a.tables.IdempotencyAndDedupKeys.EnableIndex()
-	}
 	a.schemaVersion, a.pendingSchemaVersion = c.ToVersion, c.ToVersion
-	a.advanceHistory()
 	return nil
 }
 
@@ -66,9 +56,6 @@ func (a *entryApplier) rebaseAfterRecovery(formerClusterID string) {
 	a.lastIssuedID = max(a.lastIssuedID, job.ID(a.index)) //nolint:gosec // see maxRestorableID
 	a.feedTrimmedIndex = a.index
 	a.rebaseAgentVersions()
-	if a.schemaVersion < schema.VersionSettings {
-		return
-	}
 	next := new(*a.tables.SettingsRow())
 	next.RestoreIndex = a.index
 	next.AddFormerClusterID(formerClusterID)

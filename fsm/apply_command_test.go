@@ -19,30 +19,29 @@ func TestEveryCommandHasHandler(t *testing.T) {
 	if n := len(command.Kinds()) + 1; len(commandHandlers) != n {
 		t.Errorf("got %d handlers, want %d", len(commandHandlers), n)
 	}
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	for i, k := range command.Kinds() {
 		if i > 0 && testenv.IsLongRun() { // apply every command to an empty database
-			h = newHarnessWithLatestSchema(t)
+			h = newHarness(t, Config{})
 		}
 		h.apply(command.New(k))
 	}
 }
 
+// gatedCommand stands in for a command that a future release adds.
+type gatedCommand struct{ command.VerifyState }
+
+func (*gatedCommand) MinSchemaVersion() int { return schema.NewestSupportedVersion + 1 }
+
 // TestCommandsRequireTheirSchema checks that a command is rejected if the schema is older than the
 // version that introduced the command.
 func TestCommandsRequireTheirSchema(t *testing.T) {
 	t.Parallel()
-	for version := 1; version <= schema.NewestSupportedVersion; version++ {
-		h := newHarness(t, Config{})
-		if version > 1 {
-			h.mustApply(&command.Migrate{ToVersion: version})
-		}
-		for _, k := range command.Kinds() {
-			if k == command.KindMigrate || k.MinSchemaVersion() <= version {
-				continue
-			}
-			h.mustReject(command.New(k), "schema_too_old")
-		}
+	h := newHarness(t, Config{migrations: futureMigrations()})
+	a := newEntryApplier(h.machine.state, 1, h.now, nil)
+	err := a.applyCommand(&command.Item{Command: new(gatedCommand)}, new(command.Result))
+	if want := reject(command.ErrTooNew(command.KindVerifyState)); err == nil || err.Error() != want.Error() {
+		t.Errorf("got %v, want %v", err, want)
 	}
 	for _, k := range command.Kinds() {
 		if k.MinSchemaVersion() > schema.NewestSupportedVersion {

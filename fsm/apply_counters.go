@@ -1,9 +1,6 @@
 package fsm
 
-import (
-	"github.com/orrery-io/orrery/fsm/schema"
-	"github.com/orrery-io/orrery/internal/model"
-)
+import "github.com/orrery-io/orrery/internal/model"
 
 // assignErrorGroup sets j's error group if j is in the dead-letter queue, and clears it otherwise.
 // j must not have been stored yet.
@@ -11,7 +8,7 @@ func (a *entryApplier) assignErrorGroup(j *model.Job, pattern string) {
 	switch {
 	case !j.State.DeadLetter():
 		j.ErrorGroup = ""
-	case j.ErrorGroup == "" && a.schemaVersion >= schema.VersionTypesBatchesLimits:
+	case j.ErrorGroup == "":
 		a.tables.ErrorGroups.AssignGroupToJob(j, pattern)
 	}
 }
@@ -20,14 +17,11 @@ func (a *entryApplier) assignErrorGroup(j *model.Job, pattern string) {
 // old to next. old is nil for a new job, and next is nil for a deleted job.
 func (a *entryApplier) updateJobCounters(old, next *model.Job) {
 	a.tables.Queues.UpdateJobCounts(old, next)
-	if a.schemaVersion < schema.VersionTypesBatchesLimits {
-		return
-	}
 	a.tables.TypeCounts.UpdateJobCounts(old, next, a.now)
 	if next != nil {
 		a.recordJobHistory(old, next)
 	}
 	if old != nil && old.ErrorGroup != "" || next != nil && next.ErrorGroup != "" {
-		a.tables.ErrorGroups.UpdateForJobChange(old, next, a.now, a.recordsHistory())
+		a.tables.ErrorGroups.UpdateForJobChange(old, next, a.now)
 	}
 }

@@ -23,11 +23,11 @@ func (d dedupKeyStore) acquire(j *model.Job) {
 	relations := model.CopyRelations(j)
 	relations.DedupKey = record.DedupKey(j.Spec)
 	model.SetRelations(j, relations)
-	row := &record.KeyOwnerRow{JobOrRunID: j.ID}
+	var expiry []byte
 	if until := record.DedupKeyExpiry(j); until != 0 {
-		row.BodyHashOrExpiry = binary.BigEndian.AppendUint64(nil, uint64(until)) //nolint:gosec // not negative
+		expiry = binary.BigEndian.AppendUint64(nil, uint64(until)) //nolint:gosec // not negative
 	}
-	d.table.Put(model.KeyOf(j.Namespace, relations.DedupKey), row)
+	d.table.Put(model.KeyOf(j.Namespace, relations.DedupKey), j.ID, expiry)
 }
 
 // release frees j's deduplication key. The caller must store j afterward.
@@ -45,8 +45,8 @@ func (d dedupKeyStore) releaseForDeletedJob(j *model.Job) error {
 		return nil
 	}
 	key := model.KeyOf(j.Namespace, j.Relations.DedupKey)
-	row, err := d.table.Get(context.Background(), key)
-	if err == nil && row != nil && row.JobOrRunID == j.ID {
+	owner, err := d.table.Get(context.Background(), key)
+	if err == nil && owner.ID == j.ID {
 		d.table.Remove(key)
 	}
 	return err
@@ -58,11 +58,11 @@ func (d dedupKeyStore) jobHoldingKey(namespace string, s *model.Spec) (job.ID, e
 	if dedupKey == "" {
 		return 0, nil
 	}
-	row, err := d.table.Get(context.Background(), model.KeyOf(namespace, dedupKey))
-	if err != nil || row == nil || row.ExpiresAt() != 0 && row.ExpiresAt() <= d.now {
+	owner, err := d.table.Get(context.Background(), model.KeyOf(namespace, dedupKey))
+	if err != nil || owner.ExpiresAt() != 0 && owner.ExpiresAt() <= d.now {
 		return 0, err
 	}
-	return row.JobOrRunID, nil
+	return owner.ID, nil
 }
 
 // jobBlockingRetry checks whether the finished unique job j can be retried. If another job now

@@ -39,7 +39,7 @@ func (ha *harness) checkConsistency() {
 func TestUnique(t *testing.T) {
 	t.Parallel()
 	t.Run("duplicates return the existing job until it finishes", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		first := h.mustApply(uniqueSubmit("a", nil)).Job
 		for range 2 {
 			if r := h.mustApply(uniqueSubmit("a", nil)); r.Job != first || !r.Existing || r.DedupOutcome != job.DedupReturned {
@@ -66,7 +66,7 @@ func TestUnique(t *testing.T) {
 		h.checkConsistency()
 	})
 	t.Run("keys are scoped to a namespace", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		h.mustApply(&command.SetNamespace{Name: "team-a"})
 		here, there := h.applyInNamespace("", uniqueSubmit("a", nil)).Job, h.applyInNamespace("team-a", uniqueSubmit("a", nil)).Job
 		if here == there || h.applyInNamespace("team-a", uniqueSubmit("a", nil)).Job != there {
@@ -75,14 +75,14 @@ func TestUnique(t *testing.T) {
 		h.checkConsistency()
 	})
 	t.Run("the error identifies the conflicting job", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		first := h.mustApply(uniqueSubmit("a", nil)).Job
 		if err := h.mustReject(uniqueSubmit("a", withConflictPolicy(job.ConflictReject)), "not_unique"); err.Job != first || err.Kind != job.Conflict {
 			t.Errorf("got error %+v, want a conflict with the first job", err)
 		}
 	})
 	t.Run("uniqueness applies only in the listed states", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		waiting := func(u *model.Unique) { u.States = job.StatesOf(job.Scheduled, job.Pending) }
 		first := h.mustApply(uniqueSubmit("a", waiting)).Job
 		h.dispatch(first)
@@ -105,7 +105,7 @@ func TestUnique(t *testing.T) {
 		h.checkConsistency()
 	})
 	t.Run("a finished job in a listed state blocks duplicates until it is deleted", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		forever := func(u *model.Unique) { u.States = job.StatesOf(job.States...) }
 		first := h.mustApply(uniqueSubmit("a", forever)).Job
 		h.dispatchAndFinish(first, job.OutcomeCompleted, job.Completed)
@@ -125,7 +125,7 @@ func TestUnique(t *testing.T) {
 		h.checkConsistency()
 	})
 	t.Run("uniqueness lasts for the period", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		hour := func(u *model.Unique) { u.Period = job.Hour }
 		first := h.mustApply(uniqueSubmit("a", hour)).Job
 		h.dispatchAndFinish(first, job.OutcomeCompleted, job.Completed)
@@ -147,7 +147,7 @@ func TestUnique(t *testing.T) {
 		h.checkConsistency()
 	})
 	t.Run("a finished job can be retried only if its key is free", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		first := h.mustApply(uniqueSubmit("a", nil)).Job
 		h.dispatchAndFinish(first, job.OutcomeFailed, job.Failed)
 		second := h.mustApply(uniqueSubmit("a", nil)).Job
@@ -164,7 +164,7 @@ func TestUnique(t *testing.T) {
 		h.checkConsistency()
 	})
 	t.Run("a tick is skipped while a duplicate job exists", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		c := &command.SetSchedule{Name: "s", IntervalAnchor: 1000, TickCursor: h.now, NextTickAt: h.now + 100, Spec: model.ScheduleSpec{
 			Expressions: []string{"@daily"}, Template: model.Template{Spec: uniqueSubmit("a", nil).Spec},
 		}}
@@ -199,7 +199,7 @@ func TestUnique_replace(t *testing.T) {
 		return c
 	}
 	t.Run("a waiting job is replaced in place", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		first := h.mustApply(uniqueSubmitWithIdempotencyKey("k")).Job
 		was := h.job(first)
 		r := h.mustApply(replace(`2`, func(s *model.Spec) { s.IdempotencyKey, s.Tags = "other", []string{"new"} }))
@@ -227,7 +227,7 @@ func TestUnique_replace(t *testing.T) {
 		h.checkConsistency()
 	})
 	t.Run("the replacement of a running job waits for it", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		first := h.mustApply(uniqueSubmit("a", nil)).Job
 		h.dispatch(first)
 		second := h.mustApply(replace(`2`, nil))
@@ -258,7 +258,7 @@ func TestUniqueKeyReturnsToRunningJobWhenSuccessorEnds(t *testing.T) {
 		"expired":   func(h *harness, id job.ID) { h.mustApply(&command.Expire{Job: id}) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := newHarnessWithLatestSchema(t)
+			h := newHarness(t, Config{})
 			first := h.mustApply(uniqueSubmit("d", nil)).Job
 			h.dispatch(first)
 			c := uniqueSubmit("d", withConflictPolicy(job.ConflictReplace))
@@ -292,7 +292,7 @@ func uniqueSubmitWithIdempotencyKey(key string) *command.Submit {
 
 func TestUniqueInAtomicSubmit(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	all := func(jobs ...*command.Submit) *command.SubmitAll {
 		c := &command.SubmitAll{}
 		for _, s := range jobs {
@@ -321,7 +321,7 @@ func debouncedSubmit(payload string) *command.Submit {
 
 func TestDebounce(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	first := h.mustApply(debouncedSubmit(`1`)).Job
 	start := h.now
 	if j := h.job(first); j.State != job.Scheduled || j.ReadyAt != start+1000 {
@@ -359,7 +359,7 @@ func collectingSubmit(payload string, maxPayloads int) *command.Submit {
 func TestCollect(t *testing.T) {
 	t.Parallel()
 	t.Run("becomes ready at the maximum number of payloads", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		first := h.mustApply(collectingSubmit(`{"n":1}`, 3)).Job
 		if j := h.job(first); j.State != job.Scheduled || j.ReadyAt != h.now+1000 || len(j.Payload) != 0 {
 			t.Fatalf("got %+v", j)
@@ -379,7 +379,7 @@ func TestCollect(t *testing.T) {
 		h.checkConsistency()
 	})
 	t.Run("becomes ready when the wait expires", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		first := h.mustApply(collectingSubmit(`1`, 3)).Job
 		h.now += 1000
 		h.mustApply(&command.MarkPending{Jobs: []job.ID{first}})
@@ -388,7 +388,7 @@ func TestCollect(t *testing.T) {
 		}
 	})
 	t.Run("a payload that does not fit starts a new job", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		half := `"` + strings.Repeat("x", job.MaxPayloadBytes/2) + `"`
 		first := h.mustApply(collectingSubmit(half, 9)).Job
 		second := h.mustApply(collectingSubmit(half, 9))
@@ -401,7 +401,7 @@ func TestCollect(t *testing.T) {
 		h.checkConsistency()
 	})
 	t.Run("a cancelled job keeps its collected payloads", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		first := h.mustApply(collectingSubmit(`1`, 3)).Job
 		h.mustApply(&command.Cancel{Job: first})
 		h.mustApply(&command.Retry{Job: first})
@@ -410,17 +410,4 @@ func TestCollect(t *testing.T) {
 		}
 		h.checkConsistency()
 	})
-}
-
-// TestRelationsRequireTheirSchema checks that deduplication and dependencies are rejected until the
-// cluster has migrated to a schema version that supports these features. An older node could not
-// apply commands that use them.
-func TestRelationsRequireTheirSchema(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t, Config{})
-	for _, c := range []command.Command{
-		uniqueSubmit("a", nil), debouncedSubmit(`1`), collectingSubmit(`1`, 3), dependentSubmit(1), &command.NotifyDependents{Job: 1}, &command.SubmitAll{Jobs: []command.Submit{*uniqueSubmit("a", nil)}},
-	} {
-		h.mustReject(c, "schema_too_old")
-	}
 }

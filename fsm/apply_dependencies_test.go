@@ -30,7 +30,7 @@ func (ha *harness) wantJobState(id job.ID, want job.State, on ...job.ID) {
 func TestDependsOn(t *testing.T) {
 	t.Parallel()
 	t.Run("the job becomes ready in the entry that finishes its last dependency", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		x, y := h.mustApply(submitCommand(nil)).Job, h.mustApply(submitCommand(nil)).Job
 		id := h.mustApply(dependentSubmit(x, y)).Job
 		h.wantJobState(id, job.Scheduled, x, y)
@@ -50,7 +50,7 @@ func TestDependsOn(t *testing.T) {
 		h.checkConsistency()
 	})
 	t.Run("completed dependencies are already satisfied", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		x := h.mustApply(submitCommand(nil)).Job
 		h.dispatchAndFinish(x, job.OutcomeCompleted, job.Completed)
 		h.wantJobState(h.mustApply(dependentSubmit(x)).Job, job.Pending)
@@ -59,13 +59,13 @@ func TestDependsOn(t *testing.T) {
 		h.wantJobState(h.mustApply(c).Job, job.Pending)
 	})
 	t.Run("unknown dependencies are rejected", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		h.mustApply(&command.SetNamespace{Name: "a"})
 		h.mustReject(dependentSubmit(7), "unknown_dependency")
 		h.mustReject(dependentSubmit(h.applyInNamespace("a", submitCommand(nil)).Job), "unknown_dependency")
 	})
 	t.Run("the job's own delay still applies", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		x := h.mustApply(submitCommand(nil)).Job
 		c := dependentSubmit(x)
 		c.Delay = 1000
@@ -78,7 +78,7 @@ func TestDependsOn(t *testing.T) {
 		}
 	})
 	t.Run("promoting the job ignores its dependencies", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		x := h.mustApply(submitCommand(nil)).Job
 		id := h.mustApply(dependentSubmit(x)).Job
 		h.mustApply(&command.Promote{Job: id})
@@ -88,7 +88,7 @@ func TestDependsOn(t *testing.T) {
 		h.wantJobState(id, job.Pending)
 	})
 	t.Run("a cancelled job is unlinked and waits again when retried", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		x := h.mustApply(submitCommand(nil)).Job
 		id := h.mustApply(dependentSubmit(x)).Job
 		h.mustApply(&command.Cancel{Job: id})
@@ -103,7 +103,7 @@ func TestDependsOn(t *testing.T) {
 		h.wantJobState(id, job.Pending)
 	})
 	t.Run("jobs waiting for dependencies are not listed as due", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		x := h.mustApply(submitCommand(nil)).Job
 		for range 3 {
 			h.mustApply(dependentSubmit(x))
@@ -125,7 +125,7 @@ func TestDependsOn(t *testing.T) {
 func TestDependsOn_failures(t *testing.T) {
 	t.Parallel()
 	t.Run("fail", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		x, y := h.mustApply(submitCommand(nil)).Job, h.mustApply(submitCommand(nil)).Job
 		id := h.mustApply(dependentSubmit(x, y)).Job
 		next := h.mustApply(dependentSubmit(id)).Job
@@ -157,7 +157,7 @@ func TestDependsOn_failures(t *testing.T) {
 		h.checkConsistency()
 	})
 	t.Run("continue", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		x := h.mustApply(submitCommand(nil)).Job
 		id := h.mustApply(dependentSubmitWithPolicy(job.DependencyFailureContinue, x)).Job
 		h.dispatchAndFinish(x, job.OutcomeFailed, job.Failed)
@@ -166,7 +166,7 @@ func TestDependsOn_failures(t *testing.T) {
 		h.checkConsistency()
 	})
 	t.Run("wait", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		x := h.mustApply(submitCommand(nil)).Job
 		id := h.mustApply(dependentSubmitWithPolicy(job.DependencyFailureWait, x)).Job
 		for range 2 {
@@ -192,7 +192,7 @@ func TestDependsOn_failures(t *testing.T) {
 
 func TestDependsOnInAtomicSubmit(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	on := func(places ...int) command.Submit {
 		return *submitCommand(func(s *model.Spec) { s.DependsOn = &job.DependsOn{Items: places} })
 	}
@@ -232,7 +232,7 @@ func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 		}
 	}
 	t.Run("fan-out", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		x := h.mustApply(submitCommand(nil)).Job
 		all := &command.SubmitAll{Jobs: make([]command.Submit, n)}
 		for i := range all.Jobs {
@@ -255,7 +255,7 @@ func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 		h.checkConsistency()
 	})
 	t.Run("chain", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		all := &command.SubmitAll{Jobs: []command.Submit{*submitCommand(nil)}}
 		for i := range n {
 			all.Jobs = append(all.Jobs, *submitCommand(func(s *model.Spec) { s.DependsOn = &job.DependsOn{Items: []int{i}} }))
@@ -286,7 +286,7 @@ func (ha *harness) jobIDOfLastReleaseEvent() (id job.ID) {
 
 func TestDependentCountIsLimited(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	x := h.mustApply(submitCommand(nil)).Job
 	all := &command.SubmitAll{Jobs: make([]command.Submit, job.MaxDependents)}
 	for i := range all.Jobs {

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -17,7 +16,7 @@ func TestDigest(t *testing.T) {
 	t.Parallel()
 	keyed := submitCommand(func(s *model.Spec) { s.IdempotencyKey = "key" })
 	t.Run("a corrupted idempotency key causes a permanent mismatch", func(t *testing.T) {
-		intact, damaged := newHarnessWithLatestSchema(t), newHarnessWithLatestSchema(t)
+		intact, damaged := newHarness(t, Config{}), newHarness(t, Config{})
 		both := func(c command.Command) (equal bool) {
 			intact.mustApply(c)
 			damaged.mustApply(c)
@@ -34,21 +33,8 @@ func TestDigest(t *testing.T) {
 			t.Error("the digests are equal after the corrupted key was used")
 		}
 	})
-	t.Run("the digest starts at the schema migration", func(t *testing.T) {
-		h := newHarness(t, Config{})
-		h.mustApply(&command.Migrate{ToVersion: schema.VersionDigest - 1})
-		h.mustApply(keyed)
-		h.reopen()
-		if got := h.digest(); got != (Digest{}) {
-			t.Errorf("before the migration: got digest %+v, want the zero value", got)
-		}
-		h.mustApply(&command.Migrate{ToVersion: schema.VersionDigest})
-		if got := h.digest(); got.Index != h.lastIndex || got.Term != 1 {
-			t.Errorf("after the migration at index %d: got digest %+v, want that index and term 1", h.lastIndex, got)
-		}
-	})
 	t.Run("a snapshot marker does not change the digest", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		want := h.digest()
 		h.markSnapshot(h.lastIndex + 5)
 		h.reopen()
@@ -57,7 +43,7 @@ func TestDigest(t *testing.T) {
 		}
 	})
 	t.Run("a restore clears the digest", func(t *testing.T) {
-		source, target := newHarnessWithLatestSchema(t), newHarnessWithLatestSchema(t)
+		source, target := newHarness(t, Config{}), newHarness(t, Config{})
 		source.mustApply(keyed)
 		if _, err := target.machine.InstallSnapshot(t.Context(), source.writeBackupFile(), SnapshotMarker{Index: 10, Term: 1}); err != nil {
 			t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 
 func TestRestoreDoesNotReviveJoinTokensOrEnrollments(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.InitCluster{ClusterID: "source"})
 	h.mustApply(&command.CreateJoinToken{Token: model.JoinToken{ID: "00", Hash: []byte{0}, MaxUses: 2}, ExpiresIn: job.Day})
 	h.mustApply(&command.EnrollAgent{Agent: "w", JoinTokenHash: []byte{0}, KeyHash: []byte{1}})
@@ -30,7 +30,7 @@ func TestRestoreDoesNotReviveJoinTokensOrEnrollments(t *testing.T) {
 
 func TestRestoreDoesNotGiveLabelsToNewOwners(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.InitCluster{ClusterID: "source"})
 	h.mustApply(&command.CreateJoinToken{Token: model.JoinToken{ID: "00", Hash: []byte{0}, MaxUses: 9}, ExpiresIn: job.Day})
 	enroll := func(id string, key byte) {

@@ -15,8 +15,6 @@ type eventBuffer struct {
 	logIndex uint64   // the entry's log index
 	now      job.Time // the entry's timestamp
 	events   []model.Event
-	// namesSchedules is false while the cluster version is too old to store model.Event.Schedule.
-	namesSchedules bool
 }
 
 // emit appends an event about a named resource, with a short description.
@@ -46,9 +44,7 @@ func (buf *eventBuffer) emitJob(t job.EventType, j *model.Job) *model.Event {
 		Initiator: j.CreatedBy,
 	})
 	e := &buf.events[len(buf.events)-1]
-	if buf.namesSchedules {
-		e.Schedule = j.OwningSchedule()
-	}
+	e.Schedule = j.OwningSchedule()
 	return e
 }
 
@@ -70,7 +66,7 @@ func (buf *eventBuffer) emitBatch(t job.EventType, b *model.Batch, text string) 
 func (buf *eventBuffer) emitRun(t job.EventType, r *model.Run, text string) {
 	e := buf.emit(t, model.KeyOf(r.Namespace, r.Workflow), text)
 	e.Subject.ID, e.Initiator = r.ID, r.CreatedBy
-	if buf.namesSchedules && r.Cause.Kind == record.RunCauseSchedule {
+	if r.Cause.Kind == record.RunCauseSchedule {
 		e.Schedule = r.Cause.Name
 	}
 }

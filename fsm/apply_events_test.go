@@ -13,7 +13,7 @@ import (
 func TestCustomEventsAreStoredAndReadInBoundedBatches(t *testing.T) {
 	t.Parallel()
 	const count = 20
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	start := h.machine.Feed().LastEvent()
 	data := job.JSON(`"` + strings.Repeat("x", job.MaxEventDataBytes-2) + `"`)
 	var commands []command.Command
@@ -40,5 +40,5 @@ func TestCustomEventsAreStoredAndReadInBoundedBatches(t *testing.T) {
 
 func TestBuiltinEventCannotBeForged(t *testing.T) {
 	t.Parallel()
-	newHarnessWithLatestSchema(t).mustReject(&command.EmitEvent{Event: model.CustomEvent{Type: "job.completed"}}, "invalid_value")
+	newHarness(t, Config{}).mustReject(&command.EmitEvent{Event: model.CustomEvent{Type: "job.completed"}}, "invalid_value")
 }

@@ -4,19 +4,14 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
-
-func (s *state) recordsHistory() bool { return s.schemaVersion >= schema.VersionMonitoring }
 
 // advanceHistory moves the history to the time of this entry. It uses the leader's clock, because
 // a.now stays in the future after a clock that was ahead has been corrected.
 func (a *entryApplier) advanceHistory() {
-	if a.recordsHistory() {
-		a.tables.History.Advance(a.leaderClock)
-		a.tables.HistoryPeriods.RecordUptime(a.leaderClock, a.term, a.activeSettings.RestoreIndex)
-	}
+	a.tables.History.Advance(a.leaderClock)
+	a.tables.HistoryPeriods.RecordUptime(a.leaderClock, a.term, a.activeSettings.RestoreIndex)
 }
 
 // recordUptime has nothing to do, because advanceHistory runs for every entry.
@@ -39,7 +34,7 @@ func (a *entryApplier) jobHistory(j *model.Job) *record.HistoryStats {
 
 // recordJobHistory counts a job's change of state. old is nil for a new job.
 func (a *entryApplier) recordJobHistory(old, next *model.Job) {
-	if !a.recordsHistory() || old != nil && old.State == next.State {
+	if old != nil && old.State == next.State {
 		return
 	}
 	if old == nil {
@@ -60,7 +55,7 @@ func (a *entryApplier) recordJobHistory(old, next *model.Job) {
 func (a *entryApplier) recordAttemptHistory(j *model.Job, i int) {
 	at := &j.Attempts[i]
 	failed := at.Outcome == job.OutcomeFailed || at.Outcome == job.OutcomeTimedOut
-	if !a.recordsHistory() || !failed && at.Outcome != job.OutcomeCompleted {
+	if !failed && at.Outcome != job.OutcomeCompleted {
 		return
 	}
 	if failed {
@@ -74,7 +69,7 @@ func (a *entryApplier) recordAttemptHistory(j *model.Job, i int) {
 // recordRunHistory counts a change to a run that a schedule started. old is nil for a new run, and
 // next is nil for a deleted run.
 func (a *entryApplier) recordRunHistory(old, next *model.Run) {
-	if !a.recordsHistory() || next == nil || next.Cause.Kind != record.RunCauseSchedule || a.tables.InDeletedNamespace(next.Namespace, next.ID) {
+	if next == nil || next.Cause.Kind != record.RunCauseSchedule || a.tables.InDeletedNamespace(next.Namespace, next.ID) {
 		return
 	}
 	key := record.SeriesKey{Namespace: next.Namespace, Schedule: next.Cause.Name}

@@ -13,21 +13,18 @@ import (
 // setEventInitiators attributes the events of a client's command to that client. Messages to runs are
 // exempt, so that voting on one run does not prevent the voter from approving the runs that follow it.
 func (a *entryApplier) setEventInitiators(c command.Command, events []model.Event) {
-	name := a.actor
-	if !a.enforcesRoles() {
-		name = "" // older nodes cannot decode an event with an initiator
-	} else if name == "" || c.Kind() == command.KindSendRunMessage {
+	if a.actor == "" || c.Kind() == command.KindSendRunMessage {
 		return
 	}
 	for i := range events {
-		events[i].Initiator = name
+		events[i].Initiator = a.actor
 	}
 }
 
 // addInitiators adds identities to r, which must not have been stored yet.
 func (a *entryApplier) addInitiators(r *model.Run, names ...string) {
 	for _, name := range names {
-		if a.enforcesRoles() && name != "" && name != r.CreatedBy && !slices.Contains(r.Initiators, name) {
+		if name != "" && name != r.CreatedBy && !slices.Contains(r.Initiators, name) {
 			r.Initiators = append(slices.Clip(r.Initiators), name)
 		}
 	}

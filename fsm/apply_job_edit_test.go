@@ -11,7 +11,7 @@ import (
 
 func TestSetJob(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	submit := func(change func(*model.Spec)) job.ID { return h.mustApply(submitCommand(change)).Job }
 	set := func(id job.ID, c job.JobChange) *model.Job {
 		t.Helper()
@@ -86,7 +86,7 @@ func TestSetJob(t *testing.T) {
 
 func TestStepJobKeepsItsPayloadAndQueue(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	c := submitCommand(func(s *model.Spec) { s.Payload = job.JSON(`"alice"`) })
 	c.RunStep = &job.StepRef{Run: 100, Step: "pay"}
 	id := h.mustApply(c).Job

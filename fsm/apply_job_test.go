@@ -175,7 +175,7 @@ func TestDelete(t *testing.T) {
 		h.reopen()
 		var n int
 		err := h.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(),
-			"SELECT (SELECT count(*) FROM jobs) + (SELECT count(*) FROM log_heads) + (SELECT count(*) FROM log_chunks) + (SELECT count(*) FROM keys)").Scan(&n)
+			"SELECT (SELECT count(*) FROM jobs) + (SELECT count(*) FROM log_heads) + (SELECT count(*) FROM log_chunks)").Scan(&n)
 		if err != nil || n != 0 {
 			t.Errorf("got %d remaining rows (error %v), want 0", n, err)
 		}

@@ -5,7 +5,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -15,13 +14,7 @@ const maxDeclaredLimits = 10_000
 
 // chargeRate records the start of a rate-limited job. It advances the earliest start time of the
 // next job with the same key.
-//
-// It does nothing before schema.VersionTypesBatchesLimits. With an older schema, some nodes may
-// ignore rate charges.
 func (a *entryApplier) chargeRate(m command.RateLimitUpdate) {
-	if a.schemaVersion < schema.VersionTypesBatchesLimits {
-		return
-	}
 	now := int64(a.now) * 1000
 	next := now + m.DelayMicros
 	if old, _ := a.tables.RateLimitStates.Peek(m.Key); old != nil {

@@ -12,7 +12,7 @@ import (
 // leader assigned the job before it saw the pause.
 func TestPauseLimit(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	named := func(change func(*model.Spec)) *command.Submit {
 		c := submitCommand(nil)
 		change(&c.Spec)

@@ -8,7 +8,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -59,9 +58,6 @@ func (a *entryApplier) editLocalTimes(s *model.Schedule, c *command.SetSchedule)
 		unconfirmed = s.Next
 	}
 	s.Next = c.NextTickAt
-	if a.schemaVersion < schema.VersionResourceOwners {
-		return
-	}
 	if unconfirmed != 0 && unconfirmed <= c.TickCursor { // the agent will never receive those times, so it cannot report their ticks
 		a.recordUnfiredTicks(s, model.Tick{
 			Planned: unconfirmed, Count: 1, CountIsLowerBound: true, Action: job.TickChanged,
@@ -151,7 +147,7 @@ func (a *entryApplier) recordLocalTick(s *model.Schedule, c *command.LocalTick) 
 func (a *entryApplier) insertLocalJob(s *model.Schedule, c *command.LocalTick) (*model.Job, error) {
 	created := a.newScheduledJob(s, c.Tick.Planned)
 	created.UnvalidatedInput = c.Type != created.Type || !samePayload(c.Payload, created.Payload) || !bytes.Equal(c.PayloadBytes, created.PayloadBytes)
-	if !a.enforcesRoles() || slices.Contains(s.FormerTypes, c.Type) { // an agent must not forge the events of other job types, which can start workflows
+	if slices.Contains(s.FormerTypes, c.Type) { // an agent must not forge the events of other job types, which can start workflows
 		created.Type = c.Type
 	}
 	created.Payload, created.PayloadBytes, created.MaxAttempts = c.Payload, c.PayloadBytes, c.MaxAttempts

@@ -26,7 +26,7 @@ func executedTick(after, planned job.Time, end job.State) command.LocalTick {
 
 func TestLocalSchedule(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	set := func(name, agent string, rev uint64, cursor job.Time) *command.SetSchedule {
 		c := &command.SetSchedule{Name: name, ExpectedRev: rev, TickCursor: cursor, Spec: model.ScheduleSpec{Expressions: []string{"@daily"}, Agent: agent}}
 		c.Spec.Template.Type = "other"
@@ -71,7 +71,7 @@ func TestLocalSchedule(t *testing.T) {
 
 func TestReportedJobMustMatchScheduleToRunAgain(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	set := &command.SetSchedule{Name: "s", TickCursor: 10, Spec: model.ScheduleSpec{Expressions: []string{"@daily"}, Agent: "edge"}}
 	set.Spec.Template.Type, set.Spec.Template.Payload = "measure", job.JSON(`{"a": 1}`)
 	model.NormalizeScheduleSpec(&set.Spec)
@@ -124,7 +124,7 @@ func TestLocalScheduleRecordsTimesThatNeverReachedTheAgent(t *testing.T) {
 		"replaced after the first tick":    {replacedAt: 150, wantEntries: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := newHarnessWithLatestSchema(t)
+			h := newHarness(t, Config{})
 			h.mustApply(&command.InitCluster{ClusterID: "old"})
 			spec := model.ScheduleSpec{Expressions: []string{"@daily"}, Agent: "edge"}
 			spec.Template.Type = "measure"

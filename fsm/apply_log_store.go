@@ -7,7 +7,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -68,8 +67,7 @@ func (l attemptLogStore) fitsInline(j *model.Job, lines []job.LogLine) bool {
 	for i := range lines {
 		size += int64(len(lines[i].Text)+len(lines[i].Level)) + record.LogLineOverhead
 	}
-	return l.state.schemaVersion >= schema.VersionCompactStorage &&
-		size <= min(maxInlineLogBytes, l.state.activeSettings.AttemptLogBytes/2) &&
+	return size <= min(maxInlineLogBytes, l.state.activeSettings.AttemptLogBytes/2) &&
 		size+record.StoredJobSize(j) <= maxJobBytesWithInlineLogs
 }
 
@@ -130,7 +128,7 @@ func (l attemptLogStore) deleteChunks(j *model.Job, i int) error {
 		l.state.tables.LogChunks.Remove(c.ID)
 	}
 	l.state.tables.LogHeads.Remove(key)
-	l.state.tables.StoredBytes.Add(h.Namespace, j.ID, -record.StoredLogSize(h))
+	l.state.tables.StoredBytes.Add(h.Namespace, -record.StoredLogSize(h))
 	return nil
 }
 

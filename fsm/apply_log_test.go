@@ -49,7 +49,7 @@ func TestAttemptLog(t *testing.T) {
 		}
 		rev := h.job(id).Rev
 		for i := range 10 {
-			h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(i*10+1, 10, 50)})
+			h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(i*10+1, 10, maxInlineLogBytes/100)})
 			if i == 4 {
 				h.reopen()
 			}

@@ -32,10 +32,8 @@ func (w *attemptLogWriter) save(j *model.Job) {
 	if w.linesAdded == 0 {
 		return
 	}
-	if stored := w.state.tables.StoredBytes; stored.Counts(j.ID) {
-		w.head.Namespace = j.Namespace
-		stored.Add(j.Namespace, j.ID, w.bytesAdded)
-	}
+	w.head.Namespace = j.Namespace
+	w.state.tables.StoredBytes.Add(j.Namespace, w.bytesAdded)
 	w.state.tables.LogHeads.Put(record.AttemptKey{Job: j.ID, Fence: w.attemptFence}, w.head)
 }
 

@@ -74,9 +74,7 @@ func (a *entryApplier) setNamespace(c *command.SetNamespace, r *command.Result) 
 	case old != nil:
 		next.CreatedAt, next.CreatedBy, next.CreatedAfterID, next.Retention = old.CreatedAt, old.CreatedBy, old.CreatedAfterID, old.Retention
 	default:
-		if a.enforcesRoles() {
-			next.CreatedAfterID = a.lastIssuedID
-		}
+		next.CreatedAfterID = a.lastIssuedID
 		n := 0
 		a.tables.Namespaces.Each(func(model.Key, *model.Namespace) { n++ })
 		if n >= maxNamespaces {
@@ -122,16 +120,12 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	tables.RemoveWhere(a.tables.Limits, func(x *model.Limit) bool { return x.Namespace == c.Name })
 	tables.RemoveWhere(a.tables.Twins, func(x *model.Twin) bool { return x.Namespace == c.Name })
 	tables.RemoveWhere(a.tables.Secrets, func(x *model.Secret) bool { return x.Namespace == c.Name })
-	if a.enforcesRoles() {
-		tables.RemoveInNamespace(a.tables.StickyKeys, c.Name)
-		tables.RemoveInNamespace(a.tables.RateLimitStates, c.Name)
-	}
+	tables.RemoveInNamespace(a.tables.StickyKeys, c.Name)
+	tables.RemoveInNamespace(a.tables.RateLimitStates, c.Name)
 	a.removeEnrollmentsInNamespace(c.Name)
 	a.removeRolesInNamespace(c.Name)
-	if a.recordsHistory() {
-		a.tables.History.RemoveNamespace(c.Name)
-		a.tables.ErrorGroups.RemoveNamespace(c.Name)
-	}
+	a.tables.History.RemoveNamespace(c.Name)
+	a.tables.ErrorGroups.RemoveNamespace(c.Name)
 	a.pausedLimitKeys = nil
 	a.removeQuotas(c.Name)
 	tables.RemoveInNamespace(a.tables.ResourceOwners, c.Name)

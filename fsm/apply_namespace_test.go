@@ -29,7 +29,7 @@ func (ha *harness) applyInNamespace(namespace string, c command.Command) command
 
 func TestNamespaces(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetNamespace{Name: "team-a", Description: "of team A"})
 	keyed := func() *command.Submit { return submitCommand(func(s *model.Spec) { s.IdempotencyKey = "once" }) }
 	here, there := h.applyInNamespace("", keyed()).Job, h.applyInNamespace("team-a", keyed()).Job
@@ -89,7 +89,7 @@ func TestNamespaces(t *testing.T) {
 
 func TestDeleteNamespace(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetNamespace{Name: "a"})
 	id := h.applyInNamespace("a", submitCommand(nil)).Job
 	h.applyInNamespace("a", nightlySchedule())
@@ -125,7 +125,7 @@ func TestDeleteNamespace(t *testing.T) {
 // keep firing, but its runs could not continue.
 func TestDeleteNamespace_workflow(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetNamespace{Name: "a"})
 	h.applyItems(command.Item{Namespace: "a", Command: &command.SetWorkflow{Name: "w", Source: []byte("workflow: w")}})
 	h.mustReject(&command.DeleteNamespace{Name: "a"}, "namespace_not_empty")
@@ -135,7 +135,7 @@ func TestDeleteNamespace_workflow(t *testing.T) {
 
 func TestRecreatedNamespaceHidesOldRunsAndBatches(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	start := func() job.ID {
 		h.applyInNamespace("a", &command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
 		return h.applyInNamespace("a", &command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: h.machine.Workflow(model.KeyOf("a", "w")).Version, Depth: 1}, IdempotencyKey: "k"}).Job

@@ -32,7 +32,7 @@ func (ha *harness) advanceOperationCommand(id job.ID, jobs ...job.ID) *command.A
 
 func TestOperation(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	var ids []job.ID
 	for range 6 {
 		ids = append(ids, h.mustApply(submitCommand(nil)).Job)
@@ -113,7 +113,7 @@ func TestOperation_actions(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			h := newHarnessWithLatestSchema(t)
+			h := newHarness(t, Config{})
 			j := h.jobInState(tt.in)
 			if tt.counts[2] > 0 {
 				j = h.job(h.mustApply(submitCommand(func(s *model.Spec) { s.ExpiresAt = h.now.Add(job.Hour) })).Job)
@@ -137,7 +137,7 @@ func TestOperation_actions(t *testing.T) {
 
 func TestOperationRejections(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustReject(&command.StartOperation{Action: 99}, "unknown_action")
 	h.mustReject(&command.StopOperation{Operation: 99}, "operation_not_found")
 	h.mustApply(&command.SetNamespace{Name: "team-a"})

@@ -21,8 +21,5 @@ func (a *entryApplier) setResourceOwner(c *command.SetResourceOwner) error {
 // removeOwner makes a resource unmanaged. Every deletion calls it, so that a resource that is later
 // created by hand with the same name is not pruned.
 func (a *entryApplier) removeOwner(kind, namespace, name string) {
-	key := ownerKey(kind, namespace, name)
-	if row, _ := a.tables.ResourceOwners.Peek(key); row != nil { // older schema versions have no table to delete from
-		a.tables.ResourceOwners.Remove(key)
-	}
+	a.tables.ResourceOwners.Remove(ownerKey(kind, namespace, name))
 }

@@ -52,9 +52,7 @@ func (a *entryApplier) pauseOrResumeJob(c *command.PauseJob, r *command.Result) 
 func (a *entryApplier) resumeJob(old *model.Job, detail string) {
 	j := new(*old)
 	j.Paused = nil
-	if a.recordsHistory() {
-		j.ResumedAt = a.now
-	}
+	j.ResumedAt = a.now
 	if j.ReadyAt != 0 && j.ReadyAt <= a.now {
 		j.State = job.Pending
 	}

@@ -6,7 +6,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/query"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -39,7 +38,6 @@ func TestPauseJob(t *testing.T) {
 	begin := func(t *testing.T) (h *harness, first, second job.ID) {
 		t.Helper()
 		h = newHarness(t, Config{})
-		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 		return h, h.mustApply(submitCommand(nil)).Job, h.mustApply(submitCommand(nil)).Job
 	}
 
@@ -124,7 +122,7 @@ func TestPauseJob(t *testing.T) {
 
 func TestSnoozedJob(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	id := h.mustApply(submitCommand(nil)).Job
 	f := h.dispatch(id)
 	at := h.now + 60_000

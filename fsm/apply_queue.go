@@ -8,16 +8,12 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // pauseOrResumeQueue pauses or resumes a queue.
 func (a *entryApplier) pauseOrResumeQueue(c *command.PauseQueue) error {
 	key := a.namespacedKey(c.Queue)
-	// Reject a request to resume a queue that does not exist. Nodes that predate
-	// schema.VersionSettings create the queue instead. Until the cluster has migrated to that
-	// version, this node must create the queue too, so that all nodes reach the same state.
-	if !c.Paused && a.schemaVersion >= schema.VersionSettings {
+	if !c.Paused {
 		if _, ok := a.tables.Queues.Get(key); !ok {
 			return reject(errNoQueue(c.Queue))
 		}

@@ -73,7 +73,7 @@ func TestDeleteQueue(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			h := newHarnessWithLatestSchema(t)
+			h := newHarness(t, Config{})
 			tt.fill(h)
 			if tt.want != "" {
 				e := h.mustReject(&command.DeleteQueue{Queue: "mail"}, "queue_not_empty")
@@ -94,13 +94,8 @@ func TestDeleteQueue(t *testing.T) {
 			h.mustReject(&command.PauseQueue{Queue: "mail"}, "queue_not_found")
 		})
 	}
-	t.Run("is rejected on an old schema", func(t *testing.T) {
-		h := newHarness(t, Config{})
-		h.submitToMailQueue(nil)
-		h.mustReject(&command.DeleteQueue{Queue: "mail"}, "schema_too_old")
-	})
 	t.Run("emits an event", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		h.mustApply(&command.PauseQueue{Queue: "mail", Paused: true})
 		h.mustApply(&command.DeleteQueue{Queue: "mail"})
 		events := allFeedEvents(t, h.machine)
@@ -109,7 +104,7 @@ func TestDeleteQueue(t *testing.T) {
 		}
 	})
 	t.Run("a repeated request replays the first result", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		h.mustApply(&command.PauseQueue{Queue: "mail", Paused: true})
 		item := command.Item{Request: command.NewIdempotentRequest("r", []byte("remove")), Command: &command.DeleteQueue{Queue: "mail"}}
 		for range 2 {
@@ -123,7 +118,7 @@ func TestDeleteQueue(t *testing.T) {
 func TestRemovedQueue(t *testing.T) {
 	t.Parallel()
 	t.Run("finished jobs are counted until they are deleted", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		kept, other := h.submitToMailQueue(nil), h.submitToMailQueue(nil)
 		h.dispatchAndFinish(kept, job.OutcomeCompleted, job.Completed)
 		h.dispatchAndFinish(other, job.OutcomeCompleted, job.Completed)
@@ -159,7 +154,7 @@ func TestRemovedQueue(t *testing.T) {
 	}
 	for name, do := range revive {
 		t.Run(name+" recreates the queue", func(t *testing.T) {
-			h := newHarnessWithLatestSchema(t)
+			h := newHarness(t, Config{})
 			id := h.submitToMailQueue(nil)
 			h.mustApply(&command.Cancel{Job: id})
 			h.mustApply(&command.PauseQueue{Queue: "mail", Paused: true, Reason: "maintenance"})
@@ -175,7 +170,7 @@ func TestRemovedQueue(t *testing.T) {
 		})
 	}
 	t.Run("a pause recreates the queue", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		h.mustApply(&command.Cancel{Job: h.submitToMailQueue(nil)})
 		h.mustApply(&command.DeleteQueue{Queue: "mail"})
 		h.mustApply(&command.PauseQueue{Queue: "mail", Paused: true})
@@ -184,7 +179,7 @@ func TestRemovedQueue(t *testing.T) {
 		}
 	})
 	t.Run("within one entry", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		pause, remove := &command.PauseQueue{Queue: "mail", Paused: true}, &command.DeleteQueue{Queue: "mail"}
 		h.apply(pause, remove, pause, remove)
 		if n := h.queueRowCount(); n != 0 {
@@ -201,7 +196,7 @@ func TestRemovedQueue(t *testing.T) {
 		}
 	})
 	t.Run("the deletion survives a crash", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		h.dispatchAndFinish(h.submitToMailQueue(nil), job.OutcomeCompleted, job.Completed)
 		h.mustApply(&command.PauseQueue{Queue: "other", Paused: true})
 		h.flush()
@@ -231,7 +226,7 @@ func TestRemovedQueue(t *testing.T) {
 
 func TestResumeUnknownQueue(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	e := h.mustReject(&command.PauseQueue{Queue: "mail"}, "queue_not_found")
 	if e.Message != `queue "mail" not found` {
 		t.Errorf("wrong error message %q", e.Message)

@@ -62,7 +62,7 @@ func TestPendingJobsQuotaCoversEveryOrigin(t *testing.T) {
 
 func TestRunsQuota(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
 	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{UnfinishedRuns: 1}})
 	start := &command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1}}
@@ -76,7 +76,7 @@ func TestRunsQuota(t *testing.T) {
 
 func TestSubmissionRateQuota(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{SubmissionsPerMinute: 2}})
 	h.mustApply(submitCommand(nil))
 	h.mustApply(submitCommand(nil))
@@ -90,7 +90,7 @@ func TestSubmissionRateQuota(t *testing.T) {
 
 func TestAgentsQuotaLetsAgentsReconnect(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{Agents: 1}})
 	connect := func(id, session string) *command.SetAgent {
 		return &command.SetAgent{Agent: model.Agent{ID: id, Session: session, Status: job.AgentReady}}
@@ -119,7 +119,7 @@ func TestNamespacesShareCountLimits(t *testing.T) {
 	} {
 		t.Run(tt.code, func(t *testing.T) {
 			t.Parallel()
-			h := newHarnessWithLatestSchema(t)
+			h := newHarness(t, Config{})
 			h.mustApply(&command.SetNamespace{Name: "other"})
 			half := make([]command.Command, tt.limit/2-1)
 			for i := range half {
@@ -138,7 +138,7 @@ func TestNamespacesShareCountLimits(t *testing.T) {
 // A deleted row stays in memory until the next flush, and nodes flush at different times.
 func TestSharesEndAsSoonAsTheLastNamespaceIsDeleted(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetNamespace{Name: "other"})
 	start := &command.StartOperation{Action: job.BulkCancel}
 	for range job.MaxRunningOperations / 2 {
@@ -152,7 +152,7 @@ func TestSharesEndAsSoonAsTheLastNamespaceIsDeleted(t *testing.T) {
 
 func TestNamespacesShareTypeCountsAndErrorGroups(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetNamespace{Name: "other"})
 	half := make([]command.Command, tables.MaxCountedTypes/2)
 	for i := range half {
@@ -173,7 +173,7 @@ func TestNamespacesShareTypeCountsAndErrorGroups(t *testing.T) {
 
 func TestStickyKeysCountTowardResidentQuota(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{ResidentBytes: 5000}})
 	check := func(c command.Command) *job.Error {
 		return h.machine.CostEstimator().CheckResidentQuota(&command.Item{Command: c}, new(cost.ResidentGrowth))

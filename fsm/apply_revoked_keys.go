@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -16,9 +15,6 @@ const maxRevokedKeys = 10_000
 // key in its key file, so enrolling it again would also reactivate any stolen copy. If the list is
 // full, the namespace with the most entries loses its oldest one.
 func (a *entryApplier) recordRevokedKey(id, identity string) {
-	if a.schemaVersion < schema.VersionStoredBytes {
-		return
-	}
 	group, _, _ := strings.Cut(identity, "/") // "agent:NAMESPACE"
 	a.tables.RevokedKeys.Put(model.Key(id), &model.Token{ID: id, Identity: group, CreatedAt: a.now})
 	var all []*model.Token

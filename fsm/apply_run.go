@@ -68,18 +68,18 @@ func (a *entryApplier) requireRun(id job.ID) (*model.Run, error) {
 func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
 	key := record.RunIdempotencyKey(a.namespace, c.IdempotencyKey)
 	if c.IdempotencyKey != "" {
-		row, err := a.tables.IdempotencyAndDedupKeys.Get(context.Background(), key)
+		owner, err := a.tables.IdempotencyAndDedupKeys.Get(context.Background(), key)
 		if err != nil {
 			return err
 		}
-		if row != nil && !a.tables.InDeletedNamespace(a.namespace, row.JobOrRunID) {
-			if err := a.checkMayShareRunKey(c.IdempotencyKey, row.JobOrRunID); err != nil {
+		if owner.ID != 0 && !a.tables.InDeletedNamespace(a.namespace, owner.ID) {
+			if err := a.checkMayShareRunKey(c.IdempotencyKey, owner.ID); err != nil {
 				return err
 			}
-			if !row.MatchesBody(c.BodyHash) {
+			if !owner.MatchesBody(c.BodyHash) {
 				return reject(errIdempotencyKeyReused(c.IdempotencyKey))
 			}
-			r.Job, r.Existing = row.JobOrRunID, true
+			r.Job, r.Existing = owner.ID, true
 			return nil
 		}
 	}
@@ -112,10 +112,10 @@ func (a *entryApplier) claimRunKey(r *model.Run, bodyHash []byte) error {
 		return nil
 	}
 	key := record.RunIdempotencyKey(r.Namespace, r.IdempotencyKey)
-	row, err := a.tables.IdempotencyAndDedupKeys.Get(context.Background(), key)
+	owner, err := a.tables.IdempotencyAndDedupKeys.Get(context.Background(), key)
 	var old *model.Run
-	if row != nil {
-		old, err = a.findRun(row.JobOrRunID)
+	if owner.ID != 0 {
+		old, err = a.findRun(owner.ID)
 	}
 	if err != nil {
 		return err
@@ -125,7 +125,7 @@ func (a *entryApplier) claimRunKey(r *model.Run, bodyHash []byte) error {
 		next.IdempotencyKey = ""
 		a.storeRun(old, next)
 	}
-	a.tables.IdempotencyAndDedupKeys.Put(key, &record.KeyOwnerRow{JobOrRunID: r.ID, BodyHashOrExpiry: bodyHash})
+	a.tables.IdempotencyAndDedupKeys.Put(key, r.ID, bodyHash)
 	return nil
 }
 
@@ -203,7 +203,7 @@ func (a *entryApplier) storeRun(old, next *model.Run) {
 	a.countInChain(old, next)
 	a.countRetainingRun(old, next)
 	a.recordRunHistory(old, next)
-	a.tables.StoredBytes.Add(run.Namespace, run.ID, record.StoredRunSize(next)-record.StoredRunSize(old))
+	a.tables.StoredBytes.Add(run.Namespace, record.StoredRunSize(next)-record.StoredRunSize(old))
 	switch {
 	case next == nil:
 		a.tables.Runs.Remove(old.ID)
@@ -432,13 +432,11 @@ func (a *entryApplier) linkStepToJobOrRun(run *model.Run, find func(string) *mod
 // putRunItem stores an item of a run, or deletes it if item is nil. It updates run.ItemBytes, so run
 // must be a new version that has not been stored yet.
 func (a *entryApplier) putRunItem(run *model.Run, ref job.StepRef, item *model.RunItem) {
-	if a.tables.StoredBytes.Counts(run.ID) {
-		old, err := a.tables.RunItems.Get(context.Background(), ref)
-		if err != nil {
-			a.deferredReadErr = err
-		}
-		run.ItemBytes += record.StoredItemSize(item) - record.StoredItemSize(old)
+	old, err := a.tables.RunItems.Get(context.Background(), ref)
+	if err != nil {
+		a.deferredReadErr = err
 	}
+	run.ItemBytes += record.StoredItemSize(item) - record.StoredItemSize(old)
 	if item == nil {
 		a.tables.RunItems.Remove(ref)
 	} else {

@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/cost"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -19,7 +18,6 @@ const largeRunBytes = 1_000_000
 func startLargeRuns(t *testing.T, n int) (h *harness, ids []job.ID) {
 	t.Helper()
 	h = newHarness(t, Config{MaxJobCacheBytes: 1 << 20})
-	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("1")})
 	spec := model.RunSpec{Workflow: "w", Version: 1, Input: job.JSON(`"` + strings.Repeat("x", largeRunBytes) + `"`)}
 	for range n {

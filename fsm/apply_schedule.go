@@ -6,7 +6,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -63,9 +62,7 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) er
 	}
 	next.ScheduleSpec = c.Spec
 	a.adjustOutcomesForEdit(old, next)
-	if a.enforcesRoles() {
-		next.UpdatedBy, next.FormerTypes = a.actor, formerTypes(old, &c.Spec)
-	}
+	next.UpdatedBy, next.FormerTypes = a.actor, formerTypes(old, &c.Spec)
 	next.Rev, next.UpdatedAt = a.index, a.now
 	if next.Queued != 0 {
 		next.QueuedRun = c.QueuedRunSpec // a queued tick uses the new definition
@@ -134,7 +131,7 @@ func (a *entryApplier) pauseOrResumeSchedule(c *command.PauseSchedule) error {
 	} else {
 		next.PausedAt, next.PauseReason, next.PausedUntil, next.PausedBy = 0, "", 0, ""
 		next.LastResumedAt = a.leaderClock
-		if old.PausedUntil != 0 && a.schemaVersion >= schema.VersionResourceOwners {
+		if old.PausedUntil != 0 {
 			// The pause may have expired long ago, while there was no leader. Ticks after its expiry
 			// follow the catch-up policy.
 			next.LastResumedAt = min(a.leaderClock, max(old.PausedUntil, old.LastResumedAt))
@@ -209,7 +206,7 @@ func (a *entryApplier) updateScheduleOpenJobs(key model.Key, id job.ID, ended bo
 // count in s.Open is exact, but s.OpenJobs keeps only the latest job.MaxOpenJobs IDs.
 func (a *entryApplier) addOpenJobToSchedule(s *model.Schedule, id job.ID) {
 	if s.Open == 0 {
-		a.editOutcomes(s).OpenSince = a.leaderClock
+		editOutcomes(s).OpenSince = a.leaderClock
 	}
 	s.Open++
 	keep := s.OpenJobs

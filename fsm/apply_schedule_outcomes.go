@@ -6,7 +6,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -14,14 +13,10 @@ import (
 // The functions in this file maintain model.Schedule.Outcomes. They modify a copy of the schedule's
 // row, which the caller must store.
 
-// editOutcomes replaces s.Outcomes with a shallow copy and returns the copy. If the cluster version
-// is too old to store outcomes, changes to the returned value are discarded.
-func (a *entryApplier) editOutcomes(s *model.Schedule) *job.ScheduleOutcomes {
-	o := new(s.OutcomesOrZero())
-	if a.schemaVersion >= schema.VersionMonitoring {
-		s.Outcomes = o
-	}
-	return o
+// editOutcomes replaces s.Outcomes with a shallow copy and returns the copy.
+func editOutcomes(s *model.Schedule) *job.ScheduleOutcomes {
+	s.Outcomes = new(s.OutcomesOrZero())
+	return s.Outcomes
 }
 
 // recordJobResult records the result of a finished job that s created.
@@ -67,7 +62,7 @@ func (a *entryApplier) recordRejectedTick(s *model.Schedule, t *model.Tick) {
 
 func (a *entryApplier) recordScheduleResult(s *model.Schedule, r job.ScheduleResult, message string) {
 	r.PlannedAt = min(r.PlannedAt, a.leaderClock) // a time from a clock that was ahead would hide all later results
-	o := a.editOutcomes(s)
+	o := editOutcomes(s)
 	addScheduleResult(o, r, record.TruncateEventDetail(message))
 	if overlapsByDelay(s) { // such a schedule may always have unfinished jobs
 		clearOverrun(o)
@@ -160,7 +155,7 @@ func overlapsByDelay(s *model.Schedule) bool {
 }
 
 func (a *entryApplier) recordOverrun(s *model.Schedule, t *model.Tick) {
-	o := a.editOutcomes(s)
+	o := editOutcomes(s)
 	o.OverrunTicks += int64(t.Count)
 	o.OverrunSince, o.LastOverrun = cmp.Or(o.OverrunSince, t.Planned), min(max(t.Planned, t.Through), a.leaderClock)
 }
@@ -168,12 +163,10 @@ func (a *entryApplier) recordOverrun(s *model.Schedule, t *model.Tick) {
 func clearOverrun(o *job.ScheduleOutcomes) { o.OverrunTicks, o.OverrunSince, o.LastOverrun = 0, 0, 0 }
 
 func (a *entryApplier) recordMissedTicks(s *model.Schedule, t *model.Tick) {
-	o := a.editOutcomes(s)
+	o := editOutcomes(s)
 	o.MissedTicks += int64(t.Count)
 	o.MissedSince = cmp.Or(o.MissedSince, t.Planned)
-	if a.schemaVersion >= schema.VersionMonitoring {
-		s.LastMiss, s.LastMissAt = &model.Tick{Planned: t.Planned, Count: t.Count, Action: t.Action, Reason: record.TruncateEventDetail(t.Reason)}, a.leaderClock
-	}
+	s.LastMiss, s.LastMissAt = &model.Tick{Planned: t.Planned, Count: t.Count, Action: t.Action, Reason: record.TruncateEventDetail(t.Reason)}, a.leaderClock
 }
 
 // recordBlockedTick counts a duplicate or obsolete tick as missed, unless the result of one of the
@@ -189,7 +182,7 @@ func (a *entryApplier) recordBlockedTick(s *model.Schedule, t *model.Tick) {
 // it is for an earlier tick. For a manual run, planned is zero.
 func (a *entryApplier) recordScheduleStart(s *model.Schedule, id job.ID, planned job.Time) {
 	s.LastJob = id
-	if o := a.editOutcomes(s); planned == 0 || planned >= min(o.MissedSince, s.TickCursor) {
+	if o := editOutcomes(s); planned == 0 || planned >= min(o.MissedSince, s.TickCursor) {
 		o.MissedTicks, o.MissedSince = 0, 0
 	}
 }
@@ -199,7 +192,7 @@ func (a *entryApplier) adjustOutcomesForEdit(old, next *model.Schedule) {
 	if old == nil || old.Outcomes == nil {
 		return
 	}
-	o := a.editOutcomes(next)
+	o := editOutcomes(next)
 	if old.Overlap != next.Overlap || !slices.Equal(old.Expressions, next.Expressions) {
 		clearOverrun(o)
 	}

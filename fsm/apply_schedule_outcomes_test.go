@@ -7,7 +7,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -156,7 +155,6 @@ func TestScheduleCountsOverrunsAndMissedTicks(t *testing.T) {
 func TestRetriedRunHasNoScheduleDuration(t *testing.T) {
 	t.Parallel()
 	a := &entryApplier{state: new(state)}
-	a.schemaVersion = schema.VersionMonitoring
 	for retries, want := range []job.Duration{5, 0} {
 		var s model.Schedule
 		a.recordRunResult(&s, &model.Run{RunStatus: model.RunStatus{State: job.RunCompleted, StartedAt: 1, FinishedAt: 6, Retries: retries}})

@@ -8,14 +8,13 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/feed"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // harnessWithSchedule returns a harness with the latest schema and a schedule named "s".
 func harnessWithSchedule(t *testing.T, overlap job.OverlapPolicy) *harness {
 	t.Helper()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.setSchedule("s", overlap)
 	return h
 }
@@ -327,19 +326,14 @@ func TestScheduleTracksOpenJobs(t *testing.T) {
 
 func TestSetSchedule(t *testing.T) {
 	t.Parallel()
-	t.Run("is rejected on an old schema", func(t *testing.T) {
-		h := newHarness(t, Config{})
-		h.mustReject(&command.SetSchedule{Name: "s"}, "schema_too_old")
-		h.reopen()
-	})
 	t.Run("a revision mismatch is rejected", func(t *testing.T) {
 		h := harnessWithSchedule(t, job.OverlapAllow)
 		rev := h.scheduleRow("s").Rev
 		h.mustReject(&command.SetSchedule{Name: "s"}, "revision_conflict")
 		h.mustReject(&command.SetSchedule{Name: "s", ExpectedRev: rev + 1}, "revision_conflict")
 		h.mustReject(&command.SetSchedule{Name: "other", ExpectedRev: rev}, "schedule_not_found")
-		h.mustReject(&command.PauseSchedule{Name: "s", Paused: true, ExpectedRev: rev - 1}, "revision_conflict")
-		h.mustReject(&command.DeleteSchedule{Name: "s", ExpectedRev: rev - 1}, "revision_conflict")
+		h.mustReject(&command.PauseSchedule{Name: "s", Paused: true, ExpectedRev: rev + 1}, "revision_conflict")
+		h.mustReject(&command.DeleteSchedule{Name: "s", ExpectedRev: rev + 1}, "revision_conflict")
 		h.mustApply(&command.SetSchedule{Name: "s", ExpectedRev: rev})
 		h.mustReject(&command.SetSchedule{Name: "s", ExpectedRev: rev}, "revision_conflict")
 	})
@@ -436,7 +430,7 @@ func TestScheduleChangedToWorkflowCreatesNoJob(t *testing.T) {
 // most likely for a queued tick, which fires later.
 func TestScheduleDoesNotStartDeletedWorkflow(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
 	h.mustApply(&command.SetSchedule{Name: "s", TickCursor: h.now, Spec: model.ScheduleSpec{Expressions: []string{"@daily"}, Overlap: job.OverlapQueueOne, Workflow: "w"}})
 	h.mustApply(&command.DeleteWorkflow{Name: "w"})
@@ -459,18 +453,15 @@ func TestTimedPauseEnd(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name         string
-		version      int
 		resumeAfter  job.Duration
 		endsAtExpiry bool
 	}{
-		{"early resume", schema.VersionResourceOwners, job.Minute, false},
-		{"late resume", schema.VersionResourceOwners, 2 * job.Hour, true},
-		{"late resume at an older cluster version", schema.VersionResourceOwners - 1, 2 * job.Hour, false},
+		{"early resume", job.Minute, false},
+		{"late resume", 2 * job.Hour, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			h := newHarness(t, Config{})
-			h.mustApply(&command.Migrate{ToVersion: tt.version})
 			h.setSchedule("s", job.OverlapAllow)
 			until := h.now.Add(job.Hour)
 			h.mustApply(&command.PauseSchedule{Name: "s", Paused: true, Until: until})

@@ -27,13 +27,13 @@ func TestRestoreDoesNotReviveSecrets(t *testing.T) {
 			t.Errorf("got secrets %q, want %q", got, want)
 		}
 	}
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.InitCluster{ClusterID: "source"})
 	set(h, "A", "old")
 	set(h, "B", "old")
 
 	// A new cluster takes the secrets that it lacks, but only once.
-	other := newHarnessWithLatestSchema(t)
+	other := newHarness(t, Config{})
 	other.mustApply(&command.InitCluster{ClusterID: "other"})
 	other.mustApply(&command.SetIdentity{Name: "ann"})
 	set(other, "A", "own")

@@ -77,10 +77,6 @@ func TestSettings(t *testing.T) {
 			t.Errorf("got %+v", h.machine.Settings())
 		}
 	})
-	t.Run("settings are rejected on an old schema", func(t *testing.T) {
-		h := newHarness(t, Config{})
-		h.mustReject(set("max_lost", 2), "schema_too_old")
-	})
 }
 
 func TestLongestLease(t *testing.T) {

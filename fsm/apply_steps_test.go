@@ -19,7 +19,7 @@ type stepsFixture struct {
 func newStepsFixture(t *testing.T) stepsFixture {
 	t.Helper()
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	f := stepsFixture{h, h.mustApply(submitCommand(nil)).Job}
 	f.dispatch()
 	return f

@@ -191,17 +191,17 @@ func (a *entryApplier) findByIdempotencyKey(c *command.Submit) (job.ID, error) {
 	if key == "" {
 		return 0, nil
 	}
-	row, err := a.tables.IdempotencyAndDedupKeys.Get(context.Background(), a.namespacedKey(key))
-	if err != nil || row == nil {
+	owner, err := a.tables.IdempotencyAndDedupKeys.Get(context.Background(), a.namespacedKey(key))
+	if err != nil || owner.ID == 0 {
 		return 0, err
 	}
-	if err := a.checkMayShareKey(&c.Spec, row.JobOrRunID, "idempotency key"); err != nil {
+	if err := a.checkMayShareKey(&c.Spec, owner.ID, "idempotency key"); err != nil {
 		return 0, err
 	}
-	if !row.MatchesBody(c.BodyHash) {
+	if !owner.MatchesBody(c.BodyHash) {
 		return 0, reject(errIdempotencyKeyReused(key))
 	}
-	return row.JobOrRunID, a.checkExistingJobInBatch(c, row.JobOrRunID)
+	return owner.ID, a.checkExistingJobInBatch(c, owner.ID)
 }
 
 func errIdempotencyKeyReused(key string) *job.Error {
@@ -235,7 +235,7 @@ func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID, run *mod
 		j.Schedule, j.Tick = run.Schedule, run.Tick
 	}
 	if j.IdempotencyKey != "" {
-		a.tables.IdempotencyAndDedupKeys.Put(a.namespacedKey(j.IdempotencyKey), &record.KeyOwnerRow{JobOrRunID: j.ID, BodyHashOrExpiry: c.BodyHash})
+		a.tables.IdempotencyAndDedupKeys.Put(a.namespacedKey(j.IdempotencyKey), j.ID, c.BodyHash)
 	}
 	a.auditNewJob(j)
 	a.events.emitJob(job.JobSubmitted, j)

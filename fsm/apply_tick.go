@@ -205,9 +205,7 @@ func (a *entryApplier) startScheduledRun(s *model.Schedule, planned job.Time, sp
 	}
 	namespace, actor := a.namespace, a.actor
 	a.namespace = s.Namespace
-	if a.enforcesRoles() {
-		a.actor = s.ResponsibleIdentity()
-	}
+	a.actor = s.ResponsibleIdentity()
 	run := a.newRun(&own, "")
 	a.namespace, a.actor = namespace, actor
 	a.addInitiators(run, requestedBy, s.UpdatedBy)

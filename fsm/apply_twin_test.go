@@ -10,7 +10,7 @@ import (
 
 func TestTwins(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	patch := func(side model.TwinSide, text string, when command.Precondition) *command.ChangeTwin {
 		return &command.ChangeTwin{Agents: []model.Key{"a"}, Side: side, Patch: job.JSON(text), Precondition: when}
 	}

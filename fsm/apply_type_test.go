@@ -5,13 +5,12 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 func TestTypes(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	set := &command.SetJobType{Name: "email.send", Spec: job.TypeSpec{Description: "mail", Schema: job.JSON(`{"type":"object"}`)}}
 	if r := h.mustApply(set); r.Existing {
 		t.Error("Existing is true for a new type")
@@ -56,7 +55,7 @@ func TestTypes(t *testing.T) {
 
 func TestAPausedTypeIsNotDispatched(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	id := h.mustApply(submitCommand(nil)).Job
 	h.mustApply(&command.PauseJobType{Name: "email.send", Paused: true})
 	to := command.Assignment{Agent: "a", Session: "s", Node: "n"}
@@ -74,7 +73,7 @@ func TestAPausedTypeIsNotDispatched(t *testing.T) {
 // job type's defaults.
 func TestScheduledJobsUseTypeDefaults(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	s := nightlySchedule()
 	s.Spec.Template.Priority, s.Spec.Template.OmittedFields = 2, model.FieldQueue|model.FieldTimeout
 	h.mustApply(s)
@@ -91,8 +90,6 @@ func TestScheduledJobsUseTypeDefaults(t *testing.T) {
 func TestQueuePausedUntil(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
-	h.mustReject(&command.PauseQueue{Queue: "mail", Paused: true, Until: 5}, "schema_too_old")
-	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	until := h.now + 1000
 	h.mustApply(&command.SetRetention{Queue: "mail", Retention: &job.Retention{Completed: job.Hour}})
 	h.mustApply(&command.PauseQueue{Queue: "mail", Paused: true, Until: until})
@@ -109,7 +106,7 @@ func TestQueuePausedUntil(t *testing.T) {
 
 func TestSetRetention(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	keep := &job.Retention{Failed: job.Day}
 	h.mustReject(&command.SetRetention{Queue: "mail"}, "queue_not_found")
 	h.mustReject(&command.SetRetention{Retention: keep}, "default_namespace")

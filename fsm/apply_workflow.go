@@ -11,7 +11,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
@@ -69,10 +68,8 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 	if exceeded := a.checkStoredBytes(a.namespace, storageNewInput); exceeded != nil {
 		return reject(exceeded)
 	}
-	if a.schemaVersion >= schema.VersionStoredBytes {
-		next.VersionBytes += int64(len(c.Source))
-		a.tables.StoredBytes.AddToTotal(a.namespace, int64(len(c.Source)))
-	}
+	next.VersionBytes += int64(len(c.Source))
+	a.tables.StoredBytes.Add(a.namespace, int64(len(c.Source)))
 	model.AdvanceWorkflowVersion(next, int(a.activeSettings.RestoreIndex)) //nolint:gosec // see maxRestorableID
 	if !next.HasTriggers {
 		next.TriggerCursor = a.index // new triggers ignore events that occurred before this log entry
@@ -112,7 +109,7 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 	for v := old.Version; v > 0; v = old.VersionBefore(v) {
 		a.tables.WorkflowVersions.Remove(model.WorkflowVersionKey(old.Key(), v))
 	}
-	a.tables.StoredBytes.AddToTotal(old.Namespace, -old.VersionBytes)
+	a.tables.StoredBytes.Add(old.Namespace, -old.VersionBytes)
 	a.tables.Workflows.Remove(old.Key())
 	a.removeOwner("workflow", a.namespace, c.Name)
 	a.events.emit(job.WorkflowDeleted, old.Key(), "")

@@ -4,14 +4,12 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 func TestTriggerMemoryIsLimitedAcrossWorkflows(t *testing.T) {
 	t.Parallel()
 	const half = 1 << 20
 	h := newHarness(t, Config{MaxTriggerBytes: 2 * half})
-	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	set := func(name, source string, bytes int) *command.SetWorkflow {
 		return &command.SetWorkflow{Name: name, Source: []byte(source), HasTriggers: bytes > 0, TriggerMemoryBytes: bytes}
 	}

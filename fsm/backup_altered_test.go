@@ -17,7 +17,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/tinylib/msgp/msgp"
 )
@@ -200,8 +199,6 @@ func TestAlteredBackups(t *testing.T) {
 		{name: "missing log head", want: rejected, query: "DELETE FROM log_heads WHERE rowid_is_not_there"},
 		{name: "missing idempotency key", want: rejected, query: "DELETE FROM key_changes"},
 		{name: "renumbered key changes", want: rejected, query: "UPDATE key_changes SET last_change = last_change + 1000000"},
-		{name: "key is a blob", want: rejected, query: "INSERT INTO keys (key, job) VALUES (CAST('k1' AS BLOB), 1)"},
-		{name: "extra key", want: rejected, query: "INSERT INTO keys (key, job) VALUES ('more', 1)"},
 		{name: "schema row holds a blob", want: rejected, query: "PRAGMA writable_schema = ON; UPDATE sqlite_schema SET type = CAST(type AS BLOB) WHERE name = 'backup'"},
 		{name: "missing first row of the type counts", want: harmless, query: "DELETE FROM type_counts WHERE queue = ''"},
 		{name: "missing job", want: reported, query: "DELETE FROM jobs WHERE id = (SELECT max(id) FROM jobs)"},
@@ -215,7 +212,6 @@ func TestAlteredBackups(t *testing.T) {
 		{name: "segment with the wrong search words", want: rejected, query: "UPDATE segments SET words = x'01020304'"},
 		{name: "segment with the wrong due time", want: rejected, query: "UPDATE segments SET due = 1"},
 		{name: "job in both a segment and a row", want: rejected, query: "INSERT INTO jobs SELECT (SELECT id FROM segments), state, place, type, priority, ready_at, created_at, finished_at, expires_at, retention, agent, error_kind, tags, correlation_id, doc, schedule, keyed, batch, error_group, claims, payload_at FROM jobs ORDER BY state = 5 DESC LIMIT 1"},
-		{name: "row in the young table", want: rejected, query: "INSERT INTO young (id, doc) VALUES (1, x'0102')"},
 		{name: "missing queue", want: reported, query: "DELETE FROM queues WHERE name = 'queue-1'"},
 		{name: "request IDs with a future log index", want: rejected, query: "UPDATE requests SET idx = 1 << 40 WHERE idx = (SELECT max(idx) FROM requests)"},
 		{name: "request IDs with a negative log index", want: rejected, query: "UPDATE requests SET idx = -1 WHERE idx = (SELECT min(idx) FROM requests)"},
@@ -428,7 +424,7 @@ func putJob(t *testing.T, db *sql.DB, id int64, j *model.Job) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	columns := record.JobColumnsSQL(schema.NewestSupportedVersion)
+	columns := record.JobColumnsSQL
 	bound := make([]driver.NamedValue, strings.Count(columns, ",")+1)
 	record.BindJobColumns(bound, j, record.AppendChecksum(doc))
 	args := make([]any, len(bound))

@@ -15,7 +15,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/integrity"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workload"
@@ -58,7 +57,7 @@ func (ha *harness) logicalRows() (all []string) {
 
 func TestUptimeIsNotAChange(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	want := h.mustApply(submitCommand(nil)).Index
 	h.mustApply(&command.RecordUptime{})
 	if got := h.machine.LastChangeIndex(); got != want {
@@ -71,7 +70,7 @@ func TestUptimeIsNotAChange(t *testing.T) {
 
 func TestBackupOmitsDeletedPayloads(t *testing.T) {
 	t.Parallel()
-	h, content := newHarnessWithLatestSchema(t), workload.New(1)
+	h, content := newHarness(t, Config{}), workload.New(1)
 	var ids []job.ID
 	for range 12 { // enough for several freelist trunk pages
 		c := submitCommand(nil)
@@ -148,7 +147,7 @@ func TestBackup(t *testing.T) {
 		b.mustApply(submitCommand(nil))
 		lost := b.mustApply(submitCommand(nil)).Job
 		b.now += 1000
-		b.mustApply(&command.PauseQueue{Queue: "gone"})
+		b.mustApply(&command.PauseQueue{Queue: "gone", Paused: true})
 		restore(t, b, SnapshotMarker{Index: b.lastIndex + 1, Term: 1, ConfigurationIndex: 3, Configuration: []byte("conf")})
 		if _, err := b.machine.Job(t.Context(), lost); err == nil {
 			t.Errorf("job %d, created after the backup, survived the restore", lost)
@@ -395,7 +394,7 @@ func TestDamagedBackups(t *testing.T) {
 
 func TestPauseSchedules(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	for _, name := range []string{"active", "paused", "timed"} {
 		spec := model.ScheduleSpec{Expressions: []string{"@daily"}, Template: model.Template{Spec: model.Spec{Type: "echo"}}}
 		model.NormalizeScheduleSpec(&spec)
@@ -449,41 +448,33 @@ func TestRestoreResetsTime(t *testing.T) {
 // used a 40s lease. Agents may still hold 40s leases, so the restore must not lower LongestLease.
 func TestRestoreKeepsLongestLease(t *testing.T) {
 	t.Parallel()
-	for name, version := range map[string]int{"a backup with settings": schema.NewestSupportedVersion, "a backup from before settings existed": schema.VersionSettings - 1} {
-		t.Run(name, func(t *testing.T) {
-			from := newHarness(t, Config{})
-			from.mustApply(&command.Migrate{ToVersion: version})
-			if version >= schema.VersionSettings {
-				from.setSetting("lease", int64(3*job.Second))
-				from.mustApply(&command.ConfirmShorterLease{SettingsRev: from.machine.Settings().Rev})
-			}
-			from.mustApply(submitCommand(nil))
-			path := from.writeBackupFile()
-			h := newHarness(t, Config{})
-			h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
-			h.setSetting("lease", int64(40*job.Second))
-			h.setSetting("lease", int64(20*job.Second))
-			if _, err := h.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: 1000, Term: 1, Configuration: []byte("conf")}); err != nil {
-				t.Fatal(err)
-			}
-			h.lastIndex = 1000
-			before := h.machine.Settings().EffectiveSettings()
-			if before.LongestLease != 40*job.Second || before.Lease > 15*job.Second {
-				t.Errorf("got lease %s and longest lease %s, want at most 15s and 40s", before.Lease, before.LongestLease)
-			}
-			path = h.writeBackupFile()
-			info, err := backupfile.Verify(t.Context(), path)
-			if err == nil {
-				err = strictDryRunRestore(t.Context(), path, info)
-			}
-			if err != nil {
-				t.Error(err)
-			}
-			h.mustApply(&command.ConfirmShorterLease{SettingsRev: before.Rev})
-			if s := h.machine.Settings().EffectiveSettings(); s.LongestLease != s.Lease {
-				t.Errorf("the longest lease is still %s after ConfirmShorterLease", s.LongestLease)
-			}
-		})
+	from := newHarness(t, Config{})
+	from.setSetting("lease", int64(3*job.Second))
+	from.mustApply(&command.ConfirmShorterLease{SettingsRev: from.machine.Settings().Rev})
+	from.mustApply(submitCommand(nil))
+	path := from.writeBackupFile()
+	h := newHarness(t, Config{})
+	h.setSetting("lease", int64(40*job.Second))
+	h.setSetting("lease", int64(20*job.Second))
+	if _, err := h.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: 1000, Term: 1, Configuration: []byte("conf")}); err != nil {
+		t.Fatal(err)
+	}
+	h.lastIndex = 1000
+	before := h.machine.Settings().EffectiveSettings()
+	if before.LongestLease != 40*job.Second || before.Lease > 15*job.Second {
+		t.Errorf("got lease %s and longest lease %s, want at most 15s and 40s", before.Lease, before.LongestLease)
+	}
+	path = h.writeBackupFile()
+	info, err := backupfile.Verify(t.Context(), path)
+	if err == nil {
+		err = strictDryRunRestore(t.Context(), path, info)
+	}
+	if err != nil {
+		t.Error(err)
+	}
+	h.mustApply(&command.ConfirmShorterLease{SettingsRev: before.Rev})
+	if s := h.machine.Settings().EffectiveSettings(); s.LongestLease != s.Lease {
+		t.Errorf("the longest lease is still %s after ConfirmShorterLease", s.LongestLease)
 	}
 }
 
@@ -491,7 +482,7 @@ func TestRestoreKeepsLongestLease(t *testing.T) {
 // the backup. It checks that the restore suspends dispatching for the length of that job's lease.
 func TestRestoreWaitsForActiveLeases(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	path := h.writeBackupFile()
 	silent := func() job.Duration {
 		t.Helper()

@@ -10,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -80,7 +79,6 @@ func TestRowChecksums(t *testing.T) {
 	})
 	t.Run("a flipped bit in a segment is detected", func(t *testing.T) {
 		h := newHarness(t, Config{})
-		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 		id := h.submitAndCompleteJobs(segment.MinJobsPerSegment)[3]
 		h.close()
 		flipBit(t, firstGenerationDBPath(h.cfg.Dir), "segments")

@@ -68,6 +68,7 @@ type Config struct {
 	DiskReserve func() int64
 
 	migrations         []schema.Migration // for tests; nil means schema.Migrations()
+	noSegments         bool               // for tests; see tables.Config.NoSegments
 	maxRequestLogBytes int64              // for tests; limits the size of the stored request results
 }
 

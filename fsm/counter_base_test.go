@@ -48,7 +48,7 @@ func TestNextCounterBase(t *testing.T) {
 }
 
 func TestRecoveredInit(t *testing.T) {
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.InitCluster{ClusterID: "old"})
 	id := h.mustApply(submitCommand(nil)).Job
 	cursor := h.machine.Feed().LastEvent()
@@ -88,14 +88,14 @@ func TestRecoveredInit(t *testing.T) {
 }
 
 func TestRecoveryAndRestoreRecordOriginOfAttempts(t *testing.T) {
-	source := newHarnessWithLatestSchema(t)
+	source := newHarness(t, Config{})
 	source.mustApply(&command.InitCluster{ClusterID: "first"})
 	source.mustApply(&command.InitCluster{ClusterID: "recovered", PreviousClusterID: "first", AfterRecovery: true})
 	source.reopen()
 	if got := source.machine.Settings().FormerClusterIDs; !slices.Equal(got, []string{"first"}) {
 		t.Errorf("after the recovery: got former clusters %q, want first", got)
 	}
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.InitCluster{ClusterID: "target"})
 	restore := func(from *harness, index uint64) *model.SettingsRow {
 		t.Helper()

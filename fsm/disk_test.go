@@ -21,7 +21,7 @@ func (ha *harness) diskUsage() disk.DatabaseUsage {
 
 func TestShrinkReturnsFreePages(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	var ids []job.ID
 	for range 50 {
 		ids = append(ids, h.mustApply(submitCommand(func(s *model.Spec) { s.PayloadBytes = make([]byte, 128<<10) })).Job)
@@ -70,7 +70,7 @@ func (ha *harness) createBatchesWithLargeCallbacks(n int, gate job.ID) (jobs []j
 func TestCallbacksCountBeforeTheyAreCreated(t *testing.T) {
 	t.Parallel()
 	const n = 20
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	gate := h.mustApply(submitCommand(nil)).Job
 	jobs := h.createBatchesWithLargeCallbacks(n, gate)
 	promised := h.diskUsage().ProjectedBytes

@@ -5,7 +5,6 @@ import (
 
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/feed"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/chanutil"
 )
 
@@ -96,10 +95,8 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 		return nil, nil, 0, err
 	}
 	m.state.lastEntryTime = a.now
-	if a.schemaVersion >= schema.VersionDigest {
-		a.extendDigest(e, results)
-		m.digests.add(a.digest, a.terms)
-	}
+	a.extendDigest(e, results)
+	m.digests.add(a.digest, a.terms)
 	if id := a.clusterID; id != *m.clusterID.Load() {
 		m.clusterID.Store(&id)
 	}

@@ -41,7 +41,7 @@ func TestFitEntry(t *testing.T) {
 
 func TestFitEntryCountsRelatedJobs(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	const size = 2 * copyOfLargeRowBytes
 	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
 	debounce := &job.Debounce{Key: "k", Wait: job.Hour}
@@ -64,7 +64,7 @@ func TestFitEntryCountsRelatedJobs(t *testing.T) {
 
 func TestFitEntryCountsSharedJobsOnce(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	const size = 1_000_000
 	const fit = cost.MaxRelatedBytes / size
 	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
@@ -86,7 +86,7 @@ func TestFitEntryCountsSharedJobsOnce(t *testing.T) {
 
 func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	const size, sharing = 1_000_000, 3
 	const perEntry = maxUnlinkedBytes / size // the number of large dependencies that fit within one log entry's memory limit
 	root := h.mustApply(submitCommand(nil)).Job

@@ -12,7 +12,7 @@ import (
 
 func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	const size = 30 << 10
 	text := job.JSON(`{"a":"` + strings.Repeat("x", size) + `"}`)
 	spec := model.ScheduleSpec{Expressions: []string{"* * * * *"}, Template: model.Template{Spec: submitCommand(func(s *model.Spec) { s.Payload = text }).Spec}}

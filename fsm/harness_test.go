@@ -9,7 +9,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -91,13 +90,6 @@ func skipIfShort(t *testing.T) {
 	}
 }
 
-func newHarnessWithLatestSchema(t testing.TB) *harness {
-	t.Helper()
-	h := newHarness(t, Config{})
-	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
-	return h
-}
-
 func (ha *harness) open() {
 	ha.t.Helper()
 	m, err := Open(context.Background(), ha.cfg)
@@ -176,10 +168,9 @@ func (ha *harness) mustApply(c command.Command) command.Result {
 	return r
 }
 
-// setSetting migrates to the latest schema and changes a cluster setting.
+// setSetting changes a cluster setting.
 func (ha *harness) setSetting(name string, value int64) {
 	ha.t.Helper()
-	ha.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	ha.mustApply(&command.SetSettings{Set: []model.SettingValue{{Name: name, Value: value}}})
 }
 

@@ -23,7 +23,7 @@ func BenchmarkHistory(b *testing.B) {
 		doublings          float64 // the spread of the durations
 	}{{"sparse", 20, 1, 1}, {"busy", 20, 1000, 7}, {"worst", 92, 2000, 31}} {
 		b.Run(load.name, func(b *testing.B) {
-			h, rnd := newHarnessWithLatestSchema(b), rand.New(rand.NewPCG(1, 1))
+			h, rnd := newHarness(b, Config{}), rand.New(rand.NewPCG(1, 1))
 			var stats record.HistoryStats
 			for range load.samples {
 				d := job.Duration(8 * math.Exp2(rnd.Float64()*load.doublings))

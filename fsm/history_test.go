@@ -47,7 +47,7 @@ func (ha *harness) historyRowCount() (n int64) {
 
 func TestHistorySurvivesRestartsAndDeletedJobs(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	id := h.runTimedJob(job.Minute, job.OutcomeCompleted, job.Completed)
 	h.mustApply(&command.Delete{Jobs: []job.ID{id}})
 	h.flush()
@@ -80,8 +80,7 @@ func TestHistorySurvivesRestartsAndDeletedJobs(t *testing.T) {
 
 func TestHistoryDistinguishesIdleTimeFromOutages(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
-	created := h.now
+	h := newHarness(t, Config{})
 	commitAfter := func(d job.Duration, term uint64) job.Time {
 		h.now, h.lastIndex = h.now.Add(d), h.lastIndex+1
 		e := command.Entry{LeaderTime: h.now, Items: []command.Item{{Command: &command.RecordUptime{}}}}
@@ -94,6 +93,7 @@ func TestHistoryDistinguishesIdleTimeFromOutages(t *testing.T) {
 		}
 		return h.now
 	}
+	created := commitAfter(1, 1)
 	commitAfter(record.UptimeInterval, 1)
 	stopped := commitAfter(3*job.Second, 2) // a failover is not a gap
 	restarted := commitAfter(3*job.Minute, 3)
@@ -118,7 +118,7 @@ func TestHistoryDistinguishesIdleTimeFromOutages(t *testing.T) {
 
 func TestHistorySurvivesClockJump(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	for _, jump := range []job.Duration{0, 365 * job.Day, -365 * job.Day} {
 		h.now = h.now.Add(jump)
 		h.runTimedJob(job.Second, job.OutcomeCompleted, job.Completed)
@@ -132,7 +132,7 @@ func TestHistorySurvivesClockJump(t *testing.T) {
 
 func TestHistoryExpires(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	for i := range 400 {
 		h.now = h.now.Add(6 * job.Hour)
 		h.mustApply(submitCommand(nil))
@@ -164,7 +164,7 @@ func (ha *harness) wantSameHashAfterReplay() {
 
 func TestHistoryLimitsSeriesPerNamespace(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.now = record.StartOfStep(h.now, job.Day).Add(job.Day)
 	h.mustApply(&command.SetNamespace{Name: "quiet"})
 	const share = tables.MaxHistorySeries / 2
@@ -202,7 +202,7 @@ func TestHistoryLimitsSeriesPerNamespace(t *testing.T) {
 
 func TestDeletingNamespaceDeletesHistory(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetNamespace{Name: "n"})
 	apply := func(c command.Command) job.ID { return h.applyItems(command.Item{Namespace: "n", Command: c})[0].Job }
 	for range 3 {
@@ -223,7 +223,7 @@ func TestDeletingNamespaceDeletesHistory(t *testing.T) {
 
 func TestErrorGroupTrend(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	for i, hours := range []job.Duration{1, 100, 0, 0, 2} {
 		h.now = record.StartOfStep(h.now, job.Hour).Add(hours * job.Hour)
 		id := h.mustApply(submitCommand(func(s *model.Spec) { s.Queue = fmt.Sprint("q", i%2) })).Job
@@ -272,7 +272,7 @@ func TestRunTimeIncludesAllSegments(t *testing.T) {
 
 func TestPausedTimeIsNotWaitTime(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	id, other := h.mustApply(submitCommand(nil)).Job, h.mustApply(submitCommand(nil)).Job
 	h.mustApply(&command.PauseJob{Job: id, Paused: true})
 	h.now = h.now.Add(job.Hour)
@@ -290,7 +290,7 @@ func TestPausedTimeIsNotWaitTime(t *testing.T) {
 
 func TestLostAttemptIsNotWaitTime(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	id := h.mustApply(submitCommand(nil)).Job
 	h.dispatch(id)
 	h.now = h.now.Add(job.Hour)
@@ -305,7 +305,7 @@ func TestLostAttemptIsNotWaitTime(t *testing.T) {
 
 func TestHistoryCountsExpiredJobsAsFailed(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	id := h.mustApply(submitCommand(func(s *model.Spec) { s.ExpiresAt = h.now + 10 })).Job
 	h.now += 20
 	h.mustApply(&command.Expire{Job: id})
@@ -316,7 +316,7 @@ func TestHistoryCountsExpiredJobsAsFailed(t *testing.T) {
 
 func TestHistoryCompactionIsDeterministic(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.now = record.StartOfStep(h.now, job.Day).Add(job.Day)
 	for d := job.Duration(1); d < job.Minute; d += d/8 + 1 {
 		if h.runTimedJob(d, job.OutcomeCompleted, job.Completed); d > 40*job.Second {
@@ -334,7 +334,7 @@ func TestHistoryCompactionIsDeterministic(t *testing.T) {
 
 func TestErrorGroupSurvivesRedrive(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	fail := func(id job.ID) {
 		h.dispatch(id)
 		h.finishAttempt(id, job.OutcomeFailed, job.Failed, nil)

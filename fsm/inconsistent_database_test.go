@@ -21,12 +21,11 @@ func TestInconsistentDatabaseIsReported(t *testing.T) {
 	t.Parallel()
 	for _, change := range []string{
 		"DELETE FROM key_changes",
-		"INSERT INTO keys (key, job) VALUES ('k', 1)",
 		"UPDATE jobs SET tags = '|red|'",
 		"UPDATE segments SET types = '|x|'",
 	} {
 		t.Run(change, func(t *testing.T) {
-			h := newHarnessWithLatestSchema(t)
+			h := newHarness(t, Config{})
 			h.machine.cfg.OnDamage = func(err error) { t.Errorf("OnDamage was called, so the node would discard its database: %v", err) }
 			h.submitAndCompleteJobs(segment.MinJobsPerSegment)
 			h.mustApply(idempotentSubmit("k", "h"))

@@ -27,7 +27,7 @@ func (ha *harness) submitPayload(payload job.JSON) job.ID {
 
 func TestLargePayloadIsWrittenOnce(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	payload := randomJSONString(512 << 10)
 	id := h.submitPayload(payload)
 	change := func(c command.Command) command.Result {
@@ -52,7 +52,7 @@ func TestLargePayloadIsWrittenOnce(t *testing.T) {
 
 func TestLargePayloadFollowsItsJob(t *testing.T) {
 	t.Parallel()
-	h, ctx := newHarnessWithLatestSchema(t), t.Context()
+	h, ctx := newHarness(t, Config{}), t.Context()
 	wantRows := func(want int) {
 		t.Helper()
 		h.reopen()
@@ -95,7 +95,7 @@ func TestLargePayloadFollowsItsJob(t *testing.T) {
 
 func TestOnlyRandomPayloadsStaySeparateAfterCompaction(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	payloads := map[job.ID]job.JSON{}
 	for _, payload := range []job.JSON{randomJSONString(9000), job.JSON(`"` + strings.Repeat("text ", 2000) + `"`)} {
 		id := h.submitPayload(payload)
@@ -126,7 +126,7 @@ func TestOnlyRandomPayloadsStaySeparateAfterCompaction(t *testing.T) {
 
 func TestDamagedPayloadIsDetected(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	payload := make([]byte, 9000) // includes zero bytes and invalid UTF-8
 	rand.Read(payload[1:])
 	var ids [4]job.ID

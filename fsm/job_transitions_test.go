@@ -112,7 +112,7 @@ var actionsWithoutCommand = []model.JobAction{model.ActReplace, model.ActAbandon
 func TestJobStateTransitions(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	walked := 0
 	for _, s := range job.States {
 		for _, a := range model.JobActions {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // submitKeys submits a job for each key from first through last, and checks how many are new.
@@ -34,7 +33,7 @@ func (ha *harness) completeAndDelete(ids []job.ID) {
 	ha.mustApply(&command.Delete{Jobs: ids})
 }
 
-// TestKeysSurviveRecovery covers keys in the legacy table, in buckets and among the pending changes.
+// TestKeysSurviveRecovery covers keys in buckets and among the pending changes.
 func TestKeysSurviveRecovery(t *testing.T) {
 	t.Parallel()
 	for name, recoverFrom := range map[string]func(*testing.T, *harness) *harness{
@@ -57,13 +56,10 @@ func TestKeysSurviveRecovery(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			h := newHarness(t, Config{MaxKeyIndexBytes: 16 << 10})
-			h.mustApply(&command.Migrate{ToVersion: schema.VersionCompactStorage - 1})
-			legacy := h.submitKeys(1, 10, 10)
-			h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
-			indexed := h.submitKeys(11, 400, 390)
+			ids := h.submitKeys(1, 400, 400)
 			h.flush()
 			h.submitKeys(401, 410, 10)
-			h.completeAndDelete([]job.ID{legacy[9], indexed[0]})
+			h.completeAndDelete(ids[9:11])
 
 			h = recoverFrom(t, h)
 			h.lastIndex, _ = h.machine.AppliedPosition()
@@ -80,7 +76,7 @@ func TestKeysSurviveRecovery(t *testing.T) {
 
 func installOverOtherKeys(t *testing.T, path string, marker SnapshotMarker) *harness {
 	t.Helper()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.submitKeys(411, 420, 10)
 	if _, err := h.machine.InstallSnapshot(t.Context(), path, marker); err != nil {
 		t.Fatal(err)
@@ -88,16 +84,11 @@ func installOverOtherKeys(t *testing.T, path string, marker SnapshotMarker) *har
 	return h
 }
 
-func TestNewKeysNeedNoQueryOnceLegacyKeysAreGone(t *testing.T) {
+func TestNewKeysNeedNoQuery(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
-	legacy := h.submitKeys(1, 2, 2)
-	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
+	h.submitKeys(101, 200, 100)
 	h.reopen()
-	h.completeAndDelete(legacy)
-	if err := h.machine.flushNow(flushOptions{}); err != nil {
-		t.Fatal(err)
-	}
 	before := h.machine.keyReads()
 	h.submitKeys(1, 100, 100)
 	if n := h.machine.keyReads() - before; n != 0 {
@@ -109,7 +100,6 @@ func TestStateHashCoversKeysButNotTheirLayout(t *testing.T) {
 	t.Parallel()
 	hash := func(indexBytes int, body string) []byte {
 		h := newHarness(t, Config{MaxKeyIndexBytes: indexBytes})
-		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 		h.submitKeys(1, 300, 300)
 		h.mustApply(idempotentSubmit("k", body))
 		return h.verifyAndHash()

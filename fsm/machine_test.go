@@ -7,7 +7,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -69,7 +68,6 @@ func TestBackPressure(t *testing.T) {
 		}
 		h := &harness{t: t, machine: m, now: 1, stopFlusher: func() {}}
 		t.Cleanup(h.close)
-		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 		big := submitCommand(func(x *model.Spec) { x.Payload = make([]byte, 10_000) })
 		for range 50 {
 			h.mustApply(big)

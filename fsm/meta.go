@@ -32,10 +32,13 @@ func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, mar
 	if s.digest, s.terms, err = loadDigest(ctx, db); err != nil {
 		return nil, marker, 0, fmt.Errorf("load digest: %w", database.ExplainError(db.Path, err))
 	}
-	if len(s.terms) == 0 && s.schemaVersion >= schema.VersionDigest {
+	if len(s.terms) == 0 {
 		s.terms = newTermHistory(s.appliedIndex, s.appliedTerm)
 	}
-	limits := tables.Config{MaxCachedJobs: cfg.MaxCachedJobs, MaxJobCacheBytes: cfg.MaxJobCacheBytes, MaxLogCacheBytes: cfg.MaxLogCacheBytes, MaxKeyIndexBytes: cfg.MaxKeyIndexBytes}
+	limits := tables.Config{
+		MaxCachedJobs: cfg.MaxCachedJobs, MaxJobCacheBytes: cfg.MaxJobCacheBytes, MaxLogCacheBytes: cfg.MaxLogCacheBytes,
+		MaxKeyIndexBytes: cfg.MaxKeyIndexBytes, NoSegments: cfg.noSegments,
+	}
 	if s.tables, err = tables.Load(ctx, db, limits); err != nil {
 		return nil, marker, 0, err
 	}
@@ -81,9 +84,6 @@ func (f *flushBatch) writeMeta(tx *database.Tx, feedBytes int64) error {
 // writeDigest stores the digest, followed by the term history. Both must match the stored rows, so
 // tx must be the transaction that flushes the rows.
 func writeDigest(tx *database.Tx, d Digest, terms TermHistory) error {
-	if len(terms) == 0 {
-		return nil
-	}
 	doc, err := binary.Append(nil, binary.BigEndian, []uint64{d.Index, d.Term, d.Sum})
 	if err == nil {
 		doc, err = binary.Append(doc, binary.BigEndian, terms)
@@ -95,9 +95,6 @@ func writeDigest(tx *database.Tx, d Digest, terms TermHistory) error {
 }
 
 func loadDigest(ctx context.Context, db *database.DB) (d Digest, terms TermHistory, err error) {
-	if db.SchemaVersion() < schema.VersionDigest {
-		return d, nil, nil
-	}
 	var doc []byte
 	if err := db.LookupRow(ctx, "SELECT digest FROM meta", nil, &doc); err != nil || doc == nil {
 		return d, nil, err

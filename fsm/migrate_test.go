@@ -1,16 +1,13 @@
 package fsm
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/schema"
-	"github.com/orrery-io/orrery/internal/model"
 )
 
 // futureMigrations returns the real migrations followed by two that simulate a later release.
@@ -112,40 +109,4 @@ func TestMigrate(t *testing.T) {
 			t.Errorf("got applied index %d, version %d and job counts %v; want the state before the migration", index, version(h), h.machine.Stats().Jobs)
 		}
 	})
-}
-
-// TestMigrateWithConcurrentReaders runs queries continuously during a migration. A query built for
-// one schema version must never run against another.
-func TestMigrateWithConcurrentReaders(t *testing.T) {
-	t.Parallel()
-	for range 10 {
-		h := newHarness(t, Config{})
-		group := query.ReadyGroupOf(h.job(h.mustApply(submitCommand(nil)).Job))
-		h.flush()
-		done, failed := make(chan struct{}), make(chan error, 1)
-		go func() {
-			defer close(failed)
-			for {
-				_, _, jobs := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.JobFilter{Queues: []string{"default"}}, 0, 10)
-				_, ready := h.machine.Query().ReadyJobs(t.Context(), group, query.ReadyCursor{}, 10)
-				_, groups := readyGroups(t.Context(), h.machine)
-				ended := h.machine.Query().EachFinished(t.Context(), new(query.FinishedScan), h.now, func(*query.Finished) bool { return true })
-				if err := errors.Join(jobs, ready, groups, ended); err != nil {
-					failed <- err
-					return
-				}
-				select {
-				case <-done:
-					return
-				default:
-				}
-			}
-		}()
-		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
-		close(done)
-		if err := <-failed; err != nil {
-			t.Fatal(err)
-		}
-		h.close()
-	}
 }

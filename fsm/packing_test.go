@@ -15,7 +15,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/query"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workload"
 )
@@ -88,7 +87,6 @@ func TestStorageOverhead(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			h := newHarness(t, Config{MinFlushInterval: time.Hour}) // background flushes would make the sizes depend on timing
-			h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 			h.now = 1_800_000_000_000
 			empty := h.selectNumber(usedBytes + "NOT LIKE 'key%'")
 			g, rng := workload.New(1), rand.New(rand.NewPCG(1, 2))
@@ -122,11 +120,11 @@ func TestStorageOverhead(t *testing.T) {
 
 func TestInlineLogsReadLikeChunkedLogs(t *testing.T) {
 	t.Parallel()
-	c := &segmentComparison{t: t, withoutSegments: newHarness(t, Config{}), withSegments: newHarnessWithLatestSchema(t)}
-	old, h := c.withoutSegments, c.withSegments
-	old.mustApply(&command.Migrate{ToVersion: schema.VersionCompactStorage - 1})
+	c := &segmentComparison{t: t, withoutSegments: newHarness(t, Config{}), withSegments: newHarness(t, Config{})}
+	chunked, h := c.withoutSegments, c.withSegments
 	rng := rand.New(rand.NewPCG(1, 2))
-	id := c.apply(submitCommand(nil))[0].Job
+	id := h.mustApply(submitCommand(nil)).Job
+	chunked.mustApply(submitCommand(func(s *model.Spec) { s.Payload, s.PayloadBytes = nil, make([]byte, maxJobBytesWithInlineLogs) })) // too large for inline logs
 	for attempt := range job.MaxAttemptsKept + 3 {
 		fence := job.Fence(c.apply(&command.Dispatch{Job: id, Assign: testAssignment()})[0].Index)
 		var seq int64
@@ -148,14 +146,13 @@ func TestInlineLogsReadLikeChunkedLogs(t *testing.T) {
 		}
 		h.reopen()
 		for _, q := range []query.LogQuery{{AttemptNumber: -1}, {TailLines: 2}, {AfterSeq: 2, Limit: 3}} {
-			if !slices.Equal(h.readJobLog(id, q), old.readJobLog(id, q)) {
+			if !slices.Equal(h.readJobLog(id, q), chunked.readJobLog(id, q)) {
 				t.Fatalf("attempt %d: the logs differ for %+v", attempt+1, q)
 			}
 		}
 	}
-	const chunkBytes = "SELECT max(length(doc)) FROM log_chunks"
-	if got, plain := h.selectNumber(chunkBytes), old.selectNumber(chunkBytes); got > plain/4 {
-		t.Errorf("a chunk of %d bytes takes %d bytes, want it compressed", plain, got)
+	if got := h.selectNumber("SELECT max(length(doc)) FROM log_chunks"); got > 600 {
+		t.Errorf("a chunk with several 600-byte lines takes %d bytes, want it compressed", got)
 	}
 	h.checkRestorable()
 }
@@ -228,7 +225,7 @@ func TestPackedJobsOfSchedulesAndBatches(t *testing.T) {
 	t.Parallel()
 	var hashes [][]byte
 	for _, jobsPerFlush := range []int{5, 70} {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		batch, ids := h.runOwnedJobs(jobsPerFlush)
 		h.checkOwnedJobLists(batch, ids)
 		late := h.job(ids[150])
@@ -254,21 +251,6 @@ func TestPackedJobsOfSchedulesAndBatches(t *testing.T) {
 	}
 }
 
-func TestUpgradePacksExistingJobs(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t, Config{})
-	h.mustApply(&command.Migrate{ToVersion: schema.VersionCompactStorage - 1})
-	batch, ids := h.runOwnedJobs(70)
-	h.reopen()
-	h.mustApply(&command.Migrate{ToVersion: schema.VersionCompactStorage})
-	h.compactSegments()
-	if n := h.selectNumber("SELECT count(*) FROM jobs WHERE state = 5"); n != 0 {
-		t.Errorf("%d jobs are not packed", n)
-	}
-	h.checkOwnedJobLists(batch, ids)
-	h.checkRestorable()
-}
-
 func TestFinishedRowsAreCompressed(t *testing.T) {
 	t.Parallel()
 	text := strings.Repeat("needle in a haystack ", 5000)
@@ -276,7 +258,7 @@ func TestFinishedRowsAreCompressed(t *testing.T) {
 		{Outcome: job.OutcomeCompleted, NextState: job.Completed, ResultBytes: []byte(text)},
 		{Outcome: job.OutcomeFailed, NextState: job.Failed, Error: &job.Failure{Kind: "error", Stack: text}},
 	} {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		id := h.mustApply(submitCommand(nil)).Job
 		finish.Job, finish.Fence = id, h.dispatch(id)
 		h.mustApply(&finish)

@@ -15,7 +15,7 @@ import (
 
 func TestOperationOnDuplicateJobs(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	var ids []job.ID
 	for range 2 {
 		id := h.mustApply(uniqueSubmit("a", nil)).Job
@@ -37,7 +37,7 @@ func TestOperationOnDuplicateJobs(t *testing.T) {
 
 func TestReplaceKeepsJobIdentity(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	on := h.mustApply(submitCommand(nil)).Job
 	first := h.mustApply(submitCommand(func(s *model.Spec) {
 		s.Unique = &model.Unique{Digest: "a", Period: job.Hour}
@@ -66,7 +66,7 @@ func TestReplaceKeepsJobIdentity(t *testing.T) {
 // payload cannot be replaced until the collection has ended.
 func TestEditCollectingJob(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	c := submitCommand(func(s *model.Spec) { s.Collect = &job.Collect{Max: 2, Wait: job.Hour} })
 	id := h.mustApply(c).Job
 	h.mustReject(&command.EditJob{Job: id, Change: job.JobChange{PayloadBytes: []byte{1}}}, "job_collecting")
@@ -85,7 +85,7 @@ func TestEditCollectingJob(t *testing.T) {
 // at the time the callback job is created.
 func TestCallbackUsesTypeDefaults(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	c := &command.CreateBatch{KeepOpen: true, Spec: model.BatchSpec{OnComplete: callbackTemplate("report")}}
 	c.Spec.OnComplete.OmittedFields = model.FieldQueue
 	id := h.mustApply(c).Job
@@ -101,7 +101,7 @@ func TestCallbackUsesTypeDefaults(t *testing.T) {
 // must take several log entries, because each entry may process only a limited number of bytes.
 func TestNotifyLargeDependents(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	on := h.mustApply(submitCommand(nil)).Job
 	const size, n = 512 << 10, 40
 	for range n {
@@ -124,20 +124,4 @@ func TestNotifyLargeDependents(t *testing.T) {
 		t.Errorf("got %d ready jobs, want all of them after several entries", got)
 	}
 	h.checkConsistency()
-}
-
-// TestRateChargesOnOldSchema checks that a dispatch stores no rate limit state while the cluster is
-// on an old schema. An upgraded leader may propose rate charges before the migration. Older nodes
-// would ignore those charges, so upgraded nodes must ignore them too.
-func TestRateChargesOnOldSchema(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t, Config{})
-	id := h.mustApply(submitCommand(nil)).Job
-	to := testAssignment()
-	to.RateCharges = []command.RateLimitUpdate{{Key: "k", DelayMicros: 5}}
-	h.mustApply(&command.Dispatch{Job: id, Assign: to})
-	h.flush()
-	if h.machine.RateLimiter("k").NextStartMicros != 0 {
-		t.Error("rate limit state was stored, which older nodes would not do")
-	}
 }

@@ -118,7 +118,7 @@ func TestTimeNeverGoesBack(t *testing.T) {
 		t.Errorf("job %d was created at %d, want the same time as the earlier job %d (%d)", again, got, id, first)
 	}
 	h.now += 5000
-	h.mustApply(&command.PauseQueue{Queue: "q"})
+	h.mustApply(&command.PauseQueue{Queue: "q", Paused: true})
 	if got := h.machine.LastEntryTime(); got != h.now || got <= first {
 		t.Errorf("got last entry time %v, want the leader's current time", got)
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -148,7 +147,7 @@ func TestDeadLetterGroups(t *testing.T) {
 	}
 	h.flush()
 	all, err := h.machine.Query().DeadLetterGroups(t.Context(), model.JobFilter{}, 0)
-	if err != nil || len(all.Groups) != 3 || all.Total != 9 || all.TotalIsLowerBound || all.ScannedJobCount != 9 {
+	if err != nil || len(all.Groups) != 3 || all.Total != 9 || all.TotalIsLowerBound || all.ScannedJobCount != 0 {
 		t.Fatalf("DeadLetterGroups = %+v, %v; want 9 jobs in 3 groups", all, err)
 	}
 	groups := all.Groups
@@ -318,7 +317,6 @@ func TestExpiringJobs(t *testing.T) {
 func TestActiveAndEndedJobs(t *testing.T) {
 	t.Parallel()
 	h := harnessWithMixedJobs(t)
-	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	var active, ended []job.ID
 	for id := job.ID(1); id <= 28; id++ {
 		switch s := h.job(id).State; {
@@ -377,7 +375,7 @@ func TestQueueCountersMatchRows(t *testing.T) {
 		for _, q := range h.machine.Queues() {
 			for _, s := range job.States {
 				var n int64
-				err := h.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT count(*) FROM jobs WHERE queue = ? AND state = ?", q.Name, s).Scan(&n)
+				err := h.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT count(*) FROM jobs WHERE place = ? || ' ' || type AND state = ?", q.Name, s).Scan(&n)
 				if err != nil || n != q.CountsByState[s] {
 					t.Errorf("queue %s has %d rows in state %s, but its counter is %d (error %v)", q.Name, n, s, q.CountsByState[s], err)
 				}
@@ -394,25 +392,18 @@ func TestQueueCountersMatchRows(t *testing.T) {
 // TestColumnsMatchDocuments checks that the columns of every job match its encoded document.
 func TestColumnsMatchDocuments(t *testing.T) {
 	t.Parallel()
-	for _, version := range []int{1, schema.VersionSchedules, schema.NewestSupportedVersion} {
-		t.Run(fmt.Sprint("schema ", version), func(t *testing.T) {
-			h := harnessWithMixedJobs(t)
-			h.mustApply(&command.Migrate{ToVersion: version})
-			if version >= schema.VersionSchedules {
-				h.mustApply(&command.SetSchedule{Name: "nightly", Spec: model.ScheduleSpec{Expressions: []string{"@daily"}, Template: model.Template{Spec: submitCommand(nil).Spec}}})
-				h.mustApply(&command.TriggerSchedule{Schedule: "nightly", BackfillTimes: []job.Time{5, 6}})
-				h.mustApply(&command.TriggerSchedule{Schedule: "nightly"})
-			}
-			h.flush()
-			checkColumnsMatchDocuments(t, h, 28+3*min(version-1, 1))
-		})
-	}
+	h := harnessWithMixedJobs(t)
+	h.mustApply(&command.SetSchedule{Name: "nightly", Spec: model.ScheduleSpec{Expressions: []string{"@daily"}, Template: model.Template{Spec: submitCommand(nil).Spec}}})
+	h.mustApply(&command.TriggerSchedule{Schedule: "nightly", BackfillTimes: []job.Time{5, 6}})
+	h.mustApply(&command.TriggerSchedule{Schedule: "nightly"})
+	h.flush()
+	checkColumnsMatchDocuments(t, h, 31)
 }
 
 func checkColumnsMatchDocuments(t *testing.T, h *harness, rows int) {
 	t.Helper()
-	n, jobColumns := 0, strings.Count(record.JobColumnsSQL(h.machine.SchemaVersion()), ",")+1
-	err := h.machine.liveStore.DB.ForEachRow(t.Context(), "SELECT "+record.JobColumnsSQL(h.machine.SchemaVersion())+" FROM jobs ORDER BY id", func(r database.RowScanner) error {
+	n, jobColumns := 0, strings.Count(record.JobColumnsSQL, ",")+1
+	err := h.machine.liveStore.DB.ForEachRow(t.Context(), "SELECT "+record.JobColumnsSQL+" FROM jobs ORDER BY id", func(r database.RowScanner) error {
 		n++
 		got := make([]any, jobColumns)
 		to := make([]any, jobColumns)
@@ -459,7 +450,6 @@ func TestListJobsBySchedule(t *testing.T) {
 	if n, err := h.machine.Query().CountJobs(t.Context(), model.JobFilter{Schedules: []string{"a"}}); n != 0 || err != nil {
 		t.Errorf("on a schema without schedules: CountJobs = %d, %v; want 0", n, err)
 	}
-	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	created := map[string][]job.ID{}
 	for _, name := range []string{"a", "b", "c"} {
 		h.mustApply(&command.SetSchedule{Name: name, Spec: model.ScheduleSpec{Expressions: []string{"@daily"}, Template: model.Template{Spec: submitCommand(nil).Spec}}})

@@ -64,7 +64,7 @@ func TestEveryCommandAndTableHasAQuotaBound(t *testing.T) {
 
 func TestStoredBytesQuotaRejectsNewInputForExistingWork(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
 	h.mustApply(&command.SetSchedule{Name: "s", Spec: model.ScheduleSpec{Agent: "edge", Template: model.Template{Spec: submitCommand(nil).Spec}}})
 	replace := func(payload job.JSON) command.Command {
@@ -110,7 +110,7 @@ func TestStoredBytesQuotaRejectsNewInputForExistingWork(t *testing.T) {
 
 func TestStoredBytesQuotaNeverDiscardsProgress(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	id := h.mustApply(submitCommand(func(s *model.Spec) { s.Payload, s.PayloadBytes = nil, make([]byte, storageHeadroomBytes) })).Job
 	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 1}})
 	fence := h.dispatch(id)
@@ -132,7 +132,7 @@ func TestStoredBytesQuotaNeverDiscardsProgress(t *testing.T) {
 func TestEndedOperationsStayWithinResidentQuota(t *testing.T) {
 	t.Parallel()
 	const quota = 500_000
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetNamespace{Name: "other"})
 	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{ResidentBytes: quota}})
 	end := func(namespace string) model.Key {
@@ -157,7 +157,7 @@ func TestEndedOperationsStayWithinResidentQuota(t *testing.T) {
 
 func TestResidentQuotaCountsAllRowsOfAProposal(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{ResidentBytes: 4000}})
 	for name, set := range map[string]func(*model.Spec, string){
 		"queues": func(s *model.Spec, key string) { s.Queue = key },
@@ -215,7 +215,7 @@ func TestAuditShowsQuotas(t *testing.T) {
 
 func TestArtifactQuotaLimitsTinyArtifacts(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	upload := func(i int) command.Command {
 		return &command.StartUpload{Upload: fmt.Sprint("u", i), Digest: fmt.Sprintf("sha256:%064x", i), Size: 1, QuotaBytes: 150 << 10}
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -37,8 +36,7 @@ func (m *Machine) Queue(key model.Key) (record.QueueInfo, error) {
 }
 
 // JobCountsByQueueAndType returns a namespace's job counts for each combination of queue and job
-// type. These counters were added by a schema migration and do not include older jobs. Only the
-// per-queue counts include those jobs.
+// type.
 func (m *Machine) JobCountsByQueueAndType(namespace string) []record.JobTypeCounts {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
@@ -72,7 +70,7 @@ func (m *Machine) UptimeRecordDue(now job.Time, term uint64) bool {
 	defer m.liveStore.ApplyMu.Unlock()
 	p := m.liveStore.Tables.HistoryPeriods.Uptime()
 	current := p.Continues(now, term) && p.Term >= term && p.RestoreIndex == m.state.activeSettings.RestoreIndex
-	return m.state.recordsHistory() && (!current || now >= p.End.Add(record.UptimeInterval))
+	return !current || now >= p.End.Add(record.UptimeInterval)
 }
 
 // Job returns the newest version of a job, or job.ErrJobNotFound.
@@ -92,11 +90,11 @@ func (m *Machine) JobInMemory(id job.ID) *model.Job {
 func (m *Machine) HasIdempotencyKey(ctx context.Context, key model.Key) (bool, error) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	row, err := m.liveStore.Tables.IdempotencyAndDedupKeys.Get(ctx, key)
+	owner, err := m.liveStore.Tables.IdempotencyAndDedupKeys.Get(ctx, key)
 	if err != nil {
 		return false, m.liveStore.HandleReadError(err)
 	}
-	return row != nil, nil
+	return owner.ID != 0, nil
 }
 
 // LastLogLineSeq returns the sequence number of the last stored line of an attempt's log, or 0 if
@@ -273,9 +271,6 @@ func (m *Machine) Namespaces() []NamespaceInfo {
 
 // Batch returns the newest version of a batch, or job.ErrBatchNotFound.
 func (m *Machine) Batch(ctx context.Context, id job.ID) (*model.Batch, error) {
-	if m.SchemaVersion() < schema.VersionTypesBatchesLimits {
-		return nil, job.ErrBatchNotFound
-	}
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
 	b, err := m.liveStore.Tables.Batches.Get(ctx, id)
@@ -374,9 +369,6 @@ func (m *Machine) Workflows() []*model.Workflow {
 
 // WorkflowVersion returns one version of a workflow, or nil if it does not exist.
 func (m *Machine) WorkflowVersion(ctx context.Context, workflow model.Key, version int) (*model.WorkflowVersion, error) {
-	if m.SchemaVersion() < schema.VersionRuns {
-		return nil, nil //nolint:nilnil // nil means not found
-	}
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
 	v, err := m.liveStore.Tables.WorkflowVersions.Get(ctx, model.WorkflowVersionKey(workflow, version))
@@ -394,9 +386,6 @@ func (m *Machine) WorkflowVersionInMemory(workflow model.Key, version int) *mode
 
 // WorkflowRun returns the newest version of a run, or an error of kind job.NotFound.
 func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*model.Run, error) {
-	if m.SchemaVersion() < schema.VersionRuns {
-		return nil, ErrNoRun(id)
-	}
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
 	r, err := m.liveStore.Tables.Runs.Get(ctx, id)

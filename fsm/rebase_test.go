@@ -13,7 +13,7 @@ const testCounterBase = 1 << 42
 // restoreAtCounterBase restores a backup of h into a cluster with the given ID.
 func restoreAtCounterBase(t *testing.T, h *harness, clusterID string) *harness {
 	t.Helper()
-	target := newHarnessWithLatestSchema(t)
+	target := newHarness(t, Config{})
 	target.mustApply(&command.InitCluster{ClusterID: clusterID})
 	if _, err := target.machine.InstallSnapshot(t.Context(), h.writeBackupFile(), SnapshotMarker{Index: testCounterBase, Term: 1, Configuration: []byte("conf")}); err != nil {
 		t.Fatal(err)
@@ -36,7 +36,7 @@ func afterHistoryLoss(t *testing.T, setup func(*harness), check func(*testing.T,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h := newHarnessWithLatestSchema(t)
+			h := newHarness(t, Config{})
 			h.mustApply(&command.InitCluster{ClusterID: "source"})
 			setup(h)
 			check(t, lose(t, h))
@@ -111,7 +111,7 @@ func TestLocalScheduleMustBeConfirmedAfterHistoryLoss(t *testing.T) {
 
 func TestForeignRestoreRaisesRevisions(t *testing.T) {
 	t.Parallel()
-	source := newHarnessWithLatestSchema(t)
+	source := newHarness(t, Config{})
 	source.mustApply(&command.InitCluster{ClusterID: "source"})
 	source.mustApply(dailySchedule("s", ""))
 	source.mustApply(&command.SetJobType{Name: "t"})

@@ -12,10 +12,8 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/integrity"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
@@ -99,15 +97,8 @@ func TestReplicasConverge(t *testing.T) {
 			replica.reopenAndReplay()
 			third := newHarness(t, cfg(10))
 			g := newLogGenerator(seed, model)
-			if seed%4 == 3 { // start on an old schema and migrate partway through
-				model.mustApply(&command.Migrate{ToVersion: schema.VersionTypesBatchesLimits - 1})
-			} else {
-				model.setSetting("attempt_log_size", 20<<10)
-			}
+			model.setSetting("attempt_log_size", 20<<10)
 			for round := range 8 {
-				if round == 2 {
-					model.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
-				}
 				g.applyRandomEntries(50)
 				// The replica applies the entries in chunks and crashes at random. After a crash,
 				// it applies the unflushed entries again.

@@ -10,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -94,7 +93,7 @@ func TestRequestReplay(t *testing.T) {
 		}
 	})
 	t.Run("a request that was rejected as overloaded is applied when it is repeated", func(t *testing.T) {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		h.mustApply(submitCommand(nil))
 		dependent := func() *command.Submit {
 			return submitCommand(func(s *model.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{1}} })
@@ -368,7 +367,6 @@ func BenchmarkRequests(b *testing.B) {
 func TestRequestLogIsSharedAmongNamespaces(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{maxRequestLogBytes: 8000})
-	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	id := 0
 	// fill submits jobs until the request log rejects one, and checks the size that the log reaches.
 	fill := func(namespace, actor string, wantBytes int64) (accepted int) {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -51,7 +50,6 @@ func TestResidentMemoryFull(t *testing.T) {
 	if h.machine.CostEstimator().ResidentMemoryFull() {
 		t.Error("deleted agents still count toward the limit")
 	}
-	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	for i := range 60 {
 		h.mustApply(&command.SetNamespace{Name: fmt.Sprint("n", i), Description: strings.Repeat("x", 200)})
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/query"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -23,10 +22,9 @@ func (oneHourRules) JobRetention(model.Key, string, job.State) job.Duration { re
 func (oneHourRules) NamespaceRetention(string, job.State) job.Duration      { return job.Hour }
 func (oneHourRules) IdempotencyKeyLifetime() job.Duration                   { return job.Hour }
 
-func TestMigrationBuildsRetentionIndexes(t *testing.T) {
+func TestRetentionIndexes(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
-	h.mustApply(&command.Migrate{ToVersion: schema.VersionCompactStorage - 1})
 	digest := func(i int) model.Key { return model.Key(fmt.Sprintf("sha256:%064d", i)) }
 	artifacts := map[model.Key]bool{digest(0): true}
 	refer := func() job.JSON {
@@ -51,7 +49,6 @@ func TestMigrationBuildsRetentionIndexes(t *testing.T) {
 	}})
 	batch := h.mustApply(&command.CreateBatch{}).Job
 	h.flush()
-	h.mustApply(&command.Migrate{ToVersion: schema.VersionCompactStorage})
 	h.verifyAndHash()
 
 	ctx, rd, sweep := t.Context(), h.machine.Query(), &query.Sweep{Now: h.now.Add(job.Day), Rules: oneHourRules{}}
@@ -81,7 +78,7 @@ func TestMigrationBuildsRetentionIndexes(t *testing.T) {
 
 func TestArtifactReferencesDoNotAccumulate(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	check := func(when string, want int) {
 		t.Helper()
 		if got := h.selectNumber("SELECT count(*) FROM artifact_refs"); got != want {
@@ -107,7 +104,7 @@ func TestArtifactReferencesDoNotAccumulate(t *testing.T) {
 func TestWrongRetentionIndexesAreReported(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	digest := fmt.Sprintf("sha256:%064d", 1)
 	reference := job.JSON(`"` + digest + `"`)
 	h.submitAndCompleteJobs(40)

@@ -28,7 +28,7 @@ func rowTypes(t *testing.T) []reflect.Type {
 	// List these row types by hand. Their tables do not expose a row cache, so the
 	// loop below does not find them.
 	types := []reflect.Type{reflect.TypeFor[record.QueueInfo](), reflect.TypeFor[record.JobTypeCounts](), reflect.TypeFor[record.StoredBytesRow]()}
-	types = append(types, reflect.TypeFor[record.HistoryStats](), reflect.TypeFor[record.HistoryPeriod](), reflect.TypeFor[record.KeyOwnerRow]())
+	types = append(types, reflect.TypeFor[record.HistoryStats](), reflect.TypeFor[record.HistoryPeriod]())
 	for field := range reflect.TypeFor[tables.Set]().Fields() {
 		table := field.Type
 		if table.Kind() == reflect.Pointer {
@@ -173,7 +173,7 @@ func checkRoundTrip(t *testing.T, typ reflect.Type, seed uint64) {
 func TestEmptyValuesHashEquallyAfterRestart(t *testing.T) {
 	t.Parallel()
 	hash := func(restart bool) []byte {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		running, failed := h.mustApply(submitCommand(nil)).Job, h.mustApply(submitCommand(nil)).Job
 		h.dispatch(running)
 		h.dispatch(failed)

@@ -83,7 +83,7 @@ func checkDirtyRowsRoundTrip[K comparable, V any](t testing.TB, name string, tab
 func TestRunRowIsIdenticalAfterRestart(t *testing.T) {
 	t.Parallel()
 	ended := func(restart bool) []byte {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		id := h.mustApply(&command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
 		h.mustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})

@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -41,7 +40,6 @@ func TestSizesCountVariableFields(t *testing.T) {
 func TestLongInboxShortensStepResults(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
-	h.mustApply(&command.Migrate{ToVersion: schema.VersionRuns})
 	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 	id := h.mustApply(&command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
 	text := strings.Repeat("m", 4096)
@@ -69,7 +67,6 @@ func TestLongInboxShortensStepResults(t *testing.T) {
 func TestBacklogSpillsSmallOutputs(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
-	h.mustApply(&command.Migrate{ToVersion: schema.VersionRuns})
 	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 	id := h.mustApply(&command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
 	output := job.JSON(`"` + strings.Repeat("x", maxBacklogOutputBytes) + `"`)

@@ -230,7 +230,7 @@ func TestPoliciesKeepSavedProgress(t *testing.T) {
 	}
 	// The cases share one state machine, because opening one is slow. Each case uses its own
 	// deduplication keys, which it frees by deleting its jobs.
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	for _, tt := range tests {
 		for _, c := range halfFinishedCases {
 			if c.next.Terminal() != tt.isDead {
@@ -268,7 +268,7 @@ func (ha *harness) deleteJobsFrom(first job.ID) {
 
 func TestStoredSignalsStayWithTheJob(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	f := stepsFixture{h, h.mustApply(uniqueSubmit("a", nil)).Job}
 	replace := uniqueSubmit("a", withConflictPolicy(job.ConflictReplace))
 	f.signal("go", "1")

@@ -18,7 +18,7 @@ import (
 // rows and in segments. It also returns the jobs, newest first.
 func searchFixture(t *testing.T, n int) (h *harness, all []*model.Job) {
 	t.Helper()
-	h = newHarnessWithLatestSchema(t)
+	h = newHarness(t, Config{})
 	r := rand.New(rand.NewPCG(3, 4))
 	h.mustApply(&command.SetNamespace{Name: "team"})
 	h.mustApply(&command.SetSchedule{Name: "nightly", Spec: model.ScheduleSpec{Expressions: []string{"@daily"}, Template: model.Template{Spec: submitCommand(nil).Spec}}})
@@ -185,7 +185,7 @@ func (ha *harness) selectAllJobIDs(f model.JobFilter) (ids []job.ID) {
 
 func TestSearchSeesUnflushedChanges(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	for range 10 {
 		h.mustApply(submitCommand(nil))
 	}
@@ -229,7 +229,7 @@ func TestSearchReportsScannedCount(t *testing.T) {
 func TestSearchAcrossManyQueues(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	var want []job.ID
 	for i := range 3 * copyOfMaxIndexSeeks {
 		id := h.mustApply(submitCommand(func(s *model.Spec) { s.Queue, s.Type = fmt.Sprint("q", i), fmt.Sprint("t", i%2) })).Job
@@ -250,7 +250,7 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 		jobs, size int
 		complete   bool
 	}{"rows": {8, 500_000, false}, "segments": {1000, 3000, true}} {
-		h := newHarnessWithLatestSchema(t)
+		h := newHarness(t, Config{})
 		f := model.JobFilter{Text: strings.Repeat("a", 199) + "b"}
 		var submits, dispatches, ends []command.Command
 		for i := range tt.jobs {

@@ -14,7 +14,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
@@ -33,9 +32,7 @@ type segmentComparison struct {
 
 func newSegmentComparison(t *testing.T) *segmentComparison {
 	t.Helper()
-	c := &segmentComparison{t: t, rng: rand.New(rand.NewPCG(1, 2)), withoutSegments: newHarness(t, Config{}), withSegments: newHarness(t, Config{}), activeAttempts: map[job.ID]job.Fence{}}
-	c.withoutSegments.mustApply(&command.Migrate{ToVersion: schema.VersionSegments - 1})
-	c.withSegments.mustApply(&command.Migrate{ToVersion: schema.VersionSegments})
+	c := &segmentComparison{t: t, rng: rand.New(rand.NewPCG(1, 2)), withoutSegments: newHarness(t, Config{noSegments: true}), withSegments: newHarness(t, Config{}), activeAttempts: map[job.ID]job.Fence{}}
 	return c
 }
 
@@ -99,8 +96,7 @@ func (c *segmentComparison) runWorkload(n int) {
 		c.withSegments.flush()
 	}
 	// Give a few jobs their first log line. Some of these jobs may already be finished and packed
-	// into a segment. They must then leave the segment, because at this schema version segments
-	// cannot hold jobs with logs.
+	// into a segment, which must then be rewritten.
 	for range 5 {
 		id := c.waitingJobs[keep+c.rng.IntN(len(c.waitingJobs)-keep)]
 		c.apply(&command.AppendLog{Job: id, Fence: fence, Agent: testAssignment().Agent, Lines: []job.LogLine{{Seq: 1, Text: "late"}}})

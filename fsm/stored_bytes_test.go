@@ -6,7 +6,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -18,7 +17,7 @@ func (ha *harness) storedBytes(namespace string) int64 {
 
 func TestStoredBytesQuota(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetNamespace{Name: "other"})
 	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
 	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 30_000}})
@@ -69,7 +68,7 @@ func TestStoredBytesQuota(t *testing.T) {
 
 func TestStoredBytesFallWhenCompressedJobsAreDeleted(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	ids := make([]job.ID, 200)
 	var finish []command.Command
 	for i := range ids {
@@ -91,22 +90,9 @@ func TestStoredBytesFallWhenCompressedJobsAreDeleted(t *testing.T) {
 	h.verifyAndHash()
 }
 
-func TestStoredBytesOmitJobsFromBeforeTheMigration(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t, Config{})
-	old := h.mustApply(submitCommand(nil)).Job
-	h.mustApply(&command.Migrate{ToVersion: schema.VersionStoredBytes})
-	h.verifyAndHash()
-	h.reopen()
-	h.completeJob(old)
-	if got := h.storedBytes(""); got != 0 {
-		t.Errorf("got %d bytes, want 0", got)
-	}
-}
-
 func TestStoredBytesIncludeWorkflowVersions(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 15_000}})
 	h.mustApply(&command.SetWorkflow{Name: "w", Source: tenKilobytes})
 	h.mustApply(&command.SetWorkflow{Name: "w", Source: tenKilobytes[1:]})

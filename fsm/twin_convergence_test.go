@@ -12,7 +12,7 @@ import (
 func TestTwinConvergenceFollowsSessionsAndErrors(t *testing.T) {
 	t.Parallel()
 	const state = `{"mode":"day"}`
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	connect := func(session string, status job.AgentStatus) command.Command {
 		return &command.SetAgent{Agent: model.Agent{ID: "a", Session: session, Status: status}}
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -68,7 +67,7 @@ func (ha *harness) checkCountersMatchJobs() {
 
 func TestTypeCounts(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.mustApply(&command.SetNamespace{Name: "team-a"})
 	h.applyInNamespace("team-a", submitCommand(nil))
 	var all []job.ID
@@ -98,48 +97,9 @@ func TestTypeCounts(t *testing.T) {
 	})
 }
 
-// TestTypeCountsAfterMigration enables type counters on a database that already has jobs. Only new
-// jobs are counted.
-func TestTypeCountsAfterMigration(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t, Config{})
-	old := h.jobInState(job.Pending)
-	dead := h.jobInState(job.Failed)
-	h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
-	fresh := h.jobInState(job.Pending)
-	h.flush()
-	for range 2 {
-		if all := h.machine.JobCountsByQueueAndType(""); len(all) != 1 || all[0].CountsByState[job.Pending] != 1 {
-			t.Errorf("counted %+v", all)
-		}
-		if n, err := h.machine.Query().CountJobs(t.Context(), model.JobFilter{Types: []string{"email.send"}}); n != 3 || err != nil {
-			t.Errorf("CountJobs = %d, %v; want 3", n, err) // the counters exclude jobs from before the migration, so CountJobs must scan
-		}
-		groups, err := h.machine.Query().DeadLetterGroups(t.Context(), model.JobFilter{}, 0)
-		if err != nil || groups.Total != 1 || groups.ScannedJobCount != 1 {
-			t.Errorf("DeadLetterGroups = %+v, %v; want 1 job found by scanning", groups, err)
-		}
-		h.reopen()
-	}
-	h.mustApply(&command.Cancel{Job: old.ID})
-	h.mustApply(&command.Redrive{Jobs: []job.ID{dead.ID}})
-	h.mustApply(&command.Cancel{Job: fresh.ID})
-	if all := h.machine.JobCountsByQueueAndType(""); len(all) != 1 || all[0].CountsByState[job.Pending] != 0 || all[0].CountsByState[job.Cancelled] != 1 {
-		t.Errorf("counted %+v", all)
-	}
-	path := h.writeBackupFile()
-	info, err := backupfile.Verify(t.Context(), path)
-	if err == nil {
-		err = strictDryRunRestore(t.Context(), path, info)
-	}
-	if err != nil {
-		t.Error(err)
-	}
-}
-
 func TestRecentCounts(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	h.now = 1_700_000_000_000
 	end := func(n int, outcome job.Outcome, next job.State) {
 		for range n {
@@ -175,7 +135,7 @@ func TestRecentCounts(t *testing.T) {
 
 func TestErrorGroups(t *testing.T) {
 	t.Parallel()
-	h := newHarnessWithLatestSchema(t)
+	h := newHarness(t, Config{})
 	die := func(queue, kind, message string) job.ID {
 		id := h.mustApply(submitCommand(func(s *model.Spec) { s.Queue = queue })).Job
 		h.dispatch(id)

@@ -47,7 +47,6 @@ type stateMachineReader interface {
 	LocalSchedules() []*model.Schedule
 	Identity(name string) *model.Identity
 	AccessChanged() <-chan struct{}
-	SchemaVersion() int
 	WriteAmplificationBytes(it *command.Item) int
 }
 

@@ -22,7 +22,6 @@ type outcomePolicy struct {
 // outcomeStore is the part of the state machine that outcomePolicy reads.
 type outcomeStore interface {
 	Type(key model.Key) *model.Type
-	SchemaVersion() int
 }
 
 // finishFromResult converts an agent's result to the command that ends the attempt.
@@ -147,9 +146,6 @@ func (op *outcomePolicy) errorPolicyDelay(p *job.ErrorPolicy, att *attempt) job.
 	return jittered(delay, att.retryPolicy.NoJitter)
 }
 
-// snoozeSchemaVersion is the first schema version in which every node supports snoozed attempts.
-const snoozeSchemaVersion = 6
-
 // finishAsSnoozed returns a FinishAttempt command that delays the job and does not count as a failure.
 // Once a job has been snoozed maxSnoozes times, each further snooze does count as a failure. This
 // keeps a job from being delayed forever without anyone noticing.
@@ -159,9 +155,6 @@ func (op *outcomePolicy) finishAsSnoozed(att *attempt, outcome job.Outcome, fail
 		limitFailure := *failure
 		limitFailure.Message = textutil.ValidUTF8Prefix(fmt.Sprintf("the job was already snoozed %d times and max_snoozes is %d: %s", att.snoozeCount, op.maxSnoozes, failure.Message), maxFailureMessageBytes)
 		return op.retryOrFail(att, outcome, &limitFailure, false, wait)
-	}
-	if op.store.SchemaVersion() < snoozeSchemaVersion {
-		return op.retryOrFail(att, outcome, failure, false, wait)
 	}
 	fin := &command.FinishAttempt{
 		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeSnoozed, Error: failure,

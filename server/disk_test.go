@@ -40,7 +40,7 @@ func TestDiskBudget(t *testing.T) {
 	if _, err := n.client.Backup(ctx, requested, nil); err != nil {
 		t.Errorf("backup on a small, empty disk: %v", err)
 	}
-	backup := filepath.Join(n.dataDir, "backups", "orrery-20260101T000000Z.db")
+	backup := filepath.Join(n.dataDir, "backups", "orrery-20260101T000000Z.db.zst")
 	if err := os.MkdirAll(filepath.Dir(backup), 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,7 @@ type incident struct {
 	removeCause   func()            // set by provokeError, if the cause can be removed
 }
 
-const incidentBackupPath = "backups/orrery-20200101T000000Z.db"
+const incidentBackupPath = "backups/orrery-20200101T000000Z.db.zst"
 
 func newIncident(t *testing.T, nodes int) *incident {
 	t.Helper()

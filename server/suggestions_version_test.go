@@ -8,10 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/port"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/testenv"
@@ -109,35 +107,4 @@ func buildPatchedTestBinary(t *testing.T, file, content string) string {
 		t.Fatalf("go test -c: %v\n%s", err, out)
 	}
 	return binary
-}
-
-// TestSuggestionForLegacyJournal starts a node on a data directory that an older build left behind
-// when it crashed. That build used the legacy journal format, which has no salt. The test then
-// carries out the advice in the startup error.
-func TestSuggestionForLegacyJournal(t *testing.T) {
-	t.Parallel()
-	testenv.RequireLong(t, "builds an earlier commit")
-	const commit = "046d650"
-	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", commit).Run() != nil {
-		t.Skip("needs the git history")
-	}
-	in := &incident{t: t, nodes: newTestCluster(t).addNodes(1), ackedJobTypes: map[job.ID]string{}}
-	source, n := t.TempDir(), in.nodes[0]
-	in.runCommand("sh", "-c", `git -C .. archive "$0" | tar -x -C "$1" && go -C "$1" build -o orrery .`, commit, source)
-	runOld := func(stop syscall.Signal) {
-		cmd := exec.CommandContext(t.Context(), filepath.Join(source, "orrery"), "server", "--data", n.dataDir, "--http", n.httpAddr)
-		in.must(cmd.Start())
-		n.client = newClient(t, "http://"+n.httpAddr)
-		n.testCluster.eventually("the old version is ready", n.probeReadyz)
-		in.submit(n)
-		in.must(cmd.Process.Signal(stop))
-		_ = cmd.Wait()
-	}
-	runOld(syscall.SIGKILL)
-	if got := in.startExpectingError(n); !strings.Contains(got, "start that version once, stop it with SIGTERM, then start this version again") {
-		t.Fatalf("unexpected error: %s", got)
-	}
-	runOld(syscall.SIGTERM)
-	in.start(n)
-	in.checkRecovered()
 }

@@ -141,8 +141,7 @@ func (s *Service) Run(ctx context.Context) error {
 // directory is copied.
 const (
 	filePrefix     = "orrery-"
-	fileSuffix     = ".db"
-	zstdSuffix     = ".zst" // follows fileSuffix, except in the names of older, uncompressed backups
+	fileSuffix     = ".db.zst"
 	fileTimeLayout = "20060102T150405Z"
 )
 
@@ -160,7 +159,7 @@ func (s *Service) listBackups() ([]backupFile, error) {
 	var found []backupFile
 	for _, e := range entries {
 		text, ok := strings.CutPrefix(e.Name(), filePrefix)
-		text, suffix := strings.CutSuffix(strings.TrimSuffix(text, zstdSuffix), fileSuffix)
+		text, suffix := strings.CutSuffix(text, fileSuffix)
 		if !ok || !suffix {
 			continue
 		}
@@ -190,7 +189,7 @@ func (s *Service) createBackup(ctx context.Context) error {
 		return err
 	}
 	now := time.Now().UTC()
-	path := filepath.Join(s.cfg.Dir, filePrefix+now.Format(fileTimeLayout)+fileSuffix+zstdSuffix)
+	path := filepath.Join(s.cfg.Dir, filePrefix+now.Format(fileTimeLayout)+fileSuffix)
 	var written *writtenBackup
 	if s.cfg.LastChangeIndex != nil {
 		written = &writtenBackup{backupFile: backupFile{path, now.Truncate(time.Second)}, changeIndex: s.cfg.LastChangeIndex()}

@@ -62,7 +62,7 @@ func explainOpenError(path string, err error) error {
 	switch {
 	case errors.Is(err, bbolterrors.ErrTimeout):
 		return fmt.Errorf("another process uses the log %s; stop that process first", path)
-	case !isErrno && !errors.Is(err, errLegacyJournal):
+	case !isErrno:
 		return &CorruptionError{fmt.Errorf("the log %s is damaged (%w)", path, err)}
 	}
 	return withStorageHint(fmt.Errorf("open the log %s: %w", path, err))

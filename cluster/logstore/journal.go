@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -355,10 +354,7 @@ func (j *journal) invalidateAllRecords() error {
 	pages, prefix := make([]byte, 2*journalPageBytes), newSaltedChecksummer().magicAndSalt
 	copy(pages, prefix)
 	copy(pages[journalPageBytes:], prefix)
-	// Overwrite the first file last, in case the files still have the legacy format. In that
-	// format, the first file's header identifies the stale records of both files. The header must
-	// therefore stay intact until the second file's records are invalidated.
-	for _, f := range slices.Backward(j.files[:]) {
+	for _, f := range j.files {
 		if err := writeAtAndSync(f, pages, 0); err != nil {
 			return err
 		}

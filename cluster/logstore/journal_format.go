@@ -124,9 +124,6 @@ func appendRecord(b []byte, logs []*raft.Log) []byte {
 // never acknowledged. If entries are missing before a valid record, it returns an error. Such a gap
 // means that acknowledged entries were lost.
 func recoverEntries(files [2][]byte, last uint64) ([]*raft.Log, error) {
-	if err := checkLegacyJournal(files, last); err != nil {
-		return nil, err
-	}
 	var missing []*raft.Log
 	for _, file := range files {
 		logs, err := readValidJournalEntries(file)

@@ -3,7 +3,6 @@ package logstore
 import (
 	"bytes"
 	"errors"
-	"hash/crc32"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -12,17 +11,6 @@ import (
 
 	"github.com/hashicorp/raft"
 )
-
-// legacyRecord encodes a record in the unsalted format, padded to a page.
-func legacyRecord(magic string, seq uint64, logs []*raft.Log) []byte {
-	current := appendRecord(nil, logs)
-	body := current[recordHeaderBytes:][:byteOrder.Uint32(current[magicAndSaltBytes:])]
-	b := byteOrder.AppendUint64(append([]byte(magic), 0, 0, 0, 0), seq)
-	b = byteOrder.AppendUint32(byteOrder.AppendUint64(b, uint64(len(body))), uint32(len(logs)))
-	b = append(b, body...)
-	byteOrder.PutUint32(b[4:], crc32.Checksum(b[8:], crc32.MakeTable(crc32.Castagnoli)))
-	return append(b, make([]byte, journalPageBytes-len(b)%journalPageBytes)...)
-}
 
 func readJournal(t *testing.T, dir string) (files [2][]byte) {
 	t.Helper()
@@ -46,8 +34,7 @@ func writeJournal(t *testing.T, dir string, files [2][]byte) {
 
 // entryWithForgedRecords returns an entry whose payload imitates journal records, as a malicious
 // client's payload might. Each forged record is well formed and will start on a page boundary of
-// the journal. It has one of three forms: the legacy format, the current format with a guessed
-// salt, or the current format with one of staleSalts.
+// the journal. It has either a guessed salt or one of staleSalts.
 func entryWithForgedRecords(r *rand.Rand, j *journal, index, term uint64, staleSalts []saltedChecksummer, filler []byte) *raft.Log {
 	l := &raft.Log{Index: index, Term: term, Data: bytes.Repeat([]byte{0xff}, (2+r.IntN(4))*journalPageBytes)}
 	start := bytes.Index(appendRecord(nil, []*raft.Log{l}), l.Data)
@@ -57,12 +44,9 @@ func entryWithForgedRecords(r *rand.Rand, j *journal, index, term uint64, staleS
 	for page := journalPageBytes; page-start < len(l.Data); page += journalPageBytes {
 		forged := makeEntries(99, index+uint64(r.IntN(8)), index+8, 1)[:1]
 		record := appendRecord(nil, forged)
-		switch kind := r.IntN(3); {
-		case kind == 0:
-			record = legacyRecord(legacyRecordMagic, r.Uint64(), forged)
-		case kind == 1 && len(staleSalts) > 0:
+		if len(staleSalts) > 0 && r.IntN(2) == 0 {
 			staleSalts[r.IntN(len(staleSalts))].sealRecord(record, j.nextRecordOffset+int64(page))
-		default:
+		} else {
 			saltFromPrefix(append([]byte(journalMagic), make([]byte, 16)...)).sealRecord(record, j.nextRecordOffset+int64(page))
 		}
 		copy(l.Data[page-start:], record)
@@ -88,7 +72,7 @@ func simulateTornWrite(r *rand.Rand, before, after []byte) []byte {
 // must return all acknowledged entries. The only other entry that it may return is the one that was
 // being written during the crash.
 func FuzzJournalRecovery(f *testing.F) {
-	f.Add(uint64(1), []byte{1, 1, 2, 1, 2, 0, 4, 1, 2, 2, 5}, []byte(legacyRecordMagic))
+	f.Add(uint64(1), []byte{1, 1, 2, 1, 2, 0, 4, 1, 2, 2, 5}, []byte(journalMagic))
 	f.Add(uint64(2), []byte{1, 1, 3, 0, 4, 1, 2, 1, 3, 5, 0, 6, 4}, []byte(journalMagic))
 	r := rand.New(rand.NewPCG(1, 2))
 	for seed := range uint64(10) {
@@ -181,7 +165,6 @@ func FuzzJournalDecode(f *testing.F) {
 	newSaltedChecksummer().sealRecord(record, journalPageBytes)
 	f.Add(record[:200], 2)
 	f.Add(record[recordHeaderBytes:200], 1<<30)
-	f.Add(legacyRecord(legacyRecordMagic, 1, makeEntries(1, 1, 1, 10))[:200], 1)
 	f.Fuzz(func(_ *testing.T, data []byte, count int) {
 		_, _ = recoverEntries([2][]byte{data, append(make([]byte, journalPageBytes), data...)}, 0)
 		_, _ = decodeEntries(data, count)
@@ -217,44 +200,6 @@ func TestJournalSurvivesDamagedHeader(t *testing.T) {
 	j = openLog(t, dir)
 	defer j.crash(t)
 	j.assertEntries(t, makeEntries(1, 1, 4, 10))
-}
-
-func TestLegacyJournal(t *testing.T) {
-	record := func(seq, index uint64) []byte {
-		return legacyRecord(legacyRecordMagic, seq, makeEntries(1, index, index, 10))
-	}
-	for _, tt := range []struct {
-		name    string
-		floor   uint64
-		records [][]byte
-		want    error
-	}{
-		{"all entries are in the log", 0, [][]byte{record(1, 1), record(2, 2)}, nil},
-		{"an entry is only in the journal", 0, [][]byte{record(1, 2), record(2, 3)}, errLegacyJournal},
-		{"the entry was truncated", 3, [][]byte{record(1, 2), record(2, 3)}, nil},
-		{"a stale payload looks like a record", 0, [][]byte{record(1, 2), record(77, 3)}, nil},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			dir := t.TempDir()
-			j := openLog(t, dir)
-			mustStore(t, j, makeEntries(1, 1, 2, 10))
-			if err := j.Close(); err != nil {
-				t.Fatal(err)
-			}
-			files := [2][]byte{legacyRecord(legacyMinSequenceMagic, tt.floor, nil), append(make([]byte, journalPageBytes), slices.Concat(tt.records...)...)}
-			writeJournal(t, dir, files)
-			log, err := Open(dir)
-			if !errors.Is(err, tt.want) {
-				t.Fatalf("got %v, want %v", err, tt.want)
-			}
-			if err == nil {
-				defer log.Close()
-				log.(*journal).assertEntries(t, makeEntries(1, 1, 2, 10))
-			} else if got := readJournal(t, dir); !bytes.Equal(got[0], files[0]) || !bytes.Equal(got[1], files[1]) {
-				t.Error("the rejected journal was modified")
-			}
-		})
-	}
 }
 
 func TestLostJournalIsDetectedAfterCrash(t *testing.T) {

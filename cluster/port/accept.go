@@ -84,7 +84,7 @@ func (p *Port) serverHandshake(s *pendingHandshake) {
 func (p *Port) replyToHello(w *tcpConn, conn *tls.Conn, l *protocolListener, h hello, identity keyring.Peer) {
 	local := p.localHello()
 	if problem := incompatibilityReason(local, h); problem != "" {
-		local.RejectReason = incompatibleRejectReason(local)
+		local.RejectReason = rejectIncompatible
 		p.recordRejection(reasonIncompatible, errors.New(problem), w.RemoteAddr())
 		_ = writeHello(conn, local) // ignore the error; the connection is about to be closed
 		closeWriteAndDrain(w)

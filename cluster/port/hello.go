@@ -25,9 +25,8 @@ type hello struct {
 	NodeID    string `json:"node"`
 	ClusterID string `json:"cluster,omitempty"`
 	Version   string `json:"version,omitempty"`
-	// NodeProtocolVersion is the sender's NodeProtocol. It is omitted by builds that use protocol
-	// version 1.
-	NodeProtocolVersion int `json:"protocol,omitempty"`
+	// NodeProtocolVersion is the sender's NodeProtocol.
+	NodeProtocolVersion int `json:"protocol"`
 	// Address is the sender's advertised cluster address.
 	Address string `json:"address,omitempty"`
 	// StartedUnixNano is when the sender opened its port, in Unix nanoseconds. It distinguishes two
@@ -37,8 +36,7 @@ type hello struct {
 	WantNodeID string `json:"want,omitempty"`
 	// MemberAtIndex is the result of the sender's Config.MemberAtIndex for the recipient.
 	MemberAtIndex uint64 `json:"member_at,omitempty"`
-	// RejectReason is set if the sender rejects the connection. It is a constant such as
-	// rejectWrongNode, or the result of incompatibleRejectReason.
+	// RejectReason is set if the sender rejects the connection.
 	RejectReason string `json:"refused,omitempty"`
 }
 
@@ -46,6 +44,7 @@ type hello struct {
 const (
 	rejectForeignCluster = "foreign_cluster"
 	rejectWrongNode      = "wrong_node"
+	rejectIncompatible   = "incompatible_version"
 	rejectBusy           = "busy"
 	rejectStopping       = "stopping"
 )

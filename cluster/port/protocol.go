@@ -8,7 +8,7 @@ import "fmt"
 // A change to one of these formats can either be enabled by a new cluster version or take effect
 // unconditionally. If it takes effect unconditionally, increment NodeProtocol. Unconditional
 // changes are allowed only before the first release. See docs/internals/compatibility.md.
-const NodeProtocol = 19
+const NodeProtocol = 1
 
 // incompatibilityReason explains why two nodes cannot be in the same cluster. It returns "" if they can.
 func incompatibilityReason(local, remote hello) string {
@@ -16,14 +16,7 @@ func incompatibilityReason(local, remote hello) string {
 		return ""
 	}
 	return fmt.Sprintf("node %s (version %s) uses node protocol %d, but node %s (version %s) uses node protocol %d; %s",
-		remote.NodeID, remote.Version, max(remote.NodeProtocolVersion, 1), local.NodeID, local.Version, local.NodeProtocolVersion, sameVersionAdvice)
+		remote.NodeID, remote.Version, remote.NodeProtocolVersion, local.NodeID, local.Version, local.NodeProtocolVersion, sameVersionAdvice)
 }
 
 const sameVersionAdvice = "stop all nodes, then start them all with the newer version"
-
-// incompatibleRejectReason returns the hello.RejectReason to send to a node with a different
-// protocol version. Other reasons are codes, but this one is a full message. A node with protocol
-// version 1 cannot detect the mismatch itself, and only prints the reason that it receives.
-func incompatibleRejectReason(local hello) string {
-	return fmt.Sprintf("incompatible version: it requires node protocol %d; %s", local.NodeProtocolVersion, sameVersionAdvice)
-}

@@ -12,10 +12,9 @@ import (
 )
 
 // TestIncompatibleNodes connects to and from peers that have a different node protocol version.
-// Version 0 simulates an old build whose hello has no protocol field.
 func TestIncompatibleNodes(t *testing.T) {
 	ring := newRing(t)
-	for _, protocol := range []int{0, NodeProtocol + 1} {
+	for _, protocol := range []int{NodeProtocol - 1, NodeProtocol + 1} {
 		var logged testenv.LogBuffer
 		node := startTestPort(t, "n1", ring, func(cfg *Config) { cfg.Log = slog.New(slog.NewTextHandler(&logged, nil)) })
 		node.serveEcho(ProtoRaft)
@@ -28,7 +27,7 @@ func TestIncompatibleNodes(t *testing.T) {
 		if err := writeHello(conn, peer); err != nil {
 			t.Fatal(err)
 		}
-		if reply, err := readHello(conn); err != nil || !strings.Contains(reply.RejectReason, "incompatible version") {
+		if reply, err := readHello(conn); err != nil || reply.RejectReason != rejectIncompatible {
 			t.Errorf("protocol %d: got reply %+v, %v; want a rejection", protocol, reply, err)
 		}
 		if checkEcho(conn, "x") == nil {
@@ -40,7 +39,7 @@ func TestIncompatibleNodes(t *testing.T) {
 			t.Errorf("protocol %d: log %q does not report the mismatch", protocol, logged.String())
 		}
 
-		// This peer accepts every hello, as builds with protocol 1 do.
+		// This peer accepts every hello.
 		addr := startFakeServer(t, func(c net.Conn) {
 			server := tls.Server(c, ring.ServerConfig(peer.NodeID, ProtoRaft))
 			if _, err := readHello(server); err == nil {

@@ -11,8 +11,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
-	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -26,52 +24,18 @@ var accessTables = []string{"identities", "tokens", "join_tokens", "enrollments"
 // are then kept if they come from another cluster, or if the running cluster has never recorded an
 // audit entry.
 func keepClusterAccess(ctx context.Context, tx *sql.Tx, to *RestoreTarget, foreign bool) error {
-	var version int
-	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
-		return err
-	}
-	switch {
-	case !to.AccessState.HadIdentities && (foreign || to.AccessState.LastAuditID == 0):
+	if !to.AccessState.HadIdentities && (foreign || to.AccessState.LastAuditID == 0) {
 		return nil
-	case version < schema.VersionTypesBatchesLimits:
-		// Only the leader can migrate such a backup, because that migration also changes rows. The
-		// backup has no credentials to revive.
-		return nil
-	case version < schema.VersionStoredBytes:
-		if err := migrateToVersionStoredBytes(ctx, tx, version); err != nil {
-			return err
-		}
 	}
 	if err := keepAgentOwners(ctx, tx, to.Database); err != nil {
 		return err
 	}
 	for _, table := range accessTables {
-		if table == "revoked_keys" && to.SchemaVersion < schema.VersionStoredBytes {
-			continue
-		}
 		if err := replaceTable(ctx, tx, to.Database, table); err != nil {
 			return fmt.Errorf("copy table %s: %w", table, err)
 		}
 	}
 	return removeRolesInMissingNamespaces(ctx, tx, to.Index)
-}
-
-// migrateToVersionStoredBytes migrates a backup from an older version. Like the state machine's migration,
-// it excludes the existing rows from the stored_bytes quota.
-func migrateToVersionStoredBytes(ctx context.Context, tx *sql.Tx, version int) error {
-	exec := func(query string) error { _, err := tx.ExecContext(ctx, query); return err }
-	if err := schema.Migrate(exec, schema.Migrations(), version, schema.VersionStoredBytes); err != nil {
-		return err
-	}
-	var start record.StoredBytesRow
-	if err := tx.QueryRowContext(ctx, "SELECT last_id FROM meta").Scan(&start.CountedAfterID); err != nil {
-		return err
-	}
-	doc, err := start.MarshalMsg(nil)
-	if err == nil {
-		_, err = tx.ExecContext(ctx, "INSERT INTO stored_bytes (name, doc) VALUES (?, ?)", record.StoredBytesStartKey, record.AppendChecksum(doc))
-	}
-	return err
 }
 
 // replaceTable replaces all rows of a table with those of the same table in another database.

@@ -8,7 +8,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -39,9 +38,8 @@ func EditInTx(ctx context.Context, path string, change func(*sql.Tx) error) erro
 }
 
 func pauseAllSchedules(ctx context.Context, tx *sql.Tx, reason string) (int, error) {
-	var version int
 	var now int64
-	if err := tx.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_user_version), last_time FROM meta").Scan(&version, &now); err != nil || version < schema.VersionSchedules {
+	if err := tx.QueryRowContext(ctx, "SELECT last_time FROM meta").Scan(&now); err != nil {
 		return 0, err
 	}
 	var list []*model.Schedule

@@ -90,10 +90,6 @@ func FormerClusterIDs(ctx context.Context, path string) ([]string, error) {
 		return nil, err
 	}
 	defer db.Close()
-	var version int
-	if err := db.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil || version < schema.VersionSettings {
-		return nil, err
-	}
 	row, err := decodeSettings(db.QueryRowContext(ctx, sqlReadSettings, record.SettingsKey))
 	if err != nil {
 		return nil, errDamagedBackup(ctx, err)

@@ -8,37 +8,30 @@ import (
 
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // bumpRowVersions raises the version numbers in a backup that could be confused with numbers that agents
-// or clients already hold. The new value is base, the log index of the restore. The version argument
-// is the backup's schema version.
+// or clients already hold. The new value is base, the log index of the restore.
 //
 // Twins and local schedules are always raised, because an agent may hold a later version that the
 // restore discards. If the backup is from another cluster, the revisions of the other definitions
 // are raised too. Both clusters may have issued the same revision for different contents, so an
 // If-Match header from before the restore could match.
-func bumpRowVersions(ctx context.Context, tx *sql.Tx, version int, base uint64, foreign bool) error {
-	var errs []error
-	if version >= schema.VersionTwins {
-		errs = append(errs, editDocs(ctx, tx, "twins", "name", func(t *model.Twin) { model.RebaseTwin(t, base) }))
-	}
-	if version >= schema.VersionSchedules {
-		errs = append(errs, editDocs(ctx, tx, "schedules", "name", func(s *model.Schedule) {
+func bumpRowVersions(ctx context.Context, tx *sql.Tx, base uint64, foreign bool) error {
+	errs := []error{
+		editDocs(ctx, tx, "twins", "name", func(t *model.Twin) { model.RebaseTwin(t, base) }),
+		editDocs(ctx, tx, "schedules", "name", func(s *model.Schedule) {
 			if foreign || s.Agent != "" {
 				s.Rev = base
 			}
-		}))
+		}),
 	}
-	if foreign && version >= schema.VersionTypesBatchesLimits {
+	if foreign {
 		errs = append(errs,
 			editDocs(ctx, tx, "types", "name", func(t *model.Type) { t.Rev = base }),
-			editDocs(ctx, tx, "limits", "key", func(l *model.Limit) { l.Rev = base }))
-	}
-	if foreign && version >= schema.VersionRuns {
-		errs = append(errs, editDocs(ctx, tx, "workflows", "name", func(w *model.Workflow) { w.Rev = base }))
+			editDocs(ctx, tx, "limits", "key", func(l *model.Limit) { l.Rev = base }),
+			editDocs(ctx, tx, "workflows", "name", func(w *model.Workflow) { w.Rev = base }))
 	}
 	return errors.Join(errs...)
 }

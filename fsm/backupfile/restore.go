@@ -13,7 +13,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -41,8 +40,7 @@ type RestoreTarget struct {
 	ConfigurationIndex uint64
 	Configuration      []byte
 
-	ClusterID     string
-	SchemaVersion int
+	ClusterID string
 	// FormerClusterIDs is the cluster's model.SettingsRow.FormerClusterIDs.
 	FormerClusterIDs []string
 	// HadForeignRestore is set if the cluster's state descends from another cluster's backup.
@@ -71,9 +69,8 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 		return err
 	}
 	err := database.EditFile(ctx, path, func(tx *sql.Tx) error {
-		var version int // the backup's schema version
 		var sourceClusterID string
-		if err := tx.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_user_version), cluster_id FROM meta").Scan(&version, &sourceClusterID); err != nil {
+		if err := tx.QueryRowContext(ctx, "SELECT cluster_id FROM meta").Scan(&sourceClusterID); err != nil {
 			return err
 		}
 		_, err := tx.ExecContext(ctx, sqlRestoreBackup, int64(to.Index), int64(to.Term), int64(to.ConfigurationIndex), record.CopyWithChecksum(to.Configuration), //nolint:gosec // log indexes
@@ -82,7 +79,7 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 			return err
 		}
 		foreign := sourceClusterID != to.ClusterID
-		err = errors.Join(clearDigest(ctx, tx, version), bumpRowVersions(ctx, tx, version, to.Index, foreign), editSettings(ctx, tx, version, to.SchemaVersion, func(row *model.SettingsRow) {
+		err = errors.Join(clearDigest(ctx, tx), bumpRowVersions(ctx, tx, to.Index, foreign), editSettings(ctx, tx, func(row *model.SettingsRow) {
 			own := row.EffectiveSettings().LongestLease
 			if foreign { // the backup is from another cluster, whose agents may still be running its jobs
 				to.RestoreHoldDuration = max(to.RestoreHoldDuration, own)
@@ -141,38 +138,18 @@ func CopyWithoutTrailer(ctx context.Context, from, to string) (err error) {
 // clearDigest removes the digest from a backup that is being restored. The backup may come from
 // another cluster, which has a different Raft log. Comparing the backup's digest with this
 // cluster's digest at the same log index could then report a false mismatch.
-func clearDigest(ctx context.Context, tx *sql.Tx, version int) error {
-	if version < schema.VersionDigest {
-		return nil
-	}
+func clearDigest(ctx context.Context, tx *sql.Tx) error {
 	_, err := tx.ExecContext(ctx, "UPDATE meta SET digest = NULL")
 	return err
 }
 
 // editSettings passes a backup's settings row to the change callback and stores the modified row.
-//
-// If the backup predates the settings table, editSettings first migrates the backup as far as
-// schema.VersionSettings. It goes no further, because later migrations also change rows. The leader
-// proposes them after the restore. If neither the backup nor the cluster has a settings table,
-// editSettings does nothing.
-func editSettings(ctx context.Context, tx *sql.Tx, version, clusterSchema int, change func(*model.SettingsRow)) error {
-	row := new(model.SettingsRow)
-	if version >= schema.VersionSettings {
-		var err error
-		if row, err = decodeSettings(tx.QueryRowContext(ctx, sqlReadSettings, record.SettingsKey)); err != nil {
-			return err
-		}
-	}
-	if max(version, clusterSchema) < schema.VersionSettings {
-		return nil // the cluster's schema does not support settings yet
+func editSettings(ctx context.Context, tx *sql.Tx, change func(*model.SettingsRow)) error {
+	row, err := decodeSettings(tx.QueryRowContext(ctx, sqlReadSettings, record.SettingsKey))
+	if err != nil {
+		return err
 	}
 	change(row)
-	if version < schema.VersionSettings {
-		exec := func(query string) error { _, err := tx.ExecContext(ctx, query); return err }
-		if err := schema.Migrate(exec, schema.Migrations(), version, schema.VersionSettings); err != nil {
-			return err
-		}
-	}
 	doc, err := row.MarshalMsg(nil)
 	if err != nil {
 		return err

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -17,10 +16,6 @@ import (
 func keepClusterSecrets(ctx context.Context, tx *sql.Tx, to *RestoreTarget, sourceClusterID string) error {
 	if to.AccessState == (model.AccessState{}) {
 		return nil // the cluster has never changed a secret, because that records an audit entry
-	}
-	var version int
-	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil || version < schema.VersionAccess {
-		return err
 	}
 	copySecrets := copyRows
 	if sourceClusterID == to.ClusterID || slices.Contains(to.FormerClusterIDs, sourceClusterID) || to.HadForeignRestore {

@@ -6,10 +6,7 @@ package command
 //msgp:replace job.StopAction with:uint8
 //msgp:limit arrays:100000 maps:100000 marshal:true
 
-import (
-	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/schema"
-)
+import "github.com/orrery-io/orrery/api/job"
 
 // The commands in this file record operator actions on agents, including offline agents. In each
 // command, the IDs field holds the keys of the agents. Unknown agents are skipped.
@@ -60,8 +57,3 @@ type RequestAgentAction struct {
 
 // Kind implements Command.
 func (*RequestAgentAction) Kind() Kind { return KindRequestAgentAction }
-
-// MinSchemaVersion implements Versioned.
-func (a *RequestAgentAction) MinSchemaVersion() int {
-	return schemaVersionIf(a.Action == job.StopDrain || a.Deadline != 0, schema.VersionPlacement)
-}

@@ -13,7 +13,6 @@ package command
 
 import (
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -44,9 +43,6 @@ type Submit struct {
 // Kind implements Command.
 func (*Submit) Kind() Kind { return KindSubmit }
 
-// MinSchemaVersion implements Versioned.
-func (s *Submit) MinSchemaVersion() int { return model.MinSchemaVersion(&s.Spec) }
-
 // Unassign implements Assignable.
 func (s *Submit) Unassign() { s.Assign = nil }
 
@@ -57,14 +53,6 @@ type SubmitAll struct {
 
 // Kind implements Command.
 func (*SubmitAll) Kind() Kind { return KindSubmitAll }
-
-// MinSchemaVersion implements Versioned.
-func (a *SubmitAll) MinSchemaVersion() (minVersion int) {
-	for i := range a.Jobs {
-		minVersion = max(minVersion, a.Jobs[i].MinSchemaVersion())
-	}
-	return minVersion
-}
 
 // Unassign implements Assignable.
 func (a *SubmitAll) Unassign() {
@@ -232,11 +220,6 @@ func (*FinishAttempt) Kind() Kind { return KindFinishAttempt }
 // Unassign implements Assignable.
 func (f *FinishAttempt) Unassign() { f.NextTransition = nil }
 
-// MinSchemaVersion implements Versioned.
-func (f *FinishAttempt) MinSchemaVersion() int {
-	return max(schemaVersionIf(f.Outcome == job.OutcomeSnoozed, schema.VersionTypesBatchesLimits), schemaVersionIf(len(f.Waits) > 0, schema.VersionDurableSteps))
-}
-
 // Cancel cancels a waiting job. If the job is active, it requests cancellation instead.
 type Cancel struct {
 	Job    job.ID `msg:"j"`
@@ -308,11 +291,6 @@ type Delete struct {
 // Kind implements Command.
 func (*Delete) Kind() Kind { return KindDelete }
 
-// MinSchemaVersion implements Versioned.
-func (d *Delete) MinSchemaVersion() int {
-	return schemaVersionIf(d.Trim || d.FinishedBy != 0, schema.VersionCompactStorage)
-}
-
 // NotifyDependents notifies the next group of jobs that depend on a finished job. Normally, the log entry
 // that finishes a job also notifies its dependents. Release is needed when there are too many
 // dependents for one entry.
@@ -337,11 +315,6 @@ type PauseQueue struct {
 
 // Kind implements Command.
 func (*PauseQueue) Kind() Kind { return KindPauseQueue }
-
-// MinSchemaVersion implements Versioned.
-func (q *PauseQueue) MinSchemaVersion() int {
-	return schemaVersionIf(q.Until != 0, schema.VersionTypesBatchesLimits)
-}
 
 // DeleteQueue deletes a queue that has no unfinished jobs and no dead letters.
 type DeleteQueue struct {

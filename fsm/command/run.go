@@ -9,7 +9,6 @@ package command
 
 import (
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -28,11 +27,6 @@ type SetWorkflow struct {
 	Precondition Precondition `msg:"w,omitempty"`
 	// RunAs is copied to model.WorkflowVersion.RunAs.
 	RunAs string `msg:"ru,omitempty"`
-}
-
-// MinSchemaVersion implements VersionGated.
-func (s *SetWorkflow) MinSchemaVersion() int {
-	return schemaVersionIf(s.RunAs != "", schema.VersionAccess)
 }
 
 // Kind implements Command.
@@ -75,11 +69,6 @@ type StartRun struct {
 
 // Kind implements Command.
 func (*StartRun) Kind() Kind { return KindStartRun }
-
-// MinSchemaVersion implements VersionGated.
-func (r *StartRun) MinSchemaVersion() int {
-	return schemaVersionIf(r.Spec.Traceparent != "", schema.VersionMonitoring)
-}
 
 // Unassign implements Assignable.
 func (r *StartRun) Unassign() { r.FirstTransition = nil }

@@ -12,7 +12,6 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -40,12 +39,6 @@ type SetSchedule struct {
 
 // Kind implements Command.
 func (*SetSchedule) Kind() Kind { return KindSetSchedule }
-
-// MinSchemaVersion implements Versioned.
-func (s *SetSchedule) MinSchemaVersion() int {
-	return max(model.MinSchemaVersion(&s.Spec.Template.Spec), schemaVersionIf(s.Spec.Template.OmittedFields != 0, schema.VersionTypesBatchesLimits), schemaVersionIf(s.Spec.Workflow != "", schema.VersionRuns),
-		schemaVersionIf(s.Spec.Agent != "", schema.VersionLocalSchedules))
-}
 
 // PauseSchedule pauses or resumes a schedule.
 type PauseSchedule struct {
@@ -99,7 +92,7 @@ type RecordTick struct {
 	Action job.TickAction `msg:"a"`
 	Reason string         `msg:"r,omitempty"`
 	// Rejected is set if the tick was skipped because its job or run was rejected. Such a tick counts
-	// as a failure of the schedule. The field requires schema.VersionMonitoring.
+	// as a failure of the schedule.
 	Rejected bool `msg:"rj,omitempty"`
 	// NextTickAt is the first planned time after this tick, or zero if there is none.
 	NextTickAt job.Time `msg:"x,omitempty"`
@@ -114,11 +107,6 @@ type RecordTick struct {
 
 // Kind implements Command.
 func (*RecordTick) Kind() Kind { return KindRecordTick }
-
-// MinSchemaVersion implements Versioned.
-func (c *RecordTick) MinSchemaVersion() int {
-	return schemaVersionIf(c.Rejected || c.Traceparent != "", schema.VersionMonitoring)
-}
 
 // TemplateKeys holds the concurrency, rate and fairness keys of a model.Template. The leader
 // computes these keys when it admits a job. The keys depend on the job type's defaults, so they can
@@ -166,11 +154,6 @@ type TriggerSchedule struct {
 
 // Kind implements Command.
 func (*TriggerSchedule) Kind() Kind { return KindTriggerSchedule }
-
-// MinSchemaVersion implements VersionGated.
-func (t *TriggerSchedule) MinSchemaVersion() int {
-	return schemaVersionIf(t.Traceparent != "", schema.VersionMonitoring)
-}
 
 // ReportTicks records ticks that an agent has processed for a local schedule. Like Tick, it
 // advances the cursor. Ticks at or before the cursor are skipped, so each tick is recorded once.

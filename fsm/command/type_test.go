@@ -4,8 +4,6 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/schema"
-	"github.com/orrery-io/orrery/internal/model"
 )
 
 var (
@@ -45,29 +43,6 @@ func TestCondition(t *testing.T) {
 	for _, tt := range tests {
 		if a, b, c := tt.when.Holds(0), tt.when.Holds(7), tt.when.Holds(8); a != tt.none || b != tt.is7 || c != tt.is8 {
 			t.Errorf("%s: Holds(0) = %t, Holds(7) = %t, Holds(8) = %t", tt.name, a, b, c)
-		}
-	}
-}
-
-// TestMinSchemaVersion checks that a command that uses newer fields requires the schema version
-// that introduced them.
-func TestMinSchemaVersion(t *testing.T) {
-	tests := []struct {
-		name string
-		c    Command
-		want int
-	}{
-		{"pause", &PauseQueue{Queue: "q", Paused: true}, 1},
-		{"pause with an expiry", &PauseQueue{Queue: "q", Paused: true, Until: 1}, schema.VersionTypesBatchesLimits},
-		{"failed attempt", &FinishAttempt{Outcome: job.OutcomeFailed}, 1},
-		{"snoozed attempt", &FinishAttempt{Outcome: job.OutcomeSnoozed}, schema.VersionTypesBatchesLimits},
-		{"schedule", &SetSchedule{}, 2},
-		{"schedule that uses type defaults", &SetSchedule{Spec: model.ScheduleSpec{Template: model.Template{OmittedFields: 1}}}, schema.VersionTypesBatchesLimits},
-		{"newer kind", &PauseJob{}, schema.VersionTypesBatchesLimits},
-	}
-	for _, tt := range tests {
-		if got := MinSchemaVersion(tt.c); got != tt.want {
-			t.Errorf("%s: MinSchemaVersion = %d, want %d", tt.name, got, tt.want)
 		}
 	}
 }

@@ -19,10 +19,3 @@ func MinSchemaVersion(c Command) int {
 	}
 	return minVersion
 }
-
-func schemaVersionIf(newer bool, schema int) int {
-	if newer {
-		return schema
-	}
-	return 0
-}

@@ -270,8 +270,8 @@ func (e *Estimator) addRelatedCost(cost *EntryCost, namespace string, c *command
 	defer e.liveStore.SwapMu.RUnlock()
 	ids := record.JobsToWaitFor(s, 0, c.CompletedDeps)
 	if merges {
-		if row, err := e.liveStore.Tables.IdempotencyAndDedupKeys.Get(context.Background(), model.KeyOf(namespace, record.DedupKey(s))); err == nil && row != nil {
-			ids = append(ids, row.JobOrRunID)
+		if owner, err := e.liveStore.Tables.IdempotencyAndDedupKeys.Get(context.Background(), model.KeyOf(namespace, record.DedupKey(s))); err == nil && owner.ID != 0 {
+			ids = append(ids, owner.ID)
 		}
 	}
 	for _, id := range ids {

@@ -153,7 +153,6 @@ var Invariants = []Invariant{
 		OR last_time NOT BETWEEN 0 AND 253402300799999 OR applied_index < 0 OR feed_trimmed < 0 OR marker_index < 0`},
 	{"some jobs have IDs that were never issued", "SELECT count(*) FROM jobs WHERE id NOT BETWEEN 1 AND (SELECT last_id FROM meta)"},
 	{"some log chunks have IDs that were never issued", "SELECT count(*) FROM log_chunks WHERE id NOT BETWEEN 1 AND (SELECT last_chunk FROM meta)"},
-	{"some idempotency keys refer to job IDs that were never issued", "SELECT count(*) FROM keys WHERE job NOT BETWEEN 1 AND (SELECT last_id FROM meta)"},
 	{"some request IDs refer to invalid log indexes", "SELECT count(*) FROM requests WHERE idx < 1"},
 	{"some logs refer to job IDs that were never issued", "SELECT count(*) FROM log_heads WHERE job NOT BETWEEN 1 AND (SELECT last_id FROM meta)"},
 }

@@ -5,14 +5,10 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 func (c *checker) checkAlerts(ctx context.Context, v *dbView) error {
-	if v.schemaVersion < schema.VersionMonitoring {
-		return nil
-	}
 	channels := map[model.Key]bool{}
 	err := eachNamedDoc(ctx, v, "SELECT name, doc FROM channels", func(key model.Key, _ *model.Channel) error {
 		channels[key] = true

@@ -10,15 +10,11 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // checkArtifacts checks that artifacts, their chunks and the totals of each namespace agree.
 func (c *checker) checkArtifacts(ctx context.Context, v *dbView) error {
-	if v.schemaVersion < schema.VersionArtifacts {
-		return nil
-	}
 	var chunks, storedChunks int64
 	usage, storedUsage := map[model.Key]model.ArtifactUsage{}, map[model.Key]model.ArtifactUsage{}
 	// Read one row per query, because the view may have only one connection.

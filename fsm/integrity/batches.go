@@ -10,15 +10,11 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // checkBatches validates the batches and saves their job counts for comparison with the jobs.
 func (c *checker) checkBatches(ctx context.Context, v *dbView) error {
-	if v.schemaVersion < schema.VersionTypesBatchesLimits {
-		return nil
-	}
 	unfinished := make(map[job.ID]int64)
 	err := v.forEachRow(ctx, "SELECT id, namespace, state, coalesce(parent, 0), doc FROM batches ORDER BY id", func(r database.RowScanner) error {
 		var id, parent job.ID
@@ -35,7 +31,7 @@ func (c *checker) checkBatches(ctx context.Context, v *dbView) error {
 			return fmt.Errorf("batch %d %s", id, problem)
 		}
 		c.reportByID("batch", "rm", b.Namespace, id, batchAnomaly(b))
-		c.storedBytes.subtract(b.Namespace, id, record.StoredBatchSize(b))
+		c.unmatchedBytes[b.Namespace] -= record.StoredBatchSize(b)
 		jobs := b.Jobs
 		c.unmatchedBatchCounts[id] = &jobs
 		unfinished[id] += b.Batches.Unfinished

@@ -29,11 +29,11 @@ type checker struct {
 	openJobsBySchedule   map[model.Key]*scheduleOpenJobs
 	unmatchedBatchCounts map[job.ID]*job.StateCounts   // each batch's stored job counts; the check subtracts each job that it finds
 	workflowsToReconcile map[model.Key]*model.Workflow // each workflow's stored run counts; the check subtracts each run that it finds
-	jobKeyBalance        multisetHash                  // compares the idempotency and deduplication keys in use with the keys table
+	jobKeyBalance        multisetHash                  // compares the idempotency and deduplication keys in use with the key index
 	dependencyBalance    multisetHash                  // checks that whenever job A lists B as a dependent, B lists A as a dependency, and vice versa
 	logHeadBalance       multisetHash                  // compares the attempts that have logs with the log_heads table
 	logChunkBalance      multisetHash                  // compares the chunks listed in log heads with the log_chunks table
-	storedBytes          storedBytesCheck
+	unmatchedBytes       map[string]int64              // each namespace's usage of the stored_bytes quota; the check subtracts each row that it finds
 	retention            retentionIndexCheck
 	counterCheck
 	Findings
@@ -86,9 +86,6 @@ func (c *checker) runAllChecks(ctx context.Context, v *dbView) error {
 		return fmt.Errorf("the last issued ID, %d, belongs to a different Raft group", c.lastID)
 	}
 	if err := v.checkKeyColumnsAreText(ctx); err != nil {
-		return err
-	}
-	if err := v.checkLegacyTableEmpty(ctx); err != nil {
 		return err
 	}
 	for _, read := range []func(context.Context, *dbView) error{

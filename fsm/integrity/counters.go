@@ -5,20 +5,16 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // counterCheck compares the job type counters and dead-letter group counters with the stored jobs.
 type counterCheck struct {
-	countedAfterID       job.ID
 	unmatchedTypeCounts  map[record.QueueTypeKey]*[10]int64
 	unmatchedGroupCounts map[model.Key]int64
 }
@@ -26,22 +22,14 @@ type counterCheck struct {
 // loadCounters reads the stored counters. Call it before checkJobs, because checkJobs subtracts
 // each job from these counters.
 func (c *checker) loadCounters(ctx context.Context, v *dbView) error {
-	c.counterCheck = counterCheck{countedAfterID: math.MaxInt64, unmatchedTypeCounts: make(map[record.QueueTypeKey]*[10]int64), unmatchedGroupCounts: make(map[model.Key]int64)}
-	if v.schemaVersion < schema.VersionTypesBatchesLimits {
-		return nil
-	}
-	c.counterCheck.countedAfterID = 0 // count all jobs unless a row below sets another start ID; TypeCountTable.load does the same
+	c.counterCheck = counterCheck{unmatchedTypeCounts: make(map[record.QueueTypeKey]*[10]int64), unmatchedGroupCounts: make(map[model.Key]int64)}
 	err := v.forEachRow(ctx, "SELECT queue, type, doc FROM type_counts", func(r database.RowScanner) error {
 		var key record.QueueTypeKey
 		counts, err := database.DecodeRow[record.JobTypeCounts](r, &key.Queue, &key.Type)
 		if err != nil {
 			return err
 		}
-		if key == (record.QueueTypeKey{}) {
-			c.counterCheck.countedAfterID = counts.CountedAfterID
-		} else {
-			c.counterCheck.unmatchedTypeCounts[key] = &counts.CountsByState
-		}
+		c.counterCheck.unmatchedTypeCounts[key] = &counts.CountsByState
 		return nil
 	})
 	if err != nil {
@@ -60,7 +48,8 @@ func (c *checker) loadCounters(ctx context.Context, v *dbView) error {
 
 // subtractJob subtracts a job from the counters that include it.
 func (c *counterCheck) subtractJob(j *model.Job) {
-	if key := (record.QueueTypeKey{Queue: j.QueueKey(), Type: j.Type}); j.ID > c.countedAfterID && !j.ExcludedFromTypeCounts && key != (record.QueueTypeKey{}) {
+	if !j.ExcludedFromTypeCounts {
+		key := record.QueueTypeKey{Queue: j.QueueKey(), Type: j.Type}
 		if c.unmatchedTypeCounts[key] == nil {
 			c.unmatchedTypeCounts[key] = new([10]int64)
 		}

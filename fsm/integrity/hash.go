@@ -17,7 +17,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // ReplicatedRowQueries returns the queries for the rows that must be equal on every node, in key
@@ -31,7 +30,7 @@ func ReplicatedRowQueries(version int) []string {
 	}
 	for i := range tables.Specs {
 		if tables.Specs[i].SinceSchemaVersion <= version {
-			all = append(all, record.WithJobPayloads(version, tables.Specs[i].SelectAllSQL()))
+			all = append(all, record.WithJobPayloads(tables.Specs[i].SelectAllSQL()))
 		}
 	}
 	return all
@@ -48,7 +47,7 @@ func (h *rowHasher) hashAll(ctx context.Context, tx database.Queryer) error {
 		h.scanTargets = h.scanTargets[:0]
 		h.mayBeCompressed = strings.Contains(query, " FROM jobs ") || strings.Contains(query, " FROM log_chunks ")
 		var err error
-		if query == record.WithJobPayloads(version, tables.Specs[0].SelectAllSQL()) && version >= schema.VersionSegments {
+		if query == record.WithJobPayloads(tables.Specs[0].SelectAllSQL()) {
 			err = h.hashJobs(ctx, tx, query)
 		} else {
 			err = h.hashTable(ctx, tx, query)
@@ -57,10 +56,8 @@ func (h *rowHasher) hashAll(ctx context.Context, tx database.Queryer) error {
 			return fmt.Errorf("%s: %w", query, err)
 		}
 	}
-	if version >= schema.VersionCompactStorage {
-		if err := h.hashKeyIndex(ctx, tx); err != nil {
-			return err
-		}
+	if err := h.hashKeyIndex(ctx, tx); err != nil {
+		return err
 	}
 	return h.hashWriter.Flush()
 }
@@ -82,7 +79,7 @@ func (h *rowHasher) hashTable(ctx context.Context, tx database.Queryer, query st
 // own row or in a segment.
 func (h *rowHasher) hashJobs(ctx context.Context, tx database.Queryer, query string) error {
 	var sealed []byte
-	s := segment.Scan{DB: tx, Ascending: true, NoSegmentIndex: true, Visit: func(p *segment.PackedJob) (bool, error) {
+	s := segment.Scan{DB: tx, Ascending: true, Visit: func(p *segment.PackedJob) (bool, error) {
 		doc, err := p.Doc()
 		if err != nil {
 			return false, err

@@ -14,7 +14,7 @@ import (
 func TestTableSpecs(t *testing.T) {
 	t.Parallel()
 	special := []string{"meta", "feed", "requests"} // hashed, but not listed in tables.Specs
-	partOfJobs := []string{"segments", "young", "job_payloads"}
+	partOfJobs := []string{"segments", "job_payloads"}
 	partOfKeys := []string{"key_buckets", "key_changes"}
 	localIndexes := []string{"artifact_refs", "deleted_parents", "expiry", "fragmented_ranges", "open_dependencies", "segment_members", "segment_owners"}
 	tablesOf := func(version int) (names []string) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -15,7 +14,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/keyindex"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -110,7 +108,7 @@ func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
 		counts[j.State]++
 		c.subtractFromBatch(j)
 		c.counterCheck.subtractJob(j)
-		c.storedBytes.subtract(j.Namespace, j.ID, record.StoredJobSize(j))
+		c.unmatchedBytes[j.Namespace] -= record.StoredJobSize(j)
 		if j.IdempotencyKey != "" {
 			addToHash(&c.jobKeyBalance, keyOwnedBy(model.KeyOf(j.Namespace, j.IdempotencyKey), j.ID))
 		}
@@ -137,7 +135,7 @@ func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
 // the other, and reconcileAll verifies that they cancel out.
 //
 //   - A dependency is added for the awaited job and subtracted for the waiting job.
-//   - A deduplication key is added here and subtracted when the checker reads the keys table.
+//   - A deduplication key is added here and subtracted when the checker reads the key index.
 //     Keys that expire are skipped.
 func (c *checker) addRelationsToBalances(j *model.Job) {
 	type tie struct{ on, job job.ID }
@@ -160,12 +158,12 @@ func (c *checker) addRelationsToBalances(j *model.Job) {
 // forEachVerifiedJob calls f for each job, after checking that the job's columns match its
 // document.
 func (v *dbView) forEachVerifiedJob(ctx context.Context, retention *retentionIndexCheck, f func(*model.Job) error) error {
-	names := strings.Split(record.JobColumnsSQL(v.schemaVersion), ", ")
+	names := strings.Split(record.JobColumnsSQL, ", ")
 	args := make([]driver.NamedValue, len(names))
-	if err := segment.Check(ctx, v, v.schemaVersion, retention.expectEntry, f); err != nil {
+	if err := segment.Check(ctx, v, retention.expectEntry, f); err != nil {
 		return err
 	}
-	names[record.DocColumnIndex] = record.JobDocSQL(v.schemaVersion)
+	names[record.DocColumnIndex] = record.JobDocSQL
 	return v.forEachRow(ctx, "SELECT "+strings.Join(names, ", ")+" FROM jobs", func(r database.RowScanner) error {
 		have, to := make([]any, len(args)), make([]any, len(args))
 		var doc sql.RawBytes
@@ -194,39 +192,13 @@ func (v *dbView) forEachVerifiedJob(ctx context.Context, retention *retentionInd
 	})
 }
 
-// checkLegacyTableEmpty returns an error if the legacy table "young" has rows. That table is empty
-// in every valid backup.
-func (v *dbView) checkLegacyTableEmpty(ctx context.Context) error {
-	if v.schemaVersion < schema.VersionLegacyYoungTable {
-		return nil
-	}
-	return v.forEachRow(ctx, "SELECT id FROM young", func(database.RowScanner) error {
-		return errors.New("the legacy table \"young\" is not empty")
-	})
-}
-
+// checkIdempotencyKeys removes the stored keys from the balance. It skips a deduplication key that
+// has an expiry time and a valid job ID, because several jobs may refer to the same one.
 func (c *checker) checkIdempotencyKeys(ctx context.Context, v *dbView) error {
-	err := v.forEachRow(ctx, "SELECT key, job, hash FROM keys", func(r database.RowScanner) error {
-		var key any // scanning into a string would hide a key that is wrongly stored as a number
-		var row record.KeyOwnerRow
-		if err := r.Scan(&key, &row.JobOrRunID, &row.BodyHashOrExpiry); err != nil {
-			return err
+	return keyindex.ForEach(ctx, v, func(e *keyindex.Entry) {
+		expires := e.Key.IsDedupKey() && e.Owner.ExpiresAt() != 0
+		if !expires || e.Owner.ID <= 0 || e.Owner.ID > c.lastID {
+			subtractFromHash(&c.jobKeyBalance, jobKeyPair{e.Key, e.Owner.ID})
 		}
-		text, _ := key.(string)
-		c.subtractKey(keyindex.DigestOf(model.Key(text)), &row)
-		return nil
 	})
-	if err != nil || v.schemaVersion < schema.VersionCompactStorage {
-		return err
-	}
-	return keyindex.ForEach(ctx, v, func(e *keyindex.Entry) { c.subtractKey(e.Key, e.Owner.Row()) })
-}
-
-// subtractKey removes a stored key from the balance. It skips a deduplication key that has an expiry
-// time and a valid job ID, because several jobs may refer to the same one.
-func (c *checker) subtractKey(key keyindex.Digest, row *record.KeyOwnerRow) {
-	if key.IsDedupKey() && row.ExpiresAt() != 0 && row.JobOrRunID > 0 && row.JobOrRunID <= c.lastID {
-		return
-	}
-	subtractFromHash(&c.jobKeyBalance, jobKeyPair{key, row.JobOrRunID})
 }

@@ -32,7 +32,7 @@ func (c *checker) checkLogHeads(ctx context.Context, v *dbView) error {
 			return err
 		}
 		subtractFromHash(&c.logHeadBalance, k)
-		c.storedBytes.subtract(h.Namespace, k.Job, record.StoredLogSize(h))
+		c.unmatchedBytes[h.Namespace] -= record.StoredLogSize(h)
 		if !c.checkLogHead(h, k.Fence) {
 			return fmt.Errorf("the log of job %d has inconsistent line or byte counts", k.Job)
 		}

@@ -10,14 +10,10 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 func (c *checker) checkNamespaces(ctx context.Context, v *dbView) error {
-	if v.schemaVersion < schema.VersionNamespaces {
-		return nil
-	}
 	return eachNamedDoc(ctx, v, "SELECT name, doc FROM namespaces", func(key model.Key, n *model.Namespace) error {
 		if model.Key(n.Name) != key || n.Name == "" || n.Name == job.DefaultNamespace {
 			return fmt.Errorf("namespace %.40q has a reserved name or does not match its key", key)
@@ -30,9 +26,6 @@ func (c *checker) checkNamespaces(ctx context.Context, v *dbView) error {
 }
 
 func (c *checker) checkOperations(ctx context.Context, v *dbView) error {
-	if v.schemaVersion < schema.VersionTypesBatchesLimits {
-		return nil
-	}
 	return eachNamedDoc(ctx, v, "SELECT name, doc FROM operations", func(key model.Key, o *model.Operation) error {
 		_, err := model.ParseJobFilter(o.Filter)
 		switch {
@@ -51,9 +44,6 @@ func (c *checker) checkOperations(ctx context.Context, v *dbView) error {
 
 // checkLimits validates the declared limits and the state of the rate limiters.
 func (c *checker) checkLimits(ctx context.Context, v *dbView) error {
-	if v.schemaVersion < schema.VersionTypesBatchesLimits {
-		return nil
-	}
 	err := eachNamedDoc(ctx, v, "SELECT key, doc FROM limits", func(id model.Key, l *model.Limit) error {
 		if l.ID() != id || l.Rev > c.lastLogIndex {
 			return fmt.Errorf("limit %.40q does not match its key or has a revision beyond the last log entry", id)
@@ -75,9 +65,6 @@ func (c *checker) checkLimits(ctx context.Context, v *dbView) error {
 }
 
 func (c *checker) checkStickyKeys(ctx context.Context, v *dbView) error {
-	if v.schemaVersion < schema.VersionPlacement {
-		return nil
-	}
 	return eachNamedDoc(ctx, v, "SELECT name, doc FROM sticky", func(key model.Key, r *record.StickyRow) error {
 		if job.ValidateName(r.Agent) != "" || !allTimesInRange(r.UsedAt) {
 			c.reportByKey("sticky key", key, "has an invalid agent or timestamp", restoreRepairAdvice)
@@ -88,9 +75,6 @@ func (c *checker) checkStickyKeys(ctx context.Context, v *dbView) error {
 }
 
 func (c *checker) checkTwins(ctx context.Context, v *dbView) error {
-	if v.schemaVersion < schema.VersionTwins {
-		return nil
-	}
 	return eachNamedDoc(ctx, v, "SELECT name, doc FROM twins", func(key model.Key, t *model.Twin) error {
 		invalid := job.ValidateName(t.Agent) != "" || t.ObservedVersion > c.lastLogIndex || len(t.Error) > job.MaxTwinErrorBytes
 		for _, side := range []*job.TwinState{&t.Desired, &t.Reported} {
@@ -106,9 +90,6 @@ func (c *checker) checkTwins(ctx context.Context, v *dbView) error {
 }
 
 func (c *checker) checkTypes(ctx context.Context, v *dbView) error {
-	if v.schemaVersion < schema.VersionTypesBatchesLimits {
-		return nil
-	}
 	return eachNamedDoc(ctx, v, "SELECT name, doc FROM types", func(key model.Key, t *model.Type) error {
 		switch d := t.Defaults; {
 		case t.Key() != key:
@@ -173,9 +154,6 @@ func (c *checker) checkAgents(ctx context.Context, v *dbView) error {
 }
 
 func (c *checker) checkSettings(ctx context.Context, v *dbView) error {
-	if v.schemaVersion < schema.VersionSettings {
-		return nil
-	}
 	return eachNamedDoc(ctx, v, "SELECT name, doc FROM settings", func(name model.Key, r *model.SettingsRow) error {
 		switch corruption := r.Validate(); {
 		case corruption != "":

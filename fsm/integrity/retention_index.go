@@ -7,7 +7,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/expiry"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/tinylib/msgp/msgp"
 )
@@ -71,9 +70,6 @@ func (x *retentionIndexCheck) addBatch(ctx context.Context, v *dbView, b *model.
 }
 
 func (x *retentionIndexCheck) checkReferences(ctx context.Context, v *dbView, kind expiry.Kind, id job.ID, namespace string, row msgp.Marshaler) (err error) {
-	if v.schemaVersion < schema.VersionCompactStorage {
-		return nil
-	}
 	x.doc, err = row.MarshalMsg(x.doc[:0])
 	for _, digest := range expiry.IndexedDigests(x.doc) {
 		if err != nil || x.missingReference {
@@ -95,9 +91,6 @@ const sqlCheckRunParents = `SELECT
 
 // checkRetentionIndexes must run after the jobs, runs and batches have been checked.
 func (c *checker) checkRetentionIndexes(ctx context.Context, v *dbView) error {
-	if v.schemaVersion < schema.VersionCompactStorage {
-		return nil
-	}
 	x := &c.retention
 	if err := expiry.ForEach(ctx, v, func(kind expiry.Kind, e expiry.Entry) { subtractFromHash(&x.entries, expiryRow{kind, e}) }); err != nil {
 		return err

@@ -10,15 +10,11 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // checkWorkflows validates the workflows and checks that all of their versions are stored.
 func (c *checker) checkWorkflows(ctx context.Context, view *dbView) error {
-	if view.schemaVersion < schema.VersionRuns {
-		return nil
-	}
 	c.workflowsToReconcile = make(map[model.Key]*model.Workflow)
 	const repair = "delete it with `orrery workflow rm` and apply it again"
 	versions := make(map[model.Key]int)
@@ -35,7 +31,7 @@ func (c *checker) checkWorkflows(ctx context.Context, view *dbView) error {
 		return err
 	}
 	return eachNamedDoc(ctx, view, "SELECT name, doc FROM workflows", func(key model.Key, w *model.Workflow) error {
-		c.storedBytes.excess[w.Namespace] -= w.VersionBytes
+		c.unmatchedBytes[w.Namespace] -= w.VersionBytes
 		if w.Key() != key || w.Rev > c.lastLogIndex {
 			return fmt.Errorf("workflow %.40q does not match its key or has a revision beyond the last log entry", key)
 		}
@@ -60,9 +56,6 @@ func (c *checker) checkWorkflows(ctx context.Context, view *dbView) error {
 // that workflows and schedules store. The checker has a copy of each count, and checkRuns
 // decrements the copy for each matching run.
 func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
-	if s.schemaVersion < schema.VersionRuns {
-		return nil
-	}
 	itemBytes := make(map[job.ID]int64)
 	if err := c.checkRunItems(ctx, s, itemBytes); err != nil {
 		return err

@@ -10,7 +10,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -25,9 +24,6 @@ type scheduleOpenJobs struct {
 }
 
 func (c *checker) checkSchedules(ctx context.Context, v *dbView) error {
-	if v.schemaVersion < schema.VersionSchedules {
-		return nil
-	}
 	return eachNamedDoc(ctx, v, "SELECT name, doc FROM schedules", func(key model.Key, schedule *model.Schedule) error {
 		if problem := c.scheduleCorruption(key, schedule); problem != "" {
 			return fmt.Errorf("schedule %.40q %s", key, problem)
@@ -76,9 +72,6 @@ func scheduleAnomaly(s *model.Schedule) string {
 // checkTicks checks each schedule's tick history. The history must have no gaps, and its last entry
 // must be the one that the schedule records as its latest.
 func (c *checker) checkTicks(ctx context.Context, v *dbView) error {
-	if v.schemaVersion < schema.VersionSchedules {
-		return nil
-	}
 	const strays = " FROM ticks WHERE schedule NOT IN (SELECT name FROM schedules)"
 	var stray int64
 	switch err := v.QueryRowContext(ctx, "SELECT count(*)"+strays).Scan(&stray); {

@@ -11,7 +11,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/expiry"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -38,10 +37,9 @@ const sqlNextReferrer = `SELECT kind, id FROM artifact_refs INDEXED BY artifact_
 //
 // It first searches the definitions and the unfinished work in one transaction, so that it cannot
 // miss a reference that moves from one such row to another. For the remaining candidates, it uses
-// the artifact_refs index to find the batches, finished jobs and finished runs to read. Before
-// schema.VersionCompactStorage there is no such index, so every artifact counts as referenced.
+// the artifact_refs index to find the batches, finished jobs and finished runs to read.
 func (rd *Reader) UnreferencedArtifacts(ctx context.Context, candidates map[model.Key]bool) (map[model.Key]bool, error) {
-	if err := rd.flush(ctx); err != nil || rd.live.SchemaVersion() < schema.VersionCompactStorage {
+	if err := rd.flush(ctx); err != nil {
 		return nil, err
 	}
 	s := referenceScan{reader: rd, unreferenced: maps.Clone(candidates)}
@@ -90,7 +88,7 @@ func (s *referenceScan) scanCurrentWork(ctx context.Context) error {
 		{sqlOpenJobDocs, s.scanJob},
 		{sqlPendingJobDocs, s.scanJob},
 	} {
-		if err := s.eachDoc(ctx, record.WithJobPayloads(s.reader.live.DB.SchemaVersion(), source.query), nil, func(doc []byte) error { return source.scan(ctx, doc) }); err != nil {
+		if err := s.eachDoc(ctx, record.WithJobPayloads(source.query), nil, func(doc []byte) error { return source.scan(ctx, doc) }); err != nil {
 			return err
 		}
 	}

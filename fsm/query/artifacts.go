@@ -7,7 +7,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -24,9 +23,6 @@ func ErrNoArtifact(digest string) *job.Error {
 
 // Artifact returns the latest version of an artifact's row, or ErrNoArtifact.
 func (rd *Reader) Artifact(ctx context.Context, namespace, digest string) (*model.Artifact, error) {
-	if rd.live.SchemaVersion() < schema.VersionArtifacts {
-		return nil, ErrNoArtifact(digest)
-	}
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
 	a, err := rd.live.Tables.Artifacts.Get(ctx, model.KeyOf(namespace, digest))
@@ -75,9 +71,6 @@ func (rd *Reader) DueArtifacts(ctx context.Context, until job.Time, limit int) (
 }
 
 func (rd *Reader) queryArtifacts(ctx context.Context, query string, args ...any) (list []*model.Artifact, err error) {
-	if rd.live.SchemaVersion() < schema.VersionArtifacts {
-		return nil, nil
-	}
 	err = rd.live.QueryRows(ctx, query, args, func(r database.RowScanner) (bool, error) {
 		a, err := database.DecodeRow[model.Artifact](r)
 		list = append(list, a)

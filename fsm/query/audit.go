@@ -8,7 +8,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -37,7 +36,7 @@ func (f *AuditFilter) matches(e *model.AuditEntry) bool {
 // not zero, it returns only entries with lower IDs.
 func (rd *Reader) AuditEntries(ctx context.Context, f *AuditFilter, before job.ID, limit int) (list []*model.AuditEntry, err error) {
 	before = cmp.Or(before, math.MaxInt64)
-	for more := rd.live.SchemaVersion() >= schema.VersionAccess; more; {
+	for more := true; more; {
 		query, args := sqlAudit, []any{int64(before), auditScanRows}
 		if f.Namespace != "" {
 			query, args = sqlAuditOfNamespace, []any{int64(before), f.Namespace, auditScanRows}

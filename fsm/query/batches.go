@@ -8,7 +8,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -65,9 +64,6 @@ const maxBatchPageBytes = 1 << 20
 // The parameter "after" is the cursor. Pass 0 for the first page, and for each later page the ID
 // that the previous call returned. On the last page, the returned ID is 0.
 func (rd *Reader) Batches(ctx context.Context, f BatchFilter, after job.ID, limit int) (list []*model.Batch, next job.ID, err error) {
-	if rd.live.SchemaVersion() < schema.VersionTypesBatchesLimits {
-		return nil, 0, nil
-	}
 	return listPage(ctx, rd, after, limit, listSpec[model.Batch]{
 		namespace:  f.Namespace,
 		candidates: f.candidateQueries(),
@@ -86,7 +82,7 @@ func (rd *Reader) CancellingBatchIDs(ctx context.Context) (ids []job.ID, err err
 	rd.live.SwapMu.RLock()
 	cancelling := rd.live.Tables.Batches.CountsByState[job.BatchCancelling].Load()
 	rd.live.SwapMu.RUnlock()
-	if rd.live.SchemaVersion() < schema.VersionTypesBatchesLimits || cancelling == 0 {
+	if cancelling == 0 {
 		return nil, nil
 	}
 	if err := rd.flush(ctx); err != nil {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -110,7 +109,7 @@ func (g *deadLetterGrouper) add(group DeadLetterGroup) {
 func (rd *Reader) tryGroupFromCounters(f *model.JobFilter, g *deadLetterGrouper) bool {
 	remaining := *f
 	remaining.States, remaining.Queues, remaining.Types, remaining.ErrorKinds, remaining.ErrorGroup = nil, nil, nil, nil, ""
-	if remaining.String() != "" || rd.live.SchemaVersion() < schema.VersionTypesBatchesLimits {
+	if remaining.String() != "" {
 		return false
 	}
 	rd.live.SwapMu.RLock()

@@ -121,7 +121,7 @@ func (rd *Reader) ActiveJobs(ctx context.Context, after job.ID, limit int) ([]*m
 		end := job.ID(math.MaxInt64) // if a query reaches its byte limit, the page must end at the last ID that it read
 		for i, s := range []string{"3", "4"} {
 			size := 0
-			err := rd.live.DB.QueryRows(ctx, record.WithJobPayloads(rd.live.DB.SchemaVersion(), sqlActiveJobs+s+sqlActiveOrder), []any{int64(after), limit}, func(r database.RowScanner) (bool, error) {
+			err := rd.live.DB.QueryRows(ctx, record.WithJobPayloads(sqlActiveJobs+s+sqlActiveOrder), []any{int64(after), limit}, func(r database.RowScanner) (bool, error) {
 				j, err := database.DecodeRow[model.Job](r, new(int64))
 				if err != nil {
 					return false, err

@@ -10,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/expiry"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -44,8 +43,8 @@ type RetentionRules interface {
 // Sweep describes a search for expired rows. The search costs two index seeks for each group of rows
 // that share their rules (see package expiry), and otherwise reads only expired rows.
 //
-// It sees flushed rows, and finds nothing before schema.VersionCompactStorage. It holds no lock or
-// transaction during callbacks, which may delete rows and replace Rules.
+// It sees only flushed rows. It holds no lock or transaction during callbacks, which may delete rows
+// and replace Rules.
 type Sweep struct {
 	Now   job.Time
 	Rules RetentionRules
@@ -125,7 +124,7 @@ func (rd *Reader) EachExpiredBatch(ctx context.Context, s *Sweep, f func(*model.
 
 func (rd *Reader) eachExpired(ctx context.Context, s *Sweep, kind expiry.Kind, f func(job.ID) error) error {
 	var g expiry.Group
-	for n := 1; rd.live.SchemaVersion() >= schema.VersionCompactStorage; n++ {
+	for n := 1; ; n++ {
 		first, err := rd.expiryEntries(ctx, kind, sqlNextExpiryClass, g.Place, int64(g.Class))
 		if err == nil && len(first) == 0 {
 			first, err = rd.expiryEntries(ctx, kind, sqlNextExpiryPlace, g.Place)
@@ -141,7 +140,6 @@ func (rd *Reader) eachExpired(ctx context.Context, s *Sweep, kind expiry.Kind, f
 			s.Pause()
 		}
 	}
-	return nil
 }
 
 func (rd *Reader) eachExpiredInGroup(ctx context.Context, s *Sweep, kind expiry.Kind, g expiry.Group, from job.Time, f func(job.ID) error) error {
@@ -225,7 +223,7 @@ func (rd *Reader) EachBatchOfDeletedNamespaces(ctx context.Context, f func(RowSi
 // deleted. major is the exclusive lower bound for the index's first column.
 func (rd *Reader) eachOfDeletedNamespaces(ctx context.Context, index namespaceIndex, major any, f func(RowSize) error) error {
 	var minor any
-	for rd.live.SchemaVersion() >= schema.VersionRuns {
+	for {
 		var namespace string
 		var id job.ID
 		scan := func(r database.RowScanner) (bool, error) { return false, r.Scan(&major, &minor, &namespace, &id) }
@@ -255,5 +253,4 @@ func (rd *Reader) eachOfDeletedNamespaces(ctx context.Context, index namespaceIn
 			return err
 		}
 	}
-	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/expiry"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -63,10 +62,9 @@ type FinishedJob struct {
 
 // EachFinished calls f for the flushed jobs, runs and batches that finished by the given time,
 // oldest first, until f returns false. It starts at scan and advances it. A segment is ordered by
-// the finish time of its oldest untrimmed job. No lock is held while f runs. EachFinished finds
-// nothing before schema.VersionCompactStorage.
+// the finish time of its oldest untrimmed job. No lock is held while f runs.
 func (rd *Reader) EachFinished(ctx context.Context, scan *FinishedScan, by job.Time, f func(*Finished) bool) error {
-	for rd.live.SchemaVersion() >= schema.VersionCompactStorage {
+	for {
 		var page []finishedEntry
 		args := []any{scan.Failed, int64(scan.last.at), int64(by), int64(scan.last.at), int64(scan.last.id)}
 		err := rd.live.QueryRows(ctx, sqlFinishedWork, append(args, args...), func(r database.RowScanner) (bool, error) {
@@ -88,7 +86,6 @@ func (rd *Reader) EachFinished(ctx context.Context, scan *FinishedScan, by job.T
 			}
 		}
 	}
-	return nil
 }
 
 func (rd *Reader) readFinished(ctx context.Context, e finishedEntry, by job.Time) (f Finished, err error) {

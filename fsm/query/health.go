@@ -10,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -25,10 +24,7 @@ const (
 
 // querySample runs one of the queries above.
 func (rd *Reader) querySample(ctx context.Context, query, queueType string, state job.State, f func(database.RowScanner) (bool, error)) error {
-	if rd.live.SchemaVersion() < schema.VersionTypesBatchesLimits {
-		return job.Errorf(job.Unavailable, "schema_outdated", "the database has not been migrated yet")
-	}
-	return rd.queryReady(ctx, query, []any{queueType, int64(state), healthSampleSize}, f)
+	return rd.live.QueryRows(ctx, query, []any{queueType, int64(state), healthSampleSize}, f)
 }
 
 // PendingTypes iterates over the types of a queue's pending jobs.
@@ -88,7 +84,7 @@ func (rd *Reader) FirstPendingJobs(ctx context.Context, queue model.Key, jobType
 		if err != nil || g.Job != 0 && c.readyAt >= g.ReadyAt {
 			continue
 		}
-		err = rd.queryReady(ctx, "SELECT doc FROM jobs WHERE id = ?", []any{int64(c.id)}, func(r database.RowScanner) (bool, error) {
+		err = rd.live.QueryRows(ctx, record.WithJobPayloads("SELECT doc FROM jobs WHERE id = ?"), []any{int64(c.id)}, func(r database.RowScanner) (bool, error) {
 			j, err := database.DecodeRow[model.Job](r)
 			if err == nil && (g.Job == 0 || j.WaitingSince() < g.ReadyAt) {
 				g.Job, g.ReadyAt = j.ID, j.WaitingSince()

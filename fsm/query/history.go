@@ -11,7 +11,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 const (
@@ -90,10 +89,8 @@ func (rd *Reader) History(ctx context.Context, q *HistoryQuery) (*History, error
 
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
-	if rd.live.SchemaVersion() >= schema.VersionMonitoring {
-		if err := rd.live.DB.InReadTx(ctx, func(tx database.Queryer) error { return s.read(ctx, tx) }); err != nil {
-			return nil, cmp.Or(context.Cause(ctx), rd.live.HandleReadError(err))
-		}
+	if err := rd.live.DB.InReadTx(ctx, func(tx database.Queryer) error { return s.read(ctx, tx) }); err != nil {
+		return nil, cmp.Or(context.Cause(ctx), rd.live.HandleReadError(err))
 	}
 	if q.GroupBy == "" || s.remainder.Total.Activity()+s.remainder.Previous.Activity() > 0 {
 		s.Series = append(s.Series, s.remainder)

@@ -77,18 +77,8 @@ func (rd *Reader) advanceReadyGroup(ctx context.Context, g *ReadyGroup, end stri
 	return found, err
 }
 
-// queryReady runs a query on pending jobs, adapted to the schema version.
-func (rd *Reader) queryReady(ctx context.Context, query string, args []any, f func(database.RowScanner) (bool, error)) error {
-	rd.live.SwapMu.RLock()
-	defer rd.live.SwapMu.RUnlock()
-	if err := rd.live.DB.QueryRows(ctx, record.AdaptQueryToSchema(rd.live.DB.SchemaVersion(), query), args, f); err != nil {
-		return rd.live.HandleReadError(err)
-	}
-	return nil
-}
-
 func (rd *Reader) seekReadyGroup(ctx context.Context, g *ReadyGroup, query string, args ...any) (found bool, err error) {
-	err = rd.queryReady(ctx, query, args, func(r database.RowScanner) (bool, error) {
+	err = rd.live.QueryRows(ctx, query, args, func(r database.RowScanner) (bool, error) {
 		found = true
 		var queueType string
 		var constraintKey []byte
@@ -155,7 +145,7 @@ func (rd *Reader) oldestReadyTimeInGroup(ctx context.Context, g *ReadyGroup, see
 	found := true
 	for priority := job.MaxPriority + 1; found && *seeks > 0; *seeks-- {
 		found = false
-		err = rd.queryReady(ctx, sqlOldestReady, g.queryArgs(priority), func(r database.RowScanner) (bool, error) {
+		err = rd.live.QueryRows(ctx, sqlOldestReady, g.queryArgs(priority), func(r database.RowScanner) (bool, error) {
 			found = true
 			var at job.Time
 			err := r.Scan(&priority, &at)
@@ -229,7 +219,7 @@ func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyCu
 			{sqlReadyAtLaterTime, group.queryArgs(last.Priority, int64(last.ReadyAt), limit)},
 			{sqlReadyAtLowerPriority, group.queryArgs(last.Priority, limit)},
 		} {
-			if err := rd.live.DB.QueryRows(ctx, record.AdaptQueryToSchema(rd.live.DB.SchemaVersion(), step.query), step.args, collect); err != nil {
+			if err := rd.live.DB.QueryRows(ctx, record.WithJobPayloads(step.query), step.args, collect); err != nil {
 				return nil, rd.live.HandleReadError(err)
 			}
 			if more = scanned > 0; more {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -18,9 +17,6 @@ const (
 // DeletedParentRunIDs returns up to limit IDs of deleted runs that still have child runs, in ascending
 // order after the given ID. It reads only rows that have been flushed.
 func (rd *Reader) DeletedParentRunIDs(ctx context.Context, after job.ID, limit int) (ids []job.ID, err error) {
-	if rd.live.SchemaVersion() < schema.VersionCompactStorage {
-		return nil, nil
-	}
 	err = rd.live.QueryRows(ctx, sqlRunParents, []any{int64(after), limit}, idCollector(&ids))
 	return ids, err
 }

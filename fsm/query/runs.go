@@ -7,7 +7,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -78,9 +77,6 @@ const maxRunPageBytes = 2 << 20
 // The parameter "after" is the cursor. Pass 0 for the first page, and for each later page the ID
 // that the previous call returned. On the last page, the returned ID is 0.
 func (rd *Reader) Runs(ctx context.Context, f RunFilter, after job.ID, limit int) (list []*model.Run, next job.ID, err error) {
-	if rd.live.SchemaVersion() < schema.VersionRuns {
-		return nil, 0, nil
-	}
 	return listPage(ctx, rd, after, limit, listSpec[model.Run]{
 		namespace:  f.Namespace,
 		candidates: f.candidateQueries(),
@@ -135,9 +131,6 @@ type DueRun struct {
 // namespaces. The page is ordered by wake time and ID. To get the next page, pass the last DueRun
 // of this page. The result may miss changes since the last flush.
 func (rd *Reader) DueRuns(ctx context.Context, until job.Time, after DueRun, limit int) (list []DueRun, err error) {
-	if rd.live.SchemaVersion() < schema.VersionRuns {
-		return nil, nil
-	}
 	err = rd.live.QueryRows(ctx, sqlDueRuns, []any{int64(until), int64(after.WakeAt), int64(after.ID), limit}, func(r database.RowScanner) (bool, error) {
 		list = append(list, DueRun{})
 		run := &list[len(list)-1]
@@ -157,9 +150,6 @@ func (rd *Reader) RunsByConcurrencyKey(ctx context.Context, workflow model.Key, 
 // concurrency key, in all namespaces. It flushes the state to SQLite first, so that the result is
 // current.
 func (rd *Reader) RunsAwaitingConcurrencyKey(ctx context.Context) ([]*model.Run, error) {
-	if rd.live.SchemaVersion() < schema.VersionRuns {
-		return nil, nil
-	}
 	if err := rd.flush(ctx); err != nil {
 		return nil, err
 	}
@@ -170,9 +160,6 @@ func (rd *Reader) RunsAwaitingConcurrencyKey(ctx context.Context) ([]*model.Run,
 // for the leader itself to execute. It flushes first, so that the result is current. It does not
 // return the full rows, because they may not all fit in memory.
 func (rd *Reader) RunIDsWithLeaderActions(ctx context.Context) (ids []job.ID, err error) {
-	if rd.live.SchemaVersion() < schema.VersionRuns {
-		return nil, nil
-	}
 	if err := rd.flush(ctx); err != nil {
 		return nil, err
 	}
@@ -223,8 +210,5 @@ func runSummary(r *model.Run) *model.Run {
 // stops when it has "limit" rows, or when their total size reaches MaxSweepBytes. It may miss
 // changes since the last flush.
 func (rd *Reader) AllRuns(ctx context.Context, after job.ID, limit int) (list []*model.Run, err error) {
-	if rd.live.SchemaVersion() < schema.VersionRuns {
-		return nil, nil
-	}
 	return scanDocPage(ctx, rd, sqlRunsAfterID, after, limit, (*model.Run).Msgsize)
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -39,7 +38,6 @@ type jobSearch struct {
 	shouldPinJobCache bool
 
 	readTx          database.Queryer
-	schemaVersion   int
 	singleNamespace bool // true if no namespace other than the default exists
 	// filtersBeyondState is true if the filter tests anything besides the state, schedule and batch.
 	// Jobs in segments must then be tested one by one, and each is added to scannedCount.
@@ -87,7 +85,7 @@ const (
 func (rd *Reader) withSearch(ctx context.Context, s *jobSearch, f func() error) error {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
-	s.schemaVersion, s.singleNamespace = rd.live.SchemaVersion(), true
+	s.singleNamespace = true
 	rd.live.Tables.Namespaces.Each(func(model.Key, *model.Namespace) { s.singleNamespace = false })
 	if t := rd.live.Tables.Jobs; s.shouldPinJobCache {
 		unpin := t.PinFlushedRows()
@@ -148,8 +146,8 @@ func (js *jobSearch) openSegments(ctx context.Context, s *sourceCursor) error {
 	if js.ascending {
 		s.readThroughID = low
 	}
-	s.segmentScan = &segment.Scan{DB: js.readTx, Ascending: js.ascending, StartAfterID: s.readThroughID, NoSegmentIndex: js.schemaVersion < schema.VersionSegmentIndex}
-	s.segmentScan.SegmentWhereSQL, s.segmentScan.SegmentWhereArgs = segment.FilterSQL(js.filter, js.schemaVersion)
+	s.segmentScan = &segment.Scan{DB: js.readTx, Ascending: js.ascending, StartAfterID: s.readThroughID}
+	s.segmentScan.SegmentWhereSQL, s.segmentScan.SegmentWhereArgs = segment.FilterSQL(js.filter)
 	s.segmentScan.Owners = segment.FilterOwners(js.filter)
 	s.segmentScan.SegmentWhereSQL += " AND id >= ? AND id < ?"
 	s.segmentScan.SegmentWhereArgs = append(s.segmentScan.SegmentWhereArgs, int64(segment.RangeStart(low+1)), int64(high))
@@ -342,7 +340,7 @@ func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 	}
 	size, stopped := 0, false
 	var id job.ID // the last row scanned
-	query := "SELECT id, " + record.JobDocSQL(js.schemaVersion) + s.fromWhereSQL + s.residualWhereSQL + js.orderedIDRangeSQL()
+	query := "SELECT id, " + record.JobDocSQL + s.fromWhereSQL + s.residualWhereSQL + js.orderedIDRangeSQL()
 	err = database.QueryRows(ctx, js.readTx, query, slices.Concat(s.args, s.residualWhereArgs, []any{int64(s.readThroughID), int64(end)}), func(r database.RowScanner) (bool, error) {
 		if s.bytesSinceDeadlineCheck >= deadlineCheckBytes {
 			s.bytesSinceDeadlineCheck = 0

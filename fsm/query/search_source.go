@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -19,7 +18,6 @@ import (
 const (
 	sqlFromTable       = " FROM jobs NOT INDEXED WHERE state > 0"
 	sqlFromState       = " FROM jobs INDEXED BY jobs_open WHERE state <> 2 AND state <> 5 AND state = "
-	sqlFromPending     = " FROM jobs INDEXED BY jobs_open WHERE state <> 5 AND state = 2" // only before schema version 6
 	sqlFromQueueType   = " FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state = "
 	sqlFromSchedule    = " FROM jobs INDEXED BY jobs_schedule WHERE schedule = ?"
 	sqlFromBatch       = " FROM jobs INDEXED BY jobs_batch WHERE batch = ?"
@@ -84,21 +82,17 @@ func (js *jobSearch) chooseIndexSources(ctx context.Context) ([]candidateSource,
 	f := js.filter
 	switch {
 	case len(f.Schedules) > 0:
-		return js.withOwnedSegments(js.scheduleSources()), nil
+		return js.withSegments(js.scheduleSources()), nil
 	case len(f.Batches) > 0:
-		return js.withOwnedSegments(js.batchSources()), nil
+		return js.withSegments(js.batchSources()), nil
 	case f.ErrorGroup != "":
-		if js.schemaVersion < schema.VersionTypesBatchesLimits {
-			return nil, nil
-		}
 		return []candidateSource{{fromWhereSQL: sqlFromErrorGroup, args: []any{string(model.KeyOf(f.Namespace, f.ErrorGroup))}, coveredFilterFields: coversNamespace}}, nil
 	}
-	packed := js.schemaVersion >= schema.VersionSegments && stateFilterAllows(f.States, job.Completed)
 	var list []candidateSource
 	switch {
-	case f.CorrelationID != "" && js.schemaVersion >= schema.VersionTypesBatchesLimits:
+	case f.CorrelationID != "":
 		list = []candidateSource{{fromWhereSQL: sqlFromCorrelation, args: []any{f.CorrelationID}, coveredFilterFields: coversCorrelationID}}
-	case js.schemaVersion >= schema.VersionTypesBatchesLimits && (len(f.Queues)+len(f.Types) > 0 || f.Namespace != "" || !js.singleNamespace || slices.Contains(f.States, job.Pending) || slices.Contains(f.States, job.Completed)):
+	case len(f.Queues)+len(f.Types) > 0, f.Namespace != "", !js.singleNamespace, slices.Contains(f.States, job.Pending), slices.Contains(f.States, job.Completed):
 		var err error
 		if list, err = js.queueTypeSources(ctx); err != nil {
 			return nil, err
@@ -106,15 +100,12 @@ func (js *jobSearch) chooseIndexSources(ctx context.Context) ([]candidateSource,
 	default:
 		list = js.stateSources()
 	}
-	if packed {
-		list = append(list, candidateSource{isSegments: true})
-	}
-	return list, nil
+	return js.withSegments(list), nil
 }
 
-// withOwnedSegments adds the segments to the sources of a search by schedule or batch.
-func (js *jobSearch) withOwnedSegments(list []candidateSource) []candidateSource {
-	if js.schemaVersion >= schema.VersionCompactStorage && stateFilterAllows(js.filter.States, job.Completed) {
+// withSegments adds the segments to a list of sources, unless the filter excludes completed jobs.
+func (js *jobSearch) withSegments(list []candidateSource) []candidateSource {
+	if stateFilterAllows(js.filter.States, job.Completed) {
 		list = append(list, candidateSource{isSegments: true})
 	}
 	return list
@@ -124,12 +115,8 @@ func stateFilterAllows(list []job.State, s job.State) bool {
 	return len(list) == 0 || slices.Contains(list, s)
 }
 
-// scheduleSources returns a source for each schedule in the filter, or none if the schema predates
-// schedules.
+// scheduleSources returns a source for each schedule in the filter.
 func (js *jobSearch) scheduleSources() (list []candidateSource) {
-	if js.schemaVersion < schema.VersionSchedules {
-		return nil
-	}
 	names := record.KeysToStrings(model.KeysOf(js.filter.Namespace, js.filter.Schedules))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
@@ -138,12 +125,8 @@ func (js *jobSearch) scheduleSources() (list []candidateSource) {
 	return list
 }
 
-// batchSources returns a source for each batch in the filter, or none if the schema predates
-// batches.
+// batchSources returns a source for each batch in the filter.
 func (js *jobSearch) batchSources() (list []candidateSource) {
-	if js.schemaVersion < schema.VersionTypesBatchesLimits {
-		return nil
-	}
 	ids := slices.Clone(js.filter.Batches)
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
@@ -185,7 +168,7 @@ func (js *jobSearch) queueTypeSources(ctx context.Context) (list []candidateSour
 // all of those states, it instead returns a single source that scans the whole table.
 func (js *jobSearch) stateSources() (list []candidateSource) {
 	states := job.StatesOf(js.filter.States...)
-	if states == 0 || states.Has(job.Completed) || states.Has(job.Pending) && js.schemaVersion >= schema.VersionTypesBatchesLimits {
+	if states == 0 || states.Has(job.Completed) || states.Has(job.Pending) {
 		return []candidateSource{{fromWhereSQL: sqlFromTable}}
 	}
 	for _, s := range states.List() {
@@ -195,9 +178,6 @@ func (js *jobSearch) stateSources() (list []candidateSource) {
 }
 
 func (js *jobSearch) stateSource(s job.State) candidateSource {
-	if s == job.Pending {
-		return candidateSource{fromWhereSQL: sqlFromPending, coveredFilterFields: coversState}
-	}
 	return candidateSource{fromWhereSQL: sqlFromState + strconv.Itoa(int(s)), coveredFilterFields: coversState}
 }
 
@@ -370,7 +350,7 @@ func (js *jobSearch) remainingConditionsSQL(s *candidateSource) (text string, ar
 	cond(f.CorrelationID != "" && s.coveredFilterFields&coversCorrelationID == 0, "correlation_id = ?", f.CorrelationID)
 	cond(f.FinishedAfter != 0, "finished_at >= ?", int64(f.FinishedAfter))
 	cond(f.FinishedBefore != 0, "finished_at < ?", int64(f.FinishedBefore))
-	return record.AdaptQueryToSchema(js.schemaVersion, b.String()), args
+	return b.String(), args
 }
 
 func toAnySlice(list []string) []any {

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/orrery-io/orrery/fsm/database"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -14,9 +13,6 @@ const sqlTicks = "SELECT doc FROM ticks WHERE schedule = ? AND seq < ? ORDER BY 
 // nonzero, only entries with a smaller sequence number are listed. The result may miss changes
 // since the last flush.
 func (rd *Reader) Ticks(ctx context.Context, schedule model.Key, before int64, limit int) ([]*model.Tick, error) {
-	if rd.live.SchemaVersion() < schema.VersionSchedules {
-		return nil, nil
-	}
 	if before == 0 {
 		before = 1<<63 - 1
 	}

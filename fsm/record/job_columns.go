@@ -5,41 +5,22 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// v1JobColumnsSQL lists the columns of the jobs table in schema version 1.
-const v1JobColumnsSQL = "id, state, queue, type, priority, ready_at, created_at, finished_at, expires_at, retention, agent, error_kind, tags, correlation_id, doc"
+// JobColumnsSQL lists the columns of the jobs table, in the order that BindJobColumns uses.
+const JobColumnsSQL = "id, state, place, type, priority, ready_at, created_at, finished_at, expires_at, retention, " +
+	"agent, error_kind, tags, correlation_id, doc, schedule, keyed, batch, error_group, claims"
 
 // DocColumnIndex is the position of the document among the values of BindJobColumns.
 const DocColumnIndex = 14
-
-// JobColumnsSQL returns the comma-separated columns of the jobs table in a schema version, in the
-// order that BindJobColumns uses.
-func JobColumnsSQL(version int) string {
-	columns := v1JobColumnsSQL
-	if version >= schema.VersionTypesBatchesLimits {
-		columns = strings.Replace(columns, "queue", "place", 1)
-	}
-	if version >= schema.VersionSchedules {
-		columns += ", schedule"
-	}
-	if version >= schema.VersionSettings {
-		columns += ", keyed"
-	}
-	if version >= schema.VersionTypesBatchesLimits {
-		columns += ", batch, error_group, claims"
-	}
-	return columns
-}
 
 // BindJobColumns sets args to the column values of a job. args must have one element for each
 // column in JobColumnsSQL.
 func BindJobColumns(args []driver.NamedValue, j *model.Job, doc []byte) {
 	args[0].Value = int64(j.ID)
 	args[1].Value = int64(j.State)
-	args[2].Value = string(j.QueueKey())
+	args[2].Value = QueueTypeColumn(j.QueueKey(), j.Type)
 	args[3].Value = j.Type
 	args[4].Value = int64(j.Priority)
 	args[5].Value = int64(IndexedReadyAt(j))
@@ -60,21 +41,14 @@ func BindJobColumns(args []driver.NamedValue, j *model.Job, doc []byte) {
 	}
 	args[13].Value = NullIfZero(j.CorrelationID)
 	args[DocColumnIndex].Value = doc
-	if len(args) > 15 { // since schema 2
-		args[15].Value = NullIfZero(string(j.ScheduleKey()))
+	args[15].Value = NullIfZero(string(j.ScheduleKey()))
+	args[16].Value = NullIfZero(KeyFlagAndExpiryColumn(j))
+	args[17].Value = NullIfZero(int64(j.Batch))
+	args[18].Value = nil
+	if j.ErrorGroup != "" {
+		args[18].Value = string(model.KeyOf(j.Namespace, j.ErrorGroup))
 	}
-	if len(args) > 16 { // since schema 3
-		args[16].Value = NullIfZero(KeyFlagAndExpiryColumn(j))
-	}
-	if len(args) > 17 { // since schema 6
-		args[2].Value = QueueTypeColumn(j.QueueKey(), j.Type)
-		args[17].Value = NullIfZero(int64(j.Batch))
-		args[18].Value = nil
-		if j.ErrorGroup != "" {
-			args[18].Value = string(model.KeyOf(j.Namespace, j.ErrorGroup))
-		}
-		args[19].Value = ConstraintKeyColumn(j.ConstraintKey())
-	}
+	args[19].Value = ConstraintKeyColumn(j.ConstraintKey())
 }
 
 // QueueTypeColumn returns the value of the "place" column, which indexes jobs by queue and type.
@@ -99,16 +73,6 @@ func ConstraintKeyColumn(k model.ConstraintKey) any {
 		return nil
 	}
 	return []byte(k)
-}
-
-// AdaptQueryToSchema rewrites a query on jobs for schemas older than
-// schema.VersionTypesBatchesLimits, which lack the "place" and "claims" columns. The rewritten
-// query is slower, but is needed only until all nodes are upgraded. It also applies WithJobPayloads.
-func AdaptQueryToSchema(version int, query string) string {
-	if version >= schema.VersionTypesBatchesLimits {
-		return WithJobPayloads(version, query)
-	}
-	return strings.NewReplacer("place", "(queue || ' ' || type)", "claims", "NULL").Replace(query)
 }
 
 // KeyFlagAndExpiryColumn returns the value of the "keyed" column. Bit 0 is set if the job has an

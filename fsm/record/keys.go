@@ -1,8 +1,6 @@
 package record
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -33,32 +31,6 @@ func DedupKey(s *model.Spec) string {
 // ErrDamagedKeyIndex is returned when the rows of the key index are malformed or incomplete.
 var ErrDamagedKeyIndex = errors.New("the index of idempotency keys is damaged")
 
-// KeyValueSize is the number of bytes of KeyOwnerRow.BodyHashOrExpiry that the key index stores.
-const KeyValueSize = 8
-
-// KeyValue truncates a body hash or expiry time for the key index, or pads it with zeros.
-func KeyValue(b []byte) (v [KeyValueSize]byte) {
-	copy(v[:], b)
-	return v
-}
-
-// MatchesBody reports whether an idempotency key was first used with the given body hash.
-func (k *KeyOwnerRow) MatchesBody(hash []byte) bool {
-	if len(k.BodyHashOrExpiry) == KeyValueSize {
-		return KeyValue(k.BodyHashOrExpiry) == KeyValue(hash)
-	}
-	return bytes.Equal(k.BodyHashOrExpiry, hash)
-}
-
-// ExpiresAt returns when a deduplication key expires. It returns 0 if the key has no fixed expiry,
-// in which case the key is released by a change in its job's state.
-func (k *KeyOwnerRow) ExpiresAt() job.Time {
-	if len(k.BodyHashOrExpiry) != 8 {
-		return 0
-	}
-	return job.Time(binary.BigEndian.Uint64(k.BodyHashOrExpiry)) //nolint:gosec // encoded from a job.Time
-}
-
 // DedupKeyExpiry returns when a job's deduplication key expires, or 0 if the job has no uniqueness
 // period.
 func DedupKeyExpiry(j *model.Job) job.Time {
@@ -75,8 +47,7 @@ func RunIdempotencyKey(namespace, key string) model.Key { return model.KeyOf(nam
 // ErrorGroupKey returns the row key of a queue's dead-letter group.
 func ErrorGroupKey(queue model.Key, group string) model.Key { return queue + model.Key(" "+group) }
 
-// QueueTypeKey identifies a job type in a queue. The zero key is reserved for a special row that
-// stores JobTypeCounts.CountedAfterID.
+// QueueTypeKey identifies a job type in a queue.
 type QueueTypeKey struct {
 	Queue model.Key
 	Type  string

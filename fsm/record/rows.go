@@ -8,12 +8,6 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// KeyOwnerRow maps an idempotency or deduplication key to its job or run.
-type KeyOwnerRow struct {
-	JobOrRunID       job.ID `msg:"j"`
-	BodyHashOrExpiry []byte `msg:"h,omitempty"`
-}
-
 // AttemptKey identifies an attempt of a job.
 //
 //msgp:ignore AttemptKey
@@ -91,11 +85,6 @@ type JobTypeCounts struct {
 	// out. Both have the layout of SlidingWindowCounts.
 	RecentCompleted [7]uint64 `msg:"d"`
 	RecentFailed    [7]uint64 `msg:"f"`
-	// CountedAfterID is the highest job ID at the time when the per-type counters were enabled. The
-	// counters include only jobs with greater IDs.
-	//
-	// This field is set only in one special row, whose queue and type are both empty.
-	CountedAfterID job.ID `msg:"a,omitempty"`
 }
 
 // DeadLetterGroup counts the dead letters of a queue that have the same type and failed in the same way.
@@ -144,7 +133,4 @@ type StickyRow struct {
 // StoredBytesRow holds a namespace's usage of the stored_bytes quota.
 type StoredBytesRow struct {
 	Bytes int64 `msg:"b,omitempty"`
-	// CountedAfterID is set only in the row with StoredBytesStartKey. Jobs, batches and runs up to
-	// this ID are older than the table, and are not counted.
-	CountedAfterID job.ID `msg:"a,omitempty"`
 }

@@ -214,16 +214,12 @@ func (z *DeadLetterGroup) Msgsize() (s int) {
 func (z *JobTypeCounts) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1
-	}
-	if z.CountedAfterID == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -258,11 +254,6 @@ func (z *JobTypeCounts) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendArrayHeader(o, uint32(7))
 		for za0003 := range z.RecentFailed {
 			o = msgp.AppendUint64(o, z.RecentFailed[za0003])
-		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
-			// string "a"
-			o = append(o, 0xa1, 0x61)
-			o = msgp.AppendInt64(o, int64(z.CountedAfterID))
 		}
 	}
 	return
@@ -358,16 +349,6 @@ func (z *JobTypeCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
-		case "a":
-			{
-				var zb0005 int64
-				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "CountedAfterID")
-					return
-				}
-				z.CountedAfterID = job.ID(zb0005)
-			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -382,87 +363,7 @@ func (z *JobTypeCounts) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *JobTypeCounts) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.ArrayHeaderSize + (10 * (msgp.Int64Size)) + 2 + msgp.ArrayHeaderSize + (7 * (msgp.Uint64Size)) + 2 + msgp.ArrayHeaderSize + (7 * (msgp.Uint64Size)) + 2 + msgp.Int64Size
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z *KeyOwnerRow) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(2)
-	var zb0001Mask uint8 /* 2 bits */
-	_ = zb0001Mask
-	if len(z.BodyHashOrExpiry) == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x2
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		// string "j"
-		o = append(o, 0xa1, 0x6a)
-		o = msgp.AppendInt64(o, int64(z.JobOrRunID))
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "h"
-			o = append(o, 0xa1, 0x68)
-			o = msgp.AppendBytes(o, z.BodyHashOrExpiry)
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *KeyOwnerRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "j":
-			{
-				var zb0002 int64
-				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "JobOrRunID")
-					return
-				}
-				z.JobOrRunID = job.ID(zb0002)
-			}
-		case "h":
-			z.BodyHashOrExpiry, bts, err = msgp.ReadBytesBytes(bts, z.BodyHashOrExpiry)
-			if err != nil {
-				err = msgp.WrapError(err, "BodyHashOrExpiry")
-				return
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *KeyOwnerRow) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.BytesPrefixSize + len(z.BodyHashOrExpiry)
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.ArrayHeaderSize + (10 * (msgp.Int64Size)) + 2 + msgp.ArrayHeaderSize + (7 * (msgp.Uint64Size)) + 2 + msgp.ArrayHeaderSize + (7 * (msgp.Uint64Size))
 	return
 }
 
@@ -1044,32 +945,19 @@ func (z StickyRow) Msgsize() (s int) {
 func (z StoredBytesRow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(2)
-	var zb0001Mask uint8 /* 2 bits */
+	zb0001Len := uint32(1)
+	var zb0001Mask uint8 /* 1 bits */
 	_ = zb0001Mask
 	if z.Bytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.CountedAfterID == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x2
-	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		if (zb0001Mask & 0x1) == 0 { // if not omitted
-			// string "b"
-			o = append(o, 0xa1, 0x62)
-			o = msgp.AppendInt64(o, z.Bytes)
-		}
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "a"
-			o = append(o, 0xa1, 0x61)
-			o = msgp.AppendInt64(o, int64(z.CountedAfterID))
-		}
+	if (zb0001Mask & 0x1) == 0 { // if not omitted
+		// string "b"
+		o = append(o, 0xa1, 0x62)
+		o = msgp.AppendInt64(o, z.Bytes)
 	}
 	return
 }
@@ -1098,16 +986,6 @@ func (z *StoredBytesRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Bytes")
 				return
 			}
-		case "a":
-			{
-				var zb0002 int64
-				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "CountedAfterID")
-					return
-				}
-				z.CountedAfterID = job.ID(zb0002)
-			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1122,6 +1000,6 @@ func (z *StoredBytesRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z StoredBytesRow) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size
+	s = 1 + 2 + msgp.Int64Size
 	return
 }

@@ -5,10 +5,6 @@ import "github.com/orrery-io/orrery/internal/model"
 // These functions define the sizes that count toward the stored_bytes quota. They return zero for
 // nil. The totals are stored, so changing the size of an existing row makes them wrong.
 
-// StoredBytesStartKey is the key of the StoredBytesRow that holds CountedAfterID. It is not a valid
-// namespace name.
-const StoredBytesStartKey model.Key = "*"
-
 // Allowances for fixed-size fields and index entries.
 const (
 	storedRowOverhead  = 200

@@ -1,4 +1,4 @@
-// Package schema holds the SQL schema of the state database and its version numbers.
+// Package schema holds the SQL schema of the state database.
 //
 // A new database starts at version 1. A Migrate command in the Raft log raises the version, so
 // every node changes its schema at the same log entry.
@@ -9,5 +9,4 @@
 //
 //   - migrations/: one SQL file for each version
 //   - migrate.go: loading and running the migrations
-//   - version.go: the version that introduced each feature
 package schema

@@ -19,6 +19,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/processtest"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -54,6 +55,7 @@ func freezeLogs(t *testing.T, out string) {
 	}
 	// These two commands store nothing themselves. RecordUptime only adds a timestamp to the log.
 	covered := map[command.Kind]bool{command.KindVerifyState: true, command.KindRecordUptime: true}
+	covered[command.KindMigrate] = schema.NewestSupportedVersion == 1 // there is no version to migrate to
 	for _, name := range logNames {
 		var log []logEntry
 		for line := range bytes.Lines(readFile(t, filepath.Join(exported, name+".jsonl"))) {

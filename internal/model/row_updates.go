@@ -62,20 +62,6 @@ func AdjustRunCount(w *Workflow, r *Run, n int64) {
 	}
 }
 
-// MinSchemaVersion returns the lowest schema version that supports every field set in the spec.
-func MinSchemaVersion(s *Spec) int {
-	if len(s.Secrets) > 0 {
-		return 16
-	}
-	if s.Placement != "" {
-		return 11
-	}
-	if s.Batch != 0 || s.Deduplicates() || s.WaitsBeforeDispatch() || len(s.Concurrency)+len(s.Rate) > 0 || s.FairnessKey != "" || s.Requires != "" {
-		return 6
-	}
-	return 1
-}
-
 // TruncateReason truncates reason to MaxShortReasonBytes bytes, at a character boundary.
 func TruncateReason(reason string) string {
 	const ellipsis = "…"

@@ -11,7 +11,7 @@ import (
 // StateVersion is the version of the state that the engine stores in a run. Increase it if the
 // engine would misinterpret state that an earlier build stored. Advance records the version in each
 // run. Callers must not pass Advance a run that has a different version recorded.
-const StateVersion = 2
+const StateVersion = 1
 
 // Advance computes the next transition of a run. Call it when the run starts, receives a message or
 // reaches its WakeAt time. Call [Terminate] first, because Advance does not handle terminations.

@@ -151,7 +151,7 @@ func TestUnreadableDefinitionAbortsTheRun(t *testing.T) {
 	})
 }
 
-// removeStateVersion makes a run look as if an engine without state versions had started it.
+// removeStateVersion makes a run look as if an engine with another state version had started it.
 func (h *harness) removeStateVersion(id job.ID) {
 	h.t.Helper()
 	synctest.Wait()

@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/traceparent"
 	"github.com/orrery-io/orrery/internal/workflow"
@@ -23,9 +22,6 @@ func (t *leaderTerm) stepJobTraceparent(r *model.Run, step string, spec *model.S
 // triggeredRunTraceparent returns the traceparent of a run that an event starts. The run continues the
 // trace of the job or run that caused the event, if there is one.
 func (t *leaderTerm) triggeredRunTraceparent(ctx context.Context, e *model.Event, workflowName string) string {
-	if t.Machine.SchemaVersion() < schema.VersionMonitoring {
-		return ""
-	}
 	parent := ""
 	switch {
 	case e.Row != nil:

@@ -7,7 +7,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/cron"
 	"github.com/orrery-io/orrery/internal/ctxutil"
@@ -162,9 +161,7 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 					admitted = t.admitJobOrRun(ctx, row, now, v.Action == job.TickQueued)
 				}
 				t.applyAdmission(v, admitted)
-				if t.machine.SchemaVersion() >= schema.VersionMonitoring {
-					v.Traceparent = t.tracer.NewTrace(row.Name)
-				}
+				v.Traceparent = t.tracer.NewTrace(row.Name)
 			}
 			if v.Action == job.TickFired {
 				at = due.JitteredFireTime(row, v.Planned)
@@ -209,16 +206,15 @@ type jobOrRunAdmission struct {
 // skipped instead.
 func (t *leaderTerm) applyAdmission(c *command.RecordTick, a *jobOrRunAdmission) {
 	if a.rejectReason != "" {
-		t.markRejected(c, a.rejectReason)
+		markRejected(c, a.rejectReason)
 		return
 	}
 	c.RunSpec, c.TemplateKeys = a.runSpec, a.templateKeys
 }
 
 // markRejected changes c into a tick that is skipped because its job or run was rejected.
-func (t *leaderTerm) markRejected(c *command.RecordTick, reason string) {
-	c.Action, c.Reason, c.RunSpec = job.TickSkipped, reason, nil
-	c.Rejected = t.machine.SchemaVersion() >= schema.VersionMonitoring
+func markRejected(c *command.RecordTick, reason string) {
+	c.Action, c.Rejected, c.Reason, c.RunSpec = job.TickSkipped, true, reason, nil
 }
 
 // admitJobOrRun validates the job or workflow run that a schedule starts, and prepares it for
@@ -299,7 +295,7 @@ func (t *leaderTerm) recordTickOutcomes(ctx context.Context, b *tickBatch, resul
 // due and be proposed again in a tight loop.
 func (t *leaderTerm) skipRejectedTick(ctx context.Context, namespace string, c *command.RecordTick, cause *job.Error) {
 	skip := *c
-	t.markRejected(&skip, cause.Message)
+	markRejected(&skip, cause.Message)
 	t.log.WarnContext(ctx, "tick rejected and skipped", obs.Schedule(c.Schedule), obs.Err(cause))
 	if results, err := t.propose(ctx, command.Item{Namespace: namespace, Command: &skip}); err != nil || results[0].Err != nil {
 		ctxutil.Sleep(ctx, proposeRetryDelay)

@@ -46,16 +46,24 @@ func (d Digest) compare(other Digest) int {
 
 // Owner is the value stored for a key. The zero Owner means that the key does not exist.
 type Owner struct {
-	ID               job.ID
-	BodyHashOrExpiry [record.KeyValueSize]byte
+	ID               job.ID // a job or run
+	BodyHashOrExpiry [8]byte
 }
 
-// Row converts o to a row, or to nil if the key does not exist.
-func (o Owner) Row() *record.KeyOwnerRow {
-	if o.ID == 0 {
-		return nil
-	}
-	return &record.KeyOwnerRow{JobOrRunID: o.ID, BodyHashOrExpiry: append([]byte(nil), o.BodyHashOrExpiry[:]...)}
+// NewOwner returns an Owner whose value is truncated, or padded with zeros.
+func NewOwner(id job.ID, bodyHashOrExpiry []byte) Owner {
+	o := Owner{ID: id}
+	copy(o.BodyHashOrExpiry[:], bodyHashOrExpiry)
+	return o
+}
+
+// MatchesBody reports whether an idempotency key was first used with the given body hash.
+func (o Owner) MatchesBody(hash []byte) bool { return o == NewOwner(o.ID, hash) }
+
+// ExpiresAt returns when a deduplication key expires. It returns 0 if the key has no fixed expiry,
+// in which case the key is released by a change in its job's state.
+func (o Owner) ExpiresAt() job.Time {
+	return job.Time(binary.BigEndian.Uint64(o.BodyHashOrExpiry[:])) //nolint:gosec // encoded from a job.Time
 }
 
 // Entry is a key and its owner.
@@ -78,7 +86,7 @@ func (e *Entry) Append(b []byte) []byte {
 func decodeEntry(b []byte) Entry {
 	return Entry{
 		Key:   Digest{prefix: binary.BigEndian.Uint64(b), suffix: binary.BigEndian.Uint64(b[8:])},
-		Owner: Owner{ID: job.ID(binary.BigEndian.Uint64(b[16:])), BodyHashOrExpiry: [record.KeyValueSize]byte(b[24:])}, //nolint:gosec // encoded from a job.ID
+		Owner: Owner{ID: job.ID(binary.BigEndian.Uint64(b[16:])), BodyHashOrExpiry: [8]byte(b[24:])}, //nolint:gosec // encoded from a job.ID
 	}
 }
 

@@ -24,7 +24,7 @@ func Check(ctx context.Context, q database.Queryer, lastIndex uint64, lastID job
 		}
 		good := index > 0 && uint64(index) <= lastIndex //nolint:gosec // positive
 		at, err := decodeResults(index, doc, func(at requestTime, result *storedResult) {
-			good = good && result.expiresAt >= at.expiryClock && result.expiresAt-at.expiryClock <= maxRequestTTL && idsWereIssued(lastID, &result.firstPartResult, result.partCount)
+			good = good && result.expiresAt >= at.expiryClock && result.expiresAt-at.expiryClock <= command.RequestTTL && idsWereIssued(lastID, &result.firstPartResult, result.partCount)
 		})
 		if err != nil {
 			return err
@@ -36,10 +36,6 @@ func Check(ctx context.Context, q database.Queryer, lastIndex uint64, lastID job
 		return nil
 	})
 }
-
-// maxRequestTTL is the longest TTL that Check accepts. It is at least as long as the TTL of every
-// Orrery version so far, so rows written by older versions pass.
-const maxRequestTTL = max(job.Day, command.RequestTTL)
 
 // idsWereIssued reports whether the cluster has issued the count consecutive job IDs that start at
 // r.Job. It ignores the separate list r.Jobs, which may contain IDs that a client supplied.

@@ -1,18 +1,15 @@
 package segment
 
 import (
-	"cmp"
 	"database/sql/driver"
 	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/minio/minlz"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/expiry"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -34,9 +31,6 @@ const (
 	// decompresses only the block that contains it. The last job of a block may exceed the target, so
 	// the target is slightly below Zstandard's block size of 128 KiB.
 	targetBlockBytes = 124 << 10
-	// legacyBlockBytes is the size of the MinLZ blocks that are written instead of Zstandard blocks
-	// before schema.VersionCompactStorage.
-	legacyBlockBytes = 16 << 10
 	// maxNamesPerSegment is the maximum number of queue or type names that a segment lists in its
 	// summary.
 	maxNamesPerSegment = 16
@@ -45,16 +39,8 @@ const (
 // RangeStart returns the first ID of the range that id belongs to.
 func RangeStart(id job.ID) job.ID { return id &^ (1<<idRangeBits - 1) }
 
-// IsPackable reports whether a job may be stored in a segment at a schema version. The job must be
-// completed and have no dependents left to notify. Before schema.VersionCompactStorage, it must
-// also have no schedule, batch or log.
-func IsPackable(j *model.Job, version int) bool {
-	if version < schema.VersionSegments || j.State != job.Completed || j.NotifyingDependents() {
-		return false
-	}
-	return version >= schema.VersionCompactStorage ||
-		j.OwningSchedule() == "" && j.Batch == 0 && !slices.ContainsFunc(j.Attempts, func(a job.Attempt) bool { return a.HasLog })
-}
+// IsPackable reports whether a job may be stored in a segment.
+func IsPackable(j *model.Job) bool { return j.State == job.Completed && !j.NotifyingDependents() }
 
 // segmentBuilder collects the jobs of one segment. The zero value is empty.
 type segmentBuilder struct {
@@ -155,48 +141,29 @@ func (b *segmentBuilder) indexJob(j *model.Job, size int) {
 
 // encode returns the segment's document, which is valid until the next call. The first block holds
 // the job count and the index, and the remaining blocks hold the job documents.
-func (b *segmentBuilder) encode(version int) ([]byte, error) {
+func (b *segmentBuilder) encode() []byte {
 	b.headerBuf = binary.AppendUvarint(b.headerBuf[:0], uint64(b.jobCount)) //nolint:gosec // a count
 	b.headerBuf = append(b.headerBuf, b.encodedJobIndex...)
 	b.encodedBuf = b.encodedBuf[:0]
-	useZstd := version >= schema.VersionCompactStorage
-	err := b.appendCompressedBlock(b.headerBuf, false)
+	b.appendCompressedBlock(b.headerBuf)
 	from := 0
 	for _, end := range b.docEndOffsets {
-		if end-from >= blockBytes(useZstd) || end == len(b.uncompressedDocs) {
-			err = cmp.Or(err, b.appendCompressedBlock(b.uncompressedDocs[from:end], useZstd))
+		if end-from >= targetBlockBytes || end == len(b.uncompressedDocs) {
+			b.appendCompressedBlock(b.uncompressedDocs[from:end])
 			from = end
 		}
 	}
-	if err != nil {
-		return nil, fmt.Errorf("compress %d jobs: %w", b.jobCount, err)
-	}
 	b.encodedBuf = record.AppendChecksum(b.encodedBuf)
-	return b.encodedBuf, nil
-}
-
-// blockBytes returns the uncompressed size at which a block is full.
-func blockBytes(isZstd bool) int {
-	if isZstd {
-		return targetBlockBytes
-	}
-	return legacyBlockBytes
+	return b.encodedBuf
 }
 
 // appendCompressedBlock compresses the given data and appends it to the segment's document,
 // prefixed with its length.
-func (b *segmentBuilder) appendCompressedBlock(plain []byte, useZstd bool) (err error) {
+func (b *segmentBuilder) appendCompressedBlock(plain []byte) {
 	at := len(b.encodedBuf)
 	b.encodedBuf = append(b.encodedBuf, make([]byte, blockHeaderBytes)...)
-	if useZstd {
-		b.encodedBuf = record.AppendFrame(b.encodedBuf, plain)
-	} else {
-		b.encodedBuf, err = minlz.AppendEncoded(b.encodedBuf, plain, minlz.LevelFastest)
-	}
-	if err == nil {
-		binary.BigEndian.PutUint32(b.encodedBuf[at:], uint32(len(b.encodedBuf)-at-blockHeaderBytes)) //nolint:gosec // a block is a few KiB
-	}
-	return err
+	b.encodedBuf = record.AppendFrame(b.encodedBuf, plain)
+	binary.BigEndian.PutUint32(b.encodedBuf[at:], uint32(len(b.encodedBuf)-at-blockHeaderBytes)) //nolint:gosec // a block is a few KiB
 }
 
 // segmentColumnCount is the number of columns in a segment row, not counting the search terms. The

@@ -8,29 +8,19 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/expiry"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // Check compares the columns of every segment with its jobs, checks that no job is in two segments,
 // and calls f for each job. It calls expect for each entry that the expiry index should have.
-func Check(ctx context.Context, q database.Queryer, version int, expect func(expiry.Kind, expiry.Entry), f func(*model.Job) error) error {
-	if version < schema.VersionSegments {
-		return nil
-	}
-	if version >= schema.VersionCompactStorage {
-		if err := checkNoOrphanedEntries(ctx, q); err != nil {
-			return err
-		}
+func Check(ctx context.Context, q database.Queryer, expect func(expiry.Kind, expiry.Entry), f func(*model.Job) error) error {
+	if err := checkNoOrphanedEntries(ctx, q); err != nil {
+		return err
 	}
 	var block job.ID
 	seen := make(map[job.ID]bool) // jobs seen in the current ID range
 	var rebuilt segmentBuilder    // recomputes the summary from the jobs
-	last := "NULL"
-	if version >= schema.VersionTypesBatchesLimits {
-		last = "words"
-	}
-	return database.ForEachRow(ctx, q, "SELECT id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, "+last+" FROM segments ORDER BY id", func(r database.RowScanner) error {
+	return database.ForEachRow(ctx, q, "SELECT id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, words FROM segments ORDER BY id", func(r database.RowScanner) error {
 		have, to := make([]any, segmentColumnCount+1), make([]any, segmentColumnCount+1)
 		for i := range have {
 			to[i] = &have[i]
@@ -54,7 +44,7 @@ func Check(ctx context.Context, q database.Queryer, version int, expect func(exp
 			if err != nil {
 				return err
 			}
-			if j.ID != p.ID || seen[j.ID] || RangeStart(j.ID) != block || !IsPackable(j, version) {
+			if j.ID != p.ID || seen[j.ID] || RangeStart(j.ID) != block || !IsPackable(j) {
 				return fmt.Errorf("segment %d contains job %d, which does not belong in it", id, p.ID)
 			}
 			seen[j.ID] = true
@@ -68,7 +58,7 @@ func Check(ctx context.Context, q database.Queryer, version int, expect func(exp
 			e.ID = rebuilt.firstID
 			expect(expiry.Segment, e)
 		}
-		if err := rebuilt.checkColumns(have); err != nil || version < schema.VersionCompactStorage {
+		if err := rebuilt.checkColumns(have); err != nil {
 			return err
 		}
 		return rebuilt.checkIndexEntries(ctx, q)

@@ -5,12 +5,10 @@ import (
 	"database/sql/driver"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 // Jobs that finish a few at a time are first stored as rows or in small segments. Compaction merges
@@ -21,7 +19,7 @@ const (
 	sqlMarkFragmented   = "INSERT OR IGNORE INTO fragmented_ranges (id) VALUES (?)"
 	sqlMarkCompacted    = "DELETE FROM fragmented_ranges WHERE id = ?"
 	sqlSmallSegments    = "SELECT id, doc FROM segments WHERE id >= ? AND id < ? AND length(doc) < ?"
-	sqlUnpackedJobs     = "SELECT id, doc FROM jobs NOT INDEXED WHERE id >= ? AND id < ? AND state = 5 AND length(doc) <= ? ORDER BY id"
+	sqlUnpackedJobs     = "SELECT id, doc FROM jobs NOT INDEXED WHERE id >= ? AND id < ? AND state = 5 AND payload_at IS NULL AND length(doc) <= ? ORDER BY id"
 )
 
 const (
@@ -54,21 +52,15 @@ func (s *Store) addDebt(tx *database.Tx, id job.ID, debt int) error {
 		return nil
 	}
 	s.fragmented[start] = &fragmentedRange{debt: debt}
-	if tx.SchemaVersion < schema.VersionCompactStorage {
-		return nil
-	}
 	return tx.Exec(sqlMarkFragmented, int64(start))
 }
 
-// loadFragmentedRanges reads the stored ranges once, as soon as the schema has them.
+// loadFragmentedRanges reads the stored ranges on first use.
 func (s *Store) loadFragmentedRanges(tx *database.Tx) error {
-	if s.fragmented == nil {
-		s.fragmented = make(map[job.ID]*fragmentedRange)
-	}
-	if s.fragmentedLoaded || tx.SchemaVersion < schema.VersionCompactStorage {
+	if s.fragmented != nil {
 		return nil
 	}
-	s.fragmentedLoaded = true
+	s.fragmented = make(map[job.ID]*fragmentedRange)
 	return tx.Query(sqlFragmentedRanges, nil, func(row []driver.Value) error {
 		id, _ := row[0].(int64)
 		s.fragmented[RangeStart(job.ID(id))] = new(fragmentedRange)
@@ -91,7 +83,7 @@ func (s *Store) Compact(tx *database.Tx, now job.Time, lastID job.ID, flushedJob
 			continue
 		}
 		n, err := s.compactRange(tx, start)
-		if err == nil && tx.SchemaVersion >= schema.VersionCompactStorage {
+		if err == nil {
 			err = tx.Exec(sqlMarkCompacted, int64(start))
 		}
 		if err != nil {
@@ -145,14 +137,11 @@ func docBytes(jobs []PackedJob) (n int) {
 	return n
 }
 
-// takePackableRows deletes the packable rows of an ID range and returns their jobs.
+// takePackableRows deletes the packable rows of an ID range and returns their jobs. A job with a
+// separately stored payload stays a row.
 func takePackableRows(tx *database.Tx, start job.ID) (jobs []PackedJob, err error) {
 	var ids []job.ID
-	query := sqlUnpackedJobs
-	if tx.SchemaVersion >= schema.VersionCompactStorage { // jobs with separate payloads stay rows
-		query = strings.Replace(query, " WHERE ", " WHERE payload_at IS NULL AND ", 1)
-	}
-	err = tx.Query(query, []int64{int64(start), int64(start + 1<<idRangeBits), MaxPackedJobBytes + record.ChecksumSize}, func(row []driver.Value) error {
+	err = tx.Query(sqlUnpackedJobs, []int64{int64(start), int64(start + 1<<idRangeBits), MaxPackedJobBytes + record.ChecksumSize}, func(row []driver.Value) error {
 		id, _ := row[0].(int64)
 		sealed, _ := row[1].([]byte)
 		doc, err := record.VerifyChecksum(sealed)
@@ -161,7 +150,7 @@ func takePackableRows(tx *database.Tx, start job.ID) (jobs []PackedJob, err erro
 		}
 		p := packedFromDoc(job.ID(id), doc)
 		j, err := p.Decode()
-		if err == nil && IsPackable(j, tx.SchemaVersion) {
+		if err == nil && IsPackable(j) {
 			jobs, ids = append(jobs, p), append(ids, p.ID)
 		}
 		return err

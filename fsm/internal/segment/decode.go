@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/minio/minlz"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
@@ -69,20 +68,10 @@ func (b *compressedBlock) decompress() (err error) {
 const maxDecompressedBytes = 4 << 20
 
 func decompressBlock(compressed []byte, maxBytes int) ([]byte, error) {
-	if record.IsFrame(compressed) { // a MinLZ block starts with a zero byte
-		if record.FrameContentSize(compressed) > maxBytes {
-			return nil, record.ErrDamagedSegment
-		}
-		return record.DecompressDoc(compressed)
-	}
-	if n, err := minlz.DecodedLen(compressed); err != nil || n > maxBytes {
+	if !record.IsFrame(compressed) || record.FrameContentSize(compressed) > maxBytes {
 		return nil, record.ErrDamagedSegment
 	}
-	plain, err := minlz.Decode(nil, compressed)
-	if err != nil {
-		return nil, record.ErrDamagedSegment
-	}
-	return plain, nil
+	return record.DecompressDoc(compressed)
 }
 
 // blockReader reads the length-prefixed blocks of a segment.
@@ -133,7 +122,7 @@ func decodeSegment(id job.ID, sealed []byte) ([]PackedJob, error) {
 	list := make([]PackedJob, count)
 	var in *compressedBlock
 	for i := range list {
-		if in == nil || int(in.decompressedSize) >= blockBytes(record.IsFrame(in.compressed)) {
+		if in == nil || in.decompressedSize >= targetBlockBytes {
 			in = new(compressedBlock)
 			if in.compressed, err = rest.next(); err != nil {
 				return nil, err

@@ -7,7 +7,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -19,13 +18,8 @@ func FuzzDecodeSegment(f *testing.F) {
 			f.Fatal(err)
 		}
 	}
-	for _, version := range []int{schema.VersionSegments, schema.VersionCompactStorage} {
-		sealed, err := s.encode(version)
-		if err != nil {
-			f.Fatal(err)
-		}
-		f.Add(bytes.Clone(sealed[:len(sealed)-record.ChecksumSize]))
-	}
+	sealed := s.encode()
+	f.Add(bytes.Clone(sealed[:len(sealed)-record.ChecksumSize]))
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, doc []byte) {
 		jobs, err := decodeSegment(10, record.AppendChecksum(bytes.Clone(doc)))

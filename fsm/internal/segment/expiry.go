@@ -2,11 +2,9 @@ package segment
 
 import (
 	"context"
-	"database/sql/driver"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
-	"github.com/orrery-io/orrery/fsm/internal/expiry"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -18,23 +16,6 @@ func EachJob(ctx context.Context, q database.Queryer, id job.ID, f func(*model.J
 			return false, err
 		}
 		return false, decodeEachJob(id, doc, f)
-	})
-}
-
-// IndexAll adds every segment to the expiry index, and calls f for each job.
-func IndexAll(tx *database.Tx, f func(*model.Job) error) error {
-	return tx.Query("SELECT id, doc FROM segments", nil, func(row []driver.Value) error {
-		id, _ := row[0].(int64)
-		doc, _ := row[1].([]byte)
-		var summary expiry.Summary
-		err := decodeEachJob(job.ID(id), doc, func(j *model.Job) error {
-			summary.Add(j)
-			return f(j)
-		})
-		if err != nil {
-			return err
-		}
-		return summary.Insert(tx, job.ID(id))
 	})
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// Two tables index segments since schema.VersionCompactStorage:
+// Two tables index segments:
 //   - segment_owners finds the segments that hold jobs of an owner, which is a schedule or a batch.
 //   - segment_members lists the jobs of a segment whose IDs are not consecutive. Such segments
 //     overlap, and the list lets a lookup read only the right one. A segment without a list may
@@ -25,6 +25,8 @@ const (
 
 	sqlFindSegmentByMember = `SELECT id, doc FROM segments WHERE id >= ? AND id <= ? AND last >= ?
 		AND NOT EXISTS (SELECT 1 FROM segment_members WHERE segment = id AND instr(jobs, ?) = 0) ORDER BY id DESC`
+	// Selects the segments that may contain jobs with IDs from A to B. The parameters are
+	// RangeStart(A), B and A.
 	sqlOverlappingMembers = "SELECT id, last, jobs FROM segments LEFT JOIN segment_members ON segment = id WHERE id >= ? AND id <= ? AND last >= ?"
 
 	// CROSS JOIN makes the index of owners drive the scan. The plus sign keeps SQLite from seeking to

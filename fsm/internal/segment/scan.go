@@ -10,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -19,7 +18,6 @@ import (
 // the job or see it twice.
 
 const (
-	sqlFindSegments       = "SELECT id, doc FROM segments WHERE id >= ? AND id <= ? AND last >= ? ORDER BY id DESC"
 	sqlSegmentsDescending = "SELECT id FROM segments INDEXED BY segments_brief WHERE id < ?"
 	sqlSegmentsAscending  = "SELECT id FROM segments INDEXED BY segments_brief WHERE id >= ? AND last > ?"
 	sqlSegmentsInRange    = "SELECT id, doc FROM segments WHERE id >= ? AND id < ?"
@@ -34,7 +32,6 @@ type Scan struct {
 	SegmentWhereArgs []any
 	Owners           []any                          // if set, visit only the segments of these schedules or batches; see FilterOwners
 	SkipSegments     bool                           // visit rows only
-	NoSegmentIndex   bool                           // do not use the segments_brief index, which older schemas lack
 	Visit            func(*PackedJob) (bool, error) // called for each packed job until it returns false
 
 	UnvisitedJobs []PackedJob // remaining jobs of the current ID range, in scan order
@@ -104,9 +101,6 @@ func (s *Scan) nextSegment(ctx context.Context) (job.ID, error) {
 	if s.Ascending {
 		query, args, order = sqlSegmentsAscending, []any{int64(RangeStart(s.StartAfterID + 1)), int64(s.StartAfterID)}, " ORDER BY id"
 	}
-	if s.NoSegmentIndex {
-		query = strings.Replace(query, "INDEXED BY segments_brief ", "", 1)
-	}
 	found := job.ID(-1)
 	err := database.QueryRows(ctx, s.DB, query+s.SegmentWhereSQL+order, slices.Concat(args, s.SegmentWhereArgs), func(r database.RowScanner) (bool, error) {
 		return false, r.Scan(&found)
@@ -153,10 +147,8 @@ func (s *Scan) LoadNextRange(ctx context.Context) error {
 
 // FilterSQL returns SQL conditions on the summary columns of a segment. The conditions exclude
 // segments that cannot contain a job that matches f.
-func FilterSQL(f *model.JobFilter, version int) (where string, args []any) {
-	if version >= schema.VersionTypesBatchesLimits {
-		where, args = termConditions(f)
-	}
+func FilterSQL(f *model.JobFilter) (where string, args []any) {
+	where, args = termConditions(f)
 	cond := func(on bool, text string, values ...any) {
 		if on {
 			where += " AND " + text

@@ -10,22 +10,15 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 const (
-	sqlPutSegment = `INSERT INTO segments (id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc)
-		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
-	// This statement is for schemas that have the search term column, which is named "words".
-	sqlPutSegmentWithTerms = `INSERT INTO segments (id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, words)
+	sqlPutSegment = `INSERT INTO segments (id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, words)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
 	sqlDeleteJobRows = "DELETE FROM jobs WHERE id BETWEEN ? AND ?"
 	sqlDeleteSegment = "DELETE FROM segments WHERE id = ?"
-	// Selects the segments that may contain jobs with IDs from A to B. The parameters are
-	// RangeStart(A), B and A.
-	sqlOverlappingSegments = "SELECT id, last, NULL FROM segments WHERE id >= ? AND id <= ? AND last >= ?"
-	sqlGetSegment          = "SELECT id, doc FROM segments WHERE id = ?"
+	sqlGetSegment    = "SELECT id, doc FROM segments WHERE id = ?"
 )
 
 // DeleteJobRows deletes rows from the jobs table and returns the number deleted. The IDs must be
@@ -66,27 +59,19 @@ func (s *Store) WriteOpenSegment(tx *database.Tx) error {
 		return nil
 	}
 	defer b.reset()
-	doc, err := b.encode(tx.SchemaVersion)
-	if err == nil && tx.SchemaVersion >= schema.VersionCompactStorage {
-		err = b.writeIndexEntries(tx)
-	}
+	err := b.writeIndexEntries(tx)
 	if err == nil && len(b.uncompressedDocs) < smallSegmentBytes {
 		err = s.addDebt(tx, b.firstID, smallSegmentDebt)
 	}
 	if err != nil {
 		return err
 	}
-	if tx.SchemaVersion >= schema.VersionCompactStorage {
-		if err := b.expiry.Insert(tx, b.firstID); err != nil {
-			return err
-		}
+	if err := b.expiry.Insert(tx, b.firstID); err != nil {
+		return err
 	}
 	columns := b.summaryColumnValues()
-	columns[segmentColumnCount-1] = doc
-	if tx.SchemaVersion >= schema.VersionTypesBatchesLimits {
-		return tx.Exec(sqlPutSegmentWithTerms, append(columns[:], b.searchTermHashes.columnValue())...)
-	}
-	return tx.Exec(sqlPutSegment, columns[:]...)
+	columns[segmentColumnCount-1] = b.encode()
+	return tx.Exec(sqlPutSegment, append(columns[:], b.searchTermHashes.columnValue())...)
 }
 
 // DeleteJobs removes jobs from their segments. ids must be sorted and belong to one ID range.
@@ -107,11 +92,7 @@ func (s *Store) DeleteJobs(tx *database.Tx, ids []job.ID) error {
 // readSegmentsOfJobs returns the jobs of each segment that may contain one of the IDs, which must be
 // sorted and belong to one ID range.
 func readSegmentsOfJobs(tx *database.Tx, ids []job.ID) (list [][]PackedJob, err error) {
-	query := sqlOverlappingSegments
-	if tx.SchemaVersion >= schema.VersionCompactStorage {
-		query = sqlOverlappingMembers
-	}
-	err = tx.Query(query, []int64{int64(RangeStart(ids[0])), int64(ids[len(ids)-1]), int64(ids[0])}, func(row []driver.Value) error {
+	err = tx.Query(sqlOverlappingMembers, []int64{int64(RangeStart(ids[0])), int64(ids[len(ids)-1]), int64(ids[0])}, func(row []driver.Value) error {
 		first, _ := row[0].(int64)
 		last, _ := row[1].(int64)
 		members, _ := row[2].([]byte)
@@ -145,13 +126,9 @@ func readSegments(tx *database.Tx, query string, args ...int64) (list [][]Packed
 // rewriteSegments deletes old segments and packs the given jobs into new segments. The "old" slice
 // holds the first job of each segment to delete. The jobs to pack must be in ID order.
 func (s *Store) rewriteSegments(tx *database.Tx, old, jobs []PackedJob) error {
-	deletes := []string{sqlDeleteSegment}
-	if tx.SchemaVersion >= schema.VersionCompactStorage {
-		deletes = append(deletes, sqlDeleteMembers, sqlDeleteOwners)
-	}
 	for _, p := range old {
 		s.cacheIsStale = true
-		for _, query := range deletes {
+		for _, query := range []string{sqlDeleteSegment, sqlDeleteMembers, sqlDeleteOwners} {
 			if err := tx.Exec(query, int64(p.ID)); err != nil {
 				return err
 			}
@@ -180,7 +157,6 @@ type Store struct {
 	openSegmentBuilder segmentBuilder
 	cacheIsStale       bool                        // the current transaction has replaced a segment
 	fragmented         map[job.ID]*fragmentedRange // by the range's first ID
-	fragmentedLoaded   bool
 }
 
 // AfterCommit must be called after each commit. It drops cached blocks that may be out of date.
@@ -199,11 +175,8 @@ func (s *Store) CachedJob(id job.ID) (p *PackedJob, epoch uint64) { return s.cac
 // Read returns a job from its segment, or nil if no segment contains it. Call CachedJob first, and
 // pass the epoch that it returns.
 func (s *Store) Read(ctx context.Context, db *database.DB, id job.ID, epoch uint64) (j *model.Job, err error) {
-	query, args := sqlFindSegments, []any{int64(RangeStart(id)), int64(id), int64(id)}
-	if db.SchemaVersion() >= schema.VersionCompactStorage {
-		query, args = sqlFindSegmentByMember, append(args, appendMember(nil, id))
-	}
-	err = db.LookupRows(ctx, query, args, func(r database.RowScanner) (bool, error) {
+	args := []any{int64(RangeStart(id)), int64(id), int64(id), appendMember(nil, id)}
+	err = db.LookupRows(ctx, sqlFindSegmentByMember, args, func(r database.RowScanner) (bool, error) {
 		var first job.ID
 		var doc sql.RawBytes
 		if err := r.Scan(&first, &doc); err != nil {

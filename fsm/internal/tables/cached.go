@@ -6,7 +6,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -28,12 +27,9 @@ func newLogChunkTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 	})
 	return newCachedTable(spec, s.LogChunks, rowEncoder[int64, model.LogChunk]{
 		keyColumns: integerKeyColumn,
-		appendValueColumns: func(tx *database.Tx, columns []driver.Value, chunk *model.LogChunk) ([]driver.Value, error) {
+		appendValueColumns: func(_ *database.Tx, columns []driver.Value, chunk *model.LogChunk) ([]driver.Value, error) {
 			doc, err := chunk.MarshalMsg(nil)
-			if tx.SchemaVersion >= schema.VersionCompactStorage {
-				doc = record.CompressDoc(doc)
-			}
-			return append(columns, record.AppendChecksum(doc)), err
+			return append(columns, record.AppendChecksum(record.CompressDoc(doc))), err
 		},
 	})
 }

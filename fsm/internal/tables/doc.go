@@ -10,7 +10,7 @@
 //   - set.go: all tables and the steps of a flush; spec.go: the list of tables
 //   - live.go: the locks that protect readers
 //   - table.go, cached.go, lookups.go: the generic table, its instances and its reads by key
-//   - jobs.go, job_rows.go: writing jobs; staged_jobs.go: reading a legacy job format
+//   - jobs.go, job_rows.go, job_payloads.go: writing jobs; keys.go: idempotency and deduplication keys
 //   - queues.go, type_counts.go, error_groups.go, minute_stats.go: counters
 //   - batches.go, runs.go: tables with index columns
 package tables

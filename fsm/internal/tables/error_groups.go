@@ -88,7 +88,7 @@ func (t *ErrorGroupTable) AssignGroupToJob(j *model.Job, pattern string) {
 
 // UpdateForJobChange adjusts the groups, given the old and new versions of a job. Either version
 // may be nil.
-func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time, withTrend bool) {
+func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time) {
 	if old != nil && old.ErrorGroup != "" {
 		key := record.ErrorGroupKey(old.QueueKey(), old.ErrorGroup)
 		if row, _ := t.Peek(key); row != nil && row.Count > 1 {
@@ -97,7 +97,7 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time,
 			t.Put(key, g)
 		} else if row != nil && row.Count == 1 {
 			t.GroupCount.Add(old.Namespace, -1)
-			if withTrend && next != nil {
+			if next != nil {
 				t.keepEmpty(key, *row)
 			} else {
 				t.Remove(key)
@@ -117,11 +117,9 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time,
 		t.GroupCount.Add(next.Namespace, 1)
 	}
 	g.Count++
-	if withTrend {
-		trend := record.ShiftTrend(g.Trend, g.LastFailedAt, now)
-		trend[0]++
-		g.Trend = trend[:]
-	}
+	trend := record.ShiftTrend(g.Trend, g.LastFailedAt, now)
+	trend[0]++
+	g.Trend = trend[:]
 	g.LastFailedAt, g.NewestJob = now, next.ID
 	if f := next.Error; f != nil {
 		g.ErrorKind, g.NewestMessage = f.Kind, record.TruncateEventDetail(f.Message)

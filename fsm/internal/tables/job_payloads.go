@@ -9,7 +9,6 @@ import (
 	"github.com/minio/minlz"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -21,7 +20,7 @@ const (
 	sqlFindPayload          = "SELECT job FROM job_payloads WHERE job BETWEEN ? AND ? LIMIT 1"
 	sqlDeleteUnusedPayloads = `DELETE FROM job_payloads WHERE job BETWEEN ? AND ?
 		AND NOT EXISTS (SELECT 1 FROM jobs WHERE id = job_payloads.job AND payload_at IS NOT NULL)`
-	sqlJobSizeWithPayload = `SELECT length(doc) + coalesce((SELECT length(payload) FROM job_payloads WHERE job = jobs.id), 0),
+	sqlJobSize = `SELECT length(doc) + coalesce((SELECT length(payload) FROM job_payloads WHERE job = jobs.id), 0),
 		iif(state >= 5, substr(doc, 1, 32), NULL) FROM jobs WHERE id = ?`
 )
 
@@ -38,8 +37,8 @@ func largePayload(j *model.Job) []byte {
 
 // payloadWriter writes the rows of jobs with large payloads.
 type payloadWriter struct {
-	insertJobStmt, putPayloadStmt *database.Statement // nil if the schema has no job_payloads table
-	compressedSample              []byte              // scratch space
+	insertJobStmt, putPayloadStmt *database.Statement
+	compressedSample              []byte // scratch space
 }
 
 // A payload is considered random if a sample has few repeated strings and nearly the entropy of
@@ -53,7 +52,7 @@ const (
 // is not compressed when it finishes, because that would rewrite the payload for little gain.
 func (w *payloadWriter) isMostlyRandomPayload(j *model.Job) bool {
 	payload := largePayload(j)
-	if payload == nil || w.putPayloadStmt == nil || int64(len(payload)) < record.StoredJobSize(j)*3/4 {
+	if payload == nil || int64(len(payload)) < record.StoredJobSize(j)*3/4 {
 		return false
 	}
 	sample := payload[len(payload)/2:][:payloadSampleBytes]
@@ -66,9 +65,6 @@ func (w *payloadWriter) isMostlyRandomPayload(j *model.Job) bool {
 }
 
 func (w *payloadWriter) prepare(tx *database.Tx, jobColumns []string) (err error) {
-	if tx.SchemaVersion < schema.VersionCompactStorage {
-		return nil
-	}
 	if w.insertJobStmt, err = tx.Prepare(insertJobsSQL(append(slices.Clone(jobColumns), "payload_at"), 1)); err != nil {
 		return err
 	}
@@ -80,7 +76,7 @@ func (w *payloadWriter) prepare(tx *database.Tx, jobColumns []string) (err error
 // modifies doc. If doc does not contain a large payload, put does nothing and returns false.
 func (w *payloadWriter) put(j *model.Job, row []driver.NamedValue, doc []byte) (bool, error) {
 	payload := largePayload(j)
-	if payload == nil || w.putPayloadStmt == nil {
+	if payload == nil {
 		return false, nil
 	}
 	at := bytes.Index(doc, payload)
@@ -103,7 +99,7 @@ func (w *payloadWriter) put(j *model.Job, row []driver.NamedValue, doc []byte) (
 // deleteUnusedPayloads deletes the payloads that the changed jobs no longer refer to. The changes
 // must be sorted by ID, and their rows must have been written.
 func deleteUnusedPayloads(tx *database.Tx, changes []jobChange) error {
-	if len(changes) == 0 || tx.SchemaVersion < schema.VersionCompactStorage {
+	if len(changes) == 0 {
 		return nil
 	}
 	found := false

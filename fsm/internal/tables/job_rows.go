@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -22,7 +21,6 @@ func insertJobsSQL(columns []string, rows int) string {
 
 // jobWriter inserts job rows using multi-row INSERT statements.
 type jobWriter struct {
-	schemaVersion                             int // the version that the statements were prepared for
 	allColumnsInserter, commonColumnsInserter jobInsertBuffer
 	scratchRow                                []driver.NamedValue // scratch space for record.BindJobColumns
 	payloads                                  payloadWriter
@@ -38,17 +36,17 @@ type jobInsertBuffer struct {
 	docBuffers                    [jobsPerInsert][]byte // reused between statements
 }
 
-// prepareStatements prepares the statements, unless the schema is the same as in the previous flush.
+// prepareStatements prepares the statements on first use.
 func (w *jobWriter) prepareStatements(tx *database.Tx) error {
-	if w.schemaVersion == tx.SchemaVersion {
+	if w.scratchRow != nil {
 		return nil
 	}
-	all := strings.Split(record.JobColumnsSQL(tx.SchemaVersion), ", ")
+	all := strings.Split(record.JobColumnsSQL, ", ")
 	plain := make([]string, len(commonColumnIndexes))
 	for i, column := range commonColumnIndexes {
 		plain[i] = all[column]
 	}
-	w.schemaVersion, w.scratchRow, w.commonColumnsInserter.columnIndexes = tx.SchemaVersion, make([]driver.NamedValue, len(all)), commonColumnIndexes
+	w.scratchRow, w.commonColumnsInserter.columnIndexes = make([]driver.NamedValue, len(all)), commonColumnIndexes
 	if err := w.payloads.prepare(tx, all); err != nil {
 		return err
 	}
@@ -77,8 +75,8 @@ func (w *jobWriter) put(j *model.Job) error {
 		return fmt.Errorf("encode job %d: %w", j.ID, err)
 	}
 	separatePayload := !j.State.Terminal() || w.payloads.isMostlyRandomPayload(j)
-	awaitsPacking := segment.IsPackable(j, w.schemaVersion) && len(doc) <= segment.MaxPackedJobBytes
-	if w.schemaVersion >= schema.VersionCompactStorage && !separatePayload && !awaitsPacking {
+	awaitsPacking := segment.IsPackable(j) && len(doc) <= segment.MaxPackedJobBytes
+	if !separatePayload && !awaitsPacking {
 		doc = record.CompressDoc(doc)
 	}
 	doc = record.AppendChecksum(doc)

@@ -10,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -19,9 +18,10 @@ import (
 type JobTable struct {
 	*rowcache.Table[job.ID, model.Job]
 
-	tableSpec *Spec
-	db        *database.DB
-	segments  segment.Store
+	tableSpec  *Spec
+	db         *database.DB
+	segments   segment.Store
+	noSegments bool // see Config.NoSegments
 
 	// The remaining fields are accessed only by the flusher.
 	currentFlush    FlushInfo
@@ -33,7 +33,7 @@ type JobTable struct {
 type jobChange = rowcache.Change[job.ID, model.Job]
 
 func newJobTable(s *Set, spec *Spec, e *tableEnv) stateTable {
-	t := &JobTable{tableSpec: spec, db: e.db}
+	t := &JobTable{tableSpec: spec, db: e.db, noSegments: e.cfg.NoSegments}
 	t.Table = rowcache.New(rowcache.Config[job.ID, model.Job]{
 		Hash: hashID[job.ID], RowBytes: record.JobSize, Load: t.ReadStored,
 		IsCold:  func(j *model.Job) bool { return j.State.Terminal() },
@@ -53,8 +53,8 @@ func (t *JobTable) ReadStored(ctx context.Context, id job.ID) (*model.Job, error
 	if p != nil {
 		return p.Decode()
 	}
-	j, err := database.LookupDoc[model.Job](ctx, t.db, record.WithJobPayloads(t.db.SchemaVersion(), sqlGetJob), int64(id))
-	if err == nil && j == nil && t.db.SchemaVersion() >= schema.VersionSegments {
+	j, err := database.LookupDoc[model.Job](ctx, t.db, record.WithJobPayloads(sqlGetJob), int64(id))
+	if err == nil && j == nil {
 		j, err = t.segments.Read(ctx, t.db, id, epoch)
 	}
 	if err != nil {
@@ -73,13 +73,9 @@ func (t *JobTable) JobBytesWithoutLoading(id job.ID) int {
 	if n, ok := t.CachedRowBytes(id); ok {
 		return n
 	}
-	query := sqlJobSizeWithPayload
-	if t.db.SchemaVersion() < schema.VersionCompactStorage {
-		query = sqlJobSize
-	}
 	var n int
 	var header []byte
-	if t.db.LookupRow(context.Background(), query, []any{int64(id)}, &n, &header) != nil {
+	if t.db.LookupRow(context.Background(), sqlJobSize, []any{int64(id)}, &n, &header) != nil {
 		return 0
 	}
 	return max(n, record.FrameContentSize(header))
@@ -148,14 +144,14 @@ func (t *JobTable) writeRange(tx *database.Tx, changes []jobChange) error {
 	if err := t.removeOutdated(tx, changes); err != nil {
 		return err
 	}
-	pack := enoughToPack(changes, tx.SchemaVersion)
+	pack := enoughToPack(changes)
 	for _, c := range changes {
 		var packed bool
 		var err error
 		switch {
 		case c.Row == nil:
 			continue
-		case !segment.IsPackable(c.Row, tx.SchemaVersion), t.rowWriter.payloads.isMostlyRandomPayload(c.Row):
+		case t.noSegments, !segment.IsPackable(c.Row), t.rowWriter.payloads.isMostlyRandomPayload(c.Row):
 		case pack:
 			packed, err = t.segments.AddJob(tx, c.Row)
 		default:
@@ -173,10 +169,10 @@ func (t *JobTable) writeRange(tx *database.Tx, changes []jobChange) error {
 
 // enoughToPack reports whether the changes of an ID range include enough packable jobs to write a
 // segment.
-func enoughToPack(changes []jobChange, version int) bool {
+func enoughToPack(changes []jobChange) bool {
 	jobs, bytes := 0, int64(0)
 	for _, c := range changes {
-		if c.Row == nil || !segment.IsPackable(c.Row, version) {
+		if c.Row == nil || !segment.IsPackable(c.Row) {
 			continue
 		}
 		jobs, bytes = jobs+1, bytes+min(record.StoredJobSize(c.Row), segment.MaxPackedJobBytes)
@@ -197,7 +193,7 @@ func (t *JobTable) removeOutdated(tx *database.Tx, changes []jobChange) error {
 		}
 	}
 	n, err := segment.DeleteJobRows(tx, t.outdatedIDs)
-	if err != nil || n == len(t.outdatedIDs) || tx.SchemaVersion < schema.VersionSegments {
+	if err != nil || n == len(t.outdatedIDs) {
 		return err
 	}
 	return t.segments.DeleteJobs(tx, t.outdatedIDs)

@@ -2,8 +2,6 @@ package tables
 
 import (
 	"context"
-	"database/sql"
-	"errors"
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -15,8 +13,6 @@ import (
 // The queries that load a row after a cache miss.
 const (
 	sqlGetJob             = "SELECT doc FROM jobs WHERE id = ?"
-	sqlJobSize            = "SELECT length(doc), iif(state >= 5, substr(doc, 1, 32), NULL) FROM jobs WHERE id = ?"
-	sqlGetKey             = "SELECT job, hash FROM keys WHERE key = ?"
 	sqlGetLogHead         = "SELECT doc FROM log_heads WHERE job = ? AND fence = ?"
 	sqlGetLogChunk        = "SELECT doc FROM log_chunks WHERE id = ?"
 	sqlGetBatch           = "SELECT doc FROM batches WHERE id = ?"
@@ -28,20 +24,6 @@ const (
 	sqlGetArtifact        = "SELECT doc FROM artifacts WHERE name = ?"
 	sqlGetArtifactChunk   = "SELECT doc FROM artifact_chunks WHERE upload = ? AND seq = ?"
 )
-
-func (e *tableEnv) loadKey(ctx context.Context, key model.Key) (*record.KeyOwnerRow, error) {
-	var row record.KeyOwnerRow
-	var id int64
-	err := e.db.LookupRow(ctx, sqlGetKey, []any{string(key)}, &id, &row.BodyHashOrExpiry)
-	if errors.Is(err, sql.ErrNoRows) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read idempotency key: %w", err)
-	}
-	row.JobOrRunID = job.ID(id)
-	return &row, nil
-}
 
 func (e *tableEnv) loadLogHead(ctx context.Context, k record.AttemptKey) (*record.LogManifest, error) {
 	h, err := database.LookupDoc[record.LogManifest](ctx, e.db, sqlGetLogHead, int64(k.Job), int64(k.Fence)) //nolint:gosec // a log index

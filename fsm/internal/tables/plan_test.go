@@ -5,17 +5,15 @@ import (
 
 	"github.com/orrery-io/orrery/fsm/internal/plantest"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 )
 
 func TestQueryPlans(t *testing.T) {
 	t.Parallel()
 	plantest.CheckQueryPlans(t, []plantest.Query{
-		{Name: "job by ID", SQL: record.WithJobPayloads(schema.NewestSupportedVersion, sqlGetJob)},
-		{Name: "job size", SQL: sqlJobSizeWithPayload},
+		{Name: "job by ID", SQL: record.WithJobPayloads(sqlGetJob)},
+		{Name: "job size", SQL: sqlJobSize},
 		{Name: "find payload", SQL: sqlFindPayload},
 		{Name: "delete unused payloads", SQL: sqlDeleteUnusedPayloads},
-		{Name: "idempotency key", SQL: sqlGetKey},
 		{Name: "log head", SQL: sqlGetLogHead},
 		{Name: "log chunk", SQL: sqlGetLogChunk},
 		{Name: "batch by ID", SQL: sqlGetBatch},

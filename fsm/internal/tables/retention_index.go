@@ -8,8 +8,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/expiry"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
-	"github.com/orrery-io/orrery/fsm/internal/segment"
-	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/tinylib/msgp/msgp"
 )
@@ -188,46 +186,4 @@ func indexBatch(tx *database.Tx, id job.ID, b *model.Batch) error {
 		}
 	}
 	return indexReferences(tx, expiry.Batch, id, b.Namespace, b)
-}
-
-// indexStoredRows indexes the rows that were written before the indexes existed.
-func indexStoredRows(tx *database.Tx) error {
-	indexJob := func(j *model.Job) error { return indexReferences(tx, expiry.Job, j.ID, j.Namespace, j) }
-	err := segment.IndexAll(tx, indexJob)
-	if err == nil {
-		err = eachStoredRow(tx, "SELECT id, doc FROM jobs NOT INDEXED WHERE state >= 5", func(_ job.ID, j *model.Job) error {
-			return errors.Join(indexJob(j), indexDependencies(tx, j))
-		})
-	}
-	if err == nil {
-		err = eachStoredRow(tx, "SELECT id, doc FROM jobs NOT INDEXED WHERE state < 5", func(_ job.ID, j *model.Job) error { return indexDependencies(tx, j) })
-	}
-	if err == nil { // in descending order, children come before their parents
-		err = eachStoredRow(tx, "SELECT id, doc FROM runs ORDER BY id DESC", func(_ job.ID, r *model.Run) error {
-			return errors.Join(indexRun(tx, r), holdChildRuns(tx, r))
-		})
-	}
-	if err == nil {
-		err = eachStoredRow(tx, "SELECT run, doc FROM run_items", func(run job.ID, i *model.RunItem) error { return indexRunItem(tx, run, i) })
-	}
-	if err == nil {
-		err = eachStoredRow(tx, "SELECT id, doc FROM batches", func(id job.ID, b *model.Batch) error { return indexBatch(tx, id, b) })
-	}
-	return err
-}
-
-func eachStoredRow[T any, P record.DocumentPtr[T]](tx *database.Tx, query string, f func(job.ID, *T) error) error {
-	return tx.Query(query, nil, func(columns []driver.Value) error {
-		id, _ := columns[0].(int64)
-		sealed, _ := columns[1].([]byte)
-		doc, err := record.VerifyChecksum(sealed)
-		if err != nil {
-			return err
-		}
-		row, err := record.DecodeDoc[T, P](doc)
-		if err != nil {
-			return err
-		}
-		return f(job.ID(id), row)
-	})
 }

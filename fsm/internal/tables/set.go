@@ -8,9 +8,9 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/keyindex"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -59,7 +59,7 @@ type Set struct {
 	JoinTokens              *rowcache.Table[model.Key, model.JoinToken]  // by ID
 	Enrollments             *rowcache.Table[model.Key, model.Enrollment] // by agent
 
-	allTables []stateTable // in the order of Specs
+	allTables []stateTable // in the order of Specs, followed by the keys
 	usage     usageByNamespace
 
 	// StoredRunBytes returns the size of a run's row in SQLite, without loading the row. It returns
@@ -72,7 +72,7 @@ type Set struct {
 // Config sets the cache limits, which determine how many rows stay in memory after they have been
 // flushed.
 type Config struct {
-	// MaxCachedJobs limits the number of cached jobs and, separately, of cached idempotency keys.
+	// MaxCachedJobs limits the number of cached jobs.
 	MaxCachedJobs int
 	// MaxJobCacheBytes limits the total size of cached jobs. The size limits for workflow runs, run
 	// items, workflow versions and batches are fractions of this value.
@@ -81,6 +81,8 @@ type Config struct {
 	MaxLogCacheBytes int
 	// MaxKeyIndexBytes limits the memory of the key index.
 	MaxKeyIndexBytes int
+	// NoSegments stores every job as a row. Tests compare such a database with a packed one.
+	NoSegments bool
 }
 
 // newSet returns empty tables.
@@ -91,6 +93,8 @@ func newSet(db *database.DB, cfg Config) *Set {
 	for i := range Specs {
 		s.allTables = append(s.allTables, Specs[i].newTable(s, &Specs[i], env))
 	}
+	s.IdempotencyAndDedupKeys = &KeyTable{index: keyindex.New(db, cfg.MaxKeyIndexBytes)}
+	s.allTables = append(s.allTables, s.IdempotencyAndDedupKeys)
 	s.trackUsage()
 	return s
 }
@@ -98,17 +102,14 @@ func newSet(db *database.DB, cfg Config) *Set {
 // Load creates the tables for db and reads all resident rows into memory.
 func Load(ctx context.Context, db *database.DB, cfg Config) (*Set, error) {
 	s := newSet(db, cfg)
-	for i, t := range s.allTables {
-		spec := &Specs[i]
+	for _, t := range s.allTables {
+		spec := t.spec()
 		if spec.SinceSchemaVersion > db.SchemaVersion() {
 			continue
 		}
 		if err := t.load(ctx, db); err != nil {
 			return nil, fmt.Errorf("load %s: %w", spec.Name, err)
 		}
-	}
-	if err := s.migrateLegacyYoungJobs(ctx, db); err != nil {
-		return nil, fmt.Errorf("migrate jobs from the legacy table \"young\": %w", err)
 	}
 	return s, nil
 }
@@ -151,21 +152,12 @@ func (s *Set) TakeDirty(f FlushInfo) (rows int) {
 
 // Write stores the rows that TakeDirty collected.
 func (s *Set) Write(tx *database.Tx) error {
-	indexed := tx.SchemaVersion >= schema.VersionCompactStorage
-	if indexed && s.Jobs.db.SchemaVersion() < schema.VersionCompactStorage {
-		if err := indexStoredRows(tx); err != nil {
-			return fmt.Errorf("build the retention indexes: %w", err)
-		}
-	}
 	for _, t := range s.allTables {
 		if err := t.write(tx); err != nil {
 			return err
 		}
 	}
-	if indexed {
-		return indexJobs(tx, s.Jobs.flushingChanges)
-	}
-	return nil
+	return indexJobs(tx, s.Jobs.flushingChanges)
 }
 
 // MarkFlushed makes the collected rows evictable. It must be called after the transaction passed to

@@ -5,7 +5,6 @@ import (
 
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -28,90 +27,89 @@ type Spec struct {
 // rows are only inserted and deleted, never updated.
 var Specs = [...]Spec{
 	{"jobs", "id", "", 1, newJobTable},
-	{"keys", "key", "job, hash", 1, newKeyTable},
 	{"log_heads", "job, fence", "", 1, newLogHeadTable},
 	{"log_chunks", "id", "", 1, newLogChunkTable},
 	{"queues", "name", "", 1, newQueueTableInSet},
 	{"agents", "id", "", 1, newAgentTable},
-	{"schedules", "name", "", schema.VersionSchedules, newScheduleTable},
-	{"ticks", "schedule, seq", "", schema.VersionSchedules, newTickTable},
-	{"namespaces", "name", "", schema.VersionNamespaces, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"schedules", "name", "", 1, newScheduleTable},
+	{"ticks", "schedule, seq", "", 1, newTickTable},
+	{"namespaces", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Namespaces, k, m, namespaceSize)
 	}},
-	{"limits", "key", "", schema.VersionTypesBatchesLimits, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"limits", "key", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Limits, k, m, limitSize)
 	}},
-	{"rates", "key", "", schema.VersionTypesBatchesLimits, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"rates", "key", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.RateLimitStates, k, m, rateRowSize)
 	}},
-	{"types", "name", "", schema.VersionTypesBatchesLimits, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"types", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Types, k, m, jobTypeSize)
 	}},
-	{"settings", "name", "", schema.VersionSettings, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"settings", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Settings, k, m, settingsSize)
 	}},
-	{"batches", "id", "namespace, state, parent, doc", schema.VersionTypesBatchesLimits, newBatchTable},
-	{"operations", "name", "", schema.VersionTypesBatchesLimits, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"batches", "id", "namespace, state, parent, doc", 1, newBatchTable},
+	{"operations", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Operations, k, m, OperationSize)
 	}},
-	{"type_counts", "queue, type", "", schema.VersionTypesBatchesLimits, newTypeCountTable},
-	{"error_groups", "name", "", schema.VersionTypesBatchesLimits, newErrorGroupTable},
-	{"workflows", "name", "", schema.VersionRuns, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"type_counts", "queue, type", "", 1, newTypeCountTable},
+	{"error_groups", "name", "", 1, newErrorGroupTable},
+	{"workflows", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Workflows, k, m, WorkflowSize)
 	}},
-	{"workflow_versions", "name", "", schema.VersionRuns, newWorkflowVersionTable},
-	{"runs", "id", "namespace, workflow, state, parent, wake, key, acts, doc", schema.VersionRuns, newRunTable},
-	{"run_items", "run, step, item", "state, doc", schema.VersionRuns, newRunItemTable},
-	{"twins", "name", "", schema.VersionTwins, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"workflow_versions", "name", "", 1, newWorkflowVersionTable},
+	{"runs", "id", "namespace, workflow, state, parent, wake, key, acts, doc", 1, newRunTable},
+	{"run_items", "run, step, item", "state, doc", 1, newRunItemTable},
+	{"twins", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Twins, k, m, twinSize)
 	}},
-	{"sticky", "name", "", schema.VersionPlacement, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"sticky", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.StickyKeys, k, m, stickyRowSize)
 	}},
-	{"artifacts", "name", "due, doc", schema.VersionArtifacts, newArtifactTable},
-	{"artifact_chunks", "upload, seq", "", schema.VersionArtifacts, newArtifactChunkTable},
-	{"artifact_usage", "name", "", schema.VersionArtifacts, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"artifacts", "name", "due, doc", 1, newArtifactTable},
+	{"artifact_chunks", "upload, seq", "", 1, newArtifactChunkTable},
+	{"artifact_usage", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.ArtifactUsage, k, m, func(*model.ArtifactUsage) int { return 200 })
 	}},
-	{"secrets", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"secrets", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Secrets, k, m, func(x *model.Secret) int { return 200 + x.Msgsize() })
 	}},
-	{"identities", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"identities", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Identities, k, m, func(x *model.Identity) int { return 200 + 2*x.Msgsize() })
 	}},
-	{"quotas", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"quotas", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Quotas, k, m, func(*model.Quota) int { return 200 })
 	}},
-	{"tokens", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"tokens", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Tokens, k, m, func(x *model.Token) int { return 200 + x.Msgsize() })
 	}},
-	{"audit", "name", "id, namespace, doc", schema.VersionAccess, newAuditTable},
-	{"audit_streams", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"audit", "name", "id, namespace, doc", 1, newAuditTable},
+	{"audit_streams", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.AuditStreams, k, m, func(*model.AuditStream) int { return 200 })
 	}},
-	{"access_state", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"access_state", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.accessState, k, m, func(*model.AccessState) int { return 100 })
 	}},
-	{"join_tokens", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"join_tokens", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.JoinTokens, k, m, func(x *model.JoinToken) int { return 300 + x.Msgsize() })
 	}},
-	{"enrollments", "name", "", schema.VersionAccess, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"enrollments", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Enrollments, k, m, func(x *model.Enrollment) int { return 300 + x.Msgsize() })
 	}},
-	{"stored_bytes", "name", "", schema.VersionStoredBytes, newStoredBytesTable},
-	{"revoked_keys", "name", "", schema.VersionStoredBytes, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"stored_bytes", "name", "", 1, newStoredBytesTable},
+	{"revoked_keys", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.RevokedKeys, k, m, func(*model.Token) int { return 200 })
 	}},
-	{"channels", "name", "", schema.VersionMonitoring, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"channels", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.Channels, k, m, func(x *model.Channel) int { return 400 + x.Msgsize() })
 	}},
-	{"history", "step, seq, namespace, type, queue, schedule", "activity, doc", schema.VersionMonitoring, newHistoryTable},
-	{"history_periods", "step, seq", "", schema.VersionMonitoring, newHistoryPeriodTable},
-	{"alerts", "name", "", schema.VersionMonitoring, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"history", "step, seq, namespace, type, queue, schedule", "activity, doc", 1, newHistoryTable},
+	{"history_periods", "step, seq", "", 1, newHistoryPeriodTable},
+	{"alerts", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		// No quota may block an alert's state, so an alert is charged for a large state from the start.
 		return newResidentTable(&s.Alerts, k, m, func(x *model.Alert) int { return max(64<<10, x.Msgsize()) })
 	}},
-	{"resource_owners", "name", "", schema.VersionResourceOwners, func(s *Set, k *Spec, m *tableEnv) stateTable {
+	{"resource_owners", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.ResourceOwners, k, m, func(x *record.ResourceOwner) int { return 200 + 2*x.Msgsize() })
 	}},
 }

@@ -55,7 +55,7 @@ func TestSpecsMatchSchemaAndSet(t *testing.T) {
 			t.Errorf("no Spec initializes Set.%s", field.Name)
 		}
 	}
-	if found != len(Specs) {
-		t.Errorf("there are %d Specs, but Set has %d tables", len(Specs), found)
+	if found != len(set.allTables) {
+		t.Errorf("%d tables are flushed, but Set has %d", len(set.allTables), found)
 	}
 }

@@ -1,10 +1,6 @@
 package tables
 
 import (
-	"context"
-
-	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
@@ -14,9 +10,7 @@ import (
 // concurrent use. The other methods may be called only while applying a log entry.
 type StoredBytesTable struct {
 	stateTable
-	rows           *rowcache.Table[model.Key, record.StoredBytesRow]
-	enabled        bool
-	countedAfterID job.ID
+	rows *rowcache.Table[model.Key, record.StoredBytesRow]
 
 	// Consecutive changes are usually in the same namespace, so they are added up before they are stored.
 	pendingNamespace string
@@ -30,35 +24,8 @@ func newStoredBytesTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 	return t
 }
 
-func (t *StoredBytesTable) load(ctx context.Context, db *database.DB) error {
-	t.enabled = true
-	err := t.stateTable.load(ctx, db)
-	if row, _ := t.rows.Peek(record.StoredBytesStartKey); row != nil {
-		t.countedAfterID = row.CountedAfterID
-	}
-	return err
-}
-
-// StartCounting enables counting for the jobs, batches and runs whose IDs are greater than the given ID.
-func (t *StoredBytesTable) StartCounting(after job.ID) {
-	t.enabled, t.countedAfterID = true, after
-	if after > 0 {
-		t.rows.Put(record.StoredBytesStartKey, &record.StoredBytesRow{CountedAfterID: after})
-	}
-}
-
-// Counts reports whether the totals include the job, batch or run with the given ID.
-func (t *StoredBytesTable) Counts(id job.ID) bool { return t.enabled && id > t.countedAfterID }
-
-// Add records that a job, batch or run grew by the given number of bytes, which may be negative.
-func (t *StoredBytesTable) Add(namespace string, id job.ID, bytes int64) {
-	if t.Counts(id) {
-		t.AddToTotal(namespace, bytes)
-	}
-}
-
-// AddToTotal is like Add, for a resource that has no ID.
-func (t *StoredBytesTable) AddToTotal(namespace string, bytes int64) {
+// Add records that a namespace's data grew by the given number of bytes, which may be negative.
+func (t *StoredBytesTable) Add(namespace string, bytes int64) {
 	if namespace != t.pendingNamespace {
 		t.StorePending()
 		t.pendingNamespace = namespace

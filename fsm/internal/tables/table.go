@@ -8,7 +8,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -155,7 +154,7 @@ func writeChanges[K comparable, V any](tx *database.Tx, s *Spec, w *rowEncoder[K
 			return err
 		}
 	}
-	if w.updateIndexes == nil || tx.SchemaVersion < schema.VersionCompactStorage {
+	if w.updateIndexes == nil {
 		return nil
 	}
 	return w.updateIndexes(tx, changes)

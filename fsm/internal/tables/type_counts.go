@@ -29,11 +29,8 @@ type TypeCountTable struct {
 	set      *Set
 	rowCount RowCount
 
-	// countedAfterID is the last job ID issued before this table was added to the schema. Jobs up
-	// to that ID are not counted.
-	countedAfterID job.ID
-	dirtyRows      []*typeCountRow
-	nextFlushGen   uint64
+	dirtyRows    []*typeCountRow
+	nextFlushGen uint64
 }
 
 type typeCountRow struct {
@@ -83,12 +80,6 @@ func newTypeCountTable(s *Set, k *Spec, _ *tableEnv) stateTable {
 	return s.TypeCounts
 }
 
-// StartCounting enables counting for jobs whose IDs are greater than the given ID.
-func (t *TypeCountTable) StartCounting(after job.ID) {
-	t.countedAfterID = after
-	t.rowForUpdate(record.QueueTypeKey{})
-}
-
 // rowForUpdate returns the row for key and marks it dirty, creating the row if necessary.
 func (t *TypeCountTable) rowForUpdate(key record.QueueTypeKey) *typeCountRow {
 	r := t.lastEditedRow
@@ -129,7 +120,7 @@ func (t *TypeCountTable) UpdateJobCounts(old, next *model.Job, now job.Time) {
 		used, allowed := t.set.RowShare(&t.rowCount, next.Namespace, MaxCountedTypes)
 		next.ExcludedFromTypeCounts = used >= allowed && t.byKey[record.QueueTypeKey{Queue: next.QueueKey(), Type: next.Type}] == nil
 	}
-	if next != nil && t.isCounted(next) {
+	if next != nil && !next.ExcludedFromTypeCounts {
 		r := t.rowForUpdate(record.QueueTypeKey{Queue: next.QueueKey(), Type: next.Type})
 		r.jobCountsByState[next.State].Add(1)
 		switch {
@@ -139,20 +130,13 @@ func (t *TypeCountTable) UpdateJobCounts(old, next *model.Job, now job.Time) {
 			r.recentFailed.increment(now)
 		}
 	}
-	if old != nil && t.isCounted(old) {
+	if old != nil && !old.ExcludedFromTypeCounts {
 		r := t.rowForUpdate(record.QueueTypeKey{Queue: old.QueueKey(), Type: old.Type})
 		r.jobCountsByState[old.State].Add(-1)
 		if next == nil || next.Queue != old.Queue {
 			t.dropIfEmpty(r)
 		}
 	}
-}
-
-// isCounted reports whether a job is included in the counts. A job with an empty queue and an empty
-// type is not counted. Its counts would have the empty key, and the row with that key stores
-// countedAfterID.
-func (t *TypeCountTable) isCounted(j *model.Job) bool {
-	return j.ID > t.countedAfterID && !j.ExcludedFromTypeCounts && (j.Type != "" || j.QueueKey() != "")
 }
 
 // dropIfEmpty deletes a row if all of its job counts are zero.
@@ -186,9 +170,6 @@ func (t *TypeCountTable) load(ctx context.Context, d *database.DB) error {
 		if err != nil {
 			return err
 		}
-		if key == (record.QueueTypeKey{}) {
-			t.countedAfterID = c.CountedAfterID
-		}
 		t.addRow(key, c)
 		return nil
 	})
@@ -202,9 +183,6 @@ func (t *TypeCountTable) takeDirty() {
 		switch t.byKey[r.key] {
 		case r:
 			c := r.snapshot()
-			if r.key == (record.QueueTypeKey{}) {
-				c.CountedAfterID = t.countedAfterID
-			}
 			t.flushingChanges = append(t.flushingChanges, rowcache.Change[record.QueueTypeKey, record.JobTypeCounts]{Key: r.key, Row: &c, MayExistOnDisk: true})
 		case nil:
 			t.flushingChanges = append(t.flushingChanges, rowcache.Change[record.QueueTypeKey, record.JobTypeCounts]{Key: r.key, MayExistOnDisk: true})
@@ -244,7 +222,7 @@ func (t *TypeCountTable) InNamespace(namespace string) []record.JobTypeCounts {
 	defer t.mu.RUnlock()
 	var list []record.JobTypeCounts
 	for key, r := range t.byKey {
-		if ns, _ := key.Queue.Split(); ns == namespace && key != (record.QueueTypeKey{}) {
+		if ns, _ := key.Queue.Split(); ns == namespace {
 			list = append(list, r.snapshot())
 		}
 	}
@@ -265,9 +243,6 @@ func (t *TypeCountTable) TotalsByType() []record.QueueInfo {
 	indexByType := make(map[string]int)
 	var list []record.QueueInfo
 	for key, r := range t.byKey {
-		if key == (record.QueueTypeKey{}) {
-			continue
-		}
 		i, ok := indexByType[key.Type]
 		if !ok {
 			i = len(list)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
@@ -75,13 +74,9 @@ func isAuditedJob(s *model.Spec) bool { return access.IsAuditedType(s.Type) || l
 func (b *Backend) RecordAudit(ctx context.Context, e *model.AuditEntry) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), auditTimeout)
 	defer cancel()
-	c := &command.RecordAudit{Entry: *e}
-	err := error(command.ErrTooNew(c.Kind()))
-	if b.machine.SchemaVersion() >= schema.VersionAccess {
-		var results []command.Result
-		if results, err = b.node.Propose(ctx, command.Item{Command: c}); err == nil {
-			err = results[0].Error()
-		}
+	results, err := b.node.Propose(ctx, command.Item{Command: &command.RecordAudit{Entry: *e}})
+	if err == nil {
+		err = results[0].Error()
 	}
 	if err != nil {
 		b.log.WarnContext(ctx, "an audit entry may be missing from the audit log", auditAttr(e), obs.Err(err))

@@ -9,7 +9,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
@@ -56,9 +55,6 @@ func (h *Handler) authorizeRunAs(ctx context.Context, r *rest.Response, s *model
 	}
 	if err := h.Backend.CatchUpOnce(ctx, r); err != nil { // the identity may be new
 		return err
-	}
-	if h.Machine.SchemaVersion() < schema.VersionAccess {
-		return command.ErrTooNew(command.KindSetSchedule)
 	}
 	if denied := r.Principal.CheckRunAs(h.Machine, r.Namespace, s.RunAs); denied != nil {
 		return denied

@@ -11,17 +11,10 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// typePoliciesSchemaVersion is the first schema version in which all nodes support job type
-// definitions.
-const typePoliciesSchemaVersion = 6
-
 // AdmitTemplate runs the admission checks on the job template at path p. It updates the template
 // with any keys that admission computes. stored is the template's current version, or nil. An unchanged
 // payload is not checked against the rules of a built-in handler again.
 func (h *Handler) AdmitTemplate(by access.Principal, namespace string, t, stored *model.Template, p rest.FieldPath) error {
-	if h.Machine.SchemaVersion() < typePoliciesSchemaVersion {
-		t.OmittedFields = 0
-	}
 	admitter := h.Admitter
 	if stored != nil && stored.Type == t.Type && bytes.Equal(stored.Payload, t.Payload) && bytes.Equal(stored.PayloadBytes, t.PayloadBytes) {
 		admitter = admitter.WithoutBuiltinPayloads()

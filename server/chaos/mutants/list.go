@@ -77,7 +77,7 @@ func (p *Proposer) encodeEntry(`},
 	{
 		name: "unique", removedSafeguard: "apply creates a job although its deduplication key is held",
 		detectingInvariants: "13", chaosFaults: "transfer", chaosRunDuration: "8s",
-		sourceEdits: []sourceEdit{{"fsm/apply_dedup_keys.go", "	return row.JobOrRunID, nil\n", "	return 0, nil\n"}},
+		sourceEdits: []sourceEdit{{"fsm/apply_dedup_keys.go", "	return owner.ID, nil\n", "	return 0, nil\n"}},
 	},
 	{
 		name: "limit", removedSafeguard: "running jobs do not count against a concurrency limit",
