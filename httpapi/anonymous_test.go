@@ -14,24 +14,15 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/internal/token"
 )
 
-// pipeListener is an in-memory net.Listener, which works with the virtual time of synctest.
-type pipeListener chan net.Conn
+const socketBufferBytes = 1024
 
-func (p pipeListener) Accept() (net.Conn, error) {
-	if c, ok := <-p; ok {
-		return c, nil
-	}
-	return nil, net.ErrClosed
-}
-func (p pipeListener) Close() error { close(p); return nil }
-func (pipeListener) Addr() net.Addr { return &net.UnixAddr{} }
-
-// serveAPIOverPipes starts an API that requires a token. The returned function opens a new
+// serveAPIWithConnLimits starts an API that requires a token. The returned function opens a new
 // in-memory connection to that API, writes raw input to it and returns the connection.
-func serveAPIOverPipes(t *testing.T, budget MemoryBudget) (send func(input string) net.Conn) {
+func serveAPIWithConnLimits(t *testing.T, budget MemoryBudget) (send func(input string) net.Conn) {
 	t.Helper()
 	api := New(Config{Tokens: token.NewSet(), MemoryBudget: budget})
 	api.mux.HandleFunc("POST /webhook", func(rw http.ResponseWriter, r *http.Request) {
@@ -39,27 +30,35 @@ func serveAPIOverPipes(t *testing.T, budget MemoryBudget) (send func(input strin
 			unwrapResponseWriter(rw).WriteError(r, err)
 		}
 	})
-	srv, pipes := &http.Server{Handler: api}, make(pipeListener)
+	network := nettest.New(0)
+	network.SetBufferSize(socketBufferBytes)
+	host := network.Host("127.0.0.1")
+	l, err := host.Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	srv := &http.Server{Handler: api}
 	connlimit.ConfigureServer(srv)
-	go srv.Serve(connlimit.NewListener(pipes, connlimit.Config{MaxAuthenticatedConns: 10, MaxAnonymousConns: 10, MaxAnonymousBytes: 1 << 20}))
+	go srv.Serve(connlimit.NewListener(l, connlimit.Config{MaxAuthenticatedConns: 10, MaxAnonymousConns: 10, MaxAnonymousBytes: 1 << 20}))
 	t.Cleanup(func() { srv.Close(); api.Close(); time.Sleep(time.Minute) })
 	return func(input string) net.Conn {
-		client, server := net.Pipe()
+		client, err := host.DialContext(t.Context(), "tcp", l.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
 		t.Cleanup(func() { client.Close() })
-		pipes <- server
 		go io.WriteString(client, input)
 		return client
 	}
 }
 
 func TestAnonymousRequestsHaveDeadlines(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		send := serveAPIOverPipes(t, MemoryBudget{})
+	inVirtualTime(t, func(t *testing.T) {
+		send := serveAPIWithConnLimits(t, MemoryBudget{})
 		for _, line := range []string{"GET /healthz", "GET /", "GET //redirected", "OPTIONS *", "PUT /dashboard/session", "POST /webhook", "POST /v1/jobs"} {
 			for _, body := range []string{"Content-Length: 1", "Transfer-Encoding: chunked", "Content-Length: 1\r\nExpect: 100-continue"} {
 				conn := send(line + " HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n" + body + "\r\n\r\n")
-				conn.SetDeadline(time.Now().Add(rest.AnonymousBodyTimeout + rest.DefaultBodyDrainTimeout + time.Second))
+				conn.SetDeadline(time.Now().Add(rest.AnonymousBodyTimeout + rest.BodyDrainTimeout + time.Second))
 				if _, err := io.Copy(io.Discard, conn); err != nil {
 					t.Errorf("%s with %q and no body: the connection stayed open: %v", line, body, err)
 				}
@@ -67,17 +66,16 @@ func TestAnonymousRequestsHaveDeadlines(t *testing.T) {
 		}
 		conn := send("GET /docs HTTP/1.1\r\nHost: x\r\n\r\n")
 		time.Sleep(rest.ResponseTimeout + time.Second)
-		if n, _ := conn.Read(make([]byte, 1)); n > 0 {
+		if _, err := io.CopyN(io.Discard, conn, socketBufferBytes+1); err == nil {
 			t.Error("the server kept waiting for a client that does not read")
 		}
 	})
 }
 
 func TestAnonymousBodiesUseTheirOwnBudget(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		bodies := memory.NewPool("request_bodies", 64<<20)
-		send := serveAPIOverPipes(t, MemoryBudget{RequestBodies: bodies})
+		send := serveAPIWithConnLimits(t, MemoryBudget{RequestBodies: bodies})
 		upload := func(size, sent int) net.Conn {
 			return send(fmt.Sprintf("POST /webhook HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", size, strings.Repeat(" ", sent)))
 		}

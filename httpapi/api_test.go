@@ -5,11 +5,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
@@ -21,11 +23,14 @@ import (
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/prometheus/client_golang/prometheus"
 )
+
+const testVersion = "1.2.3"
 
 // fakeNode applies proposed commands directly to a real state machine, without a Raft log.
 type fakeNode struct {
@@ -172,6 +177,25 @@ type testAPI struct {
 	explainer       fakeExplainer
 	keyUsage        *fakeKeyAndTenantUsage
 	metricsRegistry *prometheus.Registry
+	// host has the sockets of the server and its clients.
+	host *nettest.Host
+}
+
+// inVirtualTime runs f in a synctest bubble, in parallel with other tests. The clock starts on
+// 2026-06-01. A bubble cannot have subtests, so a table-driven test logs the name of each case.
+func inVirtualTime(t *testing.T, f func(t *testing.T)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Date(2026, 6, 1, 12, 34, 56, 0, time.UTC)))
+		f(t)
+	})
+}
+
+// withAPI calls f in virtual time with an API that has the default configuration.
+func withAPI(t *testing.T, f func(t *testing.T, a *testAPI)) {
+	t.Helper()
+	inVirtualTime(t, func(t *testing.T) { f(t, newTestAPI(t)) })
 }
 
 func newTestAPI(t testing.TB, change ...func(*Config)) *testAPI {
@@ -201,6 +225,9 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 		}
 	})
 	a := &testAPI{t: t, node: &fakeNode{machine: m}, agentLoads: fakeAgentLoads{}, explainer: fakeExplainer{}, keyUsage: new(fakeKeyAndTenantUsage), metricsRegistry: prometheus.NewRegistry()}
+	network := nettest.New(0)
+	network.SetBufferSize(256 << 10)
+	a.host = network.Host("127.0.0.1")
 	a.node.status = cluster.Status{ID: "n1", ClusterID: "c1", Leader: "n1", State: "leader", Servers: []api.Server{{ID: "n1", Voter: true}}}
 	a.hub = agentconn.New(agentconn.Config{NodeID: "n1", SendToLeader: func(envs []wire.Envelope) {}})
 	sched := struct {
@@ -208,7 +235,7 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 		fakeExplainer
 		*fakeKeyAndTenantUsage
 	}{a.agentLoads, a.explainer, a.keyUsage}
-	cfg := Config{Machine: m, Node: a.node, Scheduler: sched, Hub: localHub{a.hub}, Version: "1.2.3", MetricsGatherer: a.metricsRegistry, MetricsRegisterer: a.metricsRegistry}
+	cfg := Config{Machine: m, Node: a.node, Scheduler: sched, Hub: localHub{a.hub}, Version: testVersion, MetricsGatherer: a.metricsRegistry, MetricsRegisterer: a.metricsRegistry}
 	cfg.SecretKeys = newTestKeyring(t)
 	cfg.SendNotification = func(context.Context, *workflow.NotifyRequest) (job.JSON, *job.RunError) { return nil, nil }
 	for _, c := range change {
@@ -216,6 +243,9 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 	}
 	cfg.setDefaults()
 	a.API, a.cfg = New(cfg), cfg
+	if cfg.Version == testVersion {
+		a.openAPIDocument, a.nodeHandler.OpenAPIDocument = sharedOpenAPIDocument, sharedOpenAPIDocument
+	}
 	t.Cleanup(func() { a.Close() })
 	a.propose(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.InitCluster{ClusterID: "c1"})
 	a.node.proposedItemCount = 0
@@ -228,6 +258,25 @@ func (p *testAPI) reconfigure(change func(*Config)) {
 	p.cfg.MetricsRegisterer = nil // the metrics are already registered
 	change(&p.cfg)
 	p.API = New(p.cfg)
+}
+
+// startServer serves the API on the in-memory network and returns its URL.
+func (p *testAPI) startServer() string {
+	p.t.Helper()
+	srv := p.host.StartServer(p.t, p)
+	p.t.Cleanup(func() { p.Close() }) // ends the streams that the server would wait for
+	return srv.URL
+}
+
+// dial starts a server and connects to it.
+func (p *testAPI) dial() net.Conn {
+	p.t.Helper()
+	conn, err := p.host.DialContext(p.t.Context(), "tcp", strings.TrimPrefix(p.startServer(), "http://"))
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	p.t.Cleanup(func() { conn.Close() })
+	return conn
 }
 
 // setNode makes the API propose commands through node.

@@ -8,7 +8,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -18,11 +17,11 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/httpapi/internal/clusterapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 func sha256DigestHeaderValue(b []byte) string {
@@ -31,50 +30,53 @@ func sha256DigestHeaderValue(b []byte) string {
 }
 
 func TestBackup(t *testing.T) {
-	t.Parallel()
-	a, c := newClusterTestAPI(t)
-	c.backupContent = bytes.Repeat([]byte("0123456789"), 300_000)
-	r := a.post("/v1/cluster/backup", "").wantStatus(200)
-	if !bytes.Equal(r.body, c.backupContent) {
-		t.Errorf("the backup content differs: got %d bytes, want %d", len(r.body), len(c.backupContent))
-	}
-	h := r.header
-	if h.Get("Content-Type") != rest.MediaBinary || h.Get("Orrery-Index") == "" || h.Get("Orrery-Anomalies") != "2" || h.Get("Content-Length") != strconv.Itoa(len(c.backupContent)) || h.Get("Repr-Digest") != sha256DigestHeaderValue(c.backupContent) ||
-		!strings.HasPrefix(h.Get("Content-Disposition"), `attachment; filename="orrery-2`) {
-		t.Errorf("%v", h)
-	}
-	a.post("/v1/cluster/backup", "", "Accept", "application/json").wantProblem(406, "not_acceptable")
-	a.post("/v1/cluster/backup?x=1", "").wantProblem(400, "unknown_parameter")
-	a.get("/v1/cluster/backup").wantProblem(405, "method_not_allowed")
+	inVirtualTime(t, func(t *testing.T) {
+		a, c := newClusterTestAPI(t)
+		c.backupContent = bytes.Repeat([]byte("0123456789"), 300_000)
+		r := a.post("/v1/cluster/backup", "").wantStatus(200)
+		if !bytes.Equal(r.body, c.backupContent) {
+			t.Errorf("the backup content differs: got %d bytes, want %d", len(r.body), len(c.backupContent))
+		}
+		h := r.header
+		if h.Get("Content-Type") != rest.MediaBinary || h.Get("Orrery-Index") == "" || h.Get("Orrery-Anomalies") != "2" || h.Get("Content-Length") != strconv.Itoa(len(c.backupContent)) || h.Get("Repr-Digest") != sha256DigestHeaderValue(c.backupContent) ||
+			!strings.HasPrefix(h.Get("Content-Disposition"), `attachment; filename="orrery-2`) {
+			t.Errorf("%v", h)
+		}
+		a.post("/v1/cluster/backup", "", "Accept", "application/json").wantProblem(406, "not_acceptable")
+		a.post("/v1/cluster/backup?x=1", "").wantProblem(400, "unknown_parameter")
+		a.get("/v1/cluster/backup").wantProblem(405, "method_not_allowed")
+	})
 }
 
 func TestBackupReportsDivergence(t *testing.T) {
-	t.Parallel()
-	a, _ := newClusterTestAPI(t)
-	for _, want := range []string{"", "true", ""} {
-		a.cfg.Machine.SetDivergenceAlarm(want != "")
-		if got := a.post("/v1/cluster/backup", "").wantStatus(200).header.Get("Orrery-Diverged"); got != want {
-			t.Errorf("got Orrery-Diverged %q, want %q", got, want)
+	inVirtualTime(t, func(t *testing.T) {
+		a, _ := newClusterTestAPI(t)
+		for _, want := range []string{"", "true", ""} {
+			a.cfg.Machine.SetDivergenceAlarm(want != "")
+			if got := a.post("/v1/cluster/backup", "").wantStatus(200).header.Get("Orrery-Diverged"); got != want {
+				t.Errorf("got Orrery-Diverged %q, want %q", got, want)
+			}
 		}
-	}
+	})
 }
 
 // TestBackupRejectsConcurrentBackup checks that only one backup runs at a time, because each keeps
 // a full copy of the database on disk until the client has read it.
 func TestBackupRejectsConcurrentBackup(t *testing.T) {
-	t.Parallel()
-	a, c := newClusterTestAPI(t)
-	file, err := os.Create(filepath.Join(t.TempDir(), "b"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.backupFunc = func() (*os.File, error) {
-		a.post("/v1/cluster/backup", "").wantProblem(409, "backup_in_progress")
-		return file, nil
-	}
-	a.post("/v1/cluster/backup", "").wantStatus(200)
-	c.backupFunc = nil
-	a.post("/v1/cluster/backup", "").wantStatus(200)
+	inVirtualTime(t, func(t *testing.T) {
+		a, c := newClusterTestAPI(t)
+		file, err := os.Create(filepath.Join(t.TempDir(), "b"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.backupFunc = func() (*os.File, error) {
+			a.post("/v1/cluster/backup", "").wantProblem(409, "backup_in_progress")
+			return file, nil
+		}
+		a.post("/v1/cluster/backup", "").wantStatus(200)
+		c.backupFunc = nil
+		a.post("/v1/cluster/backup", "").wantStatus(200)
+	})
 }
 
 // notifyingRecorder calls afterWrite before each write returns to the handler.
@@ -89,250 +91,233 @@ func (w notifyingRecorder) Write(p []byte) (int, error) {
 }
 
 func TestBackupCanFollowAnotherImmediately(t *testing.T) {
-	t.Parallel()
-	a, c := newClusterTestAPI(t)
-	c.backupContent = []byte("content")
-	w := notifyingRecorder{httptest.NewRecorder(), func() { a.post("/v1/cluster/backup", "").wantStatus(200) }}
-	a.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost/v1/cluster/backup", http.NoBody))
-	if got := w.Body.String(); got != "content" {
-		t.Errorf("got the backup %q", got)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		a, c := newClusterTestAPI(t)
+		c.backupContent = []byte("content")
+		w := notifyingRecorder{httptest.NewRecorder(), func() { a.post("/v1/cluster/backup", "").wantStatus(200) }}
+		a.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost/v1/cluster/backup", http.NoBody))
+		if got := w.Body.String(); got != "content" {
+			t.Errorf("got the backup %q", got)
+		}
+	})
 }
 
 func TestChunkDeadline(t *testing.T) {
-	t.Parallel()
-	start := time.Now()
-	for _, tt := range []struct {
-		since time.Duration
-		done  int64
-		want  time.Duration
-	}{
-		{0, 0, clusterapi.TransferChunkTimeout},
-		{10 * time.Second, 0, clusterapi.TransferChunkTimeout},                  // the first chunk's timeout runs from the start of the transfer
-		{time.Hour, 1 << 20, clusterapi.TransferChunkTimeout + time.Second},     // 1 MiB in an hour is below the minimum rate, so the deadline has passed
-		{time.Second, 100 << 20, time.Second + clusterapi.TransferChunkTimeout}, // a fast transfer may pause for one full timeout
-	} {
-		got := clusterapi.TransferChunkDeadline(start.Add(-tt.since), tt.done).Sub(start.Add(-tt.since))
-		if got < tt.want-time.Millisecond || got > tt.want+10*time.Second {
-			t.Errorf("%s after the start with %d bytes done: got %s, want %s", tt.since, tt.done, got, tt.want)
+	inVirtualTime(t, func(t *testing.T) {
+		start := time.Now()
+		for _, tt := range []struct {
+			since time.Duration
+			done  int64
+			want  time.Duration
+		}{
+			{0, 0, clusterapi.TransferChunkTimeout},
+			{10 * time.Second, 0, clusterapi.TransferChunkTimeout},                  // the first chunk's timeout runs from the start of the transfer
+			{time.Hour, 1 << 20, clusterapi.TransferChunkTimeout + time.Second},     // 1 MiB in an hour is below the minimum rate, so the deadline has passed
+			{time.Second, 100 << 20, time.Second + clusterapi.TransferChunkTimeout}, // a fast transfer may pause for one full timeout
+		} {
+			got := clusterapi.TransferChunkDeadline(start.Add(-tt.since), tt.done).Sub(start.Add(-tt.since))
+			if got != tt.want {
+				t.Errorf("%s after the start with %d bytes done: got %s, want %s", tt.since, tt.done, got, tt.want)
+			}
 		}
-	}
+	})
 }
 
 // TestBackupInterrupted checks that the client sees a truncated response if reading the backup
 // fails partway through.
 func TestBackupInterrupted(t *testing.T) {
-	t.Parallel()
-	a, c := newClusterTestAPI(t)
-	path := filepath.Join(t.TempDir(), "b")
-	c.backupFunc = func() (*os.File, error) {
-		if err := os.WriteFile(path, make([]byte, 64<<20), 0o600); err != nil {
-			return nil, err
+	inVirtualTime(t, func(t *testing.T) {
+		a, c := newClusterTestAPI(t)
+		path := filepath.Join(t.TempDir(), "b")
+		c.backupFunc = func() (*os.File, error) {
+			if err := os.WriteFile(path, make([]byte, 8<<20), 0o600); err != nil {
+				return nil, err
+			}
+			return os.Open(path)
 		}
-		return os.Open(path)
-	}
-	srv := httptest.NewServer(a)
-	defer srv.Close()
-	conn, err := net.Dial("tcp", srv.Listener.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	req, err := http.NewRequest("POST", srv.URL+"/v1/cluster/backup", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := req.Write(conn); err != nil {
-		t.Fatal(err)
-	}
-	// Wait for the first bytes of the response, and then truncate the backup file. The file is much
-	// larger than the socket buffers, so the server cannot have read all of it yet.
-	chunk := make([]byte, 1000)
-	if _, err := io.ReadFull(conn, chunk); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Truncate(path, 0); err != nil {
-		t.Fatal(err)
-	}
-	resp, err := http.ReadResponse(bufio.NewReader(io.MultiReader(bytes.NewReader(chunk), conn)), req)
-	if err != nil || resp.StatusCode != 200 || resp.ContentLength != 64<<20 {
-		t.Fatalf("got %v, %v; want status 200 and the full Content-Length", resp, err)
-	}
-	defer resp.Body.Close()
-	n, err := io.Copy(io.Discard, resp.Body)
-	if !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, syscall.ECONNRESET) || n >= 64<<20 {
-		t.Errorf("got %d bytes and error %v, want a truncated response", n, err)
-	}
+		conn := a.dial()
+		req, err := http.NewRequest("POST", "http://localhost/v1/cluster/backup", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := req.Write(conn); err != nil {
+			t.Fatal(err)
+		}
+		// Wait for the first bytes of the response, and then truncate the backup file. The file is much
+		// larger than the socket buffers, so the server cannot have read all of it yet.
+		chunk := make([]byte, 1000)
+		if _, err := io.ReadFull(conn, chunk); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Truncate(path, 0); err != nil {
+			t.Fatal(err)
+		}
+		resp, err := http.ReadResponse(bufio.NewReader(io.MultiReader(bytes.NewReader(chunk), conn)), req)
+		if err != nil || resp.StatusCode != 200 || resp.ContentLength != 8<<20 {
+			t.Fatalf("got %v, %v; want status 200 and the full Content-Length", resp, err)
+		}
+		defer resp.Body.Close()
+		n, err := io.Copy(io.Discard, resp.Body)
+		if !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, syscall.ECONNRESET) || n >= 8<<20 {
+			t.Errorf("got %d bytes and error %v, want a truncated response", n, err)
+		}
+	})
 }
 
 func TestRestore(t *testing.T) {
-	t.Parallel()
-	a, c := newClusterTestAPI(t)
-	file := bytes.Repeat([]byte("abcdefghij"), 200_000)
-	const target = "/v1/cluster/restore?confirm=true"
-	post := func(target string, headers ...string) *testResponse {
-		return a.post(target, string(file), append([]string{"Content-Type", rest.MediaBinary}, headers...)...)
-	}
-	if r := post(target).wantStatus(200); !bytes.Contains(r.body, []byte(`"anomalies":3`)) {
-		t.Errorf("no anomalies in %s", r.body)
-	}
-	if !bytes.Equal(c.restoredContent, file) || filepath.Dir(c.restorePath) != a.cfg.TempDir {
-		t.Errorf("got %d bytes in %s, want the uploaded file in the temporary directory", len(c.restoredContent), c.restorePath)
-	}
-	checkDirEmpty(t, a.cfg.TempDir)
-	post(target, "Repr-Digest", sha256DigestHeaderValue(file)).wantStatus(200)
-	post(target, "Repr-Digest", "sha-512=:AA==:, "+sha256DigestHeaderValue(file)).wantStatus(200)
-	a.post(target, string(file), "Content-Type", "").wantStatus(200) // no content type, as with curl -T
-	c.callLog = nil
+	inVirtualTime(t, func(t *testing.T) {
+		a, c := newClusterTestAPI(t)
+		file := bytes.Repeat([]byte("abcdefghij"), 200_000)
+		const target = "/v1/cluster/restore?confirm=true"
+		post := func(target string, headers ...string) *testResponse {
+			return a.post(target, string(file), append([]string{"Content-Type", rest.MediaBinary}, headers...)...)
+		}
+		if r := post(target).wantStatus(200); !bytes.Contains(r.body, []byte(`"anomalies":3`)) {
+			t.Errorf("no anomalies in %s", r.body)
+		}
+		if !bytes.Equal(c.restoredContent, file) || filepath.Dir(c.restorePath) != a.cfg.TempDir {
+			t.Errorf("got %d bytes in %s, want the uploaded file in the temporary directory", len(c.restoredContent), c.restorePath)
+		}
+		checkDirEmpty(t, a.cfg.TempDir)
+		post(target, "Repr-Digest", sha256DigestHeaderValue(file)).wantStatus(200)
+		post(target, "Repr-Digest", "sha-512=:AA==:, "+sha256DigestHeaderValue(file)).wantStatus(200)
+		a.post(target, string(file), "Content-Type", "").wantStatus(200) // no content type, as with curl -T
+		c.callLog = nil
 
-	if post(target).wantStatus(200); c.restoreOptions.PauseSchedules {
-		t.Error("schedules were paused without pause_schedules")
-	}
-	if c.restoreOptions.AllowDiverged {
-		t.Error("a diverged backup is allowed by default")
-	}
-	if c.restoreOptions.AllowIDReuse {
-		t.Error("ID reuse is allowed by default")
-	}
-	if post(target + "&allow_id_reuse=true").wantStatus(200); !c.restoreOptions.AllowIDReuse {
-		t.Error("allow_id_reuse was ignored")
-	}
-	if post(target + "&allow_diverged=true").wantStatus(200); !c.restoreOptions.AllowDiverged {
-		t.Error("allow_diverged was ignored")
-	}
-	if post(target + "&pause_schedules=true").wantStatus(200); !c.restoreOptions.PauseSchedules {
-		t.Error("schedules were not paused")
-	}
-	c.callLog = nil
+		if post(target).wantStatus(200); c.restoreOptions.PauseSchedules {
+			t.Error("schedules were paused without pause_schedules")
+		}
+		if c.restoreOptions.AllowDiverged {
+			t.Error("a diverged backup is allowed by default")
+		}
+		if c.restoreOptions.AllowIDReuse {
+			t.Error("ID reuse is allowed by default")
+		}
+		if post(target + "&allow_id_reuse=true").wantStatus(200); !c.restoreOptions.AllowIDReuse {
+			t.Error("allow_id_reuse was ignored")
+		}
+		if post(target + "&allow_diverged=true").wantStatus(200); !c.restoreOptions.AllowDiverged {
+			t.Error("allow_diverged was ignored")
+		}
+		if post(target + "&pause_schedules=true").wantStatus(200); !c.restoreOptions.PauseSchedules {
+			t.Error("schedules were not paused")
+		}
+		c.callLog = nil
 
-	post("/v1/cluster/restore").wantProblem(400, "not_confirmed")
-	post("/v1/cluster/restore?confirm=no").wantProblem(400, "invalid_value")
-	post(target, "Repr-Digest", sha256DigestHeaderValue([]byte("x"))).wantProblem(400, "digest_mismatch")
-	post(target, "Repr-Digest", "sha-256=:x:").wantProblem(400, "invalid_header")
-	post(target, "Content-Digest", "sha-256=:AAAA:").wantProblem(400, "invalid_header")
-	a.post(target, "{}").wantProblem(415, "unsupported_media_type")
-	a.post(target, "", "Content-Type", rest.MediaBinary).wantProblem(400, "no_body")
-	if c.joinedCallLog() != "" {
-		t.Errorf("unexpected cluster calls: %s", c.joinedCallLog())
-	}
-	checkDirEmpty(t, a.cfg.TempDir)
+		post("/v1/cluster/restore").wantProblem(400, "not_confirmed")
+		post("/v1/cluster/restore?confirm=no").wantProblem(400, "invalid_value")
+		post(target, "Repr-Digest", sha256DigestHeaderValue([]byte("x"))).wantProblem(400, "digest_mismatch")
+		post(target, "Repr-Digest", "sha-256=:x:").wantProblem(400, "invalid_header")
+		post(target, "Content-Digest", "sha-256=:AAAA:").wantProblem(400, "invalid_header")
+		a.post(target, "{}").wantProblem(415, "unsupported_media_type")
+		a.post(target, "", "Content-Type", rest.MediaBinary).wantProblem(400, "no_body")
+		if c.joinedCallLog() != "" {
+			t.Errorf("unexpected cluster calls: %s", c.joinedCallLog())
+		}
+		checkDirEmpty(t, a.cfg.TempDir)
+	})
 }
 
 // TestRestoreRejectsConcurrentRestore checks that only one restore runs at a time, and that a
 // restore continues after its client disconnects.
 func TestRestoreRejectsConcurrentRestore(t *testing.T) {
-	t.Parallel()
-	a, c := newClusterTestAPI(t)
-	entered, release := make(chan struct{}), make(chan struct{})
-	c.onRestore = func(ctx context.Context) {
-		close(entered)
-		<-release
-		if ctx.Err() != nil {
-			t.Error("the restore was cancelled when the client disconnected")
+	inVirtualTime(t, func(t *testing.T) {
+		a, c := newClusterTestAPI(t)
+		entered, release := make(chan struct{}), make(chan struct{})
+		c.onRestore = func(ctx context.Context) {
+			close(entered)
+			<-release
+			if ctx.Err() != nil {
+				t.Error("the restore was cancelled when the client disconnected")
+			}
 		}
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		r := httptest.NewRequestWithContext(ctx, "POST", "/v1/cluster/restore?confirm=true", strings.NewReader("x"))
-		r.Host = "localhost"
-		a.ServeHTTP(httptest.NewRecorder(), r)
-	}()
-	<-entered
-	a.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).wantProblem(409, "restore_in_progress")
-	cancel()
-	close(release)
-	<-done
-	if c.joinedCallLog() != "restore" {
-		t.Errorf("got cluster calls %q, want one restore", c.joinedCallLog())
-	}
-	checkDirEmpty(t, a.cfg.TempDir)
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			r := httptest.NewRequestWithContext(ctx, "POST", "/v1/cluster/restore?confirm=true", strings.NewReader("x"))
+			r.Host = "localhost"
+			a.ServeHTTP(httptest.NewRecorder(), r)
+		}()
+		<-entered
+		a.post("/v1/cluster/restore?confirm=true", "x", "Content-Type", rest.MediaBinary).wantProblem(409, "restore_in_progress")
+		cancel()
+		close(release)
+		<-done
+		if c.joinedCallLog() != "restore" {
+			t.Errorf("got cluster calls %q, want one restore", c.joinedCallLog())
+		}
+		checkDirEmpty(t, a.cfg.TempDir)
+	})
 }
 
 func TestRestoreRejectsTruncatedBody(t *testing.T) {
-	t.Parallel()
-	a, c := newClusterTestAPI(t)
-	done := make(chan struct{})
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		defer close(done)
-		a.ServeHTTP(w, r)
-	}))
-	defer srv.Close()
-	for _, head := range []string{"Content-Length: 100", "Transfer-Encoding: chunked"} {
-		done = make(chan struct{})
-		conn, err := net.Dial("tcp", srv.Listener.Addr().String())
-		if err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T) {
+		a, c := newClusterTestAPI(t)
+		for _, head := range []string{"Content-Length: 100", "Transfer-Encoding: chunked"} {
+			conn := a.dial()
+			_, err := io.WriteString(conn, "POST /v1/cluster/restore?confirm=true HTTP/1.1\r\nHost: localhost\r\n"+head+"\r\n\r\n5\r\nabcde\r\n")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := conn.Close(); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
 		}
-		_, err = io.WriteString(conn, "POST /v1/cluster/restore?confirm=true HTTP/1.1\r\nHost: localhost\r\n"+head+"\r\n\r\n5\r\nabcde\r\n")
-		if err != nil {
-			t.Fatal(err)
+		if c.joinedCallLog() != "" {
+			t.Errorf("unexpected cluster calls: %s", c.joinedCallLog())
 		}
-		if err := conn.Close(); err != nil {
-			t.Fatal(err)
-		}
-		<-done
-	}
-	if c.joinedCallLog() != "" {
-		t.Errorf("unexpected cluster calls: %s", c.joinedCallLog())
-	}
-	checkDirEmpty(t, a.cfg.TempDir)
+		checkDirEmpty(t, a.cfg.TempDir)
+	})
 }
 
 func TestRestoreChecksDiskSpace(t *testing.T) {
-	t.Parallel()
-	a, c := newClusterTestAPI(t)
-	r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/cluster/restore?confirm=true", strings.NewReader("x"))
-	r.Host, r.ContentLength = "localhost", 1<<40 // more than the disk has
-	w := httptest.NewRecorder()
-	a.ServeHTTP(w, r)
-	(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).wantProblem(507, "disk_full")
-	r.ContentLength++
-	w = httptest.NewRecorder()
-	a.ServeHTTP(w, r)
-	(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).wantProblem(413, "too_large")
-	if c.joinedCallLog() != "" {
-		t.Errorf("unexpected cluster calls: %s", c.joinedCallLog())
-	}
-	checkDirEmpty(t, a.cfg.TempDir)
-}
-
-func TestFormatBytes(t *testing.T) {
-	t.Parallel()
-	for n, want := range map[int64]string{0: "0 B", 999: "999 B", 1000: "1.0 kB", 12_345: "12 kB", 1_500_000: "1.5 MB", 2_000_000_000: "2.0 GB", 1 << 60: "1.2 EB"} {
-		if got := textutil.FormatBytes(n); got != want {
-			t.Errorf("FormatBytes(%d) = %s, want %s", n, got, want)
+	inVirtualTime(t, func(t *testing.T) {
+		a, c := newClusterTestAPI(t)
+		r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/cluster/restore?confirm=true", strings.NewReader("x"))
+		r.Host, r.ContentLength = "localhost", 1<<40 // more than the disk has
+		w := httptest.NewRecorder()
+		a.ServeHTTP(w, r)
+		(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).wantProblem(507, "disk_full")
+		r.ContentLength++
+		w = httptest.NewRecorder()
+		a.ServeHTTP(w, r)
+		(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).wantProblem(413, "too_large")
+		if c.joinedCallLog() != "" {
+			t.Errorf("unexpected cluster calls: %s", c.joinedCallLog())
 		}
-	}
+		checkDirEmpty(t, a.cfg.TempDir)
+	})
 }
 
 func TestBackupAndRestoreRespectDiskReserve(t *testing.T) {
-	t.Parallel()
-	a, c := newClusterTestAPI(t)
-	a.reconfigure(func(c *Config) {
-		c.DiskReserveBytes = func() int64 { return 1 << 60 }
-	})
-	a.post("/v1/cluster/backup", "").wantProblem(507, "disk_full")
+	inVirtualTime(t, func(t *testing.T) {
+		a, c := newClusterTestAPI(t)
+		a.reconfigure(func(c *Config) {
+			c.DiskReserveBytes = func() int64 { return 1 << 60 }
+		})
+		a.post("/v1/cluster/backup", "").wantProblem(507, "disk_full")
 
-	// Simulate a disk that fills up during an upload of unknown length. The reserved disk space is
-	// zero at the first space check, and exceeds the disk's size at every later check.
-	var reserve int64
-	a.reconfigure(func(c *Config) {
-		c.DiskReserveBytes = func() int64 {
-			defer func() { reserve = 1 << 60 }()
-			return reserve
+		// Simulate a disk that fills up during an upload of unknown length. The reserved disk space is
+		// zero at the first space check, and exceeds the disk's size at every later check.
+		var reserve int64
+		a.reconfigure(func(c *Config) {
+			c.DiskReserveBytes = func() int64 {
+				defer func() { reserve = 1 << 60 }()
+				return reserve
+			}
+		})
+		r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/cluster/restore?confirm=true", strings.NewReader("x"))
+		r.Host, r.ContentLength = "localhost", -1
+		w := httptest.NewRecorder()
+		a.ServeHTTP(w, r)
+		(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).wantProblem(507, "disk_full")
+		if c.joinedCallLog() != "" {
+			t.Errorf("unexpected cluster calls: %s", c.joinedCallLog())
 		}
+		checkDirEmpty(t, a.cfg.TempDir)
 	})
-	r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/cluster/restore?confirm=true", strings.NewReader("x"))
-	r.Host, r.ContentLength = "localhost", -1
-	w := httptest.NewRecorder()
-	a.ServeHTTP(w, r)
-	(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).wantProblem(507, "disk_full")
-	if c.joinedCallLog() != "" {
-		t.Errorf("unexpected cluster calls: %s", c.joinedCallLog())
-	}
-	checkDirEmpty(t, a.cfg.TempDir)
 }
 
 // stalledWriter blocks every write until its write deadline is moved into the past.
@@ -356,19 +341,20 @@ func (w stalledWriter) SetWriteDeadline(at time.Time) error {
 }
 
 func TestStalledBackupIsAbortedWhenDiskFills(t *testing.T) {
-	t.Parallel()
-	a, c := newClusterTestAPI(t)
-	c.backupContent = []byte("backup")
-	var reserve atomic.Int64
-	a.reconfigure(func(c *Config) {
-		c.DiskReserveBytes = reserve.Load
+	inVirtualTime(t, func(t *testing.T) {
+		a, c := newClusterTestAPI(t)
+		c.backupContent = []byte("backup")
+		var reserve atomic.Int64
+		a.reconfigure(func(c *Config) {
+			c.DiskReserveBytes = reserve.Load
+		})
+		r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/cluster/backup", nil)
+		r.Host = "localhost"
+		defer func() {
+			if err, _ := recover().(error); !errors.Is(err, http.ErrAbortHandler) {
+				t.Errorf("the connection was not aborted: %v", err)
+			}
+		}()
+		a.ServeHTTP(stalledWriter{httptest.NewRecorder(), func() { reserve.Store(1 << 60) }, make(chan struct{})}, r)
 	})
-	r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/cluster/backup", nil)
-	r.Host = "localhost"
-	defer func() {
-		if err, _ := recover().(error); !errors.Is(err, http.ErrAbortHandler) {
-			t.Errorf("the connection was not aborted: %v", err)
-		}
-	}()
-	a.ServeHTTP(stalledWriter{httptest.NewRecorder(), func() { reserve.Store(1 << 60) }, make(chan struct{})}, r)
 }

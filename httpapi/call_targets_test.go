@@ -27,8 +27,7 @@ func (a *testAPI) callStatuses(query string) string {
 }
 
 func TestCallReportsEveryRegisteredAgent(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		a := newCallTestAPI(t)
 		check := func(query, want string) {
 			t.Helper()
@@ -47,8 +46,8 @@ func TestCallReportsEveryRegisteredAgent(t *testing.T) {
 		a.propose(&command.EndAgentSession{AgentKey: "a3", Session: "a3", Status: job.AgentLeft})
 		check("echo?target=all", "a1=unreachable a2=succeeded a3=unreachable a4=skipped")
 		check("echo?target=all&offline=skip", "a1=skipped a2=succeeded a3=skipped a4=skipped")
-		check("echo?target=all&offline=wait", "a1=unreachable a2=succeeded a3=unreachable a4=skipped")
-		check("echo?target=all&offline=wait&input=true&selector=env=prod", "a1=unreachable a2=skipped")
+		check("echo?target=all&offline=wait&timeout=1m", "a1=unreachable a2=succeeded a3=unreachable a4=skipped")
+		check("echo?target=all&offline=wait&timeout=1m&input=true&selector=env=prod", "a1=unreachable a2=skipped")
 		check("echo?target=2&selector=env=prod&max_replies=1", "a1=unreachable a2=succeeded")
 		check("echo", "a2=succeeded")
 		a.post("/v1/call/echo?offline=later", `1`).wantProblem(400, "invalid_value")
@@ -57,11 +56,11 @@ func TestCallReportsEveryRegisteredAgent(t *testing.T) {
 			t.Errorf("the error does not name the offline agent: %s", r.body)
 		}
 
-		go check("echo?target=all&offline=wait&selector=env=prod", "a1=succeeded a2=succeeded")
+		go check("echo?target=all&offline=wait&timeout=1m&selector=env=prod", "a1=succeeded a2=succeeded")
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			check("echo?target=all&offline=wait&selector=id!=a4", "a1=succeeded a2=succeeded a3=unreachable")
+			check("echo?target=all&offline=wait&timeout=1m&selector=id!=a4", "a1=succeeded a2=succeeded a3=unreachable")
 		}()
 		go check("echo?offline=wait&selector=id=a1|a3", "a1=succeeded")
 		synctest.Wait()
@@ -71,27 +70,28 @@ func TestCallReportsEveryRegisteredAgent(t *testing.T) {
 }
 
 func TestCallPlacement(t *testing.T) {
-	t.Parallel()
-	a := newCallTestAPI(t)
-	a.agentLoads["a1"] = api.AgentLoad{Held: 1, Gauges: map[string]float64{"gpu": 80}}
-	a.agentLoads["a2"] = api.AgentLoad{Held: 2, Gauges: map[string]float64{"gpu": 15}}
-	choose := func(placement string) string {
-		return strings.ReplaceAll(a.callStatuses("echo?placement="+url.PathEscape(placement)), "=succeeded", "")
-	}
-	sticky := choose("sticky k")
-	for i := range 9 {
-		for placement, want := range map[string]string{
-			"lowest gpu": "a2", "highest gpu": "a1", "least_loaded": "a3", "pack": "a2", "sticky k": sticky,
-			"round_robin": []string{"a1", "a2", "a3"}[i%3],
-		} {
-			if got := choose(placement); got != want || got == "" {
-				t.Errorf("%s: got %q, want %q", placement, got, want)
+	inVirtualTime(t, func(t *testing.T) {
+		a := newCallTestAPI(t)
+		a.agentLoads["a1"] = api.AgentLoad{Held: 1, Gauges: map[string]float64{"gpu": 80}}
+		a.agentLoads["a2"] = api.AgentLoad{Held: 2, Gauges: map[string]float64{"gpu": 15}}
+		choose := func(placement string) string {
+			return strings.ReplaceAll(a.callStatuses("echo?placement="+url.PathEscape(placement)), "=succeeded", "")
+		}
+		sticky := choose("sticky k")
+		for i := range 9 {
+			for placement, want := range map[string]string{
+				"lowest gpu": "a2", "highest gpu": "a1", "least_loaded": "a3", "pack": "a2", "sticky k": sticky,
+				"round_robin": []string{"a1", "a2", "a3"}[i%3],
+			} {
+				if got := choose(placement); got != want || got == "" {
+					t.Errorf("%s: got %q, want %q", placement, got, want)
+				}
+			}
+			if got := a.callStatuses("echo?target=2&placement=spread+env"); !strings.HasSuffix(got, " a3=succeeded") {
+				t.Errorf("spread: got %q, want one agent from each env", got)
 			}
 		}
-		if got := a.callStatuses("echo?target=2&placement=spread+env"); !strings.HasSuffix(got, " a3=succeeded") {
-			t.Errorf("spread: got %q, want one agent from each env", got)
-		}
-	}
-	a.post("/v1/call/echo?placement=lowest", `1`).wantProblem(400, "invalid_value")
-	a.post("/v1/call/echo?placement=pack&target=all", `1`).wantProblem(400, "invalid_value")
+		a.post("/v1/call/echo?placement=lowest", `1`).wantProblem(400, "invalid_value")
+		a.post("/v1/call/echo?placement=pack&target=all", `1`).wantProblem(400, "invalid_value")
+	})
 }

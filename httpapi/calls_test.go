@@ -84,109 +84,112 @@ func newCallTestAPIWithMemory(t *testing.T, budget MemoryBudget) *testAPI {
 }
 
 func TestCallAgent(t *testing.T) {
-	t.Parallel()
-	a := newCallTestAPI(t)
-	const at = "/v1/agents/a1/call/"
-	if r := a.sendRequest("POST", at+"echo", `{"a": 1}`).wantStatus(200); strings.TrimSpace(string(r.body)) != `{"a": 1}` || r.header.Get("Content-Type") != "application/json" {
-		t.Errorf("got body %q and headers %v, want the JSON payload echoed", r.body, r.header)
-	}
-	if r := a.sendRequest("POST", at+"echo", "\x00x", "Content-Type", "application/octet-stream").wantStatus(200); string(r.body) != "\x00x" || r.header.Get("Content-Type") != "application/octet-stream" {
-		t.Errorf("got body %q and headers %v, want the binary payload echoed", r.body, r.header)
-	}
-	if r := a.sendRequest("POST", at+"parts", `3`).wantStatus(200); string(r.body) != "1\n2\n3\n" || r.header.Get("Content-Type") != "application/x-ndjson" {
-		t.Errorf("got body %q and headers %v, want three NDJSON lines", r.body, r.header)
-	}
-	if r := a.sendRequest("POST", at+"parts?sentinel=2", `3`).wantStatus(200); string(r.body) != "1\n2\n" {
-		t.Errorf("got %q, want the output up to the sentinel", r.body)
-	}
-	a.sendRequest("POST", at+"echo?sentinel=done", `1`).wantProblem(http.StatusBadRequest, "invalid_value")
-	a.sendRequest("POST", at+"fail", `{}`).wantProblem(http.StatusBadGateway, "handler_failed")
-	a.sendRequest("POST", at+"late", `{}`).wantProblem(http.StatusGatewayTimeout, "call_timed_out")
-	a.sendRequest("POST", at+"away", `{}`).wantProblem(http.StatusServiceUnavailable, "agent_not_connected")
-	a.sendRequest("POST", at+"echo", `{`).wantProblem(http.StatusBadRequest, "invalid_json")
-	a.sendRequest("POST", at+"echo?timeout=2d", `1`).wantProblem(http.StatusBadRequest, "invalid_value")
-	a.sendRequest("POST", "/v1/agents/nobody/call/echo", `1`).wantProblem(http.StatusNotFound, "agent_not_found")
-	a.sendRequest("POST", at+"silent?timeout=1ms", `1`).wantStatus(200)
-	a.sendRequest("POST", "/v1/agents/a2/call/silent?timeout=1ms", `1`).wantProblem(http.StatusGatewayTimeout, "call_timed_out")
+	inVirtualTime(t, func(t *testing.T) {
+		a := newCallTestAPI(t)
+		const at = "/v1/agents/a1/call/"
+		if r := a.sendRequest("POST", at+"echo", `{"a": 1}`).wantStatus(200); strings.TrimSpace(string(r.body)) != `{"a": 1}` || r.header.Get("Content-Type") != "application/json" {
+			t.Errorf("got body %q and headers %v, want the JSON payload echoed", r.body, r.header)
+		}
+		if r := a.sendRequest("POST", at+"echo", "\x00x", "Content-Type", "application/octet-stream").wantStatus(200); string(r.body) != "\x00x" || r.header.Get("Content-Type") != "application/octet-stream" {
+			t.Errorf("got body %q and headers %v, want the binary payload echoed", r.body, r.header)
+		}
+		if r := a.sendRequest("POST", at+"parts", `3`).wantStatus(200); string(r.body) != "1\n2\n3\n" || r.header.Get("Content-Type") != "application/x-ndjson" {
+			t.Errorf("got body %q and headers %v, want three NDJSON lines", r.body, r.header)
+		}
+		if r := a.sendRequest("POST", at+"parts?sentinel=2", `3`).wantStatus(200); string(r.body) != "1\n2\n" {
+			t.Errorf("got %q, want the output up to the sentinel", r.body)
+		}
+		a.sendRequest("POST", at+"echo?sentinel=done", `1`).wantProblem(http.StatusBadRequest, "invalid_value")
+		a.sendRequest("POST", at+"fail", `{}`).wantProblem(http.StatusBadGateway, "handler_failed")
+		a.sendRequest("POST", at+"late", `{}`).wantProblem(http.StatusGatewayTimeout, "call_timed_out")
+		a.sendRequest("POST", at+"away", `{}`).wantProblem(http.StatusServiceUnavailable, "agent_not_connected")
+		a.sendRequest("POST", at+"echo", `{`).wantProblem(http.StatusBadRequest, "invalid_json")
+		a.sendRequest("POST", at+"echo?timeout=2d", `1`).wantProblem(http.StatusBadRequest, "invalid_value")
+		a.sendRequest("POST", "/v1/agents/nobody/call/echo", `1`).wantProblem(http.StatusNotFound, "agent_not_found")
+		a.sendRequest("POST", at+"silent?timeout=1ms", `1`).wantStatus(200)
+		a.sendRequest("POST", "/v1/agents/a2/call/silent?timeout=1ms", `1`).wantProblem(http.StatusGatewayTimeout, "call_timed_out")
+	})
 }
 
 func TestCallAgents(t *testing.T) {
-	t.Parallel()
-	a := newCallTestAPI(t)
-	call := func(query string) (res api.CallResult, agentIDs []string) {
-		t.Helper()
-		if err := json.Unmarshal(a.sendRequest("POST", "/v1/call/"+query, `1`).wantStatus(200).body, &res); err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T) {
+		a := newCallTestAPI(t)
+		call := func(query string) (res api.CallResult, agentIDs []string) {
+			t.Helper()
+			if err := json.Unmarshal(a.sendRequest("POST", "/v1/call/"+query, `1`).wantStatus(200).body, &res); err != nil {
+				t.Fatal(err)
+			}
+			for _, answer := range res.Replies {
+				agentIDs = append(agentIDs, answer.Agent)
+			}
+			slices.Sort(agentIDs)
+			return res, agentIDs
 		}
-		for _, answer := range res.Replies {
-			agentIDs = append(agentIDs, answer.Agent)
+		for _, tt := range []struct {
+			query, who, reason string
+		}{
+			{"echo?target=all", "a1 a2 a3", "all_replied"},
+			{"echo?target=all&selector=env=prod", "a1 a2", "all_replied"},
+			{"echo?target=all&selector=env=prod,id!=a1", "a2", "all_replied"},
+			{"echo?selector=env=test", "a3", "all_replied"},
+			{"echo?target=all&selector=" + url.QueryEscape(`labels.env == "prod" && id != "a1"`), "a2", "all_replied"},
+			{"echo?target=9&selector=name=a2", "a2", "all_replied"},
+			{"fail?target=all&selector=env=test", "a3", "all_replied"},
+			{"away", "a3", "all_replied"}, // only a3 is reachable, so the call fails over to it
+			{"silent?target=all&timeout=1ms", "a1", "timeout"},
+			{"silent?target=all&idle_timeout=20ms", "a1", "idle_timeout"},
+			{"silent?target=all&selector=id=a1&max_replies=1", "a1", "max_replies"},
+			{"echo?target=all&selector=id=a1&mode=wait&sentinel=7", "a1", "all_replied"},
+			{"echo?target=one&selector=id=a1&sentinel=1", "a1", "sentinel"},
+		} {
+			res, agentIDs := call(tt.query)
+			if strings.Join(agentIDs, " ") != tt.who || res.Reason != tt.reason || len(res.UnresponsiveAgents) != res.CalledAgentCount-len(agentIDs) {
+				t.Errorf("%s: %+v", tt.query, res)
+			}
 		}
-		slices.Sort(agentIDs)
-		return res, agentIDs
-	}
-	for _, tt := range []struct {
-		query, who, reason string
-	}{
-		{"echo?target=all", "a1 a2 a3", "all_replied"},
-		{"echo?target=all&selector=env=prod", "a1 a2", "all_replied"},
-		{"echo?target=all&selector=env=prod,id!=a1", "a2", "all_replied"},
-		{"echo?selector=env=test", "a3", "all_replied"},
-		{"echo?target=all&selector=" + url.QueryEscape(`labels.env == "prod" && id != "a1"`), "a2", "all_replied"},
-		{"echo?target=9&selector=name=a2", "a2", "all_replied"},
-		{"fail?target=all&selector=env=test", "a3", "all_replied"},
-		{"away", "a3", "all_replied"}, // only a3 is reachable, so the call fails over to it
-		{"silent?target=all&timeout=1ms", "a1", "timeout"},
-		{"silent?target=all&idle_timeout=20ms", "a1", "idle_timeout"},
-		{"silent?target=all&selector=id=a1&max_replies=1", "a1", "max_replies"},
-		{"echo?target=all&selector=id=a1&mode=wait&sentinel=7", "a1", "all_replied"},
-		{"echo?target=one&selector=id=a1&sentinel=1", "a1", "sentinel"},
-	} {
-		res, agentIDs := call(tt.query)
-		if strings.Join(agentIDs, " ") != tt.who || res.Reason != tt.reason || len(res.UnresponsiveAgents) != res.CalledAgentCount-len(agentIDs) {
-			t.Errorf("%s: %+v", tt.query, res)
+		before := a.cfg.Caller.(*fakeAgentCaller).callCount.Load()
+		if res, _ := call("gone"); len(res.Replies) != 1 || res.Replies[0].Error == nil || a.cfg.Caller.(*fakeAgentCaller).callCount.Load() != before+1 {
+			t.Errorf("got %+v, want one error and no failover, because the agent that disconnected may have executed the call", res)
 		}
-	}
-	before := a.cfg.Caller.(*fakeAgentCaller).callCount.Load()
-	if res, _ := call("gone"); len(res.Replies) != 1 || res.Replies[0].Error == nil || a.cfg.Caller.(*fakeAgentCaller).callCount.Load() != before+1 {
-		t.Errorf("got %+v, want one error and no failover, because the agent that disconnected may have executed the call", res)
-	}
-	if res, agentIDs := call("echo?target=50%25"); res.CalledAgentCount != 2 || len(agentIDs) != 2 {
-		t.Errorf("got %+v, want 2 of the 3 agents called", res)
-	}
-	r := a.sendRequest("POST", "/v1/call/parts?selector=id=a1", `3`, "Accept", "application/x-ndjson").wantStatus(200)
-	var names []string
-	for line := range strings.Lines(string(r.body)) {
-		var p api.CallPart
-		if err := json.Unmarshal([]byte(line), &p); err != nil {
-			t.Fatal(err)
+		if res, agentIDs := call("echo?target=50%25"); res.CalledAgentCount != 2 || len(agentIDs) != 2 {
+			t.Errorf("got %+v, want 2 of the 3 agents called", res)
 		}
-		names = append(names, p.EventName())
-	}
-	if got := strings.Join(names, " "); got != "line data data reply end" {
-		t.Errorf("unexpected stream events: %s", got)
-	}
-	for query, detail := range map[string]string{
-		"ecko":                        `did you mean "echo"`,
-		"echo?selector=env=dev":       "matches no connected agent",
-		"echo?selector=evn=dev":       `connected agent: no agent has the label "evn"; did you mean "env"?`,
-		"echo?selector==prod":         "expected a name, as in env=prod",
-		"echo?target=0":               "a positive number, a percentage",
-		"echo?target=101%25":          "a positive number, a percentage",
-		"echo?target=all&max_replies": "must be an integer",
-	} {
-		r := a.sendRequest("POST", "/v1/call/"+query, `1`)
-		if r.status < 400 || !strings.Contains(string(r.body), strings.ReplaceAll(detail, `"`, `\"`)) {
-			t.Errorf("%s: %d %s", query, r.status, r.body)
+		r := a.sendRequest("POST", "/v1/call/parts?selector=id=a1", `3`, "Accept", "application/x-ndjson").wantStatus(200)
+		var names []string
+		for line := range strings.Lines(string(r.body)) {
+			var p api.CallPart
+			if err := json.Unmarshal([]byte(line), &p); err != nil {
+				t.Fatal(err)
+			}
+			names = append(names, p.EventName())
 		}
-	}
+		if got := strings.Join(names, " "); got != "line data data reply end" {
+			t.Errorf("unexpected stream events: %s", got)
+		}
+		for query, detail := range map[string]string{
+			"ecko":                        `did you mean "echo"`,
+			"echo?selector=env=dev":       "matches no connected agent",
+			"echo?selector=evn=dev":       `connected agent: no agent has the label "evn"; did you mean "env"?`,
+			"echo?selector==prod":         "expected a name, as in env=prod",
+			"echo?target=0":               "a positive number, a percentage",
+			"echo?target=101%25":          "a positive number, a percentage",
+			"echo?target=all&max_replies": "must be an integer",
+		} {
+			r := a.sendRequest("POST", "/v1/call/"+query, `1`)
+			if r.status < 400 || !strings.Contains(string(r.body), strings.ReplaceAll(detail, `"`, `\"`)) {
+				t.Errorf("%s: %d %s", query, r.status, r.body)
+			}
+		}
+	})
 }
 
 func TestCollectedRepliesUseStreamMemory(t *testing.T) {
-	t.Parallel()
-	a := newCallTestAPIWithMemory(t, MemoryBudget{Streams: memory.NewPool("streams", 5*callapi.BaseCallMemoryBytes)})
-	payload := `"` + strings.Repeat("x", 2*callapi.BaseCallMemoryBytes) + `"`
-	a.post("/v1/call/echo?target=all", payload).wantProblem(413, "too_large")
-	a.post("/v1/call/echo?target=2", payload).wantStatus(200)
+	inVirtualTime(t, func(t *testing.T) {
+		a := newCallTestAPIWithMemory(t, MemoryBudget{Streams: memory.NewPool("streams", 5*callapi.BaseCallMemoryBytes)})
+		payload := `"` + strings.Repeat("x", 2*callapi.BaseCallMemoryBytes) + `"`
+		a.post("/v1/call/echo?target=all", payload).wantProblem(413, "too_large")
+		a.post("/v1/call/echo?target=2", payload).wantStatus(200)
+	})
 }
 
 // busyCaller rejects calls with too_many_streams until remainingRejections reaches zero. It
@@ -205,8 +208,7 @@ func (c *busyCaller) CallAgents(ctx context.Context, req *agentconn.CallAgentsRe
 }
 
 func TestCallStepWaitsForCapacity(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		a := newCallTestAPI(t)
 		busy := &busyCaller{Caller: a.cfg.Caller, remainingRejections: 10}
 		a.reconfigure(func(c *Config) { c.Caller = busy })
@@ -239,8 +241,7 @@ func (connectionAwareCaller) CallAgents(_ context.Context, req *agentconn.CallAg
 
 // An agent that lost its connection is selected until it leaves or its lease expires.
 func TestSelectionIncludesDisconnectedAgents(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		a := newCallTestAPI(t)
 		a.reconfigure(func(c *Config) { c.Caller = connectionAwareCaller{} })
 		end := func(id string, status job.AgentStatus) {
@@ -284,8 +285,7 @@ func (c lateCaller) CallAgents(ctx context.Context, req *agentconn.CallAgentsReq
 }
 
 func TestCallWithEveryReplyDoesNotTimeOut(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		a := newCallTestAPI(t)
 		a.reconfigure(func(c *Config) { c.Caller = lateCaller{} })
 		for _, limit := range []string{"timeout=1s", "idle_timeout=1s"} {

@@ -3,8 +3,6 @@ package httpapi
 import (
 	"bufio"
 	"encoding/json"
-	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strconv"
 	"testing"
@@ -21,20 +19,7 @@ import (
 // openChangesStream opens the change stream and returns a function that reads its next message.
 func openChangesStream(a *testAPI, target string) func() api.ChangeSummary {
 	a.t.Helper()
-	server := httptest.NewServer(a)
-	a.t.Cleanup(server.Close)
-	a.t.Cleanup(a.Close) // must run before server.Close, which waits for open requests
-	r, err := http.NewRequestWithContext(a.t.Context(), http.MethodGet, server.URL+target, http.NoBody)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	r.Header.Set("Accept", rest.MediaNDJSON)
-	resp, err := server.Client().Do(r)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	a.t.Cleanup(func() { _ = resp.Body.Close() })
-	lines := bufio.NewScanner(resp.Body)
+	lines := bufio.NewScanner(a.openStream(a.startServer()+target, "Accept", rest.MediaNDJSON).r)
 	return func() (c api.ChangeSummary) {
 		a.t.Helper()
 		if !lines.Scan() {
@@ -65,48 +50,66 @@ func mergeChangesUntil(next func() api.ChangeSummary, done func(sum *api.ChangeS
 }
 
 func TestChanges(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	a.propose(&command.SetNamespace{Name: "team-a"})
-	next := openChangesStream(a, "/v1/changes?interval=100ms&namespace=default")
-	id := a.submitJob()
-	a.post("/v1/jobs?namespace=team-a", `{"type":"echo"}`).wantStatus(201)
-	a.finishJob(id, a.dispatchJob(id), job.Completed)
-	sum := mergeChangesUntil(next, func(sum *api.ChangeSummary) bool { return sum.Events["job.completed"] > 0 })
-	if sum.Events["job.submitted"] != 1 || sum.Leader != "n1" || sum.Index == 0 {
-		t.Errorf("got changes %+v, want one submission, leader n1 and an index", sum)
-	}
-	if !slices.Contains(sum.Changed["job"], strconv.FormatInt(int64(id), 10)) || !slices.Contains(sum.Changed["agent"], "a1") {
-		t.Errorf("got changed resources %v, want the job and agent a1", sum.Changed)
-	}
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		a.propose(&command.SetNamespace{Name: "team-a"})
+		next := openChangesStream(a, "/v1/changes?interval=100ms&namespace=default")
+		id := a.submitJob()
+		a.post("/v1/jobs?namespace=team-a", `{"type":"echo"}`).wantStatus(201)
+		a.finishJob(id, a.dispatchJob(id), job.Completed)
+		sum := mergeChangesUntil(next, func(sum *api.ChangeSummary) bool { return sum.Events["job.completed"] > 0 })
+		if sum.Events["job.submitted"] != 1 || sum.Leader != "n1" || sum.Index == 0 {
+			t.Errorf("got changes %+v, want one submission, leader n1 and an index", sum)
+		}
+		if !slices.Contains(sum.Changed["job"], strconv.FormatInt(int64(id), 10)) || !slices.Contains(sum.Changed["agent"], "a1") {
+			t.Errorf("got changed resources %v, want the job and agent a1", sum.Changed)
+		}
+	})
 }
 
 // Lists are read from SQLite, which shows an applied command only after the next flush. The
 // dashboard reloads a list once for each change message. If a message were sent before the flush,
 // the list would stay out of date indefinitely.
 func TestChangesAreReportedOnlyWhenListsShowThem(t *testing.T) {
-	t.Parallel()
-	a := newTestAPIWithMachine(t, fsm.Config{MinFlushInterval: 400 * time.Millisecond})
-	expectListed := func(when string, id job.ID) {
-		t.Helper()
-		jobs, _, err := a.node.machine.Query().ListJobsWithoutTimeout(t.Context(), model.JobFilter{}, 0, 1)
-		if err != nil || len(jobs) == 0 || jobs[0].ID != id {
-			t.Errorf("%s, the list does not start with job %d: %v, %v", when, id, jobs, err)
+	inVirtualTime(t, func(t *testing.T) {
+		a := newTestAPIWithMachine(t, fsm.Config{MinFlushInterval: 400 * time.Millisecond})
+		expectListed := func(when string, id job.ID) {
+			t.Helper()
+			jobs, _, err := a.node.machine.Query().ListJobsWithoutTimeout(t.Context(), model.JobFilter{}, 0, 1)
+			if err != nil || len(jobs) == 0 || jobs[0].ID != id {
+				t.Errorf("%s, the list does not start with job %d: %v, %v", when, id, jobs, err)
+			}
 		}
-	}
-	a.submitJob()
-	id := a.submitJob()
-	next := openChangesStream(a, "/v1/changes?interval=100ms")
-	expectListed("when the stream opened", id)
-	id = a.submitJob()
-	mergeChangesUntil(next, func(sum *api.ChangeSummary) bool { return sum.Events["job.submitted"] > 0 })
-	expectListed("after the message", id)
+		a.submitJob()
+		id := a.submitJob()
+		next := openChangesStream(a, "/v1/changes?interval=100ms")
+		expectListed("when the stream opened", id)
+		id = a.submitJob()
+		mergeChangesUntil(next, func(sum *api.ChangeSummary) bool { return sum.Events["job.submitted"] > 0 })
+		expectListed("after the message", id)
+	})
 }
 
 func TestChangesRejectsBadParameters(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	a.get("/v1/changes", "Accept", "text/csv").wantProblem(406, "not_acceptable")
-	a.get("/v1/changes").wantStatus(200)
-	a.get("/v1/changes?interval=1ms", "Accept", rest.MediaSSE).wantProblem(400, "invalid_value")
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		a.get("/v1/changes", "Accept", "text/csv").wantProblem(406, "not_acceptable")
+		a.get("/v1/changes").wantStatus(200)
+		a.get("/v1/changes?interval=1ms", "Accept", rest.MediaSSE).wantProblem(400, "invalid_value")
+	})
+}
+
+func TestChangesAreTruncated(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		a.put("/v1/workflows/w", `{"workflow":"w","steps":[{"log":"x"}]}`).wantStatus(201)
+		next := openChangesStream(a, "/v1/changes")
+		a.post("/v1/workflows/w/runs", "").wantStatus(201)
+		a.post("/v1/jobs/batch", repeatedJSONArray(`{"type":"x"}`, 300)).wantStatus(200)
+		a.propose(&command.PauseQueue{Queue: "mail", Paused: true})
+		sum := mergeChangesUntil(next, func(sum *api.ChangeSummary) bool { return sum.Events["queue.paused"] > 0 })
+		if !slices.Contains(sum.Changed["queue"], "mail") || !slices.Equal(sum.Changed["run"], []string{"1"}) {
+			t.Errorf("got changed queues %v and runs %v, want mail and 1", sum.Changed["queue"], sum.Changed["run"])
+		}
+		if len(sum.Changed["job"]) != 200 || !slices.Equal(sum.TruncatedKinds, []string{"job"}) || sum.Events["job.submitted"] != 300 {
+			t.Errorf("got %d changed jobs, truncated kinds %v and event counts %v; want the jobs truncated and all events counted", len(sum.Changed["job"]), sum.TruncatedKinds, sum.Events)
+		}
+	})
 }

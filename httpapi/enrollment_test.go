@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -52,9 +51,7 @@ func enrollmentReplayCases() []replayCase {
 }
 
 func TestJoinTokenLimits(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		a := newTestAPI(t)
+	withAPI(t, func(t *testing.T, a *testAPI) {
 		join := a.createJoinToken("default", `{"max_uses":2}`).Secret
 		a.get("/v1/auth/whoami", "Authorization", "Bearer "+join).wantProblem(401, "invalid_token")
 		a.enroll(join+"x", "w1", "k1").wantProblem(401, "invalid_join_token")
@@ -85,9 +82,7 @@ func TestJoinTokenLimits(t *testing.T) {
 }
 
 func TestEnrollmentLifecycle(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		a := newTestAPI(t)
+	withAPI(t, func(t *testing.T, a *testAPI) {
 		join := a.createJoinToken("default", `{"max_uses":9,"require_approval":true}`).Secret
 		for _, id := range []string{"revoked", "deleted", "gone", "listed"} {
 			a.enroll(join, id, id).wantStatus(200)
@@ -122,9 +117,7 @@ func TestEnrollmentLifecycle(t *testing.T) {
 }
 
 func TestEnrollmentIsConfinedToItsNamespace(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		a := newTestAPI(t)
+	withAPI(t, func(t *testing.T, a *testAPI) {
 		a.sendAll("PUT /v1/namespaces/team")
 		join := a.createJoinToken("team", `{"max_uses":9}`)
 		a.enroll(strings.TrimSuffix(join.Secret, "team")+"default", "w", "k").wantProblem(401, "invalid_join_token")
@@ -141,9 +134,7 @@ func TestEnrollmentIsConfinedToItsNamespace(t *testing.T) {
 }
 
 func TestJoinTokenNeedsItsCreatorsRole(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		a := newTestAPI(t)
+	withAPI(t, func(t *testing.T, a *testAPI) {
 		var join api.CreatedJoinToken
 		if err := json.Unmarshal(a.post("/v1/join-tokens", `{"max_uses":9}`, a.signInAs("ann", "admin")...).wantStatus(201).body, &join); err != nil {
 			t.Fatal(err)

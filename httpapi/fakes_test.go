@@ -7,8 +7,8 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
-	"runtime"
 	"strings"
+	"testing/synctest"
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/api/job"
@@ -107,31 +107,11 @@ func newTextLogger(w *strings.Builder) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
-// waitForLongRequests waits until at least n streams or long polls are open. It polls the API's
-// counter, because there is no notification when the counter changes.
-func (p *testAPI) waitForLongRequests(n int) {
+// wantLongRequests checks that n streams or long polls are open once all goroutines are blocked.
+func (p *testAPI) wantLongRequests(n int) {
 	p.t.Helper()
-	for {
-		if p.restServer.LongRequestCount() >= n {
-			return
-		}
-		if err := p.t.Context().Err(); err != nil {
-			p.t.Fatal(err)
-		}
-		runtime.Gosched()
-	}
-}
-
-// waitForNoLongRequests waits until no streams are open.
-func (p *testAPI) waitForNoLongRequests() {
-	p.t.Helper()
-	for {
-		if p.restServer.LongRequestCount() == 0 {
-			return
-		}
-		if err := p.t.Context().Err(); err != nil {
-			p.t.Fatal(err)
-		}
-		runtime.Gosched()
+	synctest.Wait()
+	if got := p.restServer.LongRequestCount(); got != n {
+		p.t.Fatalf("got %d streams and long polls, want %d", got, n)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -31,16 +30,16 @@ func (a *testAPI) signInAs(name string, roles ...string) []string {
 }
 
 func TestSubmitterActsOnlyOnOwnJobs(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	ann, bob, ops := a.signInAs("ann", "submitter"), a.signInAs("bob", "submitter"), a.signInAs("ops", "operator")
-	if r := a.post("/v1/jobs", `{"type":"echo"}`, ann...).wantStatus(201); !strings.Contains(string(r.body), `"created_by":"ann"`) {
-		t.Errorf("got job %s, want it created by ann", r.body)
-	}
-	a.get("/v1/jobs/1", bob...).wantStatus(200)
-	a.post("/v1/jobs/1/pause", "", bob...).wantProblem(403, "permission_denied")
-	a.post("/v1/jobs/1/pause", "", ann...).wantStatus(200)
-	a.post("/v1/jobs/1/cancel", "", ops...).wantStatus(200)
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		ann, bob, ops := a.signInAs("ann", "submitter"), a.signInAs("bob", "submitter"), a.signInAs("ops", "operator")
+		if r := a.post("/v1/jobs", `{"type":"echo"}`, ann...).wantStatus(201); !strings.Contains(string(r.body), `"created_by":"ann"`) {
+			t.Errorf("got job %s, want it created by ann", r.body)
+		}
+		a.get("/v1/jobs/1", bob...).wantStatus(200)
+		a.post("/v1/jobs/1/pause", "", bob...).wantProblem(403, "permission_denied")
+		a.post("/v1/jobs/1/pause", "", ann...).wantStatus(200)
+		a.post("/v1/jobs/1/cancel", "", ops...).wantStatus(200)
+	})
 }
 
 func identityReplayCases() []replayCase {
@@ -56,41 +55,39 @@ func identityReplayCases() []replayCase {
 const replayTokenID = "00"
 
 func TestNarrowedRole(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	mail := a.signInAs("mail", `{"role":"operator","namespace":"default","queues":["mail"],"types":["email.*"]}`)
-	a.post("/v1/jobs", `{"type":"email.send","queue":"mail"}`, mail...).wantStatus(201)
-	a.post("/v1/jobs", `{"type":"email.send","queue":"other"}`).wantStatus(201)
-	a.put("/v1/types/email.moved", `{"defaults":{"queue":"other"}}`).wantStatus(201)
-	for _, allowed := range []string{"/v1/jobs/1", "/v1/jobs/1/logs", "/v1/jobs?queue=mail&type=email.send"} {
-		a.get(allowed, mail...).wantStatus(200)
-	}
-	for _, denied := range []string{
-		"/v1/jobs/2", "/v1/jobs/2/payload", "/v1/jobs", "/v1/jobs?queue=mail", "/v1/jobs?queue=mail,other&type=email.send",
-		"/v1/queues/mail", "/v1/dead-letters", "/v1/runs", "/v1/agents",
-	} {
-		a.get(denied, mail...).wantProblem(403, "permission_denied")
-	}
-	for _, body := range []string{`{"type":"echo","queue":"mail"}`, `{"type":"email.send"}`, `{"type":"email.moved"}`} {
-		a.post("/v1/jobs", body, mail...).wantProblem(403, "permission_denied")
-		a.post("/v1/jobs/batch?atomic=true", "["+body+"]", mail...).wantProblem(403, "permission_denied")
-		a.post("/v1/batches", `{"jobs":[`+body+`]}`, mail...).wantProblem(403, "permission_denied")
-	}
-	a.post("/v1/jobs/2/cancel", "", mail...).wantProblem(403, "permission_denied")
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		mail := a.signInAs("mail", `{"role":"operator","namespace":"default","queues":["mail"],"types":["email.*"]}`)
+		a.post("/v1/jobs", `{"type":"email.send","queue":"mail"}`, mail...).wantStatus(201)
+		a.post("/v1/jobs", `{"type":"email.send","queue":"other"}`).wantStatus(201)
+		a.put("/v1/types/email.moved", `{"defaults":{"queue":"other"}}`).wantStatus(201)
+		for _, allowed := range []string{"/v1/jobs/1", "/v1/jobs/1/logs", "/v1/jobs?queue=mail&type=email.send"} {
+			a.get(allowed, mail...).wantStatus(200)
+		}
+		for _, denied := range []string{
+			"/v1/jobs/2", "/v1/jobs/2/payload", "/v1/jobs", "/v1/jobs?queue=mail", "/v1/jobs?queue=mail,other&type=email.send",
+			"/v1/queues/mail", "/v1/dead-letters", "/v1/runs", "/v1/agents",
+		} {
+			a.get(denied, mail...).wantProblem(403, "permission_denied")
+		}
+		for _, body := range []string{`{"type":"echo","queue":"mail"}`, `{"type":"email.send"}`, `{"type":"email.moved"}`} {
+			a.post("/v1/jobs", body, mail...).wantProblem(403, "permission_denied")
+			a.post("/v1/jobs/batch?atomic=true", "["+body+"]", mail...).wantProblem(403, "permission_denied")
+			a.post("/v1/batches", `{"jobs":[`+body+`]}`, mail...).wantProblem(403, "permission_denied")
+		}
+		a.post("/v1/jobs/2/cancel", "", mail...).wantProblem(403, "permission_denied")
+	})
 }
 
 func TestPrivilegedJobTypesMustBeListed(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	for types, status := range map[string]int{``: 403, `,"types":["*"]`: 403, `,"types":["f*"]`: 403, `,"types":["file.*"]`: 201, `,"types":["file.put"]`: 201} {
-		a.post("/v1/jobs", `{"type":"file.put","payload":{"path":"a","data":""}}`, a.signInAs("app", `{"role":"submitter","namespace":"default"`+types+`}`)...).wantStatus(status)
-	}
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		for types, status := range map[string]int{``: 403, `,"types":["*"]`: 403, `,"types":["f*"]`: 403, `,"types":["file.*"]`: 201, `,"types":["file.put"]`: 201} {
+			a.post("/v1/jobs", `{"type":"file.put","payload":{"path":"a","data":""}}`, a.signInAs("app", `{"role":"submitter","namespace":"default"`+types+`}`)...).wantStatus(status)
+		}
+	})
 }
 
 func TestTokenExpires(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		a := newTestAPI(t)
+	withAPI(t, func(t *testing.T, a *testAPI) {
 		a.signInAs("ann", "viewer")
 		var created api.CreatedToken
 		if err := json.Unmarshal(a.post("/v1/tokens", `{"identity":"ann","expires_in":"1m"}`).body, &created); err != nil {
@@ -103,27 +100,27 @@ func TestTokenExpires(t *testing.T) {
 }
 
 func TestRolesDoNotOutliveTheirNamespace(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	a.put("/v1/namespaces/team", "").wantStatus(201)
-	ann := a.signInAs("ann", `{"role":"admin","namespace":"team"}`)
-	a.get("/v1/jobs?namespace=team", ann...).wantStatus(200)
-	a.get("/v1/jobs?namespace=missing", ann...).wantProblem(403, "permission_denied")
-	a.sendRequest("DELETE", "/v1/namespaces/team", "").wantStatus(204)
-	a.put("/v1/namespaces/team", "").wantStatus(201)
-	a.get("/v1/jobs?namespace=team", ann...).wantProblem(403, "permission_denied")
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		a.put("/v1/namespaces/team", "").wantStatus(201)
+		ann := a.signInAs("ann", `{"role":"admin","namespace":"team"}`)
+		a.get("/v1/jobs?namespace=team", ann...).wantStatus(200)
+		a.get("/v1/jobs?namespace=missing", ann...).wantProblem(403, "permission_denied")
+		a.sendRequest("DELETE", "/v1/namespaces/team", "").wantStatus(204)
+		a.put("/v1/namespaces/team", "").wantStatus(201)
+		a.get("/v1/jobs?namespace=team", ann...).wantProblem(403, "permission_denied")
+	})
 }
 
 func TestReservedIdentityNames(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	a.put("/v1/identities/file:ops", `{}`).wantProblem(400, "invalid_name")
-	a.put("/v1/identities/group:sre", `{}`).wantStatus(201)
-	a.post("/v1/tokens", `{"identity":"group:sre"}`).wantProblem(400, "invalid_value")
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		a.put("/v1/identities/file:ops", `{}`).wantProblem(400, "invalid_name")
+		a.put("/v1/identities/group:sre", `{}`).wantStatus(201)
+		a.post("/v1/tokens", `{"identity":"group:sre"}`).wantProblem(400, "invalid_value")
+	})
 }
 
 func TestIdentityWithLongestNameCanWrite(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	a.post("/v1/jobs", `{"type":"echo"}`, a.signInAs(strings.Repeat("x", access.MaxNameBytes), "submitter")...).wantStatus(201)
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		a.post("/v1/jobs", `{"type":"echo"}`, a.signInAs(strings.Repeat("x", access.MaxNameBytes), "submitter")...).wantStatus(201)
+	})
 }

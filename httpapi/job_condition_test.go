@@ -12,34 +12,34 @@ import (
 // TestJobActionsIfMatch checks that a job action with an If-Match header takes effect only if the
 // job has the revision in that header.
 func TestJobActionsIfMatch(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	id := a.submitJob()
-	path := "/v1/jobs/" + id.String()
-	tag := a.get(path).wantStatus(200).header.Get("ETag")
-	rev, _ := rest.ParseETag(tag)
-	other := fmt.Sprintf(`"%d"`, rev+1)
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		id := a.submitJob()
+		path := "/v1/jobs/" + id.String()
+		tag := a.get(path).wantStatus(200).header.Get("ETag")
+		rev, _ := rest.ParseETag(tag)
+		other := fmt.Sprintf(`"%d"`, rev+1)
 
-	p := a.post(path+"/cancel", "", "If-Match", other)
-	problem := p.wantProblem(412, "precondition_failed")
-	if got, ok := rest.ParseETag(p.header.Get("ETag")); !ok || got != rev || !strings.Contains(problem.Detail, fmt.Sprint(rev)) {
-		t.Errorf("got ETag %s and problem %+v, want the current revision in both", p.header.Get("ETag"), problem)
-	}
-	if j := a.get(path).wantStatus(200).job(); j.State != job.Pending {
-		t.Errorf("got state %s, want pending", j.State)
-	}
-	a.post(path+"/promote", "", "If-Match", other).wantProblem(412, "precondition_failed")
-	a.post(path+"/promote", "", "If-Match", tag).wantProblem(409, "wrong_state")
-	a.post(path+"/cancel", "", "If-Match", "7").wantProblem(400, "invalid_header")
-	a.post(path+"/cancel", "", "If-Match", `"0"`).wantProblem(400, "invalid_header")
-	a.post(path+"/cancel", "", "If-None-Match", "*").wantProblem(400, "invalid_header")
-	a.post("/v1/jobs/999/cancel", "", "If-Match", "*").wantProblem(404, "job_not_found")
+		p := a.post(path+"/cancel", "", "If-Match", other)
+		problem := p.wantProblem(412, "precondition_failed")
+		if got, ok := rest.ParseETag(p.header.Get("ETag")); !ok || got != rev || !strings.Contains(problem.Detail, fmt.Sprint(rev)) {
+			t.Errorf("got ETag %s and problem %+v, want the current revision in both", p.header.Get("ETag"), problem)
+		}
+		if j := a.get(path).wantStatus(200).job(); j.State != job.Pending {
+			t.Errorf("got state %s, want pending", j.State)
+		}
+		a.post(path+"/promote", "", "If-Match", other).wantProblem(412, "precondition_failed")
+		a.post(path+"/promote", "", "If-Match", tag).wantProblem(409, "wrong_state")
+		a.post(path+"/cancel", "", "If-Match", "7").wantProblem(400, "invalid_header")
+		a.post(path+"/cancel", "", "If-Match", `"0"`).wantProblem(400, "invalid_header")
+		a.post(path+"/cancel", "", "If-None-Match", "*").wantProblem(400, "invalid_header")
+		a.post("/v1/jobs/999/cancel", "", "If-Match", "*").wantProblem(404, "job_not_found")
 
-	r := a.post(path+"/cancel", `{"reason":"no"}`, "If-Match", tag, "Orrery-Request-Id", "a").wantStatus(200)
-	a.post(path+"/cancel", `{"reason":"no"}`, "If-Match", tag, "Orrery-Request-Id", "a").wantStatus(200)
-	a.post(path+"/retry", "", "If-Match", tag).wantProblem(412, "precondition_failed")
-	if again := a.post(path+"/retry", "", "If-Match", r.header.Get("ETag")).wantStatus(200).job(); again.State != job.Pending {
-		t.Errorf("got state %s, want pending", again.State)
-	}
-	a.post(path+"/cancel", "", "If-Match", "*").wantStatus(200)
+		r := a.post(path+"/cancel", `{"reason":"no"}`, "If-Match", tag, "Orrery-Request-Id", "a").wantStatus(200)
+		a.post(path+"/cancel", `{"reason":"no"}`, "If-Match", tag, "Orrery-Request-Id", "a").wantStatus(200)
+		a.post(path+"/retry", "", "If-Match", tag).wantProblem(412, "precondition_failed")
+		if again := a.post(path+"/retry", "", "If-Match", r.header.Get("ETag")).wantStatus(200).job(); again.State != job.Pending {
+			t.Errorf("got state %s, want pending", again.State)
+		}
+		a.post(path+"/cancel", "", "If-Match", "*").wantStatus(200)
+	})
 }

@@ -14,19 +14,19 @@ import (
 
 // TestJobStreamReportsMissingTail reads the stream of a job whose output is no longer available.
 func TestJobStreamReportsMissingTail(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	id := a.submitJob()
-	a.propose(&command.FinishAttempt{Job: id, Fence: a.dispatchJob(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 500})
-	for _, tt := range []struct{ after, want string }{
-		{"", `"missing":500`},
-		{"1.0.200", `"missing":300`},
-	} {
-		got := a.sendRequest("GET", "/v1/jobs/1/stream", "", "Last-Event-ID", tt.after)
-		if got.status != 200 || !strings.Contains(string(got.body), tt.want) {
-			t.Errorf("after %q: %d %s, want %s", tt.after, got.status, got.body, tt.want)
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		id := a.submitJob()
+		a.propose(&command.FinishAttempt{Job: id, Fence: a.dispatchJob(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 500})
+		for _, tt := range []struct{ after, want string }{
+			{"", `"missing":500`},
+			{"1.0.200", `"missing":300`},
+		} {
+			got := a.sendRequest("GET", "/v1/jobs/1/stream", "", "Last-Event-ID", tt.after)
+			if got.status != 200 || !strings.Contains(string(got.body), tt.want) {
+				t.Errorf("after %q: %d %s, want %s", tt.after, got.status, got.body, tt.want)
+			}
 		}
-	}
+	})
 }
 
 // busyHub rejects the first stream with too_many_streams.
@@ -46,12 +46,12 @@ func (h *busyHub) StreamOutput(_ context.Context, _ string, _ agentconn.OutputOp
 // TestJobStreamRetriesBusyNode checks that a stream is retried if the node that has the output is
 // temporarily at its stream limit.
 func TestJobStreamRetriesBusyNode(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	a.reconfigure(func(c *Config) { c.Hub = &busyHub{localHub: localHub{a.hub}} })
-	id := a.submitJob()
-	a.propose(&command.FinishAttempt{Job: id, Fence: a.dispatchJob(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 9})
-	if got := a.sendRequest("GET", "/v1/jobs/1/stream", "", "Accept", rest.MediaBinary); string(got.body) != "all of it" {
-		t.Errorf("got %d %s, want the complete output", got.status, got.body)
-	}
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		a.reconfigure(func(c *Config) { c.Hub = &busyHub{localHub: localHub{a.hub}} })
+		id := a.submitJob()
+		a.propose(&command.FinishAttempt{Job: id, Fence: a.dispatchJob(id), NextState: job.Completed, Outcome: job.OutcomeCompleted, OutputBytes: 9})
+		if got := a.sendRequest("GET", "/v1/jobs/1/stream", "", "Accept", rest.MediaBinary); string(got.body) != "all of it" {
+			t.Errorf("got %d %s, want the complete output", got.status, got.body)
+		}
+	})
 }

@@ -7,4 +7,7 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-func TestMain(m *testing.M) { os.Exit(testenv.RunMainWithParallelism(m, 4)) }
+func TestMain(m *testing.M) {
+	testenv.ReduceGCFrequency()
+	os.Exit(m.Run())
+}

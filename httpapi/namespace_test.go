@@ -10,33 +10,33 @@ import (
 )
 
 func TestEveryRouteIsNamespaced(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	for _, rt := range a.routes {
-		target := strings.NewReplacer("{id}", "1", "{name}", "x").Replace(rt.Path)
-		kind, _, _ := strings.Cut(strings.TrimPrefix(rt.Path, "/v1/"), "/")
-		if !rt.Namespaced {
-			if slices.Contains([]string{"jobs", "queues", "schedules", "dead-letters", "agents"}, kind) {
-				t.Errorf("%s is not namespaced", rt.MuxPattern())
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		for _, rt := range a.routes {
+			target := strings.NewReplacer("{id}", "1", "{name}", "x").Replace(rt.Path)
+			kind, _, _ := strings.Cut(strings.TrimPrefix(rt.Path, "/v1/"), "/")
+			if !rt.Namespaced {
+				if slices.Contains([]string{"jobs", "queues", "schedules", "dead-letters", "agents"}, kind) {
+					t.Errorf("%s is not namespaced", rt.MuxPattern())
+				}
+				continue
 			}
-			continue
+			a.sendRequest(rt.Method, target+"?namespace=elsewhere", "").wantProblem(404, "namespace_not_found")
+			a.sendRequest(rt.Method, target, "", job.NamespaceHeader, "elsewhere").wantProblem(404, "namespace_not_found")
+			a.sendRequest(rt.Method, target+"?namespace=No", "").wantProblem(400, "invalid_name")
 		}
-		a.sendRequest(rt.Method, target+"?namespace=elsewhere", "").wantProblem(404, "namespace_not_found")
-		a.sendRequest(rt.Method, target, "", job.NamespaceHeader, "elsewhere").wantProblem(404, "namespace_not_found")
-		a.sendRequest(rt.Method, target+"?namespace=No", "").wantProblem(400, "invalid_name")
-	}
+	})
 }
 
 func TestNamespacesDefault(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	a.post("/v1/jobs?namespace=default", `{"type":"echo"}`).wantStatus(201)
-	a.sendRequest("POST", "/v1/jobs", `{"type":"echo"}`, job.NamespaceHeader, "default").wantStatus(201)
-	var list api.JobList
-	if a.get("/v1/jobs?consistency=linearizable").wantStatus(200).decode(&list); len(list.Jobs) != 2 {
-		t.Errorf("%+v", list)
-	}
-	if r := a.get("/v1/jobs/1"); strings.Contains(string(r.body), "namespace") {
-		t.Errorf("a job in the default namespace has a namespace field: %s", r.body)
-	}
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		a.post("/v1/jobs?namespace=default", `{"type":"echo"}`).wantStatus(201)
+		a.sendRequest("POST", "/v1/jobs", `{"type":"echo"}`, job.NamespaceHeader, "default").wantStatus(201)
+		var list api.JobList
+		if a.get("/v1/jobs?consistency=linearizable").wantStatus(200).decode(&list); len(list.Jobs) != 2 {
+			t.Errorf("%+v", list)
+		}
+		if r := a.get("/v1/jobs/1"); strings.Contains(string(r.body), "namespace") {
+			t.Errorf("a job in the default namespace has a namespace field: %s", r.body)
+		}
+	})
 }

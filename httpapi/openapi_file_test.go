@@ -19,15 +19,16 @@ var updateOpenAPIFile = flag.Bool("update", false, "rewrite api/openapi.json")
 // TestOpenAPIFile checks that api/openapi.json and api/resources.schema.json are the documents that
 // a node serves.
 func TestOpenAPIFile(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t, func(c *Config) { c.Version = "devel" })
-	_, served := loadOpenAPI(t, a)
-	checkGeneratedFile(t, openAPIFile, served)
-	var schema bytes.Buffer
-	if err := json.Indent(&schema, a.get("/v1/schemas/resources.json").wantStatus(200).body, "", " "); err != nil {
-		t.Fatal(err)
-	}
-	checkGeneratedFile(t, "../api/resources.schema.json", schema.Bytes())
+	inVirtualTime(t, func(t *testing.T) {
+		a := newTestAPI(t, func(c *Config) { c.Version = "devel" })
+		_, served := loadOpenAPI(t, a)
+		checkGeneratedFile(t, openAPIFile, served)
+		var schema bytes.Buffer
+		if err := json.Indent(&schema, a.get("/v1/schemas/resources.json").wantStatus(200).body, "", " "); err != nil {
+			t.Fatal(err)
+		}
+		checkGeneratedFile(t, "../api/resources.schema.json", schema.Bytes())
+	})
 }
 
 func checkGeneratedFile(t *testing.T, path string, served []byte) {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
@@ -25,7 +26,7 @@ func (p *testAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if rec.status == 0 || rec.writeFailed || r.Method == http.MethodHead {
 		return
 	}
-	if err := sharedResponseValidator.validateResponse(p.API, r.Pattern, rec.status, rec.mediaType, rec.body.Bytes()); err != nil {
+	if err := sharedResponseValidator.validateResponse(r.Pattern, rec.status, rec.mediaType, rec.body.Bytes()); err != nil {
 		p.t.Errorf("%s %.100s: the response violates the OpenAPI document: %v\n%.500s", r.Method, r.URL, err, rec.body.Bytes())
 	}
 }
@@ -74,6 +75,9 @@ type responseValidator struct {
 	compiler        *jsonschema.Compiler
 }
 
+// sharedOpenAPIDocument saves each test from building the document, which is slow.
+var sharedOpenAPIDocument = New(Config{Version: testVersion}).openAPIDocument
+
 var sharedResponseValidator responseValidator
 
 // lookupJSONPath follows the keys through the nested objects in v. It returns the object that it
@@ -86,8 +90,8 @@ func lookupJSONPath(v any, keys ...string) map[string]any {
 	return object
 }
 
-func (r *responseValidator) loadDocument(a *API) error {
-	text, err := a.openAPIDocument()
+func (r *responseValidator) loadDocument() error {
+	text, err := sharedOpenAPIDocument()
 	if err != nil {
 		return err
 	}
@@ -107,11 +111,11 @@ func (r *responseValidator) loadDocument(a *API) error {
 }
 
 // responseSchema returns the schema of a response, or nil if its body is not JSON or is not described.
-func (r *responseValidator) responseSchema(a *API, pattern string, status int, media string) (*jsonschema.Schema, error) {
+func (r *responseValidator) responseSchema(pattern string, status int, media string) (*jsonschema.Schema, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.compiler == nil {
-		if err := r.loadDocument(a); err != nil {
+		if err := r.loadDocument(); err != nil {
 			return nil, err
 		}
 	}
@@ -145,10 +149,13 @@ func (r *responseValidator) responseSchema(a *API, pattern string, status int, m
 	return r.compiler.Compile(fmt.Sprintf("urn:openapi#/paths/%s/%s/responses/%s/content/%s/schema", escape(route), method, key, escape(media)))
 }
 
-func (r *responseValidator) validateResponse(a *API, pattern string, status int, media string, body []byte) error {
-	s, err := r.responseSchema(a, pattern, status, media)
+func (r *responseValidator) validateResponse(pattern string, status int, media string, body []byte) error {
+	s, err := r.responseSchema(pattern, status, media)
 	if s == nil || err != nil {
 		return err
+	}
+	if len(body) > 256<<10 && !testenv.IsLongRun() {
+		return nil // large bodies are slow to validate, and have the same schemas as small ones
 	}
 	v, err := jsonschema.UnmarshalJSON(bytes.NewReader(body))
 	if err != nil {
@@ -159,7 +166,6 @@ func (r *responseValidator) validateResponse(a *API, pattern string, status int,
 
 func TestValidatorRejectsWrongResponses(t *testing.T) {
 	t.Parallel()
-	a := newTestAPI(t)
 	for _, tt := range []struct {
 		status      int
 		media, body string
@@ -173,7 +179,7 @@ func TestValidatorRejectsWrongResponses(t *testing.T) {
 		{201, rest.MediaJSON, `{"operations":[]}`, false},
 		{500, "application/problem+json", `{}`, false},
 	} {
-		if err := sharedResponseValidator.validateResponse(a.API, "GET /v1/operations", tt.status, tt.media, []byte(tt.body)); (err == nil) != tt.valid {
+		if err := sharedResponseValidator.validateResponse("GET /v1/operations", tt.status, tt.media, []byte(tt.body)); (err == nil) != tt.valid {
 			t.Errorf("%d %s %s: %v", tt.status, tt.media, tt.body, err)
 		}
 	}

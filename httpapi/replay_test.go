@@ -223,11 +223,14 @@ func (p *testAPI) sendAll(lines string) {
 func TestEveryRouteReplaysAResentRequest(t *testing.T) {
 	t.Parallel()
 	cases := slices.Concat(jobReplayCases(), runReplayCases(), configReplayCases(), identityReplayCases(), agentReplayCases(), enrollmentReplayCases())
-	for _, rt := range newTestAPI(t).routes {
+	for _, rt := range New(Config{}).routes {
 		if slices.ContainsFunc(rt.Params, func(p rest.Param) bool { return p.Name == rest.RequestIDHeader }) &&
 			!slices.ContainsFunc(cases, func(c replayCase) bool { return c.operation == rt.OperationID }) {
 			t.Errorf("%s accepts a request ID but has no replayCase", rt.OperationID)
 		}
+	}
+	if testing.Short() {
+		cases = jobReplayCases()
 	}
 	for _, c := range cases {
 		t.Run(c.operation, func(t *testing.T) { synctest.Test(t, c.run) })
@@ -270,55 +273,55 @@ func (c replayCase) run(t *testing.T) {
 // cannot reach the leader has no way to check that. It must therefore respond with 503 instead of
 // rejecting the invalid payload.
 func TestResentRequestIsNotRejectedWithoutALeader(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	a.put("/v1/types/echo", `{"schema":{"type":"object","required":["missing"]}}`).wantStatus(201)
-	a.node.failProposals(job.ErrNotLeader)
-	a.post("/v1/jobs", `{"type":"echo","payload":{}}`, rest.RequestIDHeader, "r").wantProblem(503, "no_leader")
-	a.post("/v1/jobs/batch", `[{"type":"echo","payload":{}}]`, rest.RequestIDHeader, "r").wantProblem(503, "no_leader")
-	a.post("/v1/jobs", `{"type":"echo","payload":{}}`).wantProblem(400, "invalid_payload")
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		a.put("/v1/types/echo", `{"schema":{"type":"object","required":["missing"]}}`).wantStatus(201)
+		a.node.failProposals(job.ErrNotLeader)
+		a.post("/v1/jobs", `{"type":"echo","payload":{}}`, rest.RequestIDHeader, "r").wantProblem(503, "no_leader")
+		a.post("/v1/jobs/batch", `[{"type":"echo","payload":{}}]`, rest.RequestIDHeader, "r").wantProblem(503, "no_leader")
+		a.post("/v1/jobs", `{"type":"echo","payload":{}}`).wantProblem(400, "invalid_payload")
+	})
 }
 
 // This test resends a request that labels agents. The first try fails after labeling only some of
 // them. Those agents no longer match the selector, and the second try must still label all the
 // others.
 func TestResentBulkAgentActionReachesTheRemainingAgents(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	const count = 1001
-	for i := range count {
-		a.addOfflineAgent(fmt.Sprint("a", i))
-	}
-	send := func() *testResponse {
-		return a.patch("/v1/agents?selector=env!=prod", `{"server_labels":{"env":"prod"}}`, rest.RequestIDHeader, "r")
-	}
-	a.node.failProposalsAfter(1, job.ErrNotLeader)
-	send().wantProblem(504, "outcome_unknown")
-	a.node.failProposals(nil)
-	send().wantStatus(200)
-	if slices.ContainsFunc(a.machine.Agents(), func(agent *model.Agent) bool { return len(agent.ServerLabels) == 0 }) {
-		t.Error("the second try skipped an agent")
-	}
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		const count = 1001
+		for i := range count {
+			a.addOfflineAgent(fmt.Sprint("a", i))
+		}
+		send := func() *testResponse {
+			return a.patch("/v1/agents?selector=env!=prod", `{"server_labels":{"env":"prod"}}`, rest.RequestIDHeader, "r")
+		}
+		a.node.failProposalsAfter(1, job.ErrNotLeader)
+		send().wantProblem(504, "outcome_unknown")
+		a.node.failProposals(nil)
+		send().wantStatus(200)
+		if slices.ContainsFunc(a.machine.Agents(), func(agent *model.Agent) bool { return len(agent.ServerLabels) == 0 }) {
+			t.Error("the second try skipped an agent")
+		}
+	})
 }
 
 func TestResentBulkAgentActionRepeatsNoChunk(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	for i := range agentapi.MaxTwinsPerCommand + 1 {
-		a.addOfflineAgent(fmt.Sprint("a", i))
-	}
-	send := func() *testResponse { return a.patch("/v1/twins?selector=id=*", `{"a":1}`, rest.RequestIDHeader, "r") }
-	a.node.failProposalsAfter(1, job.ErrOutcomeUnknown)
-	send().wantProblem(504, "outcome_unknown")
-	a.node.failProposals(nil)
-	a.put("/v1/agents/a0/twin/desired", `{"a":2}`).wantStatus(200)
-	first := send().wantStatus(200)
-	if again := send().wantStatus(200); string(again.body) != string(first.body) || !strings.Contains(string(first.body), `"changed":101`) {
-		t.Errorf("got %s and %s, want 101 changed twins in both", first.body, again.body)
-	}
-	if body := a.get("/v1/agents/a0/twin").body; !strings.Contains(string(body), `{"a":2}`) {
-		t.Errorf("a resent request reverted a later change: %s", body)
-	}
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		for i := range agentapi.MaxTwinsPerCommand + 1 {
+			a.addOfflineAgent(fmt.Sprint("a", i))
+		}
+		send := func() *testResponse { return a.patch("/v1/twins?selector=id=*", `{"a":1}`, rest.RequestIDHeader, "r") }
+		a.node.failProposalsAfter(1, job.ErrOutcomeUnknown)
+		send().wantProblem(504, "outcome_unknown")
+		a.node.failProposals(nil)
+		a.put("/v1/agents/a0/twin/desired", `{"a":2}`).wantStatus(200)
+		first := send().wantStatus(200)
+		if again := send().wantStatus(200); string(again.body) != string(first.body) || !strings.Contains(string(first.body), `"changed":101`) {
+			t.Errorf("got %s and %s, want 101 changed twins in both", first.body, again.body)
+		}
+		if body := a.get("/v1/agents/a0/twin").body; !strings.Contains(string(body), `{"a":2}`) {
+			t.Errorf("a resent request reverted a later change: %s", body)
+		}
+	})
 }
 
 // conflictingNode simulates a concurrent write. Just before it proposes its first command, it
@@ -339,13 +342,13 @@ func (n *conflictingNode) Propose(ctx context.Context, items ...command.Item) (_
 }
 
 func TestPatchLimitWithRequestIDSurvivesAConflict(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	a.put("/v1/limits/k", `{"concurrency":1}`).wantStatus(201)
-	a.setNode(&conflictingNode{fakeNode: a.node})
-	for range 2 {
-		a.patch("/v1/limits/k", `{"weight":3}`, rest.RequestIDHeader, "r").wantStatus(200)
-	}
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		a.put("/v1/limits/k", `{"concurrency":1}`).wantStatus(201)
+		a.setNode(&conflictingNode{fakeNode: a.node})
+		for range 2 {
+			a.patch("/v1/limits/k", `{"weight":3}`, rest.RequestIDHeader, "r").wantStatus(200)
+		}
+	})
 }
 
 // laggingNode commits commands at a log index that the state machine never reaches.
@@ -365,8 +368,7 @@ func (n laggingNode) Propose(ctx context.Context, items ...command.Item) ([]comm
 func TestCommittedRequestIsNotReportedAsRejected(t *testing.T) {
 	t.Parallel()
 	t.Run("the wait for the log entry fails", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			a := newTestAPI(t)
+		withAPI(t, func(t *testing.T, a *testAPI) {
 			a.setNode(laggingNode{a.node})
 			ctx, cancel := context.WithTimeoutCause(t.Context(), time.Second, job.ErrClosed)
 			defer cancel()
@@ -376,20 +378,23 @@ func TestCommittedRequestIsNotReportedAsRejected(t *testing.T) {
 		})
 	})
 	t.Run("a later command is rejected", func(t *testing.T) {
-		a := newTestAPI(t)
-		for range operationapi.MaxDeadLettersPerCommand + 1 {
-			a.createDeadLetter()
-		}
-		a.node.failProposalsAfter(1, job.Errorf(job.Overloaded, "overloaded", "too many writes"))
-		a.post("/v1/dead-letters/purge", `{"filter":{}}`).wantProblem(504, "outcome_unknown")
+		withAPI(t, func(t *testing.T, a *testAPI) {
+			for range operationapi.MaxDeadLettersPerCommand + 1 {
+				a.createDeadLetter()
+			}
+			a.node.failProposalsAfter(1, job.Errorf(job.Overloaded, "overloaded", "too many writes"))
+			a.post("/v1/dead-letters/purge", `{"filter":{}}`).wantProblem(504, "outcome_unknown")
+		})
 	})
 	t.Run("no more requests may wait", func(t *testing.T) {
-		a, budget := newLowMemoryTestAPI(t)
-		a.put("/v1/workflows/w", `{"workflow":"w","steps":[{"wait":"go"}]}`).wantStatus(201)
-		budget.Streams.AcquireOrReject(4 * rest.WaitingRequestMemoryBytes)
-		defer budget.Streams.Release(4 * rest.WaitingRequestMemoryBytes)
-		a.post("/v1/workflows/w/runs?wait=10m", "").wantStatus(201)
-		a.post("/v1/runs/1/signals/go", "").wantStatus(200)
-		a.post("/v1/jobs?wait=10m", `{"type":"echo"}`).wantStatus(201)
+		inVirtualTime(t, func(t *testing.T) {
+			a, budget := newLowMemoryTestAPI(t)
+			a.put("/v1/workflows/w", `{"workflow":"w","steps":[{"wait":"go"}]}`).wantStatus(201)
+			budget.Streams.AcquireOrReject(4 * rest.WaitingRequestMemoryBytes)
+			defer budget.Streams.Release(4 * rest.WaitingRequestMemoryBytes)
+			a.post("/v1/workflows/w/runs?wait=10m", "").wantStatus(201)
+			a.post("/v1/runs/1/signals/go", "").wantStatus(200)
+			a.post("/v1/jobs?wait=10m", `{"type":"echo"}`).wantStatus(201)
+		})
 	})
 }

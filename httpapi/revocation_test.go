@@ -76,60 +76,63 @@ func (n *outdatedNode) Propose(ctx context.Context, items ...command.Item) ([]co
 }
 
 func TestLaggingNodeCannotWriteWithRemovedRights(t *testing.T) {
-	t.Parallel()
-	for removal, want := range rightsRemovals {
-		a := newTestAPI(t)
-		eve := a.signInAs("eve", clusterAdminRole)
-		a.reconfigure(func(c *Config) { c.Node = &outdatedNode{a.node, removal} })
-		a.put("/v1/identities/backdoor", `{"roles":[]}`, eve...).wantStatus(want)
-		if a.machine.Identity("backdoor") != nil {
-			t.Errorf("the identity was created after %s", removal.Kind())
+	inVirtualTime(t, func(t *testing.T) {
+		for removal, want := range rightsRemovals {
+			a := newTestAPI(t)
+			eve := a.signInAs("eve", clusterAdminRole)
+			a.reconfigure(func(c *Config) { c.Node = &outdatedNode{a.node, removal} })
+			a.put("/v1/identities/backdoor", `{"roles":[]}`, eve...).wantStatus(want)
+			if a.machine.Identity("backdoor") != nil {
+				t.Errorf("the identity was created after %s", removal.Kind())
+			}
 		}
-	}
+	})
 }
 
 func TestNodeCatchesUpBeforeTrustingIssuedTokens(t *testing.T) {
-	t.Parallel()
-	caughtUp := make(chan struct{})
-	a := newTestAPI(t, func(c *Config) { c.CaughtUp = caughtUp })
-	eve := a.signInAs("eve", clusterAdminRole)
-	a.node.failProposals(job.ErrNotLeader)
-	a.get("/v1/jobs", eve...).wantProblem(http.StatusServiceUnavailable, "token_unverifiable")
-	a.get("/metrics", eve...).wantStatus(http.StatusOK)
-	close(caughtUp)
-	a.get("/v1/jobs", eve...).wantStatus(http.StatusOK)
-	a.post("/v1/cluster/snapshot", "", eve...).wantProblem(http.StatusServiceUnavailable, "token_unverifiable")
+	inVirtualTime(t, func(t *testing.T) {
+		caughtUp := make(chan struct{})
+		a := newTestAPI(t, func(c *Config) { c.CaughtUp = caughtUp })
+		eve := a.signInAs("eve", clusterAdminRole)
+		a.node.failProposals(job.ErrNotLeader)
+		a.get("/v1/jobs", eve...).wantProblem(http.StatusServiceUnavailable, "token_unverifiable")
+		a.get("/metrics", eve...).wantStatus(http.StatusOK)
+		close(caughtUp)
+		a.get("/v1/jobs", eve...).wantStatus(http.StatusOK)
+		a.post("/v1/cluster/snapshot", "", eve...).wantProblem(http.StatusServiceUnavailable, "token_unverifiable")
+	})
 }
 
 func TestReadThatCatchesUpSeesTheRevocation(t *testing.T) {
-	t.Parallel()
-	for removal, want := range rightsRemovals {
-		for _, path := range []string{"/v1/jobs/1", "/v1/jobs?consistency=linearizable", "/v1/jobs/1/payload"} {
-			a := newTestAPI(t)
-			eve := a.signInAs("eve", clusterAdminRole)
-			a.node.onReadIndex = func(context.Context) error {
-				a.node.onReadIndex = nil
-				a.propose(removal)
-				a.post("/v1/jobs", `{"type":"a","payload":"canary"}`).wantStatus(http.StatusCreated)
-				return nil
-			}
-			if r := a.get(path, eve...); r.status != want || strings.Contains(string(r.body), "canary") {
-				t.Errorf("%s after %s: got %d %s, want %d", path, removal.Kind(), r.status, r.body, want)
+	inVirtualTime(t, func(t *testing.T) {
+		for removal, want := range rightsRemovals {
+			for _, path := range []string{"/v1/jobs/1", "/v1/jobs?consistency=linearizable", "/v1/jobs/1/payload"} {
+				a := newTestAPI(t)
+				eve := a.signInAs("eve", clusterAdminRole)
+				a.node.onReadIndex = func(context.Context) error {
+					a.node.onReadIndex = nil
+					a.propose(removal)
+					a.post("/v1/jobs", `{"type":"a","payload":"canary"}`).wantStatus(http.StatusCreated)
+					return nil
+				}
+				if r := a.get(path, eve...); r.status != want || strings.Contains(string(r.body), "canary") {
+					t.Errorf("%s after %s: got %d %s, want %d", path, removal.Kind(), r.status, r.body, want)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestPastedTokenIsNotWrittenToTheLog(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	secret := strings.TrimPrefix(a.signInAs("eve", "viewer")[1], "Bearer ")
-	before := a.node.proposedItemCount
-	for _, collection := range []string{"identities", "tokens", "join-tokens", "enrollments", "secrets"} {
-		a.sendRequest(http.MethodDelete, "/v1/"+collection+"/"+secret, "").wantProblem(http.StatusBadRequest, "invalid_name")
-	}
-	a.post("/v1/tokens", `{"identity":"`+secret+`"}`).wantStatus(http.StatusBadRequest)
-	if n := a.node.proposedItemCount - before; n > 0 {
-		t.Errorf("%d commands were proposed", n)
-	}
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		secret := strings.TrimPrefix(a.signInAs("eve", "viewer")[1], "Bearer ")
+		before := a.node.proposedItemCount
+		for _, collection := range []string{"identities", "tokens", "join-tokens", "enrollments", "secrets"} {
+			a.sendRequest(http.MethodDelete, "/v1/"+collection+"/"+secret, "").wantProblem(http.StatusBadRequest, "invalid_name")
+		}
+		a.post("/v1/tokens", `{"identity":"`+secret+`"}`).wantStatus(http.StatusBadRequest)
+		if n := a.node.proposedItemCount - before; n > 0 {
+			t.Errorf("%d commands were proposed", n)
+		}
+	})
 }

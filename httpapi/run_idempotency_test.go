@@ -38,50 +38,53 @@ func TestRepeatedStartReturnsTheRunAfterTheWorkflowChanged(t *testing.T) {
 		{"deleted workflow", `"input":{"ref":"a"}`, deleteWorkflow, http.StatusNotFound, "workflow_not_found"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			t.Parallel()
-			a := newWebhookAPI(t, "webhook: {name: hook}")
-			const path, requestID = "/v1/workflows/w/runs", "0123456789abcdef0123456789abcdef"
-			body := "{" + tt.fields + "}"
-			var byKey, byRequestID, again api.Run
-			a.post(path, body, "Idempotency-Key", "k").wantStatus(http.StatusCreated).decode(&byKey)
-			a.post(path, body, "Orrery-Request-Id", requestID).wantStatus(http.StatusCreated).decode(&byRequestID)
-			tt.change(a, byKey.ID, byRequestID.ID)
+			inVirtualTime(t, func(t *testing.T) {
+				a := newWebhookAPI(t, "webhook: {name: hook}")
+				const path, requestID = "/v1/workflows/w/runs", "0123456789abcdef0123456789abcdef"
+				body := "{" + tt.fields + "}"
+				var byKey, byRequestID, again api.Run
+				a.post(path, body, "Idempotency-Key", "k").wantStatus(http.StatusCreated).decode(&byKey)
+				a.post(path, body, "Orrery-Request-Id", requestID).wantStatus(http.StatusCreated).decode(&byRequestID)
+				tt.change(a, byKey.ID, byRequestID.ID)
 
-			if a.post(path, body, "Idempotency-Key", "k").wantStatus(http.StatusOK).decode(&again); again.ID != byKey.ID {
-				t.Errorf("the same key returned run %d, want %d", again.ID, byKey.ID)
-			}
-			if a.post(path, body, "Orrery-Request-Id", requestID).wantStatus(http.StatusCreated).decode(&again); again.ID != byRequestID.ID {
-				t.Errorf("the same request ID returned run %d, want %d", again.ID, byRequestID.ID)
-			}
-			a.post(path, body, "Idempotency-Key", "new").wantProblem(tt.status, tt.code)
-			a.post(path, `{"input":{"ref":"b"}}`, "Idempotency-Key", "k").wantProblem(http.StatusUnprocessableEntity, "idempotency_key_reused")
+				if a.post(path, body, "Idempotency-Key", "k").wantStatus(http.StatusOK).decode(&again); again.ID != byKey.ID {
+					t.Errorf("the same key returned run %d, want %d", again.ID, byKey.ID)
+				}
+				if a.post(path, body, "Orrery-Request-Id", requestID).wantStatus(http.StatusCreated).decode(&again); again.ID != byRequestID.ID {
+					t.Errorf("the same request ID returned run %d, want %d", again.ID, byRequestID.ID)
+				}
+				a.post(path, body, "Idempotency-Key", "new").wantProblem(tt.status, tt.code)
+				a.post(path, `{"input":{"ref":"b"}}`, "Idempotency-Key", "k").wantProblem(http.StatusUnprocessableEntity, "idempotency_key_reused")
 
-			var bulk api.StartRunsResult
-			a.post(path+"/batch", `[{"idempotency_key":"new",`+tt.fields+`},{"idempotency_key":"k",`+tt.fields+`}]`).wantStatus(http.StatusOK).decode(&bulk)
-			if bulk.Runs[0].Problem == nil || bulk.Runs[1].ID != byKey.ID || !bulk.Runs[1].Existing {
-				t.Errorf("got %+v, want a rejection and the existing run %d", bulk.Runs, byKey.ID)
-			}
+				var bulk api.StartRunsResult
+				a.post(path+"/batch", `[{"idempotency_key":"new",`+tt.fields+`},{"idempotency_key":"k",`+tt.fields+`}]`).wantStatus(http.StatusOK).decode(&bulk)
+				if bulk.Runs[0].Problem == nil || bulk.Runs[1].ID != byKey.ID || !bulk.Runs[1].Existing {
+					t.Errorf("got %+v, want a rejection and the existing run %d", bulk.Runs, byKey.ID)
+				}
+			})
 		})
 	}
 }
 
 func TestRepeatedWebhookDeliveryReturnsTheRunAfterTheWorkflowChanged(t *testing.T) {
-	t.Parallel()
-	a := newWebhookAPI(t, `webhook: {name: hook}, input: "${{ body }}"`)
-	deliver := func(id string) *testResponse { return a.post("/v1/hooks/hook", `{"ref":"a"}`, "webhook-id", id) }
-	var first, again api.WebhookResult
-	deliver("1").wantStatus(http.StatusAccepted).decode(&first)
-	requireNewInput(a)
-	if deliver("1").wantStatus(http.StatusAccepted).decode(&again); again.Run != first.Run || !again.Existing {
-		t.Errorf("got %+v, want the existing run %d", again, first.Run)
-	}
-	deliver("2").wantProblem(http.StatusBadRequest, "invalid_webhook")
+	inVirtualTime(t, func(t *testing.T) {
+		a := newWebhookAPI(t, `webhook: {name: hook}, input: "${{ body }}"`)
+		deliver := func(id string) *testResponse { return a.post("/v1/hooks/hook", `{"ref":"a"}`, "webhook-id", id) }
+		var first, again api.WebhookResult
+		deliver("1").wantStatus(http.StatusAccepted).decode(&first)
+		requireNewInput(a)
+		if deliver("1").wantStatus(http.StatusAccepted).decode(&again); again.Run != first.Run || !again.Existing {
+			t.Errorf("got %+v, want the existing run %d", again, first.Run)
+		}
+		deliver("2").wantProblem(http.StatusBadRequest, "invalid_webhook")
+	})
 }
 
 func TestIdempotencyKeysOfTriggersAreReserved(t *testing.T) {
-	t.Parallel()
-	a := newWebhookAPI(t, "webhook: {name: hook}")
-	for _, key := range []string{"webhook/hook/1", "trigger/w/t/7.0"} {
-		a.post("/v1/workflows/w/runs", `{}`, "Idempotency-Key", key).wantProblem(http.StatusBadRequest, "invalid_value")
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		a := newWebhookAPI(t, "webhook: {name: hook}")
+		for _, key := range []string{"webhook/hook/1", "trigger/w/t/7.0"} {
+			a.post("/v1/workflows/w/runs", `{}`, "Idempotency-Key", key).wantProblem(http.StatusBadRequest, "invalid_value")
+		}
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -23,8 +22,7 @@ func startTimelineRun(a *testAPI, steps string) func(query string, auth ...strin
 }
 
 func TestTimelineListsItemsAndRepetitions(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		get := startTimelineRun(newReplayAPI(t), `[
 			{id: outer, foreach: [2s, 5s, 1s, 3s, 4s], steps: [{id: nap, delay: "${{ item }}"}, {id: inner, foreach: [1, 2], steps: [{id: deep, log: x}]}]},
 			{id: poll, repeat: {until: "${{ index == 2 }}"}, steps: [{id: check, log: x}]}]`)
@@ -57,8 +55,7 @@ func TestTimelineListsItemsAndRepetitions(t *testing.T) {
 }
 
 func TestTimelineHidesChildRunsOfOtherWorkflows(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		a := newReplayAPI(t)
 		a.saveWorkflowAs(nil, "private", "steps: [{log: x}]").wantStatus(201)
 		get := startTimelineRun(a, `[{id: each, foreach: [1], workflow: private}]`)

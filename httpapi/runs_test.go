@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -36,19 +35,18 @@ func TestListedRunWithoutStepsHasAnEmptyArray(t *testing.T) {
 }
 
 func TestDeeplyNestedValuesCannotEnterARun(t *testing.T) {
-	t.Parallel()
-	a := newTestAPI(t)
-	deep := strings.Repeat("[", job.MaxJSONDepth+1) + strings.Repeat("]", job.MaxJSONDepth+1)
-	a.post("/v1/runs/1/steps/s/approve", `{"form":`+deep+`}`).wantProblem(400, "too_deep")
-	a.post("/v1/runs/1/steps/s/reject", `{"form":`+deep+`}`).wantProblem(400, "too_deep")
-	a.post("/v1/runs/1/retry", `{"input":`+deep+`}`).wantProblem(400, "too_deep")
-	a.post("/v1/runs/1/signals/s", deep).wantProblem(400, "too_deep")
-	a.post("/v1/runs/1/signals/s", "1", "Idempotency-Key", "k").wantProblem(400, "invalid_header")
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		deep := strings.Repeat("[", job.MaxJSONDepth+1) + strings.Repeat("]", job.MaxJSONDepth+1)
+		a.post("/v1/runs/1/steps/s/approve", `{"form":`+deep+`}`).wantProblem(400, "too_deep")
+		a.post("/v1/runs/1/steps/s/reject", `{"form":`+deep+`}`).wantProblem(400, "too_deep")
+		a.post("/v1/runs/1/retry", `{"input":`+deep+`}`).wantProblem(400, "too_deep")
+		a.post("/v1/runs/1/signals/s", deep).wantProblem(400, "too_deep")
+		a.post("/v1/runs/1/signals/s", "1", "Idempotency-Key", "k").wantProblem(400, "invalid_header")
+	})
 }
 
 func TestResponseToADroppedRetryExplainsWhy(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		a := newReplayAPI(t)
 		a.sendAll(`PUT /v1/workflows/d {"workflow":"d","concurrency":{"limit":1,"when_full":"drop"},"steps":[{"wait":"go"}]} ; ` +
 			`POST /v1/workflows/d/runs ; POST /v1/runs/7/cancel ; POST /v1/workflows/d/runs`)

@@ -40,8 +40,7 @@ func (a *testAPI) wantCallStatuses(t *testing.T, query, want string) {
 }
 
 func TestAgentWithUnknownGaugesIsReported(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		a := newCallTestAPI(t)
 		a.reconfigure(func(c *Config) { c.Caller = connectionAwareCaller{} })
 		const selector, call = "env=prod,cpu<1", "echo?selector=env=prod,cpu%3C1"
@@ -65,8 +64,7 @@ func TestAgentWithUnknownGaugesIsReported(t *testing.T) {
 }
 
 func TestUnregisteredAgentIsReported(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		a := newCallTestAPI(t)
 		a.reconfigure(func(c *Config) { c.Caller = connectionAwareCaller{} })
 		const call = "echo?target=all&selector=id=a1|typo"
@@ -105,29 +103,32 @@ func (deadNodeCaller) CallAgents(_ context.Context, req *agentconn.CallAgentsReq
 }
 
 func TestCallAvoidsUnreachableNode(t *testing.T) {
-	t.Parallel()
-	a := newCallTestAPI(t)
-	a.reconfigure(func(c *Config) { c.Caller = deadNodeCaller{} })
-	for range 3 {
-		a.wantCallStatuses(t, "echo?placement=round_robin", "a3=succeeded")
-	}
-	a.post("/v1/agents/a1/call/echo", `1`).wantProblem(503, "node_unreachable")
+	inVirtualTime(t, func(t *testing.T) {
+		a := newCallTestAPI(t)
+		a.reconfigure(func(c *Config) { c.Caller = deadNodeCaller{} })
+		for range 3 {
+			a.wantCallStatuses(t, "echo?placement=round_robin", "a3=succeeded")
+		}
+		a.post("/v1/agents/a1/call/echo", `1`).wantProblem(503, "node_unreachable")
+	})
 }
 
 func TestCallRejectsPlacementByMissingGauge(t *testing.T) {
-	t.Parallel()
-	a := newCallTestAPI(t)
-	const path = "/v1/call/echo?selector=id=a1&placement=lowest+gpuu"
-	a.post(path, `1`).wantStatus(200) // the gauges are not known yet
-	a.agentLoads["a1"] = api.AgentLoad{Gauges: map[string]float64{"gpu": 1}}
-	a.post(path, `1`).wantProblem(404, "no_agent")
+	inVirtualTime(t, func(t *testing.T) {
+		a := newCallTestAPI(t)
+		const path = "/v1/call/echo?selector=id=a1&placement=lowest+gpuu"
+		a.post(path, `1`).wantStatus(200) // the gauges are not known yet
+		a.agentLoads["a1"] = api.AgentLoad{Gauges: map[string]float64{"gpu": 1}}
+		a.post(path, `1`).wantProblem(404, "no_agent")
+	})
 }
 
 func TestBulkActionNamesOfflineAgents(t *testing.T) {
-	t.Parallel()
-	a := newCallTestAPI(t)
-	a.propose(&command.EndAgentSession{AgentKey: "a2", Session: "a2", Status: job.AgentLost})
-	if body := string(a.post("/v1/agents/restart?selector=env=prod", `{}`).wantStatus(200).body); !strings.Contains(body, `"offline":["a2"]`) {
-		t.Errorf("got %s, want a2 listed as offline", body)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		a := newCallTestAPI(t)
+		a.propose(&command.EndAgentSession{AgentKey: "a2", Session: "a2", Status: job.AgentLost})
+		if body := string(a.post("/v1/agents/restart?selector=env=prod", `{}`).wantStatus(200).body); !strings.Contains(body, `"offline":["a2"]`) {
+			t.Errorf("got %s, want a2 listed as offline", body)
+		}
+	})
 }

@@ -13,10 +13,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/httpapi/internal/auth"
+	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/internal/sso"
 	"github.com/orrery-io/orrery/internal/token"
 )
@@ -35,7 +37,7 @@ func newFakeProvider(t *testing.T) *fakeProvider {
 	t.Helper()
 	public, key, _ := ed25519.GenerateKey(nil)
 	p := &fakeProvider{key: key}
-	p.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	p.Server = nettest.StartServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		body := claims{
 			"issuer": p.URL, "authorization_endpoint": p.URL + "/auth", "token_endpoint": p.URL + "/token", "jwks_uri": p.URL + "/keys",
@@ -54,7 +56,6 @@ func newFakeProvider(t *testing.T) *fakeProvider {
 		}
 		_ = json.NewEncoder(w).Encode(body)
 	}))
-	t.Cleanup(p.Close)
 	return p
 }
 
@@ -77,7 +78,7 @@ func (p *fakeProvider) approve(authorizationURL string, change claims) string {
 func newSSOTestAPI(t *testing.T) (*testAPI, *fakeProvider) {
 	t.Helper()
 	p := newFakeProvider(t)
-	provider, err := sso.New(sso.Config{Issuer: p.URL, ClientID: "orrery", RedirectURL: "http://127.0.0.1:7700/sso/callback"}, slog.New(slog.DiscardHandler))
+	provider, err := sso.New(sso.Config{Issuer: p.URL, ClientID: "orrery", RedirectURL: "http://127.0.0.1:7700/sso/callback"}, p.Client().Transport, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,95 +97,118 @@ func startSSO(a *testAPI, p *fakeProvider, change claims) (callback, cookie stri
 }
 
 func TestSSOInBrowser(t *testing.T) {
-	t.Parallel()
-	a, p := newSSOTestAPI(t)
-	callback, cookie := startSSO(a, p, nil)
-	_, otherCookie := startSSO(a, p, nil)
-	a.reconfigure(func(*Config) {}) // the callback reaches another node
-	a.get(callback).wantStatus(403)
-	a.get(callback, "Cookie", otherCookie).wantStatus(403)
-	session, _, _ := strings.Cut(a.get(callback, "Cookie", cookie).wantStatus(303).header.Values("Set-Cookie")[1], ";")
-	a.get(callback, "Cookie", cookie).wantStatus(403)
-	a.get("/v1/jobs", "Cookie", session).wantStatus(200)
-	a.get("/v1/identities", "Cookie", session).wantProblem(403, "permission_denied")
-	if got := a.machine.Identity("oidc:ann@example.com"); got == nil || strings.Join(got.Groups, ",") != "ops" {
-		t.Errorf("got identity %+v, want one in the group ops", got)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		a, p := newSSOTestAPI(t)
+		callback, cookie := startSSO(a, p, nil)
+		_, otherCookie := startSSO(a, p, nil)
+		a.reconfigure(func(*Config) {}) // the callback reaches another node
+		a.get(callback).wantStatus(403)
+		a.get(callback, "Cookie", otherCookie).wantStatus(403)
+		session, _, _ := strings.Cut(a.get(callback, "Cookie", cookie).wantStatus(303).header.Values("Set-Cookie")[1], ";")
+		a.get(callback, "Cookie", cookie).wantStatus(403)
+		a.get("/v1/jobs", "Cookie", session).wantStatus(200)
+		a.get("/v1/identities", "Cookie", session).wantProblem(403, "permission_denied")
+		if got := a.machine.Identity("oidc:ann@example.com"); got == nil || strings.Join(got.Groups, ",") != "ops" {
+			t.Errorf("got identity %+v, want one in the group ops", got)
+		}
 
-	// A sign-in after the user has left the group also ends the earlier session.
-	callback, cookie = startSSO(a, p, claims{"groups": nil})
-	a.get(callback, "Cookie", cookie).wantStatus(403)
-	a.get("/v1/jobs", "Cookie", session).wantProblem(401, "invalid_token")
+		// A sign-in after the user has left the group also ends the earlier session.
+		callback, cookie = startSSO(a, p, claims{"groups": nil})
+		a.get(callback, "Cookie", cookie).wantStatus(403)
+		a.get("/v1/jobs", "Cookie", session).wantProblem(401, "invalid_token")
+	})
 }
 
 func TestSSORevokesReplacedSession(t *testing.T) {
-	t.Parallel()
-	a, p := newSSOTestAPI(t)
-	signIn := func(headers ...string) string {
-		r := a.get(auth.SSOStartPath, headers...).wantStatus(303)
-		flow, _, _ := strings.Cut(r.header.Get("Set-Cookie"), ";")
-		r = a.get(p.approve(r.header.Get("Location"), claims{"azp": "orrery"}), "Cookie", flow).wantStatus(303)
-		session, _, _ := strings.Cut(r.header.Values("Set-Cookie")[1], ";")
-		return session
-	}
-	first := signIn()
-	a.get("/v1/jobs", "Cookie", signIn("Cookie", first)).wantStatus(200)
-	a.get("/v1/jobs", "Cookie", first).wantProblem(401, "invalid_token")
+	inVirtualTime(t, func(t *testing.T) {
+		a, p := newSSOTestAPI(t)
+		signIn := func(headers ...string) string {
+			r := a.get(auth.SSOStartPath, headers...).wantStatus(303)
+			flow, _, _ := strings.Cut(r.header.Get("Set-Cookie"), ";")
+			r = a.get(p.approve(r.header.Get("Location"), claims{"azp": "orrery"}), "Cookie", flow).wantStatus(303)
+			session, _, _ := strings.Cut(r.header.Values("Set-Cookie")[1], ";")
+			return session
+		}
+		first := signIn()
+		a.get("/v1/jobs", "Cookie", signIn("Cookie", first)).wantStatus(200)
+		a.get("/v1/jobs", "Cookie", first).wantProblem(401, "invalid_token")
+	})
 }
 
 func TestSSORejectsBadIDTokens(t *testing.T) {
-	t.Parallel()
-	a, p := newSSOTestAPI(t)
-	check := func(change claims, want string) {
-		t.Helper()
-		callback, cookie := startSSO(a, p, change)
-		if r := a.get(callback, "Cookie", cookie).wantStatus(403); !strings.Contains(string(r.body), want) {
-			t.Errorf("%v: got %s, want %q", change, r.body, want)
+	inVirtualTime(t, func(t *testing.T) {
+		a, p := newSSOTestAPI(t)
+		check := func(change claims, want string) {
+			t.Helper()
+			callback, cookie := startSSO(a, p, change)
+			if r := a.get(callback, "Cookie", cookie).wantStatus(403); !strings.Contains(string(r.body), want) {
+				t.Errorf("%v: got %s, want %q", change, r.body, want)
+			}
 		}
-	}
-	check(claims{"nonce": "other"}, "another sign-in")
-	check(claims{"aud": "other"}, "not valid")
-	check(claims{"iss": "https://other.example"}, "not valid")
-	check(claims{"aud": []string{"other", "orrery"}, "azp": "other"}, "not valid")
-	check(claims{"sub": nil}, "not valid")
-	check(claims{"exp": 1}, "not valid")
-	check(claims{"email_verified": false}, "verified email")
-	check(claims{"email_verified": nil}, "verified email")
-	check(claims{"email": "\u0430nn@example.com"}, "printable ASCII")
-	check(claims{"email": "<b>@example.com", "groups": "guests"}, "oidc:&lt;b&gt;@example.com has no roles in this cluster (groups: guests)")
-	_, p.key, _ = ed25519.GenerateKey(nil)
-	check(nil, "not valid")
-	if identities, tokens := a.machine.Identities(), a.machine.Tokens(); len(identities) != 1 || len(tokens) != 0 {
-		t.Errorf("got identities %v and tokens %v, want only the group", identities, tokens)
-	}
+		check(claims{"nonce": "other"}, "another sign-in")
+		check(claims{"aud": "other"}, "not valid")
+		check(claims{"iss": "https://other.example"}, "not valid")
+		check(claims{"aud": []string{"other", "orrery"}, "azp": "other"}, "not valid")
+		check(claims{"sub": nil}, "not valid")
+		check(claims{"exp": 1}, "not valid")
+		check(claims{"email_verified": false}, "verified email")
+		check(claims{"email_verified": nil}, "verified email")
+		check(claims{"email": "\u0430nn@example.com"}, "printable ASCII")
+		check(claims{"email": "<b>@example.com", "groups": "guests"}, "oidc:&lt;b&gt;@example.com has no roles in this cluster (groups: guests)")
+		_, p.key, _ = ed25519.GenerateKey(nil)
+		check(nil, "not valid")
+		if identities, tokens := a.machine.Identities(), a.machine.Tokens(); len(identities) != 1 || len(tokens) != 0 {
+			t.Errorf("got identities %v and tokens %v, want only the group", identities, tokens)
+		}
+	})
 }
 
 func TestSSOInCLI(t *testing.T) {
-	t.Parallel()
-	a, p := newSSOTestAPI(t)
-	a.post(auth.SSOStartPath, `{"port":"80@evil.example"}`).wantProblem(400, "invalid_value")
-	var login struct{ URL, Secret string }
-	if err := json.Unmarshal(a.post(auth.SSOStartPath, `{"port":"5000"}`).wantStatus(200).body, &login); err != nil {
-		t.Fatal(err)
-	}
-	callback := p.approve(login.URL, nil)
-	a.get(callback + "@evil.example").wantStatus(403)
-	if to := a.get(callback).wantStatus(303).header.Get("Location"); !strings.HasPrefix(to, "http://127.0.0.1:5000/sso/callback?code=c&") {
-		t.Errorf("the callback redirects to %s, want the CLI's port", to)
-	}
-	a.post(auth.SSOTokenPath, `{"code":"c","secret":"guess"}`).wantProblem(401, "sso_rejected")
-	var session api.CreatedToken
-	if err := json.Unmarshal(a.post(auth.SSOTokenPath, `{"code":"c","secret":"`+login.Secret+`"}`).wantStatus(201).body, &session); err != nil {
-		t.Fatal(err)
-	}
-	a.get("/v1/jobs", "Authorization", "Bearer "+session.Secret).wantStatus(200)
+	inVirtualTime(t, func(t *testing.T) {
+		a, p := newSSOTestAPI(t)
+		a.post(auth.SSOStartPath, `{"port":"80@evil.example"}`).wantProblem(400, "invalid_value")
+		var login struct{ URL, Secret string }
+		if err := json.Unmarshal(a.post(auth.SSOStartPath, `{"port":"5000"}`).wantStatus(200).body, &login); err != nil {
+			t.Fatal(err)
+		}
+		callback := p.approve(login.URL, nil)
+		a.get(callback + "@evil.example").wantStatus(403)
+		if to := a.get(callback).wantStatus(303).header.Get("Location"); !strings.HasPrefix(to, "http://127.0.0.1:5000/sso/callback?code=c&") {
+			t.Errorf("the callback redirects to %s, want the CLI's port", to)
+		}
+		a.post(auth.SSOTokenPath, `{"code":"c","secret":"guess"}`).wantProblem(401, "sso_rejected")
+		var session api.CreatedToken
+		if err := json.Unmarshal(a.post(auth.SSOTokenPath, `{"code":"c","secret":"`+login.Secret+`"}`).wantStatus(201).body, &session); err != nil {
+			t.Fatal(err)
+		}
+		a.get("/v1/jobs", "Authorization", "Bearer "+session.Secret).wantStatus(200)
+	})
 }
 
 func TestSSOProviderDown(t *testing.T) {
-	t.Parallel()
-	a, p := newSSOTestAPI(t)
-	p.Close()
-	a.get(auth.SSOStartPath).wantStatus(503)
-	a.post(auth.SSOStartPath, `{"port":"5000"}`).wantProblem(503, "sso_unavailable")
-	newTestAPI(t).get(auth.SSOStartPath).wantProblem(404, "sso_not_configured")
+	inVirtualTime(t, func(t *testing.T) {
+		a, p := newSSOTestAPI(t)
+		p.Close()
+		a.get(auth.SSOStartPath).wantStatus(503)
+		a.post(auth.SSOStartPath, `{"port":"5000"}`).wantProblem(503, "sso_unavailable")
+		newTestAPI(t).get(auth.SSOStartPath).wantProblem(404, "sso_not_configured")
+	})
+}
+
+func TestSSORedirectsAreLimitedAndOmitReferer(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a, p := newSSOTestAPI(t)
+		requests := 0
+		p.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			requests++
+			if r.Referer() != "" {
+				t.Errorf("the redirect revealed %s", r.Referer())
+			}
+			http.Redirect(w, r, "/?key=secret", http.StatusFound)
+		})
+		a.get(auth.SSOStartPath).wantStatus(503)
+		if synctest.Wait(); requests != 11 {
+			t.Errorf("got %d requests, want one and 10 redirects", requests)
+		}
+	})
 }

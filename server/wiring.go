@@ -49,7 +49,7 @@ func (s *Server) configureSSO(context.Context) (err error) {
 	if s.secrets.Tokens == nil {
 		return configerr.Errorf("single sign-on needs --token-file, because a node without tokens lets every local client in without signing in")
 	}
-	if s.ssoProvider, err = sso.New(s.cfg.OIDC, s.log); err != nil {
+	if s.ssoProvider, err = sso.New(s.cfg.OIDC, nil, s.log); err != nil {
 		return configerr.Errorf("%v", err)
 	}
 	return nil

@@ -68,17 +68,17 @@ type Provider struct {
 }
 
 // New validates cfg and returns a Provider. It does not contact the provider until the first sign-in,
-// so a node can start while the provider is down.
-func New(cfg Config, log *slog.Logger) (*Provider, error) {
+// so a node can start while the provider is down. A nil transport means http.DefaultTransport.
+func New(cfg Config, transport http.RoundTripper, log *slog.Logger) (*Provider, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
 	cfg.UsernameClaim, cfg.GroupsClaim = cmp.Or(cfg.UsernameClaim, emailClaim), cmp.Or(cfg.GroupsClaim, "groups")
-	return &Provider{cfg: cfg, client: newHTTPClient(), log: log}, nil
+	return &Provider{cfg: cfg, client: newHTTPClient(transport), log: log}, nil
 }
 
-func newHTTPClient() *http.Client {
-	return &http.Client{Timeout: requestTimeout, CheckRedirect: func(next *http.Request, before []*http.Request) error {
+func newHTTPClient(transport http.RoundTripper) *http.Client {
+	return &http.Client{Transport: transport, Timeout: requestTimeout, CheckRedirect: func(next *http.Request, before []*http.Request) error {
 		if len(before) > maxRedirects {
 			return fmt.Errorf("more than %d redirects", maxRedirects)
 		}

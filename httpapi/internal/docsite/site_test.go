@@ -128,7 +128,7 @@ func TestIndexListsEveryPage(t *testing.T) {
 	}
 }
 
-var linkPattern = regexp.MustCompile(`<\w+[^<>]* (href|src|action)="([^"]*)"`)
+var linkPattern = regexp.MustCompile(`^\w+[^>]* (href|src|action)="([^"]*)"`)
 
 // TestInternalLinksResolve follows every link in the way that a browser would if the site were
 // behind a proxy that adds a path prefix.
@@ -137,7 +137,11 @@ func TestInternalLinksResolve(t *testing.T) {
 	pages := renderAll(t, s)
 	for name, body := range pages {
 		base := &url.URL{Path: "/prefix/" + pageURL(name)}
-		for _, m := range linkPattern.FindAllStringSubmatch(body, -1) {
+		for tag := range strings.SplitSeq(body, "<") {
+			m := linkPattern.FindStringSubmatch(tag)
+			if m == nil {
+				continue
+			}
 			u, err := base.Parse(html.UnescapeString(m[2]))
 			if err != nil {
 				t.Errorf("%s: %v", base, err)

@@ -16,9 +16,9 @@ const (
 	// maxDrainBytes limits how much of a body the server discards. It is larger than the largest
 	// valid request body.
 	maxDrainBytes = MaxBulkBodyBytes + 1<<20
-	// DefaultBodyDrainTimeout limits the time that the server spends discarding a body. Without
+	// BodyDrainTimeout limits the time that the server spends discarding a body. Without
 	// this limit, a client could keep a connection open by announcing a body and never sending it.
-	DefaultBodyDrainTimeout = 5 * time.Second
+	BodyDrainTimeout = 5 * time.Second
 )
 
 // drainBody discards the rest of the request body. The caller must first write the response and set

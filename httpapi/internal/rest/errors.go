@@ -294,7 +294,7 @@ func (re *Response) WriteError(r *http.Request, err error) {
 	h.Set("Content-Length", strconv.Itoa(len(body)))
 	unread := re.hasUnreadBody(r)
 	if unread { // set the deadline first: net/http may read the rest of the request body before it sends the response
-		_ = http.NewResponseController(re.ResponseWriter).SetReadDeadline(time.Now().Add(re.server.BodyDrainTimeout))
+		_ = http.NewResponseController(re.ResponseWriter).SetReadDeadline(time.Now().Add(BodyDrainTimeout))
 	}
 	re.WriteHeader(p.Status)
 	_, _ = re.Write(body)

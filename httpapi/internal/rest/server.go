@@ -3,16 +3,12 @@ package rest
 import (
 	"log/slog"
 	"net/http"
-	"time"
 )
 
 // Server holds the state that all requests share. It is safe for concurrent use.
 type Server struct {
 	// MemoryBudget limits the memory of requests in flight.
 	MemoryBudget MemoryBudget
-	// BodyDrainTimeout limits how long the server spends discarding the unread body of a rejected
-	// request.
-	BodyDrainTimeout time.Duration
 	// Quotas provides the quotas on streams. If it is nil, only MemoryBudget limits them.
 	Quotas QuotaSource
 
@@ -23,7 +19,7 @@ type Server struct {
 
 // NewServer returns a Server that logs internal errors to log.
 func NewServer(memory MemoryBudget, log *slog.Logger) *Server {
-	return &Server{MemoryBudget: memory, BodyDrainTimeout: DefaultBodyDrainTimeout, log: log}
+	return &Server{MemoryBudget: memory, log: log}
 }
 
 // NewResponse wraps the writer of one request. Call ReleaseAllMemory on the result when the request ends.
