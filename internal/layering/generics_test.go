@@ -1,6 +1,7 @@
 package layering
 
 import (
+	"bytes"
 	"os"
 	"regexp"
 	"slices"
@@ -12,6 +13,17 @@ import (
 // such as ".../tables.(*cachedTable[go.shape.string,...]).take". It matches only the types declared
 // in fsm and its subpackages.
 var genericMethodPattern = regexp.MustCompile(regexp.QuoteMeta(modulePath) + `/fsm[\w/]*\.\(\*?\w+\[go\.shape\.`)
+
+// findGenericMethod is a faster genericMethodPattern.Find. An archive has many megabytes, so it tries
+// the pattern only on the last symbol before each list of type arguments.
+func findGenericMethod(archive []byte) []byte {
+	for part := range bytes.SplitAfterSeq(archive, []byte("[go.shape.")) {
+		if method := genericMethodPattern.Find(part[max(0, len(part)-150):]); method != nil {
+			return method
+		}
+	}
+	return nil
+}
 
 // TestGenericCodeIsCompiledOnce checks that the generic row caches are compiled only in the package
 // that instantiates them, which keeps builds fast.
@@ -37,7 +49,7 @@ func TestGenericCodeIsCompiledOnce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		switch method := genericMethodPattern.Find(archive); {
+		switch method := findGenericMethod(archive); {
 		case trimModulePath(path) == owner && method == nil:
 			t.Errorf("found no generic methods in %s, so the pattern %s is out of date", owner, genericMethodPattern)
 		case trimModulePath(path) != owner && method != nil:

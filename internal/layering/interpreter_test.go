@@ -1,19 +1,20 @@
 package layering
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
-	"regexp"
+	"slices"
 	"testing"
 )
 
 // TestOneInterpreterPerLanguage checks that CEL, JSON Schema and YAML are each interpreted in only
 // one package, which enforces the limits for that language.
 func TestOneInterpreterPerLanguage(t *testing.T) {
-	entryPoints := map[string]*regexp.Regexp{
-		"internal/expression": regexp.MustCompile(`cel\.New(Custom)?Env\(|cel-go/(parser|checker|interpreter)"`),
-		"internal/schema":     regexp.MustCompile(`jsonschema\.NewCompiler\(`),
-		"internal/yamldoc":    regexp.MustCompile(`yaml\.(NewDecoder|Unmarshal)\(|yaml\.AliasNode|"!!merge"|\.ShortTag\(`),
+	entryPoints := map[string][]string{
+		"internal/expression": {"cel.NewEnv(", "cel.NewCustomEnv(", `cel-go/parser"`, `cel-go/checker"`, `cel-go/interpreter"`},
+		"internal/schema":     {"jsonschema.NewCompiler("},
+		"internal/yamldoc":    {"yaml.NewDecoder(", "yaml.Unmarshal(", "yaml.AliasNode", `"!!merge"`, ".ShortTag("},
 	}
 	used := make(map[string]bool)
 	for _, p := range listPackages(t) {
@@ -22,10 +23,11 @@ func TestOneInterpreterPerLanguage(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for owner, re := range entryPoints {
-				if call := re.Find(text); call != nil && p.relativePath() != owner {
-					t.Errorf("%s/%s contains %s; use %s, which enforces the limits", p.relativePath(), file, call, owner)
-				} else if call != nil {
+			for owner, calls := range entryPoints {
+				i := slices.IndexFunc(calls, func(call string) bool { return bytes.Contains(text, []byte(call)) })
+				if i >= 0 && p.relativePath() != owner {
+					t.Errorf("%s/%s contains %s; use %s, which enforces the limits", p.relativePath(), file, calls[i], owner)
+				} else if i >= 0 {
 					used[owner] = true
 				}
 			}

@@ -14,17 +14,29 @@ import (
 
 var (
 	mdLink            = regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	mdHeading         = regexp.MustCompile(`(?m)^#+ +(.+)$`)
+	mdHeading         = regexp.MustCompile(`\n#+ +(.+)`)
 	anchorPunctuation = regexp.MustCompile(`[^\p{L}\p{N} _-]`) // characters that are removed from a heading to form its anchor
-	mdCodeBlock       = regexp.MustCompile("(?ms)^```.*?^```")
 	mdInlineCode      = regexp.MustCompile("`[^`\n]*`")
 )
+
+func withoutCodeBlocks(text string) string {
+	var prose strings.Builder
+	inBlock := false
+	for line := range strings.Lines(text) {
+		if strings.HasPrefix(line, "```") {
+			inBlock = !inBlock
+		} else if !inBlock {
+			prose.WriteString(line)
+		}
+	}
+	return prose.String()
+}
 
 // headingAnchors returns the link anchors that GitHub generates for the headings of a Markdown
 // document.
 func headingAnchors(text string) (names []string) {
 	seen := map[string]int{}
-	for _, m := range mdHeading.FindAllStringSubmatch(mdCodeBlock.ReplaceAllString(text, ""), -1) {
+	for _, m := range mdHeading.FindAllStringSubmatch("\n"+withoutCodeBlocks(text), -1) {
 		name := strings.ReplaceAll(strings.ToLower(anchorPunctuation.ReplaceAllString(m[1], "")), " ", "-")
 		if seen[name]++; seen[name] > 1 {
 			name = fmt.Sprintf("%s-%d", name, seen[name]-1)
@@ -37,8 +49,12 @@ func headingAnchors(text string) (names []string) {
 // findBrokenLinks returns a message for each link in the given documents that points to a missing
 // file or heading.
 func findBrokenLinks(docs map[string]string, exists func(name string) bool) (bad []string) {
+	anchors := map[string][]string{}
 	for name, text := range docs {
-		for _, m := range mdLink.FindAllStringSubmatch(mdInlineCode.ReplaceAllString(mdCodeBlock.ReplaceAllString(text, ""), ""), -1) {
+		anchors[name] = headingAnchors(text)
+	}
+	for name, text := range docs {
+		for _, m := range mdLink.FindAllStringSubmatch(mdInlineCode.ReplaceAllString(withoutCodeBlocks(text), ""), -1) {
 			if strings.Contains(m[1], "://") {
 				continue
 			}
@@ -47,10 +63,10 @@ func findBrokenLinks(docs map[string]string, exists func(name string) bool) (bad
 			if file != "" {
 				to = path.Join(path.Dir(name), file)
 			}
-			switch target, isDoc := docs[to]; {
+			switch headings, isDoc := anchors[to]; {
 			case !exists(to):
 				bad = append(bad, fmt.Sprintf("%s links to %s, which does not exist", name, m[1]))
-			case isDoc && anchor != "" && !slices.Contains(headingAnchors(target), anchor):
+			case isDoc && anchor != "" && !slices.Contains(headings, anchor):
 				bad = append(bad, fmt.Sprintf("%s links to %s, which matches no heading", name, m[1]))
 			}
 		}

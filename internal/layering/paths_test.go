@@ -24,7 +24,7 @@ var (
 // fsm/state.go.
 func missingPaths(text string, exists func(glob string) bool) (missing []string) {
 	dir := "."
-	for _, code := range mdInlineCode.FindAllString(mdCodeBlock.ReplaceAllString(text, ""), -1) {
+	for _, code := range mdInlineCode.FindAllString(withoutCodeBlocks(text), -1) {
 		name := strings.Trim(code, "`")
 		switch {
 		case repoPathPattern.MatchString(name):
