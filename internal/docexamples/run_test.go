@@ -54,7 +54,7 @@ func TestRunPage(t *testing.T) {
 		"failure":           {"~~~console\n$ false | cat\n~~~", "exit status 1"},
 		"missing failure":   {"~~~console\n$ true # fails\n~~~", "but succeeded"},
 		"API error":         {"~~~console\n$ echo curl '{\"status\":404}'\n~~~", "the API returned an error"},
-		"crashed worker":    {"~~~console\n$ false &\n$ sleep 1\n~~~", "on line 2 exited with status 1"},
+		"crashed worker":    {"~~~console\n$ false &\n$ while kill -0 $!; do sleep 0.01; done\n~~~", "on line 2 exited with status 1"},
 		"missing prompt":    {"~~~console\nls\n~~~", "must start with"},
 		"unfinished quote":  {"~~~console\n$ echo '\n~~~", "incomplete"},
 		"file outside root": {"~~~text title=\"../x\"\n~~~", "relative path"},

@@ -29,20 +29,22 @@ type runningScript struct {
 	// grace is how long the script has to exit after the stop channel is closed.
 	grace  time.Duration
 	exitCh chan Exit
+	// expire is closed to move the deadline to the near future.
+	expire chan struct{}
 }
 
-func startScript(t *testing.T, p *Pool, grace time.Duration, deadline Time, script string) *runningScript {
+func startScript(t *testing.T, p *Pool, grace time.Duration, script string) *runningScript {
 	t.Helper()
 	out, in, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = out.Close() })
-	r := &runningScript{t: t, stdout: bufio.NewReader(out), stop: make(chan struct{}), outputDrained: make(chan struct{}), grace: grace, exitCh: make(chan Exit, 1)}
+	r := &runningScript{t: t, stdout: bufio.NewReader(out), stop: make(chan struct{}), outputDrained: make(chan struct{}), expire: make(chan struct{}), grace: grace, exitCh: make(chan Exit, 1)}
 	go func() {
 		defer in.Close()
 		exit, err := p.Run(&Command{Path: "/bin/sh", Argv: []string{"sh", "-c", script}, Env: os.Environ(), Dir: "/", Stdout: in, Stderr: in}, Lifetime{
-			Deadline:           func() (Time, <-chan struct{}) { return deadline, nil },
+			Deadline:           r.deadline,
 			Stop:               r.stop,
 			StopGrace:          func() time.Duration { return r.grace },
 			OnStarted:          func() { _ = in.Close() },
@@ -55,6 +57,15 @@ func startScript(t *testing.T, p *Pool, grace time.Duration, deadline Time, scri
 		r.exitCh <- exit
 	}()
 	return r
+}
+
+func (r *runningScript) deadline() (Time, <-chan struct{}) {
+	select {
+	case <-r.expire:
+		return Now().Add(20 * time.Millisecond), nil
+	default:
+		return Now().Add(time.Hour), r.expire
+	}
 }
 
 // readLine returns the next line of the script's output.
@@ -83,7 +94,6 @@ func TestRun(t *testing.T) {
 		name, script string
 		grace        time.Duration
 		lines        int
-		within       time.Duration
 		end          func(r *runningScript)
 		want         Exit
 	}{
@@ -99,16 +109,12 @@ func TestRun(t *testing.T) {
 		{name: "is killed after the grace period", script: detachedChildScript + "wait", lines: 1, grace: time.Millisecond, end: func(r *runningScript) { close(r.stop) }, want: Exit{Code: 128 + 9, Signal: 9, Stopped: true}},
 		{name: "is killed without a grace period", script: detachedChildScript + "wait", lines: 1, end: func(r *runningScript) { close(r.stop) }, want: Exit{Code: 128 + 9, Signal: 9, Stopped: true}},
 		{name: "leftover processes are killed", script: detachedChildScript + "exit 2", lines: 1, want: Exit{Code: 2, KilledLeftoverChildren: true}, end: func(r *runningScript) { close(r.outputDrained) }},
-		{name: "past the deadline", script: detachedChildScript + "wait", lines: 1, within: 3 * time.Second, want: Exit{Code: 128 + 9, Signal: 9, DeadlineExceeded: true}},
+		{name: "past the deadline", script: detachedChildScript + "wait", lines: 1, end: func(r *runningScript) { close(r.expire) }, want: Exit{Code: 128 + 9, Signal: 9, DeadlineExceeded: true}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			var p Pool
-			deadline := noDeadline
-			if tt.within > 0 {
-				deadline = Now().Add(tt.within)
-			}
-			r := startScript(t, &p, tt.grace, deadline, tt.script)
+			r := startScript(t, &p, tt.grace, tt.script)
 			for range tt.lines {
 				r.readLine()
 			}
@@ -143,7 +149,7 @@ func TestRunStartsNothingPastTheDeadline(t *testing.T) {
 func TestSupervisorIsReusedUnlessKilled(t *testing.T) {
 	var p Pool
 	parent := func(script string) (string, Exit) {
-		r := startScript(t, &p, 0, noDeadline, "echo $PPID; "+script)
+		r := startScript(t, &p, 0, "echo $PPID; "+script)
 		return r.readLine(), <-r.exitCh
 	}
 	first, _ := parent("")
@@ -166,9 +172,9 @@ func TestKilledSupervisorSparesUnrelatedProcesses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := startScript(t, &p, 0, noDeadline, detachedChildScript+"wait")
+	other := startScript(t, &p, 0, detachedChildScript+"wait")
 	other.readLine()
-	killed := startScript(t, &p, 0, noDeadline, detachedChildScript+"sleep 0.01; kill -9 $PPID; wait")
+	killed := startScript(t, &p, 0, detachedChildScript+"sleep 0.01; kill -9 $PPID; wait")
 	if exit := <-killed.exitCh; !exit.SupervisorLost || exit.MayHaveOrphans || len(exit.UnkillableProcesses) > 0 {
 		t.Errorf("got %+v", exit)
 	}
@@ -213,7 +219,7 @@ func TestRunReplacesKilledIdleSupervisor(t *testing.T) {
 	}
 	var p Pool
 	p.release(&supervisorConn{conn: conn.(*net.UnixConn)})
-	if exit := <-startScript(t, &p, 0, Now()+Time(time.Hour), "exit 7").exitCh; exit.Code != 7 {
+	if exit := <-startScript(t, &p, 0, "exit 7").exitCh; exit.Code != 7 {
 		t.Errorf("got %+v, want exit code 7", exit)
 	}
 }
