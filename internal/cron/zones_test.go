@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // oracleRules returns a variety of rules, each written both as a Config and as predicates for the
@@ -100,7 +102,7 @@ func mustNew(t testing.TB, cfg Config) *Rule {
 // randomSeed returns the seed for choosing random time ranges. Set ORRERY_CRON_SEED to reproduce a
 // run.
 func randomSeed(t *testing.T) uint64 {
-	s := uint64(time.Now().UnixNano())
+	s := testenv.NormalOrLong(1, uint64(time.Now().UnixNano()))
 	if text := os.Getenv("ORRERY_CRON_SEED"); text != "" {
 		var err error
 		if s, err = strconv.ParseUint(text, 10, 64); err != nil {
@@ -111,7 +113,21 @@ func randomSeed(t *testing.T) uint64 {
 	return s
 }
 
-// TestNextMatchesOracleAroundTransitions compares Next with the oracle around each transition from
+// sampleTransitions returns the first transition for each change of the clock, such as from 02:00 to
+// 03:00. In a long run, it returns all of them.
+func sampleTransitions(z testZone) (sample []zoneTransition) {
+	const layout = "15:04:05-07:00:00"
+	seen := map[string]bool{}
+	for _, c := range z.transitions {
+		at := time.Unix(c.at, 0).In(z.loc)
+		if change := at.Add(-time.Second).Format(layout) + at.Format(layout); !seen[change] || testenv.IsLongRun() {
+			seen[change], sample = true, append(sample, c)
+		}
+	}
+	return sample
+}
+
+// TestNextMatchesOracleAroundTransitions compares Next with the oracle around the transitions from
 // 1970 to 2040, and in a few random time ranges.
 func TestNextMatchesOracleAroundTransitions(t *testing.T) {
 	s := randomSeed(t)
@@ -133,7 +149,7 @@ func TestNextMatchesOracleAroundTransitions(t *testing.T) {
 				}
 			}
 			const around = 26 * 3600
-			for _, c := range z.transitions {
+			for _, c := range sampleTransitions(z) {
 				compareRange(c.at-around, c.at+around)
 			}
 			for range 3 {

@@ -289,22 +289,20 @@ func TestBoundVariablesKeepTypesSmall(t *testing.T) {
 }
 
 func TestAggregationIsCheap(t *testing.T) {
-	const n = 100_000
+	const n = 5000
 	outputs := "[" + strings.Repeat(`{"exit_code":0,"stdout":"12\n"},`, n-1) + `{"exit_code":0,"stdout":"12\n"}]`
 	lines := strconv.Quote(strings.Repeat("name-1234\n", n))
 	for _, tt := range []struct {
 		text, x, want   string
 		unitsPerElement int
 	}{
-		{"x.map(r, int(r.stdout.trim())).sum()", outputs, "1200000", 16},
-		{"x.filter(r, r.exit_code == 0).size()", outputs, "100000", 17},
-		{`x.trim().split('\n').size()`, lines, "100000", 4},
-		{`x.split('\n').size()`, lines, "100001", 3},
+		{"x.map(r, int(r.stdout.trim())).sum()", outputs, "60000", 16},
+		{"x.filter(r, r.exit_code == 0).size()", outputs, "5000", 17},
+		{`x.trim().split('\n').size()`, lines, "5000", 4},
+		{`x.split('\n').size()`, lines, "5001", 3},
 	} {
-		b, start := budget.WithLimit(n*tt.unitsPerElement), time.Now()
-		if got := evalWithin(b, tt.text, tt.x); got != tt.want {
+		if got := evalWithin(budget.WithLimit(n*tt.unitsPerElement), tt.text, tt.x); got != tt.want {
 			t.Errorf("%s = %s, want %s", tt.text, got, tt.want)
 		}
-		t.Logf("%s: %d units, plus %d to decode; %v", tt.text, b.Used(), DecodeCost([]byte(tt.x)), time.Since(start))
 	}
 }

@@ -162,7 +162,7 @@ func (c *limitChecker) checkGenerated(kind int, g inputGenerator) {
 
 func TestGeneratedInputsStayWithinLimits(t *testing.T) {
 	c := &limitChecker{outcomeCounts: make(map[string]int)}
-	seeds := testenv.NormalOrLong(24, 1500)
+	seeds := testenv.NormalOrLong(12, 1500)
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			c.t = t

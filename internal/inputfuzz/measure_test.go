@@ -9,12 +9,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-const (
-	maxCPU    = time.Second
-	maxMemory = 64 << 20
-)
+const maxMemory = 64 << 20
+
+// maxCPU is the limit for one operation. The default run allows for a slow or busy machine.
+var maxCPU = testenv.NormalOrLong(5*time.Second, time.Second)
 
 // resourceUsage is the CPU time and memory that one operation used.
 type resourceUsage struct {
@@ -89,8 +91,8 @@ func TestMeasureCountsLiveMemoryButNotGarbage(t *testing.T) {
 			runtime.KeepAlive(kept)
 		}
 	}
-	if u := measureUsage(allocate(100)); !u.exceedsLimits() {
-		t.Errorf("100 MB of live memory was measured as %d MB", u.memoryBytes>>20)
+	if n := peakHeapGrowth(allocate(100)); n <= maxMemory {
+		t.Errorf("100 MB of live memory was measured as %d MB", n>>20)
 	}
 	if u := measureUsage(allocate(2)); u.exceedsLimits() {
 		t.Errorf("2 MB of live memory was measured as %d MB in %v", u.memoryBytes>>20, u.cpuTime)

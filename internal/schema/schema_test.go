@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func errorTexts(fieldErrs []FieldError) (list []string) {
@@ -118,7 +119,7 @@ func TestExpensiveChecksExhaustBudget(t *testing.T) {
 	}
 	// A large value with a simple schema stays within the limit.
 	s := mustCompile(t, `{"items": {"anyOf": [{"type": "string"}, {"type": "integer"}]}}`)
-	if fieldErrs := s.Check([]byte("[" + strings.Repeat("1,", 500_000) + "1]")); len(fieldErrs) > 0 {
+	if fieldErrs := s.Check([]byte("[" + strings.Repeat("1,", testenv.NormalOrLong(20_000, 500_000)) + "1]")); len(fieldErrs) > 0 {
 		t.Errorf("long list: got errors %q, want none", errorTexts(fieldErrs))
 	}
 	if fieldErrs := s.Check([]byte(`[1, ` + strings.Repeat("9", 1000) + `]`)); len(fieldErrs) != 1 || !strings.Contains(fieldErrs[0].Detail, "too many digits") {

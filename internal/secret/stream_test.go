@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 const shortValue = "postgres://u:Zq8$hunter@h/db"
@@ -17,7 +19,7 @@ func TestStreamWithRandomChunks(t *testing.T) {
 		shortValue, longValue, longValue[9:41], url.QueryEscape(longValue),
 		strings.ReplaceAll(shortValue, "$", `\\\$`), base64.RawStdEncoding.EncodeToString([]byte(shortValue)),
 	}
-	for seed := range uint64(500) {
+	for seed := range testenv.NormalOrLong[uint64](40, 500) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		var in, want, got []byte // in want, ? is a byte that may be masked or unchanged
 		for range 1 + r.IntN(40) {

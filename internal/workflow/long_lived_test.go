@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
@@ -61,7 +62,7 @@ func TestUnlimitedRepeatKeepsFewRows(t *testing.T) {
 		"no rollback possible": {"steps: [{" + loop + "job: x, compensate: {job: undo}}]", 0},
 		"two compensations": {"on_failure: compensate, steps: [{" + loop +
 			`steps: [{if: "${{ index in [5, 50] }}", job: x, compensate: {job: undo}}]}]`, 3},
-		"large outputs":         {"steps: [{" + loop + `steps: [{set: {n: 1, text: "${{ index % 500 == 0 ? range(10000) : [] }}"}}]}]`, 1},
+		"large outputs":         {"steps: [{" + loop + `steps: [{set: {n: 1, text: "${{ index % 200 == 0 ? range(10000) : [] }}"}}]}]`, 1},
 		"signals that time out": {"steps: [{" + loop + "steps: [{" + timeout + "}]}]", 2},
 		"a new signal name that loses a race": {"steps: [{" + loop +
 			`steps: [{mode: race, parallel: {a: [{wait: "go${{ index }}"}], b: [{delay: 1s}]}}]}]`, 2},
@@ -70,9 +71,10 @@ func TestUnlimitedRepeatKeepsFewRows(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := startLongRun(t, tt.fields)
-			r.runFor(2 * job.Hour)
-			if n := r.StoredRun(r.id).Step("again").Repetitions; n < 1500 || r.maxRows > tt.maxRows {
-				t.Errorf("got %d repetitions and up to %d rows, want at least 1,500 repetitions and at most %d rows", n, r.maxRows, tt.maxRows)
+			minutes := testenv.NormalOrLong(10, 120)
+			r.runFor(job.Duration(minutes) * job.Minute)
+			if n := r.StoredRun(r.id).Step("again").Repetitions; int(n) < 12*minutes || r.maxRows > tt.maxRows {
+				t.Errorf("got %d repetitions and up to %d rows, want at least %d repetitions and at most %d rows", n, r.maxRows, 12*minutes, tt.maxRows)
 			}
 		})
 	}

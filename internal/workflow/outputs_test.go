@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
@@ -53,7 +54,8 @@ var largeString = `"` + strings.Repeat("a", 900_000) + `"`
 
 func TestLongListIsCollectedProcessedAndAggregated(t *testing.T) {
 	t.Parallel()
-	page := "[" + strings.Repeat(`"logs/2027/file-001.txt",`, 24_999) + `"logs/2027/file-002.txt"]`
+	n := testenv.NormalOrLong(2000, 100_000)
+	page := "[" + strings.Repeat(`"logs/2027/file-001.txt",`, n/4-1) + `"logs/2027/file-002.txt"]`
 	r, _ := runWithResults(t, `
 steps:
   - id: list
@@ -68,16 +70,17 @@ steps:
   - {id: b, foreach: "${{ steps.a.outputs }}", steps: [{set: "${{ size(item.stdout) }}"}]}
 output: "${{ [steps.sum.output, steps.count.output, size(steps.text.output), steps.b.outputs.sum()] }}"
 `, map[string]string{"page": page})
-	wantRunOutput(t, r, "[100004,100000,2299999,2300000]")
+	wantRunOutput(t, r, fmt.Sprintf("[%d,%d,%d,%d]", n+4, n, 23*n-1, 23*n))
 }
 
 func TestPrintedLinesBecomeItems(t *testing.T) {
 	t.Parallel()
 	const source = `steps: [{id: a, job: seq}, {id: b, foreach: "${{ steps.a.output.stdout.split('\\n').filter(line, line != '') }}", steps: [{succeed: "${{ item }}"}]}]`
-	lines := strconv.Quote(strings.Repeat("12345\n", 100_000))
+	n := testenv.NormalOrLong(5000, 100_000)
+	lines := strconv.Quote(strings.Repeat("12345\n", n))
 	r, _ := runWithResults(t, source, map[string]string{"seq": `{"stdout":` + lines + `}`})
-	if wantRunOutput(t, r, `"12345"`); r.Step("b").Loop.Total != 100_000 {
-		t.Errorf("got %d items, want 100000", r.Step("b").Loop.Total)
+	if wantRunOutput(t, r, `"12345"`); int(r.Step("b").Loop.Total) != n {
+		t.Errorf("got %d items, want %d", r.Step("b").Loop.Total, n)
 	}
 }
 
@@ -144,21 +147,21 @@ func TestLoopOverOutputsFromFinallyAndFromTheLatestIteration(t *testing.T) {
 	}
 }
 
-func TestFinallyFiltersTheOutputsOfALongLoop(t *testing.T) {
+// Both expressions need the higher work limit for large outputs.
+func TestFinallyFiltersTheLargeOutputsOfALoop(t *testing.T) {
 	t.Parallel()
 	r, _ := runWithResults(t, `
 steps:
   - id: a
-    foreach: "${{ range(10000) }}"
-    limit: 1000
-    job: rows
+    foreach: "${{ range(2) }}"
+    job: big
     finally:
       - id: count
-        if: "${{ steps.a.outputs.all(rows, rows.all(r, r.stdout.trim() != '')) }}"
-        set: "${{ steps.a.outputs.map(rows, rows.map(r, size(r.stdout.trim())).sum()).sum() }}"
+        if: "${{ steps.a.outputs.all(s, range(10).all(i, size(s) > 0)) }}"
+        set: "${{ steps.a.outputs.map(s, range(10).map(i, size(s)).sum()).sum() }}"
 output: "${{ steps.count.output }}"
-`, map[string]string{"rows": "[" + strings.Repeat(`{"exit_code":0,"stdout":"logs/2027/file-001.txt","stderr":""},`, 10) + `{"stdout":"a"}]`})
-	wantRunOutput(t, r, "2210000")
+`, map[string]string{"big": largeString})
+	wantRunOutput(t, r, "18000000")
 }
 
 func TestUnlimitedRepeatFailsWhenItsValueGrowsTooLarge(t *testing.T) {

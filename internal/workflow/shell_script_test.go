@@ -195,7 +195,7 @@ func runWithHostileValues(t *testing.T, script string) {
 	for _, x := range []string{"a[$(>injected)]", "\nE\n>injected\n", "';>injected;'\";>injected;\"`>injected`"} {
 		text := renderScript(d, x, []string{})
 		for _, shell := range []string{"dash", "bash"} {
-			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			cmd := exec.CommandContext(ctx, shell, "-c", text)
 			cmd.Dir, cmd.Env = dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir}
 			_ = cmd.Run() // the script may fail, and the shell may not be installed

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
@@ -81,7 +82,7 @@ func TestSignalRaceIsTheSameAtEveryDepth(t *testing.T) {
 func TestConsumerLoopReceivesEverySignalInOrder(t *testing.T) {
 	const signals = "a1 b1 b2 a2 a3 b3 a4 b4 b5 a5"
 	for nesting, format := range nestings {
-		for gap := range 25 {
+		for gap := 0; gap < 25; gap += testenv.NormalOrLong(5, 1) {
 			race := fmt.Sprintf(format, `{steps: [{id: r, mode: race, parallel: {x: [{wait: a}], y: [{wait: {signal: b, timeout: 2ms, on_timeout: continue}}],
 				z: [{delay: "${{ index % 2 + 1 }}ms"}]}}, {job: j, with: "${{ steps.r.output }}"}]}`)
 			r := startLongRun(t, "steps: [{repeat: {max: unlimited, delay: 0s}, steps: ["+race+"]}]")

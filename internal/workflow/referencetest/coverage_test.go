@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 var (
@@ -40,32 +42,32 @@ func constructs(s *Step) []string {
 	return names
 }
 
-// nesting is a set of {outer, inner} pairs. Each pair records that the inner construct occurs
+// nesting is a set of {outer, inner} pairs. Each pair means that the inner construct occurs
 // directly inside the outer one.
 type nesting map[[2]string]bool
 
-// add records the nesting of the constructs in a list of steps, at any depth. It returns how many
+// remove deletes the pairs that occur in a list of steps, at any depth. It returns how many
 // levels of steps are nested below the list.
-func (n nesting) add(list []*Step, enclosing ...string) (depth int) {
+func (n nesting) remove(list []*Step, enclosing ...string) (depth int) {
 	for _, s := range list {
 		names := constructs(s)
 		for _, outer := range enclosing {
 			for _, inner := range names {
-				n[[2]string{outer, inner}] = true
+				delete(n, [2]string{outer, inner})
 			}
 		}
 		names = slices.DeleteFunc(names, func(name string) bool { return name == "catch" || strings.HasSuffix(name, "finally") })
 		for _, nested := range s.Lists {
-			depth = max(depth, 1+n.add(nested, names...))
+			depth = max(depth, 1+n.remove(nested, names...))
 		}
 		for _, h := range s.Catch {
-			depth = max(depth, 1+n.add(h.Steps, "catch"))
+			depth = max(depth, 1+n.remove(h.Steps, "catch"))
 		}
 		if s.Finally != nil {
-			depth = max(depth, 1+n.add(s.Finally, "step finally"))
+			depth = max(depth, 1+n.remove(s.Finally, "step finally"))
 		}
 		if s.Child != nil {
-			depth = max(depth, 1+n.add(s.Child.Steps, names...), 1+n.add(s.Child.Finally, "finally"))
+			depth = max(depth, 1+n.remove(s.Child.Steps, names...), 1+n.remove(s.Child.Finally, "finally"))
 		}
 	}
 	return depth
@@ -73,19 +75,22 @@ func (n nesting) add(list []*Step, enclosing ...string) (depth int) {
 
 func TestGeneratorNestsEveryConstructInEveryOther(t *testing.T) {
 	n := nesting{}
-	for seed := range uint64(10_000) {
-		w := newGenerator(seed).program(seed).Workflow
-		if depth := max(n.add(w.Steps), n.add(w.Finally, "finally")); depth != NestingDepth {
-			t.Fatalf("seed %d: got depth %d, want %d", seed, depth, NestingDepth)
-		}
-	}
 	for _, outer := range enclosingConstructs {
 		for _, inner := range slices.Concat(enclosingConstructs, otherConstructs) {
 			invalid := strings.HasSuffix(outer, "finally") && slices.Contains([]string{"succeed", "compensate", "compensate always", "unlimited"}, inner)
-			if !invalid && !n[[2]string{outer, inner}] {
-				t.Errorf("no program has %q directly inside %q", inner, outer)
+			if !invalid {
+				n[[2]string{outer, inner}] = true
 			}
 		}
+	}
+	for seed := uint64(0); seed < 10_000 && (len(n) > 0 || testenv.IsLongRun()); seed++ {
+		w := newGenerator(seed).program(seed).Workflow
+		if depth := max(n.remove(w.Steps), n.remove(w.Finally, "finally")); depth != NestingDepth {
+			t.Fatalf("seed %d: got depth %d, want %d", seed, depth, NestingDepth)
+		}
+	}
+	for pair := range n {
+		t.Errorf("no program has %q directly inside %q", pair[1], pair[0])
 	}
 }
 

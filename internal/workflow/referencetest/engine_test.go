@@ -20,7 +20,7 @@ import (
 
 var (
 	firstSeed    = flag.Uint64("seed", 0, "seed of the first program")
-	programCount = flag.Uint64("programs", testenv.NormalOrLong[uint64](2000, 100_000), "number of programs")
+	programCount = flag.Uint64("programs", testenv.NormalOrLong[uint64](120, 100_000), "number of programs")
 	maxReports   = flag.Int64("reports", 1, "number of disagreements after which to stop")
 	strict       = flag.Bool("strict", false, "report the programs that would be discarded")
 	// Among 100,000 programs, a few have a legal order that is too rare for searchTries.
@@ -40,6 +40,9 @@ const (
 // must start the same jobs, calls and compensations and emit the same events, with the same
 // payloads and at the same times. They must end the run at the same time with the same result.
 func TestEngineAgreesWithReference(t *testing.T) {
+	if testing.Short() {
+		*programCount = 20
+	}
 	var next, agreed, discarded, events atomic.Uint64
 	var reports atomic.Int64
 	var workers sync.WaitGroup

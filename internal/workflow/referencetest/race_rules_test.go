@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
 
@@ -11,7 +12,8 @@ import (
 // time. The engine must reject exactly those that the document calls invalid.
 func TestEngineRejectsInvalidRaces(t *testing.T) {
 	counts, eventRaces := make(map[bool]int), 0
-	for seed := range uint64(1000) {
+	enough := func() bool { return counts[true] >= 20 && counts[false] >= 20 && eventRaces >= 10 }
+	for seed := uint64(0); seed < 1000 && (!enough() || testenv.IsLongRun()); seed++ {
 		w := newGenerator(seed).program(seed).Workflow
 		steps := allSteps(w.Steps, w.Finally)
 		for _, s := range steps {
@@ -29,7 +31,7 @@ func TestEngineRejectsInvalidRaces(t *testing.T) {
 			counts[invalid]++
 		}
 	}
-	if counts[true] < 20 || counts[false] < 20 || eventRaces < 10 {
+	if !enough() {
 		t.Errorf("checked %d invalid and %d valid races, want at least 20 of each; %d had competing event waits, want at least 10",
 			counts[true], counts[false], eventRaces)
 	}
