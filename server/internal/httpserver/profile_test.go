@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/internal/connlimit"
-	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 func TestProfilingPortEvictsIdleConnections(t *testing.T) {
