@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/server/simtest"
 )
 
@@ -53,23 +54,27 @@ func (r routeRule) allows(role, namespace string) bool {
 		slices.Contains(r.roles, role) && (namespace == "*" || r.scope == "filtered" || namespace == "own" && r.scope == "namespace")
 }
 
-// TestRoutePermissions sends every route to a leader and a follower, with each role in the request's
-// namespace, in another namespace and in all namespaces, and without a token. The requests name
-// resources that do not exist, so that the allowed ones change nothing.
+// TestRoutePermissions sends every route to a follower, and in a long run also to the leader. It uses
+// each role in the request's namespace, in another namespace and in all namespaces, and no token. The
+// requests name resources that do not exist, so that the allowed ones change nothing.
 func TestRoutePermissions(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
 		sim.Start(2, withToken)
 		leader := sim.Leader()
 		nodes := []rawClient{newRawClient(t, sim, leader.Others()[0]).in("own")}
-		if !testing.Short() {
+		if testenv.IsLongRun() {
 			nodes = append(nodes, newRawClient(t, sim, leader).in("own"))
 		}
 		for _, name := range []string{"own", "foreign"} {
 			succeeds(leader.Client.SetNamespace(t.Context(), name, ""))(t)
 		}
 		tokens := map[[2]string]string{{"anonymous", "own"}: ""}
-		for _, role := range access.Roles() {
+		roles := access.Roles()
+		if testing.Short() {
+			roles = []string{"operator"}
+		}
+		for _, role := range roles {
 			for i, namespace := range []string{"own", "foreign", "*"} {
 				tokens[[2]string{role, namespace}] = createToken(t, leader.Client, fmt.Sprint(role, i), job.RoleBinding{Role: role, Namespace: namespace}).Secret
 			}

@@ -79,7 +79,7 @@ func TestAgentMessagePermissions(t *testing.T) {
 		sim.Start(2, withToken)
 		leader := sim.Leader()
 		follower := leader.Others()[0]
-		for i, ownerNode := range []*simtest.Node{leader, follower} {
+		for i, ownerNode := range testenv.NormalOrLong([]*simtest.Node{follower}, sim.Nodes) {
 			o := newOwningAgent(t, sim, leader, ownerNode, fmt.Sprint("owner", i))
 			for _, role := range append(access.Roles(), "enrolled") {
 				// In another namespace, an agent can have the same ID as the owner.

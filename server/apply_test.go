@@ -421,9 +421,12 @@ func TestApplyNeverShortensRetentionByAccident(t *testing.T) {
 func TestCancelledApplyLeavesNoResourceOutsideItsSet(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
-		f, set := newApplyFixture(t, sim), api.ApplyRequest{Set: "main", Prune: true}
+		// A standalone node would finish the request before any virtual time has passed.
+		sim.Start(2, withToken)
+		f := (&applyFixture{t: t, sim: sim, url: sim.Leader().URL()}).connect(tokenA, "")
+		set := api.ApplyRequest{Set: "main", Prune: true}
 		many := set
-		for i := range 200 {
+		for i := range 20 {
 			many.Files = append(many.Files, api.ResourceFile{Path: "f", Content: fmt.Sprintf("{kind: type, name: t%03d}", i)})
 		}
 		for range 6 {
@@ -439,6 +442,10 @@ func TestCancelledApplyLeavesNoResourceOutsideItsSet(t *testing.T) {
 				}
 			}
 			wg.Wait()
+			settle()
+			if _, err := f.Type(t.Context(), "t019"); err == nil {
+				t.Fatal("the request finished before it was cancelled")
+			}
 			f.apply(set, "(?s).*delete type t000", spareLimit)
 			if files := f.exportAll(); len(files) != 1 {
 				t.Fatalf("pruning left these resources: %v", files)

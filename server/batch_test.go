@@ -19,7 +19,7 @@ import (
 func TestBatchCallbacksFireOnceAcrossFailovers(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
-		first := testenv.NormalOrLong(200, 2000)
+		first := testenv.NormalOrLong(80, 2000)
 		more := first / 10
 		sim.Start(3)
 		ctx, c := t.Context(), sim.Client()

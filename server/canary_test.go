@@ -96,7 +96,9 @@ func (n *canaryNode) wantNoCanaryInAnyRoute(names []string) {
 	paths, pathParam := map[string]bool{}, regexp.MustCompile(`\{.*?\}`)
 	for pattern, operation := range n.node.API().Patterns() {
 		path, isGet := strings.CutPrefix(pattern, "GET /v1/")
-		if isGet && operation != "followChanges" && operation != "listenToAgent" { // these streams never end
+		isEndless := operation == "followChanges" || operation == "listenToAgent"
+		isStatic := operation == "getResourceSchema" || strings.HasPrefix(path, "openapi") // and slow to generate
+		if isGet && !isEndless && !isStatic {
 			for _, name := range names {
 				paths["/v1/"+pathParam.ReplaceAllString(path, name)] = true
 			}

@@ -302,8 +302,9 @@ func TestHealthOfAnotherNode(t *testing.T) {
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
 		first, certs := sim.Start(1)[0], t.TempDir()
 		p := healthProbe{t, sim, first.Client}
+		p.set("health_grace", "1s")
 		other := sim.AddNode(func(cfg *server.Config) {
-			cfg.Join, cfg.BackupEvery = []string{first.ClusterAddr()}, 20*time.Second
+			cfg.Join, cfg.BackupEvery = []string{first.ClusterAddr()}, 3*time.Second
 			cfg.TLSCert, cfg.TLSKey = writeCertificate(t, certs, 1, 7*24*time.Hour)
 		})
 		var stalled atomic.Bool
@@ -389,6 +390,7 @@ func TestHealthWhileNodesFail(t *testing.T) {
 		if r.Status == api.HealthOK || findCondition(r, down) != nil {
 			t.Errorf("got %+v during the grace period", r)
 		}
+		p.set("health_grace", "1s")
 		p.reported(down, "is not responding")
 		healthProbe{t, sim, nodes[1].Client}.reported(down, "is not responding")
 
@@ -442,6 +444,7 @@ func TestHealthOfSecondCluster(t *testing.T) {
 		wiped.Config.Join, wiped.Config.BootstrapExpect = nil, 1
 		wiped.Start()
 		p := healthProbe{t, sim, wiped.Client}
+		p.set("health_grace", "1s")
 		mustSucceed(t, nodes[1].Launch())
 		p.reported("node_degraded", "has started a new cluster")
 		nodes[1].Crash()

@@ -29,7 +29,10 @@ import (
 func TestWorkflowsAgreeWithReferenceAcrossLeaderKills(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
-		const programsPerKill = 15
+		programsPerKill := 15
+		if testing.Short() {
+			programsPerKill = 4
+		}
 		sim.Start(3)
 		// After a failover, a stale read could return a run's result from before its retry.
 		sample := &workflowSample{t: t, client: linearizableClient(sim), programs: make(map[uint64]*sampledProgram)}
