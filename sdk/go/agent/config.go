@@ -2,11 +2,13 @@ package agent
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -118,6 +120,9 @@ type Config struct {
 	// http.DefaultTransport. Its Timeout limits the WebSocket handshake. Redirects are never
 	// followed.
 	HTTP *http.Client
+	// Dial, if not nil, opens the connections to nodes, for example through a tunnel. It is ignored
+	// if HTTP is set.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Log receives the agent's own log. It defaults to slog.Default().
 	//
 	// A slow log handler does not block the agent. Log lines go into a 1 MiB queue, and a separate
@@ -237,16 +242,19 @@ func (c *Config) buildHTTPClient() (*http.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newHTTPClient(secure), nil
+	return c.newHTTPClient(secure), nil
 }
 
-func newHTTPClient(secure *tls.Config) *http.Client {
+func (c *Config) newHTTPClient(secure *tls.Config) *http.Client {
 	t, ok := http.DefaultTransport.(*http.Transport)
 	if !ok {
 		t = &http.Transport{Proxy: http.ProxyFromEnvironment}
 	}
 	t = t.Clone()
 	t.TLSClientConfig = secure
+	if c.Dial != nil {
+		t.DialContext = c.Dial
+	}
 	return trust.WithoutRedirects(&http.Client{Transport: t})
 }
 

@@ -57,7 +57,7 @@ func (a *Agent) currentCredentials(ctx context.Context) (*credentials, error) {
 		return c, &RejectedError{Code: "invalid_key_file", Message: "cannot use the key file: " + err.Error()}
 	}
 	if join.CAFingerprint != "" && a.usesDefaultTrust {
-		c.http = newHTTPClient(trust.ClusterTLS(join.CAFingerprint))
+		c.http = a.cfg.newHTTPClient(trust.ClusterTLS(join.CAFingerprint))
 	}
 	a.joinCredentials.Store(c)
 	return c, nil

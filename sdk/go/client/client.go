@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"crypto/tls"
 	"fmt"
 	"net"
@@ -46,6 +47,9 @@ type Config struct {
 	// the Timeout field of the http.Client, because that timeout would interrupt long polls and
 	// streams.
 	HTTP *http.Client
+	// Dial, if not nil, opens the connections to nodes, for example through a tunnel. It is ignored
+	// if HTTP is set.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Timeout limits the duration of each try. The default is 30 seconds. For a long poll, the
 	// requested wait time is added to Timeout. For a stream, Timeout applies only until the
 	// response starts. Timeout also limits how long a request is retried while the cluster is
@@ -132,19 +136,21 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.httpClient = newHTTPClient(secure)
+	c.httpClient = cfg.newHTTPClient(secure)
 	return c, nil
 }
 
 // Addrs returns the configured node addresses as normalized URLs, without duplicates.
 func (c *Client) Addrs() []string { return slices.Clone(c.nodeAddrs) }
 
-func newHTTPClient(secure *tls.Config) *http.Client {
-	dialer := &net.Dialer{Timeout: 5 * time.Second, KeepAlive: 15 * time.Second}
+func (cfg Config) newHTTPClient(secure *tls.Config) *http.Client {
+	if cfg.Dial == nil {
+		cfg.Dial = (&net.Dialer{Timeout: 5 * time.Second, KeepAlive: 15 * time.Second}).DialContext
+	}
 	return trust.WithoutRedirects(&http.Client{
 		Transport: &http.Transport{
 			Proxy:               http.ProxyFromEnvironment,
-			DialContext:         dialer.DialContext,
+			DialContext:         cfg.Dial,
 			TLSClientConfig:     secure,
 			MaxIdleConns:        256,
 			MaxIdleConnsPerHost: 128,
