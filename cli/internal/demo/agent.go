@@ -21,8 +21,8 @@ const hashJobType = "demo.hash"
 // hashArgs is the payload of a demo.hash job.
 type hashArgs struct {
 	Path string `json:"path"`
-	// FirstAttemptDelay is how long the first attempt waits before it hashes the file.
-	FirstAttemptDelay job.Duration `json:"linger,omitempty"`
+	// FirstAgentDelay is how long the first agent waits before it hashes the file.
+	FirstAgentDelay job.Duration `json:"linger,omitempty"`
 }
 
 // hashResult is the result of a demo.hash job.
@@ -39,7 +39,12 @@ func RunAgent(ctx context.Context, cfg agent.Config, stdin io.Reader) error {
 	if err != nil {
 		return exit.Usagef("%s", err)
 	}
-	agent.Handle(ag, hashJobType, handleHash)
+	agent.Handle(ag, hashJobType, func(ctx context.Context, j *agent.Job[hashArgs]) (hashResult, error) {
+		if cfg.ID != agentID(1) {
+			j.Args.FirstAgentDelay = noDelay
+		}
+		return handleHash(ctx, j)
+	})
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
@@ -50,9 +55,9 @@ func RunAgent(ctx context.Context, cfg agent.Config, stdin io.Reader) error {
 }
 
 func handleHash(ctx context.Context, j *agent.Job[hashArgs]) (hashResult, error) {
-	if j.Args.FirstAttemptDelay > 0 && j.Attempt == 1 {
+	if j.Args.FirstAgentDelay > 0 {
 		j.Logf("waiting before hashing %s, so that the demo can kill this agent while the job is running", j.Args.Path)
-		t := time.NewTimer(j.Args.FirstAttemptDelay.Duration())
+		t := time.NewTimer(j.Args.FirstAgentDelay.Duration())
 		defer t.Stop()
 		select {
 		case <-t.C:
@@ -68,6 +73,8 @@ func handleHash(ctx context.Context, j *agent.Job[hashArgs]) (hashResult, error)
 	j.Logf("hashed %s, %d bytes", j.Args.Path, size)
 	return hashResult{sum, size}, err
 }
+
+func agentID(number int) string { return "demo-agent-" + strconv.Itoa(number) }
 
 // agentProcess is an agent that the demo runs as a child process.
 type agentProcess struct {
@@ -86,7 +93,7 @@ func (d *demo) startAgent() error {
 		return exit.Failuref("", "locate the orrery executable to start an agent: %s", err)
 	}
 	d.agentsStarted++
-	p := &agentProcess{id: "demo-agent-" + strconv.Itoa(d.agentsStarted), exited: make(chan struct{})}
+	p := &agentProcess{id: agentID(d.agentsStarted), exited: make(chan struct{})}
 	if p.logFile, err = os.Create(filepath.Join(d.tempDir, fmt.Sprintf("agent-%d.log", d.agentsStarted))); err != nil {
 		return exit.Failuref("", "%s", err)
 	}

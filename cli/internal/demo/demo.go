@@ -151,7 +151,7 @@ func (d *demo) run(ctx context.Context, out *output.Printer, found *fileScanResu
 // runAgentKillScenario submits one job per file, kills the agent when half of the jobs have
 // finished, starts another agent, and waits for all jobs to finish.
 func (d *demo) runAgentKillScenario(ctx context.Context, rep *report) error {
-	// Make the first attempt of the first job slow. This guarantees that a job is still running
+	// Make the first job slow on the first agent. This guarantees that a job is still running
 	// when the agent is killed.
 	slow, err := d.submitHashJobs(ctx, d.inputFiles[:1], slowJobDelay)
 	if err != nil {
