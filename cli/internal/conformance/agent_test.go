@@ -3,67 +3,42 @@ package conformance
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"os"
-	"os/signal"
 	"strconv"
 	"strings"
-	"syscall"
-	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// agentKindEnv is the name of an environment variable. If the variable is set, the test binary acts
-// as the agent under test instead of running tests. The variable's value is "json", "msgpack" or
-// the name of a mutant (a deliberately faulty agent).
-const agentKindEnv = "ORRERY_CONFORMANCE_AGENT"
-
-func TestMain(m *testing.M) {
-	if os.Getenv(agentKindEnv) != "" {
-		if err := runAgent(); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
+// agentConfig returns the configuration that the environment of the agent under test specifies.
+func agentConfig(env []string, format wire.Format) agent.Config {
+	cfg := agent.Config{Format: format}
+	for _, entry := range env {
+		switch name, value, _ := strings.Cut(entry, "="); name {
+		case "ORRERY_ADDR":
+			cfg.Addrs = strings.Split(value, ",")
+		case "ORRERY_AGENT_ID":
+			cfg.ID = value
+		case "ORRERY_AGENT_SLOTS":
+			cfg.Slots, _ = strconv.Atoi(value)
 		}
-		return
 	}
-	os.Exit(m.Run())
+	return cfg
 }
 
-// runAgent runs a Go agent with the handlers that the cases require.
-func runAgent() error {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	defer stop()
-	slots, err := strconv.Atoi(os.Getenv("ORRERY_AGENT_SLOTS"))
+// newAgent returns a Go agent with the handlers that the cases require. The handler that ignores
+// cancellation runs for as long as alive returns true.
+func newAgent(cfg agent.Config, alive func() bool) (*agent.Agent, error) {
+	a, err := agent.New(cfg)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	cfg := agent.Config{Addrs: strings.Split(os.Getenv("ORRERY_ADDR"), ","), ID: os.Getenv("ORRERY_AGENT_ID"), Slots: slots, Format: wire.JSON}
-	cfg.Hooks.Stuck = func(*agent.RawJob) { os.Exit(1) }
-	kind := os.Getenv(agentKindEnv)
-	if kind == "msgpack" {
-		cfg.Format = wire.Msgpack
-	}
-	m := mutants[kind]
-	if m != nil {
-		if err := m.installProxy(&cfg); err != nil {
-			return err
-		}
-	}
-	for {
-		a, err := agent.New(cfg)
-		if err != nil {
-			return err
-		}
-		registerHandlers(a)
-		registerOptionalFeatures(a)
-		err = a.Run(ctx)
-		if m == nil || !m.retriesAfterFatal || ctx.Err() != nil {
-			return err
-		}
-	}
+	registerHandlers(a)
+	registerOptionalFeatures(a)
+	agent.Handle(a, blockingJobType, func(_ context.Context, j *agent.Job[blockArgs]) (any, error) { return nil, block(j.Args, alive) })
+	return a, nil
 }
 
 func registerHandlers(a *agent.Agent) {

@@ -22,8 +22,8 @@ const agentStartTimeout = time.Minute
 // process. Only one goroutine uses a caseRun. The nodes send their connection events to that
 // goroutine over a channel.
 type caseRun struct {
-	agentCommand []string
-	agentID      string
+	startAgent func(ctx context.Context, env ...string) (*agentProcess, error)
+	agentID    string
 	// jobReleaseFileDir is the directory for the marker files that let jobs finish. A
 	// conformance.sleep job keeps running until its marker file exists.
 	jobReleaseFileDir string
@@ -66,12 +66,12 @@ type caseRun struct {
 // newCaseRun starts the two fake nodes for a case.
 func newCaseRun(ctx context.Context, cfg *Config, id string) (*caseRun, error) {
 	r := &caseRun{
-		agentCommand: cfg.AgentCommand, agentID: id, stepTimeout: cfg.StepTimeout, connEvents: make(chan connEvent, 256), startTime: time.Now(),
+		startAgent: cfg.startAgent, agentID: id, stepTimeout: cfg.StepTimeout, connEvents: make(chan connEvent, 256), startTime: time.Now(),
 		welcomeLeaseFields: map[string]any{"lease_ms": 15000, "margin_ms": 3000, "heartbeat_ms": 1000},
 	}
 	for i := range r.nodes {
 		var err error
-		if r.nodes[i], err = startFakeNode(ctx, fmt.Sprintf("n%d", i+1), r.connEvents); err != nil {
+		if r.nodes[i], err = cfg.startFakeNode(ctx, fmt.Sprintf("n%d", i+1), r.connEvents); err != nil {
 			return nil, err
 		}
 	}

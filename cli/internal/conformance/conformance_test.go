@@ -1,24 +1,14 @@
 package conformance
 
 import (
-	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/wire"
 )
-
-// agentCommand returns a command that runs the test binary as an agent of the given kind.
-func agentCommand(t *testing.T, kind string) []string {
-	t.Helper()
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return []string{"env", agentKindEnv + "=" + kind, self}
-}
 
 func allCases(t *testing.T) []Case {
 	t.Helper()
@@ -33,21 +23,17 @@ func allCases(t *testing.T) []Case {
 func TestGoAgent(t *testing.T) {
 	t.Parallel()
 	cases := allCases(t)
-	if testing.Short() { // run only the cases with the broadest coverage
-		some := []string{"calls-credit", "checkpoints", "connection-lost", "job", "log", "newer-fence", "results-are-kept", "sigterm"}
-		cases = slices.DeleteFunc(cases, func(c Case) bool { return !slices.Contains(some, c.Name) })
+	if testing.Short() { // large frames are slow under the race detector
+		cases = slices.DeleteFunc(cases, func(c Case) bool { return c.Name == "large-frames" || strings.HasPrefix(c.Name, "hostile-") })
 	}
-	msgpackCases := slices.DeleteFunc(slices.Clone(cases), func(c Case) bool {
-		return c.Name != "messagepack" && c.Name != "log" && (!testenv.IsLongRun() || !strings.HasPrefix(c.Name, "hostile-"))
-	})
-	requireAllPass(t, "json", cases)
-	requireAllPass(t, "msgpack", msgpackCases)
-}
-
-func requireAllPass(t *testing.T, kind string, cases []Case) {
-	t.Helper()
-	if err := Run(t.Context(), Config{AgentCommand: agentCommand(t, kind), MaxParallelCases: 16, OnResult: func(r Result) { requirePass(t, r) }}, cases); err != nil {
-		t.Error(err)
+	for _, c := range cases {
+		t.Run(c.Name, func(t *testing.T) {
+			t.Parallel()
+			requirePass(t, runSimulated(t, &c, wire.JSON, nil))
+			if c.Name == "messagepack" || c.Name == "log" || testenv.IsLongRun() && strings.HasPrefix(c.Name, "hostile-") {
+				requirePass(t, runSimulated(t, &c, wire.Msgpack, nil))
+			}
+		})
 	}
 }
 

@@ -101,7 +101,7 @@ func (s *caseRun) startAgentProcess(ctx context.Context, slots int, addrs string
 	s.invariants = newInvariantChecker(slots)
 	s.invariants.lastSentMessageNumber = 1 << 40 // a realistic dispatch_seq for a leader in the first Raft term
 	var err error
-	s.agentProcess, err = startProcess(ctx, s.agentCommand, "ORRERY_ADDR="+addrs, "ORRERY_AGENT_ID="+s.agentID, "ORRERY_AGENT_SLOTS="+strconv.Itoa(slots))
+	s.agentProcess, err = s.startAgent(ctx, "ORRERY_ADDR="+addrs, "ORRERY_AGENT_ID="+s.agentID, "ORRERY_AGENT_SLOTS="+strconv.Itoa(slots))
 	return err
 }
 

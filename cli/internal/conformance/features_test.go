@@ -12,7 +12,6 @@ import (
 
 // registerOptionalFeatures adds the handlers and middleware without which some cases are skipped.
 func registerOptionalFeatures(a *agent.Agent) {
-	agent.Handle(a, blockingJobType, block)
 	agent.Handle(a, "conformance.steps", runSteps)
 	agent.Handle(a, "conformance.middleware", func(context.Context, *agent.Job[any]) (string, error) { return "handler", nil })
 	a.Use(wrapResult("outer"), wrapResult("inner"))
@@ -24,21 +23,24 @@ func registerOptionalFeatures(a *agent.Agent) {
 	})
 }
 
-func block(_ context.Context, j *agent.Job[struct{ Activity, Until string }]) (any, error) {
-	for {
-		if _, err := os.Stat(j.Args.Until); err == nil {
-			return nil, nil
+type blockArgs struct{ Activity, Until string }
+
+func block(args blockArgs, alive func() bool) error {
+	for alive() {
+		if _, err := os.Stat(args.Until); err == nil {
+			return nil
 		}
-		f, err := os.OpenFile(j.Args.Activity, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+		f, err := os.OpenFile(args.Activity, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		_, err = f.WriteString(".")
 		if err := errors.Join(err, f.Close()); err != nil {
-			return nil, err
+			return err
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
+	return nil
 }
 
 type stepSpec struct {

@@ -3,18 +3,13 @@ package conformance
 import (
 	"bytes"
 	"context"
-	"maps"
-	"net"
 	"net/http"
-	"os"
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -36,6 +31,8 @@ type mutant struct {
 
 // proxyState holds the state that a mutant keeps between messages.
 type proxyState struct {
+	process *simulatedProcess
+
 	mu                     sync.Mutex
 	messageCountsByAttempt map[wire.HeldAttempt]int
 	withheldAcks           map[wire.HeldAttempt]wire.Message
@@ -45,7 +42,6 @@ type proxyState struct {
 func forwardUnchanged(m ...wire.Message) (on, back []wire.Message) { return m, nil }
 
 var mutants = map[string]*mutant{
-	"none": {}, // control: an unmodified agent behind the proxy
 	"never resends results": {detectingCase: "results-are-kept", mutateFromAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if r := m.Result; r != nil {
 			if p.messageCountsByAttempt[wire.HeldAttempt{Job: r.Job, Fence: r.Fence}]++; p.messageCountsByAttempt[wire.HeldAttempt{Job: r.Job, Fence: r.Fence}] > 1 {
@@ -223,25 +219,20 @@ var mutants = map[string]*mutant{
 
 // installProxy starts a proxy for each node in cfg, and replaces the node's address with the
 // proxy's.
-func (m *mutant) installProxy(cfg *agent.Config) error {
+func (m *mutant) installProxy(t *testing.T, process *simulatedProcess, cfg *agent.Config) {
+	t.Helper()
 	cfg.Slots += m.extraSlots
-	p := &proxyState{messageCountsByAttempt: map[wire.HeldAttempt]int{}, withheldAcks: map[wire.HeldAttempt]wire.Message{}}
+	p := &proxyState{process: process, messageCountsByAttempt: map[wire.HeldAttempt]int{}, withheldAcks: map[wire.HeldAttempt]wire.Message{}}
 	for i, addr := range cfg.Addrs {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return err
-		}
-		cfg.Addrs[i] = "http://" + listener.Addr().String()
-		go http.Serve(listener, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { m.serveProxy(w, r, p, addr) })) //nolint:gosec // a test
+		cfg.Addrs[i] = process.host.StartServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { m.serveProxy(w, r, p, addr) })).URL
 	}
-	return nil
 }
 
 func (m *mutant) serveProxy(w http.ResponseWriter, r *http.Request, p *proxyState, addr string) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	protocols := []string{wire.SubprotocolJSON}
-	node, _, err := websocket.Dial(ctx, addr+wire.ConnectPath, &websocket.DialOptions{Subprotocols: protocols})
+	node, _, err := websocket.Dial(ctx, addr+wire.ConnectPath, &websocket.DialOptions{HTTPClient: p.process.host.HTTPClient(), Subprotocols: protocols})
 	if err != nil {
 		w.WriteHeader(http.StatusBadGateway)
 		return
@@ -271,7 +262,7 @@ func (m *mutant) relayFrames(ctx context.Context, p *proxyState, from, to *webso
 			return
 		}
 		if m == mutants["exits on an unknown message"] && bytes.Contains(frame, []byte("novelty")) {
-			os.Exit(3)
+			_ = p.process.killGroup()
 		}
 		msgs, err := wire.DecodeFrame(wire.JSON, frame, wire.DecodeLimits{})
 		if err != nil {
@@ -316,51 +307,15 @@ func (m *mutant) write(ctx context.Context, to *websocket.Conn, msgs []wire.Mess
 func TestMutants(t *testing.T) {
 	t.Parallel()
 	cases := allCases(t)
-	mutants := maps.Clone(mutants)
-	if !testenv.IsLongRun() {
-		for _, name := range slices.Sorted(maps.Keys(mutants))[3:] {
-			delete(mutants, name)
-		}
-	}
-	found := map[string]Result{}
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	free := make(chan struct{}, 8)
-	runCase := func(name string, c Case, timeout time.Duration) {
-		wg.Go(func() {
-			free <- struct{}{}
-			defer func() { <-free }()
-			err := Run(t.Context(), Config{AgentCommand: agentCommand(t, name), StepTimeout: timeout, OnResult: func(r Result) {
-				mu.Lock()
-				defer mu.Unlock()
-				found[name+": "+c.Name] = r
-			}}, []Case{c})
-			if err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	for name, m := range mutants {
-		for _, c := range cases {
-			if c.Name == m.detectingCase {
-				runCase(name, c, 2*time.Second)
-				runCase("none", c, 0)
-			}
-		}
-	}
-	wg.Wait()
 	for name, m := range mutants {
 		t.Run(name, func(t *testing.T) {
-			r, ran := found[name+": "+m.detectingCase]
-			if r.Violation == nil && m.detectingCase != "" {
-				t.Errorf("case %s did not detect the mutant (case ran: %t)", m.detectingCase, ran)
+			t.Parallel()
+			c := &cases[slices.IndexFunc(cases, func(c Case) bool { return c.Name == m.detectingCase })]
+			if r := runSimulated(t, c, wire.JSON, m); r.Violation == nil {
+				t.Errorf("case %s did not detect the mutant", c.Name)
 			}
-			t.Log(r.Violation)
-			// Check that the same case passes when the proxy changes nothing. This shows that the
-			// mutation caused the failure, and not the proxy itself.
-			if m.detectingCase != "" {
-				requirePass(t, found["none: "+m.detectingCase])
-			}
+			// The case must pass if the proxy changes nothing.
+			requirePass(t, runSimulated(t, c, wire.JSON, new(mutant)))
 		})
 	}
 }

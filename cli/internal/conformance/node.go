@@ -68,8 +68,8 @@ type agentConn struct {
 
 // startFakeNode starts a fake node on a loopback port. To stop the node, cancel ctx and then call
 // close.
-func startFakeNode(ctx context.Context, name string, events chan<- connEvent) (*fakeNode, error) {
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
+func (cfg *Config) startFakeNode(ctx context.Context, name string, events chan<- connEvent) (*fakeNode, error) {
+	listener, err := cfg.listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}

@@ -14,33 +14,44 @@ import (
 
 // agentProcess is the running process of the agent under test.
 type agentProcess struct {
-	cmd        *exec.Cmd
+	processControl
 	outputTail *tailBuffer
 	// exited is closed after the process has exited and exitErr has been set.
 	exited  chan struct{}
 	exitErr error
 }
 
+// processControl sends signals to the agent.
+type processControl interface {
+	// signal sends a signal to the agent's main process only.
+	signal(s syscall.Signal) error
+	suspendGroup() error
+	resumeGroup() error
+	killGroup() error
+}
+
+// osProcess implements processControl for a real process.
+type osProcess struct{ *exec.Cmd }
+
 // startProcess starts the agent in a new process group. Killing that group then also kills any
 // child processes of the agent.
-func startProcess(ctx context.Context, command []string, env ...string) (*agentProcess, error) {
-	p := &agentProcess{outputTail: new(tailBuffer), exited: make(chan struct{})}
-	p.cmd = exec.CommandContext(context.WithoutCancel(ctx), command[0], command[1:]...)
-	p.cmd.Env = append(os.Environ(), env...)
-	p.cmd.Stdout, p.cmd.Stderr = p.outputTail, p.outputTail
-	p.cmd.WaitDelay = time.Second
-	if err := p.startInGroup(); err != nil {
+func startProcess(ctx context.Context, command, env []string) (*agentProcess, error) {
+	cmd := osProcess{exec.CommandContext(context.WithoutCancel(ctx), command[0], command[1:]...)}
+	p := &agentProcess{processControl: cmd, outputTail: new(tailBuffer), exited: make(chan struct{})}
+	cmd.Env = append(os.Environ(), env...)
+	cmd.Stdout, cmd.Stderr = p.outputTail, p.outputTail
+	cmd.WaitDelay = time.Second
+	if err := cmd.startInGroup(); err != nil {
 		return nil, fmt.Errorf("start the agent: %w", err)
 	}
 	go func() {
-		p.exitErr = p.cmd.Wait()
+		p.exitErr = cmd.Wait()
 		close(p.exited)
 	}()
 	return p, nil
 }
 
-// signal sends a signal to the agent's main process only.
-func (p *agentProcess) signal(s syscall.Signal) error { return p.cmd.Process.Signal(s) }
+func (p osProcess) signal(s syscall.Signal) error { return p.Process.Signal(s) }
 
 // processStopGracePeriod is how long the agent has to exit after its case has finished.
 const processStopGracePeriod = 500 * time.Millisecond

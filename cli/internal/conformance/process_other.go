@@ -6,7 +6,7 @@ import "errors"
 
 var errNoSignals = errors.New("the conformance tests need Unix signals; run them on Linux or macOS")
 
-func (*agentProcess) startInGroup() error { return errNoSignals }
-func (*agentProcess) suspendGroup() error { return errNoSignals }
-func (*agentProcess) resumeGroup() error  { return errNoSignals }
-func (*agentProcess) killGroup() error    { return errNoSignals }
+func (osProcess) startInGroup() error { return errNoSignals }
+func (osProcess) suspendGroup() error { return errNoSignals }
+func (osProcess) resumeGroup() error  { return errNoSignals }
+func (osProcess) killGroup() error    { return errNoSignals }

@@ -4,16 +4,16 @@ package conformance
 
 import "syscall"
 
-func (p *agentProcess) startInGroup() error {
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	return p.cmd.Start()
+func (p osProcess) startInGroup() error {
+	p.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	return p.Start()
 }
 
-func (p *agentProcess) suspendGroup() error { return p.signalGroup(syscall.SIGSTOP) }
-func (p *agentProcess) resumeGroup() error  { return p.signalGroup(syscall.SIGCONT) }
-func (p *agentProcess) killGroup() error    { return p.signalGroup(syscall.SIGKILL) }
+func (p osProcess) suspendGroup() error { return p.signalGroup(syscall.SIGSTOP) }
+func (p osProcess) resumeGroup() error  { return p.signalGroup(syscall.SIGCONT) }
+func (p osProcess) killGroup() error    { return p.signalGroup(syscall.SIGKILL) }
 
 // signalGroup sends a signal to the agent's whole process group.
-func (p *agentProcess) signalGroup(s syscall.Signal) error {
-	return syscall.Kill(-p.cmd.Process.Pid, s)
+func (p osProcess) signalGroup(s syscall.Signal) error {
+	return syscall.Kill(-p.Process.Pid, s)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net"
 	"os"
 	"runtime"
 	"strings"
@@ -24,6 +25,10 @@ type Config struct {
 	StepTimeout time.Duration
 	// OnResult is called with the result of each case as it finishes. Calls are never concurrent.
 	OnResult func(Result)
+
+	// Run sets these functions. Tests use others to run a case in virtual time.
+	listen     func(ctx context.Context, network, addr string) (net.Listener, error)
+	startAgent func(ctx context.Context, env ...string) (*agentProcess, error)
 }
 
 // Result is the outcome of a case.
@@ -51,6 +56,10 @@ func Run(ctx context.Context, cfg Config, cases []Case) error {
 	}
 	cfg.MaxParallelCases = cmp.Or(max(cfg.MaxParallelCases, 0), 8)
 	cfg.StepTimeout = cmp.Or(cfg.StepTimeout, 10*time.Second)
+	cfg.listen = new(net.ListenConfig).Listen
+	cfg.startAgent = func(ctx context.Context, env ...string) (*agentProcess, error) {
+		return startProcess(ctx, cfg.AgentCommand, env)
+	}
 	// Run the cases with large frames last. They use enough CPU time to make a correct agent miss
 	// the short heartbeat deadlines of the other cases.
 	var small, large []Case
