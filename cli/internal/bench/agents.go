@@ -46,7 +46,7 @@ const agentConnectStallTimeout = 30 * time.Second
 // agent is connected. If an error occurs, it disconnects all the agents that it started.
 func (b *benchmark) connectAgents(ctx context.Context, cfg agentPoolConfig) (*agentPool, error) {
 	agentCtx, end := context.WithCancel(context.WithoutCancel(ctx))
-	p := &agentPool{bench: b, stopAgents: end, httpClient: &http.Client{Transport: &http.Transport{MaxIdleConns: 1, TLSClientConfig: b.tlsConfig}}}
+	p := &agentPool{bench: b, stopAgents: end, httpClient: &http.Client{Transport: &http.Transport{DialContext: b.cfg.Dial, MaxIdleConns: 1, TLSClientConfig: b.tlsConfig}}}
 	err := p.connectAll(ctx, agentCtx, cfg)
 	if err != nil {
 		p.disconnectAll()

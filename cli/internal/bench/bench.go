@@ -80,6 +80,10 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
+	return b.run(ctx)
+}
+
+func (b *benchmark) run(ctx context.Context) (_ *Report, err error) {
 	if b.initialClusterState, err = b.fetchClusterState(ctx); err != nil {
 		return nil, err
 	}
@@ -106,11 +110,11 @@ func newBenchmark(cfg Config) (*benchmark, error) {
 	}
 	b := &benchmark{
 		cfg: cfg, startTime: time.Now(), queueName: "bench-" + strings.ToLower(rand.Text()[:8]),
-		dial: newDialFunc(tlsConfig), sleep: sleepExactly,
+		dial: cfg.newDialFunc(tlsConfig), sleep: sleepExactly,
 		tlsConfig: tlsConfig, counters: newCounters(), inflightLimiter: newInflightLimiter(cfg.MaxJobsInFlight),
 		ackLatency: newLatencyHistogram("request"), handlerStartLatency: newLatencyHistogram("start"), resultLatency: newLatencyHistogram("recorded"),
 	}
-	if b.client, err = client.New(client.Config{Addrs: cfg.Addrs, Token: cfg.Token, CAFile: cfg.CAFile, Pins: cfg.TLSPins, Insecure: cfg.Insecure, UserAgent: "orrery-bench"}); err != nil {
+	if b.client, err = client.New(client.Config{Addrs: cfg.Addrs, Dial: cfg.Dial, Token: cfg.Token, CAFile: cfg.CAFile, Pins: cfg.TLSPins, Insecure: cfg.Insecure, UserAgent: "orrery-bench"}); err != nil {
 		return nil, err
 	}
 	for _, addr := range b.client.Addrs() {
@@ -122,7 +126,7 @@ func newBenchmark(cfg Config) (*benchmark, error) {
 	}
 	b.sampler = newMetricsSampler(b.targetNodes, cfg.Token)
 	// This transport adds HTTP/2 to its TLS configuration, which the agents' transport cannot use.
-	b.sampler.httpClient.Transport = &http.Transport{TLSClientConfig: tlsConfig.Clone(), ForceAttemptHTTP2: true}
+	b.sampler.httpClient.Transport = &http.Transport{DialContext: cfg.Dial, TLSClientConfig: tlsConfig.Clone(), ForceAttemptHTTP2: true}
 	return b, nil
 }
 

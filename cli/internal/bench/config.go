@@ -2,9 +2,11 @@ package bench
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"time"
 
@@ -49,6 +51,8 @@ type Config struct {
 	CAFile   string
 	TLSPins  []string
 	Insecure bool
+	// Dial, if not nil, opens the connections to the nodes.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	// Connections is the number of concurrent submitters. For ModeIdleAgents, it is the number of agents that
 	// connect concurrently.

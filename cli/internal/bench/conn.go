@@ -94,15 +94,23 @@ func (c *rawHTTPConn) open(ctx context.Context) error {
 }
 
 // newDialFunc returns a function that connects to a node, using TLS if its scheme is https.
-func newDialFunc(tlsConfig *tls.Config) func(context.Context, targetNode) (net.Conn, error) {
+func (c Config) newDialFunc(tlsConfig *tls.Config) func(context.Context, targetNode) (net.Conn, error) {
+	if c.Dial == nil {
+		c.Dial = new(net.Dialer).DialContext
+	}
 	return func(ctx context.Context, to targetNode) (net.Conn, error) {
-		addr := net.JoinHostPort(to.url.Hostname(), to.port())
-		if to.url.Scheme == "https" {
-			cfg := tlsConfig.Clone()
-			cfg.ServerName, cfg.NextProtos = to.url.Hostname(), []string{"http/1.1"}
-			return (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", addr)
+		conn, err := c.Dial(ctx, "tcp", net.JoinHostPort(to.url.Hostname(), to.port()))
+		if err != nil || to.url.Scheme != "https" {
+			return conn, err
 		}
-		return new(net.Dialer).DialContext(ctx, "tcp", addr)
+		cfg := tlsConfig.Clone()
+		cfg.ServerName, cfg.NextProtos = to.url.Hostname(), []string{"http/1.1"}
+		secure := tls.Client(conn, cfg)
+		if err := secure.HandshakeContext(ctx); err != nil {
+			_ = conn.Close()
+			return nil, err
+		}
+		return secure, nil
 	}
 }
 

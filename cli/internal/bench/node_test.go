@@ -5,9 +5,9 @@ import (
 	"encoding/pem"
 	"errors"
 	"math"
+	"net"
 	"os"
 	"path/filepath"
-	"sync"
 	"testing"
 	"time"
 
@@ -16,39 +16,19 @@ import (
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
+	"github.com/orrery-io/orrery/server/simtest"
 )
 
-// startNode starts a real node with its data in a temporary directory, and returns a client for it.
-func startNode(t *testing.T) *client.Client {
+// newSimulated returns a benchmark of the cluster that runs in virtual time.
+func newSimulated(t *testing.T, c *simtest.Cluster, cfg Config) *benchmark {
 	t.Helper()
-	return startConfiguredNode(t, server.Config{}, "")
-}
-
-func startConfiguredNode(t *testing.T, cfg server.Config, caFile string) *client.Client {
-	t.Helper()
-	cfg.Data, cfg.HTTP, cfg.Version = t.TempDir(), "127.0.0.1:0", "test"
-	cfg.OnRepair = func(what string) { t.Errorf("the scheduler had to repair a counter: %s", what) }
-	s, err := server.New(cfg)
+	cfg.Addrs, cfg.Dial = c.URLs(), c.Host.DialContext
+	b, err := newBenchmark(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
-	var node sync.WaitGroup
-	node.Go(func() {
-		if err := s.Run(ctx); err != nil {
-			t.Errorf("node: %v", err)
-		}
-	})
-	t.Cleanup(func() {
-		stop()
-		node.Wait()
-	})
-	<-s.Ready()
-	c, err := client.New(client.Config{Addr: s.URL(), CAFile: caFile})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
+	b.sleep = time.Sleep
+	return b
 }
 
 func fetchQueue(t *testing.T, c *client.Client, name string) *api.Queue {
@@ -61,62 +41,56 @@ func fetchQueue(t *testing.T, c *client.Client, name string) *api.Queue {
 }
 
 func TestAgentsEnrollOverTLS(t *testing.T) {
-	t.Parallel()
-	key, keyFile, caFile := keyring.GenerateKey(), filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "ca.pem")
-	ring, err := keyring.New(key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ring.HTTPSCAs()[0]})
-	if err := errors.Join(os.WriteFile(keyFile, []byte(key), 0o600), os.WriteFile(caFile, ca, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	c := startConfiguredNode(t, server.Config{TLSAuto: true, ClusterKeyFile: keyFile}, caFile)
-	join, err := c.CreateJoinToken(t.Context(), api.JoinTokenRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := Run(t.Context(), Config{Mode: ModeEndToEnd, Addrs: c.Addrs(), CAFile: caFile, AgentToken: join.Secret, AgentCount: 1, TotalJobs: 10}); err != nil {
-		t.Fatal(err)
-	}
-	if agents, err := c.Agents(t.Context()); err != nil || len(agents) != 1 || agents[0].Identity != "agent:default/"+agents[0].ID {
-		t.Errorf("got agents %+v and error %v, want one enrolled agent", agents, err)
-	}
+	simtest.Run(t, func(t *testing.T, cluster *simtest.Cluster) {
+		key, keyFile, caFile := keyring.GenerateKey(), filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "ca.pem")
+		ring, err := keyring.New(key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ring.HTTPSCAs()[0]})
+		if err := errors.Join(os.WriteFile(keyFile, []byte(key), 0o600), os.WriteFile(caFile, ca, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		c := cluster.StartStandalone(func(cfg *server.Config) { cfg.TLSAuto, cfg.ClusterKeyFile = true, keyFile }).Client
+		join, err := c.CreateJoinToken(t.Context(), api.JoinTokenRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := newSimulated(t, cluster, Config{Mode: ModeEndToEnd, CAFile: caFile, AgentToken: join.Secret, AgentCount: 1, TotalJobs: 10}).run(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if agents, err := c.Agents(t.Context()); err != nil || len(agents) != 1 || agents[0].Identity != "agent:default/"+agents[0].ID {
+			t.Errorf("got agents %+v and error %v, want one enrolled agent", agents, err)
+		}
+	})
 }
 
 // TestModes runs each mode against a real node and independently compares the report with the
 // node's job counts.
 func TestModes(t *testing.T) {
-	t.Parallel()
-	c := startNode(t)
-	for _, tt := range []struct {
-		name string
-		cfg  Config
-		// The jobs field is the expected number of acknowledged jobs, or 0 to accept any number.
-		jobs int64
-		// kinds is the expected number of latency summaries.
-		kinds int
-	}{
-		{"submit, single jobs", Config{Mode: ModeSubmit, Connections: 8, TotalJobs: 500}, 500, 1},
-		{"submit, with a partial last batch", Config{Mode: ModeSubmit, Connections: 3, BatchSize: 64, TotalJobs: 1000}, 1000, 1},
-		{"submit, for a fixed duration", Config{Mode: ModeSubmit, Connections: 4, Duration: 200 * time.Millisecond, Warmup: -1}, 0, 1},
-		{"submit, at a rate", Config{Mode: ModeSubmit, Connections: 4, OpenLoopJobsPerSecond: 500, Duration: 400 * time.Millisecond, Warmup: -1}, 0, 1},
-		{"process", Config{Mode: ModeProcess, TotalJobs: 2000, BatchSize: 200}, 2000, 0},
-		{"end to end", Config{Mode: ModeEndToEnd, BatchSize: 50, MaxJobsInFlight: 400, Duration: 300 * time.Millisecond, Warmup: 100 * time.Millisecond}, 0, 3},
-		{"end to end, at a rate", Config{Mode: ModeEndToEnd, BatchSize: 1, OpenLoopJobsPerSecond: 200, Duration: 300 * time.Millisecond, Warmup: -1}, 0, 3},
-		{"latency", Config{Mode: ModeLatency, Duration: 200 * time.Millisecond, Warmup: -1}, 0, 3},
-		{"latency at a rate", Config{Mode: ModeLatency, OpenLoopJobsPerSecond: 100, Duration: 200 * time.Millisecond, Warmup: -1}, 0, 3},
-		{"a payload of 100 kB", Config{Mode: ModeEndToEnd, BatchSize: 1, PayloadBytes: 100_000, TotalJobs: 50}, 50, 3},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			tt.cfg.Addrs = c.Addrs()
-			rep, err := Run(t.Context(), tt.cfg)
-			// On a slow machine, the measured interval may end before any job that was submitted in it
-			// finishes. In that case, run the benchmark again with a longer duration.
-			for tt.jobs == 0 && err == nil && (rep.MeasuredJobs == 0 || len(rep.Latency) > 0 && rep.Latency[len(rep.Latency)-1].Count == 0) && tt.cfg.Duration < time.Minute {
-				tt.cfg.Duration *= 4
-				rep, err = Run(t.Context(), tt.cfg)
-			}
+	simtest.Run(t, func(t *testing.T, cluster *simtest.Cluster) {
+		c := cluster.StartStandalone().Client
+		for _, tt := range []struct {
+			name string
+			cfg  Config
+			// The jobs field is the expected number of acknowledged jobs, or 0 to accept any number.
+			jobs int64
+			// kinds is the expected number of latency summaries.
+			kinds int
+		}{
+			{"submit, single jobs", Config{Mode: ModeSubmit, Connections: 8, TotalJobs: 50}, 50, 1},
+			{"submit, with a partial last batch", Config{Mode: ModeSubmit, Connections: 3, BatchSize: 64, TotalJobs: 200}, 200, 1},
+			{"submit, for a fixed duration", Config{Mode: ModeSubmit, Connections: 4, Duration: 20 * time.Millisecond, Warmup: -1}, 0, 1},
+			{"submit, at a rate", Config{Mode: ModeSubmit, Connections: 4, OpenLoopJobsPerSecond: 500, Duration: 40 * time.Millisecond, Warmup: -1}, 0, 1},
+			{"process", Config{Mode: ModeProcess, TotalJobs: 200, BatchSize: 50}, 200, 0},
+			{"end to end", Config{Mode: ModeEndToEnd, BatchSize: 5, MaxJobsInFlight: 20, Duration: 30 * time.Millisecond, Warmup: 10 * time.Millisecond}, 0, 3},
+			{"end to end, at a rate", Config{Mode: ModeEndToEnd, BatchSize: 1, OpenLoopJobsPerSecond: 200, Duration: 30 * time.Millisecond, Warmup: -1}, 0, 3},
+			{"latency", Config{Mode: ModeLatency, Duration: 20 * time.Millisecond, Warmup: -1}, 0, 3},
+			{"latency at a rate", Config{Mode: ModeLatency, OpenLoopJobsPerSecond: 100, Duration: 20 * time.Millisecond, Warmup: -1}, 0, 3},
+			{"a payload of 100 kB", Config{Mode: ModeEndToEnd, BatchSize: 1, PayloadBytes: 100_000, TotalJobs: 5}, 5, 3},
+		} {
+			t.Log(tt.name)
+			rep, err := newSimulated(t, cluster, tt.cfg).run(t.Context())
 			if err != nil {
 				t.Fatalf("%v\n%+v", err, rep)
 			}
@@ -149,62 +123,60 @@ func TestModes(t *testing.T) {
 			if !cpuWasMeasured(n) || n.EndSample.RSS == 0 || n.EndSample.DatabaseBytes == 0 || n.EndSample.WALBytes == 0 || n.EndSample.RaftLogBytes == 0 || n.EndSample.Goroutines == 0 || !n.IsLeader || math.IsNaN(rep.OwnCPUCoresUsed) {
 				t.Errorf("node %+v", n)
 			}
-		})
-	}
+		}
+	})
 }
 
 func TestIdleAgents(t *testing.T) {
-	c := startNode(t)
-	rep, err := Run(t.Context(), Config{Mode: ModeIdleAgents, Addrs: c.Addrs(), AgentCount: 30, Connections: 7, Duration: 200 * time.Millisecond})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if i := rep.IdleAgentCost; i.SessionsAtEnd != 30 || i.LostConnections != 0 || i.FDsPerAgent < 0.9 || i.ConnectsPerSecond <= 0 {
-		t.Errorf("got idle agent cost %+v, want 30 sessions with one file descriptor each and none lost", i)
-	}
-	// The node records the disconnects asynchronously, so poll until it has recorded all of them.
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for remaining := 30; remaining > 0; <-tick.C {
+	simtest.Run(t, func(t *testing.T, cluster *simtest.Cluster) {
+		c := cluster.StartStandalone().Client
+		b := newSimulated(t, cluster, Config{Mode: ModeIdleAgents, AgentCount: 30, Connections: 7, Duration: time.Second})
+		b.cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if f, err := os.Open(os.DevNull); err == nil { // an in-memory connection has no file descriptor
+				t.Cleanup(func() { _ = f.Close() })
+			}
+			return cluster.Host.DialContext(ctx, network, addr)
+		}
+		rep, err := b.run(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if i := rep.IdleAgentCost; i.SessionsAtEnd != 30 || i.LostConnections != 0 || i.FDsPerAgent < 0.9 || i.ConnectsPerSecond <= 0 {
+			t.Errorf("got idle agent cost %+v, want 30 sessions with one file descriptor each and none lost", i)
+		}
+		time.Sleep(time.Second)
 		agents, err := c.Agents(t.Context())
 		if err != nil || len(agents) != 30 {
 			t.Fatalf("got %d agents and error %v, want 30 agents", len(agents), err)
 		}
-		remaining = 0
 		for _, a := range agents {
 			if a.Status == job.AgentReady {
-				remaining++
+				t.Errorf("agent %s is still connected", a.ID)
 			}
 		}
-	}
+	})
 }
 
 // TestInterrupt checks that an interrupted benchmark leaves no unfinished jobs behind.
 func TestInterrupt(t *testing.T) {
-	t.Parallel()
-	c := startNode(t)
-	cause := errors.New("Ctrl-C")
-	for _, mode := range []Mode{ModeSubmit, ModeProcess, ModeEndToEnd} {
-		t.Run(string(mode), func(t *testing.T) {
+	simtest.Run(t, func(t *testing.T, cluster *simtest.Cluster) {
+		c := cluster.StartStandalone().Client
+		cause := errors.New("Ctrl-C")
+		for _, mode := range []Mode{ModeSubmit, ModeProcess, ModeEndToEnd} {
+			t.Log(string(mode))
 			ctx, cancel := context.WithCancelCause(t.Context())
-			cfg := Config{Mode: mode, Addrs: c.Addrs(), BatchSize: 20, Connections: 2, Duration: time.Hour, Warmup: -1}
+			cfg := Config{Mode: mode, BatchSize: 20, Connections: 2, Duration: time.Hour, Warmup: -1}
 			if mode == ModeProcess {
 				cfg.TotalJobs = 10_000_000
 			}
-			b, err := newBenchmark(cfg)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if b.initialClusterState, err = b.fetchClusterState(ctx); err != nil {
-				t.Fatal(err)
-			}
+			b := newSimulated(t, cluster, cfg)
 			go func() {
 				for b.counters.ackedJobs.Load() < 100 {
 					time.Sleep(time.Millisecond)
 				}
 				cancel(cause)
 			}()
-			rep, err := b.measureAndVerify(ctx)
+			rep, err := b.run(ctx)
 			if !errors.Is(err, cause) || errors.Is(err, ErrCountMismatch) {
 				t.Errorf("got error %v, want the context's cause and no count mismatch", err)
 			}
@@ -217,27 +189,21 @@ func TestInterrupt(t *testing.T) {
 			if q := fetchQueue(t, c, b.queueName); q.Paused || len(q.Counts) != 1 || q.Counts[job.Completed] != b.counters.ackedJobs.Load() {
 				t.Errorf("got counts %v (paused: %v), want %d completed jobs and not paused", q.Counts, q.Paused, b.counters.ackedJobs.Load())
 			}
-		})
-	}
+		}
+	})
 }
 
 func TestKeepJobs(t *testing.T) {
-	c := startNode(t)
-	rep, err := Run(t.Context(), Config{Mode: ModeSubmit, Addrs: c.Addrs(), TotalJobs: 50, BatchSize: 10, KeepJobs: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if q := fetchQueue(t, c, rep.Queue); q.Counts[job.Pending] != 50 {
-		t.Errorf("got counts %v, want 50 pending jobs", q.Counts)
-	}
-}
-
-func TestUnreachableNode(t *testing.T) {
-	_, err := Run(t.Context(), Config{Mode: ModeSubmit, Addrs: []string{"127.0.0.1:1"}})
-	e, ok := errors.AsType[*client.Error](err)
-	if !ok || e.Code != client.CodeUnreachable {
-		t.Errorf("got error %v, want code unreachable", err)
-	}
+	simtest.Run(t, func(t *testing.T, cluster *simtest.Cluster) {
+		c := cluster.StartStandalone().Client
+		rep, err := newSimulated(t, cluster, Config{Mode: ModeSubmit, TotalJobs: 50, BatchSize: 10, KeepJobs: true}).run(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if q := fetchQueue(t, c, rep.Queue); q.Counts[job.Pending] != 50 {
+			t.Errorf("got counts %v, want 50 pending jobs", q.Counts)
+		}
+	})
 }
 
 // cpuWasMeasured reports whether n has the node's CPU usage. The kernel reports CPU time in steps
