@@ -114,7 +114,7 @@ func (b *builtinHandlerFlags) addWorkers(ag *agent.Agent, cfg *agent.Config) err
 
 // newBuiltinAgent creates an agent with the built-in handlers that the flags enable.
 func (a *app) newBuiltinAgent(cfg agent.Config, builtins builtinHandlerFlags) (*agent.Agent, error) {
-	cfg.Gauges = builtin.Gauges()
+	cfg.Gauges, cfg.Dial = builtin.Gauges(), a.dial
 	if builtins.selfUpdate.updaterClient != nil {
 		cfg.Hooks.Connected = func(string) { builtins.selfUpdate.updaterClient.ReportReady() }
 	}

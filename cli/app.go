@@ -2,10 +2,12 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -18,6 +20,7 @@ import (
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server"
 	"github.com/rogpeppe/go-internal/lockedfile"
 )
 
@@ -28,6 +31,11 @@ type app struct {
 	out           *output.Printer
 	getenv        func(string) string
 	hangupHandler *SIGHUPHandler
+	// ownsProcess allows changes to the whole process: signal handlers and garbage collector settings.
+	ownsProcess bool
+	// Tests replace newServer and dial to use an in-memory network. dial is nil by default.
+	newServer func(server.Config) (*server.Server, error)
+	dial      func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	// daemonOutput and endStartup are nil unless the command has called initDaemonOutput.
 	daemonOutput atomic.Pointer[daemonOutput]
@@ -46,7 +54,7 @@ type app struct {
 }
 
 func newApp(env Env) *app {
-	a := &app{stdin: env.In, getenv: env.Getenv, hangupHandler: env.HangupHandler}
+	a := &app{stdin: env.In, getenv: env.Getenv, hangupHandler: env.HangupHandler, newServer: server.New}
 	a.out = &output.Printer{Stdout: env.Out, Stderr: env.Err, StderrRewriter: a.rewriteHintForCLI}
 	return a
 }
@@ -64,7 +72,7 @@ func (a *app) newClientWithToken(token string) (*client.Client, error) {
 	var reported atomic.Bool
 	c, err := client.New(client.Config{
 		Addrs: a.nodeAddrs(), Token: token, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure(), Namespace: a.activeNamespace(), UserAgent: "orrery/" + version(),
-		Tracer: inheritedTrace(a.getenv("TRACEPARENT")),
+		Dial: a.dial, Tracer: inheritedTrace(a.getenv("TRACEPARENT")),
 		OnThrottled: func(e *client.Error) {
 			if (e.Code == job.CodeQuotaExceeded || e.Code == "disk_low") && !a.out.JSONMode && !reported.Swap(true) {
 				a.out.StderrPrintf("%s; retrying\n", output.Sanitize(e.Detail))

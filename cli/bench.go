@@ -125,7 +125,7 @@ type benchFlags struct {
 }
 
 func newBenchModeCmd(a *app, mode bench.Mode, short, long, example string) *cobra.Command {
-	cfg := bench.Config{Mode: mode}
+	cfg := bench.Config{Mode: mode, Dial: a.dial}
 	var f benchFlags
 	cmd := &cobra.Command{
 		Use: string(mode), Short: short, Long: long, Example: example, Args: noArgs(),
@@ -297,8 +297,8 @@ measures latency with one run at a time, then throughput with many concurrent ru
 			if err != nil {
 				return err
 			}
-			cfg.Client = client.Config{Addrs: a.nodeAddrs(), Token: secret, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure(), UserAgent: "orrery-bench"}
-			cfg.Agent = agent.Config{Addrs: a.nodeAddrs(), Token: secret, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure()}
+			cfg.Client = client.Config{Addrs: a.nodeAddrs(), Dial: a.dial, Token: secret, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure(), UserAgent: "orrery-bench"}
+			cfg.Agent = agent.Config{Addrs: a.nodeAddrs(), Dial: a.dial, Token: secret, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure()}
 			rep, err := bench.MeasureWorkflows(cmd.Context(), cfg)
 			if err != nil {
 				return err

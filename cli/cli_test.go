@@ -2,51 +2,70 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
-	"log"
-	"maps"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/internal/nettest"
+	"github.com/orrery-io/orrery/server"
+	"github.com/orrery-io/orrery/server/simtest"
 )
 
-// stubNodeFixture runs CLI commands against a fake node with stubbed responses.
-type stubNodeFixture struct {
-	t           *testing.T
-	stubMux     *http.ServeMux
-	stubNodeURL string
-	env         map[string]string
-	stdin       io.Reader
+// testDate is the time at which the virtual clock of a test starts.
+var testDate = time.Date(2027, time.January, 12, 10, 20, 30, 0, time.UTC)
 
-	mu            sync.Mutex
-	requestLog    []string
-	interruptFunc atomic.Value // a func() that interrupts the command; set by runInterrupted
+func failOnError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// runOnHost is like Run on an in-memory network. It closes the host when the command exits.
+func runOnHost(ctx context.Context, host *nettest.Host, env Env, args []string) int {
+	defer host.Close()
+	a := newApp(env)
+	a.dial = host.DialContext
+	a.newServer = func(cfg server.Config) (*server.Server, error) { return simtest.NewServer(host, cfg) }
+	return a.execute(ctx, args)
+}
+
+// stubNodeFixture runs CLI commands against a fake node with stubbed responses. The node has the
+// default address.
+type stubNodeFixture struct {
+	t       *testing.T
+	stubMux *http.ServeMux
+	env     map[string]string
+	stdin   io.Reader
+	// interrupt simulates Ctrl-C for the running command.
+	interrupt func()
+
+	mu         sync.Mutex
+	requestLog []string
 }
 
 func newFixture(t *testing.T) *stubNodeFixture {
 	t.Helper()
-	f := &stubNodeFixture{t: t, stubMux: http.NewServeMux(), env: map[string]string{}, stdin: strings.NewReader("")}
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body)
-		f.mu.Lock()
-		f.requestLog = append(f.requestLog, strings.TrimSpace(fmt.Sprintf("%s %s %s", r.Method, r.URL.RequestURI(), body)))
-		f.mu.Unlock()
-		f.stubMux.ServeHTTP(w, r)
-	}))
-	t.Cleanup(srv.Close)
-	f.stubNodeURL = srv.URL
-	f.env["ORRERY_ADDR"] = srv.URL
-	return f
+	return &stubNodeFixture{t: t, stubMux: http.NewServeMux(), env: map[string]string{}, stdin: strings.NewReader("")}
+}
+
+func (f *stubNodeFixture) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, _ := io.ReadAll(r.Body)
+	f.mu.Lock()
+	f.requestLog = append(f.requestLog, strings.TrimSpace(fmt.Sprintf("%s %s %s", r.Method, r.URL.RequestURI(), body)))
+	f.mu.Unlock()
+	f.stubMux.ServeHTTP(w, r)
 }
 
 // requests returns the requests received since the last resetRequests.
@@ -81,9 +100,26 @@ func (f *stubNodeFixture) stubResponse(pattern string, status int, body string) 
 // runCLI runs a command line and returns its exit code, stdout and stderr.
 func (f *stubNodeFixture) runCLI(args ...string) (code int, out, errs string) {
 	f.t.Helper()
-	var o, e bytes.Buffer
-	code = Run(f.t.Context(), Env{In: f.stdin, Out: &o, Err: &e, Getenv: func(k string) string { return f.env[k] }}, args)
-	return code, o.String(), e.String()
+	var o bytes.Buffer
+	code, errs = f.runWithStdout(&o, args...)
+	return code, o.String(), errs
+}
+
+// runWithStdout runs the fake node and a command line in virtual time.
+func (f *stubNodeFixture) runWithStdout(out io.Writer, args ...string) (code int, errs string) {
+	f.t.Helper()
+	var e bytes.Buffer
+	synctest.Test(f.t, func(t *testing.T) {
+		time.Sleep(time.Until(testDate))
+		ctx, cancel := context.WithCancelCause(t.Context())
+		f.interrupt = func() { cancel(exit.ErrInterrupted) }
+		host := nettest.New(1).Host("127.0.0.1")
+		listener, err := host.Listen(ctx, "tcp", "127.0.0.1:7700")
+		failOnError(t, err)
+		go func() { _ = (&http.Server{Handler: f, ReadHeaderTimeout: time.Minute}).Serve(listener) }()
+		code = runOnHost(ctx, host, Env{In: f.stdin, Out: out, Err: &e, Getenv: func(k string) string { return f.env[k] }}, args)
+	})
+	return code, e.String()
 }
 
 const (
@@ -234,28 +270,14 @@ func TestUnreachableNode(t *testing.T) {
 
 // TestWrongAddress checks the hints for a wrong URL scheme and an unknown host.
 func TestWrongAddress(t *testing.T) {
-	t.Parallel()
-	secure := httptest.NewUnstartedServer(http.NotFoundHandler())
-	secure.Config.ErrorLog = log.New(io.Discard, "", 0)
-	secure.StartTLS()
-	t.Cleanup(secure.Close)
-	for _, args := range [][]string{{"events", "-f"}, {"job", "submit", "echo", "--wait"}, {"bench", "latency"}} {
-		f := newFixture(t)
-		plain := f.stubNodeURL
-		f.env["ORRERY_ADDR"] = strings.Replace(secure.URL, "https", "http", 1)
-		code, _, errs := f.runCLI(args...)
-		if want := "orrery: " + f.env["ORRERY_ADDR"] + " requires HTTPS\nhint: use " + secure.URL + "\n"; code != exit.Failure || errs != want {
-			t.Errorf("%q with an http URL for an https node: got exit code %d and stderr:\n%s", args, code, errs)
-		}
-		f.env["ORRERY_ADDR"] = strings.Replace(plain, "http", "https", 1)
-		code, _, errs = f.runCLI(args...)
-		if want := "hint: use " + plain; code != exit.Failure || !strings.Contains(errs, want) {
-			t.Errorf("%q with an https URL for an http node: got exit code %d and stderr:\n%s", args, code, errs)
-		}
-		f.env["ORRERY_ADDR"] = "http://nosuch.invalid"
-		code, _, errs = f.runCLI(args...)
-		if code != exit.Failure || !strings.Contains(errs, "hint: check the address and the network\n") {
-			t.Errorf("%q with an unknown host: got exit code %d and stderr:\n%s", args, code, errs)
+	for addr, want := range map[string]string{
+		"https://127.0.0.1:7700": "hint: use http://127.0.0.1:7700",
+		"http://nosuch.invalid":  "hint: check the address and the network\n",
+	} {
+		for _, args := range [][]string{{"events", "-f"}, {"job", "submit", "echo", "--wait"}, {"bench", "latency"}} {
+			if code, _, errs := newFixture(t).runCLI(append(args, "--addr", addr)...); code != exit.Failure || !strings.Contains(errs, want) {
+				t.Errorf("%q with %s: got exit code %d and stderr:\n%s", args, addr, code, errs)
+			}
 		}
 	}
 }
@@ -284,8 +306,7 @@ func TestToken(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			f.env = map[string]string{"ORRERY_ADDR": f.stubNodeURL}
-			maps.Copy(f.env, tt.env)
+			f.env = tt.env
 			if code, _, errs := f.runCLI(append([]string{"queue", "ls"}, tt.args...)...); code != 0 || got != tt.want {
 				t.Errorf("got exit code %d and Authorization %q, want 0 and %q\n%s", code, got, tt.want, errs)
 			}

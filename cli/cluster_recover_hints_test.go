@@ -1,3 +1,5 @@
+//go:build long
+
 package cli
 
 import (
@@ -16,15 +18,16 @@ import (
 
 // recoveryFixture has the data directory of a stopped node with one job, and a backup of that node.
 type recoveryFixture struct {
-	*stubNodeFixture
+	t               *testing.T
+	env             map[string]string
+	stdin           io.Reader
 	dataDir, backup string
 }
 
 func newRecoveryFixture(t *testing.T) *recoveryFixture {
 	t.Helper()
-	testenv.RequireLong(t, "starts several nodes")
 	dir := t.TempDir()
-	f := &recoveryFixture{newFixture(t), filepath.Join(dir, "data"), filepath.Join(dir, "backup.db")}
+	f := &recoveryFixture{t: t, env: map[string]string{}, dataDir: filepath.Join(dir, "data"), backup: filepath.Join(dir, "backup.db")}
 	f.withNode(f.dataDir, func() {
 		f.expectExit(exit.OK, "", "job", "submit", "before-the-backup")
 		f.expectExit(exit.OK, "", "backup", f.backup)
@@ -42,8 +45,10 @@ func (f *recoveryFixture) must(err error) {
 // expectExit runs a command line, and checks its exit code and that its output contains want.
 func (f *recoveryFixture) expectExit(wantCode int, want string, args ...string) {
 	f.t.Helper()
-	if code, out, errs := f.runCLI(args...); code != wantCode || !strings.Contains(out+errs, want) {
-		f.t.Fatalf("%v: got exit code %d, want %d and %q:\n%s%s", args, code, wantCode, want, out, errs)
+	var out testenv.LogBuffer
+	env := Env{In: f.stdin, Out: &out, Err: &out, Getenv: func(k string) string { return f.env[k] }}
+	if code := Run(f.t.Context(), env, args); code != wantCode || !strings.Contains(out.String(), want) {
+		f.t.Fatalf("%v: got exit code %d, want %d and %q:\n%s", args, code, wantCode, want, &out)
 	}
 }
 

@@ -71,7 +71,7 @@ func TestClusterStatus_leaderlessNodeIsNotReady(t *testing.T) {
 
 // TestClusterWarnings checks that each problem produces its warnings and no others.
 func TestClusterWarnings(t *testing.T) {
-	now := time.Now()
+	now := testDate
 	node := func(id string, change ...func(*api.Member)) api.Member {
 		m := api.Member{Server: api.Server{ID: id, Voter: true}, Alive: true, Version: "v1"}
 		for _, c := range change {

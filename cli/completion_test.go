@@ -17,7 +17,10 @@ func TestArgumentsAreCompleted(t *testing.T) {
 		"orrery schedule create", "orrery job search save", "orrery cp", "orrery workflow validate", "orrery events emit", "orrery artifact upload", "orrery cluster ca",
 	}
 	argument := regexp.MustCompile(`^[a-z-]+ \[?@?[A-Z]`)
-	walkCommands(newRootCmd(newApp(Env{Getenv: func(string) string { return "" }})), func(cmd *cobra.Command) {
+	a := newApp(Env{Getenv: func(string) string { return "" }})
+	root := newRootCmd(a)
+	a.registerCompletions(root)
+	walkCommands(root, func(cmd *cobra.Command) {
 		path := cmd.CommandPath()
 		wants := argument.MatchString(cmd.Use) && !slices.Contains(free, path)
 		if wants && cmd.ValidArgsFunction == nil {

@@ -34,9 +34,11 @@ type daemonOutput struct {
 // startupInterruptGrace, the process is forced to exit. The command must call a.markStarted as soon
 // as it can react to cancellation by itself.
 func (a *app) initDaemonOutput(ctx context.Context, logs *logFlags) *slog.Logger {
-	// Catch SIGPIPE so that a closed pipe does not kill the process. Do not use signal.Ignore,
-	// because child processes would then ignore the signal too.
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	if a.ownsProcess {
+		// Catch SIGPIPE so that a closed pipe does not kill the process. Do not use signal.Ignore,
+		// because child processes would then ignore the signal too.
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	}
 	log, queue := logqueue.Wrap(logs.logger(a.out.Stderr))
 	d := &daemonOutput{unqueuedStdout: a.out.Stdout, unqueuedStderr: a.out.Stderr, outQueue: new(logqueue.Queue), errQueue: queue}
 	a.out.Stdout, a.out.Stderr = d.outQueue.Writer(d.unqueuedStdout), d.errQueue.Writer(d.unqueuedStderr)

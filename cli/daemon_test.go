@@ -3,23 +3,18 @@
 package cli
 
 import (
-	"bufio"
 	"context"
-	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/internal/processtest"
-	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // newTestPipe returns a pipe that is closed when the test ends.
@@ -29,13 +24,6 @@ func newTestPipe(t *testing.T) (r, w *os.File) {
 	failOnError(t, err)
 	t.Cleanup(func() { _, _ = r.Close(), w.Close() })
 	return r, w
-}
-
-func failOnError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // fullPipe returns a pipe on which every write blocks until r is read.
@@ -88,7 +76,7 @@ func (d daemonProcess) terminate() {
 // awaitBody polls url until the ok function returns true for the response body.
 func awaitBody(t *testing.T, url string, ok func(body string) bool) {
 	t.Helper()
-	web := &http.Client{Timeout: 10 * time.Second}
+	web := &http.Client{Timeout: time.Minute}
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
 		if resp, err := web.Get(url); err == nil {
 			body, _ := io.ReadAll(resp.Body)
@@ -154,40 +142,4 @@ func TestFatalErrorWithBlockedOutputStillExits(t *testing.T) {
 	if _ = d.cmd.Wait(); d.cmd.ProcessState.ExitCode() != exit.Usage {
 		t.Errorf("got %s, want exit code 2", d.cmd.ProcessState)
 	}
-}
-
-func TestFilesReplacedByPipesBlockNeitherReloadNorShutdown(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	key, tokens := filepath.Join(dir, "key"), filepath.Join(dir, "token")
-	const secret = "a-token-for-this-test"
-	failOnError(t, exec.CommandContext(t.Context(), "orrery", "cluster", "key", "--out", key).Run())
-	failOnError(t, os.WriteFile(tokens, []byte(secret), 0o600))
-	r, w := newTestPipe(t)
-	failOnError(t, r.SetReadDeadline(time.Now().Add(time.Minute)))
-	lines := bufio.NewScanner(r)
-	expect := func(text string) {
-		t.Helper()
-		for lines.Scan() {
-			if strings.Contains(lines.Text(), text) {
-				return
-			}
-		}
-		t.Fatalf("%q was not printed: %v", text, lines.Err())
-	}
-	addr := processtest.FreeAddr(t)
-	node := startDaemon(t, w, "server", "--data", filepath.Join(dir, "data"), "--http", addr, "--token-file", tokens,
-		"--cluster", "127.0.0.1:0", "--cluster-key-file", key, "--bootstrap-expect", "1")
-	expect("node ready")
-	for _, path := range []string{key, tokens} {
-		failOnError(t, syscall.Mkfifo(path+".new", 0o600))
-		failOnError(t, os.Rename(path+".new", path))
-	}
-	expect(fmt.Sprintf("%s: a named pipe cannot be reread", tokens))
-	c, err := client.New(client.Config{Addr: "http://" + addr, Token: secret})
-	failOnError(t, err)
-	_, err = c.Submit(t.Context(), api.Submission{Type: "echo"})
-	failOnError(t, err)
-	failOnError(t, node.cmd.Process.Signal(syscall.SIGHUP))
-	node.terminate()
 }

@@ -16,5 +16,6 @@
 // (flagtypes) and server configuration (config), and implement the
 // larger commands (bench, conformance, demo, filecopy, top).
 //
-// Script tests that use real nodes and agents are in testdata/cli at the root of the repository.
+// Script tests are in testdata/cli at the root of the repository. They run in virtual time, except
+// for those in the subdirectories process and long.
 package cli

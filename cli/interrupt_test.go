@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"bytes"
-	"context"
 	"net/http"
 	"strings"
 	"testing"
@@ -12,24 +10,18 @@ import (
 
 // runInterrupted runs a command line and simulates Ctrl-C when the command first sends a request
 // that has no stubbed response.
-func (f *stubNodeFixture) runInterrupted(stdin string, args ...string) (code int, out, errs string) {
+func (f *stubNodeFixture) runInterrupted(args ...string) (code int, out, errs string) {
 	f.t.Helper()
-	ctx, cancel := context.WithCancelCause(f.t.Context())
-	defer cancel(nil)
-	f.interruptFunc.Store(func() { cancel(exit.ErrInterrupted) })
 	f.stubMux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/logs") || r.URL.Path == "/v1/events" {
 			w.Header().Set("Content-Type", "text/event-stream")
 			w.WriteHeader(http.StatusOK)
 			_ = http.NewResponseController(w).Flush()
 		}
-		cancel(exit.ErrInterrupted)
+		f.interrupt()
 		<-r.Context().Done()
 	})
-	var o, e bytes.Buffer
-	env := Env{In: strings.NewReader(stdin), Out: &o, Err: &e, Getenv: func(k string) string { return f.env[k] }}
-	code = Run(ctx, env, args)
-	return code, o.String(), e.String()
+	return f.runCLI(args...)
 }
 
 // TestInterruptedCommands checks that blocking commands exit with exit.Interrupted, and that they
@@ -60,22 +52,21 @@ func TestInterruptedCommands(t *testing.T) {
 			f := newFixture(t)
 			f.stubMux.HandleFunc("POST /v1/jobs", func(w http.ResponseWriter, r *http.Request) {
 				if r.Header.Get("Prefer") != "" {
-					cancel, _ := f.interruptFunc.Load().(func())
-					cancel()
+					f.interrupt()
 					<-r.Context().Done() // block like a node that waits for the job to finish
 				}
 				w.WriteHeader(http.StatusCreated)
 				_, _ = w.Write([]byte(pending))
 			})
 			f.stubResponse("POST /v1/schedules/s/run", 201, pending)
-			if code, _, errs := f.runInterrupted("", strings.Fields(tt.line)...); code != exit.Interrupted || errs != tt.want {
+			if code, _, errs := f.runInterrupted(strings.Fields(tt.line)...); code != exit.Interrupted || errs != tt.want {
 				t.Errorf("got exit code %d and stderr %q, want exit code 130 and an interrupt message", code, errs)
 			}
 		})
 	}
 	t.Run("before the node responds", func(t *testing.T) {
 		f := newFixture(t)
-		code, _, errs := f.runInterrupted("", "job", "submit", "echo", "--wait")
+		code, _, errs := f.runInterrupted("job", "submit", "echo", "--wait")
 		if code != exit.Interrupted || !strings.Contains(errs, "the job may have been submitted") || !strings.Contains(errs, "orrery job ls --type echo") {
 			t.Errorf("got exit code %d and stderr %q, want exit code 130 and an interrupt message", code, errs)
 		}

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
 	"io"
 	"net/http"
@@ -114,7 +112,6 @@ func TestJobSubmit_follow(t *testing.T) {
 
 func TestJobWait_interrupted(t *testing.T) {
 	f := newFixture(t)
-	ctx, cancel := context.WithCancelCause(t.Context())
 	first := true
 	f.stubMux.HandleFunc("GET /v1/jobs/7", func(w http.ResponseWriter, r *http.Request) {
 		if first {
@@ -122,13 +119,12 @@ func TestJobWait_interrupted(t *testing.T) {
 			_, _ = io.WriteString(w, `{"id":7,"state":"running"}`)
 			return
 		}
-		cancel(exit.ErrInterrupted)
+		f.interrupt()
 		<-r.Context().Done()
 	})
-	var out, errs bytes.Buffer
-	code := Run(ctx, Env{In: f.stdin, Out: &out, Err: &errs, Getenv: func(k string) string { return f.env[k] }}, []string{"job", "wait", "7"})
-	if code != exit.Interrupted || !strings.Contains(errs.String(), "interrupted; job 7 was not cancelled") {
-		t.Errorf("got exit code %d and unexpected output:\n%s", code, errs.String())
+	code, _, errs := f.runCLI("job", "wait", "7")
+	if code != exit.Interrupted || !strings.Contains(errs, "interrupted; job 7 was not cancelled") {
+		t.Errorf("got exit code %d and unexpected output:\n%s", code, errs)
 	}
 }
 

@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"testing"
 
+	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -22,12 +22,11 @@ func TestBatchLineKeepsNumbersAndAcceptsShortForms(t *testing.T) {
 }
 
 func TestRunInputKeepsNumbersWithSet(t *testing.T) {
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	node := nettest.StartServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = io.WriteString(w, `{"name":"w","input":{"properties":{"n":{"type":"number"}}}}`)
 	}))
-	defer node.Close()
-	c, err := client.New(client.Config{Addr: node.URL})
+	c, err := client.New(client.Config{Addr: node.URL, HTTP: node.Client()})
 	if err != nil {
 		t.Fatal(err)
 	}

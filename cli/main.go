@@ -4,8 +4,10 @@ import (
 	"context"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/spf13/cobra"
 )
 
 // Main runs the orrery command with the process's arguments, streams and environment, and returns
@@ -15,6 +17,7 @@ func Main() int {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	a := newApp(Env{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Getenv: os.Getenv, HangupHandler: new(SIGHUPHandler)})
+	a.ownsProcess = true
 	handleSignals(cancel, a.hangupHandler, a.flushAndExit)
 	return a.execute(ctx, os.Args[1:])
 }
@@ -39,6 +42,9 @@ func (a *app) execute(ctx context.Context, args []string) int {
 	defer a.flushOutput() // runs even if the command panics
 	defer a.markStarted()
 	root := newRootCmd(a)
+	if slices.Contains(args, cobra.ShellCompRequestCmd) || slices.Contains(args, cobra.ShellCompNoDescRequestCmd) {
+		a.registerCompletions(root) // takes longer than most commands
+	}
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
 	if err == nil {

@@ -32,9 +32,11 @@ const nodeWatchdogTimeout = 30 * time.Second
 // If the node has to restart in order to resynchronize with the cluster, body is called again after
 // the restart.
 func (a *app) runWithLocalNode(ctx context.Context, cfg server.Config, body func(context.Context, *server.Server) error) error {
-	tuning, stopTuning := context.WithCancel(context.WithoutCancel(ctx))
-	defer stopTuning()
-	gctune.Start(tuning, memory.New(cfg.Memory))
+	if a.ownsProcess {
+		tuning, stopTuning := context.WithCancel(context.WithoutCancel(ctx))
+		defer stopTuning()
+		gctune.Start(tuning, memory.New(cfg.Memory))
+	}
 	cfg.OnHang = func(err error) {
 		// Exit immediately, without an orderly shutdown. An orderly shutdown would wait forever for
 		// the hung disk. During that wait, the node would still appear to be alive.
@@ -77,7 +79,7 @@ func (a *app) runWithRestartOnResync(ctx context.Context, run func() error) erro
 func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.Context, *server.Server) error) error {
 	cfg.Tracing.FromEnvironment = true
 	a.notifySystemd("STATUS=Opening the database")
-	srv, err := server.New(cfg)
+	srv, err := a.newServer(cfg)
 	a.markStarted()
 	if errors.Is(err, server.ErrConfig) {
 		return exit.Usagef("%s", err)

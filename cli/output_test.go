@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -38,19 +37,17 @@ func TestWriteErrorFailsCommand(t *testing.T) {
 		<-r.Context().Done()
 	})
 	for _, line := range []string{"--help", "help job", "job", "version", "job wait 7", "job show 7", "job ls", "job ls --json", "job logs 7 --follow", "job logs 7 -f --raw", "events --follow --after oldest", "events --follow --json --after oldest"} {
-		var e bytes.Buffer
-		code := Run(t.Context(), Env{In: f.stdin, Out: diskFullWriter{}, Err: &e, Getenv: func(k string) string { return f.env[k] }}, strings.Fields(line))
-		if code != exit.Failure || e.String() != "orrery: no space left on device\n" {
-			t.Errorf("%s: got exit code %d and unexpected output %q", line, code, e.String())
+		code, errs := f.runWithStdout(diskFullWriter{}, strings.Fields(line)...)
+		if code != exit.Failure || errs != "orrery: no space left on device\n" {
+			t.Errorf("%s: got exit code %d and unexpected output %q", line, code, errs)
 		}
 	}
 	// The error must state that the job was submitted, or the user would submit it again.
 	f.stubResponse("POST /v1/schedules/s/run", 201, completedJobJSON)
 	for _, line := range []string{"job submit echo", "job submit echo -q", "job submit echo --json", "job submit echo --wait --json", "schedule run s -q"} {
-		var e bytes.Buffer
-		code := Run(t.Context(), Env{In: f.stdin, Out: diskFullWriter{}, Err: &e, Getenv: func(k string) string { return f.env[k] }}, strings.Fields(line))
-		if code != exit.Failure || !strings.HasPrefix(e.String(), "orrery: job 7 was submitted, but its ID could not be printed: no space left on device\nhint: do not submit it again") {
-			t.Errorf("%s: got exit code %d and unexpected output %q", line, code, e.String())
+		code, errs := f.runWithStdout(diskFullWriter{}, strings.Fields(line)...)
+		if code != exit.Failure || !strings.HasPrefix(errs, "orrery: job 7 was submitted, but its ID could not be printed: no space left on device\nhint: do not submit it again") {
+			t.Errorf("%s: got exit code %d and unexpected output %q", line, code, errs)
 		}
 	}
 }

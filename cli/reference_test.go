@@ -61,6 +61,7 @@ func commandReference() string {
 }
 
 func writeCommandReference(b *strings.Builder, cmd *cobra.Command) {
+	flags := cmd.LocalFlags() // also merges the global flags, which UseLine depends on
 	level := "##"
 	if cmd.HasParent() && cmd.Parent().HasParent() {
 		level = "###"
@@ -70,7 +71,7 @@ func writeCommandReference(b *strings.Builder, cmd *cobra.Command) {
 	if len(cmd.Aliases) > 0 {
 		fmt.Fprintf(b, "Aliases: `%s`\n\n", strings.Join(cmd.Aliases, "`, `"))
 	}
-	if flags := cmd.LocalFlags(); flags.HasAvailableFlags() {
+	if flags.HasAvailableFlags() {
 		b.WriteString("| Flag | Default | Description |\n|---|---|---|\n")
 		flags.VisitAll(func(f *pflag.Flag) {
 			if !f.Hidden {

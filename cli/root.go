@@ -81,7 +81,6 @@ Exit codes:
 	}
 	root.AddCommand(newVersionCmd(a), newDemoAgentCmd(a), newManCmd())
 	registerSuggestions(root)
-	a.registerCompletions(root)
 	flagtypes.RejectRepeatedFlags(root)
 	root.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
 		if err := rejectEmptyFlags(cmd, args); err != nil {

@@ -10,48 +10,50 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/orrery-io/orrery/server/servertest"
+	"github.com/orrery-io/orrery/server/simtest"
 )
 
 // TestDrawGraphWithDurableSteps checks that a run's graph shows the durable steps of a job, both
 // while the job is running and after it has completed.
 func TestDrawGraphWithDurableSteps(t *testing.T) {
-	node := servertest.Start(t)
-	node.AgentWith(agent.Config{ID: "one"}, func(a *agent.Agent) {
-		agent.Handle(a, "order", func(ctx context.Context, _ *agent.Job[any]) (string, error) {
-			if _, err := agent.Step(ctx, "charge", func(context.Context) (int, error) { return 7, nil }); err != nil {
+	simtest.Run(t, func(t *testing.T, c *simtest.Cluster) {
+		node := c.StartStandalone().Client
+		c.StartAgent(agent.Config{ID: "one"}, func(a *agent.Agent) {
+			agent.Handle(a, "order", func(ctx context.Context, _ *agent.Job[any]) (string, error) {
+				if _, err := agent.Step(ctx, "charge", func(context.Context) (int, error) { return 7, nil }); err != nil {
+					return "", err
+				}
+				_, err := agent.WaitFor(ctx, "approval", "go")
 				return "", err
-			}
-			_, err := agent.WaitFor(ctx, "approval", "go")
-			return "", err
+			})
 		})
-	})
-	ctx := t.Context()
-	if _, err := node.PutWorkflow(ctx, "shop", []byte("workflow: shop\nsteps: [{id: buy, job: order}]\n"), client.Precondition{}); err != nil {
-		t.Fatal(err)
-	}
-	r, err := node.StartRun(ctx, "shop", nil, client.RunOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	drawn := func(r *api.Run) string {
-		return formatWorkflowGraph([]api.WorkflowStep{{ID: "buy", Kind: "job"}}, r, time.Now())
-	}
-	for want := "✓ charge\n  ◷ waiting for signal go"; !strings.Contains(drawn(r), want); {
-		if r, err = node.GetRun(ctx, r.ID); err != nil {
+		ctx := t.Context()
+		if _, err := node.PutWorkflow(ctx, "shop", []byte("workflow: shop\nsteps: [{id: buy, job: order}]\n"), client.Precondition{}); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	if _, err := node.Signal(ctx, r.Steps[0].Job, "go", nil); err != nil {
-		t.Fatal(err)
-	}
-	if r, err = node.WaitRun(ctx, r.ID); err != nil || r.State != job.RunCompleted {
-		t.Fatalf("got run %+v and error %v, want a completed run", r, err)
-	}
-	if got := drawn(r); !strings.Contains(got, "  ✓ charge\n  ✓ ") || strings.Contains(got, "◷") {
-		t.Errorf("got graph:\n%s\nwant only completed durable steps", got)
-	}
+		r, err := node.StartRun(ctx, "shop", nil, client.RunOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		drawn := func(r *api.Run) string {
+			return formatWorkflowGraph([]api.WorkflowStep{{ID: "buy", Kind: "job"}}, r, time.Now())
+		}
+		for want := "✓ charge\n  ◷ waiting for signal go"; !strings.Contains(drawn(r), want); {
+			if r, err = node.GetRun(ctx, r.ID); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+		if _, err := node.Signal(ctx, r.Steps[0].Job, "go", nil); err != nil {
+			t.Fatal(err)
+		}
+		if r, err = node.WaitRun(ctx, r.ID); err != nil || r.State != job.RunCompleted {
+			t.Fatalf("got run %+v and error %v, want a completed run", r, err)
+		}
+		if got := drawn(r); !strings.Contains(got, "  ✓ charge\n  ✓ ") || strings.Contains(got, "◷") {
+			t.Errorf("got graph:\n%s\nwant only completed durable steps", got)
+		}
+	})
 }
 
 func TestDrawGraphWithRaceCatchAndLoop(t *testing.T) {

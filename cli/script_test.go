@@ -1,25 +1,26 @@
 package cli
 
 import (
-	"bufio"
+	"compress/gzip"
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/processtest"
+	"github.com/orrery-io/orrery/fsm/fsmtest"
+	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/server/simtest"
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
@@ -34,96 +35,147 @@ type parallelTestMain struct{ m *testing.M }
 
 func (p parallelTestMain) Run() int { return testenv.RunMainWithParallelism(p.m, 6) }
 
-// TestScripts runs the scripts in testdata/cli against real nodes and agents. In addition to the standard
-// testscript commands, scripts can use:
-//
-//	cli ARGS...                      run orrery in the test process (see runInTestProcess);
-//	                                 exits and until also accept cli in place of orrery
-//	start NAME LINE orrery ARGS...   start a process and wait for an output line that
-//	                                 starts with LINE; addresses in that line are
-//	                                 stored in $ORRERY_ADDR and $CLUSTER
-//	signal NAME SIGNAL LINE          send a signal and wait for such a line
-//	halt NAME SIGNAL [CODE]          send INT, TERM, HUP or KILL and expect the exit
-//	                                 code (default 0, or -1 for KILL)
-//	ends NAME CODE                   wait for a process to exit with CODE
-//	exits CODE orrery ARGS...        run a command and expect it to exit with CODE
-//	until TEXT orrery ARGS...        repeat a command until its output contains TEXT
-//	                                 or, with the ! prefix, no longer contains it
-//	certificate NAME                 create NAME.pem and NAME.key for localhost, and
-//	                                 the certificate of their CA in NAME-ca.pem
-//	publish DIR                      sign the files in DIR with the key of key.pub,
-//	                                 and serve them at the URL $PUBLISHED
-//	gunzip FILE                      print the content of a gzip file
-//	freeport NAME...                 set each variable to a free port
-//	let NAME REGEXP                  set a variable to the first group that REGEXP
-//	                                 captures from the last command's stdout
+// TestScripts runs the scripts in testdata/cli in virtual time. Their nodes, agents and clients all
+// run in the test process, on an in-memory network. The scripts run one at a time, because each one
+// changes the working directory.
 func TestScripts(t *testing.T) {
+	params := scriptParams(t, ".", "batches", "calls", "cluster", "jobs", "reload")
+	for _, file := range params.Files {
+		t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				time.Sleep(time.Until(testDate))
+				network := simtest.New(t, 1).Net
+				params.Files = []string{file}
+				params.Setup = func(env *testscript.Env) error {
+					t.Chdir(env.WorkDir)
+					env.Values[scriptKey{}] = &script{t: t, network: network, processes: map[string]*scriptProcess{}}
+					return nil
+				}
+				testscript.RunT(bubbleT{t}, params)
+			})
+		})
+	}
+}
+
+// bubbleT runs a script without starting a subtest, which a synctest bubble does not allow.
+type bubbleT struct{ *testing.T }
+
+func (t bubbleT) Run(_ string, f func(testscript.T)) { f(t) }
+func (bubbleT) Parallel()                            {}
+func (bubbleT) Verbose() bool                        { return testing.Verbose() }
+
+// TestProcessScripts runs the scripts that need real processes.
+func TestProcessScripts(t *testing.T) {
+	t.Parallel()
+	runProcessScripts(t, scriptParams(t, "process", "signals"))
+}
+
+// runProcessScripts runs scripts in parallel and in real time. Their cli commands do not run in the
+// script's directory, so file arguments must start with $WORK.
+func runProcessScripts(t *testing.T, params testscript.Params) {
+	t.Helper()
 	if signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP, and child processes would inherit that; installing a handler prevents it
 		hups := make(chan os.Signal, 1)
 		signal.Notify(hups, syscall.SIGHUP)
 		t.Cleanup(func() { signal.Stop(hups) })
 	}
-	dir, files := filepath.Join("..", "testdata", "cli"), []string(nil)
-	if testing.Short() { // short mode is used with the race detector, so run only the scripts that involve the most concurrency
-		for _, name := range []string{"batches", "calls", "cluster", "jobs", "limits", "signals"} {
-			files = append(files, filepath.Join(dir, name+".txtar"))
-		}
-		dir = ""
+	params.Setup = func(env *testscript.Env) error {
+		env.Values[scriptKey{}] = &script{t: t, processes: map[string]*scriptProcess{}}
+		return nil
 	}
-	testscript.Run(t, testscript.Params{
-		Dir: dir, Files: files,
+	testscript.Run(t, params)
+}
+
+// scriptParams selects the scripts in a subdirectory of testdata/cli. In short mode, it selects only
+// the named scripts. In addition to the standard testscript commands, scripts can use:
+//
+//	cli ARGS... [<FILE]         run orrery in the test process, with FILE as stdin
+//	eval TEXT                   run a command line that orrery suggested
+//	exits CODE COMMAND...       run cli or a program and expect it to exit with CODE
+//	until TEXT COMMAND...       repeat a command until its output contains TEXT
+//	                            or, with the ! prefix, no longer contains it
+//	spawn NAME COMMAND...       run a command in the background, with its output in NAME.out
+//	start NAME LINE COMMAND...  spawn a command and wait for a line that starts with LINE;
+//	                            its addresses are stored in $ORRERY_ADDR and $CLUSTER
+//	signal NAME SIGNAL LINE     send a signal and wait for such a line
+//	halt NAME SIGNAL [CODE]     send INT, TERM, HUP or KILL and expect the exit code
+//	                            (default 0, or -1 for KILL)
+//	ends NAME CODE              wait for a background command to exit with CODE
+//	certificate NAME            create NAME.pem and NAME.key for localhost, and the
+//	                            certificate of their CA in NAME-ca.pem
+//	divergedbackup FILE         back up an empty cluster that has a divergence alarm
+//	gunzip FILE                 print the content of a gzip file
+//	let NAME REGEXP             set a variable to the first group that REGEXP captures
+//	                            from the last command's stdout
+func scriptParams(t *testing.T, dir string, short ...string) testscript.Params {
+	t.Helper()
+	dir, err := filepath.Abs(filepath.Join("..", "testdata", "cli", dir))
+	failOnError(t, err)
+	entries, err := os.ReadDir(dir)
+	failOnError(t, err)
+	var files []string
+	for _, e := range entries {
+		if name, ok := strings.CutSuffix(e.Name(), ".txtar"); ok && (!testing.Short() || slices.Contains(short, name)) {
+			files = append(files, filepath.Join(dir, e.Name()))
+		}
+	}
+	return testscript.Params{
+		Files: files,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"start": cmdStartProcess, "signal": cmdSignalAndWaitForLine, "halt": cmdSignalAndWaitForExit, "ends": cmdWaitForExit, "exits": cmdExpectExitCode, "until": cmdPollUntilOutput, "let": cmdCaptureVariable, "freeport": cmdFindFreePorts,
-			"certificate": cmdCreateCertificate, "cli": cmdRunInTestProcess, "publish": cmdPublishUpdates, "gunzip": cmdGunzip,
-		},
-		Setup: func(env *testscript.Env) error {
-			env.Values[scriptProcessesEnvKey{}] = map[string]*scriptProcess{}
-			env.Setenv("TMPDIR", filepath.Join(env.WorkDir, ".tmp"))
-			return nil
+			"cli": cmdRunInTestProcess, "eval": cmdEval, "exits": cmdExpectExitCode, "until": cmdPollUntilOutput,
+			"spawn": cmdSpawn, "start": cmdStartProcess, "signal": cmdSignalAndWaitForLine, "halt": cmdSignalAndWaitForExit, "ends": cmdWaitForExit,
+			"certificate": cmdCreateCertificate, "divergedbackup": cmdWriteDivergedBackup, "gunzip": cmdGunzip, "let": cmdCaptureVariable,
 		},
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
 		UpdateScripts:       os.Getenv("UPDATE_SCRIPTS") != "",
-	})
-}
-
-// scriptProcessesEnvKey is the key under which a script's testscript.Env stores the map of the
-// processes that the script has started.
-type scriptProcessesEnvKey struct{}
-
-type scriptProcess struct {
-	cmd          *exec.Cmd
-	outputFile   string // path of the file that captures stdout and stderr
-	outputLineCh chan string
-	exited       chan struct{}
-}
-
-func getScriptProcessMap(ts *testscript.TestScript) map[string]*scriptProcess {
-	all, _ := ts.Value(scriptProcessesEnvKey{}).(map[string]*scriptProcess)
-	return all
-}
-
-// newExecCmdForScript returns a command that uses the script's working directory and environment.
-func newExecCmdForScript(ts *testscript.TestScript, args []string) *exec.Cmd {
-	path, err := exec.LookPath(args[0])
-	ts.Check(err)
-	cmd := exec.Command(path, args[1:]...)
-	cmd.Dir = ts.MkAbs(".")
-	for _, name := range []string{"PATH", "HOME", "TMPDIR", "ORRERY_ADDR", "ORRERY_NAMESPACE", "ORRERY_TOKEN", "ORRERY_TOKEN_FILE", "ORRERY_CA_FILE", "ORRERY_PIN", "ORRERY_CONFIG", "ORRERY_JOIN", "ORRERY_BOOTSTRAP_EXPECT", "ORRERY_CLUSTER_KEY_FILE"} {
-		cmd.Env = append(cmd.Env, name+"="+ts.Getenv(name))
 	}
-	return cmd
+}
+
+// scriptTimeout limits each command and each wait in a script.
+const scriptTimeout = 2 * time.Minute
+
+// script is the state of a running script. Its testscript.Env stores it under scriptKey.
+type script struct {
+	t         *testing.T
+	network   *nettest.Network // nil if the script runs in real time
+	processes map[string]*scriptProcess
+}
+
+type scriptKey struct{}
+
+func scriptOf(ts *testscript.TestScript) *script {
+	s, _ := ts.Value(scriptKey{}).(*script)
+	return s
 }
 
 // runInTestProcess runs a command line with the script's environment variables, and returns its
-// exit code. This saves starting a process, which costs much more CPU time than most commands do.
-//
-// The command does not run in the script's directory. Use a real process for a command that uses
-// files, stdin or signals.
+// exit code.
 func runInTestProcess(ts *testscript.TestScript, args []string, stdout, stderr io.Writer) int {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	input := os.DevNull
+	if file, ok := strings.CutPrefix(args[len(args)-1], "<"); ok {
+		input, args = ts.MkAbs(file), args[:len(args)-1]
+	}
+	stdin, err := os.Open(input)
+	ts.Check(err)
+	defer stdin.Close()
+	env := Env{In: stdin, Out: stdout, Err: stderr, Getenv: ts.Getenv}
+	ctx, cancel := context.WithTimeout(context.Background(), scriptTimeout)
 	defer cancel()
-	return Run(ctx, Env{In: strings.NewReader(""), Out: stdout, Err: stderr, Getenv: ts.Getenv}, args)
+	if network := scriptOf(ts).network; network != nil {
+		return runOnHost(ctx, network.Host("127.0.0.1"), env, args)
+	}
+	return Run(ctx, env, args)
+}
+
+// runScriptCommand runs cli or a program, and returns its exit code.
+func runScriptCommand(ts *testscript.TestScript, args []string, stdout, stderr io.Writer) int {
+	if args[0] == "cli" {
+		return runInTestProcess(ts, args[1:], stdout, stderr)
+	}
+	cmd := startProgram(ts, args, stdout, stderr)
+	_ = cmd.Wait()
+	return cmd.ProcessState.ExitCode()
 }
 
 func cmdRunInTestProcess(ts *testscript.TestScript, neg bool, args []string) {
@@ -132,173 +184,62 @@ func cmdRunInTestProcess(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-func cmdStartProcess(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) < 3 {
-		ts.Fatalf("usage: start NAME LINE PROGRAM [ARGS...]")
+// cmdEval lets a shell split the command line, to check its quoting.
+func cmdEval(ts *testscript.TestScript, neg bool, args []string) {
+	if len(args) != 1 {
+		ts.Fatalf("usage: [!] eval TEXT")
 	}
-	name, line := args[0], args[1]
-	p := &scriptProcess{cmd: newExecCmdForScript(ts, args[2:]), outputFile: ts.MkAbs(name + ".out"), exited: make(chan struct{})}
-	file, err := os.Create(p.outputFile)
-	ts.Check(err)
-	r, w, err := os.Pipe()
-	ts.Check(err)
-	p.cmd.Stdout, p.cmd.Stderr = w, w
-	ts.Check(p.cmd.Start())
-	_ = w.Close()
-	p.outputLineCh = make(chan string, 1000)
-	go func() {
-		defer close(p.exited)
-		defer file.Close()
-		defer close(p.outputLineCh)
-		s := bufio.NewScanner(io.TeeReader(r, file))
-		for s.Scan() {
-			select {
-			case p.outputLineCh <- s.Text():
-			default: // drop the line if the script is not reading
-			}
-		}
-		_ = p.cmd.Wait()
-	}()
-	getScriptProcessMap(ts)[name] = p
-	ts.Defer(func() {
-		_ = p.cmd.Process.Kill()
-		<-p.exited
-	})
-	text := p.waitForLine(ts, line)
-	for before, name := range map[string]string{"http://": "ORRERY_ADDR", "https://": "ORRERY_ADDR", "cluster port ": "CLUSTER"} {
-		if _, addr, ok := strings.Cut(text, before); ok && !strings.HasPrefix(text, "time=") {
-			addr = addr[:strings.IndexFunc(addr+" ", func(r rune) bool { return r == ',' || r == ' ' })]
-			ts.Setenv(name, strings.TrimPrefix(before+addr, "cluster port "))
-		}
-	}
-}
-
-// waitForLine waits for an output line that starts with text, and returns it.
-func (p *scriptProcess) waitForLine(ts *testscript.TestScript, text string) string {
-	limit := time.After(time.Minute)
-	for {
-		select {
-		case <-limit:
-			ts.Fatalf("%q was not printed within a minute:\n%s", text, ts.ReadFile(p.outputFile))
-		case line, ok := <-p.outputLineCh:
-			if !ok {
-				ts.Fatalf("the process exited without printing %q:\n%s", text, ts.ReadFile(p.outputFile))
-			}
-			if strings.HasPrefix(line, text) {
-				return line
-			}
-		}
-	}
-}
-
-func cmdSignalAndWaitForLine(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 3 {
-		ts.Fatalf("usage: signal NAME SIGNAL LINE")
-	}
-	p, sig := processByName(ts, args[0]), parseSignal(ts, args[1])
-	ts.Check(p.cmd.Process.Signal(sig))
-	p.waitForLine(ts, args[2])
-}
-
-func processByName(ts *testscript.TestScript, name string) *scriptProcess {
-	p := getScriptProcessMap(ts)[name]
-	if p == nil {
-		ts.Fatalf("no process named %s was started", name)
-	}
-	return p
-}
-
-func parseSignal(ts *testscript.TestScript, name string) syscall.Signal {
-	sig, ok := map[string]syscall.Signal{"INT": syscall.SIGINT, "TERM": syscall.SIGTERM, "HUP": syscall.SIGHUP, "KILL": syscall.SIGKILL}[name]
-	if !ok {
-		ts.Fatalf("%s is not INT, TERM, HUP or KILL", name)
-	}
-	return sig
-}
-
-func cmdSignalAndWaitForExit(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) < 2 || len(args) > 3 {
-		ts.Fatalf("usage: halt NAME SIGNAL [CODE]")
-	}
-	p, sig := processByName(ts, args[0]), parseSignal(ts, args[1])
-	want := "0"
-	if sig == syscall.SIGKILL {
-		want = "-1"
-	}
-	if len(args) == 3 {
-		want = args[2]
-	}
-	ts.Check(p.cmd.Process.Signal(sig))
-	cmdWaitForExit(ts, false, []string{args[0], want})
-}
-
-func cmdWaitForExit(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 2 {
-		ts.Fatalf("usage: ends NAME CODE")
-	}
-	p := processByName(ts, args[0])
-	select {
-	case <-p.exited:
-	case <-time.After(time.Minute):
-		ts.Fatalf("%s did not exit within a minute:\n%s", args[0], ts.ReadFile(p.outputFile))
-	}
-	if got := strconv.Itoa(p.cmd.ProcessState.ExitCode()); got != args[1] {
-		ts.Fatalf("%s exited with code %s, want %s:\n%s", args[0], got, args[1], ts.ReadFile(p.outputFile))
-	}
+	ts.Check(ts.Exec("sh", "-c", `orrery() { printf '%s\n' "$@"; }; `+args[0]))
+	cmdRunInTestProcess(ts, neg, strings.Split(strings.TrimSpace(ts.ReadFile("stdout")), "\n"))
 }
 
 func cmdExpectExitCode(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
-		ts.Fatalf("usage: exits CODE PROGRAM [ARGS...]")
+		ts.Fatalf("usage: exits CODE COMMAND...")
 	}
-	want, err := strconv.Atoi(args[0])
-	ts.Check(err)
-	got := 0
-	if args[1] == "cli" {
-		got = runInTestProcess(ts, args[2:], ts.Stdout(), ts.Stderr())
-	} else if err := ts.Exec(args[1], args[2:]...); err != nil {
-		exit, ok := errors.AsType[*exec.ExitError](err)
-		if !ok {
-			ts.Fatalf("%v", err)
-		}
-		got = exit.ExitCode()
+	if got := runScriptCommand(ts, args[1:], ts.Stdout(), ts.Stderr()); strconv.Itoa(got) != args[0] {
+		ts.Fatalf("got exit code %d, want %s", got, args[0])
 	}
-	if got != want {
-		ts.Fatalf("got exit code %d, want %d", got, want)
-	}
-}
-
-// combinedOutput runs a program, or cli, and returns its stdout and stderr.
-func combinedOutput(ts *testscript.TestScript, args []string) ([]byte, error) {
-	if args[0] != "cli" {
-		return newExecCmdForScript(ts, args).CombinedOutput()
-	}
-	var out testenv.LogBuffer
-	if code := runInTestProcess(ts, args[1:], &out, &out); code != 0 {
-		return []byte(out.String()), fmt.Errorf("exit status %d", code)
-	}
-	return []byte(out.String()), nil
 }
 
 func cmdPollUntilOutput(ts *testscript.TestScript, neg bool, args []string) {
 	if len(args) < 2 {
-		ts.Fatalf("usage: [!] until TEXT PROGRAM [ARGS...]")
+		ts.Fatalf("usage: [!] until TEXT COMMAND...")
 	}
-	limit := time.After(time.Minute)
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		out, err := combinedOutput(ts, args[1:])
-		if strings.Contains(string(out), args[0]) != neg && (err == nil || !neg) {
-			_, _ = ts.Stdout().Write(out)
+	for start := time.Now(); ; time.Sleep(25*time.Millisecond + time.Since(start)/2) {
+		var out testenv.LogBuffer
+		code := runScriptCommand(ts, args[1:], &out, &out)
+		if strings.Contains(out.String(), args[0]) != neg && (code == 0 || !neg) {
+			_, _ = io.WriteString(ts.Stdout(), out.String())
 			return
 		}
-		select {
-		case <-limit:
-			ts.Fatalf("timed out after a minute waiting for %q to appear or disappear: %v\n%s", args[0], err, out)
-		case <-tick.C:
+		if time.Since(start) > scriptTimeout {
+			ts.Fatalf("timed out; the last exit code was %d:\n%s", code, &out)
 		}
 	}
+}
+
+func cmdWriteDivergedBackup(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 1 {
+		ts.Fatalf("usage: divergedbackup FILE")
+	}
+	t := scriptOf(ts).t
+	l, stop := fsmtest.Open(t, t.TempDir())
+	defer stop()
+	l.Machine.SetDivergenceAlarm(true)
+	_, err := l.Machine.Backup(t.Context(), ts.MkAbs(args[0]), time.Now(), "test")
+	ts.Check(err)
+}
+
+// cmdGunzip prints a gzip file's content. For a tar archive, that includes the headers.
+func cmdGunzip(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 1 {
+		ts.Fatalf("usage: gunzip FILE")
+	}
+	r, err := gzip.NewReader(strings.NewReader(ts.ReadFile(args[0])))
+	ts.Check(err)
+	_, err = io.Copy(ts.Stdout(), r)
+	ts.Check(err)
 }
 
 func cmdCaptureVariable(ts *testscript.TestScript, neg bool, args []string) {
@@ -312,16 +253,4 @@ func cmdCaptureVariable(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("%s must match stdout and have exactly one capture group; stdout:\n%s", args[1], ts.ReadFile("stdout"))
 	}
 	ts.Setenv(args[0], m[1])
-}
-
-// cmdFindFreePorts sets each named variable to a port that is free for both TCP and UDP.
-func cmdFindFreePorts(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) == 0 {
-		ts.Fatalf("usage: freeport NAME...")
-	}
-	ports, err := processtest.FreePorts(len(args))
-	ts.Check(err)
-	for i, name := range args {
-		ts.Setenv(name, ports[i])
-	}
 }

@@ -199,7 +199,7 @@ func registerSuggestions(root *cobra.Command) {
 func mustFindCommand(root *cobra.Command, path string) *cobra.Command {
 	cmd, _, err := root.Find(strings.Fields(path))
 	if err != nil || cmd.CommandPath() != root.Name()+" "+path {
-		panic("unknown command path " + path) // a programming error, which any test that builds the command tree will catch
+		panic("unknown command path " + path) // a programming error, which the tests catch
 	}
 	return cmd
 }

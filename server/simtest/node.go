@@ -125,6 +125,14 @@ func (n *Node) Launch() error {
 	return nil
 }
 
+// NewServer is like server.New on the given host, for tests that run the server themselves. It
+// disables the watchdog, which measures real time.
+func NewServer(host *nettest.Host, cfg server.Config) (*server.Server, error) {
+	cfg.Watchdog = 0
+	s, _, err := server.NewSimulated(cfg, seam.Overrides{Network: host})
+	return s, err
+}
+
 // AwaitReady waits until the node has caught up with a leader.
 func (n *Node) AwaitReady() {
 	n.cluster.t.Helper()

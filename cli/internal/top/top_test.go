@@ -5,15 +5,16 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gdamore/tcell/v3"
 	"github.com/gdamore/tcell/v3/vt"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/rivo/uniseg"
 )
@@ -23,8 +24,7 @@ import (
 func setupTop(t *testing.T) (*http.ServeMux, *client.Client, *view) {
 	t.Helper()
 	mux := http.NewServeMux()
-	node := httptest.NewServer(mux)
-	t.Cleanup(node.Close)
+	node := nettest.StartServer(t, mux)
 	respond := func(pattern, body string) {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
@@ -41,7 +41,7 @@ func setupTop(t *testing.T) (*http.ServeMux, *client.Client, *view) {
 		{"type":"mail","counts":{"running":3}},{"type":"report","counts":{"pending":5}},{"type":"scan","counts":{"pending":2}}]}`)
 	respond("GET /v1/history", `{"series":[{"points":[{},{"completed":1},{"completed":1200,"failed_attempts":2,"wait":{"max":"250ms"}}]}]}`)
 	respond("GET /v1/cluster", `{"leader":"n1","servers":[{},{},{}],"members":[{"id":"n1","state":"ready"},{"id":"n2","state":"unreachable"}]}`)
-	c, err := client.New(client.Config{Addr: node.URL})
+	c, err := client.New(client.Config{Addr: node.URL, HTTP: node.Client()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,38 +117,40 @@ func (s recordingScreen) Show() {
 }
 
 func TestTopReconnectsAfterOutage(t *testing.T) {
-	mux, c, v := setupTop(t)
-	var back atomic.Bool
-	mux.HandleFunc("GET /v1/changes", func(w http.ResponseWriter, r *http.Request) {
-		if !back.Load() {
-			http.Error(w, "no", http.StatusForbidden)
-			return
+	synctest.Test(t, func(t *testing.T) {
+		mux, c, v := setupTop(t)
+		var back atomic.Bool
+		mux.HandleFunc("GET /v1/changes", func(w http.ResponseWriter, r *http.Request) {
+			if !back.Load() {
+				http.Error(w, "no", http.StatusForbidden)
+				return
+			}
+			w.Header().Set("Content-Type", "text/event-stream")
+			_, _ = io.WriteString(w, "event: changes\ndata: {}\n\n")
+			_ = http.NewResponseController(w).Flush()
+			<-r.Context().Done()
+		})
+		terminal := vt.NewMockTerm()
+		screen, err := tcell.NewTerminfoScreenFromTty(terminal)
+		if err == nil {
+			err = screen.Init()
 		}
-		w.Header().Set("Content-Type", "text/event-stream")
-		_, _ = io.WriteString(w, "event: changes\ndata: {}\n\n")
-		_ = http.NewResponseController(w).Flush()
-		<-r.Context().Done()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer screen.Fini()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		err = v.run(ctx, recordingScreen{screen, func(text string) {
+			switch old := strings.Contains(text, "old, reconnecting"); {
+			case old && strings.Contains(text, "1 ready") && strings.Contains(text, "health     unknown"):
+				back.Store(true)
+			case !old && strings.Contains(text, "2 ready"):
+				terminal.SendRaw([]byte("q"))
+			}
+		}}, c)
+		if err != nil {
+			t.Errorf("run() = %v, want nil (outage displayed: %t)", err, back.Load())
+		}
 	})
-	terminal := vt.NewMockTerm()
-	screen, err := tcell.NewTerminfoScreenFromTty(terminal)
-	if err == nil {
-		err = screen.Init()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer screen.Fini()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	err = v.run(ctx, recordingScreen{screen, func(text string) {
-		switch old := strings.Contains(text, "old, reconnecting"); {
-		case old && strings.Contains(text, "1 ready") && strings.Contains(text, "health     unknown"):
-			back.Store(true)
-		case !old && strings.Contains(text, "2 ready"):
-			terminal.SendRaw([]byte("q"))
-		}
-	}}, c)
-	if err != nil {
-		t.Errorf("run() = %v, want nil (outage displayed: %t)", err, back.Load())
-	}
 }

@@ -1,3 +1,5 @@
+//go:build long
+
 package cli
 
 import (
@@ -8,11 +10,34 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"testing"
 
+	"github.com/orrery-io/orrery/internal/processtest"
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// cmdPublishUpdates signs each file in a directory for agent.update, and serves the directory.
+// TestLongScripts runs the scripts that kill, restart and update real processes.
+func TestLongScripts(t *testing.T) {
+	t.Parallel()
+	params := scriptParams(t, "long", "restart")
+	params.Cmds["freeport"], params.Cmds["publish"] = cmdFindFreePorts, cmdPublishUpdates
+	runProcessScripts(t, params)
+}
+
+// cmdFindFreePorts sets each named variable to a port that is free for both TCP and UDP.
+func cmdFindFreePorts(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) == 0 {
+		ts.Fatalf("usage: freeport NAME...")
+	}
+	ports, err := processtest.FreePorts(len(args))
+	ts.Check(err)
+	for i, name := range args {
+		ts.Setenv(name, ports[i])
+	}
+}
+
+// cmdPublishUpdates signs each file in a directory for agent.update, and serves the directory at
+// $PUBLISHED. It writes the public key to key.pub.
 func cmdPublishUpdates(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: publish DIR")
