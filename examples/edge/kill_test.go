@@ -1,3 +1,5 @@
+//go:build long
+
 package main
 
 import (
@@ -78,9 +80,7 @@ func TestKilledWhileOffline(t *testing.T) {
 	first := started()
 	kill()
 
-	offlineProxy := newTCPProxy(t, node.URL)
-	offlineProxy.disconnect()
-	started, kill = startDevice(t, offlineProxy.url(), dir, "1\n2\n")
+	started, kill = startDevice(t, "http://127.0.0.1:1", dir, "1\n2\n")
 	again, second, third := started(), started(), started()
 	kill()
 	if again != first {
