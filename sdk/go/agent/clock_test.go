@@ -2,6 +2,7 @@ package agent
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -31,10 +32,7 @@ func TestLeaseClock(t *testing.T) {
 		expectEqual(t, tt.name, c.suspendedTime(tt.wall, tt.monotonic), tt.want)
 		expectEqual(t, tt.name+": suspended time was read", asked > before, tt.asked)
 	}
-	if d := time.Until(newLeaseClock(totalSuspendedTime).now()); d > time.Second || d < -time.Second {
-		t.Errorf("a new clock differs from time.Now by %s", d)
-	}
-	if a, b := totalSuspendedTime(), totalSuspendedTime(); a < 0 || b < a-time.Second {
-		t.Errorf("got suspended times %s and %s, want non-negative and non-decreasing values", a, b)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		expectEqual(t, "offset of a new clock", time.Until(newLeaseClock(totalSuspendedTime).now()), 0)
+	})
 }

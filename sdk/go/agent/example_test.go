@@ -133,7 +133,7 @@ func startFakeNodeWithJob(typ, payload string) *httptest.Server {
 			for _, m := range msgs {
 				switch {
 				case m.Hello != nil:
-					reply(wire.Message{Welcome: &wire.Welcome{SessionID: "s", LeaseMillis: 15_000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000}},
+					reply(wire.Message{Welcome: &wire.Welcome{SessionID: "s", LeaseMillis: 600_000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 200_000}},
 						wire.Message{Dispatch: &wire.Dispatch{
 							Job: 42, Fence: 1, Type: typ, Attempt: 1, MaxAttempts: 5, Payload: job.JSON(payload),
 							Traceparent: "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",

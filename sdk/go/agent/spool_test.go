@@ -3,8 +3,8 @@ package agent
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -36,27 +37,28 @@ func TestResultSpool(t *testing.T) {
 }
 
 func TestAgentStopsWhenItsOutboxIsReplaced(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "outbox")
-	// The test must replace the directory after the agent has locked it. The agent takes the lock
-	// before it connects, so do the replacement when its first request arrives.
-	var once sync.Once
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		once.Do(func() {
-			if err := errors.Join(os.Rename(dir, dir+".moved"), os.Mkdir(dir, 0o700)); err != nil {
-				t.Error(err)
-			}
-		})
-		w.WriteHeader(http.StatusServiceUnavailable)
-	}))
-	defer node.Close()
-	a, err := New(Config{Addrs: []string{node.URL}, ID: "a", Outbox: dir})
-	if err != nil {
-		t.Fatal(err)
-	}
-	Handle(a, "hold", newBlockingHandler().run)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	if err := a.Run(ctx); err == nil || !strings.Contains(err.Error(), "the outbox can no longer store") {
-		t.Errorf("Run returned %v, want an outbox error", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dir := filepath.Join(t.TempDir(), "outbox")
+		// The test must replace the directory after the agent has locked it. The agent takes the lock
+		// before it connects, so do the replacement when its first request arrives.
+		var once sync.Once
+		node := nettest.StartServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			once.Do(func() {
+				if err := errors.Join(os.Rename(dir, dir+".moved"), os.Mkdir(dir, 0o700)); err != nil {
+					t.Error(err)
+				}
+			})
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}))
+		a, err := New(Config{Addrs: []string{node.URL}, HTTP: node.Client(), Log: slog.New(slog.DiscardHandler), ID: "a", Outbox: dir})
+		if err != nil {
+			t.Fatal(err)
+		}
+		Handle(a, "hold", newBlockingHandler().run)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := a.Run(ctx); err == nil || !strings.Contains(err.Error(), "the outbox can no longer store") {
+			t.Errorf("Run returned %v, want an outbox error", err)
+		}
+	})
 }

@@ -6,16 +6,17 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -37,12 +38,16 @@ type fakeWSNodeConn struct {
 	closeRequested chan struct{}
 }
 
-func newFakeWSNode(t *testing.T, serve func(http.Handler) *httptest.Server) *fakeWSNode {
+// runWithWSNode runs a subtest in virtual time.
+func runWithWSNode(t *testing.T, name string, test func(*testing.T, *fakeWSNode)) {
 	t.Helper()
-	n := &fakeWSNode{t: t, acceptedConns: make(chan *fakeWSNodeConn, 10)}
-	n.Server = serve(http.HandlerFunc(n.handle))
-	t.Cleanup(n.Close)
-	return n
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			n := &fakeWSNode{t: t, acceptedConns: make(chan *fakeWSNodeConn, 10)}
+			n.Server = nettest.StartServer(t, http.HandlerFunc(n.handle))
+			test(t, n)
+		})
+	})
 }
 
 func (n *fakeWSNode) handle(w http.ResponseWriter, r *http.Request) {
@@ -61,7 +66,10 @@ func (n *fakeWSNode) handle(w http.ResponseWriter, r *http.Request) {
 	format, _ := wire.FormatForSubprotocol(ws.Subprotocol())
 	c := &fakeWSNodeConn{t: n.t, ws: ws, format: format, closeRequested: make(chan struct{})}
 	n.acceptedConns <- c
-	<-c.closeRequested
+	select {
+	case <-c.closeRequested:
+	case <-n.t.Context().Done():
+	}
 	_ = ws.CloseNow()
 }
 
@@ -136,11 +144,12 @@ func (n *fakeWSNode) acceptAndWelcome() (*fakeWSNodeConn, *wire.Hello) {
 func (c *fakeWSNodeConn) closeNow() { close(c.closeRequested) }
 
 // runAgent runs an agent until the test ends. The returned channel receives the error from Run.
-func runAgent(t *testing.T, cfg Config, begin func(*Agent)) <-chan error {
+func (n *fakeWSNode) runAgent(t *testing.T, cfg Config, begin func(*Agent)) <-chan error {
 	t.Helper()
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
+	cfg.HTTP = n.Client()
 	a, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -164,15 +173,14 @@ func registerEchoHandler(a *Agent) {
 func TestWebSocket(t *testing.T) {
 	t.Parallel()
 	for _, format := range []wire.Format{wire.Msgpack, wire.JSON} {
-		t.Run("a job in "+format.String(), func(t *testing.T) {
-			n := newFakeWSNode(t, httptest.NewServer)
+		runWithWSNode(t, "a job in "+format.String(), func(t *testing.T, n *fakeWSNode) {
 			n.interceptHandshake = func(_ http.ResponseWriter, r *http.Request) bool {
 				if got := r.Header.Get("Authorization"); got != "Bearer tok" {
 					t.Errorf("got Authorization %q, want the bearer token", got)
 				}
 				return true
 			}
-			runAgent(t, Config{
+			n.runAgent(t, Config{
 				Addrs: []string{n.URL}, Token: "tok", ID: "a1", Name: "box", Group: "g", Slots: 3, Format: format,
 				Labels: map[string]string{"gpu": "a100"}, Queues: []string{"q1", "q2"}, Version: "1.2",
 			}, registerEchoHandler)
@@ -187,9 +195,8 @@ func TestWebSocket(t *testing.T) {
 			c.send(dispatchMessage(2, 8, "echo", func(d *wire.Dispatch) { d.PayloadBytes = []byte{0, 255} }))
 			expectEqual(t, "bytes", string(c.nextResult().ResultBytes), "\x00\xff")
 		})
-		t.Run("payloads and results of the largest size in "+format.String(), func(t *testing.T) {
-			n := newFakeWSNode(t, httptest.NewServer)
-			runAgent(t, Config{Addrs: []string{n.URL}, Format: format}, registerEchoHandler)
+		runWithWSNode(t, "payloads and results of the largest size in "+format.String(), func(t *testing.T, n *fakeWSNode) {
+			n.runAgent(t, Config{Addrs: []string{n.URL}, Format: format}, registerEchoHandler)
 			c, _ := n.acceptAndWelcome()
 			defer c.closeNow()
 			raw := bytes.Repeat([]byte{0xff}, job.MaxPayloadBytes)
@@ -204,15 +211,8 @@ func TestWebSocket(t *testing.T) {
 			}
 		})
 	}
-	t.Run("TLS", func(t *testing.T) {
-		n := newFakeWSNode(t, httptest.NewTLSServer)
-		runAgent(t, Config{Addrs: []string{"wss" + strings.TrimPrefix(n.URL, "https")}, HTTP: n.Client()}, registerEchoHandler)
-		c, _ := n.acceptAndWelcome()
-		c.closeNow()
-	})
-	t.Run("an unacknowledged result is resent after a reconnect", func(t *testing.T) {
-		n := newFakeWSNode(t, httptest.NewServer)
-		runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
+	runWithWSNode(t, "an unacknowledged result is resent after a reconnect", func(t *testing.T, n *fakeWSNode) {
+		n.runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
 		c, _ := n.acceptAndWelcome()
 		c.send(dispatchMessage(1, 7, "echo", withPayload(`1`)))
 		c.nextResult()
@@ -222,23 +222,15 @@ func TestWebSocket(t *testing.T) {
 		expectSliceEqual(t, "outbox", hello.UnackedResults, wire.HeldAttempt{Job: 1, Fence: 7})
 		expectEqual(t, "again", string(l2.nextResult().Result), "1")
 	})
-	t.Run("a node that is down is skipped", func(t *testing.T) {
-		n := newFakeWSNode(t, httptest.NewServer)
-		dead, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		addr := dead.Addr().String()
-		_ = dead.Close()
-		runAgent(t, Config{Addrs: []string{addr, n.URL}}, registerEchoHandler)
+	runWithWSNode(t, "a node that is down is skipped", func(t *testing.T, n *fakeWSNode) {
+		n.runAgent(t, Config{Addrs: []string{"127.0.0.1:1", n.URL}}, registerEchoHandler)
 		c, _ := n.acceptAndWelcome()
 		c.closeNow()
 		l2, _ := n.acceptAndWelcome()
 		l2.closeNow()
 	})
-	t.Run("a malformed frame closes the connection", func(t *testing.T) {
-		n := newFakeWSNode(t, httptest.NewServer)
-		runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
+	runWithWSNode(t, "a malformed frame closes the connection", func(t *testing.T, n *fakeWSNode) {
+		n.runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
 		c, _ := n.acceptAndWelcome()
 		_ = c.ws.Write(t.Context(), websocket.MessageBinary, []byte("\xc1nonsense"))
 		l2, _ := n.acceptAndWelcome()
@@ -262,25 +254,22 @@ func TestHandshakeRefused(t *testing.T) {
 		w.WriteHeader(status)
 		_, _ = w.Write([]byte(`{"title":"Unauthorized","code":"bad_token","detail":"the token is not known","hint":"look at --token-file"}`))
 	}
-	t.Run("an invalid token makes Run return the node's message", func(t *testing.T) {
-		n := newFakeWSNode(t, httptest.NewServer)
+	runWithWSNode(t, "an invalid token makes Run return the node's message", func(t *testing.T, n *fakeWSNode) {
 		n.interceptHandshake = func(w http.ResponseWriter, _ *http.Request) bool { problem(w, http.StatusUnauthorized); return false }
-		err := <-runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
+		err := <-n.runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
 		refused, ok := errors.AsType[*RejectedError](err)
 		if !ok || refused.Code != "bad_token" || refused.Message != "Unauthorized: the token is not known; look at --token-file" {
 			t.Errorf("Run returned %v, want a RejectedError with the node's message", err)
 		}
 	})
-	t.Run("a rejection without a body makes Run return the status", func(t *testing.T) {
-		n := newFakeWSNode(t, httptest.NewServer)
+	runWithWSNode(t, "a rejection without a body makes Run return the status", func(t *testing.T, n *fakeWSNode) {
 		n.interceptHandshake = func(w http.ResponseWriter, _ *http.Request) bool { w.WriteHeader(http.StatusForbidden); return false }
-		err := <-runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
+		err := <-n.runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
 		if err == nil || err.Error() != "agent: "+n.URL+" rejected the agent: 403 Forbidden (forbidden)" {
 			t.Errorf("Run returned %v, want a rejection with status 403", err)
 		}
 	})
-	t.Run("a token that is rejected after a successful connection is retried", func(t *testing.T) {
-		n := newFakeWSNode(t, httptest.NewServer)
+	runWithWSNode(t, "a token that is rejected after a successful connection is retried", func(t *testing.T, n *fakeWSNode) {
 		var tries atomic.Int32
 		n.interceptHandshake = func(w http.ResponseWriter, _ *http.Request) bool {
 			if tries.Add(1) == 2 {
@@ -289,14 +278,13 @@ func TestHandshakeRefused(t *testing.T) {
 			}
 			return true
 		}
-		runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
+		n.runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
 		c, _ := n.acceptAndWelcome()
 		c.closeNow()
 		l2, _ := n.acceptAndWelcome()
 		l2.closeNow()
 	})
-	t.Run("a busy node is retried", func(t *testing.T) {
-		n := newFakeWSNode(t, httptest.NewServer)
+	runWithWSNode(t, "a busy node is retried", func(t *testing.T, n *fakeWSNode) {
 		var tries atomic.Int32
 		n.interceptHandshake = func(w http.ResponseWriter, _ *http.Request) bool {
 			if tries.Add(1) == 1 {
@@ -306,7 +294,7 @@ func TestHandshakeRefused(t *testing.T) {
 			return true
 		}
 		log := make(lineChanWriter, 100)
-		runAgent(t, Config{Addrs: []string{n.URL}, Log: slog.New(slog.NewTextHandler(log, nil))}, registerEchoHandler)
+		n.runAgent(t, Config{Addrs: []string{n.URL}, Log: slog.New(slog.NewTextHandler(log, nil))}, registerEchoHandler)
 		c, _ := n.acceptAndWelcome()
 		defer c.closeNow()
 		if line := <-log; !strings.Contains(line, "handshake failed with status 503: Unauthorized: the token is not known") {

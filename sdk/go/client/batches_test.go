@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -40,12 +41,14 @@ func TestAddToBatch(t *testing.T) {
 }
 
 func TestWaitBatch(t *testing.T) {
-	s := newFakeServer(t, respondWith(200, `{"id":7,"state":"running"}`), dropConnection, dropConnection, respondWith(200, `{"id":7,"state":"failed"}`))
-	batch, err := s.client.WaitBatch(t.Context(), 7)
-	if err != nil || batch.State != job.BatchFailed {
-		t.Errorf("WaitBatch() = %+v, %v; want a failed batch", batch, err)
-	}
-	if got := s.requests()[0].query.Get("wait"); got != "30s" {
-		t.Errorf("got wait=%q, want 30s", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		s := newFakeServer(t, respondWith(200, `{"id":7,"state":"running"}`), dropConnection, dropConnection, respondWith(200, `{"id":7,"state":"failed"}`))
+		batch, err := s.client.WaitBatch(t.Context(), 7)
+		if err != nil || batch.State != job.BatchFailed {
+			t.Errorf("WaitBatch() = %+v, %v; want a failed batch", batch, err)
+		}
+		if got := s.requests()[0].query.Get("wait"); got != "30s" {
+			t.Errorf("got wait=%q, want 30s", got)
+		}
+	})
 }

@@ -2,7 +2,6 @@ package client_test
 
 import (
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -11,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -42,7 +42,7 @@ func (s *fakeServer) requests() []recordedRequest {
 func newFakeServer(t *testing.T, responses ...http.HandlerFunc) *fakeServer {
 	t.Helper()
 	s := &fakeServer{}
-	s.server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s.server = nettest.StartServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		s.mu.Lock()
 		n := len(s.recordedRequests)
@@ -50,9 +50,8 @@ func newFakeServer(t *testing.T, responses ...http.HandlerFunc) *fakeServer {
 		s.mu.Unlock()
 		responses[min(n, len(responses)-1)](w, r)
 	}))
-	t.Cleanup(s.server.Close)
 	var err error
-	if s.client, err = client.New(client.Config{Addr: s.server.URL, Token: "secret"}); err != nil {
+	if s.client, err = client.New(client.Config{Addr: s.server.URL, HTTP: s.server.Client(), Token: "secret"}); err != nil {
 		t.Fatal(err)
 	}
 	return s
@@ -76,16 +75,6 @@ func dropConnection(w http.ResponseWriter, _ *http.Request) {
 	if err == nil {
 		_ = conn.Close()
 	}
-}
-
-func unusedLoopbackURL(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return "http://" + l.Addr().String()
 }
 
 func TestNew(t *testing.T) {

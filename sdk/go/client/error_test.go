@@ -56,32 +56,34 @@ func TestRetriesIdempotentRequests(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			s := newFakeServer(t, tt.answers...)
-			err := tt.do(t.Context(), s.client)
-			e, _ := errors.AsType[*client.Error](err)
-			switch {
-			case tt.code == "" && err != nil:
-				t.Error(err)
-			case tt.code != "" && (e == nil || e.Code != tt.code):
-				t.Errorf("got error %v, want code %s", err, tt.code)
-			}
-			calls := s.requests()
-			// When a reused connection is closed, net/http retries a GET by itself. tt.calls
-			// includes those retries.
-			if len(calls) != tt.calls {
-				t.Fatalf("got %d requests, want %d", len(calls), tt.calls)
-			}
-			first, last := calls[0].header.Get("Orrery-Request-Id"), calls[len(calls)-1].header.Get("Orrery-Request-Id")
-			if first != last {
-				t.Errorf("got request ID %q on retry, want the original ID %q", last, first)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				s := newFakeServer(t, tt.answers...)
+				err := tt.do(t.Context(), s.client)
+				e, _ := errors.AsType[*client.Error](err)
+				switch {
+				case tt.code == "" && err != nil:
+					t.Error(err)
+				case tt.code != "" && (e == nil || e.Code != tt.code):
+					t.Errorf("got error %v, want code %s", err, tt.code)
+				}
+				calls := s.requests()
+				// When a reused connection is closed, net/http retries a GET by itself. tt.calls
+				// includes those retries.
+				if len(calls) != tt.calls {
+					t.Fatalf("got %d requests, want %d", len(calls), tt.calls)
+				}
+				first, last := calls[0].header.Get("Orrery-Request-Id"), calls[len(calls)-1].header.Get("Orrery-Request-Id")
+				if first != last {
+					t.Errorf("got request ID %q on retry, want the original ID %q", last, first)
+				}
+			})
 		})
 	}
 }
 
 func TestFailsOverToNextNode(t *testing.T) {
 	s := newFakeServer(t, respondWith(200, `{"id":7,"state":"cancelled"}`))
-	c, err := client.New(client.Config{Addrs: []string{unusedLoopbackURL(t), unusedLoopbackURL(t), s.server.URL}})
+	c, err := client.New(client.Config{Addrs: []string{"127.0.0.1:1", "127.0.0.1:2", s.server.URL}, HTTP: s.server.Client()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -273,7 +275,7 @@ func TestRetriesUntilTimeoutDuringRestarts(t *testing.T) {
 }
 
 func TestConnectionRefused(t *testing.T) {
-	addr := unusedLoopbackURL(t)
+	addr := "http://127.0.0.1:1"
 	c, err := client.New(client.Config{Addr: addr})
 	if err != nil {
 		t.Fatal(err)

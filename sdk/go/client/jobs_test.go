@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -58,26 +59,28 @@ func TestSubmit_unencodablePayload(t *testing.T) {
 }
 
 func TestSubmitAndWait(t *testing.T) {
-	s := newFakeServer(t,
-		respondWith(201, `{"id":7,"state":"running"}`),
-		respondWith(200, `{"id":7,"state":"running"}`),
-		dropConnection, dropConnection, // drop the connection twice: during a poll, and during the automatic retry of that poll
-		respondWith(200, `{"id":7,"state":"completed","result":{"n":1}}`),
-	)
-	j, err := s.client.SubmitAndWait(t.Context(), api.Submission{Type: "echo"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if j.State != job.Completed || string(j.Result) != `{"n":1}` {
-		t.Errorf("got state %s and result %s, want a completed job with its result", j.State, j.Result)
-	}
-	calls := s.requests()
-	if got := calls[0].header.Get("Prefer"); got != "" {
-		t.Errorf("got Prefer %q, want none so that the job ID is returned before the wait starts", got)
-	}
-	if got := calls[1].query["wait"]; len(got) != 1 || got[0] != "30s" {
-		t.Errorf("got wait=%q, want 30s", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		s := newFakeServer(t,
+			respondWith(201, `{"id":7,"state":"running"}`),
+			respondWith(200, `{"id":7,"state":"running"}`),
+			dropConnection, dropConnection, // drop the connection twice: during a poll, and during the automatic retry of that poll
+			respondWith(200, `{"id":7,"state":"completed","result":{"n":1}}`),
+		)
+		j, err := s.client.SubmitAndWait(t.Context(), api.Submission{Type: "echo"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if j.State != job.Completed || string(j.Result) != `{"n":1}` {
+			t.Errorf("got state %s and result %s, want a completed job with its result", j.State, j.Result)
+		}
+		calls := s.requests()
+		if got := calls[0].header.Get("Prefer"); got != "" {
+			t.Errorf("got Prefer %q, want none so that the job ID is returned before the wait starts", got)
+		}
+		if got := calls[1].query["wait"]; len(got) != 1 || got[0] != "30s" {
+			t.Errorf("got wait=%q, want 30s", got)
+		}
+	})
 }
 
 func TestSubmitAndWait_endsWithContext(t *testing.T) {

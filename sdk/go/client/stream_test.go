@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -28,42 +30,44 @@ func sseEventText(index int, kind string) string {
 }
 
 func TestEvents(t *testing.T) {
-	s := newFakeServer(t,
-		respondWithSSE(": hello\n\n"+sseEventText(4, "job.submitted")+sseEventText(5, "job.dispatched")+"id: 6.0\ndata: {\"id\":\"6"),
-		respondWith(503, `{"code":"no_leader"}`),
-		dropConnection,
-		respondWithSSE(sseEventText(5, "job.dispatched")+sseEventText(6, "job.completed")),
-		respondWith(410, `{"code":"events_trimmed"}`),
-	)
-	var got []uint64
-	var last error
-	opts := client.EventOptions{After: &job.EventID{Index: 3}, Types: []job.EventType{job.JobSubmitted, job.JobCompleted}, Jobs: []job.ID{4, 5}, JobTypes: []string{"echo"}}
-	for e, err := range s.client.Events(t.Context(), opts) {
-		if err != nil {
-			last = err
-			continue
+	synctest.Test(t, func(t *testing.T) {
+		s := newFakeServer(t,
+			respondWithSSE(": hello\n\n"+sseEventText(4, "job.submitted")+sseEventText(5, "job.dispatched")+"id: 6.0\ndata: {\"id\":\"6"),
+			respondWith(503, `{"code":"no_leader"}`),
+			dropConnection,
+			respondWithSSE(sseEventText(5, "job.dispatched")+sseEventText(6, "job.completed")),
+			respondWith(410, `{"code":"events_trimmed"}`),
+		)
+		var got []uint64
+		var last error
+		opts := client.EventOptions{After: &job.EventID{Index: 3}, Types: []job.EventType{job.JobSubmitted, job.JobCompleted}, Jobs: []job.ID{4, 5}, JobTypes: []string{"echo"}}
+		for e, err := range s.client.Events(t.Context(), opts) {
+			if err != nil {
+				last = err
+				continue
+			}
+			got = append(got, e.ID.Index)
 		}
-		got = append(got, e.ID.Index)
-	}
-	if !slices.Equal(got, []uint64{4, 5, 6}) {
-		t.Errorf("got events %v, want [4 5 6]", got)
-	}
-	if e, ok := errors.AsType[*client.Error](last); !ok || e.Code != "events_trimmed" {
-		t.Errorf("got final error %v, want code events_trimmed", last)
-	}
-	calls := s.requests()
-	if q := calls[0].query; q["after"][0] != "3.0" || q["types"][0] != "job.submitted,job.completed" || q["job"][0] != "4,5" || q["job_type"][0] != "echo" {
-		t.Errorf("unexpected query %v", q)
-	}
-	if h := calls[0].header; h.Get("Last-Event-Id") != "" || h.Get("Accept") != "text/event-stream" {
-		t.Errorf("got header %v, want Accept text/event-stream and no Last-Event-Id", h)
-	}
-	if id := calls[1].header.Get("Last-Event-Id"); id != "5.0" {
-		t.Errorf("first reconnect resumed after %q, want 5.0", id)
-	}
-	if id := calls[len(calls)-1].header.Get("Last-Event-Id"); id != "6.0" {
-		t.Errorf("last reconnect resumed after %q, want 6.0", id)
-	}
+		if !slices.Equal(got, []uint64{4, 5, 6}) {
+			t.Errorf("got events %v, want [4 5 6]", got)
+		}
+		if e, ok := errors.AsType[*client.Error](last); !ok || e.Code != "events_trimmed" {
+			t.Errorf("got final error %v, want code events_trimmed", last)
+		}
+		calls := s.requests()
+		if q := calls[0].query; q["after"][0] != "3.0" || q["types"][0] != "job.submitted,job.completed" || q["job"][0] != "4,5" || q["job_type"][0] != "echo" {
+			t.Errorf("unexpected query %v", q)
+		}
+		if h := calls[0].header; h.Get("Last-Event-Id") != "" || h.Get("Accept") != "text/event-stream" {
+			t.Errorf("got header %v, want Accept text/event-stream and no Last-Event-Id", h)
+		}
+		if id := calls[1].header.Get("Last-Event-Id"); id != "5.0" {
+			t.Errorf("first reconnect resumed after %q, want 5.0", id)
+		}
+		if id := calls[len(calls)-1].header.Get("Last-Event-Id"); id != "6.0" {
+			t.Errorf("last reconnect resumed after %q, want 6.0", id)
+		}
+	})
 }
 
 func TestEventsStopsOnBreak(t *testing.T) {
@@ -81,30 +85,32 @@ func TestEventsStopsOnBreak(t *testing.T) {
 // If EventOptions.After is nil, the client fetches the feed's current position first, so that it
 // misses no events if the stream is interrupted before its first event.
 func TestEvents_startsAtLatest(t *testing.T) {
-	s := newFakeServer(t,
-		respondWith(200, `{"events":[{"id":"8.0","type":"job.submitted"}],"next_after":"8.0"}`),
-		dropConnection,
-		respondWithSSE(sseEventText(9, "job.completed")),
-		respondWith(410, `{"code":"events_trimmed"}`),
-	)
-	var got []uint64
-	for e, err := range s.client.Events(t.Context(), client.EventOptions{}) {
-		if err == nil {
-			got = append(got, e.ID.Index)
+	synctest.Test(t, func(t *testing.T) {
+		s := newFakeServer(t,
+			respondWith(200, `{"events":[{"id":"8.0","type":"job.submitted"}],"next_after":"8.0"}`),
+			dropConnection,
+			respondWithSSE(sseEventText(9, "job.completed")),
+			respondWith(410, `{"code":"events_trimmed"}`),
+		)
+		var got []uint64
+		for e, err := range s.client.Events(t.Context(), client.EventOptions{}) {
+			if err == nil {
+				got = append(got, e.ID.Index)
+			}
 		}
-	}
-	calls := s.requests()
-	if q := calls[0].query; q["after"][0] != "latest" || calls[0].header.Get("Accept") != "application/json" {
-		t.Errorf("got first query %v, want a JSON request with after=latest", q)
-	}
-	if !slices.Equal(got, []uint64{8, 9}) {
-		t.Errorf("got events %v, want [8 9]", got)
-	}
-	for _, c := range calls[1:] {
-		if c.query["after"][0] != "8.0" {
-			t.Errorf("got stream query %v, want after=8.0", c.query)
+		calls := s.requests()
+		if q := calls[0].query; q["after"][0] != "latest" || calls[0].header.Get("Accept") != "application/json" {
+			t.Errorf("got first query %v, want a JSON request with after=latest", q)
 		}
-	}
+		if !slices.Equal(got, []uint64{8, 9}) {
+			t.Errorf("got events %v, want [8 9]", got)
+		}
+		for _, c := range calls[1:] {
+			if c.query["after"][0] != "8.0" {
+				t.Errorf("got stream query %v, want after=8.0", c.query)
+			}
+		}
+	})
 }
 
 func TestEvents_noFollow(t *testing.T) {
@@ -137,20 +143,22 @@ func TestEvents_errorEvent(t *testing.T) {
 }
 
 func TestEventsInitialConnectionFails(t *testing.T) {
-	c, err := client.New(client.Config{Addr: unusedLoopbackURL(t)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	n := 0
-	for _, err := range c.Events(t.Context(), client.EventOptions{After: &job.EventID{}}) {
-		n++
-		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != client.CodeUnreachable {
-			t.Errorf("got error %v, want code unreachable", err)
+	synctest.Test(t, func(t *testing.T) {
+		c, err := client.New(client.Config{Addr: "127.0.0.1:1", Dial: nettest.New(1).Host("127.0.0.1").DialContext})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if n != 1 {
-		t.Errorf("got %d yields, want only the error", n)
-	}
+		n := 0
+		for _, err := range c.Events(t.Context(), client.EventOptions{After: &job.EventID{}}) {
+			n++
+			if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != client.CodeUnreachable {
+				t.Errorf("got error %v, want code unreachable", err)
+			}
+		}
+		if n != 1 {
+			t.Errorf("got %d yields, want only the error", n)
+		}
+	})
 }
 
 func logLineJSON(attempt, fence, seq int) string {

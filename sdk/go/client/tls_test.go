@@ -18,8 +18,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/internal/trust"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -65,10 +67,15 @@ func issueCertificate(t *testing.T, by *testCA, tmpl *x509.Certificate, expires 
 }
 
 // startServer starts an HTTPS server with a certificate signed by the CA.
-func (a *testCA) startServer(t *testing.T, tmpl *x509.Certificate, expires time.Duration, withAuthority bool) (url string, cert *x509.Certificate) {
+func (a *testCA) startServer(t *testing.T, host *nettest.Host, tmpl *x509.Certificate, expires time.Duration, withAuthority bool) (url string, cert *x509.Certificate) {
 	t.Helper()
 	cert, key := issueCertificate(t, a, tmpl, expires)
 	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"queues":[]}`) }))
+	_ = srv.Listener.Close()
+	var err error
+	if srv.Listener, err = host.Listen(t.Context(), "tcp", ":0"); err != nil {
+		t.Fatal(err)
+	}
 	chain := tls.Certificate{Certificate: [][]byte{cert.Raw}, PrivateKey: key}
 	if withAuthority {
 		chain.Certificate = append(chain.Certificate, a.cert.Raw)
@@ -81,47 +88,49 @@ func (a *testCA) startServer(t *testing.T, tmpl *x509.Certificate, expires time.
 }
 
 func TestTLSVerification(t *testing.T) {
-	t.Parallel()
-	ca, other := newTestCA(t), newTestCA(t)
-	localCert := func() *x509.Certificate {
-		return &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, DNSNames: []string{"localhost"}}
-	}
-	named := func(url string) string { return strings.Replace(url, "127.0.0.1", "localhost", 1) }
-	otherHostCert := func() *x509.Certificate { return &x509.Certificate{DNSNames: []string{"there.example"}} }
-	good, cert := ca.startServer(t, localCert(), time.Hour, true)
-	expired, _ := ca.startServer(t, localCert(), -time.Hour, false)
-	misnamed, misnamedCert := ca.startServer(t, otherHostCert(), time.Hour, true)
-	plain := httptest.NewServer(http.NotFoundHandler())
-	defer plain.Close()
-	for _, tt := range []struct {
-		name, addr string
-		cfg        client.Config
-		says       []string // substrings of the expected error; nil if the request should succeed
-	}{
-		{"trusted CA", good, client.Config{CAFile: ca.certPEMFile}, nil},
-		{"trusted CA and pinned key", good, client.Config{CAFile: ca.certPEMFile, Pins: []string{trust.PublicKeyPin(cert)}}, nil},
-		{"pinned key", good, client.Config{Pins: []string{trust.PublicKeyPin(cert)}}, nil},
-		{"one of two pins matches", good, client.Config{Pins: []string{trust.PublicKeyPin(other.cert), trust.PublicKeyPin(cert)}}, nil},
-		{"pinned CA key", named(good), client.Config{Pins: []string{trust.PublicKeyPin(ca.cert)}}, nil},
-		{"pinned key ignores the host name", misnamed, client.Config{Pins: []string{trust.PublicKeyPin(misnamedCert)}}, nil},
-		{"untrusted CA", good, client.Config{CAFile: other.certPEMFile}, []string{"unknown certificate authority", "--ca-file", "--pin sha256/"}},
-		{"wrong pin", good, client.Config{Pins: []string{trust.PublicKeyPin(other.cert)}}, []string{"not pinned", "may be impersonating the node"}},
-		{"trusted CA and wrong pin", good, client.Config{CAFile: ca.certPEMFile, Pins: []string{trust.PublicKeyPin(other.cert)}}, []string{"not pinned"}},
-		{"pinned CA key with an IP address", good, client.Config{Pins: []string{trust.PublicKeyPin(ca.cert)}}, []string{"use the node's host name"}},
-		{"pinned CA key with the wrong host name", named(misnamed), client.Config{Pins: []string{trust.PublicKeyPin(ca.cert)}}, []string{"other names: there.example"}},
-		{"expired", expired, client.Config{CAFile: ca.certPEMFile}, []string{"expired at", "renew"}},
-		{"wrong host name", misnamed, client.Config{CAFile: ca.certPEMFile}, []string{"other names: there.example", "subjectAltName"}},
-		{"HTTP to an HTTPS server", "http" + strings.TrimPrefix(good, "https"), client.Config{}, []string{"requires HTTPS", "use " + good}},
-		{"HTTP to a server that sends a TLS alert", startRawServer(t, "\x15\x03\x01\x00\x02\x02\x28"), client.Config{}, []string{"requires HTTPS", "use https://"}},
-		{
-			"HTTP to the cluster port", startRawServer(t, "HTTP/1.0 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\nThis is the cluster port.\nMore.\n"),
-			client.Config{},
-			[]string{"400 Bad Request, which is not an Orrery API response: This is the cluster port. ("},
-		},
-		{"HTTPS to an HTTP server", "https" + strings.TrimPrefix(plain.URL, "http"), client.Config{}, []string{"serves plain HTTP", "use " + plain.URL}},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			tt.cfg.Addr, tt.cfg.Token = tt.addr, "a-token-of-a-test"
+	synctest.Test(t, func(t *testing.T) {
+		host := nettest.New(1).Host("127.0.0.1")
+		defer time.Sleep(time.Minute) // let the servers close their connections
+		defer host.Close()
+		ca, other := newTestCA(t), newTestCA(t)
+		localCert := func() *x509.Certificate {
+			return &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, DNSNames: []string{"localhost"}}
+		}
+		named := func(url string) string { return strings.Replace(url, "127.0.0.1", "localhost", 1) }
+		otherHostCert := func() *x509.Certificate { return &x509.Certificate{DNSNames: []string{"there.example"}} }
+		good, cert := ca.startServer(t, host, localCert(), time.Hour, true)
+		expired, _ := ca.startServer(t, host, localCert(), -time.Hour, false)
+		misnamed, misnamedCert := ca.startServer(t, host, otherHostCert(), time.Hour, true)
+		plain := host.StartServer(t, http.NotFoundHandler())
+		for _, tt := range []struct {
+			name, addr string
+			cfg        client.Config
+			says       []string // substrings of the expected error; nil if the request should succeed
+		}{
+			{"trusted CA", good, client.Config{CAFile: ca.certPEMFile}, nil},
+			{"trusted CA and pinned key", good, client.Config{CAFile: ca.certPEMFile, Pins: []string{trust.PublicKeyPin(cert)}}, nil},
+			{"pinned key", good, client.Config{Pins: []string{trust.PublicKeyPin(cert)}}, nil},
+			{"one of two pins matches", good, client.Config{Pins: []string{trust.PublicKeyPin(other.cert), trust.PublicKeyPin(cert)}}, nil},
+			{"pinned CA key", named(good), client.Config{Pins: []string{trust.PublicKeyPin(ca.cert)}}, nil},
+			{"pinned key ignores the host name", misnamed, client.Config{Pins: []string{trust.PublicKeyPin(misnamedCert)}}, nil},
+			{"untrusted CA", good, client.Config{CAFile: other.certPEMFile}, []string{"unknown certificate authority", "--ca-file", "--pin sha256/"}},
+			{"wrong pin", good, client.Config{Pins: []string{trust.PublicKeyPin(other.cert)}}, []string{"not pinned", "may be impersonating the node"}},
+			{"trusted CA and wrong pin", good, client.Config{CAFile: ca.certPEMFile, Pins: []string{trust.PublicKeyPin(other.cert)}}, []string{"not pinned"}},
+			{"pinned CA key with an IP address", good, client.Config{Pins: []string{trust.PublicKeyPin(ca.cert)}}, []string{"use the node's host name"}},
+			{"pinned CA key with the wrong host name", named(misnamed), client.Config{Pins: []string{trust.PublicKeyPin(ca.cert)}}, []string{"other names: there.example"}},
+			{"expired", expired, client.Config{CAFile: ca.certPEMFile}, []string{"expired at", "renew"}},
+			{"wrong host name", misnamed, client.Config{CAFile: ca.certPEMFile}, []string{"other names: there.example", "subjectAltName"}},
+			{"HTTP to an HTTPS server", "http" + strings.TrimPrefix(good, "https"), client.Config{}, []string{"requires HTTPS", "use " + good}},
+			{"HTTP to a server that sends a TLS alert", startRawServer(t, host, "\x15\x03\x01\x00\x02\x02\x28"), client.Config{}, []string{"requires HTTPS", "use https://"}},
+			{
+				"HTTP to the cluster port", startRawServer(t, host, "HTTP/1.0 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\nThis is the cluster port.\nMore.\n"),
+				client.Config{},
+				[]string{"400 Bad Request, which is not an Orrery API response: This is the cluster port. ("},
+			},
+			{"HTTPS to an HTTP server", "https" + strings.TrimPrefix(plain.URL, "http"), client.Config{}, []string{"serves plain HTTP", "use " + plain.URL}},
+		} {
+			t.Log(tt.name)
+			tt.cfg.Addr, tt.cfg.Token, tt.cfg.Dial = tt.addr, "a-token-of-a-test", host.DialContext
 			c, err := client.New(tt.cfg)
 			if err != nil {
 				t.Fatal(err)
@@ -135,14 +144,14 @@ func TestTLSVerification(t *testing.T) {
 					t.Errorf("got error %v, want an error containing %q", err, s)
 				}
 			}
-		})
-	}
+		}
+	})
 }
 
 // startRawServer starts a TCP server that writes response to every connection.
-func startRawServer(t *testing.T, response string) (url string) {
+func startRawServer(t *testing.T, host *nettest.Host, response string) (url string) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := host.Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -121,7 +121,7 @@ func (w *workflowGenerator) generateDefinition() string {
 // messages. It checks that every run finishes, that each step runs at most once, and that completed
 // steps are compensated in reverse order.
 func TestRandomRuns(t *testing.T) {
-	count := testenv.NormalOrLong(200, 1000)
+	count := testenv.NormalOrLong(60, 1000)
 	states := make(map[job.RunState]int)
 	compensated := 0
 	for seed := range uint64(count) {

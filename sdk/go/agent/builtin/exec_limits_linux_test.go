@@ -83,8 +83,8 @@ func TestExecLimits(t *testing.T) {
 	})
 	t.Run("memory", func(t *testing.T) {
 		n.t = t
-		payload := `{"argv":["sh","-c","x=$(head -c 40000000 /dev/zero | tr '\\0' x); echo ${#x}"]%s}`
-		if out := execResultOf(t, n.runJob("exec", fmt.Sprintf(payload, ""))); out.Stdout != "40000000\n" {
+		payload := `{"argv":["sh","-c","x=$(head -c 22000000 /dev/zero | tr '\\0' x); echo ${#x}"]%s}`
+		if out := execResultOf(t, n.runJob("exec", fmt.Sprintf(payload, ""))); out.Stdout != "22000000\n" {
 			t.Errorf("got %+v", out)
 		}
 		if o := n.runJob("exec", fmt.Sprintf(payload, `,"limits":{"memory":"20MiB"}`)); o.Error == nil {

@@ -5,6 +5,7 @@ package builtin
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -74,7 +75,7 @@ func runHelperProcess(part string, args []string) {
 	}
 }
 
-// runHelperAgent runs an agent with the exec handler. The handler gives each program one minute to
+// runHelperAgent runs an agent with the exec handler. The handler gives each program one hour to
 // exit before it kills the program.
 func runHelperAgent(url string) {
 	a, err := agent.New(agent.Config{Addrs: []string{url}, ID: "a", Slots: 4, Log: slog.New(slog.DiscardHandler)})
@@ -82,7 +83,7 @@ func runHelperAgent(url string) {
 		panic(err)
 	}
 	Register(a)
-	RegisterExec(a, ExecConfig{Grace: time.Minute})
+	RegisterExec(a, ExecConfig{Grace: time.Hour})
 	parent := os.Getppid()
 	go func() { // exit if the test process is killed
 		for os.Getppid() == parent {
@@ -261,17 +262,18 @@ func TestExec(t *testing.T) {
 
 func TestExecTimeoutErrorIncludesStderr(t *testing.T) {
 	t.Parallel()
-	// The shell must start and write before the timeout, even on a busy machine. Two agents let the
-	// timeouts run concurrently.
-	jobTimeout, payloadTimeout := startDefaultAgent(t), startDefaultAgent(t)
-	jobTimeout.dispatchJob("exec", `{"argv":["sh","-c","echo stuck >&2; sleep 100"]}`, func(d *wire.Dispatch) { d.TimeoutMillis = 3000 })
-	o := payloadTimeout.runJob("exec", `{"timeout":"3s","argv":["sh","-c","echo stuck >&2; sleep 100"]}`)
-	if o.Outcome != "failed" || o.Error.Kind != "timeout" || o.Error.Message != "stuck\nthe program took longer than the payload's timeout" {
-		t.Errorf("got %s, %+v", o.Outcome, o.Error)
-	}
-	o = jobTimeout.waitForOutcome(nil)
-	if o.Outcome != "timed_out" || o.Error.Message != "the attempt took longer than its timeout: stuck" {
-		t.Errorf("got %s, %+v", o.Outcome, o.Error)
+	for cause, want := range map[error]string{
+		errPayloadTimeout: "stuck\nthe program took longer than the payload's timeout",
+		agent.ErrTimeout:  "stuck", // the agent adds the cause
+	} {
+		ctx, cancel := context.WithCancelCause(t.Context())
+		cancel(cause)
+		p := &execProcess{stderr: newOutputCapture(100, new(closeRecorder)), exitStatus: supervise.Exit{Stopped: true}}
+		fmt.Fprintln(p.stderr, "stuck")
+		_, err := new(execHandler).buildResult(ctx, &payloads.Exec{}, p)
+		if e, ok := errors.AsType[*agent.Error](err); !ok || e.Message != want {
+			t.Errorf("got error %v, want %q", err, want)
+		}
 	}
 }
 
@@ -304,7 +306,7 @@ func expectProcessesDead(t *testing.T, ids []int) {
 			if !processAlive(id) {
 				break
 			}
-			if try == 1000 {
+			if try == 20_000 {
 				_ = syscall.Kill(id, syscall.SIGKILL)
 				t.Errorf("process %d is still running", id)
 				break
@@ -330,6 +332,7 @@ func processAlive(id int) bool {
 func TestExecKillsProcessGroup(t *testing.T) {
 	t.Parallel()
 	t.Run("on cancel, with children that ignore SIGTERM", func(t *testing.T) {
+		t.Parallel()
 		n := startDefaultAgent(t)
 		id := n.dispatchJob("exec", helperProcessPayload("parent", "2"))
 		ids, seen := newPIDCollector(3, func() { n.sendCancel(id) })
@@ -340,6 +343,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 		expectProcessesDead(t, *ids)
 	})
 	t.Run("on the payload's timeout", func(t *testing.T) {
+		t.Parallel()
 		n := startDefaultAgent(t)
 		n.dispatchJob("exec", strings.Replace(helperProcessPayload("parent", "1"), "{", `{"timeout":"500ms",`, 1))
 		ids, seen := newPIDCollector(2, func() {})
@@ -350,6 +354,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 		expectProcessesDead(t, *ids)
 	})
 	t.Run("on the job's timeout", func(t *testing.T) {
+		t.Parallel()
 		n := startDefaultAgent(t)
 		n.dispatchJob("exec", helperProcessPayload("parent", "1"), func(d *wire.Dispatch) { d.TimeoutMillis = 500 })
 		ids, seen := newPIDCollector(2, func() {})
@@ -360,6 +365,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 		expectProcessesDead(t, *ids)
 	})
 	t.Run("on a successful exit that leaves a child with stdout open", func(t *testing.T) {
+		t.Parallel()
 		n := startDefaultAgent(t)
 		n.dispatchJob("exec", helperProcessPayload("leave"))
 		ids, seen := newPIDCollector(1, func() {})
@@ -373,6 +379,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 		expectProcessesDead(t, *ids)
 	})
 	t.Run("a program that obeys SIGTERM may finish", func(t *testing.T) {
+		t.Parallel()
 		n := startAgentWithHandlers(t, func(a *agent.Agent) { RegisterExec(a, ExecConfig{Grace: time.Minute}) })
 		id := n.dispatchJob("exec", helperProcessPayload("polite"))
 		ids, seen := newPIDCollector(1, func() { n.sendCancel(id) })

@@ -1,6 +1,7 @@
 package builtin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"log/slog"
@@ -31,6 +32,8 @@ type fakeNode struct {
 	// when the last acknowledged heartbeat arrived.
 	ignoreHeartbeats bool
 	leaseRenewedAt   time.Time
+	// longestRenewalGap is the longest time between two renewals.
+	longestRenewalGap time.Duration
 }
 
 // newFakeNode starts a fake node and returns it with its URL.
@@ -38,7 +41,7 @@ func newFakeNode(t testing.TB) (n *fakeNode, url string) {
 	t.Helper()
 	n = &fakeNode{
 		t: t, toAgent: make(chan wire.Message, 100), fromAgent: make(chan wire.Message, 10_000),
-		welcome: wire.Welcome{SessionID: "s", LeaseMillis: 60_000, LeaseMarginMillis: 1000, HeartbeatIntervalMillis: 20_000},
+		welcome: wire.Welcome{SessionID: "s", LeaseMillis: 3_600_000, LeaseMarginMillis: 1000, HeartbeatIntervalMillis: 600_000},
 	}
 	server := httptest.NewServer(n)
 	t.Cleanup(server.Close)
@@ -52,8 +55,21 @@ func (n *fakeNode) handleHeartbeat(hb *wire.Heartbeat) {
 	if n.ignoreHeartbeats {
 		return
 	}
-	n.leaseRenewedAt = time.Now()
+	n.renewLeaseLocked()
 	n.toAgent <- wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: hb.Seq}}
+}
+
+func (n *fakeNode) renewLeaseLocked() {
+	now := time.Now()
+	n.longestRenewalGap = max(n.longestRenewalGap, now.Sub(cmp.Or(n.leaseRenewedAt, now)))
+	n.leaseRenewedAt = now
+}
+
+// leaseMayHaveLapsed reports whether a stall may have cost the agent its lease, and so its jobs.
+func (n *fakeNode) leaseMayHaveLapsed() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.longestRenewalGap.Milliseconds() > n.welcome.LeaseMillis/6
 }
 
 func (n *fakeNode) stopHeartbeatAcks() {
@@ -142,7 +158,7 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			switch {
 			case m.Hello != nil:
 				n.mu.Lock()
-				n.leaseRenewedAt = time.Now()
+				n.renewLeaseLocked()
 				welcome := n.welcome
 				n.mu.Unlock()
 				n.toAgent <- wire.Message{Welcome: &welcome}
@@ -195,7 +211,7 @@ func (n *fakeNode) waitForOutcome(seen func(wire.Message)) jobOutcome {
 			if o.Result != nil {
 				return o
 			}
-		case <-time.After(30 * time.Second):
+		case <-time.After(2 * time.Minute):
 			n.t.Fatal("timed out waiting for a result")
 		}
 	}

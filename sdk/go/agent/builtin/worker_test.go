@@ -155,7 +155,7 @@ func TestExampleWorkers(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ program, file, typ, payload, want, bad string }{
 		{"python3", "worker.py", "words", `{"text":"to be or not to be"}`, `{"to":2,"be":2,"or":1,"not":1}`, `{}`},
-		{"node", "worker.js", "dns.lookup", `{"name":"127.0.0.1"}`, `["127.0.0.1"]`, `{"name":"none.invalid"}`},
+		{"node", "worker.js", "dns.lookup", `{"name":"127.0.0.1"}`, `["127.0.0.1"]`, `{"name":7}`},
 	} {
 		t.Run(tt.file, func(t *testing.T) {
 			if _, err := exec.LookPath(tt.program); err != nil {
