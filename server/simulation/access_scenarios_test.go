@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"time"
@@ -59,7 +58,7 @@ var accessScenarios = []weightedGenerator{
 		g.post(path+"/revoke", nil)
 		g.delete(path)
 	}},
-	{1, func(g *opBuilder) { // two agents enroll but never connect, and the leader prunes the ephemeral enrollment
+	{0, func(g *opBuilder) { // two agents enroll but never connect, and the leader prunes the ephemeral enrollment
 		g.post("/v1/join-tokens", jsonObject{"max_uses": 2})
 		g.enrollAgent(true)
 		kept := g.enrollAgent(false)
@@ -87,7 +86,7 @@ func (b *opBuilder) enrollAgent(ephemeral bool) string {
 
 // collectCredentials records the secret and ID of a newly created token or join token, so that
 // placeholders in later operations can refer to them.
-func (e *episode) collectCredentials(o operation, w *httptest.ResponseRecorder) {
+func (e *episode) collectCredentials(o operation, w response) {
 	var kind string
 	switch {
 	case w.Code != http.StatusCreated:

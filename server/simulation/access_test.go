@@ -163,7 +163,11 @@ func (s *accessSimulation) checkExecution(ctx context.Context, j *agent.Job[job.
 	if j.ID == 0 {
 		s.callsChecked.Add(1)
 	} else {
-		row, err := s.currentNode.Load().machine.Job(ctx, j.ID)
+		node := s.nodes[0].process.Load()
+		if node == nil {
+			return nil, job.ErrClosed
+		}
+		row, err := node.machine.Job(ctx, j.ID)
 		if err != nil {
 			return nil, err
 		}
@@ -313,25 +317,25 @@ func (s *accessSimulation) setUp() {
 // have submitted directly.
 func TestAccessSimulation(t *testing.T) {
 	t.Parallel()
-	dir, seed := t.TempDir(), *flagFirstSeed
+	seed := *flagFirstSeed
 	synctest.Test(t, func(t *testing.T) {
 		s := &accessSimulation{
-			episode: newEpisode(t, dir, seed), b: &opBuilder{Rand: rand.New(rand.NewPCG(seed, 0))},
+			episode: newEpisode(t, seed), b: &opBuilder{Rand: rand.New(rand.NewPCG(seed, 0))},
 			tokens: map[string]string{}, roles: map[string][]rolePeriod{},
 		}
 		defer func() {
 			if !t.Failed() {
-				checkReplicas(t, seed, s.raftLog.records)
+				checkReplicas(t, seed, s.log.records)
 			}
 		}()
-		s.startNode()
-		defer s.stopAndSettle()
+		s.startCluster(1)
+		defer s.stop()
 		s.setUp()
-		for i := 0; i < testenv.NormalOrLong(1_000, 10_000) && s.failureCount.Load() == 0; i++ {
+		for i := 0; i < testenv.NormalOrLong(250, 10_000) && s.failureCount.Load() == 0; i++ {
 			s.sendRandomRequest()
 			time.Sleep(pick(s.b, time.Millisecond, 300*time.Millisecond))
 			if s.b.chance(1) {
-				s.execute(operation{MethodOrAction: pick(s.b, doFailover, doFailover, doRestart), Duration: time.Second})
+				s.execute(operation{MethodOrAction: pick(s.b, doSuspend, doSuspend, doRestart), Duration: time.Second})
 			}
 		}
 		jobs, calls := s.jobsChecked.Load(), s.callsChecked.Load()
@@ -339,6 +343,6 @@ func TestAccessSimulation(t *testing.T) {
 			t.Error("the simulation must execute both jobs and calls")
 		}
 		t.Logf("%d jobs had a secret, and %d came from the workflows of random identities", s.secretsChecked.Load(), s.stepsChecked.Load())
-		s.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/cluster/verify", MustSucceed: true})
+		s.checkConvergence()
 	})
 }

@@ -11,11 +11,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -29,74 +30,110 @@ const (
 	rawAgent  = "raw"  // sends the protocol messages that are listed in a job's payload
 )
 
-var agentNames = []string{mainAgent, jsonAgent, edgeAgent, teamAgent, rawAgent}
+var (
+	agentNames    = []string{mainAgent, jsonAgent, edgeAgent, teamAgent, rawAgent}
+	allAgentNames = slices.Concat(agentNames, fleetAgents)
+)
 
 // simulatedAgent represents an agent's process, from its start until it stops or is killed.
 type simulatedAgent struct {
-	episode     *episode
+	host        *nettest.Host
+	client      *http.Client
 	stopAndWait func()
 	done        chan struct{}
-
-	mu     sync.Mutex
-	conn   net.Conn
-	killed bool
+	conn        atomic.Pointer[stallingConn] // the latest connection
+	// stalledUntil is the Unix time in nanoseconds until which the agent receives nothing.
+	stalledUntil atomic.Int64
 }
 
-func (e *episode) startAgent(name string) {
-	if agent := e.agents[name]; agent != nil {
-		select {
-		case <-agent.done:
-		default:
-			return
-		}
-	}
-	agent := &simulatedAgent{episode: e, done: make(chan struct{})}
-	e.agents[name] = agent
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: agent.dial}}
-	run := func(ctx context.Context) { runRawAgent(ctx, client) }
-	if name != rawAgent {
-		a := e.newAgent(name, client)
-		run = func(ctx context.Context) { _ = a.Run(ctx) } // Run may fail, because an operation may stop the agent or delete its namespace
-	}
+func (e *episode) newAgentProcess(name string) *simulatedAgent {
+	p := &simulatedAgent{host: e.cluster.Net.Host(e.cluster.NewIP()), done: make(chan struct{})}
+	p.client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: p.dial}}
+	e.agents[name] = p
+	return p
+}
+
+func (p *simulatedAgent) start(run func(context.Context)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
-		defer close(agent.done)
+		defer close(p.done)
+		defer p.host.Close()
 		run(ctx)
 	}()
-	agent.stopAndWait = func() { cancel(); <-agent.done }
+	p.stopAndWait = func() { cancel(); <-p.done }
 }
 
-func (p *simulatedAgent) dial(ctx context.Context, _, _ string) (net.Conn, error) {
-	conn, err := p.episode.currentNode.Load().listener.dial(ctx)
+func (p *simulatedAgent) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	inner, err := p.host.DialContext(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.killed {
-		return nil, errors.Join(net.ErrClosed, conn.Close())
-	}
-	p.conn = conn
+	conn := &stallingConn{inner, &p.stalledUntil}
+	p.conn.Store(conn)
 	return conn, nil
 }
 
 func (p *simulatedAgent) injectFault(action string) {
-	p.mu.Lock()
-	p.killed = p.killed || action == doKillAgent
-	if action != doStopAgent && p.conn != nil {
-		p.conn.Close()
-	}
-	p.mu.Unlock()
-	if action != doDisconnect {
+	switch action {
+	case doKillAgent:
+		p.host.Close()
 		p.stopAndWait()
+	case doStopAgent:
+		p.stopAndWait()
+	case doDisconnect:
+		if conn := p.conn.Load(); conn != nil {
+			conn.Close()
+		}
 	}
 }
 
-func (e *episode) newAgent(name string, client *http.Client) *agent.Agent {
-	cfg := agent.Config{
-		ID: name, Name: name, Addrs: []string{nodeURL}, HTTP: client, Log: slog.New(slog.DiscardHandler),
-		Slots: 8, Queues: []string{"default", "bulk"}, Labels: map[string]string{"zone": "a"}, DrainTimeout: time.Second,
+// stallingConn delays the data that it reads until the given Unix time in nanoseconds.
+type stallingConn struct {
+	net.Conn
+	until *atomic.Int64
+}
+
+func (c stallingConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	time.Sleep(time.Until(time.Unix(0, c.until.Load())))
+	return n, err
+}
+
+// startGoAgent starts an agent without waiting for it to connect. register adds its handlers.
+func (e *episode) startGoAgent(cfg agent.Config, register func(*agent.Agent)) {
+	p := e.newAgentProcess(cfg.ID)
+	cfg.Name, cfg.Addrs, cfg.HTTP, cfg.Log, cfg.DrainTimeout = cfg.ID, e.urls(), p.client, slog.New(slog.DiscardHandler), time.Second
+	a, err := agent.New(cfg)
+	if err != nil {
+		e.t.Fatal(err)
 	}
+	register(a)
+	p.start(func(ctx context.Context) { _ = a.Run(ctx) }) // Run may fail, because an operation may stop the agent or delete its namespace
+}
+
+// startAgent starts one of allAgentNames unless it is running.
+func (e *episode) startAgent(name string) {
+	if p := e.agents[name]; p != nil {
+		select {
+		case <-p.done:
+		default:
+			return
+		}
+	}
+	switch {
+	case name == rawAgent:
+		p := e.newAgentProcess(name)
+		p.start(func(ctx context.Context) { runRawAgent(ctx, p.client, e.urls()) })
+	case slices.Contains(fleetAgents, name):
+		e.startGoAgent(agent.Config{ID: name, Namespace: fleetNamespace, Slots: 8}, func(a *agent.Agent) { e.ledger.register(a, name) })
+	default:
+		e.startScriptAgent(name)
+	}
+}
+
+// startScriptAgent starts a Go agent whose payloads are of type jobScript.
+func (e *episode) startScriptAgent(name string) {
+	cfg := agent.Config{ID: name, Slots: 8, Queues: []string{"default", "bulk"}, Labels: map[string]string{"zone": "a"}}
 	types := []string{"work", "mail", "alarm"}
 	switch name {
 	case jsonAgent:
@@ -106,20 +143,17 @@ func (e *episode) newAgent(name string, client *http.Client) *agent.Agent {
 	case teamAgent:
 		cfg.Namespace = teamNamespace
 	}
-	a, err := agent.New(cfg)
-	if err != nil {
-		e.t.Fatal(err)
-	}
-	for _, typ := range types {
-		agent.Handle(a, typ, runJobScript)
-	}
-	if e.addHandlers != nil {
-		e.addHandlers(a)
-	}
-	if name == jsonAgent {
-		agent.HandleTwin(a, func(_ context.Context, desired job.JSON) (job.JSON, error) { return desired, nil })
-	}
-	return a
+	e.startGoAgent(cfg, func(a *agent.Agent) {
+		for _, typ := range types {
+			agent.Handle(a, typ, runJobScript)
+		}
+		if e.addHandlers != nil {
+			e.addHandlers(a)
+		}
+		if name == jsonAgent {
+			agent.HandleTwin(a, func(_ context.Context, desired job.JSON) (job.JSON, error) { return desired, nil })
+		}
+	})
 }
 
 // jobScript is a job payload that specifies what the test's handler does. If a job has any other
@@ -194,10 +228,10 @@ func runJobScript(ctx context.Context, j *agent.Job[job.JSON]) (result any, err 
 
 // runRawAgent speaks the JSON protocol directly, so that it can send the empty and null values that
 // the Go SDK omits. Each connection starts without state, like a new process.
-func runRawAgent(ctx context.Context, client *http.Client) {
-	for ctx.Err() == nil {
+func runRawAgent(ctx context.Context, client *http.Client, urls []string) {
+	for i := 0; ctx.Err() == nil; i++ {
 		opts := &websocket.DialOptions{HTTPClient: client, Subprotocols: []string{wire.SubprotocolJSON}}
-		if conn, _, err := websocket.Dial(ctx, nodeURL+"/v1/agents/connect", opts); err == nil {
+		if conn, _, err := websocket.Dial(ctx, urls[i%len(urls)]+"/v1/agents/connect", opts); err == nil {
 			conn.SetReadLimit(-1)
 			(&rawSession{conn: conn, unackedResults: map[wire.HeldAttempt]map[string]any{}}).run(ctx)
 		}

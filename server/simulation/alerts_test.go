@@ -1,6 +1,10 @@
 package simulation
 
 import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -9,9 +13,13 @@ import (
 
 func (b *opBuilder) alertPath() string { return "/v1/alerts/" + b.pickName("a1", "a2") }
 
-// The address filter rejects the URL of these alerts' channel, so their deliveries stay pending.
 var alertRequests = []weightedGenerator{
-	{4, func(g *opBuilder) {
+	{8, (*opBuilder).tripSensor},
+	{2, func(g *opBuilder) {
+		g.tripSensor()
+		g.maybeInterrupt()
+	}},
+	{4, func(g *opBuilder) { // the address filter rejects this channel, so its deliveries stay pending
 		g.put("/v1/channels/pager", jsonObject{"type": "webhook", "url": "http://127.0.0.1:9/"})
 		alert := pick(g,
 			jsonObject{"min_severity": "info", "all_namespaces": g.chance(50)},
@@ -41,4 +49,64 @@ func (e *episode) checkAlerts(namespace string) {
 			seen[p.ID] = true
 		}
 	}
+}
+
+// An alert in fleetNamespace reports the custom events of this type to a webhook at this address.
+const (
+	watchedEvent = "sensor.tripped"
+	receiverIP   = "127.1.0.1"
+)
+
+func (b *opBuilder) tripSensor() {
+	b.add(operation{
+		MethodOrAction: http.MethodPost, Namespace: fleetNamespace, Path: "/v1/events", Body: encodeJSON(jsonObject{"type": watchedEvent}),
+		Node: b.IntN(clusterSize), MustSucceed: b.mustSucceed,
+	})
+}
+
+// alertReceiver is a slow webhook that rejects every fourth request.
+type alertReceiver struct {
+	failf func(format string, args ...any)
+
+	mu         sync.Mutex
+	requests   int
+	countsByID map[string]int64 // the number of events in each accepted message
+	total      int64
+}
+
+func (r *alertReceiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+	var message struct{ Data api.AlertMessage }
+	err := json.NewDecoder(req.Body).Decode(&message)
+	time.Sleep(300 * time.Millisecond)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.requests++; err != nil || r.requests%4 == 0 {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
+	var count int64
+	for _, p := range message.Data.Problems {
+		if p.Kind == watchedEvent {
+			count += p.Count
+		}
+	}
+	id := req.Header.Get("Webhook-Id")
+	if first, repeated := r.countsByID[id]; !repeated {
+		r.countsByID[id] = count
+		r.total += count
+	} else if count != first {
+		r.failf("alert message %s reported %d events, and then %d", id, first, count)
+	}
+}
+
+// checkAlertDeliveries checks that each watched event in the log is counted in exactly one message.
+func (e *episode) checkAlertDeliveries() {
+	e.cluster.Eventually("the alert's messages", func() error {
+		e.receiver.mu.Lock()
+		defer e.receiver.mu.Unlock()
+		if got, want := e.receiver.total, e.log.watchedEvents.Load(); got != want {
+			return fmt.Errorf("they report %d events, but %d were committed", got, want)
+		}
+		return nil
+	})
 }

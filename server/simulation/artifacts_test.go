@@ -35,7 +35,7 @@ func (b *opBuilder) randomDigest() string { return artifactDigests[b.randomArtif
 // randomUpload returns an upload. It is sometimes slow, is interrupted or has the wrong digest.
 func (b *opBuilder) randomUpload(size int) operation {
 	o := operation{
-		MethodOrAction: http.MethodPut, Namespace: b.namespace, Body: fillerTextPlaceholder(size), Async: b.chance(50),
+		MethodOrAction: http.MethodPut, Namespace: b.namespace, Body: fillerTextPlaceholder(size), Async: b.chance(50), Node: b.IntN(clusterSize),
 		Path: "/v1/artifacts/" + artifactDigests[size] + pick(b, "", "?retention=1m", "?retention=1m&name=a", "?retention=30d"),
 	}
 	if b.chance(10) {
@@ -57,12 +57,12 @@ var artifactRequests = []weightedGenerator{
 			g.add(o)
 		}
 	}},
-	{1, func(g *opBuilder) { // a failover during an upload; after a long election, a broken upload has to expire
+	{1, func(g *opBuilder) { // a fault during an upload; without a leader, a broken upload has to expire
 		o := g.randomUpload(model.ArtifactChunkBytes + 1)
 		o.Async, o.SlowBody, o.BrokenBody, o.Duration = true, true, g.chance(50), time.Second
 		g.add(o)
 		g.sleep(500 * time.Millisecond)
-		g.add(operation{MethodOrAction: doFailover, Duration: pick(g, 0, time.Second, 20*time.Second)})
+		g.clusterFault()
 	}},
 	{6, func(g *opBuilder) { g.delete("/v1/artifacts/" + g.randomDigest()) }},
 	{3, func(g *opBuilder) { g.get("/v1/artifacts/" + g.randomDigest() + pick(g, "", "/content")) }},

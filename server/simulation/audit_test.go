@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"testing/synctest"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/backupfile"
@@ -53,22 +53,37 @@ func (e *episode) restoreBackup(n int, query string) {
 	}
 	e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/cluster/restore?confirm=true" + query, Body: string(backup), MustSucceed: true})
 	clear(e.definitionCheckedRuns)
-	synctest.Wait()
+	e.rollouts = nil // the restore may repeat their commands
+	e.heal()
 }
 
-// checkState runs cluster verification, which also records a hash of the leader's rows for later
-// comparison with the replicas. It then checks the job counters, the artifacts and the workflow
-// runs of each namespace.
-func (e *episode) checkState() {
-	e.asyncRequestWG.Wait()
-	e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/cluster/verify", MustSucceed: true})
-	synctest.Wait() // virtual time stands still from here on, so no commits happen during the checks below
-	// Lists show only flushed rows. Verification flushes, but other commands can commit while the
-	// request waits for its audit entry, so flush again.
-	if err := e.currentNode.Load().machine.Flush(e.t.Context()); err != nil {
-		e.failf("flush the state machine: %v", err)
+// checkConvergence checks that all nodes have the same valid state, and records its hash for the replicas.
+func (e *episode) checkConvergence() {
+	var v api.Verification
+	e.cluster.Eventually("a verification of all nodes", func() error {
+		v = api.Verification{}
+		e.call(operation{MethodOrAction: http.MethodPost, Path: "/v1/cluster/verify"}, &v)
+		if v.Equal && len(v.Missing) > 0 {
+			return fmt.Errorf("nodes %q are missing", v.Missing)
+		}
+		return nil
+	})
+	if !v.Equal || len(v.Hashes) != len(e.nodes) || v.Anomalies != nil {
+		e.failf("verification returned %s", encodeJSON(v))
+		return
 	}
-	e.raftLog.checkHistory(e.currentNode.Load().machine)
+	e.log.setStateHash(v.Index, v.Hashes[e.nodes[0].ID()])
+}
+
+// checkState heals the cluster and checks every invariant except liveness.
+func (e *episode) checkState() {
+	e.heal()
+	e.checkConvergence()
+	e.checkApply()
+	e.checkAlertDeliveries()
+	e.checkRollouts()
+	e.freeze()
+	e.log.checkHistory(e.leader().machine)
 	for _, ns := range e.fetchNamespaces() {
 		jobs := listAll[jobSummary](e, ns.Name, "/v1/jobs?limit=500", "jobs")
 		runs := listAll[runSummary](e, ns.Name, "/v1/runs?limit=500", "runs")

@@ -15,6 +15,7 @@ import (
 // operations and the log that they produced.
 type replayCase struct {
 	seed       uint64
+	nodes      uint64
 	ops        []operation
 	logRecords []*logRecord
 }
@@ -23,7 +24,7 @@ type replayCase struct {
 const (
 	opsFile  = "operations.jsonl"
 	logFile  = "log.jsonl"
-	seedFile = "seed"
+	seedFile = "seed" // the seed and the number of nodes
 )
 
 // saveAndPrintReplay saves the case in a directory that outlives the test, and prints how to replay it.
@@ -54,7 +55,7 @@ func (c *replayCase) save(dir string) error {
 		r.SnapshotPath = name
 	}
 	return errors.Join(
-		writeJSONLines(filepath.Join(dir, seedFile), []uint64{c.seed}),
+		writeJSONLines(filepath.Join(dir, seedFile), []uint64{c.seed, c.nodes}),
 		writeJSONLines(filepath.Join(dir, opsFile), c.ops),
 		writeJSONLines(filepath.Join(dir, logFile), c.logRecords),
 	)
@@ -65,7 +66,7 @@ func loadCase(dir string) (*replayCase, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &replayCase{seed: seed[0]}
+	c := &replayCase{seed: seed[0], nodes: seed[1]}
 	if c.ops, err = readJSONLines[operation](filepath.Join(dir, opsFile)); err != nil {
 		return nil, err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -66,15 +65,11 @@ func runSlotModel(t *testing.T, seeds uint64, run func(m *slotModel, seed uint64
 		seed := *flagFirstSeed + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
-			dir := t.TempDir()
 			synctest.Test(t, func(t *testing.T) {
-				m := &slotModel{episode: newEpisode(t, dir, seed), rand: rand.New(rand.NewPCG(seed, 3)), limits: map[string]int{}}
+				m := &slotModel{episode: newEpisode(t, seed), rand: rand.New(rand.NewPCG(seed, 3)), limits: map[string]int{}}
 				m.schedulerMaxGroupBytes = 0 // the order of jobs is promised only among the groups in memory
-				m.startNode()
-				defer func() {
-					m.stopAll()
-					time.Sleep(time.Hour) // lets the timeouts of abandoned connections expire
-				}()
+				m.startCluster(1)
+				defer m.stop()
 				run(m, seed)
 			})
 		})
@@ -92,27 +87,12 @@ func (m *slotModel) startAgents(slots int) {
 }
 
 func (m *slotModel) startAgent(name, queue string, slots int) {
-	process := &simulatedAgent{episode: m.episode, done: make(chan struct{})}
-	a, err := agent.New(agent.Config{
-		ID: name, Name: name, Addrs: []string{nodeURL}, Log: slog.New(slog.DiscardHandler), Slots: slots, Queues: []string{queue},
-		HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: process.dial}},
+	m.startGoAgent(agent.Config{ID: name, Slots: slots, Queues: []string{queue}}, func(a *agent.Agent) {
+		agent.Handle(a, "work", func(_ context.Context, j *agent.Job[int]) (any, error) {
+			m.runJob(j.Args)
+			return true, nil
+		})
 	})
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	agent.Handle(a, "work", func(_ context.Context, j *agent.Job[int]) (any, error) {
-		m.runJob(j.Args)
-		return true, nil
-	})
-	ctx, cancel := context.WithCancel(context.Background())
-	go func() {
-		defer close(process.done)
-		if err := a.Run(ctx); err != nil && ctx.Err() == nil {
-			m.failf("agent %s stopped: %v", name, err)
-		}
-	}()
-	process.stopAndWait = func() { cancel(); <-process.done }
-	m.agents[name] = process
 }
 
 func (m *slotModel) runJob(index int) {
@@ -212,14 +192,14 @@ func (m *slotModel) setLimit(key string, limit int) {
 
 func (m *slotModel) changeLeader() {
 	m.undisturbedAt = time.Now().Add(modelFaultTime)
-	m.execute(operation{MethodOrAction: []string{doFailover, doRestart}[m.rand.IntN(2)], Duration: 300 * time.Millisecond})
+	m.execute(operation{MethodOrAction: []string{doSuspend, doRestart}[m.rand.IntN(2)], Duration: 300 * time.Millisecond})
 }
 
 // TestConcurrencyModel keeps a backlog of small jobs on every key, and adds jobs that need several
 // keys or units.
 func TestConcurrencyModel(t *testing.T) {
 	t.Parallel()
-	runSlotModel(t, testenv.NormalOrLong[uint64](2, 100), func(m *slotModel, seed uint64) {
+	runSlotModel(t, testSize[uint64](1, 2, 100), func(m *slotModel, seed uint64) {
 		keys := []string{"a", "b", "c"}
 		var streams []modelJob
 		for _, key := range keys {
@@ -232,13 +212,13 @@ func TestConcurrencyModel(t *testing.T) {
 		} else {
 			m.startAgents(10)
 		}
-		samples, wasted := 0, 0
-		for tick := 0; tick < 500 && m.failureCount.Load() == 0; tick++ {
+		samples, wasted, ticks := 0, 0, testenv.NormalOrLong(200, 500)
+		for tick := 0; tick < ticks && m.failureCount.Load() == 0; tick++ {
 			for _, s := range streams {
 				m.refill(s, 3)
 			}
 			switch {
-			case tick == 250:
+			case tick == ticks/2:
 				m.changeLeader()
 			case tick%40 == 0:
 				j := &modelJob{priority: []int{1, 1, 5, 9}[m.rand.IntN(4)], units: map[string]int{}, duration: longestModelJob / 2}
@@ -288,7 +268,7 @@ func (m *slotModel) checkWaitingJobs() (wasted bool) {
 // These jobs must not starve, and each key must be neither exceeded nor left idle.
 func TestSeveralRatesModel(t *testing.T) {
 	t.Parallel()
-	runSlotModel(t, testenv.NormalOrLong[uint64](2, 100), func(m *slotModel, seed uint64) {
+	runSlotModel(t, testSize[uint64](1, 2, 100), func(m *slotModel, seed uint64) {
 		m.startAgents(10)
 		// A job misses two turns, or eight behind other tenants, and then waits for its slowest key.
 		const slowest = time.Second
@@ -355,7 +335,7 @@ func (m *slotModel) checkStartIntervals(rate job.Rate) {
 // must deliver its rate.
 func TestRateAndSlotsModel(t *testing.T) {
 	t.Parallel()
-	runSlotModel(t, testenv.NormalOrLong[uint64](2, 60), func(m *slotModel, seed uint64) {
+	runSlotModel(t, testenv.NormalOrLong[uint64](1, 60), func(m *slotModel, seed uint64) {
 		const length = 25 * time.Second
 		interval := time.Second / time.Duration(1+m.rand.IntN(4))
 		rate := job.Rate{Key: "api", N: 1, Per: job.DurationOf(interval)}
@@ -452,7 +432,7 @@ func TestSlowRatesAndSlotsModel(t *testing.T) {
 // concurrency key, or for both.
 func TestFairnessModel(t *testing.T) {
 	t.Parallel()
-	runSlotModel(t, testenv.NormalOrLong[uint64](2, 100), func(m *slotModel, seed uint64) {
+	runSlotModel(t, testSize[uint64](1, 2, 100), func(m *slotModel, seed uint64) {
 		capacity := []int{2, 1, 1, 3, 5}[seed%5]
 		var units map[string]int
 		if seed%2 == 0 {

@@ -307,13 +307,13 @@ func (j *randomJob) interrupt(agentName, kind, path string, reply chan<- string)
 // interrupts each at every boundary. The result must equal that of an uninterrupted job, which also
 // shows that each signal was consumed once. No recorded step may run again, and no sleep may end early.
 func TestRandomDurableHandlers(t *testing.T) {
-	interruptions := []string{"error", doKillAgent, "cancel", doFailover, doDisconnect}
+	interruptions := []string{"error", doKillAgent, "cancel", doSuspend, doDisconnect}
 	for seed := range uint64(testenv.NormalOrLong(2, 60)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
-			dir, program := t.TempDir(), randomStatements(rand.New(rand.NewPCG(seed, 2)), testenv.NormalOrLong(1, 2))
+			program := randomStatements(rand.New(rand.NewPCG(seed, 2)), testenv.NormalOrLong(1, 2))
 			synctest.Test(t, func(t *testing.T) {
-				e, agentName := newEpisode(t, dir, seed), []string{mainAgent, jsonAgent}[seed%2]
+				e, agentName := newEpisode(t, seed), []string{mainAgent, jsonAgent}[seed%2]
 				var current *randomJob
 				e.addHandlers = func(a *agent.Agent) {
 					agent.Handle(a, "random", func(ctx context.Context, _ *agent.Job[any]) (handlerResult, error) { return current.handle(ctx) })
@@ -325,8 +325,8 @@ func TestRandomDurableHandlers(t *testing.T) {
 					}
 					return current.execute(agentName, kind)
 				}
-				e.startNode()
-				defer e.stopAndSettle()
+				e.startCluster(1)
+				defer e.stop()
 				e.startAgent(agentName)
 				want := run(0, "")
 				for at, n := 1, current.boundaries; at <= n && !t.Failed(); at++ {
@@ -343,9 +343,8 @@ func TestRandomDurableHandlers(t *testing.T) {
 
 // A goroutine that is slow to reach its sleep again must still wake at its own time.
 func TestSlowReplayKeepsItsWakeUp(t *testing.T) {
-	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		e, woke := newEpisode(t, dir, 0), make(chan struct{})
+		e, woke := newEpisode(t, 0), make(chan struct{})
 		e.addHandlers = func(a *agent.Agent) {
 			agent.Handle(a, "slow", func(ctx context.Context, j *agent.Job[any]) (job.JSON, error) {
 				go func() {
@@ -359,8 +358,8 @@ func TestSlowReplayKeepsItsWakeUp(t *testing.T) {
 				return agent.WaitFor(ctx, "approval", "ok")
 			})
 		}
-		e.startNode()
-		defer e.stopAndSettle()
+		e.startCluster(1)
+		defer e.stop()
 		e.startAgent(mainAgent)
 		e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/jobs", Body: `{"type": "slow"}`, MustSucceed: true})
 		select {
@@ -374,9 +373,8 @@ func TestSlowReplayKeepsItsWakeUp(t *testing.T) {
 // After a failure has cancelled a group of goroutines and the handler has moved on, no later attempt may
 // continue the cancelled goroutines, even if it reaches them before it replays the failure.
 func TestCancelledBranchesStayCancelled(t *testing.T) {
-	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		e := newEpisode(t, dir, 0)
+		e := newEpisode(t, 0)
 		book := func(ctx context.Context, j *agent.Job[any]) error {
 			ctx, cancel := context.WithCancelCause(ctx)
 			defer cancel(nil)
@@ -406,8 +404,8 @@ func TestCancelledBranchesStayCancelled(t *testing.T) {
 				return agent.WaitFor(ctx, "fallback payment", "paid")
 			})
 		}
-		e.startNode()
-		defer e.stopAndSettle()
+		e.startCluster(1)
+		defer e.stop()
 		e.startAgent(mainAgent)
 		e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/jobs", Body: `{"type": "trip"}`, MustSucceed: true})
 		time.Sleep(time.Minute)
@@ -432,9 +430,8 @@ func (c cancelOnWait) Done() <-chan struct{} {
 
 // A wait can consume its signal while another step's failure cancels it. It must then return the signal.
 func TestWaitThatEndsDuringItsCancellation(t *testing.T) {
-	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		e := newEpisode(t, dir, 0)
+		e := newEpisode(t, 0)
 		e.addHandlers = func(a *agent.Agent) {
 			agent.Handle(a, "trip", func(ctx context.Context, _ *agent.Job[any]) (job.JSON, error) {
 				_, failure := agent.TryStep(ctx, "hotel", func(context.Context) (int, error) { return 0, errPlanned })
@@ -443,8 +440,8 @@ func TestWaitThatEndsDuringItsCancellation(t *testing.T) {
 				return agent.WaitFor(cancelOnWait{group, func() { cancel(failure) }}, "payment", "paid")
 			})
 		}
-		e.startNode()
-		defer e.stopAndSettle()
+		e.startCluster(1)
+		defer e.stop()
 		e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/jobs", Body: `{"type": "trip"}`, MustSucceed: true})
 		e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/jobs/1/signals/paid", Body: "42", MustSucceed: true})
 		e.startAgent(mainAgent)

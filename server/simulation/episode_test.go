@@ -4,21 +4,19 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
-	"net/http/httptest"
 	"regexp"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/server"
+	"github.com/orrery-io/orrery/server/simtest"
 )
 
 // operation is one operation of an episode.
@@ -28,6 +26,7 @@ import (
 //	@job:N, @run:N, @batch:N, @operation:N  the Nth most recent ID of that kind in the namespace
 //	@token:N, @tokenid:N                    the Nth most recent API token, or its ID
 //	@jointoken:N, @jointokenid:N            the Nth most recent join token, or its ID
+//	@webhook:0                              the URL of the alertReceiver
 //	@time:N                                 the time N seconds from now
 //	@fill:N                                 N bytes of text
 type operation struct {
@@ -48,6 +47,8 @@ type operation struct {
 	SlowBody   bool `json:"slow,omitempty"`
 	BrokenBody bool `json:"broken,omitempty"`
 
+	// Node selects the target of a request or fault among the running nodes. Zero is the leader.
+	Node       int           `json:"node,omitempty"`
 	Agent      string        `json:"agent,omitempty"`
 	Duration   time.Duration `json:"for,omitempty"`
 	BackupsAgo int           `json:"n,omitempty"`
@@ -56,9 +57,9 @@ type operation struct {
 // The operations that are not requests.
 const (
 	doSleep      = "sleep"      // let time pass
-	doFailover   = "failover"   // change the leader; the election takes Duration
-	doRestart    = "restart"    // restart the server while the agents keep running
-	doOutage     = "outage"     // stop the server and the agents for Duration, which is a cheap way to skip virtual time
+	doSuspend    = "suspend"    // stop the leader's services on a standalone node for Duration
+	doRestart    = "restart"    // stop all nodes for Duration, while the agents keep running
+	doOutage     = "outage"     // stop the nodes and the agents for Duration, which is a cheap way to skip virtual time
 	doAudit      = "audit"      // check the invariants and take a backup
 	doRestore    = "restore"    // restore the backup that BackupsAgo selects; Path is the query string
 	doStartAgent = "start"      // start Agent unless it is running
@@ -66,15 +67,30 @@ const (
 	doKillAgent  = "kill"       // stop Agent without letting it notify the server
 	doDisconnect = "disconnect" // close the connection of Agent, which then reconnects
 
-	doSwapSecretsKeys = "swap-keys" // encrypt secrets with the other key after the server next starts
+	doTransfer  = "transfer"   // transfer leadership
+	doCrash     = "crash"      // kill Node
+	doStopNode  = "stop-node"  // stop Node gracefully
+	doIsolate   = "isolate"    // cut Node off from the other nodes
+	doCut       = "cut"        // block the traffic from Node to one other node
+	doDelay     = "delay"      // delay each packet by up to Duration
+	doEndFaults = "end-faults" // repair the network and start the nodes that are down
+
+	doRollout         = "rollout"   // start the rollout in Body on the fleet
+	doTerminate       = "terminate" // terminate the fleet's rollouts that need an approval
+	doApply           = "apply"     // send the apply request in Body
+	doSwapSecretsKeys = "swap-keys" // encrypt secrets with the other key after the next restart
 )
 
 // episode executes operations against one cluster. It runs in a synctest bubble.
 type episode struct {
 	t           *testing.T
 	dir         string
-	raftLog     *fakeRaftLog
-	currentNode atomic.Pointer[node]
+	cluster     *simtest.Cluster
+	nodes       []*node
+	faulty      bool // there has been a fault since the cluster last healed
+	suspensions chan chan struct{}
+	log         *recordedLog // set it to nil to turn recording off
+	client      *http.Client
 	agents      map[string]*simulatedAgent
 	addHandlers func(*agent.Agent) // if set, registers further handlers on each agent
 	backupPaths []string           // oldest first
@@ -87,6 +103,11 @@ type episode struct {
 	operationIndex         atomic.Int64 // line number of the current operation in the saved case's operations file
 	failureCount           atomic.Int64
 
+	rollouts     []*rollout // those that have not been checked
+	ledger       commandLedger
+	receiver     alertReceiver
+	pendingApply *pendingApply
+
 	mu          sync.Mutex
 	seenIDs     map[seenIDsKey][]job.ID // in the order in which responses returned them
 	credentials map[string][]string     // tokens and their IDs by placeholder name, oldest first
@@ -94,9 +115,18 @@ type episode struct {
 
 type seenIDsKey struct{ namespace, kind string }
 
-func newEpisode(t *testing.T, dir string, seed uint64) *episode {
-	e := &episode{t: t, dir: dir, agents: map[string]*simulatedAgent{}, definitionCheckedRuns: map[job.ID]bool{}, seenIDs: map[seenIDsKey][]job.ID{}, credentials: map[string][]string{}}
-	e.raftLog = &fakeRaftLog{dir: dir, failTest: e.failf, highestRevisionByJob: map[job.ID]uint64{}, terminations: newTerminationChecker(), rand: rand.New(rand.NewPCG(seed, 1))}
+func newEpisode(t *testing.T, seed uint64) *episode {
+	e := &episode{
+		t: t, dir: t.TempDir(), cluster: simtest.New(t, seed), suspensions: make(chan chan struct{}), agents: map[string]*simulatedAgent{},
+		definitionCheckedRuns: map[job.ID]bool{}, seenIDs: map[seenIDsKey][]job.ID{}, credentials: map[string][]string{},
+	}
+	e.log = &recordedLog{dir: e.dir, failTest: e.failf, highestRevisionByJob: map[job.ID]uint64{}, terminations: newTerminationChecker(), outcomes: outcomeCounts{}}
+	transport := e.cluster.Host.Transport()
+	transport.DisableCompression = true
+	e.client = &http.Client{Transport: transport}
+	e.ledger.executions = map[commandKey][]execution{}
+	e.receiver.failf, e.receiver.countsByID = e.failf, map[string]int64{}
+	e.credentials["webhook"] = []string{e.cluster.Net.Host(receiverIP).StartServer(t, &e.receiver).URL}
 	if seed%3 == 0 {
 		e.tracing.Exporter = spanChecker{e}
 	}
@@ -113,9 +143,9 @@ func (e *episode) failf(format string, args ...any) {
 	}
 }
 
-func (e *episode) run(ops []operation) {
-	e.startNode()
-	defer e.stopAndSettle()
+func (e *episode) run(nodes int, ops []operation) {
+	e.startCluster(nodes)
+	defer e.stop()
 	for _, o := range ops {
 		e.operationIndex.Add(1)
 		if *flagTraceOps {
@@ -136,35 +166,39 @@ func (e *episode) run(ops []operation) {
 	}
 }
 
-func (e *episode) stopAndSettle() {
-	e.stopAll()
-	time.Sleep(time.Hour) // lets the timeouts of abandoned connections expire
-}
-
-func (e *episode) stopAll() {
-	e.asyncRequestWG.Wait()
+// stop stops the agents and the nodes.
+func (e *episode) stop() {
 	for _, a := range e.agents {
 		a.stopAndWait()
 	}
-	e.currentNode.Load().stop()
+	e.stopNodes()
+	e.asyncRequestWG.Wait()
 }
 
 func (e *episode) execute(o operation) {
 	switch o.MethodOrAction {
 	case doSleep:
 		time.Sleep(o.Duration)
-	case doFailover:
-		e.currentNode.Load().consensus.failover(o.Duration)
-		synctest.Wait()
+	case doSuspend:
+		e.whileSuspended(func() { time.Sleep(o.Duration) })
 	case doRestart:
-		e.asyncRequestWG.Wait()
-		e.currentNode.Load().stop()
+		e.stopNodes()
 		time.Sleep(o.Duration)
-		e.startNode()
+		e.heal()
 	case doOutage:
-		e.stopAll()
+		e.stop()
 		time.Sleep(o.Duration)
-		e.startNode()
+		e.heal()
+	case doTransfer, doCrash, doStopNode, doIsolate, doCut, doDelay:
+		e.injectFault(o)
+	case doEndFaults:
+		e.endFaults()
+	case doRollout:
+		e.startRollout(o)
+	case doTerminate:
+		e.terminateRollouts(o)
+	case doApply:
+		e.startApply(o)
 	case doAudit:
 		e.checkStateAndBackUp()
 	case doRestore:
@@ -181,20 +215,34 @@ func (e *episode) execute(o operation) {
 		o.Path, o.Body = e.expandPlaceholders(o.Namespace, o.Path), e.expandPlaceholders(o.Namespace, o.Body)
 		o.Token = e.expandPlaceholders(o.Namespace, o.Token)
 		if o.Async {
-			e.asyncRequestWG.Go(func() { e.collectIDs(o, e.send(o)) })
+			e.sendAsync(o, func(w response) { e.collectIDs(o, w) })
 		} else {
 			e.collectIDs(o, e.send(o))
 		}
 	}
 }
 
+// response is the outcome of a request. If the connection failed, Code is zero and Body is the error.
+type response struct {
+	Code int
+	Body *bytes.Buffer
+}
+
+func (w response) ok() bool { return w.Code/100 == 2 }
+
 // send executes a request whose placeholders have been expanded.
-func (e *episode) send(o operation) *httptest.ResponseRecorder {
-	r, err := http.NewRequest(o.MethodOrAction, nodeURL+o.Path, strings.NewReader(o.Body))
+func (e *episode) send(o operation) response { return e.roundTrip(o, e.newRequest(o)) }
+
+func (e *episode) sendAsync(o operation, done func(response)) {
+	r := e.newRequest(o)
+	e.asyncRequestWG.Go(func() { done(e.roundTrip(o, r)) })
+}
+
+func (e *episode) newRequest(o operation) *http.Request {
+	r, err := http.NewRequest(o.MethodOrAction, e.selectNode(o.Node).node.url()+o.Path, strings.NewReader(o.Body))
 	if err != nil {
 		panic(err)
 	}
-	r.RemoteAddr = "127.0.0.1:1"
 	if o.SlowBody && o.Body != "" {
 		r.Body = newSlowBody(o)
 	}
@@ -213,12 +261,24 @@ func (e *episode) send(o operation) *httptest.ResponseRecorder {
 	if o.RequestID != "" {
 		r.Header.Set("Orrery-Request-Id", o.RequestID)
 	}
-	w := httptest.NewRecorder()
-	e.currentNode.Load().apiHandler.ServeHTTP(w, r)
+	return r
+}
+
+func (e *episode) roundTrip(o operation, r *http.Request) response {
+	w := response{Body: new(bytes.Buffer)}
+	resp, err := e.client.Do(r)
+	if err == nil {
+		defer resp.Body.Close()
+		w.Code = resp.StatusCode
+		_, err = w.Body.ReadFrom(resp.Body)
+	}
+	if err != nil {
+		w = response{Body: bytes.NewBufferString(err.Error())}
+	}
 	if *flagTraceOps {
 		fmt.Printf("    %s %.100s: %d %.300q\n", o.MethodOrAction, o.Path, w.Code, w.Body)
 	}
-	if w.Code == http.StatusInternalServerError || o.MustSucceed && w.Code/100 != 2 {
+	if w.Code == http.StatusInternalServerError || o.MustSucceed && !w.ok() {
 		e.failf("%s %.200s returned %d: %s", o.MethodOrAction, o.Path, w.Code, w.Body)
 	}
 	return w
@@ -226,12 +286,16 @@ func (e *episode) send(o operation) *httptest.ResponseRecorder {
 
 // get decodes the response to a GET request that must succeed.
 func (e *episode) get(namespace, path string, into any) {
-	w := e.send(operation{MethodOrAction: http.MethodGet, Namespace: namespace, Path: path, MustSucceed: true})
-	if w.Code != http.StatusOK {
-		return
-	}
-	if err := json.Unmarshal(w.Body.Bytes(), into); err != nil {
-		e.failf("decode GET %s: %v", path, err)
+	e.call(operation{MethodOrAction: http.MethodGet, Namespace: namespace, Path: path}, into)
+}
+
+// call decodes the response to a request that must succeed.
+func (e *episode) call(o operation, into any) {
+	o.MustSucceed = true
+	if w := e.send(o); w.ok() {
+		if err := json.Unmarshal(w.Body.Bytes(), into); err != nil {
+			e.failf("decode %s %s: %v", o.MethodOrAction, o.Path, err)
+		}
 	}
 }
 
@@ -287,12 +351,12 @@ func (e *episode) expandPlaceholders(namespace, s string) string {
 // collectIDs records the IDs in a response, so that placeholders in later operations can refer to
 // them. List responses are included because they reveal the jobs and runs that the cluster created
 // itself.
-func (e *episode) collectIDs(o operation, w *httptest.ResponseRecorder) {
+func (e *episode) collectIDs(o operation, w response) {
 	e.collectCredentials(o, w)
 	path, _, _ := strings.Cut(o.Path, "?")
 	var kind string
 	switch {
-	case w.Code/100 != 2:
+	case !w.ok():
 		return
 	case path == "/v1/jobs" || path == "/v1/jobs/batch":
 		kind = "job"

@@ -22,8 +22,7 @@ func TestExportLogs(t *testing.T) {
 	}
 	// A restore replaces the database, so it cannot be replayed from a log.
 	random := slices.DeleteFunc(generateOperations(*flagFirstSeed, *flagOpsPerEpisode), func(o operation) bool { return o.MethodOrAction == doRestore })
-	for name, ops := range map[string][]operation{"scenarios": allScenarioOps(), "random": random} {
-		c := &replayCase{ops: ops}
+	for name, c := range map[string]*replayCase{"scenarios": {nodes: 1, ops: allScenarioOps()}, "random": {nodes: clusterSize, ops: random}} {
 		simulate(t, c)
 		if err := writeJSONLines(filepath.Join(*flagExportLogs, name+".jsonl"), c.logRecords); err != nil {
 			t.Fatal(err)
@@ -39,19 +38,22 @@ func TestExportState(t *testing.T) {
 	}
 	// End the episode at about the real time. Otherwise, a real node would immediately expire every
 	// timer and delete every finished job.
-	start, dir := time.Now(), t.TempDir()
+	start := time.Now().Add(-time.Minute) // audits and restarts also take time
 	var ops []operation
 	for _, o := range generateOperations(*flagFirstSeed, *flagOpsPerEpisode) {
 		if o.MethodOrAction == doRestore || o.MethodOrAction == doOutage {
 			continue // these would discard most of the state
 		}
+		if o.MethodOrAction == doDelay {
+			continue // would take an unknown time
+		}
 		ops, start = append(ops, o), start.Add(-o.Duration)
 	}
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(start.Round(0)))
-		e := newEpisode(t, dir, *flagFirstSeed)
-		e.startNode()
-		defer e.stopAndSettle()
+		e := newEpisode(t, *flagFirstSeed)
+		e.startCluster(1)
+		defer e.stop()
 		for _, o := range ops {
 			e.operationIndex.Add(1)
 			e.execute(o)

@@ -14,12 +14,24 @@ import (
 // jsonObject is a JSON object.
 type jsonObject = map[string]any
 
-// The simulation uses two namespaces besides the default one. teamNamespace has its own agent, and
+// Random requests use two namespaces besides the default one. teamNamespace has its own agent, and
 // tempNamespace is deleted often.
 const (
 	teamNamespace = "team"
 	tempNamespace = "temp"
 )
+
+// Random requests never use these two namespaces, so the test can predict what happens in them.
+const (
+	fleetNamespace  = "fleet"  // rollouts, and an alert with a working channel
+	configNamespace = "config" // managed with apply
+)
+
+// clusterSize is the number of nodes in a random episode.
+const clusterSize = 3
+
+// opsPerFault is the average number of operations between two faults of the cluster.
+const opsPerFault = 60
 
 // opsPerAudit is the number of operations between two audits.
 const opsPerAudit = 500
@@ -44,6 +56,9 @@ type opBuilder struct {
 	// mustSucceed marks requests as required to succeed. allScenarioOps sets it.
 	mustSucceed bool
 	nameCounter int
+	faultCount  int
+	// endFaultsAt is the number of operations after which the current faults end, or zero.
+	endFaultsAt int
 }
 
 // generateOperations returns n random operations.
@@ -57,7 +72,17 @@ func generateOperations(seed uint64, n int) []operation {
 		generators = append(generators, slices.Repeat(expandWeights(family), pick(b, 1, 1, 2, 4))...)
 	}
 	b.emitSetupOps()
-	for audit, restore := opsPerAudit, b.IntN(opsPerAudit); len(b.ops) < n; {
+	b.startCheckedWork()
+	b.sleep(time.Duration(b.IntN(2000)) * time.Millisecond)
+	b.add(operation{MethodOrAction: doTerminate})
+	for audit, restore := opsPerAudit, b.IntN(min(n, opsPerAudit)); len(b.ops) < n; {
+		if b.endFaultsAt > 0 && len(b.ops) >= b.endFaultsAt {
+			b.endFaultsAt = 0
+			b.add(operation{MethodOrAction: doEndFaults})
+		}
+		if len(b.ops) >= b.faultCount*opsPerFault {
+			b.clusterFault()
+		}
 		if len(b.ops) >= audit {
 			audit += opsPerAudit
 			b.add(operation{MethodOrAction: doAudit})
@@ -118,6 +143,8 @@ func (b *opBuilder) pickName(names ...string) string {
 func (b *opBuilder) emitSetupOps() {
 	b.emitVerbatim(func(builder *opBuilder) {
 		builder.put("/v1/namespaces/"+teamNamespace, nil)
+		builder.put("/v1/namespaces/"+configNamespace, nil)
+		builder.setUpFleet()
 		builder.startAgents()
 		for i := range slices.Backward(workflowNames) {
 			builder.put("/v1/workflows/"+workflowNames[i], builder.workflowWithMarkerStep(workflowNames[i], jsonObject{"job": "work"}))
@@ -125,6 +152,25 @@ func (b *opBuilder) emitSetupOps() {
 		builder.sleep(time.Second)
 		builder.add(operation{MethodOrAction: doAudit})
 	})
+}
+
+func (b *opBuilder) setUpFleet() {
+	b.put("/v1/namespaces/"+fleetNamespace, nil)
+	b.put("/v1/namespaces/"+fleetNamespace+"/retention", jsonObject{"completed": "365d", "failed": "365d", "cancelled": "365d"})
+	b.namespace = fleetNamespace
+	b.put("/v1/types/exec", jsonObject{"schema": jsonObject{}}) // the fleet has its own handler with this name
+	b.put("/v1/channels/receiver", jsonObject{"type": "webhook", "url": "@webhook:0"})
+	b.put("/v1/alerts/sensors", jsonObject{"channel": "receiver", "custom_events": []string{watchedEvent}, "group_wait": "1s", "interval": "1s", "resolve_after": "5s"})
+	b.namespace = ""
+}
+
+// startCheckedWork gives the checks of fleetNamespace and configNamespace something to check.
+func (b *opBuilder) startCheckedWork() {
+	b.startRollout(jsonObject{"batch": []string{"2"}, "delay": "1s", "tolerate": "1"}, fleetAgents[0])
+	b.startRollout(jsonObject{"batch": []string{"1"}, "on_budget_exceeded": "rollback"}, fleetAgents[1])
+	b.startRollout(jsonObject{"batch": []string{"1"}, "approval": true})
+	b.tripSensor()
+	b.applyConfig()
 }
 
 // emitVerbatim emits the operations of f exactly as written, in the default namespace.
@@ -171,11 +217,12 @@ func (b *opBuilder) emitRequestWithMutations(method, path string, body any) {
 	if body != nil && b.chance(10) {
 		body = b.injectEdgeValue(body)
 	}
-	o.Body, o.Async = encodeJSON(body), b.chance(25)
+	o.Body, o.Async, o.Node = encodeJSON(body), b.chance(25), b.IntN(clusterSize)
 	if method != http.MethodGet && b.chance(10) {
 		o.RequestID = b.uniqueName("request-")
 		if b.chance(40) {
 			b.add(o)
+			o.Node = b.IntN(clusterSize)
 		}
 	}
 	b.add(o)

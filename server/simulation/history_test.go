@@ -37,7 +37,7 @@ func (c outcomeCounts) addEvents(events []model.Event) {
 }
 
 // outcomesInHistory returns the counts that the history holds for all namespaces.
-func (l *fakeRaftLog) outcomesInHistory(m *fsm.Machine) outcomeCounts {
+func (l *recordedLog) outcomesInHistory(m *fsm.Machine) outcomeCounts {
 	counts, now := outcomeCounts{}, job.TimeOf(time.Now())
 	for _, ns := range m.Namespaces() {
 		q := &query.HistoryQuery{GroupBy: "type", Limit: 500, Now: now, TimeRange: query.TimeRange{Since: now.Add(-60 * job.Day), Until: now.Add(job.Day)}}
@@ -60,19 +60,10 @@ func (l *fakeRaftLog) outcomesInHistory(m *fsm.Machine) outcomeCounts {
 	return counts
 }
 
-// resetOutcomesAfterRestore starts counting from the stored history if the log is empty or ends with
-// a restore. The caller must hold l.mu.
-func (l *fakeRaftLog) resetOutcomesAfterRestore(m *fsm.Machine) {
-	if n := len(l.records); n == 0 || l.records[n-1].SnapshotPath != "" {
-		l.outcomes = l.outcomesInHistory(m)
-	}
-}
-
 // checkHistory compares the flushed history with the events of all committed entries.
-func (l *fakeRaftLog) checkHistory(m *fsm.Machine) {
+func (l *recordedLog) checkHistory(m *fsm.Machine) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.resetOutcomesAfterRestore(m)
 	if got := l.outcomesInHistory(m); !maps.Equal(got, l.outcomes) {
 		l.failTest("the history counts\n%v, but the events were\n%v", got, l.outcomes)
 	}

@@ -5,24 +5,17 @@ import (
 	"flag"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"os"
-	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workload"
-	"github.com/orrery-io/orrery/server"
-	"github.com/orrery-io/orrery/server/internal/seam"
 )
 
 // The tests in this file measure the whole process, so they must not run in parallel with others.
@@ -142,15 +135,9 @@ func (w *historyWriter) addEveryKind(n int) (expiringArtifact string) {
 }
 
 // idle runs the node without jobs, but with an alert and a metrics scrape every 15 seconds.
-func idle(t *testing.T, api http.Handler, d time.Duration) {
-	t.Helper()
+func (e *episode) idle(d time.Duration) {
 	send := func(method, path, body string) {
-		w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), method, nodeURL+path, strings.NewReader(body))
-		r.RemoteAddr = "127.0.0.1:1"
-		r.Header.Set("Content-Type", "application/json")
-		if api.ServeHTTP(w, r); w.Code/100 != 2 {
-			t.Errorf("%s %s returned %d: %s", method, path, w.Code, w.Body)
-		}
+		e.send(operation{MethodOrAction: method, Path: path, Body: body, MustSucceed: true})
 	}
 	send(http.MethodPut, "/v1/channels/pager", `{"type": "webhook", "url": "http://127.0.0.1:9/"}`)
 	send(http.MethodPut, "/v1/alerts/all", `{"channel": "pager", "min_severity": "info"}`)
@@ -165,28 +152,19 @@ func idle(t *testing.T, api http.Handler, d time.Duration) {
 // caches, so even a task that reads the history only once makes it fail.
 func TestIdleReadsDoNotGrowWithHistory(t *testing.T) {
 	measure := func(n int) (read int64) {
-		dir := t.TempDir()
 		synctest.Test(t, func(t *testing.T) {
-			e := newEpisode(t, dir, 2)
-			e.startNode()
-			defer e.stopAndSettle()
+			e := newEpisode(t, 2)
+			e.log = nil
+			e.startCluster(1)
+			defer e.stop()
 			var artifact string
-			written, node := make(chan struct{}), e.currentNode.Load()
-			node.consensus.betweenTermsFuncCh <- func(nextTerm func()) { // no leader service interferes
-				defer close(written)
-				log := fsmtest.Sequencer{LastIndex: e.raftLog.lastIndex, Term: e.raftLog.currentTerm}
-				artifact = newHistoryWriter(t, func(_ context.Context, items ...command.Item) ([]command.Result, error) {
-					return log.Apply(t, node.machine, nil, items)
-				}).addEveryKind(n)
-				e.raftLog.lastIndex = log.LastIndex
-				nextTerm()
-			}
-			<-written
+			e.whileSuspended(func() { artifact = e.newHistoryWriter().addEveryKind(n) })
 			time.Sleep(5 * time.Second)
 			e.execute(operation{MethodOrAction: doRestart})
-			node, read = e.currentNode.Load(), -bytesRead(t)
-			e.execute(operation{MethodOrAction: doFailover})
-			idle(t, node.apiHandler, 75*time.Second)
+			node := e.leader()
+			read = -bytesRead(t)
+			e.execute(operation{MethodOrAction: doSuspend})
+			e.idle(75 * time.Second)
 			read += bytesRead(t)
 			if q, err := node.machine.Queue("short"); err != nil || q.CountsByState[job.Completed] != int64(n)*3/2 {
 				t.Errorf("job counts = %v, %v; want only the expired job deleted", q.CountsByState, err)
@@ -198,100 +176,63 @@ func TestIdleReadsDoNotGrowWithHistory(t *testing.T) {
 		return read
 	}
 	bytesRead(t) // skips the test if reads are not counted
-	small, large := measure(400), measure(4000)
+	small, large := measure(testSize(40, 400, 400)), measure(testSize(400, 4000, 4000))
 	t.Logf("read %d bytes with a small history and %d bytes with ten times as much", small, large)
 	if large > small+768<<10 { // B-trees are deeper, and each connection has its own cache
 		t.Error("reads grow with the history")
 	}
 }
 
-func newHistoryWriter(t *testing.T, propose func(context.Context, ...command.Item) ([]command.Result, error)) *historyWriter {
-	t.Helper()
-	return &historyWriter{content: workload.New(1), apply: func(c ...command.Command) []command.Result { return fsmtest.MustPropose(t, propose, c...) }}
-}
-
-// TestIdleReadsOfLargeNode runs a node with real Raft in real time. It then expires all jobs and
-// reports how fast they are deleted.
-func TestIdleReadsOfLargeNode(t *testing.T) {
-	testenv.RequireLong(t, "idles for minutes")
-	const jobsPerEntry = 500
-	dir := t.TempDir()
-	var raftNode *cluster.Node
-	var machine *fsm.Machine
-	leading := make(chan struct{}, 1)
-	start := func(lead bool) (api http.Handler, stop func()) {
-		srv, api, err := server.NewSimulated(server.Config{Data: dir, HTTP: "127.0.0.1:0", BackupEvery: -1}, seam.Overrides{NewNode: func(cfg cluster.Config) seam.Node {
-			if !lead {
-				cfg.PrepareEntry, cfg.OnLeadership = nil, func(ctx context.Context, _ uint64) error {
-					leading <- struct{}{}
-					<-ctx.Done()
-					return nil
-				}
-			}
-			var err error
-			if raftNode, err = cluster.New(cfg); err != nil {
-				t.Fatal(err)
-			}
-			machine = cfg.Machine.(*fsm.Machine)
-			return raftNode
-		}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		ctx, cancel := context.WithCancel(t.Context())
-		var running sync.WaitGroup
-		running.Go(func() {
-			if err := srv.Run(ctx); err != nil {
-				t.Error(err)
-			}
-		})
-		t.Cleanup(running.Wait)
-		if lead {
-			<-srv.Ready()
-		}
-		return api, func() { cancel(); running.Wait() }
-	}
-	w := newHistoryWriter(t, func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+func (e *episode) newHistoryWriter() *historyWriter {
+	propose := func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 		for ; ; time.Sleep(10 * time.Millisecond) {
-			if results, err := raftNode.Propose(ctx, items...); job.KindOf(err) != job.Overloaded {
+			if results, err := e.leader().raft.Propose(ctx, items...); job.KindOf(err) != job.Overloaded {
 				return results, err
 			}
 		}
-	})
-	_, stop := start(false)
-	<-leading
-	w.apply(&command.SetRetention{Queue: "short", Retention: &job.Retention{Completed: job.Second}})
-	for range *flagIdleJobs / jobsPerEntry {
-		w.addJobs(jobsPerEntry, completion, func(i int, s *model.Spec) {
-			if i%2 == 0 {
-				s.Queue, s.IdempotencyKey = "short", w.content.Key()
+	}
+	return &historyWriter{content: workload.New(1), apply: func(c ...command.Command) []command.Result { return fsmtest.MustPropose(e.t, propose, c...) }}
+}
+
+// TestIdleReadsOfLargeNode measures a node with a large history. It then expires all jobs and waits
+// until they are deleted.
+func TestIdleReadsOfLargeNode(t *testing.T) {
+	testenv.RequireLong(t, "stores a large history")
+	const jobsPerEntry = 500
+	synctest.Test(t, func(t *testing.T) {
+		e := newEpisode(t, 2)
+		e.log = nil
+		e.startCluster(1)
+		defer e.stop()
+		w := e.newHistoryWriter()
+		e.whileSuspended(func() {
+			w.apply(&command.SetRetention{Queue: "short", Retention: &job.Retention{Completed: job.Second}})
+			for range *flagIdleJobs / jobsPerEntry {
+				w.addJobs(jobsPerEntry, completion, func(i int, s *model.Spec) {
+					if i%2 == 0 {
+						s.Queue, s.IdempotencyKey = "short", w.content.Key()
+					}
+				})
 			}
 		})
-	}
-	stop()
-	api, _ := start(true)
-	time.Sleep(30 * time.Second) // excludes the work of starting, but not the first sweep
-	before, since := bytesRead(t), time.Now()
-	idle(t, api, *flagIdleTime)
-	perMinute := float64(bytesRead(t)-before) / time.Since(since).Minutes()
-	t.Logf("%d finished jobs with logs: read %.0f bytes a minute", *flagIdleJobs, perMinute)
-	if perMinute >= 1e6 {
-		t.Error("want less than 1 MB a minute")
-	}
+		e.execute(operation{MethodOrAction: doRestart})
+		time.Sleep(30 * time.Second) // excludes the work of starting, but not the first sweep
+		before, since := bytesRead(t), time.Now()
+		e.idle(*flagIdleTime)
+		perMinute := float64(bytesRead(t)-before) / time.Since(since).Minutes()
+		t.Logf("%d finished jobs with logs: read %.0f bytes a minute", *flagIdleJobs, perMinute)
+		if perMinute >= 1e6 {
+			t.Error("want less than 1 MB a minute")
+		}
 
-	w.apply(&command.SetSettings{Set: []model.SettingValue{{Name: "retention_completed", Value: int64(job.Minute)}, {Name: "idempotency_key_lifetime", Value: int64(job.Minute)}}})
-	stored := func() (n int64) {
-		for _, q := range machine.Queues() {
-			n += q.CountsByState[job.Completed]
-		}
-		return n
-	}
-	total := stored()
-	for n := total; n > 0; n = stored() {
-		if n == total {
-			since = time.Now()
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	t.Logf("deleted %d jobs at %.0f jobs/s", total, float64(total)/time.Since(since).Seconds())
+		w.apply(&command.SetSettings{Set: []model.SettingValue{{Name: "retention_completed", Value: int64(job.Minute)}, {Name: "idempotency_key_lifetime", Value: int64(job.Minute)}}})
+		e.cluster.Eventually("the jobs to be deleted", func() error {
+			for _, q := range e.leader().machine.Queues() {
+				if n := q.CountsByState[job.Completed]; n > 0 {
+					return fmt.Errorf("%d remain", n)
+				}
+			}
+			return nil
+		})
+	})
 }

@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -50,8 +49,8 @@ func (e *episode) checkLiveness() {
 // waitUntilSettled returns the final view of each namespace, or nil if the test has failed.
 func (e *episode) waitUntilSettled(problem string, outstanding func(*unfinishedWorkView) []string) []*unfinishedWorkView {
 	deadline := time.Now().Add(settleTimeout)
-	for pause := 15 * time.Second; e.failureCount.Load() == 0; pause += pause / 2 {
-		for _, name := range agentNames {
+	for pause := 15 * time.Second; e.failureCount.Load() == 0; pause += pause / 4 {
+		for _, name := range allAgentNames {
 			e.startAgent(name)
 		}
 		time.Sleep(pause)
@@ -95,8 +94,8 @@ type agentSummary struct {
 }
 
 func (e *episode) loadUnfinishedWorkView(namespace string) *unfinishedWorkView {
-	synctest.Wait()
-	const query = "?consistency=linearizable&limit=500&state="
+	e.freeze()
+	const query = "?limit=500&state="
 	v := &unfinishedWorkView{episode: e, namespace: namespace, now: job.TimeOf(time.Now()), agentsBySelector: map[string][]agentSummary{}}
 	v.unfinishedJobs = listAll[*model.Job](e, namespace, "/v1/jobs"+query+"scheduled,pending,dispatched,running", "jobs")
 	v.unfinishedBatches = listAll[*model.Batch](e, namespace, "/v1/batches"+query+"open,running,cancelling", "batches")
@@ -124,7 +123,7 @@ func (e *episode) loadUnfinishedWorkView(namespace string) *unfinishedWorkView {
 // miss a run that outlived its parent.
 func (e *episode) loadRuns(match func(*model.Run) bool) (matching []*model.Run) {
 	for after := job.ID(0); ; {
-		runs, err := e.currentNode.Load().machine.Query().AllRuns(e.t.Context(), after, 500)
+		runs, err := e.leader().machine.Query().AllRuns(e.t.Context(), after, 500)
 		if err != nil {
 			e.failf("list all runs: %v", err)
 		}
@@ -244,7 +243,7 @@ func (v *unfinishedWorkView) jobWaitCauses(j *model.Job) (causes []string) {
 		return []string{j.ReadyAt.String()}
 	}
 	for _, id := range j.WaitingFor {
-		dependency, err := v.currentNode.Load().machine.Job(v.t.Context(), id)
+		dependency, err := v.leader().machine.Job(v.t.Context(), id)
 		if err != nil {
 			continue
 		}
@@ -272,7 +271,7 @@ func (v *unfinishedWorkView) pendingJobWaitCauses(j *model.Job) (causes []string
 	}
 	for _, r := range j.Rate {
 		pausablePaths = append(pausablePaths, "/v1/limits/"+url.PathEscape(r.Key))
-		if v.currentNode.Load().machine.RateLimiter(model.KeyOf(j.Namespace, r.Key)).NextStartMicros > time.Now().Add(time.Minute).UnixMicro() {
+		if v.leader().machine.RateLimiter(model.KeyOf(j.Namespace, r.Key)).NextStartMicros > time.Now().Add(time.Minute).UnixMicro() {
 			causes = append(causes, r.Key)
 		}
 	}

@@ -1,33 +1,26 @@
 package simulation
 
 import (
+	"bytes"
+	"cmp"
 	"context"
-	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"hash/maphash"
 	"math"
-	"math/rand/v2"
 	"path/filepath"
+	"reflect"
 	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
-	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/cluster/proposer"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/schema"
-	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/server/internal/seam"
 )
 
 // logRecord is a committed log entry or a restore.
@@ -38,8 +31,8 @@ type logRecord struct {
 	// SnapshotPath is the path of the leader's database just after a restore. Followers install it.
 	SnapshotPath string `json:"snapshot,omitempty"`
 
-	applyOutcome           // the entry's outcome on the leader
-	leaderStateHash []byte // hash of all the leader's rows; set only if the entry is a verification
+	applyOutcome        // the entry's outcome on the first node that applied it
+	stateHash    string // the hash on which all nodes agreed; set only if the entry is a verification
 }
 
 // applyOutcome is the effect of an entry. It must be the same on every node.
@@ -91,15 +84,52 @@ func applyLogRecord(m *fsm.Machine, r *logRecord) (out applyOutcome, err error) 
 	return applyOutcome{results[0], digest.Sum64()}, nil
 }
 
-// fakeRaftLog replaces the Raft log. It outlives restarts of the server.
-type fakeRaftLog struct {
-	dir      string
-	failTest func(format string, args ...any)
+// commitLatency is the virtual time that a node takes to apply entries. Proposals that arrive in the
+// meantime share the next entry, and a fault can strike while an entry is in flight.
+const commitLatency = time.Millisecond
 
-	mu                     sync.Mutex
-	rand                   *rand.Rand
-	lastIndex, currentTerm uint64
-	records                []*logRecord
+// recordingMachine is a node's state machine. It reports every entry and restore to the log.
+type recordingMachine struct {
+	*fsm.Machine
+	log *recordedLog
+}
+
+func (m recordingMachine) Apply(entries []fsm.Entry) (results [][]command.Result, err error) {
+	time.Sleep(commitLatency)
+	results = make([][]command.Result, len(entries))
+	for i, entry := range entries {
+		if applied, _ := m.AppliedPosition(); entry.Index <= applied {
+			continue
+		}
+		r := &logRecord{Index: entry.Index, Term: entry.Term, Data: slices.Clone(entry.Data)}
+		r.applyOutcome, err = applyLogRecord(m.Machine, r)
+		m.log.observe(m.Machine, r)
+		if err != nil {
+			m.log.failTest("apply entry %d: %v", r.Index, err)
+			return nil, err
+		}
+		results[i] = slices.Clone(r.results)
+	}
+	return results, nil
+}
+
+func (m recordingMachine) InstallSnapshot(ctx context.Context, path string, at fsm.SnapshotMarker) (fsm.SnapshotMarker, error) {
+	isBackup, _ := database.IsBackup(ctx, path) // InstallSnapshot reports an unreadable file
+	marker, err := m.Machine.InstallSnapshot(ctx, path, at)
+	if err == nil && isBackup {
+		err = m.log.observeRestore(ctx, m.Machine, marker)
+	}
+	return marker, err
+}
+
+// recordedLog holds every committed entry. Unlike the nodes' Raft logs, it is never compacted.
+type recordedLog struct {
+	dir           string
+	failTest      func(format string, args ...any)
+	watchedEvents atomic.Int64
+
+	mu      sync.Mutex
+	records []*logRecord
 	// highestIssuedID is the highest ID ever issued, and highestRevisionByJob holds the highest
 	// revision that each job has ever had. A restore does not reset these fields, so the test can
 	// detect a reused ID or revision.
@@ -109,40 +139,46 @@ type fakeRaftLog struct {
 	outcomes             outcomeCounts
 }
 
-// commitLatency is the virtual time that committing an entry takes. Proposals that arrive in the
-// meantime share the next entry, and a leader change can interrupt an entry in flight.
-const commitLatency = time.Millisecond
+// findRecord returns the position of the first record with at least the given log index.
+func findRecord(records []*logRecord, index uint64) int {
+	i, _ := slices.BinarySearchFunc(records, index, func(r *logRecord, index uint64) int { return cmp.Compare(r.Index, index) })
+	return i
+}
 
-// commit applies an entry to the leader's state machine and records it.
-func (l *fakeRaftLog) commit(m cluster.Machine, data []byte) (results []command.Result, err error) {
+// observe records and checks an entry that m has just applied. If a node has applied that index
+// before, the entry and its outcome must be the same.
+func (l *recordedLog) observe(m *fsm.Machine, r *logRecord) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.resetOutcomesAfterRestore(m.(*fsm.Machine))
-	l.lastIndex++
-	r := &logRecord{Index: l.lastIndex, Term: l.currentTerm, Data: data}
-	l.records = append(l.records, r)
-	if r.applyOutcome, err = applyLogRecord(m.(*fsm.Machine), r); err != nil {
-		l.failTest("apply entry %d on the leader: %v", r.Index, err)
-		return nil, err
+	if i := findRecord(l.records, r.Index); i < len(l.records) {
+		if first := l.records[i]; !bytes.Equal(r.Data, first.Data) || !reflect.DeepEqual(r.applyOutcome, first.applyOutcome) {
+			l.failTest("entry %d was first applied as\n%s%+v\nand then as\n%s%+v", r.Index, describeRecord(first), first.applyOutcome, describeRecord(r), r.applyOutcome)
+		}
+		return
 	}
-	events, err := m.(*fsm.Machine).Feed().Subscribe(job.EventID{Index: r.Index - 1, N: math.MaxUint32}).Poll(context.Background())
+	l.records = append(l.records, r)
+	events, err := m.Feed().Subscribe(job.EventID{Index: r.Index - 1, N: math.MaxUint32}).Poll(context.Background())
 	if err != nil {
 		l.failTest("read the events of entry %d: %v", r.Index, err)
 	}
+	for _, e := range events {
+		if e.Type == watchedEvent {
+			l.watchedEvents.Add(1)
+		}
+	}
 	l.outcomes.addEvents(events)
-	l.checkNoIDOrRevisionReuse(m.(*fsm.Machine), r.Index, events)
-	if err := l.terminations.checkEntry(m.(*fsm.Machine), events); err != nil {
+	l.checkNoIDOrRevisionReuse(m, r.Index, events)
+	if err := l.terminations.checkEntry(m, events); err != nil {
 		l.failTest("entry %d: %v", r.Index, err)
 	}
 	if *flagTraceOps {
 		fmt.Printf("    entry %d: %s\n", r.Index, describeRecord(r))
 	}
-	return slices.Clone(r.results), nil
 }
 
 // checkNoIDOrRevisionReuse checks that the log entry at the given index does not reuse a job ID or
 // a job revision. A number counts as used even if a restore has discarded the entry that issued it.
-func (l *fakeRaftLog) checkNoIDOrRevisionReuse(m *fsm.Machine, index uint64, events []model.Event) {
+func (l *recordedLog) checkNoIDOrRevisionReuse(m *fsm.Machine, index uint64, events []model.Event) {
 	seen := map[job.ID]uint64{}
 	for _, e := range events {
 		if e.Type == job.JobSubmitted && e.Job <= l.highestIssuedID {
@@ -163,270 +199,33 @@ func (l *fakeRaftLog) checkNoIDOrRevisionReuse(m *fsm.Machine, index uint64, eve
 	l.highestIssuedID = max(l.highestIssuedID, m.LastID())
 }
 
-// restore installs a backup, and records the snapshot that the leader would send to its followers.
-func (l *fakeRaftLog) restore(ctx context.Context, m cluster.Machine, path string, info backupfile.Info) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	base, err := fsm.NextCounterBase(max(l.lastIndex, info.AppliedIndex, uint64(max(info.LastID, m.LastID()))), time.Now())
-	if err != nil {
+// observeRestore records the snapshot that the leader sends to its followers after a restore.
+func (l *recordedLog) observeRestore(ctx context.Context, m *fsm.Machine, at fsm.SnapshotMarker) error {
+	path := filepath.Join(l.dir, fmt.Sprintf("snapshot-%d.db", at.Index))
+	if _, err := m.CopyDatabaseTo(ctx, path); err != nil {
 		return err
 	}
-	l.lastIndex = base
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.records = append(l.records, &logRecord{Index: at.Index, Term: at.Term, SnapshotPath: path})
+	l.outcomes = l.outcomesInHistory(m)
 	l.terminations.noteRestore()
-	if _, err := m.InstallSnapshot(ctx, path, fsm.SnapshotMarker{Index: l.lastIndex, Term: l.currentTerm}); err != nil {
-		return err
-	}
-	r := &logRecord{Index: l.lastIndex, Term: l.currentTerm, SnapshotPath: filepath.Join(l.dir, fmt.Sprintf("snapshot-%d.db", l.lastIndex))}
-	if _, err := m.CopyDatabaseTo(ctx, r.SnapshotPath); err != nil {
-		return err
-	}
-	l.records = append(l.records, r)
 	return nil
 }
 
-func (l *fakeRaftLog) setLeaderStateHash(index uint64, hash []byte) {
+func (l *recordedLog) setStateHash(index uint64, hash string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, r := range slices.Backward(l.records) {
-		if r.Index == index {
-			r.leaderStateHash = hash
-			return
-		}
-	}
+	l.records[findRecord(l.records, index)].stateHash = hash
 }
 
-func (l *fakeRaftLog) nextTerm() uint64 {
+func (l *recordedLog) lastIndex() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.currentTerm++
-	return l.currentTerm
+	return l.records[len(l.records)-1].Index
 }
 
-func (l *fakeRaftLog) coinFlip() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.rand.IntN(2) == 0
-}
-
-// fakeConsensus replaces *cluster.Node with a fakeRaftLog. It uses the real proposer, so entries are
-// batched and prepared as in production.
-type fakeConsensus struct {
-	seam.Node // always nil, because the simulation never calls the membership methods
-
-	nodeConfig     cluster.Config
-	log            *fakeRaftLog
-	proposer       *proposer.Proposer
-	onLeaderChange func(id string)
-	startupChecked chan struct{}
-	// betweenTermsFuncCh carries functions for Run to call between two terms, after Run has stopped
-	// the leader's services. Each function receives a callback that advances to a new term.
-	betweenTermsFuncCh chan func(next func())
-	leadingTerm        atomic.Uint64 // zero while there is no leader
-	// inflightEntryLost is set when an entry is lost before it is committed. The later entries of
-	// the same term are then lost too.
-	inflightEntryLost atomic.Bool
-}
-
-func newFakeConsensus(cfg cluster.Config, log *fakeRaftLog) *fakeConsensus {
-	c := &fakeConsensus{nodeConfig: cfg, log: log, startupChecked: make(chan struct{}), betweenTermsFuncCh: make(chan func(func()))}
-	c.proposer = proposer.New(proposer.Config{
-		Version: cfg.Version, PrepareEntry: cfg.PrepareEntry,
-		ApplyToRaft:     func(data []byte) raft.ApplyFuture { return &commitFuture{consensus: c, data: data} },
-		OnCommit:        func() {},
-		Fail:            func(err error) { log.failTest("proposer: %v", err) },
-		FitItemsInEntry: func(items []command.Item, _ int) (int, int) { return len(items), 0 },
-		MaxEntryItems:   4000, MaxEntryBytes: 1 << 20, MaxEntryTouchedRowBytes: 32 << 20,
-		MaxQueuedItems: 1 << 16, MaxQueuedBytes: 64 << 20,
-	})
-	return c
-}
-
-// commitFuture is a future that commits its entry only when the proposer waits for the result. The
-// proposer waits in log order, so entries are committed in that order.
-type commitFuture struct {
-	consensus *fakeConsensus
-	data      []byte
-	results   []command.Result
-}
-
-func (f *commitFuture) Index() uint64 { return 0 }
-func (f *commitFuture) Response() any { return f.results }
-
-func (f *commitFuture) Error() (err error) {
-	c := f.consensus
-	time.Sleep(commitLatency)
-	deposed := c.leadingTerm.Load() == 0
-	if deposed && (c.inflightEntryLost.Load() || c.log.coinFlip()) {
-		c.inflightEntryLost.Store(true)
-		return raft.ErrLeadershipLost
-	}
-	f.results, err = c.log.commit(c.nodeConfig.Machine, f.data)
-	if deposed {
-		return raft.ErrLeadershipLost // the entry was committed, but the deposed leader sees only an error
-	}
-	return err
-}
-
-// Run acts as the leader for one term after another, until ctx ends.
-func (c *fakeConsensus) Run(ctx context.Context) error {
-	var proposing sync.WaitGroup
-	proposing.Go(c.proposer.Run)
-	defer proposing.Wait()
-	defer c.proposer.Shutdown(job.ErrClosed)
-	close(c.startupChecked)
-	term := c.log.nextTerm()
-	if err := c.bootstrap(); err != nil {
-		return err
-	}
-	for {
-		end := c.startLeading(ctx, term)
-		select {
-		case <-ctx.Done():
-			end()
-			return nil
-		case f := <-c.betweenTermsFuncCh:
-			end()
-			f(func() { term = c.log.nextTerm() })
-		}
-	}
-}
-
-func (c *fakeConsensus) bootstrap() error {
-	if c.nodeConfig.Machine.ClusterID() != "" {
-		return nil
-	}
-	e := command.Entry{LeaderTime: job.TimeOf(time.Now()), WriterVersion: c.nodeConfig.Version, Items: []command.Item{
-		{Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion}}, {Command: &command.InitCluster{ClusterID: "simulation"}},
-	}}
-	data, err := e.Append(nil)
-	if err == nil {
-		_, err = c.log.commit(c.nodeConfig.Machine, data)
-	}
-	return err
-}
-
-// startLeading starts the leader's services, and returns a function that stops them.
-func (c *fakeConsensus) startLeading(ctx context.Context, term uint64) (end func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	c.inflightEntryLost.Store(false)
-	c.leadingTerm.Store(term)
-	c.proposer.StartAccepting()
-	c.onLeaderChange(c.nodeConfig.ID)
-	var leading sync.WaitGroup
-	leading.Go(func() {
-		if err := c.nodeConfig.OnLeadership(ctx, term); err != nil && ctx.Err() == nil {
-			c.log.failTest("lead term %d: %v", term, err)
-		}
-	})
-	return func() {
-		cancel(job.ErrNotLeader)
-		c.leadingTerm.Store(0)
-		c.proposer.StopAccepting(job.ErrNotLeader)
-		leading.Wait()
-		c.proposer.Drain(context.WithoutCancel(ctx))
-	}
-}
-
-// failover ends the term and starts the next one after an election of the given length.
-func (c *fakeConsensus) failover(election time.Duration) {
-	done := make(chan struct{})
-	c.betweenTermsFuncCh <- func(nextTerm func()) {
-		defer close(done)
-		c.onLeaderChange("")
-		time.Sleep(election)
-		nextTerm()
-	}
-	<-done
-}
-
-// Restore mimics cluster.Node.Restore: it checks the file, and installs it while the leader's
-// services are stopped. The services then restart in the same term.
-func (c *fakeConsensus) Restore(ctx context.Context, path string, opts cluster.RestoreOptions) (anomalies int, err error) {
-	copyPath := filepath.Join(c.log.dir, "restoring.db")
-	if err := copyFile(path, copyPath); err != nil {
-		return 0, err
-	}
-	info, err := backupfile.Verify(ctx, copyPath)
-	if err == nil && opts.PauseSchedules {
-		_, err = backupfile.PauseSchedules(ctx, copyPath, "restored from a backup")
-	}
-	if err != nil {
-		return 0, err
-	}
-	done := make(chan error)
-	c.betweenTermsFuncCh <- func(func()) { done <- c.log.restore(ctx, c.nodeConfig.Machine, copyPath, info) }
-	return 0, <-done
-}
-
-func (c *fakeConsensus) Backup(ctx context.Context, path string) (backupfile.Info, error) {
-	return c.nodeConfig.Machine.Backup(ctx, path, time.Now(), c.nodeConfig.Version)
-}
-
-// Verify records the hash of the leader's rows, which the replicas must reproduce.
-func (c *fakeConsensus) Verify(ctx context.Context) (api.Verification, error) {
-	results, err := c.Propose(ctx, command.Item{Command: &command.VerifyState{}})
-	if err != nil {
-		return api.Verification{}, err
-	}
-	index := results[0].Index
-	hash, err := c.nodeConfig.Machine.WaitForStateHash(ctx, index)
-	if err = errors.Join(results[0].Error(), err); err != nil {
-		return api.Verification{}, err
-	}
-	if found := c.nodeConfig.Machine.Anomalies(index); found.Count > 0 {
-		c.log.failTest("verification found anomalies: %+v", found)
-	}
-	c.log.setLeaderStateHash(index, hash)
-	return api.Verification{Index: index, Equal: true, Hashes: map[string]string{c.nodeConfig.ID: hex.EncodeToString(hash)}}, nil
-}
-
-func (c *fakeConsensus) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-	return c.proposer.Propose(ctx, items)
-}
-
-func (c *fakeConsensus) ReadIndex(context.Context) (uint64, error) {
-	if !c.IsLeader() {
-		return 0, job.ErrNotLeader
-	}
-	index, _ := c.nodeConfig.Machine.AppliedPosition()
-	return index, nil
-}
-
-func (c *fakeConsensus) ConfirmLeadership(_ context.Context, term uint64) error {
-	if c.leadingTerm.Load() != term {
-		return job.ErrNotLeader
-	}
-	return nil
-}
-
-func (c *fakeConsensus) Status() cluster.Status {
-	st := cluster.Status{ID: c.nodeConfig.ID, ClusterID: c.nodeConfig.Machine.ClusterID(), State: "candidate", Leader: c.Leader(), Term: c.leadingTerm.Load()}
-	if st.Leader != "" {
-		st.State = "leader"
-	}
-	st.AppliedIndex, _ = c.nodeConfig.Machine.AppliedPosition()
-	st.CommitIndex = st.AppliedIndex
-	return st
-}
-
-func (c *fakeConsensus) Leader() string {
-	if c.IsLeader() {
-		return c.nodeConfig.ID
-	}
-	return ""
-}
-
-func (c *fakeConsensus) IsLeader() bool                                { return c.leadingTerm.Load() != 0 }
-func (c *fakeConsensus) OnLeaderChange(f func(id string))              { c.onLeaderChange = f }
-func (c *fakeConsensus) StartupChecked() <-chan struct{}               { return c.startupChecked }
-func (c *fakeConsensus) Members(context.Context) ([]api.Member, error) { return nil, nil }
-func (c *fakeConsensus) ReportCorruption(err error) {
-	c.log.failTest("the database is damaged: %v", err)
-}
-func (c *fakeConsensus) DiskLevel() disk.SpaceLevel { return c.nodeConfig.DiskLevel() }
-func (c *fakeConsensus) Close()                     {}
-
-// describeRecord summarizes the commands of an entry and their results on the leader.
+// describeRecord summarizes the commands of an entry and their results.
 func describeRecord(r *logRecord) string {
 	e, err := command.Decode(r.Data)
 	if err != nil {

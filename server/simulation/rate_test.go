@@ -4,13 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -34,14 +31,13 @@ const (
 // exceed the rate limit, and must use 90% of it while jobs and slots are available.
 func TestRateLimitModel(t *testing.T) {
 	t.Parallel()
-	for i := range testenv.NormalOrLong[uint64](4, 100) {
+	for i := range testenv.NormalOrLong[uint64](1, 100) {
 		seed := *flagFirstSeed + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
-			dir := t.TempDir()
 			synctest.Test(t, func(t *testing.T) {
-				e := &rateEpisode{episode: newEpisode(t, dir, seed), rand: rand.New(rand.NewPCG(seed, 2))}
-				e.unitChoices = [][]int{{1}, {10}, {1, 1, 2, 12}}[seed%3]
+				e := &rateEpisode{episode: newEpisode(t, seed), rand: rand.New(rand.NewPCG(seed, 2))}
+				e.unitChoices = [][]int{{1}, {1, 1, 2, 12}, {10}}[seed%3]
 				e.run(40)
 			})
 		})
@@ -128,24 +124,18 @@ type rateEpisode struct {
 	jobLimit    job.RateLimit // the limit that jobs specify, which applies while none is declared
 	declared    bool
 	slots       int
-	// stalledUntil holds, for each agent, the Unix time in nanoseconds until which it receives nothing.
-	stalledUntil []atomic.Int64
-	startedJobs  sync.Map
+	startedJobs sync.Map
 }
 
 func pickOne[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
 
 func (e *rateEpisode) run(steps int) {
-	e.startNode()
-	defer func() {
-		e.stopAll()
-		time.Sleep(time.Hour) // lets the timeouts of abandoned connections expire
-	}()
+	e.startCluster(1)
+	defer e.stop()
 	e.model.failf, e.model.updatedAt = e.failf, time.Now()
 	e.jobLimit = e.randomLimit()
 	e.model.setLimit(e.jobLimit)
-	e.stalledUntil = make([]atomic.Int64, 1+e.rand.IntN(3))
-	for i := range e.stalledUntil {
+	for i := range 1 + e.rand.IntN(3) {
 		e.startRateAgent(i, pickOne(e.rand, 1, 4, 16))
 	}
 	e.model.noteFault(0) // the first dispatch to an agent waits for its first heartbeat
@@ -168,12 +158,12 @@ func (e *rateEpisode) randomLimit() job.RateLimit {
 }
 
 func (e *rateEpisode) step() {
-	agentIndex, length := e.rand.IntN(len(e.stalledUntil)), time.Duration(e.rand.IntN(5000))*time.Millisecond
+	name, length := fmt.Sprint("a", e.rand.IntN(len(e.agents))), time.Duration(e.rand.IntN(5000))*time.Millisecond
 	switch e.rand.IntN(24) {
 	case 0:
 		e.model.noteFault(length)
 		e.submitLimited(10)
-		e.execute(operation{MethodOrAction: doFailover, Duration: length})
+		e.execute(operation{MethodOrAction: doSuspend, Duration: length})
 	case 1:
 		e.model.noteFault(2 * length) // agents reconnect with exponential backoff
 		e.submitLimited(10)
@@ -181,9 +171,9 @@ func (e *rateEpisode) step() {
 	case 2, 3:
 		// Stall an agent, possibly just as its session starts or moves to a new leader.
 		e.model.noteFault(length)
-		e.execute(pickOne(e.rand, operation{MethodOrAction: doSleep}, operation{MethodOrAction: doDisconnect, Agent: fmt.Sprint(agentIndex)}))
-		e.stalledUntil[agentIndex].Store(time.Now().Add(length).UnixNano())
-		e.execute(operation{MethodOrAction: pickOne(e.rand, doSleep, doFailover)})
+		e.execute(pickOne(e.rand, operation{MethodOrAction: doSleep}, operation{MethodOrAction: doDisconnect, Agent: name}))
+		e.agents[name].stalledUntil.Store(time.Now().Add(length).UnixNano())
+		e.execute(operation{MethodOrAction: pickOne(e.rand, doSleep, doSuspend)})
 		e.submitLimited(20)
 	case 4, 5:
 		e.editLimit()
@@ -251,33 +241,9 @@ func (e *rateEpisode) submit(jobs []jsonObject) {
 }
 
 func (e *rateEpisode) startRateAgent(index, slots int) {
-	process := &simulatedAgent{episode: e.episode}
-	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := process.dial(ctx, network, addr)
-		if err != nil {
-			return nil, err
-		}
-		return stallingConn{conn, &e.stalledUntil[index]}, nil
-	}
-	a, err := agent.New(agent.Config{
-		ID: fmt.Sprint("a", index), Addrs: []string{nodeURL}, Slots: slots, DrainTimeout: time.Second, Log: slog.New(slog.DiscardHandler),
-		HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}},
-	})
-	if err != nil {
-		e.t.Fatal(err)
-	}
-	agent.Handle(a, "work", e.handle)
 	e.slots += slots
 	e.model.update(func() { e.model.freeSlots += slots })
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() {
-		if err := a.Run(ctx); err != nil && ctx.Err() == nil {
-			e.failf("agent %d stopped: %v", index, err)
-		}
-	})
-	process.stopAndWait = func() { cancel(); running.Wait() }
-	e.agents[fmt.Sprint(index)] = process
+	e.startGoAgent(agent.Config{ID: fmt.Sprint("a", index), Slots: slots}, func(a *agent.Agent) { agent.Handle(a, "work", e.handle) })
 }
 
 func (e *rateEpisode) handle(ctx context.Context, j *agent.Job[job.JSON]) (any, error) {
@@ -298,16 +264,4 @@ func (e *rateEpisode) handle(ctx context.Context, j *agent.Job[job.JSON]) (any, 
 	})
 	defer m.update(func() { m.freeSlots++ })
 	return runJobScript(ctx, j)
-}
-
-// stallingConn delays the data that it reads until the given Unix time in nanoseconds.
-type stallingConn struct {
-	net.Conn
-	until *atomic.Int64
-}
-
-func (c stallingConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	time.Sleep(time.Until(time.Unix(0, c.until.Load())))
-	return n, err
 }

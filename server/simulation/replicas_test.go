@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"bytes"
+	"encoding/hex"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
@@ -86,7 +87,7 @@ func recomputeOutcomes(t *testing.T, log []*logRecord) {
 		entry, err := command.Decode(rec.Data)
 		r.must(err)
 		if slices.ContainsFunc(entry.Items, func(it command.Item) bool { return it.Command.Kind() == command.KindVerifyState }) {
-			rec.leaderStateHash = r.stateHashAt(rec.Index)
+			rec.stateHash = r.stateHashAt(rec.Index)
 		}
 	}
 }
@@ -109,7 +110,7 @@ func (r *replica) open() {
 
 func (r *replica) seekToApplied() {
 	applied, _ := r.machine.AppliedPosition()
-	r.nextRecordIndex, _ = slices.BinarySearchFunc(r.log, applied+1, func(rec *logRecord, index uint64) int { return int(rec.Index) - int(index) })
+	r.nextRecordIndex = findRecord(r.log, applied+1)
 }
 
 func (r *replica) close() { r.must(r.machine.Close()) }
@@ -149,7 +150,7 @@ func (r *replica) applyUntil(end int) {
 			r.t.Fatalf("entry %d produced different events or rows on the %s replica than on the leader\nentry: %s\n%s",
 				rec.Index, r.name, describeRecord(rec), r.describeRowDifferences())
 		}
-		if rec.leaderStateHash != nil && !bytes.Equal(r.stateHashAt(rec.Index), rec.leaderStateHash) {
+		if rec.stateHash != "" && r.stateHashAt(rec.Index) != rec.stateHash {
 			r.t.Fatalf("after entry %d the rows of the %s replica differ from the leader's\n%s", rec.Index, r.name, r.describeRowDifferences())
 		}
 	}
@@ -170,12 +171,12 @@ func (r *replica) apply(rec *logRecord) applyOutcome {
 	return out
 }
 
-func (r *replica) stateHashAt(index uint64) []byte {
+func (r *replica) stateHashAt(index uint64) string {
 	hash, err := r.machine.WaitForStateHash(r.t.Context(), index)
 	if err != nil {
 		r.t.Fatalf("verify the %s replica after entry %d: %v", r.name, index, err)
 	}
-	return hash
+	return hex.EncodeToString(hash)
 }
 
 // describeRowDifferences helps to diagnose a divergence. It compares r with a reference replica

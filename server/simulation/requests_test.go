@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -11,7 +12,8 @@ import (
 // of resource names, so that most edits and deletions affect a resource that is in use.
 var generatorFamilies = [][]weightedGenerator{
 	jobRequests, queueRequests, typeRequests, limitRequests, batchRequests, bulkRequests, scheduleRequests,
-	workflowRequests, agentRequests, artifactRequests, alertRequests, clusterRequests, readRequests, faultOperations, randomScenarios(),
+	workflowRequests, agentRequests, artifactRequests, alertRequests, rolloutOperations, applyOperations,
+	clusterRequests, readRequests, faultOperations, randomScenarios(),
 }
 
 // longLivedResourceFamilies holds the generators for schedules and workflows. These resources are
@@ -372,9 +374,6 @@ var faultOperations = []weightedGenerator{
 	{50, func(g *opBuilder) {
 		g.sleep(pick(g, time.Millisecond, 30*time.Millisecond, 500*time.Millisecond, 2*time.Second))
 	}},
-	{3, func(g *opBuilder) {
-		g.add(operation{MethodOrAction: doFailover, Duration: pick(g, 0, 0, time.Second, 20*time.Second)})
-	}},
 	{1, func(g *opBuilder) {
 		if g.chance(75) {
 			g.add(operation{MethodOrAction: doRestart, Duration: pick(g, 0, 3*time.Second)})
@@ -389,8 +388,36 @@ var faultOperations = []weightedGenerator{
 	{12, func(g *opBuilder) { g.add(operation{MethodOrAction: doStartAgent, Agent: g.randomAgent()}) }},
 }
 
+// faultCycle lists the faults in the order in which they occur, so that even a short episode has every kind.
+var faultCycle = []string{doCrash, doIsolate, doTransfer, doStopNode, doCut, doCrash, doIsolate}
+
+// clusterFault injects a fault that lasts for the next few operations. It may overlap with others.
+func (b *opBuilder) clusterFault() {
+	b.endFaultsAt = cmp.Or(b.endFaultsAt, len(b.ops)+2+b.IntN(25))
+	if b.chance(50) { // with a delay, the fault can strike between any two messages
+		b.add(operation{MethodOrAction: doDelay, Duration: pick(b, time.Millisecond, 5*time.Millisecond, 200*time.Millisecond)})
+	}
+	fault := operation{MethodOrAction: faultCycle[b.faultCount%len(faultCycle)], Node: pick(b, 0, 0, 0, 1, 2)}
+	b.faultCount++
+	for range pick(b, 1, 1, 1, 1, 1, 1, 2, clusterSize) {
+		b.add(fault)
+	}
+	if b.chance(20) { // leases expire, and a node that has fallen behind needs a snapshot
+		b.sleep(20 * time.Second)
+		b.post("/v1/cluster/snapshot", nil)
+	}
+}
+
+// maybeInterrupt sometimes injects a fault while the previous operation is taking effect.
+func (b *opBuilder) maybeInterrupt() {
+	if b.chance(25) {
+		b.sleep(pick(b, 0, commitLatency, 3*commitLatency, 600*time.Millisecond, 2*time.Second))
+		b.clusterFault()
+	}
+}
+
 func (b *opBuilder) startAgents() {
-	for _, name := range agentNames {
+	for _, name := range allAgentNames {
 		b.add(operation{MethodOrAction: doStartAgent, Agent: name})
 	}
 }

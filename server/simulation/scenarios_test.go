@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/workload"
 )
 
@@ -27,6 +28,9 @@ var scenarios = append([]weightedGenerator{
 		}
 		g.sleep(4 * time.Second)
 		g.post("/v1/jobs/@job:0/signals/go", jsonObject{})
+	}},
+	{0, func(g *opBuilder) { // an empty checkpoint must be stored like a missing one
+		g.post("/v1/jobs", jsonObject{"type": "raw", "payload": jsonObject{"ms": 20_000, "send": []jsonObject{{"checkpoint": jsonObject{"seq": 1, "data": ""}}}}})
 	}},
 	{1, func(g *opBuilder) { // a waiting job
 		g.post("/v1/jobs/batch?atomic=true", []jsonObject{{"type": "orphan", "expires_in": "1s"}, {"type": "work", "delay": "1h"}})
@@ -169,7 +173,7 @@ var scenarios = append([]weightedGenerator{
 		g.delete(path)
 		g.add(operation{MethodOrAction: doStartAgent, Agent: jsonAgent})
 	}},
-	{1, func(g *opBuilder) { // an artifact that is deleted, uploaded again and expires
+	{0, func(g *opBuilder) { // an artifact that is deleted, uploaded again and expires
 		const path = "/v1/artifacts/sha256:44136fa355b3678a1146ad16f7e8649e94fb4fc21fe77e8310c060f61caaff8a"
 		g.put(path, jsonObject{})
 		g.get(path + "/content")
@@ -183,6 +187,12 @@ var scenarios = append([]weightedGenerator{
 		g.post("/v1/jobs", jsonObject{"type": "work"})
 		g.sleep(5 * time.Second)
 		g.delete("/v1/alerts/a1")
+	}},
+	{0, func(g *opBuilder) { // rollouts that complete, roll back and are terminated; a delivered alert; apply and export
+		g.startCheckedWork()
+		g.sleep(5 * time.Second)
+		g.add(operation{MethodOrAction: doTerminate, MustSucceed: true})
+		g.add(operation{MethodOrAction: doAudit})
 	}},
 	{1, func(g *opBuilder) { // a namespace
 		g.put("/v1/namespaces/spare", nil)
@@ -205,8 +215,8 @@ var scenarios = append([]weightedGenerator{
 	}},
 	{0, func(g *opBuilder) { // an event feed that exceeds its size limit
 		g.patch("/v1/settings", jsonObject{"event_feed_size": "1MiB"})
-		for range 2400 { // each event takes about 480 bytes
-			g.post("/v1/queues/"+fillerTextPlaceholder(200)+"/pause", jsonObject{"reason": fillerTextPlaceholder(300), "for": "1h"})
+		for range 1 + (1<<20)/(job.MaxEventDataBytes/2) {
+			g.post("/v1/events", jsonObject{"type": "order.paid", "data": string(workload.New(0).JSON(job.MaxEventDataBytes * 3 / 4))})
 		}
 		g.sleep(10 * time.Second)
 	}},

@@ -39,11 +39,10 @@ func runScheduleScenario(t *testing.T, name string, scenario func(scheduleScenar
 	t.Helper()
 	t.Run(name, func(t *testing.T) {
 		t.Parallel()
-		dir := t.TempDir()
 		synctest.Test(t, func(t *testing.T) {
-			e := newEpisode(t, dir, 0)
-			e.startNode()
-			defer e.stopAndSettle()
+			e := newEpisode(t, 0)
+			e.startCluster(1)
+			defer e.stop()
 			e.startAgent(mainAgent)
 			scenario(scheduleScenario{e, t})
 		})

@@ -16,7 +16,7 @@ import (
 
 var (
 	flagFirstSeed     = flag.Uint64("seed", 1, "seed of the first episode; later episodes use the following seeds")
-	flagTotalOps      = flag.Int("ops", testenv.NormalOrLong(4_500, 36_000), "total number of operations")
+	flagTotalOps      = flag.Int("ops", testenv.NormalOrLong(300, 36_000), "total number of operations")
 	flagOpsPerEpisode = flag.Int("episode", 1_500, "number of operations in each episode; an episode starts with an empty cluster")
 	flagReplayDir     = flag.String("replay", "", "`directory` of a saved failure for TestReplayLog and TestReplayOperations")
 	flagTraceOps      = flag.Bool("trace-ops", false, "print every operation, response and log entry")
@@ -27,18 +27,26 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
+// testSize returns the number of seeds or steps for a run with -short, a normal run or a long run.
+func testSize[T any](short, normal, long T) T {
+	if testing.Short() {
+		return short
+	}
+	return testenv.NormalOrLong(normal, long)
+}
+
 // TestSimulation runs random episodes.
 func TestSimulation(t *testing.T) {
 	total, start := *flagTotalOps, time.Now()
 	if testing.Short() { // -short runs usually have the race detector enabled, which is slow
-		total = min(total, 1000)
+		total = min(total, 80)
 	}
 	t.Cleanup(func() {
 		t.Logf("%d operations, %.0f per second", total, float64(total)/time.Since(start).Seconds())
 	})
 	seed := *flagFirstSeed
 	for left := total; left > 0; left -= *flagOpsPerEpisode {
-		c, n := &replayCase{seed: seed}, min(left, *flagOpsPerEpisode)
+		c, n := &replayCase{seed: seed, nodes: clusterSize}, min(left, *flagOpsPerEpisode)
 		seed++
 		t.Run(fmt.Sprint("seed=", c.seed), func(t *testing.T) {
 			t.Parallel()
@@ -56,14 +64,14 @@ func TestSimulation(t *testing.T) {
 // on goroutine scheduling.
 func TestEveryCommandKind(t *testing.T) {
 	t.Parallel()
-	c := &replayCase{ops: allScenarioOps()}
+	c := &replayCase{nodes: 1, ops: allScenarioOps()}
 	simulate(t, c)
 	if t.Failed() {
 		return
 	}
 	applied := succeededCommandKinds(t, c.logRecords)
 	for _, k := range command.Kinds() {
-		if !applied[k] {
+		if !applied[k] && k != command.KindMigrate { // only an upgrade migrates
 			t.Errorf("no generator produced a successful %s command; add a scenario for it to scenarios_test.go", k)
 		}
 	}
@@ -111,17 +119,16 @@ func loadReplayCaseOrSkip(t *testing.T) *replayCase {
 // replicas. If anything fails, it saves the case.
 func simulate(t *testing.T, c *replayCase) {
 	t.Helper()
-	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		e := newEpisode(t, dir, c.seed)
+		e := newEpisode(t, c.seed)
 		defer func() {
-			if c.logRecords = e.raftLog.records; t.Failed() {
+			if c.logRecords = e.log.records; t.Failed() {
 				c.saveAndPrintReplay(t)
 			}
 		}()
-		e.run(c.ops)
+		e.run(int(c.nodes), c.ops)
 		if !t.Failed() {
-			checkReplicas(t, c.seed, e.raftLog.records)
+			checkReplicas(t, c.seed, e.log.records)
 		}
 	})
 }

@@ -14,11 +14,10 @@ import (
 // whose handler ignores its timeout. The job must not finish or be retried until the handler returns.
 func TestStuckHandlerKeepsJobAcrossFailovers(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		e := newEpisode(t, dir, 0)
-		e.startNode()
-		defer e.stopAndSettle()
+		e := newEpisode(t, 0)
+		e.startCluster(1)
+		defer e.stop()
 		blocked, unblock := context.WithCancel(t.Context())
 		defer unblock()
 		e.addHandlers = func(a *agent.Agent) {
@@ -43,11 +42,11 @@ func TestStuckHandlerKeepsJobAcrossFailovers(t *testing.T) {
 		e.execute(operation{MethodOrAction: http.MethodPost, Path: "/v1/jobs", Body: `{"type":"stuck","timeout":"1s"}`, MustSucceed: true})
 		time.Sleep(3 * time.Second)
 		e.startAgent(jsonAgent)
-		for _, fault := range []string{doFailover, doFailover, doRestart, doDisconnect} {
+		for _, fault := range []string{doSuspend, doSuspend, doRestart, doDisconnect} {
 			e.execute(operation{MethodOrAction: fault, Agent: mainAgent, Duration: time.Second})
 			expectJob(fault, "running", 1)
 		}
-		e.execute(operation{MethodOrAction: doFailover, Duration: time.Second})
+		e.execute(operation{MethodOrAction: doSuspend, Duration: time.Second})
 		unblock()
 		expectJob("the handler's return", "completed", 2)
 	})

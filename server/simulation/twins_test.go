@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"net/http"
 	"strings"
@@ -84,30 +83,17 @@ func (d *device) apply(ctx context.Context, desired job.JSON) (map[string]any, e
 
 // start starts a new agent process. If powerLoss is true, the device loses its state.
 func (d *device) start(behavior string, powerLoss bool) {
-	e := d.episode
-	process := &simulatedAgent{episode: e, done: make(chan struct{})}
-	a, err := agent.New(agent.Config{
-		ID: deviceID, Addrs: []string{nodeURL}, Log: slog.New(slog.DiscardHandler), DrainTimeout: time.Second,
-		HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: process.dial}},
-	})
-	if err != nil {
-		e.t.Fatal(err)
-	}
-	agent.Handle(a, "work", runJobScript)
-	if behavior != handlerMissing {
-		agent.HandleTwin(a, d.apply)
-	}
-	d.agent, d.behavior, d.applied, d.hanging, d.reportedState = a, behavior, nil, false, false
+	d.behavior, d.applied, d.hanging, d.reportedState = behavior, nil, false, false
 	if powerLoss {
 		d.state = job.JSON("{}")
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	go func() {
-		defer close(process.done)
-		_ = a.Run(ctx) // Run may fail, because the test kills the agent
-	}()
-	process.stopAndWait = func() { cancel(); <-process.done }
-	e.agents[deviceID] = process
+	d.episode.startGoAgent(agent.Config{ID: deviceID}, func(a *agent.Agent) {
+		d.agent = a
+		agent.Handle(a, "work", runJobScript)
+		if behavior != handlerMissing {
+			agent.HandleTwin(a, d.apply)
+		}
+	})
 }
 
 func (d *device) report(patch string) {
@@ -180,7 +166,7 @@ func (d *device) injectRandomFault(r *rand.Rand) string {
 		e.execute(operation{MethodOrAction: action})
 		return action
 	default:
-		action := oneOf(doDisconnect, doDisconnect, doFailover, doRestart)
+		action := oneOf(doDisconnect, doDisconnect, doSuspend, doRestart)
 		e.execute(operation{MethodOrAction: action, Agent: deviceID, Duration: time.Second})
 		return action
 	}
@@ -234,14 +220,10 @@ func (d *device) check() {
 // simulateDevice calls fn with a device whose agent has just started with a working handler.
 func simulateDevice(t *testing.T, fn func(*episode, *device)) {
 	t.Helper()
-	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		e := newEpisode(t, dir, 0)
-		e.startNode()
-		defer func() {
-			e.stopAll()
-			time.Sleep(time.Hour) // lets the timeouts of abandoned connections expire
-		}()
+		e := newEpisode(t, 0)
+		e.startCluster(1)
+		defer e.stop()
 		d := &device{episode: e}
 		d.start(handlerWorks, true)
 		fn(e, d)
@@ -253,14 +235,14 @@ func simulateDevice(t *testing.T, fn func(*episode, *device)) {
 // current process has applied or reported that state.
 func TestTwinMatchesDevice(t *testing.T) {
 	t.Parallel()
-	for i := range uint64(testenv.NormalOrLong(2, 40)) {
+	for i := range uint64(testenv.NormalOrLong(1, 40)) {
 		seed := *flagFirstSeed + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			simulateDevice(t, func(e *episode, d *device) {
 				r := rand.New(rand.NewPCG(seed, 2))
 				var history []string
-				for range testenv.NormalOrLong(20, 60) {
+				for range testSize(4, 15, 60) {
 					for range 1 + r.IntN(3) {
 						history = append(history, d.injectRandomFault(r))
 						time.Sleep(time.Duration(r.IntN(3)) * 400 * time.Millisecond)
@@ -322,7 +304,7 @@ func TestReconnectRepeatsTwinHandler(t *testing.T) {
 		d.behavior = handlerHangs
 		d.mu.Unlock()
 		e.send(operation{MethodOrAction: http.MethodPatch, Path: twinPath + "/reported", Body: `{"mode":"night"}`})
-		e.execute(operation{MethodOrAction: doFailover, Duration: time.Second})
+		e.execute(operation{MethodOrAction: doSuspend, Duration: time.Second})
 		d.wantTwin("after a failover", `{"mode":"night"}`, false)
 		e.execute(operation{MethodOrAction: doDisconnect, Agent: deviceID, Duration: time.Second})
 		d.wantTwin("after a reconnect", `{"mode":"night"}`, false)

@@ -193,6 +193,7 @@ var workflowRequests = []weightedGenerator{
 			g.post("/v1/runs/@run:0"+pick(g, "/cancel", "/cancel", "/pause"), nil)
 		}
 		g.post("/v1/runs/@run:0/terminate", g.randomReasonBody())
+		g.maybeInterrupt()
 	}},
 	{8, func(g *opBuilder) {
 		g.post("/v1/runs/"+g.idPlaceholder("run")+"/retry", g.randomFields(30, "input", g.randomRunInput(), "from", pick(g, "stamp", "stamp", "approval", "approvals")))

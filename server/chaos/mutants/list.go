@@ -221,7 +221,7 @@ func (p *Proposer) encodeEntry(`},
 	},
 	{
 		name: "empty-checkpoint", removedSafeguard: "an empty checkpoint is encoded differently from a nil checkpoint",
-		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
+		testPackage: "./server/simulation", testNamePrefix: "TestEveryCommandKind",
 		sourceEdits: []sourceEdit{
 			{"fsm/command/job_gen.go", `if len(z.Data) == 0 {`, `if z.Data == nil {`},
 			{"internal/model/checkpoint_gen.go", `if len(z.Data) == 0 {`, `if z.Data == nil {`},

@@ -1,0 +1,98 @@
+package simulation
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+)
+
+// configDocuments are the resource files of configNamespace. The verb is replaced with a marker that
+// identifies the file and its version.
+var configDocuments = []string{
+	"{kind: limit, name: smtp, concurrency: 2, description: %s}",
+	"{kind: limit, name: api, rate: {n: 5, per: 1s}, description: %s}",
+	"{kind: type, name: invoice, defaults: {timeout: 5m}, description: %s}",
+	"{kind: schedule, name: report, expressions: '@yearly', template: {type: invoice}, description: %s}",
+	"{workflow: billing, steps: [{job: invoice, with: %s}]}\n---\n{kind: schedule, name: billing, expressions: '@yearly', workflow: billing}",
+	"{kind: channel, name: ops, type: webhook, url: 'https://example.com/%s'}\n---\n{kind: alert, name: failures, channel: ops, events: [job.failed]}",
+}
+
+var configMarkerPattern = regexp.MustCompile(`config-\d+-v\d`)
+
+// applyConfig applies a random selection of configDocuments, and prunes the others.
+func (b *opBuilder) applyConfig() {
+	request := api.ApplyRequest{Set: "config", Prune: true}
+	for _, i := range b.Perm(len(configDocuments))[:1+b.IntN(len(configDocuments))] {
+		marker := fmt.Sprintf("config-%d-v%d", i, b.IntN(2))
+		request.Files = append(request.Files, api.ResourceFile{Path: marker + ".yaml", Content: fmt.Sprintf(configDocuments[i], marker)})
+	}
+	b.add(operation{MethodOrAction: doApply, Body: encodeJSON(request), Node: b.IntN(clusterSize)})
+}
+
+var applyOperations = []weightedGenerator{
+	{3, func(g *opBuilder) {
+		g.applyConfig()
+		g.maybeInterrupt()
+	}},
+	{1, func(g *opBuilder) { g.get("/v1/export" + pick(g, "", "?all=true")) }},
+}
+
+// pendingApply is an apply request whose effect has not been checked yet.
+type pendingApply struct {
+	request      api.ApplyRequest
+	acknowledged bool
+}
+
+// startApply does not wait for the response, so that the next operation can interrupt the request.
+func (e *episode) startApply(o operation) {
+	e.checkApply()
+	a := new(pendingApply)
+	if err := json.Unmarshal([]byte(o.Body), &a.request); err != nil {
+		e.t.Fatal(err)
+	}
+	e.pendingApply = a
+	o.MethodOrAction, o.Namespace, o.Path = http.MethodPost, configNamespace, "/v1/apply"
+	e.sendAsync(o, func(w response) { a.acknowledged = w.ok() })
+}
+
+// checkApply checks that the namespace exports exactly the resources that were last applied, and
+// that neither those files nor the exported ones have a diff. As the guide advises, it first repeats
+// a request that has failed.
+func (e *episode) checkApply() {
+	a := e.pendingApply
+	if a == nil {
+		return
+	}
+	e.pendingApply = nil
+	if e.heal(); !a.acknowledged {
+		e.apply(a.request)
+	}
+	var export api.ResourceExport
+	e.get(configNamespace, "/v1/export?consistency=linearizable", &export)
+	if got, want := configMarkers(export.Files), configMarkers(a.request.Files); !slices.Equal(got, want) {
+		e.failf("the export contains %q, but %q were applied (acknowledged: %t)", got, want, a.acknowledged)
+	}
+	a.request.DryRun = true
+	for _, diff := range []api.ApplyRequest{a.request, {Files: export.Files, DryRun: true}} {
+		if changes := e.apply(diff).Changes; len(changes) > 0 {
+			e.failf("the files %+v have the diff %+v", diff.Files, changes)
+		}
+	}
+}
+
+func (e *episode) apply(r api.ApplyRequest) (result api.ApplyResult) {
+	e.call(operation{MethodOrAction: http.MethodPost, Namespace: configNamespace, Path: "/v1/apply", Body: encodeJSON(r)}, &result)
+	return result
+}
+
+func configMarkers(files []api.ResourceFile) (markers []string) {
+	for _, f := range files {
+		markers = append(markers, configMarkerPattern.FindAllString(f.Content, -1)...)
+	}
+	slices.Sort(markers)
+	return markers
+}
