@@ -5,10 +5,10 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -20,6 +20,7 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
+	"github.com/orrery-io/orrery/server/simtest"
 )
 
 // The files of a release, besides its logs.
@@ -73,7 +74,7 @@ func TestFrozenDataDirectory(t *testing.T) {
 		if got := dataHash(t, release); got != want.DataHash {
 			t.Errorf("the database has the state hash %s, want %s", got, want.DataHash)
 		}
-		checkWorkResumes(t, startServer(t, release, unpackData(t, release)), want)
+		runWithNode(t, release, unpackData(t, release), func(t *testing.T, c *simtest.Cluster) { checkWorkResumes(t, c, want) })
 	})
 }
 
@@ -83,18 +84,19 @@ func TestFrozenBackup(t *testing.T) {
 		if got := backupHash(t, release); got != want.BackupHash {
 			t.Errorf("the backup has the state hash %s, want %s", got, want.BackupHash)
 		}
-		url := startServer(t, release, t.TempDir())
-		_, err := newClient(t, url).Restore(t.Context(), filepath.Join(release, backupFile), client.RestoreOptions{})
-		check(t, err)
-		checkWorkResumes(t, url, want)
+		runWithNode(t, release, t.TempDir(), func(t *testing.T, c *simtest.Cluster) {
+			_, err := c.Client().Restore(t.Context(), filepath.Join(release, backupFile), client.RestoreOptions{})
+			check(t, err)
+			checkWorkResumes(t, c, want)
+		})
 	})
 }
 
 // checkWorkResumes finishes the work that the release left unfinished.
-func checkWorkResumes(t *testing.T, url string, want manifest) {
+func checkWorkResumes(t *testing.T, cluster *simtest.Cluster, want manifest) {
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	c := newClient(t, url)
+	c := cluster.Client()
 	_, err := c.Get(ctx, want.PendingJob)
 	check(t, err)
 	repeated, err := c.Submit(ctx, pendingSubmission)
@@ -109,7 +111,7 @@ func checkWorkResumes(t *testing.T, url string, want manifest) {
 	_, err = c.SignalRun(ctx, want.WaitingRun, "go", nil)
 	check(t, err)
 
-	defer startAgent(t, fixtureHandlers("new"), url)()
+	cluster.StartAgent(agent.Config{ID: "worker"}, fixtureHandlers("new"))
 	for id, result := range map[job.ID]string{want.PendingJob: `true`, want.WaitingJob: `"old new"`} {
 		j, err := c.Wait(ctx, id)
 		check(t, err)
@@ -180,18 +182,13 @@ func backupHash(t *testing.T, release string) string {
 	return hex.EncodeToString(result.StateHash)
 }
 
-// startServer runs a node in this process until the test ends, and returns its URL.
-func startServer(t *testing.T, release, dir string) string {
+// runWithNode calls test in virtual time, with a standalone node that uses the data directory dir.
+func runWithNode(t *testing.T, release, dir string, test func(*testing.T, *simtest.Cluster)) {
 	t.Helper()
-	node, err := server.New(server.Config{
-		Data: dir, HTTP: "127.0.0.1:0", BackupEvery: -1,
-		SecretsKeyFile: copyToTemp(t, filepath.Join(release, secretsKeyFile)),
-		Log:            slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
+	key, today := copyToTemp(t, filepath.Join(release, secretsKeyFile)), time.Now().Round(0)
+	simtest.Run(t, func(t *testing.T, c *simtest.Cluster) {
+		time.Sleep(time.Until(today)) // the virtual clock starts before the fixtures were created
+		c.StartStandalone(func(cfg *server.Config) { cfg.Data, cfg.SecretsKeyFile, cfg.BackupEvery = dir, key, -1 })
+		test(t, c)
 	})
-	check(t, err)
-	done := make(chan error, 1)
-	go func() { done <- node.Run(t.Context()) }()
-	t.Cleanup(func() { check(t, <-done) })
-	waitReady(t, node.URL())
-	return node.URL()
 }
