@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func callbackTemplate(typ string) *model.Template {
@@ -433,7 +434,7 @@ func TestBatch_events(t *testing.T) {
 	}
 }
 
-// TestBatch_restart kills the state machine after each log entry in a batch's life and replays the
+// TestBatch_restart kills the state machine at several points in a batch's life and replays the
 // remaining entries. The batch must always reach the same final state.
 func TestBatch_restart(t *testing.T) {
 	t.Parallel()
@@ -446,7 +447,7 @@ func TestBatch_restart(t *testing.T) {
 	h.mustApply(&command.Retry{Job: r.Jobs[3]})
 	h.completeJob(r.Jobs[3])
 	want, log := h.batch(r.Job), h.appliedEntries
-	for n := 2; n < len(log); n++ {
+	for n := 1; n < len(log); n += testenv.NormalOrLong(3, 1) {
 		replica := newHarness(t, Config{})
 		replica.stopFlusher()
 		replica.kill()

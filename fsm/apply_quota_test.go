@@ -110,22 +110,36 @@ func TestNamespacesShareCountLimits(t *testing.T) {
 		code  string
 		limit int
 		add   func(name string) command.Command
+		// store adds a row without the limit check, which reads every row.
+		store func(s *tables.Set, name string)
 	}{
-		{"too_many_operations", job.MaxRunningOperations, func(string) command.Command { return &command.StartOperation{Action: job.BulkCancel} }},
-		{"too_many_workflows", job.MaxWorkflows, func(name string) command.Command { return &command.SetWorkflow{Name: name, Source: []byte("x")} }},
-		{"too_many_limits", maxDeclaredLimits, func(name string) command.Command {
-			return &command.SetLimit{Limit: model.Limit{Key: name, Concurrency: 1}}
-		}},
+		{code: "too_many_operations", limit: job.MaxRunningOperations, add: func(string) command.Command { return &command.StartOperation{Action: job.BulkCancel} }},
+		{
+			code: "too_many_workflows", limit: job.MaxWorkflows,
+			add:   func(name string) command.Command { return &command.SetWorkflow{Name: name, Source: []byte("x")} },
+			store: func(s *tables.Set, name string) { s.Workflows.Put(model.Key(name), &model.Workflow{Name: name}) },
+		},
+		{
+			code: "too_many_limits", limit: maxDeclaredLimits,
+			add: func(name string) command.Command {
+				return &command.SetLimit{Limit: model.Limit{Key: name, Concurrency: 1}}
+			},
+			store: func(s *tables.Set, name string) { s.Limits.Put(model.Key(name), &model.Limit{Key: name}) },
+		},
 	} {
 		t.Run(tt.code, func(t *testing.T) {
 			t.Parallel()
 			h := newHarness(t, Config{})
 			h.mustApply(&command.SetNamespace{Name: "other"})
-			half := make([]command.Command, tt.limit/2-1)
-			for i := range half {
-				half[i] = tt.add(fmt.Sprint("n", i))
+			for i := range tt.limit/2 - 1 {
+				if tt.store == nil {
+					h.mustApply(tt.add(fmt.Sprint("n", i)))
+					continue
+				}
+				h.machine.liveStore.ApplyMu.Lock()
+				tt.store(h.machine.liveStore.Tables, fmt.Sprint("n", i))
+				h.machine.liveStore.ApplyMu.Unlock()
 			}
-			h.apply(half...)
 			h.mustApply(tt.add("last"))
 			h.mustReject(tt.add("more"), tt.code)
 			if err := h.applyInNamespace("other", tt.add("more")).Err; err != nil {

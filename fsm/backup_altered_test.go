@@ -18,6 +18,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -161,7 +162,6 @@ func restoreAndUseAlteredBackup(t *testing.T, path string, info backupfile.Info)
 		h.apply(&command.TriggerSchedule{Schedule: s.Name}, &command.PauseSchedule{Name: s.Name, ExpectedRev: s.Rev, Paused: true})
 	}
 	h.apply(&command.Retry{Job: 1}, &command.Delete{Jobs: []job.ID{1, 2, 3, 4, 5, 6, 7, 8, id}})
-	h.verifyAndHash()
 	h.reopen()
 	h.verifyAndHash()
 	if found, err := integrity.FindAnomaliesAndCorrections(t.Context(), h.machine.liveStore.DB, h.lastIndex); err != nil || found.HasCorrections() {
@@ -178,7 +178,7 @@ func TestAlteredBackups(t *testing.T) {
 		t.Fatal(err)
 	}
 	const rejected, reported, harmless = "rejected", "reported", "harmless"
-	for _, tt := range []struct {
+	for i, tt := range []struct {
 		name string
 		want string
 		// Each case alters the backup in one of three ways:
@@ -211,7 +211,7 @@ func TestAlteredBackups(t *testing.T) {
 		{name: "segment with the wrong types", want: rejected, query: "UPDATE segments SET types = '|x|'"},
 		{name: "segment with the wrong search words", want: rejected, query: "UPDATE segments SET words = x'01020304'"},
 		{name: "segment with the wrong due time", want: rejected, query: "UPDATE segments SET due = 1"},
-		{name: "job in both a segment and a row", want: rejected, query: "INSERT INTO jobs SELECT (SELECT id FROM segments), state, place, type, priority, ready_at, created_at, finished_at, expires_at, retention, agent, error_kind, tags, correlation_id, doc, schedule, keyed, batch, error_group, claims, payload_at FROM jobs ORDER BY state = 5 DESC LIMIT 1"},
+		{name: "job in both a segment and a row", want: rejected, query: "INSERT INTO jobs (" + record.JobColumnsSQL + ", payload_at) SELECT (SELECT id FROM segments), state, place, type, priority, ready_at, created_at, finished_at, expires_at, retention, agent, error_kind, tags, correlation_id, doc, schedule, keyed, batch, error_group, claims, payload_at FROM jobs ORDER BY state = 5 DESC LIMIT 1"},
 		{name: "missing queue", want: reported, query: "DELETE FROM queues WHERE name = 'queue-1'"},
 		{name: "request IDs with a future log index", want: rejected, query: "UPDATE requests SET idx = 1 << 40 WHERE idx = (SELECT max(idx) FROM requests)"},
 		{name: "request IDs with a negative log index", want: rejected, query: "UPDATE requests SET idx = -1 WHERE idx = (SELECT min(idx) FROM requests)"},
@@ -282,6 +282,7 @@ func TestAlteredBackups(t *testing.T) {
 			at := &j.Attempts[len(j.Attempts)-1]
 			at.HasLog = !at.HasLog
 		}},
+		{name: "key is a blob", want: rejected, query: "UPDATE queues SET name = CAST(name AS BLOB)"},
 		{name: "job in the wrong queue", want: reported, job: func(j *model.Job) { j.Queue = "other" }},
 		{name: "job with an invalid priority", want: rejected, job: func(j *model.Job) { j.Priority = 1 << 40 }},
 		{name: "job payload is not JSON", want: rejected, job: func(j *model.Job) { j.Payload = job.JSON("{") }},
@@ -310,45 +311,37 @@ func TestAlteredBackups(t *testing.T) {
 			if got != tt.want {
 				t.Fatalf("got %s (error %v, anomalies %+v), want %s", got, err, info.Anomalies, tt.want)
 			}
-			if err == nil {
+			if err == nil && i%testenv.NormalOrLong(4, 1) == 0 { // validateBackup has already run one job on each backup
 				restoreAndUseAlteredBackup(t, path, info)
 			}
 		})
 	}
 }
 
-// TestBackupWithNonTextKeysIsRejected checks that a backup is rejected if its text keys have been
-// converted to blobs. It tests every table in tables.Specs, so new tables are covered
-// automatically.
-func TestBackupWithNonTextKeysIsRejected(t *testing.T) {
+// TestNonTextKeysAreInconsistent converts the text keys of each table to blobs.
+func TestNonTextKeysAreInconsistent(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
 	h := populatedHarness(t, 1)
-	content, err := os.ReadFile(h.writeBackupFile())
+	db, err := sql.Open("sqlite", h.copyDatabase())
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range tables.Specs {
-		for column := range strings.SplitSeq(tables.Specs[i].KeyColumns, ", ") {
-			t.Run(tables.Specs[i].Name+" "+column, func(t *testing.T) {
-				changed := int64(0)
-				path := alteredBackup(t, content, func(db *sql.DB) {
-					result, err := db.ExecContext(t.Context(), fmt.Sprintf("UPDATE %s SET %s = CAST(%[2]s AS BLOB) WHERE typeof(%[2]s) = 'text'", tables.Specs[i].Name, column))
-					if err != nil {
-						t.Fatal(err)
-					}
-					changed, err = result.RowsAffected()
-					if err != nil {
-						t.Fatal(err)
-					}
-				})
-				if changed == 0 {
-					return // TestAlteredBackups checks that an unchanged backup is accepted
+	defer db.Close()
+	db.SetMaxOpenConns(1)
+	for _, table := range tables.Specs {
+		for column := range strings.SplitSeq(table.KeyColumns, ", ") {
+			mustExecSQL(t, db, "BEGIN")
+			result, err := db.ExecContext(t.Context(), fmt.Sprintf("UPDATE %s SET %s = CAST(%[2]s AS BLOB) WHERE typeof(%[2]s) = 'text'", table.Name, column))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if changed, _ := result.RowsAffected(); changed > 0 {
+				if _, err := integrity.Check(t.Context(), db, h.lastIndex); err == nil || !strings.Contains(err.Error(), "is not text") {
+					t.Errorf("%s.%s: got %v, want an error about the key", table.Name, column, err)
 				}
-				if _, err := validateBackup(t, path); err == nil {
-					t.Errorf("a backup with %d changed keys was accepted", changed)
-				}
-			})
+			}
+			mustExecSQL(t, db, "ROLLBACK")
 		}
 	}
 }

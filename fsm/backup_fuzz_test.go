@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/testenv"
@@ -163,8 +162,8 @@ func backupFuzzIterations(t *testing.T, n int) int {
 func TestRandomlyAlteredBackups(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	n := backupFuzzIterations(t, testenv.NormalOrLong(15, 60))
-	s := uint64(time.Now().UnixNano())
+	n := backupFuzzIterations(t, testenv.NormalOrLong(4, 60))
+	s := testenv.NormalOrLong(1, rand.Uint64())
 	t.Logf("seed %d", s)
 	h := populatedHarness(t, s)
 	content, err := os.ReadFile(h.writeBackupFile())

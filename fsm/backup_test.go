@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workload"
 )
 
@@ -35,6 +37,9 @@ func (ha *harness) logicalRows() (all []string) {
 	ha.t.Helper()
 	ha.flush()
 	for _, query := range integrity.ReplicatedRowQueries(ha.machine.SchemaVersion())[2:] { // skip the meta and feed tables
+		if strings.Contains(query, " FROM settings ") {
+			continue // a restore records its index and time there
+		}
 		err := ha.machine.liveStore.DB.ForEachRow(ha.t.Context(), query, func(r database.RowScanner) error {
 			cols, err := r.Columns()
 			if err != nil {
@@ -345,11 +350,11 @@ func TestDamagedBackups(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := uint64(time.Now().UnixNano())
+	s := testenv.NormalOrLong(1, rand.Uint64())
 	t.Logf("seed %d", s)
 	random := rand.New(rand.NewPCG(s, 0))
 	rejected, same := 0, 0
-	for range backupFuzzIterations(t, 60) {
+	for range backupFuzzIterations(t, testenv.NormalOrLong(8, 60)) {
 		damaged := slices.Clone(content)
 		switch random.IntN(4) {
 		case 0:

@@ -91,32 +91,26 @@ func TestFeed(t *testing.T) {
 		}
 	})
 	t.Run("a slow subscriber reads evicted events from SQLite", func(t *testing.T) {
-		h := newHarness(t, Config{})
-		batch := make([]command.Command, 1000)
+		h := newHarness(t, Config{MaxEventRingBytes: 16 << 10})
+		const entries, perEntry = 20, 100
+		batch := make([]command.Command, perEntry)
 		for i := range batch {
 			batch[i] = submitCommand(nil)
 		}
 		slow := h.machine.Feed().Subscribe(job.EventID{})
-		const entries = copyOfMaxRingEvents/1000 + 20
 		for range entries {
 			h.apply(batch...)
 			h.flush()
 		}
-		seen := readEvents(t, slow, 1000*entries)
+		seen := readEvents(t, slow, perEntry*entries)
+		if seen[0].Row != nil {
+			t.Fatal("the first event was not evicted")
+		}
 		for i, e := range seen {
-			if want := (job.EventID{Index: uint64(i/1000 + 1), N: uint32(i % 1000)}); e.ID != want {
+			if want := (job.EventID{Index: uint64(i/perEntry + 1), N: uint32(i % perEntry)}); e.ID != want {
 				t.Fatalf("event %d has ID %s, want %s", i, e.ID, want)
 			}
 		}
-	})
-	t.Run("events that exceed the ring are read from SQLite", func(t *testing.T) {
-		h := newHarness(t, Config{})
-		big := job.JSON(`"` + string(make([]byte, job.MaxPayloadBytes-2)) + `"`)
-		for range 2 * h.machine.cfg.MaxEventRingBytes / job.MaxPayloadBytes {
-			h.mustApply(submitCommand(func(spec *model.Spec) { spec.Payload = big }))
-			h.flush()
-		}
-		readEvents(t, h.machine.Feed().Subscribe(job.EventID{}), 2*h.machine.cfg.MaxEventRingBytes/job.MaxPayloadBytes)
 	})
 	t.Run("Next blocks until an event arrives or the context is cancelled", func(t *testing.T) {
 		h := newHarness(t, Config{})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/dbtest"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -70,10 +71,13 @@ func (ha *harness) checkRowsImmutable() {
 	ha.rowSnapshots = nil
 }
 
+// newHarness opens the database in cfg.Dir. By default, it uses a copy of an empty database that has
+// the newest schema.
 func newHarness(t testing.TB, cfg Config) *harness {
 	t.Helper()
 	if cfg.Dir == "" {
 		cfg.Dir = t.TempDir()
+		dbtest.CreateEmpty(t, cfg.Dir)
 	}
 	h := &harness{t: t, cfg: cfg, now: 1_700_000_000_000}
 	h.open()
@@ -235,7 +239,6 @@ const (
 	copyOfDeadlineCheckBytes = 1 << 20
 	copyOfMaxIndexSeeks      = 400
 	copyOfLargeRowBytes      = 64 << 10
-	copyOfMaxRingEvents      = 16_384
 	copyOfMaxVerifications   = 8
 )
 

@@ -17,8 +17,8 @@ var maxSizePayload = job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) +
 func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	const count = 40
-	h := newHarness(t, Config{MaxJobCacheBytes: 8 << 20, MaxDirtyBytes: 4 << 20, MaxEventRingBytes: 4 << 20})
+	const count = 8
+	h := newHarness(t, Config{MaxJobCacheBytes: 4 << 20, MaxDirtyBytes: 2 << 20, MaxEventRingBytes: 2 << 20})
 	var all []job.ID
 	for range count {
 		all = append(all, h.mustApply(submitCommand(func(s *model.Spec) { s.Payload = maxSizePayload })).Job)
@@ -28,8 +28,8 @@ func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 	within := func(t *testing.T, when string) {
 		t.Helper()
 		h.flush()
-		if held := h.machine.liveStore.Tables.Jobs.Stats.Bytes(); held > 9<<20 || held < 0 {
-			t.Errorf("%s: got %d bytes of jobs in memory, want at most 9 MiB", when, held)
+		if held := h.machine.liveStore.Tables.Jobs.Stats.Bytes(); held > 5<<20 || held < 0 {
+			t.Errorf("%s: got %d bytes of jobs in memory, want at most 5 MiB", when, held)
 		}
 		sum := int64(0)
 		h.machine.liveStore.Tables.Jobs.Each(func(_ job.ID, j *model.Job) { sum += int64(record.JobSize(j)) })

@@ -28,7 +28,7 @@ func TestMigrate(t *testing.T) {
 		return v
 	}
 	t.Run("a new database starts at version 1", func(t *testing.T) {
-		h := newHarness(t, Config{migrations: futureMigrations()})
+		h := newHarness(t, Config{Dir: t.TempDir(), migrations: futureMigrations()})
 		if h.machine.SchemaVersion() != 1 || version(h) != 1 {
 			t.Errorf("got version %d, stored version %d; want 1", h.machine.SchemaVersion(), version(h))
 		}

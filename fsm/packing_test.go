@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workload"
 )
 
@@ -81,9 +82,13 @@ func (ha *harness) runRealisticJob(g *workload.Generator, rng *rand.Rand) (conte
 func TestStorageOverhead(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	const jobs = 2047 // two ID ranges
+	jobs := testenv.NormalOrLong(1023, 2047) // whole ID ranges
 	const usedBytes = "SELECT sum(pgsize) FROM dbstat WHERE name <> 'feed' AND name NOT LIKE 'history%' AND name "
-	for name, jobsPerFlush := range map[string]int{"trickle": 3, "frequent flushes": 20, "heavy load": 1000} {
+	loads := map[string]int{"frequent flushes": 20}
+	if testenv.IsLongRun() {
+		loads["trickle"], loads["heavy load"] = 3, 1000
+	}
+	for name, jobsPerFlush := range loads {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			h := newHarness(t, Config{MinFlushInterval: time.Hour}) // background flushes would make the sizes depend on timing
@@ -141,7 +146,7 @@ func TestInlineLogsReadLikeChunkedLogs(t *testing.T) {
 		if attempt < 2 && h.selectNumber("SELECT count(*) FROM log_heads") != attempt {
 			t.Error("want a short log in the job's row and a long log in chunks")
 		}
-		if attempt > 8 && attempt < job.MaxAttemptsKept {
+		if attempt > testenv.NormalOrLong(2, 8) && attempt < job.MaxAttemptsKept {
 			continue
 		}
 		h.reopen()

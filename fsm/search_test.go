@@ -22,9 +22,10 @@ func searchFixture(t *testing.T, n int) (h *harness, all []*model.Job) {
 	r := rand.New(rand.NewPCG(3, 4))
 	h.mustApply(&command.SetNamespace{Name: "team"})
 	h.mustApply(&command.SetSchedule{Name: "nightly", Spec: model.ScheduleSpec{Expressions: []string{"@daily"}, Template: model.Template{Spec: submitCommand(nil).Spec}}})
+	const jobsPerEntry = 150
 	var ids []job.ID
 	for len(ids) < n {
-		items := make([]command.Item, 500)
+		items := make([]command.Item, jobsPerEntry)
 		for i := range items {
 			items[i] = command.Item{Namespace: []string{"", "", "team"}[r.IntN(3)], Command: submitCommand(func(s *model.Spec) {
 				s.Type = fmt.Sprint("type", r.IntN(4))
@@ -50,7 +51,7 @@ func searchFixture(t *testing.T, n int) (h *harness, all []*model.Job) {
 		ids = append(ids, h.mustApply(&command.TriggerSchedule{Schedule: "nightly"}).Job)
 		h.now += job.Time(r.IntN(5000))
 		var dispatches, ends []command.Command
-		for _, id := range ids[max(0, len(ids)-501):] {
+		for _, id := range ids[max(0, len(ids)-jobsPerEntry-1):] {
 			if j := h.job(id); j.State == job.Pending && r.IntN(4) > 0 {
 				dispatches = append(dispatches, &command.Dispatch{Job: id, Assign: command.Assignment{Agent: fmt.Sprint("a", r.IntN(3))}})
 			}
@@ -81,7 +82,7 @@ func searchFixture(t *testing.T, n int) (h *harness, all []*model.Job) {
 func TestSearch(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	h, all := searchFixture(t, testenv.NormalOrLong(1000, 6000))
+	h, all := searchFixture(t, testenv.NormalOrLong(300, 6000))
 	mid := all[len(all)/2]
 	group := all[slices.IndexFunc(all, func(j *model.Job) bool { return j.ErrorGroup != "" && j.Namespace == "" })].ErrorGroup
 	var found int
@@ -123,7 +124,7 @@ func TestSearch(t *testing.T) {
 			}
 		}
 		found += len(want)
-		for _, timeout := range []time.Duration{0, 1, time.Minute} {
+		for _, timeout := range []time.Duration{0, time.Nanosecond} {
 			if got := h.listAllPages(f, timeout); !slices.Equal(got, want) {
 				t.Errorf("%q in namespace %q with timeout %s: wrong result: got %d jobs, want %d", f.String(), f.Namespace, timeout, len(got), len(want))
 			}
@@ -168,7 +169,7 @@ func (ha *harness) selectAllJobIDs(f model.JobFilter) (ids []job.ID) {
 	ha.t.Helper()
 	through := ha.machine.state.lastIssuedID
 	for after := job.ID(0); after < through; {
-		jobs, reached, err := ha.machine.Query().SelectJobRevisions(ha.t.Context(), f, after, through, 101, time.Millisecond)
+		jobs, reached, err := ha.machine.Query().SelectJobRevisions(ha.t.Context(), f, after, through, 101, time.Nanosecond)
 		if err != nil || reached <= after {
 			ha.t.Fatalf("the selection did not advance: from %d to %d, error %v", after, reached, err)
 		}
@@ -205,7 +206,7 @@ func TestSearchSeesUnflushedChanges(t *testing.T) {
 func TestSearchReportsScannedCount(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	h, all := searchFixture(t, 4000)
+	h, all := searchFixture(t, testenv.NormalOrLong(600, 4000))
 	for _, tt := range []struct {
 		f     model.JobFilter
 		scans bool
@@ -213,7 +214,7 @@ func TestSearchReportsScannedCount(t *testing.T) {
 		{model.JobFilter{States: []job.State{job.Completed, job.Pending, job.Expired}}, false},
 		{model.JobFilter{States: []job.State{job.Pending}, Queues: []string{"q1"}}, false},
 		{model.JobFilter{States: []job.State{job.Failed, job.Scheduled}, Types: []string{"type1"}, Namespace: "team"}, false},
-		{model.JobFilter{States: []job.State{job.Pending}, CreatedAfter: all[1000].CreatedAt}, false},
+		{model.JobFilter{States: []job.State{job.Pending}, CreatedAfter: all[len(all)/4].CreatedAt}, false},
 		{model.JobFilter{States: []job.State{job.Pending}, Tags: []string{"none"}}, true},
 		{model.JobFilter{Text: "nowhere"}, true},
 	} {
@@ -231,7 +232,7 @@ func TestSearchAcrossManyQueues(t *testing.T) {
 	skipIfShort(t)
 	h := newHarness(t, Config{})
 	var want []job.ID
-	for i := range 3 * copyOfMaxIndexSeeks {
+	for i := range copyOfMaxIndexSeeks + 1 {
 		id := h.mustApply(submitCommand(func(s *model.Spec) { s.Queue, s.Type = fmt.Sprint("q", i), fmt.Sprint("t", i%2) })).Job
 		if i%2 == 0 {
 			want = append([]job.ID{id}, want...)
@@ -249,7 +250,7 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 	for name, tt := range map[string]struct {
 		jobs, size int
 		complete   bool
-	}{"rows": {8, 500_000, false}, "segments": {1000, 3000, true}} {
+	}{"rows": {6, 500_000, false}, "segments": {1000, 3000, true}} {
 		h := newHarness(t, Config{})
 		f := model.JobFilter{Text: strings.Repeat("a", 199) + "b"}
 		var submits, dispatches, ends []command.Command

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
@@ -155,9 +153,9 @@ func (c *segmentComparison) compareQueryResults() {
 		if a != b || err != nil || err2 != nil {
 			c.t.Errorf("%+v: counted %d jobs without segments and %d with; errors %v, %v", f, a, b, err, err2)
 		}
-		for after, page := job.ID(0), 0; page < 4; page++ {
-			a, nextA, err := c.withoutSegments.machine.Query().ListJobsWithoutTimeout(c.t.Context(), f, after, 300)
-			b, nextB, err2 := c.withSegments.machine.Query().ListJobsWithoutTimeout(c.t.Context(), f, after, 300)
+		for after, page := job.ID(0), 0; page < testenv.NormalOrLong(2, 4); page++ {
+			a, nextA, err := c.withoutSegments.machine.Query().ListJobsWithoutTimeout(c.t.Context(), f, after, 100)
+			b, nextB, err2 := c.withSegments.machine.Query().ListJobsWithoutTimeout(c.t.Context(), f, after, 100)
 			if err != nil || err2 != nil || !reflect.DeepEqual(a, b) || nextA != nextB {
 				c.t.Errorf("%+v after %d: pages differ: %d and %d jobs, cursors %d and %d, errors %v, %v", f, after, len(a), len(b), nextA, nextB, err, err2)
 			}
@@ -166,7 +164,7 @@ func (c *segmentComparison) compareQueryResults() {
 			}
 		}
 	}
-	for range 20 {
+	for range testenv.NormalOrLong(5, 20) {
 		after, through := job.ID(c.rng.Int64N(int64(c.lastID))), 1+job.ID(c.rng.Int64N(int64(c.lastID)))
 		f := model.JobFilter{CreatedAfter: 1 + job.Time(c.rng.Int64N(int64(c.withoutSegments.now))), CreatedBefore: 1 + job.Time(c.rng.Int64N(int64(c.withoutSegments.now)))}
 		if c.rng.IntN(2) == 0 {
@@ -183,7 +181,7 @@ func (c *segmentComparison) compareQueryResults() {
 			c.t.Errorf("retention %d ms: %d expired jobs without segments and %d with", keep, len(a), len(b))
 		}
 	}
-	for range 300 {
+	for range testenv.NormalOrLong(50, 300) {
 		id := 1 + job.ID(c.rng.Int64N(int64(c.lastID)))
 		a, err := c.withoutSegments.machine.Job(c.t.Context(), id)
 		b, err2 := c.withSegments.machine.Job(c.t.Context(), id)
@@ -215,17 +213,17 @@ func TestSegments(t *testing.T) {
 	skipIfShort(t)
 	c := newSegmentComparison(t)
 	for range testenv.NormalOrLong(2, 12) {
-		c.runWorkload(1000)
+		c.runWorkload(testenv.NormalOrLong(600, 1000))
 	}
 	c.compareQueryResults()
-	if n, loose := c.countSegments(); n == 0 || loose > 2000 {
+	if n, loose := c.countSegments(); n == 0 || loose > int(c.lastID)/2 {
 		t.Fatalf("got %d segments and %d unpacked completed jobs, want most jobs packed", n, loose)
 	}
 
 	// Delete all jobs with low IDs, and a random sample of the rest.
 	var all []job.ID
 	for id := job.ID(1); id <= c.lastID; id++ {
-		if id < testenv.NormalOrLong[job.ID](1100, 5000) || c.rng.IntN(50) == 0 {
+		if id < testenv.NormalOrLong[job.ID](1050, 5000) || c.rng.IntN(50) == 0 {
 			all = append(all, id)
 		}
 	}
@@ -245,7 +243,7 @@ func TestSegments(t *testing.T) {
 	// Jobs that complete one at a time are stored as individual rows at first. They are packed into
 	// a segment once enough of them have accumulated.
 	before, _ := c.countSegments()
-	for i := range testenv.NormalOrLong(2000, 6000) {
+	for i := range testenv.NormalOrLong(300, 6000) {
 		id := c.apply(submitCommand(nil))[0].Job
 		fence := c.apply(&command.Dispatch{Job: id, Assign: testAssignment()})[0].Index
 		c.apply(&command.FinishAttempt{Job: id, Fence: job.Fence(fence), Outcome: job.OutcomeCompleted, NextState: job.Completed})
@@ -254,21 +252,9 @@ func TestSegments(t *testing.T) {
 			c.withSegments.flush()
 		}
 	}
-	if n, loose := c.countSegments(); n <= before || loose > testenv.NormalOrLong(1700, 5000) {
+	if n, loose := c.countSegments(); n <= before || loose > testenv.NormalOrLong(256, 5000) {
 		t.Errorf("got %d segments (previously %d) and %d unpacked completed jobs, want more jobs packed", n, before, loose)
 	}
 	c.compareQueryResults()
-
-	// A backup with segments passes the restore checks.
-	path := filepath.Join(t.TempDir(), "backup")
-	if _, err := c.withSegments.machine.Backup(t.Context(), path, time.Now(), "test"); err != nil {
-		t.Fatal(err)
-	}
-	info, err := backupfile.Verify(t.Context(), path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := strictDryRunRestore(t.Context(), path, info); err != nil {
-		t.Error(err)
-	}
+	c.withSegments.checkRestorable()
 }

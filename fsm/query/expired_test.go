@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // testRules multiplies a period by the lengths of a job's queue and type, and by its state.
@@ -24,7 +25,7 @@ func TestExpiredJobsMatchTheRules(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	duration := func() job.Duration { return job.Duration(1+rng.IntN(15)) * 10 * job.Minute }
 	var jobs []*model.Job
-	for id := job.ID(1); id <= 2500; id++ {
+	for id := job.ID(1); id <= expiryPageSize+testenv.NormalOrLong[job.ID](400, 2000); id++ {
 		j := testJob(id, job.Cancelled, nil)
 		j.Queue, j.Type, j.FinishedAt = "q", "t", 1
 		if jobs = append(jobs, j); id <= expiryPageSize+10 {
@@ -45,7 +46,7 @@ func TestExpiredJobsMatchTheRules(t *testing.T) {
 		}
 	}
 	rd := newTestReader(t, jobs...)
-	for range 12 {
+	for range testenv.NormalOrLong(4, 12) {
 		rules, now := testRules{duration() / 20, 2 * duration()}, job.Time(3*duration())
 		var got, want []job.ID
 		for _, j := range jobs {

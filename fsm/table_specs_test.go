@@ -1,10 +1,11 @@
-package integrity
+package fsm
 
 import (
 	"slices"
 	"testing"
 
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
@@ -41,7 +42,7 @@ func TestTableSpecs(t *testing.T) {
 		if got := tablesOf(version); !slices.Equal(got, want) {
 			t.Errorf("schema version %d has the tables %q, but tables.Specs lists %q", version, got, want)
 		}
-		if n := len(ReplicatedRowQueries(version)); n != len(want)+len(special) {
+		if n := len(integrity.ReplicatedRowQueries(version)); n != len(want)+len(special) {
 			t.Errorf("schema version %d: the hash covers %d tables, want all replicated tables", version, n)
 		}
 	}

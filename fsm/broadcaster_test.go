@@ -1,15 +1,17 @@
-package notify
+package fsm
 
 import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+
+	"github.com/orrery-io/orrery/fsm/internal/notify"
 )
 
 func TestBroadcaster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var b Broadcaster
+		var b notify.Broadcaster
 		b.Broadcast() // no waiters yet
 		var woken atomic.Int64
 		for range 5 {

@@ -1,0 +1,57 @@
+package dbtest
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/schema"
+)
+
+// CreateEmpty creates an empty database with the newest schema in dir. It does nothing
+// if dir already has a database.
+//
+// Running the migrations takes longer than many tests do. CreateEmpty therefore runs
+// them only once per process, and copies the resulting file on each call.
+func CreateEmpty(t testing.TB, dir string) {
+	t.Helper()
+	current := filepath.Join(dir, database.CurrentFileName)
+	if _, err := os.Stat(current); err == nil {
+		return
+	}
+	content, err := emptyDatabaseBytes()
+	if err != nil {
+		t.Fatal(err)
+	}
+	g := database.Generation{DataDir: dir, Number: 1}
+	if err := errors.Join(
+		os.MkdirAll(filepath.Dir(g.DatabasePath()), 0o700),
+		os.WriteFile(g.DatabasePath(), content, 0o600),
+		os.WriteFile(current, []byte(g.DirName()+"\n"), 0o600),
+	); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// emptyDatabaseBytes returns the content of an empty database file with the newest schema.
+var emptyDatabaseBytes = sync.OnceValues(func() ([]byte, error) {
+	dir, err := os.MkdirTemp("", "orrery-dbtest-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	db, err := database.Open(context.Background(), filepath.Join(dir, database.FileName), schema.Migrations())
+	if err != nil {
+		return nil, err
+	}
+	err = db.Write(database.WriteOptions{MigrateToVersion: schema.NewestSupportedVersion}, func(*database.Tx) error { return nil })
+	db.Close() // moves the write-ahead log into the file
+	if err != nil {
+		return nil, err
+	}
+	return os.ReadFile(db.Path)
+})
