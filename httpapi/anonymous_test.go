@@ -84,7 +84,8 @@ func TestAnonymousBodiesUseTheirOwnBudget(t *testing.T) {
 		if n := bodies.UsedBytes(); n != 0 {
 			t.Errorf("an unauthenticated body holds %d bytes of the pool for authenticated ones", n)
 		}
-		resp, err := http.ReadResponse(bufio.NewReader(upload(200<<10, 200<<10)), nil)
+		// This body is too large for a pooled buffer, which would need no reservation.
+		resp, err := http.ReadResponse(bufio.NewReader(upload(260<<10, 260<<10)), nil)
 		if err != nil || resp.StatusCode != http.StatusOK {
 			t.Fatalf("got %v, %v; want status 200", resp, err)
 		}

@@ -19,7 +19,7 @@ import (
 // arrives.
 func TestBodyMemoryIsReservedIncrementally(t *testing.T) {
 	t.Parallel()
-	pool := memory.NewPool("request_bodies", 4<<20)
+	pool := memory.NewPool("request_bodies", 8<<20) // the final capacity depends on which buffers are pooled
 	r := memoryReservation{budget: &MemoryBudget{RequestBodies: pool}}
 	src := io.MultiReader(strings.NewReader(strings.Repeat("x", 1000)), iotest.ErrReader(errors.New("broken")))
 	b, err := r.readWithReservation(bytes.NewBuffer(make([]byte, 0, 2048)), src, 1<<20, 1<<20)
