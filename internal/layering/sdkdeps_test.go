@@ -10,6 +10,10 @@ import (
 // allowed modules. The check includes the test dependencies of each Orrery package that the SDK
 // imports, because "go mod tidy" downloads those too.
 func TestSDKModuleDependencies(t *testing.T) {
+	own := map[string]listedPackage{}
+	for _, p := range listPackages(t) {
+		own[p.ImportPath] = p
+	}
 	base := []string{modulePath, "github.com/go-json-experiment/json", "github.com/philhofer/fwd", "github.com/tinylib/msgp"}
 	agent := slices.Concat(base, []string{"github.com/coder/websocket"})
 	for pkg, allowed := range map[string][]string{
@@ -21,23 +25,29 @@ func TestSDKModuleDependencies(t *testing.T) {
 			"github.com/tklauser/go-sysconf", "github.com/tklauser/numcpus", "golang.org/x/sys",
 		}),
 	} {
-		ownPackages := listDeps(t, `{{if and .Module .Module.Main}}{{.ImportPath}}{{end}}`, modulePath+"/"+pkg)
-		if !slices.Contains(ownPackages, modulePath+"/"+pkg) {
-			t.Fatalf("go list -deps %s returned %q, which does not include the package itself", pkg, ownPackages)
+		p, ok := own[modulePath+"/"+pkg]
+		if !ok {
+			t.Fatalf("%s does not exist", pkg)
 		}
-		for _, dep := range listDeps(t, `{{with .Module}}{{.Path}}{{end}}`, append([]string{"-test"}, ownPackages...)...) {
-			if !slices.Contains(allowed, dep) {
-				t.Errorf("%s depends on the module %s, directly or through an imported package or test, which is not allowed", pkg, dep)
+		for _, dep := range depsIncludingTests(own, p) {
+			host, _, _ := strings.Cut(dep, "/")
+			providesDep := func(module string) bool { return strings.HasPrefix(dep+"/", module+"/") }
+			if strings.Contains(host, ".") && !slices.ContainsFunc(allowed, providesDep) {
+				t.Errorf("%s depends on %s, directly or through an imported package or test, which is not allowed", pkg, dep)
 			}
 		}
 	}
 }
 
-// listDeps runs "go list -deps" with the given format and arguments. It splits the output at white
-// space and returns the distinct values, sorted.
-func listDeps(t *testing.T, format string, args ...string) []string {
-	t.Helper()
-	list := strings.Fields(string(runGoCommand(t, append([]string{"list", "-deps", "-f", format}, args...)...)))
-	slices.Sort(list)
-	return slices.Compact(list)
+// depsIncludingTests returns the dependencies of p, of its tests, and of the tests of its dependencies
+// in this module.
+func depsIncludingTests(own map[string]listedPackage, p listedPackage) []string {
+	deps := append([]string{p.ImportPath}, p.Deps...)
+	for _, dep := range slices.Clone(deps) {
+		for _, imported := range slices.Concat(own[dep].TestImports, own[dep].XTestImports) {
+			deps = append(append(deps, imported), own[imported].Deps...)
+		}
+	}
+	slices.Sort(deps)
+	return slices.Compact(deps)
 }
