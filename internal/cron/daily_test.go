@@ -4,10 +4,14 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // TestFixedHoursFireOncePerCivilDay checks that a daily rule has one tick for each civil day from
-// 1970 to 2040. A repeated time fires at its first occurrence. A skipped time, including a time on
+// 1970 to 2040 in a long run, and otherwise from 2010 to 2015, when Samoa skipped a day.
+//
+// A repeated time fires at its first occurrence. A skipped time, including a time on
 // a skipped day, fires at the end of the gap. Two days that map to the same instant share one tick.
 func TestFixedHoursFireOncePerCivilDay(t *testing.T) {
 	times := []int64{0, 2*3600 + 30*60, 12 * 3600, 23*3600 + 59*60}
@@ -28,6 +32,9 @@ func checkOneTickPerDay(t *testing.T, z testZone, r *Rule, second int64) {
 	var at int64
 	shared, moved := 0, 0
 	first, last := year1970/secondsPerDay+2, year2040/secondsPerDay-2
+	if !testenv.IsLongRun() {
+		first, last = (2010-1970)*365, (2015-1970)*365
+	}
 	for number := first; number < last; number++ {
 		c := number*secondsPerDay + second
 		want, exists := firstInstantAtWallTime(z, c)
