@@ -188,6 +188,7 @@ func inVirtualTime(t *testing.T, f func(t *testing.T)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2026, 6, 1, 12, 34, 56, 0, time.UTC)))
+		t.Cleanup(func() { time.Sleep(time.Second) }) // net/http may pause before it closes a connection
 		f(t)
 	})
 }
