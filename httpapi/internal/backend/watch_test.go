@@ -1,21 +1,39 @@
 package backend
 
 import (
+	"context"
+	"errors"
 	"log/slog"
 	"testing"
 	"testing/synctest"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/httpapi/internal/resttest"
 	"github.com/orrery-io/orrery/internal/model"
 )
+
+// fakeSubscription is an event subscription that is backed by a channel, on which a test sends the
+// events. Closing the channel makes Next fail.
+type fakeSubscription chan []model.Event
+
+// Next returns the next batch of events.
+func (f fakeSubscription) Next(ctx context.Context) ([]model.Event, error) {
+	select {
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	case events, ok := <-f:
+		if !ok {
+			return nil, errors.New("broken")
+		}
+		return events, nil
+	}
+}
 
 func TestWatchersShareSubscription(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		feed := make(chan []model.Event)
 		opened := 0
-		ws := &watcherSet{log: slog.New(slog.DiscardHandler), subscribeToFeed: func() EventSubscription { opened++; return resttest.FakeSubscription(feed) }}
+		ws := &watcherSet{log: slog.New(slog.DiscardHandler), subscribeToFeed: func() EventSubscription { opened++; return fakeSubscription(feed) }}
 		var waiters []*Watcher
 		for range 1000 {
 			waiters = append(waiters, ws.addWatcher(1, true))
