@@ -3,17 +3,17 @@ package server
 import (
 	"log/slog"
 
+	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/server/internal/localbackup"
-	"github.com/orrery-io/orrery/server/internal/seam"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
 // These methods give the tests in package server_test access to a node's components.
 
 func (s *Server) Machine() *fsm.Machine         { return s.stateMachine }
-func (s *Server) RaftNode() seam.Node           { return s.raftNode }
+func (s *Server) RaftNode() *cluster.Node       { return s.raftNode }
 func (s *Server) API() *httpapi.API             { return s.httpAPI }
 func (s *Server) Metrics() *prometheus.Registry { return s.metricsRegistry }
 func (s *Server) Backups() *localbackup.Service { return s.localBackups }

@@ -309,7 +309,7 @@ func TestHealthOfAnotherNode(t *testing.T) {
 		})
 		var stalled atomic.Bool
 		defer stalled.Store(false)
-		overrideRaftConfig(t, other, func(cfg *cluster.Config) { cfg.Machine = stallingMachine{cfg.Machine.(*fsm.Machine), &stalled} })
+		overrideRaftConfig(other, func(cfg *cluster.Config) { cfg.Machine = stallingMachine{cfg.Machine.(*fsm.Machine), &stalled} })
 		other.Start()
 		settle()
 		obstacle := filepath.Join(other.Config.Data, "backups")
@@ -352,7 +352,7 @@ func (m stallingMachine) Apply(entries []fsm.Entry) ([][]command.Result, error) 
 // startWithFillableDisk starts n as a standalone node, and returns a function that sets its disk level.
 func startWithFillableDisk(t *testing.T, n *simtest.Node) func(disk.SpaceLevel) {
 	var level atomic.Int32
-	overrideRaftConfig(t, n, func(cfg *cluster.Config) {
+	overrideRaftConfig(n, func(cfg *cluster.Config) {
 		cfg.DiskLevel = func() disk.SpaceLevel { return disk.SpaceLevel(level.Load()) }
 	})
 	n.Config.Cluster = ""

@@ -17,7 +17,6 @@ import (
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
-	"github.com/orrery-io/orrery/server/internal/seam"
 	"github.com/orrery-io/orrery/server/simtest"
 )
 
@@ -105,10 +104,10 @@ func withLittleMemory(cfg *server.Config) {
 }
 
 // overrideRaftConfig changes the configuration of the node's Raft member for its next start.
-func overrideRaftConfig(t *testing.T, n *simtest.Node, change func(*cluster.Config)) {
-	n.Overrides.NewNode = func(cfg cluster.Config) seam.Node {
+func overrideRaftConfig(n *simtest.Node, change func(*cluster.Config)) {
+	n.Overrides.NewNode = func(cfg cluster.Config) (*cluster.Node, error) {
 		change(&cfg)
-		return succeeds(cluster.New(cfg))(t)
+		return cluster.New(cfg)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 func TestFailedLeaderServiceDoesNotStopNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s, _, err := NewSimulated(Config{Data: t.TempDir()}, seam.Overrides{Network: nettest.New(1).Host("127.0.0.1")})
+		s, err := NewSimulated(Config{Data: t.TempDir()}, seam.Overrides{Network: nettest.New(1).Host("127.0.0.1")})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/agentconn/relay"
+	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/buildinfo"
@@ -32,7 +33,6 @@ import (
 	"github.com/orrery-io/orrery/server/internal/notify"
 	"github.com/orrery-io/orrery/server/internal/peers"
 	"github.com/orrery-io/orrery/server/internal/reload"
-	"github.com/orrery-io/orrery/server/internal/seam"
 	"github.com/orrery-io/orrery/server/internal/secrets"
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -54,7 +54,7 @@ type Server struct {
 	// workflowDefinitionCache caches parsed workflows for the API and the runs service.
 	workflowDefinitionCache *runs.DefinitionCache
 	peerNetwork             *peers.Network // nil on a standalone node
-	raftNode                seam.Node
+	raftNode                *cluster.Node
 	scheduler               *scheduler.Scheduler
 	retention               *retention.Service
 	leaderServiceList       []leader.Service

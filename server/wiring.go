@@ -58,7 +58,8 @@ func (s *Server) configureSSO(context.Context) (err error) {
 // openHTTPListeners opens the port for clients and agents, and the profiling port if it is
 // configured.
 func (s *Server) openHTTPListeners(ctx context.Context) (err error) {
-	if s.httpListener, err = s.newHTTPListener(ctx); err != nil {
+	security := httpserver.Security{RequiresToken: s.secrets.Tokens != nil, UsesTLS: s.secrets.Certificate != nil, AllowPublicPlaintext: s.cfg.Insecure}
+	if s.httpListener, err = httpserver.Listen(ctx, s.network(), s.cfg.HTTP, security); err != nil {
 		return err
 	}
 	if s.cfg.PprofAddr != "" {

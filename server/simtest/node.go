@@ -114,7 +114,7 @@ func (n *Node) Launch() error {
 	n.reportUnexpectedExit()
 	host := n.cluster.Net.Host(n.IP())
 	n.Overrides.Network = host
-	s, _, err := server.NewSimulated(n.Config, n.Overrides)
+	s, err := server.NewSimulated(n.Config, n.Overrides)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (n *Node) Launch() error {
 // disables the watchdog, which measures real time.
 func NewServer(host *nettest.Host, cfg server.Config) (*server.Server, error) {
 	cfg.Watchdog = 0
-	s, _, err := server.NewSimulated(cfg, seam.Overrides{Network: host})
+	s, err := server.NewSimulated(cfg, seam.Overrides{Network: host})
 	return s, err
 }
 

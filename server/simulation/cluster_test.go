@@ -14,7 +14,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/server/internal/seam"
 	"github.com/orrery-io/orrery/server/simtest"
 )
 
@@ -57,7 +56,7 @@ func (e *episode) addNode() *node {
 	n.Config.BackupEvery, n.Config.Tracing, n.Config.NotifyAllow = -1, e.tracing, []string{receiverIP}
 	n.Config.Log = slog.New(slog.NewMultiHandler(n.Config.Log.Handler(), failOnErrorHandler{e, n}))
 	n.Overrides.SchedulerMaxGroupBytes = e.schedulerMaxGroupBytes
-	n.Overrides.NewNode = func(cfg cluster.Config) seam.Node {
+	n.Overrides.NewNode = func(cfg cluster.Config) (*cluster.Node, error) {
 		machine := cfg.Machine.(*fsm.Machine)
 		if e.log != nil {
 			cfg.Machine = recordingMachine{machine, e.log}
@@ -65,11 +64,8 @@ func (e *episode) addNode() *node {
 		cfg.OnLeadership = e.suspendable(cfg.OnLeadership)
 		cfg.TrailingLogs = 8 // a lagging follower soon needs a snapshot
 		raft, err := cluster.New(cfg)
-		if err != nil {
-			e.t.Fatal(err)
-		}
 		n.process.Store(&nodeProcess{n, raft, machine})
-		return raft
+		return raft, err
 	}
 	e.nodes = append(e.nodes, n)
 	return n
