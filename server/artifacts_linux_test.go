@@ -1,3 +1,5 @@
+//go:build long
+
 package server
 
 import (
@@ -17,7 +19,6 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -26,23 +27,22 @@ import (
 // other jobs run. The artifact must then survive the replacement of a node and a restore. Run the
 // test with -v to see the measurements.
 func TestLargeArtifact(t *testing.T) {
-	testenv.RequireLong(t, "writes gigabytes to three nodes")
 	if raceEnabled {
 		t.Skip("the race detector multiplies memory usage")
 	}
-	t.Setenv(tuneGCEnv, "1")
 	c := newTestCluster(t)
-	nodes := c.startAndBootstrap(3)
+	nodes := c.startAndBootstrap(3, withTunedGC)
 	leader := c.waitForLeader(nodes...)
 	follower := nodes[(slices.Index(nodes, leader)+1)%len(nodes)]
-	runAgent(t, leader.client, "http://"+leader.httpAddr, "a1", func(a *agent.Agent) {
-		agent.Handle(a, "echo", func(_ context.Context, j *agent.Job[job.JSON]) (job.JSON, error) { return j.Args, nil })
+	runAgent(t, agent.Config{Addrs: []string{"http://" + leader.httpAddr}, Slots: 2}, "echo", func(_ context.Context, j *agent.Job[job.JSON]) (job.JSON, error) {
+		return j.Args, nil
 	})
 	digest := measureLargeUpload(t, nodes, leader, follower)
 	checkLatencyDuringUploads(t, leader, follower)
 
-	follower.killAndWipeData()
-	follower.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(3))
+	follower.Kill()
+	follower.dataDir = newDataDir(t)
+	follower.spawn(withJoin(nodes...), withBootstrapExpect(3), withTunedGC)
 	follower.waitForOutput("snapshot received")
 	c.eventually("ready after the replacement", follower.probeReadyz)
 	follower.checkServesArtifact(digest)

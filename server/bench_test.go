@@ -14,29 +14,60 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
+// newNode creates a node on a free loopback port. The node uses a temporary data directory unless
+// cfg.Data is set.
+func newNode(tb testing.TB, cfg Config) *Server {
+	tb.Helper()
+	if cfg.Data == "" {
+		cfg.Data = tb.TempDir()
+	}
+	cfg.HTTP = "127.0.0.1:0"
+	s, err := New(cfg)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return s
+}
+
+// runNode runs s until the test ends or stop is called. It returns when the node is ready.
+func runNode(tb testing.TB, s *Server) (stop func()) {
+	tb.Helper()
+	ctx, cancel := context.WithCancel(context.WithoutCancel(tb.Context())) // keep the node running while the test's other cleanup functions run
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if err := s.Run(ctx); err != nil {
+			tb.Errorf("node: %v", err)
+		}
+	}()
+	stop = func() {
+		cancel()
+		select {
+		case <-done:
+		case <-time.After(testTimeout):
+			tb.Fatal("the node did not stop")
+		}
+	}
+	tb.Cleanup(stop)
+	select {
+	case <-s.Ready():
+	case <-done:
+		tb.Fatal("the node stopped before it was ready")
+	case <-time.After(testTimeout):
+		tb.Fatal("the node did not become ready")
+	}
+	return stop
+}
+
 // startBenchNodeAndAgent starts a node in this process, with its data on a real disk. It also
 // starts an agent that has one handler and connects to the node over a real WebSocket.
 func startBenchNodeAndAgent(b *testing.B, slots int, handler func(j *agent.RawJob)) *client.Client {
 	b.Helper()
-	s := startNode(b, Config{Version: "bench"})
-	a, err := agent.New(agent.Config{Addrs: []string{s.URL()}, ID: "bench", Slots: slots})
-	if err != nil {
-		b.Fatal(err)
-	}
-	agent.Handle(a, "noop", func(_ context.Context, j *agent.Job[job.JSON]) (struct{}, error) {
+	s := newNode(b, Config{Version: "bench"})
+	runNode(b, s)
+	runAgent(b, agent.Config{Addrs: []string{s.URL()}, ID: "bench", Slots: slots}, "noop", func(_ context.Context, j *agent.Job[job.JSON]) (struct{}, error) {
 		handler(j.RawJob)
 		return struct{}{}, nil
-	})
-	agentCtx, stopAgent := context.WithCancel(context.WithoutCancel(b.Context()))
-	var worker sync.WaitGroup
-	worker.Go(func() {
-		if err := a.Run(agentCtx); err != nil {
-			b.Errorf("agent: %v", err)
-		}
-	})
-	b.Cleanup(func() {
-		stopAgent()
-		worker.Wait()
 	})
 	c, err := client.New(client.Config{Addr: s.URL()})
 	if err != nil {

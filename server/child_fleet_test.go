@@ -1,3 +1,5 @@
+//go:build long
+
 package server
 
 import (
@@ -17,10 +19,8 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/ctxutil"
-	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -30,13 +30,15 @@ import (
 // the nodes.
 const sdkAgentInterval = 50
 
+var fleetRole = defineRole("fleet", runChildFleet)
+
 // runChildFleet runs agents whose jobs never finish. It fails as soon as a job is interrupted or repeated.
-func runChildFleet(stopped context.Context) error {
-	testenv.ReduceGCFrequency()
+// The arguments are the number of this process, the number of agents and the comma-separated node URLs.
+func runChildFleet(stopped context.Context, child childConfig) error {
 	ctx, fail := context.WithCancelCause(stopped)
 	defer fail(nil)
-	count, _ := strconv.Atoi(os.Getenv(fleetSizeEnv))
-	process := os.Getenv(agentIDEnv)
+	count, _ := strconv.Atoi(child.Args[1])
+	process := child.Args[0]
 	var outages outageStats
 	connecting := make(chan struct{}, 512)
 	for i := range count {
@@ -46,7 +48,7 @@ func runChildFleet(stopped context.Context) error {
 			return context.Cause(ctx)
 		}
 		cfg := agent.Config{
-			Addrs: strings.Split(os.Getenv(httpAddrEnv), ","), ID: fmt.Sprintf("a%s-%d", process, i), Slots: 1, Log: slog.New(slog.DiscardHandler),
+			Addrs: strings.Split(child.Args[2], ","), ID: fmt.Sprintf("a%s-%d", process, i), Slots: 1, Log: slog.New(slog.DiscardHandler),
 			HTTP: httpClientFrom(fmt.Sprintf("127.%s.0.%d", process, 1+i%100)), Hooks: outages.hooks(func() { <-connecting }),
 		}
 		if i%sdkAgentInterval == 0 {

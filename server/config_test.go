@@ -14,7 +14,7 @@ import (
 func TestInvalidConfigIsRejected(t *testing.T) {
 	t.Parallel()
 	key, dir := tempFile(t, keyring.GenerateKey()), t.TempDir()
-	certFile, keyFile := writeCertificate(t, dir, 1, time.Hour)
+	certFile, keyFile := server.WriteCertificate(t, dir, 1, time.Hour)
 	for _, tt := range []struct {
 		name string
 		cfg  server.Config

@@ -1,11 +1,9 @@
+//go:build long
+
 package server
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
-	"math/rand/v2"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,9 +11,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/disk"
-	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -25,65 +21,26 @@ func startSmallDiskCluster(t *testing.T, n, size int) (*testCluster, []*testNode
 	if raceEnabled {
 		t.Skip("encoding hundreds of large payloads takes minutes with the race detector")
 	}
-	if os.Geteuid() != 0 {
-		t.Skip("needs root to mount a small file system")
-	}
 	c := newTestCluster(t)
-	nodes := c.addNodes(n)
-	for _, node := range nodes {
-		mount := t.TempDir()
-		if err := mountSmallDisk(t.Context(), t, mount, fmt.Sprint(size, "m")); err != nil {
-			t.Skipf("cannot mount a small file system: %v", err)
-		}
-		node.dataDir = filepath.Join(mount, "data")
+	for range n {
+		c.addNodeOnSmallDisk(size)
 	}
+	nodes := c.nodes
 	for _, node := range nodes {
 		if n == 1 {
-			node.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
+			node.spawn(standalone)
 		} else {
-			node.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(n))
+			node.spawn(withJoin(nodes...), withBootstrapExpect(n))
 		}
 	}
 	waitForNodesReady(t, nodes...)
 	return c, nodes
 }
 
-// submitUntilDiskLow submits large jobs until one is rejected with disk_low, and returns the last
-// accepted job. It uses plain HTTP because the client would retry the rejection.
-func submitUntilDiskLow(t *testing.T, n *testNode) (last job.ID) {
-	t.Helper()
-	random, payload := rand.NewChaCha8([32]byte{}), make([]byte, 128<<10)
-	for {
-		_, _ = random.Read(payload)
-		body, _ := json.Marshal(map[string]any{"type": "unhandled", "payload": payload})
-		res, err := http.Post("http://"+n.httpAddr+"/v1/jobs", "application/json", bytes.NewReader(body))
-		if err != nil {
-			t.Fatal(err)
-		}
-		var response struct {
-			ID   job.ID
-			Code string
-		}
-		err = json.NewDecoder(res.Body).Decode(&response)
-		_ = res.Body.Close()
-		switch {
-		case err != nil:
-			t.Fatal(err)
-		case response.Code == "disk_low":
-			return last
-		case response.Code == "":
-			last = response.ID
-		case res.StatusCode != http.StatusTooManyRequests:
-			t.Fatalf("a job was rejected with %s", response.Code)
-		}
-	}
-}
-
 func TestBackupAtLowDiskRestoresOnSameSizeDisks(t *testing.T) {
-	t.Parallel()
-	size := testenv.NormalOrLong(96, 256)
+	const size = 256
 	_, source := startSmallDiskCluster(t, 1, size)
-	last := submitUntilDiskLow(t, source[0])
+	last := slices.Max(source[0].submitUntilDiskLow())
 	path := filepath.Join(t.TempDir(), "backup.db")
 	written, err := source[0].client.Backup(timeoutContext(t), path, nil)
 	if err != nil {
@@ -96,7 +53,6 @@ func TestBackupAtLowDiskRestoresOnSameSizeDisks(t *testing.T) {
 		t.Run(via, func(t *testing.T) {
 			n := 1
 			if via != "single node" {
-				testenv.RequireLong(t, "fills the disks of three nodes")
 				n = 3
 			}
 			c, nodes := startSmallDiskCluster(t, n, size)
@@ -116,14 +72,12 @@ func TestBackupAtLowDiskRestoresOnSameSizeDisks(t *testing.T) {
 }
 
 func TestStatusExplainsSnapshotThatDoesNotFit(t *testing.T) {
-	t.Parallel()
-	testenv.RequireLong(t, "fills the disks of three nodes")
 	cluster, nodes := startSmallDiskCluster(t, 3, 128)
 	leader := cluster.waitForLeader(nodes...)
 	follower := nodes[slices.IndexFunc(nodes, func(n *testNode) bool { return n != leader })]
 	followerID := follower.fetchNodeID()
 	follower.stop()
-	last := submitUntilDiskLow(t, leader)
+	last := slices.Max(leader.submitUntilDiskLow())
 
 	// occupy fills a node's disk until 20 MiB are free. That is enough for the Raft log but not for
 	// a snapshot.

@@ -1,3 +1,5 @@
+//go:build long
+
 package server
 
 import (
@@ -15,38 +17,23 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/disk"
-	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
 // TestFullDiskWithholdsResults lets running jobs return more data than the disk can hold. The node
 // must survive, restart, accept deletions, and record the remaining results once there is space.
 func TestFullDiskWithholdsResults(t *testing.T) {
-	t.Parallel()
 	if raceEnabled {
 		t.Skip("too slow with the race detector")
 	}
-	if os.Geteuid() != 0 {
-		t.Skip("needs root to mount a small file system")
-	}
-	ctx := timeoutContext(t)
-	mount, jobs := t.TempDir(), testenv.NormalOrLong(40, 150)
-	if err := mountSmallDisk(ctx, t, mount, "256m"); err != nil {
-		t.Skipf("cannot mount a small file system: %v", err)
-	}
-	c := newTestCluster(t)
-	n := c.addNodes(1)[0]
-	n.dataDir = filepath.Join(mount, "data")
-	n.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
-	waitForNodesReady(t, n)
+	const jobs = 150
+	ctx, c := timeoutContext(t), newTestCluster(t)
+	n := c.addNodeOnSmallDisk(256)
+	n.startStandalone()
 
-	a, err := agent.New(agent.Config{Addrs: []string{"http://" + n.httpAddr}, ID: "worker", Slots: jobs})
-	if err != nil {
-		t.Fatal(err)
-	}
 	var started atomic.Int64
 	release := make(chan struct{})
-	agent.Handle(a, "large", func(ctx context.Context, _ *agent.Job[struct{}]) ([]byte, error) {
+	stopAgent := runAgent(t, agent.Config{Addrs: []string{"http://" + n.httpAddr}, Slots: jobs}, "large", func(ctx context.Context, _ *agent.Job[struct{}]) ([]byte, error) {
 		started.Add(1)
 		select {
 		case <-release:
@@ -56,9 +43,6 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 		_, err := rand.Read(result)
 		return result, err
 	})
-	agentCtx, stopAgent := context.WithCancel(ctx)
-	defer stopAgent()
-	go func() { _ = a.Run(agentCtx) }()
 	var ids []job.ID
 	for range jobs {
 		// The lease must outlast the restart below, even on a slow machine.
@@ -68,11 +52,11 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 		}
 		ids = append(ids, j.ID)
 	}
-	c.eventually("all jobs are running", func() (bool, string) { return started.Load() == int64(jobs), fmt.Sprint(started.Load()) })
+	c.eventually("all jobs are running", func() (bool, string) { return started.Load() == jobs, fmt.Sprint(started.Load()) })
 
 	// Leave 44 MiB free, which is 12 MiB above the 32 MiB at which the disk counts as full.
 	// The results usually arrive before the node's next periodic check of the disk.
-	ballast := filepath.Join(mount, "ballast")
+	ballast := filepath.Join(filepath.Dir(n.dataDir), "ballast")
 	leaveFreeSpace(ctx, t, ballast, 44<<20)
 	close(release)
 	c.eventually("the disk is full", func() (bool, string) {
@@ -80,7 +64,7 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 	})
 	n.stop()
 	leaveFreeSpace(ctx, t, ballast, 24<<20) // stopping frees the write-ahead log, but the disk must stay full
-	n.spawn(clusterAddrEnv+"=", clusterKeyFileEnv+"=")
+	n.spawn(standalone)
 	waitForNodesReady(t, n)
 
 	var withheld []job.ID
@@ -114,7 +98,7 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 			t.Fatalf("job %d did not complete in one attempt: %v\n%s", id, err, n.stderr)
 		}
 	}
-	for _, id := range withheld[1:] { // delete the jobs: in a long test run, their results alone are large enough to keep disk space low
+	for _, id := range withheld[1:] { // delete the jobs: their results alone are large enough to keep disk space low
 		if err := n.client.Delete(ctx, id); err != nil {
 			t.Fatal(err)
 		}
@@ -123,6 +107,7 @@ func TestFullDiskWithholdsResults(t *testing.T) {
 	// new jobs.
 	var last *job.Job
 	c.eventually("jobs are accepted again", func() (bool, string) {
+		var err error
 		last, err = n.client.Submit(ctx, api.Submission{Type: "large", Payload: struct{}{}})
 		return err == nil, fmt.Sprint(err)
 	})

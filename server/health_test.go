@@ -305,7 +305,7 @@ func TestHealthOfAnotherNode(t *testing.T) {
 		p.set("health_grace", "1s")
 		other := sim.AddNode(func(cfg *server.Config) {
 			cfg.Join, cfg.BackupEvery = []string{first.ClusterAddr()}, 3*time.Second
-			cfg.TLSCert, cfg.TLSKey = writeCertificate(t, certs, 1, 7*24*time.Hour)
+			cfg.TLSCert, cfg.TLSKey = server.WriteCertificate(t, certs, 1, 7*24*time.Hour)
 		})
 		var stalled atomic.Bool
 		defer stalled.Store(false)
@@ -320,7 +320,7 @@ func TestHealthOfAnotherNode(t *testing.T) {
 		p.set("health_certificate_notice", "60d")
 		p.reported("certificate_expiring/"+other.ID(), "critical")
 		p.reported("backup_stale/"+other.ID(), "The last attempt failed")
-		writeCertificate(t, certs, 2, 90*24*time.Hour)
+		server.WriteCertificate(t, certs, 2, 90*24*time.Hour)
 		other.Reload(t.Context())
 		mustSucceed(t, os.Remove(obstacle))
 		p.cleared("certificate_expiring", "backup_stale")

@@ -1,3 +1,5 @@
+//go:build long
+
 package server
 
 import (
@@ -12,7 +14,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -56,7 +57,7 @@ func provokeRootOwnedFile(name string) func(*incident) string {
 func makeRootOwned(name string) damageFunc {
 	return func(in *incident, dir string) {
 		in.requireRoot("run the node as another user")
-		in.envOverrides = []string{runAsUIDEnv + "=65534"}
+		in.overrides = []option{withUID(65534)}
 		in.removeCause = func() { in.runCommand("chown", "-R", "65534", dir) }
 		in.removeCause()
 		in.runCommand("chmod", "755", filepath.Dir(dir), filepath.Dir(filepath.Dir(dir)))
@@ -248,7 +249,7 @@ func provokeUnmountedVolume(in *incident) string {
 		in.t.Cleanup(func() { in.runCommand("umount", point) })
 	}
 	cmd := exec.CommandContext(timeoutContext(in.t), "unshare", "-m", "sh", "-c", bind, fstab, os.Args[0])
-	cmd.Env = slices.Concat(os.Environ(), in.nodeEnv(in.nodes[0]), []string{roleEnv + "=node"})
+	cmd.Env = childEnviron(in.t, in.nodeOptions(in.nodes[0])...)
 	out, _ := cmd.CombinedOutput()
 	return string(out)
 }

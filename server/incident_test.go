@@ -1,3 +1,5 @@
+//go:build long
+
 package server
 
 import (
@@ -16,7 +18,6 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/logstore"
-	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 	"github.com/orrery-io/orrery/server/recovery"
@@ -28,7 +29,7 @@ type incident struct {
 	t             *testing.T
 	nodes         []*testNode
 	ackedJobTypes map[job.ID]string // the type of each acknowledged job
-	envOverrides  []string          // overrides the flags of every node
+	overrides     []option          // overrides the flags of every node
 	caFile        string            // the certificate of the nodes, if they use TLS
 	token         string            // the API token, if the nodes require one
 	removeCause   func()            // set by provokeError, if the cause can be removed
@@ -76,18 +77,16 @@ func (in *incident) snapshotAllNodes() {
 	}
 }
 
-// checkRecovered verifies that every node has every job and accepts a new job. In a long test run,
-// it also verifies that the jobs survive a restart.
+// checkRecovered verifies that every node has every job and accepts a new job. It
+// also verifies that the jobs survive a restart.
 func (in *incident) checkRecovered() {
 	in.t.Helper()
 	in.checkJobs()
 	for _, n := range in.nodes {
 		in.submit(n)
 	}
-	if testenv.IsLongRun() {
-		in.stop(in.nodes...)
-		in.start(in.nodes...)
-	}
+	in.stop(in.nodes...)
+	in.start(in.nodes...)
 	in.checkJobs()
 }
 
@@ -102,13 +101,13 @@ func (in *incident) checkJobs() {
 	}
 }
 
-// nodeEnv returns the configuration with which a node is started.
-func (in *incident) nodeEnv(n *testNode) []string {
-	env := []string{dataDirEnv + "=" + n.dataDir, httpAddrEnv + "=" + n.httpAddr}
+// nodeOptions returns the configuration with which a node is started.
+func (in *incident) nodeOptions(n *testNode) []option {
+	options := []option{withData(n.dataDir), withHTTP(n.httpAddr)}
 	if len(in.nodes) > 1 {
-		env = append(env, clusterAddrEnv+"="+n.clusterAddr, clusterKeyFileEnv+"="+n.testCluster.keyFile, joinEnvFor(in.nodes...), bootstrapExpectEnvFor(len(in.nodes)))
+		options = append(options, withCluster(n.clusterAddr), withKeyFile(n.testCluster.keyFile), withJoin(in.nodes...), withBootstrapExpect(len(in.nodes)))
 	}
-	return append(env, in.envOverrides...)
+	return append(options, in.overrides...)
 }
 
 func (in *incident) spawn(nodes ...*testNode) {
@@ -120,7 +119,7 @@ func (in *incident) spawn(nodes ...*testNode) {
 		cfg.Token = in.token
 		c, err := client.New(cfg)
 		in.must(err)
-		n.client, n.childProcess = c, spawnChild(in.t, "node", in.nodeEnv(n)...)
+		n.client, n.childProcess = c, spawnChild(in.t, in.nodeOptions(n)...)
 	}
 }
 
@@ -156,10 +155,10 @@ func (in *incident) stop(nodes ...*testNode) {
 	}
 }
 
-// startExpectingError starts a node with env added to its flags, and returns its startup error.
-func (in *incident) startExpectingError(n *testNode, env ...string) string {
+// startExpectingError starts a node with options added to its flags, and returns its startup error.
+func (in *incident) startExpectingError(n *testNode, options ...option) string {
 	in.t.Helper()
-	return runUntilStartupError(timeoutContext(in.t), in.t, append(in.nodeEnv(n), env...)...)
+	return runUntilStartupError(in.t, append(in.nodeOptions(n), options...)...)
 }
 
 func (in *incident) openRecoveryExpectingError(n *testNode) string {
@@ -179,7 +178,7 @@ func (in *incident) moveAside(path string) {
 func (in *incident) rejoin(n, healthy *testNode) {
 	in.t.Helper()
 	in.moveAside(n.dataDir)
-	n.spawn(joinEnvFor(healthy))
+	n.spawn(withJoin(healthy))
 	waitForNodesReady(in.t, n)
 	in.awaitVoters(n)
 }
@@ -359,7 +358,7 @@ func provokeOutdatedDatabase(compact bool) func(*incident) string {
 func provokeJoinWithStoppedVoter(in *incident) string {
 	in.stop(in.nodes[2])
 	n := in.nodes[0].testCluster.addNodes(1)[0]
-	n.spawn(joinEnvFor(in.nodes...))
+	n.spawn(withJoin(in.nodes...))
 	in.nodes = append(in.nodes, n)
 	n.waitUntilUnready("is not responding")
 	_, body := n.probeReadyz()
@@ -368,7 +367,7 @@ func provokeJoinWithStoppedVoter(in *incident) string {
 
 func provokeMissingClusterFlag(in *incident) string {
 	in.stop(in.nodes...)
-	return runUntilStartupError(timeoutContext(in.t), in.t, dataDirEnv+"="+in.nodes[0].dataDir, httpAddrEnv+"="+in.nodes[0].httpAddr)
+	return runUntilStartupError(in.t, withData(in.nodes[0].dataDir), withHTTP(in.nodes[0].httpAddr))
 }
 
 func removeFiles(names ...string) damageFunc {

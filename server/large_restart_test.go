@@ -1,3 +1,5 @@
+//go:build long
+
 package server
 
 import (
@@ -12,28 +14,22 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/processtest"
-	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // TestLargeRestart fills a database, kills the node during further writes and restarts it, several
-// times. The database is 1 GB in a long test run and 32 MB otherwise. Both sizes are large enough
-// that the node does not check every page at startup.
+// times. The database is large enough that the node does not check every page at startup.
 //
 // The target is two seconds from process start to the first response, and the test logs the
 // measured times. Because the machine may be busy, the test asserts only the order of magnitude.
 // That is enough to catch a startup that reads or replays everything, which would take far longer.
 func TestLargeRestart(t *testing.T) {
-	t.Parallel()
-	if testing.Short() {
-		t.Skip("skipped with -short: too slow with the race detector")
-	}
-	largeDatabase := testenv.NormalOrLong[int64](32<<20, 1<<30)
+	const largeDatabase = 1 << 30
 	ctx, cancel := context.WithTimeout(t.Context(), 5*testTimeout)
 	defer cancel()
 	data, addr := newDataDir(t), processtest.FreeAddr(t)
-	env := []string{dataDirEnv + "=" + data, httpAddrEnv + "=" + addr}
-	node := startChild(t, "node", env...)
+	options := []option{withData(data), withHTTP(addr)}
+	node := startChild(t, options...)
 	c := newClient(t, addr)
 
 	random := rand.NewChaCha8([32]byte{1})
@@ -58,7 +54,7 @@ func TestLargeRestart(t *testing.T) {
 		}
 	}
 	var took []time.Duration
-	for range testenv.NormalOrLong(2, 5) {
+	for range 5 {
 		failed := make(chan struct{})
 		go func() {
 			defer close(failed)
@@ -72,7 +68,7 @@ func TestLargeRestart(t *testing.T) {
 		}
 		node.Kill()
 		<-failed
-		node = startChild(t, "node", env...)
+		node = startChild(t, options...)
 		took = append(took, node.startupTime)
 		if _, err := c.Get(ctx, last); err != nil {
 			t.Fatalf("get acknowledged job %d: %v", last, err)

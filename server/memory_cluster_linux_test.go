@@ -1,3 +1,5 @@
+//go:build long
+
 package server
 
 import (
@@ -10,12 +12,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -35,9 +37,8 @@ func newLowMemoryCluster(t *testing.T) *lowMemoryCluster {
 	c := &lowMemoryCluster{testCluster: newTestCluster(t)}
 	list := c.addNodes(3)
 	for _, node := range list {
-		node.client = newClient(t, "http://"+node.httpAddr)
-		n := &lowMemoryNode{testNode: node, rejectionCountByCode: map[string]int{}, extraEnv: []string{
-			clusterAddrEnv + "=" + node.clusterAddr, clusterKeyFileEnv + "=" + c.keyFile, joinEnvFor(list...), bootstrapExpectEnvFor(len(list)),
+		n := &lowMemoryNode{testNode: node, rejectionCountByCode: map[string]int{}, options: []option{
+			withJoin(list...), withBootstrapExpect(len(list)),
 		}}
 		c.lowMemoryNodes = append(c.lowMemoryNodes, n)
 		n.spawnWithMemoryLimit()
@@ -169,7 +170,6 @@ func (n *lowMemoryNode) fetchClusterInfoOrEmpty() *api.ClusterInfo {
 // TestLowMemoryCluster puts every kind of load on three nodes with little memory at the same time.
 // One node is paused for so long that it needs a snapshot to catch up.
 func TestLowMemoryCluster(t *testing.T) {
-	testenv.RequireLong(t, "writes gigabytes to three nodes")
 	c := newLowMemoryCluster(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -181,7 +181,7 @@ func TestLowMemoryCluster(t *testing.T) {
 
 	c.requireAlive("filled")
 	before := c.laggingFollower.fetchClusterInfoOrEmpty().Applied
-	c.laggingFollower.signal(sigstop)
+	c.laggingFollower.signal(syscall.SIGSTOP)
 	for round := 0; c.leaderNode.fetchClusterInfoOrEmpty().LogFirst <= before; round++ {
 		if round == 20 {
 			t.Fatalf("the log was not truncated and still starts at index %d", c.leaderNode.fetchClusterInfoOrEmpty().LogFirst)
@@ -189,7 +189,7 @@ func TestLowMemoryCluster(t *testing.T) {
 		c.submitLargeJobs(t.Context(), largeJobCount/4, c.leaderNode, c.follower)
 	}
 	c.requireAlive("after log truncation")
-	c.laggingFollower.signal(sigcont)
+	c.laggingFollower.signal(syscall.SIGCONT)
 	c.submitLargeJobs(t.Context(), largeJobCount/4, c.leaderNode, c.follower)
 	targetIndex := max(c.leaderNode.fetchClusterInfoOrEmpty().Applied, c.follower.fetchClusterInfoOrEmpty().Applied)
 	c.eventually("the paused node has caught up", func() (bool, string) {

@@ -1,3 +1,5 @@
+//go:build long
+
 package server
 
 import (
@@ -13,7 +15,6 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -64,8 +65,7 @@ func (n *lowMemoryNode) requestRun(method, path, body string) (run struct {
 
 // TestLowMemoryStepReplies runs call and notify steps that have tiny requests and costly replies.
 func TestLowMemoryStepReplies(t *testing.T) {
-	t.Parallel()
-	n := newLowMemoryNode(t, configJSONEnv+`={"NotifyAllow":["127.0.0.0/8"]}`)
+	n := newLowMemoryNode(t, func(c *childConfig) { c.NotifyAllow = []string{"127.0.0.0/8"} })
 	remote := httptest.NewServer(http.HandlerFunc(serveCostlyResponse))
 	defer remote.Close()
 
@@ -81,7 +81,7 @@ func TestLowMemoryStepReplies(t *testing.T) {
 	defer cancel()
 	running.Go(func() { _ = a.Run(ctx) })
 
-	count := testenv.NormalOrLong(3, 40)
+	const count = 40
 	steps := strings.Repeat(`{"notify":"`+remote.URL+`/headers","timeout":"20s","on_error":"continue","needs":[]},`, 60) +
 		strings.Repeat(`{"notify":"`+remote.URL+`/escapes","timeout":"5m","needs":[]},`, count) +
 		strings.Repeat(`{"call":"large","timeout":"5m","retry":{"max_attempts":10},"needs":[]},`, count)

@@ -1,9 +1,12 @@
+//go:build long
+
 package server
 
 import (
 	"flag"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"runtime"
 	"slices"
@@ -14,7 +17,6 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -24,19 +26,14 @@ var (
 	fleetLease           = flag.Duration("fleet-lease", 30*time.Second, "lease duration in TestNodeLossExpiresNoLease")
 )
 
-const (
-	// fleetSizeEnv is the number of agents in a child with the role "fleet".
-	fleetSizeEnv = "ORRERY_TEST_FLEET_SIZE"
-	// agentsPerProcess keeps each child below a limit of 20,000 open files.
-	agentsPerProcess = 15_000
-)
+// agentsPerProcess keeps each child below a limit of 20,000 open files.
+const agentsPerProcess = 15_000
 
 // TestNodeLossExpiresNoLease kills one of three nodes while every agent runs a job. No lease may
 // expire, on the leader or on an agent. The test needs two idle cores, 6 GB of memory and a limit of
 // 20,000 open files. The lease is twice the default, because all nodes and agents share those cores;
 // see docs/operations/scaling.md.
 func TestNodeLossExpiresNoLease(t *testing.T) {
-	testenv.RequireLong(t, "connects 30,000 agents")
 	if raceEnabled || runtime.GOOS != "linux" {
 		t.Skip("needs Linux, without the race detector")
 	}
@@ -46,13 +43,11 @@ func TestNodeLossExpiresNoLease(t *testing.T) {
 
 func testNodeLoss(t *testing.T, killLeader bool) {
 	c := newTestCluster(t)
-	nodes := c.addNodes(3)
-	for _, n := range nodes {
-		n.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(len(nodes)), leaseEnv+"="+fleetLease.String(), logLevelEnv+"=warn",
-			fmt.Sprintf(`%s={"ElectionTimeout":%d}`, configJSONEnv, *fleetElectionTimeout),
-			fmt.Sprintf("%s=%d", memoryBytesEnv, int64(2<<30)), fmt.Sprintf("%s=%d", maxConnectionsEnv, *fleetSize+256))
-	}
-	waitForNodesReady(t, nodes...)
+	nodes := c.startAndBootstrap(3, func(c *childConfig) {
+		c.ElectionTimeout, c.Memory, c.MaxConnections, c.LogLevel = *fleetElectionTimeout, 2<<30, *fleetSize+256, slog.LevelWarn
+	})
+	_, err := nodes[0].client.PatchSettings(t.Context(), client.SettingsChange{Values: map[string]string{"lease": fleetLease.String()}})
+	mustSucceed(t, err)
 	fleet := c.startBusyFleet(*fleetSize)
 	leader := c.waitForLeader(nodes...)
 	logFleetCost(t, nodes, leader)
@@ -93,8 +88,7 @@ func (t *testCluster) startBusyFleet(agents int) (fleet []*childProcess) {
 		}
 	}
 	for left := agents; left > 0; left -= agentsPerProcess {
-		fleet = append(fleet, startChild(t.t, "fleet", httpAddrEnv+"="+strings.Join(addrs, ","),
-			agentIDEnv+"="+strconv.Itoa(len(fleet)+1), fleetSizeEnv+"="+strconv.Itoa(min(left, agentsPerProcess))))
+		fleet = append(fleet, startChild(t.t, withRole(fleetRole, strconv.Itoa(len(fleet)+1), strconv.Itoa(min(left, agentsPerProcess)), strings.Join(addrs, ","))))
 		t.t.Logf("started a process of agents in %s", fleet[len(fleet)-1].startupTime)
 	}
 	t.nodes[0].waitForRunningJobs(agents, fleet)

@@ -1,21 +1,24 @@
+//go:build long
+
 package server
 
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"runtime"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // TestRolloutOverTenThousandAgents runs three steps on all agents in one batch, which needs the most
 // memory. It logs how long the rollout takes to start and to finish.
 func TestRolloutOverTenThousandAgents(t *testing.T) {
-	testenv.RequireLong(t, "connects 10,000 agents")
 	if raceEnabled {
 		t.Skip("the race detector multiplies memory usage")
 	}
@@ -27,12 +30,14 @@ func TestRolloutOverTenThousandAgents(t *testing.T) {
 	nodes := c.addNodes(3)
 	var peaks []func() int64
 	for _, n := range nodes {
-		n.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(len(nodes)), leaseEnv+"=1m", logLevelEnv+"=warn",
-			fmt.Sprintf("%s=%d", memoryBytesEnv, memoryBudget), fmt.Sprintf("%s=%d", maxConnectionsEnv, agents/2))
+		n.spawn(withJoin(nodes...), withBootstrapExpect(len(nodes)), func(c *childConfig) {
+			c.Memory, c.MaxConnections, c.LogLevel = memoryBudget, agents/2, slog.LevelWarn
+		})
 		n.limitMemory(memoryBudget)
 		peaks = append(peaks, n.trackPeakMemory())
 	}
 	waitForNodesReady(t, nodes...)
+	nodes[0].setLease(time.Minute)
 	var (
 		mu       sync.Mutex
 		firstJob time.Time
@@ -71,4 +76,43 @@ func TestRolloutOverTenThousandAgents(t *testing.T) {
 			t.Errorf("node %d exceeded its memory budget", i+1)
 		}
 	}
+}
+
+// startFleet connects count agents to the nodes, and waits until all are registered. For each job of the
+// type "do", an agent calls do with its ID and the job's payload.
+func (t *testCluster) startFleet(count int, do func(ctx context.Context, agentID, action string) error) {
+	t.t.Helper()
+	var running sync.WaitGroup
+	ctx, stop := context.WithCancel(context.Background())
+	t.t.Cleanup(func() { stop(); running.Wait() })
+	for i := range count {
+		cfg := agent.Config{ID: fmt.Sprintf("a%05d", i), Slots: 1, Log: slog.New(slog.DiscardHandler)}
+		for j := range t.nodes {
+			cfg.Addrs = append(cfg.Addrs, "http://"+t.nodes[(i+j)%len(t.nodes)].httpAddr)
+		}
+		a, err := agent.New(cfg)
+		if err != nil {
+			t.t.Fatal(err)
+		}
+		agent.Handle(a, "do", func(ctx context.Context, j *agent.Job[string]) (bool, error) { return true, do(ctx, cfg.ID, j.Args) })
+		running.Go(func() { _ = a.Run(ctx) })
+	}
+	t.eventually("all agents are registered", func() (bool, string) {
+		agents, err := t.nodes[0].client.Agents(timeoutContext(t.t))
+		return len(agents) == count, fmt.Sprintf("%d agents, %v", len(agents), err)
+	})
+}
+
+// startWorkflow defines a workflow from the given YAML fields and starts a run of it.
+func (n *testNode) startWorkflow(fields string) job.ID {
+	t := n.testCluster.t
+	t.Helper()
+	if _, err := n.client.PutWorkflow(timeoutContext(t), "w", []byte("workflow: w\n"+fields), client.Precondition{}); err != nil {
+		t.Fatal(err)
+	}
+	r, err := n.client.StartRun(timeoutContext(t), "w", nil, client.RunOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r.ID
 }

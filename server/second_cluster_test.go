@@ -1,65 +1,74 @@
-package server
+package server_test
 
 import (
-	"context"
 	"errors"
-	"fmt"
-	"io"
 	"net/http"
-	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/orrery-io/orrery/server/recovery"
+	"github.com/orrery-io/orrery/server/simtest"
 )
 
 // startWipedBootstrapNode stops a three-node cluster, and makes its first node start a second
 // cluster with an empty data directory. It returns that node and the stopped nodes.
-func startWipedBootstrapNode(c *testCluster) (wiped *testNode, originals []*testNode) {
+func startWipedBootstrapNode(c clusterTest) (wiped *simtest.Node, originals []*simtest.Node) {
 	c.t.Helper()
-	nodes := c.startAndBootstrap(3)
+	nodes := c.Start(3)
 	for _, n := range nodes[1:] {
-		n.Kill()
+		n.Crash()
 	}
-	nodes[0].killAndWipeData()
-	nodes[0].spawn(bootstrapExpectEnvFor(1))
-	waitForNodesReady(c.t, nodes[0])
+	c.wipe(nodes[0])
+	c.launch(nodes[0], withBootstrapExpect(1))
+	c.awaitCaughtUp(nodes[0])
 	return nodes[0], nodes[1:]
 }
 
-// recoverDataDir runs the equivalent of `orrery cluster recover` on dir.
-func recoverDataDir(t *testing.T, dir string) {
-	t.Helper()
-	r, err := recovery.Open(t.Context(), recovery.Config{Data: dir})
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = r.Run(t.Context())
-	if err = errors.Join(err, r.Close()); err != nil {
-		t.Fatal(err)
-	}
-}
+// A bootstrap node whose data was wiped cannot find its cluster while the other nodes are down, so
+// it forms a second cluster. When the other nodes return, the wiped node must report the conflict
+// and reject writes, and its agents must move to the original cluster.
+func TestSecondClusterIsReportedAndRejectsWrites(t *testing.T) {
+	runClusterTest(t, func(t *testing.T, c clusterTest) {
+		nodes := c.Start(3)
+		c.checkReplication(nodes...)
+		for _, n := range nodes[1:] {
+			n.Crash()
+		}
+		bootstrapNode := nodes[0]
+		c.wipe(bootstrapNode)
+		c.launch(bootstrapNode, withBootstrapExpect(1))
+		bootstrapNode.AwaitReady()
+		c.startHoldingAgent(agent.Config{Addrs: []string{bootstrapNode.URL(), nodes[1].URL()}}, nil)
+		for _, n := range nodes[1:] {
+			c.launch(n)
+		}
+		c.awaitUnready(bootstrapNode, "second_cluster")
+		newRawClient(t, c.Cluster, bootstrapNode).want(http.MethodPost, "/v1/jobs", `{"type":"none"}`, http.StatusServiceUnavailable, "second_cluster")
+		for _, n := range nodes {
+			c.awaitConflict(n, "belongs to another cluster")
+		}
+		c.awaitCaughtUp(nodes[1:]...)
+		held := succeeds(nodes[1].Client.Submit(t.Context(), api.Submission{Type: "hold"}))(t)
+		c.awaitJobState(nodes[1], held.ID, job.Running)
 
-// waitForResponse waits until the response to a GET request for path contains text.
-func (n *testNode) waitForResponse(path, text string) {
-	t := n.testCluster.t
-	t.Helper()
-	n.testCluster.eventually(path+" returns "+text, func() (bool, string) {
-		req, err := http.NewRequestWithContext(timeoutContext(t), http.MethodGet, "http://"+n.httpAddr+path, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		resp, err := http.DefaultClient.Do(req)
-		if err != nil {
-			return false, err.Error()
-		}
-		defer resp.Body.Close()
-		body, _ := io.ReadAll(resp.Body)
-		return strings.Contains(string(body), text), string(body)
+		// The accidental second cluster must reject a new node. With a second member, that cluster
+		// would accept writes again.
+		newcomer := c.AddNode()
+		c.launch(newcomer, withJoin(bootstrapNode))
+		c.awaitLog(newcomer, "this node has started a new cluster")
+		c.awaitUnready(newcomer, "rejected the join request and reported: this node has started a new cluster")
+		c.awaitUnready(bootstrapNode, "second_cluster")
+		newcomer.Crash()
+
+		// Follow the advice in the message: wipe the node and let it join the cluster.
+		c.wipe(bootstrapNode)
+		c.launch(bootstrapNode, withJoin(nodes[1]))
+		c.awaitReadyz(bootstrapNode)
+		c.awaitAgreement(nodes...)
+		c.awaitJob(bootstrapNode, 1)
 	})
 }
 
@@ -67,77 +76,38 @@ func (n *testNode) waitForResponse(path, text string) {
 // restarts, until an operator runs a recovery on it. After the recovery, the node must still have
 // its data, and must stay ready when the nodes of the original cluster come back.
 func TestSecondClusterLastsUntilRecovery(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	wiped, originals := startWipedBootstrapNode(c)
-	j, err := wiped.client.Submit(timeoutContext(t), api.Submission{Type: "none"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	originals[0].spawn()
-	wiped.waitUntilUnready("second_cluster")
-	originals[0].Kill()
-	wiped.Kill()
+	runClusterTest(t, func(t *testing.T, c clusterTest) {
+		wiped, originals := startWipedBootstrapNode(c)
+		id := c.submit(wiped)
+		c.launch(originals[0])
+		c.awaitUnready(wiped, "second_cluster")
+		originals[0].Crash()
+		wiped.Crash()
 
-	if out := runUntilStartupError(timeoutContext(t), t, dataDirEnv+"="+wiped.dataDir, httpAddrEnv+"="+wiped.httpAddr); !strings.Contains(out, "has started a new cluster") {
-		t.Errorf("a start without --cluster printed:\n%s", out)
-	}
-	wiped.spawn(bootstrapExpectEnvFor(1))
-	wiped.waitUntilUnready("stop this node, run `orrery cluster recover` on it and start it again")
-	wiped.waitForConflict("has started a new cluster")
-	wiped.waitForResponse("/v1/agents/connect", "second_cluster")
-	wiped.waitForJob(j.ID)
-	backup := filepath.Join(t.TempDir(), "backup.db")
-	if _, err := wiped.client.Backup(timeoutContext(t), backup, nil); err != nil {
-		t.Fatal(err)
-	}
-	_, err = wiped.client.Restore(timeoutContext(t), backup, client.RestoreOptions{})
-	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != "second_cluster" {
-		t.Errorf("Restore() = %v, want second_cluster", err)
-	}
+		setFlags(wiped, withoutClusterPort)
+		wantErrorText(t, startupError(wiped), "has started a new cluster")
+		c.launch(wiped, withBootstrapExpect(1))
+		c.awaitUnready(wiped, "stop this node, run `orrery cluster recover` on it and start it again")
+		c.awaitConflict(wiped, "has started a new cluster")
+		c.awaitGet(wiped, "/v1/agents/connect", http.StatusServiceUnavailable, "second_cluster")
+		c.awaitJob(wiped, id)
+		_, err := wiped.Client.Restore(t.Context(), c.backUp(wiped), client.RestoreOptions{})
+		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != "second_cluster" {
+			t.Errorf("Restore() = %v, want second_cluster", err)
+		}
 
-	wiped.stop()
-	recoverDataDir(t, wiped.dataDir)
-	wiped.spawn(bootstrapExpectEnvFor(1))
-	waitForNodesReady(t, wiped)
-	for _, n := range originals {
-		n.spawn()
-	}
-	waitForNodesReady(t, originals...)
-	wiped.waitForConflict("belongs to another cluster")
-	c.eventually("ready", wiped.probeReadyz)
-	wiped.waitForJob(j.ID)
-	submitToEachAndReadOnAll(t, wiped)
-}
-
-func TestSecondClusterSendsItsAgentsElsewhere(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	wiped, originals := startWipedBootstrapNode(c)
-	a, err := agent.New(agent.Config{Addrs: []string{"http://" + wiped.httpAddr, "http://" + originals[0].httpAddr}, ID: "a", Slots: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	agent.Handle(a, "work", func(context.Context, *agent.Job[struct{}]) (string, error) { return "", nil })
-	ctx, stop := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- a.Run(ctx) }()
-	defer func() {
-		stop()
-		<-ended
-	}()
-	wiped.waitForResponse("/v1/agents", `"id":"a"`)
-	for _, n := range originals {
-		n.spawn()
-	}
-	waitForNodesReady(t, originals...)
-	j, err := originals[0].client.Submit(timeoutContext(t), api.Submission{Type: "work"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.eventually("the original cluster runs its job", func() (bool, string) {
-		got, err := originals[0].client.Get(timeoutContext(t), j.ID)
-		return err == nil && got.State == job.Completed, fmt.Sprint(got, err)
+		wiped.Stop()
+		mustSucceed(t, recoverDir(t, wiped.Config.Data))
+		c.launch(wiped, withBootstrapExpect(1))
+		wiped.AwaitReady()
+		for _, n := range originals {
+			c.launch(n)
+		}
+		c.awaitCaughtUp(originals...)
+		c.awaitConflict(wiped, "belongs to another cluster")
+		c.awaitReadyz(wiped)
+		c.awaitJob(wiped, id)
+		c.checkReplication(wiped)
 	})
 }
 
@@ -145,35 +115,35 @@ func TestSecondClusterSendsItsAgentsElsewhere(t *testing.T) {
 // and both must stay ready. If they stopped instead, a node left over from an old cluster could
 // take down a cluster that was rebuilt on the same addresses.
 func TestSecondClusterWithSeveralMembersIsOnlyReported(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	wiped, originals := startWipedBootstrapNode(c)
-	newcomer := c.addNodes(1)[0]
-	newcomer.spawn(joinEnvFor(wiped))
-	c.eventually("ready", newcomer.probeReadyz)
-	for _, n := range originals {
-		n.spawn()
-	}
-	wiped.waitForResponse("/metrics", "\norrery_cluster_conflicts 2\n")
-	originals[0].waitForResponse("/metrics", "\norrery_cluster_conflicts 1\n")
-	for _, n := range []*testNode{wiped, originals[0]} {
-		n.waitForOutput("cluster conflict")
-		n.waitForConflict("belongs to another cluster")
-		c.eventually("ready", n.probeReadyz)
-	}
+	runClusterTest(t, func(t *testing.T, c clusterTest) {
+		wiped, originals := startWipedBootstrapNode(c)
+		newcomer := c.AddNode()
+		c.launch(newcomer, withJoin(wiped))
+		c.awaitReadyz(newcomer)
+		for _, n := range originals {
+			c.launch(n)
+		}
+		c.awaitGet(wiped, "/metrics", http.StatusOK, "\norrery_cluster_conflicts 2\n")
+		c.awaitGet(originals[0], "/metrics", http.StatusOK, "\norrery_cluster_conflicts 1\n")
+		for _, n := range []*simtest.Node{wiped, originals[0]} {
+			c.awaitLog(n, "cluster conflict")
+			c.awaitConflict(n, "belongs to another cluster")
+			c.awaitReadyz(n)
+		}
+	})
 }
 
 func TestWipedMajorityPointsToDisasterRecovery(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	nodes := c.startAndBootstrap(3)
-	for _, n := range nodes[1:] {
-		n.killAndWipeData()
-	}
-	for _, n := range nodes[1:] {
-		n.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(3))
-	}
-	for _, n := range nodes[1:] {
-		n.waitUntilUnready("orrery cluster recover")
-	}
+	runClusterTest(t, func(t *testing.T, c clusterTest) {
+		nodes := c.Start(testenv.NormalOrLong(2, 3))
+		for _, n := range nodes[1:] {
+			c.wipe(n)
+		}
+		for _, n := range nodes[1:] {
+			c.launch(n, withJoin(nodes...), withBootstrapExpect(len(nodes)))
+		}
+		for _, n := range nodes[1:] {
+			c.awaitUnready(n, "orrery cluster recover")
+		}
+	})
 }

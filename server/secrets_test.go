@@ -1,18 +1,9 @@
 package server_test
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"fmt"
-	"math/big"
-	"net"
 	"net/http"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -20,25 +11,6 @@ import (
 	"github.com/orrery-io/orrery/server"
 	"github.com/orrery-io/orrery/server/simtest"
 )
-
-// writeCertificate writes a self-signed certificate and its key to dir.
-func writeCertificate(t *testing.T, dir string, serial int64, expires time.Duration) (certFile, keyFile string) {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	mustSucceed(t, err)
-	tmpl := &x509.Certificate{
-		SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: "node"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-		NotBefore: time.Now().Add(-48 * time.Hour), NotAfter: time.Now().Add(expires), IsCA: true, BasicConstraintsValid: true,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), key)
-	mustSucceed(t, err)
-	raw, err := x509.MarshalPKCS8PrivateKey(key)
-	mustSucceed(t, err)
-	certFile, keyFile = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	writeFile(t, certFile, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})))
-	writeFile(t, keyFile, string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: raw})))
-	return certFile, keyFile
-}
 
 // reloadDelay is long enough for a node to notice that a file has changed.
 const reloadDelay = 2500 * time.Millisecond
@@ -54,7 +26,7 @@ func TestTLS(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
 		dir := t.TempDir()
-		n := sim.StartStandalone(func(cfg *server.Config) { cfg.TLSCert, cfg.TLSKey = writeCertificate(t, dir, 1, 24*time.Hour) })
+		n := sim.StartStandalone(func(cfg *server.Config) { cfg.TLSCert, cfg.TLSKey = server.WriteCertificate(t, dir, 1, 24*time.Hour) })
 		equal(t, n.URL(), "https://"+n.Addr())
 		equal(t, n.AdvertisedURL(), n.URL())
 		raw := newRawClient(t, sim, n)
@@ -76,9 +48,9 @@ func TestTLS(t *testing.T) {
 		}
 		writeFile(t, n.Config.TLSCert, "nonsense")
 		wantSerial(1)
-		writeCertificate(t, dir, 2, -time.Hour)
+		server.WriteCertificate(t, dir, 2, -time.Hour)
 		wantSerial(1)
-		writeCertificate(t, dir, 3, time.Hour)
+		server.WriteCertificate(t, dir, 3, time.Hour)
 		wantSerial(3)
 	})
 }

@@ -1,3 +1,5 @@
+//go:build long
+
 package server
 
 import (
@@ -20,7 +22,6 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/ctxutil"
-	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workload"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -49,14 +50,8 @@ type soakLoad struct {
 
 // TestSoak submits realistic jobs to three nodes at a fixed rate, beyond the size limit.
 func TestSoak(t *testing.T) {
-	testenv.RequireLong(t, "runs for many minutes")
 	c := newTestCluster(t)
-	nodes := c.addNodes(3)
-	for _, n := range nodes {
-		n.spawn(joinEnvFor(nodes...), bootstrapExpectEnvFor(3), leaseEnv+"=15s", tuneGCEnv+"=1")
-	}
-	waitForNodesReady(t, nodes...)
-	c.waitForAgreement(3, nodes...)
+	nodes := c.startAndBootstrap(3, withTunedGC)
 	leader := c.waitForLeader(nodes...)
 	if _, err := leader.client.PatchSettings(t.Context(), client.SettingsChange{Values: map[string]string{"retention_size": fmt.Sprint(*soakLimitMiB, "MiB")}}); err != nil {
 		t.Fatal(err)

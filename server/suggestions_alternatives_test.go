@@ -1,3 +1,5 @@
+//go:build long
+
 package server
 
 import (
@@ -6,24 +8,19 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"strconv"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/server/internal/datadir"
-	"github.com/orrery-io/orrery/server/recovery"
 )
 
-// TestSuggestionsForUnusableInput follows the advice for a data directory that is locked or cannot
+// TestSuggestionsForUnusableInput follows the advice for a data directory that cannot
 // be created, and for a diverged backup.
 func TestSuggestionsForUnusableInput(t *testing.T) {
 	t.Parallel()
 	runSuggestionCases(t, []suggestionCase{
-		{"rebuild in a locked directory", 1, false, provokeConcurrentRebuild, "is in use", suggestUndoAndRebuild(
-			`\(process ` + strconv.Itoa(os.Getpid()) + `\); stop that process, then run the command again`,
-		)},
-		{"cannot be created, another directory chosen", 3, true, provokeUncreatableDataDirOfNewNode, "cannot be created", suggestion{
+		{"cannot be created, another directory chosen", 3, provokeUncreatableDataDirOfNewNode, "cannot be created", suggestion{
 			`for a new node, you can instead choose another directory with --data DIR`, func(in *incident, _ []string) {
 				n, home := in.nodes[0], in.t.TempDir()
 				in.runCommand("chown", "65534", home)
@@ -32,7 +29,7 @@ func TestSuggestionsForUnusableInput(t *testing.T) {
 				in.awaitVoters(n)
 			},
 		}},
-		{"diverged backup, another one used", 1, true, func(in *incident) string {
+		{"diverged backup, another one used", 1, func(in *incident) string {
 			in.loseDataDir()
 			return in.rebuildExpectingError(in.createDivergedBackup())
 		}, "may contain incorrect data", suggestRebuildAgain(`use another backup if you have one`)},
@@ -52,18 +49,18 @@ func TestSuggestionsToIgnoreRescueFile(t *testing.T) {
 		in.recoverNode(in.nodes[0])
 	}
 	runSuggestionCases(t, []suggestionCase{
-		{"later cluster, rebuilt anyway", 1, true, func(in *incident) string {
+		{"later cluster, rebuilt anyway", 1, func(in *incident) string {
 			in.loseLaterCluster()
 			in.removeCause = func() { in.moveRescueFiles(in.nodes[0], in.t.TempDir()) }
 			return in.rebuildExpectingError(in.lostBackup())
 		}, laterCluster, suggestUndoAndRebuild(continueAnyway)},
-		{"later cluster, recovered anyway", 1, true, func(in *incident) string {
+		{"later cluster, recovered anyway", 1, func(in *incident) string {
 			dir := in.nodes[0].dataDir
 			in.loseLaterCluster()
 			in.must(os.Rename(dir+".lost", dir))
 			return fmt.Sprint(recoverDir(in.t.Context(), dir))
 		}, laterCluster, suggestion{continueAnyway, recoverAnyway}},
-		{"newer rescue file, recovered anyway", 3, true, func(in *incident) string {
+		{"newer rescue file, recovered anyway", 3, func(in *incident) string {
 			acked := maps.Clone(in.ackedJobTypes)
 			defer func() { in.ackedJobTypes = acked }()
 			return provokeRecoveryBehindRescueFile(in)
@@ -80,7 +77,7 @@ func TestSuggestionsAfterLargerLoss(t *testing.T) {
 		`If this cluster started empty after an earlier loss, .* move them to another directory, and use the earlier cluster's rescue file or backup instead`, rebuildEarlierCluster,
 	}
 	runSuggestionCases(t, []suggestionCase{
-		{"minority recovered", 3, true, func(in *incident) string {
+		{"minority recovered", 3, func(in *incident) string {
 			wiped := in.nodes[:2]
 			in.deleteDataWhileRunning(wiped...)
 			in.stop(in.nodes...)
@@ -94,7 +91,7 @@ func TestSuggestionsAfterLargerLoss(t *testing.T) {
 			in.stop(in.nodes...)
 			in.recoverNode(in.nodes[2])
 		}}},
-		{"minority older than a rescue file", 3, true, func(in *incident) string {
+		{"minority older than a rescue file", 3, func(in *incident) string {
 			in.stop(in.nodes[2])
 			in.submit(in.nodes[0])
 			for id := range in.ackedJobTypes {
@@ -107,12 +104,12 @@ func TestSuggestionsAfterLargerLoss(t *testing.T) {
 			"unless a rescue file is more recent.* If a rescue file is the most recent copy, .* rebuild the cluster from the most recent rescue file: " + rebuildStepsPattern,
 			restoreMostRecentRescueFile,
 		}},
-		{"started empty, earlier backup used", 1, true, func(in *incident) string {
+		{"started empty, earlier backup used", 1, func(in *incident) string {
 			in.loseDataDir()
 			in.start(in.nodes...)
 			return provokeMovedLogDir(in)
 		}, lostFiles, useEarlierCluster},
-		{"started empty, earlier rescue file used", 3, true, func(in *incident) string {
+		{"started empty, earlier rescue file used", 3, func(in *incident) string {
 			in.deleteDataWhileRunning(in.nodes...)
 			in.must(os.MkdirAll(filepath.Dir(in.lostBackup()), 0o700))
 			in.must(os.Rename(in.onlyRescueFile(), in.lostBackup()))
@@ -123,16 +120,6 @@ func TestSuggestionsAfterLargerLoss(t *testing.T) {
 			return provokeMovedLogDir(in)
 		}, lostFiles, useEarlierCluster},
 	})
-}
-
-// provokeConcurrentRebuild returns the error from a rebuild while another rebuild waits for
-// confirmation. The lock belongs to an open file, so both can run in this process.
-func provokeConcurrentRebuild(in *incident) string {
-	in.loseDataDir()
-	waiting, err := recovery.Open(in.t.Context(), recovery.Config{Data: in.nodes[0].dataDir, Backup: in.lostBackup()})
-	in.must(err)
-	in.removeCause = func() { in.must(waiting.Close()) }
-	return in.rebuildExpectingError(in.lostBackup())
 }
 
 // provokeUncreatableDataDirOfNewNode runs the cluster as another user, and replaces the first node

@@ -1,3 +1,5 @@
+//go:build long
+
 package server
 
 import (
@@ -22,25 +24,17 @@ import (
 func TestSuggestionsForBackupFiles(t *testing.T) {
 	t.Parallel()
 	runSuggestionCases(t, []suggestionCase{
-		{"no data directory", 1, false, func(in *incident) string {
-			in.loseDataDir()
-			return fmt.Sprint(runRecovery(in.t.Context(), recovery.Config{Backup: in.lostBackup()}))
-		}, "no data directory", suggestRebuildAgain(`set the node's data directory with --data DIR`)},
-		{"wrong path", 1, false, func(in *incident) string {
-			in.loseDataDir()
-			return in.rebuildExpectingError(in.lostBackup() + ".typo")
-		}, "cannot read the backup", suggestRebuildAgain(`check the path and permissions of the --from-backup file`)},
-		{"empty backup, rebuilt", 1, false, func(in *incident) string {
+		{"empty backup, rebuilt", 1, func(in *incident) string {
 			in.loseDataDir()
 			return in.rebuildExpectingError(in.createEmptyBackup())
 		}, "contains no data", suggestRebuildAgain(`use another backup or rescue file`)},
-		{"empty backup, restored", 1, true, func(in *incident) string {
+		{"empty backup, restored", 1, func(in *incident) string {
 			return fmt.Sprint(in.restoreBackupFile(in.createEmptyBackup()))
 		}, "contains no data", suggestion{`use another backup or rescue file`, func(in *incident, _ []string) {
 			in.checkJobs() // the rejected restore changed nothing
 			in.must(in.restoreBackupFile(filepath.Join(in.nodes[0].dataDir, incidentBackupPath)))
 		}}},
-		{"backup in the rebuild's temporary directory", 1, false, func(in *incident) string {
+		{"backup in the rebuild's temporary directory", 1, func(in *incident) string {
 			in.loseDataDir()
 			backup := filepath.Join(in.nodes[0].dataDir, datadir.RebuildDir, "backup.db")
 			in.must(os.MkdirAll(filepath.Dir(backup), 0o700))
@@ -48,7 +42,7 @@ func TestSuggestionsForBackupFiles(t *testing.T) {
 			in.removeCause = func() { in.must(os.Rename(backup, in.lostBackup())) }
 			return in.rebuildExpectingError(backup)
 		}, "which a rebuild empties first", suggestUndoAndRebuild(`move the file out of the data directory and run the command again`)},
-		{"backup older than a rescue file, used anyway", 1, true, func(in *incident) string {
+		{"backup older than a rescue file, used anyway", 1, func(in *incident) string {
 			n := in.nodes[0]
 			_, err := n.client.Submit(timeoutContext(in.t), api.Submission{Type: "abandoned"})
 			in.must(err)
@@ -57,7 +51,7 @@ func TestSuggestionsForBackupFiles(t *testing.T) {
 			in.removeCause = func() { in.moveRescueFiles(n, in.t.TempDir()) }
 			return in.rebuildExpectingError(in.lostBackup())
 		}, "is more recent than the backup", suggestUndoAndRebuild(`to use this backup anyway, first move the rescue file to another directory`)},
-		{"diverged backup, used anyway", 1, true, func(in *incident) string {
+		{"diverged backup, used anyway", 1, func(in *incident) string {
 			in.loseDataDir()
 			in.must(os.Rename(in.createDivergedBackup(), in.lostBackup()))
 			return in.rebuildExpectingError(in.lostBackup())
@@ -65,17 +59,17 @@ func TestSuggestionsForBackupFiles(t *testing.T) {
 			in.must(runRecovery(in.t.Context(), recovery.Config{Data: in.nodes[0].dataDir, Backup: in.lostBackup(), AllowDiverged: true}))
 			in.start(in.nodes[0])
 		}}},
-		{"no space for the rebuild", 1, true, func(in *incident) string {
+		{"no space for the rebuild", 1, func(in *incident) string {
 			mount := in.moveToOwnVolume()
 			in.loseDataDir()
 			in.runCommand("sh", "-c", `fallocate -l $(($(stat -f -c '%a * %S' "$0") - 65536)) "$0/filler"`, mount)
 			in.removeCause = func() { in.must(growMount(in.t.Context(), mount, "1g")) }
 			return in.rebuildExpectingError(in.lostBackup())
 		}, "disk", suggestUndoAndRebuild(`add (disk )?space`)},
-		{"unrelated backup, rebuilt", 1, true, provokeUnrelatedRestore, "has already issued IDs", suggestion{
+		{"unrelated backup, rebuilt", 1, provokeUnrelatedRestore, "has already issued IDs", suggestion{
 			"rebuild from the backup: " + rebuildStepsPattern, func(in *incident, _ []string) { in.rebuild(in.lostBackup()) },
 		}},
-		{"unrelated backup, ID reuse allowed", 1, true, provokeUnrelatedRestore, "has already issued IDs", suggestion{
+		{"unrelated backup, ID reuse allowed", 1, provokeUnrelatedRestore, "has already issued IDs", suggestion{
 			`pass --allow-id-reuse`, func(in *incident, _ []string) {
 				_, err := in.nodes[0].client.Restore(timeoutContext(in.t), in.lostBackup(), client.RestoreOptions{AllowIDReuse: true})
 				in.must(err)
@@ -94,16 +88,16 @@ func TestSuggestionsForDataDirPath(t *testing.T) {
 		asRoot     = "a rebuild as root would create files"
 	)
 	rebuildAsRoot := func(in *incident, backup string) {
-		in.envOverrides = nil
+		in.overrides = nil
 		in.rebuildFirstNode(backup)
 	}
 	runSuggestionCases(t, []suggestionCase{
-		{"dangling link, volume mounted", 1, false, damageAllNodes(func(in *incident, dir string) {
+		{"dangling link, volume mounted", 1, damageAllNodes(func(in *incident, dir string) {
 			in.loseDataDir()
 			in.must(os.Symlink(dir+".volume", dir))
 			in.removeCause = func() { in.must(os.Rename(dir+".lost", dir+".volume")) }
 		}), "is a symbolic link whose target", suggestUndoAndRestart(`check the link and mount its volume`)},
-		{"dangling link, target created", 1, false, func(in *incident) string {
+		{"dangling link, target created", 1, func(in *incident) string {
 			in.loseDataDir()
 			in.must(os.Symlink(in.nodes[0].dataDir+".volume", in.nodes[0].dataDir))
 			return in.rebuildExpectingError(in.lostBackup())
@@ -111,38 +105,38 @@ func TestSuggestionsForDataDirPath(t *testing.T) {
 			in.must(os.Mkdir(m[1], 0o700))
 			in.rebuildFirstNode(in.lostBackup())
 		}}},
-		{"cannot be created, volume mounted", 1, true, provokeUncreatableDataDir, "cannot be created", suggestion{
+		{"cannot be created, volume mounted", 1, provokeUncreatableDataDir, "cannot be created", suggestion{
 			`check the path and mount its volume`, func(in *incident, _ []string) {
 				in.must(os.Rename(in.nodes[0].dataDir+".lost", in.nodes[0].dataDir))
 				in.start(in.nodes[0])
 			},
 		}},
-		{"cannot be created, created for the user", 1, true, provokeUncreatableDataDir, "cannot be created", suggestion{install, func(in *incident, m []string) {
+		{"cannot be created, created for the user", 1, provokeUncreatableDataDir, "cannot be created", suggestion{install, func(in *incident, m []string) {
 			in.runCommand("install", "-d", "-m", "700", "-o", m[1], m[2])
 			in.recoverAsUser(m[1], m[2], in.lostBackup())
 		}}},
-		{"another user's directory, rebuilt as that user", 1, true, provokeRootRebuildInEmptyDir, asRoot, suggestion{asThatUser, func(in *incident, m []string) {
+		{"another user's directory, rebuilt as that user", 1, provokeRootRebuildInEmptyDir, asRoot, suggestion{asThatUser, func(in *incident, m []string) {
 			in.recoverAsUser(m[1], in.nodes[0].dataDir, in.lostBackup())
 		}}},
-		{"another user's directory, given to root", 1, true, provokeRootRebuildInEmptyDir, asRoot, suggestion{
+		{"another user's directory, given to root", 1, provokeRootRebuildInEmptyDir, asRoot, suggestion{
 			`make root the owner of the directory first`, func(in *incident, _ []string) {
 				in.runCommand("chown", "0", in.nodes[0].dataDir)
 				rebuildAsRoot(in, in.lostBackup())
 			},
 		}},
-		{"another user's missing directory, rebuilt as that user", 1, true, provokeRootRebuildInMissingDir, asRoot, suggestion{
+		{"another user's missing directory, rebuilt as that user", 1, provokeRootRebuildInMissingDir, asRoot, suggestion{
 			install + " and " + asThatUser, func(in *incident, m []string) {
 				in.runCommand("install", "-d", "-m", "700", "-o", m[1], m[2])
 				in.recoverAsUser(m[3], m[2], in.onlyRescueFile())
 			},
 		}},
-		{"another user's missing directory, created as root", 1, true, provokeRootRebuildInMissingDir, asRoot, suggestion{
+		{"another user's missing directory, created as root", 1, provokeRootRebuildInMissingDir, asRoot, suggestion{
 			`create the directory as root first`, func(in *incident, _ []string) {
 				in.must(os.Mkdir(in.nodes[0].dataDir, 0o700))
 				rebuildAsRoot(in, in.onlyRescueFile())
 			},
 		}},
-		{"partly rebuilt, joined instead", 3, true, damageFirstNode(func(in *incident, dir string) {
+		{"partly rebuilt, joined instead", 3, damageFirstNode(func(in *incident, dir string) {
 			in.loseDataDir()
 			in.must(os.MkdirAll(filepath.Join(dir, datadir.RebuildDir), 0o700))
 		}), "did not finish", suggestion{`move the directory aside if the node should join a running cluster`, suggestRejoin.followAdvice}},
@@ -154,7 +148,7 @@ func TestSuggestionsForDataDirPath(t *testing.T) {
 func TestSuggestionsForRescueFiles(t *testing.T) {
 	t.Parallel()
 	runSuggestionCases(t, []suggestionCase{
-		{"data put back", 1, false, func(in *incident) string {
+		{"data put back", 1, func(in *incident) string {
 			n := in.nodes[0]
 			in.moveAside(n.dataDir)
 			n.waitForOutput("can no longer keep its data")
@@ -162,7 +156,7 @@ func TestSuggestionsForRescueFiles(t *testing.T) {
 			in.removeCause = func() { in.must(os.Rename(n.dataDir+".old", n.dataDir)) }
 			return in.startExpectingError(n)
 		}, refusesEmptyCluster, suggestUndoAndRestart(`put the data back or mount its volume, and start the node again`)},
-		{"unfinished rescue", 1, false, func(in *incident) string {
+		{"unfinished rescue", 1, func(in *incident) string {
 			provokeMovedLogDir(in)
 			in.loseDataDir()
 			// Simulate a node that was killed during the rescue.
@@ -171,14 +165,14 @@ func TestSuggestionsForRescueFiles(t *testing.T) {
 			in.must(os.Rename(file, file+".part"))
 			return in.startExpectingError(in.nodes[0])
 		}, "left the marker", suggestRebuildAgain("rebuild the cluster from the latest backup .*: " + rebuildStepsPattern)},
-		{"forged rescue file", 1, true, provokeForgedRescueFile, "is more recent than the backup", suggestion{
+		{"forged rescue file", 1, provokeForgedRescueFile, "is more recent than the backup", suggestion{
 			`(\S+) \(owned by the user \S+; if the node did not run as that user, do not use the file and move it to another directory`,
 			func(in *incident, m []string) {
 				in.must(os.Rename(m[1], filepath.Join(in.t.TempDir(), "forged.db")))
 				in.rebuildFirstNode(in.lostBackup())
 			},
 		}},
-		{"backup of the wrong cluster", 1, true, func(in *incident) string {
+		{"backup of the wrong cluster", 1, func(in *incident) string {
 			other := newIncident(in.t, 1)
 			other.loseDataDir()
 			in.submit(in.nodes[0])
@@ -187,11 +181,11 @@ func TestSuggestionsForRescueFiles(t *testing.T) {
 		}, "has no known relation", suggestion{`pass its most recent rescue file to --from-backup instead`, func(in *incident, _ []string) {
 			in.rebuildFirstNode(in.onlyRescueFile())
 		}}},
-		{"outdated copy lost as well", 1, true, provokeLossOfOutdatedCopy, "may have data that this node lacked", suggestion{
+		{"outdated copy lost as well", 1, provokeLossOfOutdatedCopy, "may have data that this node lacked", suggestion{
 			"rebuild the cluster from the rescue file that has your data: " + rebuildStepsPattern + `\. The rescue file (\S+) is more recent`,
 			func(in *incident, m []string) { in.rebuild(m[1]) },
 		}},
-		{"second cluster loses its files", 3, true, func(in *incident) string {
+		{"second cluster loses its files", 3, func(in *incident) string {
 			acked := maps.Clone(in.ackedJobTypes)
 			defer func() { in.ackedJobTypes = acked }()
 			provokeSecondCluster(in)
@@ -204,7 +198,7 @@ func TestSuggestionsForRescueFiles(t *testing.T) {
 				in.rejoin(in.nodes[0], &testNode{clusterAddr: m[1]})
 			},
 		}},
-		{"new node loses its files before it joins", 3, true, func(in *incident) string {
+		{"new node loses its files before it joins", 3, func(in *incident) string {
 			n := in.nodes[0]
 			in.stop(in.nodes...)
 			in.loseDataDir()

@@ -1,3 +1,5 @@
+//go:build long
+
 package server
 
 import (
@@ -9,7 +11,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/orrery-io/orrery/server/internal/datadir"
@@ -23,35 +24,29 @@ func TestSuggestionsForRecovery(t *testing.T) {
 	asOwner := suggestion{"run `orrery cluster recover --data (\\S+)` as that user, for example with `sudo -u (\\S+)`", recoverAsNamedUser}
 	const staleNode = "is more recent than this node"
 	runSuggestionCases(t, []suggestionCase{
-		{"as root", 1, false, provokeRecoveryAsRoot(removeFiles("raft")), "belong to the user", asOwner},
-		{"as root, node.json missing", 1, true, provokeRecoveryAsRoot(removeFiles("node.json")), "belong to the user", asOwner},
+		{"as root", 1, provokeRecoveryAsRoot(removeFiles("raft")), "belong to the user", asOwner},
+		{"as root, node.json missing", 1, provokeRecoveryAsRoot(removeFiles("node.json")), "belong to the user", asOwner},
 		{
-			"newer rescue file, another node recovered", 3, true, provokeRecoveryBehindRescueFile, staleNode,
+			"newer rescue file, another node recovered", 3, provokeRecoveryBehindRescueFile, staleNode,
 			suggestion{`recover a node that is at least as recent`, (*incident).recoverMostRecent},
 		},
 		{
-			"newer rescue file, restored", 3, true, provokeRecoveryBehindRescueFile, staleNode,
+			"newer rescue file, restored", 3, provokeRecoveryBehindRescueFile, staleNode,
 			suggestion{"rebuild the cluster from the most recent rescue file: " + rebuildStepsPattern, restoreMostRecentRescueFile},
 		},
-		{"IDs exhausted", 1, true, func(in *incident) string {
+		{"IDs exhausted", 1, func(in *incident) string {
 			in.stop(in.nodes...)
 			in.queryStoppedDatabase(in.nodes[0].dataDir, "UPDATE meta SET last_id = (1 << 48) - 1")
 			return fmt.Sprint(recoverDir(in.t.Context(), in.nodes[0].dataDir))
 		}, "too few IDs", suggestion{"rebuild the cluster from an earlier backup with `orrery cluster recover --from-backup`", (*incident).rebuildFromLatestBackup}},
-		{"rebuild in a directory with data", 1, false, func(in *incident) string {
-			in.stop(in.nodes...)
-			dir := in.nodes[0].dataDir
-			defer in.checkTreeUnchanged(dir, hashTree(in.t, dir))
-			return fmt.Sprint(runRecovery(in.t.Context(), recovery.Config{Data: dir, Backup: filepath.Join(dir, incidentBackupPath)}))
-		}, "needs an empty data directory", suggestion{`move the directory aside .* and run the command again`, (*incident).rebuildFromLatestBackup}},
-		{"rebuild interrupted before the installation", 1, false, provokeInterruptedRebuild(false), "did not finish", suggestion{
+		{"rebuild interrupted before the installation", 1, provokeInterruptedRebuild(false), "did not finish", suggestion{
 			"run `orrery cluster recover --data (\\S+) --from-backup FILE` again", func(in *incident, m []string) {
 				in.must(runRecovery(in.t.Context(), recovery.Config{Data: m[1], Backup: filepath.Join(m[1]+".old", incidentBackupPath)}))
 				in.start(in.nodes...)
 			},
 		}},
-		{"rebuild interrupted after the installation", 1, false, provokeInterruptedRebuild(true), "no node.json", suggestRecoverAnyNode},
-		{"rebuild from a backup that is older than a rescue file", 1, true, func(in *incident) string {
+		{"rebuild interrupted after the installation", 1, provokeInterruptedRebuild(true), "no node.json", suggestRecoverAnyNode},
+		{"rebuild from a backup that is older than a rescue file", 1, func(in *incident) string {
 			in.submit(in.nodes[0])
 			provokeMovedLogDir(in)
 			dir := in.nodes[0].dataDir
@@ -89,17 +84,10 @@ func provokeInterruptedRebuild(installed bool) func(*incident) string {
 	})
 }
 
-// runChildRecovery recovers or rebuilds a data directory as another user.
-func runChildRecovery(ctx context.Context) error {
-	uid, err := strconv.Atoi(os.Getenv(runAsUIDEnv))
-	if err != nil {
-		return err
-	}
-	if err := syscall.Setuid(uid); err != nil {
-		return err
-	}
-	return runRecovery(ctx, recovery.Config{Data: os.Getenv(dataDirEnv), Backup: os.Getenv(rebuildBackupEnv)})
-}
+// recoveryRole recovers a data directory, or rebuilds it if its argument names a backup.
+var recoveryRole = defineRole("recovery", func(ctx context.Context, cfg childConfig) error {
+	return runRecovery(ctx, recovery.Config{Data: cfg.Data, Backup: cfg.Args[0]})
+})
 
 // provokeRecoveryAsRoot tries to recover a damaged data directory that belongs to another user. The
 // dry run must succeed and the real recovery must fail. Neither may change the directory.
@@ -110,12 +98,12 @@ func provokeRecoveryAsRoot(d damageFunc) func(*incident) string {
 		d(in, dir)
 		makeRootOwned(".")(in, dir)
 		in.removeCause()
-		before := hashTree(in.t, dir)
+		checkUnchanged := WatchTree(in.t, dir)
 		r, err := recovery.Open(in.t.Context(), recovery.Config{Data: dir, DryRun: true})
 		in.must(err)
 		in.must(r.Close())
 		message := in.openRecoveryExpectingError(in.nodes[0])
-		in.checkTreeUnchanged(dir, before)
+		checkUnchanged()
 		return message
 	}
 }
@@ -132,7 +120,12 @@ func (in *incident) recoverAsUser(sudoUser, dir, backup string) {
 	if u, err := user.Lookup(sudoUser); err == nil {
 		uid = u.Uid
 	}
-	in.runCommand("env", roleEnv+"=recover", dataDirEnv+"="+dir, rebuildBackupEnv+"="+backup, runAsUIDEnv+"="+uid, os.Args[0])
+	id, err := strconv.Atoi(uid)
+	in.must(err)
+	child := spawnChild(in.t, withRole(recoveryRole, backup), withData(dir), withUID(id))
+	if !child.WaitExit(testTimeout) || child.ExitErr != nil {
+		in.t.Fatalf("the recovery failed:\n%s", child.stderr)
+	}
 	in.start(in.nodes[0])
 }
 

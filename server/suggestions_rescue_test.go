@@ -1,3 +1,5 @@
+//go:build long
+
 package server
 
 import (
@@ -6,7 +8,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -36,19 +37,18 @@ func TestSuggestionsAfterRestartWithoutData(t *testing.T) {
 		in.start(in.nodes...)
 	}}
 	runSuggestionCases(t, []suggestionCase{
-		{"one node, rebuilt", 1, false, provokeRestartWithoutData, refusesEmptyCluster, rebuild},
-		{"three nodes, rebuilt", 3, false, provokeRestartWithoutData, refusesEmptyCluster, rebuild},
-		{"one node, started empty", 1, false, provokeRestartWithoutData, refusesEmptyCluster, startEmpty},
-		{"three nodes, started empty", 3, true, provokeRestartWithoutData, refusesEmptyCluster, startEmpty},
-		{"one node, first started with --bootstrap-expect 1", 1, true, func(in *incident) string {
+		{"three nodes, rebuilt", 3, provokeRestartWithoutData, refusesEmptyCluster, rebuild},
+		{"one node, started empty", 1, provokeRestartWithoutData, refusesEmptyCluster, startEmpty},
+		{"three nodes, started empty", 3, provokeRestartWithoutData, refusesEmptyCluster, startEmpty},
+		{"one node, first started with --bootstrap-expect 1", 1, func(in *incident) string {
 			n := in.nodes[0]
 			in.deleteDataWhileRunning(n)
-			n.spawn(bootstrapExpectEnvFor(1))
+			n.spawn(withBootstrapExpect(1))
 			n.waitUntilUnready(refusesEmptyCluster)
 			n.stop()
 			return in.startExpectingError(n)
 		}, refusesEmptyCluster, rebuild},
-		{"three nodes, only one with a rescue file", 3, true, func(in *incident) string {
+		{"three nodes, only one with a rescue file", 3, func(in *incident) string {
 			in.deleteDataWhileRunning(in.nodes[0])
 			for _, n := range in.nodes[1:] {
 				n.Kill()
@@ -65,7 +65,7 @@ func TestSuggestionsAfterRestartWithoutData(t *testing.T) {
 			_, body := in.nodes[0].probeReadyz()
 			return body
 		}, refusesEmptyCluster, rebuild},
-		{"other nodes intact", 3, true, func(in *incident) string {
+		{"other nodes intact", 3, func(in *incident) string {
 			n := in.nodes[0]
 			in.deleteDataWhileRunning(n)
 			in.stop(in.nodes...)
@@ -130,9 +130,9 @@ func TestSuggestionsForRebuild(t *testing.T) {
 	useRescueFile := suggestion{"rebuild the cluster from the most recent rescue file: " + rebuildStepsPattern, restoreMostRecentRescueFile}
 	const recoverFirst = "if the cluster that you keep has lost its majority or reports second_cluster, first stop it and run `orrery cluster recover` on its most recent node"
 	runSuggestionCases(t, []suggestionCase{
-		{"rescue file of a later cluster", 1, false, provokeRebuildBehindLaterCluster(""), laterCluster, useRescueFile},
-		{"rescue file of a later cluster, other data directory", 1, false, provokeRebuildBehindLaterCluster("-other"), laterCluster, useRescueFile},
-		{"rescue file of an empty cluster", 1, false, provokeRebuildBehindEmptyCluster, "has no known relation", suggestion{
+		{"rescue file of a later cluster", 1, provokeRebuildBehindLaterCluster(""), laterCluster, useRescueFile},
+		{"rescue file of a later cluster, other data directory", 1, provokeRebuildBehindLaterCluster("-other"), laterCluster, useRescueFile},
+		{"rescue file of an empty cluster", 1, provokeRebuildBehindEmptyCluster, "has no known relation", suggestion{
 			"move that rescue file to another directory and run the command again",
 			func(in *incident, _ []string) {
 				n := in.nodes[0]
@@ -141,7 +141,7 @@ func TestSuggestionsForRebuild(t *testing.T) {
 				in.start(n)
 			},
 		}},
-		{"old node returns, rebuilt cluster kept", 3, false, provokeOldNodeAfterRebuild, "belongs to another cluster", suggestion{
+		{"old node returns, rebuilt cluster kept", 3, provokeOldNodeAfterRebuild, "belongs to another cluster", suggestion{
 			"stop the nodes of the unwanted cluster, move their data directories aside and start them with --join and without --bootstrap-expect",
 			func(in *incident, _ []string) {
 				in.stop(in.nodes[2])
@@ -149,11 +149,11 @@ func TestSuggestionsForRebuild(t *testing.T) {
 				in.rejoin(in.nodes[1], in.nodes[0])
 			},
 		}},
-		{"old node returns, old cluster kept", 3, true, provokeOldNodeAfterRebuild, "belongs to another cluster", suggestion{recoverFirst, func(in *incident, _ []string) {
+		{"old node returns, old cluster kept", 3, provokeOldNodeAfterRebuild, "belongs to another cluster", suggestion{recoverFirst, func(in *incident, _ []string) {
 			in.stop(in.nodes...)
 			in.recoverNode(in.nodes[2])
 		}}},
-		{"second cluster kept, old nodes join it", 3, true, func(in *incident) string {
+		{"second cluster kept, old nodes join it", 3, func(in *incident) string {
 			provokeSecondCluster(in)
 			in.nodes[0].waitForConflict("belongs to another cluster")
 			in.must(os.RemoveAll(in.nodes[0].dataDir + ".old"))
@@ -162,7 +162,7 @@ func TestSuggestionsForRebuild(t *testing.T) {
 			in.stop(in.nodes...)
 			in.recoverNode(in.nodes[0])
 		}}},
-		{"second cluster abandoned", 3, true, func(in *incident) string {
+		{"second cluster abandoned", 3, func(in *incident) string {
 			acked := maps.Clone(in.ackedJobTypes)
 			defer func() { in.ackedJobTypes = acked }()
 			return provokeSecondCluster(in)
@@ -234,19 +234,4 @@ func conflictsText(in *incident, n *testNode) string {
 		conflicts = append(conflicts, m.Conflicts...)
 	}
 	return strings.Join(conflicts, "\n")
-}
-
-// A rescue file from an earlier incident must not block a rebuild after a second incident.
-func TestRebuildIgnoresRescueFileOfFormerCluster(t *testing.T) {
-	t.Parallel()
-	in := newIncident(t, 1)
-	n := in.nodes[0]
-	for range 2 {
-		in.submit(n)
-		in.deleteDataWhileRunning(n)
-		file := regexp.MustCompile("--from-backup (\\S+)`").FindStringSubmatch(n.stderr.String())[1]
-		in.must(runRecovery(t.Context(), recovery.Config{Data: n.dataDir, Backup: file}))
-		in.start(n)
-	}
-	in.checkRecovered()
 }

@@ -1,3 +1,5 @@
+//go:build long
+
 package server
 
 import (
@@ -12,19 +14,17 @@ import (
 
 	"github.com/orrery-io/orrery/cluster/port"
 	"github.com/orrery-io/orrery/fsm/schema"
-	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // TestSuggestionsForOtherSchema carries out the advice that a node prints when it encounters data
 // from a newer version.
 func TestSuggestionsForOtherSchema(t *testing.T) {
 	t.Parallel()
-	testenv.RequireLong(t, "builds a second binary")
 	migration := fmt.Sprintf("../fsm/schema/migrations/%04d.sql", schema.NewestSupportedVersion+1)
-	newer := alternateBinaryEnv + "=" + buildPatchedTestBinary(t, migration, "CREATE TABLE added (id INTEGER PRIMARY KEY) STRICT;")
+	newer := withProgram(buildPatchedTestBinary(t, migration, "CREATE TABLE added (id INTEGER PRIMARY KEY) STRICT;"))
 	upgrade := func(in *incident) {
 		in.stop(in.nodes...)
-		in.envOverrides = []string{newer, logLevelEnv + "=info"}
+		in.overrides = []option{newer}
 		in.start(in.nodes...)
 		in.nodes[0].testCluster.eventually("the schema is migrated", func() (bool, string) {
 			// A standalone node finishes the migration before it becomes ready. In a cluster, wait
@@ -37,18 +37,18 @@ func TestSuggestionsForOtherSchema(t *testing.T) {
 	}
 	var backup string
 	runSuggestionCases(t, []suggestionCase{
-		{"database of a newer version", 1, true, func(in *incident) string {
+		{"database of a newer version", 1, func(in *incident) string {
 			upgrade(in)
-			return provokeBadFlags(alternateBinaryEnv + "=")(in)
-		}, "schema version", suggestRestartWithEnv(`with the version that wrote it`)},
-		{"joining a newer cluster", 3, true, func(in *incident) string {
+			return provokeBadFlags(withProgram(""))(in)
+		}, "schema version", suggestRestartWith(`with the version that wrote it`)},
+		{"joining a newer cluster", 3, func(in *incident) string {
 			upgrade(in)
 			n := in.nodes[0]
 			in.stop(n)
 			in.moveAside(n.dataDir)
-			return in.startExpectingError(n, alternateBinaryEnv+"=")
-		}, "schema version", suggestRestartWithEnv(`start it with the version of Orrery that the cluster runs`)},
-		{"backup of a newer version", 1, true, func(in *incident) string {
+			return in.startExpectingError(n, withProgram(""))
+		}, "schema version", suggestRestartWith(`start it with the version of Orrery that the cluster runs`)},
+		{"backup of a newer version", 1, func(in *incident) string {
 			upgrade(in)
 			n := in.nodes[0]
 			backup = filepath.Join(in.t.TempDir(), "backup.db")
@@ -56,12 +56,12 @@ func TestSuggestionsForOtherSchema(t *testing.T) {
 			in.must(err)
 			in.stop(n)
 			in.moveAside(n.dataDir)
-			in.envOverrides = nil
+			in.overrides = nil
 			in.start(n)
 			return fmt.Sprint(in.restoreBackupFile(backup))
 		}, "schema version", suggestion{`restore it with the version that created it`, func(in *incident, _ []string) {
 			in.stop(in.nodes...)
-			in.envOverrides = []string{newer}
+			in.overrides = []option{newer}
 			in.start(in.nodes...)
 			in.must(in.restoreBackupFile(backup))
 		}}},
@@ -71,18 +71,17 @@ func TestSuggestionsForOtherSchema(t *testing.T) {
 // TestSuggestionForOtherProtocol upgrades one node to a version that cannot talk to the others.
 func TestSuggestionForOtherProtocol(t *testing.T) {
 	t.Parallel()
-	testenv.RequireLong(t, "builds a second binary")
 	const file, declaration = "../cluster/port/protocol.go", "const NodeProtocol = %d"
 	source, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	newer := alternateBinaryEnv + "=" + buildPatchedTestBinary(t, file,
-		strings.Replace(string(source), fmt.Sprintf(declaration, port.NodeProtocol), fmt.Sprintf(declaration, port.NodeProtocol+1), 1))
-	runSuggestionCases(t, []suggestionCase{{"one node upgraded", 3, true, func(in *incident) string {
+	newer := withProgram(buildPatchedTestBinary(t, file,
+		strings.Replace(string(source), fmt.Sprintf(declaration, port.NodeProtocol), fmt.Sprintf(declaration, port.NodeProtocol+1), 1)))
+	runSuggestionCases(t, []suggestionCase{{"one node upgraded", 3, func(in *incident) string {
 		n := in.nodes[0]
 		in.stop(n)
-		in.envOverrides = []string{newer}
+		in.overrides = []option{newer}
 		in.spawn(n)
 		n.waitForOutput("node protocol")
 		return n.stderr.String()

@@ -75,7 +75,7 @@ func TestUnauthenticatedHTTP2StreamsAreBounded(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
 				s := sim.StartStandalone(withToken, withLittleMemory, func(cfg *server.Config) {
-					cfg.TLSCert, cfg.TLSKey = writeCertificate(t, t.TempDir(), 1, time.Hour)
+					cfg.TLSCert, cfg.TLSKey = server.WriteCertificate(t, t.TempDir(), 1, time.Hour)
 				})
 				const conns, mayRemain = 20, 8
 				closed := make(chan struct{}, conns)

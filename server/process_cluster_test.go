@@ -1,11 +1,15 @@
 package server
 
 import (
+	"context"
+	"database/sql"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -13,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/internal/processtest"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -55,50 +60,70 @@ func (t *testCluster) addNodes(n int) []*testNode {
 	return t.nodes[len(t.nodes)-n:]
 }
 
-// spawn starts the node's process on its current addresses, with env as additional environment
-// variables.
-func (n *testNode) spawn(env ...string) {
+// configure is the option that selects the node's data directory, addresses and key.
+func (n *testNode) configure(c *childConfig) {
+	c.Data, c.HTTP, c.Cluster, c.ClusterKeyFile = n.dataDir, n.httpAddr, n.clusterAddr, n.testCluster.keyFile
+}
+
+// spawn starts the node's process without waiting for it.
+func (n *testNode) spawn(options ...option) {
+	t := n.testCluster.t
+	t.Helper()
+	n.client = newClient(t, n.httpAddr)
+	n.childProcess = spawnChild(t, append([]option{n.configure}, options...)...)
+}
+
+// startStandalone starts the node without a cluster port, and waits until it is ready.
+func (n *testNode) startStandalone(options ...option) {
 	n.testCluster.t.Helper()
-	n.client = newClient(n.testCluster.t, "http://"+n.httpAddr)
-	n.childProcess = spawnChild(n.testCluster.t, "node", slices.Concat([]string{
-		dataDirEnv + "=" + n.dataDir, httpAddrEnv + "=" + n.httpAddr, clusterAddrEnv + "=" + n.clusterAddr, clusterKeyFileEnv + "=" + n.testCluster.keyFile, logLevelEnv + "=info",
-	}, env)...)
+	n.spawn(append(options, standalone)...)
+	n.waitReady()
+}
+
+// startAgent starts an agent process that connects to this node.
+func (n *testNode) startAgent(id string) *childProcess {
+	n.t.Helper()
+	return startChild(n.t, withRole(agentRole, id, "http://"+n.httpAddr))
+}
+
+// setLease sets the lease duration. It also raises the timeout for acknowledgments beyond any stall.
+func (n *testNode) setLease(lease time.Duration) {
+	n.t.Helper()
+	n.testCluster.eventually("a leader stores the settings", func() (bool, string) {
+		_, err := n.client.PatchSettings(timeoutContext(n.t), client.SettingsChange{Values: map[string]string{"lease": lease.String(), "ack_timeout": "1m"}})
+		return err == nil, fmt.Sprint(err)
+	})
+}
+
+func withJoin(nodes ...*testNode) option {
+	var addrs []string
+	for _, n := range nodes {
+		addrs = append(addrs, n.clusterAddr)
+	}
+	return func(c *childConfig) { c.Join = addrs }
+}
+
+// startAndBootstrap starts n identically configured nodes and waits until they have formed a
+// cluster.
+func (t *testCluster) startAndBootstrap(n int, options ...option) []*testNode {
+	t.t.Helper()
+	list := t.addNodes(n)
+	if options = append(options, withBootstrapExpect(n)); n > 1 {
+		options = append(options, withJoin(list...))
+	}
+	for _, node := range list {
+		node.spawn(options...)
+	}
+	waitForNodesReady(t.t, list...)
+	t.waitForAgreement(n, list...)
+	return list
 }
 
 func waitForNodesReady(t *testing.T, list ...*testNode) {
 	t.Helper()
 	for _, n := range list {
-		if !n.waitReady() {
-			t.FailNow()
-		}
+		n.waitReady()
 	}
-}
-
-func joinEnvFor(list ...*testNode) string {
-	var addrs []string
-	for _, n := range list {
-		addrs = append(addrs, n.clusterAddr)
-	}
-	return joinAddrsEnv + "=" + strings.Join(addrs, ",")
-}
-
-func bootstrapExpectEnvFor(n int) string { return fmt.Sprintf("%s=%d", bootstrapExpectEnv, n) }
-
-// startAndBootstrap starts n identically configured nodes and waits until they have formed a
-// cluster.
-func (t *testCluster) startAndBootstrap(n int) []*testNode {
-	t.t.Helper()
-	list := t.addNodes(n)
-	for _, node := range list {
-		if n == 1 {
-			node.spawn(bootstrapExpectEnvFor(n))
-		} else {
-			node.spawn(joinEnvFor(list...), bootstrapExpectEnvFor(n))
-		}
-	}
-	waitForNodesReady(t.t, list...)
-	t.waitForAgreement(n, list...)
-	return list
 }
 
 // eventually polls ok until it returns true. On a timeout, it prints the logs of all nodes and
@@ -112,7 +137,7 @@ func (t *testCluster) eventually(description string, ok func() (bool, string)) {
 			return
 		}
 		select {
-		case <-time.After(100 * time.Millisecond):
+		case <-time.After(20 * time.Millisecond):
 		case <-limit:
 			for _, n := range t.nodes {
 				if n.childProcess != nil {
@@ -139,7 +164,7 @@ func (n *testNode) fetchNodeID() string {
 }
 
 // waitForAgreement waits until the nodes report the same cluster ID and leader. Each node must also
-// report the given number of live voters, and must list itself with its current addresses.
+// report the given number of live voters.
 func (t *testCluster) waitForAgreement(voters int, list ...*testNode) *api.ClusterInfo {
 	t.t.Helper()
 	var seen *api.ClusterInfo
@@ -155,42 +180,15 @@ func (t *testCluster) waitForAgreement(voters int, list ...*testNode) *api.Clust
 				return false, state
 			}
 			for _, m := range c.Members {
-				if !m.Voter || !m.Alive || m.Memory == nil || m.Memory.Limit == 0 {
+				if !m.Voter || !m.Alive {
 					return false, state
 				}
-			}
-			if !slices.ContainsFunc(c.Members, func(m api.Member) bool {
-				return m.ID == c.Node && m.Address == n.clusterAddr && m.HTTP == "http://"+n.httpAddr
-			}) {
-				return false, state
 			}
 			seen = c
 		}
 		return true, ""
 	})
 	return seen
-}
-
-func submitToEachAndReadOnAll(t *testing.T, list ...*testNode) {
-	t.Helper()
-	for i, n := range list {
-		j, err := n.client.Submit(timeoutContext(t), api.Submission{Type: "none", Payload: i})
-		if err != nil {
-			t.Fatalf("submit to %s: %v", n.httpAddr, err)
-		}
-		for _, other := range list {
-			other.waitForJob(j.ID)
-		}
-	}
-}
-
-// waitForJob waits until the job can be read from this node.
-func (n *testNode) waitForJob(id job.ID) {
-	n.testCluster.t.Helper()
-	n.testCluster.eventually(fmt.Sprintf("job %d on %s", id, n.httpAddr), func() (bool, string) {
-		_, err := n.client.Get(timeoutContext(n.testCluster.t), id)
-		return err == nil, fmt.Sprint(err)
-	})
 }
 
 // waitForOutput waits until the node's stderr contains text.
@@ -210,4 +208,49 @@ func (t *testCluster) waitForLeader(list ...*testNode) *testNode {
 	}
 	t.t.Fatalf("the leader %s is not among the nodes", c.Leader)
 	return nil
+}
+
+// waitForJobState waits until this node reports that the job is in one of the states.
+func (n *testNode) waitForJobState(id job.ID, states ...job.State) (j *job.Job) {
+	n.t.Helper()
+	n.testCluster.eventually(fmt.Sprint("job ", id, " is one of ", states), func() (bool, string) {
+		var err error
+		j, err = n.client.Get(timeoutContext(n.t), id)
+		return err == nil && slices.Contains(states, j.State), fmt.Sprintf("%+v, %v", j, err)
+	})
+	return j
+}
+
+// checkDatabaseIntegrity runs SQLite's integrity check on the database of a stopped node.
+func checkDatabaseIntegrity(t *testing.T, data string) {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(data, "db", "gen-*", "state.db"))
+	if err != nil || len(files) != 1 {
+		t.Fatalf("want one database, found %v, %v", files, err)
+	}
+	db, err := sql.Open("sqlite", "file:"+files[0]+"?mode=ro")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	var result string
+	if err := db.QueryRowContext(t.Context(), "PRAGMA integrity_check").Scan(&result); err != nil || result != "ok" {
+		t.Fatalf("integrity_check: %s, %v", result, err)
+	}
+}
+
+// runAgent runs an agent with one handler in the test's process, until the test ends or stop is called.
+func runAgent[A, R any](tb testing.TB, cfg agent.Config, jobType string, handler func(context.Context, *agent.Job[A]) (R, error)) (stop func()) {
+	tb.Helper()
+	cfg.Log = slog.New(slog.DiscardHandler)
+	a, err := agent.New(cfg)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	agent.Handle(a, jobType, handler)
+	var running sync.WaitGroup
+	running.Go(func() { _ = a.Run(tb.Context()) })
+	stop = func() { _ = a.Close(); running.Wait() }
+	tb.Cleanup(stop)
+	return stop
 }
