@@ -8,17 +8,18 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/nettest"
 )
 
 func TestNodesFindEachOther(t *testing.T) {
 	t.Parallel()
-	t.Run("through one seed address", func(t *testing.T) {
-		// A node logs a warning about UDP if an ack takes longer than the probe interval.
-		slowProbes := func(cfg *Config) { cfg.ProbeInterval = time.Second }
-		a := startTestNode(t, "n-a", nodeOptions{configure: slowProbes, meta: Meta{ClusterID: "c", HTTPAddress: "http://a:7700", Version: "1", BootstrapExpect: 3, Draining: true}})
-		b := startTestNode(t, "n-b", nodeOptions{configure: slowProbes, seedAddresses: []string{a.addr()}})
-		c := startTestNode(t, "n-c", nodeOptions{configure: slowProbes, seedAddresses: []string{b.addr()}})
+	runCase(t, "through one seed address", func(t *testing.T, nw *testNetwork) {
+		a := nw.start(t, "n-a", nodeOptions{meta: Meta{ClusterID: "c", HTTPAddress: "http://a:7700", Version: "1", BootstrapExpect: 3, Draining: true}})
+		b := nw.start(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
+		c := nw.start(t, "n-c", nodeOptions{seedAddresses: []string{b.addr()}})
 		a.awaitAlive("n-b", "n-c")
 		b.awaitAlive("n-a", "n-c")
 		c.awaitAlive("n-a", "n-b")
@@ -30,56 +31,31 @@ func TestNodesFindEachOther(t *testing.T) {
 			t.Errorf("a normal startup logged messages:\n%s", text)
 		}
 	})
-	t.Run("when the seed starts later", func(t *testing.T) {
-		p, l := listenTCPAndUDP(t, "127.0.0.1:0")
-		addr := l.Addr().String()
-		_, _ = p.Close(), l.Close()
-		a := startTestNode(t, "n-a", nodeOptions{seedAddresses: []string{addr}})
+	runCase(t, "when the seed starts later", func(t *testing.T, nw *testNetwork) {
+		const addr = "127.0.0.9:7701"
+		a := nw.start(t, "n-a", nodeOptions{seedAddresses: []string{addr}})
 		a.awaitLog("cannot reach another node yet")
-		startTestNode(t, "n-b", nodeOptions{listen: addr})
+		nw.start(t, "n-b", nodeOptions{listen: addr})
 		a.awaitAlive("n-b")
 	})
-	t.Run("through known addresses", func(t *testing.T) {
-		a := startTestNode(t, "n-a", nodeOptions{})
-		b := startTestNode(t, "n-b", nodeOptions{configure: func(cfg *Config) { cfg.KnownAddresses = func() []string { return []string{a.addr()} } }})
+	runCase(t, "through known addresses", func(t *testing.T, nw *testNetwork) {
+		a := nw.start(t, "n-a", nodeOptions{})
+		b := nw.start(t, "n-b", nodeOptions{configure: func(cfg *Config) { cfg.KnownAddresses = func() []string { return []string{a.addr()} } }})
 		b.awaitAlive("n-a")
 	})
-	t.Run("through a host name", func(t *testing.T) {
-		a := startTestNode(t, "n-a", nodeOptions{configure: func(cfg *Config) {
-			cfg.AdvertiseAddress = strings.Replace(cfg.AdvertiseAddress, "127.0.0.1", "localhost", 1)
-		}})
-		_, port, err := net.SplitHostPort(a.addr())
-		if err != nil {
-			t.Fatal(err)
-		}
-		b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{net.JoinHostPort("localhost", port)}})
-		b.awaitAddress("n-a", a.addr())
-		if !strings.HasPrefix(a.addr(), "localhost:") {
-			t.Errorf("n-a advertises %s, want a localhost address", a.addr())
-		}
-	})
-	t.Run("over IPv6", func(t *testing.T) {
-		l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "[::1]:0")
-		if err != nil {
-			t.Skip("IPv6 is not available:", err)
-		}
-		_ = l.Close()
-		a := startTestNode(t, "n-a", nodeOptions{listen: "[::1]:0"})
-		b := startTestNode(t, "n-b", nodeOptions{listen: "[::1]:0", seedAddresses: []string{a.addr()}})
+	runCase(t, "over IPv6", func(t *testing.T, nw *testNetwork) {
+		a := nw.start(t, "n-a", nodeOptions{listen: "[::1]:7701"})
+		b := nw.start(t, "n-b", nodeOptions{listen: "[::1]:7702", seedAddresses: []string{a.addr()}})
 		a.awaitAddress("n-b", b.addr())
 		b.awaitAddress("n-a", a.addr())
 	})
-	t.Run("through a call to Join", func(t *testing.T) {
-		a := startTestNode(t, "n-a", nodeOptions{})
-		b := startTestNode(t, "n-b", nodeOptions{})
-		for err := errNotRunning; errors.Is(err, errNotRunning); {
-			err = a.Join(t.Context(), b.addr())
-			if err != nil && !errors.Is(err, errNotRunning) {
-				t.Fatal(err)
-			}
+	runCase(t, "through a call to Join", func(t *testing.T, nw *testNetwork) {
+		a := nw.start(t, "n-a", nodeOptions{})
+		b := nw.start(t, "n-b", nodeOptions{})
+		synctest.Wait()
+		if err := a.Join(t.Context(), b.addr()); err != nil {
+			t.Fatal(err)
 		}
-		// Wait in both directions. memberlist accepts a join before it has added itself to its
-		// member list, so the reply that n-a received may not mention n-b.
 		b.awaitAlive("n-a")
 		a.awaitAlive("n-b")
 		if err := a.Join(t.Context(), "127.0.0.1:1", "nonsense"); err == nil ||
@@ -94,24 +70,24 @@ func TestNodesFindEachOther(t *testing.T) {
 
 func TestPeerChangesPropagate(t *testing.T) {
 	t.Parallel()
-	t.Run("metadata change with UpdateMeta", func(t *testing.T) {
-		a := startTestNode(t, "n-a", nodeOptions{meta: Meta{BootstrapUndecided: true}})
-		b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
+	runCase(t, "metadata change with UpdateMeta", func(t *testing.T, nw *testNetwork) {
+		a := nw.start(t, "n-a", nodeOptions{meta: Meta{BootstrapUndecided: true}})
+		b := nw.start(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
 		b.awaitAlive("n-a")
 		a.meta.Store(&Meta{ClusterID: "c"})
 		a.UpdateMeta()
 		b.await("the new cluster ID", func([]Peer) bool { p, _ := b.Peer("n-a"); return p.ClusterID == "c" && !p.BootstrapUndecided })
 	})
-	t.Run("metadata change without UpdateMeta", func(t *testing.T) {
-		a := startTestNode(t, "n-a", nodeOptions{})
-		b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
+	runCase(t, "metadata change without UpdateMeta", func(t *testing.T, nw *testNetwork) {
+		a := nw.start(t, "n-a", nodeOptions{})
+		b := nw.start(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
 		b.awaitAlive("n-a")
 		a.meta.Store(&Meta{Draining: true})
 		b.await("the draining flag", func([]Peer) bool { p, _ := b.Peer("n-a"); return p.Draining })
 	})
-	t.Run("node leaves gracefully", func(t *testing.T) {
-		a := startTestNode(t, "n-a", nodeOptions{})
-		b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
+	runCase(t, "node leaves gracefully", func(t *testing.T, nw *testNetwork) {
+		a := nw.start(t, "n-a", nodeOptions{})
+		b := nw.start(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
 		a.awaitAlive("n-b")
 		b.stop()
 		a.awaitAlive()
@@ -119,9 +95,9 @@ func TestPeerChangesPropagate(t *testing.T) {
 			t.Errorf("peer n-b = %+v, want a dead peer with its last address", p)
 		}
 	})
-	t.Run("node crashes", func(t *testing.T) {
-		a := startTestNode(t, "n-a", nodeOptions{})
-		b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
+	runCase(t, "node crashes", func(t *testing.T, nw *testNetwork) {
+		a := nw.start(t, "n-a", nodeOptions{})
+		b := nw.start(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
 		a.awaitAlive("n-b")
 		b.kill()
 		a.awaitAlive()
@@ -130,56 +106,61 @@ func TestPeerChangesPropagate(t *testing.T) {
 
 func TestAddressMayChange(t *testing.T) {
 	t.Parallel()
-	a := startTestNode(t, "n-a", nodeOptions{})
-	c := startTestNode(t, "n-c", nodeOptions{seedAddresses: []string{a.addr()}})
-	b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
-	a.awaitAddress("n-b", b.addr())
-	c.awaitAddress("n-b", b.addr())
-	b.kill()
-	// Restart at a new address before the peers detect that the old process is dead.
-	again := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
-	a.awaitAddress("n-b", again.addr())
-	c.awaitAddress("n-b", again.addr())
-	again.awaitAlive("n-a", "n-c")
+	runOnNetwork(t, func(t *testing.T, nw *testNetwork) {
+		a := nw.start(t, "n-a", nodeOptions{})
+		c := nw.start(t, "n-c", nodeOptions{seedAddresses: []string{a.addr()}})
+		b := nw.start(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
+		a.awaitAddress("n-b", b.addr())
+		c.awaitAddress("n-b", b.addr())
+		b.kill()
+		// Restart at a new address before the peers detect that the old process is dead.
+		again := nw.start(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
+		a.awaitAddress("n-b", again.addr())
+		c.awaitAddress("n-b", again.addr())
+		again.awaitAlive("n-a", "n-c")
+	})
 }
 
 func TestSameAddressAfterRestart(t *testing.T) {
 	t.Parallel()
-	a := startTestNode(t, "n-a", nodeOptions{})
-	b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}, meta: Meta{Version: "1"}})
-	a.awaitAlive("n-b")
-	b.kill()
-	again := startTestNode(t, "n-b", nodeOptions{listen: b.addr(), meta: Meta{Version: "2"}, seedAddresses: []string{a.addr()}})
-	a.await("the new incarnation", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Alive && p.Version == "2" })
-	again.awaitAlive("n-a")
+	runOnNetwork(t, func(t *testing.T, nw *testNetwork) {
+		a := nw.start(t, "n-a", nodeOptions{})
+		b := nw.start(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}, meta: Meta{Version: "1"}})
+		a.awaitAlive("n-b")
+		b.kill()
+		again := nw.start(t, "n-b", nodeOptions{listen: b.addr(), meta: Meta{Version: "2"}, seedAddresses: []string{a.addr()}})
+		a.await("the new incarnation", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Alive && p.Version == "2" })
+		again.awaitAlive("n-a")
+	})
 }
 
 func TestDuplicateIDIsReported(t *testing.T) {
 	t.Parallel()
-	n := startTestNode(t, "n-a", nodeOptions{configure: func(cfg *Config) {
-		cfg.OnDuplicateID = func(node, _, _ string) { cfg.Log.Error("duplicate", "id", node) }
-	}})
-	startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{n.addr()}})
-	startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{n.addr()}})
-	n.awaitLog("duplicate id=n-b")
-	// On a busy machine, a late reply to a probe can briefly mark either process as dead.
-	n.await("an ambiguous address", func(peers []Peer) bool { return len(peers) == 1 && peers[0].AliveAtOtherAddress })
+	runOnNetwork(t, func(t *testing.T, nw *testNetwork) {
+		n := nw.start(t, "n-a", nodeOptions{configure: func(cfg *Config) {
+			cfg.OnDuplicateID = func(node, _, _ string) { cfg.Log.Error("duplicate", "id", node) }
+		}})
+		nw.start(t, "n-b", nodeOptions{seedAddresses: []string{n.addr()}})
+		nw.start(t, "n-b", nodeOptions{seedAddresses: []string{n.addr()}})
+		n.awaitLog("duplicate id=n-b")
+		n.await("an ambiguous address", func(peers []Peer) bool { return len(peers) == 1 && peers[0].AliveAtOtherAddress })
+	})
 }
 
 func TestForeignCluster(t *testing.T) {
 	t.Parallel()
-	t.Run("is not joined", func(t *testing.T) {
-		a := startTestNode(t, "n-a", nodeOptions{meta: Meta{ClusterID: "one"}})
-		b := startTestNode(t, "n-b", nodeOptions{meta: Meta{ClusterID: "two"}, seedAddresses: []string{a.addr()}})
+	runCase(t, "is not joined", func(t *testing.T, nw *testNetwork) {
+		a := nw.start(t, "n-a", nodeOptions{meta: Meta{ClusterID: "one"}})
+		b := nw.start(t, "n-b", nodeOptions{meta: Meta{ClusterID: "two"}, seedAddresses: []string{a.addr()}})
 		a.awaitLog("rejected a node from another cluster")
 		b.awaitLog("belongs to cluster one, but this node belongs to cluster two")
 		a.awaitAlive()
 		b.awaitAlive()
 	})
-	t.Run("is not admitted through a new node that joined both", func(t *testing.T) {
-		a := startTestNode(t, "n-a", nodeOptions{meta: Meta{ClusterID: "one"}})
-		b := startTestNode(t, "n-b", nodeOptions{meta: Meta{ClusterID: "two"}})
-		c := startTestNode(t, "n-c", nodeOptions{seedAddresses: []string{a.addr(), b.addr()}})
+	runCase(t, "is not admitted through a new node that joined both", func(t *testing.T, nw *testNetwork) {
+		a := nw.start(t, "n-a", nodeOptions{meta: Meta{ClusterID: "one"}})
+		b := nw.start(t, "n-b", nodeOptions{meta: Meta{ClusterID: "two"}})
+		c := nw.start(t, "n-c", nodeOptions{seedAddresses: []string{a.addr(), b.addr()}})
 		c.awaitAlive("n-a", "n-b")
 		a.awaitLog("peer_cluster=two")
 		b.awaitLog("peer_cluster=one")
@@ -194,125 +175,71 @@ func TestForeignCluster(t *testing.T) {
 
 func TestPacketsLost(t *testing.T) {
 	t.Parallel()
-	a := startTestNode(t, "n-a", nodeOptions{})
-	b := startTestNode(t, "n-b", nodeOptions{})
-	a.udp.dropWrites.Store(true)
-	b.udp.dropWrites.Store(true)
-	for a.Join(t.Context(), b.addr()) != nil {
-		if t.Context().Err() != nil {
-			t.Fatal("the test ended before Join succeeded")
+	runOnNetwork(t, func(t *testing.T, nw *testNetwork) {
+		a := nw.start(t, "n-a", nodeOptions{})
+		b := nw.start(t, "n-b", nodeOptions{})
+		a.udp.dropWrites.Store(true)
+		b.udp.dropWrites.Store(true)
+		synctest.Wait()
+		if err := a.Join(t.Context(), b.addr()); err != nil {
+			t.Fatal(err)
 		}
-	}
-	a.awaitAlive("n-b")
-	b.awaitAlive("n-a")
-	// With UDP blocked, probes fall back to TCP. The warning is logged only after a TCP probe
-	// succeeds.
-	a.awaitLog("UDP packets do not reach another node")
-	a.awaitAlive("n-b")
-	b.meta.Store(&Meta{Version: "2"})
-	a.await("the new version", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Version == "2" })
+		a.awaitAlive("n-b")
+		b.awaitAlive("n-a")
+		// With UDP blocked, probes fall back to TCP. The warning is logged only after a TCP probe
+		// succeeds.
+		a.awaitLog("UDP packets do not reach another node")
+		a.awaitAlive("n-b")
+		b.meta.Store(&Meta{Version: "2"})
+		a.await("the new version", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Version == "2" })
+	})
 }
 
 func TestLongPartitionHeals(t *testing.T) {
 	t.Parallel()
-	a := startTestNode(t, "n-a", nodeOptions{})
-	b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
-	a.awaitAlive("n-b")
-	gb := b.cfg.Listener.(*keyCheckingListener)
-	ga := a.cfg.Listener.(*keyCheckingListener)
-	for _, cut := range []bool{true, false} {
-		a.udp.dropWrites.Store(cut)
-		b.udp.dropWrites.Store(cut)
-		ga.rejectAll.Store(cut)
-		gb.rejectAll.Store(cut)
-		if cut {
-			a.awaitAlive()
-			b.awaitAlive()
-		}
-	}
-	a.awaitAlive("n-b")
-	b.awaitAlive("n-a")
-}
-
-func TestWrongKey(t *testing.T) {
-	t.Parallel()
-	a := startTestNode(t, "n-a", nodeOptions{})
-	b := startTestNode(t, "n-b", nodeOptions{keys: [][]byte{testKey('b')}, seedAddresses: []string{a.addr()}})
-	b.awaitLog(errWrongKey.Error())
-	a.awaitAlive()
-	b.awaitAlive()
-}
-
-func TestKeyChangesWhileNodesRun(t *testing.T) {
-	t.Parallel()
-	a := startTestNode(t, "n-a", nodeOptions{})
-	b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
-	a.awaitAlive("n-b")
-	b.awaitAlive("n-a")
-	both := []*testNode{a, b}
-	steps := [][][]byte{
-		{defaultKey(t), testKey('b')}, // accept the new key
-		{testKey('b'), defaultKey(t)}, // encrypt with the new key
-		{testKey('b')},                // remove the old key
-	}
-	for i, keys := range steps {
-		for _, n := range both {
-			n.keys.Store(&keys)
-		}
-		b.meta.Store(&Meta{BootstrapExpect: i + 1})
-		b.UpdateMeta()
-		a.await("the new metadata", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Alive && p.BootstrapExpect == i+1 })
-	}
-	if a.rejectedPackets()+b.rejectedPackets() > 0 {
-		// Packets that were in flight during a key change may be rejected.
-		t.Logf("%v and %v packets were rejected", a.rejectedPackets(), b.rejectedPackets())
-	}
-	late := startTestNode(t, "n-c", nodeOptions{keys: [][]byte{defaultKey(t)}, seedAddresses: []string{a.addr()}})
-	late.awaitLog(errWrongKey.Error())
+	runOnNetwork(t, func(t *testing.T, nw *testNetwork) {
+		a := nw.start(t, "n-a", nodeOptions{})
+		b := nw.start(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
+		a.awaitAlive("n-b")
+		nw.Isolate(b.host.IP())
+		a.awaitAlive()
+		b.awaitAlive()
+		nw.Heal()
+		a.awaitAlive("n-b")
+		b.awaitAlive("n-a")
+	})
 }
 
 func TestGarbagePacketsAreCounted(t *testing.T) {
 	t.Parallel()
-	a := startTestNode(t, "n-a", nodeOptions{})
-	b := startTestNode(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
-	a.awaitAlive("n-b")
-	conn, err := (&net.Dialer{}).DialContext(t.Context(), "udp", a.addr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	foreign, err := encryptPacket([][]byte{testKey('x')}, []byte("hello"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	garbage, err := encryptPacket([][]byte{defaultKey(t)}, []byte{244, 1, 2, 3})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, packet := range [][]byte{{}, {1}, []byte("GET / HTTP/1.1\r\n\r\n"), make([]byte, 9000), foreign, garbage, foreign[:20]} {
-		if _, err := conn.Write(packet); err != nil {
+	runOnNetwork(t, func(t *testing.T, nw *testNetwork) {
+		a := nw.start(t, "n-a", nodeOptions{})
+		b := nw.start(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
+		a.awaitAlive("n-b")
+		foreign, err := encryptPacket([][]byte{testKey('x')}, []byte("hello"))
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	a.await("the rejected packets to be counted", func([]Peer) bool { return a.rejectedPackets() >= 6 })
-	b.meta.Store(&Meta{Version: "2"})
-	b.UpdateMeta()
-	a.await("the new version", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Version == "2" })
-}
-
-func TestStopWhileOwnNameIsUnresolved(t *testing.T) {
-	t.Parallel()
-	n := startTestNode(t, "n-a", nodeOptions{configure: func(cfg *Config) { cfg.AdvertiseAddress = "no-such-host.invalid:7701" }})
-	n.awaitLog("cannot resolve the advertise address yet")
-	n.stop()
+		garbage, err := encryptPacket([][]byte{testKey('a')}, []byte{244, 1, 2, 3})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, packet := range [][]byte{{}, {1}, []byte("GET / HTTP/1.1\r\n\r\n"), make([]byte, 9000), foreign, garbage, foreign[:20]} {
+			if _, err := b.udp.WriteTo(packet, a.udp.LocalAddr()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		a.await("the rejected packets to be counted", func([]Peer) bool { return a.rejectedPackets() >= 6 })
+		b.meta.Store(&Meta{Version: "2"})
+		b.UpdateMeta()
+		a.await("the new version", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Version == "2" })
+	})
 }
 
 func TestNewRejectsInvalidConfig(t *testing.T) {
 	t.Parallel()
-	p, l := listenTCPAndUDP(t, "127.0.0.1:0")
-	t.Cleanup(func() { _, _ = p.Close(), l.Close() })
 	base := Config{
-		NodeID: "n-a", AdvertiseAddress: "127.0.0.1:7701", PacketConn: p, Listener: l, Dial: nil,
+		NodeID: "n-a", AdvertiseAddress: "127.0.0.1:7701", PacketConn: new(net.UDPConn), Listener: new(net.TCPListener),
 		PacketKeys: func() [][]byte { return nil }, LocalMeta: func() Meta { return Meta{} },
 	}
 	base.Dial = (&testNode{}).refusingDialFunc
@@ -365,9 +292,9 @@ func TestJitterBounds(t *testing.T) {
 func TestStopWhileJoining(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"connecting", "connected"} {
-		t.Run(name, func(t *testing.T) {
+		runCase(t, name, func(t *testing.T, nw *testNetwork) {
 			asked, cause := make(chan struct{}, 10), make(chan error, 10)
-			n := startTestNode(t, "n1", nodeOptions{seedAddresses: []string{"127.0.0.1:1"}, configure: func(cfg *Config) {
+			n := nw.start(t, "n1", nodeOptions{seedAddresses: []string{"127.0.0.1:1"}, configure: func(cfg *Config) {
 				cfg.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
 					if name == "connecting" {
 						asked <- struct{}{}
@@ -393,4 +320,22 @@ func TestStopWhileJoining(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestHostNames runs in real time, because Go's resolver cannot be used in a synctest bubble.
+func TestHostNames(t *testing.T) {
+	t.Parallel()
+	nw := &testNetwork{Network: nettest.New(1)}
+	advertise := func(addr string) func(*Config) {
+		return func(cfg *Config) {
+			cfg.AdvertiseAddress, cfg.ProbeInterval, cfg.JoinRetryInterval = addr, 50*time.Millisecond, 20*time.Millisecond
+		}
+	}
+	a := nw.start(t, "n-a", nodeOptions{listen: "127.0.0.1:7701", configure: advertise("localhost:7701")})
+	b := nw.start(t, "n-b", nodeOptions{listen: "127.0.0.1:7702", configure: advertise("localhost:7702"), seedAddresses: []string{a.addr()}})
+	b.awaitAddress("n-a", "localhost:7701")
+
+	unresolved := nw.start(t, "n-c", nodeOptions{listen: "127.0.0.1:7703", configure: advertise("no..such.host:7703")})
+	unresolved.awaitLog("cannot resolve the advertise address yet")
+	unresolved.stop()
 }

@@ -3,9 +3,8 @@ package gossip
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
-	"io"
+	"fmt"
 	"log/slog"
 	"net"
 	"slices"
@@ -13,21 +12,23 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
 // waitTimeout is the timeout for every wait in these tests. It expires only if a test is failing.
-const waitTimeout = time.Minute
+const waitTimeout = 5 * time.Minute
 
-// testNode is a Gossip that uses real loopback sockets.
+// testNode is a Gossip that runs on a testNetwork.
 type testNode struct {
 	*Gossip
 	t    *testing.T
 	meta atomic.Pointer[Meta]
-	keys atomic.Pointer[[][]byte]
+	host *nettest.Host
 	log  *testenv.LogBuffer
 	udp  *lossyPacketConn
 	stop func()
@@ -38,61 +39,60 @@ type testNode struct {
 	changed chan struct{} // closed and replaced when the peers change
 }
 
+// testNetwork is an in-memory network for the nodes of one test.
+type testNetwork struct {
+	*nettest.Network
+
+	machines int
+}
+
+// runOnNetwork runs a test with a new network in a synctest bubble.
+func runOnNetwork(t *testing.T, test func(*testing.T, *testNetwork)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // let memberlist's remaining goroutines time out
+		test(t, &testNetwork{Network: nettest.New(1)})
+	})
+}
+
+// runCase is like runOnNetwork for a subtest.
+func runCase(t *testing.T, name string, test func(*testing.T, *testNetwork)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { runOnNetwork(t, test) })
+}
+
 // testKey returns a key that consists of one repeated letter.
 func testKey(letter byte) []byte { return bytes.Repeat([]byte{letter}, 32) }
 
-// defaultKey returns a key that is unique to the test. Nodes keep dialing the ports of dead peers,
-// and the kernel can assign such a port to a node of another test.
-func defaultKey(t *testing.T) []byte {
-	key := sha256.Sum256([]byte(t.Name()))
-	return key[:]
-}
-
 type nodeOptions struct {
-	listen        string // "127.0.0.1:0" by default
+	listen        string // a new machine by default
 	meta          Meta
-	keys          [][]byte
 	seedAddresses []string
 	configure     func(*Config)
 }
 
-// listenTCPAndUDP listens on the same port for TCP and UDP.
-func listenTCPAndUDP(t *testing.T, addr string) (net.PacketConn, net.Listener) {
-	t.Helper()
-	for range 20 {
-		l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", addr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		p, err := (&net.ListenConfig{}).ListenPacket(t.Context(), "udp", l.Addr().String())
-		if err == nil {
-			return p, l
-		}
-		_ = l.Close()
-	}
-	t.Fatal("found no port that is free for both TCP and UDP")
-	return nil, nil
-}
-
-// startTestNode runs a node until the test ends.
-func startTestNode(t *testing.T, id string, o nodeOptions) *testNode {
+// start runs a node until the test ends.
+func (nw *testNetwork) start(t *testing.T, id string, o nodeOptions) *testNode {
 	t.Helper()
 	if o.listen == "" {
-		o.listen = "127.0.0.1:0"
+		nw.machines++
+		o.listen = fmt.Sprintf("127.0.0.%d:7701", nw.machines)
 	}
-	if o.keys == nil {
-		o.keys = [][]byte{defaultKey(t)}
+	time.Sleep(time.Millisecond) // the start time distinguishes the incarnations of a node
+	ip, _, _ := net.SplitHostPort(o.listen)
+	host := nw.Host(ip)
+	l, tcpErr := host.Listen(t.Context(), "tcp", o.listen)
+	p, udpErr := host.ListenPacket(t.Context(), "udp", o.listen)
+	if err := errors.Join(tcpErr, udpErr); err != nil {
+		t.Fatal(err)
 	}
-	p, l := listenTCPAndUDP(t, o.listen)
-	n := &testNode{t: t, registry: prometheus.NewRegistry(), log: &testenv.LogBuffer{}, udp: &lossyPacketConn{PacketConn: p}, changed: make(chan struct{})}
+	n := &testNode{t: t, host: host, registry: prometheus.NewRegistry(), log: &testenv.LogBuffer{}, udp: &lossyPacketConn{PacketConn: p}, changed: make(chan struct{})}
 	n.meta.Store(&o.meta)
-	n.keys.Store(&o.keys)
-	keys := func() [][]byte { return *n.keys.Load() }
 	cfg := Config{
-		NodeID: id, AdvertiseAddress: l.Addr().String(), PacketConn: n.udp, Listener: &keyCheckingListener{Listener: l, keys: keys},
-		Dial:       func(ctx context.Context, addr, _ string) (net.Conn, error) { return dialWithKey(ctx, addr, keys()[0]) },
-		PacketKeys: keys, LocalMeta: func() Meta { return *n.meta.Load() }, SeedAddresses: o.seedAddresses,
-		ProbeInterval: 50 * time.Millisecond, JoinRetryInterval: 20 * time.Millisecond, LeaveTimeout: waitTimeout,
+		NodeID: id, AdvertiseAddress: l.Addr().String(), PacketConn: n.udp, Listener: l,
+		Dial:       func(ctx context.Context, addr, _ string) (net.Conn, error) { return host.DialContext(ctx, "tcp", addr) },
+		PacketKeys: func() [][]byte { return [][]byte{testKey('a')} },
+		LocalMeta:  func() Meta { return *n.meta.Load() }, SeedAddresses: o.seedAddresses,
 		Log:        slog.New(slog.NewTextHandler(n.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
 		Registerer: n.registry,
 	}
@@ -123,15 +123,8 @@ func startTestNode(t *testing.T, id string, o nodeOptions) *testNode {
 	return n
 }
 
-// kill simulates a crash. It cuts the node off from the network, so that the node cannot announce
-// that it is leaving.
-func (n *testNode) kill() {
-	n.t.Helper()
-	n.udp.dropWrites.Store(true)
-	_ = n.cfg.Listener.Close()
-	_ = n.cfg.PacketConn.Close()
-	n.cfg.Listener.(*keyCheckingListener).rejectAll.Store(true)
-}
+// kill simulates a crash, so the node cannot announce that it is leaving.
+func (n *testNode) kill() { n.host.Close() }
 
 func (n *testNode) addr() string { return n.cfg.AdvertiseAddress }
 
@@ -218,52 +211,4 @@ func (c *lossyPacketConn) WriteTo(b []byte, to net.Addr) (int, error) {
 		return len(b), nil
 	}
 	return c.PacketConn.WriteTo(b, to)
-}
-
-// keyCheckingListener is a fake cluster port. It accepts only streams that start with a valid key.
-type keyCheckingListener struct {
-	net.Listener
-	keys      func() [][]byte
-	rejectAll atomic.Bool
-}
-
-func (l *keyCheckingListener) Accept() (net.Conn, error) {
-	for {
-		conn, err := l.Listener.Accept()
-		if err != nil {
-			return nil, err
-		}
-		got := make([]byte, 32)
-		_ = conn.SetDeadline(time.Now().Add(waitTimeout))
-		if _, err := io.ReadFull(conn, got); err == nil && !l.rejectAll.Load() &&
-			slices.ContainsFunc(l.keys(), func(k []byte) bool { return bytes.Equal(k, got) }) {
-			if _, err := conn.Write([]byte{1}); err == nil {
-				_ = conn.SetDeadline(time.Time{})
-				return conn, nil
-			}
-		}
-		_ = conn.Close()
-	}
-}
-
-var errWrongKey = errors.New("the node has a different cluster key")
-
-func dialWithKey(ctx context.Context, addr string, key []byte) (net.Conn, error) {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
-	if err != nil {
-		return nil, err
-	}
-	if limit, ok := ctx.Deadline(); ok {
-		_ = conn.SetDeadline(limit)
-	}
-	_, err = conn.Write(key)
-	if err == nil {
-		_, err = io.ReadFull(conn, make([]byte, 1))
-	}
-	if err != nil {
-		_ = conn.Close()
-		return nil, errWrongKey
-	}
-	_ = conn.SetDeadline(time.Time{})
-	return conn, nil
 }

@@ -11,10 +11,10 @@ import (
 )
 
 // startOnPort runs a node on a real cluster port.
-func startOnPort(t *testing.T, id string, ring *keyring.Ring, o nodeOptions) *testNode {
+func (nw *testNetwork) startOnPort(t *testing.T, id string, ring *keyring.Ring, o nodeOptions) *testNode {
 	t.Helper()
 	p, err := port.Listen(port.Config{
-		Listen: "127.0.0.1:0", NodeID: id, Version: "test", Keyring: ring,
+		Network: nw.Host("127.0.0.1"), Listen: "127.0.0.1:0", NodeID: id, Version: "test", Keyring: ring,
 		ClusterID: func() string { return o.meta.ClusterID },
 	})
 	if err != nil {
@@ -39,7 +39,7 @@ func startOnPort(t *testing.T, id string, ring *keyring.Ring, o nodeOptions) *te
 			return conn, nil
 		}
 	}
-	return startTestNode(t, id, o)
+	return nw.start(t, id, o)
 }
 
 func newRing(t *testing.T, keys ...string) *keyring.Ring {
@@ -53,23 +53,26 @@ func newRing(t *testing.T, keys ...string) *keyring.Ring {
 
 func TestOverTheClusterPort(t *testing.T) {
 	t.Parallel()
-	one, two := keyring.GenerateKey(), keyring.GenerateKey()
-	rings := []*keyring.Ring{newRing(t, one), newRing(t, one), newRing(t, two)}
-	a := startOnPort(t, "n-a", rings[0], nodeOptions{meta: Meta{ClusterID: "c"}})
-	b := startOnPort(t, "n-b", rings[1], nodeOptions{seedAddresses: []string{a.addr()}})
-	a.awaitAlive("n-b")
-	b.awaitAlive("n-a")
-	t.Run("wrong key is logged", func(t *testing.T) {
-		c := startOnPort(t, "n-c", rings[2], nodeOptions{seedAddresses: []string{a.addr()}})
+	runOnNetwork(t, func(t *testing.T, nw *testNetwork) {
+		one, two := keyring.GenerateKey(), keyring.GenerateKey()
+		rings := []*keyring.Ring{newRing(t, one), newRing(t, one), newRing(t, two)}
+		a := nw.startOnPort(t, "n-a", rings[0], nodeOptions{meta: Meta{ClusterID: "c"}})
+		b := nw.startOnPort(t, "n-b", rings[1], nodeOptions{seedAddresses: []string{a.addr()}})
+		a.awaitAlive("n-b")
+		b.awaitAlive("n-a")
+
+		// A wrong key is logged.
+		c := nw.startOnPort(t, "n-c", rings[2], nodeOptions{seedAddresses: []string{a.addr()}})
 		c.awaitLog("cluster key")
 		a.awaitAlive("n-b")
-	})
-	t.Run("foreign cluster is logged", func(t *testing.T) {
-		c := startOnPort(t, "n-c", newRing(t, one), nodeOptions{meta: Meta{ClusterID: "d"}, seedAddresses: []string{a.addr()}})
+
+		// A foreign cluster is logged.
+		c.stop()
+		c = nw.startOnPort(t, "n-c", newRing(t, one), nodeOptions{meta: Meta{ClusterID: "d"}, seedAddresses: []string{a.addr()}})
 		c.awaitLog("belongs to another cluster (c), not to this node's cluster (d)")
 		a.awaitAlive("n-b")
-	})
-	t.Run("key is rotated while nodes run", func(t *testing.T) {
+
+		// The key is rotated while nodes run.
 		for i, keys := range [][]string{{one, two}, {two, one}, {two}} {
 			for _, ring := range rings[:2] {
 				if _, err := ring.SetKeys(keys...); err != nil {

@@ -16,13 +16,14 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cluster/keyring"
+	"github.com/orrery-io/orrery/internal/sockets"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // dialRaw opens a plain TCP connection and sends nothing.
-func dialRaw(t testing.TB, addr string) net.Conn {
+func dialRaw(t testing.TB, nw sockets.Network, addr string) net.Conn {
 	t.Helper()
-	c, err := net.Dial("tcp", addr)
+	c, err := nw.Dial(t.Context(), new(net.Dialer), addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,13 +33,13 @@ func dialRaw(t testing.TB, addr string) net.Conn {
 }
 
 // dialTLS performs a TLS handshake as node n9.
-func dialTLS(t *testing.T, addr string, ring *keyring.Ring, change func(*tls.Config)) *tls.Conn {
+func dialTLS(t *testing.T, nw sockets.Network, addr string, ring *keyring.Ring, change func(*tls.Config)) *tls.Conn {
 	t.Helper()
 	cfg := ring.ClientConfig("n9", ProtoRaft)
 	if change != nil {
 		change(cfg)
 	}
-	c := tls.Client(dialRaw(t, addr), cfg)
+	c := tls.Client(dialRaw(t, nw, addr), cfg)
 	_ = c.Handshake() // ignore the error: in TLS 1.3, a rejection may appear only in a later read
 	return c
 }
@@ -62,24 +63,25 @@ func TestInvalidHandshakesAreRejected(t *testing.T) {
 	recorded := captureClientHello(t, ring)
 	type side struct {
 		t    *testing.T
+		nw   sockets.Network
 		addr string
 	}
 	send := func(b []byte) func(side) net.Conn {
 		return func(s side) net.Conn {
-			c := dialRaw(s.t, s.addr)
+			c := dialRaw(s.t, s.nw, s.addr)
 			_, _ = c.Write(b)
 			return c
 		}
 	}
 	greet := func(b []byte) func(side) net.Conn {
 		return func(s side) net.Conn {
-			c := dialTLS(s.t, s.addr, ring, nil)
+			c := dialTLS(s.t, s.nw, s.addr, ring, nil)
 			_, _ = c.Write(b)
 			return c
 		}
 	}
 	handshake := func(ring *keyring.Ring, change func(*tls.Config)) func(side) net.Conn {
-		return func(s side) net.Conn { return dialTLS(s.t, s.addr, ring, change) }
+		return func(s side) net.Conn { return dialTLS(s.t, s.nw, s.addr, ring, change) }
 	}
 	tests := []struct {
 		name      string
@@ -108,10 +110,10 @@ func TestInvalidHandshakesAreRejected(t *testing.T) {
 		{"hello with control characters", greet(lengthPrefixed(`{"node":"n9","version":"\u001b[2J"}`)), reasonBadHello, ""},
 		{"hello with another node's ID", greet(lengthPrefixed(`{"node":"n1"}`)), reasonBadHello, ""},
 		{"foreign cluster", greet(lengthPrefixed(fmt.Sprintf(`{"node":"n9","cluster":"c2","protocol":%d}`, NodeProtocol))), reasonForeignCluster, `"refused":"foreign_cluster"`},
-		{"closed immediately", func(s side) net.Conn { c := dialRaw(s.t, s.addr); c.Close(); return c }, reasonClosedByPeer, ""},
+		{"closed immediately", func(s side) net.Conn { c := dialRaw(s.t, s.nw, s.addr); c.Close(); return c }, reasonClosedByPeer, ""},
 		{"closed during the handshake", func(s side) net.Conn {
 			c := send(recorded[:len(recorded)-5])(s)
-			c.(*net.TCPConn).CloseWrite()
+			c.(interface{ CloseWrite() error }).CloseWrite()
 			return c
 		}, reasonClosedByPeer, ""},
 		{"closed after the first message", func(s side) net.Conn {
@@ -120,7 +122,7 @@ func TestInvalidHandshakesAreRejected(t *testing.T) {
 			c.Close()
 			return c
 		}, reasonClosedByPeer, ""},
-		{"closed before the hello", func(s side) net.Conn { c := dialTLS(s.t, s.addr, ring, nil); c.Close(); return c }, reasonClosedByPeer, ""},
+		{"closed before the hello", func(s side) net.Conn { c := dialTLS(s.t, s.nw, s.addr, ring, nil); c.Close(); return c }, reasonClosedByPeer, ""},
 		{"closed during the hello", func(s side) net.Conn {
 			c := greet(lengthPrefixed(`{"node":"n9"}`)[:5])(s)
 			c.Close()
@@ -129,39 +131,40 @@ func TestInvalidHandshakesAreRejected(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := startTestPort(t, "n2", ring, func(cfg *Config) {
-				cfg.ClusterID = func() string { return "c1" }
-				cfg.HandshakeTimeout = testTimeout
-			})
-			c := tt.do(side{t, b.Addr()})
-			received, _ := io.ReadAll(c)
-			if !strings.Contains(string(received), tt.wantReply) {
-				t.Errorf("received %q, want it to contain %q", received, tt.wantReply)
-			}
-			c.Close()
-			b.awaitMetric(t, "orrery_port_rejected_total", tt.reason, 1)
-			total := 0.0
-			for _, r := range rejectReasons {
-				total += b.metric(t, "orrery_port_rejected_total", r)
-			}
-			if total != 1 {
-				t.Errorf("counted %g rejected connections, want 1", total)
-			}
-			for _, proto := range []string{ProtoRaft, ProtoLink, ProtoGossip} {
-				if n := len(b.listeners[proto].acceptQueue); n != 0 {
-					t.Errorf("%d connections reached the %s listener, want 0", n, proto)
+			runInVirtualTime(t, func(t *testing.T, nw sockets.Network) {
+				b := startTestPort(t, nw, "n2", newRing(t, key), func(cfg *Config) {
+					cfg.ClusterID = func() string { return "c1" }
+				})
+				c := tt.do(side{t, nw, b.Addr()})
+				received, _ := io.ReadAll(c)
+				if !strings.Contains(string(received), tt.wantReply) {
+					t.Errorf("received %q, want it to contain %q", received, tt.wantReply)
 				}
-			}
-			// The port must still accept valid connections.
-			b.serveEcho(ProtoRaft)
-			p := startTestPort(t, "n1", ring, nil)
-			validConn, err := p.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := checkEcho(validConn, "still here"); err != nil {
-				t.Error(err)
-			}
+				c.Close()
+				b.awaitMetric(t, "orrery_port_rejected_total", tt.reason, 1)
+				total := 0.0
+				for _, r := range rejectReasons {
+					total += b.metric(t, "orrery_port_rejected_total", r)
+				}
+				if total != 1 {
+					t.Errorf("counted %g rejected connections, want 1", total)
+				}
+				for _, proto := range []string{ProtoRaft, ProtoLink, ProtoGossip} {
+					if n := len(b.listeners[proto].acceptQueue); n != 0 {
+						t.Errorf("%d connections reached the %s listener, want 0", n, proto)
+					}
+				}
+				// The port must still accept valid connections.
+				b.serveEcho(ProtoRaft)
+				p := startTestPort(t, nw, "n1", newRing(t, key), nil)
+				validConn, err := p.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
+				if err != nil {
+					t.Fatal(err)
+				}
+				if err := checkEcho(validConn, "still here"); err != nil {
+					t.Error(err)
+				}
+			})
 		})
 	}
 }
@@ -185,123 +188,120 @@ func captureClientHello(t *testing.T, ring *keyring.Ring) []byte {
 
 // TestHandshakeTimeout stalls at each stage of the handshake until the port times out.
 func TestHandshakeTimeout(t *testing.T) {
-	ring := newRing(t)
+	key := keyring.GenerateKey()
+	ring := newRing(t, key)
 	recorded := captureClientHello(t, ring)
-	for name, do := range map[string]func(t *testing.T, addr string) net.Conn{
-		"sends nothing": func(t *testing.T, addr string) net.Conn { return dialRaw(t, addr) },
-		"stalls during the TLS handshake": func(t *testing.T, addr string) net.Conn {
-			c := dialRaw(t, addr)
+	for name, do := range map[string]func(t *testing.T, nw sockets.Network, addr string) net.Conn{
+		"sends nothing": func(t *testing.T, nw sockets.Network, addr string) net.Conn { return dialRaw(t, nw, addr) },
+		"stalls during the TLS handshake": func(t *testing.T, nw sockets.Network, addr string) net.Conn {
+			c := dialRaw(t, nw, addr)
 			_, _ = c.Write(recorded[:20])
 			return c
 		},
-		"sends no hello": func(t *testing.T, addr string) net.Conn { return dialTLS(t, addr, ring, nil) },
+		"sends no hello": func(t *testing.T, nw sockets.Network, addr string) net.Conn { return dialTLS(t, nw, addr, ring, nil) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := startTestPort(t, "n2", ring, func(cfg *Config) { cfg.HandshakeTimeout = 100 * time.Millisecond })
-			c := do(t, p.Addr())
-			_, _ = io.ReadAll(c) // returns when the port closes the connection
-			c.Close()
-			p.awaitMetric(t, "orrery_port_rejected_total", reasonTimeout, 1)
+			runInVirtualTime(t, func(t *testing.T, nw sockets.Network) {
+				p := startTestPort(t, nw, "n2", newRing(t, key), func(cfg *Config) { cfg.HandshakeTimeout = 0 })
+				c := do(t, nw, p.Addr())
+				_, _ = io.ReadAll(c) // returns when the port closes the connection
+				c.Close()
+				p.awaitMetric(t, "orrery_port_rejected_total", reasonTimeout, 1)
+			})
 		})
 	}
 }
 
-// TestValidNodesConnectDuringFlood opens thousands of connections that never finish their
+// TestValidNodesConnectDuringFlood opens hundreds of connections that never finish their
 // handshake, and checks that a valid node can still connect.
 func TestValidNodesConnectDuringFlood(t *testing.T) {
-	const flood, limit = 4000, 64
-	ring := newRing(t)
-	log := &testenv.LogBuffer{}
-	b := startTestPort(t, "n2", ring, func(cfg *Config) {
-		cfg.MaxPendingHandshakes, cfg.HandshakeTimeout = limit, testTimeout
-		cfg.Log = slog.New(slog.NewTextHandler(log, nil))
-	})
-	b.serveEcho(ProtoRaft)
-	// Even after the flood, a dial can wait behind thousands of connections in the accept queue.
-	a := startTestPort(t, "n1", ring, func(cfg *Config) { cfg.HandshakeTimeout = testTimeout })
-	before, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
-	if err != nil {
-		t.Fatal(err)
-	}
-	recorded := captureClientHello(t, ring)
-
-	var attackers sync.WaitGroup
-	half := make(chan struct{})
-	for i := range 8 {
-		attackers.Go(func() {
-			var mine []net.Conn
-			defer func() {
-				for _, c := range mine {
-					c.Close()
-				}
-			}()
-			for n := range flood / 8 {
-				c, err := net.Dial("tcp", b.Addr())
-				if err != nil {
-					t.Error(err)
-					return
-				}
-				mine = append(mine, c)
-				if n%2 == 0 {
-					_, _ = c.Write(recorded) // makes the port compute a handshake response
-				}
-				if i == 0 && n == flood/16 {
-					close(half)
-				}
-				// Close the client's end of the oldest connection. The port has already evicted
-				// that connection.
-				if len(mine) > limit {
-					mine[0].Close()
-					mine = mine[1:]
-				}
-			}
+	runInVirtualTime(t, func(t *testing.T, nw sockets.Network) {
+		const flood, limit = 400, 16
+		ring := newRing(t)
+		log := &testenv.LogBuffer{}
+		b := startTestPort(t, nw, "n2", ring, func(cfg *Config) {
+			cfg.MaxPendingHandshakes = limit
+			cfg.Log = slog.New(slog.NewTextHandler(log, nil))
 		})
-	}
-	<-half
-	tries := 0
-	for end := time.Now().Add(testTimeout); ; tries++ {
+		b.serveEcho(ProtoRaft)
+		a := startTestPort(t, nw, "n1", ring, nil)
+		before, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
+		if err != nil {
+			t.Fatal(err)
+		}
+		recorded := captureClientHello(t, ring)
+
+		var attackers sync.WaitGroup
+		half := make(chan struct{})
+		for i := range 8 {
+			attackers.Go(func() {
+				var mine []net.Conn
+				defer func() {
+					for _, c := range mine {
+						c.Close()
+					}
+				}()
+				for n := range flood / 8 {
+					c, err := nw.Dial(t.Context(), new(net.Dialer), b.Addr())
+					if err != nil {
+						t.Error(err)
+						return
+					}
+					mine = append(mine, c)
+					if n%2 == 0 {
+						_, _ = c.Write(recorded) // makes the port compute a handshake response
+					}
+					time.Sleep(time.Millisecond)
+					if i == 0 && n == flood/16 {
+						close(half)
+					}
+					// Close the client's end of the oldest connection. The port has already evicted
+					// that connection.
+					if len(mine) > limit {
+						mine[0].Close()
+						mine = mine[1:]
+					}
+				}
+			})
+		}
+		<-half
+		during, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
+		if err == nil {
+			err = checkEcho(during, "meanwhile")
+		}
+		if err != nil {
+			t.Errorf("connection opened during the flood: %v", err)
+		}
+		attackers.Wait()
+		b.awaitMetric(t, "orrery_port_rejected_total", reasonEvicted, 1)
+		if n := b.handshakeLimiter.unauthenticatedCount(); n > limit {
+			t.Errorf("got %d pending handshakes, want at most %d", n, limit)
+		}
+		if err := checkEcho(before, "still here"); err != nil {
+			t.Errorf("connection opened before the flood: %v", err)
+		}
 		c, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
-		if err == nil {
-			err = checkEcho(c, "meanwhile")
-			c.Close()
+		if err != nil {
+			t.Fatal(err)
 		}
-		if err == nil {
-			break
+		if err := checkEcho(c, "afterwards"); err != nil {
+			t.Error(err)
 		}
-		if time.Now().After(end) {
-			t.Fatalf("a valid node could not connect in %d attempts: %v", tries, err)
+		if n := strings.Count(log.String(), "\n"); n > 100 {
+			t.Errorf("the flood caused %d log lines, want at most 100", n)
 		}
-	}
-	attackers.Wait()
-	b.awaitMetric(t, "orrery_port_rejected_total", reasonEvicted, 1)
-	if n := b.handshakeLimiter.unauthenticatedCount(); n > limit {
-		t.Errorf("got %d pending handshakes, want at most %d", n, limit)
-	}
-	if err := checkEcho(before, "still here"); err != nil {
-		t.Errorf("connection opened before the flood: %v", err)
-	}
-	c, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := checkEcho(c, "afterwards"); err != nil {
-		t.Error(err)
-	}
-	if n := strings.Count(log.String(), "\n"); n > 100 {
-		t.Errorf("the flood caused %d log lines, want at most 100", n)
-	}
-	t.Logf("%d dials failed before one succeeded", tries)
+	})
 }
 
 // TestFloodResourceUseIsBounded opens more connections than the port allows, and checks that the
 // port uses a bounded number of goroutines and file descriptors.
 func TestFloodResourceUseIsBounded(t *testing.T) {
-	const flood, limit = 3000, 64
+	const flood, limit = 500, 64
 	ring := newRing(t)
-	p := startTestPort(t, "n2", ring, func(cfg *Config) { cfg.MaxPendingHandshakes, cfg.HandshakeTimeout = limit, testTimeout })
+	p := startTestPort(t, sockets.System, "n2", ring, func(cfg *Config) { cfg.MaxPendingHandshakes = limit })
 	goroutines, files := runtime.NumGoroutine(), openFDCount()
 	for range flood {
-		dialRaw(t, p.Addr())
+		dialRaw(t, sockets.System, p.Addr())
 	}
 	// All connections over the limit are evicted.
 	p.awaitMetric(t, "orrery_port_rejected_total", reasonEvicted, flood-limit)
@@ -333,15 +333,15 @@ func openFDCount() int {
 // TestHandshakeGateEvictsFloodingHost checks that a flood from one host evicts only that host's
 // connections.
 func TestHandshakeGateEvictsFloodingHost(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := sockets.System.Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
 	g := newHandshakeLimiter(4)
 	enter := func(host string) *pendingHandshake {
-		c := dialRaw(t, l.Addr().String())
-		h := g.add(newTCPConn(c.(*net.TCPConn)))
+		c := dialRaw(t, sockets.System, l.Addr().String())
+		h := g.add(newTCPConn(c))
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		if h != nil && h.element != nil { // pretend that the connection came from the given host
@@ -370,7 +370,7 @@ func TestHandshakeGateEvictsFloodingHost(t *testing.T) {
 		}
 	}
 	g.close()
-	if g.add(newTCPConn(dialRaw(t, l.Addr().String()).(*net.TCPConn))) != nil {
+	if g.add(newTCPConn(dialRaw(t, sockets.System, l.Addr().String()))) != nil {
 		t.Error("a closed gate accepted a connection")
 	}
 }

@@ -9,9 +9,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/cluster/keyring"
+	"github.com/orrery-io/orrery/internal/nettest"
+	"github.com/orrery-io/orrery/internal/sockets"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -23,6 +26,12 @@ type testPort struct {
 	*Port
 	reg  *prometheus.Registry
 	stop func()
+}
+
+// runInVirtualTime runs a test on an in-memory network in a synctest bubble.
+func runInVirtualTime(t *testing.T, test func(*testing.T, sockets.Network)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) { test(t, nettest.New(1).Host("127.0.0.1")) })
 }
 
 func newRing(t testing.TB, keys ...string) *keyring.Ring {
@@ -38,10 +47,11 @@ func newRing(t testing.TB, keys ...string) *keyring.Ring {
 }
 
 // startTestPort runs the port of node id on loopback.
-func startTestPort(t testing.TB, id string, ring *keyring.Ring, change func(*Config)) *testPort {
+func startTestPort(t testing.TB, nw sockets.Network, id string, ring *keyring.Ring, change func(*Config)) *testPort {
 	t.Helper()
 	p := &testPort{reg: prometheus.NewRegistry()}
 	cfg := Config{Listen: "127.0.0.1:0", NodeID: id, Version: "test", Keyring: ring, Registerer: p.reg}
+	cfg.Network, cfg.DialTimeout, cfg.HandshakeTimeout = nw, testTimeout, testTimeout
 	if change != nil {
 		change(&cfg)
 	}
@@ -129,7 +139,7 @@ func (p *testPort) awaitMetric(t testing.TB, name, label string, least float64) 
 func TestDial(t *testing.T) {
 	ring := newRing(t)
 	inCluster := func(cfg *Config) { cfg.ClusterID = func() string { return "c1" } }
-	a, b := startTestPort(t, "n1", ring, inCluster), startTestPort(t, "n2", ring, inCluster)
+	a, b := startTestPort(t, sockets.System, "n1", ring, inCluster), startTestPort(t, sockets.System, "n2", ring, inCluster)
 	for _, proto := range []string{ProtoRaft, ProtoLink, ProtoGossip} {
 		t.Run(proto, func(t *testing.T) {
 			c, err := a.Dial(t.Context(), proto, b.AdvertisedAddress(), "n2")
@@ -183,7 +193,7 @@ func TestDial(t *testing.T) {
 
 func TestPacketConn(t *testing.T) {
 	ring := newRing(t)
-	a, b := startTestPort(t, "n1", ring, nil), startTestPort(t, "n2", ring, nil)
+	a, b := startTestPort(t, sockets.System, "n1", ring, nil), startTestPort(t, sockets.System, "n2", ring, nil)
 	if a.PacketConn().LocalAddr().String() != a.Addr() {
 		t.Errorf("UDP is bound to %s and TCP to %s, want the same address", a.PacketConn().LocalAddr(), a.Addr())
 	}
@@ -200,9 +210,9 @@ func TestPacketConn(t *testing.T) {
 
 // startFakeServer accepts connections and passes each to respond. If respond is nil, it leaves them
 // idle.
-func startFakeServer(t *testing.T, respond func(net.Conn)) string {
+func startFakeServer(t *testing.T, nw sockets.Network, respond func(net.Conn)) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := nw.Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -223,18 +233,19 @@ func startFakeServer(t *testing.T, respond func(net.Conn)) string {
 }
 
 func TestDial_errors(t *testing.T) {
+	nw := nettest.New(1).Host("127.0.0.1")
 	key, other := keyring.GenerateKey(), keyring.GenerateKey()
 	in := func(id string) func(*Config) {
 		return func(cfg *Config) { cfg.ClusterID = func() string { return id } }
 	}
-	target := startTestPort(t, "n2", newRing(t, key), in("c1"))
-	half := startTestPort(t, "n3", newRing(t, other, key), in("c1"))
-	full := startTestPort(t, "n4", newRing(t, key), func(cfg *Config) { cfg.AcceptBacklog = 1 })
-	gone := startTestPort(t, "n5", newRing(t, key), nil)
+	target := startTestPort(t, nw, "n2", newRing(t, key), in("c1"))
+	half := startTestPort(t, nw, "n3", newRing(t, other, key), in("c1"))
+	full := startTestPort(t, nw, "n4", newRing(t, key), func(cfg *Config) { cfg.AcceptBacklog = 1 })
+	gone := startTestPort(t, nw, "n5", newRing(t, key), nil)
 	gone.stop()
-	unresponsive := startTestPort(t, "n6", newRing(t, key), nil)
+	unresponsive := startTestPort(t, nw, "n6", newRing(t, key), nil)
 	unresponsive.Listener(ProtoRaft).Close()
-	first := startTestPort(t, "n0", newRing(t, key), nil)
+	first := startTestPort(t, nw, "n0", newRing(t, key), nil)
 	if c, err := first.Dial(t.Context(), ProtoRaft, full.Addr(), ""); err != nil {
 		t.Fatal(err)
 	} else {
@@ -258,9 +269,9 @@ func TestDial_errors(t *testing.T) {
 		{name: "unknown protocol", addr: target.Addr(), proto: "orrery-raft/99", kind: ErrNoCommonProtocol, text: "no protocol in common"},
 		{name: "backlog full", addr: full.Addr(), kind: ErrBusy, text: "is not accepting more connections"},
 		{name: "the protocol's listener is closed", addr: unresponsive.Addr(), kind: ErrUnreachable, text: "is stopping"},
-		{name: "server sends nothing", addr: startFakeServer(t, nil), change: func(cfg *Config) { cfg.HandshakeTimeout = 20 * time.Millisecond }, kind: ErrUnreachable, text: "timed out"},
-		{name: "server closes the connection", addr: startFakeServer(t, func(c net.Conn) { c.Close() }), kind: ErrUnreachable, text: "closed the connection"},
-		{name: "server does not use TLS", addr: startFakeServer(t, func(c net.Conn) { _, _ = io.WriteString(c, "220 mail.example.org ESMTP\r\n") }), kind: ErrNoCommonProtocol, text: "not the cluster port"},
+		{name: "server sends nothing", addr: startFakeServer(t, nw, nil), change: func(cfg *Config) { cfg.HandshakeTimeout = 20 * time.Millisecond }, kind: ErrUnreachable, text: "timed out"},
+		{name: "server closes the connection", addr: startFakeServer(t, nw, func(c net.Conn) { c.Close() }), kind: ErrUnreachable, text: "closed the connection"},
+		{name: "server does not use TLS", addr: startFakeServer(t, nw, func(c net.Conn) { _, _ = io.WriteString(c, "220 mail.example.org ESMTP\r\n") }), kind: ErrNoCommonProtocol, text: "not the cluster port"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -270,7 +281,7 @@ func TestDial_errors(t *testing.T) {
 			if tt.proto == "" {
 				tt.proto = ProtoRaft
 			}
-			p := startTestPort(t, "n1", newRing(t, tt.keys...), tt.change)
+			p := startTestPort(t, nw, "n1", newRing(t, tt.keys...), tt.change)
 			c, err := p.Dial(t.Context(), tt.proto, tt.addr, tt.node)
 			if err == nil {
 				c.Close()
@@ -291,10 +302,10 @@ func TestDial_errors(t *testing.T) {
 		})
 	}
 	t.Run("cancelled", func(t *testing.T) {
-		p := startTestPort(t, "n1", newRing(t, key), nil)
+		p := startTestPort(t, nw, "n1", newRing(t, key), nil)
 		stop := errors.New("enough")
 		ctx, cancel := context.WithCancelCause(t.Context())
-		if _, err := p.Dial(ctx, ProtoRaft, startFakeServer(t, func(net.Conn) { cancel(stop) }), ""); !errors.Is(err, stop) {
+		if _, err := p.Dial(ctx, ProtoRaft, startFakeServer(t, nw, func(net.Conn) { cancel(stop) }), ""); !errors.Is(err, stop) {
 			t.Errorf("Dial = %v, want the context's cause", err)
 		}
 		p.stop()
@@ -303,16 +314,16 @@ func TestDial_errors(t *testing.T) {
 		}
 	})
 	t.Run("deadline exceeded", func(t *testing.T) {
-		p := startTestPort(t, "n1", newRing(t, key), nil)
+		p := startTestPort(t, nw, "n1", newRing(t, key), nil)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
-		_, err := p.Dial(ctx, ProtoRaft, startFakeServer(t, nil), "n2")
+		_, err := p.Dial(ctx, ProtoRaft, startFakeServer(t, nw, nil), "n2")
 		if !errors.Is(err, ErrUnreachable) || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "cannot reach node n2 at") {
 			t.Errorf("Dial = %v, want ErrUnreachable and DeadlineExceeded", err)
 		}
 	})
 	t.Run("no cluster yet", func(t *testing.T) {
-		p := startTestPort(t, "n1", newRing(t, key), nil)
+		p := startTestPort(t, nw, "n1", newRing(t, key), nil)
 		c, err := p.Dial(t.Context(), ProtoRaft, target.Addr(), "n2")
 		if err != nil {
 			t.Fatal(err)
@@ -325,101 +336,105 @@ func TestDial_errors(t *testing.T) {
 
 // TestKeyRotation rotates the cluster key while connections are open in both directions.
 func TestKeyRotation(t *testing.T) {
-	old, fresh := keyring.GenerateKey(), keyring.GenerateKey()
-	ringA, ringB := newRing(t, old), newRing(t, old)
-	a, b := startTestPort(t, "n1", ringA, nil), startTestPort(t, "n2", ringB, nil)
-	a.serveEcho(ProtoLink)
-	b.serveEcho(ProtoLink)
-	dial := func() (ab, ba *Conn) {
-		t.Helper()
-		ab, err := a.Dial(t.Context(), ProtoLink, b.Addr(), "n2")
-		if err != nil {
-			t.Fatal(err)
+	runInVirtualTime(t, func(t *testing.T, nw sockets.Network) {
+		old, fresh := keyring.GenerateKey(), keyring.GenerateKey()
+		ringA, ringB := newRing(t, old), newRing(t, old)
+		a, b := startTestPort(t, nw, "n1", ringA, nil), startTestPort(t, nw, "n2", ringB, nil)
+		a.serveEcho(ProtoLink)
+		b.serveEcho(ProtoLink)
+		dial := func() (ab, ba *Conn) {
+			t.Helper()
+			ab, err := a.Dial(t.Context(), ProtoLink, b.Addr(), "n2")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if ba, err = b.Dial(t.Context(), ProtoLink, a.Addr(), "n1"); err != nil {
+				t.Fatal(err)
+			}
+			// Dial can return before the other side has registered the connection.
+			if err := errors.Join(checkEcho(ab, "open"), checkEcho(ba, "open")); err != nil {
+				t.Fatal(err)
+			}
+			return ab, ba
 		}
-		if ba, err = b.Dial(t.Context(), ProtoLink, a.Addr(), "n1"); err != nil {
-			t.Fatal(err)
+		set := func(r *keyring.Ring, keys ...string) {
+			t.Helper()
+			if _, err := r.SetKeys(keys...); err != nil {
+				t.Fatal(err)
+			}
 		}
-		// Dial can return before the other side has registered the connection.
-		if err := errors.Join(checkEcho(ab, "open"), checkEcho(ba, "open")); err != nil {
-			t.Fatal(err)
+		ab1, ba1 := dial()
+		set(ringA, old, fresh)
+		dial()
+		set(ringB, old, fresh)
+		set(ringB, fresh, old)
+		dial()
+		set(ringA, fresh, old)
+		ab2, ba2 := dial()
+		for _, c := range []*Conn{ab1, ba1, ab2, ba2} {
+			if err := checkEcho(c, "during"); err != nil {
+				t.Errorf("%s → %s during the rotation: %v", c.LocalAddr(), c.RemoteAddr(), err)
+			}
 		}
-		return ab, ba
-	}
-	set := func(r *keyring.Ring, keys ...string) {
-		t.Helper()
-		if _, err := r.SetKeys(keys...); err != nil {
-			t.Fatal(err)
+		set(ringA, fresh)
+		a.awaitMetric(t, "orrery_port_dropped_total", "", 4) // the two pairs that were dialed before b switched keys
+		for _, c := range []*Conn{ab1, ba1} {
+			if err := checkEcho(c, "dropped"); err == nil {
+				t.Error("a connection stayed open after its key was dropped")
+			}
 		}
-	}
-	ab1, ba1 := dial()
-	set(ringA, old, fresh)
-	dial()
-	set(ringB, old, fresh)
-	set(ringB, fresh, old)
-	dial()
-	set(ringA, fresh, old)
-	ab2, ba2 := dial()
-	for _, c := range []*Conn{ab1, ba1, ab2, ba2} {
-		if err := checkEcho(c, "during"); err != nil {
-			t.Errorf("%s → %s during the rotation: %v", c.LocalAddr(), c.RemoteAddr(), err)
+		set(ringB, fresh)
+		for _, c := range []*Conn{ab2, ba2} {
+			if err := checkEcho(c, "after"); err != nil {
+				t.Errorf("a connection that uses the new key was closed: %v", err)
+			}
 		}
-	}
-	set(ringA, fresh)
-	a.awaitMetric(t, "orrery_port_dropped_total", "", 4) // the two pairs that were dialed before b switched keys
-	for _, c := range []*Conn{ab1, ba1} {
-		if err := checkEcho(c, "dropped"); err == nil {
-			t.Error("a connection stayed open after its key was dropped")
-		}
-	}
-	set(ringB, fresh)
-	for _, c := range []*Conn{ab2, ba2} {
-		if err := checkEcho(c, "after"); err != nil {
-			t.Errorf("a connection that uses the new key was closed: %v", err)
-		}
-	}
-	dial()
+		dial()
+	})
 }
 
 func TestShutdown(t *testing.T) {
-	ring := newRing(t)
-	a, b := startTestPort(t, "n1", ring, nil), startTestPort(t, "n2", ring, nil)
-	b.serveEcho(ProtoLink)
-	kept, err := a.Dial(t.Context(), ProtoLink, b.Addr(), "n2")
-	if err != nil {
-		t.Fatal(err)
-	}
-	waiting, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2") // the test never accepts this connection, so it stays in the accept queue
-	if err != nil {
-		t.Fatal(err)
-	}
-	half, err := net.Dial("tcp", b.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	b.awaitMetric(t, "orrery_port_handshakes", "", 1)
-	b.stop()
-	for _, c := range []net.Conn{kept, waiting, half} {
-		_ = c.SetReadDeadline(time.Now().Add(testTimeout))
-		if _, err := c.Read(make([]byte, 1)); err == nil || classifyConnError(err, "open") != reasonClosedByPeer {
-			t.Errorf("Read after the port stopped = %v, want a closed connection", err)
+	runInVirtualTime(t, func(t *testing.T, nw sockets.Network) {
+		ring := newRing(t)
+		a, b := startTestPort(t, nw, "n1", ring, nil), startTestPort(t, nw, "n2", ring, nil)
+		b.serveEcho(ProtoLink)
+		kept, err := a.Dial(t.Context(), ProtoLink, b.Addr(), "n2")
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if _, err := b.Listener(ProtoRaft).Accept(); !errors.Is(err, net.ErrClosed) {
-		t.Errorf("Accept = %v, want net.ErrClosed", err)
-	}
-	if _, err := b.PacketConn().WriteTo([]byte("x"), a.PacketConn().LocalAddr()); !errors.Is(err, net.ErrClosed) {
-		t.Errorf("UDP write = %v, want net.ErrClosed", err)
-	}
-	b.Close()
-	again := startTestPort(t, "n2", ring, func(cfg *Config) { cfg.Listen = b.Addr() })
-	if again.Addr() != b.Addr() {
-		t.Errorf("listening at %s again, want %s", again.Addr(), b.Addr())
-	}
+		waiting, err := a.Dial(t.Context(), ProtoRaft, b.Addr(), "n2") // the test never accepts this connection, so it stays in the accept queue
+		if err != nil {
+			t.Fatal(err)
+		}
+		half, err := nw.Dial(t.Context(), new(net.Dialer), b.Addr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.awaitMetric(t, "orrery_port_handshakes", "", 1)
+		b.stop()
+		for _, c := range []net.Conn{kept, waiting, half} {
+			_ = c.SetReadDeadline(time.Now().Add(testTimeout))
+			if _, err := c.Read(make([]byte, 1)); err == nil || classifyConnError(err, "open") != reasonClosedByPeer {
+				t.Errorf("Read after the port stopped = %v, want a closed connection", err)
+			}
+		}
+		if _, err := b.Listener(ProtoRaft).Accept(); !errors.Is(err, net.ErrClosed) {
+			t.Errorf("Accept = %v, want net.ErrClosed", err)
+		}
+		if _, err := b.PacketConn().WriteTo([]byte("x"), a.PacketConn().LocalAddr()); !errors.Is(err, net.ErrClosed) {
+			t.Errorf("UDP write = %v, want net.ErrClosed", err)
+		}
+		b.Close()
+		again := startTestPort(t, nw, "n2", ring, func(cfg *Config) { cfg.Listen = b.Addr() })
+		if again.Addr() != b.Addr() {
+			t.Errorf("listening at %s again, want %s", again.Addr(), b.Addr())
+		}
+	})
 }
 
 func TestListen_errors(t *testing.T) {
 	ring := newRing(t)
-	taken := startTestPort(t, "n1", ring, nil)
+	taken := startTestPort(t, sockets.System, "n1", ring, nil)
 	for name, cfg := range map[string]Config{
 		"taken":              {Listen: taken.Addr(), NodeID: "n2", Keyring: ring},
 		"no port":            {Listen: "127.0.0.1", NodeID: "n2", Keyring: ring},
