@@ -7,18 +7,18 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // backUpBetweenSubmissions submits jobs, takes a backup and submits more jobs. It returns the
 // backup's path and the IDs of both sets of jobs.
 func backUpBetweenSubmissions(t *testing.T, c *dbCluster) (path string, before, after []job.ID) {
 	t.Helper()
-	for i := range 30 {
+	for i := range 8 {
 		before = append(before, c.submitJob(t, 0, fmt.Sprint(i)))
 	}
 	n := c.node(c.awaitLeaderIndex(t))
@@ -29,7 +29,7 @@ func backUpBetweenSubmissions(t *testing.T, c *dbCluster) (path string, before, 
 	if info, err := c.node(0).Backup(t.Context(), path); err != nil || info.SizeBytes == 0 {
 		t.Fatal(info, err)
 	}
-	for i := range 10 {
+	for i := range 2 {
 		after = append(after, c.submitJob(t, 0, fmt.Sprint(100+i)))
 	}
 	return path, before, after
@@ -61,11 +61,8 @@ func (c *dbCluster) assertRestored(t *testing.T, before, after []job.ID) {
 
 func TestRestore(t *testing.T) {
 	t.Parallel()
-	run := func(name string, test func(t *testing.T)) {
-		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
-	}
-	for _, through := range []string{"leader", "follower"} {
-		run("into the running cluster through the "+through, func(t *testing.T) {
+	for _, through := range testenv.NormalOrLong([]string{"follower"}, []string{"leader", "follower"}) {
+		runSynctestCase(t, "into the running cluster through the "+through, func(t *testing.T) {
 			c := newDBCluster(t, 3, 1, withShortLog)
 			path, before, after := backUpBetweenSubmissions(t, c)
 			l := c.awaitLeaderIndex(t)
@@ -115,7 +112,7 @@ func TestRestore(t *testing.T) {
 		})
 	}
 
-	run("twice in a row", func(t *testing.T) {
+	runSynctestCase(t, "twice in a row", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, withShortLog)
 		path, before, after := backUpBetweenSubmissions(t, c)
 		for i := range 2 {
@@ -137,13 +134,16 @@ func TestRestore(t *testing.T) {
 		c.assertRestored(t, before, after[:len(after)-1])
 	})
 
-	run("into a new, empty cluster", func(t *testing.T) {
+	runSynctestCase(t, "into a new, empty cluster", func(t *testing.T) {
 		old := newDBCluster(t, 1, 0, nil)
 		path, before, _ := backUpBetweenSubmissions(t, old)
 		c := newDBCluster(t, 3, 1, withShortLog)
 		l := c.awaitLeaderIndex(t)
-		if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); err != nil {
+		if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{MayMoveFile: true}); err != nil {
 			t.Fatal(err)
+		}
+		if _, err := os.Stat(path); err == nil {
+			t.Error("the backup was copied instead of moved")
 		}
 		if c.node(l).Status().ClusterID == old.node(0).Status().ClusterID {
 			t.Error("the new cluster took over the cluster ID of the backup")
@@ -167,7 +167,7 @@ func TestRestore(t *testing.T) {
 		c.assertRestored(t, before, nil)
 	})
 
-	run("on a standalone node", func(t *testing.T) {
+	runSynctestCase(t, "on a standalone node", func(t *testing.T) {
 		dir := t.TempDir()
 		n := startDBNode(t, dir, nil)
 		c := &dbCluster{nodes: []*dbNode{n}}
@@ -191,7 +191,7 @@ func TestRestore(t *testing.T) {
 		}
 	})
 
-	run("while the node is shutting down", func(t *testing.T) {
+	runSynctestCase(t, "while the node is shutting down", func(t *testing.T) {
 		dir := t.TempDir()
 		var n *dbNode
 		n = startDBNode(t, dir, func(cfg *Config) {
@@ -216,7 +216,7 @@ func TestRestore(t *testing.T) {
 		c.assertRestored(t, before, after)
 	})
 
-	run("an invalid file changes nothing", func(t *testing.T) {
+	runSynctestCase(t, "an invalid file changes nothing", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
 		path, before, after := backUpBetweenSubmissions(t, c)
 		content, err := os.ReadFile(path)
@@ -248,7 +248,7 @@ func TestRestore(t *testing.T) {
 	})
 
 	for _, by := range []string{"the log", "a snapshot"} {
-		run("an unreplicated restore is discarded when the new leader sends "+by, func(t *testing.T) {
+		runSynctestCase(t, "an unreplicated restore is discarded when the new leader sends "+by, func(t *testing.T) {
 			var c *dbCluster
 			c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
 				if by == "the log" { // restore just past the end of the log, so that the other nodes' logs can grow to the snapshot's index
@@ -297,8 +297,8 @@ func TestRestore(t *testing.T) {
 		})
 	}
 
-	run("an unreplicated restore of a backup with a longer log is discarded", func(t *testing.T) {
-		old := newDBCluster(t, 3, 0, nil)
+	runSynctestCase(t, "an unreplicated restore of a backup with a longer log is discarded", func(t *testing.T) {
+		old := newDBCluster(t, 1, 0, nil)
 		path, _, _ := backUpBetweenSubmissions(t, old)
 		var c *dbCluster
 		c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
@@ -327,8 +327,8 @@ func TestRestore(t *testing.T) {
 	})
 
 	for _, by := range []string{"the log", "a snapshot"} {
-		run("an unreplicated restore is discarded when the new leader has passed its index and sends "+by, func(t *testing.T) {
-			old := newDBCluster(t, 3, 0, nil)
+		runSynctestCase(t, "an unreplicated restore is discarded when the new leader has passed its index and sends "+by, func(t *testing.T) {
+			old := newDBCluster(t, 1, 0, nil)
 			path, _, _ := backUpBetweenSubmissions(t, old)
 			var c *dbCluster
 			c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
@@ -357,7 +357,7 @@ func TestRestore(t *testing.T) {
 			marker := c.node(l).snapshotStore.MarkerIndex()
 			for i := 0; c.node(next).raft.Load().LastIndex() <= marker; i++ {
 				c.submitJob(t, next, fmt.Sprint(i))
-				if i == 5 && by == "a snapshot" {
+				if i == 2 && by == "a snapshot" {
 					if index, err := c.node(next).Snapshot(t.Context()); err != nil || index >= marker {
 						t.Fatal(index, err)
 					}

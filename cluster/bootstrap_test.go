@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -16,10 +15,7 @@ import (
 
 func TestBootstrap(t *testing.T) {
 	t.Parallel()
-	run := func(name string, test func(t *testing.T)) {
-		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
-	}
-	run("one node writes the first entry and the cluster uses the agreed ID", func(t *testing.T) {
+	runSynctestCase(t, "one node writes the first entry and the cluster uses the agreed ID", func(t *testing.T) {
 		var asked atomic.Int32
 		c := newThreeNodeCluster(t, func(cfg *Config) {
 			initialVoters := cfg.InitialVoters
@@ -58,7 +54,7 @@ func TestBootstrap(t *testing.T) {
 		}
 	})
 
-	run("any initial voter can be the first leader", func(t *testing.T) {
+	runSynctestCase(t, "any initial voter can be the first leader", func(t *testing.T) {
 		// Simulate a bootstrap in which the proposer stops after all nodes have received the first
 		// log entry. The remaining nodes must still use the agreed cluster ID.
 		c := newThreeNodeCluster(t, func(cfg *Config) {
@@ -75,7 +71,7 @@ func TestBootstrap(t *testing.T) {
 		}
 	})
 
-	run("a node stops cleanly while waiting to bootstrap", func(t *testing.T) {
+	runSynctestCase(t, "a node stops cleanly while waiting to bootstrap", func(t *testing.T) {
 		waiting := make(chan struct{})
 		_, trans := raft.NewInmemTransport("n1")
 		node := startNode(t, Config{Transport: trans, Bootstrap: func(ctx context.Context) ([]raft.Server, string, error) {
@@ -92,7 +88,7 @@ func TestBootstrap(t *testing.T) {
 		}
 	})
 
-	run("a bootstrap error stops the node", func(t *testing.T) {
+	runSynctestCase(t, "a bootstrap error stops the node", func(t *testing.T) {
 		_, trans := raft.NewInmemTransport("n1")
 		n, err := New(Config{
 			ID: "n1", LogDir: t.TempDir(), Machine: machinetest.New(nil), Transport: trans, Log: newTestLogger(t),

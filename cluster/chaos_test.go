@@ -24,9 +24,6 @@ import (
 // must be equal. ORRERY_CHAOS_SEEDS overrides the number of seeds.
 func TestRandomFaultsLoseNoAcknowledgedJobs(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("skipped with -short: takes too long")
-	}
 	seeds, err := strconv.ParseUint(cmp.Or(os.Getenv("ORRERY_CHAOS_SEEDS"), testenv.NormalOrLong("1", "4")), 10, 64)
 	if err != nil {
 		t.Fatal(err)
@@ -50,6 +47,7 @@ func runRandomFaults(t *testing.T, seed uint64) {
 	acked := map[job.ID]string{}
 	var mu sync.Mutex
 	ctx, stop := context.WithCancel(t.Context())
+	pause := testenv.NormalOrLong(100*time.Millisecond, 10*time.Millisecond)
 	var clients sync.WaitGroup
 	for k := range 4 {
 		clients.Go(func() {
@@ -57,7 +55,7 @@ func runRandomFaults(t *testing.T, seed uint64) {
 				payload := fmt.Sprintf(`"%d-%d"`, k, i)
 				n := c.node((k + i) % 3)
 				if n == nil {
-					time.Sleep(10 * time.Millisecond)
+					time.Sleep(pause)
 					continue
 				}
 				results, err := n.Propose(ctx, validSubmitItem(payload))
@@ -66,7 +64,7 @@ func runRandomFaults(t *testing.T, seed uint64) {
 					acked[results[0].Job] = payload
 					mu.Unlock()
 				}
-				time.Sleep(10 * time.Millisecond)
+				time.Sleep(pause)
 			}
 		})
 	}
@@ -89,7 +87,8 @@ func runRandomFaults(t *testing.T, seed uint64) {
 	refills := 0
 	// The cluster lacks a quorum for a varying part of the test, so keep injecting faults until
 	// enough jobs have been acknowledged.
-	const minAcked, maxFaults = 500, 300
+	const maxFaults = 300
+	minAcked := testenv.NormalOrLong(100, 500)
 	enough := func() bool {
 		mu.Lock()
 		defer mu.Unlock()

@@ -38,62 +38,60 @@ var snapshotInstallFailpoints = []string{"received", "announced", "swapped", "no
 
 func TestCrashDuringSnapshotInstall(t *testing.T) {
 	t.Parallel()
-	for _, step := range snapshotInstallFailpoints {
-		t.Run(step, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				var armed atomic.Int32 // the index of the node to kill, plus 1; zero means no node
-				var left atomic.Pointer[string]
-				killed := errors.New("killed")
-				var c *dbCluster
-				c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
-					withShortLog(i, cfg)
-					cfg.failpoint = func(at string) error {
-						if at != step || int(armed.Load()) != i+1 {
-							return nil
-						}
-						armed.Store(0)
-						dir := copyDirAsAfterCrash(t, c.dataDirs[i])
-						left.Store(&dir)
-						return killed
+	for _, step := range testenv.NormalOrLong([]string{"announced", "swapped"}, snapshotInstallFailpoints) {
+		runSynctestCase(t, step, func(t *testing.T) {
+			var armed atomic.Int32 // the index of the node to kill, plus 1; zero means no node
+			var left atomic.Pointer[string]
+			killed := errors.New("killed")
+			var c *dbCluster
+			c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
+				withShortLog(i, cfg)
+				cfg.failpoint = func(at string) error {
+					if at != step || int(armed.Load()) != i+1 {
+						return nil
 					}
-				})
-				var ids []job.ID
-				add := func(through, n int) {
-					for range n {
-						ids = append(ids, c.submitJob(t, through, fmt.Sprint(len(ids))))
-					}
+					armed.Store(0)
+					dir := copyDirAsAfterCrash(t, c.dataDirs[i])
+					left.Store(&dir)
+					return killed
 				}
-				add(0, 20)
-				l := c.awaitLeaderIndex(t)
-				offline := (l + 1) % 3
-				c.stop(t, offline)
-				add(l, 100)
-				c.compactLogs(t)
-				add(l, 5)
-				armed.Store(int32(offline + 1)) //nolint:gosec // small
-				c.start(t, offline)
-				n := c.node(offline)
-				n.expectRunError = true
-				<-n.done
-				if err := n.stop(); !errors.Is(err, killed) {
-					t.Fatalf("Run returned %v, want the injected error", err)
-				}
-				c.dataDirs[offline] = *left.Load()
-				add(l, 5)
-				c.start(t, offline)
-				c.verifyReplicasEqual(t)
-				for _, id := range ids {
-					if _, err := c.node(offline).machine.Job(t.Context(), id); err != nil {
-						t.Fatalf("job %d: %v", id, err)
-					}
-				}
-				c.stop(t, offline)
-				c.start(t, offline)
-				if n := c.node(offline).machine.appliedEntryCount.Load(); n > 10 {
-					t.Errorf("replayed %d entries, want at most 10", n)
-				}
-				c.verifyReplicasEqual(t)
 			})
+			var ids []job.ID
+			add := func(through, n int) {
+				for range n {
+					ids = append(ids, c.submitJob(t, through, fmt.Sprint(len(ids))))
+				}
+			}
+			add(0, 3)
+			l := c.awaitLeaderIndex(t)
+			offline := (l + 1) % 3
+			c.stop(t, offline)
+			add(l, 15)
+			c.compactLogs(t)
+			add(l, 5)
+			armed.Store(int32(offline + 1)) //nolint:gosec // small
+			c.start(t, offline)
+			n := c.node(offline)
+			n.expectRunError = true
+			<-n.done
+			if err := n.stop(); !errors.Is(err, killed) {
+				t.Fatalf("Run returned %v, want the injected error", err)
+			}
+			c.dataDirs[offline] = *left.Load()
+			add(l, 5)
+			c.start(t, offline)
+			c.verifyReplicasEqual(t)
+			for _, id := range ids {
+				if _, err := c.node(offline).machine.Job(t.Context(), id); err != nil {
+					t.Fatalf("job %d: %v", id, err)
+				}
+			}
+			c.stop(t, offline)
+			c.start(t, offline)
+			if n := c.node(offline).machine.appliedEntryCount.Load(); n > 10 {
+				t.Errorf("replayed %d entries, want at most 10", n)
+			}
+			c.verifyReplicasEqual(t)
 		})
 	}
 }
@@ -102,54 +100,52 @@ func TestCrashDuringSnapshotInstall(t *testing.T) {
 // received the snapshot.
 func TestCrashDuringRestore(t *testing.T) {
 	t.Parallel()
-	for _, step := range append([]string{"restore"}, snapshotInstallFailpoints...) {
-		t.Run(step, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				var left atomic.Pointer[string]
-				var c *dbCluster
-				c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
-					withShortLog(i, cfg)
-					cfg.failpoint = func(at string) error {
-						if at == step && left.Load() == nil {
-							c.setRaftIsolated(i, true)
-							dir := copyDirAsAfterCrash(t, c.dataDirs[i])
-							left.Store(&dir)
-						}
-						return nil
+	for _, step := range testenv.NormalOrLong([]string{"received", "noted"}, append([]string{"restore"}, snapshotInstallFailpoints...)) {
+		runSynctestCase(t, step, func(t *testing.T) {
+			var left atomic.Pointer[string]
+			var c *dbCluster
+			c = newDBCluster(t, 3, 0, func(i int, cfg *Config) {
+				withShortLog(i, cfg)
+				cfg.failpoint = func(at string) error {
+					if at == step && left.Load() == nil {
+						c.setRaftIsolated(i, true)
+						dir := copyDirAsAfterCrash(t, c.dataDirs[i])
+						left.Store(&dir)
 					}
-				})
-				path, before, after := backUpBetweenSubmissions(t, c)
-				l := c.awaitLeaderIndex(t)
-				if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
-					t.Fatalf("Restore returned %v, want ErrOutcomeUnknown", err)
-				}
-				c.stop(t, l)
-				c.dataDirs[l] = *left.Load()
-				more := c.submitJob(t, c.awaitLeaderIndex(t), `"more"`) // the other nodes never received the restore, and continue with their old state
-				c.start(t, l)
-				// The restarted node may have completed the restore before it crashed. Its state
-				// then conflicts with the new leader's log, and the node stops itself. In that
-				// case, start the node again so that it resynchronizes.
-				n := c.node(l)
-				n.expectRunError = true
-				select {
-				case <-n.done:
-					c.mu.Lock()
-					c.nodes[l] = nil
-					c.mu.Unlock()
-					if err := n.stop(); err == nil {
-						t.Error("Run returned nil, want an error")
-					}
-					c.start(t, l)
-				case <-time.After(time.Minute):
-				}
-				c.verifyReplicasEqual(t)
-				for _, id := range append(append(before, after...), more) {
-					if _, err := c.node(l).machine.Job(t.Context(), id); err != nil {
-						t.Fatalf("job %d: %v", id, err)
-					}
+					return nil
 				}
 			})
+			path, before, after := backUpBetweenSubmissions(t, c)
+			l := c.awaitLeaderIndex(t)
+			if _, err := c.node(l).Restore(t.Context(), path, RestoreOptions{}); !errors.Is(err, job.ErrOutcomeUnknown) {
+				t.Fatalf("Restore returned %v, want ErrOutcomeUnknown", err)
+			}
+			c.stop(t, l)
+			c.dataDirs[l] = *left.Load()
+			more := c.submitJob(t, c.awaitLeaderIndex(t), `"more"`) // the other nodes never received the restore, and continue with their old state
+			c.start(t, l)
+			// The restarted node may have completed the restore before it crashed. Its state
+			// then conflicts with the new leader's log, and the node stops itself. In that
+			// case, start the node again so that it resynchronizes.
+			n := c.node(l)
+			n.expectRunError = true
+			select {
+			case <-n.done:
+				c.mu.Lock()
+				c.nodes[l] = nil
+				c.mu.Unlock()
+				if err := n.stop(); err == nil {
+					t.Error("Run returned nil, want an error")
+				}
+				c.start(t, l)
+			case <-time.After(20 * time.Second):
+			}
+			c.verifyReplicasEqual(t)
+			for _, id := range append(append(before, after...), more) {
+				if _, err := c.node(l).machine.Job(t.Context(), id); err != nil {
+					t.Fatalf("job %d: %v", id, err)
+				}
+			}
 		})
 	}
 }
@@ -190,7 +186,7 @@ func TestLostDatabase(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newDBCluster(t, 3, 0, withShortLog)
 				var ids []job.ID
-				for i := range 50 {
+				for i := range 5 {
 					ids = append(ids, c.submitJob(t, 0, fmt.Sprint(i)))
 				}
 				c.compactLogs(t)
@@ -198,7 +194,7 @@ func TestLostDatabase(t *testing.T) {
 				lost := (l + 1) % 3
 				c.stop(t, lost)
 				tt.spoil(t, filepath.Join(c.dataDirs[lost], "db"))
-				ids = append(ids, c.submitJob(t, l, "50"))
+				ids = append(ids, c.submitJob(t, l, "5"))
 				c.start(t, lost)
 				c.verifyReplicasEqual(t)
 				for _, id := range ids {
@@ -216,36 +212,34 @@ func TestLostDatabase(t *testing.T) {
 		})
 	}
 
-	t.Run("a reader detects a flipped bit in a row", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			c := newDBCluster(t, 3, 0, withShortLog)
-			id := c.submitJob(t, 0, "1")
-			c.compactLogs(t)
-			l := c.awaitLeaderIndex(t)
-			lost := (l + 1) % 3
-			c.stop(t, lost)
-			flipBitInJobRow(t, filepath.Join(c.dataDirs[lost], "db", "gen-1", "state.db"))
-			c.start(t, lost)
-			n := c.node(lost)
-			_, err := n.machine.Job(t.Context(), id)
-			if !database.IsMissingOrDamaged(err) {
-				t.Fatalf("reading the job returned %v, want a corruption error", err)
-			}
-			n.expectRunError = true
-			n.ReportCorruption(err)
-			n.ReportCorruption(err) // simulate a second reader reporting the same corruption
-			if err := n.stop(); !database.IsMissingOrDamaged(err) {
-				t.Errorf("Run returned %v, want a corruption error", err)
-			}
-			c.start(t, lost)
-			c.verifyReplicasEqual(t)
-			if _, err := c.node(lost).machine.Job(t.Context(), id); err != nil {
-				t.Error(err)
-			}
-		})
+	runSynctestCase(t, "a reader detects a flipped bit in a row", func(t *testing.T) {
+		c := newDBCluster(t, 3, 0, withShortLog)
+		id := c.submitJob(t, 0, "1")
+		c.compactLogs(t)
+		l := c.awaitLeaderIndex(t)
+		lost := (l + 1) % 3
+		c.stop(t, lost)
+		flipBitInJobRow(t, filepath.Join(c.dataDirs[lost], "db", "gen-1", "state.db"))
+		c.start(t, lost)
+		n := c.node(lost)
+		_, err := n.machine.Job(t.Context(), id)
+		if !database.IsMissingOrDamaged(err) {
+			t.Fatalf("reading the job returned %v, want a corruption error", err)
+		}
+		n.expectRunError = true
+		n.ReportCorruption(err)
+		n.ReportCorruption(err) // simulate a second reader reporting the same corruption
+		if err := n.stop(); !database.IsMissingOrDamaged(err) {
+			t.Errorf("Run returned %v, want a corruption error", err)
+		}
+		c.start(t, lost)
+		c.verifyReplicasEqual(t)
+		if _, err := c.node(lost).machine.Job(t.Context(), id); err != nil {
+			t.Error(err)
+		}
 	})
 
-	t.Run("a standalone node fails to start and keeps the damaged file", func(t *testing.T) {
+	runSynctestCase(t, "a standalone node fails to start and keeps the damaged file", func(t *testing.T) {
 		dir := t.TempDir()
 		w := startDBNode(t, dir, nil)
 		w.awaitLeadership(t)

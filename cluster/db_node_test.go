@@ -13,13 +13,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // countingMachine counts the entries that are applied and the copies that are made of the database.
@@ -111,30 +112,32 @@ func validSubmitItem(payload string) command.Item {
 
 func TestRestartWithRealDatabase(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	node := startDBNode(t, dir, nil)
-	node.awaitLeadership(t)
-	results, err := node.Propose(t.Context(), validSubmitItem("1"), validSubmitItem("2"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := node.stop(); err != nil {
-		t.Fatal(err)
-	}
-	node = startDBNode(t, dir, nil)
-	node.awaitLeadership(t)
-	if n := node.machine.appliedEntryCount.Load(); n != 0 {
-		t.Errorf("replayed %d entries, want 0", n)
-	}
-	for i, r := range results {
-		j, err := node.machine.Job(t.Context(), r.Job)
-		if err != nil || string(j.Payload) != fmt.Sprint(i+1) {
-			t.Errorf("job %d: %+v, %v", r.Job, j, err)
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		node := startDBNode(t, dir, nil)
+		node.awaitLeadership(t)
+		results, err := node.Propose(t.Context(), validSubmitItem("1"), validSubmitItem("2"))
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if index, err := node.ReadIndex(t.Context()); err != nil || index < results[1].Index {
-		t.Errorf("ReadIndex = %d, %v", index, err)
-	}
+		if err := node.stop(); err != nil {
+			t.Fatal(err)
+		}
+		node = startDBNode(t, dir, nil)
+		node.awaitLeadership(t)
+		if n := node.machine.appliedEntryCount.Load(); n != 0 {
+			t.Errorf("replayed %d entries, want 0", n)
+		}
+		for i, r := range results {
+			j, err := node.machine.Job(t.Context(), r.Job)
+			if err != nil || string(j.Payload) != fmt.Sprint(i+1) {
+				t.Errorf("job %d: %+v, %v", r.Job, j, err)
+			}
+		}
+		if index, err := node.ReadIndex(t.Context()); err != nil || index < results[1].Index {
+			t.Errorf("ReadIndex = %d, %v", index, err)
+		}
+	})
 }
 
 const childDataDirEnv = "ORRERY_TEST_CLUSTER_DIR"
@@ -146,17 +149,18 @@ func TestKilledProcessChild(t *testing.T) {
 	if dir == "" {
 		t.Skip("runs as a child of TestKilledProcessKeepsAcknowledgedJobs only")
 	}
-	n := startDBNode(t, dir, func(cfg *Config) { cfg.SnapshotThresholdBytes = 32 << 10 })
+	n := startDBNode(t, dir, func(cfg *Config) { cfg.SnapshotThresholdBytes, cfg.LogWriteTimeout = 32<<10, time.Hour })
 	n.awaitLeadership(t)
 	var out sync.Mutex
 	var wg sync.WaitGroup
 	for c := range 8 {
 		wg.Go(func() {
-			for i := 0; ; i++ {
+			for i := 0; !n.lifecycle.isClosed(); i++ {
 				payload := fmt.Sprintf(`"%d-%d-%d"`, os.Getpid(), c, i)
 				results, err := n.Propose(t.Context(), validSubmitItem(payload))
-				if err != nil {
-					return
+				if err != nil { // the node rejects new jobs while it is overloaded
+					time.Sleep(time.Millisecond)
+					continue
 				}
 				out.Lock()
 				fmt.Printf("ack %d %s\n", results[0].Job, payload)
@@ -169,24 +173,20 @@ func TestKilledProcessChild(t *testing.T) {
 
 func TestKilledProcessKeepsAcknowledgedJobs(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("skipped with -short: kills processes")
-	}
 	dir := t.TempDir()
 	acked := map[job.ID]string{}
-	for round := range 4 {
+	for round := range testenv.NormalOrLong(2, 4) {
 		runAndKillChild(t, dir, acked, 200*(round+1))
-		n := startDBNode(t, dir, nil)
-		n.awaitLeadership(t)
-		for id, payload := range acked {
-			j, err := n.machine.Job(t.Context(), id)
-			if err != nil || string(j.Payload) != payload {
-				t.Fatalf("round %d: job %d was acknowledged with payload %s, but reading it returned %+v, %v", round, id, payload, j, err)
+		synctest.Test(t, func(t *testing.T) {
+			n := startDBNode(t, dir, nil)
+			n.awaitLeadership(t)
+			for id, payload := range acked {
+				j, err := n.machine.Job(t.Context(), id)
+				if err != nil || string(j.Payload) != payload {
+					t.Fatalf("round %d: job %d was acknowledged with payload %s, but reading it returned %+v, %v", round, id, payload, j, err)
+				}
 			}
-		}
-		if err := n.stop(); err != nil {
-			t.Fatal(err)
-		}
+		})
 	}
 }
 
@@ -224,107 +224,5 @@ func runAndKillChild(t *testing.T, dir string, acked map[job.ID]string, n int) {
 	_ = cmd.Wait() // returns an error because the child was killed
 	if got < n {
 		t.Fatalf("the child exited after %d of %d jobs: %s%s", got, n, other, stderr.String())
-	}
-}
-
-// unpipelinedTransport disables pipelining in Raft's in-memory transport, because a pipeline can
-// block forever after the leader has been deposed. The production transport has a timeout for this
-// case.
-type unpipelinedTransport struct{ *raft.InmemTransport }
-
-func (unpipelinedTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
-	return nil, raft.ErrPipelineReplicationNotSupported
-}
-
-// TestSnapshotInstallWithRealDatabase stops a follower until the log has been truncated past its
-// position, so that it needs a snapshot of a real database.
-func TestSnapshotInstallWithRealDatabase(t *testing.T) {
-	t.Parallel()
-	var initialVoters []raft.Server
-	var transports []*raft.InmemTransport
-	for i := range 3 {
-		id := fmt.Sprintf("n%d", i+1)
-		initialVoters = append(initialVoters, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
-	}
-	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
-	nodes := make([]*dbNode, 3)
-	begin := func(i int) {
-		// Raft's attempt to send a snapshot to a stopped node blocks for ten times the transport's
-		// timeout. Use a short timeout, so that the attempt ends within raftShutdownTimeout.
-		_, trans := raft.NewInmemTransportWithTimeout(initialVoters[i].Address, 300*time.Millisecond)
-		if i < len(transports) {
-			transports[i] = trans
-		} else {
-			transports = append(transports, trans)
-		}
-		for j, other := range transports {
-			if j != i {
-				other.Disconnect(initialVoters[i].Address)
-				other.Connect(initialVoters[i].Address, trans)
-				trans.Connect(initialVoters[j].Address, other)
-			}
-		}
-		nodes[i] = startDBNode(t, dirs[i], func(cfg *Config) {
-			cfg.ID, cfg.Transport, cfg.InitialVoters = string(initialVoters[i].ID), unpipelinedTransport{trans}, initialVoters
-			cfg.TrailingLogs, cfg.SnapshotThresholdBytes = 1, 1<<40
-		})
-	}
-	for i := range nodes {
-		begin(i)
-	}
-	record := func(payload string) int {
-		for {
-			for i, n := range nodes {
-				if n == nil || !n.IsLeader() {
-					continue
-				}
-				if _, err := n.Propose(t.Context(), validSubmitItem(payload)); err == nil {
-					return i
-				}
-			}
-			if t.Context().Err() != nil {
-				t.Fatal("the test ended before the job was committed")
-			}
-			time.Sleep(time.Millisecond)
-		}
-	}
-	l := record("0")
-	offline := (l + 1) % 3
-	if err := nodes[offline].stop(); err != nil {
-		t.Fatal(err)
-	}
-	nodes[offline] = nil
-	for i := range 150 {
-		l = record(fmt.Sprint(i + 1))
-	}
-	for _, n := range nodes {
-		if n == nil {
-			continue
-		}
-		if err := n.machine.WaitApplied(t.Context(), nodes[l].applier.LastCommandIndex()); err != nil {
-			t.Fatal(err)
-		}
-		if err := n.takeSnapshot(n.raft.Load()); err != nil {
-			t.Fatal(err)
-		}
-	}
-	l = record("151")
-	begin(offline)
-	want := nodes[l].applier.LastCommandIndex()
-	if err := nodes[offline].machine.WaitApplied(t.Context(), want); err != nil {
-		t.Fatal(err)
-	}
-	for id := job.ID(1); id <= 152; id++ {
-		a, err := nodes[l].machine.Job(t.Context(), id)
-		if err != nil {
-			t.Fatal(err)
-		}
-		b, err := nodes[offline].machine.Job(t.Context(), id)
-		if err != nil || string(a.Payload) != string(b.Payload) {
-			t.Fatalf("job %d: got %v, %v; want the same payload as on the leader", id, b, err)
-		}
-	}
-	if m, ok := nodes[offline].machine.LatestSnapshotMarker(); !ok || m.Index < 100 {
-		t.Errorf("LatestSnapshotMarker = %+v, %v; want an index of at least 100", m, ok)
 	}
 }

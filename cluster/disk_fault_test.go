@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/api/job"
@@ -67,63 +67,70 @@ func startWithFaultyLog(t *testing.T, cfg Config) (n *Node, disk *faultyLogBacke
 
 func TestHungDisk(t *testing.T) {
 	t.Parallel()
-	hangErr := make(chan error, 1)
-	// The timeout also applies to the real writes during startup, which are slow on a busy machine.
-	n, disk, ended := startWithFaultyLog(t, Config{LogWriteTimeout: 3 * time.Second, OnDiskHang: func(err error) { hangErr <- err }})
-	hold := make(chan struct{})
-	disk.writeGate.Store(&hold)
-	if _, err := n.Propose(t.Context(), newSubmitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) && !errors.Is(err, job.ErrClosed) {
-		t.Errorf("Propose returned %v, want ErrOutcomeUnknown or ErrClosed", err)
-	}
-	if err := <-hangErr; !strings.Contains(err.Error(), "the disk is not responding") {
-		t.Errorf("OnDiskHang received %v, want a hung disk error", err)
-	}
-	if err := <-ended; err == nil || !strings.Contains(err.Error(), "the disk is not responding: writing the log") {
-		t.Errorf("Run returned %v, want a hung disk error", err)
-	}
-	close(hold) // release the blocked goroutines
+	synctest.Test(t, func(t *testing.T) {
+		hangErr := make(chan error, 1)
+		n, disk, ended := startWithFaultyLog(t, Config{OnDiskHang: func(err error) { hangErr <- err }})
+		hold := make(chan struct{})
+		disk.writeGate.Store(&hold)
+		if _, err := n.Propose(t.Context(), newSubmitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) && !errors.Is(err, job.ErrClosed) {
+			t.Errorf("Propose returned %v, want ErrOutcomeUnknown or ErrClosed", err)
+		}
+		if err := <-hangErr; !strings.Contains(err.Error(), "the disk is not responding") {
+			t.Errorf("OnDiskHang received %v, want a hung disk error", err)
+		}
+		if err := <-ended; err == nil || !strings.Contains(err.Error(), "the disk is not responding: writing the log") {
+			t.Errorf("Run returned %v, want a hung disk error", err)
+		}
+		close(hold) // release the blocked goroutines
+		synctest.Wait()
+		n.closeLog() // Run leaves a hung log open
+	})
 }
 
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
-	n, disk, ended := startWithFaultyLog(t, Config{})
-	full := error(syscall.ENOSPC)
-	disk.writeErr.Store(&full)
-	if _, err := n.Propose(t.Context(), newSubmitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) {
-		t.Errorf("Propose returned %v, want ErrOutcomeUnknown", err)
-	}
-	if err := <-ended; !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "the disk is full; free some space and start the node again") {
-		t.Errorf("Run returned %v, want a full disk error", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		n, disk, ended := startWithFaultyLog(t, Config{})
+		full := error(syscall.ENOSPC)
+		disk.writeErr.Store(&full)
+		if _, err := n.Propose(t.Context(), newSubmitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) {
+			t.Errorf("Propose returned %v, want ErrOutcomeUnknown", err)
+		}
+		if err := <-ended; !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "the disk is full; free some space and start the node again") {
+			t.Errorf("Run returned %v, want a full disk error", err)
+		}
+	})
 }
 
 // TestCorruptLogEntryStopsNode flips a bit in a stored entry and checks that reading it is a fatal
 // error.
 func TestCorruptLogEntryStopsNode(t *testing.T) {
 	t.Parallel()
-	n, disk, ended := startWithFaultyLog(t, Config{})
-	if _, err := n.Propose(t.Context(), validSubmitItem("1")); err != nil {
-		t.Fatal(err)
-	}
-	last, err := disk.LastIndex()
-	mustSucceed(t, err)
-	n.Close()
-	mustSucceed(t, <-ended)
+	synctest.Test(t, func(t *testing.T) {
+		n, disk, ended := startWithFaultyLog(t, Config{})
+		if _, err := n.Propose(t.Context(), validSubmitItem("1")); err != nil {
+			t.Fatal(err)
+		}
+		last, err := disk.LastIndex()
+		mustSucceed(t, err)
+		n.Close()
+		mustSucceed(t, <-ended)
 
-	bolt, err := logstore.Open(n.cfg.LogDir)
-	mustSucceed(t, err)
-	defer func() { mustSucceed(t, bolt.Close()) }()
-	var l raft.Log
-	mustSucceed(t, bolt.GetLog(last, &l))
-	if !bytes.Equal(l.Extensions, logstore.CommandChecksum(l.Data)) {
-		t.Fatalf("the stored checksum %x does not match the entry's data", l.Extensions)
-	}
-	l.Data[len(l.Data)/2] ^= 4
-	mustSucceed(t, bolt.StoreLogs([]*raft.Log{&l}))
-	var failed error
-	s, err := logstore.New(logstore.Config{Backend: bolt, Fail: func(err error) { failed = err }})
-	mustSucceed(t, err)
-	if err := s.GetLog(last, &l); err == nil || !errors.Is(err, failed) || !strings.Contains(err.Error(), "the entry is corrupt") {
-		t.Errorf("GetLog returned %v and Fail received %v, want the same checksum error", err, failed)
-	}
+		bolt, err := logstore.Open(n.cfg.LogDir)
+		mustSucceed(t, err)
+		defer func() { mustSucceed(t, bolt.Close()) }()
+		var l raft.Log
+		mustSucceed(t, bolt.GetLog(last, &l))
+		if !bytes.Equal(l.Extensions, logstore.CommandChecksum(l.Data)) {
+			t.Fatalf("the stored checksum %x does not match the entry's data", l.Extensions)
+		}
+		l.Data[len(l.Data)/2] ^= 4
+		mustSucceed(t, bolt.StoreLogs([]*raft.Log{&l}))
+		var failed error
+		s, err := logstore.New(logstore.Config{Backend: bolt, Fail: func(err error) { failed = err }})
+		mustSucceed(t, err)
+		if err := s.GetLog(last, &l); err == nil || !errors.Is(err, failed) || !strings.Contains(err.Error(), "the entry is corrupt") {
+			t.Errorf("GetLog returned %v and Fail received %v, want the same checksum error", err, failed)
+		}
+	})
 }

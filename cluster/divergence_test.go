@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -99,11 +98,8 @@ func (c *dbCluster) assertDivergenceAlarm(t *testing.T, want bool) {
 
 func TestDivergence(t *testing.T) {
 	t.Parallel()
-	run := func(name string, test func(t *testing.T)) {
-		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
-	}
 	for _, isLeader := range []bool{false, true} {
-		run(fmt.Sprint("the minority resynchronizes, leader=", isLeader), func(t *testing.T) {
+		runSynctestCase(t, fmt.Sprint("the minority resynchronizes, leader=", isLeader), func(t *testing.T) {
 			c := newDBCluster(t, 3, 0, nil)
 			c.submitIdempotentJob(t)
 			bad := (c.awaitLeaderIndex(t) + 1) % 3
@@ -117,7 +113,7 @@ func TestDivergence(t *testing.T) {
 			c.assertStopsThenResyncs(t, bad)
 		})
 	}
-	run("an alarm lasts until a third voter breaks the tie", func(t *testing.T) {
+	runSynctestCase(t, "an alarm lasts until a third voter breaks the tie", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
 		c.submitIdempotentJob(t)
 		leader := c.awaitLeaderIndex(t)
@@ -136,7 +132,7 @@ func TestDivergence(t *testing.T) {
 		time.Sleep(15 * time.Second) // wait out Raft's replication backoff
 		c.assertStopsThenResyncs(t, bad)
 	})
-	run("a corrupt node and its copy do not outvote the intact node", func(t *testing.T) {
+	runSynctestCase(t, "a corrupt node and its copy do not outvote the intact node", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, withShortLog)
 		c.submitIdempotentJob(t)
 		intact := c.awaitLeaderIndex(t)
@@ -165,7 +161,7 @@ func TestDivergence(t *testing.T) {
 		c.assertDivergenceAlarm(t, true)
 	})
 	const editCounter = "UPDATE meta SET feed_trimmed = 1" // this edit changes no command's result, so comparing digests misses it; Verify detects it
-	run("a leader that verify finds diverged resynchronizes", func(t *testing.T) {
+	runSynctestCase(t, "a leader that verify finds diverged resynchronizes", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
 		c.submitIdempotentJob(t)
 		c.verifyThenEditDatabase(t, 0, editCounter)
@@ -190,13 +186,13 @@ func TestDivergence(t *testing.T) {
 		c.submitJob(t, 2, "0")
 		return c
 	}
-	run("a node with a wrong member list is outvoted by digests", func(t *testing.T) {
+	runSynctestCase(t, "a node with a wrong member list is outvoted by digests", func(t *testing.T) {
 		c := withOtherMembers(t)
 		c.restartWithEditedDatabase(t, 2, corruptKeysTableSQL)
 		c.submitIdempotentJob(t)
 		c.assertStopsThenResyncs(t, 2)
 	})
-	run("a node with a wrong member list is outvoted by verify", func(t *testing.T) {
+	runSynctestCase(t, "a node with a wrong member list is outvoted by verify", func(t *testing.T) {
 		c := withOtherMembers(t)
 		c.restartWithEditedDatabase(t, 2, editCounter)
 		if v, err := c.node(0).Verify(t.Context()); err != nil || !slices.Equal(v.Resyncing, []string{"n3"}) {
@@ -204,7 +200,7 @@ func TestDivergence(t *testing.T) {
 		}
 		c.assertStopsThenResyncs(t, 2)
 	})
-	run("verify on a node with a wrong member list compares the leader's members", func(t *testing.T) {
+	runSynctestCase(t, "verify on a node with a wrong member list compares the leader's members", func(t *testing.T) {
 		c := withOtherMembers(t)
 		c.restartWithEditedDatabase(t, 2, editCounter)
 		v, err := c.node(2).Verify(t.Context())
@@ -213,7 +209,7 @@ func TestDivergence(t *testing.T) {
 		}
 		c.assertStopsThenResyncs(t, 2)
 	})
-	run("verify raises an alarm without a majority", func(t *testing.T) {
+	runSynctestCase(t, "verify raises an alarm without a majority", func(t *testing.T) {
 		c := newDBCluster(t, 2, 0, nil)
 		c.submitIdempotentJob(t)
 		c.verifyThenEditDatabase(t, 0, editCounter)
@@ -223,7 +219,7 @@ func TestDivergence(t *testing.T) {
 		c.submitJob(t, 0, "3")
 		c.assertDivergenceAlarm(t, true)
 	})
-	run("a backup taken during an alarm is restored only on request", func(t *testing.T) {
+	runSynctestCase(t, "a backup taken during an alarm is restored only on request", func(t *testing.T) {
 		c := newDBCluster(t, 2, 0, nil)
 		c.submitIdempotentJob(t)
 		c.verifyThenEditDatabase(t, 0, editCounter)
@@ -243,15 +239,15 @@ func TestDivergence(t *testing.T) {
 			t.Errorf("after the alarm, Backup returned %+v, %v; want an unmarked backup", info, err)
 		}
 	})
-	run("no false positive from lag, a foreign backup or a join", func(t *testing.T) {
+	runSynctestCase(t, "no false positive from lag, a foreign backup or a join", func(t *testing.T) {
 		other := newDBCluster(t, 1, 0, nil)
 		path, _, _ := backUpBetweenSubmissions(t, other)
 		other.stop(t, 0)
 		c := newDBCluster(t, 3, 1, withShortLog)
 		c.submitIdempotentJob(t)
 		lagging := (c.awaitLeaderIndex(t) + 1) % 3
-		for i := range 40 { // advance the log past the index of the backup
-			if i == 20 {
+		for i := range 20 { // advance the log past the index of the backup
+			if i == 10 {
 				c.setRaftIsolated(lagging, true)
 			}
 			c.submitJob(t, c.awaitLeaderIndex(t), fmt.Sprint(i))

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -29,33 +28,31 @@ func (s slowStableStore) SetUint64(key []byte, value uint64) error {
 func TestElectionOnSlowDisks(t *testing.T) {
 	t.Parallel()
 	for _, fsync := range []time.Duration{10 * time.Millisecond, 100 * time.Millisecond, 300 * time.Millisecond} {
-		t.Run(fsync.String(), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				c := newMemCluster(t, 0, nil)
-				c.rpcTimeout = 3 * time.Second
-				initialVoters := []raft.Server{{ID: "n1", Address: "n1:1"}, {ID: "n2", Address: "n2:1"}, {ID: "n3", Address: "n3:1"}}
-				for _, s := range initialVoters {
-					c.addNode(string(s.ID), func(cfg *Config) {
-						cfg.InitialVoters = initialVoters
-						cfg.wrapLogBackend = func(b logstore.Backend) logstore.Backend { return slowStableStore{b, fsync} }
-					})
-				}
-				for _, s := range initialVoters {
-					c.start(string(s.ID))
-				}
-				first := c.awaitLeader().cfg.ID
-				c.submitJob("before the failover")
-				c.setIsolated(first, true)
-				c.awaitLeader(first)
-				if warned, want := c.logOutput.Count("--election-timeout") > 0, fsync >= 100*time.Millisecond; warned != want {
-					t.Errorf("logged a warning that names the flag: %v, want %v", warned, want)
-				}
-				// Let pending RPCs expire: the in-memory transport cannot interrupt them at shutdown.
-				for _, s := range initialVoters {
-					c.setIsolated(string(s.ID), true)
-				}
-				time.Sleep(c.rpcTimeout)
-			})
+		runSynctestCase(t, fsync.String(), func(t *testing.T) {
+			c := newMemCluster(t, 0, nil)
+			c.rpcTimeout = 3 * time.Second
+			initialVoters := []raft.Server{{ID: "n1", Address: "n1:1"}, {ID: "n2", Address: "n2:1"}, {ID: "n3", Address: "n3:1"}}
+			for _, s := range initialVoters {
+				c.addNode(string(s.ID), func(cfg *Config) {
+					cfg.InitialVoters = initialVoters
+					cfg.wrapLogBackend = func(b logstore.Backend) logstore.Backend { return slowStableStore{b, fsync} }
+				})
+			}
+			for _, s := range initialVoters {
+				c.start(string(s.ID))
+			}
+			first := c.awaitLeader().cfg.ID
+			c.submitJob("before the failover")
+			c.setIsolated(first, true)
+			c.awaitLeader(first)
+			if warned, want := c.logOutput.Count("--election-timeout") > 0, fsync >= 100*time.Millisecond; warned != want {
+				t.Errorf("logged a warning that names the flag: %v, want %v", warned, want)
+			}
+			// Let pending RPCs expire: the in-memory transport cannot interrupt them at shutdown.
+			for _, s := range initialVoters {
+				c.setIsolated(string(s.ID), true)
+			}
+			time.Sleep(c.rpcTimeout)
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func copyDirectory(t *testing.T, dir string) string {
@@ -52,7 +53,7 @@ func (c *dbCluster) assertStopsWithLostCommits(t *testing.T, i int) {
 // nodes 0 and 2, which know nothing of the jobs, elect another leader for the same term.
 func TestForkedLog(t *testing.T) {
 	t.Parallel()
-	for _, tt := range []struct {
+	type fork struct {
 		name                string
 		lostJobs, otherJobs int
 		unapplied           bool // node 1 has the lost jobs in its log, but not in its database
@@ -60,105 +61,109 @@ func TestForkedLog(t *testing.T) {
 		compacted           bool // nodes 0 and 2 compact their logs and must send a snapshot
 		intactLeads         bool // node 1 becomes the leader, with node 2 as its follower
 		restored            bool // node 0 is rolled back to just after a restore
-	}{
+	}
+	forks := []fork{
 		{name: "shorter log", lostJobs: 8, otherJobs: 12},
-		{name: "same length", lostJobs: 8, otherJobs: 8},
-		{name: "longer log", lostJobs: 12, otherJobs: 3},
 		{name: "idle leader", lostJobs: 8},
 		{name: "unapplied entries", lostJobs: 8, otherJobs: 12, unapplied: true},
-		{name: "later term", lostJobs: 8, otherJobs: 12, laterTerm: true},
-		{name: "snapshot", lostJobs: 8, otherJobs: 12, compacted: true},
 		{name: "snapshot in a later term", lostJobs: 8, otherJobs: 3, laterTerm: true, compacted: true},
 		{name: "intact node leads", lostJobs: 12, otherJobs: 3, intactLeads: true},
 		{name: "after a restore", lostJobs: 3, otherJobs: 12, restored: true},
-		{name: "idle leader after a restore", lostJobs: 3, restored: true},
-		{name: "snapshot after a restore", lostJobs: 3, otherJobs: 12, restored: true, compacted: true},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				c := newDBCluster(t, 3, 0, func(i int, cfg *Config) {
-					if tt.compacted {
-						withShortLog(i, cfg)
-					}
-				})
-				c.submitJob(t, c.awaitLeaderIndex(t), "0")
-				c.verifyReplicasEqual(t)
-				if tt.restored {
-					leader, path := c.node(c.awaitLeaderIndex(t)), filepath.Join(t.TempDir(), "backup")
-					_, err := leader.Backup(t.Context(), path)
-					mustSucceed(t, err)
-					_, err = leader.Restore(t.Context(), path, RestoreOptions{})
-					mustSucceed(t, err)
-					time.Sleep(5 * time.Second)
-				}
-				c.stopWithoutHandover(t, 0, 1, 2)
-				oldDir := copyDirectory(t, c.dataDirs[0])
-				c.start(t, 1) // a restart advances the snapshot marker
-				time.Sleep(time.Second)
-				c.stopWithoutHandover(t, 1)
-				oldDatabase := copyDirectory(t, filepath.Join(c.dataDirs[1], "db"))
-
-				// This helper writes one side of the fork. It starts node 0 and one other node, and
-				// submits jobs.
-				runSide := func(other, jobs int, payload string) (term uint64, last job.ID) {
-					c.start(t, 0)
-					c.start(t, other)
-					leader := c.awaitLeaderIndex(t)
-					if tt.restored && other == 2 { // add an entry, so that the first command has a different index on each side of the fork
-						mustSucceed(t, c.node(leader).raft.Load().Barrier(0).Error())
-					}
-					for range jobs {
-						last = c.submitJob(t, leader, payload)
-					}
-					time.Sleep(time.Second)
-					return c.node(leader).Status().Term, last
-				}
-				lostTerm, lostJob := runSide(1, tt.lostJobs, `"lost"`)
-				crashedDir := t.TempDir()
-				mustSucceed(t, os.CopyFS(filepath.Join(crashedDir, "raft"), os.DirFS(filepath.Join(c.dataDirs[1], "raft"))))
-				mustSucceed(t, os.Rename(oldDatabase, filepath.Join(crashedDir, "db")))
-				c.stopWithoutHandover(t, 0, 1)
-				if tt.unapplied {
-					c.dataDirs[1] = crashedDir
-				}
-				c.dataDirs[0] = oldDir
-				if term, _ := runSide(2, tt.otherJobs, `"other"`); term != lostTerm {
-					t.Fatalf("the two sides of the fork have terms %d and %d, want the same term", lostTerm, term)
-				}
-				if tt.laterTerm {
-					c.stopWithoutHandover(t, 0, 2)
-					runSide(2, 12, `"later"`)
-				}
+	}
+	if testenv.IsLongRun() {
+		forks = append(forks, []fork{
+			{name: "same length", lostJobs: 8, otherJobs: 8},
+			{name: "longer log", lostJobs: 12, otherJobs: 3},
+			{name: "later term", lostJobs: 8, otherJobs: 12, laterTerm: true},
+			{name: "snapshot", lostJobs: 8, otherJobs: 12, compacted: true},
+			{name: "idle leader after a restore", lostJobs: 3, restored: true},
+			{name: "snapshot after a restore", lostJobs: 3, otherJobs: 12, restored: true, compacted: true},
+		}...)
+	}
+	for _, tt := range forks {
+		runSynctestCase(t, tt.name, func(t *testing.T) {
+			c := newDBCluster(t, 3, 0, func(i int, cfg *Config) {
 				if tt.compacted {
-					c.compactLogs(t)
-				}
-				if tt.intactLeads {
-					c.stopWithoutHandover(t, 0, 2)
-					c.start(t, 1)
-					c.start(t, 2)
-					c.assertStopsWithLostCommits(t, 2)
-					c.stop(t, 1)
-				} else {
-					for range 2 { // start the node twice: it must stop both times, and must not resynchronize on the second start
-						c.start(t, 1)
-						c.assertStopsWithLostCommits(t, 1)
-					}
-					c.submitJob(t, c.awaitLeaderIndex(t, 1), `"after"`)
-					c.stopWithoutHandover(t, 0, 2)
-				}
-
-				c.start(t, 1)
-				if last := c.node(1).logStore.LastPosition(); !tt.intactLeads && last.Term != lostTerm {
-					t.Errorf("the log ends at %+v, want term %d", last, lostTerm)
-				}
-				if tt.unapplied {
-					return
-				}
-				j, err := c.node(1).machine.Job(t.Context(), lostJob)
-				if err != nil || string(j.Payload) != `"lost"` {
-					t.Fatalf("reading the acknowledged job returned %+v, %v; want its original payload", j, err)
+					withShortLog(i, cfg)
 				}
 			})
+			c.submitJob(t, c.awaitLeaderIndex(t), "0")
+			c.verifyReplicasEqual(t)
+			if tt.restored {
+				leader, path := c.node(c.awaitLeaderIndex(t)), filepath.Join(t.TempDir(), "backup")
+				_, err := leader.Backup(t.Context(), path)
+				mustSucceed(t, err)
+				_, err = leader.Restore(t.Context(), path, RestoreOptions{})
+				mustSucceed(t, err)
+				time.Sleep(5 * time.Second)
+			}
+			c.stopWithoutHandover(t, 0, 1, 2)
+			oldDir := copyDirectory(t, c.dataDirs[0])
+			c.start(t, 1) // a restart advances the snapshot marker
+			time.Sleep(time.Second)
+			c.stopWithoutHandover(t, 1)
+			oldDatabase := copyDirectory(t, filepath.Join(c.dataDirs[1], "db"))
+
+			// This helper writes one side of the fork. It starts node 0 and one other node, and
+			// submits jobs.
+			runSide := func(other, jobs int, payload string) (term uint64, last job.ID) {
+				c.start(t, 0)
+				c.start(t, other)
+				leader := c.awaitLeaderIndex(t)
+				if tt.restored && other == 2 { // add an entry, so that the first command has a different index on each side of the fork
+					mustSucceed(t, c.node(leader).raft.Load().Barrier(0).Error())
+				}
+				for range jobs {
+					last = c.submitJob(t, leader, payload)
+				}
+				time.Sleep(time.Second)
+				return c.node(leader).Status().Term, last
+			}
+			lostTerm, lostJob := runSide(1, tt.lostJobs, `"lost"`)
+			crashedDir := t.TempDir()
+			mustSucceed(t, os.CopyFS(filepath.Join(crashedDir, "raft"), os.DirFS(filepath.Join(c.dataDirs[1], "raft"))))
+			mustSucceed(t, os.Rename(oldDatabase, filepath.Join(crashedDir, "db")))
+			c.stopWithoutHandover(t, 0, 1)
+			if tt.unapplied {
+				c.dataDirs[1] = crashedDir
+			}
+			c.dataDirs[0] = oldDir
+			if term, _ := runSide(2, tt.otherJobs, `"other"`); term != lostTerm {
+				t.Fatalf("the two sides of the fork have terms %d and %d, want the same term", lostTerm, term)
+			}
+			if tt.laterTerm {
+				c.stopWithoutHandover(t, 0, 2)
+				runSide(2, 12, `"later"`)
+			}
+			if tt.compacted {
+				c.compactLogs(t)
+			}
+			if tt.intactLeads {
+				c.stopWithoutHandover(t, 0, 2)
+				c.start(t, 1)
+				c.start(t, 2)
+				c.assertStopsWithLostCommits(t, 2)
+				c.stop(t, 1)
+			} else {
+				for range 2 { // start the node twice: it must stop both times, and must not resynchronize on the second start
+					c.start(t, 1)
+					c.assertStopsWithLostCommits(t, 1)
+				}
+				c.submitJob(t, c.awaitLeaderIndex(t, 1), `"after"`)
+				c.stopWithoutHandover(t, 0, 2)
+			}
+
+			c.start(t, 1)
+			if last := c.node(1).logStore.LastPosition(); !tt.intactLeads && last.Term != lostTerm {
+				t.Errorf("the log ends at %+v, want term %d", last, lostTerm)
+			}
+			if tt.unapplied {
+				return
+			}
+			j, err := c.node(1).machine.Job(t.Context(), lostJob)
+			if err != nil || string(j.Payload) != `"lost"` {
+				t.Fatalf("reading the acknowledged job returned %+v, %v; want its original payload", j, err)
+			}
 		})
 	}
 }

@@ -61,7 +61,7 @@ func (b pausingBackend) StoreLogs(logs []*raft.Log) error {
 // heartbeatTarget is an isolated member of a three-node cluster. The test poses as another member
 // and sends it requests.
 type heartbeatTarget struct {
-	*dbNode
+	*testNode
 	fastPath            fastPathTransport
 	termWrite, logWrite pausePoint
 	sender              raft.RPCHeader
@@ -71,24 +71,24 @@ type heartbeatTarget struct {
 func newHeartbeatTarget(t *testing.T, leader bool) *heartbeatTarget {
 	t.Helper()
 	var targets [3]heartbeatTarget
-	c := newDBCluster(t, 3, 0, func(i int, cfg *Config) {
-		h := &targets[i]
+	c := newThreeNodeCluster(t, func(cfg *Config) {
+		h := &targets[cfg.ID[1]-'1']
 		h.fastPath.InmemTransport, _ = cfg.Transport.(*raft.InmemTransport)
 		cfg.Transport = &h.fastPath
 		cfg.wrapLogBackend = func(b logstore.Backend) logstore.Backend { return pausingBackend{b, &h.termWrite, &h.logWrite} }
 	})
-	c.submitJob(t, c.awaitLeaderIndex(t), "0")
+	c.submitJob(t, "0")
 	time.Sleep(time.Second)
 	i := c.awaitLeaderIndex(t)
 	if !leader {
 		i = (i + 1) % 3
 	}
 	for j := range targets {
-		c.setRaftIsolated(j, true)
+		c.isolate(j)
 	}
 	synctest.Wait()
 	h, sender := &targets[i], []byte(dbNodeID((i+2)%3))
-	h.dbNode, h.sender = c.node(i), raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: sender, Addr: sender}
+	h.testNode, h.sender = c.nodes[i], raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: sender, Addr: sender}
 	h.term = h.raft.Load().CurrentTerm()
 	return h
 }
@@ -143,25 +143,23 @@ func TestHeartbeatDeposesLeaderBeforeItsNextEntry(t *testing.T) {
 func TestHeartbeatDoesNotLowerTerm(t *testing.T) {
 	t.Parallel()
 	for name, candidate := range map[string]bool{"follower": false, "candidate": true} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				h := newHeartbeatTarget(t, false)
-				r, heartbeatTerm := h.raft.Load(), h.term+1
-				if candidate { // a candidate that receives a heartbeat becomes a follower, and Raft then writes the unchanged term to its store
-					for heartbeatTerm = h.term; r.State() != raft.Candidate; {
-						time.Sleep(time.Millisecond)
-					}
+		runSynctestCase(t, name, func(t *testing.T) {
+			h := newHeartbeatTarget(t, false)
+			r, heartbeatTerm := h.raft.Load(), h.term+1
+			if candidate { // a candidate that receives a heartbeat becomes a follower, and Raft then writes the unchanged term to its store
+				for heartbeatTerm = h.term; r.State() != raft.Candidate; {
+					time.Sleep(time.Millisecond)
 				}
-				resume := h.termWrite.arm()
-				h.sendHeartbeat(heartbeatTerm)
-				vote := h.requestVote(h.term + 2)
-				resume()
-				<-vote
-				stored, err := h.logStore.Uint64OrZero(logstore.KeyCurrentTerm)
-				if want := h.term + 2; err != nil || stored != want || r.CurrentTerm() != want {
-					t.Errorf("after a vote in term %d, the term is %d in memory and %d on disk, error %v", want, r.CurrentTerm(), stored, err)
-				}
-			})
+			}
+			resume := h.termWrite.arm()
+			h.sendHeartbeat(heartbeatTerm)
+			vote := h.requestVote(h.term + 2)
+			resume()
+			<-vote
+			stored, err := h.logStore.Uint64OrZero(logstore.KeyCurrentTerm)
+			if want := h.term + 2; err != nil || stored != want || r.CurrentTerm() != want {
+				t.Errorf("after a vote in term %d, the term is %d in memory and %d on disk, error %v", want, r.CurrentTerm(), stored, err)
+			}
 		})
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // lowDiskLevel reports a disk level at which a node is not promoted to voter.
@@ -26,7 +27,7 @@ func TestJoin(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "a node becomes a voter only after it has caught up", func(t *testing.T) {
 		c := newMemCluster(t, 3, nil)
-		for _, p := range numberedPayloads(1, 50) {
+		for _, p := range numberedPayloads(1, 20) {
 			c.submitJob(p)
 		}
 		m := machinetest.New(nil)
@@ -34,7 +35,7 @@ func TestJoin(t *testing.T) {
 		c.addNode("n4", func(cfg *Config) { cfg.Machine = m })
 		c.start("n4")
 		<-m.ApplyBlockedCh
-		time.Sleep(time.Minute)
+		time.Sleep(20 * time.Second)
 		c.awaitMember("n4", func(m api.Member) bool {
 			return !m.Voter && m.Alive && m.Lag > 0 && m.HTTP == "http://n4" && m.Version == "v1"
 		})
@@ -55,7 +56,7 @@ func TestJoin(t *testing.T) {
 			cfg.SnapshotProgress = func() (got, size int64) { mu.Lock(); defer mu.Unlock(); return received.Bytes, received.Size }
 		})
 		c.start("n2")
-		time.Sleep(time.Minute)
+		time.Sleep(20 * time.Second)
 		c.awaitMember("n2", func(m api.Member) bool { return !m.Voter && m.Installing != nil && m.Installing.Bytes == 120e6 })
 		if c.logOutput.Count(`member=n2 reason="it has received 120 MB of a 1.1 GB snapshot"`) == 0 {
 			t.Error("the joining node's progress was not logged")
@@ -93,7 +94,7 @@ func TestJoin(t *testing.T) {
 		if err := c.stop("n4"); err != nil { // n4 may or may not have caught up
 			t.Fatal(err)
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(20 * time.Second)
 		c.awaitMember("n4", func(m api.Member) bool { return !m.Voter && !m.Alive })
 		c.submitJob("21")
 		c.start("n4")
@@ -136,7 +137,7 @@ func TestJoin(t *testing.T) {
 		setBlocked(true)
 		time.Sleep(5 * time.Second)
 		level.Store(int32(disk.OK))
-		time.Sleep(time.Minute)
+		time.Sleep(20 * time.Second)
 		c.awaitMember("n4", func(m api.Member) bool { return !m.Voter && m.Alive && m.Lag == 0 })
 		setBlocked(false)
 		c.awaitVoters("n1", "n2", "n3", "n4")
@@ -197,7 +198,7 @@ func TestJoin(t *testing.T) {
 		c := newMemCluster(t, 0, nil)
 		c.addNode("n1", func(cfg *Config) { cfg.SeedNodeIDs = nil })
 		n := c.start("n1")
-		time.Sleep(time.Minute)
+		time.Sleep(20 * time.Second)
 		if c.logOutput.Count("specify one with --join") == 0 {
 			t.Error("the advice to use --join was not logged")
 		}
@@ -322,7 +323,7 @@ func TestAddressChange(t *testing.T) {
 	runSynctestCase(t, "one node at a time, including the leader", func(t *testing.T) {
 		c := newMemCluster(t, 3, nil)
 		c.submitJob("1")
-		for i := range 3 {
+		for i := range testenv.NormalOrLong(1, 3) {
 			for _, id := range []string{"n1", "n2", "n3"} {
 				move(t, c, map[string]string{id: fmt.Sprintf("%s:%d", id, i+2)})
 			}
@@ -374,7 +375,7 @@ func TestAddressChange(t *testing.T) {
 		})
 		c.start("n4")
 		c.awaitMember("n4", func(m api.Member) bool { return m.Applied > 0 })
-		time.Sleep(time.Minute)
+		time.Sleep(20 * time.Second)
 		c.awaitMember("n3", func(m api.Member) bool { return m.Voter && m.Address == "" && !m.Alive })
 		if c.runningNode("n4").Status().JoinPendingReason == "" {
 			t.Error("JoinPendingReason is empty although the node is not a voter")
@@ -399,7 +400,7 @@ func TestAddressChange(t *testing.T) {
 		c.nodeByID("n2").cfg.RaftAddress = "n3:1"
 		c.start("n2")
 		c.awaitMember("n2", func(m api.Member) bool { return m.Address == "n3:1" })
-		time.Sleep(time.Minute)
+		time.Sleep(20 * time.Second)
 		c.nodeByID("n3").cfg.RaftAddress = "n3:2"
 		c.start("n3")
 		c.awaitMember("n3", func(m api.Member) bool { return m.Address == "n3:2" && m.Voter && m.Alive })

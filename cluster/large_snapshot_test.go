@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -19,7 +21,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/transport"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // tcpNetwork connects nodes over loopback TCP and resolves their addresses by node ID.
@@ -88,10 +89,7 @@ func (c *dbCluster) fillDatabase(t *testing.T, size int64) (jobs int) {
 // in MiB.
 func TestLargeSnapshotInstall(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("skipped with -short: moves large files")
-	}
-	mib, err := strconv.ParseInt(cmp.Or(os.Getenv("ORRERY_LARGE_INSTALL"), testenv.NormalOrLong("4", "16")), 10, 64)
+	mib, err := strconv.ParseInt(cmp.Or(os.Getenv("ORRERY_LARGE_INSTALL"), "16"), 10, 64)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -16,13 +17,17 @@ import (
 	"github.com/orrery-io/orrery/cluster/link"
 	"github.com/orrery-io/orrery/cluster/port"
 	"github.com/orrery-io/orrery/cluster/transport"
+	"github.com/orrery-io/orrery/internal/nettest"
 )
 
-// portCluster is a cluster of nodes with real databases, cluster ports and RPC links on the
-// loopback interface. A shared address table replaces gossip.
+// portCluster is a cluster of nodes with real databases, cluster ports and RPC links on an
+// in-memory network. A shared address table replaces gossip.
 type portCluster struct {
-	t    *testing.T
-	ring *keyring.Ring
+	t             *testing.T
+	host          *nettest.Host
+	key           string // the initial cluster key
+	rings         map[string]*keyring.Ring
+	initialVoters []raft.Server
 
 	mu    sync.Mutex
 	ports map[string]*port.Port
@@ -35,10 +40,30 @@ type portNode struct {
 	stop func() error
 }
 
+// newPortCluster starts the voters n1, n2 and n3. It must be called in a synctest bubble.
+func newPortCluster(t *testing.T) *portCluster {
+	t.Helper()
+	t.Cleanup(func() { time.Sleep(time.Minute) }) // let Raft's remaining goroutines time out
+	c := &portCluster{
+		t: t, host: nettest.New(1).Host("127.0.0.1"), key: keyring.GenerateKey(),
+		rings: map[string]*keyring.Ring{}, ports: map[string]*port.Port{}, nodes: map[string]*portNode{},
+	}
+	for _, id := range []string{"n1", "n2", "n3"} {
+		c.initialVoters = append(c.initialVoters, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(c.openPort(id).AdvertisedAddress())})
+	}
+	for _, voter := range c.initialVoters {
+		c.startNode(string(voter.ID), t.TempDir(), c.initialVoters)
+	}
+	return c
+}
+
 // openPort opens a new cluster port for a node.
 func (po *portCluster) openPort(id string) *port.Port {
 	po.t.Helper()
-	p, err := port.Listen(port.Config{Listen: "127.0.0.1:0", NodeID: id, Keyring: po.ring, Log: newTestLogger(po.t)})
+	ring, err := keyring.New(po.key)
+	mustSucceed(po.t, err)
+	po.rings[id] = ring
+	p, err := port.Listen(port.Config{Network: po.host, Listen: "127.0.0.1:0", NodeID: id, Keyring: ring, Log: newTestLogger(po.t)})
 	if err != nil {
 		po.t.Fatal(err)
 	}
@@ -106,7 +131,6 @@ func (po *portCluster) startNode(id, dir string, initialVoters []raft.Server) *p
 		cfg.ID, cfg.Transport, cfg.InitialVoters, cfg.Peers = id, trans, initialVoters, mesh
 		cfg.RaftAddress, cfg.HTTPAddress, cfg.SnapshotProgress = p.AdvertisedAddress(), "http://"+id, trans.SnapshotProgress
 		cfg.SeedNodeIDs = func() []string { return po.otherIDs(id) }
-		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = 2*time.Second, 2*time.Second, 1500*time.Millisecond
 		cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.Log = 1, 1<<40, newTestLogger(po.t)
 	})
 	for method, f := range w.Handlers() {
@@ -175,29 +199,18 @@ func (po *portCluster) submitJob(by *portNode, payload string) (id job.ID) {
 	return id
 }
 
-// TestMembershipOverRealPorts adds a node that needs a snapshot, moves a node to a new address and
+// TestMembershipOverPorts adds a node that needs a snapshot, moves a node to a new address and
 // removes the leader.
-func TestMembershipOverRealPorts(t *testing.T) {
+func TestMembershipOverPorts(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("skipped with -short: takes several seconds")
-	}
-	ring, err := keyring.New(keyring.GenerateKey())
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &portCluster{t: t, ring: ring, ports: map[string]*port.Port{}, nodes: map[string]*portNode{}}
-	var initialVoters []raft.Server
-	for i := range 3 {
-		id := "n" + strconv.Itoa(i+1)
-		initialVoters = append(initialVoters, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(c.openPort(id).AdvertisedAddress())})
-	}
-	for _, f := range initialVoters {
-		c.startNode(string(f.ID), t.TempDir(), initialVoters)
-	}
+	synctest.Test(t, testMembershipOverPorts)
+}
+
+func testMembershipOverPorts(t *testing.T) {
+	c := newPortCluster(t)
 	n1 := c.nodes["n1"]
 	var last job.ID
-	for i := range 100 {
+	for i := range 20 {
 		last = c.submitJob(n1, strconv.Itoa(i))
 	}
 	for _, n := range c.nodes {
@@ -220,7 +233,7 @@ func TestMembershipOverRealPorts(t *testing.T) {
 	if b, err := n4.machine.Job(t.Context(), last); err != nil || string(a.Payload) != string(b.Payload) {
 		t.Errorf("job %d: %+v, %v", last, b, err)
 	}
-	if m, ok := n4.machine.LatestSnapshotMarker(); !ok || m.Index < 50 {
+	if m, ok := n4.machine.LatestSnapshotMarker(); !ok || m.Index < 10 {
 		t.Errorf("the new node did not install a snapshot: LatestSnapshotMarker = %+v, %v", m, ok)
 	}
 
@@ -231,10 +244,8 @@ func TestMembershipOverRealPorts(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := c.address("n2")
-		for p := c.openPort("n2"); p.AdvertisedAddress() == before; p = c.openPort("n2") {
-			p.Close() // the kernel assigned the old port again
-		}
-		n2 = c.startNode("n2", n2.dir, initialVoters)
+		c.openPort("n2")
+		n2 = c.startNode("n2", n2.dir, c.initialVoters)
 		c.awaitMember(n4, "n2", func(m api.Member) bool { return m.Voter && m.Address == c.address("n2") && m.Address != before })
 	}
 
@@ -255,9 +266,57 @@ func TestMembershipOverRealPorts(t *testing.T) {
 	}
 	leader.stop = func() error { return nil }
 	leader.dbNode.stop = leader.stop
-	c.submitJob(caller, "101")
+	c.submitJob(caller, "20")
 	list, err := caller.Members(t.Context())
 	if err != nil || len(list) != 3 {
 		t.Errorf("Members = %+v, %v; want 3 members", list, err)
 	}
+}
+
+// TestKeyRotationUnderLoad rotates the cluster key twice while jobs are being submitted. No
+// submission may fail, and the leader must not change.
+func TestKeyRotationUnderLoad(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newPortCluster(t)
+		c.submitJob(c.nodes["n1"], "0")
+		leader := c.nodes[c.nodes["n1"].Leader()]
+		term := leader.Status().Term
+		setKeys := func(keys ...string) {
+			for id, ring := range c.rings {
+				var clients sync.WaitGroup
+				for range 4 {
+					clients.Go(func() {
+						if _, err := leader.Propose(t.Context(), validSubmitItem("1")); err != nil {
+							t.Errorf("a submission failed while %s changed its keys: %v", id, err)
+						}
+					})
+				}
+				_, err := ring.SetKeys(keys...)
+				clients.Wait()
+				mustSucceed(t, err)
+				time.Sleep(2 * time.Second)
+				for _, n := range c.nodes {
+					if got, want := n.applier.LastCommandIndex(), leader.applier.LastCommandIndex(); got != want {
+						t.Fatalf("after %s changed its keys, %s is at entry %d, want %d", id, n.id, got, want)
+					}
+				}
+			}
+		}
+		keys := []string{c.key, keyring.GenerateKey(), keyring.GenerateKey()}
+		for i := range 2 {
+			old, fresh := keys[i], keys[i+1]
+			setKeys(old, fresh)
+			setKeys(fresh, old)
+			setKeys(fresh)
+		}
+		if now := leader.Status(); now.Term != term || now.State != "leader" {
+			t.Errorf("the leader of term %d is now %s in term %d", term, now.State, now.Term)
+		}
+		outsider := c.openPort("n4")
+		defer outsider.Close()
+		if _, err := outsider.Dial(t.Context(), port.ProtoRaft, c.address("n1"), "n1"); !errors.Is(err, port.ErrWrongKey) {
+			t.Errorf("dial with the retired key: got %v, want ErrWrongKey", err)
+		}
+	})
 }

@@ -50,7 +50,7 @@ func testRandomMembershipChanges(t *testing.T, seed uint64) {
 	}
 	f := &membershipFuzzer{memCluster: newMemCluster(t, 3, short), rnd: rand.New(rand.NewPCG(seed, 0)), removedNodes: map[string]bool{}, configure: short} //nolint:gosec // a test
 	f.submitJob("start")
-	for range 60 {
+	for range testenv.NormalOrLong(30, 60) {
 		f.randomAction()
 		for range f.rnd.IntN(4) {
 			f.submitToRandomNode()

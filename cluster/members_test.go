@@ -18,11 +18,11 @@ func TestMembershipLifecycle(t *testing.T) {
 }
 
 func testMembershipLifecycle(t *testing.T) {
-	c := newMemCluster(t, 3, func(cfg *Config) { cfg.deadNodeCleanupAfter = time.Minute })
+	c := newMemCluster(t, 3, func(cfg *Config) { cfg.deadNodeCleanupAfter = 10 * time.Second })
 	c.submitJob("1")
 
 	// Two nodes join at the same time.
-	quick := func(cfg *Config) { cfg.deadNodeCleanupAfter = time.Minute }
+	quick := func(cfg *Config) { cfg.deadNodeCleanupAfter = 10 * time.Second }
 	c.addNode("n4", quick)
 	c.addNode("n5", quick)
 	c.start("n4")
@@ -68,7 +68,7 @@ func testMembershipLifecycle(t *testing.T) {
 	if err := c.stop(next); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(5 * time.Minute)
+	time.Sleep(30 * time.Second)
 	c.awaitVoters(rest...)
 
 	// Replace the dead node by adding a new node and then removing the old one.
@@ -222,7 +222,7 @@ func TestSchemaMigratesWhenAllMembersSupportIt(t *testing.T) {
 			if err := cluster.stop(id); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(time.Minute)
+			time.Sleep(15 * time.Second)
 			cluster.nodeByID(id).cfg.newestSchemaVersion = schema.NewestSupportedVersion + 1
 			cluster.start(id)
 			cluster.submitJob(id)
@@ -230,7 +230,7 @@ func TestSchemaMigratesWhenAllMembersSupportIt(t *testing.T) {
 		}
 		upgrade("n1")
 		upgrade("n2")
-		time.Sleep(time.Minute)
+		time.Sleep(15 * time.Second)
 		for _, id := range []string{"n1", "n2", "n3"} {
 			if v := cluster.runningNode(id).machine.SchemaVersion(); v != schema.NewestSupportedVersion {
 				t.Fatalf("%s migrated to schema version %d before all nodes were upgraded", id, v)

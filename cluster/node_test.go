@@ -118,7 +118,7 @@ func numberedPayloads(from, to int) []string {
 
 func TestNode(t *testing.T) {
 	t.Parallel()
-	t.Run("an empty directory bootstraps a single-node cluster", func(t *testing.T) {
+	runSynctestCase(t, "an empty directory bootstraps a single-node cluster", func(t *testing.T) {
 		n := startNode(t, Config{Version: "v1"})
 		term := n.awaitLeadership(t)
 		if !n.IsLeader() {
@@ -142,7 +142,7 @@ func TestNode(t *testing.T) {
 		}
 	})
 
-	t.Run("a restart replays nothing and keeps everything", func(t *testing.T) {
+	runSynctestCase(t, "a restart replays nothing and keeps everything", func(t *testing.T) {
 		dir, disk := t.TempDir(), &machinetest.DurableState{}
 		n := startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
 		n.awaitLeadership(t)
@@ -173,7 +173,7 @@ func TestNode(t *testing.T) {
 		}
 	})
 
-	t.Run("a restart replays the entries that the database lacks", func(t *testing.T) {
+	runSynctestCase(t, "a restart replays the entries that the database lacks", func(t *testing.T) {
 		dir, disk := t.TempDir(), &machinetest.DurableState{}
 		n := startNode(t, Config{LogDir: dir, Machine: machinetest.New(disk)})
 		n.awaitLeadership(t)

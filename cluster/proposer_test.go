@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"strings"
 	"sync"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/machinetest"
@@ -30,25 +29,12 @@ type proposeResult struct {
 	err     error
 }
 
-// awaitQueued waits until the proposer's queue holds n items.
+// awaitQueued waits until the node is idle, and checks that the proposer's queue holds n items.
 func (tn *testNode) awaitQueued(t testing.TB, n int) {
 	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); tn.proposer.QueuedItemCount() != n; {
-		if time.Now().After(deadline) {
-			t.Fatalf("%d items are queued, want %d", tn.proposer.QueuedItemCount(), n)
-		}
-		runtime.Gosched()
-	}
-}
-
-// awaitInFlight waits until n entries are in flight.
-func (tn *testNode) awaitInFlight(t testing.TB, n int) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); tn.proposer.InFlightEntryCount() != n; {
-		if time.Now().After(deadline) {
-			t.Fatalf("%d entries are in flight, want %d", tn.proposer.InFlightEntryCount(), n)
-		}
-		runtime.Gosched()
+	synctest.Wait()
+	if got := tn.proposer.QueuedItemCount(); got != n {
+		t.Fatalf("%d items are queued, want %d", got, n)
 	}
 }
 
@@ -71,17 +57,11 @@ const minItemsToPipeline = 256
 
 func TestPropose(t *testing.T) {
 	t.Parallel()
-	t.Run("queued calls are batched into one entry, in order", func(t *testing.T) {
+	runSynctestCase(t, "queued calls are batched into one entry, in order", func(t *testing.T) {
 		node, first, release := startWithBlockedApply(t, Config{})
 		var outcomes []<-chan proposeResult
 		for i, p := range numberedPayloads(1, 100) {
-			// Bypass admission control, which rejects new jobs once the queue has stalled for a while.
-			done := make(chan proposeResult, 1)
-			go func() {
-				results, err := node.proposer.Propose(t.Context(), []command.Item{newSubmitItem(p)})
-				done <- proposeResult{results, err}
-			}()
-			outcomes = append(outcomes, done)
+			outcomes = append(outcomes, node.proposeAsync(t.Context(), newSubmitItem(p)))
 			node.awaitQueued(t, i+1)
 		}
 		release()
@@ -106,14 +86,17 @@ func TestPropose(t *testing.T) {
 		}
 	})
 
-	t.Run("a long queue starts a second entry while the first is in flight", func(t *testing.T) {
+	runSynctestCase(t, "a long queue starts a second entry while the first is in flight", func(t *testing.T) {
 		node, first, release := startWithBlockedApply(t, Config{})
 		var many []command.Item
 		for _, p := range numberedPayloads(1, minItemsToPipeline) {
 			many = append(many, newSubmitItem(p))
 		}
 		second := node.proposeAsync(t.Context(), many...)
-		node.awaitInFlight(t, 2)
+		synctest.Wait()
+		if n := node.proposer.InFlightEntryCount(); n != 2 {
+			t.Fatalf("%d entries are in flight, want 2", n)
+		}
 		third := node.proposeAsync(t.Context(), many...)
 		node.awaitQueued(t, minItemsToPipeline)
 		release()
@@ -127,7 +110,7 @@ func TestPropose(t *testing.T) {
 		}
 	})
 
-	t.Run("ten thousand items return ten thousand results", func(t *testing.T) {
+	runSynctestCase(t, "ten thousand items return ten thousand results", func(t *testing.T) {
 		node := startNode(t, Config{})
 		node.awaitLeadership(t)
 		var many []command.Item
@@ -154,7 +137,7 @@ func TestPropose(t *testing.T) {
 		}
 	})
 
-	t.Run("an oversized item gets its own entry", func(t *testing.T) {
+	runSynctestCase(t, "an oversized item gets its own entry", func(t *testing.T) {
 		node := startNode(t, Config{MaxEntryBytes: 1 << 10})
 		node.awaitLeadership(t)
 		big := `"` + strings.Repeat("x", 5<<10) + `"`
@@ -167,7 +150,7 @@ func TestPropose(t *testing.T) {
 		}
 	})
 
-	t.Run("a call that is cancelled while queued is not committed", func(t *testing.T) {
+	runSynctestCase(t, "a call that is cancelled while queued is not committed", func(t *testing.T) {
 		node, first, release := startWithBlockedApply(t, Config{})
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cause := errors.New("cancelled by the test")
@@ -192,7 +175,7 @@ func TestPropose(t *testing.T) {
 		}
 	})
 
-	t.Run("a call that is cancelled while in flight has an unknown outcome", func(t *testing.T) {
+	runSynctestCase(t, "a call that is cancelled while in flight has an unknown outcome", func(t *testing.T) {
 		node := startNode(t, Config{})
 		node.awaitLeadership(t)
 		release := node.machine.BlockApply()
@@ -206,7 +189,7 @@ func TestPropose(t *testing.T) {
 		}
 	})
 
-	t.Run("callers block while the queue is full", func(t *testing.T) {
+	runSynctestCase(t, "callers block while the queue is full", func(t *testing.T) {
 		node, first, release := startWithBlockedApply(t, Config{MaxQueuedItems: 3})
 		a := node.proposeAsync(t.Context(), newSubmitItem("a"), newSubmitItem("b"))
 		node.awaitQueued(t, 2)
@@ -228,7 +211,7 @@ func TestPropose(t *testing.T) {
 		}
 	})
 
-	t.Run("calls are rejected before the node is the leader", func(t *testing.T) {
+	runSynctestCase(t, "calls are rejected before the node is the leader", func(t *testing.T) {
 		n, err := New(Config{ID: "a", LogDir: t.TempDir(), Machine: machinetest.New(nil)})
 		if err != nil {
 			t.Fatal(err)
@@ -245,7 +228,7 @@ func TestPropose(t *testing.T) {
 		}
 	})
 
-	t.Run("shutdown rejects queued calls and completes in-flight calls", func(t *testing.T) {
+	runSynctestCase(t, "shutdown rejects queued calls and completes in-flight calls", func(t *testing.T) {
 		node, first, release := startWithBlockedApply(t, Config{})
 		waits := node.proposeAsync(t.Context(), newSubmitItem("waits"))
 		node.awaitQueued(t, 1)
@@ -269,7 +252,7 @@ func TestPropose(t *testing.T) {
 		}
 	})
 
-	t.Run("items that could not be decoded are not proposed", func(t *testing.T) {
+	runSynctestCase(t, "items that could not be decoded are not proposed", func(t *testing.T) {
 		node := startNode(t, Config{})
 		node.awaitLeadership(t)
 		if _, err := node.Propose(t.Context(), command.Item{}); err == nil {
@@ -285,7 +268,7 @@ func TestPropose(t *testing.T) {
 		}
 	})
 
-	t.Run("PrepareEntry sees every entry and receives the results in order", func(t *testing.T) {
+	runSynctestCase(t, "PrepareEntry sees every entry and receives the results in order", func(t *testing.T) {
 		var mu sync.Mutex
 		var done []job.ID
 		node := startNode(t, Config{PrepareEntry: func(items []command.Item) func([]command.Result, error) {
@@ -329,40 +312,44 @@ func TestPropose(t *testing.T) {
 
 func TestMachineFailure(t *testing.T) {
 	t.Parallel()
-	m := machinetest.New(nil)
-	n, err := New(Config{ID: "n1", LogDir: t.TempDir(), Machine: m, Log: newTestLogger(t)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	isLeader := make(chan struct{}, 1)
-	n.cfg.OnLeadership = func(ctx context.Context, _ uint64) error { isLeader <- struct{}{}; <-ctx.Done(); return nil }
-	ended := make(chan error, 1)
-	go func() { ended <- n.Run(context.WithoutCancel(t.Context())) }()
-	<-isLeader
-	m.Mu.Lock()
-	m.ApplyErr = errors.New("injected apply failure")
-	m.Mu.Unlock()
-	if _, err := n.Propose(t.Context(), newSubmitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) {
-		t.Errorf("Propose returned %v, want ErrOutcomeUnknown", err)
-	}
-	if err := <-ended; err == nil || !strings.Contains(err.Error(), "injected apply failure") {
-		t.Errorf("Run returned %v, want the injected error", err)
-	}
-	if _, err := n.Propose(t.Context(), newSubmitItem("2")); !errors.Is(err, job.ErrClosed) {
-		t.Errorf("Propose returned %v, want ErrClosed", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := machinetest.New(nil)
+		n, err := New(Config{ID: "n1", LogDir: t.TempDir(), Machine: m, Log: newTestLogger(t)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		isLeader := make(chan struct{}, 1)
+		n.cfg.OnLeadership = func(ctx context.Context, _ uint64) error { isLeader <- struct{}{}; <-ctx.Done(); return nil }
+		ended := make(chan error, 1)
+		go func() { ended <- n.Run(context.WithoutCancel(t.Context())) }()
+		<-isLeader
+		m.Mu.Lock()
+		m.ApplyErr = errors.New("injected apply failure")
+		m.Mu.Unlock()
+		if _, err := n.Propose(t.Context(), newSubmitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) {
+			t.Errorf("Propose returned %v, want ErrOutcomeUnknown", err)
+		}
+		if err := <-ended; err == nil || !strings.Contains(err.Error(), "injected apply failure") {
+			t.Errorf("Run returned %v, want the injected error", err)
+		}
+		if _, err := n.Propose(t.Context(), newSubmitItem("2")); !errors.Is(err, job.ErrClosed) {
+			t.Errorf("Propose returned %v, want ErrClosed", err)
+		}
+	})
 }
 
 func TestOnLeadershipErrorStopsNode(t *testing.T) {
 	t.Parallel()
-	n, err := New(Config{
-		ID: "n1", LogDir: t.TempDir(), Machine: machinetest.New(nil), Log: newTestLogger(t),
-		OnLeadership: func(context.Context, uint64) error { return errors.New("injected leader failure") },
+	synctest.Test(t, func(t *testing.T) {
+		n, err := New(Config{
+			ID: "n1", LogDir: t.TempDir(), Machine: machinetest.New(nil), Log: newTestLogger(t),
+			OnLeadership: func(context.Context, uint64) error { return errors.New("injected leader failure") },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := n.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "injected leader failure") {
+			t.Errorf("Run returned %v, want the injected error", err)
+		}
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "injected leader failure") {
-		t.Errorf("Run returned %v, want the injected error", err)
-	}
 }

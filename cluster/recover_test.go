@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // recoverNode runs Recover on the data directory dir.
@@ -32,19 +33,16 @@ func recoverNode(t *testing.T, dir, id string, fault func(string) error) (Recove
 
 func TestRecover(t *testing.T) {
 	t.Parallel()
-	run := func(name string, test func(t *testing.T)) {
-		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
-	}
-	for _, step := range []string{"", "apply", "term", "announced", "marked"} {
-		run("a recovered node starts alone and others join it; interrupted "+step, func(t *testing.T) {
+	for _, step := range testenv.NormalOrLong([]string{"", "announced"}, []string{"", "apply", "term", "announced", "marked"}) {
+		runSynctestCase(t, "a recovered node starts alone and others join it; interrupted "+step, func(t *testing.T) {
 			c := newDBCluster(t, 3, 0, withShortLog)
 			var ids []job.ID
-			for i := range 50 {
+			for i := range 5 {
 				ids = append(ids, c.submitJob(t, 0, fmt.Sprint(i)))
 			}
 			c.compactLogs(t)
 			for i := range 5 {
-				ids = append(ids, c.submitJob(t, 0, fmt.Sprint(50+i)))
+				ids = append(ids, c.submitJob(t, 0, fmt.Sprint(5+i)))
 			}
 			c.verifyReplicasEqual(t)
 			old := c.node(0).Status().ClusterID
@@ -85,13 +83,13 @@ func TestRecover(t *testing.T) {
 			if got := c.node(1).machine.appliedEntryCount.Load(); got != 0 {
 				t.Errorf("replayed %d entries, want 0", got)
 			}
-			ids = append(ids, c.submitJob(t, 1, "55"))
-			if index, _ := c.node(1).machine.AppliedPosition(); ids[55] <= lost || index <= lostIndex+1000 {
-				t.Errorf("new job %d at index %d is not far enough above lost job %d at index %d", ids[55], index, lost, lostIndex)
+			ids = append(ids, c.submitJob(t, 1, "10"))
+			if index, _ := c.node(1).machine.AppliedPosition(); ids[10] <= lost || index <= lostIndex+1000 {
+				t.Errorf("new job %d at index %d is not far enough above lost job %d at index %d", ids[10], index, lost, lostIndex)
 			}
 			c.addVoter(t, 0)
 			c.addVoter(t, 2)
-			ids = append(ids, c.submitJob(t, 0, "56"))
+			ids = append(ids, c.submitJob(t, 0, "11"))
 			c.verifyReplicasEqual(t)
 			for k, id := range ids {
 				for i := range c.nodes {
@@ -103,13 +101,13 @@ func TestRecover(t *testing.T) {
 			}
 			// The recovered node restarts like any other member.
 			c.stop(t, 1)
-			c.submitJob(t, 0, "57")
+			c.submitJob(t, 0, "12")
 			c.start(t, 1)
 			c.verifyReplicasEqual(t)
 		})
 	}
 
-	run("a node starts after a recovery that was interrupted before the log was dropped", func(t *testing.T) {
+	runSynctestCase(t, "a node starts after a recovery that was interrupted before the log was dropped", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, withShortLog)
 		before := c.submitJob(t, 0, "1")
 		c.verifyReplicasEqual(t)
@@ -133,8 +131,8 @@ func TestRecover(t *testing.T) {
 		}
 	})
 
-	for _, step := range []string{"", "aside", "announced", "marked"} {
-		run("entries before a damaged one are kept; interrupted "+step, func(t *testing.T) {
+	for _, step := range testenv.NormalOrLong([]string{"aside"}, []string{"", "aside", "announced", "marked"}) {
+		runSynctestCase(t, "entries before a damaged one are kept; interrupted "+step, func(t *testing.T) {
 			c := newDBCluster(t, 3, 0, nil)
 			kept := c.submitJob(t, 0, "1")
 			c.submitJob(t, 0, "2")
@@ -190,7 +188,7 @@ func TestRecover(t *testing.T) {
 		})
 	}
 
-	run("a node without a database or a complete log cannot be recovered", func(t *testing.T) {
+	runSynctestCase(t, "a node without a database or a complete log cannot be recovered", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, withShortLog)
 		c.submitJob(t, 0, "1")
 		c.compactLogs(t)
@@ -215,7 +213,7 @@ func TestRecover(t *testing.T) {
 		}
 	})
 
-	run("a cluster member does not start as a standalone node", func(t *testing.T) {
+	runSynctestCase(t, "a cluster member does not start as a standalone node", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, nil)
 		c.submitJob(t, 0, "1")
 		c.verifyReplicasEqual(t)

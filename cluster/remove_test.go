@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/membership"
-	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func TestRemoveMember(t *testing.T) {
@@ -99,32 +98,33 @@ func TestRemoveMember(t *testing.T) {
 
 func TestDeadServerCleanup(t *testing.T) {
 	t.Parallel()
-	minute := func(cfg *Config) { cfg.deadNodeCleanupAfter = time.Minute }
+	const cleanupAfter = 10 * time.Second
+	quick := func(cfg *Config) { cfg.deadNodeCleanupAfter = cleanupAfter }
 	runSynctestCase(t, "keeps at least three voters by default", func(t *testing.T) {
-		c := newMemCluster(t, 3, minute)
+		c := newMemCluster(t, 3, quick)
 		c.submitJob("1")
 		dead := withoutID([]string{"n1", "n2", "n3"}, c.awaitLeader().cfg.ID)[0]
 		if err := c.stop(dead); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(testenv.NormalOrLong(3*time.Minute, 10*time.Minute))
+		time.Sleep(3 * cleanupAfter)
 		c.awaitVoters("n1", "n2", "n3")
 		c.start(dead)
 		c.submitJob("2")
 		c.awaitConvergence(dead)
 	})
 	runSynctestCase(t, "keeps MinVotersAfterCleanup voters", func(t *testing.T) {
-		c := newMemCluster(t, 5, func(cfg *Config) { cfg.deadNodeCleanupAfter, cfg.MinVotersAfterCleanup = time.Minute, 5 })
+		c := newMemCluster(t, 5, func(cfg *Config) { cfg.deadNodeCleanupAfter, cfg.MinVotersAfterCleanup = cleanupAfter, 5 })
 		c.submitJob("1")
 		dead := withoutID([]string{"n1", "n2", "n3", "n4", "n5"}, c.awaitLeader().cfg.ID)[0]
 		if err := c.stop(dead); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(testenv.NormalOrLong(3*time.Minute, 10*time.Minute))
+		time.Sleep(3 * cleanupAfter)
 		c.awaitVoters("n1", "n2", "n3", "n4", "n5")
 	})
 	runSynctestCase(t, "removes two of five voters unless cleanup is disabled", func(t *testing.T) {
-		for _, after := range []time.Duration{time.Minute, -1} {
+		for _, after := range []time.Duration{cleanupAfter, -1} {
 			c := newMemCluster(t, 5, func(cfg *Config) { cfg.deadNodeCleanupAfter = after })
 			c.submitJob("1")
 			all := []string{"n1", "n2", "n3", "n4", "n5"}
@@ -134,7 +134,7 @@ func TestDeadServerCleanup(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			time.Sleep(5 * time.Minute)
+			time.Sleep(4 * cleanupAfter)
 			if after > 0 {
 				all = withoutID(withoutID(all, dead[0]), dead[1])
 			}

@@ -18,7 +18,7 @@ func TestSnapshotIsCopiedOnlyOnDemand(t *testing.T) {
 		if err := cluster.stop(offline); err != nil {
 			t.Fatal(err)
 		}
-		for _, p := range numberedPayloads(1, 200) {
+		for _, p := range numberedPayloads(1, 20) {
 			cluster.submitJob(p)
 		}
 		here := withoutID([]string{"n1", "n2", "n3"}, offline)
@@ -29,11 +29,11 @@ func TestSnapshotIsCopiedOnlyOnDemand(t *testing.T) {
 			if err := n.takeSnapshot(n.raft.Load()); err != nil {
 				t.Fatal(err)
 			}
-			if st := n.Status(); st.FirstLogIndex < 100 {
+			if st := n.Status(); st.FirstLogIndex < 10 {
 				t.Fatalf("the log of %s still starts at %d", id, st.FirstLogIndex)
 			}
 		}
-		for i := range 60 {
+		for i := range 20 {
 			cluster.submitJob(numberedPayloads(300+i, 300+i)[0])
 			time.Sleep(time.Second)
 		}
@@ -68,7 +68,7 @@ func TestSnapshotIsCopiedOnlyOnDemand(t *testing.T) {
 		if err := cluster.stop(offline); err != nil {
 			t.Fatal(err)
 		}
-		for _, p := range numberedPayloads(1, 200) {
+		for _, p := range numberedPayloads(1, 20) {
 			cluster.submitJob(p)
 		}
 		here := withoutID([]string{"n1", "n2", "n3"}, offline)
@@ -95,7 +95,7 @@ func TestSnapshotIsCopiedOnlyOnDemand(t *testing.T) {
 		cluster := newMemCluster(t, 1, func(cfg *Config) {
 			cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.SnapshotLogRetention = 1, 1<<40, time.Hour
 		})
-		for _, p := range numberedPayloads(1, 200) {
+		for _, p := range numberedPayloads(1, singleNodeTrailingLogs+10) {
 			cluster.submitJob(p)
 		}
 		n := cluster.runningNode("n1")

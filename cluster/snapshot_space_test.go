@@ -1,11 +1,9 @@
 package cluster
 
 import (
-	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/disk"
@@ -23,7 +21,7 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 		all := []string{"n1", "n2", "n3"}
 		offline := withoutID([]string{"n1", "n2", "n3"}, c.awaitLeader().cfg.ID)[0]
 		mustSucceed(t, c.stop(offline))
-		for _, p := range numberedPayloads(1, 200) {
+		for _, p := range numberedPayloads(1, 20) {
 			c.submitJob(p)
 		}
 		leader := c.awaitLeader()
@@ -60,20 +58,5 @@ func TestSnapshotWithoutDiskSpace(t *testing.T) {
 				t.Errorf("%s still reports %q", id, got)
 			}
 		}
-	})
-}
-
-func TestRestoreMovesFileWhenAllowed(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newDBCluster(t, 3, 0, nil)
-		path, before, after := backUpBetweenSubmissions(t, c)
-		if _, err := c.node(c.awaitLeaderIndex(t)).Restore(t.Context(), path, RestoreOptions{MayMoveFile: true}); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := os.Stat(path); err == nil {
-			t.Error("the backup was copied instead of moved")
-		}
-		c.assertRestored(t, before, after)
 	})
 }

@@ -42,57 +42,55 @@ const stallDetectionWait = (maxStalledChecks + 3) * stallCheckInterval
 func TestStuckLeaderStepsDown(t *testing.T) {
 	t.Parallel()
 	for _, stage := range []string{"preparing", "applying", "processing the results"} {
-		t.Run(stage, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				prepare, done := newOneShotBlocker(), newOneShotBlocker()
-				c := newMemCluster(t, 3, func(cfg *Config) {
-					cfg.PrepareEntry = func([]command.Item) func([]command.Result, error) {
-						prepare.blockIfArmed()
-						return func([]command.Result, error) { done.blockIfArmed() }
-					}
-				})
-				c.submitJob("1")
-				stuck := c.awaitLeader()
-				var release func()
-				switch stage {
-				case "preparing":
-					prepare.armed.Store(true)
-					release = prepare.release
-				case "applying":
-					release = stuck.machine.BlockApply()
-				default:
-					done.armed.Store(true)
-					release = done.release
+		runSynctestCase(t, stage, func(t *testing.T) {
+			prepare, done := newOneShotBlocker(), newOneShotBlocker()
+			c := newMemCluster(t, 3, func(cfg *Config) {
+				cfg.PrepareEntry = func([]command.Item) func([]command.Result, error) {
+					prepare.blockIfArmed()
+					return func([]command.Result, error) { done.blockIfArmed() }
 				}
-				defer release()
-				go stuck.Propose(t.Context(), newSubmitItem("2"))
-				time.Sleep(stallDetectionWait)
-				if st := stuck.Status(); st.State != "follower" || !strings.HasPrefix(st.StallCause, stage) {
-					t.Fatalf("got status %+v, want a follower with a stall cause", st)
-				}
-				if n := c.logOutput.Count("the write path is stuck"); n != 1 {
-					t.Errorf("the stall was logged %d times, want 1", n)
-				}
-				c.submitJob("3")
-
-				// If the stuck node becomes the leader again, it steps down again.
-				_, _ = c.awaitLeader().TransferLeadership(t.Context(), stuck.cfg.ID)
-				time.Sleep(3 * stallCheckInterval)
-				if st := stuck.Status(); st.State != "follower" {
-					t.Fatalf("got status %+v after a transfer to the stuck node, want a follower", st)
-				}
-				if m, _ := c.member(stuck.cfg.ID); m.Stuck == "" || m.State != "degraded" {
-					t.Errorf("got member %+v, want it stuck and degraded", m)
-				}
-
-				release()
-				time.Sleep(2 * stallCheckInterval)
-				if cause := stuck.Status().StallCause; cause != "" {
-					t.Errorf("the node is still stuck after the release: %s", cause)
-				}
-				c.submitJob("4")
-				c.awaitConvergence("n1", "n2", "n3")
 			})
+			c.submitJob("1")
+			stuck := c.awaitLeader()
+			var release func()
+			switch stage {
+			case "preparing":
+				prepare.armed.Store(true)
+				release = prepare.release
+			case "applying":
+				release = stuck.machine.BlockApply()
+			default:
+				done.armed.Store(true)
+				release = done.release
+			}
+			defer release()
+			go stuck.Propose(t.Context(), newSubmitItem("2"))
+			time.Sleep(stallDetectionWait)
+			if st := stuck.Status(); st.State != "follower" || !strings.HasPrefix(st.StallCause, stage) {
+				t.Fatalf("got status %+v, want a follower with a stall cause", st)
+			}
+			if n := c.logOutput.Count("the write path is stuck"); n != 1 {
+				t.Errorf("the stall was logged %d times, want 1", n)
+			}
+			c.submitJob("3")
+
+			// If the stuck node becomes the leader again, it steps down again.
+			_, _ = c.awaitLeader().TransferLeadership(t.Context(), stuck.cfg.ID)
+			time.Sleep(3 * stallCheckInterval)
+			if st := stuck.Status(); st.State != "follower" {
+				t.Fatalf("got status %+v after a transfer to the stuck node, want a follower", st)
+			}
+			if m, _ := c.member(stuck.cfg.ID); m.Stuck == "" || m.State != "degraded" {
+				t.Errorf("got member %+v, want it stuck and degraded", m)
+			}
+
+			release()
+			time.Sleep(2 * stallCheckInterval)
+			if cause := stuck.Status().StallCause; cause != "" {
+				t.Errorf("the node is still stuck after the release: %s", cause)
+			}
+			c.submitJob("4")
+			c.awaitConvergence("n1", "n2", "n3")
 		})
 	}
 }

@@ -191,7 +191,7 @@ func TestStartupChecks(t *testing.T) {
 		},
 	}
 	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
+		runSynctestCase(t, tt.name, func(t *testing.T) {
 			dir, disk := populatedDataDir(t)
 			tt.change(t, dir, disk)
 			n, err := New(Config{ID: "n1", LogDir: dir, Machine: machinetest.New(disk)})
@@ -212,7 +212,7 @@ func TestStartupChecks(t *testing.T) {
 		})
 	}
 
-	t.Run("a new log records its node's ID", func(t *testing.T) {
+	runSynctestCase(t, "a new log records its node's ID", func(t *testing.T) {
 		dir, _ := populatedDataDir(t)
 		editLog(t, dir, func(l *offlineLog) {
 			if owner, err := l.StringOrEmpty(logstore.KeyNodeID); owner != "n1" || err != nil {
@@ -221,7 +221,7 @@ func TestStartupChecks(t *testing.T) {
 		})
 	})
 
-	t.Run("the old log is dropped after an interrupted install", func(t *testing.T) {
+	runSynctestCase(t, "the old log is dropped after an interrupted install", func(t *testing.T) {
 		dir, disk := populatedDataDir(t)
 		disk.State.AppliedIndex, disk.State.AppliedTerm = 1000, 7
 		disk.State.SnapshotMarker = &fsm.SnapshotMarker{Index: 990, Term: 7, Configuration: disk.State.RaftConfiguration, ConfigurationIndex: 1}
@@ -237,7 +237,7 @@ func TestStartupChecks(t *testing.T) {
 		}
 	})
 
-	t.Run("a node that crashed before its first entry bootstraps again", func(t *testing.T) {
+	runSynctestCase(t, "a node that crashed before its first entry bootstraps again", func(t *testing.T) {
 		dir := t.TempDir()
 		editLog(t, dir, func(l *offlineLog) {
 			if err := l.rawBackend.SetUint64(logstore.KeyCurrentTerm, 1); err != nil {
@@ -248,7 +248,7 @@ func TestStartupChecks(t *testing.T) {
 		node.awaitLeadership(t)
 	})
 
-	t.Run("a second node cannot open the same directory", func(t *testing.T) {
+	runSynctestCase(t, "a second node cannot open the same directory", func(t *testing.T) {
 		node := startNode(t, Config{})
 		node.awaitLeadership(t)
 		_, err := New(Config{ID: "n2", LogDir: node.cfg.LogDir, Machine: machinetest.New(nil)})
@@ -257,7 +257,7 @@ func TestStartupChecks(t *testing.T) {
 		}
 	})
 
-	t.Run("missing required fields are reported", func(t *testing.T) {
+	runSynctestCase(t, "missing required fields are reported", func(t *testing.T) {
 		for _, cfg := range []Config{{}, {ID: "a"}, {ID: "a", LogDir: t.TempDir()}} {
 			if _, err := New(cfg); err == nil || !strings.Contains(err.Error(), "required") {
 				t.Errorf("New(%+v): %v", cfg, err)
@@ -265,7 +265,7 @@ func TestStartupChecks(t *testing.T) {
 		}
 	})
 
-	t.Run("the error for an unusable directory contains its path", func(t *testing.T) {
+	runSynctestCase(t, "the error for an unusable directory contains its path", func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "file")
 		if err := os.WriteFile(file, nil, 0o600); err != nil {
 			t.Fatal(err)
@@ -275,7 +275,7 @@ func TestStartupChecks(t *testing.T) {
 		}
 	})
 
-	t.Run("the error for a truncated log file contains its path and advice", func(t *testing.T) {
+	runSynctestCase(t, "the error for a truncated log file contains its path and advice", func(t *testing.T) {
 		dir, disk := populatedDataDir(t)
 		size := int64(os.Getpagesize())
 		for _, pages := range []int64{4, 3, 2, 1} {
@@ -295,7 +295,7 @@ func TestStartupChecks(t *testing.T) {
 		}
 	})
 
-	t.Run("a corrupt page in the log file does not crash the process", func(t *testing.T) {
+	runSynctestCase(t, "a corrupt page in the log file does not crash the process", func(t *testing.T) {
 		dir, disk := populatedDataDir(t)
 		path := filepath.Join(dir, logstore.FileName)
 		whole, err := os.ReadFile(path)
@@ -328,7 +328,7 @@ func TestStartupChecks(t *testing.T) {
 		}
 	})
 
-	t.Run("Close without Run releases the directory", func(t *testing.T) {
+	runSynctestCase(t, "Close without Run releases the directory", func(t *testing.T) {
 		dir := t.TempDir()
 		for range 2 {
 			n, err := New(Config{ID: "a", LogDir: dir, Machine: machinetest.New(nil)})

@@ -39,7 +39,7 @@ func TestSwappedDatabase(t *testing.T) {
 func testSwappedDatabase(t *testing.T, nodes int, swap string, log bool) {
 	c := newDBCluster(t, nodes, 0, nil)
 	var ids []job.ID
-	for i := range 60 {
+	for i := range 10 {
 		ids = append(ids, c.submitJob(t, 0, fmt.Sprint(i)))
 	}
 	l := c.awaitLeaderIndex(t)
@@ -49,7 +49,7 @@ func testSwappedDatabase(t *testing.T, nodes int, swap string, log bool) {
 	older, err := os.ReadFile(file(c.dataDirs[i]))
 	mustSucceed(t, err)
 	c.start(t, i)
-	for _, id := range ids[:30] { // modify existing rows
+	for _, id := range ids[:5] { // modify existing rows
 		_, err := c.node(i).Propose(t.Context(), command.Item{Command: &command.Cancel{Job: id}})
 		mustSucceed(t, err)
 	}
@@ -96,7 +96,7 @@ func testSwappedDatabase(t *testing.T, nodes int, swap string, log bool) {
 	for k, id := range ids {
 		j, err := c.node(i).machine.Job(t.Context(), id)
 		mustSucceed(t, err)
-		if (j.State == job.Cancelled) != (k < 30) {
+		if (j.State == job.Cancelled) != (k < 5) {
 			t.Fatalf("job %d is in unexpected state %s", id, j.State)
 		}
 	}

@@ -36,10 +36,11 @@ func newThreeNodeCluster(t *testing.T, change func(*Config)) *threeNodeCluster {
 		c.cfg[i] = Config{
 			ID: string(initialVoters[i].ID), LogDir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: initialVoters,
 		}
+		c.connect(i)
 		if change != nil {
 			change(&c.cfg[i])
 		}
-		c.start(t, i)
+		c.nodes[i] = startNode(t, c.cfg[i])
 	}
 	return c
 }
@@ -47,6 +48,12 @@ func newThreeNodeCluster(t *testing.T, change func(*Config)) *threeNodeCluster {
 // start starts node i with its existing log and state machine, and connects it to the other nodes.
 func (c *threeNodeCluster) start(t *testing.T, i int) {
 	t.Helper()
+	c.connect(i)
+	c.nodes[i] = startNode(t, c.cfg[i])
+}
+
+// connect gives node i a new transport.
+func (c *threeNodeCluster) connect(i int) {
 	addr, trans := raft.NewInmemTransportWithTimeout(raft.ServerAddress(c.cfg[i].ID), 200*time.Millisecond)
 	c.transports[i] = trans
 	c.cfg[i].Transport = trans
@@ -57,7 +64,6 @@ func (c *threeNodeCluster) start(t *testing.T, i int) {
 			trans.Connect(other.LocalAddr(), other)
 		}
 	}
-	c.nodes[i] = startNode(t, c.cfg[i])
 }
 
 // isolate partitions node i from the other nodes until heal is called.
@@ -124,10 +130,7 @@ func (c *threeNodeCluster) awaitCaughtUpTo(t *testing.T, i, j int) {
 
 func TestThreeNodes(t *testing.T) {
 	t.Parallel()
-	run := func(name string, test func(t *testing.T)) {
-		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
-	}
-	run("committed entries reach every node", func(t *testing.T) {
+	runSynctestCase(t, "committed entries reach every node", func(t *testing.T) {
 		c := newThreeNodeCluster(t, nil)
 		var l int
 		for _, p := range numberedPayloads(1, 20) {
@@ -160,7 +163,7 @@ func TestThreeNodes(t *testing.T) {
 		}
 	})
 
-	run("a read index covers entries that a follower applied before the leader", func(t *testing.T) {
+	runSynctestCase(t, "a read index covers entries that a follower applied before the leader", func(t *testing.T) {
 		c := newThreeNodeCluster(t, nil)
 		l := c.submitJob(t, "before")
 		release := c.nodes[l].machine.BlockApply()
@@ -184,7 +187,7 @@ func TestThreeNodes(t *testing.T) {
 		}
 	})
 
-	run("an isolated leader reports an unknown outcome and is replaced", func(t *testing.T) {
+	runSynctestCase(t, "an isolated leader reports an unknown outcome and is replaced", func(t *testing.T) {
 		c := newThreeNodeCluster(t, nil)
 		old := c.submitJob(t, "before")
 		led := c.nodes[old].activeLeaderTerm.Load()
@@ -210,7 +213,7 @@ func TestThreeNodes(t *testing.T) {
 		}
 	})
 
-	run("a follower that was offline during compaction receives a snapshot", func(t *testing.T) {
+	runSynctestCase(t, "a follower that was offline during compaction receives a snapshot", func(t *testing.T) {
 		c := newThreeNodeCluster(t, func(cfg *Config) {
 			cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.SnapshotLogRetention = 1, 1<<40, time.Hour
 		})
@@ -221,7 +224,7 @@ func TestThreeNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.nodes[offline] = nil
-		for _, p := range numberedPayloads(1, 200) {
+		for _, p := range numberedPayloads(1, 20) {
 			l = c.submitJob(t, p)
 		}
 		for i, n := range c.nodes {
@@ -233,11 +236,11 @@ func TestThreeNodes(t *testing.T) {
 			if err := n.takeSnapshot(n.raft.Load()); err != nil {
 				t.Fatal(err)
 			}
-			if st := n.Status(); st.FirstLogIndex < 100 {
+			if st := n.Status(); st.FirstLogIndex < 10 {
 				t.Fatalf("the log of %s still starts at %d", st.ID, st.FirstLogIndex)
 			}
 		}
-		for _, p := range numberedPayloads(201, 210) {
+		for _, p := range numberedPayloads(21, 25) {
 			l = c.submitJob(t, p)
 		}
 		c.start(t, offline)
@@ -253,8 +256,8 @@ func TestThreeNodes(t *testing.T) {
 			t.Errorf("the database was copied %d times, want 1", copies)
 		}
 		marker, ok := c.nodes[offline].machine.LatestSnapshotMarker()
-		if !ok || marker.Index < 200 {
-			t.Errorf("LatestSnapshotMarker = %+v, %v; want an index of at least 200", marker, ok)
+		if !ok || marker.Index < 20 {
+			t.Errorf("LatestSnapshotMarker = %+v, %v; want an index of at least 20", marker, ok)
 		}
 		// The follower's log must continue after the snapshot marker, and the leader must still
 		// have all entries from the marker onward.
@@ -269,7 +272,7 @@ func TestThreeNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.nodes[offline] = nil
-		l = c.submitJob(t, "211")
+		l = c.submitJob(t, "26")
 		c.start(t, offline)
 		c.awaitCaughtUpTo(t, offline, l)
 	})

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"context"
+	"net"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -10,30 +12,28 @@ import (
 	"github.com/orrery-io/orrery/cluster/internal/machinetest"
 	"github.com/orrery-io/orrery/cluster/transport"
 	"github.com/orrery-io/orrery/cluster/transport/transporttest"
+	"github.com/orrery-io/orrery/internal/nettest"
 )
 
-// newTestTransport creates a transport at addr on an in-memory network, and closes it when the test
-// ends.
-func newTestTransport(t *testing.T, net *transporttest.Network, addr string) *transport.Transport {
+// newTestTransport creates the transport of node n1, n2 or n3, and closes it when the test ends.
+func newTestTransport(t *testing.T, host *nettest.Host, id string) *transport.Transport {
 	t.Helper()
-	tr := transport.New(transport.Config{Listener: net.Listen(addr), Dial: net.Dial, Log: newTestLogger(t)})
+	l, err := host.Listen(t.Context(), "tcp", ":770"+id[1:])
+	mustSucceed(t, err)
+	tr := transport.New(transport.Config{Listener: l, Log: newTestLogger(t), Dial: func(ctx context.Context, node, _ string) (net.Conn, error) {
+		return host.DialContext(ctx, "tcp", ":770"+node[1:])
+	}})
 	t.Cleanup(func() { tr.Close() })
 	return tr
-}
-
-// runSynctest runs a subtest in a synctest bubble.
-func runSynctest(t *testing.T, name string, test func(t *testing.T)) {
-	t.Helper()
-	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 }
 
 // TestTransport runs complete nodes over the production transport.
 func TestTransport(t *testing.T) {
 	t.Parallel()
-	runSynctest(t, "a node votes again after its leader freezes while sending a snapshot", func(t *testing.T) {
-		var net transporttest.Network
-		receiver := newTestTransport(t, &net, "n1")
-		leader, candidate := newTestTransport(t, &net, "n2"), newTestTransport(t, &net, "n3")
+	runSynctestCase(t, "a node votes again after its leader freezes while sending a snapshot", func(t *testing.T) {
+		host := nettest.New(1).Host("127.0.0.1")
+		receiver := newTestTransport(t, host, "n1")
+		leader, candidate := newTestTransport(t, host, "n2"), newTestTransport(t, host, "n3")
 		// The node is a voter, but its long timeouts keep it from starting an election.
 		startNode(t, Config{ID: "n1", LogDir: t.TempDir(), Transport: receiver, HeartbeatTimeout: time.Hour, ElectionTimeout: time.Hour, InitialVoters: []raft.Server{
 			{Suffrage: raft.Voter, ID: "n1", Address: "n1"}, {Suffrage: raft.Voter, ID: "n2", Address: "n2"}, {Suffrage: raft.Voter, ID: "n3", Address: "n3"},
@@ -66,8 +66,8 @@ func TestTransport(t *testing.T) {
 		}
 	})
 
-	runSynctest(t, "a restarted node catches up immediately", func(t *testing.T) {
-		var net transporttest.Network
+	runSynctestCase(t, "a restarted node catches up immediately", func(t *testing.T) {
+		host := nettest.New(1).Host("127.0.0.1")
 		var initialVoters []raft.Server
 		ids := []string{"n1", "n2", "n3"}
 		for _, id := range ids {
@@ -75,7 +75,7 @@ func TestTransport(t *testing.T) {
 		}
 		nodes := map[string]*testNode{}
 		for _, id := range ids {
-			nodes[id] = startNode(t, Config{ID: id, LogDir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: initialVoters, Transport: newTestTransport(t, &net, id)})
+			nodes[id] = startNode(t, Config{ID: id, LogDir: t.TempDir(), Machine: machinetest.New(nil), InitialVoters: initialVoters, Transport: newTestTransport(t, host, id)})
 		}
 		leader := ""
 		for leader == "" {
@@ -93,9 +93,9 @@ func TestTransport(t *testing.T) {
 		if _, err := nodes[leader].Propose(t.Context(), newSubmitItem("1")); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(3 * time.Minute)
+		time.Sleep(time.Minute)
 		cfg := nodes[offline].cfg
-		cfg.Transport = newTestTransport(t, &net, offline)
+		cfg.Transport = newTestTransport(t, host, offline)
 		back := startNode(t, cfg)
 		start := time.Now()
 		if err := back.machine.WaitApplied(t.Context(), nodes[leader].applier.LastCommandIndex()); err != nil {

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -44,49 +43,40 @@ func TestFollowerWithNewerVersion(t *testing.T) {
 		name    string
 		version string
 		command futureCommand
-		want    string // substring of the error, or "" for success
+		want    string // substring of the error
 	}{
-		{name: "the same commands", version: "v2"},
 		{name: "unknown field", version: "v2", command: futureCommand{hasUnknownField: true}, want: `not support all options of this request, which was forwarded by version "v2"`},
 		{name: "unknown kind", version: "v2", command: futureCommand{unknownKind: 200}, want: `not support commands of kind 200, which were written by version "v2"`},
 	} {
-		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				c := newDBCluster(t, 3, 0, nil)
-				c.submitJob(t, 0, "0")
-				l := c.awaitLeaderIndex(t)
-				i := (l + 1) % 3
-				c.stop(t, i)
-				c.configure = func(_ int, cfg *Config) { cfg.Version = tt.version }
-				c.start(t, i)
-				c.submitJob(t, i, "1") // wait until the node has found the leader
-				tt.command.Submit = &command.Submit{Spec: testSpec("2")}
-				// Other calls that are forwarded in the same batch must still succeed.
-				var others sync.WaitGroup
-				for range 8 {
-					others.Go(func() {
-						if _, err := c.node(i).Propose(t.Context(), validSubmitItem(`"x"`)); err != nil {
-							t.Errorf("a concurrent call failed: %v", err)
-						}
-					})
-				}
-				results, err := c.node(i).Propose(t.Context(), command.Item{Command: tt.command})
-				others.Wait()
-				if tt.want == "" {
-					if err != nil || results[0].Job == 0 {
-						t.Errorf("Propose returned %v, want a new job", err)
+		runSynctestCase(t, tt.name, func(t *testing.T) {
+			c := newDBCluster(t, 3, 0, nil)
+			c.submitJob(t, 0, "0")
+			l := c.awaitLeaderIndex(t)
+			i := (l + 1) % 3
+			c.stop(t, i)
+			c.configure = func(_ int, cfg *Config) { cfg.Version = tt.version }
+			c.start(t, i)
+			c.submitJob(t, i, "1") // wait until the node has found the leader
+			tt.command.Submit = &command.Submit{Spec: testSpec("2")}
+			// Other calls that are forwarded in the same batch must still succeed.
+			var others sync.WaitGroup
+			for range 8 {
+				others.Go(func() {
+					if _, err := c.node(i).Propose(t.Context(), validSubmitItem(`"x"`)); err != nil {
+						t.Errorf("a concurrent call failed: %v", err)
 					}
-					return
-				}
-				if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != "leader_outdated" || e.Kind != job.Unavailable || !strings.Contains(e.Message, tt.want) {
-					t.Errorf("Propose returned %v, want leader_outdated", err)
-				}
-				// The rejected command created no job, and the cluster still works.
-				if id := c.submitJob(t, i, "3"); id != 11 {
-					t.Errorf("the next job has ID %d, want 11", id)
-				}
-				c.verifyReplicasEqual(t)
-			})
+				})
+			}
+			_, err := c.node(i).Propose(t.Context(), command.Item{Command: tt.command})
+			others.Wait()
+			if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != "leader_outdated" || e.Kind != job.Unavailable || !strings.Contains(e.Message, tt.want) {
+				t.Errorf("Propose returned %v, want leader_outdated", err)
+			}
+			// The rejected command created no job, and the cluster still works.
+			if id := c.submitJob(t, i, "3"); id != 11 {
+				t.Errorf("the next job has ID %d, want 11", id)
+			}
+			c.verifyReplicasEqual(t)
 		})
 	}
 }

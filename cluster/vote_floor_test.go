@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -64,11 +63,8 @@ func (c *threeNodeCluster) assertNoLeader(t *testing.T, d time.Duration) {
 
 func TestVoteFloor(t *testing.T) {
 	t.Parallel()
-	run := func(name string, test func(t *testing.T)) {
-		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
-	}
 
-	run("a node that lost its database does not vote for a lagging node", func(t *testing.T) {
+	runSynctestCase(t, "a node that lost its database does not vote for a lagging node", func(t *testing.T) {
 		c, a, b, offline := stoppedClusterWithLaggard(t, nil)
 		c.cfg[a].Machine = machinetest.New(nil) // the database is lost
 		editLog(t, c.cfg[a].LogDir, func(log *offlineLog) {
@@ -102,7 +98,7 @@ func TestVoteFloor(t *testing.T) {
 		c.submitJob(t, "more")
 	})
 
-	run("a node below its vote floor cannot become the leader", func(t *testing.T) {
+	runSynctestCase(t, "a node below its vote floor cannot become the leader", func(t *testing.T) {
 		// Give node a an unreachable vote floor.
 		c, a, b, offline := stoppedClusterWithLaggard(t, nil)
 		c.cfg[a].Machine = machinetest.New(nil)
@@ -139,7 +135,7 @@ func TestVoteFloor(t *testing.T) {
 		c.submitJob(t, "y")
 	})
 
-	run("the reset survives a crash at every step", func(t *testing.T) {
+	runSynctestCase(t, "the reset survives a crash at every step", func(t *testing.T) {
 		steps := []string{"floor", "quarantine", "log", string(logstore.KeyInstalledSnapshotIndex), string(logstore.KeyHighestMarkerIndex), string(logstore.KeyDiscardDatabase)}
 		c, a, b, offline := stoppedClusterWithLaggard(t, nil)
 		var want logstore.Position
@@ -190,7 +186,7 @@ func TestVoteFloor(t *testing.T) {
 		}
 	})
 
-	run("corruption found at run time is repaired at the next start", func(t *testing.T) {
+	runSynctestCase(t, "corruption found at run time is repaired at the next start", func(t *testing.T) {
 		c := newThreeNodeCluster(t, nil)
 		l := c.submitJob(t, "1")
 		a := (l + 1) % 3
@@ -212,7 +208,7 @@ func TestVoteFloor(t *testing.T) {
 		c.awaitCaughtUpTo(t, a, c.submitJob(t, "3"))
 	})
 
-	run("a node that has lost its log fails to start", func(t *testing.T) {
+	runSynctestCase(t, "a node that has lost its log fails to start", func(t *testing.T) {
 		c, a, _, _ := stoppedClusterWithLaggard(t, nil)
 		for _, m := range []Machine{c.cfg[a].Machine, machinetest.New(nil)} {
 			cfg := c.cfg[a]

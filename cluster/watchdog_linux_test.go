@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -81,9 +83,6 @@ func TestWatchdogChild(t *testing.T) {
 
 func TestWatchdog(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("skipped with -short: starts processes")
-	}
 	for _, mode := range []string{"frozen", "hung", "failed", "restarted", "healthy"} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()

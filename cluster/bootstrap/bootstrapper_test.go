@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // assertSingleCluster checks that exactly one cluster was bootstrapped and returns it.
@@ -141,7 +143,7 @@ func TestPartitionedNodesDoNotBootstrap(t *testing.T) {
 				for _, id := range all {
 					s.start(id, tt.expect)
 				}
-				time.Sleep(time.Hour)
+				time.Sleep(testenv.NormalOrLong(2*time.Minute, time.Hour))
 				s.mu.Lock()
 				if len(s.votersByBootstrappedCluster) != 0 {
 					t.Errorf("partitioned nodes bootstrapped a cluster: %v", s.votersByBootstrappedCluster)

@@ -13,7 +13,7 @@ import (
 //   - If there are too few nodes for two clusters, at most one cluster forms.
 //   - After the faults are healed, every node bootstraps or joins a cluster.
 func TestRandomFaultsNeverBootstrapTwice(t *testing.T) {
-	for seed := range testenv.NormalOrLong[uint64](50, 400) {
+	for seed := range testenv.NormalOrLong[uint64](20, 400) {
 		runSynctest(t, func(t *testing.T) { runRandomFaults(t, seed) })
 		if t.Failed() {
 			t.Fatalf("failed with seed %d", seed)

@@ -29,8 +29,7 @@ type Config struct {
 	NodeCount int
 	// NetworkSeed seeds the network's random faults.
 	NetworkSeed uint64
-	// RealFSM gives each node an on-disk state machine from package fsm. Such a cluster must run in
-	// real time, outside a synctest bubble.
+	// RealFSM gives each node an on-disk state machine from package fsm.
 	RealFSM bool
 	// Configure, if not nil, can modify the configuration of node i before each start.
 	Configure func(i int, cfg *cluster.Config)

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func TestDeposedLeader(t *testing.T) {
@@ -23,14 +23,12 @@ func TestDeposedLeader(t *testing.T) {
 // leader from noticing the failure.
 func testDeposedLeader(t *testing.T) {
 	h := newHistory(t)
-	h.startCluster(Config{Log: slog.New(slog.DiscardHandler), Configure: func(_ int, cfg *cluster.Config) {
-		cfg.LeaderLeaseTimeout = 500 * time.Millisecond
-	}})
+	h.startCluster(Config{Log: slog.New(slog.DiscardHandler)})
 	both := 0
-	h.runWithClients(1, 24, 12, func(*rand.Rand) {
+	h.runWithClients(1, testenv.NormalOrLong(8, 24), 12, func(*rand.Rand) {
 		// Run extra rounds until two leaders have existed at the same time. Raft's timeouts are
 		// random, so in some rounds the old leader steps down before a new one is elected.
-		for round := 0; round < 2 || both == 0 && round < 100; round++ {
+		for round := 0; round < testenv.NormalOrLong(1, 2) || both == 0 && round < 100; round++ {
 			l := h.c.AwaitLeader()
 			others := h.c.AwaitFollowers()
 			for _, f := range others {

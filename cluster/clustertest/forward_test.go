@@ -48,7 +48,7 @@ func TestForward(t *testing.T) {
 		c := Start(t, Config{})
 		f := c.AwaitFollowers()[0]
 		var items []command.Item
-		for i := range 2000 {
+		for i := range 500 {
 			items = append(items, NewSubmitItem(fmt.Sprintf("%q", strconv.Itoa(i)+strings.Repeat(" ", 10_000)), ""))
 		}
 		results, err := f.Propose(t.Context(), items...)

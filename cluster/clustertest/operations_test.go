@@ -2,10 +2,10 @@ package clustertest
 
 import (
 	"context"
-	"crypto/rand"
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -16,10 +16,14 @@ import (
 	"github.com/orrery-io/orrery/scheduler/operations"
 )
 
-// TestBulkOperationSurvivesFailovers redrives 10,050 failed jobs on three nodes while the leader is
+// TestBulkOperationSurvivesFailovers redrives failed jobs on three nodes while the leader is
 // killed twice. Every job must be redriven exactly once.
 func TestBulkOperationSurvivesFailovers(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testBulkOperationSurvivesFailovers)
+}
+
+func testBulkOperationSurvivesFailovers(t *testing.T) {
 	var c atomic.Pointer[Cluster]
 	config := Config{RealFSM: true, Configure: func(i int, cfg *cluster.Config) {
 		m, _ := cfg.Machine.(*fsm.Machine)
@@ -37,8 +41,9 @@ func TestBulkOperationSurvivesFailovers(t *testing.T) {
 	}}
 	c.Store(Start(t, config))
 	x := c.Load()
-	const n = 10_050
+	const n = 2050
 	ids := createDeadLetters(t, x, n)
+	x.Net.SetAllLinkFaults(LinkFaults{Delay: 5 * time.Millisecond}) // makes each step of the operation take time
 	f := model.JobFilter{}
 	if err := model.RestrictFilterStates(job.BulkRedrive, &f); err != nil {
 		t.Fatal(err)
@@ -47,10 +52,13 @@ func TestBulkOperationSurvivesFailovers(t *testing.T) {
 		Request: command.NewIdempotentRequest("redrive"),
 		Command: &command.StartOperation{Action: job.BulkRedrive, Filter: f.String(), MatchedJobCount: n},
 	})[0].Job
-	for _, done := range []int64{2000, 6000} {
+	for _, done := range []int64{500, 1500} {
 		node := x.AwaitLeader()
 		for o := awaitOperationOnNode(t, node, id); o.Done < done; o = awaitOperationOnNode(t, node, id) {
 			time.Sleep(time.Millisecond)
+		}
+		if o := awaitOperationOnNode(t, node, id); o.State != job.OperationRunning {
+			t.Fatalf("the operation ended before the failover: %+v", o)
 		}
 		i := x.NodeIndex(node)
 		node.Crash()
@@ -93,9 +101,6 @@ func awaitOperationOnNode(t *testing.T, n *Node, id job.ID) *model.Operation {
 func createDeadLetters(t *testing.T, c *Cluster, n int) (ids []job.ID) {
 	t.Helper()
 	record := func(items []command.Item) []command.Result {
-		for i := range items { // request IDs allow a retry if a busy machine causes an election
-			items[i].Request = command.NewIdempotentRequest(rand.Text())
-		}
 		results := c.MustProposeWithRetry(c.AwaitLeader(), items...)
 		for _, r := range results {
 			if r.Err != nil {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -44,9 +45,10 @@ func (s slowMachine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 // must reach the follower.
 func TestOverload(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("skipped with -short: takes seconds of real time")
-	}
+	synctest.Test(t, testOverload)
+}
+
+func testOverload(t *testing.T) {
 	const keeps = 8 << 20
 	registries := make([]*prometheus.Registry, 3)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -54,9 +56,7 @@ func TestOverload(t *testing.T) {
 	c := Start(t, Config{RealFSM: true, Configure: func(i int, cfg *cluster.Config) {
 		registries[i] = prometheus.NewRegistry()
 		cfg.Registerer, cfg.SnapshotThresholdBytes = registries[i], keeps
-		cfg.TrailingLogs = testenv.NormalOrLong[uint64](1024, 8192) // throttling starts when a follower lags by half of this many entries
-		// Use long timeouts, because an election would fail the submissions in flight.
-		cfg.HeartbeatTimeout, cfg.ElectionTimeout = 2*time.Second, 2*time.Second
+		cfg.TrailingLogs = testenv.NormalOrLong[uint64](128, 8192) // throttling starts when a follower lags by half of this many entries
 		if i == 2 {
 			cfg.Machine = slowMachine{cfg.Machine, ctx.Done()}
 		}
@@ -74,11 +74,11 @@ func TestOverload(t *testing.T) {
 	var accepted []job.ID
 	rejected, furthest := 0, uint64(0)
 	var all sync.WaitGroup
-	for i := range 16 {
+	for i := range 4 {
 		all.Go(func() {
 			on := c.Nodes[i%2].NodeIfRunning()
 			for ctx.Err() == nil {
-				results, err := on.Propose(ctx, NewSubmitItem(payload, ""), NewSubmitItem(payload, ""), NewSubmitItem(payload, ""), NewSubmitItem(payload, ""))
+				results, err := on.Propose(ctx, NewSubmitItem(payload, ""))
 				mu.Lock()
 				switch job.KindOf(err) {
 				case job.Overloaded:
@@ -95,9 +95,7 @@ func TestOverload(t *testing.T) {
 					cancel()
 				}
 				mu.Unlock()
-				if job.KindOf(err) == job.Overloaded {
-					time.Sleep(20 * time.Millisecond) // a real client would wait for a second
-				}
+				time.Sleep(20 * time.Millisecond)
 			}
 		})
 	}

@@ -148,7 +148,7 @@ func testRollingRestart(t *testing.T) {
 				mu.Lock()
 				calls++
 				mu.Unlock()
-				time.Sleep(2 * time.Millisecond)
+				time.Sleep(testenv.NormalOrLong(20*time.Millisecond, 2*time.Millisecond))
 			}
 		})
 	}
@@ -164,7 +164,7 @@ func testRollingRestart(t *testing.T) {
 			time.Sleep(500 * time.Millisecond)
 			c.StartNode(i)
 			c.AwaitFollowers()
-			time.Sleep(time.Second)
+			time.Sleep(testenv.NormalOrLong(200*time.Millisecond, time.Second))
 		}
 	}
 	cancel()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -17,6 +18,10 @@ import (
 // job. The jobs are cancelled before the next round.
 func TestConcurrentUniqueSubmissions(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testConcurrentUniqueSubmissions)
+}
+
+func testConcurrentUniqueSubmissions(t *testing.T) {
 	const clients, digests = 64, 5
 	c := Start(t, Config{RealFSM: true})
 	c.MustProposeWithRetry(c.AwaitLeader(), command.Item{Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion}})

@@ -3,9 +3,11 @@ package link
 import (
 	"context"
 	"fmt"
+	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // BenchmarkCall measures the throughput of 300-byte requests over a loopback socket.
@@ -14,7 +16,7 @@ import (
 func BenchmarkCall(b *testing.B) {
 	for _, callers := range []int{1, 64, 1024} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
-			x, y := newTCPMeshPair(b, nil)
+			x, y := newTCPMeshPair(b)
 			y.Handle("echo", func(_ context.Context, _ string, body []byte) ([]byte, error) { return body[:8], nil })
 			ctx, cancel := context.WithCancel(b.Context())
 			var nodes sync.WaitGroup
@@ -49,7 +51,7 @@ func BenchmarkCall(b *testing.B) {
 
 // BenchmarkSend measures the throughput of 300-byte one-way messages.
 func BenchmarkSend(b *testing.B) {
-	x, y := newTCPMeshPair(b, nil)
+	x, y := newTCPMeshPair(b)
 	var got atomic.Int64
 	all := make(chan struct{}, 1)
 	want := int64(b.N)
@@ -74,4 +76,20 @@ func BenchmarkSend(b *testing.B) {
 	}
 	<-all
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "sends/s")
+}
+
+// newTCPMeshPair returns two meshes that are connected by loopback sockets.
+func newTCPMeshPair(tb testing.TB) (a, b *Mesh) {
+	tb.Helper()
+	l, err := (&net.ListenConfig{}).Listen(tb.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() { _ = l.Close() })
+	dial := func(ctx context.Context, _ string) (net.Conn, error) {
+		return (&net.Dialer{}).DialContext(ctx, "tcp", l.Addr().String())
+	}
+	ca := Config{NodeID: "a", Dial: dial, HeartbeatInterval: 10 * time.Second}
+	cb := Config{NodeID: "b", Listener: l, PeerID: func(net.Conn) string { return "a" }, HeartbeatInterval: 10 * time.Second}
+	return New(ca), New(cb)
 }

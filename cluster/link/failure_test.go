@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -51,7 +52,7 @@ func (c *breakingConn) Write(p []byte) (int, error) {
 // order and at most once.
 func TestConnectionBreaksAtEveryByte(t *testing.T) {
 	for _, direction := range []string{"out", "back"} {
-		for bytes := int64(0); bytes < 1200; bytes += 7 {
+		for bytes := int64(0); bytes < 1200; bytes += testenv.NormalOrLong[int64](31, 7) {
 			t.Run(fmt.Sprintf("%s after %d bytes", direction, bytes), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) { testConnectionBreakAfter(t, direction == "out", bytes) })
 			})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testenv"
 	dto "github.com/prometheus/client_model/go"
 )
 
@@ -192,48 +193,29 @@ func TestCall(t *testing.T) {
 	})
 }
 
-// TestConcurrentCalls makes thousands of concurrent calls over real sockets.
 func TestConcurrentCalls(t *testing.T) {
 	t.Parallel()
-	a, b := newTCPMeshPair(t, nil)
-	b.Handle("echo", func(_ context.Context, _ string, body []byte) ([]byte, error) { return body, nil })
-	runMesh(t, a)
-	runMesh(t, b)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	var wg sync.WaitGroup
-	for i := range 5000 {
-		wg.Go(func() {
-			for k := range 4 {
-				want := fmt.Sprintf("%d.%d", i, k)
-				if got, err := a.Call(ctx, "b", "echo", []byte(want)); err != nil || string(got) != want {
-					t.Errorf("got %q, %v, want %q", got, err, want)
-					return
+	synctest.Test(t, func(t *testing.T) {
+		_, a, b := newMeshPair(t)
+		b.Handle("copy", func(_ context.Context, _ string, body []byte) ([]byte, error) { return body, nil })
+		runMesh(t, a)
+		runMesh(t, b)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var wg sync.WaitGroup
+		for i := range testenv.NormalOrLong(1000, 5000) {
+			wg.Go(func() {
+				for k := range 4 {
+					want := fmt.Sprintf("%d.%d", i, k)
+					if got, err := a.Call(ctx, "b", "copy", []byte(want)); err != nil || string(got) != want {
+						t.Errorf("got %q, %v, want %q", got, err, want)
+						return
+					}
 				}
-			}
-		})
-	}
-	wg.Wait()
-}
-
-// newTCPMeshPair returns two meshes that are connected by loopback sockets.
-func newTCPMeshPair(tb testing.TB, setup func(*Config)) (a, b *Mesh) {
-	tb.Helper()
-	l, err := (&net.ListenConfig{}).Listen(tb.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() { _ = l.Close() })
-	dial := func(ctx context.Context, _ string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "tcp", l.Addr().String())
-	}
-	ca := Config{NodeID: "a", Dial: dial, HeartbeatInterval: 10 * time.Second}
-	cb := Config{NodeID: "b", Listener: l, PeerID: func(net.Conn) string { return "a" }, HeartbeatInterval: 10 * time.Second}
-	if setup != nil {
-		setup(&ca)
-		setup(&cb)
-	}
-	return New(ca), New(cb)
+			})
+		}
+		wg.Wait()
+	})
 }
 
 func TestSend(t *testing.T) {

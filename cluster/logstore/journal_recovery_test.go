@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func readJournal(t *testing.T, dir string) (files [2][]byte) {
@@ -75,7 +76,7 @@ func FuzzJournalRecovery(f *testing.F) {
 	f.Add(uint64(1), []byte{1, 1, 2, 1, 2, 0, 4, 1, 2, 2, 5}, []byte(journalMagic))
 	f.Add(uint64(2), []byte{1, 1, 3, 0, 4, 1, 2, 1, 3, 5, 0, 6, 4}, []byte(journalMagic))
 	r := rand.New(rand.NewPCG(1, 2))
-	for seed := range uint64(10) {
+	for seed := range testenv.NormalOrLong[uint64](3, 10) {
 		script := make([]byte, 40)
 		for i := range script {
 			script[i] = byte(r.Uint32())

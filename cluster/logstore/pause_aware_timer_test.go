@@ -1,9 +1,6 @@
 package logstore
 
 import (
-	"bufio"
-	"fmt"
-	"os"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -33,22 +30,4 @@ func TestPauseAwareTimer(t *testing.T) {
 			t.Errorf("onExpire was called %d times, want 1", late.Load())
 		}
 	})
-}
-
-const pausedChildEnv = "ORRERY_TEST_OVERDUE"
-
-// pausedChildTimeout is the timeout of the child's timer. The child is paused for longer than that.
-const pausedChildTimeout = 2 * time.Second
-
-// TestPausedProcessChild is the child process of TestTimerIgnoresProcessPause. It starts a timer
-// and stops it when a line arrives on standard input.
-func TestPausedProcessChild(t *testing.T) {
-	if os.Getenv(pausedChildEnv) == "" {
-		t.Skip("runs as a child of TestTimerIgnoresProcessPause only")
-	}
-	timer := newPauseAwareTimer(pausedChildTimeout, func() { fmt.Println("late"); os.Exit(0) })
-	fmt.Println("waiting")
-	_, _ = bufio.NewReader(os.Stdin).ReadString('\n')
-	timer.stop()
-	fmt.Println("in time")
 }

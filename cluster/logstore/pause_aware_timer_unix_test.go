@@ -1,9 +1,10 @@
-//go:build unix
+//go:build unix && long
 
 package logstore
 
 import (
 	"bufio"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -48,4 +49,22 @@ func TestTimerIgnoresProcessPause(t *testing.T) {
 	if err := cmd.Wait(); err != nil {
 		t.Error(err)
 	}
+}
+
+const pausedChildEnv = "ORRERY_TEST_OVERDUE"
+
+// pausedChildTimeout is the timeout of the child's timer. The child is paused for longer than that.
+const pausedChildTimeout = 2 * time.Second
+
+// TestPausedProcessChild is the child process of TestTimerIgnoresProcessPause. It starts a timer
+// and stops it when a line arrives on standard input.
+func TestPausedProcessChild(t *testing.T) {
+	if os.Getenv(pausedChildEnv) == "" {
+		t.Skip("runs as a child of TestTimerIgnoresProcessPause only")
+	}
+	timer := newPauseAwareTimer(pausedChildTimeout, func() { fmt.Println("late"); os.Exit(0) })
+	fmt.Println("waiting")
+	_, _ = bufio.NewReader(os.Stdin).ReadString('\n')
+	timer.stop()
+	fmt.Println("in time")
 }

@@ -36,7 +36,6 @@ func sendEntriesUntilError(p raft.AppendPipeline) <-chan error {
 				ended <- err
 				return
 			}
-			time.Sleep(time.Millisecond)
 		}
 	}()
 	return ended
@@ -80,20 +79,6 @@ func TestPipelineNeverBlocksShutdown(t *testing.T) {
 		})
 	}
 
-	// The "silent" function starts a listener that accepts connections and never responds.
-	silent := func(t *testing.T, p *network) {
-		l := p.Listen("n1")
-		go func() {
-			for {
-				c, err := l.Accept()
-				if err != nil {
-					return
-				}
-				go func() { _, _ = c.Read(make([]byte, 1)) }()
-			}
-		}()
-		t.Cleanup(func() { l.Close(); l.CloseAcceptedConns() })
-	}
 	asks := map[string]func(t *Transport) error{
 		"entries": func(t *Transport) error {
 			return t.AppendEntries("n1", "n1", &raft.AppendEntriesRequest{RPCHeader: transporttest.RPCHeader("n2"), Term: 1, PrevLogEntry: 1}, &raft.AppendEntriesResponse{})
@@ -119,7 +104,7 @@ func TestPipelineNeverBlocksShutdown(t *testing.T) {
 	for name, ask := range asks {
 		runSynctest(t, name+" to an unresponsive node is aborted at shutdown", func(t *testing.T) {
 			var p network
-			silent(t, &p)
+			p.listen(t, "n1") // never accepts or responds
 			caller := p.transport(t, "n2", nil)
 			start := time.Now()
 			time.AfterFunc(time.Second, caller.AbortOutboundAndSnapshots)

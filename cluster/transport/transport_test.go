@@ -16,23 +16,69 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/cluster/transport/transporttest"
+	"github.com/orrery-io/orrery/internal/nettest"
 )
 
-// network connects transports in memory.
+// network connects transports in memory, and resolves their names. The zero value is ready to use.
 type network struct {
-	transporttest.Network
-	listeners map[string]*transporttest.Listener // by address
+	mu       sync.Mutex
+	host     *nettest.Host
+	addrs    map[string]string
+	accepted []net.Conn
 }
 
-// transport creates a Transport at addr that is closed when the test ends.
-func (n *network) transport(t *testing.T, addr string, change func(*Config)) *Transport {
-	t.Helper()
-	l := n.Listen(addr)
-	if n.listeners == nil {
-		n.listeners = map[string]*transporttest.Listener{}
+type listener struct {
+	net.Listener
+
+	network *network
+}
+
+func (l listener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err == nil {
+		l.network.mu.Lock()
+		defer l.network.mu.Unlock()
+		l.network.accepted = append(l.network.accepted, c)
 	}
-	n.listeners[addr] = l
-	cfg := Config{Listener: l, Dial: n.Dial, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	return c, err
+}
+
+func (n *network) listen(t *testing.T, name string) net.Listener {
+	t.Helper()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.host == nil {
+		memory := nettest.New(1)
+		memory.SetBufferSize(64 << 10)
+		n.host, n.addrs = memory.Host("127.0.0.1"), map[string]string{}
+	}
+	l, err := n.host.Listen(t.Context(), "tcp", ":0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.addrs[name] = l.Addr().String()
+	return listener{l, n}
+}
+
+func (n *network) dial(ctx context.Context, _, name string) (net.Conn, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.host.DialContext(ctx, "tcp", n.addrs[name])
+}
+
+// closeAcceptedConns closes the connections as if the listening processes had restarted.
+func (n *network) closeAcceptedConns() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, c := range n.accepted {
+		c.Close()
+	}
+}
+
+// transport creates a Transport that is closed when the test ends.
+func (n *network) transport(t *testing.T, name string, change func(*Config)) *Transport {
+	t.Helper()
+	cfg := Config{Listener: n.listen(t, name), Dial: n.dial, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	if change != nil {
 		change(&cfg)
 	}
@@ -80,7 +126,7 @@ func TestStalledSnapshotTransfer(t *testing.T) {
 		dials := 0
 		leader.cfg.Dial = func(ctx context.Context, node, addr string) (net.Conn, error) {
 			dials++
-			return p.Dial(ctx, node, addr)
+			return p.dial(ctx, node, addr)
 		}
 		go serveAllRPCs(receiver)
 		for range 3 {
@@ -124,7 +170,7 @@ func TestStalledSnapshotTransfer(t *testing.T) {
 				sent <- leader.InstallSnapshot("n1", "n1", transporttest.InstallSnapshotRequest("n2", 5, 1<<30), &raft.InstallSnapshotResponse{}, &transporttest.SlowReader{ChunksLeft: 1 << 10, Chunk: make([]byte, 1<<20), DelayPerChunk: time.Second})
 			}
 			go send()
-			time.Sleep(100 * time.Second)
+			time.Sleep(10 * time.Second)
 			if side == "receiver" {
 				receiver.AbortOutboundAndSnapshots()
 			} else {
@@ -211,17 +257,17 @@ func TestTransport(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		n.listeners["n1"].CloseAcceptedConns()
+		n.closeAcceptedConns()
 		vote := &raft.RequestVoteResponse{}
 		if err := candidate.RequestVote("n1", "n1", &raft.RequestVoteRequest{RPCHeader: transporttest.RPCHeader("n2")}, vote); err != nil || !vote.Granted {
 			t.Errorf("RequestVote = %+v, %v; want it granted", vote, err)
 		}
-		n.listeners["n1"].CloseAcceptedConns()
+		n.closeAcceptedConns()
 		pre := &raft.RequestPreVoteResponse{}
 		if err := candidate.RequestPreVote("n1", "n1", &raft.RequestPreVoteRequest{RPCHeader: transporttest.RPCHeader("n2")}, pre); err != nil || !pre.Granted {
 			t.Errorf("RequestPreVote = %+v, %v; want it granted", pre, err)
 		}
-		n.listeners["n1"].CloseAcceptedConns()
+		n.closeAcceptedConns()
 		if err := candidate.TimeoutNow("n1", "n1", &raft.TimeoutNowRequest{RPCHeader: transporttest.RPCHeader("n2")}, &raft.TimeoutNowResponse{}); err != nil {
 			t.Errorf("TimeoutNow: %v", err)
 		}
@@ -249,7 +295,7 @@ func TestTransport(t *testing.T) {
 			cfg.LookupAddress = func(node string) string { mu.Lock(); defer mu.Unlock(); return at[node] }
 			cfg.Dial = func(ctx context.Context, node, addr string) (net.Conn, error) {
 				dialed = append(dialed, node+"@"+addr)
-				return n.Dial(ctx, node, addr)
+				return n.dial(ctx, node, addr)
 			}
 		})
 		call := func() {
@@ -276,8 +322,8 @@ func TestTransport(t *testing.T) {
 		if got := string(caller.EncodePeer("n1", "old")); got != "new" {
 			t.Errorf("EncodePeer = %q, want the new address", got)
 		}
-		if got := caller.LocalAddr(); got != "n2" {
-			t.Errorf("LocalAddr = %q, want n2", got)
+		if got := caller.LocalAddr(); string(got) != n.addrs["n2"] {
+			t.Errorf("LocalAddr = %q, want the address of the listener", got)
 		}
 	})
 
@@ -319,7 +365,7 @@ func TestTransport(t *testing.T) {
 		receiver := n.transport(t, "n1", nil)
 		go serveAllRPCs(receiver)
 		for _, input := range []string{"", "x", "d", "d\xff\xff\xff\xff\xff\xff\xff\xff", "r\xff", "r\x00\xff\xff\xff", "d\x00\x00\x00\x00\x00\x00\x00\x01\x07"} {
-			c, err := n.Dial(t.Context(), "n1", "n1")
+			c, err := n.dial(t.Context(), "n1", "n1")
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -1,2 +1,2 @@
-// Package transporttest provides an in-memory network for tests of the Raft transport.
+// Package transporttest builds Raft requests and snapshot data for tests of the transport.
 package transporttest
