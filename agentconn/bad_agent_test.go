@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -50,27 +51,29 @@ func (hf *hubFixture) waitUntilHubReadsAgentInput(t *testing.T, a *fakeAgent) {
 // Call IDs are unique only within a connection, so an agent can send messages whose call ID matches
 // a call to another agent. Such messages must not affect the other agent's call.
 func TestAgentCannotAnswerOtherAgentsCalls(t *testing.T) {
-	f := newHubFixture(t)
-	good, bad := f.connectWelcomed(t, "good"), f.connectWelcomed(t, "bad")
-	c, call := f.startCall(t, good, "good")
-	defer c.Close("")
-	bad.send(t, wire.Message{Chunk: &wire.Chunk{CallID: call, Bytes: []byte("forged")}}, wire.Message{Credit: &wire.Credit{CallID: call, Bytes: 1 << 60}},
-		wire.Message{Reply: &wire.Reply{CallID: call, Outcome: "completed", Result: job.JSON(`"forged"`)}})
-	f.waitUntilHubReadsAgentInput(t, bad)
-	own, callID := f.startCall(t, bad, "bad")
-	defer own.Close("")
-	bad.send(t, wire.Message{Reply: &wire.Reply{CallID: callID, Outcome: "completed"}})
-	if m, err := own.Next(t.Context()); err != nil || m.Reply == nil {
-		t.Fatalf("got %s, %v; want a reply", formatAsJSON(m), err)
-	}
-	good.send(t, wire.Message{Reply: &wire.Reply{CallID: call, Outcome: "completed", Result: job.JSON(`"true"`)}})
-	if m, err := c.Next(t.Context()); err != nil || m.Reply == nil || string(m.Reply.Result) != `"true"` {
-		t.Errorf("caller received %s, %v; want the reply of the agent that it called", formatAsJSON(m), err)
-	}
-	var counted dto.Metric
-	if err := f.hub.metrics.unknownCallMessages.Write(&counted); err != nil || counted.Counter.GetValue() != 3 {
-		t.Errorf("got %v messages for unknown calls, want 3", counted.Counter.GetValue())
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newHubFixture(t)
+		good, bad := f.connectWelcomed(t, "good"), f.connectWelcomed(t, "bad")
+		c, call := f.startCall(t, good, "good")
+		defer c.Close("")
+		bad.send(t, wire.Message{Chunk: &wire.Chunk{CallID: call, Bytes: []byte("forged")}}, wire.Message{Credit: &wire.Credit{CallID: call, Bytes: 1 << 60}},
+			wire.Message{Reply: &wire.Reply{CallID: call, Outcome: "completed", Result: job.JSON(`"forged"`)}})
+		f.waitUntilHubReadsAgentInput(t, bad)
+		own, callID := f.startCall(t, bad, "bad")
+		defer own.Close("")
+		bad.send(t, wire.Message{Reply: &wire.Reply{CallID: callID, Outcome: "completed"}})
+		if m, err := own.Next(t.Context()); err != nil || m.Reply == nil {
+			t.Fatalf("got %s, %v; want a reply", formatAsJSON(m), err)
+		}
+		good.send(t, wire.Message{Reply: &wire.Reply{CallID: call, Outcome: "completed", Result: job.JSON(`"true"`)}})
+		if m, err := c.Next(t.Context()); err != nil || m.Reply == nil || string(m.Reply.Result) != `"true"` {
+			t.Errorf("caller received %s, %v; want the reply of the agent that it called", formatAsJSON(m), err)
+		}
+		var counted dto.Metric
+		if err := f.hub.metrics.unknownCallMessages.Write(&counted); err != nil || counted.Counter.GetValue() != 3 {
+			t.Errorf("got %v messages for unknown calls, want 3", counted.Counter.GetValue())
+		}
+	})
 }
 
 // An agent that exceeds its credit receives an error and is disconnected. Other agents are
@@ -81,7 +84,7 @@ func TestAgentExceedingCreditIsDisconnected(t *testing.T) {
 		"call reply": func(call uint64) *wire.Chunk { return &wire.Chunk{CallID: call, Bytes: part} },
 		"job output": func(uint64) *wire.Chunk { return &wire.Chunk{Job: 1, Fence: 2, Bytes: part} },
 	} {
-		t.Run(name, func(t *testing.T) {
+		runSynctestCase(t, name, func(t *testing.T) {
 			f := newHubFixture(t)
 			good, bad := f.connectWelcomed(t, "good"), f.connectWelcomed(t, "bad")
 			x, call := f.startCall(t, bad, "bad")
@@ -120,71 +123,73 @@ func TestAgentExceedingCreditIsDisconnected(t *testing.T) {
 // reader attaches, it receives all later output.
 func TestUnreadOutputIsBounded(t *testing.T) {
 	t.Parallel()
-	f := newHubFixture(t)
-	a := f.connectWelcomed(t, "a")
-	part, credit, sent := make([]byte, 50_000), int64(wire.InitialOutputCredit), int64(0)
-	write := func(n int) {
-		for range n {
-			c := &wire.Chunk{Job: 1, Fence: 2, OutputOffset: sent, Bytes: part}
-			for credit <= 0 {
-				for _, m := range a.mustReadFrame(t) {
-					credit += m.Credit.Bytes
+	synctest.Test(t, func(t *testing.T) {
+		f := newHubFixture(t)
+		a := f.connectWelcomed(t, "a")
+		part, credit, sent := make([]byte, 50_000), int64(wire.InitialOutputCredit), int64(0)
+		write := func(n int) {
+			for range n {
+				c := &wire.Chunk{Job: 1, Fence: 2, OutputOffset: sent, Bytes: part}
+				for credit <= 0 {
+					for _, m := range a.mustReadFrame(t) {
+						credit += m.Credit.Bytes
+					}
 				}
+				a.send(t, wire.Message{Chunk: c})
+				sent += c.OutputLength()
+				credit -= c.CreditCost()
 			}
-			a.send(t, wire.Message{Chunk: c})
-			sent += c.OutputLength()
-			credit -= c.CreditCost()
 		}
-	}
-	write(100)
-	f.waitUntilHubReadsAgentInput(t, a)
-	f.hub.jobOutputs.mu.Lock()
-	if kept := f.hub.jobOutputs.totalBytes; kept > maxRetainedBytesPerAttempt+wire.InitialOutputCredit {
-		t.Errorf("%d bytes are retained without a reader, which exceeds the limit", kept)
-	}
-	f.hub.jobOutputs.mu.Unlock()
+		write(100)
+		f.waitUntilHubReadsAgentInput(t, a)
+		f.hub.jobOutputs.mu.Lock()
+		if kept := f.hub.jobOutputs.totalBytes; kept > maxRetainedBytesPerAttempt+wire.InitialOutputCredit {
+			t.Errorf("%d bytes are retained without a reader, which exceeds the limit", kept)
+		}
+		f.hub.jobOutputs.mu.Unlock()
 
-	read := func(at int64) (first, length int64) {
-		out := f.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2, Offset: at, AttemptEnded: true})
+		read := func(at int64) (first, length int64) {
+			out := f.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2, Offset: at, AttemptEnded: true})
+			defer out.Close()
+			first = -1
+			for {
+				c, err := out.Next(t.Context())
+				if err != nil {
+					return first, length
+				}
+				if first < 0 {
+					first = c.OutputOffset
+				}
+				length += c.OutputLength()
+			}
+		}
+		if first, length := read(sent - 123_456); first != sent-123_456 || length != 123_456 {
+			t.Errorf("resumed at offset %d with %d bytes, want offset %d with 123456 bytes", first, length, sent-123_456)
+		}
+		if first, length := read(0); first == 0 || first+length != sent {
+			t.Errorf("late reader got %d bytes from offset %d, want only the tail of the %d bytes sent", length, first, sent)
+		}
+
+		out := f.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2, Offset: sent})
 		defer out.Close()
-		first = -1
-		for {
-			c, err := out.Next(t.Context())
-			if err != nil {
-				return first, length
+		lost, at := make(chan int64), sent
+		go func() {
+			ctx, stop := context.WithTimeout(context.Background(), time.Minute) //nolint:usetesting // the test waits for it
+			defer stop()
+			for range 100 {
+				c, err := out.Next(ctx)
+				if err != nil || c.OutputOffset != at {
+					break
+				}
+				at += c.OutputLength()
 			}
-			if first < 0 {
-				first = c.OutputOffset
-			}
-			length += c.OutputLength()
+			lost <- at
+		}()
+		write(100)
+		if end := <-lost; end != sent {
+			t.Errorf("reader stopped at offset %d, want %d", end, sent)
 		}
-	}
-	if first, length := read(sent - 123_456); first != sent-123_456 || length != 123_456 {
-		t.Errorf("resumed at offset %d with %d bytes, want offset %d with 123456 bytes", first, length, sent-123_456)
-	}
-	if first, length := read(0); first == 0 || first+length != sent {
-		t.Errorf("late reader got %d bytes from offset %d, want only the tail of the %d bytes sent", length, first, sent)
-	}
-
-	out := f.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2, Offset: sent})
-	defer out.Close()
-	lost, at := make(chan int64), sent
-	go func() {
-		ctx, stop := context.WithTimeout(context.Background(), time.Minute) //nolint:usetesting // the test waits for it
-		defer stop()
-		for range 100 {
-			c, err := out.Next(ctx)
-			if err != nil || c.OutputOffset != at {
-				break
-			}
-			at += c.OutputLength()
-		}
-		lost <- at
-	}()
-	write(100)
-	if end := <-lost; end != sent {
-		t.Errorf("reader stopped at offset %d, want %d", end, sent)
-	}
+	})
 }
 
 func TestOutputOfFinishedJobsIsLimited(t *testing.T) {

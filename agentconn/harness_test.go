@@ -8,19 +8,22 @@ import (
 	"net/http/httptest"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// hubFixture is a running hub behind a real HTTP server, with a fake leader.
+// hubFixture is a running hub behind an in-memory HTTP server, with a fake leader. It must be used
+// in a synctest bubble.
 type hubFixture struct {
 	hub        *Hub
 	leader     *fakeLeader
-	url        string
+	server     *httptest.Server
 	stopHub    context.CancelFunc
 	hubStopped chan struct{} // closed when Run returns
 }
@@ -38,9 +41,9 @@ func newHubFixture(t testing.TB, change ...func(*Config)) *hubFixture {
 		f(&cfg)
 	}
 	fixture.hub = New(cfg)
-	srv := httptest.NewServer(fixture.hub)
-	t.Cleanup(srv.Close)
-	fixture.url = srv.URL
+	network := nettest.New(1)
+	network.SetBufferSize(1 << 20) // blocks writes to an agent that does not read
+	fixture.server = network.Host("127.0.0.1").StartServer(t, fixture.hub)
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // cancelled in the cleanup, before the server closes
 	fixture.stopHub = cancel
 	go func() {
@@ -130,7 +133,7 @@ type fakeAgent struct {
 
 func (hf *hubFixture) dial(t testing.TB, f wire.Format) *fakeAgent {
 	t.Helper()
-	conn, _, err := websocket.Dial(t.Context(), hf.url, &websocket.DialOptions{Subprotocols: []string{f.Subprotocol()}})
+	conn, _, err := websocket.Dial(t.Context(), hf.server.URL, &websocket.DialOptions{HTTPClient: hf.server.Client(), Subprotocols: []string{f.Subprotocol()}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -226,9 +229,16 @@ func assertJSONEqual(t testing.TB, label string, got, want any) {
 	}
 }
 
+// runSynctestCase runs a subtest in a synctest bubble.
+func runSynctestCase(t *testing.T, name string, test func(t *testing.T)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+}
+
+// forEachFormat runs a subtest in a synctest bubble for each wire format.
 func forEachFormat(t *testing.T, run func(t *testing.T, f wire.Format)) {
 	for _, f := range []wire.Format{wire.Msgpack, wire.JSON} {
-		t.Run(f.String(), func(t *testing.T) { run(t, f) })
+		runSynctestCase(t, f.String(), func(t *testing.T) { run(t, f) })
 	}
 }
 

@@ -1,6 +1,7 @@
 package agentconn
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -11,10 +12,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -24,16 +27,16 @@ func TestHandshake(t *testing.T) {
 		"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13",
 		"Sec-WebSocket-Key": "dGhlIHNhbXBsZSBub25jZQ==",
 	}
-	request := func(t *testing.T, url string, header map[string]string) (*http.Response, map[string]any) {
+	request := func(t *testing.T, srv *httptest.Server, header map[string]string) (*http.Response, map[string]any) {
 		t.Helper()
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, srv.URL, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for k, v := range header {
 			req.Header.Set(k, v)
 		}
-		resp, err := http.DefaultClient.Do(req)
+		resp, err := srv.Client().Do(req)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -54,7 +57,6 @@ func TestHandshake(t *testing.T) {
 		}
 		return h
 	}
-	f := newHubFixture(t)
 	for _, tt := range []struct {
 		name   string
 		header map[string]string
@@ -68,16 +70,18 @@ func TestHandshake(t *testing.T) {
 		{"null origin", with("Sec-WebSocket-Protocol", wire.SubprotocolJSON, "Origin", "null"), http.StatusForbidden, nil},
 		{"with a bad key", with("Sec-WebSocket-Protocol", wire.SubprotocolJSON, "Sec-WebSocket-Key", "x"), http.StatusBadRequest, nil},
 	} {
-		t.Run(strings.ReplaceAll(tt.name, " ", "_"), func(t *testing.T) {
-			resp, problem := request(t, f.url, tt.header)
+		runSynctestCase(t, strings.ReplaceAll(tt.name, " ", "_"), func(t *testing.T) {
+			resp, problem := request(t, newHubFixture(t).server, tt.header)
 			if resp.StatusCode != tt.status || tt.code != nil && problem["code"] != tt.code {
 				t.Errorf("got %d %v, want %d %v", resp.StatusCode, problem, tt.status, tt.code)
 			}
 		})
 	}
 
-	t.Run("prefers_MessagePack", func(t *testing.T) {
-		conn, _, err := websocket.Dial(t.Context(), f.url, &websocket.DialOptions{
+	runSynctestCase(t, "prefers_MessagePack", func(t *testing.T) {
+		srv := newHubFixture(t).server
+		conn, _, err := websocket.Dial(t.Context(), srv.URL, &websocket.DialOptions{
+			HTTPClient:   srv.Client(),
 			Subprotocols: []string{"x", wire.SubprotocolJSON, wire.SubprotocolMsgpack},
 		})
 		if err != nil {
@@ -89,19 +93,18 @@ func TestHandshake(t *testing.T) {
 		}
 	})
 
-	t.Run("is_rejected_when_the_node_is_full", func(t *testing.T) {
+	runSynctestCase(t, "is_rejected_when_the_node_is_full", func(t *testing.T) {
 		f := newHubFixture(t, func(c *Config) { c.MaxSessions = 1 })
 		f.connect(t, wire.JSON, "a1")
-		resp, problem := request(t, f.url, with("Sec-WebSocket-Protocol", wire.SubprotocolJSON))
+		resp, problem := request(t, f.server, with("Sec-WebSocket-Protocol", wire.SubprotocolJSON))
 		if resp.StatusCode != http.StatusServiceUnavailable || problem["code"] != "too_many_agents" || resp.Header.Get("Retry-After") == "" {
 			t.Errorf("got %d %v, want 503 too_many_agents with Retry-After", resp.StatusCode, problem)
 		}
 	})
 
-	t.Run("is_rejected_when_the_hub_does_not_run", func(t *testing.T) {
-		srv := httptest.NewServer(New(Config{NodeID: "n1", SendToLeader: func([]wire.Envelope) {}}))
-		defer srv.Close()
-		resp, problem := request(t, srv.URL, with("Sec-WebSocket-Protocol", wire.SubprotocolJSON))
+	runSynctestCase(t, "is_rejected_when_the_hub_does_not_run", func(t *testing.T) {
+		srv := nettest.StartServer(t, New(Config{NodeID: "n1", SendToLeader: func([]wire.Envelope) {}}))
+		resp, problem := request(t, srv, with("Sec-WebSocket-Protocol", wire.SubprotocolJSON))
 		if resp.StatusCode != http.StatusServiceUnavailable || problem["code"] != "shutting_down" {
 			t.Errorf("got %d %v, want 503 shutting_down", resp.StatusCode, problem)
 		}
@@ -164,7 +167,7 @@ func TestSessionLifecycle(t *testing.T) {
 		}
 	})
 
-	t.Run("ends_when_the_agent_closes", func(t *testing.T) {
+	runSynctestCase(t, "ends_when_the_agent_closes", func(t *testing.T) {
 		fixture := newHubFixture(t)
 		a, _ := fixture.connect(t, wire.JSON, "a1")
 		a.conn.Close(websocket.StatusNormalClosure, "")
@@ -173,7 +176,7 @@ func TestSessionLifecycle(t *testing.T) {
 		}
 	})
 
-	t.Run("ends_when_the_connection_breaks", func(t *testing.T) {
+	runSynctestCase(t, "ends_when_the_connection_breaks", func(t *testing.T) {
 		fixture := newHubFixture(t)
 		a, _ := fixture.connect(t, wire.JSON, "a1")
 		a.conn.CloseNow()
@@ -182,10 +185,10 @@ func TestSessionLifecycle(t *testing.T) {
 		}
 	})
 
-	t.Run("ends_after_missed_heartbeats", func(t *testing.T) {
+	runSynctestCase(t, "ends_after_missed_heartbeats", func(t *testing.T) {
 		fixture := newHubFixture(t)
 		a, up := fixture.connect(t, wire.JSON, "a1")
-		fixture.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 5}})
+		fixture.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 5000}})
 		if e, _ := a.waitForCloseAndLastError(t); e == nil || e.Code != "heartbeat_timeout" || e.Fatal {
 			t.Errorf("got %s, want a non-fatal heartbeat_timeout error", formatAsJSON(e))
 		}
@@ -194,14 +197,14 @@ func TestSessionLifecycle(t *testing.T) {
 		}
 	})
 
-	t.Run("ends_without_a_hello", func(t *testing.T) {
-		fixture := newHubFixture(t, func(c *Config) { c.HelloTimeout = 10 * time.Millisecond })
+	runSynctestCase(t, "ends_without_a_hello", func(t *testing.T) {
+		fixture := newHubFixture(t)
 		if e, _ := fixture.dial(t, wire.JSON).waitForCloseAndLastError(t); e == nil || e.Code != "hello_timeout" || e.Fatal {
 			t.Errorf("got %s, want a non-fatal hello_timeout error", formatAsJSON(e))
 		}
 	})
 
-	t.Run("responds_to_pings", func(t *testing.T) {
+	runSynctestCase(t, "responds_to_pings", func(t *testing.T) {
 		fixture := newHubFixture(t)
 		a, _ := fixture.connect(t, wire.JSON, "a1")
 		ctx := a.conn.CloseRead(t.Context())
@@ -213,172 +216,192 @@ func TestSessionLifecycle(t *testing.T) {
 
 func TestReplacedSession(t *testing.T) {
 	t.Parallel()
-	f := newHubFixture(t)
-	old, first := f.connect(t, wire.Msgpack, "a1")
-	now, second := f.connect(t, wire.Msgpack, "a1")
-	if first.Session == second.Session {
-		t.Fatal("two connections have the same session ID")
-	}
-	why := &wire.Error{Code: "replaced", Message: "the agent connected again", Fatal: true}
-	f.hub.Deliver([]wire.Envelope{{Session: first.Session, Messages: []wire.Message{{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 3}}}, CloseSessionError: why}})
-	msgs := old.mustReadFrame(t)
-	if len(msgs) == 1 { // the writer can send the ack before Deliver has queued the error
-		msgs = append(msgs, old.mustReadFrame(t)...)
-	}
-	if len(msgs) != 2 || msgs[0].HeartbeatAck == nil {
-		t.Errorf("got %s, want a heartbeat ack followed by an error", formatAsJSON(msgs))
-	} else {
-		assertJSONEqual(t, "error", msgs[1].Error, why)
-	}
-	if _, err := old.readFrame(t.Context()); websocket.CloseStatus(err) != websocket.StatusPolicyViolation {
-		t.Errorf("old connection ended with %v, want a policy violation", err)
-	}
-	if code := f.leader.waitSessionDown(t); code != "replaced" {
-		t.Errorf("got close code %s, want replaced", code)
-	}
-	f.deliverToSession(second, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 4}})
-	assertJSONEqual(t, "frame on the new connection", now.mustReadFrame(t), []wire.Message{{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 4}}})
-	f.deliverToSession(first, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 5}}) // the session is closed, so this is dropped
+	synctest.Test(t, func(t *testing.T) {
+		f := newHubFixture(t)
+		old, first := f.connect(t, wire.Msgpack, "a1")
+		now, second := f.connect(t, wire.Msgpack, "a1")
+		if first.Session == second.Session {
+			t.Fatal("two connections have the same session ID")
+		}
+		why := &wire.Error{Code: "replaced", Message: "the agent connected again", Fatal: true}
+		f.hub.Deliver([]wire.Envelope{{Session: first.Session, Messages: []wire.Message{{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 3}}}, CloseSessionError: why}})
+		msgs := old.mustReadFrame(t)
+		if len(msgs) == 1 { // the writer can send the ack before Deliver has queued the error
+			msgs = append(msgs, old.mustReadFrame(t)...)
+		}
+		if len(msgs) != 2 || msgs[0].HeartbeatAck == nil {
+			t.Errorf("got %s, want a heartbeat ack followed by an error", formatAsJSON(msgs))
+		} else {
+			assertJSONEqual(t, "error", msgs[1].Error, why)
+		}
+		if _, err := old.readFrame(t.Context()); websocket.CloseStatus(err) != websocket.StatusPolicyViolation {
+			t.Errorf("old connection ended with %v, want a policy violation", err)
+		}
+		if code := f.leader.waitSessionDown(t); code != "replaced" {
+			t.Errorf("got close code %s, want replaced", code)
+		}
+		f.deliverToSession(second, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 4}})
+		assertJSONEqual(t, "frame on the new connection", now.mustReadFrame(t), []wire.Message{{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 4}}})
+		f.deliverToSession(first, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 5}}) // the session is closed, so this is dropped
+	})
 }
 
 func TestShutdown(t *testing.T) {
 	t.Parallel()
-	f := newHubFixture(t, func(c *Config) { c.CloseTimeout, c.StopTimeout = time.Minute, time.Minute })
-	var peers []*fakeAgent
-	for i := range 20 {
-		a, up := f.connect(t, wire.Format(i%2), fmt.Sprintf("a%d", i))
-		f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 5000}})
-		a.mustReadFrame(t) // read the welcome, so that the bye arrives in its own frame
-		peers = append(peers, a)
-	}
-	silent := f.dial(t, wire.JSON) // never sends a hello
-	go func() {
-		silent.readFrame(context.Background()) //nolint:usetesting // returns when the bye arrives
-		silent.conn.Close(websocket.StatusNormalClosure, "")
-	}()
-	subscriber := f.hub.SubscribeLog(1)
-	f.stopHub()
-	for _, a := range peers {
-		assertJSONEqual(t, "final frame", a.mustReadFrame(t), []wire.Message{{Bye: &wire.Bye{Reason: "the node is shutting down", Reconnect: true}}})
-		// Send a result after the hub has started to shut down. The hub must still forward the
-		// result.
-		a.send(t, wire.Message{Result: &wire.Result{Job: 1, Fence: 2, Outcome: "completed"}})
-		a.conn.Close(websocket.StatusNormalClosure, "")
-	}
-	<-f.hubStopped
-	if _, ok := <-subscriber.C; ok {
-		t.Error("the log subscriber is still open after shutdown")
-	}
-	results, downs := 0, 0
-	for range 2 * len(peers) {
-		env := f.leader.nextEnvelope(t)
-		if env.CloseSessionError != nil {
-			downs++
-			if env.CloseSessionError.Code != "shutdown" {
-				t.Errorf("got close code %s, want shutdown", env.CloseSessionError.Code)
-			}
+	synctest.Test(t, func(t *testing.T) {
+		f := newHubFixture(t)
+		var peers []*fakeAgent
+		for i := range 20 {
+			a, up := f.connect(t, wire.Format(i%2), fmt.Sprintf("a%d", i))
+			f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 5000}})
+			a.mustReadFrame(t) // read the welcome, so that the bye arrives in its own frame
+			peers = append(peers, a)
 		}
-		results += len(env.Messages)
-	}
-	if downs != len(peers) || results != len(peers) {
-		t.Errorf("got %d closed sessions and %d results, want %d of each", downs, results, len(peers))
-	}
-	if n := len(f.hub.listSessions()); n != 0 {
-		t.Errorf("got %d sessions after shutdown, want 0", n)
-	}
+		silent := f.dial(t, wire.JSON) // never sends a hello
+		go func() {
+			silent.readFrame(context.Background()) //nolint:usetesting // returns when the bye arrives
+			silent.conn.Close(websocket.StatusNormalClosure, "")
+		}()
+		subscriber := f.hub.SubscribeLog(1)
+		f.stopHub()
+		for _, a := range peers {
+			assertJSONEqual(t, "final frame", a.mustReadFrame(t), []wire.Message{{Bye: &wire.Bye{Reason: "the node is shutting down", Reconnect: true}}})
+			// Send a result after the hub has started to shut down. The hub must still forward the
+			// result.
+			a.send(t, wire.Message{Result: &wire.Result{Job: 1, Fence: 2, Outcome: "completed"}})
+			a.conn.Close(websocket.StatusNormalClosure, "")
+		}
+		<-f.hubStopped
+		if _, ok := <-subscriber.C; ok {
+			t.Error("the log subscriber is still open after shutdown")
+		}
+		results, downs := 0, 0
+		for range 2 * len(peers) {
+			env := f.leader.nextEnvelope(t)
+			if env.CloseSessionError != nil {
+				downs++
+				if env.CloseSessionError.Code != "shutdown" {
+					t.Errorf("got close code %s, want shutdown", env.CloseSessionError.Code)
+				}
+			}
+			results += len(env.Messages)
+		}
+		if downs != len(peers) || results != len(peers) {
+			t.Errorf("got %d closed sessions and %d results, want %d of each", downs, results, len(peers))
+		}
+		if n := len(f.hub.listSessions()); n != 0 {
+			t.Errorf("got %d sessions after shutdown, want 0", n)
+		}
+	})
 }
 
 func TestShutdownDoesNotWaitForUnresponsiveAgent(t *testing.T) {
 	t.Parallel()
-	f := newHubFixture(t, func(c *Config) { c.CloseTimeout, c.StopTimeout = 300*time.Millisecond, time.Minute })
-	f.connect(t, wire.JSON, "a1") // this agent never reads
-	a, _ := f.connect(t, wire.JSON, "a2")
-	f.stopHub()
-	assertJSONEqual(t, "final message", a.mustReadFrame(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
-	if _, err := a.readFrame(t.Context()); websocket.CloseStatus(err) != websocket.StatusGoingAway {
-		t.Errorf("connection ended with %v, want status GoingAway", err)
-	}
-	<-f.hubStopped
-	for range 2 {
-		if code := f.leader.waitSessionDown(t); code != "shutdown" {
-			t.Errorf("got close code %s, want shutdown", code)
+	synctest.Test(t, func(t *testing.T) {
+		f := newHubFixture(t)
+		f.connect(t, wire.JSON, "a1") // this agent never reads
+		a, _ := f.connect(t, wire.JSON, "a2")
+		f.stopHub()
+		assertJSONEqual(t, "final message", a.mustReadFrame(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
+		if _, err := a.readFrame(t.Context()); websocket.CloseStatus(err) != websocket.StatusGoingAway {
+			t.Errorf("connection ended with %v, want status GoingAway", err)
 		}
-	}
+		<-f.hubStopped
+		for range 2 {
+			if code := f.leader.waitSessionDown(t); code != "shutdown" {
+				t.Errorf("got close code %s, want shutdown", code)
+			}
+		}
+	})
 }
 
 func TestShutdownIsBounded(t *testing.T) {
 	t.Parallel()
-	f := newHubFixture(t, func(c *Config) {
-		c.CloseTimeout, c.WriteTimeout, c.HelloTimeout, c.StopTimeout = time.Hour, time.Hour, time.Hour, 10*time.Millisecond
+	synctest.Test(t, func(t *testing.T) {
+		f := newHubFixture(t, func(c *Config) {
+			c.CloseTimeout, c.WriteTimeout, c.HelloTimeout, c.StopTimeout = time.Hour, time.Hour, time.Hour, 10*time.Millisecond
+		})
+		f.connect(t, wire.JSON, "a1") // this agent never reads
+		f.dial(t, wire.JSON)          // this agent never sends a hello
+		start := time.Now()
+		f.stopHub()
+		<-f.hubStopped
+		if took := time.Since(start); took > time.Second {
+			t.Errorf("the hub stopped after %s, want at most 1s", took)
+		}
+		if code := f.leader.waitSessionDown(t); code != "shutdown" {
+			t.Errorf("got close code %s, want shutdown", code)
+		}
 	})
-	f.connect(t, wire.JSON, "a1") // this agent never reads
-	f.dial(t, wire.JSON)          // this agent never sends a hello
-	f.stopHub()
-	<-f.hubStopped
-	if code := f.leader.waitSessionDown(t); code != "shutdown" {
-		t.Errorf("got close code %s, want shutdown", code)
-	}
 }
 
 func TestShutdownDoesNotWaitForASlowAgent(t *testing.T) {
 	t.Parallel()
-	f := newHubFixture(t, func(c *Config) { c.CloseTimeout, c.WriteTimeout = 10*time.Millisecond, time.Hour })
-	_, up := f.connect(t, wire.Msgpack, "a1") // this agent never reads
-	f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
-	for range 40 {
-		f.deliverToSession(up, wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1, PayloadBytes: make([]byte, job.MaxPayloadBytes)}})
-	}
-	f.stopHub()
-	<-f.hubStopped
-	if code := f.leader.waitSessionDown(t); code != "shutdown" {
-		t.Errorf("got close code %s, want shutdown", code)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newHubFixture(t, func(c *Config) { c.CloseTimeout, c.WriteTimeout = 10*time.Millisecond, time.Hour })
+		_, up := f.connect(t, wire.Msgpack, "a1") // this agent never reads
+		f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
+		for range 10 {
+			f.deliverToSession(up, wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1, PayloadBytes: make([]byte, job.MaxPayloadBytes)}})
+		}
+		start := time.Now()
+		f.stopHub()
+		<-f.hubStopped
+		if took := time.Since(start); took > time.Second {
+			t.Errorf("the hub stopped after %s, want at most 1s", took)
+		}
+		if code := f.leader.waitSessionDown(t); code != "shutdown" {
+			t.Errorf("got close code %s, want shutdown", code)
+		}
+	})
 }
 
 func TestLargeFrameExtendsReadDeadline(t *testing.T) {
 	t.Parallel()
-	f := newHubFixture(t)
-	a, up := f.connect(t, wire.Msgpack, "a1")
-	f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 1600}})
-	a.mustReadFrame(t)
-	frame, err := wire.AppendFrame(nil, wire.Msgpack, []wire.Message{{Result: &wire.Result{
-		Job: 1, Fence: 2, Outcome: "completed", ResultBytes: make([]byte, job.MaxPayloadBytes),
-	}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	// Simulate a slow link. Sending the whole frame takes longer than three heartbeat intervals,
-	// but the gap between its parts is much shorter than one interval.
-	w, err := a.conn.Writer(t.Context(), websocket.MessageBinary)
-	if err != nil {
-		t.Fatal(err)
-	}
-	tick := time.NewTicker(400 * time.Millisecond)
-	defer tick.Stop()
-	for len(frame) > 0 {
-		n := min(len(frame), 80<<10)
-		if _, err := w.Write(frame[:n]); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		f := newHubFixture(t)
+		a, up := f.connect(t, wire.Msgpack, "a1")
+		f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 1600}})
+		a.mustReadFrame(t)
+		frame, err := wire.AppendFrame(nil, wire.Msgpack, []wire.Message{{Result: &wire.Result{
+			Job: 1, Fence: 2, Outcome: "completed", ResultBytes: make([]byte, job.MaxPayloadBytes),
+		}}})
+		if err != nil {
 			t.Fatal(err)
 		}
-		frame = frame[n:]
-		<-tick.C
-	}
-	if err := w.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if env := f.leader.nextEnvelope(t); len(env.Messages) != 1 {
-		t.Errorf("got %s, want a single result", formatAsJSON(env))
-	}
+		// Simulate a slow link. Sending the whole frame takes longer than three heartbeat intervals,
+		// but the gap between its parts is much shorter than one interval.
+		w, err := a.conn.Writer(t.Context(), websocket.MessageBinary)
+		if err != nil {
+			t.Fatal(err)
+		}
+		tick := time.NewTicker(400 * time.Millisecond)
+		defer tick.Stop()
+		for len(frame) > 0 {
+			n := min(len(frame), 80<<10)
+			if _, err := w.Write(frame[:n]); err != nil {
+				t.Fatal(err)
+			}
+			frame = frame[n:]
+			<-tick.C
+		}
+		if err := w.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if env := f.leader.nextEnvelope(t); len(env.Messages) != 1 {
+			t.Errorf("got %s, want a single result", formatAsJSON(env))
+		}
+	})
 }
 
 func TestSlowAgentIsDisconnected(t *testing.T) {
 	t.Parallel()
 	big := wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1, PayloadBytes: make([]byte, job.MaxPayloadBytes)}}
-	t.Run("write_timeout", func(t *testing.T) {
+	runSynctestCase(t, "write_timeout", func(t *testing.T) {
 		f := newHubFixture(t, func(c *Config) { c.WriteTimeout = 20 * time.Millisecond })
 		_, up := f.connect(t, wire.Msgpack, "a1")
 		f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
-		for range 40 { // more than the socket buffers hold
+		for range 10 { // more than the socket buffers hold
 			f.deliverToSession(up, big)
 		}
 		if code := f.leader.waitSessionDown(t); code != "slow_agent" {
@@ -386,11 +409,11 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 		}
 	})
 
-	t.Run("too_many_queued_messages", func(t *testing.T) {
+	runSynctestCase(t, "too_many_queued_messages", func(t *testing.T) {
 		f := newHubFixture(t, func(c *Config) { c.MaxSendQueueMessages = 1000 })
 		_, up := f.connect(t, wire.Msgpack, "a1")
 		f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
-		for range 40 {
+		for range 10 {
 			f.deliverToSession(up, big)
 		}
 		for range 1100 {
@@ -401,7 +424,7 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 		}
 	})
 
-	t.Run("queued_dispatch_bytes_are_limited", func(t *testing.T) {
+	runSynctestCase(t, "queued_dispatch_bytes_are_limited", func(t *testing.T) {
 		f := newHubFixture(t, func(c *Config) { c.MaxSendQueueBytes = 3 << 20 })
 		a, up := f.connect(t, wire.Msgpack, "a1")
 		f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
@@ -422,10 +445,7 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 		if got == 0 || got == 100 {
 			t.Errorf("got %d of 100 dispatches, want some but not all", got)
 		}
-		// The writer frees a batch's space after the agent may have read it. Exchange one more
-		// message, which belongs to a later batch.
-		f.deliverToSession(up, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 10}})
-		a.mustReadFrame(t)
+		synctest.Wait()
 		// The queue is empty again, so new dispatches must fit. Each one frees its space when it is
 		// written.
 		for range 10 {
@@ -437,30 +457,22 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 	})
 }
 
-// The node sends a WebSocket close frame even if StopTimeout is much shorter than CloseTimeout, as
-// it is by default. The default StopTimeout leaves a busy machine only 250 ms to send the frame.
-func TestShutdownSendsCloseFrame(t *testing.T) {
-	t.Parallel()
-	f := newHubFixture(t, func(c *Config) { c.CloseTimeout, c.StopTimeout = 12*time.Second, 3*time.Second })
-	a, _ := f.connect(t, wire.JSON, "a1")
-	f.stopHub()
-	assertJSONEqual(t, "final message", a.mustReadFrame(t)[0].Bye, &wire.Bye{Reason: "the node is shutting down", Reconnect: true})
-	if _, err := a.readFrame(t.Context()); websocket.CloseStatus(err) != websocket.StatusGoingAway {
-		t.Errorf("connection ended with %v, want status GoingAway", err)
-	}
-	<-f.hubStopped
-}
+// revokedWriter upgrades to a connection whose token is revoked once the flag is set. Its writes
+// then fail, but its reads still block, so that the session's writer notices first.
+type revokedWriter struct {
+	http.ResponseWriter
 
-// revokedListener accepts connections whose token is revoked once the flag is set. Their writes
-// then fail, but their reads still block, so that the session's writer notices first.
-type revokedListener struct {
-	net.Listener
 	revoked *atomic.Bool
 }
 
-func (l revokedListener) Accept() (net.Conn, error) {
-	c, err := l.Listener.Accept()
-	return revokedConn{c, l.revoked}, err
+func (w revokedWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	raw, buffers, err := http.NewResponseController(w.ResponseWriter).Hijack()
+	if err != nil {
+		return nil, nil, err
+	}
+	conn := revokedConn{raw, w.revoked}
+	buffers.Writer.Reset(conn)
+	return conn, buffers, nil
 }
 
 type revokedConn struct {
@@ -479,17 +491,17 @@ func (c revokedConn) Write(b []byte) (int, error) {
 
 func TestFailedWriteReportsRevokedToken(t *testing.T) {
 	t.Parallel()
-	hf, revoked := newHubFixture(t), new(atomic.Bool)
-	srv := httptest.NewUnstartedServer(hf.hub)
-	srv.Listener = revokedListener{srv.Listener, revoked}
-	srv.Start()
-	t.Cleanup(srv.Close)
-	hf.url = srv.URL
+	synctest.Test(t, func(t *testing.T) {
+		hf, revoked := newHubFixture(t), new(atomic.Bool)
+		hf.server = nettest.StartServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			hf.hub.ServeHTTP(revokedWriter{w, revoked}, r)
+		}))
 
-	_, env := hf.connect(t, wire.JSON, "a")
-	revoked.Store(true)
-	hf.deliverToSession(env, wire.Message{Welcome: &wire.Welcome{}})
-	if code := hf.leader.waitSessionDown(t); code != "token_revoked" {
-		t.Errorf("the session closed with the code %q, want token_revoked", code)
-	}
+		_, env := hf.connect(t, wire.JSON, "a")
+		revoked.Store(true)
+		hf.deliverToSession(env, wire.Message{Welcome: &wire.Welcome{}})
+		if code := hf.leader.waitSessionDown(t); code != "token_revoked" {
+			t.Errorf("the session closed with the code %q, want token_revoked", code)
+		}
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -13,39 +14,41 @@ import (
 
 func TestMaskedOutputKeepsOffsetsAndCredit(t *testing.T) {
 	t.Parallel()
-	f := newHubFixture(t)
-	a, env := f.connect(t, wire.Msgpack, "a")
-	f.assignAttempts(t, a, env)
-	var sent, cost int64
-	for _, text := range []string{"TO post", "gres", "; postgres://u:", "Zq8", "hunter post", "{}", "postgres"} {
-		// A repeated dispatch must not discard the bytes that are held back.
-		f.deliverToSession(env, wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 2, Type: "echo", Secrets: map[string]string{"S": "postgres://u:Zq8hunter"}}})
-		a.mustReadFrame(t)
-		c := &wire.Chunk{Job: 1, Fence: 2, OutputOffset: sent, Bytes: []byte(text)}
-		if text == "{}" {
-			c.Data, c.Bytes = c.Bytes, nil
+	synctest.Test(t, func(t *testing.T) {
+		f := newHubFixture(t)
+		a, env := f.connect(t, wire.Msgpack, "a")
+		f.assignAttempts(t, a, env)
+		var sent, cost int64
+		for _, text := range []string{"TO post", "gres", "; postgres://u:", "Zq8", "hunter post", "{}", "postgres"} {
+			// A repeated dispatch must not discard the bytes that are held back.
+			f.deliverToSession(env, wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 2, Type: "echo", Secrets: map[string]string{"S": "postgres://u:Zq8hunter"}}})
+			a.mustReadFrame(t)
+			c := &wire.Chunk{Job: 1, Fence: 2, OutputOffset: sent, Bytes: []byte(text)}
+			if text == "{}" {
+				c.Data, c.Bytes = c.Bytes, nil
+			}
+			a.send(t, wire.Message{Chunk: c})
+			sent, cost = sent+c.OutputLength(), cost+c.CreditCost()
 		}
-		a.send(t, wire.Message{Chunk: c})
-		sent, cost = sent+c.OutputLength(), cost+c.CreditCost()
-	}
-	padding := strings.Repeat(" ", wire.InitialOutputCredit) + "post"
-	last := &wire.Chunk{Job: 1, Fence: 2, OutputOffset: sent, Bytes: []byte(padding)}
-	a.send(t, wire.Message{Chunk: last})
-	assertJSONEqual(t, "credit", a.mustReadFrame(t)[0].Credit, wire.Credit{Job: 1, Fence: 2, Bytes: cost + last.CreditCost()})
-	a.send(t, wire.Message{Result: &wire.Result{Job: 1, Fence: 2, Outcome: "completed"}})
+		padding := strings.Repeat(" ", wire.InitialOutputCredit) + "post"
+		last := &wire.Chunk{Job: 1, Fence: 2, OutputOffset: sent, Bytes: []byte(padding)}
+		a.send(t, wire.Message{Chunk: last})
+		assertJSONEqual(t, "credit", a.mustReadFrame(t)[0].Credit, wire.Credit{Job: 1, Fence: 2, Bytes: cost + last.CreditCost()})
+		a.send(t, wire.Message{Result: &wire.Result{Job: 1, Fence: 2, Outcome: "completed"}})
 
-	out := f.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2})
-	defer out.Close()
-	var got []byte
-	for c, err := out.Next(t.Context()); !errors.Is(err, io.EOF); c, err = out.Next(t.Context()) {
-		if err != nil || c.OutputOffset != int64(len(got)) {
-			t.Fatalf("got offset %d, %v; want %d", c.OutputOffset, err, len(got))
+		out := f.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2})
+		defer out.Close()
+		var got []byte
+		for c, err := out.Next(t.Context()); !errors.Is(err, io.EOF); c, err = out.Next(t.Context()) {
+			if err != nil || c.OutputOffset != int64(len(got)) {
+				t.Fatalf("got offset %d, %v; want %d", c.OutputOffset, err, len(got))
+			}
+			got = append(got, trimChunkPrefix(c, 0).Bytes...)
 		}
-		got = append(got, trimChunkPrefix(c, 0).Bytes...)
-	}
-	if want := "TO postgres; ********************** post{}\npostgres" + padding; string(got) != want {
-		t.Errorf("got %.60q (%d bytes), want %.60q (%d bytes)", got, len(got), want, len(want))
-	}
+		if want := "TO postgres; ********************** post{}\npostgres" + padding; string(got) != want {
+			t.Errorf("got %.60q (%d bytes), want %.60q (%d bytes)", got, len(got), want, len(want))
+		}
+	})
 }
 
 func TestMaskValuesThatAnSDKTruncated(t *testing.T) {

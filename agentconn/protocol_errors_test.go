@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
@@ -16,58 +17,52 @@ func TestInvalidHelloIsRejected(t *testing.T) {
 	for i := range job.MaxLabels + 1 {
 		labels[fmt.Sprint("k", i)] = "v"
 	}
-	fixture := newHubFixture(t)
-	t.Run("all", func(t *testing.T) { // this wrapper waits for all the parallel subtests before the test continues
-		for _, tt := range []struct {
-			name   string
-			change func(*wire.Hello)
-			code   string
-			substr string
-		}{
-			{"of_another_version", func(h *wire.Hello) { h.ProtocolVersion = 2 }, "protocol_version", "supports agent protocol version 1, not 2"},
-			{"without_a_version", func(h *wire.Hello) { h.ProtocolVersion = 0 }, "protocol_version", "not 0"},
-			{"without_an_id", func(h *wire.Hello) { h.ID = "" }, "invalid_hello", "hello.id is required"},
-			{"with_a_bad_id", func(h *wire.Hello) { h.ID = "a b" }, "invalid_hello", `hello.id contains the invalid character ' '`},
-			{"with_a_long_id", func(h *wire.Hello) { h.ID = strings.Repeat("a", 201) }, "invalid_hello", "the limit is 200"},
-			{"with_a_bad_name", func(h *wire.Hello) { h.Name = "\x00" }, "invalid_hello", "hello.name contains the invalid character"},
-			{"with_a_bad_group", func(h *wire.Hello) { h.Group = "ä" }, "invalid_hello", "hello.group contains the invalid character"},
-			{"without_slots", func(h *wire.Hello) { h.Slots = 0 }, "invalid_hello", "hello.slots is 0; it must be between 1 and 10000"},
-			{"with_negative_slots", func(h *wire.Hello) { h.Slots = -1 }, "invalid_hello", "hello.slots is -1"},
-			{"with_absurd_slots", func(h *wire.Hello) { h.Slots = 10_001 }, "invalid_hello", "hello.slots is 10001"},
-			{"with_too_many_labels", func(h *wire.Hello) { h.Labels = labels }, "invalid_hello", "hello.labels has 65 entries; the limit is 64"},
-			{"with_a_bad_label", func(h *wire.Hello) { h.Labels = map[string]string{"": "x"} }, "invalid_hello", "hello.labels key"},
-			{"with_too_many_capabilities", func(h *wire.Hello) { h.Capabilities = make([]job.Capability, 1001) }, "invalid_hello", "hello.capabilities has 1001 entries"},
-			{"with_a_nameless_capability", func(h *wire.Hello) { h.Capabilities = make([]job.Capability, 1) }, "invalid_hello", "hello.capabilities[0].type is required"},
-			{"with_a_bad_version", func(h *wire.Hello) { h.Capabilities[0].Version = "\n" }, "invalid_hello", "hello.capabilities[0].version"},
-			{"with_too_many_queues", func(h *wire.Hello) { h.Queues = make([]string, 101) }, "invalid_hello", "hello.queues has 101 entries"},
-			{"with_a_bad_queue", func(h *wire.Hello) { h.Queues = []string{"a", ""} }, "invalid_hello", "hello.queues[1] is required"},
-			{"with_a_long_version", func(h *wire.Hello) { h.SDKVersion = strings.Repeat("1", 101) }, "invalid_hello", "hello.version and sdk"},
-			{"with_an_empty_held_attempt", func(h *wire.Hello) { h.HeldAttempts = make([]wire.HeldAttempt, 1) }, "invalid_hello", "hello.held"},
-			{"with_an_outbox_entry_without_a_fence", func(h *wire.Hello) { h.UnackedResults = []wire.HeldAttempt{{Job: 1}} }, "invalid_hello", "outbox"},
-		} {
-			t.Run(tt.name, func(t *testing.T) {
-				t.Parallel()
-				forEachFormat(t, func(t *testing.T, f wire.Format) {
-					a := fixture.dial(t, f)
-					h := newHello("a1")
-					tt.change(h)
-					a.send(t, wire.Message{Hello: h})
-					e, status := a.waitForCloseAndLastError(t)
-					if e == nil || e.Code != tt.code || !strings.Contains(e.Message, tt.substr) || !e.Fatal {
-						t.Errorf("got %s, want a fatal %s error containing %q", formatAsJSON(e), tt.code, tt.substr)
-					}
-					if status != websocket.StatusPolicyViolation {
-						t.Errorf("got close status %v, want policy violation", status)
-					}
-				})
+	for _, tt := range []struct {
+		name   string
+		change func(*wire.Hello)
+		code   string
+		substr string
+	}{
+		{"of_another_version", func(h *wire.Hello) { h.ProtocolVersion = 2 }, "protocol_version", "supports agent protocol version 1, not 2"},
+		{"without_a_version", func(h *wire.Hello) { h.ProtocolVersion = 0 }, "protocol_version", "not 0"},
+		{"without_an_id", func(h *wire.Hello) { h.ID = "" }, "invalid_hello", "hello.id is required"},
+		{"with_a_bad_id", func(h *wire.Hello) { h.ID = "a b" }, "invalid_hello", `hello.id contains the invalid character ' '`},
+		{"with_a_long_id", func(h *wire.Hello) { h.ID = strings.Repeat("a", 201) }, "invalid_hello", "the limit is 200"},
+		{"with_a_bad_name", func(h *wire.Hello) { h.Name = "\x00" }, "invalid_hello", "hello.name contains the invalid character"},
+		{"with_a_bad_group", func(h *wire.Hello) { h.Group = "ä" }, "invalid_hello", "hello.group contains the invalid character"},
+		{"without_slots", func(h *wire.Hello) { h.Slots = 0 }, "invalid_hello", "hello.slots is 0; it must be between 1 and 10000"},
+		{"with_negative_slots", func(h *wire.Hello) { h.Slots = -1 }, "invalid_hello", "hello.slots is -1"},
+		{"with_absurd_slots", func(h *wire.Hello) { h.Slots = 10_001 }, "invalid_hello", "hello.slots is 10001"},
+		{"with_too_many_labels", func(h *wire.Hello) { h.Labels = labels }, "invalid_hello", "hello.labels has 65 entries; the limit is 64"},
+		{"with_a_bad_label", func(h *wire.Hello) { h.Labels = map[string]string{"": "x"} }, "invalid_hello", "hello.labels key"},
+		{"with_too_many_capabilities", func(h *wire.Hello) { h.Capabilities = make([]job.Capability, 1001) }, "invalid_hello", "hello.capabilities has 1001 entries"},
+		{"with_a_nameless_capability", func(h *wire.Hello) { h.Capabilities = make([]job.Capability, 1) }, "invalid_hello", "hello.capabilities[0].type is required"},
+		{"with_a_bad_version", func(h *wire.Hello) { h.Capabilities[0].Version = "\n" }, "invalid_hello", "hello.capabilities[0].version"},
+		{"with_too_many_queues", func(h *wire.Hello) { h.Queues = make([]string, 101) }, "invalid_hello", "hello.queues has 101 entries"},
+		{"with_a_bad_queue", func(h *wire.Hello) { h.Queues = []string{"a", ""} }, "invalid_hello", "hello.queues[1] is required"},
+		{"with_a_long_version", func(h *wire.Hello) { h.SDKVersion = strings.Repeat("1", 101) }, "invalid_hello", "hello.version and sdk"},
+		{"with_an_empty_held_attempt", func(h *wire.Hello) { h.HeldAttempts = make([]wire.HeldAttempt, 1) }, "invalid_hello", "hello.held"},
+		{"with_an_outbox_entry_without_a_fence", func(h *wire.Hello) { h.UnackedResults = []wire.HeldAttempt{{Job: 1}} }, "invalid_hello", "outbox"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			forEachFormat(t, func(t *testing.T, f wire.Format) {
+				fixture := newHubFixture(t)
+				a := fixture.dial(t, f)
+				h := newHello("a1")
+				tt.change(h)
+				a.send(t, wire.Message{Hello: h})
+				e, status := a.waitForCloseAndLastError(t)
+				if e == nil || e.Code != tt.code || !strings.Contains(e.Message, tt.substr) || !e.Fatal {
+					t.Errorf("got %s, want a fatal %s error containing %q", formatAsJSON(e), tt.code, tt.substr)
+				}
+				if status != websocket.StatusPolicyViolation {
+					t.Errorf("got close status %v, want policy violation", status)
+				}
+				if synctest.Wait(); len(fixture.leader.envs) > 0 {
+					t.Errorf("the leader received %s, want nothing", formatAsJSON(fixture.leader.envs))
+				}
 			})
-		}
-	})
-	// Connect a valid agent, and check that its session is the first that the leader receives. This
-	// shows that none of the rejected hellos opened a session.
-	_, up := fixture.connect(t, wire.JSON, "good")
-	if up.Agent != "good" {
-		t.Errorf("leader received %s, want only the valid agent's session", formatAsJSON(up))
+		})
 	}
 }
 
@@ -105,7 +100,7 @@ func TestProtocolViolationsCloseSession(t *testing.T) {
 		{"attempt_without_a_fence", wire.JSON, false, false, frame(wire.JSON, wire.Message{Ack: &wire.Ack{Job: 1}}), "invalid_message", "ack", websocket.StatusPolicyViolation},
 		{"heartbeat_with_an_empty_held_attempt", wire.JSON, false, false, []byte(`[{"heartbeat":{"seq":1,"held":[{}]}}]`), "invalid_message", "heartbeat", websocket.StatusPolicyViolation},
 	} {
-		t.Run(tt.name+"/"+tt.format.String(), func(t *testing.T) {
+		runSynctestCase(t, tt.name+"/"+tt.format.String(), func(t *testing.T) {
 			b := newHubFixture(t)
 			a := b.dial(t, tt.format)
 			if !tt.first {
@@ -131,7 +126,7 @@ func TestProtocolViolationsCloseSession(t *testing.T) {
 		})
 	}
 
-	t.Run("earlier_messages_in_the_frame_are_forwarded", func(t *testing.T) {
+	runSynctestCase(t, "earlier_messages_in_the_frame_are_forwarded", func(t *testing.T) {
 		b := newHubFixture(t)
 		a, _ := b.connect(t, wire.JSON, "a1")
 		a.send(t, ack, wire.Message{Ack: &wire.Ack{}}, ack)
@@ -141,7 +136,7 @@ func TestProtocolViolationsCloseSession(t *testing.T) {
 		}
 	})
 
-	t.Run("unknown_kinds_and_fields_are_not_violations", func(t *testing.T) {
+	runSynctestCase(t, "unknown_kinds_and_fields_are_not_violations", func(t *testing.T) {
 		b := newHubFixture(t)
 		a, _ := b.connect(t, wire.JSON, "a1")
 		a.sendRaw(t, false, []byte(`[{"shadow":{"x":[1]}},{"ack":{"job":1,"fence":2,"mood":"good"}}]`))

@@ -55,6 +55,7 @@ func TestRejectsAreResentUntilAcked(t *testing.T) {
 	if all := r.unackedMessages(); len(all) != maxRejectsWithReason+9 || all[maxRejectsWithReason-1].Reject.Reason == "" || all[maxRejectsWithReason].Reject.Reason != "" {
 		t.Errorf("got %d rejects, want all of them, with reasons only for the first maxRejectsWithReason", len(all))
 	}
+	r.unacked = slices.Grow(r.unacked, maxTrackedAttempts+9)
 	for i := range maxTrackedAttempts + 9 {
 		r.trackAndInsertUnacked([]wire.Message{reject(job.ID(i + 1))}, 0)
 	}

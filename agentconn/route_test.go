@@ -4,7 +4,6 @@ import (
 	"reflect"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -41,54 +40,52 @@ func TestEveryMessageKindIsRouted(t *testing.T) {
 	t.Parallel()
 	for _, m := range messagesOfEveryKind() {
 		kind := m.Kind()
-		t.Run(kind.String(), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s, l := newDetachedSession(wire.Msgpack)
-				s.welcomeSent = true
-				s.attempts.states = map[attemptKey]attemptState{{1, 2}: attemptRunning}
-				f := s.hub.SubscribeLog(1)
-				defer f.Close()
+		runSynctestCase(t, kind.String(), func(t *testing.T) {
+			s, l := newDetachedSession(wire.Msgpack)
+			s.welcomeSent = true
+			s.attempts.states = map[attemptKey]attemptState{{1, 2}: attemptRunning}
+			f := s.hub.SubscribeLog(1)
+			defer f.Close()
 
-				r := s.handleMessages([]wire.Message{m, m})
-				s.upstreamMu.Lock()
-				s.sendBufferedLogs()
-				s.stopLogTimer()
-				s.upstreamMu.Unlock()
+			r := s.handleMessages([]wire.Message{m, m})
+			s.upstreamMu.Lock()
+			s.sendBufferedLogs()
+			s.stopLogTimer()
+			s.upstreamMu.Unlock()
 
-				if r != nil && r.code != "bye" {
-					t.Errorf("the session was closed: %s", r.reason)
-				}
-				forwarded := strings.Contains(strings.Join(l.takeMessageSummaries(), "\n"), kind.String())
-				if want := kind.Route()&wire.ToLeader != 0; forwarded != want {
-					t.Errorf("forwarded to the leader: got %t, want %t", forwarded, want)
-				}
-				shown := len(f.C) > 0
-				if want := kind.Route()&wire.ToJobSubscribers != 0; shown != want {
-					t.Errorf("published to the log subscriber: got %t, want %t", shown, want)
-				}
-				if shown { // converting the update to a wire message and back must not change it
-					u := <-f.C
-					again := u.ToWireMessage()
-					assertJSONEqual(t, "update", LogUpdateFromMessage(&again), u)
-				}
-				var responses []wire.Message
-				ignored := 0.0
-				if !forwarded && kind.Route()&(wire.ToCaller|wire.ToMessageSubscribers) == 0 {
-					ignored = 2
-					responses = []wire.Message{{Error: &wire.Error{
-						Code: "unexpected_message", IgnoredMessageKind: kind.String(),
-						Message: "the node ignored an unexpected " + kind.String() + " message",
-					}}}
-				}
-				assertJSONEqual(t, "responses", s.sendQueue.msgs, responses)
-				var counted dto.Metric
-				if err := s.hub.metrics.unexpectedMessages.WithLabelValues(kind.String()).Write(&counted); err != nil {
-					t.Fatal(err)
-				}
-				if n := counted.Counter.GetValue(); n != ignored {
-					t.Errorf("got %v unexpected messages, want %v", n, ignored)
-				}
-			})
+			if r != nil && r.code != "bye" {
+				t.Errorf("the session was closed: %s", r.reason)
+			}
+			forwarded := strings.Contains(strings.Join(l.takeMessageSummaries(), "\n"), kind.String())
+			if want := kind.Route()&wire.ToLeader != 0; forwarded != want {
+				t.Errorf("forwarded to the leader: got %t, want %t", forwarded, want)
+			}
+			shown := len(f.C) > 0
+			if want := kind.Route()&wire.ToJobSubscribers != 0; shown != want {
+				t.Errorf("published to the log subscriber: got %t, want %t", shown, want)
+			}
+			if shown { // converting the update to a wire message and back must not change it
+				u := <-f.C
+				again := u.ToWireMessage()
+				assertJSONEqual(t, "update", LogUpdateFromMessage(&again), u)
+			}
+			var responses []wire.Message
+			ignored := 0.0
+			if !forwarded && kind.Route()&(wire.ToCaller|wire.ToMessageSubscribers) == 0 {
+				ignored = 2
+				responses = []wire.Message{{Error: &wire.Error{
+					Code: "unexpected_message", IgnoredMessageKind: kind.String(),
+					Message: "the node ignored an unexpected " + kind.String() + " message",
+				}}}
+			}
+			assertJSONEqual(t, "responses", s.sendQueue.msgs, responses)
+			var counted dto.Metric
+			if err := s.hub.metrics.unexpectedMessages.WithLabelValues(kind.String()).Write(&counted); err != nil {
+				t.Fatal(err)
+			}
+			if n := counted.Counter.GetValue(); n != ignored {
+				t.Errorf("got %v unexpected messages, want %v", n, ignored)
+			}
 		})
 	}
 }

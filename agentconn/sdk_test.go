@@ -3,8 +3,6 @@ package agentconn
 import (
 	"context"
 	"log/slog"
-	"net/http"
-	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -19,12 +17,8 @@ func TestGoSDK(t *testing.T) {
 	t.Parallel()
 	forEachFormat(t, func(t *testing.T, f wire.Format) {
 		fixture := newHubFixture(t)
-		mux := http.NewServeMux()
-		mux.Handle(wire.ConnectPath, fixture.hub)
-		srv := httptest.NewServer(mux)
-		defer srv.Close()
 
-		a, err := agent.New(agent.Config{Addrs: []string{srv.URL}, ID: "sdk", Slots: 2, Format: f, Log: slog.New(slog.DiscardHandler)})
+		a, err := agent.New(agent.Config{Addrs: []string{fixture.server.URL}, HTTP: fixture.server.Client(), ID: "sdk", Slots: 2, Format: f, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}

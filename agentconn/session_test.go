@@ -78,181 +78,165 @@ func TestLogBatching(t *testing.T) {
 		}
 	}
 
-	t.Run("flushes_after_a_second", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			s, l := newDetachedSession(wire.Msgpack)
-			for i := range 10 {
-				relay(t, s, logMessageFrom(1, 2, i+1, "x"), progressMessage(1, 2, 5), logMessageFrom(3, 2, i+1, "y"))
-			}
-			relay(t, s, progressMessage(1, 2, 6))
-			want(t, "immediately", l)
-			time.Sleep(logFlushInterval)
-			synctest.Wait()
-			got := l.takeMessageSummaries()
-			slices.Sort(got)
-			if !slices.Equal(got, []string{"log 1 of 2: 10 lines", "log 3 of 2: 10 lines", "progress 1 of 2: 6"}) {
-				t.Errorf("after a second: got %q, want one log batch per job and the latest progress", got)
-			}
-			time.Sleep(time.Minute)
-			want(t, "later", l)
-			if s.logFlushTimer != nil || s.logBuffers != nil || s.bufferedLogBytes != 0 {
-				t.Error("the idle session still has a log timer or buffers")
-			}
-			relay(t, s, logMessage(1, 2, "z"))
-			time.Sleep(logFlushInterval)
-			synctest.Wait()
-			want(t, "after being idle", l, "log 1 of 2: 1 lines")
-		})
+	runSynctestCase(t, "flushes_after_a_second", func(t *testing.T) {
+		s, l := newDetachedSession(wire.Msgpack)
+		for i := range 10 {
+			relay(t, s, logMessageFrom(1, 2, i+1, "x"), progressMessage(1, 2, 5), logMessageFrom(3, 2, i+1, "y"))
+		}
+		relay(t, s, progressMessage(1, 2, 6))
+		want(t, "immediately", l)
+		time.Sleep(logFlushInterval)
+		synctest.Wait()
+		got := l.takeMessageSummaries()
+		slices.Sort(got)
+		if !slices.Equal(got, []string{"log 1 of 2: 10 lines", "log 3 of 2: 10 lines", "progress 1 of 2: 6"}) {
+			t.Errorf("after a second: got %q, want one log batch per job and the latest progress", got)
+		}
+		time.Sleep(time.Minute)
+		want(t, "later", l)
+		if s.logFlushTimer != nil || s.logBuffers != nil || s.bufferedLogBytes != 0 {
+			t.Error("the idle session still has a log timer or buffers")
+		}
+		relay(t, s, logMessage(1, 2, "z"))
+		time.Sleep(logFlushInterval)
+		synctest.Wait()
+		want(t, "after being idle", l, "log 1 of 2: 1 lines")
 	})
 
-	t.Run("forwards_resent_lines_that_precede_the_buffer", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			s, l := newDetachedSession(wire.Msgpack)
-			relay(t, s, logMessageFrom(1, 2, 3, "c"), logMessage(1, 2, "a", "b", "c"), resultMessage(1, 2))
-			want(t, "after the result", l, "log 1 of 2: 3 lines", "result")
-			if s.bufferedLogBytes != 0 {
-				t.Errorf("got %d buffered bytes, want 0", s.bufferedLogBytes)
-			}
-		})
+	runSynctestCase(t, "forwards_resent_lines_that_precede_the_buffer", func(t *testing.T) {
+		s, l := newDetachedSession(wire.Msgpack)
+		relay(t, s, logMessageFrom(1, 2, 3, "c"), logMessage(1, 2, "a", "b", "c"), resultMessage(1, 2))
+		want(t, "after the result", l, "log 1 of 2: 3 lines", "result")
+		if s.bufferedLogBytes != 0 {
+			t.Errorf("got %d buffered bytes, want 0", s.bufferedLogBytes)
+		}
 	})
 
-	t.Run("flushes_before_the_result", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			s, l := newDetachedSession(wire.Msgpack)
-			relay(t, s, logMessage(1, 2, "a"), progressMessage(1, 2, 50), logMessage(9, 2, "other"))
-			relay(t, s, logMessageFrom(1, 2, 2, "b"), resultMessage(7, 2), resultMessage(1, 2))
-			want(t, "immediately", l, "result", "log 1 of 2: 2 lines", "progress 1 of 2: 50", "result")
-			relay(t, s, wire.Message{Reject: &wire.Reject{Job: 9, Fence: 2}})
-			want(t, "before the reject", l, "log 9 of 2: 1 lines", "reject")
-			time.Sleep(time.Minute)
-			want(t, "later", l)
-		})
+	runSynctestCase(t, "flushes_before_the_result", func(t *testing.T) {
+		s, l := newDetachedSession(wire.Msgpack)
+		relay(t, s, logMessage(1, 2, "a"), progressMessage(1, 2, 50), logMessage(9, 2, "other"))
+		relay(t, s, logMessageFrom(1, 2, 2, "b"), resultMessage(7, 2), resultMessage(1, 2))
+		want(t, "immediately", l, "result", "log 1 of 2: 2 lines", "progress 1 of 2: 50", "result")
+		relay(t, s, wire.Message{Reject: &wire.Reject{Job: 9, Fence: 2}})
+		want(t, "before the reject", l, "log 9 of 2: 1 lines", "reject")
+		time.Sleep(time.Minute)
+		want(t, "later", l)
 	})
 
-	t.Run("buffers_attempts_of_one_job_separately", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			s, l := newDetachedSession(wire.Msgpack)
-			relay(t, s, logMessage(1, 2, "a"), logMessage(1, 3, "b", "c"))
-			relay(t, s, resultMessage(1, 3))
-			want(t, "immediately", l, "log 1 of 3: 2 lines", "result")
-			time.Sleep(logFlushInterval)
-			synctest.Wait()
-			want(t, "after a second", l, "log 1 of 2: 1 lines")
-		})
+	runSynctestCase(t, "buffers_attempts_of_one_job_separately", func(t *testing.T) {
+		s, l := newDetachedSession(wire.Msgpack)
+		relay(t, s, logMessage(1, 2, "a"), logMessage(1, 3, "b", "c"))
+		relay(t, s, resultMessage(1, 3))
+		want(t, "immediately", l, "log 1 of 3: 2 lines", "result")
+		time.Sleep(logFlushInterval)
+		synctest.Wait()
+		want(t, "after a second", l, "log 1 of 2: 1 lines")
 	})
 
-	t.Run("flushes_full_batches_immediately", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			s, l := newDetachedSession(wire.Msgpack)
-			line := strings.Repeat("x", 1000-logLineOverheadBytes)
-			relay(t, s, logMessage(1, 2, slices.Repeat([]string{line}, 70)...))
-			want(t, "immediately", l, "log 1 of 2: 32 lines", "log 1 of 2: 32 lines")
-			relay(t, s, resultMessage(1, 2))
-			want(t, "before the result", l, "log 1 of 2: 6 lines", "result")
-			relay(t, s, logMessage(1, 2, "small", strings.Repeat("x", maxLogLineBytes), "small"), resultMessage(1, 2))
-			want(t, "a long line", l, "log 1 of 2: 1 lines", "log 1 of 2: 1 lines", "log 1 of 2: 1 lines", "result")
-		})
+	runSynctestCase(t, "flushes_full_batches_immediately", func(t *testing.T) {
+		s, l := newDetachedSession(wire.Msgpack)
+		line := strings.Repeat("x", 1000-logLineOverheadBytes)
+		relay(t, s, logMessage(1, 2, slices.Repeat([]string{line}, 70)...))
+		want(t, "immediately", l, "log 1 of 2: 32 lines", "log 1 of 2: 32 lines")
+		relay(t, s, resultMessage(1, 2))
+		want(t, "before the result", l, "log 1 of 2: 6 lines", "result")
+		relay(t, s, logMessage(1, 2, "small", strings.Repeat("x", maxLogLineBytes), "small"), resultMessage(1, 2))
+		want(t, "a long line", l, "log 1 of 2: 1 lines", "log 1 of 2: 1 lines", "log 1 of 2: 1 lines", "result")
 	})
 
-	t.Run("keeps_head_and_tail_when_rate_limited", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			s, l := newDetachedSession(wire.Msgpack)
-			var last int64
-			arrived := func(when string, atMost int) {
-				t.Helper()
-				l.mu.Lock()
-				defer l.mu.Unlock()
-				size := 0
-				for _, env := range l.envs {
-					for _, m := range env.Messages {
-						if m.Log == nil {
-							continue
+	runSynctestCase(t, "keeps_head_and_tail_when_rate_limited", func(t *testing.T) {
+		s, l := newDetachedSession(wire.Msgpack)
+		var last int64
+		arrived := func(when string, atMost int) {
+			t.Helper()
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			size := 0
+			for _, env := range l.envs {
+				for _, m := range env.Messages {
+					if m.Log == nil {
+						continue
+					}
+					for _, line := range m.Log.Lines {
+						if line.Seq != last+line.DroppedLinesBefore+1 {
+							t.Errorf("%s: line %d follows line %d, but %d lines are reported as dropped", when, line.Seq, last, line.DroppedLinesBefore)
 						}
-						for _, line := range m.Log.Lines {
-							if line.Seq != last+line.DroppedLinesBefore+1 {
-								t.Errorf("%s: line %d follows line %d, but %d lines are reported as dropped", when, line.Seq, last, line.DroppedLinesBefore)
-							}
-							if missing := int64(1024 - logLineOverheadBytes); line.DroppedBytesBefore != missing*line.DroppedLinesBefore {
-								t.Errorf("%s: %d dropped lines are reported with the wrong size, %d bytes", when, line.DroppedLinesBefore, line.DroppedBytesBefore)
-							}
-							last = line.Seq
-							size += len(line.Text) + logLineOverheadBytes
+						if missing := int64(1024 - logLineOverheadBytes); line.DroppedBytesBefore != missing*line.DroppedLinesBefore {
+							t.Errorf("%s: %d dropped lines are reported with the wrong size, %d bytes", when, line.DroppedLinesBefore, line.DroppedBytesBefore)
 						}
+						last = line.Seq
+						size += len(line.Text) + logLineOverheadBytes
 					}
 				}
-				l.envs = nil
-				if size > atMost {
-					t.Errorf("%s: forwarded %d bytes, which exceeds the rate limit", when, size)
-				}
 			}
-			seq := int64(0)
-			log := func(n int) wire.Message {
-				m := &wire.Log{Job: 1, Fence: 2}
-				for range n {
-					seq++
-					m.Lines = append(m.Lines, wire.LogLine{Seq: seq, Level: "info", Text: strings.Repeat("x", 1024-logLineOverheadBytes)})
-				}
-				return wire.Message{Log: m}
+			l.envs = nil
+			if size > atMost {
+				t.Errorf("%s: forwarded %d bytes, which exceeds the rate limit", when, size)
 			}
-			for range 50 {
-				relay(t, s, log(100))
+		}
+		seq := int64(0)
+		log := func(n int) wire.Message {
+			m := &wire.Log{Job: 1, Fence: 2}
+			for range n {
+				seq++
+				m.Lines = append(m.Lines, wire.LogLine{Seq: seq, Level: "info", Text: strings.Repeat("x", 1024-logLineOverheadBytes)})
 			}
-			arrived("immediately", logBurstBytes)
-			if last != logBurstBytes/1024 {
-				t.Errorf("the initial burst ends at line %d, want it to fill logBurstBytes", last)
-			}
-			time.Sleep(logFlushInterval)
-			synctest.Wait()
-			arrived("after a second", throttledLogTailBytes)
-			if last != seq {
-				t.Errorf("got last line %d, want %d", last, seq)
-			}
-			relay(t, s, log(1000))
-			relay(t, s, resultMessage(1, 2))
-			arrived("with the result", logBytesPerInterval)
-			if last != seq {
-				t.Errorf("got last line %d, want %d", last, seq)
-			}
-			time.Sleep(time.Minute)
-			synctest.Wait()
-			s.upstreamMu.Lock()
-			defer s.upstreamMu.Unlock()
-			if s.logFlushTimer != nil || s.logBuffers != nil || s.bufferedLogBytes != 0 {
-				t.Error("the idle session still has a log timer or buffers")
-			}
-		})
+			return wire.Message{Log: m}
+		}
+		for range 50 {
+			relay(t, s, log(100))
+		}
+		arrived("immediately", logBurstBytes)
+		if last != logBurstBytes/1024 {
+			t.Errorf("the initial burst ends at line %d, want it to fill logBurstBytes", last)
+		}
+		time.Sleep(logFlushInterval)
+		synctest.Wait()
+		arrived("after a second", throttledLogTailBytes)
+		if last != seq {
+			t.Errorf("got last line %d, want %d", last, seq)
+		}
+		relay(t, s, log(1000))
+		relay(t, s, resultMessage(1, 2))
+		arrived("with the result", logBytesPerInterval)
+		if last != seq {
+			t.Errorf("got last line %d, want %d", last, seq)
+		}
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		s.upstreamMu.Lock()
+		defer s.upstreamMu.Unlock()
+		if s.logFlushTimer != nil || s.logBuffers != nil || s.bufferedLogBytes != 0 {
+			t.Error("the idle session still has a log timer or buffers")
+		}
 	})
 
-	t.Run("deduplicates_buffered_lines", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			s, l := newDetachedSession(wire.Msgpack)
-			relay(t, s, logMessage(1, 2, "a", "b"))
-			relay(t, s, logMessage(1, 2, "a", "b", "c"))
-			time.Sleep(logFlushInterval)
-			synctest.Wait()
-			want(t, "waiting", l, "log 1 of 2: 3 lines")
-			relay(t, s, logMessage(1, 2, "a", "b", "c"), resultMessage(1, 2))
-			want(t, "resent after the flush", l, "log 1 of 2: 3 lines", "result")
-		})
+	runSynctestCase(t, "deduplicates_buffered_lines", func(t *testing.T) {
+		s, l := newDetachedSession(wire.Msgpack)
+		relay(t, s, logMessage(1, 2, "a", "b"))
+		relay(t, s, logMessage(1, 2, "a", "b", "c"))
+		time.Sleep(logFlushInterval)
+		synctest.Wait()
+		want(t, "waiting", l, "log 1 of 2: 3 lines")
+		relay(t, s, logMessage(1, 2, "a", "b", "c"), resultMessage(1, 2))
+		want(t, "resent after the flush", l, "log 1 of 2: 3 lines", "result")
 	})
 
-	t.Run("is_bounded_over_all_attempts", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			s, l := newDetachedSession(wire.Msgpack)
-			for i := range 100 {
-				relay(t, s, logMessage(job.ID(i+1), 2, strings.Repeat("x", 20<<10)))
-				if s.bufferedLogBytes > maxBufferedLogBytes {
-					t.Fatalf("%d bytes are buffered, want at most maxBufferedLogBytes", s.bufferedLogBytes)
-				}
+	runSynctestCase(t, "is_bounded_over_all_attempts", func(t *testing.T) {
+		s, l := newDetachedSession(wire.Msgpack)
+		for i := range 100 {
+			relay(t, s, logMessage(job.ID(i+1), 2, strings.Repeat("x", 20<<10)))
+			if s.bufferedLogBytes > maxBufferedLogBytes {
+				t.Fatalf("%d bytes are buffered, want at most maxBufferedLogBytes", s.bufferedLogBytes)
 			}
-			if len(l.takeMessageSummaries()) == 0 {
-				t.Error("no lines were forwarded to the leader")
-			}
-			s.stopLogTimer()
-		})
+		}
+		if len(l.takeMessageSummaries()) == 0 {
+			t.Error("no lines were forwarded to the leader")
+		}
+		s.stopLogTimer()
 	})
 
-	t.Run("flushes_before_the_session_closes", func(t *testing.T) {
+	runSynctestCase(t, "flushes_before_the_session_closes", func(t *testing.T) {
 		f := newHubFixture(t)
 		a, _ := f.connect(t, wire.Msgpack, "a1")
 		a.send(t, logMessage(1, 2, "last line"))
@@ -318,7 +302,7 @@ func TestLeaderChangeReannouncesSessions(t *testing.T) {
 		}
 	})
 
-	t.Run("skips_connections_without_a_hello", func(t *testing.T) {
+	runSynctestCase(t, "skips_connections_without_a_hello", func(t *testing.T) {
 		fixture := newHubFixture(t)
 		fixture.dial(t, wire.JSON)
 		fixture.hub.ReannounceSessions(t.Context())
@@ -330,21 +314,24 @@ func TestLeaderChangeReannouncesSessions(t *testing.T) {
 
 func TestReannouncementStartsWithOldestLease(t *testing.T) {
 	t.Parallel()
-	fixture := newHubFixture(t)
-	var want []string
-	for _, id := range []string{"a", "b", "c", "d", "e", "f"} {
-		a := fixture.dial(t, wire.JSON)
-		a.send(t, wire.Message{Hello: newHello(id)})
-		up := fixture.leader.waitSessionUp(t)
-		fixture.deliverToSession(up, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 1}})
-		want = append(want, up.Agent)
-	}
-	fixture.hub.ReannounceSessions(t.Context())
-	for _, agent := range want {
-		if got := fixture.leader.waitSessionUp(t).Agent; got != agent {
-			t.Fatalf("announced agent %s, want %s", got, agent)
+	synctest.Test(t, func(t *testing.T) {
+		fixture := newHubFixture(t)
+		var want []string
+		for _, id := range []string{"a", "b", "c", "d", "e", "f"} {
+			a := fixture.dial(t, wire.JSON)
+			a.send(t, wire.Message{Hello: newHello(id)})
+			up := fixture.leader.waitSessionUp(t)
+			fixture.deliverToSession(up, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 1}})
+			want = append(want, up.Agent)
+			time.Sleep(time.Millisecond)
 		}
-	}
+		fixture.hub.ReannounceSessions(t.Context())
+		for _, agent := range want {
+			if got := fixture.leader.waitSessionUp(t).Agent; got != agent {
+				t.Fatalf("announced agent %s, want %s", got, agent)
+			}
+		}
+	})
 }
 
 func TestTooManyAttempts(t *testing.T) {
@@ -487,7 +474,7 @@ func TestMessageSanitizing(t *testing.T) {
 
 func TestLogSubscriber(t *testing.T) {
 	t.Parallel()
-	t.Run("receives_lines_and_progress_immediately", func(t *testing.T) {
+	runSynctestCase(t, "receives_lines_and_progress_immediately", func(t *testing.T) {
 		fixture := newHubFixture(t)
 		a, env := fixture.connect(t, wire.JSON, "a1")
 		fixture.assignAttempts(t, a, env, wire.HeldAttempt{Job: 1, Fence: 2}, wire.HeldAttempt{Job: 2, Fence: 2})
@@ -511,7 +498,7 @@ func TestLogSubscriber(t *testing.T) {
 		assertJSONEqual(t, "after the first subscriber closed", (<-same.C).Lines[0].Text, "c")
 	})
 
-	t.Run("ignores_unassigned_attempts", func(t *testing.T) {
+	runSynctestCase(t, "ignores_unassigned_attempts", func(t *testing.T) {
 		fixture := newHubFixture(t)
 		a := fixture.dial(t, wire.JSON)
 		h := newHello("a1")
@@ -566,7 +553,7 @@ func TestLogSubscriber(t *testing.T) {
 		}
 	})
 
-	t.Run("is_closed_if_the_hub_has_stopped", func(t *testing.T) {
+	runSynctestCase(t, "is_closed_if_the_hub_has_stopped", func(t *testing.T) {
 		fixture := newHubFixture(t)
 		fixture.stopHub()
 		<-fixture.hubStopped

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coder/websocket"
@@ -49,14 +50,16 @@ func TestAbuseThrottle(t *testing.T) {
 
 // An agent that keeps sending after a protocol error is disconnected before CloseTimeout expires.
 func TestFloodAfterProtocolErrorIsCutOff(t *testing.T) {
-	f := newHubFixture(t, func(c *Config) { c.CloseTimeout = time.Hour })
-	a, _ := f.connect(t, wire.Msgpack, "a1")
-	garbage := make([]byte, 64<<10)
-	for sent := 0; a.conn.Write(t.Context(), websocket.MessageBinary, garbage) == nil; sent += len(garbage) {
-		if sent > 128<<20 { // far more than the socket buffers hold
-			t.Fatalf("the node is still reading after %d bytes of invalid frames", sent)
+	synctest.Test(t, func(t *testing.T) {
+		f := newHubFixture(t, func(c *Config) { c.CloseTimeout = time.Hour })
+		a, _ := f.connect(t, wire.Msgpack, "a1")
+		garbage := make([]byte, 64<<10)
+		for sent := 0; a.conn.Write(t.Context(), websocket.MessageBinary, garbage) == nil; sent += len(garbage) {
+			if sent > 128<<20 { // far more than the socket buffers hold
+				t.Fatalf("the node is still reading after %d bytes of invalid frames", sent)
+			}
 		}
-	}
+	})
 }
 
 // An agent that sends many useless messages receives a warning and is throttled.
@@ -69,12 +72,11 @@ func TestFloodingAgentIsThrottled(t *testing.T) {
 			return wire.Message{Reply: &wire.Reply{CallID: uint64(i), Outcome: "completed"}}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runSynctestCase(t, name, func(t *testing.T) {
 			f := newHubFixture(t)
 			bad := f.connectWelcomed(t, "bad")
 			f.hub.abuseThrottle.addPenalty(time.Now(), "bad", allowedPenaltyBurst) // use up the burst allowance
-			// The allowance refills while the frame is in flight, so exceed it by several seconds.
-			many := make([]wire.Message, 5*allowedPenaltyPerSecond)
+			many := make([]wire.Message, allowedPenaltyPerSecond)
 			for i := range many {
 				many[i] = m(i)
 			}
@@ -96,40 +98,44 @@ func TestFloodingAgentIsThrottled(t *testing.T) {
 // Log lines beyond the rate limit are read no faster than droppedLogBytesPerSecond, and the
 // messages after them are still handled.
 func TestExcessiveLoggingIsThrottled(t *testing.T) {
-	const line, surplus = 32 << 10, droppedLogBytesPerSecond / 2
-	f := newHubFixture(t)
-	a := f.connectWelcomed(t, "a1")
-	text, start := strings.Repeat("x", line), time.Now()
-	for seq := range int64((logBurstBytes + throttledLogTailBytes + surplus) / line) {
-		a.send(t, wire.Message{Log: &wire.Log{Job: 1, Fence: 7, Lines: []wire.LogLine{{Seq: seq + 1, Level: "info", Text: text}}}})
-	}
-	a.send(t, wire.Message{HeartbeatAck: &wire.HeartbeatAck{}})
-	if e := a.mustReadFrame(t)[0].Error; e == nil || e.Code != "unexpected_message" {
-		t.Fatalf("got %+v, want an unexpected_message error for the message after the log lines", e)
-	}
-	if elapsed := time.Since(start); elapsed < time.Second/2 { // check only the lower bound, so that a slow machine cannot fail the test
-		t.Errorf("read %d excess bytes in %s, want at least 500ms", surplus, elapsed)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		const line, surplus = 32 << 10, droppedLogBytesPerSecond / 2
+		f := newHubFixture(t)
+		a := f.connectWelcomed(t, "a1")
+		text, start := strings.Repeat("x", line), time.Now()
+		for seq := range int64((logBurstBytes + throttledLogTailBytes + surplus) / line) {
+			a.send(t, wire.Message{Log: &wire.Log{Job: 1, Fence: 7, Lines: []wire.LogLine{{Seq: seq + 1, Level: "info", Text: text}}}})
+		}
+		a.send(t, wire.Message{HeartbeatAck: &wire.HeartbeatAck{}})
+		if e := a.mustReadFrame(t)[0].Error; e == nil || e.Code != "unexpected_message" {
+			t.Fatalf("got %+v, want an unexpected_message error for the message after the log lines", e)
+		}
+		if elapsed := time.Since(start); elapsed < time.Second/2 {
+			t.Errorf("read %d excess bytes in %s, want at least 500ms", surplus, elapsed)
+		}
+	})
 }
 
 // If a host's agents keep violating the protocol, using a new agent ID each time, connections from
 // that host are delayed but still accepted.
 func TestHostWithRepeatedViolationsIsDelayed(t *testing.T) {
-	f := newHubFixture(t)
-	var pauses dto.Metric
-	for i := 0; pauses.GetCounter().GetValue() == 0; i++ {
-		if i == 50*allowedPenaltyBurst/protocolErrorPenalty {
-			t.Fatalf("no delay after %d protocol violations", i)
+	synctest.Test(t, func(t *testing.T) {
+		f := newHubFixture(t)
+		var pauses dto.Metric
+		for i := 0; pauses.GetCounter().GetValue() == 0; i++ {
+			if i == 50*allowedPenaltyBurst/protocolErrorPenalty {
+				t.Fatalf("no delay after %d protocol violations", i)
+			}
+			a := f.connectWelcomed(t, fmt.Sprint("bad-", i))
+			if err := a.conn.Write(t.Context(), websocket.MessageBinary, []byte("not a frame")); err != nil {
+				t.Fatal(err)
+			}
+			a.mustReadFrame(t) // the error message
+			a.conn.CloseNow()
+			f.leader.waitSessionDown(t)
+			if err := f.hub.metrics.throttlePauses.Write(&pauses); err != nil {
+				t.Fatal(err)
+			}
 		}
-		a := f.connectWelcomed(t, fmt.Sprint("bad-", i))
-		if err := a.conn.Write(t.Context(), websocket.MessageBinary, []byte("not a frame")); err != nil {
-			t.Fatal(err)
-		}
-		a.mustReadFrame(t) // the error message
-		a.conn.CloseNow()
-		f.leader.waitSessionDown(t)
-		if err := f.hub.metrics.throttlePauses.Write(&pauses); err != nil {
-			t.Fatal(err)
-		}
-	}
+	})
 }

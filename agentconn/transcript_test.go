@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -79,9 +78,7 @@ func TestProtocolTranscripts(t *testing.T) {
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			forEachFormat(t, func(t *testing.T, f wire.Format) {
-				// After a bye, the hub reads from the agent for half of CloseTimeout. The default is
-				// too short for a busy machine.
-				r := &transcriptReplay{hubFixture: newHubFixture(t, func(c *Config) { c.CloseTimeout, c.StopTimeout = 12*time.Second, time.Minute })}
+				r := &transcriptReplay{hubFixture: newHubFixture(t)}
 				r.agent = r.dial(t, f)
 				for _, s := range parseTranscript(t, file) {
 					if !r.runStep(t, s) {

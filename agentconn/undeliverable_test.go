@@ -3,6 +3,7 @@ package agentconn
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -67,49 +68,53 @@ func TestDispatchIsRejectedWhenQueueIsFull(t *testing.T) {
 // A dispatch that cannot be encoded in the agent's format is returned to the leader.
 func TestUnencodableDispatchIsRejected(t *testing.T) {
 	t.Parallel()
-	f := newHubFixture(t)
-	a, up := f.connect(t, wire.JSON, "a1")
-	f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}},
-		wire.Message{Dispatch: &wire.Dispatch{Job: 7, Fence: 5, Payload: job.JSON("{")}}, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 1}})
-	for got := 0; got < 2; {
-		got += len(a.mustReadFrame(t))
-	}
-	env := f.leader.nextEnvelope(t)
-	if len(env.Messages) != 1 || env.Messages[0].Reject == nil || env.Messages[0].Reject.Job != 7 {
-		t.Errorf("leader received %s, want a reject for job 7", formatAsJSON(env))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newHubFixture(t)
+		a, up := f.connect(t, wire.JSON, "a1")
+		f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}},
+			wire.Message{Dispatch: &wire.Dispatch{Job: 7, Fence: 5, Payload: job.JSON("{")}}, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 1}})
+		for got := 0; got < 2; {
+			got += len(a.mustReadFrame(t))
+		}
+		env := f.leader.nextEnvelope(t)
+		if len(env.Messages) != 1 || env.Messages[0].Reject == nil || env.Messages[0].Reject.Job != 7 {
+			t.Errorf("leader received %s, want a reject for job 7", formatAsJSON(env))
+		}
+	})
 }
 
 // The hub resends a session's final envelope, because the leader may have missed it.
 func TestClosedSessionsAreReannounced(t *testing.T) {
 	t.Parallel()
-	f := newHubFixture(t)
-	a, up := f.connect(t, wire.Msgpack, "a1")
-	f.assignAttempts(t, a, up, wire.HeldAttempt{Job: 1, Fence: 5})
-	a.conn.CloseNow()
-	ended := func(label string) wire.Envelope {
-		t.Helper()
-		env := f.leader.nextEnvelope(t)
-		if env.Session != up.Session || env.CloseSessionError == nil {
-			t.Fatalf("%s: leader received %s, want the session's CloseSessionError", label, formatAsJSON(env))
+	synctest.Test(t, func(t *testing.T) {
+		f := newHubFixture(t)
+		a, up := f.connect(t, wire.Msgpack, "a1")
+		f.assignAttempts(t, a, up, wire.HeldAttempt{Job: 1, Fence: 5})
+		a.conn.CloseNow()
+		ended := func(label string) wire.Envelope {
+			t.Helper()
+			env := f.leader.nextEnvelope(t)
+			if env.Session != up.Session || env.CloseSessionError == nil {
+				t.Fatalf("%s: leader received %s, want the session's CloseSessionError", label, formatAsJSON(env))
+			}
+			return env
 		}
-		return env
-	}
-	first := ended("after the disconnect")
-	f.hub.readLoopWG.Wait() // the hub removes the session only after it has sent the final envelope
-	f.hub.ReannounceSessions(t.Context())
-	assertJSONEqual(t, "after a leader change", ended("after a leader change"), first)
-	f.deliverToSession(up, dispatchMessage(2, 6, 10))
-	assertJSONEqual(t, "after a late dispatch", ended("after a late dispatch"), first)
-	f.deliverToSession(up, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 1}}) // the session is closed and this is not a dispatch, so the hub ignores it
+		first := ended("after the disconnect")
+		f.hub.readLoopWG.Wait() // the hub removes the session only after it has sent the final envelope
+		f.hub.ReannounceSessions(t.Context())
+		assertJSONEqual(t, "after a leader change", ended("after a leader change"), first)
+		f.deliverToSession(up, dispatchMessage(2, 6, 10))
+		assertJSONEqual(t, "after a late dispatch", ended("after a late dispatch"), first)
+		f.deliverToSession(up, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 1}}) // the session is closed and this is not a dispatch, so the hub ignores it
 
-	f.hub.closedSessions.sessions[0].closedAt = time.Now().Add(-2 * closedSessionTTL)
-	f.hub.ReannounceSessions(t.Context())
-	f.deliverToSession(up, dispatchMessage(3, 6, 10))
-	unknown := ended("after the cache entry expired")
-	if !unknown.Reannounced || len(unknown.Messages) != 1 || unknown.Messages[0].Reject.Job != 3 {
-		t.Errorf("leader received %s, want Reannounced and a reject for job 3", formatAsJSON(unknown))
-	}
+		f.hub.closedSessions.sessions[0].closedAt = time.Now().Add(-2 * closedSessionTTL)
+		f.hub.ReannounceSessions(t.Context())
+		f.deliverToSession(up, dispatchMessage(3, 6, 10))
+		unknown := ended("after the cache entry expired")
+		if !unknown.Reannounced || len(unknown.Messages) != 1 || unknown.Messages[0].Reject.Job != 3 {
+			t.Errorf("leader received %s, want Reannounced and a reject for job 3", formatAsJSON(unknown))
+		}
+	})
 }
 
 func TestClosedSessionCacheIsBounded(t *testing.T) {

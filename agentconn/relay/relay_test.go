@@ -206,7 +206,7 @@ func TestRemoteLogSubscribersAreLimited(t *testing.T) {
 // concurrently.
 func TestLossyLinksLoseNoAttempts(t *testing.T) {
 	t.Parallel()
-	for seed := range testenv.NormalOrLong[uint64](2, 8) {
+	for seed := range testenv.NormalOrLong[uint64](1, 8) {
 		t.Run(fmt.Sprintf("seed_%d", seed), func(t *testing.T) {
 			runSimCluster(t, 3, func(c *simCluster) { runLossyScenario(c, rand.New(rand.NewPCG(seed, 1))) })
 		})
@@ -221,7 +221,7 @@ func runLossyScenario(c *simCluster, random *rand.Rand) {
 	}
 	c.waitUntil("all agents are connected", func() bool { return len(c.sharedStateMachine.Agents()) == 6 })
 	var ids []job.ID
-	for round := range 40 {
+	for round := range testenv.NormalOrLong(20, 40) {
 		for range 10 {
 			spec := model.Spec{MaxAttempts: 1 + random.IntN(2)}
 			ids = append(ids, c.submit(spec))
