@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -170,7 +171,7 @@ func (c *chaosDriver) step() {
 
 func TestChaosKeepsGuarantees(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(6) {
+	for seed := range testenv.NormalOrLong[uint64](2, 6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			runWithHarness(t, Config{}, func(h *harness) {
 				c := &chaosDriver{
@@ -184,8 +185,11 @@ func TestChaosKeepsGuarantees(t *testing.T) {
 					c.step()
 				}
 				c.faultsDisabled = true
-				for range 3000 {
-					c.step()
+				unfinished := func(id job.ID) bool { return !h.getJob(id).State.Terminal() }
+				for round := 0; round == 0 || round < 10 && slices.ContainsFunc(c.jobs, unfinished); round++ {
+					for range 300 {
+						c.step()
+					}
 				}
 				for _, id := range c.jobs {
 					if j := h.getJob(id); !j.State.Terminal() {

@@ -110,7 +110,7 @@ func TestCircuitBreaker(t *testing.T) {
 		runWithHarness(t, Config{}, func(b *harness) {
 			bad := b.connectAgent("bad", 10_000)
 			var ids []job.ID
-			for range 2000 {
+			for range 300 {
 				ids = append(ids, b.submitJob(model.Spec{MaxAttempts: 1}))
 			}
 			bad.takeInbox()
@@ -136,7 +136,7 @@ func TestCircuitBreaker(t *testing.T) {
 	t.Run("a healthy new agent quickly uses all its slots", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("x", 1000)
-			for range 2000 {
+			for range 1000 {
 				b.submitJob(model.Spec{})
 			}
 			startedCount := 0

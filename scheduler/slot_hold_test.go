@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // busyPool has an agent that always has jobs waiting. Another agent has free slots and a backlog on
@@ -228,7 +229,8 @@ func TestUnitsAreNotHeldWhileNoSlotCanBeHeld(t *testing.T) {
 	t.Parallel()
 	runWithHarness(t, Config{}, func(h *harness) {
 		p := newBusyPool(h, 1, time.Second)
-		const ticks, keys = 250, "abcdefgh"
+		const keys = "abcdefgh"
+		ticks := testenv.NormalOrLong(150, 250)
 		var urgent []job.ID
 		for _, key := range keys {
 			rate, units := []job.Rate{{Key: "rate" + string(key), N: 1, Per: job.Second}}, []job.Concurrency{{Key: "db" + string(key), Limit: 1}}

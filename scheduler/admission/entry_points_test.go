@@ -153,17 +153,24 @@ func TestEntryPointsAreListed(t *testing.T) {
 	carriers := jobInputTypeNames()
 	found, tests := map[string]bool{}, map[string]bool{}
 	for _, name := range serverSourceFiles(t) {
+		if strings.HasSuffix(name, "_test.go") { // much faster than parsing
+			source, err := os.ReadFile(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for rest := range strings.SplitSeq(string(source), "\nfunc ") {
+				function, _, _ := strings.Cut(rest, "(")
+				tests[function] = true
+			}
+			continue
+		}
 		pkg := filepath.Base(filepath.Dir(name))
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, decl := range file.Decls {
-			switch fn, ok := decl.(*ast.FuncDecl); {
-			case !ok:
-			case strings.HasSuffix(name, "_test.go"):
-				tests[fn.Name.Name] = true
-			case isEntryPoint(fn, carriers):
+			if fn, ok := decl.(*ast.FuncDecl); ok && isEntryPoint(fn, carriers) {
 				found[pkg+"."+fn.Name.Name] = true
 			}
 		}

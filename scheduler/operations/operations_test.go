@@ -107,7 +107,7 @@ func jobCountsByState(l *fsmtest.FakeRaftLog) [10]int64 { return l.Machine.Stats
 // TestRedriveCoversAllJobs redrives more failed jobs than fit in one page or step.
 func TestRedriveCoversAllJobs(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
-		const n = 10_050
+		const n = jobSelectionPageSize + 50
 		ids := createDeadLetters(l, n)
 		submitJobs(l, 7, nil)
 		id := startOperation(t, l, command.StartOperation{Action: job.BulkRedrive, MatchedJobCount: n}, model.JobFilter{})

@@ -11,7 +11,7 @@ import (
 )
 
 func TestFinishedBatchesExpire(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		setDurationSetting(l, "retention_completed", job.Hour)
 		setDurationSetting(l, "retention_cancelled", 3*job.Hour)
 		exists := func(id job.ID) bool {
@@ -31,15 +31,15 @@ func TestFinishedBatchesExpire(t *testing.T) {
 			l.MustApply(&command.DeleteNamespace{Name: name})
 		}
 		l.MustApply(&command.SetNamespace{Name: "recreated"})
-		advanceClock(50 * time.Minute)
+		sweepAfter(l, 50*time.Minute)
 		if !exists(empty) || l.Machine.CountBatches()[job.BatchOpen] != 1 {
 			t.Error("after 50m, want the empty batch kept and the batches of the deleted namespaces deleted")
 		}
-		advanceClock(20 * time.Minute)
+		sweepAfter(l, 20*time.Minute)
 		if exists(empty) || !exists(r.Job) {
 			t.Error("after 70m, want the empty batch deleted and the batch with a cancelled job kept")
 		}
-		advanceClock(2 * time.Hour)
+		sweepAfter(l, 2*time.Hour)
 		if exists(r.Job) || !exists(open) {
 			t.Error("after 190m, want the batch with a cancelled job deleted and the open batch kept")
 		}

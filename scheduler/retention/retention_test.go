@@ -19,9 +19,21 @@ func runTest(t *testing.T, f func(t *testing.T, l *fsmtest.FakeRaftLog)) {
 	t.Helper()
 	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		t.Helper()
-		defer l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose, SchedulerFeedIndex: func() uint64 { return 0 }}).Lead)()
+		defer startService(l)()
 		f(t, l)
 	})
+}
+
+// sweepAfter lets d pass without a leader, which is much cheaper than running the service for hours,
+// and then runs the service for two sweeps.
+func sweepAfter(l *fsmtest.FakeRaftLog, d time.Duration) {
+	time.Sleep(d)
+	defer startService(l)()
+	advanceClock(2 * sweepInterval)
+}
+
+func startService(l *fsmtest.FakeRaftLog) (stop func()) {
+	return l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose, SchedulerFeedIndex: func() uint64 { return 0 }}).Lead)
 }
 
 func advanceClock(d time.Duration) {
@@ -40,7 +52,7 @@ func setDurationSetting(l *fsmtest.FakeRaftLog, name string, value job.Duration)
 }
 
 func TestFinishedJobsExpire(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		setDurationSetting(l, "retention_completed", job.Hour)
 		end := func(spec model.Spec, outcome job.Outcome, next job.State) job.ID {
 			id := l.MustApply(submitCommand(spec))[0].Job
@@ -59,25 +71,25 @@ func TestFinishedJobsExpire(t *testing.T) {
 			}
 			return err == nil
 		}
-		advanceClock(5 * time.Minute)
+		sweepAfter(l, 5*time.Minute)
 		if exists(short) || !exists(long) || !exists(failed) || !exists(keyed) {
 			t.Error("after 5m, want only the job with a one-minute retention and no idempotency key deleted")
 		}
-		advanceClock(time.Hour)
+		sweepAfter(l, time.Hour)
 		if exists(long) || !exists(failed) {
 			t.Error("after 1h, want the completed job deleted and the failed job kept")
 		}
-		advanceClock(22 * time.Hour)
+		sweepAfter(l, 22*time.Hour)
 		if !exists(keyed) {
 			t.Error("the job was deleted before its idempotency key expired")
 		}
 		setDurationSetting(l, "idempotency_key_lifetime", job.Hour)
-		advanceClock(2 * time.Minute)
+		sweepAfter(l, 2*time.Minute)
 		if exists(keyed) {
 			t.Error("the job was not deleted after idempotency_key_lifetime was shortened")
 		}
 		setDurationSetting(l, "retention_failed", job.Day)
-		advanceClock(2 * time.Hour)
+		sweepAfter(l, 2*time.Hour)
 		if exists(failed) {
 			t.Error("the failed job was not deleted after retention_failed was shortened")
 		}
@@ -123,16 +135,16 @@ func TestSweepsSoonerWithBacklog(t *testing.T) {
 }
 
 func TestAgentIsPrunedAfterADay(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		for _, id := range []string{"gone", "here"} {
 			l.MustApply(&command.SetAgent{Agent: model.Agent{ID: id, Name: id, Slots: 1, Status: job.AgentReady, Session: id, Node: "n1"}})
 		}
 		l.MustApply(&command.EndAgentSession{AgentKey: "gone", Session: "gone", Status: job.AgentDisconnected})
-		advanceClock(23 * time.Hour)
+		sweepAfter(l, 23*time.Hour)
 		if n := len(l.Machine.Agents()); n != 2 {
 			t.Errorf("got %d agents after 23h, want 2", n)
 		}
-		advanceClock(2 * time.Hour)
+		sweepAfter(l, 2*time.Hour)
 		if all := l.Machine.Agents(); len(all) != 1 || all[0].ID != "here" {
 			t.Errorf("agents after 25h = %+v, want only the connected agent", all)
 		}

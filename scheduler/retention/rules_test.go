@@ -35,7 +35,7 @@ func completedRetention(d job.Duration) *job.Retention { return &job.Retention{C
 // TestMostSpecificRuleWins sets a different retention period at every level and checks the order in
 // which jobs are deleted.
 func TestMostSpecificRuleWins(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		setDurationSetting(l, "retention_completed", 5*job.Hour)
 		l.MustApply(&command.SetNamespace{Name: "team-a"})
 		within := func(c command.Command) {
@@ -57,17 +57,18 @@ func TestMostSpecificRuleWins(t *testing.T) {
 			_, err := l.Machine.Job(t.Context(), id)
 			return err == nil
 		}
-		advanceClock(30 * time.Minute)
+		sweepAfter(l, 30*time.Minute)
 		for gone := 0; gone <= len(ids); gone++ {
 			for i, id := range ids {
 				if exists(id) != (i >= gone) {
 					t.Errorf("after %dh30m: job %d exists = %t, want the opposite", gone, i+1, i < gone)
 				}
 			}
-			advanceClock(time.Hour)
+			sweepAfter(l, time.Hour)
 		}
 		// A new rule also applies to jobs that have already finished.
 		id := submitAndFinish(l, "team-a", model.Spec{Queue: "mail"})
+		defer startService(l)()
 		advanceClock(10 * time.Minute)
 		within(&command.SetRetention{Queue: "mail", Retention: completedRetention(job.Minute)})
 		advanceClock(2 * time.Minute)
@@ -78,7 +79,7 @@ func TestMostSpecificRuleWins(t *testing.T) {
 }
 
 func TestPackedJobsFollowTheirQueueRule(t *testing.T) {
-	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		l.MustApply(&command.SetRetention{Queue: "kept", Retention: completedRetention(4 * job.Hour)})
 		setDurationSetting(l, "retention_completed", job.Minute)
 		const n = 3000 // enough jobs to be stored in segments
@@ -94,16 +95,16 @@ func TestPackedJobsFollowTheirQueueRule(t *testing.T) {
 			ends[i] = &command.FinishAttempt{Job: ids[i].Job, Fence: job.Fence(r.Index), Outcome: job.OutcomeCompleted, NextState: job.Completed}
 		}
 		l.MustApply(ends...)
-		advanceClock(70 * time.Minute)
+		sweepAfter(l, 70*time.Minute)
 		if q, err := l.Machine.Queue("kept"); err != nil || q.CountsByState[job.Completed] != n {
 			t.Errorf("job counts after 70m = %+v, %v; want all jobs kept", q.CountsByState, err)
 		}
-		advanceClock(3 * time.Hour)
+		sweepAfter(l, 3*time.Hour)
 		if q, err := l.Machine.Queue("kept"); err != nil || q.CountsByState[job.Completed] != 0 {
 			t.Errorf("job counts after 4h = %+v, %v; want no completed jobs", q.CountsByState, err)
 		}
 		id := submitAndFinish(l, "", model.Spec{})
-		advanceClock(3 * time.Minute)
+		sweepAfter(l, 3*time.Minute)
 		if _, err := l.Machine.Job(t.Context(), id); !errors.Is(err, job.ErrJobNotFound) {
 			t.Errorf("looking up a job with a one-minute retention after 3m: error = %v, want ErrJobNotFound", err)
 		}

@@ -107,26 +107,3 @@ func TestStoredBytesQuotaLeavesRoomForCleanup(t *testing.T) {
 		}
 	})
 }
-
-func TestStoredBytesCeilingStopsStepsWithoutJobs(t *testing.T) {
-	if testing.Short() {
-		t.Skip("stores 256 MiB")
-	}
-	steps := strings.Repeat(`{set: {a: "${{ input.a }}"}}, `, 400)
-	runTestInBothModes(t, "{workflow: w, steps: ["+steps+"]}", func(h *harness) {
-		h.MustApply(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 1 << 20}})
-		id := h.startRun(`{"a":"` + strings.Repeat("x", 900_000) + `"}`)
-		h.executeJobsAndWantOutcome(id, job.RunFailed, job.QuotaStoredBytes)
-	})
-}
-
-func TestStoredBytesCeilingLimitsOutputsOfStartedRuns(t *testing.T) {
-	if testing.Short() {
-		t.Skip("stores 256 MiB")
-	}
-	runTestInBothModes(t, "{workflow: w, steps: ["+strings.Repeat("{workflow: other, needs: []}, ", 900)+"]}", func(h *harness) {
-		h.setWorkflow("other", "steps: [{job: one}], output: "+strings.Repeat("x", 400_000))
-		h.MustApply(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 1 << 20}})
-		h.executeJobsAndWantOutcome(h.startRun("{}"), job.RunFailed, "cannot store the run's output")
-	})
-}

@@ -48,10 +48,13 @@ func fakeParseSubmission(raw []byte) (*model.Template, []job.FieldError) {
 	return t, nil
 }
 
-// runTestInBothModes runs f twice, once without and once with Service.PrepareEntry.
+// runTestInBothModes runs f twice, once without and once with Service.PrepareEntry. With -short,
+// it runs only the second mode, which a server uses.
 func runTestInBothModes(t *testing.T, source string, f func(h *harness)) {
 	t.Helper()
-	t.Run("alone", func(t *testing.T) { runTestOnce(t, source, false, f) })
+	if !testing.Short() {
+		t.Run("alone", func(t *testing.T) { runTestOnce(t, source, false, f) })
+	}
 	t.Run("prepared", func(t *testing.T) { runTestOnce(t, source, true, f) })
 }
 

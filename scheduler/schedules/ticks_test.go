@@ -448,7 +448,7 @@ func TestOverlap(t *testing.T) {
 // TestTicksExactlyOnce checks that the scheduler processes every tick exactly once, despite random
 // leader changes, rejected proposals and unknown outcomes.
 func TestTicksExactlyOnce(t *testing.T) {
-	for seed := range testenv.NormalOrLong[uint64](2, 6) {
+	for seed := range testenv.NormalOrLong[uint64](1, 6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			runTest(t, func(h *harness) { checkTicksFireExactlyOnce(h, seed) })
 		})

@@ -1,0 +1,13 @@
+package runs
+
+import (
+	"os"
+	"testing"
+
+	"github.com/orrery-io/orrery/internal/testenv"
+)
+
+func TestMain(m *testing.M) {
+	testenv.ReduceGCFrequency()
+	os.Exit(m.Run())
+}
