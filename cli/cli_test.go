@@ -111,6 +111,7 @@ func (f *stubNodeFixture) runWithStdout(out io.Writer, args ...string) (code int
 	var e bytes.Buffer
 	synctest.Test(f.t, func(t *testing.T) {
 		time.Sleep(time.Until(testDate))
+		defer time.Sleep(time.Minute) // let the node close its connections
 		ctx, cancel := context.WithCancelCause(t.Context())
 		f.interrupt = func() { cancel(exit.ErrInterrupted) }
 		host := nettest.New(1).Host("127.0.0.1")

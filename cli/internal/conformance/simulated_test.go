@@ -19,6 +19,7 @@ import (
 func runSimulated(t *testing.T, c *Case, format wire.Format, m *mutant) (r Result) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
+		defer time.Sleep(time.Minute) // let sleeping goroutines exit
 		network := nettest.New(1)
 		cfg := Config{StepTimeout: 10 * time.Second, listen: network.Host("127.0.0.1").Listen}
 		cfg.startAgent = func(_ context.Context, env ...string) (*agentProcess, error) {
