@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/fsmtest"
 )
 
 // dbCluster is a cluster of nodes with real databases and in-memory transports.
@@ -40,6 +42,7 @@ func newRealTimeDBCluster(t *testing.T, n, others int, change func(i int, cfg *C
 	c := &dbCluster{configure: change, transports: make([]*raft.InmemTransport, n+others), nodes: make([]*dbNode, n+others)}
 	for i := range c.nodes {
 		c.dataDirs = append(c.dataDirs, t.TempDir())
+		fsmtest.CreateMigratedDatabase(t, filepath.Join(c.dataDirs[i], "db"))
 		if i < n {
 			c.initialVoters = append(c.initialVoters, raft.Server{ID: dbNodeID(i), Address: raft.ServerAddress(dbNodeID(i))})
 		}
