@@ -23,10 +23,10 @@ var configDocuments = []string{
 
 var configMarkerPattern = regexp.MustCompile(`config-\d+-v\d`)
 
-// applyConfig applies a random selection of configDocuments, and prunes the others.
-func (b *opBuilder) applyConfig() {
+// applyConfig applies n random configDocuments, and prunes the others.
+func (b *opBuilder) applyConfig(n int) {
 	request := api.ApplyRequest{Set: "config", Prune: true}
-	for _, i := range b.Perm(len(configDocuments))[:1+b.IntN(len(configDocuments))] {
+	for _, i := range b.Perm(len(configDocuments))[:n] {
 		marker := fmt.Sprintf("config-%d-v%d", i, b.IntN(2))
 		request.Files = append(request.Files, api.ResourceFile{Path: marker + ".yaml", Content: fmt.Sprintf(configDocuments[i], marker)})
 	}
@@ -35,7 +35,7 @@ func (b *opBuilder) applyConfig() {
 
 var applyOperations = []weightedGenerator{
 	{3, func(g *opBuilder) {
-		g.applyConfig()
+		g.applyConfig(1 + g.IntN(len(configDocuments)))
 		g.maybeInterrupt()
 	}},
 	{1, func(g *opBuilder) { g.get("/v1/export" + pick(g, "", "?all=true")) }},

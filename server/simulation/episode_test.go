@@ -123,6 +123,7 @@ func newEpisode(t *testing.T, seed uint64) *episode {
 	e.log = &recordedLog{dir: e.dir, failTest: e.failf, highestRevisionByJob: map[job.ID]uint64{}, terminations: newTerminationChecker(), outcomes: outcomeCounts{}}
 	transport := e.cluster.Host.Transport()
 	transport.DisableCompression = true
+	transport.IdleConnTimeout = time.Second // otherwise, a node could close an idle connection just as a request is sent
 	e.client = &http.Client{Transport: transport}
 	e.ledger.executions = map[commandKey][]execution{}
 	e.receiver.failf, e.receiver.countsByID = e.failf, map[string]int64{}

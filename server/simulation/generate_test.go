@@ -170,7 +170,8 @@ func (b *opBuilder) startCheckedWork() {
 	b.startRollout(jsonObject{"batch": []string{"1"}, "on_budget_exceeded": "rollback"}, fleetAgents[1])
 	b.startRollout(jsonObject{"batch": []string{"1"}, "approval": true})
 	b.tripSensor()
-	b.applyConfig()
+	b.applyConfig(len(configDocuments))
+	b.applyConfig(len(configDocuments) / 2)
 }
 
 // emitVerbatim emits the operations of f exactly as written, in the default namespace.

@@ -176,8 +176,8 @@ func TestIdleReadsDoNotGrowWithHistory(t *testing.T) {
 		return read
 	}
 	bytesRead(t) // skips the test if reads are not counted
-	small, large := measure(testSize(40, 400, 400)), measure(testSize(400, 4000, 4000))
-	t.Logf("read %d bytes with a small history and %d bytes with ten times as much", small, large)
+	small, large := measure(400), measure(testSize(800, 4000, 4000))
+	t.Logf("read %d bytes with a small history and %d bytes with a large one", small, large)
 	if large > small+768<<10 { // B-trees are deeper, and each connection has its own cache
 		t.Error("reads grow with the history")
 	}

@@ -45,7 +45,7 @@ func newReplica(t *testing.T, name string, cfg fsm.Config, log []*logRecord) *re
 func checkReplicas(t *testing.T, seed uint64, log []*logRecord) {
 	rnd := rand.New(rand.NewPCG(seed, 2))
 	evicting := newReplica(t, "evicting", fsm.Config{
-		MaxCachedJobs: 1 + rnd.IntN(4), MaxLogCacheBytes: 1, MaxEventRingBytes: 1, MaxDirtyJobs: 4 << rnd.IntN(4),
+		MaxJobCacheBytes: 1, MaxLogCacheBytes: 1, MaxEventRingBytes: 1, MaxDirtyJobs: 4 << rnd.IntN(4),
 	}, log)
 	defer evicting.close()
 	lagging := newReplica(t, "lagging", fsm.Config{}, log)

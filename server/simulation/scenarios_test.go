@@ -29,8 +29,13 @@ var scenarios = append([]weightedGenerator{
 		g.sleep(4 * time.Second)
 		g.post("/v1/jobs/@job:0/signals/go", jsonObject{})
 	}},
-	{0, func(g *opBuilder) { // an empty checkpoint must be stored like a missing one
-		g.post("/v1/jobs", jsonObject{"type": "raw", "payload": jsonObject{"ms": 20_000, "send": []jsonObject{{"checkpoint": jsonObject{"seq": 1, "data": ""}}}}})
+	{0, func(g *opBuilder) { // a job with an empty checkpoint is retried after a restart, so the node and the replicas read it from different places
+		g.post("/v1/jobs", jsonObject{"type": "raw", "retry": jsonObject{"backoff": "fixed", "initial": "5s"}, "payload": jsonObject{
+			"ms": 100, "send": []jsonObject{{"checkpoint": jsonObject{"seq": 1, "data": ""}}}, "result": jsonObject{"outcome": "failed", "error": jsonObject{}},
+		}})
+		g.sleep(time.Second)
+		g.add(operation{MethodOrAction: doRestart})
+		g.sleep(10 * time.Second)
 	}},
 	{1, func(g *opBuilder) { // a waiting job
 		g.post("/v1/jobs/batch?atomic=true", []jsonObject{{"type": "orphan", "expires_in": "1s"}, {"type": "work", "delay": "1h"}})
