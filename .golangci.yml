@@ -1,10 +1,10 @@
-# golangci-lint v2. Run it with `make lint`, or:
-#   go tool -modfile=tools.mod golangci-lint run
+# golangci-lint v2. Run it with `make lint`.
 version: "2"
 
 run:
   timeout: 60m
   concurrency: 2
+  build-tags: [long]
   modules-download-mode: readonly
 
 linters:
@@ -160,16 +160,3 @@ linters:
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0
-
-formatters:
-  enable:
-    - gofumpt
-  settings:
-    gofumpt:
-      module-path: github.com/orrery-io/orrery
-      extra-rules: false
-  exclusions:
-    generated: lax
-    paths:
-      - _gen\.go$
-      - _gen_test\.go$

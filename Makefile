@@ -32,7 +32,7 @@ check:
 
 # Run the full-size tests, the fuzzers, a full chaos run and the benchmark tools' own tests.
 test-long:
-	scripts/check.sh long-tests long-race fuzz long-chaos long-pages long-python long-node long-release long-systemd long-install long-relay long-crontab long-prometheus long-containers long-tracing bench-tools
+	scripts/check.sh --long
 
 # Remove one safeguard at a time and check that a test fails. Run it as root.
 test-mutants:

@@ -3,46 +3,43 @@
 # Runs the checks that a change must pass. Prints each step with its duration and stops at the
 # first failure.
 #
-#   scripts/check.sh                all the steps that CI runs
-#   scripts/check.sh --skip-tests   the same without `go test ./...`
-#   scripts/check.sh STEP...        only these steps
+#   scripts/check.sh           the steps that CI runs
+#   scripts/check.sh --long    the steps of `make test-long`
+#   scripts/check.sh STEP...   only these steps
 #
 # Steps that CI runs:
-#   tests       go test ./...
-#   lint        formatting, golangci-lint, go.mod and merge conflict markers
-#   api         api/openapi.json and the public Go packages are compatible with the last release
-#   spelling    American spelling in documentation and code
-#   generated   generated code and reference pages are up to date
-#   release     the binary is static and reproducible, and the module works for other programs
-#   race        most concurrent packages under the race detector (needs a C compiler)
-#   node        the Node.js SDK
-#   python      the Python SDK
-#   wheel       the Python SDK's wheel, in the Django and FastAPI examples
-#   relay       orrery-relay, without the tests that need a database or broker
-#   dashboard   the dashboard in Chromium
-#   docs        the examples in the documentation, against real nodes
-#   examples    the fleet examples, with real agents
-#   demo        the README's demo command
-#   cluster     three real nodes and a leader kill
-#   chaos       short chaos runs with Go, Python and Node.js agents
+#   tests            go test ./...
+#   generated        generated code and reference pages are up to date
+#   lint             formatting, golangci-lint, go.mod and merge conflict markers
+#   spelling         American spelling in documentation and code
+#   api              api/openapi.json and the public Go packages are compatible with the last release
+#   race             every concurrent package under the race detector (needs a C compiler)
+#   demo             the README's demo command, and that the binary is static
+#   node             the main tests of the Node.js SDK
+#   python           the main tests of the Python SDK
+#   relay            orrery-relay, without the tests that need a database or broker
+#   dashboard        the dashboard's types and lint rules, and its main tests in Chromium
+#   docs             the examples in the README and the tutorials, against real nodes
+#   chaos            a short chaos run
 #
 # Steps of `make test-long`:
-#   long-tests  the full-size versions of the Go tests
-#   long-race   the slowest packages and the full-size fault tests under the race detector
-#   fuzz        every fuzz test, for ORRERY_FUZZ_TIME each (default 5s)
-#   long-chaos  a longer chaos run (scripts/chaos.sh --soak runs for as long as you like)
-#   long-pages  every page of the dashboard, on states from the simulation
-#   long-release every release file for every platform, built twice and compared
-#   long-systemd the deb and its units under a real systemd (needs root)
-#   long-install the installation guide, word for word, on five systemd containers (needs root)
-#   long-node   the Node.js SDK, with every combination of handler kind and compiler
-#   long-python the Python SDK, with every combination of test and agent
-#   long-relay  orrery-relay and the outbox helpers, with PostgreSQL, Redis and RabbitMQ
+#   long-tests       the Go tests at full size, and the disk and recovery tests on real processes
+#   long-race        the Go tests at their normal size under the race detector
+#   fuzz             every fuzz test, for ORRERY_FUZZ_TIME each (default 5s)
+#   long-chaos       longer chaos runs, with Go, Python and Node.js agents
+#   long-node        every test of the Node.js SDK, and its package in an application
+#   long-python      every test of the Python SDK, and its wheel in the Django and FastAPI examples
+#   long-relay       orrery-relay and the outbox helpers, with PostgreSQL, Redis and RabbitMQ
+#   long-dashboard   every test of the dashboard, and every page on states from the simulation
+#   long-docs        every example in the documentation, the fleet examples and scripts/cluster.sh
+#   long-release     every release file is reproducible, and the module works for other programs
+#   long-systemd     the deb and its units under a real systemd (needs root)
+#   long-install     the installation guide, word for word, on five systemd containers (needs root)
 #   long-containers  the container image, the Compose file and the Helm chart (needs root)
-#   long-crontab  imported crontabs of ten Debian packages, compared with the real cron (needs root)
-#   long-tracing one trace through all three SDKs, received by an OpenTelemetry Collector
+#   long-crontab     imported crontabs of ten Debian packages, compared with the real cron (needs root)
+#   long-tracing     one trace through all three SDKs, received by an OpenTelemetry Collector
 #   long-prometheus  the alert rules and the Grafana dashboard's queries, with Prometheus and three nodes
-#   bench-tools the benchmark programs build and work
+#   bench-tools      the benchmark programs build and work
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -56,12 +53,7 @@ if [[ " $(go env GOFLAGS) " != *" -trimpath "* ]]; then
 fi
 
 tmp=$(mktemp -d)
-background=
-cleanup() {
-	if [[ -n $background ]]; then kill -- "-$background" 2>/dev/null || true; fi
-	rm -rf "$tmp"
-}
-trap cleanup EXIT
+trap 'rm -rf "$tmp"' EXIT
 
 # run_step NAME runs the function step_NAME under a heading.
 run_step() {
@@ -114,7 +106,7 @@ step_lint() {
 	[[ -z $unformatted ]] || fail "$unformatted"$'\n'"to fix: go tool -modfile=tools.mod gofumpt -w FILE"
 	if git grep -nE --untracked '^(<{7}|>{7}) '; then fail "remove the merge conflict markers"; fi
 	go mod tidy -diff || fail "to fix: go mod tidy"
-	go tool -modfile=tools.mod golangci-lint run
+	"$(scripts/tool.sh golangci-lint)" run
 }
 
 # step_generated checks that the generated files are up to date. It compares their checksums before
@@ -130,14 +122,6 @@ step_generated() {
 	echo "$(wc -l <"$tmp/after") generated files are up to date"
 }
 
-step_release() {
-	use_binary
-	if [[ $(go env GOOS) == linux ]]; then go run scripts/static.go "$ORRERY_BINARY"; fi
-	"$ORRERY_BINARY" version
-	scripts/release/reproduce.sh
-	scripts/module.sh
-}
-
 # Exclude SQLite, which is C code translated to Go, from race detection. Instrumenting it makes the
 # tests three to four times slower.
 race_flags=(-race -gcflags=modernc.org/{sqlite/lib,libc}=-race=false)
@@ -145,63 +129,49 @@ race_flags=(-race -gcflags=modernc.org/{sqlite/lib,libc}=-race=false)
 # These packages start no goroutines, so the race detector has nothing to find in their tests.
 single_threaded='/(api/job|fsm/command|server/chaos/mutants|internal/(access|config|due|layering|model|textutil|wire))$'
 
-# These packages' tests take too long under the race detector for CI, so long-race runs them. In CI, the
-# detector still reaches their code through cli, cluster/clustertest, server/servertest and server/simulation.
-slow_under_race='/orrery/(server|cluster|scheduler/runs|cli/internal/bench|internal/(cron|workflow|workflow/referencetest))$'
-
-# race_test GREP_ARGS... runs the tests of the matching packages under the race detector.
+# race_test FLAG... runs the tests of the concurrent packages under the race detector.
 #
-# Packages that use testing/synctest run on one CPU to avoid a crash in Go 1.26. When two timers in
-# a synctest bubble fire at the same time, their goroutines share one race detector context, which
-# causes the crash.
-#
-# Using one CPU does not hide races. The detector analyzes the happens-before order, so it does not
-# need goroutines to run in parallel.
+# Each package runs on one CPU, because Go 1.26 can crash when two timers of a synctest bubble fire
+# at the same time under the detector. That hides no races: the detector analyzes the happens-before
+# order, so goroutines need not run in parallel.
 race_test() {
-	local all bubbles status=0
-	local flags=("${race_flags[@]}" -vet=off -short -parallel 3 -timeout 20m)
-	all=$(go list ./... | grep -vE "$single_threaded" | grep -E "$@")
-	bubbles=$(git grep -l --untracked '"testing/synctest"' -- '*_test.go' ':!scripts/peers' ':!sdk/relay' | xargs -n1 dirname |
-		sort -ru | sed 's|^|./|' | xargs go list | grep -E "$@") # reverse order starts the slowest packages first
-	grep -vxF "$bubbles" <<<"$all" | CGO_ENABLED=1 xargs go test "${flags[@]}" || status=1
-	CGO_ENABLED=1 xargs go test "${flags[@]}" -cpu 1 <<<"$bubbles" || status=1
-	return $status
+	go list ./... | grep -vE "$single_threaded" |
+		CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 xargs go test "${race_flags[@]}" -vet=off -cpu 1 -timeout 30m "$@"
 }
 
-step_race() { race_test -v "$slow_under_race"; }
-
-# step_race_build only fills the build cache for step_race.
-step_race_build() { CGO_ENABLED=1 go build "${race_flags[@]}" ./...; }
-
-step_node() { use_binary && scripts/sdk-node.sh; }
-step_python() { use_binary && scripts/sdk-python.sh; }
-step_wheel() { use_binary && timeout --foreground -k 10 900 scripts/python-wheel.sh; }
-step_dashboard() { use_binary && scripts/dashboard.sh; }
-step_docs() { use_binary && scripts/docs.sh; }
-step_examples() { use_binary && timeout --foreground -k 10 900 scripts/examples.sh; }
+step_race() { race_test -short; }
 step_api() { scripts/apicheck.sh; }
 step_spelling() { scripts/spelling.sh; }
-step_demo() { timeout --foreground -k 10 300 go run . demo --exit; }
-step_cluster() { use_binary && timeout --foreground -k 10 300 scripts/cluster.sh --check --base-port 27700; }
-step_chaos() { scripts/chaos.sh --quick --duration 45s && use_binary && scripts/chaos.sh --sdks --program "$ORRERY_BINARY"; }
+step_node() { use_binary && scripts/sdk-node.sh --short; }
+step_python() { use_binary && scripts/sdk-python.sh --short; }
+step_dashboard() { use_binary && scripts/dashboard.sh --static && scripts/dashboard.sh --run '^(all|overview|workflows):'; }
+step_docs() { use_binary && scripts/docs.sh README.md docs/getting-started/{quickstart,tutorial-*}.md; }
+step_chaos() { scripts/chaos.sh --quick --duration 20s; }
+step_demo() {
+	use_binary
+	if [[ $(go env GOOS) == linux ]]; then go run scripts/static.go "$ORRERY_BINARY"; fi
+	timeout --foreground -k 10 300 go run . demo --exit
+}
 
-step_long_tests() {
-	local need_idle_machine='^(TestSoak|TestNodeLossExpiresNoLease)$'
-	ORRERY_TEST_LONG=1 go test -parallel 2 -timeout 60m -skip "$need_idle_machine" ./...
-	ORRERY_TEST_LONG=1 go test -timeout 30m -run "$need_idle_machine" ./server
-}
-step_long_race() {
-	race_test "$slow_under_race"
-	ORRERY_TEST_LONG=1 CGO_ENABLED=1 go test "${race_flags[@]}" -vet=off -cpu 1 -parallel 2 -timeout 30m \
-		-run 'TestNodeKilled$|TestLossyLinksLoseNoAttempts|TestPartitions|TestConcurrentUniqueSubmissions' ./server ./agentconn/relay ./cluster/clustertest
-}
-step_long_pages() { use_binary && ORRERY_TEST_LONG=1 scripts/dashboard.sh --simulated; }
-step_long_release() { use_binary && scripts/release/reproduce.sh --all; }
+step_long_tests() { ORRERY_TEST_LONG=1 go test -tags long -p 1 -timeout 90m ./...; }
+step_long_race() { race_test; }
+step_long_dashboard() { use_binary && scripts/dashboard.sh && ORRERY_TEST_LONG=1 scripts/dashboard.sh --simulated; }
+step_long_release() { scripts/release/reproduce.sh && scripts/module.sh; }
 step_long_install() { use_binary && scripts/install-guide.sh; }
 step_long_systemd() { use_binary && scripts/release/systemd.sh "$ORRERY_BINARY"; }
 step_long_node() { use_binary && ORRERY_TEST_LONG=1 scripts/sdk-node.sh; }
-step_long_python() { ORRERY_TEST_LONG=1 step_python; }
 step_long_chaos() { scripts/chaos.sh --quick && scripts/chaos.sh --sdks-full; }
+step_long_python() {
+	use_binary
+	ORRERY_TEST_LONG=1 scripts/sdk-python.sh
+	timeout --foreground -k 10 900 scripts/python-wheel.sh
+}
+step_long_docs() {
+	use_binary
+	scripts/docs.sh
+	timeout --foreground -k 10 900 scripts/examples.sh
+	timeout --foreground -k 10 300 scripts/cluster.sh --check --base-port 27700
+}
 
 # fuzz_one PACKAGE NAME runs one fuzz test from the binary $tmp/fuzz.test. If an input fails, the
 # input is saved in testdata/fuzz and its file name is printed.
@@ -262,42 +232,23 @@ step_bench_tools() {
 	timeout --foreground -k 10 300 scripts/bench.sh --quick --workloads --only noop,realistic
 }
 
-# run_all runs all CI steps except "tests". The integration tests spend most of their time waiting.
-# To use that idle CPU time, the linters and the build for the "race" step run in the background at
-# the lowest priority.
-run_all() {
-	local name status=0
-	run_step generated # this step rewrites files, so it must finish before any other step starts
-	set -m             # starts the background job in its own process group, so that cleanup can stop the whole group
-	nice -n 19 scripts/check.sh race-build lint spelling api >"$tmp/background" 2>&1 &
-	background=$!
-	set +m
-	for name in release demo examples cluster node python wheel relay docs dashboard chaos; do run_step "$name"; done
-	wait "$background" || status=$?
-	background=
-	cat "$tmp/background"
-	((status == 0)) || exit 1
-	run_step race
-}
+# steps_under HEADING prints the names in one of the lists at the top of this file.
+steps_under() { sed -n "/^# $1/,/^#\{0,1\}\$/s/^#   \([a-z-]*\) .*/\1/p" scripts/check.sh; }
 
 case "${1-}" in
 -h | --help)
 	sed -n '3,/^$/s/^# \{0,1\}//p' scripts/check.sh
 	exit 0
 	;;
-"")
-	run_step tests
-	run_all
-	;;
---skip-tests) run_all ;;
-*)
-	for name in "$@"; do
-		if ! declare -F "step_${name//-/_}" >/dev/null; then
-			echo "check.sh: unknown step $name; see scripts/check.sh --help" >&2
-			exit 2
-		fi
-	done
-	for name in "$@"; do run_step "$name"; done
-	;;
+"") set -- $(steps_under "Steps that CI") ;;
+--long) set -- $(steps_under "Steps of") ;;
 esac
+(($# > 0)) || fail "check.sh: found no steps"
+for name; do
+	if ! declare -F "step_${name//-/_}" >/dev/null; then
+		echo "check.sh: unknown step $name; see scripts/check.sh --help" >&2
+		exit 2
+	fi
+done
+for name; do run_step "$name"; done
 printf '\nall checks passed (%ds)\n' "$SECONDS"

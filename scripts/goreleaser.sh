@@ -14,8 +14,8 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 umask 022
 
-goreleaser=$(scripts/release/tool.sh goreleaser)
-if [[ ${1-} == release && $* != *--skip*sbom* ]]; then SYFT=$(scripts/release/tool.sh syft); fi
+goreleaser=$(scripts/tool.sh goreleaser)
+if [[ ${1-} == release && $* != *--skip*sbom* ]]; then SYFT=$(scripts/tool.sh syft); fi
 dist=${DIST:-dist}
 
 # ASSETS holds the generated files. GoReleaser's patterns must be relative to the repository.

@@ -4,6 +4,8 @@
 # against real nodes, and runs the agent protocol conformance suite. It also tests the packed SDK in
 # a copy of examples/express. Needs Node.js 20 or later with npm.
 #
+# With --short, it only checks the types and runs the main tests.
+#
 # ORRERY_BINARY is the binary to test with. It is built if the variable is not set.
 # ORRERY_TEST_LONG=1 repeats every conformance case with module handlers, and checks the types with
 # every combination of compiler and module system.
@@ -58,6 +60,10 @@ npm ci --ignore-scripts --prefer-offline --no-audit --no-fund
 rm -rf dist test/dist                                  # tsc does not remove the output of deleted files
 npm pack --loglevel=warn --pack-destination "$tmp" >&2 # this also compiles the SDK
 node_modules/.bin/tsc -p test
+if [[ ${1-} == --short ]]; then
+	node --test --test-concurrency=2 --test-reporter=spec test/dist/{agent,client,client-arguments,imports,json,steps,task,testing}.test.js
+	exit
+fi
 
 # The three groups run concurrently, because they spend much of their time waiting.
 check_conformance >"$tmp/conformance.log" 2>&1 &

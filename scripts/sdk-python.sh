@@ -4,6 +4,7 @@
 # takes a minute or two. scripts/python-env.sh installs the dependencies.
 #
 #   scripts/sdk-python.sh             run all checks and tests
+#   scripts/sdk-python.sh --short     run the checks and the main tests
 #   scripts/sdk-python.sh test_agent  run only these tests
 #
 # ORRERY_BINARY is the binary to test with. It is built if the variable is not set.
@@ -43,15 +44,17 @@ run() {
 	PYTHONPATH=$PWD:$PWD/tests python -m pytest -q --shard="${2:-1}/${3:-1}" "${names[@]/%/.py}"
 }
 
-steps=()
-for test in "$@"; do
-	steps+=("run $test")
-done
-if (($# == 0)); then
-	# Start the slowest steps first. Files that finish faster than pytest starts share a process.
+# Files that finish faster than pytest starts share a process.
+unit_tests=test_imports,test_log,test_loops,test_retries,test_submission,test_testing,test_transport,test_units
+
+# The slowest steps start first.
+if [[ ${1-} == --short ]]; then
+	steps=(types "run test_"{agent,client,tasks,steps_and_twins} "run $unit_tests" format)
+elif (($# > 0)); then
+	steps=("${@/#/run }")
+else
 	steps=("run test_conformance "{1,2}" 2" types "run test_"{faults,isolation}" "{1,2}" 2")
-	steps+=("run test_"{task_worker,leftovers} format)
-	steps+=("run test_imports,test_log,test_loops,test_retries,test_submission,test_testing,test_transport,test_units")
+	steps+=("run test_"{task_worker,leftovers} format "run $unit_tests")
 	for file in tests/test_*.py; do
 		name=$(basename "$file" .py)
 		[[ "${steps[*]} " == *"$name"[,\ ]* ]] || steps+=("run $name")

@@ -14,6 +14,17 @@ concurrency:
 
 jobs:
   check:
+    strategy:
+      fail-fast: false
+      matrix:
+        # Together, these are the steps that `scripts/check.sh --help` lists for CI.
+        steps:
+          - tests
+          - generated lint spelling api
+          - race
+          - node python relay
+          - demo dashboard docs
+          - chaos
     runs-on: ubuntu-24.04
     # Debian has the packages that .ci/run installs, such as chromium-headless-shell.
     container:
@@ -31,6 +42,6 @@ jobs:
           path: |
             /go/pkg/mod
             ~/.cache/go-build
-          key: go-${{ hashFiles('go.sum', 'tools.sum', 'scripts/apicheck.sum') }}
+          key: go-${{ strategy.job-index }}-${{ hashFiles('go.sum', 'tools.sum', 'scripts/apicheck.sum') }}
       - uses: mamba-org/setup-micromamba@v2
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.steps }}

@@ -1,15 +1,13 @@
 #!/usr/bin/env bash
 #
-# Builds from two directories, and checks that the results are identical.
-#
-#   scripts/release/reproduce.sh         only this machine's binary
-#   scripts/release/reproduce.sh --all   every file of a release; TARGETS limits the platforms
+# Builds every file of a release from two directories, and checks that the results are identical.
+# TARGETS limits the platforms.
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 tmp=$(mktemp -d)
-trap 'wait; rm -rf "$tmp"' EXIT
+trap 'rm -rf "$tmp"' EXIT
 export VERSION=0.0.0-check
 
 # The copy has a different path, and different file modes and times.
@@ -17,22 +15,14 @@ mkdir "$tmp/tree"
 git ls-files -z --cached --others --exclude-standard | (umask 077 && xargs -0 cp --parents -t "$tmp/tree")
 echo "gitdir: $(git rev-parse --absolute-git-dir)" >"$tmp/tree/.git"
 
-if [[ ${1-} == --all ]]; then
-	DIST=$tmp/one scripts/goreleaser.sh release --snapshot --parallelism 1
-	DIST=$tmp/two "$tmp/tree/scripts/goreleaser.sh" release --snapshot --parallelism 1
-	diff "$tmp"/{one,two}/SHA256SUMS
-	(cd "$tmp/two" && sha256sum --check --strict SHA256SUMS)
-	for suffix in tar.gz deb rpm cdx.json whl tgz; do
-		grep -q "\.$suffix\$" "$tmp/one/SHA256SUMS" || { echo "the release has no .$suffix file" >&2 && exit 1; }
-	done
-	for sbom in "$tmp"/one/*.cdx.json; do
-		grep -q github.com/hashicorp/raft "$sbom" || { echo "$sbom does not list the dependencies" >&2 && exit 1; }
-	done
-else
-	build=(build --snapshot --single-target --skip before)
-	DIST=$tmp/one scripts/goreleaser.sh "${build[@]}" &
-	DIST=$tmp/two "$tmp/tree/scripts/goreleaser.sh" "${build[@]}"
-	wait $!
-	cmp "$tmp"/{one,two}/*/orrery
-fi
+DIST=$tmp/one scripts/goreleaser.sh release --snapshot --parallelism 1
+DIST=$tmp/two "$tmp/tree/scripts/goreleaser.sh" release --snapshot --parallelism 1
+diff "$tmp"/{one,two}/SHA256SUMS
+(cd "$tmp/two" && sha256sum --check --strict SHA256SUMS)
+for suffix in tar.gz deb rpm cdx.json whl tgz; do
+	grep -q "\.$suffix\$" "$tmp/one/SHA256SUMS" || { echo "the release has no .$suffix file" >&2 && exit 1; }
+done
+for sbom in "$tmp"/one/*.cdx.json; do
+	grep -q github.com/hashicorp/raft "$sbom" || { echo "$sbom does not list the dependencies" >&2 && exit 1; }
+done
 "$tmp/one/orrery_$(go env GOHOSTOS)_$(go env GOHOSTARCH)"*/orrery --version | grep -F "orrery v$VERSION,"

@@ -3,7 +3,7 @@
 # Writes a CycloneDX SBOM of the Go modules in a binary. It omits the optional serial number and
 # timestamp, which would differ between builds.
 #
-#   SYFT=$(scripts/release/tool.sh syft) scripts/release/sbom.sh BINARY OUTPUT VERSION
+#   SYFT=$(scripts/tool.sh syft) scripts/release/sbom.sh BINARY OUTPUT VERSION
 
 set -euo pipefail
 

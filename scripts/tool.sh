@@ -1,22 +1,23 @@
 #!/usr/bin/env bash
 #
-# Prints the path of a pinned release tool: goreleaser or syft. The first call installs the tool from
-# conda-forge into your cache directory. Without micromamba, the tool must be on your PATH.
+# Prints the path of a pinned tool. The first call installs the tool from conda-forge into your cache
+# directory. Without micromamba, the tool must be on your PATH.
 
 set -euo pipefail
 
 case ${1-} in
+golangci-lint) version=2.12.2 ;;
 goreleaser) version=2.11.2 ;;
 syft) version=1.44.0 ;;
 *)
-	echo "usage: scripts/release/tool.sh goreleaser|syft" >&2
+	echo "usage: scripts/tool.sh golangci-lint|goreleaser|syft" >&2
 	exit 2
 	;;
 esac
 
 if ! command -v micromamba >/dev/null; then
 	command -v "$1" && exit
-	echo "release/tool.sh: $1 is missing; install micromamba or $1 $version" >&2
+	echo "tool.sh: $1 is missing; install micromamba or $1 $version" >&2
 	exit 1
 fi
 
