@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clipperhouse/displaywidth"
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cluster/keyring"
-	"github.com/rivo/uniseg"
 )
 
 const threeNodeClusterJSON = `{"cluster_id":"c-abc","version":"v1","node":"n-two","leader":"n-one","state":"follower","term":4,"cluster_version":20,"applied":90,` +
@@ -444,7 +444,7 @@ func TestMembersTable_narrowTerminal(t *testing.T) {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(b.String()) {
-			if n := uniseg.StringWidth(strings.TrimSuffix(line, "\n")); n > width {
+			if n := displaywidth.String(strings.TrimSuffix(line, "\n")); n > width {
 				t.Errorf("got a line of width %d, want at most %d: %q", n, width, line)
 			}
 		}

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/clipperhouse/displaywidth"
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
-	"github.com/rivo/uniseg"
 )
 
 // A workflow is drawn as a list of its steps in definition order. Nested steps are indented below
@@ -64,7 +64,7 @@ func formatWorkflowGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) st
 			text = stepDescriptionText(&s, last[branchKey])
 		}
 		left := strings.Repeat("  ", d) + mark + " " + s.ID
-		maxWidth = max(maxWidth, uniseg.StringWidth(left))
+		maxWidth = max(maxWidth, displaywidth.String(left))
 		lines = append(lines, line{left, text})
 		for _, text := range durableStepLines(inner, now) {
 			lines = append(lines, line{left: strings.Repeat("  ", d+1) + text})
@@ -75,7 +75,7 @@ func formatWorkflowGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) st
 	for _, l := range lines {
 		b.WriteString(l.left)
 		if l.right != "" {
-			b.WriteString(strings.Repeat(" ", max(0, maxWidth-uniseg.StringWidth(l.left))+output.ColumnGap))
+			b.WriteString(strings.Repeat(" ", max(0, maxWidth-displaywidth.String(l.left))+output.ColumnGap))
 			b.WriteString(l.right)
 		}
 		b.WriteByte('\n')

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rivo/uniseg"
+	"github.com/clipperhouse/displaywidth"
 )
 
 // Table buffers rows and writes them in aligned columns.
@@ -71,7 +71,7 @@ func (t *Table) Flush() error {
 			text = TruncateToWidth(text, columns[i])
 			b.WriteString(text)
 			if i < len(row)-1 {
-				b.WriteString(strings.Repeat(" ", columns[i]-uniseg.StringWidth(text)+ColumnGap))
+				b.WriteString(strings.Repeat(" ", columns[i]-displaywidth.String(text)+ColumnGap))
 			}
 		}
 		b.WriteByte('\n')
@@ -89,7 +89,7 @@ func (t *Table) columnWidths() []int {
 			if i == len(columns) {
 				columns = append(columns, 0)
 			}
-			columns[i] = max(columns[i], uniseg.StringWidth(text))
+			columns[i] = max(columns[i], displaywidth.String(text))
 		}
 	}
 	return columns
@@ -141,18 +141,5 @@ func shrinkColumns(columns []int, width int) {
 // TruncateToWidth shortens s to the given number of terminal cells. If s had to be shortened, the
 // result ends with an ellipsis.
 func TruncateToWidth(s string, cells int) string {
-	if uniseg.StringWidth(s) <= cells {
-		return s
-	}
-	var b strings.Builder
-	for left, state := cells-1, -1; s != ""; {
-		var cluster string
-		var width int
-		cluster, s, width, state = uniseg.FirstGraphemeClusterInString(s, state)
-		if left -= width; left < 0 {
-			break
-		}
-		b.WriteString(cluster)
-	}
-	return b.String() + "…"
+	return displaywidth.TruncateString(s, cells, "…")
 }

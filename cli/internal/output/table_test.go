@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rivo/uniseg"
+	"github.com/clipperhouse/displaywidth"
 )
 
 func TestTableFitsTheTerminal(t *testing.T) {
@@ -41,7 +41,7 @@ func TestTableFitsTheTerminal(t *testing.T) {
 				t.Errorf("got\n%swant\n%s", got, tt.want)
 			}
 			for line := range strings.Lines(b.String()) {
-				if n := uniseg.StringWidth(strings.TrimSuffix(line, "\n")); tt.width >= 30 && n > tt.width {
+				if n := displaywidth.String(strings.TrimSuffix(line, "\n")); tt.width >= 30 && n > tt.width {
 					t.Errorf("line is %d cells wide, which exceeds the limit: %q", n, line)
 				}
 			}

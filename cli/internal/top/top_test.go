@@ -11,12 +11,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clipperhouse/displaywidth"
 	"github.com/gdamore/tcell/v3"
 	"github.com/gdamore/tcell/v3/vt"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/rivo/uniseg"
 )
 
 // setupTop starts a fake node with three job types, and returns its mux, a client and a view. The
@@ -82,7 +82,7 @@ func TestTopFitsAnyScreen(t *testing.T) {
 		for height := range 18 {
 			page := v.render(width, height, v.FetchedAt)
 			for _, line := range page {
-				if len(page) != height || uniseg.StringWidth(line.text) > width {
+				if len(page) != height || displaywidth.String(line.text) > width {
 					t.Fatalf("%d×%d screen: got %d lines including %q, want an exact fit", width, height, len(page), line.text)
 				}
 			}
