@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/internal/chanutil"
-	"github.com/orrery-io/orrery/internal/trust"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -28,8 +27,7 @@ func (c *Cluster) StartAgent(cfg agent.Config, register func(*agent.Agent)) *Age
 	if cfg.TokenFile == "" {
 		cfg.Token = cmp.Or(cfg.Token, c.Nodes[0].token())
 	}
-	cfg.HTTP = cmp.Or(cfg.HTTP, c.httpClient(host, trust.Config{CAFile: cfg.CAFile, Pins: cfg.Pins}))
-	cfg.CAFile, cfg.Pins = "", nil
+	cfg.Dial = host.DialContext
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	connected, onConnected := make(chan struct{}, 1), cfg.Hooks.Connected
 	cfg.Hooks.Connected = func(addr string) {

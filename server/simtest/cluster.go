@@ -1,9 +1,7 @@
 package simtest
 
 import (
-	"cmp"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,7 +13,6 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/internal/nettest"
-	"github.com/orrery-io/orrery/internal/trust"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
 )
@@ -216,18 +213,8 @@ func (c *Cluster) NewClient(cfg client.Config) *client.Client {
 	if cfg.Addr == "" && len(cfg.Addrs) == 0 {
 		cfg.Addrs = c.URLs()
 	}
-	cfg.HTTP = cmp.Or(cfg.HTTP, c.httpClient(c.Host, trust.Config{CAFile: cfg.CAFile, Pins: cfg.Pins}))
-	cfg.CAFile, cfg.Pins = "", nil
+	cfg.Dial = c.Host.DialContext
 	cl, err := client.New(cfg)
 	c.check(err)
 	return cl
-}
-
-func (c *Cluster) httpClient(from *nettest.Host, trusted trust.Config) *http.Client {
-	c.t.Helper()
-	secure, err := trusted.TLS()
-	c.check(err)
-	transport := from.Transport()
-	transport.TLSClientConfig = secure
-	return &http.Client{Transport: transport}
 }

@@ -129,8 +129,7 @@ func (n *Node) Launch() error {
 // disables the watchdog, which measures real time.
 func NewServer(host *nettest.Host, cfg server.Config) (*server.Server, error) {
 	cfg.Watchdog = 0
-	s, err := server.NewSimulated(cfg, seam.Overrides{Network: host})
-	return s, err
+	return server.NewSimulated(cfg, seam.Overrides{Network: host})
 }
 
 // AwaitReady waits until the node has caught up with a leader.
