@@ -60,7 +60,7 @@ func TestAgentEnrollsOverAutomaticTLS(t *testing.T) {
 			Labels: job.LabelsOf(map[string]string{"env": "test"}), Group: "web", Queues: []string{"default"}, Types: []string{"work"},
 		}})
 		mustSucceed(t, err)
-		enrolled, disconnected, err := tryAgent(t, agent.Config{Addrs: addrs, HTTP: pinned, Token: join.Secret, ID: "w", Name: "db", KeyFile: keyFile}, "work", "echo")
+		enrolled, disconnected, err := tryAgent(t, agent.Config{Addrs: addrs, Dial: sim.Host.DialContext, Token: join.Secret, ID: "w", Name: "db", KeyFile: keyFile}, "work", "echo")
 		mustSucceed(t, err)
 		row, err := c.Agent(ctx, "w")
 		mustSucceed(t, err)

@@ -3,7 +3,6 @@ package server_test
 import (
 	"context"
 	"encoding/json"
-	"encoding/pem"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
@@ -19,8 +17,7 @@ import (
 	"github.com/orrery-io/orrery/server"
 )
 
-// The tests in this file cannot run in virtual time, because their agents start programs or create
-// their own sockets.
+// The tests in this file cannot run in virtual time, because their agents start programs.
 
 // startRealNode runs a node on a real port until the test ends.
 func startRealNode(t *testing.T, cfg server.Config) *server.Server {
@@ -58,15 +55,6 @@ func startExecAgent(t *testing.T, cfg builtin.ExecConfig) *client.Client {
 	changeSetting(t, c, "ack_timeout", "1m")
 	startRealAgent(t, s.URL(), func(a *agent.Agent) { builtin.RegisterExec(a, cfg) })
 	return c
-}
-
-func TestAgentTrustsTheCAInItsJoinToken(t *testing.T) {
-	s := startRealNode(t, server.Config{Token: tokenA, TLSAuto: true, ClusterKeyFile: tempFile(t, keyring.GenerateKey())})
-	caFile := tempFile(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.ClusterCA()})))
-	c := succeeds(client.New(client.Config{Addr: s.URL(), Token: tokenA, CAFile: caFile}))(t)
-	join := succeeds(c.CreateJoinToken(t.Context(), api.JoinTokenRequest{}))(t)
-	_, _, err := tryAgent(t, agent.Config{Addrs: []string{s.URL()}, Token: join.Secret}, "work")
-	mustSucceed(t, err)
 }
 
 func TestExecPassesFilesAsArtifacts(t *testing.T) {
