@@ -83,7 +83,11 @@ func (r *Runner) updateSchedule(s *schedule, row *model.Schedule, rule *cron.Rul
 	}
 	if edited := row.TimesEditedAt > s.TimesEditedAt; edited || !model.SameTickTimes(&s.Row.ScheduleSpec, &row.ScheduleSpec) {
 		since := row.TimesEditedAt // the times may be equal, if a second edit reverted the first
-		if !edited {               // restored times are valid from the backup, but the agent may have run some of their ticks
+		switch {
+		case edited:
+		case revertedAt == 0: // an edit whose timestamp did not increase, because of clock skew
+			since = sent
+		default: // restored times are valid from the backup, but the agent may have run some of their ticks
 			since = max(since, row.TickCursor, min(s.Cursor, s.TimesChangedAt))
 		}
 		next.TimesChangedAt = s.earliestUnusedTime(since, revertedAt, sent)
