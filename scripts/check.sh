@@ -7,7 +7,7 @@
 #   scripts/check.sh --long    the steps of `make test-long`
 #   scripts/check.sh STEP...   only these steps
 #
-# Steps that CI runs:
+# Steps that CI runs (also listed in .github/workflows/ci.yml):
 #   tests            go test ./...
 #   generated        generated code and reference pages are up to date
 #   lint             formatting, golangci-lint, go.mod and merge conflict markers

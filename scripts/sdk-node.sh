@@ -4,7 +4,7 @@
 # against real nodes, and runs the agent protocol conformance suite. It also tests the packed SDK in
 # a copy of examples/express. Needs Node.js 20 or later with npm.
 #
-# With --short, it only checks the types and runs the main tests.
+# With --short, it only checks the types, and runs the main tests and one conformance suite.
 #
 # ORRERY_BINARY is the binary to test with. It is built if the variable is not set.
 # ORRERY_TEST_LONG=1 repeats every conformance case with module handlers, and checks the types with
@@ -62,6 +62,7 @@ npm pack --loglevel=warn --pack-destination "$tmp" >&2 # this also compiles the 
 node_modules/.bin/tsc -p test
 if [[ ${1-} == --short ]]; then
 	node --test --test-concurrency=2 --test-reporter=spec test/dist/{agent,client,client-arguments,imports,json,steps,task,testing}.test.js
+	conformance functions
 	exit
 fi
 
