@@ -156,6 +156,9 @@ linters:
       # cannot use t.Context, which is cancelled before they run.
       - path: _test\.go$
         linters: [errcheck, noctx, unparam, containedctx]
+      - path: _test\.go$
+        linters: [modernize]
+        text: stringsbuilder
 
 issues:
   max-issues-per-linter: 0

@@ -135,7 +135,7 @@ single_threaded='/(api/job|fsm/command|server/chaos/mutants|internal/(access|con
 # at the same time under the detector. That hides no races: the detector analyzes the happens-before
 # order, so goroutines need not run in parallel.
 race_test() {
-	go list ./... | grep -vE "$single_threaded" |
+	go list ./... | grep -vE "$single_threaded" | sort -r | # the slowest packages start first
 		CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 xargs go test "${race_flags[@]}" -vet=off -cpu 1 -timeout 30m "$@"
 }
 

@@ -54,7 +54,7 @@ func FuzzCheckKeys(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var typed embeddedUser
 		var exact map[string]any
-		if RejectAmbiguousKeys(data, reflect.TypeOf(typed)) != nil || json.Unmarshal(data, &typed) != nil || json.Unmarshal(data, &exact) != nil {
+		if RejectAmbiguousKeys(data, reflect.TypeFor[embeddedUser]()) != nil || json.Unmarshal(data, &typed) != nil || json.Unmarshal(data, &exact) != nil {
 			return
 		}
 		if want, _ := exact["user"].(string); typed.User != want {

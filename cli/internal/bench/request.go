@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -146,7 +147,7 @@ func (t *requestTemplate) fillBody(id uint64, due time.Duration) {
 
 // putZeroPadded fills b with the decimal digits of n, padded with leading zeros.
 func putZeroPadded(b []byte, n uint64) {
-	for i := len(b) - 1; i >= 0; i-- {
+	for i := range slices.Backward(b) {
 		b[i] = byte('0' + n%10)
 		n /= 10
 	}
