@@ -52,3 +52,15 @@ func TestAgentSwitchesToNodeThatRespondedToProbe(t *testing.T) {
 		}
 	})
 }
+
+func TestCurrentNodeIsTriedLastAfterSeveralUpdates(t *testing.T) {
+	for range 100 { // the order is random
+		nodes := newNodeList([]string{"http://a:1"})
+		current := nodes.nextAddr()
+		nodes.replaceLearnedAddrs([]string{"http://b:1"})
+		nodes.replaceLearnedAddrs([]string{"http://b:1", "http://c:1"})
+		if nodes.nextAddr() == current || nodes.nextAddr() == current {
+			t.Fatalf("the agent would return to %s before it has tried the others: %v", current, nodes.list())
+		}
+	}
+}

@@ -224,10 +224,7 @@ func (n *nodeList) replaceLearnedAddrs(addrs []string) {
 	if len(all) == len(n.shuffledAddrs) && !slices.ContainsFunc(all, func(addr string) bool { return !slices.Contains(n.shuffledAddrs, addr) }) {
 		return // unchanged, so keep the current order
 	}
-	current := ""
-	if n.nextIndex > 0 {
-		current = n.shuffledAddrs[n.nextIndex-1]
-	}
+	current := n.shuffledAddrs[(n.nextIndex+len(n.shuffledAddrs)-1)%len(n.shuffledAddrs)]
 	n.shuffledAddrs = all
 	n.shuffle()
 	if i := slices.Index(n.shuffledAddrs, current); i >= 0 {

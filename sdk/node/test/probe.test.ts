@@ -25,3 +25,13 @@ test("the agent switches to the node that responded to its probe", async (t) => 
 		assert.notEqual(nodes.next(), ready, "the agent returned to the node that it is leaving");
 	}
 });
+
+test("the current node is tried last after several updates", () => {
+	for (let i = 0; i < 100; i++) {
+		const nodes = new NodeList(["http://a:1"]);
+		nodes.next();
+		nodes.update(["http://b:1"], () => true);
+		nodes.update(["http://b:1", "http://c:1"], () => true);
+		assert.equal(nodes.all.at(-1), "http://a:1");
+	}
+});

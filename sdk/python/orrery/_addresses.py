@@ -183,7 +183,7 @@ class NodeList:
         addresses = list(dict.fromkeys([*self._configured, *advertised]))[:_MAX_NODES]
         if set(addresses) == set(self._addresses):
             return
-        current = self._addresses[self._next_index - 1] if self._next_index else None
+        current = self._addresses[self._next_index - 1]
         random.shuffle(addresses)
         addresses.sort(key=lambda address: address == current)
         self._addresses, self._next_index = addresses, 0

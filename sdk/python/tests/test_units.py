@@ -141,6 +141,7 @@ class AddressTest(unittest.TestCase):
         for _ in range(20):
             nodes = NodeList(["a"])
             current = nodes.next()
+            nodes.update(["b"])
             nodes.update(["b", "c"])
             self.assertEqual({nodes.next(), nodes.next()}, {"b", "c"})
             self.assertEqual(nodes.next(), current)

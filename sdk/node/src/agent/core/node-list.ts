@@ -64,7 +64,7 @@ export class NodeList {
 		if (advertised.length === 0 || (all.size === this.#addrs.length && this.#addrs.every((addr) => all.has(addr)))) {
 			return; // nothing changed, so keep the order
 		}
-		const current = this.#nextIndex > 0 ? this.#addrs[this.#nextIndex - 1] : undefined;
+		const current = this.#addrs.at(this.#nextIndex - 1);
 		this.#addrs = shuffled([...all].filter((addr) => addr !== current));
 		if (current !== undefined && all.has(current)) {
 			this.#addrs.push(current);
