@@ -59,7 +59,7 @@ func TestCurrentNodeIsTriedLastAfterSeveralUpdates(t *testing.T) {
 		current := nodes.nextAddr()
 		nodes.replaceLearnedAddrs([]string{"http://b:1"})
 		nodes.replaceLearnedAddrs([]string{"http://b:1", "http://c:1"})
-		if nodes.nextAddr() == current || nodes.nextAddr() == current {
+		if first, second := nodes.nextAddr(), nodes.nextAddr(); first == current || second == current {
 			t.Fatalf("the agent would return to %s before it has tried the others: %v", current, nodes.list())
 		}
 	}
