@@ -8,6 +8,5 @@
 //   - `go test -short` runs the small versions, but skips the tests that are too slow for the race
 //     detector. CI uses it with -race.
 //
-// The full size is selected by an environment variable and not a build tag, so that all sizes share
-// one build and the linters see all the code.
+// Tests that have no small version are in files with the build tag "long".
 package testenv
