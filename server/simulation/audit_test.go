@@ -82,6 +82,9 @@ func (e *episode) checkState() {
 	e.checkApply()
 	e.checkAlertDeliveries()
 	e.checkRollouts()
+	for _, ns := range e.fetchNamespaces() {
+		e.checkHealth(ns.Name)
+	}
 	e.freeze()
 	e.log.checkHistory(e.leader().machine)
 	for _, ns := range e.fetchNamespaces() {
@@ -155,16 +158,6 @@ func (e *episode) checkJobCounters(ns namespaceSummary, jobs []jobSummary) {
 		check("type "+t.Type, t.Counts, func(j jobSummary) bool { return j.Type == t.Type })
 	}
 
-	var health struct {
-		Conditions []struct{ ID, Namespace, Cause, Fix string }
-	}
-	e.get(ns.Name, "/v1/health?namespace="+ns.Name, &health)
-	for i, c := range health.Conditions {
-		if c.Namespace != "" && c.Namespace != ns.Name || c.Cause == "" || c.Fix == "" || i > 0 && c.ID == health.Conditions[i-1].ID {
-			e.failf("namespace %s has an invalid or duplicate condition: %+v", ns.Name, c)
-		}
-	}
-
 	type queue struct {
 		Name   string
 		Counts stateCounts
@@ -175,6 +168,19 @@ func (e *episode) checkJobCounters(ns namespaceSummary, jobs []jobSummary) {
 	for _, j := range jobs {
 		if j.Type == "" {
 			e.failf("job %d has no type", j.ID)
+		}
+	}
+}
+
+// checkHealth must not run between reads that are compared, because a report can take virtual time.
+func (e *episode) checkHealth(namespace string) {
+	var health struct {
+		Conditions []struct{ ID, Namespace, Cause, Fix string }
+	}
+	e.get(namespace, "/v1/health?namespace="+namespace, &health)
+	for i, c := range health.Conditions {
+		if c.Namespace != "" && c.Namespace != namespace || c.Cause == "" || c.Fix == "" || i > 0 && c.ID == health.Conditions[i-1].ID {
+			e.failf("namespace %s has an invalid or duplicate condition: %+v", namespace, c)
 		}
 	}
 }
