@@ -207,6 +207,8 @@ func TestRestore(t *testing.T) {
 		n.awaitLeadership(t)
 		path, before, after := backUpBetweenSubmissions(t, c)
 		_, _ = n.Restore(t.Context(), path, RestoreOptions{}) // the outcome may be unknown
+		// A concurrent call to stop waits for a mutex, which would keep the clock from advancing.
+		<-n.done
 		if err := n.stop(); err != nil {
 			t.Error(err)
 		}

@@ -60,6 +60,7 @@ func testSwappedDatabase(t *testing.T, nodes int, swap string, log bool) {
 	backup := filepath.Join(t.TempDir(), "backup.db")
 	_, err = c.node(i).Backup(t.Context(), backup)
 	mustSucceed(t, err)
+	synctest.Wait() // no file may change during the copy
 	dir := copyDirAsAfterCrash(t, c.dataDirs[i])
 	c.stop(t, i)
 	c.dataDirs[i] = dir
