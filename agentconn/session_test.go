@@ -305,9 +305,11 @@ func TestLeaderChangeReannouncesSessions(t *testing.T) {
 	runSynctestCase(t, "skips_connections_without_a_hello", func(t *testing.T) {
 		fixture := newHubFixture(t)
 		fixture.dial(t, wire.JSON)
+		synctest.Wait()
 		fixture.hub.ReannounceSessions(t.Context())
-		if got := fixture.leader.takeMessageSummaries(); len(got) != 0 {
-			t.Errorf("got %q, want no messages", got)
+		synctest.Wait()
+		if got := fixture.leader.envs; len(got) != 0 {
+			t.Errorf("got %s, want no envelopes", formatAsJSON(got))
 		}
 	})
 }
