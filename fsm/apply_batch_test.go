@@ -535,7 +535,7 @@ func TestListBatches(t *testing.T) {
 
 func TestBatchesAreEvictedFromCache(t *testing.T) {
 	t.Parallel()
-	skipIfShort(t)
+	testenv.SkipIfShort(t)
 	h := newHarness(t, Config{})
 	const n = 2 * tables.MaxCachedBatches / 500 * 500
 	for range n / 500 {

@@ -15,7 +15,7 @@ import (
 // accepts that command's Go type. A missing or mismatched handler would stop the state machine.
 func TestEveryCommandHasHandler(t *testing.T) {
 	t.Parallel()
-	skipIfShort(t)
+	testenv.SkipIfShort(t)
 	if n := len(command.Kinds()) + 1; len(commandHandlers) != n {
 		t.Errorf("got %d handlers, want %d", len(commandHandlers), n)
 	}

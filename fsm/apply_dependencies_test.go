@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // dependentSubmit returns a submission that depends on the given jobs.
@@ -211,6 +212,7 @@ func TestDependsOnInAtomicSubmit(t *testing.T) {
 // NotifyDependents commands.
 func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	const n = 2*maxNotifyCostPerEntry + 7
 	rest := func(h *harness) (steps int) {
 		h.t.Helper()
@@ -286,6 +288,7 @@ func (ha *harness) jobIDOfLastReleaseEvent() (id job.ID) {
 
 func TestDependentCountIsLimited(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	h := newHarness(t, Config{})
 	x := h.mustApply(submitCommand(nil)).Job
 	all := &command.SubmitAll{Jobs: make([]command.Submit, job.MaxDependents)}

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func (ha *harness) mustExceedQuota(c command.Command, quota string) {
@@ -166,6 +167,7 @@ func TestSharesEndAsSoonAsTheLastNamespaceIsDeleted(t *testing.T) {
 
 func TestNamespacesShareTypeCountsAndErrorGroups(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	h := newHarness(t, Config{})
 	h.mustApply(&command.SetNamespace{Name: "other"})
 	half := make([]command.Command, tables.MaxCountedTypes/2)

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 const largeRunBytes = 1_000_000
@@ -58,6 +59,7 @@ func TestEntrySeesItsOwnChangesToLoadedRun(t *testing.T) {
 
 func TestFitEntryCountsStoredRunsOnce(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	const fit, rounds = cost.MaxRelatedBytes / largeRunBytes, 3
 	h, ids := startLargeRuns(t, fit+1)
 	for name, build := range map[string]func(job.ID) command.Command{

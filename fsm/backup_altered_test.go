@@ -171,7 +171,7 @@ func restoreAndUseAlteredBackup(t *testing.T, path string, info backupfile.Info)
 
 func TestAlteredBackups(t *testing.T) {
 	t.Parallel()
-	skipIfShort(t)
+	testenv.SkipIfShort(t)
 	b := populatedHarness(t, 1)
 	content, err := os.ReadFile(b.writeBackupFile())
 	if err != nil {
@@ -321,7 +321,7 @@ func TestAlteredBackups(t *testing.T) {
 // TestNonTextKeysAreInconsistent converts the text keys of each table to blobs.
 func TestNonTextKeysAreInconsistent(t *testing.T) {
 	t.Parallel()
-	skipIfShort(t)
+	testenv.SkipIfShort(t)
 	h := populatedHarness(t, 1)
 	db, err := sql.Open("sqlite", h.copyDatabase())
 	if err != nil {

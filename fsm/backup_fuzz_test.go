@@ -161,7 +161,7 @@ func backupFuzzIterations(t *testing.T, n int) int {
 // rejected. If it is accepted, the restored database must open, pass verification and run jobs.
 func TestRandomlyAlteredBackups(t *testing.T) {
 	t.Parallel()
-	skipIfShort(t)
+	testenv.SkipIfShort(t)
 	n := backupFuzzIterations(t, testenv.NormalOrLong(4, 60))
 	s := testenv.NormalOrLong(1, rand.Uint64())
 	t.Logf("seed %d", s)

@@ -75,6 +75,7 @@ func TestUptimeIsNotAChange(t *testing.T) {
 
 func TestBackupOmitsDeletedPayloads(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	h, content := newHarness(t, Config{}), workload.New(1)
 	var ids []job.ID
 	for range 12 { // enough for several freelist trunk pages

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func (ha *harness) diskUsage() disk.DatabaseUsage {
@@ -69,6 +70,7 @@ func (ha *harness) createBatchesWithLargeCallbacks(n int, gate job.ID) (jobs []j
 
 func TestCallbacksCountBeforeTheyAreCreated(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	const n = 20
 	h := newHarness(t, Config{})
 	gate := h.mustApply(submitCommand(nil)).Job

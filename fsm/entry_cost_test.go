@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // TestFitEntry checks that the estimated cost of every command includes the size of the jobs that
@@ -64,6 +65,7 @@ func TestFitEntryCountsRelatedJobs(t *testing.T) {
 
 func TestFitEntryCountsSharedJobsOnce(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	h := newHarness(t, Config{})
 	const size = 1_000_000
 	const fit = cost.MaxRelatedBytes / size
@@ -86,6 +88,7 @@ func TestFitEntryCountsSharedJobsOnce(t *testing.T) {
 
 func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	h := newHarness(t, Config{})
 	const size, sharing = 1_000_000, 3
 	const perEntry = maxUnlinkedBytes / size // the number of large dependencies that fit within one log entry's memory limit

@@ -85,15 +85,6 @@ func newHarness(t testing.TB, cfg Config) *harness {
 	return h
 }
 
-// skipIfShort skips a test if the -short flag is set. The flag is used when testing with the race
-// detector.
-func skipIfShort(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("skipped with -short: the test has no concurrency and takes minutes with the race detector")
-	}
-}
-
 func (ha *harness) open() {
 	ha.t.Helper()
 	m, err := Open(context.Background(), ha.cfg)

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // history runs a query for the range of the given length that ends now.
@@ -164,6 +165,7 @@ func (ha *harness) wantSameHashAfterReplay() {
 
 func TestHistoryLimitsSeriesPerNamespace(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	h := newHarness(t, Config{})
 	h.now = record.StartOfStep(h.now, job.Day).Add(job.Day)
 	h.mustApply(&command.SetNamespace{Name: "quiet"})

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func randomJSONString(size int) job.JSON {
@@ -27,6 +28,7 @@ func (ha *harness) submitPayload(payload job.JSON) job.ID {
 
 func TestLargePayloadIsWrittenOnce(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	h := newHarness(t, Config{})
 	payload := randomJSONString(512 << 10)
 	id := h.submitPayload(payload)

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // jobInState submits a job and applies the commands that bring it to state s.
@@ -111,7 +112,7 @@ var actionsWithoutCommand = []model.JobAction{model.ActReplace, model.ActAbandon
 // the state machine's behavior with the transition table in package model.
 func TestJobStateTransitions(t *testing.T) {
 	t.Parallel()
-	skipIfShort(t)
+	testenv.SkipIfShort(t)
 	h := newHarness(t, Config{})
 	walked := 0
 	for _, s := range job.States {

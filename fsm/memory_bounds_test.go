@@ -10,13 +10,14 @@ import (
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 var maxSizePayload = job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`)
 
 func TestLargeJobsAreBoundedInBytes(t *testing.T) {
 	t.Parallel()
-	skipIfShort(t)
+	testenv.SkipIfShort(t)
 	const count = 8
 	h := newHarness(t, Config{MaxJobCacheBytes: 4 << 20, MaxDirtyBytes: 2 << 20, MaxEventRingBytes: 2 << 20})
 	var all []job.ID

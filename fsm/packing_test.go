@@ -81,7 +81,7 @@ func (ha *harness) runRealisticJob(g *workload.Generator, rng *rand.Rand) (conte
 // one stream. It omits the event feed and the history, which have their own size limits.
 func TestStorageOverhead(t *testing.T) {
 	t.Parallel()
-	skipIfShort(t)
+	testenv.SkipIfShort(t)
 	jobs := testenv.NormalOrLong(1023, 2047) // whole ID ranges
 	const usedBytes = "SELECT sum(pgsize) FROM dbstat WHERE name <> 'feed' AND name NOT LIKE 'history%' AND name "
 	loads := map[string]int{"frequent flushes": 20}
@@ -125,6 +125,7 @@ func TestStorageOverhead(t *testing.T) {
 
 func TestInlineLogsReadLikeChunkedLogs(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	c := &segmentComparison{t: t, withoutSegments: newHarness(t, Config{}), withSegments: newHarness(t, Config{})}
 	chunked, h := c.withoutSegments, c.withSegments
 	rng := rand.New(rand.NewPCG(1, 2))
@@ -228,6 +229,7 @@ func (ha *harness) checkOwnedJobLists(batch job.ID, ids []job.ID) {
 
 func TestPackedJobsOfSchedulesAndBatches(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	var hashes [][]byte
 	for _, jobsPerFlush := range []int{5, 70} {
 		h := newHarness(t, Config{})

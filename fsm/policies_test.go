@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // The tests in this file cover interactions between job policies. TestReplicasConverge tests them
@@ -101,6 +102,7 @@ func TestCallbackUsesTypeDefaults(t *testing.T) {
 // must take several log entries, because each entry may process only a limited number of bytes.
 func TestNotifyLargeDependents(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	h := newHarness(t, Config{})
 	on := h.mustApply(submitCommand(nil)).Job
 	const size, n = 512 << 10, 40

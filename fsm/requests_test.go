@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func submitWithRequestID(id string) command.Item {
@@ -93,6 +94,7 @@ func TestRequestReplay(t *testing.T) {
 		}
 	})
 	t.Run("a request that was rejected as overloaded is applied when it is repeated", func(t *testing.T) {
+		testenv.SkipIfShort(t)
 		h := newHarness(t, Config{})
 		h.mustApply(submitCommand(nil))
 		dependent := func() *command.Submit {
@@ -213,6 +215,7 @@ func TestRequestParts(t *testing.T) {
 func TestRequestsExpire(t *testing.T) {
 	t.Parallel()
 	t.Run("results expire after the TTL regardless of count or restarts", func(t *testing.T) {
+		testenv.SkipIfShort(t)
 		h := newHarness(t, Config{})
 		for i := range 2000 {
 			h.applyItems(submitWithRequestID(fmt.Sprint("a", i)))

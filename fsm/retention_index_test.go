@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 type oneHourRules struct{}
@@ -103,7 +104,7 @@ func TestArtifactReferencesDoNotAccumulate(t *testing.T) {
 
 func TestWrongRetentionIndexesAreReported(t *testing.T) {
 	t.Parallel()
-	skipIfShort(t)
+	testenv.SkipIfShort(t)
 	h := newHarness(t, Config{})
 	digest := fmt.Sprintf("sha256:%064d", 1)
 	reference := job.JSON(`"` + digest + `"`)

@@ -81,7 +81,7 @@ func searchFixture(t *testing.T, n int) (h *harness, all []*model.Job) {
 
 func TestSearch(t *testing.T) {
 	t.Parallel()
-	skipIfShort(t)
+	testenv.SkipIfShort(t)
 	h, all := searchFixture(t, testenv.NormalOrLong(300, 6000))
 	mid := all[len(all)/2]
 	group := all[slices.IndexFunc(all, func(j *model.Job) bool { return j.ErrorGroup != "" && j.Namespace == "" })].ErrorGroup
@@ -205,7 +205,7 @@ func TestSearchSeesUnflushedChanges(t *testing.T) {
 // be served from an index.
 func TestSearchReportsScannedCount(t *testing.T) {
 	t.Parallel()
-	skipIfShort(t)
+	testenv.SkipIfShort(t)
 	h, all := searchFixture(t, testenv.NormalOrLong(600, 4000))
 	for _, tt := range []struct {
 		f     model.JobFilter
@@ -229,7 +229,7 @@ func TestSearchReportsScannedCount(t *testing.T) {
 // one index lookup per queue would be too expensive.
 func TestSearchAcrossManyQueues(t *testing.T) {
 	t.Parallel()
-	skipIfShort(t)
+	testenv.SkipIfShort(t)
 	h := newHarness(t, Config{})
 	var want []job.ID
 	for i := range copyOfMaxIndexSeeks + 1 {
@@ -246,7 +246,7 @@ func TestSearchAcrossManyQueues(t *testing.T) {
 
 func TestSearchChecksDeadlineByBytes(t *testing.T) {
 	t.Parallel()
-	skipIfShort(t)
+	testenv.SkipIfShort(t)
 	for name, tt := range map[string]struct {
 		jobs, size int
 		complete   bool

@@ -210,7 +210,7 @@ func jobsPastRetention(h *harness, keep job.Duration) (ids []job.ID) {
 
 func TestSegments(t *testing.T) {
 	t.Parallel()
-	skipIfShort(t)
+	testenv.SkipIfShort(t)
 	c := newSegmentComparison(t)
 	for range testenv.NormalOrLong(2, 12) {
 		c.runWorkload(testenv.NormalOrLong(600, 1000))

@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 var tenKilobytes = job.JSON(`"` + strings.Repeat("x", 9998) + `"`)
@@ -17,6 +18,7 @@ func (ha *harness) storedBytes(namespace string) int64 {
 
 func TestStoredBytesQuota(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	h := newHarness(t, Config{})
 	h.mustApply(&command.SetNamespace{Name: "other"})
 	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})

@@ -8,12 +8,14 @@ import (
 
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // TestWALCheckpointThresholdFollowsLoad checks that the write-ahead log stays small on an idle node
 // and may grow larger under load.
 func TestWALCheckpointThresholdFollowsLoad(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		h := newHarness(t, Config{})
 		longest := func(flushes, jobs int) (pages int64) {

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/callapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -113,6 +114,7 @@ func TestAdmissionOfBulkEdit(t *testing.T) {
 }
 
 func TestRejectedRedriveChangesNothing(t *testing.T) {
+	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		a.sendRequest(http.MethodPut, "/v1/types/echo", argvJobTypeJSON).wantStatus(201)
 		// The redrive processes jobs in chunks. The test needs the invalid job to be in a later chunk,

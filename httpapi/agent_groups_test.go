@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func TestAgentGroupsOfLargeFleet(t *testing.T) {
@@ -69,6 +70,7 @@ func TestAgentGroupsOfLargeFleet(t *testing.T) {
 }
 
 func TestLargeLabels(t *testing.T) {
+	testenv.SkipIfShort(t)
 	inVirtualTime(t, func(t *testing.T) {
 		const size = 60
 		a := newTestAPI(t)

@@ -8,9 +8,12 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func TestDocumentationSite(t *testing.T) {
+	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		for _, tt := range []struct {
 			path   string

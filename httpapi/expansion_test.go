@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/runapi"
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func repeatedJSONArray(item string, n int) string {
@@ -42,6 +43,7 @@ func wantExpansionError(a *testAPI, target, body, limit string) *api.Problem {
 }
 
 func TestRunBatchLimitsExpandedSize(t *testing.T) {
+	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		putWorkflowWithLargeDefault(a)
 		p := wantExpansionError(a, "/v1/workflows/w/runs/batch", repeatedJSONArray("{}", runapi.MaxRunsPerRequest), "8 MiB")
@@ -57,6 +59,7 @@ func TestRunBatchLimitsExpandedSize(t *testing.T) {
 }
 
 func TestRunBatchChargesDefaultsToRequestMemory(t *testing.T) {
+	testenv.SkipIfShort(t)
 	inVirtualTime(t, func(t *testing.T) {
 		a, _ := newLowMemoryTestAPI(t)
 		putWorkflowWithLargeDefault(a)
@@ -82,6 +85,7 @@ func TestBatchesStopWhenTheClientDisconnects(t *testing.T) {
 }
 
 func TestJobBatchesLimitExpandedSize(t *testing.T) {
+	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		tags := make([]string, job.MaxTags)
 		for i := range tags {
@@ -96,6 +100,7 @@ func TestJobBatchesLimitExpandedSize(t *testing.T) {
 }
 
 func TestBackfillCountsWorkflowInput(t *testing.T) {
+	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		putWorkflowWithLargeDefault(a)
 		a.put("/v1/schedules/s", `{"expressions":"@daily","workflow":"w"}`).wantStatus(201)
@@ -119,6 +124,7 @@ func TestRedriveWithLargeNewPayloadSplitsCommands(t *testing.T) {
 }
 
 func TestRedriveWithManyDependenciesSplitsCommands(t *testing.T) {
+	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		const n = 11
 		failed := a.createDeadLetter()
@@ -142,6 +148,7 @@ func TestRedriveWithManyDependenciesSplitsCommands(t *testing.T) {
 }
 
 func TestBulkRequestsHaveWorkBudget(t *testing.T) {
+	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		// Validating this text against this pattern exhausts the work budget. The test is still fast,
 		// because the validator charges the cost of a regular expression before trying to match it.
@@ -166,6 +173,7 @@ func addAgents(a *testAPI, n int) {
 }
 
 func TestBatchLimitsSelectorMatches(t *testing.T) {
+	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		const agents = 500
 		addAgents(a, agents)
@@ -194,6 +202,7 @@ func TestTwinPatchIsSplit(t *testing.T) {
 }
 
 func TestSubmissionLimitsRelatedJobs(t *testing.T) {
+	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		large := job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`)
 		var ids, dependents []string
@@ -229,6 +238,7 @@ func TestNewBatchLimitsDependencies(t *testing.T) {
 }
 
 func TestBackfillIsChargedAtExpandedSize(t *testing.T) {
+	testenv.SkipIfShort(t)
 	inVirtualTime(t, func(t *testing.T) {
 		a, budget := newLowMemoryTestAPI(t)
 		budget.RequestBodies.AcquireOrReject(1) // make the pool nonempty, because an empty pool admits a request of any size

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func TestListJobs(t *testing.T) {
@@ -76,6 +77,7 @@ func TestListJobs(t *testing.T) {
 }
 
 func TestListJobsLargePayloads(t *testing.T) {
+	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		large := job.JSON(`"` + strings.Repeat("x", 1_000_000) + `"`)
 		for range 8 {

@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // newLowMemoryTestAPI returns an API with small memory pools. The test fails if any pool still has
@@ -73,6 +74,7 @@ func TestExhaustedMemoryRejectsRequests(t *testing.T) {
 }
 
 func TestResponseMemoryLimit(t *testing.T) {
+	testenv.SkipIfShort(t)
 	inVirtualTime(t, func(t *testing.T) {
 		a, r := newLowMemoryTestAPI(t)
 		for range 5 {

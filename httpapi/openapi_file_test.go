@@ -6,6 +6,8 @@ import (
 	"flag"
 	"os"
 	"testing"
+
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 //go:generate go test -run ^TestOpenAPIFile$ -update .
@@ -19,6 +21,7 @@ var updateOpenAPIFile = flag.Bool("update", false, "rewrite api/openapi.json")
 // TestOpenAPIFile checks that api/openapi.json and api/resources.schema.json are the documents that
 // a node serves.
 func TestOpenAPIFile(t *testing.T) {
+	testenv.SkipIfShort(t)
 	inVirtualTime(t, func(t *testing.T) {
 		a := newTestAPI(t, func(c *Config) { c.Version = "devel" })
 		_, served := loadOpenAPI(t, a)

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/operationapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/scheduler/operations"
 )
 
@@ -121,6 +122,7 @@ func TestOperationsBadInput(t *testing.T) {
 // TestLargeRedriveStartsOperation checks that redriving more than MaxInlineDeadLetters jobs starts
 // a background operation.
 func TestLargeRedriveStartsOperation(t *testing.T) {
+	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, b *testAPI) {
 		for range operationapi.MaxInlineDeadLetters + 1 {
 			b.createDeadLetter()

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/operationapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // TestRequestIDReuseIsRejected tries every pair of different requests from a list. Both requests in
@@ -207,6 +208,7 @@ func TestRepeatedRequestAfterJobDeletion(t *testing.T) {
 // TestRepeatedDeadLetterRequest interrupts a redrive partway through, and then repeats it.
 func TestRepeatedDeadLetterRequest(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	for _, by := range []string{"filter", "ids"} {
 		t.Run(by, func(t *testing.T) {
 			withAPI(t, func(t *testing.T, a *testAPI) {

@@ -13,9 +13,11 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/scheduleapi"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func TestLogPagesAreLimitedInBytes(t *testing.T) {
+	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		id := a.submitJob()
 		// The log lines total 400 KB. They grow to 2.4 MB in a JSON response, because each byte is

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func (r *testResponse) decodeBackfillResult() *api.BackfillResult {
@@ -92,6 +93,7 @@ func TestBackfill(t *testing.T) {
 }
 
 func TestBackfillLimits(t *testing.T) {
+	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		a.put("/v1/schedules/s", strings.Replace(hourlyScheduleJSON, "1h", "1s", 1)).wantStatus(201)
 		from := job.TimeOf(time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC))

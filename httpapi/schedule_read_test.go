@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func TestTicks(t *testing.T) {
@@ -149,6 +150,7 @@ func TestListSchedules(t *testing.T) {
 // TestListSchedulesEndsPageEarly checks that a page has fewer schedules than the requested limit if
 // the payloads are large.
 func TestListSchedulesEndsPageEarly(t *testing.T) {
+	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		payload := `"` + strings.Repeat("x", 1<<20-2) + `"`
 		for i := range 6 {

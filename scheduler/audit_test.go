@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -102,6 +103,7 @@ func TestAuditRepairsAgentAccounting(t *testing.T) {
 	})
 
 	t.Run("jobs with large payloads are all audited", func(t *testing.T) {
+		testenv.SkipIfShort(t)
 		runWithHarness(t, Config{AuditInterval: 10 * time.Second}, func(h *harness) {
 			x := h.connectAgent("x", 10)
 			for range 10 {

@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func TestDueAndExpiringJobs(t *testing.T) {
@@ -27,6 +28,7 @@ func TestDueAndExpiringJobs(t *testing.T) {
 	})
 
 	t.Run("many jobs due at the same time all become ready", func(t *testing.T) {
+		testenv.SkipIfShort(t)
 		runWithHarness(t, Config{}, func(h *harness) {
 			at := job.TimeOf(time.Now().Add(time.Second))
 			batch := make([]command.Command, 600)

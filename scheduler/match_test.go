@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
@@ -167,6 +168,7 @@ func TestMatchRemovesUnusedGroups(t *testing.T) {
 
 func TestManyUnservedGroupsAreNotCached(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	m := newTestMatcher()
 	for id := range job.ID(window.MaxTotalJobs + 1000) {
 		addPendingJobs(m, "default", fmt.Sprint("type-", id%1000), id+1)

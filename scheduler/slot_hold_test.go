@@ -227,6 +227,7 @@ func TestConsecutiveSlotHoldsLeaveTimeForOtherJobs(t *testing.T) {
 
 func TestUnitsAreNotHeldWhileNoSlotCanBeHeld(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	runWithHarness(t, Config{}, func(h *harness) {
 		p := newBusyPool(h, 1, time.Second)
 		const keys = "abcdefgh"

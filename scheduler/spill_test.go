@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
@@ -151,6 +152,7 @@ func TestCanceledJobsReleaseTheirGroupsAndPools(t *testing.T) {
 
 // The test measures the heap, so it must not run in parallel.
 func TestGroupEstimateCoversRetainedHeap(t *testing.T) { //nolint:paralleltest // see above
+	testenv.SkipIfShort(t)
 	heap := func() int {
 		var m runtime.MemStats
 		runtime.GC()

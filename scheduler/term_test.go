@@ -101,6 +101,7 @@ func TestLeaderTermChanges(t *testing.T) {
 	})
 
 	t.Run("a backlog larger than the window is dispatched in order", func(t *testing.T) {
+		testenv.SkipIfShort(t)
 		runWithHarness(t, Config{}, func(b *harness) {
 			n := testenv.NormalOrLong(window.MaxCapacity+1000, 2*window.MaxCapacity+3000)
 			batch := make([]command.Command, 500)

@@ -165,9 +165,7 @@ func TestEntry(t *testing.T) {
 // elements and checks that the entry still decodes. An entry that can be encoded but not decoded
 // would stop all nodes permanently.
 func TestEverythingEncodableDecodes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("skipped with -short: the test has no concurrency and takes minutes with the race detector")
-	}
+	testenv.SkipIfShort(t)
 	for _, n := range testenv.NormalOrLong([]int{100_001}, []int{100_000, 100_001, job.MaxPayloadBytes, 5 << 20}) {
 		seen := make(map[string]bool)
 		for i, c := range sampleCommands() {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // logNames lists the logs of a release. NAME.log.zst holds gob-encoded log entries, and NAME.hashes
@@ -28,9 +29,7 @@ type logEntry struct {
 // TestFrozenLogs checks that this build applies log entries exactly as each release did. Otherwise,
 // the nodes would diverge during a rolling upgrade.
 func TestFrozenLogs(t *testing.T) {
-	if testing.Short() {
-		t.Skip("too slow for the race detector")
-	}
+	testenv.SkipIfShort(t)
 	forEachRelease(t, func(t *testing.T, release string) {
 		for _, name := range logNames {
 			t.Run(name, func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"cel.dev/cel-go/common/types"
 
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 var testEnv = sync.OnceValue(func() *Env {
@@ -239,6 +240,7 @@ func TestPatternSearchAgreesWithRegexp(t *testing.T) {
 }
 
 func TestWorstCasesExceedTheLimit(t *testing.T) {
+	testenv.SkipIfShort(t)
 	x := strconv.Quote(strings.Repeat("a", 100_000))
 	shared := "[1]" + strings.Repeat(".map(a, [a, a, a, a])", 20)
 	texts := []string{

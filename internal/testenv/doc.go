@@ -5,7 +5,7 @@
 //   - `go test ./...` runs a small version of every kind of test.
 //   - `make test-long` sets ORRERY_TEST_LONG=1, which runs the full versions: gigabyte databases,
 //     every time zone, many random seeds.
-//   - `go test -short` runs the small versions, but skips the tests that are too slow for the race
+//   - `go test -short` shrinks some tests further, and skips those that are too slow for the race
 //     detector. CI uses it with -race.
 //
 // Tests that have no small version are in files with the build tag "long".

@@ -22,6 +22,24 @@ func NormalOrLong[T any](normal, long T) T {
 	return normal
 }
 
+// ShortOrNormal returns its first argument if the -short flag is set, and its second argument
+// otherwise.
+func ShortOrNormal[T any](short, normal T) T {
+	if testing.Short() {
+		return short
+	}
+	return normal
+}
+
+// SkipIfShort skips the test if the -short flag is set. Use it for a test that is slow under the
+// race detector and exercises no concurrency beyond that of the other tests.
+func SkipIfShort(tb testing.TB) {
+	tb.Helper()
+	if testing.Short() {
+		tb.Skip("too slow for the race detector; run without -short")
+	}
+}
+
 // RequireLong skips the test unless the full-size tests were requested. reason explains why the
 // test is expensive.
 func RequireLong(tb testing.TB, reason string) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
@@ -153,6 +154,7 @@ steps:
 // TestExpressionWorkIsMetered checks that the work limit stops expensive operations whose cost
 // CEL's own cost model underestimates.
 func TestExpressionWorkIsMetered(t *testing.T) {
+	testenv.SkipIfShort(t)
 	long := strings.Repeat("a", 100_000)
 	shared := "[1]" + strings.Repeat(".map(a, [a, a, a, a])", 20)
 	input := fmt.Sprintf(`{"a":[["%s"]],"b":[["%[1]s"]],"x":"%[1]s","y":"%[1]s"}`, long)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
@@ -80,6 +81,7 @@ func TestParseAndPlanStopWhenCanceled(t *testing.T) {
 }
 
 func TestLargestOrdinaryDefinitionIsWithinTheLimits(t *testing.T) {
+	testenv.SkipIfShort(t)
 	var b strings.Builder
 	b.WriteString("workflow: w\nsteps:\n- {id: s0, job: j}\n")
 	for i := 1; i < workflow.MaxSteps; i++ {
@@ -90,6 +92,7 @@ func TestLargestOrdinaryDefinitionIsWithinTheLimits(t *testing.T) {
 
 func TestStepsCannotStoreUnboundedText(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	const steps = 1500
 	for name, step := range map[string]string{
 		"selector": `agents: {match: "${{ input.s }}"}, job: t`,

@@ -54,6 +54,7 @@ var largeString = `"` + strings.Repeat("a", 900_000) + `"`
 
 func TestLongListIsCollectedProcessedAndAggregated(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	n := testenv.NormalOrLong(2000, 100_000)
 	page := "[" + strings.Repeat(`"logs/2027/file-001.txt",`, n/4-1) + `"logs/2027/file-002.txt"]`
 	r, _ := runWithResults(t, `
@@ -106,6 +107,7 @@ steps:
 // read the whole output at most 70 times, so 500 such reads would take more than 5 transitions.
 func TestItemsReadSmallFieldsWithoutTheWholeOutput(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	results := map[string]string{"big": `{"dir":"d","data":` + largeString + `}`}
 	for _, text := range []string{"steps.a.output.dir", "steps.a.output.dir + ''", "steps.a.output.?dir.orValue('')", "has(steps.a.output.dir) ? 'd' : ''"} {
 		for _, returns := range []string{"", ", returns: {dir: {type: string}, data: {type: string}}"} {
@@ -132,6 +134,7 @@ func TestItemsReadSmallFieldsFromFinallyAndFromTheLatestIteration(t *testing.T) 
 // therefore read its items directly from the first loop's rows.
 func TestLoopOverOutputsFromFinallyAndFromTheLatestIteration(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	const (
 		source   = `id: a, foreach: "${{ range(6) }}", job: big`
 		repeated = `repeat: {until: "${{ index == 1 }}"}, steps: [{id: a, foreach: "${{ range(5 + index) }}", job: big}, {set: 0}]`
@@ -150,6 +153,7 @@ func TestLoopOverOutputsFromFinallyAndFromTheLatestIteration(t *testing.T) {
 // Both expressions need the higher work limit for large outputs.
 func TestFinallyFiltersTheLargeOutputsOfALoop(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	r, _ := runWithResults(t, `
 steps:
   - id: a
@@ -166,6 +170,7 @@ output: "${{ steps.count.output }}"
 
 func TestUnlimitedRepeatFailsWhenItsValueGrowsTooLarge(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	r, _ := runWithResults(t, `
 steps:
   - repeat: {max: unlimited, initial: []}
@@ -205,6 +210,7 @@ func TestLargeOutputsAreNotLoggedRepeatedly(t *testing.T) {
 
 func TestLargeValuesHaveLimits(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	const twice = `["${{ steps.a.output }}", "${{ steps.a.output }}"]`
 	for step, want := range map[string]string{
 		`{job: echo, with: ` + twice + `}`:                                                      "larger than 1 MiB",

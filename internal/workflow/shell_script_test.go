@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
@@ -95,6 +96,7 @@ func TestShellRejectionCauses(t *testing.T) {
 }
 
 func TestShellScriptWorkLimit(t *testing.T) {
+	testenv.SkipIfShort(t)
 	for _, script := range []string{"echo $((" + strings.Repeat("(", 2300), strings.Repeat("a[", 2300), strings.Repeat("a;", 200_000)} {
 		source := fmt.Appendf(nil, "workflow: w\nsteps: [{job: exec, with: {argv: [sh, -c, %q]}}]", "echo ${{ quote(input.x) }}; "+script)
 		if _, problems := workflow.Parse(source, workflow.ParseOptions{}); !strings.Contains(fmt.Sprint(problems), "too complex") {
@@ -111,6 +113,7 @@ func TestShellScriptWorkLimit(t *testing.T) {
 }
 
 func TestRepeatedProgramNamesAreCharged(t *testing.T) {
+	testenv.SkipIfShort(t)
 	for _, program := range []string{"perl, -I", "node, -a", "bash, -e", "su, -l", "env, -i"} {
 		source := fmt.Appendf(nil, `{workflow: w, steps: [{job: exec, with: {argv: [sudo, %s x, -%s, s.pl, "${{ input.x }}"]}}]}`,
 			strings.Repeat(program+", ", 1200), strings.Repeat("w", 400<<10))

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
@@ -32,6 +33,7 @@ func TestEmittedEventsReachWaitingSteps(t *testing.T) {
 
 func TestEmitIsChargedToTheTransition(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	const steps = 100
 	total, largest := 0, 0
 	sim := &workflowtest.Simulator{OnTransition: func(_ *workflowtest.Definition, _, _ *workflowtest.StoredRun, t *workflowtest.Transition) {

@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // runTest runs f in virtual time with the operations service started.
@@ -106,6 +107,7 @@ func jobCountsByState(l *fsmtest.FakeRaftLog) [10]int64 { return l.Machine.Stats
 
 // TestRedriveCoversAllJobs redrives more failed jobs than fit in one page or step.
 func TestRedriveCoversAllJobs(t *testing.T) {
+	testenv.SkipIfShort(t)
 	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		const n = jobSelectionPageSize + 50
 		ids := createDeadLetters(l, n)

@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workload"
 )
 
@@ -105,6 +106,7 @@ func (s *sizeTest) usedBytes() int64 {
 }
 
 func TestSizeLimitRechecksKeptJobsWhileMoreArrive(t *testing.T) {
+	testenv.SkipIfShort(t)
 	runSizeTest(t, func(t *testing.T, s *sizeTest) {
 		s.setLimit(1)
 		openBatch := func() job.ID { return s.MustApply(&command.CreateBatch{KeepOpen: true})[0].Job }

@@ -126,6 +126,7 @@ func TestLargeOrphansAreDeletedInSeveralEntries(t *testing.T) {
 }
 
 func TestLargeRunsAreSweptInSmallPages(t *testing.T) {
+	testenv.SkipIfShort(t)
 	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		const n = 20

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // runTest runs f in virtual time with the retention service started.
@@ -97,6 +98,7 @@ func TestFinishedJobsExpire(t *testing.T) {
 }
 
 func TestSweepsSoonerWithBacklog(t *testing.T) {
+	testenv.SkipIfShort(t)
 	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		end := func(n int) {
 			submits, cancels := make([]command.Command, n), make([]command.Command, n)

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workload"
 )
 
@@ -67,6 +68,7 @@ func (s *sizeTest) expect(want string, ids ...job.ID) {
 }
 
 func TestSizeLimitRemovesOnlyTheOldestExcess(t *testing.T) {
+	testenv.SkipIfShort(t)
 	for _, tt := range []struct {
 		want           string
 		jobs, logLines int

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // trackLargestTransition starts measuring the proposed transitions. It returns a pointer to the
@@ -27,6 +28,7 @@ func (h *harness) trackLargestTransition() *int {
 }
 
 func TestTransitionInflatedByDefaultsIsSplit(t *testing.T) {
+	testenv.SkipIfShort(t)
 	runTestInBothModes(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(30) }}", workflow: child}]}`, func(h *harness) {
 		h.setWorkflow("child", `input: {c: {default: "`+strings.Repeat("x", 200<<10)+`"}}, steps: [{log: x}]`)
 		synctest.Wait()
@@ -40,6 +42,7 @@ func TestTransitionInflatedByDefaultsIsSplit(t *testing.T) {
 }
 
 func TestLargeInboxIsConsumedInParts(t *testing.T) {
+	testenv.SkipIfShort(t)
 	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(30) }}", job: one}]}`, false, func(h *harness) {
 		id := h.startRun("{}")
 		synctest.Wait()

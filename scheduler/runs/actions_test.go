@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -95,6 +96,7 @@ func requestLoop(step string) string {
 }
 
 func TestWaitingActionsRetainNoPayloads(t *testing.T) {
+	testenv.SkipIfShort(t)
 	if !inOwnProcessElseRerun(t) {
 		return
 	}

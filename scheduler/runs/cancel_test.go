@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func (h *harness) sendRunMessage(id job.ID, kind model.RunMessageKind, text string) {
@@ -49,6 +50,7 @@ func (h *harness) finishJobsWithLargeResults() map[job.ID]string {
 }
 
 func TestCancellationBehindLargeResults(t *testing.T) {
+	testenv.SkipIfShort(t)
 	// The job results make the child run's inbox larger than maxInboxBytesPerTransition. The
 	// cancellation message arrives after them, so the child's first transition does not read it.
 	const source = `{workflow: w, steps: [{id: outer, foreach: [1], steps: [

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // allRuns returns all runs once the service is idle.
@@ -72,6 +73,7 @@ func TestChainDepthIsBounded(t *testing.T) {
 }
 
 func TestChainRecursionIsBounded(t *testing.T) {
+	testenv.SkipIfShort(t)
 	for name, steps := range map[string]string{
 		"detached": "[{workflow: w, wait: false}, {workflow: w, wait: false, needs: []}]",
 		"nested":   "[{workflow: w}, {workflow: w, needs: []}]",
@@ -89,6 +91,7 @@ func TestChainRecursionIsBounded(t *testing.T) {
 // The chain_limit error tells users to replace a chain of runs with a "repeat" or "foreach" loop,
 // so those loops must not be subject to the chain limits.
 func TestLoopsExceedChainLimits(t *testing.T) {
+	testenv.SkipIfShort(t)
 	for name, step := range map[string]string{
 		"repeat":  fmt.Sprintf(`{steps: [{job: page, with: "${{ index }}"}], repeat: {until: "${{ output >= %d }}", delay: 1s}}`, job.MaxChainDepth+1),
 		"foreach": fmt.Sprintf(`{steps: [{log: x}], foreach: "${{ range(%d) }}"}`, job.MaxChainRecursion+1),
@@ -110,6 +113,7 @@ func TestLoopsExceedChainLimits(t *testing.T) {
 }
 
 func TestChainLimitSurvivesRestoreAndRetention(t *testing.T) {
+	testenv.SkipIfShort(t)
 	runTestOnce(t, "{workflow: w, steps: [{delay: 1s}, {workflow: w, wait: false}, {workflow: w, wait: false}]}", false, func(h *harness) {
 		root := h.startRun("{}")
 		time.Sleep(3500 * time.Millisecond)
@@ -128,6 +132,7 @@ func TestChainLimitSurvivesRestoreAndRetention(t *testing.T) {
 }
 
 func TestWideRunIsNotRecursive(t *testing.T) {
+	testenv.SkipIfShort(t)
 	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(1001) }}", limit: 1000, workflow: other}]}`, false, func(h *harness) {
 		h.setWorkflow("other", "steps: [{log: x}]")
 		id := h.startRun("{}")
@@ -137,6 +142,7 @@ func TestWideRunIsNotRecursive(t *testing.T) {
 }
 
 func TestSlowSelfRestartIsNotBounded(t *testing.T) {
+	testenv.SkipIfShort(t)
 	runTestOnce(t, "{workflow: w, steps: [{delay: 1m}, {workflow: w, wait: false}]}", false, func(h *harness) {
 		h.startRun("{}")
 		const generations = job.MaxChainDepth + 5

@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 const waitForPaid = "{wait: {event: {type: order.paid}}}"
@@ -273,6 +274,7 @@ func TestNewIterationsDoNotHoldTimer(t *testing.T) {
 }
 
 func TestLateEventsInOversizedInbox(t *testing.T) {
+	testenv.SkipIfShort(t)
 	const waits = 24
 	branches := "slow: [{delay: 5s}, {delay: 1h}], unchecked: [" + waitForPaid + "]"
 	for i := range waits {

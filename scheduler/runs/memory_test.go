@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -44,6 +45,7 @@ func liveHeapBytes() int {
 }
 
 func TestWaitsRetainBoundedHeap(t *testing.T) {
+	testenv.SkipIfShort(t)
 	if !inOwnProcessElseRerun(t) {
 		return
 	}
@@ -79,6 +81,7 @@ func TestWaitsRetainBoundedHeap(t *testing.T) {
 }
 
 func TestSizeEstimatesCoverHeap(t *testing.T) {
+	testenv.SkipIfShort(t)
 	if !inOwnProcessElseRerun(t) {
 		return
 	}

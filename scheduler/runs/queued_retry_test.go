@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // startFailedRun starts a run and makes its job of type "one" fail.
@@ -95,6 +96,7 @@ func TestQueuedRetryRepeatsFailedCompensations(t *testing.T) {
 
 // The run that holds the key is newer than a full page of queued retries.
 func TestManyQueuedRetriesRespectTheLimit(t *testing.T) {
+	testenv.SkipIfShort(t)
 	runTestOnce(t, "{workflow: w, concurrency: {limit: 1}, steps: [{job: one}]}", false, func(h *harness) {
 		var failed []job.ID
 		for range waitingRunsPageSize + 2 {

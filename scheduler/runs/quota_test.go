@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func TestLoopsStayWithinPendingJobsQuota(t *testing.T) {
@@ -72,6 +73,7 @@ func TestDetachedRunsAreBoundedExceptInCleanup(t *testing.T) {
 }
 
 func TestStoredBytesCeilingFailsSteps(t *testing.T) {
+	testenv.SkipIfShort(t)
 	// The items run one at a time, because jobs that already exist store their results at any usage.
 	const loop = `foreach: "${{ range(100) }}", limit: 1, `
 	large := `job: one, with: "${{ input }}"`

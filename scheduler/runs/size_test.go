@@ -11,9 +11,11 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func TestLargeTransitionWaitsForDiskSpace(t *testing.T) {
+	testenv.SkipIfShort(t)
 	source := `{workflow: w, steps: [{id: each, foreach: "${{ range(100) }}", limit: 100, job: a, with: "` + strings.Repeat("x", 20<<10) + `"}]}`
 	runTestInBothModes(t, source, func(h *harness) {
 		h.diskLevel.Store(int32(disk.Low))
@@ -33,6 +35,7 @@ func TestLargeTransitionWaitsForDiskSpace(t *testing.T) {
 }
 
 func TestSmallTransitionsOfLargeRunsAreSplit(t *testing.T) {
+	testenv.SkipIfShort(t)
 	const size = 200 << 10
 	runTestOnce(t, `{workflow: w, input: {a: {default: `+strings.Repeat("x", size)+`}}, steps: [{delay: 1h}]}`, false, func(h *harness) {
 		h.stopTerm()
@@ -89,6 +92,7 @@ func TestLargeFinallyWaitsForDiskSpace(t *testing.T) {
 }
 
 func TestManyJobsAreCancelledInParts(t *testing.T) {
+	testenv.SkipIfShort(t)
 	runTestInBothModes(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(100) }}", limit: 100, job: a, with: "`+strings.Repeat("x", 100<<10)+`"}]}`, func(h *harness) {
 		id := h.startRun("{}")
 		time.Sleep(time.Minute)
@@ -151,6 +155,7 @@ func TestRunTreeCanBeCancelledOnCriticalDisk(t *testing.T) {
 // transition afterward. If a new leader takes over between the two commits, the run must still
 // report the timeout.
 func TestTimeoutIsReportedAfterLeaderChangeBetweenParts(t *testing.T) {
+	testenv.SkipIfShort(t)
 	loop := `foreach: "${{ range(100) }}", limit: 100, job: a, with: "` + strings.Repeat("x", 100<<10) + `"`
 	for _, tc := range []struct {
 		name, source string
@@ -183,6 +188,7 @@ func TestTimeoutIsReportedAfterLeaderChangeBetweenParts(t *testing.T) {
 }
 
 func TestLargeItemsAreListedInSmallPages(t *testing.T) {
+	testenv.SkipIfShort(t)
 	const n = 30
 	source := `{workflow: w, steps: [{id: each, foreach: "${{ range(30) }}", limit: 30, job: a, with: "` + strings.Repeat("x", 100<<10) + `"}, {delay: 1h}]}`
 	runTestOnce(t, source, false, func(h *harness) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -35,6 +36,7 @@ func (e readCountingEnv) RunWithDefinition(id job.ID) (*workflow.Definition, *mo
 }
 
 func TestOrderingReadsFewRuns(t *testing.T) {
+	testenv.SkipIfShort(t)
 	loop := func(n int, steps string) string {
 		return fmt.Sprintf(`{foreach: "${{ range(%d) }}", limit: %[1]d, steps: [%s]}`, n, steps)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 const pauseTriggerYAML = "triggers: [{name: paused, event: {type: queue.paused}}], "
@@ -201,6 +202,7 @@ func (h *harness) trimFeed(waitsSeen uint64) int64 {
 }
 
 func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
+	testenv.SkipIfShort(t)
 	const limit = 1 << 20
 	lagging := func(t *testing.T, f func(h *harness)) {
 		runTestOnce(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", false, func(h *harness) {

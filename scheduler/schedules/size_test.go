@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
@@ -57,6 +58,7 @@ func (h *harness) newDiskFullProposer(noSpace func(*command.RecordTick) bool) le
 }
 
 func TestSimultaneousLargeTicksAreSplit(t *testing.T) {
+	testenv.SkipIfShort(t)
 	const schedules = 20
 	for name, change := range map[string]func(*model.ScheduleSpec){
 		"template":      setLargePayload,

@@ -542,6 +542,7 @@ func TestSkippedTickExplainsAnInvalidSelector(t *testing.T) {
 }
 
 func TestLargeCatchUpIsSplit(t *testing.T) {
+	testenv.SkipIfShort(t)
 	runTest(t, func(h *harness) {
 		h.putSchedule("s", "@every 10s", func(s *model.ScheduleSpec) {
 			s.CatchUp.Policy = job.CatchUpAll

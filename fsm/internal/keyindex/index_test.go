@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/plantest"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 type fixture struct {
@@ -171,6 +172,7 @@ func TestGetDuringFlushes(t *testing.T) {
 
 func TestCosts(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	const keys = 60_000
 	f := newFixture(t, 512<<10)
 	empty := f.diskBytes()

@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func TestRequestIndex(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	var index requestIndex
 	const n = 100_000
 	key := func(i int) requestKey { return keyOfRequest(fmt.Sprint(i)) }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/yamldoc"
 	"go.yaml.in/yaml/v3"
 )
@@ -60,6 +61,7 @@ func TestParseFilesErrors(t *testing.T) {
 }
 
 func TestLargeResourcesEncodeInLimitedMemory(t *testing.T) {
+	testenv.SkipIfShort(t)
 	for name, text := range map[string]string{
 		"values":      `{"a":[` + strings.Repeat("0,", 520_000) + "0]}",
 		"escapes":     `{"a":["` + strings.Repeat("<", 1_000_000) + `"]}`,

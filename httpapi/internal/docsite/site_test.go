@@ -14,6 +14,7 @@ import (
 	"testing/fstest"
 
 	"github.com/orrery-io/orrery/docs"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 var buildSite = sync.OnceValues(func() (*Site, error) {
@@ -57,6 +58,7 @@ func renderAll(t testing.TB, s *Site) map[string]string {
 }
 
 func TestSearchFindsStandardTerms(t *testing.T) {
+	testenv.SkipIfShort(t)
 	s := realSite(t)
 	for query, want := range map[string]string{
 		"enqueue":           "guides/jobs",
@@ -133,6 +135,7 @@ var linkPattern = regexp.MustCompile(`^\w+[^>]* (href|src|action)="([^"]*)"`)
 // TestInternalLinksResolve follows every link in the way that a browser would if the site were
 // behind a proxy that adds a path prefix.
 func TestInternalLinksResolve(t *testing.T) {
+	testenv.SkipIfShort(t)
 	s := realSite(t)
 	pages := renderAll(t, s)
 	for name, body := range pages {
