@@ -108,7 +108,7 @@ func TestLease(t *testing.T) {
 			x.disconnect()
 			h.advanceClock(time.Minute)
 			x.connect()
-			h.advanceClock(time.Hour)
+			h.advanceClock(11 * time.Minute)
 			x.completeAttempt(d)
 			if j := h.wantJobState(id, job.Completed); len(j.Attempts) != 1 {
 				t.Errorf("got %d attempts, want 1", len(j.Attempts))

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -350,7 +351,7 @@ func TestRateLimits(t *testing.T) {
 	t.Run("an idle period before a leader change does not delay later jobs", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			a := h.connectAgent("a", 100)
-			h.advanceClock(time.Hour)
+			h.advanceClock(testenv.NormalOrLong(10*time.Minute, time.Hour))
 			h.restartTerm()
 			a.announceSession()
 			a.sendHeartbeat()

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -114,7 +115,7 @@ func TestRequiresMatchesReferenceModel(t *testing.T) {
 		placement := func() string {
 			return []string{"", "", "pack", "round_robin", "lowest x", "spread x", "spread y", fmt.Sprint("sticky ", r.IntN(5))}[r.IntN(8)]
 		}
-		for range 400 {
+		for range testenv.ShortOrNormal(100, 400) {
 			switch n := fmt.Sprint("a", r.IntN(12)); r.IntN(4) {
 			case 0:
 				var p *fakeAgent

@@ -75,7 +75,7 @@ func (a *timedAgent) run(d time.Duration) float64 {
 
 func TestSlotsStayBusyWithSlowCommits(t *testing.T) {
 	t.Parallel()
-	for _, slots := range []int{1, 4, testenv.NormalOrLong(32, 128)} {
+	for _, slots := range testenv.ShortOrNormal([]int{4}, []int{1, 4, testenv.NormalOrLong(16, 128)}) {
 		for _, commit := range []time.Duration{4 * time.Millisecond, 15 * time.Millisecond} {
 			for _, jitter := range []int{0, 50} {
 				t.Run(fmt.Sprintf("slots=%d,commit=%s,jitter=%dms", slots, commit, jitter), func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/scheduler/health"
 )
 
@@ -176,6 +177,9 @@ func TestRecoveryNeedsEvidence(t *testing.T) {
 func TestEveryRedrivenJobDecidesRecovery(t *testing.T) {
 	for _, outcome := range []string{"completes", "fails", "waits", "failover", "unobserved"} {
 		t.Run(outcome, func(t *testing.T) {
+			if outcome == "waits" || outcome == "unobserved" { // these last for all of maxRedriveWait
+				testenv.SkipIfShort(t)
+			}
 			run(t, func(t *testing.T, h *harness) {
 				h.set(model.AlertSpec{})
 				ids := make([]job.ID, 2)

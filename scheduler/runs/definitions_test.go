@@ -24,16 +24,18 @@ func TestDefinitionIsNotStaleAfterRestore(t *testing.T) {
 }
 
 func TestDefinitionIsNotStaleAfterRecreate(t *testing.T) {
-	runTestInBothModes(t, "{workflow: w, steps: [{job: bad}]}", func(h *harness) {
-		// Cache the definition by loading it directly. Starting a run would also cache it, but
-		// would allocate an ID.
-		if _, err := h.definitions.Get(h.t.Context(), "w", 1); err != nil {
-			h.t.Fatal(err)
-		}
-		h.MustApply(&command.DeleteWorkflow{Name: "w"})
-		h.setWorkflow("w", "steps: [{job: good}]")
-		synctest.Wait()
-		h.startRun("{}")
-		h.executeJobsAndWant("[good ]")
-	})
+	for _, prepared := range []bool{false, true} {
+		runTestOnce(t, "{workflow: w, steps: [{job: bad}]}", prepared, func(h *harness) {
+			// Cache the definition by loading it directly. Starting a run would also cache it, but
+			// would allocate an ID.
+			if _, err := h.definitions.Get(h.t.Context(), "w", 1); err != nil {
+				h.t.Fatal(err)
+			}
+			h.MustApply(&command.DeleteWorkflow{Name: "w"})
+			h.setWorkflow("w", "steps: [{job: good}]")
+			synctest.Wait()
+			h.startRun("{}")
+			h.executeJobsAndWant("[good ]")
+		})
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 // abortTransition makes the log reject the nth transition from now on permanently, so that the
@@ -54,7 +55,7 @@ func TestAbortDuringRollback(t *testing.T) {
 		"completed child": "on_failure: compensate, steps: [{workflow: plain}, {job: check}]",
 		"failed child":    "steps: [{foreach: [1], steps: [{workflow: saga}]}]",
 	} {
-		for n, more := 1, true; more; n++ {
+		for n, more := 1, true; more; n += testenv.ShortOrNormal(5, 1) {
 			more = false
 			t.Run(fmt.Sprint(name, "/", n), func(t *testing.T) {
 				runTestOnce(t, "{workflow: w, "+fields+"}", false, func(h *harness) {

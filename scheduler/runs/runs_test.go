@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -48,11 +49,11 @@ func fakeParseSubmission(raw []byte) (*model.Template, []job.FieldError) {
 	return t, nil
 }
 
-// runTestInBothModes runs f twice, once without and once with Service.PrepareEntry. With -short,
-// it runs only the second mode, which a server uses.
+// runTestInBothModes runs f twice, once without and once with Service.PrepareEntry. Only the long
+// run includes the first mode, because a server uses the second.
 func runTestInBothModes(t *testing.T, source string, f func(h *harness)) {
 	t.Helper()
-	if !testing.Short() {
+	if testenv.IsLongRun() {
 		t.Run("alone", func(t *testing.T) { runTestOnce(t, source, false, f) })
 	}
 	t.Run("prepared", func(t *testing.T) { runTestOnce(t, source, true, f) })
@@ -129,6 +130,9 @@ func (h *harness) executePendingJobs() []*model.Job {
 	synctest.Wait()
 	if err := h.Machine.Flush(h.t.Context()); err != nil {
 		h.t.Fatal(err)
+	}
+	if h.Machine.Stats().Jobs[job.Pending] == 0 { // much cheaper than the query
+		return nil
 	}
 	jobs, _, err := h.Machine.Query().ListJobsWithoutTimeout(h.t.Context(), pendingJobsFilter, 0, 100)
 	if err != nil {
