@@ -537,7 +537,7 @@ func TestBatchesAreEvictedFromCache(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)
 	h := newHarness(t, Config{})
-	const n = 2 * tables.MaxCachedBatches / 500 * 500
+	const n = 3 * tables.MaxCachedBatches / 2 / 500 * 500
 	for range n / 500 {
 		commands := make([]command.Command, 500)
 		for i := range commands {

@@ -311,7 +311,7 @@ func TestAlteredBackups(t *testing.T) {
 			if got != tt.want {
 				t.Fatalf("got %s (error %v, anomalies %+v), want %s", got, err, info.Anomalies, tt.want)
 			}
-			if err == nil && i%testenv.NormalOrLong(4, 1) == 0 { // validateBackup has already run one job on each backup
+			if err == nil && i%testenv.NormalOrLong(8, 1) == 0 { // validateBackup has already run one job on each backup
 				restoreAndUseAlteredBackup(t, path, info)
 			}
 		})

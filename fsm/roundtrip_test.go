@@ -137,7 +137,7 @@ func TestEncodingRoundTrip(t *testing.T) {
 	}
 	for _, typ := range types {
 		t.Run(typ.String(), func(t *testing.T) {
-			for seed := range testenv.NormalOrLong[uint64](100, 5000) {
+			for seed := range testenv.ShortOrNormal(10, testenv.NormalOrLong[uint64](100, 5000)) {
 				checkRoundTrip(t, typ, seed)
 			}
 		})

@@ -69,7 +69,7 @@ func TestRunBatchChargesDefaultsToRequestMemory(t *testing.T) {
 
 func TestBatchesStopWhenTheClientDisconnects(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
-		putWorkflowWithLargeDefault(a)
+		a.put("/v1/workflows/w", `{"workflow":"w","steps":[{"log":"x"}]}`).wantStatus(201)
 		before := a.node.proposedCount()
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()

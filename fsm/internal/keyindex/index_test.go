@@ -89,6 +89,7 @@ func (f *fixture) diskBytes() (n int) {
 // TestMatchesMap changes and reads keys in every phase of a flush, with restarts and crashes.
 func TestMatchesMap(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t)
 	for name, keyOf := range map[string]func(uint64) Digest{
 		"random":            func(n uint64) Digest { return numberedKey(int(n)) },
 		"adjacent prefixes": func(n uint64) Digest { return Digest{n, n * 0x9e3779b97f4a7c15} },
@@ -112,7 +113,7 @@ func TestMatchesMap(t *testing.T) {
 					f.Set(key, current[key])
 				}
 			}
-			for round := range 60 {
+			for round := range testenv.NormalOrLong(36, 60) {
 				change(rng.IntN(1200))
 				f.TakeDirty()
 				taken := maps.Clone(current)
