@@ -223,8 +223,9 @@ type fakeAgent struct {
 	heartbeatIntervalMillis int64
 
 	// These fields are guarded by harness.mu.
-	inbox    []wire.Message
-	heldList []wire.HeldAttempt
+	inbox           []wire.Message
+	dispatchInInbox bool // valid only while inbox is not empty
+	heldList        []wire.HeldAttempt
 	// unackedResults holds the results that the leader has not acknowledged.
 	unackedResults []wire.HeldAttempt
 	// deliveredAttempts holds the unfinished attempts that the agent's node has delivered to the
@@ -345,8 +346,9 @@ func (f *fakeAgent) sendMessages(messages ...wire.Message) {
 }
 
 func (f *fakeAgent) receive(m wire.Message) {
+	f.dispatchInInbox = m.Dispatch != nil || f.dispatchInInbox && len(f.inbox) > 0
 	f.inbox = append(f.inbox, m)
-	if !slices.ContainsFunc(f.inbox, func(m wire.Message) bool { return m.Dispatch != nil }) {
+	if !f.dispatchInInbox {
 		f.observeSeq(m)
 	}
 	drop := func(x wire.HeldAttempt) {
