@@ -52,7 +52,6 @@ func startExecAgent(t *testing.T, cfg builtin.ExecConfig) *client.Client {
 	s := startRealNode(t, server.Config{SecretsKeyFile: tempFile(t, secret.GenerateKey())})
 	c := succeeds(client.New(client.Config{Addr: s.URL()}))(t)
 	changeSetting(t, c, "lease", "2m")
-	changeSetting(t, c, "ack_timeout", "1m")
 	startRealAgent(t, s.URL(), func(a *agent.Agent) { builtin.RegisterExec(a, cfg) })
 	return c
 }

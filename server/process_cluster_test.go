@@ -86,11 +86,10 @@ func (n *testNode) startAgent(id string) *childProcess {
 	return startChild(n.t, withRole(agentRole, id, "http://"+n.httpAddr))
 }
 
-// setLease sets the lease duration. It also raises the timeout for acknowledgments beyond any stall.
 func (n *testNode) setLease(lease time.Duration) {
 	n.t.Helper()
 	n.testCluster.eventually("a leader stores the settings", func() (bool, string) {
-		_, err := n.client.PatchSettings(timeoutContext(n.t), client.SettingsChange{Values: map[string]string{"lease": lease.String(), "ack_timeout": "1m"}})
+		_, err := n.client.PatchSettings(timeoutContext(n.t), client.SettingsChange{Values: map[string]string{"lease": lease.String()}})
 		return err == nil, fmt.Sprint(err)
 	})
 }
