@@ -8,13 +8,15 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -209,23 +211,18 @@ func TestRestoreRejected(t *testing.T) {
 	if err := os.WriteFile(path, make([]byte, 1<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	sent := int64(0)
-	c := newClientOfRejectingServer(t)
-	_, err := c.Restore(t.Context(), path, client.RestoreOptions{Progress: func(done, _ int64) { sent = done }})
-	if e, ok := errors.AsType[*client.Error](err); !ok || e.Status != 409 || sent != 0 {
-		t.Errorf("got error %v after sending %d bytes, want status 409 and no bytes sent", err, sent)
-	}
-}
-
-// newClientOfRejectingServer returns a client for a server that rejects every request without
-// reading its body.
-func newClientOfRejectingServer(t *testing.T) *client.Client {
-	t.Helper()
-	srv := httptest.NewServer(respondWith(409, `{"code":"no","detail":"not now"}`))
-	t.Cleanup(srv.Close)
-	c, err := client.New(client.Config{Addr: srv.URL})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
+	synctest.Test(t, func(t *testing.T) {
+		defer time.Sleep(time.Minute) // let the server close the connection
+		host := nettest.New(1).Host("127.0.0.1")
+		srv := host.StartServer(t, respondWith(409, `{"code":"no","detail":"not now"}`))
+		c, err := client.New(client.Config{Addr: srv.URL, Dial: host.DialContext})
+		if err != nil {
+			t.Fatal(err)
+		}
+		sent := int64(0)
+		_, err = c.Restore(t.Context(), path, client.RestoreOptions{Progress: func(done, _ int64) { sent = done }})
+		if e, ok := errors.AsType[*client.Error](err); !ok || e.Status != 409 || sent != 0 {
+			t.Errorf("got error %v after sending %d bytes, want status 409 and no bytes sent", err, sent)
+		}
+	})
 }
