@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -68,9 +67,7 @@ func TestSamplingRatio(t *testing.T) {
 }
 
 func TestUnreachableCollectorIsLoggedOnce(t *testing.T) {
-	collector := httptest.NewServer(nil)
-	collector.Close()
-	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", collector.URL)
+	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://127.0.0.1:1")
 	t.Setenv("OTEL_BSP_EXPORT_TIMEOUT", "20")
 	var log bytes.Buffer
 	p, err := Open(t.Context(), Config{Log: slog.New(slog.NewTextHandler(&log, nil))})
