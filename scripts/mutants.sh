@@ -13,6 +13,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
+export CGO_ENABLED=0 GOFLAGS="$(go env GOFLAGS) -trimpath"
 wanted=("$@")
 root=0
 [[ $(id -u) == 0 ]] && root=1
@@ -21,6 +22,14 @@ trap 'rm -rf "$tmp"' EXIT
 go build -o "$tmp/mutants" ./server/chaos/mutants
 survived=0
 table=
+
+# fail_control stops the script, because a check that fails without a mutant proves nothing.
+fail_control() {
+	tail -20 "$tmp/out"
+	echo "RED: the check fails although no mutant is active"
+	exit 1
+}
+
 while IFS='|' read -r name what expect faults duration pkg test needs scenarios; do
 	[[ -n $name ]] || continue
 	if ((${#wanted[@]})) && [[ " ${wanted[*]} " != *" $name "* ]]; then
@@ -35,7 +44,9 @@ while IFS='|' read -r name what expect faults duration pkg test needs scenarios;
 	verdict=
 	if [[ -n $test ]]; then
 		echo "=== mutant $name ($what), $test in $pkg"
-		if timeout 5m go test -count 1 -overlay "$overlay" -run "^$test" "$pkg" </dev/null >"$tmp/out" 2>&1; then
+		check=(go test -vet=off -failfast -timeout 5m -overlay "$overlay" -run "^$test" "$pkg")
+		"${check[@]}" </dev/null >"$tmp/out" 2>&1 || fail_control
+		if CHAOS_MUTANT=$name "${check[@]}" -count 1 </dev/null >"$tmp/out" 2>&1; then
 			echo "    not detected"
 		elif ! grep -q -- '--- FAIL' "$tmp/out"; then
 			echo "    the test itself failed:" && tail -20 "$tmp/out"
@@ -44,11 +55,16 @@ while IFS='|' read -r name what expect faults duration pkg test needs scenarios;
 			verdict="caught by $(sed -n 's/^ *--- FAIL: \([^ ]*\).*/\1/p' "$tmp/out" | tail -1)"
 		fi
 	fi
+	if [[ -n $faults && -z ${chaos_control_passed-} ]]; then
+		echo "=== no mutant"
+		scripts/chaos.sh --duration 20s --keep "$tmp/keep" --overlay "$overlay" </dev/null >"$tmp/out" 2>&1 || fail_control
+		chaos_control_passed=1
+	fi
 	run=(--quick --faults "$faults" --duration "$duration")
 	[[ -z $scenarios ]] || run=(--sdks-full --scenarios "$scenarios")
 	[[ -n $test ]] || for seed in $(seq 1 "${ORRERY_MUTANT_TRIES:-3}"); do
 		echo "=== mutant $name ($what), seed $seed"
-		if timeout 9m scripts/chaos.sh "${run[@]}" --seed "$seed" --keep "$tmp/keep" \
+		if CHAOS_MUTANT=$name timeout 9m scripts/chaos.sh "${run[@]}" --seed "$seed" --keep "$tmp/keep" \
 			--overlay "$overlay" </dev/null >"$tmp/out" 2>&1; then
 			echo "    not detected"
 			continue

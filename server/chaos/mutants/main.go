@@ -3,6 +3,9 @@
 // must occur exactly once. The changed files reach the compiler through go build -overlay, so the
 // product contains no mutation code.
 //
+// To compile only once, every overlay contains the Go edits of all mutants ("mutant schemata"). The
+// environment variable CHAOS_MUTANT names the one whose edits take effect.
+//
 //	go run ./server/chaos/mutants list            print one line per mutant, with fields separated by |
 //	go run ./server/chaos/mutants make NAME DIR   write the changed files to DIR and print the overlay's path
 //
@@ -38,29 +41,52 @@ type mutant struct {
 // sourceEdit replaces a fragment that must occur exactly once in a file.
 type sourceEdit struct{ file, oldText, newText string }
 
-// mutatedFiles returns the contents of the changed files, keyed by path relative to root.
-func (m *mutant) mutatedFiles(root string) (map[string]string, error) {
+// support is added to each mutated package.
+const support = `
+import "os"
+
+var activeMutant = os.Getenv("CHAOS_MUTANT")
+
+func ifElse[T any](condition bool, a, b T) T {
+	if condition {
+		return a
+	}
+	return b
+}
+`
+
+// mutatedFiles applies the Go edits of all the mutants, and the other edits of the active mutant.
+// It returns the contents of the changed files, keyed by path relative to root.
+func mutatedFiles(root string, all []mutant, active string) (map[string]string, error) {
 	out := map[string]string{}
-	for _, e := range m.sourceEdits {
-		text, ok := out[e.file]
-		if !ok {
-			b, err := os.ReadFile(filepath.Join(root, e.file))
-			if err != nil {
-				return nil, fmt.Errorf("mutant %s: %w", m.name, err)
+	for _, m := range all {
+		for _, e := range m.sourceEdits {
+			text, ok := out[e.file]
+			if !ok {
+				b, err := os.ReadFile(filepath.Join(root, e.file))
+				if err != nil {
+					return nil, fmt.Errorf("mutant %s: %w", m.name, err)
+				}
+				text = string(b)
 			}
-			text = string(b)
+			if n := strings.Count(text, e.oldText); n != 1 {
+				return nil, fmt.Errorf("mutant %s: %s contains %q %d times, want exactly once; update the edit in server/chaos/mutants/list.go", m.name, e.file, e.oldText, n)
+			}
+			if dir := filepath.Dir(e.file); filepath.Ext(e.file) == ".go" {
+				out[filepath.Join(dir, "mutant.go")] = "package " + filepath.Base(dir) + support
+			} else if m.name != active {
+				continue
+			}
+			newText := strings.ReplaceAll(e.newText, "MUTATED", fmt.Sprintf("(activeMutant == %q)", m.name))
+			out[e.file] = strings.Replace(text, e.oldText, newText, 1)
 		}
-		if n := strings.Count(text, e.oldText); n != 1 {
-			return nil, fmt.Errorf("mutant %s: %s contains %q %d times, want exactly once; update the edit in server/chaos/mutants/list.go", m.name, e.file, e.oldText, n)
-		}
-		out[e.file] = strings.Replace(text, e.oldText, e.newText, 1)
 	}
 	return out, nil
 }
 
 // writeOverlay writes the changed files to dir and returns the path of the go build overlay file.
 func (m *mutant) writeOverlay(root, dir string) (string, error) {
-	files, err := m.mutatedFiles(root)
+	files, err := mutatedFiles(root, mutants, m.name)
 	if err != nil {
 		return "", err
 	}
