@@ -106,7 +106,14 @@ step_lint() {
 	[[ -z $unformatted ]] || fail "$unformatted"$'\n'"to fix: go tool -modfile=tools.mod gofumpt -w FILE"
 	if git grep -nE --untracked '^(<{7}|>{7}) '; then fail "remove the merge conflict markers"; fi
 	go mod tidy -diff || fail "to fix: go mod tidy"
-	"$(scripts/tool.sh golangci-lint)" run
+	# The linter caches findings with their absolute paths, and misapplies the exclusions to findings
+	# from another checkout. Lint a copy at a fixed path, so that all checkouts can share the cache.
+	local linter dir=${XDG_CACHE_HOME:-$HOME/.cache}/orrery/lint
+	linter=$(scripts/tool.sh golangci-lint)
+	rm -rf "$dir/src" && mkdir -p "$dir/src"
+	files | tar -c --null -T - | tar -x -C "$dir/src"
+	cd "$dir/src"
+	GOLANGCI_LINT_CACHE=$dir/cache "$linter" run
 }
 
 # step_generated checks that the generated files are up to date. It compares their checksums before
