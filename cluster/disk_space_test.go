@@ -54,6 +54,9 @@ func TestDiskLevelFollowsTheMajority(t *testing.T) {
 }
 
 func TestCleanupCommandsCannotFillTheDisk(t *testing.T) {
+	if testing.Short() {
+		t.Skip("proposes thousands of commands")
+	}
 	t.Parallel()
 	runSynctestCase(t, "one node", func(t *testing.T) {
 		var level atomic.Int32

@@ -149,6 +149,9 @@ func TestDeadServerCleanup(t *testing.T) {
 		}
 	})
 	runSynctestCase(t, "removes a dead non-voter after an hour", func(t *testing.T) {
+		if testing.Short() {
+			t.Skip("simulates an hour of heartbeats")
+		}
 		c := newMemCluster(t, 1, nil)
 		c.submitJob("1")
 		c.addNode("n2", func(cfg *Config) { cfg.DiskLevel = lowDiskLevel })

@@ -233,6 +233,9 @@ func TestApplyUsesTheCallersRoles(t *testing.T) {
 }
 
 func TestLargeResourcesSurviveAnExport(t *testing.T) {
+	if testing.Short() {
+		t.Skip("parses large documents")
+	}
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
 		from, to := newApplyFixture(t, sim), newApplyFixture(t, sim)

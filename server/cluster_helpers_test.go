@@ -26,6 +26,16 @@ type clusterTest struct {
 	t *testing.T
 }
 
+// runRecoveryTest is runClusterTest for an operator's recovery procedure. These start many nodes, so
+// -short leaves them out.
+func runRecoveryTest(t *testing.T, test func(*testing.T, clusterTest)) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("starts many nodes")
+	}
+	runClusterTest(t, test)
+}
+
 // runClusterTest runs a parallel test in virtual time.
 func runClusterTest(t *testing.T, test func(*testing.T, clusterTest)) {
 	t.Helper()

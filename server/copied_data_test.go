@@ -22,7 +22,7 @@ import (
 )
 
 func TestClonedDataDirectory(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		nodes := c.Start(3)
 		original, clone := nodes[0], c.AddNode()
 		id := original.ID()
@@ -53,7 +53,7 @@ func TestClonedDataDirectory(t *testing.T) {
 // An operator may try to grow a one-node cluster by cloning the machine. This must be detected,
 // because otherwise each clone would lead its own cluster.
 func TestCloneOfSingleNode(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		nodes := c.addNodes(2)
 		original, clone := nodes[0], nodes[1]
 		c.initStandalone(original)
@@ -75,7 +75,7 @@ func TestCloneOfSingleNode(t *testing.T) {
 // elect a leader that lacks committed entries. The third node still has those entries. It must keep
 // them and report the problem.
 func TestRolledBackMajority(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		nodes := c.Start(3)
 		rolledBack, lagging, intact := nodes[0], nodes[1], nodes[2]
 		rolledBack.Stop()
@@ -118,7 +118,7 @@ func TestRolledBackMajority(t *testing.T) {
 }
 
 func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		pair := c.Start(2)
 		first, removed, old := pair[0], pair[1], newDataDir(t)
 		removedID := removed.ID()
@@ -177,7 +177,7 @@ func TestCopyFromBeforeTheClusterGrew(t *testing.T) {
 // and admits a new member. The members of the real cluster then return. The node has no record of
 // them, but it must not evict them, even though it now has a second member.
 func TestOldCopyDoesNotEvictUnknownMembers(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		nodes := c.addNodes(3)
 		first, member, late, old := nodes[0], nodes[1], nodes[2], newDataDir(t)
 		c.initStandalone(first)
@@ -221,7 +221,7 @@ func TestOldCopyDoesNotEvictUnknownMembers(t *testing.T) {
 // second group with its own leader, alongside the original cluster. Each group must report the
 // other as a conflict, even after the node with the old copy has stopped.
 func TestNodesThatJoinedAnOldCopyAreReported(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		nodes, old := c.addNodes(5), newDataDir(t)
 		first, members, joiners := nodes[0], nodes[1:3], nodes[3:]
 		c.initStandalone(first)
@@ -257,7 +257,7 @@ func TestNodesThatJoinedAnOldCopyAreReported(t *testing.T) {
 // if the node's log index, term and rows match those of the other nodes, because the node is then
 // never resynchronized.
 func TestLiveUpdatesFromUnlistedMember(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		c.Start(3)
 		unlisted := c.Leader()
 		oldCopy := unlisted.Others()[0]

@@ -89,8 +89,7 @@ func TestMain(m *testing.M) {
 	builtin.Main()
 	config := os.Getenv(childEnv)
 	if config == "" {
-		testenv.ReduceGCFrequency()
-		os.Exit(m.Run())
+		os.Exit(testenv.RunMainWithParallelism(m, 4))
 	}
 	if err := runChild(config); err != nil {
 		exitChild(err)

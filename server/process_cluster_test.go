@@ -39,6 +39,9 @@ type testNode struct {
 
 func newTestCluster(t *testing.T) *testCluster {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("starts real processes")
+	}
 	return &testCluster{t: t, keyFile: newKeyFile(t)}
 }
 

@@ -28,7 +28,7 @@ const rebuildSteps = "stop all nodes, move their data directories aside, run `or
 // and two clients wait. One client waits for that job, and the other for a job that is not in the
 // backup.
 func TestRebuildWithClientsAndAgentRunning(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		nodes, release := c.Start(testenv.NormalOrLong(2, 3)), make(chan struct{})
 		first, cl := nodes[0], nodes[0].Client
 		c.startHoldingAgent(agent.Config{}, release)
@@ -74,7 +74,7 @@ func TestRebuildWithClientsAndAgentRunning(t *testing.T) {
 }
 
 func TestRebuildExplainsMistakes(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		n, checkRecovered := startWithHistory(c)
 		dir, backup := n.Config.Data, c.backUp(n)
 		n.Stop()
@@ -142,7 +142,7 @@ func TestNodeStopsWhenItLosesFiles(t *testing.T) {
 	}
 	for _, tt := range testenv.NormalOrLong(tests[:1], tests) {
 		t.Run(tt.name, func(t *testing.T) {
-			runClusterTest(t, func(t *testing.T, c clusterTest) {
+			runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 				n, checkRecovered := startWithHistory(c)
 				settle()
 				mustSucceed(t, tt.lose(n.Config.Data))
@@ -157,7 +157,7 @@ func TestNodeStopsWhenItLosesFiles(t *testing.T) {
 }
 
 func TestRescueFilePreventsStartFromOlderData(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		unrelated := c.backUp(c.StartStandalone())
 		n, checkRecovered := startWithHistory(c)
 		dir, backup := n.Config.Data, c.backUp(n)

@@ -22,7 +22,7 @@ import (
 // the cluster must issue higher job IDs, fencing tokens, revisions and workflow versions than ever
 // before. It must also reject the values that were issued in the discarded history.
 func TestCountersIncreaseAfterRestoreAndRecovery(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		ctx := t.Context()
 		nodes := c.Start(3)
 		lagging, node := nodes[0], nodes[1]

@@ -73,7 +73,7 @@ func editingLog(edit func(logstore.Backend) error) fileDamage {
 }
 
 func TestRecovery(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		n, checkRecovered := startWithHistory(c)
 		dir, before := n.Config.Data, succeeds(n.Client.Cluster(t.Context()))(t)
 		for _, dryRun := range []bool{false, true} {
@@ -130,7 +130,7 @@ func TestDamagedNodeAdvisesRecovery(t *testing.T) {
 		"no node.json":                          removing("node.json"),
 	} {
 		t.Run(problem, func(t *testing.T) {
-			runClusterTest(t, func(t *testing.T, c clusterTest) {
+			runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 				n, checkRecovered := startWithHistory(c)
 				n.Stop()
 				mustSucceed(t, damage(n.Config.Data))
@@ -174,7 +174,7 @@ func TestRecoveryDryRunChangesNothing(t *testing.T) {
 	endings := map[string]func(*simtest.Node){"stopped": (*simtest.Node).Stop, "killed": (*simtest.Node).Crash}
 	for _, ending := range testenv.NormalOrLong([]string{"killed"}, []string{"killed", "stopped"}) {
 		t.Run(ending, func(t *testing.T) {
-			runClusterTest(t, func(t *testing.T, c clusterTest) {
+			runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 				n, checkRecovered := startWithHistory(c)
 				endings[ending](n)
 				for name, tt := range damages {

@@ -38,7 +38,7 @@ func TestRollingReplacement(t *testing.T) {
 	}
 	for _, name := range testenv.NormalOrLong([]string{"bootstrap one"}, slices.Sorted(maps.Keys(starts))) {
 		t.Run(name, func(t *testing.T) {
-			runClusterTest(t, func(t *testing.T, c clusterTest) {
+			runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 				starts[name](c)
 				nodes := c.Nodes
 				before := c.awaitAgreement(nodes...)
@@ -102,7 +102,7 @@ func submitContinuously(t *testing.T, nodes []*simtest.Node) (stop func() map[jo
 // the old node automatically. The new node must not report that it is ready until the operator has
 // removed the old node.
 func TestReplacementAtNewAddressWaitsForRemoval(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		nodes := c.Start(3)
 		n, old := nodes[2], nodes[2].ID()
 		c.wipe(n)
@@ -129,7 +129,7 @@ func TestReplacementAtNewAddressWaitsForRemoval(t *testing.T) {
 // A new member that loses its data directory must be advised to rejoin. It must not be advised to
 // restore its rescue backup, because that would roll back the whole cluster.
 func TestNewMemberThatLosesItsDirectoryIsToldToRejoin(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		nodes := c.addNodes(3)
 		for _, n := range nodes {
 			c.launch(n, withJoin(nodes...), withBootstrapExpect(3))

@@ -31,7 +31,7 @@ func startWipedBootstrapNode(c clusterTest) (wiped *simtest.Node, originals []*s
 // it forms a second cluster. When the other nodes return, the wiped node must report the conflict
 // and reject writes, and its agents must move to the original cluster.
 func TestSecondClusterIsReportedAndRejectsWrites(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		nodes := c.Start(3)
 		c.checkReplication(nodes...)
 		for _, n := range nodes[1:] {
@@ -76,7 +76,7 @@ func TestSecondClusterIsReportedAndRejectsWrites(t *testing.T) {
 // restarts, until an operator runs a recovery on it. After the recovery, the node must still have
 // its data, and must stay ready when the nodes of the original cluster come back.
 func TestSecondClusterLastsUntilRecovery(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		wiped, originals := startWipedBootstrapNode(c)
 		id := c.submit(wiped)
 		c.launch(originals[0])
@@ -115,7 +115,7 @@ func TestSecondClusterLastsUntilRecovery(t *testing.T) {
 // and both must stay ready. If they stopped instead, a node left over from an old cluster could
 // take down a cluster that was rebuilt on the same addresses.
 func TestSecondClusterWithSeveralMembersIsOnlyReported(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		wiped, originals := startWipedBootstrapNode(c)
 		newcomer := c.AddNode()
 		c.launch(newcomer, withJoin(wiped))
@@ -134,7 +134,7 @@ func TestSecondClusterWithSeveralMembersIsOnlyReported(t *testing.T) {
 }
 
 func TestWipedMajorityPointsToDisasterRecovery(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		nodes := c.Start(testenv.NormalOrLong(2, 3))
 		for _, n := range nodes[1:] {
 			c.wipe(n)

@@ -12,7 +12,7 @@ import (
 // The only member of a cluster must keep running when it is contacted by a node that was removed
 // before the member joined.
 func TestRemovedNodeDoesNotStopAShrunkCluster(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		nodes := c.Start(3)
 		c.checkReplication(nodes...)
 		removed, removedID := nodes[2], nodes[2].ID()
@@ -35,7 +35,7 @@ func TestRemovedNodeDoesNotStopAShrunkCluster(t *testing.T) {
 }
 
 func TestLeftoverNodeDoesNotStopARebuiltClusterThatShrank(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		rebuilt, originals := startWipedBootstrapNode(c)
 		newcomer := c.AddNode()
 		c.launch(newcomer, withJoin(rebuilt))
@@ -53,7 +53,7 @@ func TestLeftoverNodeDoesNotStopARebuiltClusterThatShrank(t *testing.T) {
 }
 
 func TestRemovalWithoutAQuorumAdvisesStartingTheNode(t *testing.T) {
-	runClusterTest(t, func(t *testing.T, c clusterTest) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		pair := c.Start(2)
 		id := pair[1].ID()
 		pair[1].Crash()

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
-	"runtime/debug"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -22,10 +21,7 @@ var (
 	flagTraceOps      = flag.Bool("trace-ops", false, "print every operation, response and log entry")
 )
 
-func TestMain(m *testing.M) {
-	debug.SetGCPercent(400) // the live heap is small, so the default setting triggers GC too often
-	m.Run()
-}
+func TestMain(m *testing.M) { testenv.RunMainWithParallelism(m, 4) }
 
 // testSize returns the number of seeds or steps for a run with -short, a normal run or a long run.
 func testSize[T any](short, normal, long T) T {
