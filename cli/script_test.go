@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 // can share one CPU. The scripts spend most of their time waiting for other processes.
 type parallelTestMain struct{ m *testing.M }
 
-func (p parallelTestMain) Run() int { return testenv.RunMainWithParallelism(p.m, 6) }
+func (p parallelTestMain) Run() int { return testenv.RunMain(p.m) }
 
 // TestScripts runs the scripts in testdata/cli in virtual time. Their nodes, agents and clients all
 // run in the test process, on an in-memory network. The scripts run one at a time, because each one

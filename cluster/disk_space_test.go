@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func TestDiskLevelFollowsTheMajority(t *testing.T) {
@@ -54,9 +55,7 @@ func TestDiskLevelFollowsTheMajority(t *testing.T) {
 }
 
 func TestCleanupCommandsCannotFillTheDisk(t *testing.T) {
-	if testing.Short() {
-		t.Skip("proposes thousands of commands")
-	}
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	runSynctestCase(t, "one node", func(t *testing.T) {
 		var level atomic.Int32

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/membership"
+	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func TestRemoveMember(t *testing.T) {
@@ -149,9 +150,7 @@ func TestDeadServerCleanup(t *testing.T) {
 		}
 	})
 	runSynctestCase(t, "removes a dead non-voter after an hour", func(t *testing.T) {
-		if testing.Short() {
-			t.Skip("simulates an hour of heartbeats")
-		}
+		testenv.SkipIfShort(t)
 		c := newMemCluster(t, 1, nil)
 		c.submitJob("1")
 		c.addNode("n2", func(cfg *Config) { cfg.DiskLevel = lowDiskLevel })

@@ -7,7 +7,4 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-func TestMain(m *testing.M) {
-	testenv.ReduceGCFrequency()
-	os.Exit(m.Run())
-}
+func TestMain(m *testing.M) { os.Exit(testenv.RunMain(m)) }

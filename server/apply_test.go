@@ -16,6 +16,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/yamldoc"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
@@ -233,9 +234,7 @@ func TestApplyUsesTheCallersRoles(t *testing.T) {
 }
 
 func TestLargeResourcesSurviveAnExport(t *testing.T) {
-	if testing.Short() {
-		t.Skip("parses large documents")
-	}
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
 		from, to := newApplyFixture(t, sim), newApplyFixture(t, sim)

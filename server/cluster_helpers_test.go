@@ -13,6 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
@@ -30,9 +31,7 @@ type clusterTest struct {
 // -short leaves them out.
 func runRecoveryTest(t *testing.T, test func(*testing.T, clusterTest)) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts many nodes")
-	}
+	testenv.SkipIfShort(t)
 	runClusterTest(t, test)
 }
 

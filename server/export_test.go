@@ -20,3 +20,6 @@ func (s *Server) Backups() *localbackup.Service { return s.localBackups }
 func (s *Server) Logger() *slog.Logger          { return s.log }
 func (s *Server) ClusterCA() []byte             { return s.secrets.ClusterCAs()[0] }
 func (s *Server) AdvertisedURL() string         { return s.advertisedURL }
+
+// RaceEnabled reports whether the tests run with the race detector.
+const RaceEnabled = raceEnabled

@@ -89,7 +89,7 @@ func TestMain(m *testing.M) {
 	builtin.Main()
 	config := os.Getenv(childEnv)
 	if config == "" {
-		os.Exit(testenv.RunMainWithParallelism(m, 4))
+		os.Exit(testenv.RunMain(m))
 	}
 	if err := runChild(config); err != nil {
 		exitChild(err)

@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/internal/processtest"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -39,9 +40,8 @@ type testNode struct {
 
 func newTestCluster(t *testing.T) *testCluster {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts real processes")
-	}
+	testenv.SkipIfShort(t)
+	testenv.UseDisk(t)
 	return &testCluster{t: t, keyFile: newKeyFile(t)}
 }
 

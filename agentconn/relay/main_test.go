@@ -7,4 +7,4 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-func TestMain(m *testing.M) { os.Exit(testenv.RunMainWithParallelism(m, 6)) }
+func TestMain(m *testing.M) { os.Exit(testenv.RunMain(m)) }

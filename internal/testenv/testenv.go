@@ -57,19 +57,33 @@ func RequireProgram(tb testing.TB, name string) {
 	}
 }
 
-// RunMainWithParallelism runs a package's tests, allows at least n of them to run in parallel, and
-// returns the exit code. An explicit -parallel flag overrides n. It also calls ReduceGCFrequency.
-//
-// Call it from TestMain if the tests mostly wait for other processes, disks or timeouts. With such
-// tests, the default of one test per CPU would leave a small machine mostly idle.
-func RunMainWithParallelism(m *testing.M, n int) int {
-	// Set the flag before m.Run parses the command line, so that an explicit -parallel flag
-	// overrides this value.
-	if err := flag.Set("test.parallel", strconv.Itoa(max(n, runtime.GOMAXPROCS(0)))); err != nil {
-		panic(err)
+// RunMain runs a package's tests with settings that make them faster, and returns the exit code.
+// Call it from TestMain. Explicit flags and environment variables override the settings:
+//   - At least four tests run in parallel, because tests often wait for files and processes.
+//   - Temporary files are kept in memory if possible, which saves a third of a cluster test's CPU
+//     time. Long runs and benchmarks use the disk.
+//   - It calls ReduceGCFrequency.
+func RunMain(m *testing.M) int {
+	_ = flag.Set("test.parallel", strconv.Itoa(max(4, runtime.GOMAXPROCS(0))))
+	flag.Parse()
+	needsDisk := IsLongRun() || flag.Lookup("test.bench").Value.String() != ""
+	if !needsDisk && os.Getenv("TMPDIR") == "" && isMemoryDirUsable() {
+		useMemoryDir()
 	}
 	ReduceGCFrequency()
 	return m.Run()
+}
+
+const memoryDir = "/dev/shm"
+
+func useMemoryDir() { _ = os.Setenv("TMPDIR", memoryDir) }
+
+// UseDisk puts new temporary files on the disk until the test ends, despite RunMain.
+func UseDisk(tb testing.TB) {
+	if os.Getenv("TMPDIR") == memoryDir {
+		_ = os.Unsetenv("TMPDIR")
+		tb.Cleanup(useMemoryDir)
+	}
 }
 
 // ReduceGCFrequency lets the heap grow to five times its live size, as `orrery server` does for a

@@ -151,9 +151,7 @@ func (e *episode) idle(d time.Duration) {
 // TestIdleReadsDoNotGrowWithHistory measures a leader change and the first sweep on a node with cold
 // caches, so even a task that reads the history only once makes it fail.
 func TestIdleReadsDoNotGrowWithHistory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("writes a large history")
-	}
+	testenv.SkipIfShort(t)
 	measure := func(n int) (read int64) {
 		synctest.Test(t, func(t *testing.T) {
 			e := newEpisode(t, 2)

@@ -21,7 +21,7 @@ var (
 	flagTraceOps      = flag.Bool("trace-ops", false, "print every operation, response and log entry")
 )
 
-func TestMain(m *testing.M) { testenv.RunMainWithParallelism(m, 4) }
+func TestMain(m *testing.M) { testenv.RunMain(m) }
 
 // testSize returns the number of seeds or steps for a run with -short, a normal run or a long run.
 func testSize[T any](short, normal, long T) T {

@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 		runHelperProcess(os.Args[2], os.Args[3:])
 		os.Exit(0)
 	}
-	os.Exit(testenv.RunMainWithParallelism(m, 6))
+	os.Exit(testenv.RunMain(m))
 }
 
 func runHelperProcess(part string, args []string) {
