@@ -144,10 +144,6 @@ The exit code is 3 if a target could not be restored.`,
 				return err
 			case detach:
 				return a.out.PrintResult(r, "rollout %d is being rolled back\n", id)
-			case r.State.Ended(): // this may be the earlier result, if the leader has yet to process the request
-				if _, err := c.WaitRun(ctx, id); err != nil {
-					return err
-				}
 			}
 			return a.watchRollout(ctx, c, id, rollbackOutcome)
 		}),

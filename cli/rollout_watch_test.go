@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"fmt"
-	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -31,21 +29,4 @@ func TestRolloutProgressNamesSlowTargets(t *testing.T) {
 			t.Errorf("got %q, want the planned number of batches", out.String())
 		}
 	})
-}
-
-func TestRollbackWaitsForSlowLeader(t *testing.T) {
-	f := newFixture(t)
-	status := `"state":"completed"`
-	respond := func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Query().Has("wait") {
-			status = `"state":"failed","error":{"kind":"compensation_failed"}`
-		}
-		w.Header().Set("Content-Type", "application/json")
-		fmt.Fprintf(w, `{"id":7,"tags":[%q],%s}`, api.RolloutTag, status)
-	}
-	f.stubMux.HandleFunc("POST /v1/runs/7/rollback", respond)
-	f.stubMux.HandleFunc("GET /v1/runs/7", respond)
-	if _, _, errs := f.runCLI("rollout", "rollback", "7", "--yes"); !strings.Contains(errs, "is incomplete") {
-		t.Errorf("got %q, want the result of the rollback", errs)
-	}
 }

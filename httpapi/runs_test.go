@@ -57,3 +57,11 @@ func TestResponseToADroppedRetryExplainsWhy(t *testing.T) {
 		}
 	})
 }
+
+func TestRunViewShowsUnprocessedRollback(t *testing.T) {
+	r := &model.Run{Inbox: []model.RunMessage{{Kind: model.RunCompensate}}}
+	r.State, r.FinishedAt = job.RunCompleted, 1
+	if view := runapi.RunView(r); view.State != job.RunCompensating || view.FinishedAt != 0 {
+		t.Errorf("got a run that is %s and finished at %d, want an unfinished rollback", view.State, view.FinishedAt)
+	}
+}

@@ -22,10 +22,20 @@ import (
 // RunView converts a workflow run to its API form. If a retry replaced the run's input, the result
 // shows the most recent input.
 func RunView(r *model.Run) *api.Run {
-	r = r.ClientView()
+	r = displayedRun(r)
 	view := &api.Run{Run: *r.Public()}
 	view.RunSpec.Input = r.EffectiveInput()
 	return view
+}
+
+// displayedRun is like r.ClientView, but also shows a finished run as compensating as soon as its
+// rollback is acknowledged. A client would otherwise take the earlier result for the rollback's.
+func displayedRun(r *model.Run) *model.Run {
+	if r = r.ClientView(); r.State.Ended() && r.HasMessage(model.RunCompensate) {
+		r = new(*r)
+		r.State, r.FinishedAt = job.RunCompensating, 0
+	}
+	return r
 }
 
 func (h *Handler) runReadRoutes() []rest.Route {
@@ -296,7 +306,7 @@ func (h *Handler) explainRun(response *rest.Response, r *http.Request, q *rest.Q
 	if err != nil {
 		return err
 	}
-	run = run.ClientView()
+	run = displayedRun(run)
 	switch {
 	case h.DiskLow == nil || !h.DiskLow() || run.State.Ended():
 	case run.HasMessage(model.RunCancel):
