@@ -30,7 +30,7 @@ generate:
 check:
 	scripts/check.sh
 
-# Run the full-size tests, the fuzzers, a full chaos run and the benchmark tools' own tests.
+# Run the full version of every check, and the fuzzers. `scripts/check.sh --help` lists the steps.
 test-long:
 	scripts/check.sh --long
 

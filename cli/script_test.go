@@ -26,14 +26,13 @@ import (
 
 func TestMain(m *testing.M) {
 	builtin.Main()
-	testscript.Main(parallelTestMain{m}, map[string]func(){"orrery": func() { os.Exit(Main()) }})
+	testscript.Main(testMain{m}, map[string]func(){"orrery": func() { os.Exit(Main()) }})
 }
 
-// parallelTestMain runs the tests with a higher limit on parallelism, so that several test scripts
-// can share one CPU. The scripts spend most of their time waiting for other processes.
-type parallelTestMain struct{ m *testing.M }
+// testMain adapts testenv.RunMain to testscript.Main.
+type testMain struct{ m *testing.M }
 
-func (p parallelTestMain) Run() int { return testenv.RunMain(p.m) }
+func (p testMain) Run() int { return testenv.RunMain(p.m) }
 
 // TestScripts runs the scripts in testdata/cli in virtual time. Their nodes, agents and clients all
 // run in the test process, on an in-memory network. The scripts run one at a time, because each one

@@ -110,7 +110,9 @@ step_lint() {
 	# from another checkout. Lint a copy at a fixed path, so that all checkouts can share the cache.
 	local linter dir=${XDG_CACHE_HOME:-$HOME/.cache}/orrery/lint
 	linter=$(scripts/tool.sh golangci-lint)
-	rm -rf "$dir/src" && mkdir -p "$dir/src"
+	mkdir -p "$dir" && exec 9>"$dir/lock"
+	if command -v flock >/dev/null; then flock 9; fi
+	rm -rf "$dir/src" && mkdir "$dir/src"
 	files | tar -c --null -T - | tar -x -C "$dir/src"
 	cd "$dir/src"
 	GOLANGCI_LINT_CACHE=$dir/cache "$linter" run

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/server"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 	"github.com/orrery-io/orrery/server/simtest"
 )
 
 func TestBackupToAnotherFileSystem(t *testing.T) {
-	t.Parallel()
+	testenv.UseDisk(t)
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
 		dir, err := os.MkdirTemp("/dev/shm", "orrery") //nolint:usetesting // it must be another file system
 		if err != nil {

@@ -142,7 +142,7 @@ func TestNodeStopsWhenItLosesFiles(t *testing.T) {
 	}
 	for _, tt := range testenv.NormalOrLong(tests[:1], tests) {
 		t.Run(tt.name, func(t *testing.T) {
-			runRecoveryTest(t, func(t *testing.T, c clusterTest) {
+			runClusterTest(t, func(t *testing.T, c clusterTest) {
 				n, checkRecovered := startWithHistory(c)
 				settle()
 				mustSucceed(t, tt.lose(n.Config.Data))

@@ -38,7 +38,7 @@ func TestRollingReplacement(t *testing.T) {
 	}
 	for _, name := range testenv.NormalOrLong([]string{"bootstrap one"}, slices.Sorted(maps.Keys(starts))) {
 		t.Run(name, func(t *testing.T) {
-			runRecoveryTest(t, func(t *testing.T, c clusterTest) {
+			runClusterTest(t, func(t *testing.T, c clusterTest) {
 				starts[name](c)
 				nodes := c.Nodes
 				before := c.awaitAgreement(nodes...)
