@@ -50,18 +50,18 @@ func TestScripts(t *testing.T) {
 					env.Values[scriptKey{}] = &script{t: t, network: network, processes: map[string]*scriptProcess{}}
 					return nil
 				}
-				testscript.RunT(bubbleT{t}, params)
+				testscript.RunT(inlineT{t}, params)
 			})
 		})
 	}
 }
 
-// bubbleT runs a script without starting a subtest, which a synctest bubble does not allow.
-type bubbleT struct{ *testing.T }
+// inlineT runs a script in the current test instead of a parallel subtest.
+type inlineT struct{ *testing.T }
 
-func (t bubbleT) Run(_ string, f func(testscript.T)) { f(t) }
-func (bubbleT) Parallel()                            {}
-func (bubbleT) Verbose() bool                        { return testing.Verbose() }
+func (t inlineT) Run(_ string, f func(testscript.T)) { f(t) }
+func (inlineT) Parallel()                            {}
+func (inlineT) Verbose() bool                        { return testing.Verbose() }
 
 // TestProcessScripts runs the scripts that need real processes.
 func TestProcessScripts(t *testing.T) {
@@ -69,7 +69,7 @@ func TestProcessScripts(t *testing.T) {
 	runProcessScripts(t, scriptParams(t, "process", "signals"))
 }
 
-// runProcessScripts runs scripts in parallel and in real time. Their cli commands do not run in the
+// runProcessScripts runs scripts one at a time, in real time. Their cli commands do not run in the
 // script's directory, so file arguments must start with $WORK.
 func runProcessScripts(t *testing.T, params testscript.Params) {
 	t.Helper()
@@ -82,7 +82,10 @@ func runProcessScripts(t *testing.T, params testscript.Params) {
 		env.Values[scriptKey{}] = &script{t: t, processes: map[string]*scriptProcess{}}
 		return nil
 	}
-	testscript.Run(t, params)
+	for _, file := range params.Files {
+		params.Files = []string{file}
+		t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) { testscript.RunT(inlineT{t}, params) })
+	}
 }
 
 // scriptParams selects the scripts in a subdirectory of testdata/cli. In short mode, it selects only
