@@ -134,7 +134,7 @@ func TestOpenDetectsMismatchedWAL(t *testing.T) {
 // foreignWAL returns the write-ahead log of an unrelated, nonempty database.
 func foreignWAL(t *testing.T) string {
 	t.Helper()
-	h := newHarness(t, Config{})
+	h := newHarness(t, Config{Dir: t.TempDir()}) // copies of the default database share their file ID
 	h.mustApply(submitCommand(nil))
 	h.reopen()
 	h.mustApply(submitCommand(nil))
