@@ -82,7 +82,7 @@ func (p *Proposer) encodeEntry(`},
 	},
 	{
 		name: "limit", removedSafeguard: "running jobs do not count against a concurrency limit",
-		detectingInvariants: "14", chaosFaults: "transfer", chaosRunDuration: "20s",
+		testPackage: "./server/simulation", testNamePrefix: "TestConcurrencyModel",
 		sourceEdits: []sourceEdit{{"scheduler/limiters.go", "		c.runningUnits += c.unitsPerJob\n", "		if !MUTATED { c.runningUnits += c.unitsPerJob }\n"}},
 	},
 	{
@@ -120,7 +120,7 @@ func (p *Proposer) encodeEntry(`},
 	},
 	{
 		name: "slot", removedSafeguard: "a repeated request leaks its reserved slot",
-		detectingInvariants: "11", chaosFaults: "repeat-requests,lose-answers", chaosRunDuration: "15s",
+		testPackage: "./scheduler", testNamePrefix: "TestPrepareAssignsAgentsAtSubmit",
 		sourceEdits: []sourceEdit{
 			{"scheduler/prepare.go", `if err == nil && a.itemIndex < len(results) && dispatchedByEntry(`, `if MUTATED || err == nil && a.itemIndex < len(results) && dispatchedByEntry(`},
 			// Also disable the periodic audit. If it stayed enabled, it would hide the bug by
