@@ -1,12 +1,13 @@
 package testenv
 
-import "golang.org/x/sys/unix"
+import "syscall"
 
 // isMemoryDirUsable reports whether memoryDir has 4 GiB free, is writable and allows executables.
 func isMemoryDirUsable() bool {
-	var fs unix.Statfs_t
-	if unix.Statfs(memoryDir, &fs) != nil || unix.Access(memoryDir, unix.W_OK) != nil {
+	const writable = 2 // W_OK in access(2)
+	var fs syscall.Statfs_t
+	if syscall.Statfs(memoryDir, &fs) != nil || syscall.Access(memoryDir, writable) != nil {
 		return false
 	}
-	return fs.Bavail*uint64(fs.Bsize) >= 4<<30 && fs.Flags&unix.ST_NOEXEC == 0
+	return fs.Bavail*uint64(fs.Bsize) >= 4<<30 && fs.Flags&syscall.MS_NOEXEC == 0
 }
