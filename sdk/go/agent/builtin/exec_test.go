@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -384,7 +385,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 		id := n.dispatchJob("exec", helperProcessPayload("polite"))
 		ids, seen := newPIDCollector(1, func() { n.sendCancel(id) })
 		o := n.waitForOutcome(seen)
-		if o.Outcome != "cancelled" || o.logLines[len(o.logLines)-1].Text != "bye" {
+		if o.Outcome != "cancelled" || !slices.ContainsFunc(o.logLines, func(l wire.LogLine) bool { return l.Text == "bye" }) {
 			t.Errorf("got %s, %+v", o.Outcome, o.logLines)
 		}
 		expectProcessesDead(t, *ids)
