@@ -140,8 +140,7 @@ func (p *Proposer) encodeEntry(`},
 	},
 	{
 		name: "grace", removedSafeguard: "a command gets its grace period after its lease has expired",
-		detectingInvariants: "12", chaosFaults: "agent-pause", chaosRunDuration: "40s",
-		needsRootReason: "to run commands on agents",
+		testPackage: "./sdk/go/agent/builtin", testNamePrefix: "TestExecStopsWithAgentBeforeLeaseExpires",
 		sourceEdits: []sourceEdit{
 			{"sdk/go/agent/builtin/exec.go", "			left, changed := p.job.Lease()\n", "			left, changed := p.job.Lease()\n			if MUTATED { left += h.cfg.Grace }\n"},
 			{"sdk/go/agent/builtin/exec.go", "if errors.Is(cause, agent.ErrLeaseLost) || errors.Is(cause, agent.ErrDropped) {\n		return 0\n", "if !MUTATED && (errors.Is(cause, agent.ErrLeaseLost) || errors.Is(cause, agent.ErrDropped)) {\n		return 0\n"},
@@ -149,9 +148,8 @@ func (p *Proposer) encodeEntry(`},
 	},
 	{
 		name: "overdue", removedSafeguard: "an overdue attempt is finished before its agent has stopped it",
-		detectingInvariants: "12", chaosFaults: "agent-pause", chaosRunDuration: "40s",
-		needsRootReason: "to run commands on agents",
-		sourceEdits:     []sourceEdit{{"scheduler/cancel.go", "	t.sendDropOrder(att, reason, fx)\n}\n", "	t.sendDropOrder(att, reason, fx)\n	if MUTATED { t.finishIfOverdue(att, fx) }\n}\n"}},
+		testPackage: "./scheduler", testNamePrefix: "TestCancel",
+		sourceEdits: []sourceEdit{{"scheduler/cancel.go", "	t.sendDropOrder(att, reason, fx)\n}\n", "	t.sendDropOrder(att, reason, fx)\n	if MUTATED { t.finishIfOverdue(att, fx) }\n}\n"}},
 	},
 	{
 		name: "answer", removedSafeguard: "all calls to an agent have the same ID",
