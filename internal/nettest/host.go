@@ -9,6 +9,7 @@ import (
 	"os"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // Host holds the sockets of one process. It implements sockets.Network.
@@ -156,7 +157,11 @@ func (h *Host) awaitRoute(ctx context.Context, to netip.Addr) error {
 
 // Transport returns a new HTTP transport that dials from this host.
 func (h *Host) Transport() *http.Transport {
-	return &http.Transport{DialContext: h.DialContext, ForceAttemptHTTP2: true, MaxIdleConnsPerHost: 64}
+	return &http.Transport{
+		DialContext: h.DialContext, ForceAttemptHTTP2: true, MaxIdleConnsPerHost: 64,
+		// Without this timeout, an upload ignores its own Expect header and races with an early response.
+		ExpectContinueTimeout: 2 * time.Second,
+	}
 }
 
 // HTTPClient returns a client with a new Transport.

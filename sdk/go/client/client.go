@@ -45,7 +45,7 @@ type Config struct {
 	Insecure bool
 	// HTTP is the HTTP client that sends the requests. If it is nil, [New] creates one. Do not set
 	// the Timeout field of the http.Client, because that timeout would interrupt long polls and
-	// streams.
+	// streams. For uploads, its transport needs an ExpectContinueTimeout, as http.DefaultTransport has.
 	HTTP *http.Client
 	// Dial, if not nil, opens the connections to nodes, for example through a tunnel. It is ignored
 	// if HTTP is set.
