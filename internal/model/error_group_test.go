@@ -53,7 +53,7 @@ func TestErrorPattern(t *testing.T) {
 
 // TestRandomValuesShareAPattern covers the IDs that happen to have no digits, or only digits.
 func TestRandomValuesShareAPattern(t *testing.T) {
-	rnd := rand.New(rand.NewPCG(1, 2))
+	var rnd *rand.Rand
 	random := func(alphabet string, n int) string {
 		b := make([]byte, n)
 		for i := range b {
@@ -80,6 +80,7 @@ func TestRandomValuesShareAPattern(t *testing.T) {
 		"RFC 1123":     date(time.RFC1123),
 		"ctime":        date(time.ANSIC),
 	} {
+		rnd = rand.New(rand.NewPCG(1, 2)) // for each case, so that the map's order does not change its values
 		counts, largest := map[string]int{}, 0
 		for range 1000 {
 			pattern := NormalizeErrorMessage("rejected " + generate() + ": try again")
