@@ -75,7 +75,13 @@ func TestSamplesAreComplete(t *testing.T) {
 // TestUnassign checks that every command with optional assignments implements Assignable, and that
 // Unassign removes all of them.
 func TestUnassign(t *testing.T) {
-	for _, c := range sampleCommands() {
+	for _, sample := range sampleCommands() {
+		// Unassign a copy, because other tests share the samples.
+		entry, err := Decode(mustEncodeEntry(t, &Entry{Items: []Item{{Command: sample}}}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := entry.Items[0].Command
 		set := countAssigned(reflect.ValueOf(c))
 		x, ok := c.(Assignable)
 		if ok != (set > 0) {
