@@ -19,7 +19,7 @@ import (
 )
 
 // selectorFlagHelp is the usage text of every --selector flag.
-const selectorFlagHelp = "select agents with a `selector` such as env=prod,group!=web,gpu_utilization<50, or a CEL expression"
+const selectorFlagHelp = "select agents with a `selector` such as env=prod,group!=web,cpu<0.5, or a CEL expression"
 
 func newAgentsCmd(a *app) *cobra.Command {
 	var selector string
@@ -37,7 +37,7 @@ exceed the number of slots, because an agent with short jobs prefetches jobs to 
 slots busy. Credit is reduced while the agent is in backoff. To see the reason for a
 backoff, run "orrery agents show".`,
 		Example: `  orrery agents
-  orrery agents --selector 'env=prod,gpu_utilization<50'
+  orrery agents --selector 'env=prod,cpu<0.5'
   orrery agents show worker-1`,
 	})
 	// Without arguments, the command lists agents instead of printing help. An unknown subcommand

@@ -45,7 +45,7 @@ var submissionFlagsByField = map[string]submissionFlag{
 	"concurrency":     {"concurrency", "concurrency limit as `KEY=N`: at most N jobs with this key run concurrently; may be repeated"},
 	"rate":            {"rate", "rate limit as `KEY=N/DURATION`: at most N jobs with this key start per DURATION; may be repeated"},
 	"fairness_key":    {"fairness-key", "`tenant` that the job belongs to; tenants share a queue in proportion to their weights"},
-	"requires":        {"requires", "run only on agents that match this `selector`, such as env=prod,gpu_utilization<50"},
+	"requires":        {"requires", "run only on agents that match this `selector`, such as env=prod,cpu<0.5"},
 	"placement": {"placement", "`strategy` for choosing an agent: least_loaded, round_robin, pack, lowest GAUGE, highest GAUGE, " +
 		"spread LABEL or sticky KEY (default least_loaded)"},
 	"unique":            {"unique", "prevent duplicate jobs; if you pass no `options`, a duplicate is an unfinished job with the same type and payload"},

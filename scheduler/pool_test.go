@@ -74,14 +74,14 @@ func TestAgentSelectors(t *testing.T) {
 			if d := a.acceptOnlyDispatch(); d.Job != first {
 				t.Errorf("unexpected dispatch of job %d", d.Job)
 			}
-			second := h.submitJob(model.Spec{Requires: "gpu<50"})
+			second := h.submitJob(model.Spec{Requires: "gauges.gpu<50"})
 			h.wantJobState(second, job.Pending)
 			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 100, HeldAttempts: a.heldList, HighestDispatchSeq: a.seenSeq, Gauges: map[string]float64{"gpu": 40}}})
 			if d := a.acceptOnlyDispatch(); d.Job != second {
 				t.Errorf("unexpected dispatch of job %d", d.Job)
 			}
 			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, HeldAttempts: a.heldList, HighestDispatchSeq: a.seenSeq, Gauges: map[string]float64{"gpu": 60}}})
-			h.wantJobState(h.submitJob(model.Spec{Requires: "gpu<50"}), job.Pending)
+			h.wantJobState(h.submitJob(model.Spec{Requires: "gauges.gpu<50"}), job.Pending)
 		})
 	})
 	t.Run("Explain reports why no agent matches", func(t *testing.T) {

@@ -2,7 +2,7 @@
 // of two forms. The short form is a list of terms that must all match (term.go). The other form is
 // a CEL expression (cel.go):
 //
-//	env=prod,group!=web,gpu_utilization<50
+//	env=prod,group!=web,gauges.gpu_utilization<50
 //	labels.env == "prod" && (gauges.gpu_utilization < 50.0 || "render" in queues)
 //
 // [Parse] accepts both forms, but they treat a missing label differently. In the short form, an

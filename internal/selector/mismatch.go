@@ -62,10 +62,11 @@ func (t *term) describeAgentValue(a AgentAttributes) string {
 		return "the agent's queues are " + strings.Join(a.Queues, ", ")
 	case sourceType:
 		return "the agent handles other job types"
-	case sourceGauge, sourceLabelOrGauge:
+	case sourceGauge:
 		if g, ok := a.Gauges[t.lookupName]; ok {
 			return fmt.Sprintf("%s is %g", t.lookupName, g)
 		}
+		return t.lookupName + " is not set"
 	case sourceCapability:
 		if v, ok := t.agentStringValue(a.Agent); ok {
 			return "the handler for " + t.lookupName + " has version " + cmp.Or(v, "unknown")

@@ -205,12 +205,20 @@ func (s *Selector) DescribeUnknownNames(agents []AgentAttributes) string {
 		}
 	}
 	for _, name := range s.labelNames {
-		if !known["label"+name] {
+		switch {
+		case known["label"+name]:
+		case known["gauge"+name]:
+			return "no agent has the label \"" + name + "\"; to test the gauge, write gauges." + name
+		default:
 			return "no agent has the label \"" + name + "\"" + textutil.DidYouMean(name, append(labels, builtinFieldNames...))
 		}
 	}
 	for _, name := range s.gaugeNames {
-		if !known["gauge"+name] && !known["label"+name] {
+		switch {
+		case known["gauge"+name]:
+		case known["label"+name]:
+			return "no agent reports the gauge \"" + name + "\"; to test the label, write labels." + name
+		default:
 			return "no agent reports the gauge \"" + name + "\"" + textutil.DidYouMean(name, gauges)
 		}
 	}

@@ -67,22 +67,23 @@ func TestMatches(t *testing.T) {
 		{"version>=1.9", true},
 		{"version<1.9", false},
 		{"version>1.10.2", false},
-		{"kernel>=6.9", true}, // the agent has both a label and a gauge named kernel, and the label takes precedence
+		{"kernel>=6.9", true},
+		{"gpus>=1", false}, // a gauge cannot stand in for a label
 		{"gauges.kernel>=6.9", false},
 		{"kernel<6", false},
-		{"gpu_utilization<50", true},
-		{"gpu_utilization<37.5", false},
-		{"gpu_utilization<=37.5", true},
-		{"gpu_utilization>50", false},
+		{"gauges.gpu_utilization<50", true},
+		{"gauges.gpu_utilization<37.5", false},
+		{"gauges.gpu_utilization<=37.5", true},
+		{"gauges.gpu_utilization>50", false},
 		{"gauges.gpus=2", true},
 		{"gauges.gpus!=2", false},
 		{"gauges.gpus", true},
 		{"!gauges.tpus", true},
 		{"gauges.tpus!=2", true},
-		{"tpu_utilization<50", false},
-		{"tpu_utilization>=50", false},
-		{"broken<1", false},
-		{"broken>=1", false},
+		{"gauges.tpu_utilization<50", false},
+		{"gauges.tpu_utilization>=50", false},
+		{"gauges.broken<1", false},
+		{"gauges.broken>=1", false},
 		{"queue=mail", true},
 		{"queue!=mail", false},
 		{"queue=slow", false},
@@ -193,8 +194,9 @@ func TestDescribeUnknownNames(t *testing.T) {
 		"env=dev":                        "",
 		"evn=dev":                        `no agent has the label "evn"; did you mean "env"?`,
 		"gruop=web":                      `no agent has the label "gruop"; did you mean "group"?`,
-		"gpu_utilisation<5":              `no agent reports the gauge "gpu_utilisation"; did you mean "gpu_utilization"?`,
+		"gauges.gpu_utilisation<5":       `no agent reports the gauge "gpu_utilisation"; did you mean "gpu_utilization"?`,
 		"kernel<5":                       "",
+		"gpus>1":                         `no agent has the label "gpus"; to test the gauge, write gauges.gpus`,
 		`(labels.evn == "dev")`:          `no agent has the label "evn"; did you mean "env"?`,
 		`(gauges["gpu_utilizatio"] < 5)`: `no agent reports the gauge "gpu_utilizatio"; did you mean "gpu_utilization"?`,
 		"":                               "",
@@ -250,7 +252,7 @@ func TestCacheIsBounded(t *testing.T) {
 // selector matches the same agents after it is formatted and parsed again.
 func FuzzParse(f *testing.F) {
 	for _, text := range []string{
-		"env=prod,group!=web,gpu_utilization<50", `a="x,y"|b*,!c,type=email.*`, "email.send@>=2.1-rc.1,labels.a.b='c'",
+		"env=prod,group!=web,gauges.gpu_utilization<50", `a="x,y"|b*,!c,type=email.*`, "email.send@>=2.1-rc.1,labels.a.b='c'",
 		`labels.env == "prod" && gauges.gpu_utilization < 50`, `labels.exists(k, labels[k].size() > 3)`, "!(a)", "é=\"", "a,,",
 	} {
 		f.Add(text)
@@ -309,7 +311,7 @@ func BenchmarkMatches(b *testing.B) {
 }
 
 var benchmarkSelectors = map[string]string{
-	"short": "env=prod,group!=mail,gpu_utilization<50",
+	"short": "env=prod,group!=mail,gauges.gpu_utilization<50",
 	"cel":   `labels.env == "prod" && group != "mail" && gauges.gpu_utilization < 50`,
 }
 

@@ -90,9 +90,8 @@ func (s *Selector) decide(a AgentAttributes, registered bool, b *budget.Budget) 
 	}
 	for i := range s.shortFormTerms {
 		t := &s.shortFormTerms[i]
-		_, hasLabel := a.Label(t.lookupName)
 		switch {
-		case t.source == sourceGauge, t.source == sourceLabelOrGauge && !hasLabel, !registered && t.source != sourceID:
+		case t.source == sourceGauge, !registered && t.source != sourceID:
 			decided = false
 		case !b.Spend(t.cost(a)) || !t.matches(a):
 			return false, true

@@ -21,7 +21,7 @@ func TestSelectTargets(t *testing.T) {
 		`cpu<1`:          "[a] [c d] []",
 		`cpu<1,env=prod`: "[a] [c] []",
 		`!gauges.cpu`:    "[b] [c d] []",
-		`rack<5`:         "[a b c] [d] []",
+		`rack<5`:         "[a b c] [] []",
 		`labels.rack<5`:  "[a b c] [] []",
 		`gauges.cpu < 1.0 && labels.env == "prod"`: "[a] [c] []",
 		`gauges.cpu < 1.0 || id == "d"`:            "[a d] [c] []",

@@ -21,11 +21,7 @@ type term struct {
 	// in env=dev|prod.
 	operands []globValue
 	// numericOperand is the operand parsed as a number, for comparisons with a gauge.
-	//
-	// hasNumericOperand is false if the operand is not a number, as in load=high. In that case, !=
-	// is the only comparison that can match a gauge.
-	numericOperand    float64
-	hasNumericOperand bool
+	numericOperand float64
 }
 
 // attributeKind identifies which attribute of an agent is tested by a term.
@@ -34,9 +30,6 @@ type attributeKind uint8
 const (
 	sourceLabel attributeKind = iota
 	sourceGauge
-	// sourceLabelOrGauge tests the label named by term.lookupName. If the agent has no such label,
-	// the gauge with that name is tested instead.
-	sourceLabelOrGauge
 	sourceID
 	sourceName
 	sourceGroup
@@ -51,6 +44,10 @@ const (
 // builtinFieldNames are the names that refer to agent attributes instead of labels. Their order
 // matches the constants from sourceID to sourceType.
 var builtinFieldNames = []string{"id", "name", "group", "node", "version", "queue", "type"}
+
+// builtinGaugeNames are the gauges that need no prefix in a comparison such as cpu<0.5. Any other bare
+// name is a label, because labels are granted, whereas an agent can report any gauge.
+var builtinGaugeNames = []string{"cpu", "memory", "load"}
 
 type operator uint8
 
@@ -149,12 +146,6 @@ func (t *term) matches(a AgentAttributes) bool {
 	case sourceGauge:
 		g, ok := a.Gauges[t.lookupName]
 		return t.matchesGauge(g, ok)
-	case sourceLabelOrGauge:
-		if v, ok := a.Label(t.lookupName); ok {
-			return t.matchesString(v, true)
-		}
-		g, ok := a.Gauges[t.lookupName]
-		return t.matchesGauge(g, ok)
 	default:
 		return t.matchesString(t.agentStringValue(a.Agent))
 	}
@@ -218,7 +209,7 @@ func (t *term) matchesGauge(g float64, present bool) bool {
 	switch {
 	case t.op == opExists, t.op == opNotExists:
 		return present == (t.op == opExists)
-	case !present || !t.hasNumericOperand:
+	case !present:
 		return t.op == opNotEqual
 	case g < t.numericOperand:
 		return t.opAcceptsOrdering(-1)
@@ -268,7 +259,7 @@ func (s *Selector) parseShortForm() error {
 		switch t.source {
 		case sourceLabel:
 			s.labelNames = append(s.labelNames, t.lookupName)
-		case sourceGauge, sourceLabelOrGauge:
+		case sourceGauge:
 			s.gaugeNames = append(s.gaugeNames, t.lookupName)
 		default:
 		}
@@ -399,14 +390,14 @@ func (p *termParser) parseOperands(t *term, name string) error {
 		}
 		p.offset++
 	}
-	if n, err := strconv.ParseFloat(t.operands[0].text, 64); err == nil && len(t.operands) == 1 {
-		t.numericOperand, t.hasNumericOperand = n, true
-	}
+	var notNumber error
+	t.numericOperand, notNumber = strconv.ParseFloat(t.operands[0].text, 64)
 	ordering := t.op != opEqual && t.op != opNotEqual
+	if ordering && slices.Contains(builtinGaugeNames, name) {
+		t.source = sourceGauge
+	}
 	switch {
-	case ordering && t.source == sourceLabel && !strings.HasPrefix(name, "labels."):
-		t.source = sourceLabelOrGauge
-	case t.source == sourceGauge && !t.hasNumericOperand:
+	case t.source == sourceGauge && (notNumber != nil || len(t.operands) > 1):
 		return p.errorAt(at, "a gauge must be compared with a single number, not %q", textutil.Truncate(strings.TrimSpace(p.text[at:p.offset]), maxQuotedBytes))
 	case ordering && (t.source == sourceQueue || t.source == sourceType):
 		return p.errorAt(at, "%s supports only the operators = and !=", name)

@@ -13,7 +13,7 @@ import (
 
 // SelectorParam documents the query parameter that selects agents.
 var SelectorParam = rest.Param{
-	Name: "selector", Kind: "string", Example: "env=prod,group!=web,gpu_utilization<50",
+	Name: "selector", Kind: "string", Example: "env=prod,group!=web,cpu<0.5",
 	Doc: "Selects agents by a comma-separated list of terms that must all match, or by a CEL expression. " +
 		"See /docs/guides/agents for the syntax.",
 }
@@ -84,7 +84,7 @@ func UndecidedError(t selector.Targets) error {
 	kind, reason, hint := job.Unavailable, "their gauges are not known yet", "retry when the cluster has a leader and the agents have sent a heartbeat"
 	if len(t.UndecidedUnregistered) > 0 || slices.ContainsFunc(t.Undecided, func(a *model.Agent) bool { return a.Status.Offline() }) {
 		kind, reason = job.Conflict, "they are offline or not registered"
-		hint = "connect the agents, or exclude them with id!=ID; to compare a label instead of a gauge, write labels.NAME"
+		hint = "connect the agents, or exclude them with id!=ID"
 	}
 	return job.Errorf(kind, "selector_undecided", "cannot determine whether these agents match the selector, because %s: %s", reason, textutil.ListNames(ids)).
 		WithHint("%s", hint)

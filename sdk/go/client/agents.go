@@ -13,7 +13,7 @@ import (
 // Agents returns all known agents, including those that are offline.
 func (c *Client) Agents(ctx context.Context) ([]api.Agent, error) { return c.SelectAgents(ctx, "") }
 
-// SelectAgents returns the agents that match a selector, such as "env=prod,gpu_utilization<50". An
+// SelectAgents returns the agents that match a selector, such as "env=prod,cpu<0.5". An
 // empty selector matches all agents.
 func (c *Client) SelectAgents(ctx context.Context, selector string) ([]api.Agent, error) {
 	r := request{method: http.MethodGet, path: "/v1/agents", query: url.Values{}}

@@ -26,7 +26,7 @@ type CallOptions struct {
 	// Agent is the ID of the agent to call. If it is set, Selector, Target and Placement are ignored.
 	Agent string
 	// Selector restricts the call to matching agents. It is either a list of conditions, such as
-	// "env=prod,group!=web,gpu_utilization<50", or a CEL expression.
+	// "env=prod,group!=web,cpu<0.5", or a CEL expression.
 	Selector string
 	// Target is how many of the matching agents to call, such as "3", "20%" or "all". Connected
 	// agents are chosen first.
