@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"strings"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
@@ -33,7 +35,11 @@ namespaces that you read.`,
 				Header:       []string{"TIME", "IDENTITY", "ADDRESS", "NAMESPACE", "ACTION", "TARGET", "RESULT", "DETAIL"},
 				EmptyMessage: "no audit entries", MaxItems: limit,
 				RowCells: func(e *job.AuditEntry) []any {
-					return []any{e.Time.String(), e.Identity, e.Address, e.Namespace, e.Action, e.Target, e.Result, e.Detail}
+					who := e.Identity
+					if len(e.RequestedBy) > 0 {
+						who += " for " + strings.Join(e.RequestedBy, ", ")
+					}
+					return []any{e.Time.String(), who, e.Address, e.Namespace, e.Action, e.Target, e.Result, auditDetail(e)}
 				},
 			}.Print(a.out, c.AuditEntries(cmd.Context(), opts))
 		},
@@ -48,4 +54,15 @@ namespaces that you read.`,
 	flags.Var(flagtypes.PastTime(&opts.Until), "until", "include only entries before this `time`")
 	flags.IntVar(&limit, "limit", 50, "maximum number of entries to list, or 0 for all")
 	return cmd
+}
+
+// auditDetail combines an entry's detail and subject without repeating either.
+func auditDetail(e *job.AuditEntry) string {
+	switch {
+	case e.Subject == "":
+		return e.Detail
+	case strings.HasPrefix(e.Subject, e.Detail):
+		return e.Subject
+	}
+	return e.Detail + "; " + e.Subject
 }

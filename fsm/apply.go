@@ -110,6 +110,7 @@ func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
 	r.Index = a.index
 	a.actor, a.namespace, a.auditClient = it.Actor, it.Namespace, it.Audit
 	firstEvent := len(a.events.events)
+	subject := a.auditSubject(it) // before the command can delete it
 	err := a.applyCommand(it, r)
 	if sideEffectErr := a.applyCommandSideEffects(); sideEffectErr != nil {
 		return sideEffectErr
@@ -122,7 +123,7 @@ func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
 		*r = command.Result{Index: a.index, Err: no.cause}
 	}
 	a.setEventInitiators(it.Command, a.events.events[firstEvent:])
-	a.auditItem(it, r)
+	a.auditItem(it, subject, r)
 	// Do not store an "overloaded" rejection. The client will retry with the same request ID, and
 	// every retry would get the stored rejection.
 	if it.Request != nil && (r.Err == nil || r.Err.Kind != job.Overloaded) {

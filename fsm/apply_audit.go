@@ -29,7 +29,12 @@ func (a *entryApplier) appendAudit(e model.AuditEntry) {
 	a.tables.SetAccessState(state)
 
 	e.ID, e.Time, e.Detail = state.LastAuditID, a.now, textutil.Truncate(e.Detail, job.MaxAuditTextBytes)
-	name, stream := model.Key(e.Category+"/"+e.Identity), model.AuditStream{FirstTime: a.now}
+	e.Subject = textutil.Truncate(e.Subject, job.MaxAuditTextBytes)
+	owner := e.Identity
+	if len(e.RequestedBy) > 0 {
+		owner = e.RequestedBy[0] // so that a workflow's users cannot evict each other's entries
+	}
+	name, stream := model.Key(e.Category+"/"+owner), model.AuditStream{FirstTime: a.now}
 	if old, _ := a.tables.AuditStreams.Peek(name); old != nil {
 		stream = *old
 	}
@@ -49,7 +54,7 @@ func (a *entryApplier) recordAudit(c *command.RecordAudit) error {
 }
 
 // auditItem records an item's audit entry, if it has one, with the result of its command.
-func (a *entryApplier) auditItem(it *command.Item, r *command.Result) {
+func (a *entryApplier) auditItem(it *command.Item, subject string, r *command.Result) {
 	if it.Audit == nil || it.Audit.Action == "" {
 		return
 	}
@@ -57,7 +62,7 @@ func (a *entryApplier) auditItem(it *command.Item, r *command.Result) {
 		return // the node that serves the request records the denial, subject to its rate limit
 	}
 	e := *it.Audit
-	e.Result, e.Detail = job.AuditOK, auditDetail(it.Command, r)
+	e.Subject, e.Result, e.Detail = subject, job.AuditOK, auditDetail(it.Command, r)
 	if r.Err != nil {
 		e.Result, e.Detail = job.AuditFailed, r.Err.Code // the message could quote the request
 	}
@@ -67,87 +72,59 @@ func (a *entryApplier) auditItem(it *command.Item, r *command.Result) {
 	a.appendAudit(e)
 }
 
-// auditDetail returns the Detail field for a successful command. It holds information that is not in
-// the request's URL, such as the granted roles or a new token's ID.
-func auditDetail(c command.Command, r *command.Result) string {
-	switch c := c.(type) {
-	case *command.SetIdentity:
-		roles := make([]string, len(c.Roles))
-		for i := range c.Roles {
-			b := &c.Roles[i]
-			roles[i] = b.Role + " in " + b.Namespace
-			if narrowedTo := slices.Concat(b.Queues, b.Types, b.Workflows); len(narrowedTo) > 0 {
-				roles[i] += " (" + strings.Join(narrowedTo, " ") + ")"
-			}
-			if len(b.Secrets) > 0 {
-				roles[i] += " with secrets " + strings.Join(b.Secrets, " ")
-			}
-		}
-		return "roles: " + cmp.Or(strings.Join(roles, ", "), "none")
-	case *command.SetResourceOwner:
-		return fmt.Sprintf("%s=%s set=%s", c.ResourceKind, c.Name, c.Set)
-	case *command.SetQuotas:
-		l := &c.Limits
-		return strings.ReplaceAll(fmt.Sprintf("pending_jobs=%d unfinished_runs=%d submissions_per_minute=%d stored_bytes=%d resident_bytes=%d agents=%d streams=%d",
-			l.PendingJobs, l.UnfinishedRuns, l.SubmissionsPerMinute, l.StoredBytes, l.ResidentBytes, l.Agents, l.Streams), "=0", "=none")
-	case *command.SetAlert:
-		return fmt.Sprintf("channel=%s run_as=%s all_namespaces=%t", c.Spec.Channel, c.Spec.RunAs, c.Spec.AllNamespaces)
-	case *command.CreateJoinToken:
-		return "join token " + c.Token.ID
-	case *command.EnrollAgent:
-		return "key " + model.TokenID(c.KeyHash) + " with join token " + model.TokenID(c.JoinTokenHash)
-	case *command.CreateToken:
-		return c.Token.Kind + " token " + c.Token.ID + " for " + c.Token.Identity
+// auditNewJob records a new job. If the job executes a workflow step, run is the step's run.
+func (a *entryApplier) auditNewJob(j *model.Job, run *model.Run) {
+	if !access.IsAuditedJob(j.Spec) {
+		return
 	}
-	text := c.Kind().String()
-	if id := cmp.Or(r.Job, r.Run); id != 0 {
-		text += fmt.Sprintf(", ID %d", id)
+	e := model.AuditEntry{Identity: j.CreatedBy}
+	if run != nil && j.RunStep != nil {
+		e = run.StepAuditEntry(j.RunStep.Step)
 	}
-	if r.AffectedCount > 0 {
-		text += fmt.Sprintf(", %d affected", r.AffectedCount)
-	}
-	return text
+	a.auditJob("createPrivilegedJob", j, e)
 }
 
-// auditNewJob records a new job in the audit log if it has a privileged type or uses secrets. This
-// includes the jobs of schedules, workflows and callbacks.
-func (a *entryApplier) auditNewJob(j *model.Job) {
-	a.auditSubmission("createPrivilegedJob", j, j.CreatedBy)
+// auditScheduledJob records a new job of s. See startScheduledRun for requestedBy.
+func (a *entryApplier) auditScheduledJob(j *model.Job, s *model.Schedule, requestedBy string) {
+	e := model.AuditEntry{Identity: j.CreatedBy, Subject: "schedule " + s.Name}
+	e.AddRequesters(requestedBy, s.UpdatedBy)
+	a.auditJob("createPrivilegedJob", j, e)
 }
 
-// auditMergedJob is like auditNewJob, for a submission that replaced j or added a payload to it.
-func (a *entryApplier) auditMergedJob(j *model.Job, submitter string) {
-	a.auditSubmission("changePrivilegedJob", j, submitter)
+// auditChangedJob records that an identity changed j's payload or queue.
+func (a *entryApplier) auditChangedJob(j *model.Job, identity string) {
+	a.auditJob("changePrivilegedJob", j, model.AuditEntry{Identity: identity})
 }
 
-func (a *entryApplier) auditSubmission(action string, j *model.Job, identity string) {
-	a.auditSecretUse(j, identity)
-	if access.IsAuditedType(j.Type) {
-		a.auditJob(action, j, identity, "type "+j.Type+" in queue "+j.Queue)
+// auditRetriedJob records that the actor retried or redrove j.
+func (a *entryApplier) auditRetriedJob(j *model.Job) {
+	a.auditJob("retryPrivilegedJob", j, model.AuditEntry{Identity: a.actor})
+}
+
+// auditJob appends one entry if j uses secrets, and one with the given action if j has a privileged type.
+// The entries take their identities from e, whose Subject is the job's origin, if any. The result is
+// "denied" if j is a callback that failed its permission check.
+func (a *entryApplier) auditJob(action string, j *model.Job, e model.AuditEntry) {
+	if !access.IsAuditedJob(j.Spec) {
+		return
 	}
-}
-
-// auditSecretUse records the secrets of a job that the identity has submitted, changed or retried.
-func (a *entryApplier) auditSecretUse(j *model.Job, identity string) {
-	if len(j.Secrets) > 0 {
-		a.auditJob("useSecrets", j, identity, strings.Join(j.Secrets, " "))
-	}
-}
-
-// auditJob appends an audit entry about j. The result is "denied" if j is a callback that failed its
-// permission check.
-func (a *entryApplier) auditJob(action string, j *model.Job, identity, detail string) {
-	e := model.AuditEntry{
-		Category: job.AuditExecution, Identity: identity, Namespace: cmp.Or(j.Namespace, job.DefaultNamespace),
-		Action: action, Target: "/v1/jobs/" + j.ID.String(), Result: job.AuditOK, Detail: detail,
-	}
+	e.Category, e.Namespace = job.AuditExecution, cmp.Or(j.Namespace, job.DefaultNamespace)
+	e.Target, e.Result = "/v1/jobs/"+j.ID.String(), job.AuditOK
+	e.Subject = j.AuditSubject() + clause(", for ", e.Subject) + clause(", on agents ", j.Requires)
 	if j.State == job.Failed && j.Error != nil && j.Error.Kind == access.CodeDenied {
 		e.Result = job.AuditDenied
 	}
-	if client := a.auditClient; client != nil && client.Identity == identity {
+	if client := a.auditClient; client != nil && client.Identity == e.Identity {
 		e.TokenID, e.Address = client.TokenID, client.Address
 	}
-	a.appendAudit(e)
+	if len(j.Secrets) > 0 {
+		e.Action, e.Detail = "useSecrets", strings.Join(j.Secrets, " ")
+		a.appendAudit(e)
+	}
+	if access.IsAuditedType(j.Type) {
+		e.Action, e.Detail = action, j.AuditSubject()
+		a.appendAudit(e)
+	}
 }
 
 // pruneAudit deletes expired entries. While more than limit entries remain, it then deletes the oldest

@@ -125,7 +125,7 @@ func (a *entryApplier) createCallback(b *model.Batch, t *model.Template) {
 	}
 	a.putJobRow(nil, j)
 	a.events.emitJob(job.JobSubmitted, j)
-	a.auditNewJob(j)
+	a.auditNewJob(j, nil)
 	if denied != nil {
 		a.events.emitJob(job.JobFailed, j).Detail = record.TruncateEventDetail(denied.Message)
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -14,6 +15,18 @@ func errNotUnique(id job.ID, format string, args ...any) error {
 		WithHint("see the existing job with GET /v1/jobs/%d; set unique.on_conflict to choose how duplicates are handled", id)
 	e.Job = id
 	return reject(e)
+}
+
+// errUniqueKeyHeld is like errNotUnique, but identifies the holder only if the actor may view it.
+func (a *entryApplier) errUniqueKeyHeld(holder job.ID, effect string) error {
+	j, err := a.findJob(holder)
+	if err != nil {
+		return err
+	}
+	if p := a.principalNamed(a.actor); j != nil && !p.Can(access.View, access.JobTarget(j.Namespace, j.Spec)) {
+		return errKeyHeldByOther(p, "unique key")
+	}
+	return errNotUnique(holder, "%s", effect)
 }
 
 // checkUniqueConflict rejects a submission that duplicates a unique job and cannot be merged into
@@ -94,7 +107,7 @@ func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) 
 		if !a.collectPayload(m.existingJob, c.Spec.Payload) {
 			return 0, nil
 		}
-		a.auditMergedJob(m.existingJob, c.Spec.CreatedBy)
+		a.auditChangedJob(m.existingJob, c.Spec.CreatedBy)
 	case job.DedupReplaced, job.DedupDebounced:
 		a.replaceJob(m.existingJob, c)
 	default:
@@ -136,7 +149,7 @@ func (a *entryApplier) replaceJob(old *model.Job, c *command.Submit) {
 		a.makeReadyUnlessPaused(j)
 	}
 	a.storeJob(old, j)
-	a.auditMergedJob(j, j.CreatedBy)
+	a.auditChangedJob(j, j.CreatedBy)
 	e := a.events.emitJob(job.JobMerged, j)
 	e.Detail = "replaced by a newer submission"
 	if j.Queue != old.Queue {

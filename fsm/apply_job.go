@@ -120,7 +120,7 @@ func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) error {
 	}
 	other, err := a.dedup.jobBlockingRetry(old)
 	if err == nil && other != 0 {
-		err = errNotUnique(other, "prevents job %d from being retried", old.ID)
+		err = a.errUniqueKeyHeld(other, "prevents job "+old.ID.String()+" from being retried")
 	}
 	if err != nil {
 		return err
@@ -131,7 +131,7 @@ func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) error {
 	}
 	a.assignResponsibility(j, false)
 	a.storeJob(old, j)
-	a.auditSecretUse(j, a.actor)
+	a.auditRetriedJob(j)
 	a.events.emitJob(job.JobRetried, j)
 	r.Job = j.ID
 	return nil
@@ -216,7 +216,7 @@ func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error 
 		applyRedriveChanges(j, c)
 		a.assignResponsibility(j, len(c.NewPayload) > 0 || j.Queue != old.Queue)
 		a.storeJob(old, j)
-		a.auditSecretUse(j, a.actor)
+		a.auditRetriedJob(j)
 		a.events.emitJob(job.JobRedriven, j)
 		r.AffectedCount++
 		if err := a.drainRelationUpdates(); err != nil { // give j its unique key back now, so that a later duplicate of j in c.Jobs is detected and skipped

@@ -52,7 +52,7 @@ func (a *entryApplier) editWaitingJob(c *command.EditJob, r *command.Result) err
 	}
 	a.storeJob(old, j)
 	if changedInput {
-		a.auditSecretUse(j, a.actor)
+		a.auditChangedJob(j, a.actor)
 	}
 	e := a.events.emitJob(job.JobChanged, j)
 	e.Detail = record.TruncateEventDetail(strings.Join(changes, ", "))

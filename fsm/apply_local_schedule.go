@@ -145,7 +145,7 @@ func (a *entryApplier) recordLocalTick(s *model.Schedule, c *command.LocalTick) 
 
 // insertLocalJob stores the finished job that an agent ran for a tick of a local schedule.
 func (a *entryApplier) insertLocalJob(s *model.Schedule, c *command.LocalTick) (*model.Job, error) {
-	created := a.newScheduledJob(s, c.Tick.Planned)
+	created := a.newScheduledJob(s, c.Tick.Planned, "")
 	created.UnvalidatedInput = c.Type != created.Type || !samePayload(c.Payload, created.Payload) || !bytes.Equal(c.PayloadBytes, created.PayloadBytes)
 	if slices.Contains(s.FormerTypes, c.Type) { // an agent must not forge the events of other job types, which can start workflows
 		created.Type = c.Type

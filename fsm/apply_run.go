@@ -344,7 +344,7 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 			return err
 		}
 	}
-	if err := a.cancelJobsAndMessageRuns(c); err != nil {
+	if err := a.cancelJobsAndMessageRuns(next, c); err != nil {
 		return err
 	}
 	if !c.Transition.RunEnded {
@@ -447,7 +447,7 @@ func (a *entryApplier) putRunItem(run *model.Run, ref job.StepRef, item *model.R
 // cancelJobsAndMessageRuns cancels the jobs in c.JobsToCancel and delivers c.MessagesToRuns.
 // It skips a job that has already finished, because the workflow run has already
 // been sent that job's result.
-func (a *entryApplier) cancelJobsAndMessageRuns(c *command.AdvanceRun) error {
+func (a *entryApplier) cancelJobsAndMessageRuns(run *model.Run, c *command.AdvanceRun) error {
 	for _, id := range c.JobsToCancel {
 		err := a.cancelJob(&command.Cancel{Job: id, Reason: fmt.Sprintf("cancelled by run %d", c.Run)}, new(command.Result))
 		if _, rejected := errors.AsType[rejectionError](err); err != nil && !rejected {
@@ -456,7 +456,7 @@ func (a *entryApplier) cancelJobsAndMessageRuns(c *command.AdvanceRun) error {
 	}
 	for i := range c.MessagesToRuns {
 		x := &c.MessagesToRuns[i]
-		if err := a.reparentRun(x); err != nil {
+		if err := a.reparentRun(run, x); err != nil {
 			return err
 		}
 		if err := a.appendToInbox(x.Run, new(x.Message), x.Message.Kind.String()); err != nil {
@@ -468,7 +468,7 @@ func (a *entryApplier) cancelJobsAndMessageRuns(c *command.AdvanceRun) error {
 
 // reparentRun attaches a finished child run to a new parent step, so that the child can be
 // compensated or retried.
-func (a *entryApplier) reparentRun(x *command.MessageToRun) error {
+func (a *entryApplier) reparentRun(parent *model.Run, x *command.MessageToRun) error {
 	if x.NewParentStep == nil {
 		return nil
 	}
@@ -477,7 +477,7 @@ func (a *entryApplier) reparentRun(x *command.MessageToRun) error {
 		return err
 	}
 	next := new(*old)
-	next.Parent = x.NewParentStep
+	next.Parent, next.ReopenedBy = x.NewParentStep, parent.ReopenedBy
 	a.storeRun(old, next)
 	return nil
 }

@@ -234,7 +234,7 @@ func (a *entryApplier) newChildRuns(parent *model.Run, c *command.AdvanceRun) (c
 			detached++
 		}
 		child := a.newRun(spec, "")
-		child.Chain, child.CreatedBy = link, parent.CreatedBy
+		child.Chain, child.CreatedBy, child.ReopenedBy = link, parent.CreatedBy, parent.ReopenedBy
 		child.InheritSchedule(parent)
 		a.inheritInitiators(child, parent)
 		children = append(children, child)

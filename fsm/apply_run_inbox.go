@@ -24,6 +24,9 @@ func (a *entryApplier) appendToInbox(id job.ID, m *model.RunMessage, text string
 	if m.Kind == model.RunStepEnded && len(old.Inbox) >= minInboxLengthToShorten {
 		m = trimRunMessage(*m)
 	}
+	if m.Kind == model.RunRetry || m.Kind == model.RunCompensate {
+		next.ReopenedBy = cmp.Or(m.By, old.ReopenedBy)
+	}
 	next.Inbox = append(old.Inbox, *m) //nolint:gocritic // versions share the array, and none reads past its own length
 	next.NoteInboxMessage(m)
 	if m.Kind == model.RunRetry && len(m.Payload) > 0 {

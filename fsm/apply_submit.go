@@ -237,7 +237,7 @@ func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID, run *mod
 	if j.IdempotencyKey != "" {
 		a.tables.IdempotencyAndDedupKeys.Put(a.namespacedKey(j.IdempotencyKey), j.ID, c.BodyHash)
 	}
-	a.auditNewJob(j)
+	a.auditNewJob(j, run)
 	a.events.emitJob(job.JobSubmitted, j)
 	if c.Assign != nil && j.State == job.Pending && a.checkNotPaused(j) == nil {
 		blocker, err := a.findStoppingRun(run, j)

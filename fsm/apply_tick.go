@@ -191,7 +191,7 @@ func (a *entryApplier) createTickJobOrRun(s *model.Schedule, t *model.Tick, run 
 		t.Run = a.startScheduledRun(s, t.Planned, run, "", traceparent)
 		return
 	}
-	t.Job = a.insertScheduledJob(s, t.Planned, traceparent)
+	t.Job = a.insertScheduledJob(s, t.Planned, "", traceparent)
 }
 
 // startScheduledRun starts a run of s. The argument requestedBy is the identity that ran or backfilled
@@ -217,8 +217,8 @@ func (a *entryApplier) startScheduledRun(s *model.Schedule, planned job.Time, sp
 	return run.ID
 }
 
-func (a *entryApplier) insertScheduledJob(s *model.Schedule, planned job.Time, traceparent string) job.ID {
-	j := a.newScheduledJob(s, planned)
+func (a *entryApplier) insertScheduledJob(s *model.Schedule, planned job.Time, requestedBy, traceparent string) job.ID {
+	j := a.newScheduledJob(s, planned, requestedBy)
 	j.Traceparent = cmp.Or(traceparent, j.Traceparent)
 	if j.Unique != nil {
 		a.dedup.acquire(j)
@@ -235,13 +235,13 @@ func (a *entryApplier) insertScheduledJob(s *model.Schedule, planned job.Time, t
 // newScheduledJob returns a new job for a schedule without storing it. If the schedule is local to
 // an agent, the job is pinned to that agent. The job then runs there even if it is triggered
 // manually or retried.
-func (a *entryApplier) newScheduledJob(s *model.Schedule, planned job.Time) *model.Job {
+func (a *entryApplier) newScheduledJob(s *model.Schedule, planned job.Time, requestedBy string) *model.Job {
 	j := a.newJobFromTemplate(s.Namespace, &s.Template, s.ResponsibleIdentity())
 	j.Schedule, j.Tick = s.Name, planned
-	a.auditNewJob(j)
 	if s.Agent != "" {
 		j.Requires = "id=" + s.Agent
 	}
+	a.auditScheduledJob(j, s, requestedBy)
 	return j
 }
 
@@ -273,7 +273,7 @@ func (a *entryApplier) triggerScheduleManually(c *command.TriggerSchedule, r *co
 	}
 	if other, err := a.dedup.jobHoldingKey(old.Namespace, &old.Template.Spec); err != nil || other != 0 {
 		if err == nil {
-			err = errNotUnique(other, "blocks this submission")
+			err = a.errUniqueKeyHeld(other, "blocks this submission")
 		}
 		return err
 	}
@@ -292,7 +292,7 @@ func (a *entryApplier) triggerScheduleManually(c *command.TriggerSchedule, r *co
 		if c.RunSpec != nil {
 			return a.startScheduledRun(s, planned, c.RunSpec, a.actor, c.Traceparent)
 		}
-		return a.insertScheduledJob(s, planned, c.Traceparent)
+		return a.insertScheduledJob(s, planned, a.actor, c.Traceparent)
 	}
 	addHistory := func(t model.Tick, created job.ID) {
 		if c.RunSpec != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // wantAudit checks the entries that a query of the audit log returns, oldest first.
@@ -150,5 +151,50 @@ func TestAnonymousDenialsBelongToTheRequestedNamespace(t *testing.T) {
 		a.enroll(a.createJoinToken("team", `{"grant":{"ids":["web"]}}`).Secret, "db", "k").wantStatus(403)
 		a.wantAudit("result=denied&namespace=default", nil)
 		a.wantAudit("result=denied&namespace=team", nil, "getSchedule /v1/schedules/a denied", "getSchedule /v1/schedules/b denied", "enrollAgent /v1/enrollments/db denied")
+	})
+}
+
+func TestAuditEntriesNeedNoOtherRows(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a := newCallTestAPI(t)
+		ops := a.signInAs("ops", "admin")
+		a.signInAs("robot", "operator")
+		a.createDeadLetter(func(s *model.Spec) { s.Type, s.Payload = "exec", job.JSON(`{"argv":["id"]}`) })
+		a.post("/v1/batches", `{"description":"import","open":true}`).wantStatus(201)
+		a.saveWorkflowAs(nil, "deploy", `steps: [{job: echo}]`).wantStatus(201)
+		a.post("/v1/workflows/deploy/runs", "").wantStatus(201)
+		a.put("/v1/namespaces/team", `{}`).wantStatus(201)
+		var token api.CreatedToken
+		a.post("/v1/tokens", `{"identity":"robot"}`).decode(&token)
+
+		a.post("/v1/jobs/1/retry?namespace=team", "").wantStatus(404)
+		if got := string(a.get("/v1/audit?namespace=team").body); strings.Contains(got, "exec") {
+			t.Errorf("an entry describes another namespace's job: %s", got)
+		}
+		for _, tt := range []struct {
+			client                          []string
+			method, path, body, query, want string
+		}{
+			{a.signInAs("ann", submitterOfMailQueue), "GET", "jobs/1", "", "getJob", "exec"},
+			{ops, "POST", "dead-letters/redrive", `{"ids":[1]}`, "retryPrivilegedJob&identity=ops", "type exec"},
+			{ops, "PATCH", "jobs/1", `{"queue":"prod"}`, "changePrivilegedJob&identity=ops", "queue prod"},
+			{ops, "POST", "jobs/1/cancel", "", "cancelJob", "type exec"},
+			{ops, "DELETE", "jobs/1", "", "deleteJob", "type exec"},
+			{ops, "POST", "batches/2/cancel", "", "cancelBatch", "import"},
+			{ops, "POST", "runs/3/cancel", "", "cancelRun", "workflow deploy"},
+			{ops, "POST", "operations", `{"action":"cancel","filter":{"type":"mail"}}`, "startOperation", "type=mail"},
+			{ops, "PUT", "schedules/s", `{"expressions":["@daily"],"run_as":"robot","template":{"type":"exec","payload":{"argv":["id"]}}}`, "putSchedule", "robot"},
+			{a.signInAs("bob", "operator"), "POST", "schedules/s/run", "", "createPrivilegedJob&identity=bob", "schedule s"},
+			{ops, "POST", "rollouts", `{"match":"env=prod","command":["id"]}`, "startRollout", "env=prod"},
+			{ops, "POST", "agents/cordon?selector=env=test", "", "cordonAgents", "agents a3"},
+			{ops, "PATCH", "agents/a3", `{"server_labels":{"tier":"3"}}`, "patchAgent", "tier=3"},
+			{ops, "POST", "join-tokens", `{"grant":{"labels":{"tier":"3"}}}`, "createJoinToken", "tier=3"},
+			{nil, "DELETE", "tokens/" + token.ID, "", "revokeToken", "robot"},
+		} {
+			response := a.sendRequest(tt.method, "/v1/"+tt.path, tt.body, tt.client...)
+			if got := string(a.get("/v1/audit?limit=1&action=" + tt.query).body); !strings.Contains(got, tt.want) {
+				t.Errorf("%s: got %s, want %q; the response was %s", tt.path, got, tt.want, response.body)
+			}
+		}
 	})
 }

@@ -164,6 +164,19 @@ func checkCreated(response *rest.Response, required access.Permission, t access.
 	return nil
 }
 
+// concealTarget takes the result of a permission check for a stored resource. If the client may not view
+// the resource, its type, queue or workflow goes only to the audit log, and the error has only its name.
+func concealTarget(response *rest.Response, denied error, required access.Permission, t access.Target, name string) error {
+	if denied == nil {
+		return nil
+	}
+	response.Audit.Subject = t.String()
+	if response.Principal.Can(access.View, t) {
+		return denied
+	}
+	return response.Principal.DeniedFor(required, name)
+}
+
 func (a *API) checkJob(response *rest.Response, r *http.Request, _ *rest.Query, required access.Permission) error {
 	id, err := rest.PathJobID(r)
 	if err != nil {
@@ -173,14 +186,15 @@ func (a *API) checkJob(response *rest.Response, r *http.Request, _ *rest.Query, 
 	if err != nil {
 		return backend.WrapJobNotFound(id, err)
 	}
-	err = checkCreated(response, required, access.JobTarget(j.Namespace, j.Spec), j.CreatedBy)
+	t := access.JobTarget(j.Namespace, j.Spec)
+	err = checkCreated(response, required, t, j.CreatedBy)
 	if err != nil && required == access.View && j.RunStep != nil { // a client that may view a run may view its jobs
 		run, runErr := a.machine.WorkflowRun(r.Context(), j.RunStep.Run)
 		if runErr == nil && response.Principal.Can(access.View, access.Target{Namespace: run.Namespace, Workflow: run.Workflow}) {
 			return nil
 		}
 	}
-	return err
+	return concealTarget(response, err, required, t, "job "+id.String())
 }
 
 func (a *API) checkRun(response *rest.Response, r *http.Request, _ *rest.Query, required access.Permission) error {
@@ -192,7 +206,8 @@ func (a *API) checkRun(response *rest.Response, r *http.Request, _ *rest.Query, 
 	if err != nil {
 		return err
 	}
-	return checkCreated(response, required, access.Target{Namespace: run.Namespace, Workflow: run.Workflow}, run.CreatedBy)
+	t := access.Target{Namespace: run.Namespace, Workflow: run.Workflow}
+	return concealTarget(response, checkCreated(response, required, t, run.CreatedBy), required, t, "run "+id.String())
 }
 
 // checkBatch allows a batch's creator to use it. A batch can hold jobs of any queue and type, so
@@ -237,7 +252,8 @@ func (a *API) checkScheduleNamed(response *rest.Response, r *http.Request, name 
 	if t := a.machine.Type(response.NamespacedKey(s.Template.Type)); t != nil {
 		defaults = t.Defaults
 	}
-	return response.Require(required, access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, defaults))
+	t := access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, defaults)
+	return concealTarget(response, response.Require(required, t), required, t, "schedule "+name)
 }
 
 // checkHistoryFilter allows a narrowed role to read the history of the jobs or schedules that it covers.

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler"
 )
@@ -105,7 +106,7 @@ func TestExplainRescheduledJob(t *testing.T) {
 	} {
 		j.State, j.ReadyAt = job.Scheduled, later
 		var e jobapi.Explainer
-		new(jobapi.Handler).ExplainJobState(t.Context(), &e, j, now)
+		new(jobapi.Handler).ExplainJobState(t.Context(), access.Local(), &e, j, now)
 		if got := strings.Join(e.Reasons, "; "); !strings.Contains(got, later.String()) {
 			t.Errorf("%s: %q does not mention %s", name, got, later)
 		}

@@ -137,7 +137,9 @@ func TestHealthOfAgentsAndBacklogs(t *testing.T) {
 		p.reported(noAgent, `matches the selector "zone=us"`)
 		p.must(p.CordonAgent(ctx, "worker", "", time.Time{}))
 		p.must(p.LabelAgent(ctx, "worker", map[string]*string{"zone": new("us")}))
-		p.reported(noAgent, "cordoned")
+		if fix := p.reported(noAgent, "cordoned").Fix; strings.Contains(fix, "worker") {
+			t.Errorf("a fix that narrowed roles can read names an agent: %s", fix)
+		}
 		p.must(p.UncordonAgent(ctx, "worker"))
 		p.set("health_backlog_age", "1s")
 		p.reported("backlog_old/default/default/hold", "the oldest has waited")

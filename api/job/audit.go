@@ -8,7 +8,7 @@ const (
 	// MaxAuditEntries is the maximum number of entries. When the log is full, the identity and
 	// category with the most entries lose their oldest ones.
 	MaxAuditEntries = 200_000
-	// MaxAuditTextBytes is the length at which an entry's target and detail are truncated.
+	// MaxAuditTextBytes is the length at which an entry's target, subject and detail are truncated.
 	MaxAuditTextBytes = 256
 )
 

@@ -173,6 +173,8 @@ type AuditEntry struct {
 	Category string `json:"category"`
 	// Identity is "" for anonymous clients, and for the clients of a node without tokens.
 	Identity string `json:"identity,omitempty"`
+	// RequestedBy lists the other identities that caused an action of a workflow or schedule.
+	RequestedBy []string `json:"requested_by,omitempty"`
 	// TokenID and Address describe the client. They are "" if the cluster acted for the identity.
 	TokenID string `json:"token_id,omitempty"`
 	Address string `json:"address,omitempty"`
@@ -182,6 +184,8 @@ type AuditEntry struct {
 	Action string `json:"action"`
 	// Target is the URL path of the resource.
 	Target string `json:"target"`
+	// Subject describes the target, such as a job's type and queue, because the entry outlives it.
+	Subject string `json:"subject,omitempty"`
 	// Result is ok, failed, denied, started or unknown.
 	Result string `json:"result"`
 	// Detail is human-readable text, such as an error code or the roles that were granted.

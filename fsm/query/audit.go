@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -28,8 +29,11 @@ type AuditFilter struct {
 
 func (f *AuditFilter) matches(e *model.AuditEntry) bool {
 	is := func(want, got string) bool { return want == "" || want == got }
-	return is(f.Identity, e.Identity) && is(f.Action, e.Action) && is(f.Result, e.Result) && is(f.Category, e.Category) &&
-		strings.HasPrefix(e.Target, f.TargetPrefix) && e.Time >= f.Since && (f.Until == 0 || e.Time < f.Until)
+	who := is(f.Identity, e.Identity) || slices.Contains(e.RequestedBy, f.Identity)
+	kind := is(f.Action, e.Action) && is(f.Result, e.Result) && is(f.Category, e.Category)
+	what := kind && strings.HasPrefix(e.Target, f.TargetPrefix)
+	when := e.Time >= f.Since && (f.Until == 0 || e.Time < f.Until)
+	return who && what && when
 }
 
 // AuditEntries returns up to limit matching entries as of the last flush, newest first. If before is

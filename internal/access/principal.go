@@ -84,6 +84,11 @@ func (p Principal) CanInAnyNamespace(required Permission) bool {
 	return p.anyBinding(required, func(*model.RoleBinding) bool { return true })
 }
 
+// CanViewAgents reports whether the principal may see the IDs, labels and handlers of a namespace's agents.
+func (p Principal) CanViewAgents(namespace string) bool {
+	return p.Can(View, Target{Namespace: namespace})
+}
+
 // Check is like Can, but returns an error that names the missing permission.
 func (p Principal) Check(required Permission, t Target) *job.Error {
 	if p.Can(required, t) {
@@ -94,7 +99,12 @@ func (p Principal) Check(required Permission, t Target) *job.Error {
 
 // Denied returns the error for a missing permission.
 func (p Principal) Denied(required Permission, t Target) *job.Error {
-	return job.Errorf(job.Forbidden, CodeDenied, "%s lacks the %q permission for %s", cmp.Or(p.Name, "an anonymous client"), required, t).
+	return p.DeniedFor(required, t.String())
+}
+
+// DeniedFor is like Denied, but takes a description of the resource, such as "job 7".
+func (p Principal) DeniedFor(required Permission, resource string) *job.Error {
+	return job.Errorf(job.Forbidden, CodeDenied, "%s lacks the %q permission for %s", cmp.Or(p.Name, "an anonymous client"), required, resource).
 		WithHint("`orrery whoami` shows your roles; an administrator can add a role with `orrery identity grant`")
 }
 

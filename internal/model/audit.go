@@ -1,6 +1,13 @@
 package model
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+)
 
 //go:generate go run ../../internal/msgpgen audit.go
 
@@ -18,6 +25,8 @@ type AuditEntry struct {
 	Category string `json:"category" msg:"c,omitempty"`
 	// Identity is "" for anonymous clients, and for the clients of a node without tokens.
 	Identity string `json:"identity,omitempty" msg:"i,omitempty"`
+	// RequestedBy lists the other identities that caused an action of a workflow or schedule.
+	RequestedBy []string `json:"requested_by,omitempty" msg:"rb,omitempty"`
 	// TokenID and Address describe the client. They are "" if the cluster acted for the identity.
 	TokenID string `json:"token_id,omitempty" msg:"k,omitempty"`
 	Address string `json:"address,omitempty" msg:"ad,omitempty"`
@@ -27,11 +36,48 @@ type AuditEntry struct {
 	Action string `json:"action" msg:"a,omitempty"`
 	// Target is the URL path of the resource.
 	Target string `json:"target" msg:"g,omitempty"`
+	// Subject describes the target, such as a job's type and queue, because the entry outlives it.
+	Subject string `json:"subject,omitempty" msg:"s,omitempty"`
 	// Result is ok, failed, denied, started or unknown.
 	Result string `json:"result" msg:"r,omitempty"`
 	// Detail is human-readable text, such as an error code or the roles that were granted.
 	Detail string `json:"detail,omitempty" msg:"d,omitempty"`
 }
+
+// AddRequesters adds the identities that the entry does not name yet to RequestedBy.
+func (e *AuditEntry) AddRequesters(names ...string) {
+	for _, name := range names {
+		if name != "" && name != e.Identity && !slices.Contains(e.RequestedBy, name) {
+			e.RequestedBy = append(e.RequestedBy, name)
+		}
+	}
+}
+
+// StepAuditEntry returns the fields that all audit entries of one of the run's steps share.
+func (r *Run) StepAuditEntry(step string) AuditEntry {
+	e := AuditEntry{
+		Category: job.AuditExecution, Identity: r.RunAs, Namespace: cmp.Or(r.Namespace, job.DefaultNamespace),
+		Subject: DescribeStep(step) + " of " + r.AuditSubject(),
+	}
+	e.AddRequesters(r.ReopenedBy, r.CreatedBy)
+	e.AddRequesters(r.Initiators...)
+	return e
+}
+
+// AuditSubject describes the run and its origin.
+func (r *Run) AuditSubject() string {
+	text := fmt.Sprintf("run %d of workflow %s version %d", r.ID, r.Workflow, r.Version)
+	if r.Cause.Kind != "" && r.Cause.Kind != "run" {
+		text += ", from " + r.Cause.Kind + " " + r.Cause.Name
+	}
+	if r.Chain != nil && r.Chain.Root != 0 {
+		text += fmt.Sprintf(", from run %d (%s)", r.Chain.Root, strings.Join(r.Chain.AncestorWorkflows, ", "))
+	}
+	return text
+}
+
+// AuditSubject describes the kind of job, without its payload.
+func (s *Spec) AuditSubject() string { return "type " + s.Type + " in queue " + s.Queue }
 
 // AuditStream tracks the audit entries of one identity in one category. The entries have
 // consecutive sequence numbers, so that the oldest can be deleted without a query.

@@ -131,8 +131,8 @@ func (z *AccessState) Msgsize() (s int) {
 func (z *AuditEntry) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(11)
-	var zb0001Mask uint16 /* 11 bits */
+	zb0001Len := uint32(13)
+	var zb0001Mask uint16 /* 13 bits */
 	_ = zb0001Mask
 	if z.ID == 0 {
 		zb0001Len--
@@ -150,33 +150,41 @@ func (z *AuditEntry) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.TokenID == "" {
+	if len(z.RequestedBy) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Address == "" {
+	if z.TokenID == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Namespace == "" {
+	if z.Address == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Action == "" {
+	if z.Namespace == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Target == "" {
+	if z.Action == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Result == "" {
+	if z.Target == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Detail == "" {
+	if z.Subject == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400
+	}
+	if z.Result == "" {
+		zb0001Len--
+		zb0001Mask |= 0x800
+	}
+	if z.Detail == "" {
+		zb0001Len--
+		zb0001Mask |= 0x1000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -204,36 +212,49 @@ func (z *AuditEntry) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.Identity)
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "rb"
+			o = append(o, 0xa2, 0x72, 0x62)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.RequestedBy)))
+			for za0001 := range z.RequestedBy {
+				o = msgp.AppendString(o, z.RequestedBy[za0001])
+			}
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "k"
 			o = append(o, 0xa1, 0x6b)
 			o = msgp.AppendString(o, z.TokenID)
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "ad"
 			o = append(o, 0xa2, 0x61, 0x64)
 			o = msgp.AppendString(o, z.Address)
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "ns"
 			o = append(o, 0xa2, 0x6e, 0x73)
 			o = msgp.AppendString(o, z.Namespace)
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "a"
 			o = append(o, 0xa1, 0x61)
 			o = msgp.AppendString(o, z.Action)
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "g"
 			o = append(o, 0xa1, 0x67)
 			o = msgp.AppendString(o, z.Target)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendString(o, z.Subject)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendString(o, z.Result)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "d"
 			o = append(o, 0xa1, 0x64)
 			o = msgp.AppendString(o, z.Detail)
@@ -292,6 +313,25 @@ func (z *AuditEntry) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Identity")
 				return
 			}
+		case "rb":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RequestedBy")
+				return
+			}
+			if cap(z.RequestedBy) >= int(zb0004) {
+				z.RequestedBy = (z.RequestedBy)[:zb0004]
+			} else {
+				z.RequestedBy = make([]string, zb0004)
+			}
+			for za0001 := range z.RequestedBy {
+				z.RequestedBy[za0001], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "RequestedBy", za0001)
+					return
+				}
+			}
 		case "k":
 			z.TokenID, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -322,6 +362,12 @@ func (z *AuditEntry) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Target")
 				return
 			}
+		case "s":
+			z.Subject, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Subject")
+				return
+			}
 		case "r":
 			z.Result, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -348,7 +394,11 @@ func (z *AuditEntry) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *AuditEntry) Msgsize() (s int) {
-	s = 1 + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Category) + 2 + msgp.StringPrefixSize + len(z.Identity) + 2 + msgp.StringPrefixSize + len(z.TokenID) + 3 + msgp.StringPrefixSize + len(z.Address) + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Action) + 2 + msgp.StringPrefixSize + len(z.Target) + 2 + msgp.StringPrefixSize + len(z.Result) + 2 + msgp.StringPrefixSize + len(z.Detail)
+	s = 1 + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Category) + 2 + msgp.StringPrefixSize + len(z.Identity) + 3 + msgp.ArrayHeaderSize
+	for za0001 := range z.RequestedBy {
+		s += msgp.StringPrefixSize + len(z.RequestedBy[za0001])
+	}
+	s += 2 + msgp.StringPrefixSize + len(z.TokenID) + 3 + msgp.StringPrefixSize + len(z.Address) + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Action) + 2 + msgp.StringPrefixSize + len(z.Target) + 2 + msgp.StringPrefixSize + len(z.Subject) + 2 + msgp.StringPrefixSize + len(z.Result) + 2 + msgp.StringPrefixSize + len(z.Detail)
 	return
 }
 

@@ -147,17 +147,19 @@ func (r *AuditEntry) Public() *job.AuditEntry {
 
 func (r *AuditEntry) publicValue() job.AuditEntry {
 	return job.AuditEntry{
-		ID:        r.ID,
-		Time:      r.Time,
-		Category:  r.Category,
-		Identity:  r.Identity,
-		TokenID:   r.TokenID,
-		Address:   r.Address,
-		Namespace: r.Namespace,
-		Action:    r.Action,
-		Target:    r.Target,
-		Result:    r.Result,
-		Detail:    r.Detail,
+		ID:          r.ID,
+		Time:        r.Time,
+		Category:    r.Category,
+		Identity:    r.Identity,
+		RequestedBy: r.RequestedBy,
+		TokenID:     r.TokenID,
+		Address:     r.Address,
+		Namespace:   r.Namespace,
+		Action:      r.Action,
+		Target:      r.Target,
+		Subject:     r.Subject,
+		Result:      r.Result,
+		Detail:      r.Detail,
 	}
 }
 

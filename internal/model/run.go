@@ -97,6 +97,8 @@ type Run struct {
 	// Initiators lists the identities other than CreatedBy that caused the run or chose its input, such
 	// as the sender of its trigger's event. Like the creator, they cannot approve the run by default.
 	Initiators []string `json:"initiators,omitempty" msg:"it,omitempty"`
+	// ReopenedBy is the identity that last retried or rolled back the run or its parent.
+	ReopenedBy string `json:"-" msg:"ro,omitempty"`
 	// IdempotencyKey is the key with which the run was started, or "".
 	IdempotencyKey string `json:"idempotency_key,omitempty" msg:"ik,omitempty"`
 }

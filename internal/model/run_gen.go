@@ -768,8 +768,8 @@ func (z RollbackRecovery) Msgsize() (s int) {
 func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(18)
-	var zb0001Mask uint32 /* 18 bits */
+	zb0001Len := uint32(19)
+	var zb0001Mask uint32 /* 19 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -823,9 +823,13 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.IdempotencyKey == "" {
+	if z.ReopenedBy == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20000
+	}
+	if z.IdempotencyKey == "" {
+		zb0001Len--
+		zb0001Mask |= 0x40000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -960,6 +964,11 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+			// string "ro"
+			o = append(o, 0xa2, 0x72, 0x6f)
+			o = msgp.AppendString(o, z.ReopenedBy)
+		}
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "ik"
 			o = append(o, 0xa2, 0x69, 0x6b)
 			o = msgp.AppendString(o, z.IdempotencyKey)
@@ -1203,6 +1212,12 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "ro":
+			z.ReopenedBy, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ReopenedBy")
+				return
+			}
 		case "ik":
 			z.IdempotencyKey, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -1251,7 +1266,7 @@ func (z *Run) Msgsize() (s int) {
 	for za0004 := range z.Initiators {
 		s += msgp.StringPrefixSize + len(z.Initiators[za0004])
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.IdempotencyKey)
+	s += 3 + msgp.StringPrefixSize + len(z.ReopenedBy) + 3 + msgp.StringPrefixSize + len(z.IdempotencyKey)
 	return
 }
 

@@ -205,6 +205,8 @@ type Call struct {
 	AgentSelector string
 	// RunAs is the identity that makes the call.
 	RunAs string
+	// Audit attributes the call in the audit log.
+	Audit model.AuditEntry
 	// Timeout is never zero.
 	Timeout job.Duration
 	// Traceparent is the trace context to send, or "". The leader sets it.
@@ -227,6 +229,8 @@ type NotifyRequest struct {
 	// that RunAs, the identity of the named Workflow, may use them.
 	SecretValues    map[string]string
 	Workflow, RunAs string
+	// Audit attributes the use of the secrets in the audit log.
+	Audit model.AuditEntry
 	// Timeout is never zero.
 	Timeout job.Duration
 	// Traceparent is the trace context to send, or "". The leader sets it.

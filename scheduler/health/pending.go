@@ -128,7 +128,7 @@ func (c *Checker) explainNoAgent(n *namespace, b backlog, g *query.PendingGroup,
 	if err != nil {
 		return "the selector in requires is invalid", "Change the selector." + details
 	}
-	served, cordoned := false, ""
+	served, cordoned := false, false
 	for _, a := range n.agents {
 		if !n.serves(a, b) {
 			continue
@@ -141,11 +141,11 @@ func (c *Checker) explainNoAgent(n *namespace, b backlog, g *query.PendingGroup,
 		if a.Cordoned == nil || n.now.Sub(a.Cordoned.At) < n.settings.HealthGrace {
 			return "", ""
 		}
-		cordoned = max(cordoned, a.ID)
+		cordoned = true
 	}
 	switch {
-	case cordoned != "":
-		return "every suitable agent is cordoned", "Start another agent, or run " + Command(n.name, "agents uncordon", cordoned) + "."
+	case cordoned: // name no agent, because a narrowed role can read the condition
+		return "every suitable agent is cordoned", "Start or uncordon an agent." + details
 	case served:
 		return fmt.Sprintf("no connected agent matches the selector %.100q", g.Selector), "Start or label a matching agent." + details
 	}

@@ -1,7 +1,6 @@
 package runs
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"runtime/debug"
@@ -136,7 +135,19 @@ func (t *leaderTerm) renderAction(ctx context.Context, a *leaderAction) (rendere
 		return nil, e.firstErr
 	}
 	t.setActionTraceparent(r, a.step, rendered)
+	setActionAudit(r, a.step, rendered)
 	return rendered, nil
+}
+
+// setActionAudit attributes a rendered call or notification to its run.
+func setActionAudit(r *model.Run, step string, a *workflow.RenderedAction) {
+	switch {
+	case a == nil:
+	case a.Call != nil:
+		a.Call.Audit = r.StepAuditEntry(step)
+	case a.Notify != nil:
+		a.Notify.Audit = r.StepAuditEntry(step)
+	}
 }
 
 // renderedBytes estimates the memory that an action's data needs while the action is in flight.
@@ -197,10 +208,9 @@ func (t *leaderTerm) sendNotification(ctx context.Context, a *leaderAction, n *w
 	}
 	var err error
 	if n.SecretValues, err = t.SecretKeys.Values(t.Machine, a.namespace, names...); err == nil {
-		_, err = t.Propose(ctx, command.Item{Command: &command.RecordAudit{Entry: model.AuditEntry{
-			Category: job.AuditExecution, Identity: n.RunAs, Namespace: cmp.Or(a.namespace, job.DefaultNamespace),
-			Action: "useSecrets", Target: "/v1/runs/" + a.run.String(), Result: job.AuditStarted, Detail: strings.Join(names, " "),
-		}}})
+		e := n.Audit
+		e.Action, e.Target, e.Result, e.Detail = "useSecrets", "/v1/runs/"+a.run.String(), job.AuditStarted, strings.Join(names, " ")
+		_, err = t.Propose(ctx, command.Item{Command: &command.RecordAudit{Entry: e}})
 	}
 	if err != nil {
 		return nil, &job.RunError{Kind: secret.ErrorKind, Message: err.Error()}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -57,16 +58,14 @@ func submitsAuditedJob(c command.Command) bool {
 	var jobs []command.Submit
 	switch c := c.(type) {
 	case *command.Submit:
-		return isAuditedJob(&c.Spec)
+		return access.IsAuditedJob(&c.Spec)
 	case *command.SubmitAll:
 		jobs = c.Jobs
 	case *command.CreateBatch:
 		jobs = c.Jobs
 	}
-	return slices.ContainsFunc(jobs, func(s command.Submit) bool { return isAuditedJob(&s.Spec) })
+	return slices.ContainsFunc(jobs, func(s command.Submit) bool { return access.IsAuditedJob(&s.Spec) })
 }
-
-func isAuditedJob(s *model.Spec) bool { return access.IsAuditedType(s.Type) || len(s.Secrets) > 0 }
 
 // RecordAudit commits the entry of an action that has no command, even if ctx is cancelled. If the
 // cluster cannot commit the entry, RecordAudit writes it to this node's log instead. Operators can
@@ -84,8 +83,8 @@ func (b *Backend) RecordAudit(ctx context.Context, e *model.AuditEntry) {
 }
 
 func auditAttr(e *model.AuditEntry) slog.Attr {
-	return slog.Group("audit", "identity", e.Identity, "token_id", e.TokenID, "address", e.Address, "namespace", e.Namespace,
-		"action", e.Action, "target", e.Target, "result", e.Result, "detail", e.Detail)
+	return slog.Group("audit", "identity", e.Identity, "requested_by", e.RequestedBy, "token_id", e.TokenID, "address", e.Address, "namespace", e.Namespace,
+		"action", e.Action, "target", e.Target, "subject", e.Subject, "result", e.Result, "detail", e.Detail)
 }
 
 // RecordDenial records a denied request, unless its identity has reached maxDenialsPerWindow.
@@ -105,10 +104,14 @@ func (b *Backend) RecordDenial(ctx context.Context, e *model.AuditEntry, code st
 // records identical entries only once in each auditWindow.
 func (b *Backend) RecordRemoteCommand(ctx context.Context, e *model.AuditEntry, mayOmitRepeats bool) {
 	e.Category, e.Result, e.Detail = job.AuditExecution, job.AuditStarted, rest.AuditText(e.Detail)
-	if !mayOmitRepeats || b.remoteCommands.add(*e) <= 1 {
+	key := remoteCommandKey{e.Identity, strings.Join(e.RequestedBy, " "), e.TokenID, e.Address, e.Namespace, e.Target, e.Detail}
+	if !mayOmitRepeats || b.remoteCommands.add(key) <= 1 {
 		b.RecordAudit(ctx, e)
 	}
 }
+
+// remoteCommandKey identifies repeated calls and messages. It omits the subject, which differs for each run.
+type remoteCommandKey struct{ identity, requestedBy, tokenID, address, namespace, target, detail string }
 
 // windowCounter counts the occurrences of keys in fixed windows of length auditWindow.
 type windowCounter[K comparable] struct {

@@ -7,7 +7,6 @@ import (
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/tracing"
 )
 
@@ -22,7 +21,7 @@ type Backend struct {
 	log      *slog.Logger
 
 	denials        windowCounter[string] // by identity
-	remoteCommands windowCounter[model.AuditEntry]
+	remoteCommands windowCounter[remoteCommandKey]
 }
 
 // New returns a Backend that reads from machine and proposes commands through node.

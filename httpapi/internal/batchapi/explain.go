@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -22,7 +23,7 @@ func (h *Handler) explainBatch(response *rest.Response, r *http.Request, q *rest
 	e := &batchExplainer{Batch: b.ID, State: b.State, Reasons: []string{}, Suggestions: []string{}}
 	if b.State.Ended() {
 		e.explainFinishedBatch(b)
-	} else if err := h.explainUnfinishedBatch(r.Context(), e, b); err != nil {
+	} else if err := h.explainUnfinishedBatch(r.Context(), response.Principal, e, b); err != nil {
 		return err
 	}
 	return response.WriteJSON(http.StatusOK, e)
@@ -54,7 +55,7 @@ func (e *batchExplainer) explainFinishedBatch(b *model.Batch) {
 }
 
 // explainUnfinishedBatch explains why a batch has not finished.
-func (h *Handler) explainUnfinishedBatch(ctx context.Context, e *batchExplainer, b *model.Batch) error {
+func (h *Handler) explainUnfinishedBatch(ctx context.Context, p access.Principal, e *batchExplainer, b *model.Batch) error {
 	switch b.State {
 	case job.BatchOpen:
 		e.addReason("the batch is open and cannot finish until it is closed")
@@ -88,7 +89,7 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, e *batchExplainer,
 	}
 	f := model.JobFilter{Namespace: b.Namespace, Batches: []job.ID{b.ID}, States: []job.State{job.Scheduled, job.Pending}}
 	jobs, _, err := h.Machine.Query().ListJobsWithoutTimeout(ctx, f, 0, 1)
-	if err != nil || len(jobs) == 0 {
+	if err != nil || len(jobs) == 0 || !p.Can(access.View, access.JobTarget(b.Namespace, jobs[0].Spec)) {
 		return err
 	}
 	if j := jobs[0]; b.State == job.BatchCancelling && j.CallbackOf != 0 {
@@ -96,7 +97,7 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, e *batchExplainer,
 		e.addNextStep("POST /v1/jobs/%d/cancel cancels the callback", j.ID)
 	}
 	one := &jobapi.Explainer{}
-	h.JobHandler.ExplainJobState(ctx, one, jobs[0], job.TimeOf(time.Now()))
+	h.JobHandler.ExplainJobState(ctx, p, one, jobs[0], job.TimeOf(time.Now()))
 	for _, reason := range one.Reasons {
 		text := fmt.Sprintf("job %d in the batch is waiting: %s", jobs[0].ID, reason)
 		if e.Reasons = append(e.Reasons, text); slices.Contains(one.Warnings, reason) {

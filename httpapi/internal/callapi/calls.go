@@ -273,7 +273,11 @@ func (h *Handler) callAgents(response *rest.Response, r *http.Request, q *rest.Q
 		return err
 	}
 	c.stopAfterReplyCount = int(q.Integer("max_replies", 0, 1, 1<<20))
-	if err := h.chooseTargetsFromQuery(r.Context(), response.Namespace, c, q); err != nil {
+	err = h.chooseTargetsFromQuery(r.Context(), response.Namespace, c, q)
+	if !response.Principal.CanViewAgents(response.Namespace) {
+		c.skippedTargets, err = nil, concealAgents(err, c.callMessage.Type)
+	}
+	if err != nil {
 		return err
 	}
 	if format != rest.MediaJSON {

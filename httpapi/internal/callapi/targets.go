@@ -3,6 +3,7 @@ package callapi
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -50,6 +51,14 @@ func (h *Handler) chooseTargetsFromQuery(ctx context.Context, namespace string, 
 	c.undecidedIDs = found.UndecidedIDs()[:max(0, n-len(candidates))]
 	c.chooseTargets(candidates, min(n, len(candidates)))
 	return nil
+}
+
+// concealAgents replaces a no_agent error, which can name the labels, gauges and handlers of any agent.
+func concealAgents(err error, typ string) error {
+	if e, ok := errors.AsType[*job.Error](err); ok && e.Code == "no_agent" {
+		return job.Errorf(e.Kind, e.Code, "no connected agent handles job type %q and matches the call's options", typ)
+	}
+	return err
 }
 
 // candidateSet is the result of a call's selector. Its Matching and Undecided fields hold only agents

@@ -13,7 +13,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/ctxutil"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/internal/workflow"
@@ -50,9 +49,9 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 	}
 	found, err := h.callCandidates(ctx, namespace, step.Type, s, true, false)
 	if err != nil {
-		return nil, toRunError(err)
+		return nil, toRunError(concealAgents(err, step.Type)) // a narrowed role can read the step's error
 	}
-	c := &activeCall{audit: &model.AuditEntry{Identity: step.RunAs}, callMessage: call, timeout: step.Timeout.Duration()}
+	c := &activeCall{audit: &step.Audit, callMessage: call, timeout: step.Timeout.Duration()}
 	shuffle(found.Matching)
 	c.chooseTargets(found.Matching, 1)
 	if a := c.targetAgents[0]; a.Status.Offline() {

@@ -42,7 +42,7 @@ func (h *Handler) explainJob(response *rest.Response, r *http.Request, q *rest.Q
 		return backend.WrapJobNotFound(id, err)
 	}
 	e := &Explainer{Job: id, State: j.State, Reasons: []string{}, Suggestions: []string{}}
-	h.ExplainJobState(r.Context(), e, j, job.TimeOf(time.Now()))
+	h.ExplainJobState(r.Context(), response.Principal, e, j, job.TimeOf(time.Now()))
 	return response.WriteJSON(http.StatusOK, e)
 }
 
@@ -112,8 +112,8 @@ func (e *Explainer) explainRetryFilters(j *model.Job) {
 	}
 }
 
-// ExplainJobState adds the reasons for the state of j to e.
-func (h *Handler) ExplainJobState(ctx context.Context, e *Explainer, j *model.Job, now job.Time) {
+// ExplainJobState adds the reasons for the state of j to e, without the details that p may not view.
+func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Explainer, j *model.Job, now job.Time) {
 	switch {
 	case j.State.Terminal():
 		e.AddReason("the job finished with state %s", j.State) // keep this reason first, because the dashboard relies on its position to hide it
@@ -128,7 +128,7 @@ func (h *Handler) ExplainJobState(ctx context.Context, e *Explainer, j *model.Jo
 	case j.State == job.Scheduled && j.Steps.IsSuspended():
 		e.explainSuspension(j, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:
-		h.explainDependencies(ctx, e, j)
+		h.explainDependencies(ctx, p, e, j)
 	case j.State == job.Scheduled && j.ReadyAt > now && (j.Debounce != nil || j.Collected != nil) && j.LatestAttemptNumber() == 0:
 		explainDebounceOrCollect(e, j, now)
 	case j.State == job.Scheduled && j.ReadyAt > now:
@@ -145,8 +145,34 @@ func (h *Handler) ExplainJobState(ctx context.Context, e *Explainer, j *model.Jo
 	default:
 		// The job is ready, so only the scheduler can explain why it has not been dispatched.
 		reasons, err := h.Scheduler.Explain(ctx, j.ID)
-		e.ExplainPending(j, reasons, err)
+		e.ExplainPending(j, VisibleReasons(p, j, reasons), err)
 	}
+}
+
+// concealedAgentReasons replaces the reasons that describe agents, for a client that may not view them.
+var concealedAgentReasons = map[scheduler.WaitReasonKind]string{
+	scheduler.NoAgent:       "no connected agent matches the job's type, queue and selector",
+	scheduler.AgentDraining: "a suitable agent is draining",
+	scheduler.AgentCordoned: "a suitable agent is cordoned",
+	scheduler.AgentHeldBack: "dispatch to a suitable agent is throttled",
+	scheduler.AgentRejected: "a suitable agent did not accept the job",
+	scheduler.AgentBusy:     "a suitable agent is busy",
+}
+
+// VisibleReasons returns the reasons why j waits, without the agents and tenants that p may not view.
+func VisibleReasons(p access.Principal, j *model.Job, reasons []scheduler.WaitReason) (visible []scheduler.WaitReason) {
+	for _, r := range reasons {
+		if text, ok := concealedAgentReasons[r.Kind]; ok && !p.CanViewAgents(j.Namespace) {
+			r.Text, r.Agent = text, "ID"
+		}
+		if r.Kind == scheduler.FairnessWait && !p.Can(access.View, access.Target{Namespace: j.Namespace, Queue: j.Queue}) {
+			r.Text = "queue " + j.Queue + " is serving other jobs first"
+		}
+		if !slices.Contains(visible, r) {
+			visible = append(visible, r)
+		}
+	}
+	return visible
 }
 
 // explainActiveJob explains a job that is assigned to an agent. It asks the leader only if the attempt

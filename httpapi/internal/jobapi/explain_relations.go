@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -15,7 +16,7 @@ const maxExplainedDependencies = 10
 // explainDependencies explains a job that is waiting for its dependencies. It marks the job as
 // stuck if every remaining dependency has finished unsuccessfully. Such a job keeps waiting until
 // those dependencies are retried.
-func (h *Handler) explainDependencies(ctx context.Context, e *Explainer, j *model.Job) {
+func (h *Handler) explainDependencies(ctx context.Context, p access.Principal, e *Explainer, j *model.Job) {
 	e.Stuck = len(j.WaitingFor) > 0
 	for i, id := range j.WaitingFor {
 		if i == maxExplainedDependencies {
@@ -28,7 +29,7 @@ func (h *Handler) explainDependencies(ctx context.Context, e *Explainer, j *mode
 		case errors.Is(err, job.ErrJobNotFound):
 			e.AddReason("the job is waiting for job %d, which was just deleted", id)
 			e.Stuck = false
-		case err != nil:
+		case err != nil || !p.Can(access.View, access.JobTarget(on.Namespace, on.Spec)):
 			e.AddReason("the job is waiting for job %d", id)
 			e.Stuck = false
 		case on.State.Terminal() && !on.NotifyingDependents():

@@ -22,6 +22,8 @@ type AuditState struct {
 	Route *Route
 	// Action names the action of a request that has no Route. It defaults to the request's pattern.
 	Action string
+	// Subject, if set, is the subject of the request's entries.
+	Subject string
 	// EnrollingAgent is the agent ID in a denied enrollment whose namespace is known.
 	EnrollingAgent string
 	// Recorded is set once the request has an audit entry, or has proposed a command with one.
@@ -47,7 +49,7 @@ func (re *Response) IsAudited() bool {
 // NewAuditEntry returns an entry without a result that describes the request and its client. Unlike
 // other methods, it may be called concurrently.
 func (re *Response) NewAuditEntry() *model.AuditEntry {
-	e := &model.AuditEntry{Category: job.AuditAdmin, Identity: re.Principal.Name}
+	e := &model.AuditEntry{Category: job.AuditAdmin, Identity: re.Principal.Name, Subject: re.Audit.Subject}
 	if re.TokenGrant != nil && re.Principal.HasStoredIdentity() {
 		e.TokenID = re.TokenGrant.ID
 	}

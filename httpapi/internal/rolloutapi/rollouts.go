@@ -209,6 +209,7 @@ func (h *Handler) startRollout(response *rest.Response, r *http.Request, _ *rest
 	if err != nil {
 		return fmt.Errorf("encode the rollout's input: %w", err)
 	}
+	response.Audit.Subject = rest.AuditText("rollout of " + cmp.Or(req.Workflow, "a command") + " on agents " + req.Agents.Match)
 	start := &command.StartRun{IdempotencyKey: req.idempotencyKey}
 	if start.IdempotencyKey != "" {
 		hash := sha256.Sum256(append([]byte(name+"\n"), jsonscan.Canonical(input)...))

@@ -28,6 +28,15 @@ func RunView(r *model.Run) *api.Run {
 	return view
 }
 
+// visibleRun is like RunView, but omits the labels of the run's agent unless p may view agents.
+func visibleRun(p access.Principal, r *model.Run) *api.Run {
+	view := RunView(r)
+	if r.Agent != nil && !p.CanViewAgents(r.Namespace) {
+		view.Agent = &job.RunAgent{ID: r.Agent.ID}
+	}
+	return view
+}
+
 // displayedRun is like r.ClientView, but also shows a finished run as compensating as soon as its
 // rollback is acknowledged. A client would otherwise take the earlier result for the rollback's.
 func displayedRun(r *model.Run) *model.Run {
@@ -121,7 +130,7 @@ func (h *Handler) listRuns(response *rest.Response, r *http.Request, q *rest.Que
 	for i, row := range rows {
 		brief := *row
 		brief.Steps = StepsWithoutOutputs(row.Steps)
-		list.Runs[i] = RunView(&brief)
+		list.Runs[i] = visibleRun(response.Principal, &brief)
 	}
 	if next != 0 {
 		list.NextCursor = response.LinkNextPage(r, next, p.CursorScope)
@@ -216,7 +225,7 @@ func (h *Handler) WriteRun(response *rest.Response, r *http.Request, status int,
 		response.RaiseIndexHeader(applied)
 		return h.WriteRun(response, r, status, reloaded, graph)
 	}
-	x := RunView(&shown)
+	x := visibleRun(response.Principal, &shown)
 	if graph {
 		if d, err := h.Definitions.ForRun(r.Context(), run); err == nil {
 			x.Graph, x.Unavailable = d.Graph(), h.unavailableActions(r.Context(), d, run)

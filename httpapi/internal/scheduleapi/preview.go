@@ -44,7 +44,7 @@ func (h *Handler) previewSchedule(response *rest.Response, r *http.Request, _ *r
 	if p.from != 0 {
 		after = p.from - 1 // include a tick that falls exactly at p.from
 	}
-	resp := api.SchedulePreview{Summary: rule.Describe(), ExpandedExpressions: rule.Expressions(), Warnings: h.scheduleWarnings(rule, preview, now)}
+	resp := api.SchedulePreview{Summary: rule.Describe(), ExpandedExpressions: rule.Expressions(), Warnings: h.scheduleWarnings(response.Principal, rule, preview, now)}
 	if resp.Warnings == nil {
 		resp.Warnings = []string{}
 	}

@@ -138,7 +138,7 @@ func (h *Handler) listSchedules(response *rest.Response, r *http.Request, q *res
 			list.NextCursor = response.LinkNextNamePage(r, list.Schedules[n-1].Name, scope)
 			break
 		}
-		list.Schedules = append(list.Schedules, h.scheduleView(row, now, false))
+		list.Schedules = append(list.Schedules, h.scheduleView(response.Principal, row, now, false))
 		size += 1024 + h.withTypeDefaults(row).Msgsize() - emptyScheduleSize
 	}
 	return response.WriteJSON(http.StatusOK, &list)

@@ -49,7 +49,7 @@ func (h *Handler) withTypeDefaults(row *model.Schedule) *model.Schedule {
 
 // scheduleView returns the API representation of a schedule. If warn is set, it includes the result
 // of scheduleWarnings.
-func (h *Handler) scheduleView(row *model.Schedule, now job.Time, warn bool) *api.Schedule {
+func (h *Handler) scheduleView(p access.Principal, row *model.Schedule, now job.Time, warn bool) *api.Schedule {
 	effective := h.withTypeDefaults(row)
 	s := &api.Schedule{Schedule: *effective.Public(), State: scheduleState(row), NextAt: row.Next, Overdue: health.IsOverdue(h.Machine, row, now)}
 	rule, err := compileCronRule(row)
@@ -68,7 +68,7 @@ func (h *Handler) scheduleView(row *model.Schedule, now job.Time, warn bool) *ap
 		s.NextAt = due.NextTick(rule, max(row.PausedUntil, row.TickCursor))
 	}
 	if warn {
-		s.Warnings = h.scheduleWarnings(rule, effective, now)
+		s.Warnings = h.scheduleWarnings(p, rule, effective, now)
 	}
 	return s
 }
@@ -95,7 +95,7 @@ func (h *Handler) writeSchedule(response *rest.Response, r *http.Request, status
 		return err
 	}
 	response.SetETagRevision(row.Rev)
-	return response.WriteJSON(status, h.scheduleView(row, job.TimeOf(time.Now()), true))
+	return response.WriteJSON(status, h.scheduleView(response.Principal, row, job.TimeOf(time.Now()), true))
 }
 
 // maxRecheckedPayloadBytes is the largest payload of a built-in handler that each read validates again.
@@ -103,7 +103,7 @@ const maxRecheckedPayloadBytes = 16 << 10
 
 // scheduleWarnings returns warnings about a valid schedule. It checks the schedule's timing, and
 // the job or workflow run that the next tick would create.
-func (h *Handler) scheduleWarnings(rule *cron.Rule, s *model.Schedule, now job.Time) []string {
+func (h *Handler) scheduleWarnings(p access.Principal, rule *cron.Rule, s *model.Schedule, now job.Time) []string {
 	list := rule.Warnings(now.Time())
 	if denied := h.Admitter.CheckSchedule(access.Resolve(h.Machine, s.ResponsibleIdentity()), s.Namespace, &s.ScheduleSpec); denied != nil {
 		list = append(list, "the schedule cannot fire: "+denied.Message)
@@ -114,11 +114,7 @@ func (h *Handler) scheduleWarnings(rule *cron.Rule, s *model.Schedule, now job.T
 		}
 		return list
 	}
-	if s.Agent != "" {
-		list = append(list, h.agentLocalScheduleWarnings(s, now)...)
-	} else if text := scheduler.ExplainMissingHandler(h.Machine.Agents(), s.Namespace, &s.Template.Spec); text != "" {
-		list = append(list, text)
-	}
+	list = append(list, h.agentWarnings(p, s, now)...)
 	admitter := h.Admitter
 	if len(s.Template.Payload) > maxRecheckedPayloadBytes {
 		admitter = admitter.WithoutBuiltinPayloads()
@@ -133,6 +129,24 @@ func (h *Handler) scheduleWarnings(rule *cron.Rule, s *model.Schedule, now job.T
 		}
 	}
 	return list
+}
+
+// agentWarnings warns if no agent can run the schedule's jobs, without the details that p may not view.
+func (h *Handler) agentWarnings(p access.Principal, s *model.Schedule, now job.Time) []string {
+	viewsAgents := p.CanViewAgents(s.Namespace)
+	if s.Agent != "" {
+		if isPreview := s.Rev == 0; isPreview && !viewsAgents { // a preview can name any agent
+			return nil
+		}
+		return h.agentLocalScheduleWarnings(s, now)
+	}
+	switch text := scheduler.ExplainMissingHandler(h.Machine.Agents(), s.Namespace, &s.Template.Spec); {
+	case text == "":
+		return nil
+	case viewsAgents:
+		return []string{text}
+	}
+	return []string{"no connected agent handles the schedule's job type and queue"}
 }
 
 // agentLocalScheduleWarnings returns warnings about a local schedule, which is a schedule that an

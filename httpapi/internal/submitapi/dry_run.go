@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -61,7 +62,7 @@ func (h *Handler) dryRunSubmission(r *http.Request, response *rest.Response, bod
 	}
 	run := &api.SubmissionDryRun{Outcome: "deduplicate", Reasons: []string{}, Suggestions: []string{}, Job: result.ExistingJob}
 	if result.Job != nil {
-		h.explainPredictedJob(r.Context(), run, result.Job, now)
+		h.explainPredictedJob(r.Context(), response.Principal, run, result.Job, now)
 		return run, nil
 	}
 	if result.DedupOutcome != 0 {
@@ -91,7 +92,7 @@ func describeDryRunDeduplication(id job.ID, outcome job.DedupOutcome) string {
 
 // explainPredictedJob fills in the dry-run result for a submission that would create the new job j.
 // It uses the same explanations as for a stored job.
-func (h *Handler) explainPredictedJob(ctx context.Context, run *api.SubmissionDryRun, j *model.Job, now job.Time) {
+func (h *Handler) explainPredictedJob(ctx context.Context, p access.Principal, run *api.SubmissionDryRun, j *model.Job, now job.Time) {
 	spec := *j.Spec
 	spec.Payload, spec.PayloadBytes = nil, nil
 	run.Submission = spec.Public()
@@ -103,16 +104,20 @@ func (h *Handler) explainPredictedJob(ctx context.Context, run *api.SubmissionDr
 	}
 	explainer := &jobapi.Explainer{Reasons: run.Reasons, Suggestions: run.Suggestions}
 	prediction, err := h.Scheduler.DryRun(ctx, j.Namespace, &spec)
+	prediction.Reasons = jobapi.VisibleReasons(p, j, prediction.Reasons)
 	if run.Outcome = "wait"; j.State == job.Pending {
 		explainer.ExplainPending(j, prediction.Reasons, err)
-		if run.Agent = prediction.Agent; run.Agent != "" {
-			run.Outcome, explainer.Reasons = "start", []string{"agent " + run.Agent + " has a free slot"}
+		if prediction.Agent != "" {
+			run.Outcome, explainer.Reasons = "start", []string{"an agent has a free slot"}
+		}
+		if prediction.Agent != "" && p.CanViewAgents(j.Namespace) {
+			run.Agent, explainer.Reasons = prediction.Agent, []string{"agent " + prediction.Agent + " has a free slot"}
 			if prediction.PlacementReason != "" {
 				explainer.Reasons[0] += ", and " + prediction.PlacementReason
 			}
 		}
 	} else {
-		h.JobHandler.ExplainJobState(ctx, explainer, j, now)
+		h.JobHandler.ExplainJobState(ctx, p, explainer, j, now)
 		for _, r := range prediction.Reasons {
 			if r.IsPersistent() {
 				explainer.AddReason("even if the job were ready now, it could not start: %s", r.Text)

@@ -74,7 +74,7 @@ func (h *Handler) planForInput(ctx context.Context, response *rest.Response, d *
 // plannedSteps plans a run. The plan lists target agents only if the client may view all agents.
 func (h *Handler) plannedSteps(ctx context.Context, response *rest.Response, d *workflow.Definition, input job.JSON) []api.PlannedStep {
 	var agents workflow.AgentDirectory
-	if response.Principal.Can(access.View, access.Target{Namespace: response.Namespace}) {
+	if response.Principal.CanViewAgents(response.Namespace) {
 		agents = agentDirectory{h, response.Namespace}
 	}
 	return append([]api.PlannedStep{}, d.Plan(ctx, input, agents)...) // never nil, so that it encodes as []

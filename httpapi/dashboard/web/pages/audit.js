@@ -18,7 +18,7 @@ import { pollInterval } from "./access-list.js";
 /** @type {import("../lib/table.js").Column[]} */
 const columns = [
   { title: "Time", width: "6.5rem", wide: true, cell: (e) => html`<${Time} at=${e.time} ago />` },
-  { title: "Identity", cell: (e) => e.identity },
+  { title: "Identity", cell: (e) => [e.identity, e.requested_by?.join(", ")].filter(Boolean).join(" for ") },
   { title: "Address", wide: true, cell: (e) => e.address },
   { title: "Namespace", wide: true, cell: (e) => e.namespace },
   { title: "Action", width: "1.4fr", cell: (e) => e.action },
