@@ -108,7 +108,6 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error 
 	if err := a.admitSubmissions(ids, c.Jobs...); err != nil {
 		return err
 	}
-	found := 0
 	var one command.Result
 	for i := range c.Jobs {
 		s := &c.Jobs[i]
@@ -116,7 +115,7 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error 
 			ids[i] = ids[k]
 		}
 		if ids[i] != 0 {
-			found++
+			r.Duplicates = append(r.Duplicates, command.Duplicate{Item: i})
 			continue
 		}
 		resolveItemDependencies(s, ids)
@@ -126,10 +125,10 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error 
 		}
 		ids[i] = one.Job
 		if one.Existing {
-			found++
+			r.Duplicates = append(r.Duplicates, command.Duplicate{Item: i, Outcome: one.DedupOutcome})
 		}
 	}
-	r.Jobs, r.Existing, r.AffectedCount = ids, found == len(ids) && found > 0, len(ids)-found
+	r.Jobs, r.Existing, r.AffectedCount = ids, len(r.Duplicates) == len(ids), len(ids)-len(r.Duplicates)
 	return nil
 }
 

@@ -183,3 +183,30 @@ func TestBulkSubmitRejectsBadInput(t *testing.T) {
 		}
 	})
 }
+
+func TestBulkSubmitReportsExistingJobs(t *testing.T) {
+	const jobs = `{"type":"a","unique":{"by":["payload"]}},{"type":"b","idempotency_key":"k"},` +
+		`{"type":"c","debounce":{"wait":"1h"}},{"type":"d","collect":{"wait":"1h"}}`
+	const created, existing = "201 false ;", "200 true returned;200 true ;200 true debounced;200 true collected;"
+	for _, path := range []string{"/v1/jobs/batch", "/v1/jobs/batch?atomic=true"} {
+		t.Run(path, func(t *testing.T) {
+			withAPI(t, func(t *testing.T, a *testAPI) {
+				for _, tt := range []struct{ requestID, want string }{
+					{"first", strings.Repeat(created, 4) + existing},
+					{"second", existing + existing},
+					{"first", strings.Repeat(created, 4) + existing},
+				} {
+					var result api.BatchResult
+					a.post(path, "["+jobs+","+jobs+"]", "Orrery-Request-Id", tt.requestID).wantStatus(200).decode(&result)
+					var got strings.Builder
+					for _, item := range result.Items {
+						fmt.Fprintf(&got, "%d %t %s;", item.Status, item.Existing, item.DedupOutcome)
+					}
+					if got.String() != tt.want {
+						t.Errorf("%s request: got %q, want %q", tt.requestID, &got, tt.want)
+					}
+				}
+			})
+		})
+	}
+}

@@ -18,6 +18,8 @@ type Result struct {
 	Job job.ID `msg:"j,omitempty"`
 	// Jobs lists the jobs of a SubmitAll, in submission order.
 	Jobs []job.ID `msg:"js,omitempty"`
+	// Duplicates lists the submissions of a SubmitAll that matched an existing job.
+	Duplicates []Duplicate `msg:"ds,omitempty"`
 	// Existing is true if the submission matched an existing job, so no job was created. The Job
 	// field then holds the existing job's ID.
 	//
@@ -48,6 +50,14 @@ type Result struct {
 	EventPosition uint32 `msg:"en,omitempty"`
 	// Err is the reason the command was rejected. A rejected command stores nothing.
 	Err *job.Error `msg:"e,omitempty"`
+}
+
+// Duplicate is a submission of a SubmitAll that created no job.
+type Duplicate struct {
+	// Item is the submission's position in SubmitAll.Jobs.
+	Item int `msg:"i"`
+	// Outcome is zero if the submission matched by idempotency key.
+	Outcome job.DedupOutcome `msg:"o,omitempty"`
 }
 
 // Error returns Err as an error, or nil if the command succeeded.

@@ -8,11 +8,91 @@ import (
 )
 
 // MarshalMsg implements msgp.Marshaler
+func (z Duplicate) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
+	_ = zb0001Mask
+	if z.Outcome == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "i"
+		o = append(o, 0xa1, 0x69)
+		o = msgp.AppendInt(o, z.Item)
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "o"
+			o = append(o, 0xa1, 0x6f)
+			o = msgp.AppendUint8(o, uint8(z.Outcome))
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *Duplicate) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "i":
+			z.Item, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Item")
+				return
+			}
+		case "o":
+			{
+				var zb0002 uint8
+				zb0002, bts, err = msgp.ReadUint8Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Outcome")
+					return
+				}
+				z.Outcome = job.DedupOutcome(zb0002)
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z Duplicate) Msgsize() (s int) {
+	s = 1 + 2 + msgp.IntSize + 2 + msgp.Uint8Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(13)
-	var zb0001Mask uint16 /* 13 bits */
+	zb0001Len := uint32(14)
+	var zb0001Mask uint16 /* 14 bits */
 	_ = zb0001Mask
 	if z.Job == 0 {
 		zb0001Len--
@@ -22,45 +102,49 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Existing == false {
+	if len(z.Duplicates) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.DedupOutcome == 0 {
+	if z.Existing == false {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Dispatched == false {
+	if z.DedupOutcome == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Run == 0 {
+	if z.Dispatched == false {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Transitioned == false {
+	if z.Run == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Replayed == false {
+	if z.Transitioned == false {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.AffectedCount == 0 {
+	if z.Replayed == false {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.LastLogLineSeq == 0 {
+	if z.AffectedCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.EventPosition == 0 {
+	if z.LastLogLineSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Err == nil {
+	if z.EventPosition == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
+	}
+	if z.Err == nil {
+		zb0001Len--
+		zb0001Mask |= 0x2000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -84,51 +168,80 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "ds"
+			o = append(o, 0xa2, 0x64, 0x73)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Duplicates)))
+			for za0002 := range z.Duplicates {
+				// check for omitted fields
+				zb0002Len := uint32(2)
+				var zb0002Mask uint8 /* 2 bits */
+				_ = zb0002Mask
+				if z.Duplicates[za0002].Outcome == 0 {
+					zb0002Len--
+					zb0002Mask |= 0x2
+				}
+				// variable map header, size zb0002Len
+				o = append(o, 0x80|uint8(zb0002Len))
+
+				// skip if no fields are to be emitted
+				if zb0002Len != 0 {
+					// string "i"
+					o = append(o, 0xa1, 0x69)
+					o = msgp.AppendInt(o, z.Duplicates[za0002].Item)
+					if (zb0002Mask & 0x2) == 0 { // if not omitted
+						// string "o"
+						o = append(o, 0xa1, 0x6f)
+						o = msgp.AppendUint8(o, uint8(z.Duplicates[za0002].Outcome))
+					}
+				}
+			}
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "x"
 			o = append(o, 0xa1, 0x78)
 			o = msgp.AppendBool(o, z.Existing)
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "jn"
 			o = append(o, 0xa2, 0x6a, 0x6e)
 			o = msgp.AppendUint8(o, uint8(z.DedupOutcome))
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "d"
 			o = append(o, 0xa1, 0x64)
 			o = msgp.AppendBool(o, z.Dispatched)
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "ru"
 			o = append(o, 0xa2, 0x72, 0x75)
 			o = msgp.AppendInt64(o, int64(z.Run))
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "tu"
 			o = append(o, 0xa2, 0x74, 0x75)
 			o = msgp.AppendBool(o, z.Transitioned)
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "rp"
 			o = append(o, 0xa2, 0x72, 0x70)
 			o = msgp.AppendBool(o, z.Replayed)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
 			o = msgp.AppendInt(o, z.AffectedCount)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "ls"
 			o = append(o, 0xa2, 0x6c, 0x73)
 			o = msgp.AppendInt64(o, z.LastLogLineSeq)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "en"
 			o = append(o, 0xa2, 0x65, 0x6e)
 			o = msgp.AppendUint32(o, z.EventPosition)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			if z.Err == nil {
@@ -202,6 +315,58 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					z.Jobs[za0001] = job.ID(zb0004)
 				}
 			}
+		case "ds":
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Duplicates")
+				return
+			}
+			if cap(z.Duplicates) >= int(zb0005) {
+				z.Duplicates = (z.Duplicates)[:zb0005]
+			} else {
+				z.Duplicates = make([]Duplicate, zb0005)
+			}
+			for za0002 := range z.Duplicates {
+				var zb0006 uint32
+				zb0006, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Duplicates", za0002)
+					return
+				}
+				for zb0006 > 0 {
+					zb0006--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Duplicates", za0002)
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "i":
+						z.Duplicates[za0002].Item, bts, err = msgp.ReadIntBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Duplicates", za0002, "Item")
+							return
+						}
+					case "o":
+						{
+							var zb0007 uint8
+							zb0007, bts, err = msgp.ReadUint8Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "Duplicates", za0002, "Outcome")
+								return
+							}
+							z.Duplicates[za0002].Outcome = job.DedupOutcome(zb0007)
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Duplicates", za0002)
+							return
+						}
+					}
+				}
+			}
 		case "x":
 			z.Existing, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -210,13 +375,13 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "jn":
 			{
-				var zb0005 uint8
-				zb0005, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0008 uint8
+				zb0008, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "DedupOutcome")
 					return
 				}
-				z.DedupOutcome = job.DedupOutcome(zb0005)
+				z.DedupOutcome = job.DedupOutcome(zb0008)
 			}
 		case "d":
 			z.Dispatched, bts, err = msgp.ReadBoolBytes(bts)
@@ -226,13 +391,13 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "ru":
 			{
-				var zb0006 int64
-				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0009 int64
+				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Run")
 					return
 				}
-				z.Run = job.ID(zb0006)
+				z.Run = job.ID(zb0009)
 			}
 		case "tu":
 			z.Transitioned, bts, err = msgp.ReadBoolBytes(bts)
@@ -295,7 +460,7 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Result) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.Jobs) * (msgp.Int64Size)) + 2 + msgp.BoolSize + 3 + msgp.Uint8Size + 2 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 2 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Uint32Size + 2
+	s = 1 + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.Jobs) * (msgp.Int64Size)) + 3 + msgp.ArrayHeaderSize + (len(z.Duplicates) * (5 + msgp.IntSize + msgp.Uint8Size)) + 2 + msgp.BoolSize + 3 + msgp.Uint8Size + 2 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 2 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Uint32Size + 2
 	if z.Err == nil {
 		s += msgp.NilSize
 	} else {

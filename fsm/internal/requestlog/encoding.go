@@ -47,7 +47,7 @@ type storedResult struct {
 
 // isJobOnlyResult reports whether a result contains only the ID of a new job.
 func isJobOnlyResult(r *command.Result) bool {
-	return r.Err == nil && len(r.Jobs) == 0 && r.AffectedCount == 0 && !r.Existing && r.DedupOutcome == 0 && !r.Replayed && r.LastLogLineSeq == 0 && r.EventPosition == 0
+	return r.Err == nil && len(r.Jobs)+len(r.Duplicates) == 0 && r.AffectedCount == 0 && !r.Existing && r.DedupOutcome == 0 && !r.Replayed && r.LastLogLineSeq == 0 && r.EventPosition == 0
 }
 
 // coversPart reports whether s includes the result of the given part.

@@ -15,7 +15,7 @@ import (
 func TestResultEncodingKeepsAllFields(t *testing.T) {
 	t.Parallel()
 	set := map[string]any{
-		"Job": job.ID(7), "Jobs": []job.ID{5, 9}, "Existing": true, "DedupOutcome": job.DedupCollected,
+		"Job": job.ID(7), "Jobs": []job.ID{5, 9}, "Existing": true, "DedupOutcome": job.DedupCollected, "Duplicates": []command.Duplicate{{Item: 1}},
 		"Replayed": true, "AffectedCount": 3, "LastLogLineSeq": int64(4), "EventPosition": uint32(2), "Err": job.ErrJobNotFound,
 	}
 	for f := range reflect.TypeFor[command.Result]().Fields() {

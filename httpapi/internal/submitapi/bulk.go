@@ -329,9 +329,20 @@ func (h *Handler) proposeAtomic(response *rest.Response, r *http.Request, b *bul
 	}
 	result := &api.BatchResult{Items: make([]api.BatchItem, len(res.Jobs)), Accepted: len(res.Jobs)}
 	for i, jobID := range res.Jobs {
-		result.Items[i] = api.BatchItem{Index: i, Status: http.StatusCreated, ID: jobID}
+		result.Items[i] = acceptedItem(i, jobID, false, 0)
+	}
+	for _, d := range res.Duplicates {
+		result.Items[d.Item] = acceptedItem(d.Item, res.Jobs[d.Item], true, d.Outcome)
 	}
 	return result, nil
+}
+
+func acceptedItem(index int, id job.ID, existing bool, outcome job.DedupOutcome) api.BatchItem {
+	status := http.StatusCreated
+	if existing {
+		status = http.StatusOK
+	}
+	return api.BatchItem{Index: index, Status: status, ID: id, Existing: existing, DedupOutcome: outcome}
 }
 
 // proposeEach proposes one command for each job, so that jobs are accepted or rejected
@@ -369,14 +380,7 @@ func (h *Handler) addResults(ctx context.Context, r *rest.Response, b *bulkSubmi
 			b.rejectItem(index, r.ToProblem(ctx, err))
 			continue
 		}
-		item := api.BatchItem{Index: index, Status: http.StatusCreated, ID: res.Job, Existing: res.Existing}
-		if res.Existing {
-			item.Status = http.StatusOK
-		}
-		if res.DedupOutcome != 0 {
-			item.DedupOutcome = res.DedupOutcome
-		}
-		b.response.Items[index] = item
+		b.response.Items[index] = acceptedItem(index, res.Job, res.Existing, res.DedupOutcome)
 		b.response.Accepted++
 		last = max(last, res.Index)
 	}
