@@ -188,3 +188,49 @@ func describePart(p *api.JobPart) string {
 	}
 	return text + string(p.Data) + string(p.DataBytes)
 }
+
+func TestRawOutputEndsCleanlyOnlyIfComplete(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		c, ctx := sim.StartStandalone().Client, t.Context()
+		sim.StartAgent(agent.Config{}, func(a *agent.Agent) {
+			// The payload has the number of parts for each attempt. Only the last attempt completes.
+			agent.Handle(a, "dump", func(_ context.Context, j *agent.Job[[]int]) (_ any, err error) {
+				for range j.Args[j.Attempt-1] {
+					err = j.Send(make([]byte, 100_000))
+				}
+				if j.Attempt < len(j.Args) {
+					err = agent.RetryAfter(errors.New("once more"), time.Second)
+				}
+				return nil, err
+			})
+		})
+		for _, tt := range []struct {
+			name     string
+			parts    []int
+			complete bool
+		}{
+			{"retried before any output", []int{0, 1}, true},
+			{"retried after some output", []int{1, 1}, false},
+			{"failed without output", []int{0, 0, 0}, false},
+			{"start no longer buffered", []int{30}, false},
+		} {
+			id := succeeds(c.Submit(ctx, api.Submission{Type: "dump", Payload: tt.parts, MaxAttempts: 2}))(t).ID
+			succeeds(c.Wait(ctx, id))(t)
+			out := succeeds(c.Output(ctx, id, client.WatchOptions{Attempt: 1}))(t)
+			if n, err := io.Copy(io.Discard, out); (err == nil) != tt.complete || tt.complete && n != 100_000 {
+				t.Errorf("%s: got %d bytes and the error %v", tt.name, n, err)
+			}
+			mustSucceed(t, out.Close())
+		}
+
+		// A reader that connects during a backoff receives the attempt's output before the state.
+		id := succeeds(c.Submit(ctx, api.Submission{Type: "dump", Payload: []int{1, 1}}))(t).ID
+		time.Sleep(time.Second / 2)
+		for p, err := range c.Watch(ctx, id, client.WatchOptions{}) {
+			mustSucceed(t, err)
+			equal(t, len(p.DataBytes), 100_000)
+			break
+		}
+	})
+}

@@ -54,8 +54,8 @@ func (h *Handler) jobStreamRoute() rest.Route {
 			rest.MediaNDJSON: "One JobPart per line.",
 			rest.MediaSSE:    "Events named state, line, progress, data and missing, followed by a final end event. The data of each is a JobPart.",
 			rest.MediaText:   "One part per line.",
-			rest.MediaBinary: "The handler's output, without state changes, log lines or progress. The response covers a single attempt, which the attempt parameter selects. Binary output is sent unchanged, and JSON values are written one per line. " +
-				"The response is aborted if there is a gap in the output.",
+			rest.MediaBinary: "The handler's output, without state changes, log lines or progress. The response covers a single attempt, and skips unsuccessful attempts that have no output. Binary output is sent unchanged, and JSON values are written one per line. " +
+				"The response is aborted if any output is missing or the attempt does not complete.",
 		}}},
 		ErrorStatuses: []int{http.StatusNotFound},
 		CurlExample:   `-N "$ORRERY/v1/jobs/42/stream"`,
@@ -122,12 +122,8 @@ type jobStream struct {
 	// lastSentState is the most recent job state that was sent to the client.
 	//
 	// outputOffset is the stream's position in the attempt's output, in bytes.
-	//
-	// clientHasEarlierOutput is true if this stream has sent output, or if the client is resuming
-	// an earlier stream.
-	lastSentState          job.State
-	outputOffset           int64
-	clientHasEarlierOutput bool
+	lastSentState job.State
+	outputOffset  int64
 	// chunkAwaitingLogLines holds back an output chunk that arrived out of order. The job wrote
 	// some log lines before this chunk, but they have not arrived yet. The chunk is sent after
 	// those lines, so that the client sees the original order.
@@ -156,7 +152,7 @@ func (s *jobStream) resumeFromLastEventID(text string) error {
 	if errors.Join(err1, err2, err3) != nil || min(int64(n), after, length) < 0 {
 		return rest.InvalidHeader("Last-Event-ID", "must be an event ID from this stream, such as 1.42.4096")
 	}
-	s.logTailer.currentAttempt, s.logTailer.lastSentSeq, s.outputOffset, s.clientHasEarlierOutput = n, after, length, true
+	s.logTailer.currentAttempt, s.logTailer.lastSentSeq, s.outputOffset = n, after, length
 	return nil
 }
 
@@ -166,30 +162,30 @@ func (s *jobStream) run(ctx context.Context) error {
 	defer keepAlive.Stop()
 	for {
 		j, err := s.h.Machine.Job(ctx, s.logTailer.jobID)
-		if errors.Is(err, job.ErrJobNotFound) {
-			return s.stream.Flush() // the job was deleted
-		}
 		if err != nil {
 			return err
 		}
 		if s.logTailer.currentAttempt == 0 {
 			s.logTailer.currentAttempt = j.LatestAttemptNumber()
 		}
-		if err := s.sendState(j); err != nil {
-			return err
-		}
-		if s.logTailer.currentAttempt > 0 && s.logTailer.onlyAttempt < s.logTailer.currentAttempt {
-			if err := s.streamAttempt(ctx, j, keepAlive.C); err != nil || ctx.Err() != nil || s.stream.MediaType == rest.MediaBinary {
+		if s.logTailer.onlyAttempt < s.logTailer.currentAttempt {
+			if err := s.streamAttempt(ctx, j, keepAlive.C); err != nil || ctx.Err() != nil {
 				return errors.Join(err, s.stream.Flush())
 			}
 			continue
+		}
+		if s.stream.MediaType == rest.MediaBinary && s.outputOffset > 0 {
+			return s.end(j) // a later attempt would repeat the output
+		}
+		if err := s.sendState(j); err != nil {
+			return err
 		}
 		if s.logTailer.currentAttempt < j.LatestAttemptNumber() {
 			s.logTailer.currentAttempt, s.logTailer.lastSentSeq, s.outputOffset = s.logTailer.currentAttempt+1, 0, 0
 			continue
 		}
 		if j.State.Terminal() {
-			return errors.Join(s.sendEvent("end", &api.JobPart{End: &api.JobEnd{State: j.State, Error: j.Error}}), s.stream.Flush())
+			return s.end(j)
 		}
 		if err := s.stream.Flush(); err != nil {
 			return err
@@ -200,8 +196,22 @@ func (s *jobStream) run(ctx context.Context) error {
 	}
 }
 
+// end finishes the stream. A raw stream is complete only if its attempt completed the job.
+func (s *jobStream) end(j *model.Job) error {
+	completed := j.State == job.Completed && s.logTailer.currentAttempt == j.LatestAttemptNumber()
+	if s.stream.MediaType == rest.MediaBinary && !completed {
+		return errOutputGap
+	}
+	return errors.Join(s.sendEvent("end", &api.JobPart{End: &api.JobEnd{State: j.State, Error: j.Error}}), s.stream.Flush())
+}
+
 // streamAttempt streams the log, progress and output of the current attempt until it finishes.
 func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job, keepAlive <-chan time.Time) error {
+	if j.State.Active() { // any other state follows the attempt
+		if err := s.sendState(j); err != nil {
+			return err
+		}
+	}
 	s.logTailer.onlyAttempt = s.logTailer.currentAttempt
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -392,14 +402,13 @@ func (s *jobStream) sendChunk(c *wire.Chunk) error {
 	missing := c.OutputOffset - s.outputOffset
 	s.outputOffset = c.OutputOffset
 	if missing > 0 {
-		if s.stream.MediaType == rest.MediaBinary && s.clientHasEarlierOutput {
+		if s.stream.MediaType == rest.MediaBinary {
 			return errOutputGap
 		}
 		if err := s.sendEvent("missing", &api.JobPart{Missing: missing}); err != nil {
 			return err
 		}
 	}
-	s.clientHasEarlierOutput = true
 	s.outputOffset += c.OutputLength()
 	if s.stream.MediaType == rest.MediaBinary {
 		return s.stream.WriteOutputChunk(c)

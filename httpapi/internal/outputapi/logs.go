@@ -205,7 +205,7 @@ func (h *Handler) streamStoredLog(response *rest.Response, r *http.Request, form
 		}
 		if page, err = h.readLogPage(ctx, j, req, logStreamPageBytes); err != nil {
 			s.EndWithError(ctx, err)
-			panic(http.ErrAbortHandler) // signals to the client that the response is incomplete
+			return nil
 		}
 	}
 	if format == rest.MediaSSE {

@@ -197,23 +197,22 @@ func (s *Stream) WriteReconnectDelay() {
 }
 
 // EndWithError ends the stream. A stream of server-sent events reports err to the client as an
-// "error" event. The other formats have no way to report it.
+// "error" event. The other formats cannot report it, so their response is aborted.
 func (s *Stream) EndWithError(ctx context.Context, err error) {
-	if errors.Is(err, ErrClientWriteFailed) || ctx.Err() != nil {
-		s.w.server.log.DebugContext(ctx, "stream ended", obs.Err(err), traceparent.LogAttr(s.w.Traceparent))
-		return
-	}
-	restored := s.ClusterRestored != nil && s.ClusterRestored()
-	if restored {
+	if s.ClusterRestored != nil && s.ClusterRestored() {
 		err, s.ClusterRestored = errClusterRestored, nil
 		s.Buf.Reset()
 	}
-	p := s.w.ToProblem(ctx, err)
-	if s.MediaType == MediaSSE {
-		_ = s.WriteEvent("", "error", p)
+	if errors.Is(err, ErrClientWriteFailed) || ctx.Err() != nil {
+		s.w.server.log.DebugContext(ctx, "stream ended", obs.Err(err), traceparent.LogAttr(s.w.Traceparent))
+	} else {
+		if p := s.w.ToProblem(ctx, err); s.MediaType == MediaSSE {
+			_ = s.WriteEvent("", "error", p)
+		}
 		_ = s.Flush()
-	} else if restored {
-		panic(http.ErrAbortHandler) // signals to the client that the response is incomplete
+	}
+	if s.MediaType != MediaSSE {
+		panic(http.ErrAbortHandler)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -22,6 +23,20 @@ func TestStreamReleasesLargeBuffer(t *testing.T) {
 	if s.Buf.Cap() > 4*StreamBufferBytes {
 		t.Errorf("the idle stream still has a buffer of %d bytes", s.Buf.Cap())
 	}
+}
+
+func TestInterruptedStreamIsAborted(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(t.Context())
+	w := &Response{ResponseWriter: httptest.NewRecorder(), server: &Server{log: slog.New(slog.DiscardHandler)}, memoryReservation: memoryReservation{budget: new(MemoryBudget)}}
+	s := NewStream(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil), MediaNDJSON)
+	defer func() {
+		if err, _ := recover().(error); !errors.Is(err, http.ErrAbortHandler) {
+			t.Errorf("got %v, want the response to be aborted", err)
+		}
+	}()
+	cancel()
+	s.EndWithError(ctx, ctx.Err())
 }
 
 // timingOutWriter simulates a client that has stopped reading.

@@ -60,10 +60,10 @@ func (c *Client) Watch(ctx context.Context, id job.ID, opts WatchOptions) iter.S
 }
 
 // Output returns a reader for the raw output that the handler streams during one attempt of a job.
-// The reader returns io.EOF when the attempt finishes. The caller must close the reader.
+// Unsuccessful attempts without output are skipped. The caller must close the reader.
 //
-// If the beginning of the output is no longer retained, reading starts at the oldest retained byte.
-// If output is lost after reading has started, the reader returns an error.
+// The reader returns io.EOF only after all the output of an attempt that completed. In every other
+// case, including output that is no longer retained, it returns another error.
 func (c *Client) Output(ctx context.Context, id job.ID, opts WatchOptions) (io.ReadCloser, error) {
 	r := request{method: http.MethodGet, path: jobPath(id) + "/stream", query: opts.query(), streamsResponse: true, header: http.Header{}}
 	r.header.Set("Accept", "application/octet-stream")
