@@ -40,8 +40,8 @@ func Stream[P any](ctx context.Context, c *Client, typ string, args any, opts Ca
 // embedded CallEnd has the status of every matching agent.
 type BroadcastResult[R any] struct {
 	Results map[string]R
-	// Failures holds a [*CallError] for each agent that failed or was unreachable, and a decoding
-	// error for each agent whose result could not be decoded.
+	// Failures holds a [*CallError] for each agent that failed, timed out or was unreachable, and a
+	// decoding error for each agent whose result could not be decoded.
 	Failures map[string]error
 	api.CallEnd
 }
@@ -59,7 +59,11 @@ func Broadcast[R any](ctx context.Context, c *Client, typ string, args any, opts
 		case err != nil:
 			return all, err
 		case p.End != nil:
-			all.CallEnd = *p.End
+			if all.CallEnd = *p.End; all.TimedOut() {
+				for _, id := range all.UnresponsiveAgents {
+					all.Failures[id] = &CallError{End: p.End}
+				}
+			}
 		case p.Reply == nil:
 		case p.Reply.Outcome != job.Completed.String():
 			all.Failures[p.Agent] = &CallError{Reply: p.Reply}

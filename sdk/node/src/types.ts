@@ -153,4 +153,6 @@ export interface JobPart {
 	data_bytes?: Buffer;
 	/** The number of output bytes that were lost at this point in the stream. */
 	missing?: number;
+	/** The job's outcome, which is the last part of the stream. */
+	end?: { state: Job["state"]; error?: Failure };
 }

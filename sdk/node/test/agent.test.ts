@@ -168,9 +168,12 @@ describe("Agent", () => {
 			},
 			async () => {
 				const got: Buffer[] = [];
-				for await (const { data_bytes } of client.watch((await client.submit({ type: "dump" })).id)) {
+				let outcome: string | undefined;
+				for await (const { data_bytes, end } of client.watch((await client.submit({ type: "dump" })).id)) {
 					got.push(data_bytes ?? Buffer.alloc(0));
+					outcome = end?.state;
 				}
+				assert.equal(outcome, "completed");
 				assert(Buffer.concat(got).equals(Buffer.alloc(700_000, 7)));
 				const response = await fetch(`${node.addr}/v1/agents/streamer/call/size?input=true`, { method: "POST", body: "x".repeat(2e6) });
 				assert.equal(await response.json(), 2e6);

@@ -6,7 +6,7 @@ from typing import Any
 
 from ._client.record import Record as Record
 from ._client.records_gen import *  # noqa: F403
-from ._client.records_gen import CallEnd, CallReply, LogLine, Progress
+from ._client.records_gen import CallEnd, CallReply, FailureRecord, LogLine, Progress
 from ._client.submission import Submission as Submission
 
 
@@ -23,9 +23,17 @@ class CallPart(Record):
     """The call's summary, which is the last item of the stream."""
 
 
-class JobUpdate(Record):
-    """One item in the stream of a watched job. Exactly one attribute is set."""
+class JobEnd(Record):
+    """How a watched job finished."""
 
+    state: str
+    error: FailureRecord | None
+
+
+class JobUpdate(Record):
+    """One item in the stream of a watched job. Not counting `attempt`, exactly one attribute is set."""
+
+    attempt: int | None
     state: str | None
     line: LogLine | None
     progress: Progress | None
@@ -33,3 +41,5 @@ class JobUpdate(Record):
     """A chunk of output: a JSON value or bytes."""
     missing: int | None
     """The number of output bytes that were lost."""
+    end: JobEnd | None
+    """The job's outcome, which is the last item of the stream."""

@@ -278,7 +278,9 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
 
         await self.start_agent()
         job = await self.submit("dump")
-        self.assertEqual([part.data async for part in self.client.watch(job.id) if part.data], sent)
+        parts = [part async for part in self.client.watch(job.id)]
+        self.assertEqual([part.data for part in parts if part.data], sent)
+        self.assertEqual([part.end.state for part in parts if part.end], ["completed"])
 
     async def test_call_backpressure_and_cancellation(self) -> None:
         sent, ended = 0, asyncio.Event()

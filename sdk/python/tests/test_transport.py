@@ -37,6 +37,19 @@ class RetryTest(unittest.IsolatedAsyncioTestCase):
                 await client.request(method, path)
             self.assertEqual(len(received), tries, f"{method} {path}")
 
+    async def test_stored_events_resume_until_end_event(self) -> None:
+        bodies = [b'id: 1.0\ndata: {"id":"1.0"}\n\n', b'data: {"id":"2.0"}\n\nevent: end\ndata: {}\n\n']
+
+        async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            await reader.readuntil(b"\r\n\r\n")
+            writer.write(b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n" + bodies.pop(0))
+            writer.close()
+
+        server = await asyncio.start_server(serve, "127.0.0.1", 0)
+        self.addCleanup(server.close)
+        async with orrery.AsyncClient([f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"]) as client:
+            self.assertEqual([event.id async for event in client.events("oldest", follow=False)], ["1.0", "2.0"])
+
 
 class SilentNodeTest(unittest.IsolatedAsyncioTestCase):
     async def start_node(self, request_ids: list[bytes], *, responses: int = 9, delay: float = 0) -> str:

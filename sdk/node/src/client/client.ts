@@ -257,6 +257,7 @@ export class Client {
 	/**
 	 * Streams a job's state changes, logs, progress and output until the job finishes. If the
 	 * connection breaks, the client tries for up to a minute to reconnect and resume the stream.
+	 * The last part has the job's outcome in `end`.
 	 */
 	async *watch(id: AnyID, options: Abortable = {}): AsyncGenerator<JobPart> {
 		checkOptions(options, ["signal"]);
@@ -323,7 +324,9 @@ export class Client {
 			query.set("after", options.after);
 		}
 		for await (const event of followEvents(this.#transport, r)) {
-			yield decodeResponse(event.data, r) as Event;
+			if (event.name !== "end") {
+				yield decodeResponse(event.data, r) as Event;
+			}
 		}
 	}
 

@@ -96,7 +96,7 @@ export interface ServerEvent {
 }
 
 /**
- * Yields server-sent events until the "end" event arrives.
+ * Yields server-sent events up to and including the "end" event.
  *
  * If the stream is interrupted, the function tries for up to a minute to resume it with
  * Last-Event-ID, on another node if necessary. If the stream cannot be opened in the first place,
@@ -120,13 +120,13 @@ export async function* followEvents(transport: Transport, r: Request): AsyncGene
 			try {
 				for await (const event of parseEvents(response, (id) => (lastID = id))) {
 					backoff = new Backoff();
-					if (event.name === "end") {
-						return;
-					}
 					if (event.name === "error") {
 						throw new OrreryError(parseResponse(event.data) as Problem);
 					}
 					yield event;
+					if (event.name === "end") {
+						return;
+					}
 				}
 			} finally {
 				response.destroy();

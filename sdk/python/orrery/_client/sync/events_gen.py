@@ -53,6 +53,8 @@ class EventMethods(BaseClient):
     def watch(self, id: int) -> Generator[JobUpdate, None, None]:
         """Streams a job's state changes, logs, progress and output until the job finishes.
 
+        The last update has the job's outcome in its end attribute.
+
         A broken connection is resumed in the same way as in events().
         """
         return self._follow(JobUpdate, api_path("jobs", id, "stream"), {}, "")
@@ -77,14 +79,14 @@ class EventMethods(BaseClient):
                             continue
                         after = event.id or after
                         if event.name == "end":
+                            if record is JobUpdate:
+                                yield record(request.decode(event.data))
                             return
                         if event.name == "error":
                             raise error_from_problem(request.decode(event.data))
                         if event.data:
                             backoff.reset()
                             yield record(request.decode(event.data))
-                if not query.get("follow", True):
-                    return
                 raise OutcomeUnknown("the node ended the stream", code="no_response")
             except Error as exc:
                 if time.monotonic() - connected >= 1:  # the stream worked, so a proxy probably closed it
