@@ -53,6 +53,12 @@ func (b *builtinHandlerFlags) register(cmd *cobra.Command) {
 // addHandlers registers the enabled handlers with ag.
 func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) error {
 	builtin.Register(ag)
+	// RegisterUpdate identifies the running executable, so it precedes the calls that may block.
+	if b.selfUpdate.updaterClient != nil {
+		if err := builtin.RegisterUpdate(ag, builtin.UpdateConfig{Key: b.selfUpdate.publicKey, Path: b.selfUpdate.updaterClient.ExecutablePath, Restart: b.selfUpdate.updaterClient.RequestUpdate, Allow: b.httpConfig.Allow, CheckDowngrade: rejectDowngrade}); err != nil {
+			return exit.Usagef("--http-allow: %s", err)
+		}
+	}
 	if b.enableExec {
 		limits, err := builtin.ParseLimits(b.execLimits)
 		if err != nil {
@@ -83,11 +89,6 @@ func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) er
 	if len(b.serviceConfig.Units) > 0 {
 		if err := builtin.RegisterService(ag, b.serviceConfig); err != nil {
 			return exit.Usagef("--service: %s", err)
-		}
-	}
-	if b.selfUpdate.updaterClient != nil {
-		if err := builtin.RegisterUpdate(ag, builtin.UpdateConfig{Key: b.selfUpdate.publicKey, Path: b.selfUpdate.updaterClient.ExecutablePath, Restart: b.selfUpdate.updaterClient.RequestUpdate, Allow: b.httpConfig.Allow, CheckDowngrade: rejectDowngrade}); err != nil {
-			return exit.Usagef("--http-allow: %s", err)
 		}
 	}
 	return b.addWorkers(ag, cfg)

@@ -1,18 +1,21 @@
 package builtin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/filetree"
 	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -252,34 +255,49 @@ func (f *fileHandler) handleGet(ctx context.Context, j *agent.Job[job.JSON]) ([]
 	if err != nil {
 		return nil, handlerErrorFromFSError(name, err)
 	}
-	left := max(info.Size()-p.Offset, 0)
+	left := max(cmp.Or(info.Size(), math.MaxInt64)-p.Offset, 0) // files in /proc have content but no size
 	if p.Size > 0 {
 		left = min(left, int64(p.Size))
 	}
-	if !j.IsCall() && left > job.MaxPayloadBytes {
-		return nil, agent.Permanent(newHandlerError("too_large", "the requested data in %s is %s, but a job result is limited to %s; "+
-			"read part of the file with offset and size, or use a call",
-			name, Size(left), Size(job.MaxPayloadBytes)))
+	var data []byte
+	if from := io.NewSectionReader(file, p.Offset, left); j.IsCall() {
+		err = sendAll(j.RawJob, ctxutil.NewReader(ctx, from))
+	} else {
+		data, err = io.ReadAll(io.LimitReader(from, job.MaxPayloadBytes+1))
 	}
-	from := io.NewSectionReader(file, p.Offset, left)
-	if !j.IsCall() {
-		data, err := io.ReadAll(from)
-		return data, err
+	switch {
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case err != nil:
+		return nil, handlerErrorFromFSError(name, err)
+	case len(data) > job.MaxPayloadBytes:
+		return nil, agent.Permanent(newHandlerError("too_large", "the requested data in %s exceeds a job result's limit of %s; "+
+			"read part of the file with offset and size, or use a call", name, Size(job.MaxPayloadBytes)))
+	case hasShrunk(file, info):
+		return nil, newHandlerError("file", "%s changed while it was being read; read it again", name)
 	}
+	return data, nil
+}
+
+func hasShrunk(file *os.File, before fs.FileInfo) bool {
+	now, err := file.Stat()
+	return err != nil || now.Size() < before.Size()
+}
+
+// sendAll streams the content of r to the caller.
+func sendAll(j *agent.RawJob, r io.Reader) error {
 	for buf := make([]byte, downloadChunkSize); ; {
-		n, err := io.ReadFull(from, buf)
+		n, err := io.ReadFull(r, buf)
 		if n > 0 {
 			if err := j.Send(slices.Clone(buf[:n])); err != nil {
-				return nil, err
+				return err
 			}
 		}
 		switch {
 		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-			return nil, nil
+			return nil
 		case err != nil:
-			return nil, handlerErrorFromFSError(name, err)
-		case ctx.Err() != nil:
-			return nil, context.Cause(ctx)
+			return err
 		}
 	}
 }

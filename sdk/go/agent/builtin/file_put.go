@@ -42,6 +42,9 @@ func (f *fileHandler) handlePut(ctx context.Context, j *agent.Job[job.JSON]) (*F
 	if err != nil {
 		return nil, handlerErrorFromFSError(p.Path.Name(), err)
 	}
+	if len(p.Data) > 0 && p.Offset > r.Received && !j.IsCall() { // a caller resumes from r.Received instead
+		return nil, newHandlerError("file", "the part of %s at offset %d was not written, because only %d bytes have arrived; send the parts in order", r.Path, p.Offset, r.Received)
+	}
 	return r, nil
 }
 

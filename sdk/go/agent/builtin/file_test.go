@@ -77,7 +77,6 @@ func TestFileChunkedTransfer(t *testing.T) {
 	for _, step := range []struct{ name, payload, want string }{
 		{"probe before any data", part(0, ""), `"received":0,"done":false`},
 		{"first part", part(0, data[:40]), `"received":40,"done":false`},
-		{"part after a gap is ignored", part(60, data[60:]), `"received":40,"done":false`},
 		{"probe after an interruption", part(0, ""), `"received":40,"done":false`},
 		{"overlapping part", part(30, data[30:70]), `"received":70,"done":false`},
 		{"last part", part(70, data[70:]), `"received":100,"done":true,"sha256":"` + hex.EncodeToString(sum[:])},
@@ -97,6 +96,7 @@ func TestFileChunkedTransfer(t *testing.T) {
 	if all, _ := os.ReadDir(filepath.Join(jail, "a")); len(all) != 1 {
 		t.Errorf("got directory entries %v, want only the uploaded file", all)
 	}
+	assertFailure(t, n.runJob("file.put", part(60, data[60:])), "file", "only 0 bytes")
 	assertFailure(t, n.runJob("file.put", part(90, data)), "bad_payload", "extends past the file size")
 	assertFailure(t, n.runJob("file.put", `{"path":"x","offset":5,"data":"y"}`), "bad_payload", "of the whole file")
 	assertFailure(t, n.runJob("file.put", `{"path":"x","data":"y","data_sha256":"00"}`), "checksum", "data_sha256")

@@ -41,8 +41,11 @@ func connectStdio(cmd *supervise.Command, stdin io.Reader, stdout, stderr io.Wri
 		p.childEnds, p.parentEnds = append(p.childEnds, r), append(p.parentEnds, w)
 		cmd.Stdin = r
 		go func() {
-			_, _ = io.Copy(w, stdin) // the program may exit without reading its input
-			_ = w.Close()
+			// After an error, the pipe stays open until the program has been stopped. Otherwise the
+			// program would take the partial input to be complete.
+			if _, err := io.Copy(w, stdin); err == nil {
+				_ = w.Close()
+			}
 		}()
 	}
 	if cmd.User != nil {

@@ -86,6 +86,8 @@ type ServiceStatus struct {
 	// Result is the reason why the service failed, such as "exit-code" or "timeout". It is empty
 	// after a success.
 	Result string `json:"result,omitempty"`
+
+	skipped bool // a condition was not met at the last start
 }
 
 // run performs an action, such as "restart", on the unit named in the payload, and returns the
@@ -114,12 +116,14 @@ func (s *serviceHandler) run(ctx context.Context, j *agent.Job[job.JSON], action
 	if err != nil {
 		return nil, systemdError(unit, err)
 	}
-	if result != "" && result != "done" {
-		return nil, newHandlerError("service", "%s of %s finished with result %q, and the unit's state is %s (%s); "+
-			"run `journalctl -u %s` on the machine for details", action, unit, result, st.Active, st.Result, unit)
+	if action == "" {
+		return st, nil
 	}
-	return st, nil
+	return st, st.check(action, result)
 }
+
+// unitPollInterval is how often runUnitAction checks that its job still exists.
+const unitPollInterval = time.Second
 
 // runUnitAction starts a systemd job, waits for it to finish and returns its result.
 func runUnitAction(ctx context.Context, conn *dbus.Conn, unit, action string) (string, error) {
@@ -127,12 +131,41 @@ func runUnitAction(ctx context.Context, conn *dbus.Conn, unit, action string) (s
 	if _, err := dbusMethodsByAction[action](conn, ctx, unit, "replace", done); err != nil {
 		return "", systemdError(unit, err)
 	}
-	select {
-	case result := <-done:
-		return result, nil
-	case <-ctx.Done():
-		return "", context.Cause(ctx)
+	// The result never arrives if the bus or systemd restarts, so also poll the unit. The result may
+	// still be in transit when the first poll finds no job.
+	for misses := 0; misses < 2; {
+		select {
+		case result := <-done:
+			return result, nil
+		case <-ctx.Done():
+			return "", context.Cause(ctx)
+		case <-time.After(unitPollInterval):
+		}
+		if misses++; conn.Connected() && hasPendingJob(ctx, conn, unit) {
+			misses = 0
+		}
 	}
+	return "", newHandlerError("service", "the outcome of the %s of %s is unknown, because systemd did not report it; systemd or D-Bus may have restarted", action, unit)
+}
+
+func hasPendingJob(ctx context.Context, conn *dbus.Conn, unit string) bool {
+	p, err := conn.GetUnitPropertiesContext(ctx, unit)
+	idAndPath, _ := p["Job"].([]any)
+	return err == nil && !slices.Contains(idAndPath, any(uint32(0)))
+}
+
+// check returns an error unless an action took effect. The result "done" is not enough: systemd
+// also reports it for a unit that it skipped, or whose process exited immediately.
+func (s *ServiceStatus) check(action, result string) error {
+	crashed := s.Active == "failed" || s.Sub == "auto-restart" && s.Result != ""
+	switch {
+	case result != "done", action != "stop" && crashed, action == "stop" && s.Active == "active":
+		return newHandlerError("service", "%s of %s finished with result %q, and the unit's state is %s (%s); "+
+			"run `journalctl -u %s` on the machine for details", action, s.Unit, result, s.Active, s.Result, s.Unit)
+	case action != "stop" && s.skipped:
+		return newHandlerError("service", "systemd skipped the %s of %s because a condition is not met; run `systemctl status %s` on the machine for details", action, s.Unit, s.Unit)
+	}
+	return nil
 }
 
 // systemdError converts an error from systemd to a job error.
@@ -175,6 +208,10 @@ func readUnitStatus(ctx context.Context, conn *dbus.Conn, unit string) (*Service
 	if set(&since, "StateChangeTimestamp"); since > 0 {
 		s.Since = time.UnixMicro(int64(since)).UTC()
 	}
+	checkedAt, met := uint64(0), true
+	set(&checkedAt, "ConditionTimestamp")
+	set(&met, "ConditionResult")
+	s.skipped = s.Active == "inactive" && checkedAt > 0 && !met
 	if s.Load == "not-found" {
 		return nil, godbus.Error{Name: "org.freedesktop.systemd1.NoSuchUnit"}
 	}

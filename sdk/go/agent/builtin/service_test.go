@@ -26,6 +26,9 @@ type fakeSystemd struct {
 func newFakeSystemd(t *testing.T) *fakeSystemd {
 	t.Helper()
 	s := &fakeSystemd{activeStateByUnit: map[string]string{"nginx.service": "inactive", "broken.service": "inactive", "ssh.service": "active"}}
+	for _, name := range []string{"b-crash", "b-skipped", "b-lost", "b-hangup"} {
+		s.activeStateByUnit[name+".service"] = "inactive"
+	}
 	path := filepath.Join(t.TempDir(), "bus")
 	l, err := net.Listen("unix", path)
 	if err != nil {
@@ -137,11 +140,18 @@ func (s *fakeSystemd) runUnitJob(unit, state string) (dbus.ObjectPath, *dbus.Err
 		return "", dbus.NewError("org.freedesktop.systemd1.NoSuchUnit", nil)
 	}
 	result := "done"
-	if unit == "broken.service" {
+	const job = dbus.ObjectPath("/org/freedesktop/systemd1/job/7")
+	switch strings.TrimSuffix(unit, ".service") {
+	case "broken":
 		state, result = "failed", "failed"
+	case "b-crash":
+		state = "failed"
+	case "b-skipped":
+		state = "inactive"
+	case "b-lost", "b-hangup":
+		return job, nil
 	}
 	s.activeStateByUnit[unit] = state
-	const job = dbus.ObjectPath("/org/freedesktop/systemd1/job/7")
 	for _, c := range s.conns {
 		_ = c.Emit("/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager.JobRemoved", uint32(7), job, unit, result)
 	}
@@ -154,6 +164,11 @@ func (s *fakeSystemd) GetAll(m dbus.Message, kind string) (map[string]dbus.Varia
 	unit := strings.NewReplacer("_2e", ".", "_2d", "-").Replace(filepath.Base(string(path)))
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if unit == "b-hangup.service" {
+		for _, c := range s.conns {
+			_ = c.Close()
+		}
+	}
 	state := s.activeStateByUnit[unit]
 	if strings.HasSuffix(kind, ".Service") {
 		return map[string]dbus.Variant{"MainPID": dbus.MakeVariant(uint32(42)), "Result": dbus.MakeVariant("exit-code")}, nil
@@ -162,7 +177,14 @@ func (s *fakeSystemd) GetAll(m dbus.Message, kind string) (map[string]dbus.Varia
 	if state == "" {
 		load = "not-found"
 	}
-	return map[string]dbus.Variant{"LoadState": dbus.MakeVariant(load), "ActiveState": dbus.MakeVariant(state), "StateChangeTimestamp": dbus.MakeVariant(uint64(1e15))}, nil
+	return map[string]dbus.Variant{
+		"LoadState": dbus.MakeVariant(load), "ActiveState": dbus.MakeVariant(state), "StateChangeTimestamp": dbus.MakeVariant(uint64(1e15)),
+		"ConditionResult": dbus.MakeVariant(unit != "b-skipped.service"), "ConditionTimestamp": dbus.MakeVariant(uint64(1e15)),
+		"Job": dbus.MakeVariant(struct {
+			ID   uint32
+			Path dbus.ObjectPath
+		}{0, "/"}),
+	}, nil
 }
 
 func TestService(t *testing.T) {
@@ -179,6 +201,10 @@ func TestService(t *testing.T) {
 	}
 	for _, tt := range []struct{ typ, unit, kind, words string }{
 		{"start", "broken", "service", `finished with result "failed", and the unit's state is failed (exit-code)`},
+		{"start", "b-crash", "service", "state is failed"},
+		{"start", "b-skipped", "service", "condition"},
+		{"start", "b-lost", "service", "unknown"},
+		{"start", "b-hangup", "service", "unknown"},
 		{"reload", "nginx", "not_allowed", "polkit"},
 		{"start", "bad", "not_found", "unit bad.service does not exist"},
 		{"status", "bad", "not_found", "unit bad.service does not exist"},

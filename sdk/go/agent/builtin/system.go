@@ -152,9 +152,11 @@ func handleSystemMetrics(ctx context.Context, j *agent.Job[job.JSON]) (*SystemMe
 	if l, err := load.AvgWithContext(ctx); err == nil {
 		m.Load = []float64{l.Load1, l.Load5, l.Load15}
 	}
-	if v, err := mem.VirtualMemoryWithContext(ctx); err == nil {
-		m.MemoryUsed, m.MemoryAvailable = v.Total-v.Available, v.Available
+	v, err := mem.VirtualMemoryWithContext(ctx)
+	if err != nil {
+		return nil, newHandlerError("system", "cannot read the machine's metrics: %s", err)
 	}
+	m.MemoryUsed, m.MemoryAvailable = v.Total-v.Available, v.Available
 	if s, err := mem.SwapMemoryWithContext(ctx); err == nil {
 		m.SwapUsed = s.Used
 	}

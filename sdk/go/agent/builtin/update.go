@@ -1,7 +1,6 @@
 package builtin
 
 import (
-	"bytes"
 	"context"
 	"crypto/ed25519"
 	"crypto/sha256"
@@ -18,6 +17,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/filetree"
 	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/internal/updater"
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -74,7 +74,13 @@ func ParseUpdateKey(text []byte) (ed25519.PublicKey, error) {
 type updateHandler struct {
 	cfg    UpdateConfig
 	client *http.Client
-	mu     sync.Mutex
+
+	mu sync.Mutex
+	// runningSum is the checksum that the executable had when the agent started. It is empty once a
+	// restart is pending.
+	runningSum string
+	// uninstalledSum is the checksum of a new version that the last restart left behind.
+	uninstalledSum string
 }
 
 // RegisterUpdate adds the "agent.update" handler to the agent. The handler downloads a new version
@@ -84,13 +90,16 @@ type updateHandler struct {
 // payload has no "signature" field, the handler downloads the signature from the same URL with
 // ".sig" appended.
 //
-// RegisterUpdate returns an error if cfg.Allow has an invalid entry.
+// Call RegisterUpdate as soon as the process starts: it takes the file at cfg.Path to be the running
+// version. It returns an error if cfg.Allow has an invalid entry.
 func RegisterUpdate(a *agent.Agent, cfg UpdateConfig) error {
 	dial, err := PublicDialer(cfg.Allow)
 	if err != nil {
 		return err
 	}
 	u := &updateHandler{cfg: cfg, client: newURLClient(dial)}
+	u.runningSum = fileChecksum(context.Background(), cfg.Path)
+	u.uninstalledSum = fileChecksum(context.Background(), updater.NextVersionPath(cfg.Path))
 	agent.Handle(a, "agent.update", u.run)
 	return nil
 }
@@ -123,30 +132,52 @@ func (u *updateHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*updat
 	}
 	sum := sha256.Sum256(program)
 	r := &updateResult{SHA256: hex.EncodeToString(sum[:])}
-	path := u.cfg.Path
-	if fileHasContent(path, program) {
+	if r.SHA256 == u.runningSum && r.SHA256 == fileChecksum(ctx, u.cfg.Path) {
 		r.Running = true
 		return r, nil
 	}
-	if fileHasContent(updater.RejectedVersionPath(path), program) {
-		return nil, agent.Permanent(newHandlerError("rolled_back", "this version was rolled back on this agent because it did not connect to the cluster in time after the update; "+
-			"the rejected executable is at %s", updater.RejectedVersionPath(path)))
+	if err := u.checkEarlierUpdate(ctx, r.SHA256); err != nil {
+		return nil, err
 	}
-	if err := writeExecutable(updater.NextVersionPath(path), program); err != nil {
-		return nil, newHandlerError("update", "cannot write the new version: %s; the agent's user needs write access to the executable's directory", err)
-	}
-	if u.cfg.CheckDowngrade != nil && !p.AllowDowngrade {
-		if err := u.cfg.CheckDowngrade(ctx, updater.NextVersionPath(path)); err != nil {
-			return nil, errors.Join(agent.Permanent(newHandlerError("older", "%s; set \"allow_downgrade\":true in the payload to install it anyway", err)), os.Remove(updater.NextVersionPath(path)))
-		}
-	}
-	if err := u.cfg.Restart(); err != nil {
-		return nil, newHandlerError("update", "%s", err)
+	if err := u.install(ctx, program, p.AllowDowngrade); err != nil {
+		return nil, err
 	}
 	if j.IsCall() {
 		return r, nil
 	}
 	return nil, fmt.Errorf("the agent is restarting with the new version: %w", agent.Snooze(restartRecheckDelay))
+}
+
+// checkEarlierUpdate returns an error if the last update to the version with this checksum failed.
+func (u *updateHandler) checkEarlierUpdate(ctx context.Context, sum string) error {
+	switch rejected := updater.RejectedVersionPath(u.cfg.Path); sum {
+	case fileChecksum(ctx, rejected):
+		return agent.Permanent(newHandlerError("rolled_back", "this version was rolled back on this agent because it did not connect to the cluster in time after the update; "+
+			"the rejected executable is at %s", rejected))
+	case u.uninstalledSum:
+		u.uninstalledSum = "" // the next attempt tries again
+		return errors.Join(newHandlerError("update", "the agent restarted, but the updater did not install this version; see the agent's log"),
+			os.RemoveAll(updater.NextVersionPath(u.cfg.Path)))
+	}
+	return nil
+}
+
+// install writes the new version and requests the restart.
+func (u *updateHandler) install(ctx context.Context, program []byte, allowDowngrade bool) error {
+	next := updater.NextVersionPath(u.cfg.Path)
+	if err := writeExecutable(next, program); err != nil {
+		return newHandlerError("update", "cannot write the new version: %s; the agent's user needs write access to the executable's directory", err)
+	}
+	if u.cfg.CheckDowngrade != nil && !allowDowngrade {
+		if err := u.cfg.CheckDowngrade(ctx, next); err != nil {
+			return errors.Join(agent.Permanent(newHandlerError("older", "%s; set \"allow_downgrade\":true in the payload to install it anyway", err)), os.Remove(next))
+		}
+	}
+	if err := u.cfg.Restart(); err != nil {
+		return newHandlerError("update", "%s", err)
+	}
+	u.runningSum = ""
+	return nil
 }
 
 // download returns the body at url. It fails if the body exceeds maxBytes.
@@ -172,14 +203,18 @@ func (u *updateHandler) download(ctx context.Context, url string, maxBytes int64
 	return data, nil
 }
 
-// fileHasContent reports whether the file at path contains exactly data.
-func fileHasContent(path string, data []byte) bool {
-	info, err := os.Stat(path)
-	if err != nil || info.Size() != int64(len(data)) {
-		return false
+// fileChecksum returns the hex-encoded SHA-256 checksum of a file, or "" if it cannot be read.
+func fileChecksum(ctx context.Context, path string) string {
+	f, err := os.Open(path)
+	if err != nil {
+		return ""
 	}
-	have, err := os.ReadFile(path)
-	return err == nil && bytes.Equal(have, data)
+	defer f.Close()
+	sum, _, err := filetree.Checksum(ctx, f)
+	if err != nil {
+		return ""
+	}
+	return sum
 }
 
 // writeExecutable writes the program to a new file at path. An existing file is removed instead of

@@ -41,7 +41,7 @@ func TestUpdate(t *testing.T) {
 	}))
 	defer server.Close()
 	path := filepath.Join(t.TempDir(), "orrery")
-	for file, text := range map[string]string{path: "v1", path + ".refused": "v0"} {
+	for file, text := range map[string]string{path: "v1", path + ".refused": "v0", path + ".next": "stuck"} {
 		if err := os.WriteFile(file, []byte(text), 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -62,6 +62,7 @@ func TestUpdate(t *testing.T) {
 		}
 	})
 	update := func(name string) jobOutcome { return n.runJob("agent.update", `{"url":"`+server.URL+`/`+name+`"}`) }
+	assertFailure(t, update("stuck"), "update", "did not install")
 	assertFailure(t, update("forged"), "signature", "does not match this agent's update key")
 	assertFailure(t, update("unsigned"), "status", "404")
 	assertFailure(t, update("moved?key=a secret"), "status", "404")
@@ -78,8 +79,18 @@ func TestUpdate(t *testing.T) {
 	if _, err := os.Stat(path + ".next"); err == nil || restarts != 0 {
 		t.Errorf("an older version was installed; %d restarts", restarts)
 	}
+	// Replacing the file does not change the version that is running.
+	if err := os.WriteFile(path, []byte("v0.5"), 0o755); err != nil {
+		t.Fatal(err)
+	}
 	if o := n.runJob("agent.update", `{"url":"`+server.URL+`/v0.5","allow_downgrade":true}`); o.Outcome != "snoozed" || restarts != 1 {
 		t.Errorf("the older version was not installed despite allow_downgrade: %s %+v", o.Outcome, o.Error)
+	}
+	if err := os.WriteFile(path, []byte("v1"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if o := update("v1"); o.Outcome != "snoozed" {
+		t.Errorf("got %s for the version that is about to be replaced, want snoozed", o.Outcome)
 	}
 	restarts = 0
 	if o := update("v2"); o.Outcome != "snoozed" || restarts != 1 {

@@ -303,6 +303,7 @@ func (p *workerProcess) readStdout(stdout io.Reader, hello chan<- []string) {
 		p.terminate() // the line was too long or unreadable
 	}
 	_, _ = io.Copy(io.Discard, stdout)
+	time.AfterFunc(sigtermGracePeriod, p.terminate) // a process without stdout can never send a result
 }
 
 // hasJobWithFence reports whether the process is running the attempt with the given fencing token.

@@ -78,6 +78,12 @@ func TestWorkerStderrCanBeMasked(t *testing.T) {
 	}
 }
 
+func TestWorkerThatClosesStdoutFailsJob(t *testing.T) {
+	t.Parallel()
+	n := setupWorker(t, "sh", "-c", `echo '{"types":["play"]}'; read job; exec sleep 1000 >&-`)
+	assertFailure(t, n.runJob("play", "1"), "worker", "the worker exited")
+}
+
 func TestWorker(t *testing.T) {
 	t.Parallel()
 	n := setupWorker(t, os.Args[0], "play", "worker")
