@@ -107,8 +107,8 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 	if err != nil {
 		return err
 	}
-	if err := a.addRemainingJobs(ctx, c, b.ID, from, f.jobInputFlags.submitterAttempt); err != nil {
-		return err
+	if accepted, _, err := addRemainingJobs(ctx, c, b.ID, from, f.jobInputFlags.submitterAttempt); err != nil {
+		return partialBatchError(b.ID, accepted, err)
 	}
 	last := &b.Batch
 	if d.Open != f.Open {
@@ -148,18 +148,25 @@ func (a *app) warnStuckBatch(ctx context.Context, c *client.Client, b *api.Batch
 	}
 }
 
-func (a *app) addRemainingJobs(ctx context.Context, c *client.Client, id job.ID, from *submissionReader, attempt client.Attempt) error {
-	for !from.eof {
-		before := from.jobsRead
+// addRemainingJobs adds the unread jobs to a batch. It returns the number of jobs from the start of
+// the input that are in the batch, and the number that it created.
+func addRemainingJobs(ctx context.Context, c *client.Client, id job.ID, from *submissionReader, attempt client.Attempt) (accepted, created int, _ error) {
+	for accepted = from.jobsRead; !from.eof; accepted = from.jobsRead {
 		jobs, err := from.readJobsForOneRequest()
-		if err == nil {
-			_, err = c.AddToBatch(ctx, id, jobs, client.AddOptions{Atomic: true, From: attempt})
-		}
 		if err != nil {
-			return partialBatchError(id, before, err)
+			return accepted, created, err
+		}
+		result, err := c.AddToBatch(ctx, id, jobs, client.AddOptions{Atomic: true, From: attempt})
+		if err != nil {
+			return accepted, created, err
+		}
+		for _, item := range result.Items {
+			if !item.Existing {
+				created++
+			}
 		}
 	}
-	return nil
+	return accepted, created, nil
 }
 
 // partialBatchError returns the error for a batch that received only the first n jobs.
@@ -193,24 +200,18 @@ from an exec job, pass --from-job and --fence as in the last example.`,
 				return err
 			}
 			defer from.close()
-			for !from.eof {
-				before := from.jobsRead
-				jobs, err := from.readJobsForOneRequest()
-				if err == nil {
-					_, err = c.AddToBatch(cmd.Context(), id, jobs, client.AddOptions{Atomic: true, From: f.submitterAttempt})
-				}
-				switch {
-				case err != nil && before > 0:
-					return exit.Failuref("the remaining jobs were not added", "added only the first %s: %s", textutil.FormatCount(before, "job"), err)
-				case err != nil:
-					return err
-				}
+			accepted, created, err := addRemainingJobs(cmd.Context(), c, id, from, f.submitterAttempt)
+			switch {
+			case err != nil && accepted > 0:
+				return exit.Failuref("the remaining jobs were not added", "added only the first %s: %s", textutil.FormatCount(accepted, "job"), err)
+			case err != nil:
+				return err
 			}
 			b, err := c.Batch(cmd.Context(), id)
 			if err != nil {
 				return err
 			}
-			return a.out.PrintResult(b, "%s added; batch %d %s (%s)\n", textutil.FormatCount(from.jobsRead, "job"), id, batchStatePhrase(b.State), textutil.FormatCount(b.Progress.Total, "job"))
+			return a.out.PrintResult(b, "%s added; batch %d %s (%s)\n", textutil.FormatCount(created, "job"), id, batchStatePhrase(b.State), textutil.FormatCount(b.Progress.Total, "job"))
 		},
 	}
 	f.register(cmd)

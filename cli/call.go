@@ -281,6 +281,9 @@ func (c *callPrinter) reportFailures() error {
 			c.app.out.StderrPrintf("%s\n", line)
 		}
 	}
+	if c.multipleAgents && c.opts.Offline == "skip" && c.endSummary.CalledAgentCount == 0 {
+		return exit.Failuref("use --offline wait to wait for them", "the call ran nowhere, because every agent was skipped")
+	}
 	// An agent that did not reply counts as a failure only if the call timed out.
 	if len(c.failedReplies) == 0 && (!c.endSummary.TimedOut() || len(c.endSummary.UnresponsiveAgents) == 0) {
 		return nil

@@ -16,7 +16,7 @@ func TestExecNamesOfflineAgents(t *testing.T) {
 			status = "unreachable"
 			_, _ = io.WriteString(w, `{"agent":"a2","reply":{"agent":"a2","outcome":"failed","error":{"kind":"agent_not_connected"}}}`)
 		}
-		_, _ = io.WriteString(w, `{"end":{"end_reason":"all_replied","targets":[{"agent":"a2","status":"`+status+`","reason":"not connected"}]}}`)
+		_, _ = io.WriteString(w, `{"end":{"end_reason":"all_replied","agents_called":1,"targets":[{"agent":"a2","status":"`+status+`","reason":"not connected"}]}}`)
 	})
 	for offline, want := range map[string]struct {
 		code int

@@ -237,10 +237,9 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 	if r.Operation != nil {
 		return a.followOperation(cmd.Context(), c, r.Operation, done)
 	}
-	if a.out.JSONMode {
-		return a.out.PrintJSON(r)
+	if err := a.out.PrintResult(r, "%s %s\n", textutil.FormatCount(r.Changed, "dead letter"), done); err != nil {
+		return err
 	}
-	a.out.Printf("%s %s\n", textutil.FormatCount(r.Changed, "dead letter"), done)
 	if missed := int64(len(ids)) - r.Changed; missed > 0 {
 		subject := fmt.Sprintf("%d of the %d jobs were", missed, len(ids))
 		if len(ids) == 1 {

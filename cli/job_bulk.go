@@ -91,11 +91,8 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 		switch {
 		case err != nil:
 			return err
-		case f.dryRun && a.out.JSONMode:
-			return a.out.PrintJSON(p)
 		case f.dryRun || p.Matched == 0:
-			a.out.Printf("%s would be %s\n", matchedJobsText(p), done)
-			return nil
+			return a.out.PrintResult(p, "%s would be %s\n", matchedJobsText(p), done)
 		}
 		if err := a.requireConfirmation(ctx, fmt.Sprintf("%s will be %s. Continue?", matchedJobsText(p), done)); err != nil {
 			return err
@@ -142,10 +139,9 @@ func (a *app) followOperation(ctx context.Context, c *client.Client, o *api.Oper
 	if shown {
 		a.out.StderrPrintf("\r%40s\r", "")
 	}
-	if a.out.JSONMode {
-		return a.out.PrintJSON(o)
+	if err := a.out.PrintResult(o, "%s %s%s\n", textutil.FormatCount(o.Done, "job"), done, skippedAndFailedSuffix(o)); err != nil {
+		return err
 	}
-	a.out.Printf("%s %s%s\n", textutil.FormatCount(o.Done, "job"), done, skippedAndFailedSuffix(o))
 	return bulkOperationError(o)
 }
 

@@ -38,7 +38,7 @@ any later attempts until the job finishes.`,
 	flags.BoolVarP(&opts.Follow, "follow", "f", false, "stream the log until the job finishes")
 	flags.IntVar(&opts.Tail, "tail", 0, "`number` of lines to show from the end of the log")
 	flags.IntVar(&opts.Attempt, "attempt", 0, "`number` of the attempt to show, starting at 1 (default: the latest)")
-	flags.BoolVar(&raw, "raw", false, "print the text unchanged, without timestamps or levels")
+	flags.BoolVar(&raw, "raw", false, "print the text unchanged, without timestamps or levels; fail if lines were dropped")
 	return cmd
 }
 
@@ -51,7 +51,11 @@ func (a *app) followLog(ctx context.Context, c *client.Client, id job.ID) error 
 }
 
 func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts client.LogOptions, raw bool) error {
+	var gapErr error
 	opts.OnGap = func(cut api.LogGap) {
+		if raw {
+			gapErr = exit.Failuref("", "the log of job %d is incomplete", id)
+		}
 		if cut.Bytes == 0 { // the size is unknown
 			a.out.StderrPrintf("… %s dropped\n", textutil.FormatCount(cut.Lines, "line"))
 			return
@@ -95,7 +99,7 @@ func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts cli
 	if n == 0 && !opts.Follow && !a.out.JSONMode {
 		return a.explainEmptyLog(ctx, c, id, opts.Attempt)
 	}
-	return nil
+	return gapErr
 }
 
 // prepareToFollowLog prints a note if the job has not started yet, and reports whether its log can be

@@ -2,7 +2,7 @@ package cli
 
 import (
 	"context"
-	"io"
+	"fmt"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -25,52 +25,117 @@ else to stderr.
 If you read the output more slowly than the handler sends it, the handler has to wait. Pass
 --drop-if-slow to drop output instead.
 
-The exit code is 0 if the job completed, and 3 if it finished in any other state.`,
+The exit code is 0 if the job completed, and 3 if it finished in any other state. It is 1 if
+the job completed, but output is missing or stdout includes the output of a failed attempt.
+
+With --raw, the command stops as soon as output is missing (exit code 1) or the attempt that
+sent the output ends without completing (exit code 3).`,
 		Example: `  orrery job watch 42
   orrery job watch 42 --raw > dump.sql
   orrery job watch 42 --json | jq -c .progress`,
 		Args: requireArgCount(1, 1, "a job ID"),
 		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
-			if raw {
-				out, err := c.Output(ctx, id, opts)
-				if err != nil {
-					return err
-				}
-				defer out.Close()
-				if _, err := io.Copy(a.out.Stdout, out); err != nil {
-					return exit.Failuref("", "the output stream ended early: %s", err)
-				}
-				return nil
-			}
-			var last api.JobPart
-			for p, err := range c.Watch(ctx, id, opts) {
-				if err != nil {
-					return err
-				}
-				if err := a.showJobWatchEvent(&p); err != nil {
-					return err
-				}
-				last = p
-			}
-			if last.End == nil {
-				return context.Cause(ctx)
-			}
-			j, err := c.Get(ctx, id)
-			if err != nil {
-				return err
-			}
-			if j.Trimmed {
-				a.out.StderrPrintf("%s\n", jobResultText(j))
-			}
-			return a.reportJobOutcome(j, false)
+			w := jobWatch{app: a, opts: opts, raw: raw, printed: map[int]bool{}}
+			return w.run(ctx, c, id)
 		}),
 	}
 	flags := cmd.Flags()
 	flags.IntVar(&opts.Attempt, "attempt", 0, "attempt `number` to start streaming from (default: the latest)")
 	flags.StringVar(&opts.After, "after", "", "resume after the stream event with this `id`, as shown by --json")
 	flags.BoolVar(&opts.DropIfSlow, "drop-if-slow", false, "drop output that is read too slowly instead of slowing down the handler")
-	flags.BoolVar(&raw, "raw", false, "print the handler's output unchanged, without state changes, log or progress; stop when the attempt finishes")
+	flags.BoolVar(&raw, "raw", false, "print only the output of one attempt, without state changes, log or progress")
 	return cmd
+}
+
+// jobWatch prints a job's stream and checks that the printed output is complete.
+type jobWatch struct {
+	*app
+	opts client.WatchOptions
+	raw  bool
+
+	printed      map[int]bool // the attempts whose output was printed
+	missingBytes int64
+}
+
+func (w *jobWatch) run(ctx context.Context, c *client.Client, id job.ID) error {
+	for p, err := range c.Watch(ctx, id, w.opts) {
+		if err != nil {
+			return err
+		}
+		if w.raw {
+			err = w.showRaw(id, &p)
+		} else {
+			err = w.showJobWatchEvent(&p)
+		}
+		if err != nil {
+			return err
+		}
+		w.missingBytes += p.Missing
+		if len(p.Data)+len(p.DataBytes) > 0 {
+			w.printed[p.Attempt] = true
+		}
+	}
+	j, err := c.Get(ctx, id)
+	if err != nil {
+		return err
+	}
+	if j.Trimmed {
+		w.out.StderrPrintf("%s\n", jobResultText(j))
+	}
+	if err := w.reportJobOutcome(j, false); err != nil {
+		return err
+	}
+	return w.checkOutput(j)
+}
+
+// showRaw prints the output in p. It fails as soon as the output can no longer be complete.
+func (w *jobWatch) showRaw(id job.ID, p *api.JobPart) error {
+	switch {
+	case len(w.printed) > 0 && (!w.printed[p.Attempt] || p.State.Waiting()):
+		return &exit.Error{
+			Code: exit.JobFailed, Message: "the output is incomplete, because the attempt that sent it did not complete",
+			Hint: fmt.Sprintf("run `orrery job show %d` for details", id),
+		}
+	case p.Missing > 0:
+		return missingOutputError(p.Missing)
+	}
+	w.printJobOutput(p)
+	return w.out.Err()
+}
+
+// checkOutput returns an error if the printed output of a completed job has missing or extra parts.
+func (w *jobWatch) checkOutput(j *job.Job) error {
+	if w.missingBytes > 0 && !w.opts.DropIfSlow {
+		return missingOutputError(w.missingBytes)
+	}
+	choseStart := w.opts.Attempt > 0 || w.opts.After != ""
+	for _, at := range j.Attempts {
+		switch at.Outcome {
+		case job.OutcomeCompleted:
+		case job.OutcomeSnoozed: // the next attempt continues the work
+			if at.OutputBytes > 0 && !w.printed[at.Number] && !choseStart {
+				return exit.Failuref("choose where to start with --attempt", "the output is incomplete: attempt %d sent output before it was snoozed", at.Number)
+			}
+		default:
+			if w.printed[at.Number] && !w.out.JSONMode { // JSON events name their attempt
+				return exit.Failuref("run the command again to get only the last attempt", "job %d completed, but stdout includes output from attempt %d, which did not", j.ID, at.Number)
+			}
+		}
+	}
+	return nil
+}
+
+func missingOutputError(bytes int64) error {
+	return exit.Failuref("output is not stored; start watching before the job runs, or save the data as an artifact",
+		"the output is incomplete: %d bytes are no longer available", bytes)
+}
+
+func (a *app) printJobOutput(p *api.JobPart) {
+	if len(p.Data) > 0 {
+		a.out.Printf("%s\n", p.Data)
+	} else if len(p.DataBytes) > 0 {
+		a.out.Printf("%s", p.DataBytes)
+	}
 }
 
 func (a *app) showJobWatchEvent(p *api.JobPart) error {
@@ -87,10 +152,8 @@ func (a *app) showJobWatchEvent(p *api.JobPart) error {
 		a.out.StderrPrintf("%s\n", p.End.State)
 	case p.State != 0:
 		a.out.StderrPrintf("%s\n", p.State)
-	case len(p.Data) > 0:
-		a.out.Printf("%s\n", p.Data)
 	default:
-		a.out.Printf("%s", p.DataBytes)
+		a.printJobOutput(p)
 	}
 	return a.out.Err()
 }

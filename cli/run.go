@@ -230,7 +230,7 @@ func (a *app) reportRunOutcome(r *api.Run) error {
 			if len(r.Output) > 0 && string(r.Output) != "null" {
 				a.out.Printf("%s\n", r.Output)
 			} else if r.OutputOmitted {
-				a.out.StderrPrintf("%s\n", omittedOutputText)
+				return exit.Failuref("", "%s", omittedOutputText)
 			}
 		}
 		return a.out.Err()

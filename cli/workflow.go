@@ -287,6 +287,9 @@ func (a *app) reportStartedRun(ctx context.Context, c *client.Client, r *api.Run
 	case f.printOnlyID:
 		a.out.Printf("%d\n", r.ID)
 		return nil
+	case r.IdempotencyKey != "": // an earlier command may have started the run
+		a.out.Printf("run %d of %s: %s; follow it with `orrery run watch %d`\n", r.ID, r.Workflow, runStateText(r), r.ID)
+		return nil
 	}
 	a.out.Printf("started run %d of %s; follow it with `orrery run watch %d`\n", r.ID, r.Workflow, r.ID)
 	return nil
