@@ -35,7 +35,7 @@ type outcome int
 const (
 	pending  outcome = iota // the job may or may not exist, so the message must be delivered again
 	accepted                // the cluster has committed the job
-	rejected                // the message is invalid
+	rejected                // the message is invalid or not permitted
 )
 
 // message is a row, stream entry, delivery or record.

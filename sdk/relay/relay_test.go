@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/processtest"
 )
 
@@ -90,6 +92,63 @@ func TestOnlyInvalidMessagesAreSetAside(t *testing.T) {
 			t.Errorf("set aside: %q", got)
 		}
 	})
+}
+
+func TestDeniedMessagesAreSetAside(t *testing.T) {
+	denied := map[string]string{
+		`{"type":"echo","queue":"other"}`:   "permission",
+		`{"type":"exec"}`:                   "permission",
+		`{"type":"echo","secrets":["KEY"]}`: "secret",
+	}
+	forEachBroker(t, func(t *testing.T, b *broker) {
+		c := startCluster(t, 1)
+		grant := func(role string) {
+			roles := []job.RoleBinding{{Role: role, Namespace: "default", Queues: []string{"default"}}}
+			_, err := c.SetIdentity(t.Context(), "relay", api.IdentityRequest{Roles: roles})
+			check(t, err)
+		}
+		grant("viewer")
+		token, err := c.CreateToken(t.Context(), api.TokenRequest{Identity: "relay"})
+		check(t, err)
+		b.publish(true, slices.Concat(slices.Collect(maps.Keys(denied)), slices.Repeat([]string{jobMessage("a")}, 6))...)
+
+		// A token that cannot submit any job is not the fault of a message.
+		r := startRelay(t, os.Args[0], b, c.Addrs()[0], "--token", token.Secret)
+		r.waitForLog(t, "cannot submit jobs")
+		grant("submitter")
+		waitFor(t, "the acknowledgments", b.drained)
+		c.waitForJobs(t, map[string]int{"a": 6})
+
+		check(t, c.RevokeToken(t.Context(), token.ID))
+		logged := len(r.output())
+		b.publish(true, jobMessage("b"))
+		waitFor(t, "a failed request", func() bool { return strings.Contains(r.output()[logged:], "cannot submit jobs") })
+		interrupt(t, r)
+		if got := b.rejected(); !maps.EqualFunc(got, denied, strings.Contains) {
+			t.Errorf("set aside: %q", got)
+		}
+	})
+}
+
+func TestOutcomeOfRejectedJob(t *testing.T) {
+	for _, tc := range []struct {
+		status int
+		code   string
+		want   outcome
+	}{
+		{403, "permission_denied", rejected},
+		{409, "newer_than_the_relay", rejected},
+		{429, "too_many_dependents", rejected},
+		{429, "quota_exceeded", pending},
+		{404, "namespace_not_found", pending},
+		{503, "no_leader", pending},
+	} {
+		m := new(message)
+		new(relay).recordOutcomes([]*message{m}, []api.BatchItem{{Problem: &api.Problem{Status: tc.status, Code: tc.code}}})
+		if m.outcome != tc.want {
+			t.Errorf("%s: got outcome %d, want %d", tc.code, m.outcome, tc.want)
+		}
+	}
 }
 
 func TestClusterErrorsKeepMessages(t *testing.T) {

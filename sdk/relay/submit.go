@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -59,7 +58,7 @@ func (r *relay) recordOutcomes(batch []*message, items []api.BatchItem) {
 			batch[i].outcome = accepted
 		case p == nil:
 			postponed = errors.New("the response has no job ID; check that --addr points to an Orrery node")
-		case isInvalidJob(p):
+		case isCausedByJob(p):
 			batch[i].reject(p.Code + ": " + client.ProblemError(p).Error())
 		default:
 			postponed = client.ProblemError(p)
@@ -70,15 +69,13 @@ func (r *relay) recordOutcomes(batch []*message, items []api.BatchItem) {
 	}
 }
 
-// isInvalidJob reports whether the job itself caused p, so that a retry would not help.
-func isInvalidJob(p *api.Problem) bool {
-	switch p.Status {
-	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
-		return true
-	case http.StatusNotFound:
-		return p.Code != "namespace_not_found"
-	case http.StatusConflict:
-		return p.Code == "not_unique" || p.Code == "wrong_state" || strings.HasPrefix(p.Code, "batch_")
+// isCausedByJob reports whether p, the error for one job in a request, is specific to that job.
+// Retrying such a job would delay the messages behind it indefinitely.
+//
+// That includes a 403. A token that is invalid or may not submit any jobs fails the whole request instead.
+func isCausedByJob(p *api.Problem) bool {
+	if p.Status == http.StatusTooManyRequests {
+		return p.Code == "too_many_dependents"
 	}
-	return false
+	return p.Status/100 == 4 && p.Code != "namespace_not_found"
 }
