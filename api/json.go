@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	stdjson "encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -28,13 +29,7 @@ var requestJSONOptions = jsonv2.JoinOptions(
 		jsonv2.MarshalToFunc(func(enc *jsontext.Encoder, d *time.Duration) error {
 			return enc.WriteToken(jsontext.String(job.DurationOf(*d).String()))
 		}),
-		// Do not apply the duration marshaler above to a user's payload. A time.Duration inside the
-		// payload must be encoded as a number, as encoding/json would encode it.
-		jsonv2.MarshalToFunc(func(enc *jsontext.Encoder, payload *any) error {
-			// Pass an empty Marshalers instead of nil. If the payload contains an interface value,
-			// json/v2 dereferences the *Marshalers, so nil would cause a panic.
-			return jsonv2.MarshalEncode(enc, *payload, jsonv2.WithMarshalers(new(jsonv2.Marshalers)))
-		}),
+		jsonv2.MarshalFunc(encodeUserValue),
 	)),
 	jsonv2.WithUnmarshalers(jsonv2.JoinUnmarshalers(
 		jsonv2.UnmarshalFromFunc(decodeDuration), jsonv2.UnmarshalFunc(decodeRawValue),
@@ -42,6 +37,22 @@ var requestJSONOptions = jsonv2.JoinOptions(
 		jsonv2.UnmarshalFromFunc(decodeCatchUp), jsonv2.UnmarshalFromFunc(decodeScheduleExpressions),
 	)),
 )
+
+// encodeUserValue encodes a payload with encoding/json. With the options above, a time.Duration or a
+// json.Number in the payload would become a string.
+func encodeUserValue(v *any) ([]byte, error) {
+	switch raw := (*v).(type) { // avoid a second scan of encoded JSON
+	case stdjson.RawMessage:
+		return raw.MarshalJSON()
+	case job.JSON:
+		return raw.MarshalJSON()
+	}
+	var buf bytes.Buffer
+	enc := stdjson.NewEncoder(&buf)
+	enc.SetEscapeHTML(false)
+	err := enc.Encode(*v)
+	return buf.Bytes(), err
+}
 
 // decodeDuration decodes a duration string such as "1h30m". If the string is invalid, the error
 // starts with the path of the field, such as "retry.max".
@@ -109,11 +120,14 @@ func decodeScheduleExpressions(dec *jsontext.Decoder, e *Expressions) error {
 	return jsonv2.UnmarshalDecode(dec, (*[]string)(e))
 }
 
-// MarshalJSON implements json.Marshaler.
+// MarshalJSON implements json.Marshaler. It treats a Payload of type []byte as PayloadBytes.
 func (s Submission) MarshalJSON() ([]byte, error) {
 	type plain Submission
 	if raw, ok := s.Payload.(stdjson.RawMessage); ok && len(raw) == 0 {
 		s.Payload = nil
+	}
+	if raw, ok := s.Payload.([]byte); ok && len(s.PayloadBytes) == 0 {
+		s.Payload, s.PayloadBytes = nil, raw
 	}
 	return jsonv2.Marshal((*plain)(&s), requestJSONOptions)
 }
@@ -176,6 +190,9 @@ func (p *RetentionPolicy) UnmarshalJSON(data []byte) error {
 // MarshalJSON implements json.Marshaler.
 func (p JobPatch) MarshalJSON() ([]byte, error) {
 	type plain JobPatch
+	if _, ok := p.Payload.([]byte); ok {
+		return nil, errors.New("a new payload cannot be binary; for encoded JSON, use json.RawMessage")
+	}
 	return jsonv2.Marshal((*plain)(&p), requestJSONOptions)
 }
 

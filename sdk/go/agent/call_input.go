@@ -12,6 +12,7 @@ import (
 
 	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )
 
 // inputWindowBytes is the flow control window for a call's input. The node pauses when it has sent
@@ -151,10 +152,14 @@ func InputValues[T any](j *RawJob) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		dec := json.NewDecoder(j.Input())
 		for {
-			var v T
-			err := dec.Decode(&v)
+			var text json.RawMessage
+			err := dec.Decode(&text)
 			if errors.Is(err, io.EOF) {
 				return
+			}
+			var v T
+			if err == nil {
+				err = jsonvalue.Decode(text, &v)
 			}
 			if err != nil {
 				if isJSONDecodeError(err) {

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )
 
 // HandlerFunc is a handler that executes one attempt of a job and receives the payload undecoded.
@@ -22,7 +22,8 @@ import (
 //   - A []byte is stored as raw bytes.
 //   - A job.JSON or json.RawMessage is stored unchanged.
 //   - A nil value means that there is no result.
-//   - Any other value is encoded with encoding/json.
+//   - Any other value is encoded with encoding/json. Invalid UTF-8 and structs with only unexported
+//     fields are errors.
 //
 // The agent rejects a value that is far too large or nested too deeply without encoding it. This
 // check does not look inside a value that has its own MarshalJSON or MarshalText method.
@@ -101,7 +102,7 @@ func decodePayload(j *RawJob, args any) error {
 			if err := jsonscan.RejectAmbiguousKeys(j.Payload, reflect.TypeOf(args)); err != nil {
 				return err
 			}
-			if err := json.Unmarshal(j.Payload, args); err != nil {
+			if err := jsonvalue.Decode(j.Payload, args); err != nil {
 				return describeJSONError(err)
 			}
 			return nil
@@ -156,19 +157,14 @@ func encodeResult(r *wire.Result, out any) error {
 	case json.RawMessage:
 		r.Result = slices.Clone(job.JSON(v))
 	default:
-		var buf bytes.Buffer
-		enc := json.NewEncoder(&buf)
-		enc.SetEscapeHTML(false)
-		err := checkJSONLimits(out, job.MaxPayloadBytes)
-		if err == nil {
-			err = enc.Encode(out)
-		} else if errors.Is(err, errJSONTooLarge) {
+		text, err := jsonvalue.EncodeWithin(out, job.MaxPayloadBytes)
+		if errors.Is(err, jsonvalue.ErrTooLarge) {
 			return Permanent(&Error{Kind: "result_too_large", Message: fmt.Sprintf("the result is larger than the limit of %d bytes", job.MaxPayloadBytes)})
 		}
 		if err != nil {
 			return Permanent(&Error{Kind: "bad_result", Message: "the result cannot be encoded: " + err.Error(), Err: err})
 		}
-		r.Result = bytes.TrimSuffix(buf.Bytes(), []byte("\n"))
+		r.Result = text
 	}
 	return removeInvalidResult(r)
 }

@@ -2,13 +2,13 @@ package agent
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )
 
 var (
@@ -232,13 +232,11 @@ func (at *attempt) recordCancellation(ctx context.Context, name string, cause *S
 // continues the phrase "the result of the step".
 func encodeStepResult(s *stepState, v any) (result job.JSON, err error) {
 	err = s.callCodec(func() (err error) {
-		if err = checkJSONLimits(v, job.MaxStepsSize); err == nil {
-			result, err = json.Marshal(v)
-		}
+		result, err = jsonvalue.EncodeWithin(v, job.MaxStepsSize)
 		return err
 	})
 	switch {
-	case errors.Is(err, errJSONTooLarge), len(result) > job.MaxStepsSize:
+	case errors.Is(err, jsonvalue.ErrTooLarge), len(result) > job.MaxStepsSize:
 		return nil, fmt.Errorf("is too large: the limit is %d bytes; store it elsewhere and return a reference", job.MaxStepsSize)
 	case err != nil:
 		return nil, fmt.Errorf("cannot be encoded as JSON: %w", err)
@@ -254,7 +252,7 @@ func decodeOutcome[T any](s *stepState, name string, result job.JSON, failure *w
 	if failure != nil {
 		return zero, newStepError(name, failure)
 	}
-	if err := s.callCodec(func() error { return json.Unmarshal(orJSONNull(result), &out) }); err != nil {
+	if err := s.callCodec(func() error { return jsonvalue.Decode(orJSONNull(result), &out) }); err != nil {
 		return zero, s.failJob("the result of step %q cannot be decoded into the step's return type: %w", name, err)
 	}
 	return out, nil

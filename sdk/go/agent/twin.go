@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )
 
 // These are the minimum and maximum delays before a failed twin handler is retried.
@@ -92,7 +93,7 @@ func HandleTwin[Desired, Reported any](a *Agent, fn func(ctx context.Context, de
 	}
 	a.twin.handler = func(ctx context.Context, state job.JSON) (any, error) {
 		var desired Desired
-		if err := json.Unmarshal(state, &desired); err != nil {
+		if err := jsonvalue.Decode(state, &desired); err != nil {
 			return nil, fmt.Errorf("the desired state %w", describeJSONError(err))
 		}
 		return fn(ctx, desired)
@@ -175,12 +176,10 @@ func withoutFields(state, fields job.JSON) job.JSON {
 func encodeReportedState(fields any) (job.JSON, error) {
 	var state job.JSON
 	err := isolate(func() (err error) {
-		if err = checkJSONLimits(fields, job.MaxTwinStateBytes); err == nil {
-			state, err = json.Marshal(fields)
-		}
+		state, err = jsonvalue.EncodeWithin(fields, job.MaxTwinStateBytes)
 		return err
 	})
-	if errors.Is(err, errJSONTooLarge) {
+	if errors.Is(err, jsonvalue.ErrTooLarge) {
 		return nil, fmt.Errorf("agent: the twin's reported state is too large; the limit is %d bytes", job.MaxTwinStateBytes)
 	}
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )
 
 // CallOptions specifies which agents a call goes to and when the call ends. With the zero value,
@@ -214,6 +215,9 @@ func newCallRequest(typ string, args any, opts CallOptions) (request, error) {
 // withStreamingInput returns r with input as its body. Because the input occupies the body, the
 // call's payload (args) is sent in the Orrery-Payload header.
 func withStreamingInput(r request, args any, input io.Reader) (request, error) {
+	if _, ok := args.([]byte); ok {
+		return r, errors.New("a call with Input cannot have a binary payload; send the bytes as input")
+	}
 	r.query.Set("input", "true")
 	if args != nil {
 		payload, err := encodeJSON(args)
@@ -309,7 +313,7 @@ func decodeCallReply(a *api.CallReply, into any) error {
 	if len(a.Result) == 0 {
 		return nil
 	}
-	if err := json.Unmarshal(a.Result, into); err != nil {
+	if err := jsonvalue.Decode(a.Result, into); err != nil {
 		return fmt.Errorf("decode the reply from agent %s: %w", a.Agent, err)
 	}
 	return nil

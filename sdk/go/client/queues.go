@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -117,6 +118,9 @@ func (c *Client) Purge(ctx context.Context, s DeadLetterSelection) (api.DeadLett
 }
 
 func (c *Client) deadLetterAction(ctx context.Context, verb string, s DeadLetterSelection) (api.DeadLetterResult, error) {
+	if _, ok := s.Payload.([]byte); ok {
+		return api.DeadLetterResult{}, errors.New("a new payload cannot be binary; for encoded JSON, use json.RawMessage")
+	}
 	body := api.RedriveRequest{IDs: s.IDs, Payload: s.Payload, Queue: s.Queue}
 	if s.Filter != nil {
 		var err error

@@ -19,6 +19,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )
 
 // requestIDHeader carries the ID that the cluster uses to deduplicate retried requests.
@@ -385,13 +386,11 @@ func encodeJSON(v any) (encodedBody, error) {
 	if text, ok := v.(encodedBody); ok {
 		return text, nil
 	}
-	var buf bytes.Buffer
-	enc := json.NewEncoder(&buf)
-	enc.SetEscapeHTML(false) // escaping would increase the size of payloads
-	if err := enc.Encode(v); err != nil {
+	text, err := jsonvalue.Encode(v)
+	if err != nil {
 		return nil, fmt.Errorf("encode the request: %w", err)
 	}
-	return bytes.TrimSuffix(buf.Bytes(), []byte("\n")), nil
+	return text, nil
 }
 
 // sleep waits for d. If ctx is done first, it returns the context's cause.

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )
 
 // maxPollWait is the initial duration of a long poll. It is shorter than the idle timeouts of
@@ -184,10 +185,8 @@ func (c *Client) submitBatch(ctx context.Context, n int, r request) (*api.BatchR
 	return res, nil
 }
 
-// encodeSubmission encodes s as JSON. It calls s.MarshalJSON directly, because json.Marshal would
-// scan the output a second time to validate it.
 func encodeSubmission(s *api.Submission) (encodedBody, error) {
-	body, err := s.MarshalJSON()
+	body, err := jsonvalue.EncodeSubmission(s)
 	if err != nil {
 		return nil, fmt.Errorf("encode the request: %w", err)
 	}

@@ -2,11 +2,11 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )
 
 // Submit enqueues a job of type typ with args as its payload. Each option function can modify the
@@ -55,7 +55,7 @@ func Result[R any](j *job.Job) (R, error) {
 		}
 		return r, nil
 	}
-	if err := json.Unmarshal(j.Result, &r); err != nil {
+	if err := jsonvalue.Decode(j.Result, &r); err != nil {
 		return r, fmt.Errorf("decode the result of job %d: %w", j.ID, err)
 	}
 	return r, nil

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )
 
 // DefaultTable is the table that [Enqueue] writes to.
@@ -36,7 +37,7 @@ func EnqueueTo[Result any](ctx context.Context, exec Exec[Result], table string,
 	if s.Type == "" {
 		return fmt.Errorf("the job has no type; set Submission.Type")
 	}
-	body, err := s.MarshalJSON()
+	body, err := jsonvalue.EncodeSubmission(&s)
 	if err != nil {
 		return fmt.Errorf("encode the %s job: %w", s.Type, err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )
 
 // maxEventsPerCase limits the number of simulator events in one test case. If a case reaches the
@@ -23,6 +24,10 @@ const maxEventsPerCase = 1_000_000
 func (c *Case) Run(d *Definition, others map[string]*Definition) Result {
 	res := Result{Name: c.Name}
 	failf := func(format string, args ...any) { res.Failures = append(res.Failures, fmt.Sprintf(format, args...)) }
+	if _, err := jsonvalue.Encode(c); err != nil {
+		failf("the case has a value that cannot be encoded as JSON: %v", err)
+		return res
+	}
 	in, fieldErrs := d.ValidateInput(toJSON(c.Input))
 	if len(fieldErrs) > 0 {
 		for _, f := range fieldErrs {

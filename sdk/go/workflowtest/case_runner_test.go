@@ -56,6 +56,14 @@ func TestLargeIntegersInTestFiles(t *testing.T) {
 	}
 }
 
+func TestValueWithoutJSONFailsTheCase(t *testing.T) {
+	d, _ := Parse([]byte(`{workflow: w, steps: [{job: x}]}`), Options{})
+	c := Case{Stubs: map[string]Stubs{"x": {{Output: 1i}}}, Want: Expectation{Output: 2i}}
+	if got := c.Run(d, nil).Failures; len(got) != 1 {
+		t.Errorf("got failures %q, want one", got)
+	}
+}
+
 func TestDurationOfAnUnfinishedRun(t *testing.T) {
 	d, _ := Parse([]byte(`{workflow: w, steps: [{wait: go}]}`), Options{})
 	c := Case{Want: Expectation{State: "running", Duration: job.Minute}}

@@ -1,7 +1,6 @@
 package workflowtest
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/yamldoc"
+	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 	"go.yaml.in/yaml/v3"
 )
 
@@ -240,10 +240,7 @@ func toJSON(v any) job.JSON {
 	if v == nil {
 		return nil
 	}
-	text, err := json.Marshal(v)
-	if err != nil {
-		return job.JSON(`"cannot be encoded as JSON"`)
-	}
+	text, _ := jsonvalue.Encode(v) // Case.Run has checked the value
 	return text
 }
 

@@ -1,7 +1,6 @@
 package agenttest
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -16,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )
 
 // Job describes the job that is passed to the handler under test. The zero value is the first
@@ -30,7 +30,7 @@ type Job struct {
 	// Queue is the job's queue. It defaults to "default".
 	Queue string
 	// Payload is the job's JSON payload. A json.RawMessage or job.JSON value is passed unchanged.
-	// Any other value is encoded with encoding/json.
+	// A []byte is a binary payload, and any other value is encoded with encoding/json.
 	//
 	// PayloadBytes is a binary payload. Do not set both Payload and PayloadBytes.
 	Payload      any
@@ -151,7 +151,7 @@ func Result[R any](o Outcome) (R, error) {
 		}
 		return r, nil
 	}
-	if err := json.Unmarshal(o.Result, &r); err != nil {
+	if err := jsonvalue.Decode(o.Result, &r); err != nil {
 		return r, fmt.Errorf("decode the result: %w", err)
 	}
 	return r, nil
@@ -202,7 +202,7 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 	}
 	for name, payloads := range j.Signals {
 		for _, payload := range payloads {
-			encoded, err := json.Marshal(payload)
+			encoded, err := jsonvalue.Encode(payload)
 			if err != nil {
 				t.Fatalf("agenttest: encode signal %s: %v", name, err)
 			}
@@ -337,14 +337,14 @@ func (j *Job) toDispatch() (*wire.Dispatch, error) {
 		d.Payload = p
 	case json.RawMessage:
 		d.Payload = job.JSON(p)
+	case []byte:
+		d.PayloadBytes = p
 	default:
-		var b bytes.Buffer
-		enc := json.NewEncoder(&b)
-		enc.SetEscapeHTML(false)
-		if err := enc.Encode(p); err != nil {
+		text, err := jsonvalue.Encode(p)
+		if err != nil {
 			return nil, err
 		}
-		d.Payload = bytes.TrimSuffix(b.Bytes(), []byte("\n"))
+		d.Payload = text
 	}
 	return d, nil
 }

@@ -1,0 +1,68 @@
+package jsonvalue
+
+import (
+	"encoding/json"
+	"errors"
+	"math"
+	"strconv"
+	"strings"
+
+	jsonv2 "github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	jsonv1 "github.com/go-json-experiment/json/v1"
+)
+
+var exactIntegers = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv2.WithUnmarshalers(jsonv2.JoinUnmarshalers(
+	jsonv2.UnmarshalFromFunc(decodeNumber),
+	jsonv2.UnmarshalFunc(func(text []byte, n *json.Number) error { return json.Unmarshal(text, n) }),
+)))
+
+// Decode is like [json.Unmarshal], but does not round an integer that it stores in an interface. From
+// 2^53, it uses int64, uint64 or [json.Number] instead of float64.
+func Decode(text []byte, into any) error {
+	if hasLongNumber(text) && jsonv2.Unmarshal(text, into, exactIntegers) == nil {
+		return nil
+	}
+	return json.Unmarshal(text, into) // also after a failure, because callers inspect this package's errors
+}
+
+// hasLongNumber reports whether text has as many consecutive digits as 2^53.
+func hasLongNumber(text []byte) bool {
+	digits := 0
+	for _, c := range text {
+		if c < '0' || c > '9' {
+			digits = 0
+		} else if digits++; digits == 16 {
+			return true
+		}
+	}
+	return false
+}
+
+func decodeNumber(dec *jsontext.Decoder, v *any) error {
+	if dec.PeekKind() != '0' {
+		return errors.ErrUnsupported // selects the default decoding
+	}
+	text, err := dec.ReadValue()
+	if err == nil {
+		*v, err = parseNumber(string(text))
+	}
+	return err
+}
+
+func parseNumber(text string) (any, error) {
+	f, err := strconv.ParseFloat(text, 64)
+	if math.Abs(f) < 1<<53 || strings.ContainsAny(text, ".eE") {
+		return f, err
+	}
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return n, nil
+	}
+	if n, err := strconv.ParseUint(text, 10, 64); err == nil {
+		return n, nil
+	}
+	if strconv.FormatFloat(f, 'f', -1, 64) == text {
+		return f, nil
+	}
+	return json.Number(text), nil
+}
