@@ -4,6 +4,7 @@ import { rawID } from "./json.js";
 import { fieldKinds, type components } from "./requests_gen.js";
 import type { AnyID, Duration } from "./scalars.js";
 import type { Submission } from "./types.js";
+import { encodeData } from "./value.js";
 
 /** Formats a duration for the API. Numbers are rounded up to whole milliseconds. */
 export function formatDuration(d: Duration): string {
@@ -34,21 +35,6 @@ export function toMilliseconds(d: Duration): number {
 		sum += Number(n) * units[unit!]!;
 	}
 	return sum;
-}
-
-/** Like JSON.stringify, but throws TypeError for a Map, Set or promise, which would be encoded as `{}`. */
-export function encodeData(data: unknown): string {
-	const json = JSON.stringify(data);
-	// A replacer is slow, so it runs only if the output contains an empty object.
-	return json?.includes("{}") ? JSON.stringify(data, rejectOpaque) : json;
-}
-
-function rejectOpaque(key: string, value: unknown): unknown {
-	if (types.isMap(value) || types.isSet(value) || types.isPromise(value)) {
-		const problem = types.isPromise(value) ? "a promise; await it first" : "a Map or Set, whose items would be lost; use an array or a plain object";
-		throw new TypeError(`${key ? `the field "${key}"` : "the value"} is ${problem}`);
-	}
-	return value;
 }
 
 /**

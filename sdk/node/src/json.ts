@@ -29,7 +29,7 @@ const bigIntMarker = `${randomUUID()}:`;
  * The fields of the agent protocol that hold user data. Their values are parsed exactly as JSON.parse would parse them,
  * so no IDs are converted inside them.
  */
-const userDataFields = new Set(["payload", "payloads", "result", "data", "metadata", "labels"]);
+const userDataFields = new Set(["payload", "payloads", "result", "data", "desired", "metadata", "labels"]);
 
 /**
  * Parses JSON like JSON.parse, except that integers beyond Number.MAX_SAFE_INTEGER are returned as

@@ -1,4 +1,4 @@
-import { types } from "node:util";
+import { encodeData } from "./value.js";
 
 /** The part of the Standard Schema interface that tasks use. Zod and Valibot schemas implement it. */
 export interface Schema<Input = unknown, Output = Input> {
@@ -65,27 +65,8 @@ export async function validate(type: string, schema: Schema, payload: unknown): 
 /** Works like JSON.stringify, but throws a PayloadError for a value whose content would be lost. */
 export function encodePayload(type: string, payload: unknown): string | undefined {
 	try {
-		return JSON.stringify(payload, rejectLossy);
+		return encodeData(payload);
 	} catch (error) {
 		throw new PayloadError(type, [{ path: "", message: (error as Error).message }]);
 	}
-}
-
-function rejectLossy(this: Record<string, unknown>, key: string, value: unknown): unknown {
-	const problem = value === null && types.isDate(this[key]) ? "an invalid Date" : describeLossy(value);
-	if (problem) {
-		throw new TypeError(`${key ? `the field "${key}"` : "the payload"} is ${problem}; use a string, finite number, array or plain object`);
-	}
-	return value;
-}
-
-function describeLossy(value: unknown): string | undefined {
-	if (typeof value === "number") {
-		return Number.isFinite(value) ? undefined : String(value);
-	}
-	if (typeof value === "string" || typeof value === "boolean" || value === undefined || value === null) {
-		return undefined;
-	}
-	const tag = Object.prototype.toString.call(value).slice("[object ".length, -1);
-	return tag === "Object" || tag === "Array" ? undefined : `of type ${tag}`;
 }

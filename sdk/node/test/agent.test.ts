@@ -199,7 +199,7 @@ describe("Agent", () => {
 						job.progressStep(1, 4, "half");
 						return `${job.type} ${job.queue} ${job.attempt}/${job.maxAttempts} ${job.metadata["k"]} ${job.tags} ${job.timeout}`;
 					})
-					.handle<Buffer, Buffer>("raw", ({ payload }) => Buffer.from(payload).reverse()),
+					.handle<Buffer, number[]>("raw", ({ payload }) => [...payload].reverse()),
 			async () => {
 				const job = await client.submitAndWait<Mail, string[]>({
 					type: "mail", payload: { to: "ada — ☃" }, metadata: { k: "v" }, tags: ["t"], timeout: "1m",
@@ -209,7 +209,7 @@ describe("Agent", () => {
 				assert.deepEqual((await lines(job.id)).map((l) => `${l.seq} ${l.level} ${l.text}`), ["1 warn to", "2 warn ada — ☃"]);
 				assert.deepEqual(seen, ["before mail"]);
 				const raw = await client.submit({ type: "raw", payload_bytes: new Uint8Array([1, 2, 255]) });
-				assert.deepEqual((await client.wait(raw.id)).result, [{ type: "Buffer", data: [255, 2, 1] }, "wrapped"]);
+				assert.deepEqual((await client.wait(raw.id)).result, [[255, 2, 1], "wrapped"]);
 			},
 		);
 	});

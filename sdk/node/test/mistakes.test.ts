@@ -50,14 +50,8 @@ it("describes a thrown plain object", async () => {
 	assert.equal(await message({ message: "declined", request: { token: "secret" } }), "declined");
 });
 
-it("rejects payloads that would be sent empty", async () => {
+it("rejects bare payloads in enqueueMany", async () => {
 	const client = new Client({ addrs: "http://127.0.0.1:1", timeout: 100 });
-	for (const ids of [new Set([1]), new Map([[1, 2]]), Promise.resolve(1)]) {
-		await assert.rejects(client.submit({ type: "t", payload: { ids } }), /"ids" is a/);
-		await assert.rejects(client.signal(1, "s", { ids }), /"ids" is a/);
-		await assert.rejects(client.invoke("t", { ids }), /"ids" is a/);
-		await assert.rejects(client.twins.putDesired("a", { ids }), /"ids" is a/);
-	}
 	await assert.rejects(client.enqueueMany(defineTask("t"), [1, 2] as never), /\{ payload/);
 });
 

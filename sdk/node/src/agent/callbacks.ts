@@ -1,6 +1,6 @@
 import { tokenSource } from "../address.js";
 import { catchRejection } from "../promises.js";
-import { toJSON } from "./convert.js";
+import { toJSON } from "../value.js";
 import { guardLogger, streamLogger, type Logger } from "./logger.js";
 import type { CoreConfig, ToApplication } from "./messages.js";
 import type { AgentOptions } from "./options.js";

@@ -1,7 +1,10 @@
+import { inspect } from "node:util";
+
 import { toMilliseconds } from "../encode.js";
 import { catchRejection } from "../promises.js";
 import type { Duration } from "../scalars.js";
-import { toJSON, toNumber, TooLargeError, toText } from "./convert.js";
+import { toJSON, TooLargeError } from "../value.js";
+import { toNumber, toText } from "./convert.js";
 
 /** Throw a JobError from a handler to fail the attempt and control how the job is retried. */
 export class JobError extends Error {
@@ -137,9 +140,6 @@ export function encodeResult(value: unknown): { result?: string; result_bytes?: 
 	}
 	let text: string | undefined;
 	try {
-		if (typeof value === "function" || typeof value === "symbol" || (typeof value === "number" && !Number.isFinite(value))) {
-			throw new TypeError(`it is ${typeof value === "number" ? value : `a ${typeof value}`}`);
-		}
 		text = toJSON(value, maxResultBytes);
 	} catch (cause) {
 		if (cause instanceof TooLargeError) {
@@ -238,7 +238,11 @@ function describeNonError(value: unknown): string {
 		return text;
 	}
 	const { message } = value as { message?: unknown };
-	return typeof message === "string" && message ? message : (toJSON(value, maxErrorMessageBytes) ?? text);
+	try {
+		return typeof message === "string" && message ? message : (toJSON(value, maxErrorMessageBytes) ?? text);
+	} catch {
+		return inspect(value, { depth: 0 });
+	}
 }
 
 /** Joins the stacks of an error and its causes. The cause of an AggregateError defaults to its first error. */

@@ -1,5 +1,6 @@
 import { checkOptions } from "../check-options.js";
 import type { Progress } from "../types.js";
+import { encodeData } from "../value.js";
 import { Execution } from "./host/execution.js";
 import { compose, type Handler, type Middleware, type Parser } from "./host/handlers.js";
 import type { JobDetails, Level } from "./host/job.js";
@@ -83,7 +84,7 @@ export async function runHandler<Payload, Result>(handler: Handler<Payload, Resu
 	return { ...recorder.run, outcome: end?.waits ? "suspended" : (end?.outcome ?? "abandoned"), result, error: end?.error };
 }
 
-const copy = <T>(value: T): T => JSON.parse(JSON.stringify(value)) as T;
+const copy = <T>(value: T): T => JSON.parse(encodeData(value)!) as T;
 
 const decodeValue = ({ data, bytes }: InputChunk) => (bytes === undefined ? data : Buffer.from(bytes, "base64"));
 

@@ -1,5 +1,5 @@
 import { checkMilliseconds, checkOptions } from "../check-options.js";
-import { checkIsData, encodeData, submissionBody, submissionsBody, toMilliseconds } from "../encode.js";
+import { checkIsData, submissionBody, submissionsBody, toMilliseconds } from "../encode.js";
 import { withEnvironment } from "../environment.js";
 import { CallError, OrreryError } from "../errors.js";
 import { rawID } from "../json.js";
@@ -8,6 +8,7 @@ import type { AnyID } from "../scalars.js";
 import type { JobOptions, Task } from "../task.js";
 import { tracing } from "../tracing.js";
 import { hasEnded, type AgentInfo, type BatchResult, type CallPart, type Event, type Job, type JobPart, type LogLine, type Submission } from "../types.js";
+import { encodeData } from "../value.js";
 import type { Abortable } from "./abort.js";
 import { API, segment, type ReasonOptions, type UpdateOptions } from "./api.js";
 import { Artifacts } from "./artifacts.js";

@@ -2,6 +2,7 @@ import { rawID } from "../json.js";
 import type { AnyID, Duration, Time } from "../scalars.js";
 import type { BatchState, State } from "../types.js";
 import { formatDuration } from "../encode.js";
+import { encodeData } from "../value.js";
 import type { Abortable } from "./abort.js";
 
 export type OneOrMany<T> = T | readonly T[];
@@ -172,7 +173,7 @@ export function callQuery(o: CallOptions): URLSearchParams {
 	return toQuery({
 		timeout: optionalDuration(o.timeout),
 		idle_timeout: optionalDuration(o.idleTimeout),
-		sentinel: JSON.stringify(o.sentinel),
+		sentinel: encodeData(o.sentinel),
 		offline: o.offline,
 		mode: o.fireAndForget && "fire_and_forget",
 		...(o.agent === undefined && { selector: o.selector, target: o.target, placement: o.placement, max_replies: o.maxReplies }),

@@ -1,7 +1,8 @@
-import { encodeData, requestBody } from "../encode.js";
+import { requestBody } from "../encode.js";
 import { rawID } from "../json.js";
 import type { AnyID } from "../scalars.js";
 import type { RetryRunRequest, RolloutTargets, Run, RunExplanation, RunItem, RunRequest, StartRunResult, VoteRequest } from "../types.js";
+import { encodeData } from "../value.js";
 import type { Abortable } from "./abort.js";
 import { segment, type API, type ReasonOptions } from "./api.js";
 import { filterQuery, idList, type ListOptions, type OneOrMany, type ReadOptions } from "./queries.js";

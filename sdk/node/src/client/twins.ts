@@ -1,5 +1,5 @@
-import { encodeData } from "../encode.js";
 import type { AgentActionResult, Twin, TwinSummary } from "../types.js";
+import { encodeData } from "../value.js";
 import type { Abortable } from "./abort.js";
 import { segment, type API, type PutOptions } from "./api.js";
 import { filterQuery, toQuery, type ListOptions, type ReadOptions } from "./queries.js";

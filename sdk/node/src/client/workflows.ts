@@ -1,5 +1,6 @@
 import { requestBody } from "../encode.js";
 import type { RunRequest, Workflow, WorkflowDiff, WorkflowPlan, WorkflowValidation, WorkflowVersion } from "../types.js";
+import { encodeData } from "../value.js";
 import type { Abortable } from "./abort.js";
 import { segment, type API, type PutOptions, type UpdateOptions } from "./api.js";
 import { filterQuery, toQuery, type ListOptions, type ReadOptions } from "./queries.js";
@@ -11,7 +12,7 @@ const path = (name: string) => `/v1/workflows/${segment(name)}`;
 
 function content(source: WorkflowSource) {
 	const isText = typeof source === "string" || source instanceof Uint8Array;
-	return isText ? { body: source, headers: { "content-type": "application/yaml" } } : { body: JSON.stringify(source) };
+	return isText ? { body: source, headers: { "content-type": "application/yaml" } } : { body: encodeData(source) };
 }
 
 /** Workflow definitions and their versions. Available as `client.workflows`. */
@@ -32,7 +33,7 @@ export class Workflows {
 	 * `valid` and `problems`. With `input`, the result includes a plan.
 	 */
 	async validate(source: WorkflowSource, { input, ...options }: Abortable & { input?: unknown } = {}): Promise<WorkflowValidation> {
-		return this.#api.write("POST", "/v1/workflows/validate", options, { ...content(source), query: toQuery({ input: JSON.stringify(input) }) });
+		return this.#api.write("POST", "/v1/workflows/validate", options, { ...content(source), query: toQuery({ input: encodeData(input) }) });
 	}
 
 	/** Returns a workflow. `version` defaults to the latest. */

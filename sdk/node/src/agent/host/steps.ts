@@ -4,7 +4,7 @@ import { checkOptions } from "../../check-options.js";
 import { toMilliseconds } from "../../encode.js";
 import type { Duration } from "../../scalars.js";
 import { sleep } from "../../timers.js";
-import { toJSON, TooLargeError } from "../convert.js";
+import { toJSON, TooLargeError } from "../../value.js";
 import { checkName } from "../options.js";
 import { describe, findCause, JobError, outcomeFromError, Snooze, StopError, toWireInteger, truncate, type Failure, type Outcome } from "../outcomes.js";
 import type { Dispatch, Step, StepAck, StepOutcome } from "../protocol.js";
