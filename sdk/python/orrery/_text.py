@@ -26,6 +26,9 @@ MAX_PAYLOAD = 1 << 20
 # The largest integer that the agent sends in a protocol field, such as an exit code.
 MAX_INTEGER = (1 << 53) - 1
 
+SCALARS = frozenset({str, int, float, bool, type(None)})
+
+_ENCODER = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), allow_nan=False)
 _STRINGS = re.compile(r'"(?:[^"\\]|\\.)*"')
 _BRACKETS = re.compile(r"[\[\]{}]")
 
@@ -33,13 +36,33 @@ _BRACKETS = re.compile(r"[\[\]{}]")
 def encode_json(value: Any) -> bytes:
     """Encodes a value as compact UTF-8 JSON.
 
-    Raises TypeError or ValueError for values that JSON cannot represent, including NaN and
-    lone surrogates.
+    Raises TypeError or ValueError unless the decoded value would be equal, apart from tuples, which
+    become lists. That rules out NaN, lone surrogates and keys that are not strings.
     """
     try:
-        return json.dumps(value, ensure_ascii=False, separators=(",", ":"), allow_nan=False).encode()
+        text = _ENCODER.encode(value)
+        _check_containers(value)
     except RecursionError:
         raise ValueError("the value is nested too deeply or contains itself") from None
+    return text.encode()
+
+
+def _check_containers(value: Any) -> None:
+    """Rejects the values that the json module changes silently."""
+    if isinstance(value, dict):
+        if type(value) is not dict and dict(value.items()) != value:  # such as Django's QueryDict
+            raise TypeError(f"a {type(value).__name__} would lose items in JSON; convert it to a dict")
+        for key, item in value.items():
+            if not isinstance(key, str):
+                raise TypeError(f"the key {key!r} would become a string in JSON; convert it to str")
+            if type(item) not in SCALARS:
+                _check_containers(item)
+    elif isinstance(value, list) or type(value) is tuple:
+        for item in value:
+            if type(item) not in SCALARS:
+                _check_containers(item)
+    elif isinstance(value, tuple):
+        raise TypeError(f"a {type(value).__name__} would lose its field names in JSON; convert it to a dict or list")
 
 
 def decode_json(text: str | bytes) -> Any:

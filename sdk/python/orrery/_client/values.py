@@ -10,6 +10,9 @@ from typing import Any
 
 from .._submission_gen import Duration, JobFilter
 
+# The fields of a request that hold a user's value, which must arrive unchanged.
+_USER_FIELDS = frozenset({"payload", "input", "form", "data"})
+
 
 def to_seconds(length: Duration) -> float:
     return length.total_seconds() if isinstance(length, timedelta) else length
@@ -40,7 +43,7 @@ def to_json_value(value: Any) -> Any:
     if isinstance(value, datetime):
         return format_timestamp(value)
     if isinstance(value, Mapping):
-        return {name: to_json_value(item) for name, item in value.items()}
+        return {name: item if name in _USER_FIELDS else to_json_value(item) for name, item in value.items()}
     if isinstance(value, (list, tuple)):
         return [to_json_value(item) for item in value]
     return value
@@ -48,7 +51,7 @@ def to_json_value(value: Any) -> Any:
 
 def json_object(fields: Mapping[str, Any]) -> dict[str, Any]:
     """Returns a request body without the fields that are None."""
-    return {name: to_json_value(value) for name, value in fields.items() if value is not None}
+    return {name: value for name, value in to_json_value(fields).items() if value is not None}
 
 
 def payload_fields(payload: Any) -> dict[str, Any]:

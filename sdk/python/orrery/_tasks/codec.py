@@ -1,11 +1,10 @@
 """Converts a task's arguments and result to and from JSON, according to its type annotations.
 
-This is the only module that imports Pydantic. It is loaded when a task is first used.
+Only this module and compare.py import Pydantic. They are loaded when a task is first used.
 """
 
 from __future__ import annotations
 
-import dataclasses
 import inspect
 import json
 import typing
@@ -14,17 +13,15 @@ from inspect import Parameter
 from types import GenericAlias
 from typing import Any
 
-from pydantic import BaseModel, ConfigDict, PydanticSchemaGenerationError, RootModel, TypeAdapter, ValidationError
+from pydantic import ConfigDict, PydanticSchemaGenerationError, RootModel, TypeAdapter, ValidationError
 from typing_extensions import TypedDict
 
 from .. import _text
+from . import compare
 
 _CONFIG = ConfigDict(ser_json_bytes="base64", val_json_bytes="base64", ser_json_inf_nan="constants")
 _VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 _MAX_REPORTED_ERRORS = 5
-
-# Pydantic writes this placeholder instead of the value of a SecretStr.
-_MASKED_SECRET = b'"**********"'
 
 
 class TaskCodec:
@@ -95,24 +92,20 @@ class _ObjectCodec:
         # bare TypedDict. The union lets one configuration apply in both directions.
         self._adapter: TypeAdapter[Any] = TypeAdapter(typing.cast(Any, fields | None), config=_CONFIG)
         self._adapter.rebuild()  # raises NameError if a nested annotation is undefined
-        self._untyped = [name for name, annotation in types.items() if annotation is Any]
 
     def encode(self, values: dict[str, Any]) -> dict[str, Any]:
-        for name in self._untyped:
-            _check_plain_json(name, values.get(name))
         try:
             validated = self._adapter.validate_python(values, strict=True, by_name=True)
             encoded: dict[str, Any] = self._adapter.dump_python(
                 values, mode="json", by_alias=False, round_trip=True, warnings="error"
             )
             # Decode the values too, so that the sender gets the error instead of the receiver.
-            text = _text.encode_json(encoded)
-            decoded = self._adapter.validate_json(text, by_name=True)
+            decoded = self.decode(encoded)
+            for name, value in values.items():
+                compare.check_validation(name, value, validated[name])
+                compare.check_equal(name, validated[name], decoded.get(name))
         except ValueError as exc:
             raise TypeError(_describe(exc)) from None
-        if _MASKED_SECRET in text and decoded != values:
-            raise TypeError("Pydantic replaces secret values with asterisks; load the secret inside the task instead")
-        _check_union_round_trip(validated, decoded)
         _sort_sets(values, encoded)
         return encoded
 
@@ -123,27 +116,6 @@ class _ObjectCodec:
         except ValueError as exc:
             raise TypeError(_describe(exc)) from None
         return values
-
-
-def _check_union_round_trip(sent: Any, received: Any) -> None:
-    """Rejects an object that is decoded as another member of its union, because their JSON is the same."""
-    if isinstance(received, (str, int, float)):
-        return
-    if isinstance(sent, dict) and isinstance(received, dict):
-        pairs = [(sent[key], received[key]) for key in sent if key in received]
-    elif isinstance(sent, (list, tuple)) and isinstance(received, (list, tuple)):
-        pairs = list(zip(sent, received))
-    elif (names := _field_names(received)) is None:
-        return
-    elif isinstance(sent, type(received)) or _field_names(sent) is None:
-        pairs = [(getattr(sent, name, None), getattr(received, name, None)) for name in names]
-    else:
-        raise TypeError(
-            f"{type(sent).__name__} would arrive as {type(received).__name__}, because its JSON fits both classes; "
-            f'give each class a field such as kind: Literal["{type(sent).__name__}"]'
-        )
-    for pair in pairs:
-        _check_union_round_trip(*pair)
 
 
 def _sort_sets(value: Any, encoded: Any) -> None:
@@ -167,23 +139,8 @@ def _sort_sets(value: Any, encoded: Any) -> None:
         for (key, item), same_position in zip(value.items(), encoded.values()):
             _sort_sets(item, encoded.get(key, same_position))
     else:
-        for name in _field_names(value) or ():
-            _sort_sets(getattr(value, name, None), encoded.get(name))
-
-
-def _field_names(value: Any) -> list[str] | None:
-    """Returns the fields of a Pydantic model or a dataclass, and None for other values."""
-    if isinstance(value, BaseModel):
-        return list(type(value).model_fields)
-    return [field.name for field in dataclasses.fields(value)] if dataclasses.is_dataclass(value) else None
-
-
-def _check_plain_json(name: str, value: Any) -> None:
-    """Rejects a value, such as a datetime, that cannot be restored without a type annotation."""
-    try:
-        _text.encode_json(value)
-    except (TypeError, ValueError) as exc:
-        raise TypeError(f"{name}: {exc}; add a type annotation or use a plain JSON value") from None
+        for name, item in (compare.fields(value) or {}).items():
+            _sort_sets(item, encoded.get(name))
 
 
 def _describe(error: ValueError) -> str:

@@ -127,7 +127,8 @@ class _TestAttempt:
         **fields: Any,
     ) -> None:
         self._backend = backend = OfflineBackend()
-        backend.signals, backend.input, backend.desired = _round_trip(dict(signals or {})), list(input), desired_state
+        backend.signals, backend.desired = _round_trip(dict(signals or {})), _round_trip(desired_state)
+        backend.input = [_round_trip(part) for part in input]
         for name, payloads in backend.signals.items():
             if not isinstance(payloads, list):
                 raise TypeError(f"signals[{name!r}] must be a list of payloads, such as [{payloads!r}]")

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from typing import Any
 
 from ..._call_failed import CallFailed
 from ..._submission_gen import Duration
+from ..._text import encode_json
 from ...errors import OutcomeUnknown
 from ...records import CallPart
 from ..request import Request, api_path
@@ -67,7 +67,7 @@ class CallMethods(BaseClient):
         query: dict[str, Any] = {
             "offline": offline,
             "timeout": format_duration(timeout),
-            "sentinel": None if sentinel is None else json.dumps(sentinel),
+            "sentinel": None if sentinel is None else encode_json(sentinel).decode(),
             "idle_timeout": None if idle_timeout is None else format_duration(idle_timeout),
         }
         if agent is None:

@@ -1,0 +1,94 @@
+"""Checks that a task's argument or result is unchanged after it has been encoded and decoded."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Iterator
+from datetime import datetime
+from typing import Any
+
+from pydantic import BaseModel, Secret, SecretBytes, SecretStr
+
+from .._text import SCALARS
+
+
+def check_equal(path: str, sent: Any, received: Any) -> None:
+    """Raises TypeError for the first difference. A tuple may arrive as a list."""
+    if type(sent) in SCALARS and sent == received:
+        return
+    parts = _matching_parts(sent, received)
+    if parts is None:
+        if not _equal(sent, received):
+            raise TypeError(f"{path}: {_describe(sent, received)}")
+        return
+    before, after = parts
+    for key, item in before.items():
+        if key not in after:
+            raise TypeError(f"{path}: the key {key!r} would not arrive unchanged; annotate its type or use a str")
+        check_equal(f"{path}.{key}", item, after[key])
+
+
+def check_validation(path: str, given: Any, validated: Any) -> None:
+    """Raises TypeError if validation lost data. Other changes come from the user's own validators."""
+    if isinstance(given, int) and isinstance(validated, float) and float(given) != given:
+        raise TypeError(f"{path}: the integer would be rounded to a float; annotate it as int")
+    if isinstance(given, (set, frozenset, dict)) and type(validated) is type(given):
+        for member in given:
+            if isinstance(member, int) and member not in validated:
+                check_validation(path, member, float(member))
+    if given is validated or not (parts := _matching_parts(given, validated)):
+        return
+    before, after = parts
+    for key, item in before.items():
+        if key not in after and len(after) < len(before):
+            raise TypeError(f"{path}: the key {key!r} would be dropped; remove it or add it to the annotation")
+        if item is not after.get(key):
+            check_validation(f"{path}.{key}", item, after.get(key))
+
+
+def fields(value: Any) -> dict[str, Any] | None:
+    """Returns the state of a Pydantic model or a dataclass, and None for other values."""
+    if isinstance(value, BaseModel):
+        declared = {name: vars(value).get(name) for name in type(value).model_fields}
+        return declared | (value.model_extra or {}) | (value.__pydantic_private__ or {})
+    if dataclasses.is_dataclass(value):
+        return {field.name: getattr(value, field.name, None) for field in dataclasses.fields(value)}
+    return None
+
+
+def _matching_parts(a: Any, b: Any) -> tuple[dict[Any, Any], dict[Any, Any]] | None:
+    """Returns the contents of two containers of the same kind, by key, index or field name."""
+    if isinstance(a, dict) and isinstance(b, dict):
+        return a, b
+    becomes_list = type(b) is list and (isinstance(a, list) or type(a) is tuple)
+    if type(a) is not type(b) and not becomes_list:
+        return None
+    if isinstance(a, (list, tuple)):
+        return (dict(enumerate(a)), dict(enumerate(b))) if len(a) == len(b) else None
+    state = fields(a)
+    return None if state is None else (state, fields(b) or {})
+
+
+def _equal(sent: Any, received: Any) -> bool:
+    if isinstance(sent, Iterator):
+        return False
+    if isinstance(sent, datetime) and isinstance(received, datetime):
+        return sent.isoformat() == received.isoformat()  # == is false in the hour when clocks change
+    if type(sent) is not type(received):
+        return bool(sent == received)
+    # A class with a custom serializer may have no ==, or an elementwise one as in NumPy.
+    return sent.__eq__(received) is NotImplemented or (sent == received) is not False
+
+
+def _describe(sent: Any, received: Any) -> str:
+    """Explains a difference without the values, which may be confidential."""
+    if isinstance(sent, (Secret, SecretStr, SecretBytes)):
+        return "Pydantic replaces secret values with asterisks; load the secret inside the task instead"
+    if isinstance(received, Iterator):
+        return "an iterator cannot be sent; use a list"
+    if type(sent) is type(received):
+        return "the value would change; check for imprecise annotations, excluded or private fields, and validators"
+    fix = "add a type annotation that fits only this type, or use a plain JSON value"
+    if fields(received) is not None:
+        fix = "annotate the exact class, and in a union, identify each class with a Literal field"
+    return f"{type(sent).__name__} would arrive as {type(received).__name__}; {fix}"

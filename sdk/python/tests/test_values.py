@@ -1,0 +1,221 @@
+"""A value arrives equal to what was sent, or its sender gets an error."""
+
+import collections
+import contextlib
+import dataclasses
+import enum
+import json
+import tempfile
+from collections.abc import Callable, Iterable, Sequence
+from datetime import date, datetime, timedelta
+from decimal import Decimal
+from types import GenericAlias
+from typing import Annotated, Any, NamedTuple, Union
+from uuid import UUID
+from zoneinfo import ZoneInfo
+
+import pydantic
+import pytest
+from hypothesis import HealthCheck, configuration, given, settings
+from hypothesis import strategies as st
+from test_tasks import Point, identity_task
+from typing_extensions import TypedDict
+
+import orrery
+from orrery import outbox
+from orrery.testing import JobRecorder, run_handler
+
+_cache = tempfile.TemporaryDirectory()
+configuration.set_hypothesis_home_dir(_cache.name)
+repeatable = settings(derandomize=True, database=None, deadline=None, suppress_health_check=list(HealthCheck))
+
+
+class Color(enum.Enum):
+    RED = "red"
+
+
+@dataclasses.dataclass
+class Box:
+    content: Any
+
+
+@dataclasses.dataclass
+class LabeledBox(Box):
+    label: str
+
+
+class Account(pydantic.BaseModel, extra="allow"):
+    user_id: int = pydantic.Field(default=0, alias="userId")
+    note: str = pydantic.Field(default="", exclude=True)
+    score: float | None = None
+    _session: int = 0
+
+    def sign_in(self) -> "Account":
+        self._session = 1
+        return self
+
+
+class Options(TypedDict):
+    size: int
+
+
+class Typed(NamedTuple):
+    annotation: Any
+    values: st.SearchStrategy[Any]
+
+
+def generic(origin: type, *arguments: Typed) -> Any:
+    return GenericAlias(origin, tuple(argument.annotation for argument in arguments))
+
+
+def containers(items: st.SearchStrategy[Typed], keys: st.SearchStrategy[Typed]) -> st.SearchStrategy[Typed]:
+    return st.one_of(
+        items.map(lambda t: Typed(generic(list, t), st.lists(t.values, max_size=2))),
+        keys.map(lambda t: Typed(generic(set, t), st.sets(t.values, max_size=2))),
+        st.builds(lambda a, b: Typed(generic(tuple, a, b), st.tuples(a.values, b.values)), items, items),
+        st.builds(
+            lambda k, v: Typed(generic(dict, k, v), st.dictionaries(k.values, v.values, max_size=2)), keys, items
+        ),
+    )
+
+
+def ambiguous(items: st.SearchStrategy[Typed]) -> st.SearchStrategy[Typed]:
+    return st.one_of(
+        items.map(lambda t: Typed(Any, t.values)),
+        items.map(lambda t: Typed(Box, st.builds(Box, t.values))),
+        st.builds(lambda a, b: Typed(Union[a.annotation, b.annotation], a.values | b.values), items, items),
+    )
+
+
+exact_scalars = st.sampled_from(
+    [
+        *(Typed(t, st.from_type(t)) for t in (int, bool, bytes, date, datetime, UUID, Color)),
+        Typed(str, st.text('1a"\\\0é😀')),
+        Typed(float, st.floats(allow_nan=False, allow_infinity=False)),
+        Typed(Decimal, st.decimals(allow_nan=False, allow_infinity=False)),
+    ]
+)
+scalars = exact_scalars | st.sampled_from(
+    [
+        Typed(None, st.none()),
+        Typed(float, st.floats() | st.integers()),
+        Typed(str, st.sampled_from(["\ud800", "\ud83d\ude00", "red", "2030-01-01"])),
+        Typed(timedelta, st.timedeltas()),
+        Typed(pydantic.SecretStr, st.just(pydantic.SecretStr("s"))),
+    ]
+)
+exact_types = st.recursive(exact_scalars, lambda items: containers(items, exact_scalars), max_leaves=4)
+all_types = st.recursive(scalars, lambda t: containers(t, scalars) | ambiguous(t), max_leaves=4)
+
+
+def without_tuples(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {key: without_tuples(item) for key, item in value.items()}
+    if isinstance(value, Box):
+        return Box(without_tuples(value.content))
+    return [without_tuples(item) for item in value] if isinstance(value, (list, tuple)) else value
+
+
+def through_task(annotation: Any, value: Any) -> Any:
+    app = orrery.App()
+    with JobRecorder(app):
+        return identity_task(annotation, app).enqueue(value).wait()
+
+
+def through_step(value: Any) -> Any:
+    first = run_handler(lambda job: job.step("s", lambda: value))
+    assert first.result == run_handler(lambda job: job.step("s", lambda: None), steps=first.steps).result
+    return first.result
+
+
+PLAIN_PATHS: list[Callable[[Any], Any]] = [
+    through_step,
+    lambda value: json.loads(outbox._encode(orrery.Submission("t", value)))["payload"],
+    lambda value: run_handler(lambda job: job.payload, value).result,
+    lambda value: run_handler(lambda job: value).result,
+    lambda value: run_handler(lambda job: job.wait_for("w", "s"), signals={"s": [value]}).result,
+]
+
+
+@settings(repeatable, max_examples=150)
+@given(exact_types, st.data())
+def test_exactly_annotated_value_arrives_equal(typed: Typed, data: st.DataObject) -> None:
+    value = data.draw(typed.values)
+    assert through_task(typed.annotation, value) == value
+
+
+@settings(repeatable, max_examples=400)
+@given(all_types, st.data())
+def test_task_value_arrives_equal_or_is_rejected(typed: Typed, data: st.DataObject) -> None:
+    value = data.draw(typed.values)
+    with contextlib.suppress(TypeError):  # an error in the worker would be a Failure
+        assert without_tuples(through_task(typed.annotation, value)) == without_tuples(value)
+
+
+@settings(repeatable, max_examples=200)
+@given(st.lists(all_types.flatmap(lambda typed: typed.values), max_size=1))
+def test_plain_value_arrives_equal_or_is_rejected(value: Any) -> None:
+    expected, survives = without_tuples(value), False
+    with contextlib.suppress(TypeError, ValueError):
+        survives = json.loads(json.dumps(value, allow_nan=False, ensure_ascii=False).encode()) == expected
+    for send in PLAIN_PATHS:
+        with contextlib.nullcontext() if survives else pytest.raises((TypeError, ValueError, orrery.Failure)):
+            assert send(value) == expected
+
+
+@pytest.mark.parametrize(
+    "annotation, value, message",
+    [
+        (dict, {"file": b"a"}, "value.file: bytes would arrive as str"),
+        (dict, {1: "a", "1": "b"}, "key 1"),
+        (list, [Point(1, b"")], "Point would arrive as list"),
+        (list, [(n for n in [1])], "generator would arrive as list"),
+        (Iterable[int], (n for n in [1]), "iterator"),
+        (str | bytes, b"a", "bytes would arrive as str"),
+        (Box, LabeledBox(1, "a"), "LabeledBox would arrive as Box"),
+        (Account, Account(note="a"), "value.note"),
+        (Account, Account().sign_in(), "value._session"),
+        (Account, Account.model_validate({"more": {1}}), "value.more: set"),
+        (list[Options], [{"size": 1, "more": 2}], "more"),
+        (set[float], {2**53 + 1}, "rounded"),
+        (list[float], [2**53 + 1], "rounded"),
+    ],
+)
+def test_changed_argument_is_rejected(annotation: Any, value: Any, message: str) -> None:
+    with pytest.raises(TypeError, match=message):
+        identity_task(annotation).submission(value)
+
+
+REPEATED_HOUR = datetime(2030, 10, 27, 2, 30, fold=1, tzinfo=ZoneInfo("Europe/Paris"))
+
+
+@pytest.mark.parametrize(
+    "annotation, value, expected",
+    [
+        (Sequence[int], (1,), [1]),
+        (Any, collections.Counter("a"), {"a": 1}),
+        (Account, Account(userId=1), Account(userId=1)),
+        (Annotated[str, pydantic.AfterValidator(lambda text: text.lower())], "A", "a"),
+        (datetime, REPEATED_HOUR, datetime.fromisoformat("2030-10-27T02:30+01:00")),
+    ],
+)
+def test_documented_conversions(annotation: Any, value: Any, expected: Any) -> None:
+    assert through_task(annotation, value) == expected
+
+
+@pytest.mark.parametrize("value", [{1: "a"}, {"at": datetime(2030, 1, 1)}, {"for": timedelta(1)}])
+def test_changed_value_is_not_sent(value: Any) -> None:
+    with orrery.Client("http://127.0.0.1:1", timeout=0.1) as client:
+        senders: list[Callable[[], Any]] = [
+            lambda: client.submit("t", value),
+            lambda: client.signal(1, "s", value),
+            lambda: client.invoke("t", value),
+            lambda: list(client.call("t", sentinel=value)),
+            lambda: client.start_run("w", value),
+            lambda: client.preview_schedule({"expressions": ["@daily"], "template": {"type": "t", "payload": value}}),
+            lambda: run_handler(lambda job: None, input=[value]),
+            lambda: run_handler(lambda job: None, desired_state=value),
+        ]
+        for send in senders:
+            with pytest.raises(TypeError, match="JSON"):
+                send()
