@@ -118,7 +118,7 @@ func (a *app) applyFiles(ctx context.Context, o *applyOptions) (*api.ApplyResult
 		if err != nil {
 			return nil, err
 		}
-		if len(files) == 0 {
+		if onlyCompares := o.request.DryRun && !o.request.Prune; len(files) == 0 && !onlyCompares { // an export can be empty
 			return nil, exit.Usagef("%s contains no .yaml, .yml or .json files", path)
 		}
 		o.request.Files = append(o.request.Files, files...)

@@ -168,7 +168,7 @@ var completeOpenRuns = completeRuns(job.RunPending, job.RunRunning, job.RunPause
 func completeRuns(states ...job.RunState) completer {
 	return func(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
 		return collectCompletions(c.Runs(ctx, client.RunListOptions{States: states, Limit: 50}), func(r *api.Run) cobra.Completion {
-			return cobra.CompletionWithDesc(r.ID.String(), r.Workflow+", "+r.State.String())
+			return cobra.CompletionWithDesc(r.ID.String(), workflowLabel(r)+", "+r.State.String())
 		})
 	}
 }

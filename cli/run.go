@@ -74,7 +74,7 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 			if r.FinishedAt != 0 {
 				elapsed = output.FormatElapsed(r.FinishedAt.Sub(r.CreatedAt).Duration())
 			}
-			return []any{r.ID, r.Workflow, r.Version, r.State, fmt.Sprintf("%d/%d", ended, len(r.Steps)), output.FormatAge(r.CreatedAt, time.Now()), elapsed, errorText}
+			return []any{r.ID, workflowLabel(r), r.Version, r.State, fmt.Sprintf("%d/%d", ended, len(r.Steps)), output.FormatAge(r.CreatedAt, time.Now()), elapsed, errorText}
 		},
 		EmptyMessage: "no runs" + emptyListFilterSuffix(cmd),
 		MaxItems:     limit,
@@ -120,7 +120,7 @@ func (a *app) showRun(r *api.Run, reasons []string, now time.Time) error {
 	}
 	if err := a.out.PrintFields(
 		"run", r.ID,
-		"workflow", fmt.Sprintf("%s, version %d", r.Workflow, r.Version),
+		"workflow", fmt.Sprintf("%s, version %d", workflowLabel(r), r.Version),
 		"state", runStateText(r),
 		"reason", reason,
 		"waiting", strings.Join(reasons, "\n"),
@@ -298,4 +298,12 @@ func newRunExplainCmd(a *app) *cobra.Command {
 			return a.out.Err()
 		}),
 	}
+}
+
+// workflowLabel returns the name of a run's workflow, or a placeholder if the workflow is generated.
+func workflowLabel(r *api.Run) string {
+	if model.IsGeneratedWorkflow(r.Workflow) {
+		return "(rollout)"
+	}
+	return r.Workflow
 }

@@ -40,7 +40,7 @@ func countNamespaceResources(s *tables.Set, list []NamespaceInfo) {
 		}
 	})
 	s.Workflows.Each(func(_ model.Key, x *model.Workflow) {
-		if n := byName[x.Namespace]; n != nil {
+		if n := byName[x.Namespace]; n != nil && !model.IsGeneratedWorkflow(x.Name) {
 			n.Workflows++
 		}
 	})
@@ -115,6 +115,9 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 			a.tables.Queues.Remove(q.Key())
 		}
 	}
+	for _, w := range a.generatedWorkflows(c.Name) {
+		a.removeWorkflow(w)
+	}
 	tables.RemoveWhere(a.tables.Agents.Table, func(x *model.Agent) bool { return x.Namespace == c.Name })
 	tables.RemoveWhere(a.tables.Operations, func(x *model.Operation) bool { return x.Namespace == c.Name })
 	tables.RemoveWhere(a.tables.Limits, func(x *model.Limit) bool { return x.Namespace == c.Name })
@@ -146,6 +149,11 @@ func (a *entryApplier) checkNamespaceEmpty(n *NamespaceInfo) *job.Error {
 	}
 	addCount(int64(n.Schedules), "schedule")
 	addCount(int64(n.Workflows), "workflow")
+	var rollouts int64
+	for _, w := range a.generatedWorkflows(n.Name) {
+		rollouts += max(w.Runs.Open(), min(1, w.OpenChildRunCount))
+	}
+	addCount(rollouts, "unfinished rollout")
 	addCount(int64(n.Types), "type")
 	addCount(countInNamespace(a.tables.Alerts.Each, n.Name), "alert")
 	addCount(countInNamespace(a.tables.Channels.Each, n.Name), "channel")

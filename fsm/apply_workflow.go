@@ -62,14 +62,13 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 			return nil
 		}
 		*next = *old
-	} else if err := a.checkWorkflowCount(); err != nil {
-		return err
 	}
-	if exceeded := a.checkStoredBytes(a.namespace, storageNewInput); exceeded != nil {
-		return reject(exceeded)
+	generated := model.IsGeneratedWorkflow(c.Name)
+	if !generated {
+		if err := a.chargeWorkflowVersion(next, int64(len(c.Source))); err != nil {
+			return err
+		}
 	}
-	next.VersionBytes += int64(len(c.Source))
-	a.tables.StoredBytes.Add(a.namespace, int64(len(c.Source)))
 	model.AdvanceWorkflowVersion(next, int(a.activeSettings.RestoreIndex)) //nolint:gosec // see maxRestorableID
 	if !next.HasTriggers {
 		next.TriggerCursor = a.index // new triggers ignore events that occurred before this log entry
@@ -79,13 +78,34 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 	a.tables.Workflows.Put(next.Key(), next)
 	v := &model.WorkflowVersion{Namespace: a.namespace, Name: c.Name, Version: next.Version, Source: c.Source, CreatedAt: a.now, CreatedBy: a.actor, RunAs: c.RunAs, LogIndex: a.index}
 	a.tables.WorkflowVersions.Put(v.Key(), v)
-	a.events.emit(job.WorkflowSet, next.Key(), fmt.Sprintf("version %d", next.Version))
+	if !generated {
+		a.events.emit(job.WorkflowSet, next.Key(), fmt.Sprintf("version %d", next.Version))
+	}
+	return nil
+}
+
+// chargeWorkflowVersion counts a new version of w toward its namespace's limits.
+func (a *entryApplier) chargeWorkflowVersion(w *model.Workflow, size int64) error {
+	if w.Version == 0 {
+		if err := a.checkWorkflowCount(); err != nil {
+			return err
+		}
+	}
+	if exceeded := a.checkStoredBytes(a.namespace, storageNewInput); exceeded != nil {
+		return reject(exceeded)
+	}
+	w.VersionBytes += size
+	a.tables.StoredBytes.Add(a.namespace, size)
 	return nil
 }
 
 func (a *entryApplier) checkWorkflowCount() error {
 	var count tables.RowCount
-	a.tables.Workflows.Each(func(_ model.Key, w *model.Workflow) { count.Add(w.Namespace, 1) })
+	a.tables.Workflows.Each(func(_ model.Key, w *model.Workflow) {
+		if !model.IsGeneratedWorkflow(w.Name) {
+			count.Add(w.Namespace, 1)
+		}
+	})
 	return a.checkRowShare(&count, job.MaxWorkflows, "too_many_workflows", "create another workflow", "delete a workflow that you no longer need")
 }
 
@@ -106,14 +126,29 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 		return reject(job.Errorf(job.Conflict, "workflow_has_active_runs", "%s may still need the definition of workflow %s for a rollback", textutil.FormatCount(n, "run"), c.Name).
 			WithHint("retry or delete the runs of this workflow and its parent workflows whose rollback is incomplete, such as those that failed with compensation_failed; wait for the other runs of its parent workflows to finish, or cancel them"))
 	}
-	for v := old.Version; v > 0; v = old.VersionBefore(v) {
-		a.tables.WorkflowVersions.Remove(model.WorkflowVersionKey(old.Key(), v))
-	}
-	a.tables.StoredBytes.Add(old.Namespace, -old.VersionBytes)
-	a.tables.Workflows.Remove(old.Key())
+	a.removeWorkflow(old)
 	a.removeOwner("workflow", a.namespace, c.Name)
 	a.events.emit(job.WorkflowDeleted, old.Key(), "")
 	return nil
+}
+
+func (a *entryApplier) removeWorkflow(w *model.Workflow) {
+	for v := w.Version; v > 0; v = w.VersionBefore(v) {
+		a.tables.WorkflowVersions.Remove(model.WorkflowVersionKey(w.Key(), v))
+	}
+	a.tables.StoredBytes.Add(w.Namespace, -w.VersionBytes)
+	a.tables.Workflows.Remove(w.Key())
+}
+
+// generatedWorkflows returns the workflows that were generated for a namespace's rollouts, sorted by name.
+func (a *entryApplier) generatedWorkflows(namespace string) (list []*model.Workflow) {
+	a.tables.Workflows.Each(func(_ model.Key, w *model.Workflow) {
+		if w.Namespace == namespace && model.IsGeneratedWorkflow(w.Name) {
+			list = append(list, w)
+		}
+	})
+	slices.SortFunc(list, func(x, y *model.Workflow) int { return cmp.Compare(x.Name, y.Name) })
+	return list
 }
 
 // retainWorkflowForRollback keeps a workflow from being deleted while a rollback may still need it.

@@ -345,7 +345,7 @@ func TestResourcesKeepTheirAuthorsRoles(t *testing.T) {
 		}
 		to.apply(api.ApplyRequest{Files: files}, `(create .*\n?){5}`)
 		to.apply(api.ApplyRequest{Files: files}, "")
-		from.apply(api.ApplyRequest{Files: files, DryRun: true}, "update workflow w\nupdate schedule s") // run_as becomes explicit
+		from.apply(api.ApplyRequest{Files: files, DryRun: true}, "")
 		from.apply(api.ApplyRequest{}, "", documents...)
 
 		// Applying the files repairs resources whose author has lost all roles.

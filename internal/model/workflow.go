@@ -2,6 +2,7 @@ package model
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -126,3 +127,9 @@ func (v *WorkflowVersion) Key() Key { return WorkflowVersionKey(KeyOf(v.Namespac
 func WorkflowVersionKey(workflow Key, version int) Key {
 	return Key(fmt.Sprintf("%s@%08d", workflow, version))
 }
+
+var generatedWorkflowName = regexp.MustCompile(`^rollout-[0-9a-f]{12}$`)
+
+// IsGeneratedWorkflow reports whether name belongs to a workflow that is generated for rollouts. Such
+// a workflow is not listed, counted or exported.
+func IsGeneratedWorkflow(name string) bool { return generatedWorkflowName.MatchString(name) }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -222,13 +221,10 @@ func (d *DefinitionCache) checkVoter(by access.Principal, r *model.Run, def *wor
 	return nil
 }
 
-// generatedName matches the names of the workflows that are generated for rollouts.
-var generatedName = regexp.MustCompile(`^rollout-[0-9a-f]{12}$`)
-
 // checkNotGenerated rejects the name of a rollout's workflow. The rollouts of all identities share such
 // a workflow, and its input contains the command to run.
 func checkNotGenerated(name string) *job.Error {
-	if !generatedName.MatchString(name) {
+	if !model.IsGeneratedWorkflow(name) {
 		return nil
 	}
 	return job.Errorf(job.Conflict, "workflow_reserved", "the workflow name %s is reserved for rollouts; use `orrery rollout start` or POST /v1/rollouts", name)

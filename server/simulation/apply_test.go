@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/api"
 )
@@ -60,8 +61,7 @@ func (e *episode) startApply(o operation) {
 }
 
 // checkApply checks that the namespace exports exactly the resources that were last applied, and
-// that neither those files nor the exported ones have a diff. As the guide advises, it first repeats
-// a request that has failed.
+// that those files have no diff. As the guide advises, it first repeats a request that has failed.
 func (e *episode) checkApply() {
 	a := e.pendingApply
 	if a == nil {
@@ -76,11 +76,44 @@ func (e *episode) checkApply() {
 	if got, want := configMarkers(export.Files), configMarkers(a.request.Files); !slices.Equal(got, want) {
 		e.failf("the export contains %q, but %q were applied (acknowledged: %t)", got, want, a.acknowledged)
 	}
-	a.request.DryRun = true
-	for _, diff := range []api.ApplyRequest{a.request, {Files: export.Files, DryRun: true}} {
-		if changes := e.apply(diff).Changes; len(changes) > 0 {
-			e.failf("the files %+v have the diff %+v", diff.Files, changes)
-		}
+	e.checkNoDiff(a.request)
+}
+
+const exportAllPath = "/v1/export?all=true&consistency=linearizable"
+
+// checkExport checks that an export of the whole cluster has no diff.
+func (e *episode) checkExport() {
+	var export api.ResourceExport
+	e.get("", exportAllPath, &export)
+	e.checkNoDiff(api.ApplyRequest{Files: export.Files})
+}
+
+// checkExportIfChanged is like checkExport, but runs between operations. It tolerates faults, overload
+// and concurrent changes.
+func (e *episode) checkExportIfChanged() {
+	if e.faulty || e.pendingApply != nil { // waiting for a response would outlast the fault or the request
+		return
+	}
+	get := operation{MethodOrAction: http.MethodGet, Path: exportAllPath}
+	export, r := e.send(get), api.ApplyRequest{DryRun: true}
+	if !export.ok() || export.Body.String() == e.checkedExport {
+		return
+	}
+	e.checkedExport = export.Body.String()
+	if err := json.Unmarshal(export.Body.Bytes(), &r); err != nil {
+		e.t.Fatal(err)
+	}
+	diff := e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/apply", Body: encodeJSON(r)})
+	differs := diff.Code == http.StatusBadRequest || diff.ok() && !strings.Contains(diff.Body.String(), `"changes":[]`)
+	if differs && e.send(get).Body.String() == e.checkedExport {
+		e.failf("want no diff, got %s for the export %s", diff.Body, export.Body)
+	}
+}
+
+func (e *episode) checkNoDiff(r api.ApplyRequest) {
+	r.DryRun = true
+	if changes := e.apply(r).Changes; len(changes) > 0 {
+		e.failf("want no diff, got %+v for the files %+v", changes, r.Files)
 	}
 }
 

@@ -80,6 +80,7 @@ func (e *episode) checkState() {
 	e.heal()
 	e.checkConvergence()
 	e.checkApply()
+	e.checkExport()
 	e.checkAlertDeliveries()
 	e.checkRollouts()
 	for _, ns := range e.fetchNamespaces() {

@@ -103,10 +103,11 @@ type episode struct {
 	operationIndex         atomic.Int64 // line number of the current operation in the saved case's operations file
 	failureCount           atomic.Int64
 
-	rollouts     []*rollout // those that have not been checked
-	ledger       commandLedger
-	receiver     alertReceiver
-	pendingApply *pendingApply
+	rollouts      []*rollout // those that have not been checked
+	ledger        commandLedger
+	receiver      alertReceiver
+	checkedExport string // the last export that had no diff
+	pendingApply  *pendingApply
 
 	mu          sync.Mutex
 	seenIDs     map[seenIDsKey][]job.ID // in the order in which responses returned them
@@ -218,7 +219,10 @@ func (e *episode) execute(o operation) {
 		if o.Async {
 			e.sendAsync(o, func(w response) { e.collectIDs(o, w) })
 		} else {
-			e.collectIDs(o, e.send(o))
+			w := e.send(o)
+			if e.collectIDs(o, w); w.ok() && o.MethodOrAction != http.MethodGet {
+				e.checkExportIfChanged()
+			}
 		}
 	}
 }

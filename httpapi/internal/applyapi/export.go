@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
+	"go.yaml.in/yaml/v3"
 )
 
 func (h *Handler) export(response *rest.Response, r *http.Request, q *rest.Query) error {
@@ -74,16 +75,9 @@ func (h *Handler) export(response *rest.Response, r *http.Request, q *rest.Query
 // exportResource returns a resource's document and the path of its file. Both are empty if the resource
 // has no definition.
 func exportResource(ctx context.Context, m *fsm.Machine, r ref) (file, text string, err error) {
-	n, err := storedFields(ctx, m, r)
+	n, err := exportedFields(ctx, m, r)
 	if n == nil {
 		return "", "", err
-	}
-	identity, err := runsAs(ctx, m, r)
-	if err != nil {
-		return "", "", err
-	}
-	if !identity.Can(access.Admin, access.Cluster()) { // it must not gain the roles of the identity that applies the export
-		n = withDefault(without(n, runAsField), runAsField, stringNode(identity.Name))
 	}
 	if file = kinds[r.kind].file; r.kind.isNamespaced() {
 		namespace := cmp.Or(r.namespace, job.DefaultNamespace)
@@ -93,4 +87,20 @@ func exportResource(ctx context.Context, m *fsm.Machine, r ref) (file, text stri
 		n = withDefault(n, "name", stringNode(r.name))
 	}
 	return file, string(encodeYAML(withDefault(n, "kind", stringNode(r.kind.String())))), nil
+}
+
+// exportedFields returns the fields of a resource's exported document, or nil if it has none.
+func exportedFields(ctx context.Context, m *fsm.Machine, r ref) (*yaml.Node, error) {
+	n, err := storedFields(ctx, m, r)
+	if n == nil || r.isGenerated() {
+		return nil, err
+	}
+	identity, err := runsAs(ctx, m, r)
+	if err != nil {
+		return nil, err
+	}
+	if !identity.Can(access.Admin, access.Cluster()) { // it must not gain the roles of the identity that applies the export
+		n = withDefault(without(n, runAsField), runAsField, stringNode(identity.Name))
+	}
+	return n, nil
 }

@@ -96,6 +96,9 @@ func (r ref) String() string {
 // resource instead of deleting it.
 func (r ref) isImplicit() bool { return kinds[r.kind].delete == "" || r == defaultNamespace }
 
+// isGenerated reports whether the resource is an implementation detail of rollouts.
+func (r ref) isGenerated() bool { return r.kind == kindWorkflow && model.IsGeneratedWorkflow(r.name) }
+
 // step is a request whose body is the part of a document at a JSON pointer.
 type step struct {
 	Request

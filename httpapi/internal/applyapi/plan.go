@@ -59,7 +59,8 @@ func (p *plan) build(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(documents)+len(p.problems) == 0 { // a wrong path or a failed generator must not prune a whole set
+	onlyCompares := p.request.DryRun && !p.request.Prune
+	if len(documents)+len(p.problems) == 0 && !onlyCompares { // a wrong path or a failed generator must not prune a whole set
 		return rest.BadRequest("invalid_value", "the files define no resources")
 	}
 	for _, d := range documents {
@@ -124,9 +125,37 @@ func (p *plan) report(r ref, locate func(job.FieldError) string, err error) erro
 	return nil
 }
 
-func (p *plan) put(ctx context.Context, d *document) (err error) {
-	m, c := p.sandbox.Machine, &change{ref: d.ref, action: api.ResourceUpdate}
+// matchesExport reports whether the document only repeats what is stored. Such a document is not
+// validated again, because it may refer to a resource that has since been changed or deleted.
+func (p *plan) matchesExport(ctx context.Context, d *document) (bool, error) {
+	if !p.mayPrune(d.ref) { // a narrower role may not learn what is stored
+		return false, nil
+	}
+	exported, err := exportedFields(ctx, p.sandbox.Machine, d.ref)
+	if !sameFields(exported, d.fields) {
+		return false, err
+	}
+	affected, err := p.dependsOnChange(ctx, d.ref)
+	return !affected, err
+}
+
+// put adds the change, if any, that makes the resource match its document.
+func (p *plan) put(ctx context.Context, d *document) error {
 	d.load()
+	matches, err := p.matchesExport(ctx, d)
+	switch owner := p.sandbox.owner(d.ref); {
+	case err != nil:
+		return err
+	case matches && (p.set == "" || owner == p.set):
+		p.unchanged++
+		return nil
+	}
+	return p.save(ctx, d)
+}
+
+// save saves a document in the sandbox, and compares the resource with its earlier definition.
+func (p *plan) save(ctx context.Context, d *document) (err error) {
+	m, c := p.sandbox.Machine, &change{ref: d.ref, action: api.ResourceUpdate}
 	if c.steps, err = d.putSteps(d.fields); err != nil {
 		return err
 	}

@@ -52,9 +52,12 @@ func (p *plan) findConflicts(ctx context.Context, obsolete map[ref]bool) (map[re
 				return nil, err
 			}
 		}
+		if r.isGenerated() { // only its unfinished runs need anything
+			continue
+		}
 		// The sandbox has saved unchanged resources again, which made them run as the caller.
 		t := p.cluster
-		if i, ok := slices.BinarySearchFunc(p.changes, r, (*change).compare); ok && len(p.changes[i].steps) > 0 {
+		if p.modifies(r) {
 			t = p.sandbox
 		}
 		needs, err := t.references(ctx, r)
@@ -98,11 +101,29 @@ func (p *plan) addRunConflicts(ctx context.Context, r ref, obsolete map[ref]bool
 		}
 		for _, needed := range needs {
 			if obsolete[needed] {
-				conflicts[needed] = conflictf("run %s of %s may still use it; apply without --prune now, and prune after the older runs have finished", run.ID, r)
+				conflicts[needed] = conflictf("run %s may still use it; apply without --prune now, and prune after the older runs have finished", run.ID)
 			}
 		}
 	}
 	return nil
+}
+
+// dependsOnChange reports whether the plan changes a resource against which r is validated.
+func (p *plan) dependsOnChange(ctx context.Context, r ref) (bool, error) {
+	if len(p.changes) == 0 {
+		return false, nil
+	}
+	needs, err := p.sandbox.references(ctx, r)
+	if s, err := p.sandbox.Machine.Schedule(r.key()); err == nil && r.kind == kindSchedule {
+		needs = append(needs, ref{kindType, r.namespace, s.Template.Type})
+	}
+	return slices.ContainsFunc(needs, p.modifies), err
+}
+
+// modifies reports whether the plan creates or updates r.
+func (p *plan) modifies(r ref) bool {
+	i, ok := slices.BinarySearchFunc(p.changes, r, (*change).compare)
+	return ok && len(p.changes[i].steps) > 0
 }
 
 // references returns the resources that r needs in order to work. Unused references have an empty name.

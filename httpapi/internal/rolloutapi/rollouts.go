@@ -47,7 +47,7 @@ func (h *Handler) Resource() rest.Resource {
 			{
 				Method: http.MethodPost, Path: "/v1/rollouts", OperationID: "startRollout", Tag: "rollouts", Permission: access.Operate,
 				Summary: "Start a rollout",
-				Description: "Saves a generated workflow whose name starts with `rollout-`, and starts a run of it. Rollouts with the same structure share one workflow, and each runs with the permissions of its creator. " +
+				Description: "Starts a run of a generated workflow, which is not listed or exported. The run has the permissions of its creator. " +
 					"Returns 404 if no registered agent matches, or if a workflow in the request does not exist.",
 				Params: []rest.Param{
 					{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "A request that repeats this key with the same body returns the original run, for as long as that run is retained.", Example: "release-17"},

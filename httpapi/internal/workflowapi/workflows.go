@@ -218,6 +218,9 @@ func (h *Handler) listWorkflows(response *rest.Response, r *http.Request, q *res
 		if row.Namespace != response.Namespace || row.Name <= after || !strings.HasPrefix(row.Name, prefix) {
 			continue
 		}
+		if model.IsGeneratedWorkflow(row.Name) {
+			continue
+		}
 		if n := len(list.Workflows); n == limit {
 			list.NextCursor = response.LinkNextNamePage(r, list.Workflows[n-1].Name, scope)
 			break

@@ -211,6 +211,14 @@ func (p *Proposer) encodeEntry(`},
 		sourceEdits: []sourceEdit{{"sdk/node/src/agent/worker/process-tree.ts", `"environ"`, `"comm"`}},
 	},
 	{
+		name: "export-generated", removedSafeguard: "an export contains the generated workflows of rollouts",
+		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
+		sourceEdits: []sourceEdit{
+			{"httpapi/internal/applyapi/export.go", `n == nil || r.isGenerated()`, `n == nil || !MUTATED && r.isGenerated()`},
+			{"httpapi/internal/applyapi/plan.go", `if !p.mayPrune(d.ref) {`, `if MUTATED && d.isGenerated() || !p.mayPrune(d.ref) {`},
+		},
+	},
+	{
 		name: "schedule-edit", removedSafeguard: "a queued tick ignores an edit of its schedule's target",
 		testPackage: "./server/simulation", testNamePrefix: "TestEveryCommandKind",
 		sourceEdits: []sourceEdit{

@@ -90,7 +90,7 @@ function RunDetails({ run, step, reload }) {
   // While the run is unfinished, its graph and forms come first, so that a growing timeline does not move them.
   const waterfall = html`<${Timeline} key="timeline" run=${run} timeline=${timeline} />`;
   return html`<${PageHeader}
-      title=${html`${run.workflow} <span class="dim">#${run.id}</span>`}
+      title=${html`${isGenerated(run.workflow) ? "Rollout" : run.workflow} <span class="dim">#${run.id}</span>`}
       note=${html`<${StateBadge} of=${run.state} /> ${run.paused_at && run.state !== "paused" && html`<${StateBadge} of="paused" /> `}${run.reason && html`${run.reason} · `}started <${Time} at=${run.created_at} ago />${run.created_by && ` by ${run.created_by}`}${run.run_as && run.run_as !== run.created_by && ` · runs as ${run.run_as}`}`}
     >
       <${RunActions} run=${run} open=${open} />
@@ -121,7 +121,7 @@ function RunDetails({ run, step, reload }) {
       <${Card} title="Details">
         <${DetailList}
           of=${[
-            [
+            !isGenerated(run.workflow) && [
               "Workflow",
               html`<${Link} href=${link(["workflows", run.workflow], { version: String(run.version) })}
                 >${run.workflow}, version ${run.version}</>`,

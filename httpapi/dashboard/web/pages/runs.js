@@ -10,6 +10,7 @@ import { Table } from "../lib/table.js";
 import { Time, Elapsed, elapsed } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { mayList, narrowFilter, ScopeNotice } from "../lib/list-scope.js";
+import { isGenerated } from "./run-start.js";
 
 /** @param {{query: Record<string, string>}} props */
 export default function Runs({ query }) {
@@ -43,7 +44,14 @@ export default function Runs({ query }) {
  */
 export function RunTable({
   query,
-  about = [{ title: "Workflow", sort: (r) => r.workflow, width: "1.5fr", cell: (r) => r.workflow }],
+  about = [
+    {
+      title: "Workflow",
+      sort: (r) => r.workflow,
+      width: "1.5fr",
+      cell: (r) => (isGenerated(r.workflow) ? "(rollout)" : r.workflow),
+    },
+  ],
   empty,
 }) {
   const list = useList("/v1/runs", { items: "runs", key: (r) => String(r.id), kind: "run", query });

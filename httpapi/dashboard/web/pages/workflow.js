@@ -12,7 +12,7 @@ import { returnToList } from "../lib/link.js";
 import { Diff } from "./workflow-diff.js";
 import { Graph, stepKindLabel } from "./workflow-graph.js";
 import { Editor } from "./workflow-source.js";
-import { startRun, isGenerated } from "./run-start.js";
+import { startRun } from "./run-start.js";
 import { RunTable } from "./runs.js";
 import { openStates } from "./workflows.js";
 
@@ -37,7 +37,7 @@ function WorkflowDetails({ workflow: w, version, query }) {
       <${Actions}
         on=${{ workflow: w.name }}
         of=${[
-          !isGenerated(w.name) && {
+          {
             label: "Run",
             needs: "submit",
             primary: true,
@@ -45,7 +45,7 @@ function WorkflowDetails({ workflow: w, version, query }) {
             cli: ["workflow", "run", w.name],
             run: () => void startRun(w.name),
           },
-          !isGenerated(w.name) && {
+          {
             label: "Edit",
             needs: "operate",
             call: { method: "GET", path: path`/v1/workflows/${w.name}` },
@@ -95,7 +95,7 @@ function WorkflowDetails({ workflow: w, version, query }) {
         query=${{ workflow: w.name }}
         about=${[]}
         empty=${html`<p>This workflow has not run yet.</p>
-          ${!isGenerated(w.name) && hasPermission("submit", { workflow: w.name }) && html`<button type="button" class="primary" onClick=${() => startRun(w.name)}>Start a run</button>`}`}
+          ${hasPermission("submit", { workflow: w.name }) && html`<button type="button" class="primary" onClick=${() => startRun(w.name)}>Start a run</button>`}`}
       />
     </>`;
 }
