@@ -194,6 +194,7 @@ func sanitizeResult(r *wire.Result) string {
 		return errorKindResultInvalid
 	}
 	r.LastLogSeq, r.SnoozeMillis = min(max(r.LastLogSeq, 0), maxLogSeq), min(max(r.SnoozeMillis, 0), int64(job.MaxDuration))
+	r.RunMicros = min(max(r.RunMicros, 0), job.MaxDuration.Duration().Microseconds())
 	r.TotalOutputBytes = min(max(r.TotalOutputBytes, 0), maxLogSeq)
 	switch r.Outcome {
 	case job.OutcomeCompleted.String():

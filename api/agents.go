@@ -28,7 +28,7 @@ type AgentLoad struct {
 	Node      string   `json:"node,omitempty"`
 	Since     job.Time `json:"since,omitempty,omitzero"`
 	// Held is the number of jobs assigned to the agent. Waiting is the number of those jobs that
-	// were still in the agent's local queue at its last heartbeat.
+	// are in the agent's local queue and use no slot.
 	Held    int `json:"held"`
 	Waiting int `json:"waiting"`
 	// Credit is the number of additional jobs that can be dispatched to the agent now. With
@@ -41,6 +41,9 @@ type AgentLoad struct {
 	// leader has not received a heartbeat yet.
 	Gauges map[string]float64 `json:"gauges,omitempty"`
 }
+
+// BusySlots returns the number of slots that are in use.
+func (l *AgentLoad) BusySlots() int { return l.Held - l.Waiting }
 
 // AgentBackoff describes how the leader limits dispatches to an agent that repeatedly failed to
 // accept jobs.

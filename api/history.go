@@ -50,7 +50,7 @@ type HistoryStats struct {
 	Completed      int64          `json:"completed" doc:"The number of jobs that completed."`
 	Failed         int64          `json:"failed" doc:"The number of jobs that expired or entered the dead-letter queue."`
 	FailedAttempts int64          `json:"failed_attempts" doc:"The number of attempts that failed or timed out, including those that were retried."`
-	Wait           *DurationStats `json:"wait,omitempty" doc:"The time from ready to dispatched, for the attempts that started. Absent if there were none."`
+	Wait           *DurationStats `json:"wait,omitempty" doc:"The time from when a job was ready until its handler started, for each attempt. Absent if there were none."`
 	Run            *DurationStats `json:"run,omitempty" doc:"The run time, summed across suspensions and snoozes, of the attempts that completed, failed or timed out. Absent if there were none."`
 }
 

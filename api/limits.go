@@ -47,6 +47,6 @@ type KeyUsage struct {
 type TenantUsage struct {
 	Queue  string `json:"queue"`
 	Weight int    `json:"weight"`
-	// RunningJobs is the number of the tenant's dispatched and running jobs.
+	// RunningJobs is the number of the tenant's jobs that use a slot.
 	RunningJobs int `json:"running"`
 }

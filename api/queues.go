@@ -23,7 +23,7 @@ type TenantStatus struct {
 	// Tenant is the fairness key. "" represents all jobs that have no fairness key.
 	Tenant string `json:"tenant"`
 	Weight int    `json:"weight"`
-	// Running is the number of the tenant's dispatched and running jobs.
+	// Running is the number of the tenant's jobs that use a slot.
 	Running int `json:"running"`
 	// Waiting is the number of the tenant's pending jobs. If counting stopped early,
 	// WaitingIsLowerBound is set and the actual number may be higher.

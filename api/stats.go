@@ -33,9 +33,10 @@ type Overview struct {
 
 // AgentTotals counts the agents of a namespace by state.
 type AgentTotals struct {
-	Ready    int `json:"ready" doc:"The number of connected agents that accept jobs."`
-	Cordoned int `json:"cordoned" doc:"The number of connected agents that are cordoned and start no new jobs."`
-	Draining int `json:"draining" doc:"The number of connected agents that are finishing their jobs before they stop."`
-	Offline  int `json:"offline" doc:"The number of agents that are disconnected or lost. Agents that shut down cleanly are not counted."`
-	Slots    int `json:"slots" doc:"The total number of jobs that the ready agents can run concurrently."`
+	Ready     int `json:"ready" doc:"The number of connected agents that accept jobs."`
+	Cordoned  int `json:"cordoned" doc:"The number of connected agents that are cordoned and start no new jobs."`
+	Draining  int `json:"draining" doc:"The number of connected agents that are finishing their jobs before they stop."`
+	Offline   int `json:"offline" doc:"The number of agents that are disconnected or lost. Agents that shut down cleanly are not counted."`
+	Slots     int `json:"slots" doc:"The total number of jobs that the ready agents can run concurrently."`
+	BusySlots int `json:"busy_slots" doc:"The number of jobs that agents are running. It is 0 while the cluster has no leader."`
 }

@@ -150,7 +150,7 @@ func slotUsageText(ag api.Agent) string {
 	if ag.Load == nil {
 		return fmt.Sprintf("-/%d", ag.Slots)
 	}
-	text := fmt.Sprintf("%d/%d", ag.Load.Held-ag.Load.Waiting, ag.Slots)
+	text := fmt.Sprintf("%d/%d", ag.Load.BusySlots(), ag.Slots)
 	if ag.Load.Waiting > 0 {
 		text += fmt.Sprintf(" +%d", ag.Load.Waiting)
 	}

@@ -126,7 +126,7 @@ func (f *stubNodeFixture) runWithStdout(out io.Writer, args ...string) (code int
 const (
 	completedJobJSON = `{"id":7,"type":"echo","queue":"default","state":"completed","priority":4,"max_attempts":5,"failures":0,"lost":0,` +
 		`"created_at":"2027-01-31T08:00:00.000Z","finished_at":"2027-01-31T08:00:00.120Z",` +
-		`"attempts":[{"number":1,"fence":9,"agent":"a1","dispatched_at":"2027-01-31T08:00:00.010Z","finished_at":"2027-01-31T08:00:00.110Z","outcome":"completed"}],` +
+		`"attempts":[{"number":1,"fence":9,"agent":"a1","dispatched_at":"2027-01-31T08:00:00.010Z","started_at":"2027-01-31T08:00:00.010Z","finished_at":"2027-01-31T08:00:00.110Z","outcome":"completed"}],` +
 		`"payload":{"a":1},"result":{"b":2}}`
 	failedJobJSON = `{"id":8,"type":"fail","queue":"default","state":"failed","priority":4,"max_attempts":1,"failures":1,"lost":0,` +
 		`"created_at":"2027-01-31T08:00:00.000Z","finished_at":"2027-01-31T08:00:01.000Z",` +

@@ -100,7 +100,7 @@ func (a *app) showJob(j *job.Job, now time.Time, reasons []string) error {
 			if at.Outcome == 0 {
 				outcome = "in progress"
 			}
-			t.AddRow(at.Number, outcome, at.Agent, output.FormatAge(at.DispatchedAt, now), attemptDurationText(at, now), failureText(at.Error))
+			t.AddRow(at.Number, outcome, at.Agent, output.FormatAge(at.StartedAt, now), attemptDurationText(at, now), failureText(at.Error))
 		}
 		if err := t.Flush(); err != nil {
 			return err

@@ -131,11 +131,14 @@ func jobResultText(j *job.Job) string {
 }
 
 // attemptDurationText formats the duration of an attempt. If the attempt is still running, the
-// duration is measured up to the time given by now.
+// duration is measured up to the time given by now. It returns "" if the start is unknown.
 func attemptDurationText(at job.Attempt, now time.Time) string {
+	if at.StartedAt == 0 {
+		return ""
+	}
 	end := now
 	if at.FinishedAt != 0 {
 		end = at.FinishedAt.Time()
 	}
-	return output.FormatElapsed(end.Sub(at.DispatchedAt.Time()))
+	return output.FormatElapsed(end.Sub(at.StartedAt.Time()))
 }

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -86,7 +87,7 @@ func (a *entryApplier) openAttempt(j *model.Job, to *command.Assignment) {
 	j.State = job.Dispatched
 	j.Fence = job.Fence(a.index)
 	j.Agent = to.Agent
-	j.StartedAt = a.now
+	j.StartedAt = 0
 	j.Progress = nil
 	endSuspension(j)
 	for _, m := range to.RateCharges {
@@ -106,11 +107,23 @@ func (a *entryApplier) markAttemptRunning(c *command.StartAttempt, r *command.Re
 		return reject(model.WrongStateError(c.Job, old.State, model.ActStart))
 	}
 	j := new(*old)
-	j.State = job.Running
+	j.State, j.Attempts = job.Running, slices.Clone(old.Attempts)
+	a.recordStart(j, c.Elapsed)
 	a.storeJob(old, j)
 	a.events.emitAttempt(job.JobStarted, j)
 	r.Job = j.ID
 	return nil
+}
+
+// recordStart records that the handler of j's current attempt started the given time ago. Reports can
+// be delayed, so the earliest time wins. The caller must own j.Attempts.
+func (a *entryApplier) recordStart(j *model.Job, elapsed job.Duration) {
+	at, isFirstReport := &j.Attempts[len(j.Attempts)-1], j.StartedAt == 0
+	j.StartedAt = min(cmp.Or(j.StartedAt, a.now), max(at.DispatchedAt, a.now.Add(-elapsed)))
+	at.StartedAt, at.Wait = j.StartedAt, max(0, j.StartedAt.Sub(max(j.WaitingSince(), j.CreatedAt)))
+	if isFirstReport && a.canMeasureDurations() {
+		a.jobHistory(j).Wait.Add(at.Wait)
+	}
 }
 
 func (a *entryApplier) recordProgress(c *command.SetProgress, r *command.Result) error {
@@ -189,7 +202,7 @@ func (a *entryApplier) finishAttempt(c *command.FinishAttempt, r *command.Result
 		}
 	}
 	for _, m := range c.RateRefunds {
-		a.refundRate(m, old.StartedAt)
+		a.refundRate(m, old.DispatchedAt())
 	}
 	j.State = next
 	switch {
@@ -217,13 +230,20 @@ func (a *entryApplier) finishAttempt(c *command.FinishAttempt, r *command.Result
 
 func (a *entryApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
 	last := &j.Attempts[len(j.Attempts)-1]
+	switch {
+	case c.RunMicros > 0:
+		a.recordStart(j, job.Duration((c.RunMicros+500)/1000))
+	case c.Outcome == job.OutcomeLost, c.Outcome == job.OutcomeRevoked, c.Outcome == job.OutcomeCancelled: // the handler may not have started
+	case j.StartedAt == 0:
+		a.recordStart(j, a.now.Sub(last.DispatchedAt))
+	}
 	last.FinishedAt = a.now
 	last.Outcome = c.Outcome
 	last.Error = c.Error
 	last.OutputBytes = c.OutputBytes
 	a.recordAttemptHistory(j, len(j.Attempts)-1)
 	shortenOldErrors(j.Attempts)
-	if c.Outcome != job.OutcomeSnoozed || len(c.Waits) == 0 {
+	if suspended := c.Outcome == job.OutcomeSnoozed && len(c.Waits) > 0; !suspended && !c.Prefetched {
 		incrementOutcomeCounter(j, c.Outcome)
 	}
 }

@@ -45,9 +45,6 @@ func (a *entryApplier) recordJobHistory(old, next *model.Job) {
 		a.jobHistory(next).Completed++
 	case next.State.DeadLetter(), next.State == job.Expired:
 		a.jobHistory(next).Failed++
-	case next.State == job.Dispatched && a.canMeasureDurations():
-		readyAt := max(next.WaitingSince(), next.CreatedAt)
-		a.jobHistory(next).Wait.Add(job.Duration(next.StartedAt - readyAt))
 	}
 }
 

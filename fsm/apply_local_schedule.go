@@ -162,7 +162,7 @@ func (a *entryApplier) insertLocalJob(s *model.Schedule, c *command.LocalTick) (
 	fence := j.Fence
 	for i := range slices.Backward(j.Attempts) {
 		at := &j.Attempts[i]
-		at.Agent, at.Fence = s.Agent, fence
+		at.Agent, at.Fence, at.StartedAt = s.Agent, fence, at.DispatchedAt
 		fence = max(fence-1, 1)
 		incrementOutcomeCounter(j, at.Outcome)
 		a.recordAttemptHistory(j, i)

@@ -58,8 +58,8 @@ func TestHistorySurvivesRestartsAndDeletedJobs(t *testing.T) {
 	h.dispatch(h.runTimedJob(20*job.Minute, job.OutcomeLost, job.Pending))
 
 	want := record.HistoryStats{Submitted: 4, Completed: 1, Failed: 1, FailedAttempts: 2}
-	for _, d := range []job.Duration{1000, 1000, 1000, 1000, 1} {
-		want.Wait.Add(d)
+	for range 3 { // the last job is not known to have started
+		want.Wait.Add(job.Second)
 	}
 	for minutes := range job.Duration(3) {
 		want.Run.Add((minutes + 1) * job.Minute)

@@ -67,7 +67,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	enrollment := &identityapi.EnrollmentHandler{Backend: b, Machine: m, ClusterCAs: cfg.ClusterCAs}
 	history := &historyapi.Handler{Backend: b, Machine: m, Node: cfg.Node}
 	events := &eventapi.Handler{Backend: b, Machine: m, Node: cfg.Node}
-	overview := &overviewapi.Handler{Backend: b}
+	overview := &overviewapi.Handler{Backend: b, Scheduler: cfg.Scheduler}
 	namespaces := &namespaceapi.Handler{Backend: b, Machine: m}
 	secrets := &secretapi.Handler{Backend: b, Machine: m, Keys: cfg.SecretKeys}
 	channels := &channelapi.Handler{Backend: b, Machine: m, Keys: cfg.SecretKeys, Send: cfg.SendNotification}

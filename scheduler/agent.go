@@ -91,6 +91,8 @@ type agentWorkload struct {
 	slotHoldTimer timerq.Timer
 	// startedAttempts counts the attempts whose handler is known to have started.
 	startedAttempts int
+	// returnedAttempts counts the results and rejections that the agent has sent in this term.
+	returnedAttempts int
 	// reservedKiB is the total size of the reserved dispatches. unackedKiB is the total size of the
 	// dispatches that were sent but not acknowledged.
 	reservedKiB, unackedKiB int
@@ -116,6 +118,11 @@ type sessionReplacementStats struct {
 // inflightJobs returns the number of jobs that the agent holds or that are being dispatched to it.
 func (a *agent) inflightJobs() int {
 	return len(a.attempts) - a.finishingAttempts + a.reservedDispatches
+}
+
+// jobsBeyondSlots returns how many of the jobs that the agent holds cannot have a slot.
+func (a *agent) jobsBeyondSlots() int {
+	return max(0, len(a.attempts)-a.finishingAttempts-a.registration.Slots)
 }
 
 // lessLoaded reports whether a has fewer jobs per slot than b. Ties go to the agent that has waited

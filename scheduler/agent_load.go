@@ -56,9 +56,10 @@ func (t *leaderTerm) agentStatusReport(a *agent) api.AgentLoad {
 	}
 	l.Credit, l.Backoff = t.credits.availableCredit(a), t.credits.trippedBreakerStatus(a)
 	for _, att := range a.attempts {
-		if att.phase == phaseQueuedAtAgent {
+		if att.awaitsSlot() {
 			l.Waiting++
 		}
 	}
+	l.Waiting = max(l.Waiting, a.jobsBeyondSlots())
 	return l
 }

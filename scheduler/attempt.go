@@ -22,6 +22,7 @@ type attempt struct {
 	jobID   job.ID
 	fence   job.Fence
 	jobType string
+	queue   model.Key
 	agent   *agent
 	phase   attemptPhase
 	// indexInAgentAttempts is the index in agent.attempts.
@@ -55,6 +56,9 @@ type attempt struct {
 	// agentJobsAtDispatch is the number of jobs that the agent held when the dispatch was sent,
 	// including this job.
 	agentJobsAtDispatch int
+	// startsAfterReturns is the value of agent.returnedAttempts at which a prefetched attempt gets a
+	// slot. It is zero for other attempts.
+	startsAfterReturns int
 	// unackedKiB is the size of the dispatch. It counts toward the bytes in flight until the agent
 	// acknowledges the dispatch.
 	unackedKiB int
@@ -97,6 +101,7 @@ type heldListState struct {
 type attemptStopState struct {
 	cancelRequested     bool
 	displacedByNewerJob bool // the leader proposed to cancel this job, so that a newer job can use its place under a limit
+	recalled            bool // the leader asked the agent to reject the attempt
 	cancelReason        string
 	// overdueReason is set when the leader orders the agent to drop an attempt that it did not stop
 	// in time. The attempt then finishes when the agent no longer reports it, or when the lease
@@ -217,7 +222,7 @@ const maxRateLimitedStartDelay = time.Second
 // The delay is measured from the timestamp of the dispatch's log entry, so it includes a slow commit
 // and a leader change. The time of an earlier send is a fallback for a wall clock that was set back.
 func rateLimitedStartWithinMillis(att *attempt, row *model.Job, now time.Duration) int64 {
-	age := time.Duration(wallNow()-row.Attempts[len(row.Attempts)-1].DispatchedAt) * time.Millisecond
+	age := time.Duration(wallNow()-row.DispatchedAt()) * time.Millisecond
 	dispatchedAt := min(now-age, cmp.Or(att.dispatchSentAt, now))
 	within := dispatchedAt + maxRateLimitedStartDelay - att.agent.lease.ackedHeartbeatAt
 	return cmp.Or(within.Milliseconds(), -1) // zero would mean no deadline
@@ -316,7 +321,9 @@ func (t *leaderTerm) proposeFinish(att *attempt, fin *command.FinishAttempt, fx 
 		fin.ErrorPattern = model.NormalizeErrorMessage(fin.Error.Message)
 	}
 	took := time.Duration(-1)
-	if att.dispatchSentAt > 0 {
+	if fin.RunMicros > 0 {
+		took = time.Duration(fin.RunMicros) * time.Microsecond
+	} else if att.dispatchSentAt > 0 && att.startsAfterReturns == 0 {
 		took = t.clock.now() - att.dispatchSentAt
 	}
 	t.attempts.armDeadlineTimer(att)
@@ -395,12 +402,12 @@ func (t *leaderTerm) finishAsLost(att *attempt, reason string, fx *deferredEffec
 	t.sendDropOrder(att, reason, fx)
 	fin := &command.FinishAttempt{
 		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeLost, NextState: job.Pending,
-		Error: &job.Failure{Kind: "lost", Message: reason},
+		Error: &job.Failure{Kind: "lost", Message: reason}, Prefetched: att.startsAfterReturns > 0 && att.awaitsSlot(),
 	}
 	switch {
 	case att.cancelRequested:
 		fin.NextState = job.Cancelled
-	case att.maxAttempts == 1, int64(att.lostAttemptCount) >= t.settings.MaxLostAttempts:
+	case att.maxAttempts == 1, !fin.Prefetched && int64(att.lostAttemptCount) >= t.settings.MaxLostAttempts:
 		fin.NextState = job.Failed
 	}
 	t.proposeFinish(att, fin, fx, nil)

@@ -35,7 +35,8 @@ func newAttemptTable(timers *timerq.Queue, m *dispatchMatcher) *attemptTable {
 // add creates and returns the in-memory attempt for a job that is active on agent a.
 func (tb *attemptTable) add(a *agent, row *model.Job) *attempt {
 	att := &attempt{
-		jobID: row.ID, fence: row.Fence, jobType: row.Type, agent: a, indexInAgentAttempts: len(a.attempts), refundableDispatchAt: row.StartedAt,
+		jobID: row.ID, fence: row.Fence, jobType: row.Type, queue: row.QueueKey(), agent: a, indexInAgentAttempts: len(a.attempts),
+		refundableDispatchAt: row.DispatchedAt(),
 		attemptRetryState: attemptRetryState{
 			maxAttempts: row.MaxAttempts, failureCount: row.Failures, lostAttemptCount: row.Lost, snoozeCount: row.Snoozed, retryPolicy: row.Retry,
 			attemptTimeout: row.Timeout.Duration(), jobLeaseDuration: row.Lease.Duration(),

@@ -134,7 +134,7 @@ func BenchmarkJobThroughput(b *testing.B) {
 							d := msg.Dispatch
 							reply.Messages = append(reply.Messages,
 								wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}},
-								wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}})
+								wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", RunMicros: 1}})
 						case msg.ResultAck != nil:
 							acks++
 						}

@@ -28,6 +28,9 @@ func (t *leaderTerm) handleAgentOperatorChange(key model.Key, fx *deferredEffect
 	case !a.registration.AcceptsJobs():
 		t.placement.disableAgent(a)
 		t.placement.recheckStickyGroups(a)
+		for _, att := range a.attempts {
+			att.recall("the agent was cordoned or asked to stop", fx)
+		}
 		t.sendStopOrderIfDue(a, fx)
 	case a.registration.Status == job.AgentReady && (a.class == nil || !slices.Equal(was, a.registration.ServerLabels)):
 		t.placement.enableAgent(a)

@@ -42,6 +42,8 @@ type creditTracker struct {
 	avgJobDurations avgDurationsByJobType
 	// commitLatency is the moving average of how long it takes to commit dispatches, or zero if unknown.
 	commitLatency time.Duration
+	// lostAttemptsFail is set while the cluster setting max_lost is zero.
+	lostAttemptsFail bool
 
 	// maxInflightBytes and maxPrefetch are copies of the Config fields with the same names.
 	maxInflightBytes, maxPrefetch int
@@ -77,8 +79,8 @@ func (cr *creditTracker) availableCredit(a *agent) int {
 // mayDispatchNow reports whether an agent that has credit may receive a job with the given type and
 // constraints. If the agent has a free slot, any job is allowed. Otherwise the job would be
 // prefetched.
-func (cr *creditTracker) mayDispatchNow(a *agent, typ string, c *dispatchConstraints) bool {
-	return a.hasFreeSlot() || cr.mayPrefetch(typ, c)
+func (cr *creditTracker) mayDispatchNow(a *agent, typ string, c *dispatchConstraints, needsFreeSlot bool) bool {
+	return a.hasFreeSlot() || !needsFreeSlot && cr.mayPrefetch(typ, c)
 }
 
 // updateAvailability updates the agent's position in the heaps of its class and pools after its

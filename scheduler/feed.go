@@ -95,17 +95,23 @@ func (t *leaderTerm) handleFeedEvent(events []model.Event, i int, now time.Durat
 	switch e.Type {
 	case job.QueuePaused:
 		t.gates.setQueuePaused(e.Subject.Key(), true)
+		t.recallPaused(fx)
 		return
 	case job.QueueResumed, job.QueueDeleted:
 		t.gates.setQueuePaused(e.Subject.Key(), false)
 		return
 	case job.TypePaused, job.TypeResumed, job.TypeDeleted:
 		t.gates.setTypePaused(e.Subject.Key(), e.Type == job.TypePaused)
+		t.recallPaused(fx)
 		return
 	case job.SettingsChanged:
 		t.reloadSettings()
 		return
-	case job.LimitSet, job.LimitDeleted, job.LimitPaused, job.LimitResumed:
+	case job.LimitPaused:
+		t.loadLimits()
+		t.recallPaused(fx)
+		return
+	case job.LimitSet, job.LimitDeleted, job.LimitResumed:
 		t.loadLimits()
 		return
 	case job.NamespaceDeleted:
@@ -249,6 +255,9 @@ func (t *leaderTerm) handleDispatched(row *model.Job, now time.Duration, fx *def
 	a := t.getOrAddAgent(row.AgentKey())
 	att := t.attempts.add(a, row)
 	att.phase, att.unsentJob = phaseUnsent, row
+	if ahead := a.jobsBeyondSlots(); ahead > 0 {
+		att.startsAfterReturns = a.returnedAttempts + ahead
+	}
 	t.scheduler.metrics.observeDispatch(row)
 	switch {
 	case !a.connected:

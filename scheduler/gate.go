@@ -124,6 +124,12 @@ func newDispatchGates(ready *readyGroups, store pauseStore) *dispatchGates {
 	return dg
 }
 
+// isPaused reports whether the attempt's queue, its type or one of its limits is paused.
+func (dg *dispatchGates) isPaused(att *attempt) bool {
+	g := &readyGroup{key: groupKey{queue: att.queue, jobType: att.jobType}, constraints: att.constraints}
+	return dg.queuePauseGate.blockerFor(g) != nil || dg.typePauseGate.blockerFor(g) != nil || dg.keyPauseGate.blockerFor(g) != nil
+}
+
 // queuePauseGate blocks the groups of paused queues.
 type queuePauseGate map[model.Key]*dispatchBlocker
 

@@ -479,7 +479,7 @@ func (f *fakeAgent) sendResult(d *wire.Dispatch, outcome string, failure *wire.F
 	f.harness.t.Helper()
 	f.releaseAttempt(d.Job)
 	f.takeInbox()
-	f.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: outcome, Error: failure}})
+	f.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: outcome, Error: failure, RunMicros: 1}})
 	for _, m := range f.peekInbox() {
 		if m.ResultAck != nil && m.ResultAck.Job == d.Job && m.ResultAck.Fence == d.Fence {
 			return m.ResultAck

@@ -110,7 +110,7 @@ func (t *leaderTerm) reconcileHeldAttempts(a *agent, held, outbox []wire.HeldAtt
 		}
 		t.markHandlerStarted(att, now, now)
 		if att.phase != phaseRunning && now-att.startedAt >= t.scheduler.cfg.RecordStartAfter {
-			t.proposeStart(att, fx)
+			t.proposeStart(att, now-att.startedAt, fx)
 		}
 	}
 	for _, x := range outbox {

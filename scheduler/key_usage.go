@@ -27,7 +27,7 @@ func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.Ke
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	by := make(map[string]*api.KeyUsage)
-	t.limiters.collectKeyUsage(namespace, prefix, func(name string) *api.KeyUsage {
+	t.limiters.collectKeyUsage(namespace, prefix, t.attempts.prefetchedByTenant(), func(name string) *api.KeyUsage {
 		u := by[name]
 		if u == nil {
 			u = &api.KeyUsage{Key: name}
@@ -47,7 +47,7 @@ func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.Ke
 	return uses[:min(len(uses), limit)], len(uses), nil
 }
 
-func (li *limiters) collectKeyUsage(namespace, prefix string, use func(name string) *api.KeyUsage) {
+func (li *limiters) collectKeyUsage(namespace, prefix string, prefetched map[*tenant]int, use func(name string) *api.KeyUsage) {
 	find := func(key model.Key) *api.KeyUsage {
 		if in, name := key.Split(); in == namespace && strings.HasPrefix(name, prefix) {
 			return use(name)
@@ -77,7 +77,8 @@ func (li *limiters) collectKeyUsage(namespace, prefix string, use func(name stri
 			continue
 		}
 		if u := find(model.KeyOf(namespace, key.fairnessKey)); u != nil {
-			u.TenantUsageByQueue = append(u.TenantUsageByQueue, api.TenantUsage{Queue: nameWithoutNamespace(key.queue), Weight: t.weight, RunningJobs: t.inflight})
+			u.RunningUnits = max(0, u.RunningUnits-prefetched[t])
+			u.TenantUsageByQueue = append(u.TenantUsageByQueue, api.TenantUsage{Queue: nameWithoutNamespace(key.queue), Weight: t.weight, RunningJobs: t.inflight - prefetched[t]})
 		}
 	}
 }

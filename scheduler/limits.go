@@ -57,6 +57,11 @@ func (t *leaderTerm) pruneRatesLoop(ctx context.Context) error {
 // means unlimited.
 func (c *semaphoreClaim) effectiveLimit() int { return cmp.Or(c.declaredLimit, c.limitFromJob) }
 
+// isConcurrencyLimited reports whether a concurrency limit applies. c may be nil.
+func (c *dispatchConstraints) isConcurrencyLimited() bool {
+	return c != nil && slices.ContainsFunc(c.semaphoreClaims, func(claim semaphoreClaim) bool { return claim.effectiveLimit() > 0 })
+}
+
 // cappedUnits returns the number of units that must be free for a job to start. A job may need more
 // units than the whole limit. Such a job can run only when no other job holds any units.
 func (c *semaphoreClaim) cappedUnits() int {

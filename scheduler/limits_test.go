@@ -267,7 +267,7 @@ func TestRateLimits(t *testing.T) {
 	// The started function counts the jobs that have been dispatched.
 	started := func(h *harness, ids []job.ID) (n int) {
 		for _, id := range ids {
-			if h.getJob(id).StartedAt != 0 {
+			if h.getJob(id).DispatchedAt() != 0 {
 				n++
 			}
 		}

@@ -86,7 +86,7 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 		if g != nil && len(c.availableAgents.entries) > 0 {
 			g = mt.preferEarlierGroup(g, c)
 		}
-		if g == nil || len(c.availableAgents.entries) == 0 || mt.credits.pauseClassOverShare(c) || !mt.credits.mayDispatchNow(c.availableAgents.entries[0].agent, g.key.jobType, g.constraints) {
+		if g == nil || !mt.canTakeNextJob(c, g) {
 			c.queuedForMatching = false
 			mt.readyGroups.classesToMatch = mt.readyGroups.classesToMatch[:len(mt.readyGroups.classesToMatch)-1]
 			continue
@@ -102,7 +102,7 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 			mt.readyGroups.endTurn(g)
 			continue // expiryLoop will expire the job
 		}
-		a := mt.chooseAgent(g, j.ID)
+		a := mt.chooseAgent(g, j.ID, j.NeedsFreeSlot)
 		if a == nil {
 			mt.readyGroups.endTurn(g)
 			mt.rejectBackoffs.parkJob(g, j)
@@ -115,6 +115,15 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 		mt.placement.assignStickyKey(g, a)
 	}
 	return decisions
+}
+
+// canTakeNextJob reports whether an agent of c may receive the first job of g now.
+func (mt *dispatchMatcher) canTakeNextJob(c *agentClass, g *readyGroup) bool {
+	if len(c.availableAgents.entries) == 0 || mt.credits.pauseClassOverShare(c) {
+		return false
+	}
+	next, _ := g.jobWindow.Head()
+	return mt.credits.mayDispatchNow(c.availableAgents.entries[0].agent, g.key.jobType, g.constraints, next.NeedsFreeSlot)
 }
 
 // preferEarlierGroup keeps jobs in dispatch order for an agent that receives jobs from several
@@ -148,14 +157,14 @@ func (mt *dispatchMatcher) preferEarlierGroup(g *readyGroup, c *agentClass) *rea
 
 // chooseAgent returns the agent for a job of g, or nil if no agent is available. It skips agents
 // that recently failed to accept the job. For a job that is still being submitted, pass zero as id.
-func (mt *dispatchMatcher) chooseAgent(g *readyGroup, id job.ID) *agent {
+func (mt *dispatchMatcher) chooseAgent(g *readyGroup, id job.ID, needsFreeSlot bool) *agent {
 	if av := mt.rejectBackoffs.byJob[id]; av != nil {
 		now := mt.clock.now()
 		return g.bestAgentWhere(func(a *agent) bool {
-			return av.untilByAgent[a.id] <= now && mt.credits.mayDispatchNow(a, g.key.jobType, g.constraints)
+			return av.untilByAgent[a.id] <= now && mt.credits.mayDispatchNow(a, g.key.jobType, g.constraints, needsFreeSlot)
 		})
 	}
-	if a := g.bestAgent(); a != nil && mt.credits.mayDispatchNow(a, g.key.jobType, g.constraints) {
+	if a := g.bestAgent(); a != nil && mt.credits.mayDispatchNow(a, g.key.jobType, g.constraints, needsFreeSlot) {
 		return a
 	}
 	return nil

@@ -107,11 +107,11 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 
 func (m *metrics) observeDispatch(row *model.Job) {
 	m.dispatches.Inc()
-	m.dispatchLatency.Observe((time.Duration(max(0, row.StartedAt.Sub(row.WaitingSince()))) * time.Millisecond).Seconds())
+	m.dispatchLatency.Observe((time.Duration(max(0, row.DispatchedAt().Sub(row.WaitingSince()))) * time.Millisecond).Seconds())
 }
 
-// observeOutcome records a finished attempt of a job type. The took argument is the time since the
-// dispatch was sent, or negative if that time is unknown.
+// observeOutcome records a finished attempt of a job type. The took argument is the handler's run
+// time, or negative if that time is unknown.
 func (m *metrics) observeOutcome(typ string, fin *command.FinishAttempt, took time.Duration) {
 	m.attemptsByOutcome[fin.Outcome].Inc()
 	m.jobTypeMetrics.observeAttempt(typ, fin, took)

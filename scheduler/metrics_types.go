@@ -61,7 +61,7 @@ func newTypeMetrics(f promauto.Factory, limit int) *typeMetrics {
 				"The first ten kinds of each type have their own series. The others are summed as _other.",
 		}, []string{"type", "kind"}),
 		durations: f.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "orrery_scheduler_attempt_duration_seconds", Help: "Time from sending an attempt to its agent until it finishes, by job type. Lost and revoked attempts are excluded.",
+			Name: "orrery_scheduler_attempt_duration_seconds", Help: "Run time of an attempt's handler, by job type. Lost and revoked attempts are excluded.",
 			Buckets: []float64{.001, .01, .1, .5, 1, 5, 30, 120, 600, 3600},
 		}, []string{"type"}),
 		maxLabeledTypes: limit,

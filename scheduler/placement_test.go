@@ -191,7 +191,7 @@ func BenchmarkPlacement(b *testing.B) {
 				g := m.readyGroups.getOrAddGroup(groupKeyOf(&model.Job{Spec: &model.Spec{Type: "work", Queue: "default", Placement: placement}}))
 				b.ReportAllocs()
 				for b.Loop() {
-					a := m.chooseAgent(g, 0)
+					a := m.chooseAgent(g, 0, false)
 					m.credits.reserveCredit(a, "work", 1)
 					r, _ := m.limiters.reserveForDispatch(g, a)
 					m.limiters.settleReservation(r, 0)

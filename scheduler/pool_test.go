@@ -165,7 +165,7 @@ func (h *harness) checkSelectorInvariants() {
 			h.t.Fatal(err)
 		}
 		for _, a := range t.agents.byKey {
-			if a.class != nil && (g.agentRequirement.onlyAgentID == "" || g.agentRequirement.onlyAgentID == a.id) && s.Matches(a.selectorInput()) && t.credits.availableCredit(a) > 0 && t.credits.mayDispatchNow(a, g.key.jobType, g.constraints) {
+			if a.class != nil && (g.agentRequirement.onlyAgentID == "" || g.agentRequirement.onlyAgentID == a.id) && s.Matches(a.selectorInput()) && t.credits.availableCredit(a) > 0 && t.credits.mayDispatchNow(a, g.key.jobType, g.constraints, false) {
 				h.t.Fatalf("a job that requires %q is pending although agent %s is free and matches: %+v", s, a.id, a.registration.Labels)
 			}
 		}
@@ -201,7 +201,7 @@ func BenchmarkAgentSelector(b *testing.B) {
 			for i := 0; b.Loop(); i++ {
 				k := groupKeyOf(&model.Job{Spec: &model.Spec{Type: "work", Queue: "default", Requires: fmt.Sprint("serial=", i%agents)}})
 				g := m.readyGroups.getOrAddGroup(k)
-				a := m.chooseAgent(g, 0)
+				a := m.chooseAgent(g, 0, false)
 				if a == nil || a.id != fmt.Sprint("agent-", i%agents) {
 					b.Fatal("chose the wrong agent")
 				}

@@ -1,6 +1,10 @@
 package scheduler
 
-import "time"
+import (
+	"time"
+
+	"github.com/orrery-io/orrery/internal/wire"
+)
 
 // Refilling a slot takes a commit and a network round trip. To hide that delay, an agent that runs
 // short jobs receives more jobs than it has slots. This is called prefetching. A prefetched job
@@ -14,6 +18,9 @@ import "time"
 // A job is prefetched only if its type is known to be short. Without this rule, an agent could
 // prefetch long jobs after a burst of short jobs. The prefetched jobs could then wait at the agent
 // for minutes.
+//
+// Prefetching must not change a job's outcome. Some jobs are therefore never prefetched (see
+// mayPrefetch and model.Spec.NeedsFreeSlot), and a pause or cordon recalls the others.
 const (
 	veryShortJobThreshold = 50 * time.Millisecond
 	prefetchWorkTarget    = 25 * time.Millisecond
@@ -54,15 +61,51 @@ func (a *agent) maxInflightJobs(maxPrefetch int) int {
 	return slots + int(max(0, min(int64(maxPrefetch), extra)))
 }
 
-// mayPrefetch reports whether a job may be sent to an agent that has no free slot.
+// mayPrefetch reports whether a job may be sent to an agent that has no free slot. A job with a rate or
+// concurrency limit may not, because it would use up the limit while it waits.
 func (cr *creditTracker) mayPrefetch(typ string, c *dispatchConstraints) bool {
-	switch {
-	case c.isRateLimited():
-		return false // such jobs could accumulate behind busy slots and then start together
-	case c != nil && len(c.semaphoreClaims) > 0:
-		return cr.isVeryShort(typ) // the job counts against its concurrency limit while it waits
+	limited := c.isRateLimited() || c.isConcurrencyLimited()
+	return !limited && !cr.lostAttemptsFail && cr.isShort(typ)
+}
+
+// awaitsSlot reports whether the attempt is in its agent's local queue, judging by the messages that
+// the leader has received.
+func (att *attempt) awaitsSlot() bool {
+	if att.slotFreed || att.hasStarted() {
+		return false
 	}
-	return cr.isShort(typ)
+	if att.startsAfterReturns == 0 { // it had a free slot, or an earlier leader dispatched it
+		return att.phase == phaseQueuedAtAgent
+	}
+	return att.agent.returnedAttempts < att.startsAfterReturns
+}
+
+// prefetchedByTenant counts each tenant's attempts that are waiting for a slot.
+func (tb *attemptTable) prefetchedByTenant() map[*tenant]int {
+	counts := map[*tenant]int{}
+	for _, att := range tb.byJobID {
+		if att.constraints != nil && att.awaitsSlot() {
+			counts[att.constraints.tenant]++
+		}
+	}
+	return counts
+}
+
+// recallPaused recalls the prefetched jobs of paused queues, types and limits.
+func (t *leaderTerm) recallPaused(fx *deferredEffects) {
+	for _, att := range t.attempts.byJobID {
+		if t.gates.isPaused(att) {
+			att.recall("the job's queue, type or limit was paused", fx)
+		}
+	}
+}
+
+// recall asks an agent that has prefetched jobs to reject the attempt, unless its handler has started.
+func (att *attempt) recall(reason string, fx *deferredEffects) {
+	if a := att.agent; a.welcomeSent && a.jobsBeyondSlots() > 0 && !att.hasStarted() {
+		att.recalled = true
+		fx.sendToAgent(a, wire.Message{Recall: &wire.Reject{Job: att.jobID, Fence: att.fence, Reason: reason}})
+	}
 }
 
 func (cr *creditTracker) isShort(typ string) bool {

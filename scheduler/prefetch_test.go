@@ -62,7 +62,7 @@ func (a *timedAgent) run(d time.Duration) float64 {
 			took := a.runTime(next.Type)
 			a.queued, a.started, a.finishTimes = a.queued[1:], append(a.started, next), append(a.finishTimes, time.Now().Add(took))
 			time.AfterFunc(took+2*time.Millisecond, func() {
-				result := wire.Message{Result: &wire.Result{Job: next.Job, Fence: next.Fence, Outcome: "completed"}}
+				result := wire.Message{Result: &wire.Result{Job: next.Job, Fence: next.Fence, Outcome: "completed", RunMicros: took.Microseconds()}}
 				a.harness.scheduler.Deliver([]wire.Envelope{{Session: a.sessionID, Node: "n1", Agent: a.id, Messages: []wire.Message{result}}})
 			})
 		}

@@ -27,15 +27,16 @@ func (t *leaderTerm) handleStart(a *agent, m *wire.AttemptStarted, now time.Dura
 		return
 	}
 	t.attempts.markDispatchAcked(att)
-	t.markHandlerStarted(att, now-time.Duration(max(0, m.ElapsedMillis))*time.Millisecond, now)
+	elapsed := min(max(0, job.Duration(m.ElapsedMillis)), job.MaxDuration).Duration()
+	t.markHandlerStarted(att, now-elapsed, now)
 	if att.phase != phaseRunning {
-		t.proposeStart(att, fx)
+		t.proposeStart(att, elapsed, fx)
 	}
 }
 
-func (t *leaderTerm) proposeStart(att *attempt, fx *deferredEffects) {
+func (t *leaderTerm) proposeStart(att *attempt, elapsed time.Duration, fx *deferredEffects) {
 	att.advancePhase(onStartRecorded)
-	fx.queueProposal(&command.StartAttempt{Job: att.jobID, Fence: att.fence}, nil)
+	fx.queueProposal(&command.StartAttempt{Job: att.jobID, Fence: att.fence, Elapsed: job.DurationOf(elapsed)}, nil)
 }
 
 // handleProgress stores an attempt's latest progress and proposes it. If the previous proposal was

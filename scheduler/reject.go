@@ -27,9 +27,12 @@ func (t *leaderTerm) handleReject(a *agent, m *wire.Reject, now time.Duration, f
 			obs.Agent(a.id), obs.JobID(att.jobID), obs.Fence(att.fence))
 		return
 	}
-	t.rejectBackoffs.add(att, now)
-	if !att.phase.acknowledged() || a.startedAttempts == 0 {
-		t.credits.recordBreakerFailure(att, failureRejected, now) // not counted if a busy agent merely returns a job that it had queued
+	a.returnedAttempts++
+	if !att.recalled {
+		t.rejectBackoffs.add(att, now)
+		if !att.phase.acknowledged() || a.startedAttempts == 0 {
+			t.credits.recordBreakerFailure(att, failureRejected, now) // not counted if a busy agent merely returns a job that it had queued
+		}
 	}
 	reason := textutil.ValidUTF8Prefix(m.Reason, maxFailureMessageBytes)
 	if reason == "" {

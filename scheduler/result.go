@@ -50,7 +50,9 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 	case t.reportProposer.requestMissingLogLines(att, from, res, fx):
 		return // the agent will send the missing log lines and then resend the result
 	}
-	if att.dispatchSentAt > 0 && !att.slotFreed {
+	a.returnedAttempts++
+	// Only agents that report run times prefetch. For others, the run time is measured from the dispatch.
+	if att.dispatchSentAt > 0 && !att.slotFreed && res.RunMicros > 0 {
 		t.credits.observeResult(att, now)
 	}
 	t.credits.recordBreakerSuccess(a)
@@ -58,7 +60,7 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 		t.proposePendingProgress(att, now, fx)
 	}
 	fin := t.outcomePolicy.finishFromResult(att, res)
-	fin.LastLogLineSeq, fin.OutputBytes = res.LastLogSeq, res.TotalOutputBytes
+	fin.LastLogLineSeq, fin.OutputBytes, fin.RunMicros = res.LastLogSeq, res.TotalOutputBytes, res.RunMicros
 	t.proposeFinish(att, fin, fx, func(accepted bool, reason string, fx *deferredEffects) {
 		if !accepted {
 			t.scheduler.metrics.rejectedResults.Inc()

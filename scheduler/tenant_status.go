@@ -26,10 +26,10 @@ func (s *Scheduler) Tenants(queue model.Key, limit int) (turns []api.TenantStatu
 	if !t.limiters.fairQueues[queue] {
 		return nil, 0, nil
 	}
-	by := make(map[*tenant]*api.TenantStatus)
+	by, prefetched := make(map[*tenant]*api.TenantStatus), t.attempts.prefetchedByTenant()
 	for key, x := range t.limiters.tenants {
 		if key.queue == queue && key.limit == nil {
-			by[x] = &api.TenantStatus{Tenant: x.fairnessKey, Weight: x.weight, Running: x.inflight}
+			by[x] = &api.TenantStatus{Tenant: x.fairnessKey, Weight: x.weight, Running: x.inflight - prefetched[x], Waiting: prefetched[x]}
 		}
 	}
 	for _, g := range t.readyGroups.groups {

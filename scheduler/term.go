@@ -87,7 +87,6 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 		agents: newAgentRegistry(), sequencer: messageSequencer{lastSeq: number << seqCounterBits}, leaderConfirmQueue: newConfirmQueue(),
 		outcomePolicy: outcomePolicy{store: store},
 	}
-	t.setSettings(nil) // use the default settings until loadState reads the stored ones
 	t.dueJobProcessor = dueJobProcessor{
 		machine: store, propose: s.proposeWithRetry, log: t.log,
 		dueAlarm: wallClockAlarm{wakeup: newWakeChannel()}, expiryAlarm: wallClockAlarm{wakeup: newWakeChannel()},
@@ -99,6 +98,7 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 	})
 	t.matcher, t.readyGroups, t.gates, t.limiters = m, m.readyGroups, m.gates, m.limiters
 	t.placement, t.credits, t.rejectBackoffs = m.placement, m.credits, m.rejectBackoffs
+	t.setSettings(nil) // use the default settings until loadState reads the stored ones
 
 	t.leases = leaseManager{timers: t.timers}
 	t.attempts = newAttemptTable(t.timers, m)
@@ -120,6 +120,7 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 func (t *leaderTerm) setSettings(row *model.SettingsRow) {
 	t.settings = row.EffectiveSettings()
 	t.outcomePolicy.maxSnoozes = t.settings.MaxSnoozes
+	t.credits.lostAttemptsFail = t.settings.MaxLostAttempts == 0
 }
 
 // run loads the term's state and then runs the term's loops. It returns when ctx is done or a loop

@@ -26,7 +26,7 @@ import (
 
 // nodeOnlyKinds lists the kinds of messages that a node must not accept from any agent.
 var nodeOnlyKinds = []wire.Kind{
-	wire.KindWelcome, wire.KindDispatch, wire.KindResultAck, wire.KindLogAck, wire.KindCheckpointAck, wire.KindCall, wire.KindCancelCall,
+	wire.KindWelcome, wire.KindDispatch, wire.KindResultAck, wire.KindLogAck, wire.KindCheckpointAck, wire.KindCall, wire.KindCancelCall, wire.KindRecall,
 	wire.KindCancel, wire.KindHeartbeatAck, wire.KindNodes, wire.KindError, wire.KindStepAck, wire.KindTicksAck,
 }
 

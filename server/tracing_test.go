@@ -251,7 +251,7 @@ func TestTraceSurvivesLeaderKill(t *testing.T) {
 		app.define(t, "w", "steps: [{id: a, job: echo}, {id: b, job: slow}, {id: c, job: echo}]")
 		ctx, id := app.newTrace(t)
 		succeeds(app.StartRun(ctx, "w", nil, client.RunOptions{}))(t)
-		spans.waitForTree(t, id, "app, orphan queue default, orphan step a("+jobTree("echo")+")")
+		spans.waitForTree(t, id, "app, orphan step a("+jobTree("echo")+")")
 		sim.Leader().Crash()
 		finish()
 		spans.waitForTree(t, id, "app(run w(step a("+jobTree("echo")+"), step b("+jobTree("slow")+"), step c("+jobTree("echo")+")))")

@@ -95,8 +95,12 @@ type Attempt struct {
 	Fence  Fence  `json:"fence" msg:"f"`
 	Agent  string `json:"agent" msg:"a"`
 	Node   string `json:"node,omitempty" msg:"no,omitempty"`
-	// DispatchedAt and FinishedAt use the leader's clock.
+	// Wait is how long the job had been ready when the handler started.
+	Wait Duration `json:"wait,omitempty,omitzero" msg:"w,omitempty"`
+	// The timestamps use the leader's clock. StartedAt is when the handler started. It is zero until
+	// the agent reports that, which it does after about a second or with the result.
 	DispatchedAt Time     `json:"dispatched_at" msg:"d"`
+	StartedAt    Time     `json:"started_at,omitempty,omitzero" msg:"s,omitempty"`
 	FinishedAt   Time     `json:"finished_at,omitempty,omitzero" msg:"e,omitempty"`
 	Outcome      Outcome  `json:"outcome,omitempty,omitzero" msg:"o,omitempty"`
 	Error        *Failure `json:"error,omitempty" msg:"er,omitempty"`

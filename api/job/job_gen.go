@@ -10,32 +10,40 @@ import (
 func (z *Attempt) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
+	zb0001Len := uint32(12)
+	var zb0001Mask uint16 /* 12 bits */
 	_ = zb0001Mask
 	if z.Node == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.FinishedAt == 0 {
+	if z.Wait == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x20
+		zb0001Mask |= 0x10
 	}
-	if z.Outcome == 0 {
+	if z.StartedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Error == nil {
+	if z.FinishedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.OutputBytes == 0 {
+	if z.Outcome == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.HasLog == false {
+	if z.Error == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200
+	}
+	if z.OutputBytes == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400
+	}
+	if z.HasLog == false {
+		zb0001Len--
+		zb0001Mask |= 0x800
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -56,20 +64,30 @@ func (z *Attempt) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa2, 0x6e, 0x6f)
 			o = msgp.AppendString(o, z.Node)
 		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "w"
+			o = append(o, 0xa1, 0x77)
+			o = msgp.AppendInt64(o, int64(z.Wait))
+		}
 		// string "d"
 		o = append(o, 0xa1, 0x64)
 		o = msgp.AppendInt64(o, int64(z.DispatchedAt))
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendInt64(o, int64(z.StartedAt))
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			o = msgp.AppendInt64(o, int64(z.FinishedAt))
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
 			o = msgp.AppendUint8(o, uint8(z.Outcome))
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "er"
 			o = append(o, 0xa2, 0x65, 0x72)
 			if z.Error == nil {
@@ -82,12 +100,12 @@ func (z *Attempt) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "se"
 			o = append(o, 0xa2, 0x73, 0x65)
 			o = msgp.AppendInt64(o, z.OutputBytes)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "lg"
 			o = append(o, 0xa2, 0x6c, 0x67)
 			o = msgp.AppendBool(o, z.HasLog)
@@ -142,35 +160,55 @@ func (z *Attempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Node")
 				return
 			}
-		case "d":
+		case "w":
 			{
 				var zb0003 int64
 				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "DispatchedAt")
+					err = msgp.WrapError(err, "Wait")
 					return
 				}
-				z.DispatchedAt = Time(zb0003)
+				z.Wait = Duration(zb0003)
 			}
-		case "e":
+		case "d":
 			{
 				var zb0004 int64
 				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
+					err = msgp.WrapError(err, "DispatchedAt")
+					return
+				}
+				z.DispatchedAt = Time(zb0004)
+			}
+		case "s":
+			{
+				var zb0005 int64
+				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "StartedAt")
+					return
+				}
+				z.StartedAt = Time(zb0005)
+			}
+		case "e":
+			{
+				var zb0006 int64
+				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
 					err = msgp.WrapError(err, "FinishedAt")
 					return
 				}
-				z.FinishedAt = Time(zb0004)
+				z.FinishedAt = Time(zb0006)
 			}
 		case "o":
 			{
-				var zb0005 uint8
-				zb0005, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0007 uint8
+				zb0007, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Outcome")
 					return
 				}
-				z.Outcome = Outcome(zb0005)
+				z.Outcome = Outcome(zb0007)
 			}
 		case "er":
 			if msgp.IsNil(bts) {
@@ -215,7 +253,7 @@ func (z *Attempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Attempt) Msgsize() (s int) {
-	s = 1 + 2 + msgp.IntSize + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Agent) + 3 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Uint8Size + 3
+	s = 1 + 2 + msgp.IntSize + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Agent) + 3 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Uint8Size + 3
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {

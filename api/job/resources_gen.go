@@ -552,7 +552,7 @@ type Job struct {
 	// for other jobs, because the time is not known yet. Pending jobs with the same priority are
 	// ordered by ReadyAt.
 	ReadyAt Time `json:"ready_at,omitempty,omitzero"`
-	// StartedAt is when the latest attempt was dispatched.
+	// StartedAt is when the latest attempt's handler started, or zero if its agent has not reported that.
 	StartedAt Time `json:"started_at,omitempty,omitzero"`
 	// FinishedAt is when the job reached its terminal state.
 	FinishedAt Time `json:"finished_at,omitempty,omitzero"`

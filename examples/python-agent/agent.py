@@ -71,6 +71,7 @@ class Agent:
         if task.outcome is None:
             return self.heartbeat()  # send no result; the heartbeat shows the leader that the attempt has stopped
         self.outbox[key] = {"outcome": task.outcome} if task.cancelled() else task.result()
+        self.outbox[key]["running_us"] = task.began and int((clock() - task.began) * 1000) + 1
         self.send("result", key, **self.outbox[key])
 
     def take(self, kind, m):
@@ -93,6 +94,8 @@ class Agent:
             self.outbox.pop(key, None)
         elif kind == "cancel":
             self.stop(key, None if m.get("drop") else "cancelled")
+        elif kind == "recall" and key in self.held and not self.held[key].began:
+            self.held[key].by = 0  # work rejects an attempt after its start deadline
         elif kind == "drain":
             self.draining = True
             self.send("drain")

@@ -134,6 +134,8 @@ func (*Dispatch) Kind() Kind { return KindDispatch }
 type StartAttempt struct {
 	Job   job.ID    `msg:"j"`
 	Fence job.Fence `msg:"f"`
+	// Elapsed is how long the handler has been running.
+	Elapsed job.Duration `msg:"e,omitempty"`
 }
 
 // Kind implements Command.
@@ -193,6 +195,11 @@ type FinishAttempt struct {
 	ResultBytes []byte       `msg:"rb,omitempty,limit=67108864"`
 	Error       *job.Failure `msg:"e,omitempty"`
 
+	// RunMicros is how long the handler ran, or zero if the agent did not report that.
+	RunMicros int64 `msg:"us,omitempty"`
+	// Prefetched is set for a lost attempt that was last known to be waiting for a slot. It does not
+	// count toward max_lost.
+	Prefetched bool `msg:"pf,omitempty"`
 	// LastLogLineSeq is the sequence number of the attempt's last log line as reported by the
 	// agent, or zero if unknown. If the stored log ends earlier, the missing lines are recorded as
 	// dropped.

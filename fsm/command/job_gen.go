@@ -902,8 +902,8 @@ func (z Expire) Msgsize() (s int) {
 func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(14)
-	var zb0001Mask uint16 /* 14 bits */
+	zb0001Len := uint32(16)
+	var zb0001Mask uint16 /* 16 bits */
 	_ = zb0001Mask
 	if z.RunAt == 0 {
 		zb0001Len--
@@ -921,32 +921,40 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.LastLogLineSeq == 0 {
+	if z.RunMicros == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.OutputBytes == 0 {
+	if z.Prefetched == false {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.ErrorPattern == "" {
+	if z.LastLogLineSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if len(z.Waits) == 0 {
+	if z.OutputBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.NextTransition == nil {
+	if z.ErrorPattern == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if len(z.RateRefunds) == 0 {
+	if len(z.Waits) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
+	if z.NextTransition == nil {
+		zb0001Len--
+		zb0001Mask |= 0x4000
+	}
+	if len(z.RateRefunds) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000
+	}
 	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
+	o = msgp.AppendMapHeader(o, zb0001Len)
 
 	// skip if no fields are to be emitted
 	if zb0001Len != 0 {
@@ -991,21 +999,31 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "us"
+			o = append(o, 0xa2, 0x75, 0x73)
+			o = msgp.AppendInt64(o, z.RunMicros)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "pf"
+			o = append(o, 0xa2, 0x70, 0x66)
+			o = msgp.AppendBool(o, z.Prefetched)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "ls"
 			o = append(o, 0xa2, 0x6c, 0x73)
 			o = msgp.AppendInt64(o, z.LastLogLineSeq)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "s"
 			o = append(o, 0xa1, 0x73)
 			o = msgp.AppendInt64(o, z.OutputBytes)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "pt"
 			o = append(o, 0xa2, 0x70, 0x74)
 			o = msgp.AppendString(o, z.ErrorPattern)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "ws"
 			o = append(o, 0xa2, 0x77, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Waits)))
@@ -1016,7 +1034,7 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Waits[za0001])
 			}
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "th"
 			o = append(o, 0xa2, 0x74, 0x68)
 			if z.NextTransition == nil {
@@ -1029,7 +1047,7 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "rr"
 			o = append(o, 0xa2, 0x72, 0x72)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.RateRefunds)))
@@ -1188,6 +1206,18 @@ func (z *FinishAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "us":
+			z.RunMicros, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RunMicros")
+				return
+			}
+		case "pf":
+			z.Prefetched, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Prefetched")
+				return
+			}
 		case "ls":
 			z.LastLogLineSeq, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -1320,13 +1350,13 @@ func (z *FinishAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *FinishAttempt) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.Uint8Size + 2 + msgp.Uint8Size + 2 + msgp.Int64Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 3 + msgp.BytesPrefixSize + len(z.ResultBytes) + 2
+	s = 3 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.Uint8Size + 2 + msgp.Uint8Size + 2 + msgp.Int64Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 3 + msgp.BytesPrefixSize + len(z.ResultBytes) + 2
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.ErrorPattern) + 3 + msgp.ArrayHeaderSize
+	s += 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.ErrorPattern) + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Waits {
 		s += msgp.StringPrefixSize + len(z.Waits[za0001])
 	}
@@ -2284,13 +2314,31 @@ func (z *SetProgress) Msgsize() (s int) {
 // MarshalMsg implements msgp.Marshaler
 func (z StartAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
-	// map header, size 2
-	// string "j"
-	o = append(o, 0x82, 0xa1, 0x6a)
-	o = msgp.AppendInt64(o, int64(z.Job))
-	// string "f"
-	o = append(o, 0xa1, 0x66)
-	o = msgp.AppendUint64(o, uint64(z.Fence))
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.Elapsed == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "j"
+		o = append(o, 0xa1, 0x6a)
+		o = msgp.AppendInt64(o, int64(z.Job))
+		// string "f"
+		o = append(o, 0xa1, 0x66)
+		o = msgp.AppendUint64(o, uint64(z.Fence))
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "e"
+			o = append(o, 0xa1, 0x65)
+			o = msgp.AppendInt64(o, int64(z.Elapsed))
+		}
+	}
 	return
 }
 
@@ -2336,6 +2384,16 @@ func (z *StartAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Fence = job.Fence(zb0003)
 			}
+		case "e":
+			{
+				var zb0004 int64
+				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Elapsed")
+					return
+				}
+				z.Elapsed = job.Duration(zb0004)
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -2350,7 +2408,7 @@ func (z *StartAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z StartAttempt) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.Int64Size
 	return
 }
 

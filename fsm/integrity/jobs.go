@@ -87,7 +87,7 @@ func attemptsAnomaly(j *model.Job) string {
 			return fmt.Sprintf("is %s, which contradicts its attempt %d", j.State, at.Number)
 		case open && at.Agent != j.Agent:
 			return "is assigned to a different agent than its current attempt"
-		case !allTimesInRange(at.DispatchedAt, at.FinishedAt):
+		case !allTimesInRange(at.DispatchedAt, at.StartedAt, at.FinishedAt):
 			return problemBadTimestamp
 		}
 	}

@@ -166,11 +166,13 @@ type ReadyJob struct {
 	StartDeadline job.Time
 	// MemoryBytes is the approximate size of the job in memory.
 	MemoryBytes int
+	// NeedsFreeSlot is set if the job must not be prefetched.
+	NeedsFreeSlot bool
 }
 
 // ReadyJobOf returns the ReadyJob for a job.
 func ReadyJobOf(j *model.Job) ReadyJob {
-	return ReadyJob{ReadyPosOf(j), record.StartDeadline(j), record.JobSize(j)}
+	return ReadyJob{ReadyPosOf(j), record.StartDeadline(j), record.JobSize(j), j.NeedsFreeSlot() || j.WasInterrupted()}
 }
 
 // ReadyJobs returns up to limit pending jobs of a group, starting after the given position. The

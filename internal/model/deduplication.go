@@ -57,6 +57,12 @@ func (u *Unique) BlocksDuplicatesIn(s job.State) bool {
 	return u.States.Has(s)
 }
 
+// changesAtDispatch reports whether duplicates are treated differently once the job is dispatched.
+// u may be nil.
+func (u *Unique) changesAtDispatch() bool {
+	return u != nil && (u.OnConflict == job.ConflictReplace || !u.BlocksDuplicatesIn(job.Dispatched))
+}
+
 // Deduplicates reports whether the submission can be merged into an existing job.
 func (s *Spec) Deduplicates() bool { return s.Unique != nil || s.Debounce != nil || s.Collect != nil }
 

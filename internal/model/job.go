@@ -102,7 +102,7 @@ type Job struct {
 	// for other jobs, because the time is not known yet. Pending jobs with the same priority are
 	// ordered by ReadyAt.
 	ReadyAt job.Time `json:"ready_at,omitempty,omitzero" msg:"rd,omitempty"`
-	// StartedAt is when the latest attempt was dispatched.
+	// StartedAt is when the latest attempt's handler started, or zero if its agent has not reported that.
 	StartedAt job.Time `json:"started_at,omitempty,omitzero" msg:"sa,omitempty"`
 	// FinishedAt is when the job reached its terminal state.
 	FinishedAt job.Time `json:"finished_at,omitempty,omitzero" msg:"fa,omitempty"`
@@ -263,6 +263,22 @@ func (j *Job) EverStarted() bool {
 	return false
 }
 
+// NeedsFreeSlot reports whether waiting in an agent's local queue could change what happens to a job.
+// The agent could be lost, the job's deadline could pass, or a duplicate could be submitted.
+func (s *Spec) NeedsFreeSlot() bool {
+	return s.MaxAttempts == 1 || s.ExpiresAt != 0 || s.Unique.changesAtDispatch()
+}
+
+// WasInterrupted reports whether one of the job's attempts was lost or revoked.
+func (j *Job) WasInterrupted() bool {
+	for i := range j.Attempts {
+		if o := j.Attempts[i].Outcome; o == job.OutcomeLost || o == job.OutcomeRevoked {
+			return true
+		}
+	}
+	return false
+}
+
 // Queue is a named queue of jobs. It is created when its first job is submitted.
 //
 //apigen:public
@@ -283,12 +299,22 @@ type Queue struct {
 	Retention *job.Retention `json:"retention,omitempty" msg:"re,omitempty"`
 }
 
+// DispatchedAt returns when the latest attempt was dispatched, or zero if there is none.
+func (j *Job) DispatchedAt() job.Time {
+	if len(j.Attempts) == 0 {
+		return 0
+	}
+	return j.Attempts[len(j.Attempts)-1].DispatchedAt
+}
+
 // WaitingSince returns the time from which a job's wait for an agent is measured. It differs from
 // ReadyAt after a pause or a lost attempt, because the job then keeps its position in the queue.
 func (j *Job) WaitingSince() job.Time {
 	since := max(j.ReadyAt, j.ResumedAt)
-	for i := max(0, len(j.Attempts)-2); i < len(j.Attempts); i++ { // the last attempt may be unfinished
-		since = max(since, j.Attempts[i].FinishedAt)
+	for i := range j.Attempts {
+		if a := &j.Attempts[i]; a.Outcome != job.OutcomeRevoked {
+			since = max(since, a.FinishedAt)
+		}
 	}
 	return since
 }
@@ -315,7 +341,7 @@ func (j *Job) RunTimeBefore(i int) job.Duration {
 	return total
 }
 
-func attemptDuration(a *job.Attempt) job.Duration { return max(0, a.FinishedAt.Sub(a.DispatchedAt)) }
+func attemptDuration(a *job.Attempt) job.Duration { return max(0, a.FinishedAt.Sub(a.StartedAt)) }
 
 // WakesAt returns the time at which a scheduled job stops waiting. For a paused job, that is the
 // end of the pause. For any other job, it is ReadyAt. Zero means that no such time is set.

@@ -38,30 +38,8 @@ func attemptIndex(j *model.Job, fence job.Fence) int {
 	return slices.IndexFunc(j.Attempts, func(a job.Attempt) bool { return a.Fence == fence })
 }
 
-// RecordQueueWait records how long the job was ready before the given attempt was dispatched.
-func (t *Tracer) RecordQueueWait(j *model.Job, fence job.Fence) {
-	c, ok := t.sampled(j.Traceparent)
-	i := attemptIndex(j, fence)
-	if !ok || i < 0 {
-		return
-	}
-	a, start := &j.Attempts[i], j.CreatedAt
-	if i > 0 {
-		start = j.Attempts[i-1].FinishedAt
-	}
-	if j.ReadyAt <= a.DispatchedAt { // otherwise, ReadyAt already belongs to a later attempt
-		start = max(start, j.ReadyAt)
-	}
-	if j.ResumedAt <= a.DispatchedAt {
-		start = max(start, j.ResumedAt)
-	}
-	t.export(j.Namespace, &Span{
-		Name: "queue " + j.Queue, Context: derive(c, "queue", int64(j.ID), int64(fence)), Parent: jobSpan(c, j),
-		Start: start.Time(), End: a.DispatchedAt.Time(), Attrs: jobAttrs(j, slog.Int("orrery.job.attempt", a.Number)),
-	})
-}
-
-// RecordAttempt records an attempt that has ended.
+// RecordAttempt records an attempt that has ended, and the wait that preceded it. If the handler is not
+// known to have started, the attempt has no duration and no wait.
 func (t *Tracer) RecordAttempt(j *model.Job, fence job.Fence) {
 	c, ok := t.sampled(j.Traceparent)
 	i := attemptIndex(j, fence)
@@ -69,8 +47,14 @@ func (t *Tracer) RecordAttempt(j *model.Job, fence job.Fence) {
 		return
 	}
 	a := &j.Attempts[i]
+	if a.StartedAt != 0 {
+		t.export(j.Namespace, &Span{
+			Name: "queue " + j.Queue, Context: derive(c, "queue", int64(j.ID), int64(fence)), Parent: jobSpan(c, j),
+			Start: a.StartedAt.Add(-a.Wait).Time(), End: a.StartedAt.Time(), Attrs: jobAttrs(j, slog.Int("orrery.job.attempt", a.Number)),
+		})
+	}
 	s := &Span{
-		Name: "attempt " + j.Type, Context: attemptSpan(c, j, fence), Parent: jobSpan(c, j), Start: a.DispatchedAt.Time(), End: a.FinishedAt.Time(),
+		Name: "attempt " + j.Type, Context: attemptSpan(c, j, fence), Parent: jobSpan(c, j), Start: cmp.Or(a.StartedAt, a.FinishedAt).Time(), End: a.FinishedAt.Time(),
 		Attrs: jobAttrs(j, slog.Int("orrery.job.attempt", a.Number), slog.String("orrery.agent.id", a.Agent), outcomeAttr(a.Outcome.String())),
 	}
 	if a.Outcome == job.OutcomeFailed || a.Outcome == job.OutcomeTimedOut || a.Outcome == job.OutcomeLost {

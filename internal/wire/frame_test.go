@@ -65,6 +65,7 @@ func messagesOfEveryKind() []Message {
 		{AgentMessage: &AgentMessage{Topic: "t", Data: job.JSON(`{"a":1}`)}},
 		{AgentMessage: &AgentMessage{Bytes: []byte{0, 1}}},
 		{Credit: &Credit{Job: 8, Fence: 9, Bytes: 100}},
+		{Recall: &Reject{Job: 7, Fence: 8, Reason: "r"}},
 		{CancelCall: &CancelCall{CallID: 7, Reason: "r"}},
 		{Cancel: &Cancel{Job: 1, Fence: 2, Reason: "r", GraceMillis: 10000, Revoked: true}},
 		{HeartbeatAck: &HeartbeatAck{HeartbeatSeq: 9, RevokedAttempts: held}},

@@ -25,6 +25,7 @@ const (
 	KindCredit
 	KindCancelCall
 	KindCancel
+	KindRecall
 	KindHeartbeatAck
 	KindNodes
 	KindError
@@ -89,6 +90,7 @@ var kindTable = [...]struct {
 	KindCredit:        {"credit", ToCaller | ToAgent},
 	KindCancelCall:    {"cancel_call", ToAgent},
 	KindCancel:        {"cancel", ToAgent},
+	KindRecall:        {"recall", ToAgent},
 	KindHeartbeatAck:  {"heartbeat_ack", ToAgent},
 	KindNodes:         {"nodes", ToAgent},
 	KindError:         {"error", ToAgent},
@@ -147,6 +149,7 @@ func (m *Message) countKinds() (first Kind, n int) {
 	set(m.Credit != nil, KindCredit)
 	set(m.CancelCall != nil, KindCancelCall)
 	set(m.Cancel != nil, KindCancel)
+	set(m.Recall != nil, KindRecall)
 	set(m.HeartbeatAck != nil, KindHeartbeatAck)
 	set(m.Nodes != nil, KindNodes)
 	set(m.Error != nil, KindError)

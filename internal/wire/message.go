@@ -51,6 +51,7 @@ type Message struct {
 	Credit        *Credit        `json:"credit,omitempty" msg:"credit,omitempty"`
 	CancelCall    *CancelCall    `json:"cancel_call,omitempty" msg:"cancel_call,omitempty"`
 	Cancel        *Cancel        `json:"cancel,omitempty" msg:"cancel,omitempty"`
+	Recall        *Reject        `json:"recall,omitempty" msg:"recall,omitempty"`
 	HeartbeatAck  *HeartbeatAck  `json:"heartbeat_ack,omitempty" msg:"heartbeat_ack,omitempty"`
 	Nodes         *NodeURLs      `json:"nodes,omitempty" msg:"nodes,omitempty"`
 	Error         *Error         `json:"error,omitempty" msg:"error,omitempty"`
@@ -209,7 +210,8 @@ type Ack struct {
 	Fence job.Fence `json:"fence" msg:"fence"`
 }
 
-// Reject returns an attempt to the leader before its handler has started.
+// Reject returns an attempt to the leader before its handler has started. As Message.Recall, it
+// asks the agent to do so. The agent ignores a recall if the handler has started.
 type Reject struct {
 	Job    job.ID    `json:"job" msg:"job"`
 	Fence  job.Fence `json:"fence" msg:"fence"`
@@ -453,6 +455,9 @@ type Result struct {
 	Result      job.JSON `json:"result,omitempty" msg:"result,omitempty"`
 	ResultBytes []byte   `json:"result_bytes,omitempty" msg:"result_bytes,omitempty"`
 	Error       *Failure `json:"error,omitempty" msg:"error,omitempty"`
+	// RunMicros is how long the handler ran, and at least 1. It is zero if the handler never started.
+	// An agent that omits it receives no prefetched jobs.
+	RunMicros int64 `json:"running_us,omitempty" msg:"running_us,omitempty"`
 	// SnoozeMillis is how long a snoozed job waits for its next attempt.
 	SnoozeMillis int64 `json:"snooze_ms,omitempty" msg:"snooze_ms,omitempty"`
 	// Waits suspends a snoozed job until one of the named sleeps or waits can end. SnoozeMillis is then

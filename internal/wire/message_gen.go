@@ -3838,8 +3838,8 @@ func (z *LogLine) Msgsize() (s int) {
 func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(33)
-	var zb0001Mask uint64 /* 33 bits */
+	zb0001Len := uint32(34)
+	var zb0001Mask uint64 /* 34 bits */
 	_ = zb0001Mask
 	if z.Hello == nil {
 		zb0001Len--
@@ -3921,57 +3921,61 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.HeartbeatAck == nil {
+	if z.Recall == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.Nodes == nil {
+	if z.HeartbeatAck == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.Error == nil {
+	if z.Nodes == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.Step == nil {
+	if z.Error == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.StepAck == nil {
+	if z.Step == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.AgentMessage == nil {
+	if z.StepAck == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Drain == nil {
+	if z.AgentMessage == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.Bye == nil {
+	if z.Drain == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.Twin == nil {
+	if z.Bye == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.TwinAck == nil {
+	if z.Twin == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.Schedules == nil {
+	if z.TwinAck == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.Ticks == nil {
+	if z.Schedules == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.TicksAck == nil {
+	if z.Ticks == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
+	}
+	if z.TicksAck == nil {
+		zb0001Len--
+		zb0001Mask |= 0x200000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -4283,6 +4287,39 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+			// string "recall"
+			o = append(o, 0xa6, 0x72, 0x65, 0x63, 0x61, 0x6c, 0x6c)
+			if z.Recall == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				// check for omitted fields
+				zb0006Len := uint32(3)
+				var zb0006Mask uint8 /* 3 bits */
+				_ = zb0006Mask
+				if z.Recall.Reason == "" {
+					zb0006Len--
+					zb0006Mask |= 0x4
+				}
+				// variable map header, size zb0006Len
+				o = append(o, 0x80|uint8(zb0006Len))
+
+				// skip if no fields are to be emitted
+				if zb0006Len != 0 {
+					// string "job"
+					o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
+					o = msgp.AppendInt64(o, int64(z.Recall.Job))
+					// string "fence"
+					o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
+					o = msgp.AppendUint64(o, uint64(z.Recall.Fence))
+					if (zb0006Mask & 0x4) == 0 { // if not omitted
+						// string "reason"
+						o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
+						o = msgp.AppendString(o, z.Recall.Reason)
+					}
+				}
+			}
+		}
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "heartbeat_ack"
 			o = append(o, 0xad, 0x68, 0x65, 0x61, 0x72, 0x74, 0x62, 0x65, 0x61, 0x74, 0x5f, 0x61, 0x63, 0x6b)
 			if z.HeartbeatAck == nil {
@@ -4295,7 +4332,7 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "nodes"
 			o = append(o, 0xa5, 0x6e, 0x6f, 0x64, 0x65, 0x73)
 			if z.Nodes == nil {
@@ -4310,7 +4347,7 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "error"
 			o = append(o, 0xa5, 0x65, 0x72, 0x72, 0x6f, 0x72)
 			if z.Error == nil {
@@ -4323,7 +4360,7 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "step"
 			o = append(o, 0xa4, 0x73, 0x74, 0x65, 0x70)
 			if z.Step == nil {
@@ -4336,7 +4373,7 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "step_ack"
 			o = append(o, 0xa8, 0x73, 0x74, 0x65, 0x70, 0x5f, 0x61, 0x63, 0x6b)
 			if z.StepAck == nil {
@@ -4349,68 +4386,27 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "agent_message"
 			o = append(o, 0xad, 0x61, 0x67, 0x65, 0x6e, 0x74, 0x5f, 0x6d, 0x65, 0x73, 0x73, 0x61, 0x67, 0x65)
 			if z.AgentMessage == nil {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0007Len := uint32(3)
-				var zb0007Mask uint8 /* 3 bits */
-				_ = zb0007Mask
-				if z.AgentMessage.Topic == "" {
-					zb0007Len--
-					zb0007Mask |= 0x1
-				}
-				if z.AgentMessage.Data == nil {
-					zb0007Len--
-					zb0007Mask |= 0x2
-				}
-				if z.AgentMessage.Bytes == nil {
-					zb0007Len--
-					zb0007Mask |= 0x4
-				}
-				// variable map header, size zb0007Len
-				o = append(o, 0x80|uint8(zb0007Len))
-
-				// skip if no fields are to be emitted
-				if zb0007Len != 0 {
-					if (zb0007Mask & 0x1) == 0 { // if not omitted
-						// string "topic"
-						o = append(o, 0xa5, 0x74, 0x6f, 0x70, 0x69, 0x63)
-						o = msgp.AppendString(o, z.AgentMessage.Topic)
-					}
-					if (zb0007Mask & 0x2) == 0 { // if not omitted
-						// string "data"
-						o = append(o, 0xa4, 0x64, 0x61, 0x74, 0x61)
-						o = msgp.AppendBytes(o, []byte(z.AgentMessage.Data))
-					}
-					if (zb0007Mask & 0x4) == 0 { // if not omitted
-						// string "bytes"
-						o = append(o, 0xa5, 0x62, 0x79, 0x74, 0x65, 0x73)
-						o = msgp.AppendBytes(o, z.AgentMessage.Bytes)
-					}
-				}
-			}
-		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
-			// string "drain"
-			o = append(o, 0xa5, 0x64, 0x72, 0x61, 0x69, 0x6e)
-			if z.Drain == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				// check for omitted fields
-				zb0008Len := uint32(2)
-				var zb0008Mask uint8 /* 2 bits */
+				zb0008Len := uint32(3)
+				var zb0008Mask uint8 /* 3 bits */
 				_ = zb0008Mask
-				if z.Drain.Reason == "" {
+				if z.AgentMessage.Topic == "" {
 					zb0008Len--
 					zb0008Mask |= 0x1
 				}
-				if z.Drain.Restart == false {
+				if z.AgentMessage.Data == nil {
 					zb0008Len--
 					zb0008Mask |= 0x2
+				}
+				if z.AgentMessage.Bytes == nil {
+					zb0008Len--
+					zb0008Mask |= 0x4
 				}
 				// variable map header, size zb0008Len
 				o = append(o, 0x80|uint8(zb0008Len))
@@ -4418,33 +4414,38 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				// skip if no fields are to be emitted
 				if zb0008Len != 0 {
 					if (zb0008Mask & 0x1) == 0 { // if not omitted
-						// string "reason"
-						o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
-						o = msgp.AppendString(o, z.Drain.Reason)
+						// string "topic"
+						o = append(o, 0xa5, 0x74, 0x6f, 0x70, 0x69, 0x63)
+						o = msgp.AppendString(o, z.AgentMessage.Topic)
 					}
 					if (zb0008Mask & 0x2) == 0 { // if not omitted
-						// string "restart"
-						o = append(o, 0xa7, 0x72, 0x65, 0x73, 0x74, 0x61, 0x72, 0x74)
-						o = msgp.AppendBool(o, z.Drain.Restart)
+						// string "data"
+						o = append(o, 0xa4, 0x64, 0x61, 0x74, 0x61)
+						o = msgp.AppendBytes(o, []byte(z.AgentMessage.Data))
+					}
+					if (zb0008Mask & 0x4) == 0 { // if not omitted
+						// string "bytes"
+						o = append(o, 0xa5, 0x62, 0x79, 0x74, 0x65, 0x73)
+						o = msgp.AppendBytes(o, z.AgentMessage.Bytes)
 					}
 				}
 			}
 		}
 		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
-			// string "bye"
-			o = append(o, 0xa3, 0x62, 0x79, 0x65)
-			if z.Bye == nil {
+			// string "drain"
+			o = append(o, 0xa5, 0x64, 0x72, 0x61, 0x69, 0x6e)
+			if z.Drain == nil {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
 				zb0009Len := uint32(2)
 				var zb0009Mask uint8 /* 2 bits */
 				_ = zb0009Mask
-				if z.Bye.Reason == "" {
+				if z.Drain.Reason == "" {
 					zb0009Len--
 					zb0009Mask |= 0x1
 				}
-				if z.Bye.Reconnect == false {
+				if z.Drain.Restart == false {
 					zb0009Len--
 					zb0009Mask |= 0x2
 				}
@@ -4456,9 +4457,45 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 					if (zb0009Mask & 0x1) == 0 { // if not omitted
 						// string "reason"
 						o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
-						o = msgp.AppendString(o, z.Bye.Reason)
+						o = msgp.AppendString(o, z.Drain.Reason)
 					}
 					if (zb0009Mask & 0x2) == 0 { // if not omitted
+						// string "restart"
+						o = append(o, 0xa7, 0x72, 0x65, 0x73, 0x74, 0x61, 0x72, 0x74)
+						o = msgp.AppendBool(o, z.Drain.Restart)
+					}
+				}
+			}
+		}
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+			// string "bye"
+			o = append(o, 0xa3, 0x62, 0x79, 0x65)
+			if z.Bye == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				// check for omitted fields
+				zb0010Len := uint32(2)
+				var zb0010Mask uint8 /* 2 bits */
+				_ = zb0010Mask
+				if z.Bye.Reason == "" {
+					zb0010Len--
+					zb0010Mask |= 0x1
+				}
+				if z.Bye.Reconnect == false {
+					zb0010Len--
+					zb0010Mask |= 0x2
+				}
+				// variable map header, size zb0010Len
+				o = append(o, 0x80|uint8(zb0010Len))
+
+				// skip if no fields are to be emitted
+				if zb0010Len != 0 {
+					if (zb0010Mask & 0x1) == 0 { // if not omitted
+						// string "reason"
+						o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
+						o = msgp.AppendString(o, z.Bye.Reason)
+					}
+					if (zb0010Mask & 0x2) == 0 { // if not omitted
 						// string "reconnect"
 						o = append(o, 0xa9, 0x72, 0x65, 0x63, 0x6f, 0x6e, 0x6e, 0x65, 0x63, 0x74)
 						o = msgp.AppendBool(o, z.Bye.Reconnect)
@@ -4466,7 +4503,7 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "twin"
 			o = append(o, 0xa4, 0x74, 0x77, 0x69, 0x6e)
 			if z.Twin == nil {
@@ -4479,44 +4516,44 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "twin_ack"
 			o = append(o, 0xa8, 0x74, 0x77, 0x69, 0x6e, 0x5f, 0x61, 0x63, 0x6b)
 			if z.TwinAck == nil {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0010Len := uint32(3)
-				var zb0010Mask uint8 /* 3 bits */
-				_ = zb0010Mask
+				zb0011Len := uint32(3)
+				var zb0011Mask uint8 /* 3 bits */
+				_ = zb0011Mask
 				if z.TwinAck.DesiredVersion == 0 {
-					zb0010Len--
-					zb0010Mask |= 0x1
+					zb0011Len--
+					zb0011Mask |= 0x1
 				}
 				if z.TwinAck.ReportSeq == 0 {
-					zb0010Len--
-					zb0010Mask |= 0x2
+					zb0011Len--
+					zb0011Mask |= 0x2
 				}
 				if z.TwinAck.RejectionReason == "" {
-					zb0010Len--
-					zb0010Mask |= 0x4
+					zb0011Len--
+					zb0011Mask |= 0x4
 				}
-				// variable map header, size zb0010Len
-				o = append(o, 0x80|uint8(zb0010Len))
+				// variable map header, size zb0011Len
+				o = append(o, 0x80|uint8(zb0011Len))
 
 				// skip if no fields are to be emitted
-				if zb0010Len != 0 {
-					if (zb0010Mask & 0x1) == 0 { // if not omitted
+				if zb0011Len != 0 {
+					if (zb0011Mask & 0x1) == 0 { // if not omitted
 						// string "version"
 						o = append(o, 0xa7, 0x76, 0x65, 0x72, 0x73, 0x69, 0x6f, 0x6e)
 						o = msgp.AppendUint64(o, z.TwinAck.DesiredVersion)
 					}
-					if (zb0010Mask & 0x2) == 0 { // if not omitted
+					if (zb0011Mask & 0x2) == 0 { // if not omitted
 						// string "seq"
 						o = append(o, 0xa3, 0x73, 0x65, 0x71)
 						o = msgp.AppendUint64(o, z.TwinAck.ReportSeq)
 					}
-					if (zb0010Mask & 0x4) == 0 { // if not omitted
+					if (zb0011Mask & 0x4) == 0 { // if not omitted
 						// string "reason"
 						o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
 						o = msgp.AppendString(o, z.TwinAck.RejectionReason)
@@ -4524,7 +4561,7 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "schedules"
 			o = append(o, 0xa9, 0x73, 0x63, 0x68, 0x65, 0x64, 0x75, 0x6c, 0x65, 0x73)
 			if z.Schedules == nil {
@@ -4537,7 +4574,7 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "ticks"
 			o = append(o, 0xa5, 0x74, 0x69, 0x63, 0x6b, 0x73)
 			if z.Ticks == nil {
@@ -4550,7 +4587,7 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "ticks_ack"
 			o = append(o, 0xa9, 0x74, 0x69, 0x63, 0x6b, 0x73, 0x5f, 0x61, 0x63, 0x6b)
 			if z.TicksAck == nil {
@@ -5077,6 +5114,66 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "recall":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Recall = nil
+			} else {
+				if z.Recall == nil {
+					z.Recall = new(Reject)
+				}
+				var zb0012 uint32
+				zb0012, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Recall")
+					return
+				}
+				for zb0012 > 0 {
+					zb0012--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Recall")
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "job":
+						{
+							var zb0013 int64
+							zb0013, bts, err = msgp.ReadInt64Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "Recall", "Job")
+								return
+							}
+							z.Recall.Job = job.ID(zb0013)
+						}
+					case "fence":
+						{
+							var zb0014 uint64
+							zb0014, bts, err = msgp.ReadUint64Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "Recall", "Fence")
+								return
+							}
+							z.Recall.Fence = job.Fence(zb0014)
+						}
+					case "reason":
+						z.Recall.Reason, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Recall", "Reason")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Recall")
+							return
+						}
+					}
+				}
+			}
 		case "heartbeat_ack":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -5105,14 +5202,14 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Nodes == nil {
 					z.Nodes = new(NodeURLs)
 				}
-				var zb0012 uint32
-				zb0012, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0015 uint32
+				zb0015, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Nodes")
 					return
 				}
-				for zb0012 > 0 {
-					zb0012--
+				for zb0015 > 0 {
+					zb0015--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Nodes")
@@ -5120,16 +5217,16 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 					switch msgp.UnsafeString(field) {
 					case "nodes":
-						var zb0013 uint32
-						zb0013, bts, err = msgp.ReadArrayHeaderBytes(bts)
+						var zb0016 uint32
+						zb0016, bts, err = msgp.ReadArrayHeaderBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Nodes", "URLs")
 							return
 						}
-						if cap(z.Nodes.URLs) >= int(zb0013) {
-							z.Nodes.URLs = (z.Nodes.URLs)[:zb0013]
+						if cap(z.Nodes.URLs) >= int(zb0016) {
+							z.Nodes.URLs = (z.Nodes.URLs)[:zb0016]
 						} else {
-							z.Nodes.URLs = make([]string, zb0013)
+							z.Nodes.URLs = make([]string, zb0016)
 						}
 						for za0001 := range z.Nodes.URLs {
 							z.Nodes.URLs[za0001], bts, err = msgp.ReadStringBytes(bts)
@@ -5209,14 +5306,14 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.AgentMessage == nil {
 					z.AgentMessage = new(AgentMessage)
 				}
-				var zb0014 uint32
-				zb0014, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0017 uint32
+				zb0017, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "AgentMessage")
 					return
 				}
-				for zb0014 > 0 {
-					zb0014--
+				for zb0017 > 0 {
+					zb0017--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "AgentMessage")
@@ -5231,13 +5328,13 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						}
 					case "data":
 						{
-							var zb0015 []byte
-							zb0015, bts, err = msgp.ReadBytesBytes(bts, []byte(z.AgentMessage.Data))
+							var zb0018 []byte
+							zb0018, bts, err = msgp.ReadBytesBytes(bts, []byte(z.AgentMessage.Data))
 							if err != nil {
 								err = msgp.WrapError(err, "AgentMessage", "Data")
 								return
 							}
-							z.AgentMessage.Data = job.JSON(zb0015)
+							z.AgentMessage.Data = job.JSON(zb0018)
 						}
 					case "bytes":
 						z.AgentMessage.Bytes, bts, err = msgp.ReadBytesBytes(bts, z.AgentMessage.Bytes)
@@ -5265,14 +5362,14 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Drain == nil {
 					z.Drain = new(Drain)
 				}
-				var zb0016 uint32
-				zb0016, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0019 uint32
+				zb0019, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Drain")
 					return
 				}
-				for zb0016 > 0 {
-					zb0016--
+				for zb0019 > 0 {
+					zb0019--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Drain")
@@ -5311,14 +5408,14 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Bye == nil {
 					z.Bye = new(Bye)
 				}
-				var zb0017 uint32
-				zb0017, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0020 uint32
+				zb0020, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Bye")
 					return
 				}
-				for zb0017 > 0 {
-					zb0017--
+				for zb0020 > 0 {
+					zb0020--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Bye")
@@ -5374,14 +5471,14 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.TwinAck == nil {
 					z.TwinAck = new(TwinAck)
 				}
-				var zb0018 uint32
-				zb0018, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0021 uint32
+				zb0021, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "TwinAck")
 					return
 				}
-				for zb0018 > 0 {
-					zb0018--
+				for zb0021 > 0 {
+					zb0021--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "TwinAck")
@@ -5599,6 +5696,12 @@ func (z *Message) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += z.Cancel.Msgsize()
+	}
+	s += 7
+	if z.Recall == nil {
+		s += msgp.NilSize
+	} else {
+		s += 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 7 + msgp.StringPrefixSize + len(z.Recall.Reason)
 	}
 	s += 14
 	if z.HeartbeatAck == nil {
@@ -6133,8 +6236,8 @@ func (z *Reply) Msgsize() (s int) {
 func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
+	zb0001Len := uint32(11)
+	var zb0001Mask uint16 /* 11 bits */
 	_ = zb0001Mask
 	if z.Result == nil {
 		zb0001Len--
@@ -6148,21 +6251,25 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.SnoozeMillis == 0 {
+	if z.RunMicros == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Waits == nil {
+	if z.SnoozeMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.LastLogSeq == 0 {
+	if z.Waits == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.TotalOutputBytes == 0 {
+	if z.LastLogSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
+	}
+	if z.TotalOutputBytes == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -6202,11 +6309,16 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "running_us"
+			o = append(o, 0xaa, 0x72, 0x75, 0x6e, 0x6e, 0x69, 0x6e, 0x67, 0x5f, 0x75, 0x73)
+			o = msgp.AppendInt64(o, z.RunMicros)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "snooze_ms"
 			o = append(o, 0xa9, 0x73, 0x6e, 0x6f, 0x6f, 0x7a, 0x65, 0x5f, 0x6d, 0x73)
 			o = msgp.AppendInt64(o, z.SnoozeMillis)
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "waits"
 			o = append(o, 0xa5, 0x77, 0x61, 0x69, 0x74, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Waits)))
@@ -6214,12 +6326,12 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Waits[za0001])
 			}
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "log_seq"
 			o = append(o, 0xa7, 0x6c, 0x6f, 0x67, 0x5f, 0x73, 0x65, 0x71)
 			o = msgp.AppendInt64(o, z.LastLogSeq)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "output_size"
 			o = append(o, 0xab, 0x6f, 0x75, 0x74, 0x70, 0x75, 0x74, 0x5f, 0x73, 0x69, 0x7a, 0x65)
 			o = msgp.AppendInt64(o, z.TotalOutputBytes)
@@ -6305,6 +6417,12 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "running_us":
+			z.RunMicros, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RunMicros")
+				return
+			}
 		case "snooze_ms":
 			z.SnoozeMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -6362,7 +6480,7 @@ func (z *Result) Msgsize() (s int) {
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 10 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
+	s += 11 + msgp.Int64Size + 10 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
 	for za0001 := range z.Waits {
 		s += msgp.StringPrefixSize + len(z.Waits[za0001])
 	}

@@ -68,19 +68,17 @@ func (s *Service) catchUp(ctx context.Context, after job.EventID, limit time.Dur
 var requeueEvents = []job.EventType{job.JobRetrying, job.JobLost, job.JobRevoked, job.JobSnoozed}
 
 func (s *Service) record(ctx context.Context, e *model.Event) {
-	if e.Type != job.JobDispatched && !e.EndsJob() && !slices.Contains(requeueEvents, e.Type) {
+	if !e.EndsJob() && !slices.Contains(requeueEvents, e.Type) {
 		return
 	}
 	j := e.Row
 	if j == nil {
 		j, _ = s.Machine.Job(ctx, e.Job) // a job that cannot be read has no spans
 	}
-	switch {
-	case j == nil || !s.Tracer.Records(j.Traceparent):
+	if j == nil || !s.Tracer.Records(j.Traceparent) {
 		return
-	case e.Type == job.JobDispatched:
-		s.Tracer.RecordQueueWait(j, e.Fence)
-	case e.Fence != 0:
+	}
+	if e.Fence != 0 {
 		s.Tracer.RecordAttempt(j, e.Fence)
 	}
 	if e.EndsJob() && !s.endedBefore(ctx, j, e.ID) {

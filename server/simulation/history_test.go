@@ -23,6 +23,9 @@ type outcomeKey struct {
 func (c outcomeCounts) addEvents(events []model.Event) {
 	for _, e := range events {
 		key := outcomeKey{cmp.Or(e.Subject.Namespace, job.DefaultNamespace), e.JobType, e.Type}
+		if endsUnstartedAttempt(&e) {
+			c[outcomeKey{key.namespace, key.jobType, job.JobDispatched}]--
+		}
 		switch e.Type {
 		case job.JobSubmitted, job.JobDispatched, job.JobCompleted, job.JobFailed:
 			c[key]++
@@ -34,6 +37,12 @@ func (c outcomeCounts) addEvents(events []model.Event) {
 		default:
 		}
 	}
+}
+
+// endsUnstartedAttempt reports whether e ends an attempt for which the history has no wait time.
+func endsUnstartedAttempt(e *model.Event) bool {
+	endsAttempt := e.EndsJob() || e.Type == job.JobLost || e.Type == job.JobRevoked
+	return endsAttempt && e.Fence != 0 && e.Row.StartedAt == 0
 }
 
 // outcomesInHistory returns the counts that the history holds for all namespaces.
@@ -55,6 +64,9 @@ func (l *recordedLog) outcomesInHistory(m *fsm.Machine) outcomeCounts {
 			counts[outcomeKey{ns.Name, s.Name, job.JobCompleted}] = s.Total.Completed
 			counts[outcomeKey{ns.Name, s.Name, job.JobFailed}] = s.Total.Failed
 		}
+		for _, c := range m.JobCountsByQueueAndType(q.Namespace) { // their wait times are not known yet
+			counts[outcomeKey{ns.Name, c.Type, job.JobDispatched}] += c.CountsByState[job.Dispatched]
+		}
 	}
 	maps.DeleteFunc(counts, func(_ outcomeKey, n int64) bool { return n == 0 })
 	return counts
@@ -64,6 +76,7 @@ func (l *recordedLog) outcomesInHistory(m *fsm.Machine) outcomeCounts {
 func (l *recordedLog) checkHistory(m *fsm.Machine) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	maps.DeleteFunc(l.outcomes, func(_ outcomeKey, n int64) bool { return n == 0 })
 	if got := l.outcomesInHistory(m); !maps.Equal(got, l.outcomes) {
 		l.failTest("the history counts\n%v, but the events were\n%v", got, l.outcomes)
 	}

@@ -139,7 +139,7 @@ func agentGroupNameBy(a *model.Agent, by string) string {
 // gauge is empty. It reports false if the agent is offline or has no such gauge.
 func gaugeOrSlotUtilization(a *model.Agent, load *api.AgentLoad, gauge string) (float64, bool) {
 	if gauge == "" {
-		return float64(load.Held) / float64(max(1, a.Slots)), !a.Status.Offline()
+		return float64(load.BusySlots()) / float64(max(1, a.Slots)), !a.Status.Offline()
 	}
 	value, ok := load.Gauges[gauge]
 	return value, ok && !a.Status.Offline()

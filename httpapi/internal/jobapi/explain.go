@@ -178,11 +178,14 @@ func VisibleReasons(p access.Principal, j *model.Job, reasons []scheduler.WaitRe
 // explainActiveJob explains a job that is assigned to an agent. It asks the leader only if the attempt
 // may be overdue.
 func (h *Handler) explainActiveJob(ctx context.Context, e *Explainer, j *model.Job, now job.Time) {
-	elapsed := now.Sub(j.StartedAt)
-	if j.CancelRequested {
+	elapsed := now.Sub(j.DispatchedAt())
+	switch {
+	case j.CancelRequested:
 		e.AddReason("cancellation was requested, and agent %s has not stopped the job yet", j.Agent)
-	} else {
-		e.AddReason("agent %s has been running attempt %d for %s", j.Agent, j.LatestAttemptNumber(), elapsed)
+	case j.StartedAt == 0:
+		e.AddReason("attempt %d was dispatched to agent %s %s ago", j.LatestAttemptNumber(), j.Agent, elapsed)
+	default:
+		e.AddReason("agent %s has been running attempt %d for %s", j.Agent, j.LatestAttemptNumber(), now.Sub(j.StartedAt))
 	}
 	mayBeOverdue := j.CancelRequested || j.Timeout > 0 && elapsed > j.Timeout || h.DiskLow != nil && h.DiskLow()
 	if !mayBeOverdue {

@@ -12,9 +12,16 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// Scheduler is the part of the scheduler that this package uses.
+type Scheduler interface {
+	// AgentLoad returns the current load of an agent, or false if it is unknown.
+	AgentLoad(key model.Key) (api.AgentLoad, bool)
+}
+
 // Handler serves /v1/overview.
 type Handler struct {
-	Backend *backend.Backend
+	Backend   *backend.Backend
+	Scheduler Scheduler
 }
 
 // Route returns the route for GET /v1/overview, which is part of the stats resource.
@@ -35,12 +42,15 @@ func (h *Handler) getOverview(response *rest.Response, r *http.Request, q *rest.
 	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
-	o := api.Overview{Agents: agentTotals(h.Backend.AgentsInNamespace(response.Namespace))}
+	o := api.Overview{Agents: h.agentTotals(h.Backend.AgentsInNamespace(response.Namespace))}
 	return response.WriteJSON(http.StatusOK, &o)
 }
 
-func agentTotals(agents []*model.Agent) (t api.AgentTotals) {
+func (h *Handler) agentTotals(agents []*model.Agent) (t api.AgentTotals) {
 	for _, a := range agents {
+		if load, ok := h.Scheduler.AgentLoad(a.Key()); ok && !a.Status.Offline() {
+			t.BusySlots += load.BusySlots()
+		}
 		switch a.Status {
 		case job.AgentReady:
 			if a.Cordoned != nil {

@@ -36,6 +36,8 @@ type Job struct {
 	// deadline.
 	StartDeadline job.Time
 	Priority      int8
+	// NeedsFreeSlot is set if the job must not be prefetched.
+	NeedsFreeSlot bool
 	// SizeKiB is the memory size of the job's row in KiB, rounded down.
 	SizeKiB uint32
 }

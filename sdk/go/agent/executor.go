@@ -307,6 +307,17 @@ func (e *executor) handleCancel(c *wire.Cancel) {
 	}
 }
 
+// handleRecall returns an attempt to the cluster, unless its handler has started.
+func (e *executor) handleRecall(r *wire.Reject) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if at := e.findAttempt(r.Job, r.Fence); at != nil && at.phase == phaseQueued {
+		e.sendReject(r.Job, r.Fence, r.Reason)
+		e.revoke(at)
+		e.notifyWaiters()
+	}
+}
+
 // revokeListed revokes each attempt in the given list. The list comes from the leader, and names
 // the attempts that are no longer assigned to this agent.
 func (e *executor) revokeListed(held []wire.HeldAttempt) {

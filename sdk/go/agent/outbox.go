@@ -54,6 +54,9 @@ func (e *executor) addResultToOutbox(at *attempt, result *wire.Result) {
 		e.requestHeartbeat() // the next heartbeat omits the attempt, which shows the cluster that the attempt has ended
 	default:
 		at.result, at.resultSentAt = result, e.now()
+		if !at.startedAt.IsZero() {
+			result.RunMicros = max(1, at.resultSentAt.Sub(at.startedAt).Microseconds())
+		}
 		e.outbox.add(at)
 		e.sendQueue.lastJobWasQuick.Store(at.resultSentAt.Sub(at.startedAt) < quickJobDuration)
 		e.sendQueue.queueResult(at)

@@ -174,6 +174,8 @@ func (s *session) handleMessage(m *wire.Message) {
 		e.handleHeartbeatAck(m.HeartbeatAck)
 	case m.Cancel != nil:
 		e.handleCancel(m.Cancel)
+	case m.Recall != nil:
+		e.handleRecall(m.Recall)
 	case m.Welcome != nil: // the leader or the lease setting has changed
 		s.agent.learnNodeAddrs(m.Welcome.NodeURLs, s.nodeAddr)
 		s.agent.twin.handleWelcome(m.Welcome)

@@ -38,7 +38,7 @@ function AgentDetails({ agent: a }) {
             [
               "Jobs",
               html`<a href=${link("jobs", { filter: `agent=${a.id} state=running,dispatched` })}
-                >${formatNumber(a.load?.held ?? 0)} of ${formatNumber(a.slots)}</a
+                >${formatNumber(a.load ? a.load.held - a.load.waiting : 0)} of ${formatNumber(a.slots)}</a
               >`,
             ],
             ...Object.entries(a.load?.gauges ?? {}).map(([k, v]) => [

@@ -128,7 +128,8 @@ function AgentTable({ selector }) {
         sort: (/** @type {any} */ a) => a.load?.held ?? 0,
         width: "4.5rem",
         end: true,
-        cell: (/** @type {any} */ a) => `${formatNumber(a.load?.held ?? 0)}/${formatNumber(a.slots)}`,
+        cell: (/** @type {any} */ a) =>
+          `${formatNumber(a.load ? a.load.held - a.load.waiting : 0)}/${formatNumber(a.slots)}`,
       },
       {
         title: "Group",

@@ -18,7 +18,7 @@ export function Attempts({ job }) {
   const end = job.finished_at ? Date.parse(job.finished_at) : now.value;
   const span = Math.max(1, end - begin);
   const place = (/** @type {any} */ a) => {
-    const start = Date.parse(a.dispatched_at) - begin;
+    const start = Date.parse(a.started_at ?? a.finished_at ?? a.dispatched_at) - begin;
     const stop = (a.finished_at ? Date.parse(a.finished_at) : end) - begin;
     return { insetInlineStart: `${(100 * start) / span}%`, width: `${(100 * Math.max(0, stop - start)) / span}%` };
   };
@@ -35,8 +35,8 @@ export function Attempts({ job }) {
             <span class="track" aria-hidden="true"
               ><i class=${cx("state", a.outcome ?? "running")} style=${place(a)}></i
             ></span>
-            <${Elapsed} from=${a.dispatched_at} to=${a.finished_at} />
-            <${StateBadge} of=${a.outcome ?? "running"} />
+            <span><${Elapsed} from=${a.started_at} to=${a.finished_at} /></span>
+            <${StateBadge} of=${a.outcome ?? job.state} />
             <p>
               <${Link} href=${link(["agents", a.agent])}>${a.agent}</>${" "}
               <small>via ${a.node}, <${Time} at=${a.dispatched_at} /></small>

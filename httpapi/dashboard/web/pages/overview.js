@@ -33,7 +33,9 @@ function OverviewContent({ stats, overview }) {
   const { agents } = overview;
   const counts = stats.counts;
   const waiting = counts.pending ?? 0;
-  const running = (counts.running ?? 0) + (counts.dispatched ?? 0);
+  // A dispatched job may be waiting for a slot. The two responses can be of different ages.
+  const started = counts.running ?? 0;
+  const running = Math.min(started + (counts.dispatched ?? 0), Math.max(started, agents.busy_slots));
   const none = !Object.keys(counts).length;
   return html`<${Quickstart} empty=${none} />
     <div class="figures">

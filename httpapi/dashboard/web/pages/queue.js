@@ -72,7 +72,7 @@ function QueueDetails({ queue: q }) {
           ["Waiting", html`<a href=${jobs("pending")}>${formatNumber(sumStates(q.counts, "pending"))}</a>`],
           ["Oldest waiting", html`<${Time} at=${q.oldest_waiting_at} ago />`],
           [
-            "Running",
+            "Active",
             html`<a href=${jobs("running,dispatched")}
               >${formatNumber(sumStates(q.counts, "running", "dispatched"))}</a
             >`,
@@ -112,7 +112,7 @@ function QueueDetails({ queue: q }) {
               cell: (/** @type {any} */ t) => formatNumber(sumStates(t.counts, "pending")),
             },
             {
-              title: "Running",
+              title: "Active",
               sort: (/** @type {any} */ t) => sumStates(t.counts, "running", "dispatched"),
               width: "5rem",
               end: true,

@@ -50,7 +50,7 @@ export default function Queues() {
               cell: (/** @type {any} */ q) => html`<${Time} at=${q.oldest_waiting_at} ago />`,
             },
             {
-              title: "Running",
+              title: "Active",
               sort: (/** @type {any} */ q) => sumStates(q.counts, "running", "dispatched"),
               width: "5rem",
               wide: true,

@@ -112,6 +112,7 @@ export interface Message {
 	twin?: { version?: number | string; desired?: unknown };
 	twin_ack?: { seq?: number; reason?: string };
 	cancel?: AttemptRef & { reason?: string; grace_ms?: number; drop?: boolean };
+	recall?: AttemptRef & { reason?: string };
 	heartbeat_ack?: { seq: number; drop?: AttemptRef[]; dispatch_seq?: number | string };
 	call?: Call;
 	/** Flow control credit for a call or for an attempt's output. */
@@ -131,7 +132,7 @@ export function decodeFrame(text: string): Message[] {
 		throw new TypeError("a frame must be an array of messages");
 	}
 	for (const message of frame as Message[]) {
-		for (const part of [message.dispatch, message.result_ack, message.log_ack, message.checkpoint_ack, message.step_ack, message.cancel]) {
+		for (const part of [message.dispatch, message.result_ack, message.log_ack, message.checkpoint_ack, message.step_ack, message.cancel, message.recall]) {
 			if (part) {
 				stringifyIDs(part);
 			}

@@ -178,6 +178,8 @@ class Executor:
             if outcome.fields["outcome"] in ("failed", "timed_out"):
                 error = outcome.fields["error"]
                 log.warning("job %d (%s) failed: %s: %s", attempt.id, attempt.type, error["kind"], error["message"])
+            if attempt.run.started_at is not None:
+                outcome.fields["running_us"] = max(1, int((clock.now() - attempt.run.started_at) * 1e6))
             if attempt.log_buffer.seq:
                 outcome.fields["log_seq"] = attempt.log_buffer.seq
             if attempt.output_bytes:
@@ -249,6 +251,13 @@ class Executor:
         elif attempt.phase is Phase.QUEUED:
             self._remove_from_queue(attempt)
             self._queue_result(attempt, result.cancelled(c.get("reason", "")))
+
+    def handle_recall(self, r: dict[str, Any]) -> None:
+        """Returns an attempt to the cluster, unless its handler has started."""
+        attempt = self.attempts.find(r["job"], r["fence"])
+        if attempt is not None and attempt.phase is Phase.QUEUED:
+            self._reject(attempt, r.get("reason", ""))
+            self.changes.notify_all()
 
     def revoke_all(self, held: Iterable[dict[str, Any]]) -> None:
         """Revokes the attempts listed in `held`. The leader no longer considers these attempts

@@ -62,6 +62,7 @@ class Session:
             "twin": twin.handle_desired,
             "twin_ack": twin.handle_ack,
             "cancel": executor.handle_cancel,
+            "recall": executor.handle_recall,
             "heartbeat_ack": heartbeats.handle_ack,
             "welcome": self._handle_new_leader,
             "nodes": lambda m: self.on_nodes(m.get("nodes") or []),

@@ -357,6 +357,8 @@ export class Core implements ToCore {
 			this.#heartbeats.handleAck(m.heartbeat_ack);
 		} else if (m.cancel) {
 			exec.handleCancel(m.cancel);
+		} else if (m.recall) {
+			exec.handleRecall(m.recall);
 		} else if (m.welcome) {
 			// This is a second or later welcome message on the same connection, so the leader may
 			// have changed. Resend start messages, unacknowledged logs and unacknowledged results,

@@ -294,6 +294,15 @@ export class Executor implements AttemptOwner {
 		}
 	}
 
+	/** Returns an attempt to the cluster, unless its handler has started. */
+	handleRecall(r: NonNullable<Message["recall"]>): void {
+		const attempt = this.find(r);
+		if (attempt?.phase === "waiting") {
+			this.reject(attempt, r.reason ?? "");
+			this.revoke(attempt);
+		}
+	}
+
 	/**
 	 * Revokes the attempts in `list`. The leader no longer considers these attempts to belong to
 	 * this agent.
@@ -419,7 +428,9 @@ export class Executor implements AttemptOwner {
 
 /** Encodes a result message. `outcome.result` is already JSON, so it is inserted as is. */
 function encodeResultMessage(attempt: Attempt, outcome: Outcome): string {
-	const fields = { log_seq: attempt.logBuffer.seq || undefined, output_size: attempt.output.length || undefined, ...outcome };
+	const { startedAt } = attempt.invocation;
+	const micros = startedAt === undefined ? undefined : Math.max(1, Math.round((performance.now() - startedAt) * 1000));
+	const fields = { running_us: micros, log_seq: attempt.logBuffer.seq || undefined, output_size: attempt.output.length || undefined, ...outcome };
 	const { result } = outcome;
 	fields.result = undefined;
 	const text = encodeAttemptMessage("result", attempt, fields);
