@@ -246,12 +246,6 @@ func (r *RunRequest) UnmarshalJSON(data []byte) error {
 	return jsonv2.Unmarshal(data, (*plain)(r), requestJSONOptions)
 }
 
-// UnmarshalJSON implements json.Unmarshaler. It stores Input as a json.RawMessage.
-func (r *RetryRunRequest) UnmarshalJSON(data []byte) error {
-	type plain RetryRunRequest
-	return jsonv2.Unmarshal(data, (*plain)(r), requestJSONOptions)
-}
-
 // UnmarshalJSON implements json.Unmarshaler. It stores Form as a json.RawMessage.
 func (r *VoteRequest) UnmarshalJSON(data []byte) error {
 	type plain VoteRequest

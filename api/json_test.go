@@ -250,7 +250,6 @@ func TestDecodingKeepsPayloadBytes(t *testing.T) {
 			`{"payload":%s}`:                           new(api.JobPatch),
 			`{"ids":[1],"payload":%s}`:                 new(api.RedriveRequest),
 			`{"input":%s,"version":1}`:                 new(api.RunRequest),
-			`{"input":%s}`:                             new(api.RetryRunRequest),
 			`{"form":%s}`:                              new(api.VoteRequest),
 			`{"on_success":{"type":"a","payload":%s}}`: new(api.BatchDefinition),
 		} {

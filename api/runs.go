@@ -29,7 +29,7 @@ type Run struct {
 	Graph   []WorkflowStep `json:"graph,omitempty" doc:"All steps of the workflow definition. Present only if the graph parameter was set."`
 	Waiting []WaitingStep  `json:"waiting,omitempty" doc:"The steps that are waiting for an approval or a signal, including steps inside loops. Lists up to 20 approvals and 20 signals from the first 1,000 running iterations. Present only if the graph parameter was set."`
 
-	Unavailable []string `json:"unavailable,omitempty" doc:"Lists which of resume, rollback, delete and retry the run's state does not allow. If a retry is allowed, it can also list retry_with_input, and retry_from:STEP for the first 100 steps. Present only with the graph."`
+	Unavailable []string `json:"unavailable,omitempty" doc:"Lists which of resume, rollback, delete and retry the run's state does not allow. If a retry is allowed, it can also list retry_from:STEP for the first 100 steps. Present only with the graph."`
 }
 
 // WaitingStep is a step that is waiting for an approval or a signal.
@@ -39,6 +39,7 @@ type WaitingStep struct {
 	Loop      string   `json:"loop,omitempty" doc:"The ID of the innermost loop step that contains the step. Omitted if the step is not in a loop."`
 	Iteration int64    `json:"iteration,omitempty" doc:"The number of the loop's iteration, starting at 1."`
 	Signal    string   `json:"signal,omitempty" doc:"The name of the signal. Omitted if the step is waiting for approval."`
+	Request   string   `json:"request,omitempty" doc:"The ID of this request for approval. Send it with the vote. It changes whenever the step asks again."`
 	Message   string   `json:"message,omitempty" doc:"The message for the approvers."`
 	Votes     int      `json:"votes,omitempty" doc:"The number of approvals received so far."`
 	Until     job.Time `json:"until,omitempty,omitzero" doc:"The time at which the step stops waiting."`
@@ -64,14 +65,14 @@ type RunExplanation struct {
 
 // VoteRequest is the body of a request to approve or reject an approval step.
 type VoteRequest struct {
-	Reason string `json:"reason,omitempty" doc:"The reason for the approval or rejection." maxLength:"1000"`
-	Form   any    `json:"form,omitempty" doc:"The values for the step's approval form."`
+	Request string `json:"request,omitempty" doc:"The ID of the request that you reviewed, from the run's waiting field. Required if the step may have asked before: after a retry, in a loop or between the batches of a rollout."`
+	Reason  string `json:"reason,omitempty" doc:"The reason for the approval or rejection." maxLength:"1000"`
+	Form    any    `json:"form,omitempty" doc:"The values for the step's approval form."`
 }
 
 // RetryRunRequest is the body of a request to retry a run.
 type RetryRunRequest struct {
-	Input any    `json:"input,omitempty" doc:"A replacement for the run's input. Completed steps keep their results. The input cannot change if the workflow contains an approval step or a workflow step."`
-	From  string `json:"from,omitempty" doc:"The ID of a step to run again even if it completed, together with all steps that follow it."`
+	From string `json:"from,omitempty" doc:"The ID of a step to run again even if it completed, together with all steps that follow it."`
 }
 
 // WebhookResult is the response to a webhook delivery. It identifies the run that the delivery

@@ -179,7 +179,7 @@ func rolloutWaitText(r *api.Run) string {
 		return fmt.Sprintf("is waiting for a signal; send it with `orrery run signal %d %s`", r.ID, r.Waiting[0].Signal)
 	}
 	w := r.Waiting[0]
-	return fmt.Sprintf("is waiting for approval: %q; use `orrery run approve %d` or `orrery run reject %d`", w.Message, w.Run, w.Run)
+	return fmt.Sprintf("is waiting for approval: %q; use `orrery run approve %d --request %s` or `orrery run reject %[2]d --request %[3]s`", w.Message, w.Run, w.Request)
 }
 
 // groupByBatch returns the targets indexed by batch number. The entry at index 0 always exists, and

@@ -80,7 +80,7 @@ func (a *app) newRunActionCmd(noun, use, short, done string, do func(ctx context
 }
 
 func newRunRetryCmd(a *app) *cobra.Command {
-	var input, from string
+	var from string
 	var watch bool
 	cmd := &cobra.Command{
 		Use:   "retry ID",
@@ -89,22 +89,10 @@ func newRunRetryCmd(a *app) *cobra.Command {
 and do not run again. With --from, the given step and the steps that follow it run again
 even if they completed.`,
 		Example: `  orrery run retry 42 --watch
-  orrery run retry 42 --from build
-  orrery run retry 42 --input @fixed.json`,
+  orrery run retry 42 --from build`,
 		Args: requireArgCount(1, 1, "a run ID"),
 		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
-			req := api.RetryRunRequest{From: from}
-			if input != "" {
-				raw, err := a.readLiteralFileOrStdin(input, job.MaxPayloadBytes)
-				if err != nil {
-					return err
-				}
-				if !job.JSON(raw).Valid() {
-					return exit.Usagef("--input is not valid JSON")
-				}
-				req.Input = job.JSON(raw)
-			}
-			if _, err := retryRun(ctx, c, id, req); err != nil {
+			if _, err := retryRun(ctx, c, id, api.RetryRunRequest{From: from}); err != nil {
 				return err
 			}
 			if watch {
@@ -114,7 +102,6 @@ even if they completed.`,
 			return nil
 		}),
 	}
-	cmd.Flags().StringVar(&input, "input", "", "replacement input as `JSON`, @FILE to read a file, or - for stdin")
 	cmd.Flags().StringVar(&from, "from", "", "ID of a `step` to run again, together with the steps that follow it")
 	cmd.Flags().BoolVar(&watch, "watch", false, "show the run's progress until it finishes")
 	return cmd
@@ -174,7 +161,7 @@ func newRunApprovalCmd(a *app, verb, short, done string, vote func(*client.Clien
 			}
 			if step == "" {
 				var err error
-				if step, err = a.pendingApprovalStep(ctx, c, id); err != nil {
+				if step, err = pendingApprovalStep(ctx, c, id, v.Request); err != nil {
 					return err
 				}
 			}
@@ -185,18 +172,19 @@ func newRunApprovalCmd(a *app, verb, short, done string, vote func(*client.Clien
 			return nil
 		}),
 	}
-	cmd.Flags().StringVar(&step, "step", "", "ID of the approval `step`; required if several steps are waiting for approval")
+	cmd.Flags().StringVar(&step, "step", "", "ID of the approval `step`; required if several steps have asked for approval")
+	cmd.Flags().StringVar(&v.Request, "request", "", "`ID` of the request that you reviewed, from \"orrery run show\"; required if the step has asked before")
 	cmd.Flags().StringVar(&v.Reason, "reason", "", "`reason` to record with the decision")
 	cmd.Flags().StringVar(&form, "form", "", "values for the approval step's form, as `JSON`")
 	return cmd
 }
 
-// pendingApprovalStep returns the ID of the step that is waiting for approval. It returns an error
-// if no step or more than one step is waiting.
+// pendingApprovalStep returns the ID of the step that is waiting for approval. Unless request
+// selects the step, it returns an error if the voter could mean another one.
 //
 // A step that is waiting in several iterations of a loop counts as one step here. The server then
 // rejects the vote and lists the iterations.
-func (a *app) pendingApprovalStep(ctx context.Context, c *client.Client, id job.ID) (string, error) {
+func pendingApprovalStep(ctx context.Context, c *client.Client, id job.ID, request string) (string, error) {
 	r, err := c.GetRun(ctx, id)
 	if err != nil {
 		return "", err
@@ -204,17 +192,31 @@ func (a *app) pendingApprovalStep(ctx context.Context, c *client.Client, id job.
 	if r.State.Ended() {
 		return "", exit.Failuref("run `orrery run show "+id.String()+"` to see its outcome", "run %d %s and has no pending approval", id, textutil.StatePhrase(r.State.String()))
 	}
-	var steps []string
-	for _, w := range r.Waiting {
-		if w.Signal == "" && !slices.Contains(steps, w.Step) {
-			steps = append(steps, w.Step)
-		}
+	i := slices.IndexFunc(r.Waiting, func(w api.WaitingStep) bool { return w.Signal == "" && (request == "" || request == w.Request) })
+	hint := fmt.Sprintf("run `orrery run show %d` to see what it is waiting for", id)
+	switch {
+	case i < 0 && request != "":
+		return "", exit.Failuref(hint, "run %d has no pending approval with the request ID %q", id, request)
+	case i < 0:
+		return "", exit.Failuref(hint, "run %d has no pending approval", id)
 	}
-	switch len(steps) {
-	case 1:
-		return steps[0], nil
-	case 0:
-		return "", exit.Failuref("run `orrery run show "+id.String()+"` to see what it is waiting for", "run %d has no pending approval", id)
+	w := r.Waiting[i]
+	isRival := func(s api.WorkflowStep) bool { return s.Approval != nil && s.ID != w.Step && mayHaveStarted(r, s) }
+	if request == "" && slices.ContainsFunc(r.Graph, isRival) {
+		return "", exit.Usagef("run %d has several approvals; choose one with --step or --request, as in --request %s for %q", id, w.Request, w.Message)
 	}
-	return "", exit.Usagef("run %d has several pending approvals; choose one with --step: %v", id, steps)
+	return w.Step, nil
+}
+
+// mayHaveStarted reports whether s may have started in r. A run does not list the steps that a retry
+// has reset, or the steps inside its loops.
+func mayHaveStarted(r *api.Run, s api.WorkflowStep) bool {
+	if r.Retries > 0 {
+		return true
+	}
+	if st := r.Step(s.ID); st != nil {
+		return st.StartCount > 0
+	}
+	i := slices.IndexFunc(r.Graph, func(parent api.WorkflowStep) bool { return parent.ID == s.ParentStep })
+	return i >= 0 && mayHaveStarted(r, r.Graph[i])
 }

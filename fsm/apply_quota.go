@@ -71,7 +71,7 @@ func (a *entryApplier) checkQuotas(namespace string, jobs, runs int) *job.Error 
 func (a *entryApplier) admitRunMessage(r *model.Run, m *model.RunMessage) error {
 	switch m.Kind {
 	case model.RunRetry:
-		if r.HasFailedCompensation() && m.Payload == nil {
+		if r.HasFailedCompensation() {
 			return nil // its steps are still subject to storageCleanup
 		}
 		if exceeded := a.checkQuotas(a.namespace, 0, 1); exceeded != nil {

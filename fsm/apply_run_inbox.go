@@ -29,9 +29,6 @@ func (a *entryApplier) appendToInbox(id job.ID, m *model.RunMessage, text string
 	}
 	next.Inbox = append(old.Inbox, *m) //nolint:gocritic // versions share the array, and none reads past its own length
 	next.NoteInboxMessage(m)
-	if m.Kind == model.RunRetry && len(m.Payload) > 0 {
-		a.addInitiators(next, a.actor) // the new input can reach other runs through events
-	}
 	a.tables.Runs.PutGrown(id, next, record.InboxMessageSize(m)) // Put would scan the whole inbox for each message
 	a.events.emitRun(job.RunNotified, next, text)
 	return nil
@@ -116,9 +113,9 @@ func (a *entryApplier) sendRunMessage(c *command.SendRunMessage, r *command.Resu
 			return err
 		}
 	}
-	if c.Message.Kind == model.RunRetry && c.Message.Payload != nil && (!old.ClientView().State.Ended() || old.State == job.RunCompleted) {
-		return reject(job.Errorf(job.Conflict, "wrong_state", "another request has already retried run %d, so the new input was not applied", old.ID).
-			WithHint("cancel the run and retry it again, or start a new run"))
+	if isStaleVote(old, &c.Message) {
+		return reject(job.Errorf(job.Conflict, "no_pending_approval", "the request of step %s was decided or replaced before the vote arrived", c.Message.Step).
+			WithHint("review the run again with `orrery run show %d`", old.ID))
 	}
 	if countsTowardInboxLimit(c.Message.Kind) && inboxFull(old.Inbox, len(c.Message.Payload)) {
 		return reject(job.Errorf(job.Overloaded, "run_busy", "run %d has too many unprocessed messages", old.ID).
@@ -131,4 +128,13 @@ func (a *entryApplier) sendRunMessage(c *command.SendRunMessage, r *command.Resu
 	m.By, m.At = a.actor, a.now
 	r.Job = old.ID
 	return a.appendToInbox(old.ID, &m, m.Kind.String())
+}
+
+// isStaleVote reports whether m is a vote for an attempt that is no longer waiting.
+func isStaleVote(r *model.Run, m *model.RunMessage) bool {
+	if m.Kind != model.RunVote || m.AttemptID == 0 {
+		return false
+	}
+	st := r.Step(m.Step)
+	return st == nil || st.State != job.StepWaiting || st.AttemptID != m.AttemptID
 }

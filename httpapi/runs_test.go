@@ -11,22 +11,6 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func TestRunViewShowsRetryInput(t *testing.T) {
-	t.Parallel()
-	r := &model.Run{RunSpec: model.RunSpec{Input: job.JSON(`{"code":3}`)}, RunStatus: model.RunStatus{Input: job.JSON(`{"code":0}`)}}
-	text, err := json.Marshal(runapi.RunView(r))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var got struct{ Input struct{ Code *int } }
-	if err := json.Unmarshal(text, &got); err != nil || got.Input.Code == nil || *got.Input.Code != 0 {
-		t.Errorf("got %s, %v; want the input of the retry", text, err)
-	}
-	if string(r.RunSpec.Input) != `{"code":3}` {
-		t.Errorf("RunView modified the stored input: %s", r.RunSpec.Input)
-	}
-}
-
 func TestListedRunWithoutStepsHasAnEmptyArray(t *testing.T) {
 	t.Parallel()
 	if text, err := json.Marshal(runapi.StepsWithoutOutputs(nil)); err != nil || string(text) != "[]" {
@@ -39,7 +23,6 @@ func TestDeeplyNestedValuesCannotEnterARun(t *testing.T) {
 		deep := strings.Repeat("[", job.MaxJSONDepth+1) + strings.Repeat("]", job.MaxJSONDepth+1)
 		a.post("/v1/runs/1/steps/s/approve", `{"form":`+deep+`}`).wantProblem(400, "too_deep")
 		a.post("/v1/runs/1/steps/s/reject", `{"form":`+deep+`}`).wantProblem(400, "too_deep")
-		a.post("/v1/runs/1/retry", `{"input":`+deep+`}`).wantProblem(400, "too_deep")
 		a.post("/v1/runs/1/signals/s", deep).wantProblem(400, "too_deep")
 		a.post("/v1/runs/1/signals/s", "1", "Idempotency-Key", "k").wantProblem(400, "invalid_header")
 	})

@@ -70,14 +70,20 @@ func TestWorkflowRunsAsItsIdentity(t *testing.T) {
 	})
 }
 
-func TestRetryCannotChooseStepsForAnotherIdentity(t *testing.T) {
+func TestStarterCannotSteerRun(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
-		ops, dev := a.signInAs("ops", "operator"), a.signInAs("dev", workflowRole("operator", "w"))
-		a.saveWorkflowAs(ops, "w", `steps: [{job: "${{ input.type }}"}]`).wantStatus(201)
-		a.post("/v1/workflows/w/runs", `{"input":{"type":"echo"}}`, ops...).wantStatus(201)
-		status := model.RunStatus{State: job.RunFailed, Outcome: job.RunFailed, StateVersion: workflow.StateVersion}
-		a.propose(&command.AdvanceRun{Run: 1, Transition: model.RunTransition{Status: status, RunEnded: true}})
-		a.post("/v1/runs/1/retry", `{"input":{"type":"exec"}}`, dev...).wantProblem(403, "permission_denied")
+		ops, dev, app := a.signInAs("ops", "operator"), a.signInAs("dev", workflowRole("submitter", "w")), a.signInAs("app", "submitter")
+		a.saveWorkflowAs(ops, "w", `steps: [{id: a, wait: go}]`).wantStatus(201)
+		a.post("/v1/workflows/w/runs", "", dev...).wantStatus(201)
+		a.post("/v1/workflows/w/runs", "", app...).wantStatus(201)
+		for _, action := range []string{"pause", "resume", "retry", "rollback", "signals/go"} {
+			if r := a.post("/v1/runs/1/"+action, "", dev...); r.status != 403 {
+				t.Errorf("%s returned %d, want 403", action, r.status)
+			}
+		}
+		a.post("/v1/runs/1/cancel", "", dev...).wantStatus(200)
+		a.post("/v1/runs/2/signals/go", "", app...).wantStatus(200)
+		a.post("/v1/runs/1/retry", `{"input":{}}`, ops...).wantStatus(400)
 	})
 }
 

@@ -192,7 +192,7 @@ func exerciseRuns(t *testing.T, c *client.Client) {
 	equal(t, must(c.WaitRun(ctx, id)).State, job.RunFailed)
 	must(c.RetryRun(ctx, id, api.RetryRunRequest{}))
 	awaitReview()
-	must(c.Approve(ctx, id, "review", api.VoteRequest{}))
+	must(c.Approve(ctx, id, "review", api.VoteRequest{Request: must(c.GetRun(ctx, id)).Waiting[0].Request}))
 	must(c.SignalRun(ctx, id, "open", nil))
 	equal(t, must(c.WaitRun(ctx, id)).State, job.RunCompleted)
 	equal(t, len(must(c.RunTargets(ctx, id, "deploy")).Targets), 1)

@@ -26,10 +26,10 @@ func BatchSize(b *model.Batch) int { return 500 + b.Msgsize() }
 
 // RunSize estimates the bytes of a run in memory, including its steps, signals and inbox.
 func RunSize(r *model.Run) int {
-	n := 1000 + len(r.RunSpec.Input) + len(r.RunStatus.Input) + len(r.Output) + 400*len(r.Steps) + model.BufferedSignalBytes(&r.RunStatus)
+	n := 1000 + len(r.Input) + len(r.Output) + 400*len(r.Steps) + model.BufferedSignalBytes(&r.RunStatus)
 	n += len(r.Reason) + len(r.StopReason) + model.RunErrorSize(r.Error) + model.RunErrorSize(r.ErrorBeforeRollback) + 64*len(r.Signals)
 	if q := r.QueuedRetry; q != nil {
-		n += len(q.From) + len(q.Input) + model.RunErrorSize(q.Error)
+		n += len(q.From) + model.RunErrorSize(q.Error)
 	}
 	for _, name := range r.Initiators {
 		n += 16 + len(name)

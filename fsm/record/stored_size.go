@@ -51,7 +51,7 @@ func StoredRunSize(r *model.Run) int64 {
 	if r == nil {
 		return 0
 	}
-	n := storedRowOverhead + len(r.RunSpec.Input) + len(r.RunStatus.Input) + len(r.Output) + model.BufferedSignalBytes(&r.RunStatus) +
+	n := storedRowOverhead + len(r.Input) + len(r.Output) + model.BufferedSignalBytes(&r.RunStatus) +
 		len(r.IdempotencyKey) + len(r.Reason) + len(r.StopReason) + model.RunErrorSize(r.Error)
 	for _, tag := range r.Tags {
 		n += len(tag)

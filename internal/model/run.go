@@ -138,15 +138,6 @@ func (r *Run) UndeletableWorkflows() []RetainedWorkflow {
 	return r.RetainedWorkflows
 }
 
-// EffectiveInput returns the input that the run currently uses. If a retry supplied a new input, it
-// returns the new input. Otherwise, it returns the original input.
-func (r *Run) EffectiveInput() job.JSON {
-	if r.RunStatus.Input != nil {
-		return r.RunStatus.Input
-	}
-	return r.RunSpec.Input
-}
-
 // RunSpec holds the parameters with which a run was started. It never changes.
 //
 //apigen:public
@@ -290,8 +281,9 @@ type RunStatus struct {
 	// SignalSync is the AttemptID of the RunSignalSync message whose reply a loop iteration is
 	// waiting for, or zero.
 	SignalSync int `json:"-" msg:"sy,omitempty"`
-	// Input overrides RunSpec.Input after a retry with new input. It is nil otherwise.
-	Input job.JSON `json:"-" msg:"ip,omitempty"`
+	// ApprovalReset is set once a retry or a rollout's next batch has discarded a request for approval.
+	// A step ID then no longer identifies one request.
+	ApprovalReset bool `json:"-" msg:"ar,omitempty"`
 	// RetriedAt is when the latest retry started. It is set only if the run is traced.
 	RetriedAt job.Time `json:"-" msg:"rta,omitempty"`
 	// Retries is the number of times that the run was retried from the point of failure.
@@ -334,9 +326,8 @@ const RecoveryStepID = job.CompensationPrefix + "child-runs"
 // QueuedRetry is a retry that is waiting for the run's concurrency key. The run's steps do not
 // change until the run is admitted.
 type QueuedRetry struct {
-	// From and Input are the Step and Payload of the RunRetry message.
-	From  string   `msg:"s,omitempty"`
-	Input job.JSON `msg:"i,omitempty"`
+	// From is the Step of the RunRetry message.
+	From string `msg:"s,omitempty"`
 	// Outcome and Error are the run's result before the retry.
 	Outcome job.RunState  `msg:"o,omitempty"`
 	Error   *job.RunError `msg:"e,omitempty"`
@@ -435,6 +426,9 @@ type RunStep struct {
 	JobSteps *job.Steps `json:"steps,omitempty" msg:"in,omitempty"`
 	// Votes holds the votes cast on an approval step.
 	Votes []job.Vote `json:"votes,omitempty" msg:"v,omitempty"`
+	// Approved is set if the step is an approval that was granted, or if one of its child runs
+	// reported ContainsApproval.
+	Approved bool `json:"-" msg:"ap,omitempty"`
 	// WaitStartLogIndex is the log index at which the step started waiting for an event.
 	WaitStartLogIndex uint64 `json:"-" msg:"si,omitempty"`
 	// PostponedEventAt is set if a waiting step has received its event, but the event must not take
@@ -544,6 +538,8 @@ const (
 	RollbackIncomplete
 	// JobNeverStarted means that the step's job ended before any agent had started it.
 	JobNeverStarted
+	// ContainsApproval means that an approval was granted in the run or in one of its descendants.
+	ContainsApproval
 )
 
 // Has reports whether any of the given flags is set.
@@ -576,14 +572,14 @@ const (
 	// RunSignal delivers the signal Name, with a Payload for the step that waits for it.
 	RunSignal
 	// RunVote is a vote on an approval step. The message holds the decision in Approve, the reason
-	// in Text and the submitted form in Payload.
+	// in Text, the submitted form in Payload and the ID of the request, if any, in Name.
 	RunVote
 	// RunPause, RunResume and RunCancel carry a reason in Text.
 	RunPause
 	RunResume
 	RunCancel
-	// RunRetry resumes an unsuccessful run from the point of failure. A non-nil Payload replaces
-	// the run's input. If Step is set, that step and the steps after it run again.
+	// RunRetry resumes an unsuccessful run from the point of failure. If Step is set, that step
+	// and the steps after it run again.
 	RunRetry
 	// RunCompensate rolls back a finished child run because its parent is compensating. For a top-level
 	// run, it is a user's request, which first cancels the run if it is unfinished.

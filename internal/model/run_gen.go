@@ -434,24 +434,20 @@ func (z *LoopProgress) Msgsize() (s int) {
 func (z *QueuedRetry) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
 	if z.From == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if len(z.Input) == 0 {
+	if z.Outcome == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Outcome == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x4
-	}
 	if z.Error == nil {
 		zb0001Len--
-		zb0001Mask |= 0x8
+		zb0001Mask |= 0x4
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -464,16 +460,11 @@ func (z *QueuedRetry) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.From)
 		}
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "i"
-			o = append(o, 0xa1, 0x69)
-			o = msgp.AppendBytes(o, []byte(z.Input))
-		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
 			o = msgp.AppendUint8(o, uint8(z.Outcome))
 		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			if z.Error == nil {
@@ -514,25 +505,15 @@ func (z *QueuedRetry) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "From")
 				return
 			}
-		case "i":
-			{
-				var zb0002 []byte
-				zb0002, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Input))
-				if err != nil {
-					err = msgp.WrapError(err, "Input")
-					return
-				}
-				z.Input = job.JSON(zb0002)
-			}
 		case "o":
 			{
-				var zb0003 uint8
-				zb0003, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0002 uint8
+				zb0002, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Outcome")
 					return
 				}
-				z.Outcome = job.RunState(zb0003)
+				z.Outcome = job.RunState(zb0002)
 			}
 		case "e":
 			if msgp.IsNil(bts) {
@@ -565,7 +546,7 @@ func (z *QueuedRetry) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *QueuedRetry) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.From) + 2 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 2 + msgp.Uint8Size + 2
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.From) + 2 + msgp.Uint8Size + 2
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
@@ -3087,7 +3068,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if len(z.Input) == 0 {
+	if z.ApprovalReset == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
@@ -3305,9 +3286,9 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt(o, z.SignalSync)
 		}
 		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
-			// string "ip"
-			o = append(o, 0xa2, 0x69, 0x70)
-			o = msgp.AppendBytes(o, []byte(z.Input))
+			// string "ar"
+			o = append(o, 0xa2, 0x61, 0x72)
+			o = msgp.AppendBool(o, z.ApprovalReset)
 		}
 		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "rta"
@@ -3709,25 +3690,21 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "SignalSync")
 				return
 			}
-		case "ip":
-			{
-				var zb0017 []byte
-				zb0017, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Input))
-				if err != nil {
-					err = msgp.WrapError(err, "Input")
-					return
-				}
-				z.Input = job.JSON(zb0017)
+		case "ar":
+			z.ApprovalReset, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ApprovalReset")
+				return
 			}
 		case "rta":
 			{
-				var zb0018 int64
-				zb0018, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0017 int64
+				zb0017, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "RetriedAt")
 					return
 				}
-				z.RetriedAt = job.Time(zb0018)
+				z.RetriedAt = job.Time(zb0017)
 			}
 		case "rt":
 			z.Retries, bts, err = msgp.ReadIntBytes(bts)
@@ -3772,13 +3749,13 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "bo":
 			{
-				var zb0019 uint8
-				zb0019, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0018 uint8
+				zb0018, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "OutcomeBeforeRollback")
 					return
 				}
-				z.OutcomeBeforeRollback = job.RunState(zb0019)
+				z.OutcomeBeforeRollback = job.RunState(zb0018)
 			}
 		case "be":
 			if msgp.IsNil(bts) {
@@ -3808,14 +3785,14 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Recovery == nil {
 					z.Recovery = new(RollbackRecovery)
 				}
-				var zb0020 uint32
-				zb0020, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0019 uint32
+				zb0019, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Recovery")
 					return
 				}
-				for zb0020 > 0 {
-					zb0020--
+				for zb0019 > 0 {
+					zb0019--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Recovery")
@@ -3885,7 +3862,7 @@ func (z *RunStatus) Msgsize() (s int) {
 	for za0001 := range z.Signals {
 		s += z.Signals[za0001].Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 4 + msgp.Int64Size + 3 + msgp.IntSize + 3
+	s += 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.BoolSize + 4 + msgp.Int64Size + 3 + msgp.IntSize + 3
 	if z.QueuedRetry == nil {
 		s += msgp.NilSize
 	} else {
@@ -3911,8 +3888,8 @@ func (z *RunStatus) Msgsize() (s int) {
 func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(38)
-	var zb0001Mask uint64 /* 38 bits */
+	zb0001Len := uint32(39)
+	var zb0001Mask uint64 /* 39 bits */
 	_ = zb0001Mask
 	if z.Job == 0 {
 		zb0001Len--
@@ -4046,17 +4023,21 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
 	}
-	if z.WaitStartLogIndex == 0 {
+	if z.Approved == false {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
 	}
-	if z.PostponedEventAt == 0 {
+	if z.WaitStartLogIndex == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000000
 	}
-	if z.EventCursor == nil {
+	if z.PostponedEventAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000000
+	}
+	if z.EventCursor == nil {
+		zb0001Len--
+		zb0001Mask |= 0x4000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -4274,16 +4255,21 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+			// string "ap"
+			o = append(o, 0xa2, 0x61, 0x70)
+			o = msgp.AppendBool(o, z.Approved)
+		}
+		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
 			// string "si"
 			o = append(o, 0xa2, 0x73, 0x69)
 			o = msgp.AppendUint64(o, z.WaitStartLogIndex)
 		}
-		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
 			// string "pe"
 			o = append(o, 0xa2, 0x70, 0x65)
 			o = msgp.AppendInt64(o, int64(z.PostponedEventAt))
 		}
-		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
 			// string "ec"
 			o = append(o, 0xa2, 0x65, 0x63)
 			if z.EventCursor == nil {
@@ -4650,6 +4636,12 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "ap":
+			z.Approved, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Approved")
+				return
+			}
 		case "si":
 			z.WaitStartLogIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
@@ -4754,7 +4746,7 @@ func (z *RunStep) Msgsize() (s int) {
 	for za0001 := range z.Votes {
 		s += z.Votes[za0001].Msgsize()
 	}
-	s += 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3
+	s += 3 + msgp.BoolSize + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3
 	if z.EventCursor == nil {
 		s += msgp.NilSize
 	} else {

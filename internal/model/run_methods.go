@@ -33,23 +33,14 @@ func (r *Run) HasUnprocessedRetry() bool {
 	return r.State.Ended() && r.State != job.RunCompleted && r.HasMessage(RunRetry)
 }
 
-// ClientView returns the run as clients must see it. If r has an unprocessed or queued retry, the
-// result is a copy that is pending, has no result and has the retry's input. Otherwise, it is r.
+// ClientView returns the run as clients must see it. If r has an unprocessed retry, the result is a
+// copy that is pending and has no result. Otherwise, it is r.
 func (r *Run) ClientView() *Run {
-	if r.QueuedRetry == nil && !r.HasUnprocessedRetry() {
+	if !r.HasUnprocessedRetry() {
 		return r
 	}
 	view := new(*r)
-	var input job.JSON
-	if r.QueuedRetry != nil {
-		input = r.QueuedRetry.Input
-	} else {
-		input = r.Inbox[slices.IndexFunc(r.Inbox, func(m RunMessage) bool { return m.Kind == RunRetry })].Payload
-		view.State, view.Outcome, view.Error, view.Reason, view.FinishedAt = job.RunPending, 0, nil, "", 0
-	}
-	if input != nil {
-		view.RunStatus.Input = input
-	}
+	view.State, view.Outcome, view.Error, view.Reason, view.FinishedAt = job.RunPending, 0, nil, "", 0
 	return view
 }
 

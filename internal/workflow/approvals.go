@@ -1,6 +1,8 @@
 package workflow
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -39,8 +41,52 @@ func (ev *evaluator) handleVote(m *model.RunMessage) {
 	if !m.Approve {
 		ev.failWait(s, job.StepFailed, "rejected", "the approval was rejected"+describeActor(m.By, m.Text))
 	} else if len(st.Votes) >= a.Count {
-		ev.completeWait(s, a.outputJSON(st.Votes))
+		a.grant(ev, s)
 	}
+}
+
+// grant completes the approval step s.
+func (a *approvalStep) grant(ev *evaluator, s *step) {
+	ev.markApproved(s)
+	ev.completeWait(s, a.outputJSON(ev.stepState(s).Votes))
+}
+
+func (ev *evaluator) markApproved(s *step) {
+	ev.mutableStep(s).Approved = true
+	ev.status.Flags |= model.ContainsApproval
+}
+
+// asksForApproval reports whether s is an approval step, or a loop that contains one.
+func (s *step) asksForApproval() bool {
+	return s.kind == "approval" || s.loopBody() != nil && slices.ContainsFunc(s.loopBody().steps, (*step).asksForApproval)
+}
+
+// requestID identifies the current request of the approval step s. It includes the start time, because
+// a run that is restored from a backup repeats its attempt IDs.
+func (v *runView) requestID(s *step) string {
+	st := v.stepState(s)
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %d", v.run.ID, st.AttemptID, st.StartedAt))
+	return hex.EncodeToString(sum[:6])
+}
+
+// describeRequest returns the message of the approval step s, and the command that approves it.
+func (v *runView) describeRequest(s *step) string {
+	return fmt.Sprintf("%q with `orrery run approve %d --step %s --request %s`", v.stepState(s).Reason, v.run.ID, s.id, v.requestID(s))
+}
+
+// mayHaveAskedBefore reports whether a step of v may have made another request for approval within
+// the run "within", which is v or a run whose loop contains v.
+func (v *runView) mayHaveAskedBefore(within job.ID) bool {
+	if v.status.ApprovalReset || v.run.ID == within {
+		return v.status.ApprovalReset
+	}
+	parent := v.parentView()
+	if parent == nil || parent.status.Retries > 0 {
+		return true
+	}
+	st := parent.stepState(v.def.enclosingLoopStep)
+	hasOtherItems := st.Loop != nil && st.Loop.Total-st.Loop.UnstartedCount() > 1
+	return hasOtherItems || st.StartCount > 1 || parent.mayHaveAskedBefore(within)
 }
 
 const formTooLargeMessage = "the form is larger than 256 KiB, or storing it would make the run exceed its size limit of 4 MiB"
@@ -107,25 +153,31 @@ const maxListedIterations = 10
 // itself, or the loop iteration of r in which the step m.Step is waiting. RouteVote also sets
 // m.AttemptID, so that the vote cannot apply to a later request for approval.
 //
-// It returns an error if the vote is invalid, if the step is not waiting, or if the step is waiting
-// in more than one iteration.
+// It returns an error if the vote is invalid, or if its request is no longer waiting. A vote may omit
+// the ID of its request only if the step has made just one.
 func (d *Definition) RouteVote(r *model.Run, w Env, m *model.RunMessage) (job.ID, *job.Error) {
 	s := d.stepsByID[m.Step]
 	var waiting []*runView
 	if d.ApprovalSettings(m.Step) != nil {
 		newRunView(d, r, w).eachRunOf(s.definition, func(v *runView) bool {
-			if v.isWaiting(s) {
+			if v.isWaiting(s) && (m.Name == "" || m.Name == v.requestID(s)) {
 				waiting = append(waiting, v)
 			}
 			return len(waiting) <= maxListedIterations
 		})
 	}
 	switch {
+	case len(waiting) == 0 && m.Name != "":
+		return 0, job.Errorf(job.Conflict, "no_pending_approval", "request %.40q is not waiting for approval; it may have been decided or replaced", m.Name).
+			WithHint("review the current request with `orrery run show %d`", r.ID)
 	case len(waiting) == 0:
 		return 0, job.Errorf(job.Conflict, "no_pending_approval", "the run has no matching step that is waiting for approval").
 			WithHint("use `orrery run explain %d` to list the waiting steps", r.ID)
 	case len(waiting) > 1:
 		return 0, ambiguousVoteError(s, waiting)
+	case m.Name == "" && waiting[0].mayHaveAskedBefore(r.ID):
+		return 0, job.Errorf(job.Conflict, "ambiguous_approval", "step %s may have asked for approval before, so the vote must name its request", s.id).
+			WithHint("review the run again, and then approve %s, or reject it with the same flags", waiting[0].describeRequest(s))
 	case !waiting[0].hasSpaceForForm(m.Payload):
 		return 0, job.Errorf(job.TooLarge, "run_too_large", formTooLargeMessage).
 			WithHint("send a smaller form; store large data elsewhere and pass a reference")

@@ -119,6 +119,9 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 	if st == nil || st.State != job.StepRunning || st.InHandler() {
 		return
 	}
+	if m.Flags.Has(model.ContainsApproval) {
+		ev.markApproved(s)
+	}
 	if m.Item > 0 {
 		ev.handleItemEnded(s, m)
 		return

@@ -106,16 +106,3 @@ func (s *step) constantEffect() Effect {
 	}
 	return Effect{}
 }
-
-// ComputesTypeOrQueue reports whether an expression chooses the type or queue of any job or call.
-func (d *Definition) ComputesTypeOrQueue() bool {
-	for _, s := range d.stepsByID {
-		switch s.handler.(type) {
-		case *jobStep, *callStep:
-			if s.constantEffect().Kind == 0 {
-				return true
-			}
-		}
-	}
-	return false
-}

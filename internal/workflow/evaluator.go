@@ -101,7 +101,10 @@ func (ev *evaluator) mutableStep(s *step) *model.RunStep {
 
 // clearStep removes the state of a step, as if the step had never started.
 func (ev *evaluator) clearStep(s *step) {
-	if ev.stepState(s) != nil {
+	if st := ev.stepState(s); st != nil {
+		if st.StartCount > 0 && s.asksForApproval() {
+			ev.status.ApprovalReset = true
+		}
 		ev.mutableStep(s)
 		ev.stepStates[s.indexInDefinition] = nil
 	}

@@ -28,9 +28,6 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 			addLine("A rollback of this run was requested, and the rollback is queued.")
 		} else if r.QueuedRetry != nil {
 			addLine("The run was retried, and the retry is queued.")
-			if r.QueuedRetry.Input != nil {
-				addLine("The retry has a new input, which is discarded if the retry is cancelled before it starts.")
-			}
 		}
 		if r.LoopStep != "" {
 			addLine("The run is waiting for another rollout to release the lock %s.", r.ConcurrencyKey)
@@ -202,7 +199,7 @@ func (v *runView) explainOpenStep(s *step, st *model.RunStep) string {
 		} else if len(a.Roles) > 0 {
 			approvers = "a user with the role " + strings.Join(a.Roles, " or ")
 		}
-		return fmt.Sprintf("%swaiting for approval from %s (%d of %d received)%s. Approve it with `orrery run approve %d --step %s`.", name, approvers, len(st.Votes), a.Count, until, v.run.ID, s.id)
+		return fmt.Sprintf("%swaiting for approval from %s (%d of %d received)%s. Approve %s.", name, approvers, len(st.Votes), a.Count, until, v.describeRequest(s))
 	}
 	stopping := ""
 	if st.Stopping != 0 {

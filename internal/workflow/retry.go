@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,7 +12,7 @@ import (
 )
 
 // CheckRetry returns an error if the run cannot be retried with the options in m, a model.RunRetry
-// message. Any input in m must already have its defaults applied.
+// message.
 func (d *Definition) CheckRetry(r *model.Run, m *model.RunMessage) *job.Error {
 	if !r.State.Ended() {
 		return job.Errorf(job.Conflict, "run_not_retryable", "the run's state is %s; only a run that failed, was cancelled or timed out can be retried", r.State)
@@ -57,7 +58,7 @@ func (ev *evaluator) handleRetry(m *model.RunMessage) {
 // queueRetry makes a finished run pending, and stores the retry m until the run is admitted.
 func (ev *evaluator) queueRetry(m *model.RunMessage) {
 	status := ev.status
-	status.QueuedRetry = &model.QueuedRetry{From: m.Step, Input: m.Payload, Outcome: status.Outcome, Error: status.Error}
+	status.QueuedRetry = &model.QueuedRetry{From: m.Step, Outcome: status.Outcome, Error: status.Error}
 	status.Outcome, status.Error, status.Reason = 0, nil, ""
 	ev.reopenRun(job.RunPending)
 }
@@ -70,7 +71,7 @@ func (ev *evaluator) dequeueRetry() *model.RunMessage {
 		return nil
 	}
 	ev.status.QueuedRetry, ev.status.Outcome, ev.status.Error = nil, q.Outcome, q.Error
-	return &model.RunMessage{Kind: model.RunRetry, Step: q.From, Payload: q.Input}
+	return &model.RunMessage{Kind: model.RunRetry, Step: q.From}
 }
 
 // cancelQueuedRetry discards the queued retry, if any, because of the cancellation m. It replaces
@@ -82,9 +83,6 @@ func (ev *evaluator) cancelQueuedRetry(m *model.RunMessage) {
 		return
 	}
 	text := fmt.Sprintf("the retry of run %d was cancelled before it started%s", ev.run.ID, describeActor("", m.Text))
-	if retry.Payload != nil {
-		text += "; the retry's new input was discarded, so send it again with the next retry"
-	}
 	status.Error = &job.RunError{Kind: job.StepCancelled.String(), Message: text}
 }
 
@@ -115,22 +113,17 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 			WithHint("start a new run")
 	}
 	status.Retries++
-	changesInput := m.Payload != nil && !m.Payload.Equal(ev.effectiveInput())
-	hasOptions, incomplete := changesInput || m.Step != "", status.Flags.Has(model.RollbackIncomplete)
-	from := m.Step
+	from, incomplete := m.Step, status.Flags.Has(model.RollbackIncomplete)
 	switch rolledBack := ev.hasStartedRollback(); {
 	case status.Outcome == job.RunCompleted && !rolledBack && !incomplete:
-		if changesInput {
-			return job.Errorf(job.Conflict, "wrong_state", "run %d has completed, so its input cannot change", ev.run.ID).WithHint("start a new run")
-		}
 		if err := ev.reopenCompletedRollout(from); err != nil {
 			return err
 		}
 		from, status.CompletedEarlier = "", true
-	case rolledBack && (hasOptions || !incomplete && ev.rollbackFlags() == model.RolledBack):
+	case rolledBack && (from != "" || !incomplete && ev.rollbackFlags() == model.RolledBack):
 		return job.Errorf(job.Conflict, "compensated", "the run cannot be resumed, because its steps have been compensated").
 			WithHint("start a new run; only a failed compensation can be retried, with a retry that has no options")
-	case incomplete && hasOptions:
+	case incomplete && from != "":
 		return job.Errorf(job.Conflict, "rollback_incomplete", "the run cannot be resumed yet, because the rollback of a child run is incomplete").
 			WithHint("first retry the run without options to repeat the failed compensations")
 	case rolledBack || incomplete:
@@ -138,66 +131,20 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 		ev.reopenForRollback()
 		return nil
 	}
-	if changesInput {
-		if ev.def.mayRequireApproval() {
-			return job.Errorf(job.Conflict, "input_fixed", "the input of run %d cannot change, because its workflow contains an approval step or a workflow step", ev.run.ID).
-				WithHint("start a new run with the new input, or retry without changing the input")
-		}
-		status.Input = m.Payload
-	}
 	if from != "" {
 		if err := ev.rewindTo(from); err != nil {
 			return err
 		}
 	}
-	if i := slices.IndexFunc(ev.def.steps, ev.keepsComputedAgents); changesInput && i >= 0 {
-		id := ev.def.steps[i].id
-		return job.Errorf(job.Conflict, "input_fixed", "the input of run %d cannot change, because step %s would keep the agents that it selected with the old input", ev.run.ID, id).
-			WithHint("start a new run with the new input; a retry keeps the results that came from the old input")
-	}
 	ev.reopenLists(ev.def.mainSteps)
+	if err := ev.checkApprovalsNotReused(); err != nil {
+		return err
+	}
 	ev.clearLists(ev.def.finallySteps)
 	ev.reopenRun(job.RunRunning)
 	status.Outcome, status.Error, status.Reason = 0, nil, ""
 	ev.startRun()
 	return nil
-}
-
-// mayRequireApproval reports whether the workflow has an approval step at any depth. A workflow
-// step counts too, because its child workflow could have an approval step.
-//
-// A retry must not change the input of such a workflow, no matter how far the run has progressed. A
-// retry keeps the results and decisions that came from the old input. An approver could therefore
-// see one input while the steps act on another.
-func (d *Definition) mayRequireApproval() bool {
-	for _, s := range d.stepsByID {
-		switch s.handler.(type) {
-		case *approvalStep, *workflowStep:
-			return true
-		}
-	}
-	return false
-}
-
-// keepsComputedAgents reports whether a retry could resume s with agents that an expression selected.
-func (ev *evaluator) keepsComputedAgents(s *step) bool {
-	st := ev.stepState(s)
-	return st != nil && !s.inFinally && st.State != job.StepCompleted && (st.Loop != nil || st.Run != 0) && s.computesAgents()
-}
-
-// computesAgents reports whether s, or a step in its loop body, selects agents with an expression.
-func (s *step) computesAgents() bool {
-	isComputed := func(t *template) bool {
-		if t == nil {
-			return false
-		}
-		_, isConstant := t.constantValue()
-		return !isConstant
-	}
-	if s.loop != nil && (isComputed(s.loop.agentSelector) || isComputed(s.loop.requires)) {
-		return true
-	}
-	return s.loopBody() != nil && slices.ContainsFunc(s.loopBody().steps, (*step).computesAgents)
 }
 
 func (ev *evaluator) reopenLists(lists []branch) {
@@ -365,4 +312,58 @@ func (ev *evaluator) clearDependents(s *step) {
 			ev.clearTree(other)
 		}
 	}
+}
+
+// checkApprovalsNotReused returns an error if a retry has discarded completed work, but has kept an
+// approval that preceded the work. Finally steps are exempt, because they clean up after every try.
+func (ev *evaluator) checkApprovalsNotReused() *job.Error {
+	if ev.run.Parent != nil || !ev.status.Flags.Has(model.ContainsApproval) { // a retry is accepted or rejected at the top level
+		return nil
+	}
+	approvalOf := make(map[*step]*step)
+	ev.traceApprovals(ev.def.mainSteps, nil, approvalOf)
+	for i := range ev.run.Steps {
+		old := &ev.run.Steps[i]
+		s := ev.def.stepsByID[old.ID]
+		if approvalOf[s] == nil || s.inFinally {
+			continue
+		}
+		if ev.stepState(s) == nil && mayHaveCompletedWork(old) {
+			return job.Errorf(job.Conflict, "needs_approval", "step %s cannot run again, because it has already used the approval from step %s", s.id, approvalOf[s].id).
+				WithHint("to request the approval again, retry from step %s or an earlier step, or start a new run", approvalOf[s].id)
+		}
+	}
+	return nil
+}
+
+// traceApprovals maps each step in the lists to the first approved step that precedes it, or to nil.
+// before is that step for the start of the lists, and the result is that step for their end.
+func (v *runView) traceApprovals(lists []branch, before *step, approvalOf map[*step]*step) *step {
+	result, after := before, make(map[*step]*step)
+	for i := range lists {
+		for _, s := range lists[i].stepsInNeedsOrder {
+			approval := before
+			for _, need := range s.needs {
+				approval = cmp.Or(approval, after[need])
+			}
+			approvalOf[s] = approval
+			if st := v.stepState(s); st != nil && st.Approved {
+				approval = cmp.Or(approval, s)
+			}
+			for _, nested := range [][]branch{s.branches, s.gate(), s.catches, s.finallySteps} {
+				approval = v.traceApprovals(nested, approval, approvalOf)
+			}
+			after[s], result = approval, cmp.Or(result, approval)
+		}
+	}
+	return result
+}
+
+// mayHaveCompletedWork reports whether a step has completed, or has started parts that may have.
+func mayHaveCompletedWork(st *model.RunStep) bool {
+	if st.Loop != nil && st.Loop.Rollout != nil {
+		return !isUntouched(st.Loop)
+	}
+	hasParts := st.Loop != nil || st.Repetitions > 0 || st.Run != 0
+	return hasParts || cmp.Or(st.Outcome, st.State) == job.StepCompleted
 }

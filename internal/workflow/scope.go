@@ -34,10 +34,8 @@ type runView struct {
 	// decodedValuesCost is the total work spent on decoding the entries of decodedValues. It is
 	// also used as an estimate of the memory that the entries occupy.
 	decodedValuesCost int
-	// If the run's input is large, inputFields indexes its fields by name. inputFieldsSource is the
-	// input from which the index was built.
-	inputFields       map[string]job.JSON
-	inputFieldsSource job.JSON
+	// If the run's input is large, inputFields indexes its fields by name.
+	inputFields map[string]job.JSON
 	// cachedOutputs is the most recent result of itemOutputs, and cachedOutputsStep is the step
 	// that it belongs to.
 	cachedOutputs     job.JSON
@@ -136,15 +134,6 @@ func (v *runView) latestIteration(s *step, b *budget.Budget) *runView {
 	return v.latestIterations[s]
 }
 
-// effectiveInput returns the run's input. If a retry supplied a new input, effectiveInput returns
-// the new input instead.
-func (v *runView) effectiveInput() job.JSON {
-	if v.status.Input != nil {
-		return v.status.Input
-	}
-	return v.run.RunSpec.Input
-}
-
 func (v *runView) rootView() *runView {
 	for view := v.parentView(); view != nil; view = v.parentView() {
 		v = view
@@ -223,7 +212,7 @@ func (sc *evalScope) viewOf(d *Definition) *runView {
 func (sc *evalScope) variableJSON(v *variable) (job.JSON, *evalError) {
 	switch v.root {
 	case inputRoot:
-		in := sc.rootView().effectiveInput()
+		in := sc.rootView().run.Input
 		if v.fieldName == "" {
 			if len(in) == 0 {
 				return job.JSON("{}"), nil
@@ -355,15 +344,15 @@ func (sc *evalScope) uuid(e *expression, call int) (string, *evalError) {
 // later calls do not scan the input again.
 func (v *runView) inputField(name string) (job.JSON, bool) {
 	const large = 2048
-	in := v.effectiveInput()
+	in := v.run.Input
 	if len(in) < large {
 		return jsonField(in, name)
 	}
-	if v.inputFields == nil || &v.inputFieldsSource[0] != &in[0] { // rebuild the index if a retry has replaced the input
+	if v.inputFields == nil {
 		if !v.transitionBudget.Spend(len(in) / copiedBytesPerCostUnit) {
 			return jsonField(in, name)
 		}
-		v.inputFieldsSource, v.inputFields = in, make(map[string]job.JSON)
+		v.inputFields = make(map[string]job.JSON)
 		eachJSONField(in, func(name []byte, value job.JSON) { v.inputFields[unescapeJSONString(name)] = value })
 		v.conditionCache.addCachedBytes(len(in)+inputFieldOverheadBytes*len(v.inputFields), 0)
 	}

@@ -33,7 +33,7 @@ var updateScripts = flag.Bool("update", false, "rewrite the scripts in testdata 
 //	run               print the run and its steps
 //
 // These commands send the corresponding message to the run: signal NAME PAYLOAD, approve STEP BY,
-// reject STEP BY, event JSON, pause, resume, cancel, retry INPUT, from STEP (retry from a step) and
+// reject STEP BY, event JSON, pause, resume, cancel, retry, from STEP (retry from a step) and
 // undo (compensate).
 //
 // A command that changes a run prints the resulting transitions. Jobs finish only through end or
@@ -175,10 +175,7 @@ func (s *scriptRunner) runCommand(text string) {
 	case "cancel":
 		msg.Kind = model.RunCancel
 	case "retry":
-		msg.Kind, msg.By, msg.Payload = model.RunRetry, "", job.JSON(words[1])
-		if words[1] == "" {
-			msg.Payload = nil
-		}
+		msg.Kind = model.RunRetry
 	case "from":
 		msg.Kind, msg.Step = model.RunRetry, words[1]
 	case "undo":

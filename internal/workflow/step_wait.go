@@ -204,7 +204,7 @@ func (a *approvalStep) start(e *evaluator, _ *step, sc *evalScope, st *model.Run
 func (a *approvalStep) expire(ev *evaluator, s *step) {
 	switch a.onTimeout {
 	case "approve":
-		ev.completeWait(s, a.outputJSON(ev.stepState(s).Votes))
+		a.grant(ev, s)
 	case "reject":
 		ev.failWait(s, job.StepFailed, "rejected", fmt.Sprintf("the step was not approved within %s, which counts as a rejection", a.timeout))
 	default:

@@ -60,7 +60,7 @@ func (ws *waitingStepSearch) add(v *runView, s *step) {
 	}
 	switch {
 	case s.kind == "approval" && len(ws.approvals) < maxWaitingSteps:
-		found.Run, found.Message, found.Votes = v.run.ID, st.Reason, len(st.Votes)
+		found.Run, found.Request, found.Message, found.Votes = v.run.ID, v.requestID(s), st.Reason, len(st.Votes)
 		ws.approvals = append(ws.approvals, found)
 	case st.Signal != "" && len(ws.signals) < maxWaitingSteps:
 		found.Run, found.Signal = ws.signalRun, st.Signal

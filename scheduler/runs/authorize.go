@@ -178,29 +178,37 @@ func inheritInputAuthors(child *model.RunSpec, parent *model.Run) {
 	}
 }
 
-// AuthorizeMessage performs the additional permission checks for votes and for retries with new input.
-// Other messages need only their route's permission. Call it after RouteMessage has accepted the
-// message.
+// AuthorizeMessage performs the permission checks for a message that go beyond its route's permission.
+// Call it after RouteMessage has accepted the message.
 func (d *DefinitionCache) AuthorizeMessage(ctx context.Context, by access.Principal, r *model.Run, m *model.RunMessage) error {
-	changesInput := m.Kind == model.RunRetry && m.Payload != nil
-	if m.Kind != model.RunVote && !changesInput {
-		return nil
-	}
-	def, err := d.ForRun(ctx, r)
-	if err != nil {
-		return err
-	}
 	var denied *job.Error
-	if !changesInput {
+	if m.Kind == model.RunVote {
+		def, err := d.ForRun(ctx, r)
+		if err != nil {
+			return err
+		}
 		denied = d.checkVoter(by, r, def, m)
-	} else if by.Name != r.CreatedBy && def.ComputesTypeOrQueue() {
-		// Computed steps are checked against the run's creator, so anyone else must be allowed to run any step.
-		denied = explainDenial(by.Check(access.Operate, access.Target{Namespace: r.Namespace}), "the new input could choose the type or queue of a step in another identity's run")
+	} else {
+		denied = checkSender(by, r, m.Kind)
 	}
 	if denied != nil {
 		return denied
 	}
 	return nil
+}
+
+// checkSender keeps a run's creator from steering steps that use the workflow's permissions. Unless
+// the creator is an operator, it may cancel only the whole run that it started. A signal needs the same
+// permission as a custom event, which can also end a wait.
+func checkSender(by access.Principal, r *model.Run, kind model.RunMessageKind) *job.Error {
+	startedByStep := r.Parent != nil || r.Cause.Kind == "run"
+	switch {
+	case kind == model.RunCancel && !startedByStep && r.PausedAt == 0: // a cancellation would end an operator's pause
+		return nil
+	case kind == model.RunSignal && by.Can(access.Submit, access.Target{Namespace: r.Namespace}):
+		return nil
+	}
+	return by.Check(access.Operate, access.Target{Namespace: r.Namespace, Workflow: r.Workflow})
 }
 
 // checkVoter enforces the "roles" and "allow_self" fields of an approval step. The engine enforces

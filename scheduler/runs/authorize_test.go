@@ -191,12 +191,6 @@ func TestInitiatorsCannotApprove(t *testing.T) {
 			h.setWorkflowAs("ann", "parent", "steps: [{workflow: gated, wait: false}]")
 			h.startRunAs("ops", "parent", "{}")
 		}},
-		"retry with new input": {"order.paid", func(h *harness) {
-			h.setWorkflowAs("ops", "x", `steps: [{job: echo, with: "${{ input.n + 1 }}"}, {emit: {type: order.paid}}]`)
-			id := h.startRunAs("ops", "x", "{}")
-			synctest.Wait()
-			h.applyAs("ann", &command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunRetry, Payload: job.JSON(`{"n":1}`)}})
-		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runWithIdentities(t, func(h *harness) {
@@ -234,6 +228,49 @@ func TestRunsDisplaceOnlyRunsOfTheirWorkflow(t *testing.T) {
 			if state := h.getRun(id).State; (state == job.RunCancelled) != (name == "deploy") {
 				h.t.Errorf("after a run of %s started, the first run of deploy is %s", name, state)
 			}
+		}
+	})
+}
+
+func TestStarterCannotCancelPartOfRun(t *testing.T) {
+	runWithIdentities(t, func(h *harness) {
+		h.setWorkflowAs("ops", "guard", "steps: [{delay: 1h}]")
+		for _, step := range []string{"workflow: guard", "workflow: guard, wait: false", "foreach: [1], steps: [{delay: 1h}]"} {
+			h.setWorkflowAs("ops", "x", "steps: [{"+step+"}]")
+			id := h.startRunAs("ann", "x", "{}")
+			synctest.Wait()
+			for name, wantDenial := range map[string]bool{"ann": true, "ops": false} {
+				err := h.definitions.AuthorizeMessage(h.t.Context(), access.Resolve(h.Machine, name), h.getRun(id+1), &model.RunMessage{Kind: model.RunCancel})
+				if (err != nil) != wantDenial {
+					h.t.Errorf("%s: the cancellation by %s returned %v, want a denial: %t", step, name, err, wantDenial)
+				}
+			}
+		}
+	})
+}
+
+func TestStarterCannotEndPauseByCancelling(t *testing.T) {
+	runWithIdentities(t, func(h *harness) {
+		h.setWorkflowAs("ops", "x", "steps: [{delay: 1h}]")
+		id := h.startRunAs("ann", "x", "{}")
+		h.sendRunMessage(id, model.RunPause, "")
+		synctest.Wait()
+		if h.definitions.AuthorizeMessage(h.t.Context(), access.Resolve(h.Machine, "ann"), h.getRun(id), &model.RunMessage{Kind: model.RunCancel}) == nil {
+			h.t.Error("the cancellation was allowed")
+		}
+	})
+}
+
+// A lagging node can accept a vote for a request that has been replaced.
+func TestStaleVoteIsNotAcknowledged(t *testing.T) {
+	runTestOnce(t, "{workflow: w, steps: [{id: ok, approval: Pay}]}", false, func(h *harness) {
+		id := h.startRun("{}")
+		synctest.Wait()
+		vote := &command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunVote, Step: "ok", AttemptID: h.getRun(id).Step("ok").AttemptID}}
+		for _, kind := range []model.RunMessageKind{model.RunCancel, model.RunRetry} {
+			h.sendRunMessage(id, kind, "")
+			synctest.Wait()
+			h.proposeAndWantRejected(vote, "no_pending_approval")
 		}
 	})
 }

@@ -13,7 +13,7 @@ import (
 // should receive it. This is normally r. However, a vote on a step inside a loop goes to the run
 // that executes that iteration.
 //
-// RouteMessage may modify m. For example, it applies default values to the new input of a retry.
+// RouteMessage may modify m. It binds a vote to the current attempt of its step.
 func (d *DefinitionCache) RouteMessage(ctx context.Context, r *model.Run, m *model.RunMessage) (job.ID, error) {
 	if m.Terminate {
 		if err := d.checkTermination(ctx, r); err != nil {
@@ -147,26 +147,11 @@ func (d *DefinitionCache) finishedRunHint(ctx context.Context, r *model.Run) str
 	return "start a new run"
 }
 
-// validateRetry returns an error if r cannot be retried. New input is validated in the same way as
-// the input of a new run.
+// validateRetry returns an error if r cannot be retried.
 func (d *DefinitionCache) validateRetry(ctx context.Context, r *model.Run, m *model.RunMessage) error {
 	def, err := d.ForRun(ctx, r)
 	if err != nil {
 		return err
-	}
-	if m.Payload != nil && m.Payload.Equal(r.EffectiveInput()) {
-		m.Payload = nil // treat unchanged input as no new input, so that the retry works even for an old workflow version
-	}
-	if m.Payload != nil {
-		spec, err := d.NewRunSpec(ctx, r.Namespace, r.Workflow, r.Version, m.Payload)
-		if err != nil {
-			return err
-		}
-		if spec.ConcurrencyKey != r.ConcurrencyKey {
-			return job.Errorf(job.Conflict, "key_changed", "the new input would change the concurrency key of run %d to %q (currently %q)", r.ID, spec.ConcurrencyKey, r.ConcurrencyKey).
-				WithHint("start a new run instead")
-		}
-		m.Payload = spec.Input
 	}
 	if rejection := def.CheckRetry(r, m); rejection != nil {
 		return rejection

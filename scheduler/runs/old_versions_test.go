@@ -42,25 +42,14 @@ func TestStepCannotStartAnOldVersion(t *testing.T) {
 	})
 }
 
-func TestRunOfAnOldVersionIsRetriedOnlyWithItsInput(t *testing.T) {
+func TestRunOfAnOldVersionCanBeRetried(t *testing.T) {
 	runTestOnce(t, "{workflow: w, input: {to: {type: string}}, steps: [{job: pay}]}", false, func(h *harness) {
 		h.failingJobTypes["pay"] = true
 		id := h.startRun(`{"to":"alice"}`)
 		h.executeJobsAndWantOutcome(id, job.RunFailed, "")
-		retry := func(input job.JSON) error {
-			_, err := h.definitions.RouteMessage(h.t.Context(), h.getRun(id), &model.RunMessage{Kind: model.RunRetry, Payload: input})
-			return err
-		}
 		h.setWorkflow("w", "steps: [{approval: {}}, {job: pay}]")
-		if err := errors.Join(retry(nil), retry(job.JSON(`{"to":"alice"}`))); err != nil {
-			h.t.Errorf("retry with the same input: %v", err)
-		}
-		if err := retry(job.JSON(`{"to":"mallory"}`)); !isOldVersionError(err) {
-			h.t.Errorf("retry with new input: error = %v, want old_version_not_allowed", err)
-		}
-		h.setWorkflow("w", "allow_old_versions: true, steps: [{job: pay}]")
-		if err := retry(job.JSON(`{"to":"mallory"}`)); err != nil {
-			h.t.Errorf("retry with new input after opting in: %v", err)
+		if code := h.routeErrorCode(id, model.RunMessage{Kind: model.RunRetry}); code != "" {
+			h.t.Errorf("the retry was rejected with %s", code)
 		}
 	})
 }

@@ -56,14 +56,14 @@ func TestQueuedRetryKeepsItsOptions(t *testing.T) {
 		holder := h.startRun("{}")
 		synctest.Wait()
 		h.sendRunMessage(holder, model.RunPause, "")
-		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunRetry, Step: "a", Payload: job.JSON(`{"n":2}`)}})
+		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunRetry, Step: "a"}})
 		time.Sleep(2 * time.Hour) // the timeout must not run while the retry is queued
 		h.wantUnfinished(id)
 		h.stopTerm()
 		h.Restore(h.Backup())
 		h.startTerm()
 		h.sendRunMessage(holder, model.RunResume, "")
-		h.executeJobsAndWant("[first 1 one  first 2 one ]")
+		h.executeJobsAndWant("[first 1 one  first 1 one ]")
 		h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 	})
 }
@@ -120,10 +120,10 @@ func TestDroppedRetryReportsWhy(t *testing.T) {
 		id := h.startFailedRun()
 		holder := h.startRun("{}")
 		synctest.Wait()
-		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunRetry, Payload: job.JSON(`{"n":2}`)}})
+		h.retryRun(id)
 		synctest.Wait()
 		h.executeJobsAndWantOutcome(id, job.RunCancelled, fmt.Sprintf("the retry of run %d was cancelled before it started: "+
-			"dropped because run %d is active with the same concurrency key; the retry's new input was discarded", id, holder))
+			"dropped because run %d is active with the same concurrency key", id, holder))
 		h.retryRun(id)
 		h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
 	})
@@ -144,29 +144,5 @@ func TestDroppedRetryOfChildIsReportedByParent(t *testing.T) {
 		h.retryRun(parent)
 		synctest.Wait()
 		h.executeJobsAndWantOutcome(parent, job.RunFailed, fmt.Sprintf("dropped because run %d is active", holder))
-	})
-}
-
-func TestPendingRetryShowsItsInput(t *testing.T) {
-	runTestOnce(t, "{workflow: w, input: {n: {type: integer, default: 1}}, concurrency: {limit: 1}, steps: [{job: one}]}", false, func(h *harness) {
-		id := h.startFailedRun()
-		h.startRun("{}")
-		synctest.Wait()
-		retry := func(input string) *command.SendRunMessage {
-			return &command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunRetry, Payload: job.JSON(input)}}
-		}
-		check := func() {
-			h.t.Helper()
-			h.proposeAndWantRejected(retry(`{"n":3}`), "wrong_state")
-			if got := h.getRun(id).ClientView().EffectiveInput(); string(got) != `{"n":2}` {
-				h.t.Errorf("input = %s, want the input of the retry", got)
-			}
-		}
-		h.stopTerm()
-		h.MustApply(retry(`{"n":2}`))
-		check() // the retry is in the inbox
-		h.startTerm()
-		synctest.Wait()
-		check() // the retry is queued
 	})
 }

@@ -1,7 +1,6 @@
 package runs
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -36,18 +35,6 @@ func TestForeachVisitsEachKeyOnceAcrossLeadersAndRestore(t *testing.T) {
 			h.t.Errorf("got %s, want %s", got, want)
 		}
 		h.executeJobsAndWantOutcome(id, job.RunCompleted, "")
-	})
-}
-
-func TestForeachKeepsItsItemsWhenTheInputChanges(t *testing.T) {
-	runTestInBothModes(t, fmt.Sprintf(foreachHostWorkflow, "input.hosts"), func(h *harness) {
-		id := h.startRun(`{"hosts":[1,2,3]}`)
-		h.executePendingJobs()
-		h.failingJobTypes["visit"] = true
-		h.executeJobsAndWantOutcome(id, job.RunFailed, "")
-		h.failingJobTypes["visit"] = false
-		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunRetry, Payload: job.JSON(`{"hosts":[3,1,1]}`)}})
-		h.executeJobsAndWant("[visit 2 visit 3]")
 	})
 }
 
@@ -91,36 +78,6 @@ func TestAgentsStepUsesTheTargetsThatWereCommitted(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		h.executeJobsAndWant(`[visit "a"]`)
 	})
-}
-
-func TestRetryCannotChangeInputThatMayNeedApproval(t *testing.T) {
-	for name, fields := range map[string]string{
-		"approval":     "steps: [{job: one}, {approval: deploy}]",
-		"loop":         "steps: [{job: one}, {foreach: [], steps: [{approval: deploy}]}]",
-		"catch":        "steps: [{job: one}, {job: two, catch: [{steps: [{approval: deploy}]}]}]",
-		"finally":      `steps: [{job: one}], finally: [{if: "${{ input.a == 0 }}", approval: {timeout: 1h}}]`,
-		"child":        `steps: [{if: "${{ input.a == 0 }}", workflow: review}, {job: one}]`,
-		"detached":     "steps: [{job: one}, {workflow: review, wait: false}]",
-		"compensation": "on_failure: compensate, steps: [{job: one, compensate: {workflow: review}}]",
-	} {
-		t.Run(name, func(t *testing.T) {
-			runTestOnce(t, "{workflow: w, input: {a: {}, b: {}}, "+fields+"}", false, func(h *harness) {
-				h.failingJobTypes["one"] = true
-				id := h.startRun(`{"a":1,"b":2}`)
-				h.executeJobsAndWantOutcome(id, job.RunFailed, "")
-				retry := func(input string) error {
-					_, err := h.definitions.RouteMessage(h.t.Context(), h.getRun(id), &model.RunMessage{Kind: model.RunRetry, Payload: job.JSON(input)})
-					return err
-				}
-				if err := retry(`{"b": 2, "a": 1}`); err != nil {
-					h.t.Errorf("retry with the same input: got %v, want nil", err)
-				}
-				if e, ok := errors.AsType[*job.Error](retry(`{"a":1,"b":3}`)); !ok || e.Code != "input_fixed" {
-					h.t.Errorf("retry with different input: got %v, want input_fixed", e)
-				}
-			})
-		})
-	}
 }
 
 func TestCallThatCannotBeEvaluatedAgainIsReported(t *testing.T) {

@@ -105,9 +105,6 @@ input: {k: {type: string, default: x}, n: {type: integer, default: 1}}
 concurrency: {key: "${{ input.k }}"}
 steps: [{id: a, job: one, compensate: {job: undo}}]`
 	in := func(state job.RunState) model.Run { return model.Run{RunStatus: model.RunStatus{State: state}} }
-	retry := func(input string) model.RunMessage {
-		return model.RunMessage{Kind: model.RunRetry, Payload: job.JSON(input)}
-	}
 	compensated, full := in(job.RunFailed), in(job.RunRunning)
 	compensated.Steps = []model.RunStep{{ID: "a", State: job.StepCompleted, CompensationCount: 1}, {ID: "~a", State: job.StepCompleted}}
 	full.Signals = make([]job.Signal, job.MaxRunSignals)
@@ -116,19 +113,16 @@ steps: [{id: a, job: one, compensate: {job: undo}}]`
 			name    string
 			run     model.Run
 			message model.RunMessage
-			want    string // expected substring of the error; for an accepted message, expected substring of its payload
+			want    string // expected substring of the error
 		}{
 			{"cancellation of a compensated run", compensated, model.RunMessage{Kind: model.RunCancel}, "has failed and cannot be stopped"},
-			{"retry of a compensated run", compensated, retry("{}"), "its steps have been compensated"},
-			{"retry with invalid input", in(job.RunFailed), retry(`{"n":"one"}`), "the input /n"},
-			{"retry with a different concurrency key", in(job.RunFailed), retry(`{"k":"y"}`), "would change the concurrency key"},
-			{"retry applies input defaults", in(job.RunFailed), retry(`{}`), `"n":1`},
+			{"retry of a compensated run", compensated, model.RunMessage{Kind: model.RunRetry}, "its steps have been compensated"},
 			{"pause of a finished run", in(job.RunFailed), model.RunMessage{Kind: model.RunPause}, "cannot be paused"},
 			{"one signal too many", full, model.RunMessage{Kind: model.RunSignal, Name: "s"}, "100 signals"},
 		} {
 			tt.run.RunSpec = model.RunSpec{Workflow: "w", Version: 1, ConcurrencyKey: "x"}
 			_, err := h.definitions.RouteMessage(h.t.Context(), &tt.run, &tt.message)
-			if got := fmt.Sprintf("%v %s", err, tt.message.Payload); !strings.Contains(got, tt.want) {
+			if got := fmt.Sprint(err); !strings.Contains(got, tt.want) {
 				h.t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
 			}
 		}

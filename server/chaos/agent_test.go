@@ -160,7 +160,7 @@ func runAgent(ctx context.Context) error {
 		if !ctxutil.Sleep(ctx, time.Duration(j.Args.SleepSteps)*sleepStepDuration) {
 			return "", context.Cause(ctx)
 		}
-		if j.Args.Fail {
+		if j.Args.shouldFail(j.ID, filepath.Dir(c.ActivityLogPath)) {
 			return "", agent.Permanent(errors.New("step failed as its payload requested"))
 		}
 		return j.Args.ResultValue, nil

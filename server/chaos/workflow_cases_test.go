@@ -4,6 +4,8 @@ package chaos
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -23,6 +25,20 @@ type stepPayload struct {
 	// sleepStepDuration.
 	Fail       bool `json:"fail"`
 	SleepSteps int  `json:"steps,omitempty"`
+}
+
+// failOnceSuffix ends the token of a run whose failing step succeeds when the run is retried.
+const failOnceSuffix = "-once"
+
+// shouldFail reports whether the job with the given ID must fail. All agents share the directory dir.
+func (p *stepPayload) shouldFail(id job.ID, dir string) bool {
+	if !p.Fail || !strings.HasSuffix(p.RunToken, failOnceSuffix) {
+		return p.Fail
+	}
+	marker := filepath.Join(dir, p.RunToken)
+	_ = os.Symlink(id.String(), marker) // succeeds only for the first job
+	first, _ := os.Readlink(marker)
+	return first == id.String()
 }
 
 // runInput is the input of every run.

@@ -79,6 +79,7 @@ func (w *workflowWorkload) run(ctx context.Context, seed, workerID uint64, inter
 	for n := 0; ctxutil.Sleep(ctx, time.Duration(r.Int64N(int64(2*interval)))); n++ {
 		run := &workflowRun{workflowCase: &w.cases[r.IntN(len(w.cases))], input: randomRunInput(r, fmt.Sprintf("f%d-%d", workerID, n))}
 		if run.name == "flow-retried" {
+			run.input.Token += failOnceSuffix
 			run.input.FailingSteps = []int{[]int{1, 3, 10, 11}[r.IntN(4)]}
 		}
 		w.startRun(ctx, r, run)
@@ -188,10 +189,8 @@ func drivePause(ctx context.Context, w *workflowWorkload, r *rand.Rand, run *wor
 
 func driveRetry(ctx context.Context, w *workflowWorkload, r *rand.Rand, x *workflowRun) {
 	w.waitForRun(ctx, r, x, "final state", func(x *api.Run) bool { return x.State.Ended() })
-	in := x.input
-	in.FailingSteps = []int{}
 	w.retryUntilDone(ctx, r, "retrying a run", func(ctx context.Context, c *client.Client) error {
-		_, err := c.RetryRun(ctx, x.id, api.RetryRunRequest{Input: &in})
+		_, err := c.RetryRun(ctx, x.id, api.RetryRunRequest{})
 		return err
 	})
 }

@@ -2,7 +2,6 @@ package runapi
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"reflect"
 	"time"
@@ -14,7 +13,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
 // runMessageProcessingTimeout is how long a request waits for the leader to process a message that
@@ -28,9 +26,9 @@ const loopIterationDoc = "Returns 409 (run_is_iteration) if the run is an iterat
 
 func (h *Handler) runControlRoutes() []rest.Route {
 	errorStatuses := []int{http.StatusNotFound, http.StatusConflict, http.StatusUnsupportedMediaType}
-	newRoute := func(kind model.RunMessageKind, path, id, summary, doc, curl string) rest.Route {
+	newRoute := func(kind model.RunMessageKind, permission access.Permission, path, id, summary, doc, curl string) rest.Route {
 		return rest.Route{
-			Method: http.MethodPost, Path: "/v1/runs/{id}/" + path, OperationID: id, Tag: "runs", Permission: access.Submit,
+			Method: http.MethodPost, Path: "/v1/runs/{id}/" + path, OperationID: id, Tag: "runs", Permission: permission,
 			Summary: summary, Description: doc, Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
 			SuccessResponses: runResponseSpecs(), ErrorStatuses: errorStatuses, CurlExample: curl,
 			Handle: func(response *rest.Response, r *http.Request, _ *rest.Query) error {
@@ -43,16 +41,16 @@ func (h *Handler) runControlRoutes() []rest.Route {
 		}
 	}
 	return []rest.Route{
-		newRoute(model.RunPause, "pause", "pauseRun", "Pause a run", "You can pause any unfinished run. A paused run starts no steps, items, attempts or compensations until you resume it. "+
+		newRoute(model.RunPause, access.Operate, "pause", "pauseRun", "Pause a run", "You can pause any unfinished run. A paused run starts no steps, items, attempts or compensations until you resume it. "+
 			"Running jobs continue, and the run accepts signals and approvals. The pause extends to loop iterations and child workflows. "+
 			"Time spent paused does not count toward delays or timeouts. "+loopIterationDoc,
 			`$ORRERY/v1/runs/42/pause --json '{"reason":"wrong night"}'`),
-		newRoute(model.RunResume, "resume", "resumeRun", "Resume a paused run", "Returns 409 (parent_paused) if the run's parent is paused. "+loopIterationDoc, `-X POST $ORRERY/v1/runs/42/resume`),
-		newRoute(model.RunCancel, "cancel", "cancelRun", "Cancel a run", "Requests cancellation of the run's active steps. The run then compensates its completed steps, "+
+		newRoute(model.RunResume, access.Operate, "resume", "resumeRun", "Resume a paused run", "Returns 409 (parent_paused) if the run's parent is paused. "+loopIterationDoc, `-X POST $ORRERY/v1/runs/42/resume`),
+		newRoute(model.RunCancel, access.Submit, "cancel", "cancelRun", "Cancel a run", "Requests cancellation of the run's active steps. The run then compensates its completed steps, "+
 			"if the workflow is defined to do so, and executes its finally steps. Compensations and finally steps cannot be cancelled; to skip them, terminate the run. "+
-			"Cancelling a run ends its pause. A run that has already failed still ends as failed.",
+			"Cancelling a run ends its pause. A run that has already failed still ends as failed. Cancelling a paused run, or one that a step started, needs the operate permission.",
 			`$ORRERY/v1/runs/42/cancel --json '{"reason":"wrong version"}'`),
-		newRoute(model.RunCompensate, "rollback", "rollBackRun", "Roll back a run", "Cancels the run if it is unfinished, and then compensates its completed steps, even if the run has completed. "+
+		newRoute(model.RunCompensate, access.Operate, "rollback", "rollBackRun", "Roll back a run", "Cancels the run if it is unfinished, and then compensates its completed steps, even if the run has completed. "+
 			"The workflow must have an agents step or `on_failure: compensate`. An agents step restores its batches one at a time, newest first. "+
 			"If an earlier rollback is incomplete, the request repeats the compensations that failed. "+
 			"Returns 409 (nothing_to_roll_back) if the run has no compensation left to run, and 409 (run_is_child) if it has a parent.",
@@ -70,20 +68,19 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			Handle:      h.terminateRun,
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/runs/{id}/retry", OperationID: "retryRun", Tag: "runs", Permission: access.Submit,
+			Method: http.MethodPost, Path: "/v1/runs/{id}/retry", OperationID: "retryRun", Tag: "runs", Permission: access.Operate,
 			Summary: "Retry a run",
 			Description: "Resumes the run from the point of failure. Completed steps and loop items keep their results and do not run again, " +
 				"unless you set the `from` field to restart at or before a completed step. If the run has been rolled back, a retry repeats only the compensations that failed. " +
 				"A completed run can be retried only if an agents step has targets that did not succeed. Only those targets run again, and `from` selects the step. " +
 				"Returns 409 (run_is_child) if the run has a parent. Retry the top-level run instead. " +
 				"If the rollback of a child run is incomplete, a retry repeats only the failed compensations, at any depth, and the run ends again. " +
-				"Until they have completed, a request with `from` or a new input returns 409 (rollback_incomplete). " +
+				"Until they have completed, a request with `from` returns 409 (rollback_incomplete). " +
 				"The run is pending until the retry starts, for example while its concurrency key is full. " +
 				"If the workflow's concurrency policy drops the retry, the run ends as cancelled, and its reason field explains why. " +
 				"Returns 409 (compensated) if no compensation is left to repeat. Returns 409 (needs_compensation) if restarting at `from` would discard results that a rollback could need. " +
 				"Returns 409 (child_workflow_deleted) if a rollback could need the workflow of a child run, and that workflow was deleted. " +
-				"Returns 409 (input_fixed) if the request changes the input and the workflow contains an approval step or a workflow step, " +
-				"or if the retry would resume an agents step whose selector is computed. " + loopIterationDoc,
+				"Returns 409 (needs_approval) if the retry would repeat approved work without repeating its approval. " + loopIterationDoc,
 			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.RetryRunRequest](), BodyOptional: true,
 			SuccessResponses: runResponseSpecs(), ErrorStatuses: errorStatuses,
 			CurlExample: `-X POST $ORRERY/v1/runs/42/retry`,
@@ -93,7 +90,8 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			Method: http.MethodPost, Path: "/v1/runs/{id}/signals/{name}", OperationID: "signalRun", Tag: "runs", Permission: access.Submit,
 			Summary: "Send a signal to a run",
 			Description: "Delivers the request body to the step that has waited longest for a signal with this name, including steps inside loops. " +
-				"If no step is waiting yet, the run stores the signal until one does. A child workflow is a separate run and has its own signals. " + loopIterationDoc,
+				"If no step is waiting yet, the run stores the signal until one does. A child workflow is a separate run and has its own signals. " +
+				"You need the operate permission, unless you started the run and have submit for the whole namespace. " + loopIterationDoc,
 			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[rest.SignalPayloadSchema](), BodyOptional: true,
 			SuccessResponses: runResponseSpecs(), ErrorStatuses: errorStatuses,
 			CurlExample: `-X POST $ORRERY/v1/runs/42/signals/ready --json '{"by":"ann"}'`,
@@ -108,14 +106,14 @@ func (h *Handler) approvalRoute(verb string, approve bool, summary string) rest.
 	return rest.Route{
 		Method: http.MethodPost, Path: "/v1/runs/{id}/steps/{step}/" + verb, OperationID: verb + "Step", Tag: "runs", Permission: access.Approve,
 		Description: "Returns 403 if the step's `by` or `roles` field excludes you (not_an_approver), or if you approve a run that you started or caused and the step does not set `allow_self` (self_approval). " +
-			"If the step is inside a loop, the vote goes to the iteration that is waiting for approval. " +
-			"Returns 409 (ambiguous_approval) if several iterations are waiting. Each iteration is a separate run, so send the vote to that iteration's run ID instead.",
+			"Set `request` to the request that you reviewed. Returns 409 (no_pending_approval) if that request is no longer waiting. " +
+			"Without `request`, returns 409 (ambiguous_approval) if the step may have made more than one request.",
 		Summary: summary, Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.VoteRequest](), BodyOptional: true,
 		SuccessResponses: runResponseSpecs(), ErrorStatuses: []int{http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
 		CurlExample: `$ORRERY/v1/runs/42/steps/verify/` + verb + ` --json '{"reason":"looks good"}'`,
 		Handle: func(response *rest.Response, r *http.Request, _ *rest.Query) error {
 			m := &model.RunMessage{Kind: model.RunVote, Step: r.PathValue("step"), Approve: approve, By: response.Principal.Name}
-			err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{rest.StringField("reason", &m.Text), rest.RawJSONField("form", &m.Payload)})
+			err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{rest.StringField("request", &m.Name), rest.StringField("reason", &m.Text), rest.RawJSONField("form", &m.Payload)})
 			if err != nil {
 				return err
 			}
@@ -137,18 +135,10 @@ func (h *Handler) terminateRun(response *rest.Response, r *http.Request, _ *rest
 
 func (h *Handler) retryRun(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	m := &model.RunMessage{Kind: model.RunRetry}
-	err := response.DecodeBody(r, rest.MaxSubmissionBodyBytes, true, rest.Fields{rest.RawJSONField("input", &m.Payload), rest.StringField("from", &m.Step)})
-	if err != nil {
+	if err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{rest.StringField("from", &m.Step)}); err != nil {
 		return err
 	}
-	if m.Payload.Depth() > job.MaxJSONDepth {
-		return rest.BadRequest("too_deep", "the input is nested more than %d levels deep", job.MaxJSONDepth)
-	}
-	err = h.sendRunMessage(response, r, m)
-	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
-		return rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt("", "input"), inputErr.Fields))
-	}
-	return err
+	return h.sendRunMessage(response, r, m)
 }
 
 func (h *Handler) signalRun(response *rest.Response, r *http.Request, _ *rest.Query) error {

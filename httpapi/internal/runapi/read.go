@@ -19,13 +19,9 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// RunView converts a workflow run to its API form. If a retry replaced the run's input, the result
-// shows the most recent input.
+// RunView converts a workflow run to its API form.
 func RunView(r *model.Run) *api.Run {
-	r = displayedRun(r)
-	view := &api.Run{Run: *r.Public()}
-	view.RunSpec.Input = r.EffectiveInput()
-	return view
+	return &api.Run{Run: *displayedRun(r).Public()}
 }
 
 // visibleRun is like RunView, but omits the labels of the run's agent unless p may view agents.
@@ -208,7 +204,7 @@ func (h *Handler) AwaitRunFinished(ctx context.Context, response *rest.Response,
 // the graph of all steps in the workflow's definition.
 func (h *Handler) WriteRun(response *rest.Response, r *http.Request, status int, run *model.Run, graph bool) error {
 	shown := *run
-	shown.RunSpec.Input, shown.Steps = run.EffectiveInput(), h.withJobStepSummaries(run.Steps)
+	shown.Steps = h.withJobStepSummaries(run.Steps)
 	if size := shown.Msgsize(); size > rest.UnmeteredResponseBytes && !response.TryReserveResponseMemory(3*int64(size)) {
 		// Drop the reference to the workflow run while waiting for memory, and read the run again
 		// afterward. Any number of requests can be waiting here. If each request kept a large run

@@ -3,7 +3,6 @@ package runapi
 import (
 	"context"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
@@ -30,8 +29,6 @@ func (h *Handler) unavailableActions(ctx context.Context, d *workflow.Definition
 	if !finishedRoot || rejects(model.RunRetry) {
 		return append(actions, "retry")
 	}
-	otherInput := job.JSON(`{"":0}`) // CheckRetry only compares it with the current input
-	add("retry_with_input", d.CheckRetry(run, &model.RunMessage{Payload: otherInput}) != nil)
 	for i := range min(len(run.Steps), maxCheckedRetrySteps) {
 		id := run.Steps[i].ID
 		add("retry_from:"+id, d.CheckRetry(run, &model.RunMessage{Step: id}) != nil)

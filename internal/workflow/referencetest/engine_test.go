@@ -225,14 +225,9 @@ func (r *engineRun) send(c referencetest.Command) {
 		"terminate": {Kind: workflowtest.MessageCancel, Terminate: true},
 		"retry":     {Kind: workflowtest.MessageRetry, Step: c.Name},
 	}[c.Kind]
-	if c.Kind == "retry" {
-		if c.Value != "" {
-			m.Payload = input(c.Value)
-		}
-		if r.definition.CheckRetry(run, &m) != nil {
-			r.record(referencetest.RetryRejected)
-			return
-		}
+	if c.Kind == "retry" && r.definition.CheckRetry(run, &m) != nil {
+		r.record(referencetest.RetryRejected)
+		return
 	}
 	r.Send(r.id, m)
 }

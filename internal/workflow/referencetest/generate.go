@@ -324,10 +324,5 @@ func (g *generator) retry(w *Workflow) (c Command) {
 	if g.chance(30) {
 		c.Name = pick(g, allSteps(w.Steps, w.Finally)...).ID
 	}
-	// Sometimes retry with a new input. Do so less often if the workflow's input is fixed, because
-	// the retry is then rejected and tests very little.
-	if g.chance(30) && (!w.hasFixedInput() || g.chance(15)) {
-		c.Value = "q"
-	}
 	return c
 }

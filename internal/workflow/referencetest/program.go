@@ -38,7 +38,7 @@ type Command struct {
 	// Name depends on Kind. It is the event's type, the name of the signal, the step to approve or
 	// reject, or the step to retry from.
 	Name string
-	// Value is the event's data, the signal's payload, the approver, or a new input.p for a retry.
+	// Value is the event's data, the signal's payload or the approver.
 	Value string
 	// Subject is the event's subject.
 	Subject string

@@ -1,7 +1,6 @@
 package referencetest
 
 import (
-	"cmp"
 	"slices"
 )
 
@@ -10,26 +9,17 @@ func (r *run) reopen(c Command) bool {
 	if r.terminated || r.result.state == completed {
 		return false
 	}
-	if cmp.Or(c.Value, r.input) != r.input && r.workflow.hasFixedInput() {
-		return false
-	}
 	if isFailedRollback(r.result.err) {
-		return c.Name == "" && cmp.Or(c.Value, r.input) == r.input
+		return c.Name == ""
 	}
-	if r.rollbackStarted {
+	if r.rollbackStarted || r.reusesApproval(c.Name) {
 		return false
 	}
 	if c.Name != "" && !r.rewind(c.Name) {
 		return false
 	}
-	r.input = cmp.Or(c.Value, r.input)
 	r.reset()
 	return true
-}
-
-// hasFixedInput reports whether a retry must keep the input of a run of w.
-func (w *Workflow) hasFixedInput() bool {
-	return slices.ContainsFunc(allSteps(w.Steps, w.Finally), func(s *Step) bool { return s.Kind == "approval" || s.Child != nil })
 }
 
 // reset prepares the run for a retry that resumes its main steps.
@@ -99,4 +89,75 @@ func (r *stepRecord) resumes() bool {
 	}
 	child := r.executions[len(r.executions)-1].child
 	return r.step.Lists != nil || child != nil && !child.rolledBack
+}
+
+// reusesApproval reports whether a retry from the given step, or from the point of failure if that is
+// "", would keep an approval and repeat completed work that followed it.
+func (r *run) reusesApproval(from string) bool {
+	discarded, enclosing := stepsAffectedByRetry(r.workflow.Steps, from)
+	repeated := slices.Concat(discarded, r.rolledBackChildren(r.workflow.Steps, enclosing))
+	for _, approval := range r.frame.records {
+		if slices.Contains(repeated, approval.step) || !approval.isApproved() {
+			continue
+		}
+		for _, s := range stepsAfter(r.workflow.Steps, approval.step) {
+			if slices.Contains(repeated, s) && r.frame.find(s.ID).mayHaveCompletedWork() {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// rolledBackChildren returns the steps that a retry starts again because their child was rolled back.
+// The retry resumes the steps in reopened even if they have completed.
+func (r *run) rolledBackChildren(list, reopened []*Step) (steps []*Step) {
+	for _, s := range list {
+		switch rec := r.frame.find(s.ID); {
+		case rec == nil:
+		case (rec.final || rec.beforeFinally.state == completed) && !slices.Contains(reopened, s):
+		case rec.handler != nil:
+			steps = append(steps, r.rolledBackChildren(rec.handler.Steps, reopened)...)
+		case s.Child != nil && !rec.resumes():
+			steps = append(steps, s)
+		default:
+			steps = append(steps, r.rolledBackChildren(slices.Concat(s.Lists...), reopened)...)
+		}
+	}
+	return steps
+}
+
+// stepsAfter returns first, its nested steps and the steps that follow it. Unlike a retry's starting
+// point, first may be a finally step.
+func stepsAfter(list []*Step, first *Step) []*Step {
+	if steps, _ := stepsAffectedByRetry(list, first.ID); steps != nil {
+		return steps
+	}
+	for _, owner := range allSteps(list) {
+		if containsStep(owner.Finally, first.ID) {
+			return slices.DeleteFunc(stepsAfter(list, owner), func(s *Step) bool { return containsStep([]*Step{owner}, s.ID) })
+		}
+	}
+	return nil
+}
+
+// isApproved reports whether the step, or a step in its iterations or child runs, is a granted approval.
+func (r *stepRecord) isApproved() bool {
+	hasApproval := func(f *frame) bool { return f != nil && slices.ContainsFunc(f.records, (*stepRecord).isApproved) }
+	return slices.ContainsFunc(r.executions, func(x *execution) bool {
+		if x.child != nil {
+			return hasApproval(x.child.frame) || hasApproval(x.child.finallyFrame)
+		}
+		return hasApproval(x.body) || r.step.Kind == "approval" && x.state == completed
+	})
+}
+
+// mayHaveCompletedWork reports whether r is a main step that has completed, or has started parts that may have.
+func (r *stepRecord) mayHaveCompletedWork() bool {
+	if r == nil || r.inFinally {
+		return false
+	}
+	startedRun := slices.ContainsFunc(r.executions, func(x *execution) bool { return x.child != nil || x.body != nil })
+	hasParts := startedRun || r.items != nil || r.repetitions > 0
+	return hasParts || r.state == completed || r.beforeFinally.state == completed
 }

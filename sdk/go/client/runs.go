@@ -114,7 +114,7 @@ func (c *Client) RunTargets(ctx context.Context, id job.ID, step string) (*api.R
 
 // RetryRun continues an unsuccessful run from the point where it failed. Completed steps keep their
 // results and do not run again. If req.From is set, that step and the steps that follow it run
-// again even if they completed. If req.Input is not nil, it replaces the run's input.
+// again even if they completed.
 func (c *Client) RetryRun(ctx context.Context, id job.ID, req api.RetryRunRequest) (*api.Run, error) {
 	return c.runAction(ctx, id, "retry", req)
 }
@@ -126,8 +126,8 @@ func (c *Client) SignalRun(ctx context.Context, id job.ID, name string, payload 
 	return c.runAction(ctx, id, "signals/"+url.PathEscape(name), payload)
 }
 
-// Approve votes to approve a step that is waiting for approval. If the step is waiting in several
-// iterations of a loop, pass the run ID of one iteration as id. [api.Run.Waiting] lists those IDs.
+// Approve votes to approve a step that is waiting for approval. Set v.Request to the request that
+// the voter reviewed, from [api.Run.Waiting]. The vote fails if that request is no longer waiting.
 func (c *Client) Approve(ctx context.Context, id job.ID, step string, v api.VoteRequest) (*api.Run, error) {
 	return c.runAction(ctx, id, "steps/"+url.PathEscape(step)+"/approve", v)
 }

@@ -109,8 +109,7 @@ type Command struct {
 	At    job.Duration `yaml:"at"`
 	After string       `yaml:"after"`
 
-	// Payload is the payload of a signal, the form data submitted with an approval, or the
-	// replacement input for a retry.
+	// Payload is the payload of a signal, or the form data submitted with an approval.
 	Payload any    `yaml:"payload"`
 	By      string `yaml:"by"`
 	Reason  string `yaml:"reason"`

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
@@ -216,6 +217,7 @@ func (si *Simulator) Send(id job.ID, msg Message) {
 		return
 	}
 	if msg.Kind == model.RunVote {
+		msg.Name = cmp.Or(msg.Name, r.currentRequest(msg.Step))
 		target, err := r.definition.RouteVote(r.runRow, r, &msg)
 		if err != nil {
 			return
@@ -226,6 +228,15 @@ func (si *Simulator) Send(id job.ID, msg Message) {
 		si.ScheduleAt(si.Now().Add(job.Second), func() { si.appendToInbox(r, msg) })
 	}
 	si.appendToInbox(r, msg)
+}
+
+// currentRequest returns the ID of a step's request for approval, or "" unless exactly one is waiting.
+func (r *simulatedRun) currentRequest(step string) string {
+	waiting := slices.DeleteFunc(r.definition.WaitingSteps(r.runRow, r), func(w api.WaitingStep) bool { return w.Step != step })
+	if len(waiting) != 1 {
+		return ""
+	}
+	return waiting[0].Request
 }
 
 func (si *Simulator) appendToInbox(r *simulatedRun, msg model.RunMessage) {

@@ -90,24 +90,13 @@ export async function run_is_approved_signaled_rejected_and_cancelled({
   await button("Reject").click();
   await state("failed");
   await runAction("Retry");
+  await button("Reject").click(); // the server accepts this vote only if it names the new request
+  await state("failed");
+  await runAction("Retry");
   await runAction("Cancel", {});
   await state("cancelled");
   await runAction("Delete", {});
   await expectText(/^Run \d+ deleted/);
-}
-
-/** @param {Tools} t */
-export async function failed_run_resumes_with_another_input({ api, visit, expectText, runAction, state }) {
-  await api("PUT", "/v1/workflows/fails", {
-    workflow: "fails",
-    input: { code: { type: "integer", default: 3 } },
-    steps: [{ id: "a", job: "exec", max_attempts: 1, with: { argv: ["sh", "-c", "exit ${{ input.code }}"] } }],
-  });
-  const run = await api("POST", "/v1/workflows/fails/runs?wait=30s", {});
-  await visit(`runs/${run.id}`);
-  await expectText("exit status 3");
-  await runAction("Retry with changes", { code: "0" });
-  await state("completed");
 }
 
 /** @param {Tools} t */

@@ -17,12 +17,14 @@ import { Time } from "../lib/format.js";
 /** @param {{run: Api<"Run">, graph: Node[]}} props */
 export function PendingInputs({ run, graph }) {
   const waiting = run.waiting ?? [];
+  const maySignal =
+    hasPermission("operate", runTarget(run)) || hasPermission("submit", { creator: run.created_by ?? "" });
   return waiting.map((w) => {
     if (w.signal) {
       // Several steps can wait for the same signal name. Show only one form per name, because the
       // server chooses which step receives the signal.
       const isFirst = waiting.find((other) => other.signal === w.signal) === w;
-      return isFirst && hasPermission("submit", runTarget(run))
+      return isFirst && maySignal
         ? html`<${SignalForm} key=${"signal " + w.signal} waiting=${w} name=${w.signal} />`
         : null;
     }
@@ -32,7 +34,7 @@ export function PendingInputs({ run, graph }) {
     const hasVoted = w.run === run.id && run.steps.find((s) => s.id === w.step)?.votes?.some((v) => v.by === me);
     const mayApprove = !me || asks.allow_self || (me !== run.created_by && !run.initiators?.includes(me));
     return !hasVoted
-      ? html`<${ApprovalForm} key=${w.run + " " + w.step} waiting=${w} asks=${asks} mayApprove=${mayApprove} />`
+      ? html`<${ApprovalForm} key=${w.request} waiting=${w} asks=${asks} mayApprove=${mayApprove} />`
       : null;
   });
 }
@@ -48,7 +50,7 @@ function ApprovalForm({ waiting, asks, mayApprove }) {
   const call = (/** @type {string} */ word) => ({
     method: "POST",
     path: path`/v1/runs/${waiting.run}/steps/${waiting.step}/` + word,
-    body: { ...(reason && { reason }), ...(form !== undefined && { form }) },
+    body: { request: waiting.request, ...(reason && { reason }), ...(form !== undefined && { form }) },
   });
   const decide = async (/** @type {string} */ word) => {
     try {
@@ -89,7 +91,7 @@ function ApprovalForm({ waiting, asks, mayApprove }) {
               (mayApprove ? ["approve", "reject"] : ["reject"]).map((word) => ({
                 label: word === "approve" ? "Approve" : "Reject",
                 call: call(word),
-                cli: ["run", word, waiting.run, ...cliFlags({ step: waiting.step, reason, form })],
+                cli: ["run", word, waiting.run, ...cliFlags({ request: waiting.request, reason, form })],
               })),
             )}
         >

@@ -121,7 +121,7 @@ function StepActions({ run, id }) {
     of=${[
       {
         label: "Retry from this step",
-        needs: "submit",
+        needs: "operate",
         call: { method: "POST", path: path`/v1/runs/${run.id}/retry`, body: { from: id } },
         cli: ["run", "retry", run.id, "--from", id],
         done: `Retrying run ${run.id} from step ${id}`,

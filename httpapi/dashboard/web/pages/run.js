@@ -13,7 +13,7 @@ import { Sentence, Time, Elapsed } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { Graph } from "./workflow-graph.js";
 import { PendingInputs } from "./run-approvals.js";
-import { retryWithInput, startRun, isGenerated } from "./run-start.js";
+import { startRun, isGenerated } from "./run-start.js";
 import { StepDetails, errorCodes, runAllows } from "./run-step.js";
 import { Targets } from "./run-targets.js";
 import { nestedStates } from "./run-nested.js";
@@ -152,7 +152,6 @@ function RunActions({ run, open }) {
   const rollbackStarted = compensations.length > 0;
   const rollbackIncomplete =
     run.error?.kind === "compensation_failed" || compensations.some((s) => s.state !== "completed");
-  const retryable = runAllows(run, "retry");
   const canRollBack = isRollout && !rollbackStarted && runAllows(run, "rollback");
   return html`<${Actions}
     on=${runTarget(run)}
@@ -161,7 +160,7 @@ function RunActions({ run, open }) {
         !isIteration &&
         !run.paused_at && {
           label: "Pause",
-          needs: "submit",
+          needs: "operate",
           reason: true,
           call: to("pause"),
           undo: to("resume"),
@@ -173,15 +172,15 @@ function RunActions({ run, open }) {
         !isIteration &&
         runAllows(run, "resume") && {
           label: "Resume",
-          needs: "submit",
+          needs: "operate",
           primary: true,
           call: to("resume"),
           cli: ["run", "resume", run.id],
           done: `${name} resumed`,
         },
-      retryable && {
+      runAllows(run, "retry") && {
         label: "Retry",
-        needs: "submit",
+        needs: "operate",
         primary: true,
         call: to("retry"),
         cli: ["run", "retry", run.id],
@@ -192,15 +191,6 @@ function RunActions({ run, open }) {
             ? "The rollback will run again on the targets that were not restored."
             : "The rollout will run again on the targets that did not succeed. Targets that succeeded are not changed."),
       },
-      retryable &&
-        !isGenerated(run.workflow) &&
-        runAllows(run, "retry_with_input") && {
-          label: "Retry with changes",
-          needs: "submit",
-          call: to("retry"),
-          cli: ["run", "retry", run.id, "--input", JSON.stringify(run.input ?? {})],
-          run: () => void retryWithInput(run),
-        },
       !run.parent &&
         !!run.graph &&
         !isGenerated(run.workflow) && {
@@ -214,7 +204,7 @@ function RunActions({ run, open }) {
       open &&
         (run.outcome === undefined || (run.state === "stopping" && run.outcome === "failed")) && {
           label: "Cancel",
-          needs: "submit",
+          needs: run.parent || run.paused_at || run.cause?.kind === "run" ? "operate" : "submit",
           danger: true,
           reason: true,
           call: to("cancel"),
@@ -225,7 +215,7 @@ function RunActions({ run, open }) {
         },
       canRollBack && {
         label: "Roll back",
-        needs: "submit",
+        needs: "operate",
         danger: true,
         reason: true,
         call: to("rollback"),

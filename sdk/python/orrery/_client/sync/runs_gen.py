@@ -89,26 +89,34 @@ class RunMethods(BaseClient):
         """Runs the compensations of a run's completed steps."""
         return Run(self._send("POST", api_path("runs", id, "rollback"), {"reason": reason}))
 
-    def retry_run(self, id: int, *, from_step: str | None = None, input: Any = None) -> Run:
+    def retry_run(self, id: int, *, from_step: str | None = None) -> Run:
         """Runs a finished run again. Completed steps keep their results.
 
-        `from_step` also repeats that step and the steps after it. `input` replaces the run's input.
+        `from_step` also repeats that step and the steps after it.
         """
-        body = json_object({"from": from_step, "input": input})
+        body = json_object({"from": from_step})
         return Run(self._send("POST", api_path("runs", id, "retry"), body))
 
     def signal_run(self, id: int, name: str, payload: Any = None) -> Run:
         """Sends a signal with a JSON payload to a run, which stores it until a step waits for it."""
         return Run(self._send("POST", api_path("runs", id, "signals", name), _text.encode_json(payload)))
 
-    def approve(self, id: int, step: str, reason: str = "", *, form: Any = None) -> Run:
-        """Votes to approve an approval step of a run. `form` holds the values of the step's form."""
-        body = json_object({"reason": reason, "form": form})
+    def approve(self, id: int, step: str, reason: str = "", *, request: str | None = None, form: Any = None) -> Run:
+        """Votes to approve an approval step of a run.
+
+        `request` is the ID of the request that the voter reviewed, from the run's `waiting` list. It is
+        required if the step has asked before. `form` holds the values of the step's form.
+        """
+        body = json_object({"request": request, "reason": reason, "form": form})
         return Run(self._send("POST", api_path("runs", id, "steps", step, "approve"), body))
 
-    def reject(self, id: int, step: str, reason: str = "", *, form: Any = None) -> Run:
-        """Votes to reject an approval step of a run. `form` holds the values of the step's form."""
-        body = json_object({"reason": reason, "form": form})
+    def reject(self, id: int, step: str, reason: str = "", *, request: str | None = None, form: Any = None) -> Run:
+        """Votes to reject an approval step of a run.
+
+        `request` is the ID of the request that the voter reviewed, from the run's `waiting` list. It is
+        required if the step has asked before. `form` holds the values of the step's form.
+        """
+        body = json_object({"request": request, "reason": reason, "form": form})
         return Run(self._send("POST", api_path("runs", id, "steps", step, "reject"), body))
 
     def explain_run(self, id: int) -> RunExplanation:
