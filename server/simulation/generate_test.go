@@ -164,11 +164,12 @@ func (b *opBuilder) setUpFleet() {
 	b.namespace = ""
 }
 
-// startCheckedWork gives the checks of fleetNamespace and configNamespace something to check.
+// startCheckedWork gives the checks of approvals, fleetNamespace and configNamespace something to check.
 func (b *opBuilder) startCheckedWork() {
 	b.startRollout(jsonObject{"batch": []string{"2"}, "delay": "1s", "tolerate": "1"}, fleetAgents[0])
 	b.startRollout(jsonObject{"batch": []string{"1"}, "on_budget_exceeded": "rollback"}, fleetAgents[1])
 	b.startRollout(jsonObject{"batch": []string{"1"}, "approval": true})
+	b.emitVerbatim((*opBuilder).retryApprovedRun)
 	b.tripSensor()
 	b.applyConfig(len(configDocuments))
 	b.applyConfig(len(configDocuments) / 2)

@@ -136,6 +136,7 @@ type recordedLog struct {
 	highestIssuedID      job.ID
 	highestRevisionByJob map[job.ID]uint64
 	terminations         *terminationChecker
+	approvals            approvalUses
 	outcomes             outcomeCounts
 }
 
@@ -168,7 +169,7 @@ func (l *recordedLog) observe(m *fsm.Machine, r *logRecord) {
 	}
 	l.outcomes.addEvents(events)
 	l.checkNoIDOrRevisionReuse(m, r.Index, events)
-	if err := l.terminations.checkEntry(m, events); err != nil {
+	if err := cmp.Or(l.terminations.checkEntry(m, events), l.approvals.checkEntry(m, events)); err != nil {
 		l.failTest("entry %d: %v", r.Index, err)
 	}
 	if *flagTraceOps {
@@ -210,6 +211,7 @@ func (l *recordedLog) observeRestore(ctx context.Context, m *fsm.Machine, at fsm
 	l.records = append(l.records, &logRecord{Index: at.Index, Term: at.Term, SnapshotPath: path})
 	l.outcomes = l.outcomesInHistory(m)
 	l.terminations.noteRestore()
+	clear(l.approvals)
 	return nil
 }
 

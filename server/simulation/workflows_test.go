@@ -165,10 +165,12 @@ var workflowRequests = []weightedGenerator{
 		def := g.randomDefinition(name)
 		if g.chance(15) {
 			approval := jsonObject{"id": "approval", "approval": g.randomFields(50, "timeout", "5s")}
-			def["steps"] = append(def["steps"].([]any), pick(g, approval, withFields(jsonObject{"id": "approvals", "steps": []any{approval}}, g.randomLoop())))
+			def["steps"] = append(def["steps"].([]any), pick(g, approval, withFields(jsonObject{"id": "approvals", "steps": []any{approval}}, g.randomLoop())),
+				jsonObject{"id": "pay", "job": "work"}, g.randomJobStep())
 		}
 		g.put("/v1/workflows/"+name, def)
 	}},
+	{2, (*opBuilder).retryApprovedRun},
 	{3, func(g *opBuilder) { g.delete("/v1/workflows/" + g.randomWorkflowName()) }},
 	{26, func(g *opBuilder) { g.post("/v1/workflows/"+g.randomWorkflowName()+"/runs", g.randomRunRequest()) }},
 	{2, func(g *opBuilder) {
@@ -196,7 +198,7 @@ var workflowRequests = []weightedGenerator{
 		g.maybeInterrupt()
 	}},
 	{8, func(g *opBuilder) {
-		g.post("/v1/runs/"+g.idPlaceholder("run")+"/retry", g.randomFields(30, "input", g.randomRunInput(), "from", pick(g, "stamp", "stamp", "approval", "approvals")))
+		g.post("/v1/runs/"+g.idPlaceholder("run")+"/retry", g.randomFields(30, "from", pick(g, "stamp", "pay", "approval", "approvals")))
 	}},
 	{6, func(g *opBuilder) { g.post("/v1/runs/"+g.idPlaceholder("run")+"/signals/go", g.randomJSONValue(1000)) }},
 	{3, func(g *opBuilder) {

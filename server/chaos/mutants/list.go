@@ -282,6 +282,11 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 		sourceEdits: []sourceEdit{{"internal/workflow/approvals.go", "return loop == nil ||", "return MUTATED || loop == nil ||"}},
 	},
 	{
+		name: "approval-reuse", removedSafeguard: "a retry repeats an approved step without a new vote",
+		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
+		sourceEdits: []sourceEdit{{"internal/workflow/retry.go", "ev.checkApprovalsNotReused(); err != nil", "ev.checkApprovalsNotReused(); !MUTATED && err != nil"}},
+	},
+	{
 		name: "last-repetition", removedSafeguard: "only the last repetition of a step is compensated",
 		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
 		sourceEdits: []sourceEdit{{"internal/workflow/compensation.go", "if !execution.Flags.Has(compensationFlags) {", "if !execution.Flags.Has(compensationFlags) || MUTATED && s.repeat != nil && n < lastExecutionNumber(ev.stepState(s)) {"}},
