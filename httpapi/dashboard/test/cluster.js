@@ -43,6 +43,7 @@ async function pages_and_actions_survive_node_failures(t) {
   await third.kill();
   await expectText("no leader");
   await page.locator(".health.critical").getByText("cannot reach a leader").waitFor();
+  await page.locator(".stale").waitFor();
   await own.kill();
   await page.locator(".health.unknown").getByText("Cannot reach the node").waitFor();
   await expectText(/^updated .* ago$/);
@@ -56,6 +57,7 @@ async function pages_and_actions_survive_node_failures(t) {
   await page.locator(".health.critical").waitFor({ state: "detached" });
   await api("POST", "/v1/jobs", { type: "afterwards" });
   await expectText("afterwards");
+  await page.locator(".stale").waitFor({ state: "detached" });
   await expectText(/^live$/);
 }
 

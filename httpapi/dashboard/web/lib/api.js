@@ -25,6 +25,9 @@ export const namespace = signal("default");
  */
 export const unauthorizedCount = signal(0);
 
+/** True if the latest read may be stale, because the node cannot catch up with a leader. */
+export const stale = signal(false);
+
 /** An API error (RFC 9457 problem details). A status of 0 means that the node was unreachable. */
 export class Problem extends Error {
   /** @param {Partial<import("./api_gen.js").Api<"Problem">> & {status: number}} p */
@@ -84,6 +87,8 @@ export async function fetchResponse(call, signal) {
     if (signal?.aborted) throw err;
     throw new Problem({ status: 0, detail: "Cannot reach the node." });
   }
+  if (response.headers.has("Orrery-Stale")) stale.value = true;
+  else if (response.headers.has("Orrery-Index") && call.path !== "/v1/cluster") stale.value = false;
   if (response.ok) return response;
   const text = await response.text();
   let problem = { status: response.status };

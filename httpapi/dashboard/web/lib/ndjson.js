@@ -3,6 +3,9 @@
 import { getResponse } from "./api.js";
 import { parseJson } from "./json.js";
 
+/** A stream is reopened after this many milliseconds without data or a keep-alive. */
+const idleTimeout = 15_000;
+
 /**
  * Reads a stream until the stream ends or the signal is aborted. After a failure, this function
  * normally reconnects with backoff. A 4xx status stops it permanently, except for 429 (Too Many
@@ -26,7 +29,8 @@ export async function followNdjson(path, query, { from = "", signal, onMessages,
       const decoder = new TextDecoder();
       let rest = "";
       for (;;) {
-        const { value, done } = await reader.read();
+        const timer = setTimeout(() => void reader.cancel(), idleTimeout);
+        const { value, done } = await reader.read().finally(() => clearTimeout(timer));
         if (done) break;
         const lines = (rest + decoder.decode(value, { stream: true })).split("\n");
         rest = lines.pop() ?? "";

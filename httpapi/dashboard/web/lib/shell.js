@@ -3,7 +3,7 @@
 import { cx, html, signal, useEffect, useErrorBoundary, useState } from "./ui.js";
 import { pages } from "../pages.js";
 import { hasPermission, principal, principalError } from "./access.js";
-import { namespace } from "./api.js";
+import { namespace, stale } from "./api.js";
 import { Dialogs, openDialog } from "./dialog.js";
 import { leader, connectionStatus } from "./changes.js";
 import { HealthBanner } from "./health.js";
@@ -81,6 +81,7 @@ function Shell() {
     <${TopBar} />
     <main id="main" tabindex="-1">
       ${hasPermission("view", { part: true }) && html`<${HealthBanner} />`}
+      ${stale.value && html`<p class="stale" role="status">This node is out of sync, so this page may be stale.</p>`}
       ${found ? html`<${PageView} key=${currentRoute.value.path + namespace.value} page=${found.page} params=${found.params} />` : html`<${NotFoundPage} />`}
     </main>
     <${Toasts} /><${Dialogs} />`;
