@@ -24,11 +24,10 @@ type DryRunResult struct {
 //
 // It returns job.ErrNotLeader if this node is not the leader.
 func (s *Scheduler) DryRun(ctx context.Context, namespace string, spec *model.Spec) (DryRunResult, error) {
-	t := s.loadedTerm()
+	t := s.termForRead()
 	if t == nil {
 		return DryRunResult{}, job.ErrNotLeader
 	}
-	s.awaitFeed(ctx)
 	row := &model.Job{Namespace: namespace, Spec: spec}
 	matches, err := t.matchSelectorForExplain(ctx, row)
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/textutil"
@@ -97,11 +96,10 @@ const maxAgentReasons = 10
 // It returns job.ErrNotLeader if this node is not the leader, and job.ErrJobNotFound if the job
 // does not exist.
 func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]WaitReason, error) {
-	t := s.loadedTerm()
+	t := s.termForRead()
 	if t == nil {
 		return nil, job.ErrNotLeader
 	}
-	s.awaitFeed(ctx)
 	row, err := s.machine.Job(ctx, id)
 	if err == nil && row.State.Active() {
 		return t.explainActiveJob(id), nil
@@ -116,20 +114,6 @@ func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]WaitReason, error
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.waitExplainer.explainPendingJob(row, matches), nil
-}
-
-// maxFeedWait limits awaitFeed, so that an overloaded scheduler can still explain jobs.
-const maxFeedWait = time.Second
-
-// awaitFeed waits until the scheduler has processed the writes that were applied before the call.
-func (s *Scheduler) awaitFeed(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, maxFeedWait)
-	defer cancel()
-	for last := s.machine.LastEvent().Index; s.FeedIndex() < last; {
-		if !ctxutil.Sleep(ctx, 2*time.Millisecond) {
-			return
-		}
-	}
 }
 
 // explainActiveJob returns the reason why an attempt that should have finished is still active, if any.

@@ -20,7 +20,7 @@ import (
 //
 // It returns job.ErrNotLeader if this node is not the leader.
 func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.KeyUsage, all int, err error) {
-	t := s.loadedTerm()
+	t := s.termForRead()
 	if t == nil {
 		return nil, 0, job.ErrNotLeader
 	}

@@ -161,3 +161,16 @@ func (s *Scheduler) Deliver(envelopes []wire.Envelope) {
 	}
 	s.preTermEnvelopes.add(envelopes, time.Now())
 }
+
+// maxFeedWait limits the wait in termForRead, so that an overloaded scheduler still serves reads.
+const maxFeedWait = time.Second
+
+// termForRead is like loadedTerm, but first waits until the scheduler has processed the writes that were
+// applied before the call.
+func (s *Scheduler) termForRead() *leaderTerm {
+	last, start := s.machine.LastEvent().Index, time.Now()
+	for s.loadedTerm() != nil && s.FeedIndex() < last && time.Since(start) < maxFeedWait {
+		time.Sleep(2 * time.Millisecond)
+	}
+	return s.loadedTerm()
+}

@@ -17,7 +17,7 @@ import (
 //
 // It returns job.ErrNotLeader if this node is not the leader.
 func (s *Scheduler) Tenants(queue model.Key, limit int) (turns []api.TenantStatus, all int, err error) {
-	t := s.loadedTerm()
+	t := s.termForRead()
 	if t == nil {
 		return nil, 0, job.ErrNotLeader
 	}
