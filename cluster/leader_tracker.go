@@ -76,6 +76,14 @@ func (n *Node) Leader() string {
 	return id
 }
 
+// LeaderlessFor returns how long this node has been without a leader, or zero if it has one.
+func (n *Node) LeaderlessFor() time.Duration {
+	if d, leaderless := n.leaderTracker.leaderlessDuration(); leaderless {
+		return d
+	}
+	return 0
+}
+
 // OnLeaderChange registers f to be called with the new leader's ID, or with "" if there is no
 // leader. Calls are made in order from one goroutine, and short-lived leaders may be skipped. The
 // function f must not block. OnLeaderChange must be called before Run.

@@ -212,7 +212,8 @@ func (rib *readIndexBatcher) lastCommittedCommandIndex(r *raft.Raft) (uint64, er
 // Raft's VerifyLeader is too weak for this check. VerifyLeader counts responses from non-voters,
 // and also responses to requests that were sent before the check began.
 func (rib *readIndexBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, term uint64) error {
-	if rib.cfg.Peers == nil {
+	others, need := rib.otherVotersAndVotesNeeded(r)
+	if rib.cfg.Peers == nil && need > 0 {
 		if err := r.VerifyLeader().Error(); err != nil || rib.node.activeLeaderTerm.Load() != term {
 			return rib.node.lifecycle.closedOrNotLeaderError()
 		}
@@ -222,7 +223,6 @@ func (rib *readIndexBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, te
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	others, need := rib.otherVotersAndVotesNeeded(r)
 	confirmations := make(chan bool, len(others))
 	for _, id := range others {
 		wg.Go(func() { confirmations <- rib.peerConfirmsTerm(ctx, id, term) })

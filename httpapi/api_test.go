@@ -76,6 +76,8 @@ func (n *fakeNode) Propose(_ context.Context, items ...command.Item) ([]command.
 	return results[0], nil
 }
 
+func (*fakeNode) LeaderlessFor() time.Duration { return 0 }
+
 func (n *fakeNode) ReadIndex(ctx context.Context) (uint64, error) {
 	if n.onReadIndex != nil {
 		if err := n.onReadIndex(ctx); err != nil {

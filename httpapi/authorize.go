@@ -91,7 +91,7 @@ func (a *API) authorize(response *rest.Response, r *http.Request, q *rest.Query,
 	if rt.OperationID == "receiveWebhook" && !p.CanInPartOf(access.Submit, response.Namespace) {
 		return nil // the handler treats an unknown namespace like an unknown webhook
 	}
-	if err := a.checkNamespaceExists(r.Context(), response.Namespace); err != nil {
+	if err := a.checkNamespaceExists(r.Context(), response); err != nil {
 		return err
 	}
 	// A permission for the whole namespace needs no further check, except for Submit. A client that has

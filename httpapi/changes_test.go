@@ -66,10 +66,10 @@ func TestChanges(t *testing.T) {
 	})
 }
 
-// Lists are read from SQLite, which shows an applied command only after the next flush. The
-// dashboard reloads a list once for each change message. If a message were sent before the flush,
-// the list would stay out of date indefinitely.
-func TestChangesAreReportedOnlyWhenListsShowThem(t *testing.T) {
+// Queue ages are read from SQLite, which shows an applied command only after the next flush. The
+// dashboard reloads a page once for each change message. If a message were sent before the flush,
+// the page would stay out of date indefinitely.
+func TestChangesAreReportedOnlyWhenFlushed(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		a := newTestAPIWithMachine(t, fsm.Config{MinFlushInterval: 400 * time.Millisecond})
 		expectListed := func(when string, id job.ID) {

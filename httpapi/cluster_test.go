@@ -334,11 +334,6 @@ func TestReadsOnFollower(t *testing.T) {
 		if j := a.get(fmt.Sprintf("/v1/jobs/%d", id)).wantStatus(200).job(); j.ID != id || late != id {
 			t.Errorf("got job %d, want %d", j.ID, late)
 		}
-		reads := a.node.readIndexCalls
-		a.get(fmt.Sprintf("/v1/jobs/%d", id)).wantStatus(200)
-		if a.node.readIndexCalls != reads {
-			t.Error("reading a job that exists locally called ReadIndex")
-		}
 		a.get("/v1/jobs/99").wantProblem(404, "job_not_found")
 		a.get("/v1/jobs/99/logs").wantProblem(404, "job_not_found")
 		a.get("/v1/jobs/99/events").wantProblem(404, "job_not_found")

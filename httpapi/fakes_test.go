@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strings"
 	"testing/synctest"
+	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/api/job"
@@ -76,6 +77,8 @@ func (n fixedResultNode) Propose(_ context.Context, items ...command.Item) ([]co
 }
 
 func (n fixedResultNode) ReadIndex(context.Context) (uint64, error) { return n.logIndex, nil }
+
+func (fixedResultNode) LeaderlessFor() time.Duration { return 0 }
 
 func (n fixedResultNode) Status() cluster.Status { return cluster.Status{Leader: "n1"} }
 

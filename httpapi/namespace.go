@@ -59,13 +59,14 @@ func (a *API) eventStreamNamespace(p access.Principal, r *http.Request) string {
 	return ""
 }
 
-// checkNamespaceExists returns an error if there is no namespace with the given name.
-func (a *API) checkNamespaceExists(ctx context.Context, name string) error {
+// checkNamespaceExists returns an error if the request's namespace does not exist.
+func (a *API) checkNamespaceExists(ctx context.Context, r *rest.Response) error {
+	name := r.Namespace
 	if name == "" || a.machine.HasNamespace(name) {
 		return nil
 	}
 	// The namespace may have just been created through another node, so catch up and check again.
-	if err := a.backend.CatchUpWithLeader(ctx); err != nil {
+	if err := a.backend.CatchUpOnce(ctx, r); err != nil {
 		return err
 	}
 	if !a.machine.HasNamespace(name) {

@@ -106,6 +106,7 @@ func TestNodeCatchesUpBeforeTrustingIssuedTokens(t *testing.T) {
 func TestReadThatCatchesUpSeesTheRevocation(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		for removal, want := range rightsRemovals {
+			want = min(want, http.StatusForbidden) // the read is authorized with the new roles
 			for _, path := range []string{"/v1/jobs/1", "/v1/jobs?consistency=linearizable", "/v1/jobs/1/payload"} {
 				a := newTestAPI(t)
 				eve := a.signInAs("eve", clusterAdminRole)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/connlimit"
@@ -120,6 +121,7 @@ func (a *API) serveHTTP2WithinBudget(response *rest.Response, r *http.Request) {
 // registerRoutes adds routes to the mux. It wraps each handler in these steps:
 //   - Authenticate the request, and check that the route is available on this node.
 //   - Parse the query, and reject an Idempotency-Key header that the route would ignore.
+//   - If the route is a read, catch up with the leader.
 //   - Resolve the namespace, if the route has one, and check the route's permission.
 //   - If the route returns a list, reserve memory for the response.
 func (a *API) registerRoutes(routes []rest.Route) {
@@ -145,6 +147,9 @@ func (a *API) registerRoutes(routes []rest.Route) {
 			if err == nil {
 				err = rt.CheckIdempotencyKey(r)
 			}
+			if err == nil && rt.IsRead() {
+				err = a.beginRead(response, r, q, rt)
+			}
 			if err == nil {
 				err = a.authorize(response, r, q, rt, checkTarget)
 			}
@@ -161,10 +166,19 @@ func (a *API) registerRoutes(routes []rest.Route) {
 				err = rt.Handle(response, r, q)
 			}
 			if err != nil {
-				response.WriteError(r, err)
+				response.WriteError(r, backend.DistrustIfStale(response, err))
 			}
 		})
 	}
+}
+
+// beginRead catches up with the leader, and authenticates the client again if that changed its token or roles.
+func (a *API) beginRead(response *rest.Response, r *http.Request, q *rest.Query, rt *rest.Route) error {
+	if err := a.backend.BeginRead(r.Context(), response, q); err != nil || response.CheckNotRevoked() == nil {
+		return err
+	}
+	a.authenticator.Identify(response, r)
+	return a.authenticate(response, r, rt)
 }
 
 // unmatchedRouteError returns the error for a request that matches no route: 405 if the path exists

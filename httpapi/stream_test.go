@@ -333,3 +333,17 @@ func TestSlowNodeListsAllEvents(t *testing.T) {
 		}
 	})
 }
+
+func TestStreamThatSkipsEveryEventSendsKeepAlives(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		c := a.openStream(a.startServer()+"/v1/events?types=job.completed", "Accept", rest.MediaSSE)
+		for range 3 {
+			a.submitJob()
+			time.Sleep(rest.KeepAliveInterval / 2)
+		}
+		a.Close()
+		if got, err := io.ReadAll(c.r); !strings.Contains(string(got), ": keep-alive") {
+			t.Errorf("got %q, %v; want a keep-alive", got, err)
+		}
+	})
+}

@@ -125,7 +125,7 @@ func (h *Handler) listEntries(response *rest.Response, r *http.Request, q *rest.
 	if err := q.Err(); err != nil {
 		return err
 	}
-	if err := h.Machine.WaitFlushed(r.Context()); err != nil {
+	if err := h.Machine.Flush(r.Context()); err != nil {
 		return err
 	}
 	if format == rest.MediaNDJSON {

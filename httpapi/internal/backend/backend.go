@@ -3,6 +3,7 @@ package backend
 import (
 	"context"
 	"log/slog"
+	"time"
 
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
@@ -15,10 +16,11 @@ type Backend struct {
 	// Tracer is nil if tracing is off.
 	Tracer *tracing.Tracer
 
-	machine  *fsm.Machine
-	node     Node
-	watchers *watcherSet
-	log      *slog.Logger
+	machine   *fsm.Machine
+	node      Node
+	watchers  *watcherSet
+	staleness stalenessMonitor
+	log       *slog.Logger
 
 	denials        windowCounter[string] // by identity
 	remoteCommands windowCounter[remoteCommandKey]
@@ -27,7 +29,9 @@ type Backend struct {
 // New returns a Backend that reads from machine and proposes commands through node.
 func New(machine *fsm.Machine, node Node, tracer *tracing.Tracer, log *slog.Logger) *Backend {
 	subscribe := func() EventSubscription { return machine.Feed().Subscribe(machine.Feed().LastEvent()) }
-	return &Backend{Tracer: tracer, machine: machine, node: node, log: log, watchers: &watcherSet{subscribeToFeed: subscribe, log: log}}
+	b := &Backend{Tracer: tracer, machine: machine, node: node, log: log, watchers: &watcherSet{subscribeToFeed: subscribe, log: log}}
+	b.staleness.tryCatchUp = b.tryCatchUp
+	return b
 }
 
 // Close stops the goroutine that notifies watchers. It is idempotent.
@@ -40,5 +44,7 @@ type Node interface {
 	// ReadIndex waits until this node has applied every write that any node acknowledged before the
 	// call. It returns a log index that includes those writes.
 	ReadIndex(ctx context.Context) (uint64, error)
+	// LeaderlessFor returns how long this node has been without a leader, or zero if it has one.
+	LeaderlessFor() time.Duration
 	Status() cluster.Status
 }

@@ -5,7 +5,7 @@
 //
 //   - propose.go: proposes commands
 //   - replay.go: gives a resent request its original result
-//   - read.go: the consistency and min_index parameters
+//   - read.go: catching up before a read; follow.go: ending waits and streams on a stale node
 //   - jobs.go: finds, awaits and responds with a job
 //   - watch.go: wakes requests that wait for a job, batch or run
 //   - restore.go: invalidates stream positions after a restore

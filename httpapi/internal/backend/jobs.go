@@ -19,7 +19,7 @@ func (b *Backend) FindJobWithCatchUp(ctx context.Context, r *rest.Response, id j
 	if !errors.Is(err, job.ErrJobNotFound) {
 		return j, err
 	}
-	if err := b.CatchUpWithLeader(ctx); err != nil {
+	if err := b.CatchUpOnce(ctx, r); err != nil {
 		return nil, err
 	}
 	return b.findJobLocally(ctx, r, id)

@@ -9,29 +9,97 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// ConsistencyParams returns the documentation of the query parameters that EnsureReadConsistency
-// uses.
+// ConsistencyParams returns the documentation of the query parameters that BeginRead and
+// EnsureReadConsistency use.
 func ConsistencyParams() []rest.Param {
 	return []rest.Param{
-		{Name: "consistency", Kind: "string", Enum: []string{"stale", "linearizable"}, DefaultValue: "stale", Doc: "The read consistency. With linearizable, the response includes every write that any node acknowledged before the request. " +
-			"With stale, the response may omit recent writes, but includes every write up to the log index in its Orrery-Index header."},
+		{Name: "consistency", Kind: "string", Enum: []string{"stale", "linearizable"}, Doc: "By default, the response includes every write that any node acknowledged before the request, or else has the Orrery-Stale header. " +
+			"With linearizable, the request fails instead of returning stale data. With stale, the node does not contact the leader."},
 		{Name: "min_index", Kind: "integer", Doc: "Wait until the node has applied this log index, usually the Orrery-Index header of an earlier response. " +
 			"Returns 503 (node_lagging) if the node does not catch up within 5 seconds."},
 	}
 }
 
-// catchUpTimeout limits how long a read waits for this node to catch up.
-const catchUpTimeout = 5 * time.Second
+const (
+	// catchUpTimeout limits how long a request that needs current data waits for this node to catch up.
+	catchUpTimeout = 5 * time.Second
+	// staleAfter is how long a default read waits before it uses stale data. It outlasts a normal election.
+	staleAfter = 3 * time.Second
+)
 
-// EnsureReadConsistency waits until this node satisfies the request's "consistency" and "min_index"
-// parameters, and then sets the Orrery-Index header. If q has collected validation errors,
-// EnsureReadConsistency returns them without waiting.
+var errStale = job.Errorf(job.Unavailable, job.ErrNotLeader.Code, "this node cannot catch up with a leader, so its data may be stale").
+	WithHint("retry, or use another node; `orrery cluster status` shows whether the cluster has a quorum")
+
+// BeginRead waits until this node has applied every committed write. If that is not possible, it marks
+// the response as stale, or rejects a request that needs current data. The router calls it for every read.
+func (b *Backend) BeginRead(ctx context.Context, r *rest.Response, q *rest.Query) error {
+	switch consistency, _ := q.String("consistency"); consistency {
+	case "":
+	case "linearizable":
+		return b.CatchUpOnce(ctx, r)
+	case "stale":
+		r.Header().Set(rest.StaleHeader, "true")
+		return nil
+	default:
+		q.AddErrorf("invalid_value", "consistency", "is %q; it must be stale or linearizable", textutil.Excerpt(consistency))
+		return q.Err()
+	}
+	if b.tryCatchUp(ctx) {
+		r.CaughtUpWithLeader = true
+		return nil
+	}
+	r.Stale = true
+	r.Header().Set(rest.StaleHeader, "true")
+	if _, waits := q.Values["wait"]; waits {
+		return errStale
+	}
+	return nil
+}
+
+// tryCatchUp reports whether this node caught up with a leader within staleAfter. The time that the node
+// has already spent without a leader counts, so reads stay fast during an outage.
+func (b *Backend) tryCatchUp(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, staleAfter-b.node.LeaderlessFor())
+	defer cancel()
+	for { // ReadIndex does not wait for a standalone node to elect itself
+		_, err := b.node.ReadIndex(ctx)
+		if !errors.Is(err, job.ErrNotLeader) || !ctxutil.Sleep(ctx, 20*time.Millisecond) {
+			return err == nil
+		}
+	}
+}
+
+// DistrustIfStale makes a stale node's "not found" or "forbidden" error retryable, because the node may
+// have missed the write that created the resource or granted the role.
+func DistrustIfStale(r *rest.Response, err error) error {
+	if kind := job.KindOf(err); r.Stale && (kind == job.NotFound || kind == job.Forbidden) {
+		return errStale
+	}
+	return err
+}
+
+// EnsureReadConsistency waits until this node has applied the request's "min_index", and then sets the
+// Orrery-Index header. If q has collected validation errors, it returns them without waiting.
 func (b *Backend) EnsureReadConsistency(ctx context.Context, r *rest.Response, q *rest.Query) error {
-	return b.applyConsistency(ctx, r, q, false)
+	minIndex := uint64(q.Integer("min_index", 0, 0, 1<<62)) //nolint:gosec // not negative
+	if err := q.Err(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	err := b.machine.WaitApplied(ctx, minIndex)
+	applied, _ := b.machine.AppliedPosition()
+	if errors.Is(err, context.DeadlineExceeded) {
+		return job.Errorf(job.Unavailable, "node_lagging", "this node has applied log index %d and has not reached min_index %d", applied, minIndex).
+			WithHint("retry, or use another node")
+	}
+	r.SetIndexHeader(applied)
+	return err
 }
 
 // PrepareJSONRead checks that the client accepts JSON and then calls EnsureReadConsistency.
@@ -39,70 +107,16 @@ func (b *Backend) PrepareJSONRead(response *rest.Response, r *http.Request, q *r
 	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
 		return err
 	}
-	return b.applyConsistency(r.Context(), response, q, false)
+	return b.EnsureReadConsistency(r.Context(), response, q)
 }
 
 // PrepareJSONReadWithFlush is like PrepareJSONRead, but is for lists that are read from the
-// database rather than from memory. If the request is linearizable or has a min_index, it also
-// flushes recent changes to the database.
+// database rather than from memory. It also flushes recent changes to the database.
 func (b *Backend) PrepareJSONReadWithFlush(response *rest.Response, r *http.Request, q *rest.Query) error {
-	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
+	if err := b.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
-	return b.applyConsistency(r.Context(), response, q, true)
-}
-
-// applyConsistency implements EnsureReadConsistency.
-//
-// Pass flush=true if the response will be read from the database, which can lag behind the state in
-// memory. There are then two cases:
-//   - If the request is linearizable or has a min_index, recent changes are flushed to the
-//     database.
-//   - Otherwise nothing is flushed, and Orrery-Index reports the log index that the database has
-//     reached.
-func (b *Backend) applyConsistency(ctx context.Context, r *rest.Response, q *rest.Query, flush bool) error {
-	consistency, _ := q.String("consistency")
-	minIndex := uint64(q.Integer("min_index", 0, 0, 1<<62)) //nolint:gosec // not negative
-	switch consistency {
-	case "", "stale", "linearizable":
-	default:
-		q.AddErrorf("invalid_value", "consistency", "is %q; it must be stale or linearizable", textutil.Excerpt(consistency))
-	}
-	if err := q.Err(); err != nil {
-		return err
-	}
-	caughtUp := false
-	if consistency == "linearizable" {
-		timeoutCtx, cancel := context.WithTimeout(ctx, ProposeTimeout)
-		defer cancel()
-		if _, err := b.node.ReadIndex(timeoutCtx); err != nil {
-			return err
-		}
-		caughtUp = true
-	}
-	if minIndex > 0 {
-		timeoutCtx, cancel := context.WithTimeout(ctx, catchUpTimeout)
-		defer cancel()
-		if err := b.machine.WaitApplied(timeoutCtx, minIndex); err != nil {
-			if errors.Is(err, context.DeadlineExceeded) {
-				applied, _ := b.machine.AppliedPosition()
-				return job.Errorf(job.Unavailable, "node_lagging", "this node has applied log index %d and has not reached min_index %d", applied, minIndex).
-					WithHint("retry, or use another node")
-			}
-			return err
-		}
-		caughtUp = true
-	}
-	applied, _ := b.machine.AppliedPosition()
-	if flush && !caughtUp {
-		r.SetIndexHeader(min(applied, b.machine.FlushedIndex()))
-		return nil
-	}
-	r.SetIndexHeader(applied)
-	if flush {
-		return b.machine.Flush(ctx)
-	}
-	return nil
+	return b.machine.Flush(r.Context())
 }
 
 // CatchUpWithLeader waits until this node has applied every write that any node has acknowledged.

@@ -108,9 +108,9 @@ func (b *Backend) hasIdempotencyKey(ctx context.Context, r *rest.Response, key m
 	return found && err == nil
 }
 
-// CatchUpOnce calls CatchUpWithLeader, unless it has already done so successfully for this request.
+// CatchUpOnce calls CatchUpWithLeader, unless this request has already caught up or is a stale read.
 func (b *Backend) CatchUpOnce(ctx context.Context, r *rest.Response) error {
-	if r.CaughtUpWithLeader {
+	if r.CaughtUpWithLeader || r.Stale {
 		return nil
 	}
 	err := b.CatchUpWithLeader(ctx)

@@ -161,7 +161,7 @@ func (ws *watcherSet) close() {
 // row is a job, a batch or a workflow run. AwaitRow returns the row early, in its current state, in
 // these cases:
 //   - The timeout d expires.
-//   - The API closes.
+//   - The API closes, or the node becomes stale.
 //   - The node has no capacity for another waiting request, but this request has already
 //     committed a command.
 //
@@ -170,7 +170,7 @@ func (ws *watcherSet) close() {
 func AwaitRow[T any](ctx context.Context, b *Backend, r *rest.Response, id job.ID, d time.Duration, terminalOnly bool, read func(context.Context, job.ID) (*T, error), isDone func(*T) (bool, error)) (*T, error) {
 	watch := b.watchers.addWatcher(id, terminalOnly)
 	defer watch.Close()
-	waiting, stop, err := r.RegisterLongRequest(ctx, rest.WaitingRequestMemoryBytes)
+	waiting, stop, err := b.FollowChanges(ctx, r, rest.WaitingRequestMemoryBytes)
 	if err != nil && r.Committed {
 		return read(ctx, id)
 	}

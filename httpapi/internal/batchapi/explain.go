@@ -84,7 +84,7 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, p access.Principal
 	e.addNextStep("GET /v1/jobs?batch=%d&state=scheduled,pending,dispatched,running lists the unfinished jobs", b.ID)
 	// Explain only one of the waiting jobs. The jobs in a batch usually all wait for the same
 	// reason.
-	if err := h.Machine.WaitFlushed(ctx); err != nil {
+	if err := h.Machine.Flush(ctx); err != nil {
 		return err
 	}
 	f := model.JobFilter{Namespace: b.Namespace, Batches: []job.ID{b.ID}, States: []job.State{job.Scheduled, job.Pending}}

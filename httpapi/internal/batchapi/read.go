@@ -144,7 +144,7 @@ func (h *Handler) FindBatch(ctx context.Context, r *rest.Response, id job.ID) (*
 			e.Message = "batch " + id.String() + " not found"
 			return nil, &e
 		}
-		if err := h.Backend.CatchUpWithLeader(ctx); err != nil {
+		if err := h.Backend.CatchUpOnce(ctx, r); err != nil {
 			return nil, err
 		}
 	}

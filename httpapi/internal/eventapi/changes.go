@@ -35,8 +35,6 @@ const (
 	// backlogThresholdEvents is the threshold for detecting a backlog. If one read from the event
 	// feed returns at least this many events, more events are probably waiting.
 	backlogThresholdEvents = 256
-	// changesKeepAliveInterval is the time between messages when nothing changes.
-	changesKeepAliveInterval = 5 * time.Second
 )
 
 func (h *Handler) changesRoute() rest.Route {
@@ -94,13 +92,13 @@ func (h *Handler) followChanges(response *rest.Response, r *http.Request, q *res
 	if format == rest.MediaJSON {
 		return response.WriteJSON(http.StatusOK, h.takeChangesMessage(aggregator))
 	}
-	ctx, stop, err := response.RegisterLongRequest(r.Context(), rest.EventStreamMemoryBytes)
+	ctx, stop, err := h.Backend.FollowChanges(r.Context(), response, rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
 	defer stop()
 	// The stream does not report changes from before the subscription. A client picks those up by
-	// reloading its lists when the stream opens. Lists are read from the database, so wait until
+	// reloading when the stream opens. Queue ages are read from the database, so wait until
 	// those changes have been flushed before opening the stream.
 	if err := h.Machine.WaitFlushed(ctx); err != nil {
 		return err
@@ -125,10 +123,10 @@ func (h *Handler) streamChanges(ctx context.Context, s *rest.Stream, aggregator 
 		return err
 	}
 	for next := time.Now(); ; {
-		if aggregator.hasChanges() && !time.Now().Before(next) || time.Since(next) >= changesKeepAliveInterval-interval {
+		if aggregator.hasChanges() && !time.Now().Before(next) || time.Since(next) >= rest.KeepAliveInterval-interval {
 			next = time.Now().Add(interval)
 			// Wait until the changes are flushed to the database before reporting them. The client
-			// may reload a list as soon as it receives the message, and lists show only flushed
+			// may reload as soon as it receives the message, and queue ages reflect only flushed
 			// changes.
 			if err := h.Machine.WaitFlushed(ctx); ctx.Err() != nil {
 				return nil //nolint:nilerr // the stream has ended
@@ -139,7 +137,7 @@ func (h *Handler) streamChanges(ctx context.Context, s *rest.Stream, aggregator 
 				return err
 			}
 		}
-		until := next.Add(changesKeepAliveInterval - interval)
+		until := next.Add(rest.KeepAliveInterval - interval)
 		if aggregator.hasChanges() {
 			until = next
 		}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/orrery-io/orrery/api"
@@ -158,7 +159,7 @@ func (h *Handler) listOrFollowEvents(response *rest.Response, r *http.Request, q
 	if err := q.Err(); err != nil {
 		return err
 	}
-	if err := h.rejectFutureEventID(r.Context(), after); err != nil {
+	if err := h.rejectFutureEventID(r.Context(), response, after); err != nil {
 		return err
 	}
 	if follow {
@@ -187,11 +188,11 @@ func (h *Handler) listOrFollowEvents(response *rest.Response, r *http.Request, q
 // after this node has caught up with the leader. Such an ID can only have come from another
 // cluster. If the ID were accepted, the consumer would silently miss every event until the log
 // reached that ID.
-func (h *Handler) rejectFutureEventID(ctx context.Context, after job.EventID) error {
+func (h *Handler) rejectFutureEventID(ctx context.Context, r *rest.Response, after job.EventID) error {
 	if applied, _ := h.Machine.AppliedPosition(); after.Index <= applied {
 		return nil
 	}
-	if err := h.Backend.CatchUpWithLeader(ctx); err != nil {
+	if err := h.Backend.CatchUpOnce(ctx, r); err != nil {
 		return err
 	}
 	if applied, _ := h.Machine.AppliedPosition(); after.Index > applied {
@@ -246,9 +247,9 @@ func (h *Handler) streamStoredEvents(response *rest.Response, r *http.Request, f
 
 var errHeadRequest = errors.New("HEAD request has no response body")
 
-// followEvents streams events until the client disconnects or the API closes.
+// followEvents streams events until the client disconnects, the node becomes stale or the API closes.
 func (h *Handler) followEvents(response *rest.Response, r *http.Request, format string, after job.EventID, filter eventFilter) error {
-	ctx, stop, err := response.RegisterLongRequest(r.Context(), rest.EventStreamMemoryBytes)
+	ctx, stop, err := h.Backend.FollowChanges(r.Context(), response, rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}
@@ -307,25 +308,25 @@ func (eventIDSchema) Schema(huma.Registry) *huma.Schema {
 }
 
 // streamEventsFromSubscription calls the callback for every event from sub. It flushes s after each
-// batch of events, and sends keep-alives while no events arrive. It stops when ctx is done, when
-// the callback returns false, or when an error occurs.
+// batch of events, and sends keep-alives, because the callback may skip every event.
+// It stops when ctx is done, when the callback returns false, or when an error occurs.
 func streamEventsFromSubscription(ctx context.Context, s *rest.Stream, sub backend.EventSubscription, each func(e *model.Event) (more bool, err error)) error {
-	last := ""
+	last, keepAliveAt := "", time.Now().Add(rest.KeepAliveInterval)
 	for {
-		next, cancel := context.WithTimeout(ctx, rest.KeepAliveInterval)
+		next, cancel := context.WithDeadline(ctx, keepAliveAt)
 		events, err := sub.Next(next)
 		cancel()
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // cancellation ends the stream normally
 		}
-		switch {
-		case errors.Is(err, context.DeadlineExceeded):
+		if err != nil && !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+		if !time.Now().Before(keepAliveAt) {
 			if err := s.SendKeepAlive(last); err != nil {
 				return err
 			}
-			continue
-		case err != nil:
-			return err
+			keepAliveAt = time.Now().Add(rest.KeepAliveInterval)
 		}
 		more := true
 		for i := range events {

@@ -153,6 +153,9 @@ func buildOperation(reg huma.Registry, rt *rest.Route, requests map[string]bool)
 		if rt.Tag != "node" {
 			r.Headers = map[string]*huma.Header{"Orrery-Index": {Description: "The response reflects all writes up to at least this log index.", Schema: &huma.Schema{Type: huma.TypeInteger, Format: "int64"}}}
 		}
+		if rt.IsRead() && r.Headers != nil {
+			r.Headers[rest.StaleHeader] = &huma.Header{Description: "true if the response may omit acknowledged writes.", Schema: &huma.Schema{Type: huma.TypeBoolean}}
+		}
 		if repeatable {
 			r.Headers[rest.ReplayedRequestHeader] = &huma.Header{Description: "true if this is the stored result of an earlier request with the same Orrery-Request-Id. The request was not applied again.", Schema: &huma.Schema{Type: huma.TypeBoolean}}
 		}

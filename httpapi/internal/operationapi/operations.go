@@ -159,14 +159,6 @@ func (h *Handler) getOperation(response *rest.Response, r *http.Request, q *rest
 		return err
 	}
 	o, err := h.Machine.Operation(model.BulkOperationKey(response.Namespace, id))
-	if errors.Is(err, job.ErrOperationNotFound) {
-		// The operation may have just been started through another node, and this node may be
-		// lagging. Catch up with the leader and look again.
-		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
-			return err
-		}
-		o, err = h.Machine.Operation(model.BulkOperationKey(response.Namespace, id))
-	}
 	if err == nil && wait > 0 {
 		o, err = h.awaitOperationFinished(r.Context(), response, o, wait)
 	}
@@ -184,7 +176,7 @@ func (h *Handler) getOperation(response *rest.Response, r *http.Request, q *rest
 // without an error.
 func (h *Handler) awaitOperationFinished(ctx context.Context, r *rest.Response, o *model.Operation, d time.Duration) (*model.Operation, error) {
 	ended := h.Machine.Feed().SubscribeTypes(h.Machine.Feed().LastEvent(), job.OperationEnded)
-	waiting, stop, err := r.RegisterLongRequest(ctx, rest.WaitingRequestMemoryBytes)
+	waiting, stop, err := h.Backend.FollowChanges(ctx, r, rest.WaitingRequestMemoryBytes)
 	if err != nil {
 		return nil, err
 	}

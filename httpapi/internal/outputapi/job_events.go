@@ -50,7 +50,11 @@ func (h *Handler) getJobEvents(response *rest.Response, r *http.Request, q *rest
 	if format == rest.MediaJSON {
 		return response.WriteJSON(http.StatusOK, &api.JobEvents{Events: append([]job.Event{}, model.ToPublicEvents(events)...)})
 	}
-	ctx, stop, err := response.RegisterLongRequest(r.Context(), rest.EventStreamMemoryBytes)
+	register := h.Backend.FollowChanges
+	if follow {
+		register = h.Backend.AwaitOutcome
+	}
+	ctx, stop, err := register(r.Context(), response, rest.EventStreamMemoryBytes)
 	if err != nil {
 		return err
 	}

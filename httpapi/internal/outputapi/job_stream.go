@@ -45,11 +45,11 @@ func (h *Handler) jobStreamRoute() rest.Route {
 		Description: "Streams state changes, log lines, progress and output until the job finishes. Each output chunk follows the lines " +
 			"that were logged before it. Logs are stored, but output is not. The node that the agent is connected to buffers the last 1 MiB of output, and discards it one minute after " +
 			"the attempt finishes. A slow client slows down the handler's output. A client that stops reading blocks the output for up to 10 seconds.",
-		Params: []rest.Param{
+		Params: append([]rest.Param{
 			{Name: "attempt", Kind: "integer", Doc: "The attempt to start with. Defaults to the latest attempt."},
 			{Name: "drop_if_slow", Kind: "boolean", Doc: "If true, drop output that you read too slowly instead of blocking the handler."},
 			{Name: "Last-Event-ID", In: "header", Kind: "string", Doc: "Resume the stream after the part with this ID. You can resume on any node. Output that is no longer available is reported as missing."},
-		},
+		}, backend.ConsistencyParams()...),
 		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The stream.", DocsByMediaType: map[string]string{
 			rest.MediaNDJSON: "One JobPart per line.",
 			rest.MediaSSE:    "Events named state, line, progress, data and missing, followed by a final end event. The data of each is a JobPart.",
@@ -75,7 +75,7 @@ func (h *Handler) streamJob(response *rest.Response, r *http.Request, q *rest.Qu
 			return err
 		}
 	}
-	if err := q.Err(); err != nil {
+	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
 	j, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id)
@@ -85,7 +85,7 @@ func (h *Handler) streamJob(response *rest.Response, r *http.Request, q *rest.Qu
 	if s.logTailer.currentAttempt > j.LatestAttemptNumber() {
 		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; the number of attempts so far is %d", id, s.logTailer.currentAttempt, j.LatestAttemptNumber())
 	}
-	ctx, stop, err := response.RegisterLongRequest(r.Context(), rest.LogStreamMemoryBytes)
+	ctx, stop, err := h.Backend.AwaitOutcome(r.Context(), response, rest.LogStreamMemoryBytes)
 	if err != nil {
 		return err
 	}

@@ -58,6 +58,8 @@ type Response struct {
 	// CaughtUpWithLeader is set once this node has applied every write that was acknowledged before
 	// this request started.
 	CaughtUpWithLeader bool
+	// Stale is set if the request is a read for which this node tried and failed to catch up.
+	Stale bool
 	// Committed is set once a command of this request is known to have been committed and accepted.
 	// From then on, WriteError never reports that the request had no effect.
 	Committed bool
@@ -65,6 +67,9 @@ type Response struct {
 	// for other requests.
 	AdmissionWorkBudget *budget.Budget
 }
+
+// StaleHeader marks a response that may omit acknowledged writes.
+const StaleHeader = "Orrery-Stale"
 
 // StatusClientGone is the status recorded in metrics and logs if the client disconnects before the
 // response is written. This status is never sent to a client.

@@ -85,6 +85,15 @@ type ResponseSpec struct {
 // MuxPattern returns the route's http.ServeMux pattern.
 func (rt *Route) MuxPattern() string { return rt.Method + " " + rt.Path }
 
+// IsRead reports whether the route reads the replicated state without changing it. That includes dry
+// runs, but not the routes that describe the node itself.
+func (rt *Route) IsRead() bool {
+	if rt.ServedWithoutCluster {
+		return rt.OperationID == "whoAmI"
+	}
+	return rt.Method == http.MethodGet || rt.Permission == access.View
+}
+
 // QueryParamNames returns the names of the route's query parameters.
 func (rt *Route) QueryParamNames() []string {
 	var names []string

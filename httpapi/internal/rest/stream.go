@@ -17,8 +17,9 @@ import (
 
 // Limits of streamed responses.
 const (
-	// KeepAliveInterval is the time between keep-alive messages on an idle stream.
-	KeepAliveInterval = 15 * time.Second
+	// KeepAliveInterval is the time between keep-alive messages on an idle stream. Clients rely on
+	// them to detect a frozen node.
+	KeepAliveInterval = 5 * time.Second
 	// streamWriteTimeout limits how long a write to the client may block. If a write takes longer,
 	// the client is disconnected. The client can then reconnect and resume the stream.
 	streamWriteTimeout = 10 * time.Second

@@ -161,7 +161,7 @@ func (h *Handler) FindRun(ctx context.Context, r *rest.Response, id job.ID) (*mo
 		if job.KindOf(err) != job.NotFound || caughtUp {
 			return run, err
 		}
-		if err := h.Backend.CatchUpWithLeader(ctx); err != nil {
+		if err := h.Backend.CatchUpOnce(ctx, r); err != nil {
 			return nil, err
 		}
 	}

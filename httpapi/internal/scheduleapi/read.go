@@ -1,8 +1,6 @@
 package scheduleapi
 
 import (
-	"context"
-	"errors"
 	"net/http"
 	"reflect"
 	"slices"
@@ -73,7 +71,7 @@ func (h *Handler) getSchedule(response *rest.Response, r *http.Request, q *rest.
 	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
-	if _, err := h.findSchedule(r.Context(), response, name); err != nil {
+	if _, err := h.findSchedule(response, name); err != nil {
 		return err
 	}
 	return h.writeSchedule(response, r, http.StatusOK, name)
@@ -153,7 +151,7 @@ func (h *Handler) getNextTicks(response *rest.Response, r *http.Request, q *rest
 	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
-	row, err := h.findSchedule(r.Context(), response, name)
+	row, err := h.findSchedule(response, name)
 	if err != nil {
 		return err
 	}
@@ -191,7 +189,7 @@ func (h *Handler) listTicks(response *rest.Response, r *http.Request, q *rest.Qu
 	if err := h.Backend.PrepareJSONReadWithFlush(response, r, q); err != nil {
 		return err
 	}
-	if _, err := h.findSchedule(r.Context(), response, name); err != nil {
+	if _, err := h.findSchedule(response, name); err != nil {
 		return err
 	}
 	ticks, err := h.Machine.Query().Ticks(r.Context(), response.NamespacedKey(name), int64(p.AfterID), p.Limit+1)
@@ -213,17 +211,8 @@ func (h *Handler) listTicks(response *rest.Response, r *http.Request, q *rest.Qu
 	return response.WriteJSON(http.StatusOK, &list)
 }
 
-// findSchedule returns the named schedule. If the schedule is missing, this node may be lagging, so
-// findSchedule catches up with the leader and looks once more.
-func (h *Handler) findSchedule(ctx context.Context, r *rest.Response, name string) (*model.Schedule, error) {
+func (h *Handler) findSchedule(r *rest.Response, name string) (*model.Schedule, error) {
 	row, err := h.Machine.Schedule(r.NamespacedKey(name))
-	if !errors.Is(err, job.ErrScheduleNotFound) {
-		return row, err
-	}
-	if err := h.Backend.CatchUpWithLeader(ctx); err != nil {
-		return nil, err
-	}
-	row, err = h.Machine.Schedule(r.NamespacedKey(name))
 	return row, wrapScheduleNotFound(name, err)
 }
 

@@ -186,11 +186,6 @@ func (h *Handler) getType(response *rest.Response, r *http.Request, q *rest.Quer
 	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
-	if h.Machine.Type(response.NamespacedKey(name)) == nil {
-		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
-			return err
-		}
-	}
 	return h.writeType(response, http.StatusOK, name)
 }
 

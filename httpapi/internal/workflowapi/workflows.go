@@ -230,9 +230,7 @@ func (h *Handler) listWorkflows(response *rest.Response, r *http.Request, q *res
 	return response.WriteJSON(http.StatusOK, &list)
 }
 
-// workflowFromRequest returns the workflow that the URL path names, using the requested consistency
-// level. A workflow may be missing only because this node is lagging. So before it reports a
-// missing workflow, the function catches up with the leader and looks again.
+// workflowFromRequest returns the workflow that the URL path names.
 func (h *Handler) workflowFromRequest(response *rest.Response, r *http.Request, q *rest.Query) (*model.Workflow, error) {
 	name, err := rest.ParsePathName(r, "name", "a workflow")
 	if err == nil {
@@ -243,12 +241,7 @@ func (h *Handler) workflowFromRequest(response *rest.Response, r *http.Request, 
 	}
 	row := h.Machine.Workflow(response.NamespacedKey(name))
 	if row == nil {
-		if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
-			return nil, err
-		}
-		if row = h.Machine.Workflow(response.NamespacedKey(name)); row == nil {
-			return nil, fsm.ErrNoWorkflow(name)
-		}
+		return nil, fsm.ErrNoWorkflow(name)
 	}
 	return row, nil
 }

@@ -1,0 +1,84 @@
+package backend
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/ctxutil"
+)
+
+const (
+	// stalenessCheckInterval is the time between checks with the leader while requests follow changes.
+	stalenessCheckInterval = time.Second
+	// staleStreamLifetime is how long a stream stays open if the node was stale when it began.
+	staleStreamLifetime = 10 * time.Second
+)
+
+// FollowChanges is like Response.RegisterLongRequest, for a request that waits for future changes. The
+// context also ends if this node stops receiving changes, so that the client can move to another node.
+func (b *Backend) FollowChanges(ctx context.Context, r *rest.Response, memoryBytes int64) (_ context.Context, stop func(), _ error) {
+	ctx, unregister, err := r.RegisterLongRequest(ctx, memoryBytes)
+	if err != nil {
+		return nil, nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	if r.Stale {
+		timer := time.AfterFunc(staleStreamLifetime, cancel)
+		return ctx, func() { timer.Stop(); unregister() }, nil
+	}
+	b.staleness.add(r, cancel)
+	return ctx, func() { b.staleness.remove(r); unregister() }, nil
+}
+
+// AwaitOutcome is like FollowChanges, for a stream that ends with a job's outcome. A stale node rejects
+// the stream, because the job may have been retried.
+func (b *Backend) AwaitOutcome(ctx context.Context, r *rest.Response, memoryBytes int64) (_ context.Context, stop func(), _ error) {
+	if r.Stale {
+		return nil, nil, errStale
+	}
+	return b.FollowChanges(ctx, r, memoryBytes)
+}
+
+// stalenessMonitor cancels requests when the node cannot catch up with a leader. All requests share one
+// goroutine, which runs only while there are requests.
+type stalenessMonitor struct {
+	tryCatchUp func(context.Context) bool
+
+	mu       sync.Mutex
+	requests map[*rest.Response]context.CancelFunc
+	stop     context.CancelFunc
+}
+
+func (m *stalenessMonitor) add(r *rest.Response, cancel context.CancelFunc) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.requests) == 0 {
+		ctx, stop := context.WithCancel(context.Background())
+		m.requests, m.stop = map[*rest.Response]context.CancelFunc{}, stop
+		go m.run(ctx)
+	}
+	m.requests[r] = cancel
+}
+
+func (m *stalenessMonitor) remove(r *rest.Response) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if delete(m.requests, r); len(m.requests) == 0 {
+		m.stop()
+	}
+}
+
+func (m *stalenessMonitor) run(ctx context.Context) {
+	for ctxutil.Sleep(ctx, stalenessCheckInterval) {
+		current := m.tryCatchUp(ctx)
+		m.mu.Lock()
+		if !current && ctx.Err() == nil {
+			for _, cancel := range m.requests {
+				cancel()
+			}
+		}
+		m.mu.Unlock()
+	}
+}
