@@ -48,7 +48,7 @@ def test_each_committed_order_gets_one_receipt(shop: httpx.Client, orrery_client
         responses = list(pool.map(order, [25, 5000] * 15))
     assert [response.status_code for response in responses] == [201, 402] * 15
 
-    jobs = [orrery_client.wait(job.id, timeout=TIMEOUT) for job in orrery_client.jobs(consistency="linearizable")]
+    jobs = [orrery_client.wait(job.id, timeout=TIMEOUT) for job in orrery_client.jobs()]
     assert [job.state for job in jobs] == ["completed"] * 15
     for response in responses[::2]:
         assert shop.get(f"/orders/{response.json()['id']}").json() == {"receipt": "ada@example.com paid $25.00"}

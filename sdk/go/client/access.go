@@ -37,17 +37,17 @@ func (c *Client) CheckPermission(ctx context.Context, p PermissionQuery) (*api.P
 
 // Identities iterates over all identities, sorted by name.
 func (c *Client) Identities(ctx context.Context) iter.Seq2[*job.Identity, error] {
-	return paginate(0, 0, listQuery(true, nil), func(q url.Values) ([]*job.Identity, string, error) {
+	return paginate(0, 0, url.Values{}, func(q url.Values) ([]*job.Identity, string, error) {
 		var page api.IdentityList
 		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/identities", query: q}, &page)
 		return page.Identities, page.NextCursor, err
 	})
 }
 
-// Identity returns an identity. The read is linearizable. If the identity does not exist, the
+// Identity returns an identity. If the identity does not exist, the
 // error's code is "identity_not_found".
 func (c *Client) Identity(ctx context.Context, name string) (*job.Identity, error) {
-	return requestAndDecodeNew[job.Identity](ctx, c, request{method: http.MethodGet, path: identityPath(name), query: listQuery(true, nil)})
+	return requestAndDecodeNew[job.Identity](ctx, c, request{method: http.MethodGet, path: identityPath(name)})
 }
 
 // SetIdentity creates an identity, or replaces its description and roles.
@@ -83,7 +83,7 @@ func (c *Client) CreateToken(ctx context.Context, body api.TokenRequest) (*api.C
 // Tokens iterates over the unexpired tokens of an identity. If identity is "", it iterates over all
 // tokens that the client may see.
 func (c *Client) Tokens(ctx context.Context, identity string) iter.Seq2[*job.Token, error] {
-	return paginate(0, 0, listQuery(true, map[string]string{"identity": identity}), func(q url.Values) ([]*job.Token, string, error) {
+	return paginate(0, 0, listQuery(false, map[string]string{"identity": identity}), func(q url.Values) ([]*job.Token, string, error) {
 		var page api.TokenList
 		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/tokens", query: q}, &page)
 		return page.Tokens, page.NextCursor, err

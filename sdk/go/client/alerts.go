@@ -12,13 +12,13 @@ import (
 // Alerts returns the namespace's alerts, sorted by name.
 func (c *Client) Alerts(ctx context.Context) ([]*api.Alert, error) {
 	var list api.AlertList
-	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/alerts", query: listQuery(true, nil)}, &list)
+	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/alerts"}, &list)
 	return list.Alerts, err
 }
 
 // Alert returns an alert. If it does not exist, the error's code is "alert_not_found".
 func (c *Client) Alert(ctx context.Context, name string) (*api.Alert, error) {
-	return requestAndDecodeNew[api.Alert](ctx, c, request{method: http.MethodGet, path: alertPath(name), query: listQuery(true, nil)})
+	return requestAndDecodeNew[api.Alert](ctx, c, request{method: http.MethodGet, path: alertPath(name)})
 }
 
 // SetAlert creates an alert or replaces its definition. Zero fields get their defaults.
@@ -29,7 +29,7 @@ func (c *Client) SetAlert(ctx context.Context, name string, spec job.AlertSpec) 
 // AlertDeliveries returns an alert's latest deliveries, newest first.
 func (c *Client) AlertDeliveries(ctx context.Context, name string) ([]*job.AlertDelivery, error) {
 	var list api.AlertDeliveryList
-	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: alertPath(name) + "/deliveries", query: listQuery(true, nil)}, &list)
+	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: alertPath(name) + "/deliveries"}, &list)
 	return list.Deliveries, err
 }
 

@@ -34,6 +34,6 @@ func (c *Client) ResourceSchema(ctx context.Context) (api.JSONObject, error) {
 // exported.
 func (c *Client) Export(ctx context.Context, all bool) ([]api.ResourceFile, error) {
 	var export api.ResourceExport
-	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/export", query: listQuery(true, map[string]string{"all": strconv.FormatBool(all)}), longPollWait: applyWait}, &export)
+	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/export", query: listQuery(false, map[string]string{"all": strconv.FormatBool(all)}), longPollWait: applyWait}, &export)
 	return export.Files, err
 }

@@ -112,7 +112,7 @@ func (c *Client) Artifact(ctx context.Context, digest string) (*api.Artifact, er
 // Artifacts returns the namespace's artifacts, ordered by digest. It yields at most limit
 // artifacts, or all of them if limit is zero.
 func (c *Client) Artifacts(ctx context.Context, limit int) iter.Seq2[api.Artifact, error] {
-	return paginate(limit, 0, listQuery(true, nil), func(q url.Values) ([]api.Artifact, string, error) {
+	return paginate(limit, 0, url.Values{}, func(q url.Values) ([]api.Artifact, string, error) {
 		var page api.ArtifactList
 		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/artifacts", query: q}, &page)
 		return page.Artifacts, page.NextCursor, err

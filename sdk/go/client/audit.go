@@ -27,9 +27,9 @@ type AuditOptions struct {
 }
 
 // AuditEntries iterates over the audit log, newest first. The client needs the admin permission in the
-// selected namespace. The read is linearizable.
+// selected namespace.
 func (c *Client) AuditEntries(ctx context.Context, o AuditOptions) iter.Seq2[*job.AuditEntry, error] {
-	q := listQuery(true, map[string]string{
+	q := listQuery(false, map[string]string{
 		"namespace": o.Namespace, "identity": o.Identity, "action": o.Action, "result": o.Result, "category": o.Category, "target": o.TargetPrefix,
 	})
 	for name, t := range map[string]time.Time{"since": o.Since, "until": o.Until} {

@@ -123,8 +123,7 @@ type BatchListOptions struct {
 	Limit int
 	// PageSize is the number of batches to fetch per request. The default is 100.
 	PageSize int
-	// Linearizable guarantees that the list reflects every write acknowledged before the call, at
-	// the cost of higher latency. Otherwise the list may be slightly stale.
+	// Linearizable makes the call fail instead of returning data that may be stale.
 	Linearizable bool
 }
 

@@ -47,8 +47,8 @@ func TestWaitBatch(t *testing.T) {
 		if err != nil || batch.State != job.BatchFailed {
 			t.Errorf("WaitBatch() = %+v, %v; want a failed batch", batch, err)
 		}
-		if got := s.requests()[0].query.Get("wait"); got != "30s" {
-			t.Errorf("got wait=%q, want 30s", got)
+		if got := s.requests()[0].query.Get("wait"); got != "10s" {
+			t.Errorf("got wait=%q, want 10s", got)
 		}
 	})
 }

@@ -13,13 +13,13 @@ import (
 // Channels returns the namespace's notification channels, sorted by name.
 func (c *Client) Channels(ctx context.Context) ([]*job.Channel, error) {
 	var list api.ChannelList
-	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/channels", query: listQuery(true, nil)}, &list)
+	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/channels"}, &list)
 	return list.Channels, err
 }
 
 // Channel returns a channel. If it does not exist, the error's code is "channel_not_found".
 func (c *Client) Channel(ctx context.Context, name string) (*job.Channel, error) {
-	return requestAndDecodeNew[job.Channel](ctx, c, request{method: http.MethodGet, path: channelPath(name), query: listQuery(true, nil)})
+	return requestAndDecodeNew[job.Channel](ctx, c, request{method: http.MethodGet, path: channelPath(name)})
 }
 
 // SetChannel creates or replaces a channel. Create its secrets first, with [Client.SetSecret].

@@ -63,6 +63,10 @@ type Config struct {
 	// OnThrottled, if not nil, is called before the client waits to repeat a request that got status
 	// 429. It may be called concurrently.
 	OnThrottled func(*Error)
+	// OnStale is called with a node's address before the client returns data that may be stale, which
+	// happens only if none of its nodes can catch up with a leader. It may be called concurrently. By
+	// default, the client logs a warning with log/slog.
+	OnStale func(addr string)
 	// Tracer, if not nil, adds the jobs, runs and calls that the client starts to the caller's trace.
 	Tracer Tracer
 }
@@ -77,6 +81,8 @@ type Client struct {
 	requestTimeout time.Duration
 	userAgent      string
 	onThrottled    func(*Error)
+	onStale        func(addr string)
+	loggedStale    atomic.Bool
 	tracer         Tracer
 	// namespace is sent with every request, unless it is empty.
 	namespace string
@@ -90,7 +96,7 @@ type Client struct {
 // does not connect to the cluster.
 func New(cfg Config) (*Client, error) {
 	c := &Client{token: cfg.Token, httpClient: cfg.HTTP, requestTimeout: cfg.Timeout, userAgent: cfg.UserAgent, namespace: cfg.Namespace, tracer: cfg.Tracer}
-	c.batcher.client, c.onThrottled = c, cfg.OnThrottled
+	c.batcher.client, c.onThrottled, c.onStale = c, cfg.OnThrottled, cfg.OnStale
 	for _, a := range slices.Concat([]string{cfg.Addr}, cfg.Addrs) {
 		if a == "" {
 			continue

@@ -34,6 +34,11 @@
 // If the cluster is overloaded (status 429), the client waits for the time in the Retry-After
 // header and tries again. It gives up after Config.Timeout.
 //
+// # Consistency
+//
+// A read includes every write that the cluster acknowledged earlier. Without a quorum, reads return
+// data that may be stale and call Config.OnStale. A wait never ends on stale data.
+//
 // # Errors
 //
 // A failed request returns an [*Error], whether a node rejected the request or no node responded.
@@ -52,7 +57,7 @@
 //
 // There is one file for each area of the API. The shared code is in:
 //
-//   - request.go: sending, retries and failover
+//   - request.go: sending, retries and failover; stale.go: leaving a stale node
 //   - submit_batcher.go: combining concurrent submissions into one request
 //   - follow.go and sse.go: resumable event streams
 //   - error.go: converting responses and network failures to errors

@@ -18,7 +18,7 @@ func (c *Client) CreateJoinToken(ctx context.Context, body api.JoinTokenRequest)
 
 // JoinTokens iterates over the unexpired join tokens, sorted by ID.
 func (c *Client) JoinTokens(ctx context.Context) iter.Seq2[*job.JoinToken, error] {
-	return paginate(0, 0, listQuery(true, nil), func(q url.Values) ([]*job.JoinToken, string, error) {
+	return paginate(0, 0, url.Values{}, func(q url.Values) ([]*job.JoinToken, string, error) {
 		var page api.JoinTokenList
 		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/join-tokens", query: q}, &page)
 		return page.JoinTokens, page.NextCursor, err
@@ -39,7 +39,7 @@ func (c *Client) Enroll(ctx context.Context, body api.EnrollRequest) (*job.Enrol
 
 // Enrollments iterates over the enrollments, sorted by agent ID.
 func (c *Client) Enrollments(ctx context.Context) iter.Seq2[*job.Enrollment, error] {
-	return paginate(0, 0, listQuery(true, nil), func(q url.Values) ([]*job.Enrollment, string, error) {
+	return paginate(0, 0, url.Values{}, func(q url.Values) ([]*job.Enrollment, string, error) {
 		var page api.EnrollmentList
 		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/enrollments", query: q}, &page)
 		return page.Enrollments, page.NextCursor, err

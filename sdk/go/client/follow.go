@@ -48,12 +48,18 @@ func (c *Client) readSSEStream(ctx context.Context, r request, lastID *string, o
 	if *lastID != "" {
 		r.header.Set("Last-Event-Id", *lastID)
 	}
-	resp, err := c.doWithRetry(ctx, r)
+	streamCtx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	resp, err := c.doWithRetry(streamCtx, r)
 	if err != nil {
 		return false, 0, err
 	}
 	defer resp.Body.Close()
-	events := newSSEReader(resp.Body)
+	at := c.currentAddrIndex.Load()
+	events := newSSEReader(silenceDetector{resp.Body, func() {
+		c.failOverFrom(at)
+		cancel(errRequestTimeout)
+	}})
 	events.lastEventID = *lastID
 	// Save the last event ID on return, even if no event was delivered. When the node skips events
 	// that the filter excludes, it may advance the position by sending an ID without data.
@@ -83,4 +89,19 @@ func (c *Client) readSSEStream(ctx context.Context, r request, lastID *string, o
 
 func unreadableStreamError(err error) error {
 	return &Error{Code: CodeBadResponse, cause: err, Detail: fmt.Sprintf("cannot decode the stream: %v", err)}
+}
+
+// maxStreamSilence is three times the interval between a node's keep-alive messages.
+const maxStreamSilence = 15 * time.Second
+
+// silenceDetector calls onSilence if a read blocks for maxStreamSilence.
+type silenceDetector struct {
+	stream    io.Reader
+	onSilence func()
+}
+
+// Read implements io.Reader.
+func (d silenceDetector) Read(p []byte) (int, error) {
+	defer time.AfterFunc(maxStreamSilence, d.onSilence).Stop()
+	return d.stream.Read(p)
 }

@@ -27,7 +27,7 @@ type HistoryOptions struct {
 	Compare bool
 	// TotalsOnly omits the points.
 	TotalsOnly bool
-	// Linearizable makes the result include every change that was acknowledged before the call.
+	// Linearizable makes the call fail instead of returning data that may be stale.
 	Linearizable bool
 }
 

@@ -77,8 +77,8 @@ func TestSubmitAndWait(t *testing.T) {
 		if got := calls[0].header.Get("Prefer"); got != "" {
 			t.Errorf("got Prefer %q, want none so that the job ID is returned before the wait starts", got)
 		}
-		if got := calls[1].query["wait"]; len(got) != 1 || got[0] != "30s" {
-			t.Errorf("got wait=%q, want 30s", got)
+		if got := calls[1].query["wait"]; len(got) != 1 || got[0] != "10s" {
+			t.Errorf("got wait=%q, want 10s", got)
 		}
 	})
 }

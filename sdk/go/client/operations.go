@@ -83,13 +83,16 @@ func (c *Client) Operations(ctx context.Context) ([]api.Operation, error) {
 }
 
 // Operation returns the bulk operation with the given ID. If the wait argument is positive, the
-// call first waits for the operation to finish, for at most that duration.
+// call first waits for the operation to finish, for at most that duration. It then retries transient
+// failures like [Client.Wait].
 func (c *Client) Operation(ctx context.Context, id job.ID, wait time.Duration) (*api.Operation, error) {
 	r := request{method: http.MethodGet, path: operationPath(id), longPollWait: wait}
-	if wait > 0 {
-		r.query = url.Values{"wait": {job.DurationOf(wait).String()}}
+	get := func(time.Duration) (*api.Operation, error) { return requestAndDecodeNew[api.Operation](ctx, c, r) }
+	if wait <= 0 {
+		return get(0)
 	}
-	return requestAndDecodeNew[api.Operation](ctx, c, r)
+	r.query = url.Values{"wait": {job.DurationOf(wait).String()}}
+	return pollUntilFinished(ctx, get, func(*api.Operation) bool { return true })
 }
 
 // CancelOperation stops a bulk operation. Changes that it has already made are not rolled back.

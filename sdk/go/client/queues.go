@@ -19,9 +19,8 @@ func (c *Client) Queues(ctx context.Context) ([]api.Queue, error) {
 	return page.Queues, err
 }
 
-// Queue returns the queue with the given name. If linearizable is true, the job counts reflect
-// every write acknowledged before the call, at the cost of higher latency. Otherwise they may be
-// slightly stale.
+// Queue returns the queue with the given name. If linearizable is true, Queue fails instead of
+// returning data that may be stale.
 func (c *Client) Queue(ctx context.Context, name string, linearizable bool) (*api.Queue, error) {
 	r := request{method: http.MethodGet, path: "/v1/queues/" + url.PathEscape(name)}
 	if linearizable {
@@ -72,8 +71,7 @@ type DeadLetterOptions struct {
 	// Limit is the maximum number of individual jobs that the result lists alongside the error
 	// groups. The default is 50.
 	Limit int
-	// Linearizable guarantees that the result reflects every write acknowledged before the call.
-	// Otherwise the result may be slightly stale.
+	// Linearizable makes the call fail instead of returning data that may be stale.
 	Linearizable bool
 }
 

@@ -48,8 +48,8 @@ type request struct {
 	longPollWait time.Duration
 	// idempotent means that the request is safe to retry. GET requests are always idempotent.
 	idempotent bool
-	// failOverEarly makes a try wait only half of the request timeout for the response to start.
-	failOverEarly bool
+	// responseTimeout, if not zero, shortens the time that a try waits for the response to start.
+	responseTimeout time.Duration
 	// If streamsResponse is true, the request timeout stops applying once the response starts. If
 	// lastEventID is set, an event stream resumes after the event with that ID.
 	streamsResponse bool
@@ -162,7 +162,9 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 	}
 	var outcome error // set if a failed try may have taken effect; a later rejection must not hide this error
 	tries := max(2, len(c.nodeAddrs))
-	r.failOverEarly = r.idempotent && len(c.nodeAddrs) > 1
+	if r.idempotent && len(c.nodeAddrs) > 1 {
+		r.responseTimeout = c.requestTimeout/2 + r.longPollWait
+	}
 	start := time.Now()
 	unreachable, restarting := 0, false
 	var reached error // the latest error from a reachable node, which explains more than a failed connection
@@ -170,7 +172,7 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 		at, sentAt := c.currentAddrIndex.Load(), time.Now()
 		resp, err := c.sendOnce(ctx, c.nodeAddrs[at], r, body)
 		if err == nil {
-			return resp, nil
+			return c.preferCurrent(ctx, r, body, at, resp)
 		}
 		if ctx.Err() != nil && time.Since(sentAt) >= minSilenceBeforeFailover+r.longPollWait {
 			c.failOverFrom(at)
@@ -182,8 +184,8 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 		if r.method != http.MethodGet && !e.rejectedWithoutEffect() {
 			outcome = err
 		}
-		if r.failOverEarly && errors.Is(e, errRequestTimeout) {
-			r.failOverEarly, try, unreachable = false, 0, 0
+		if r.responseTimeout > 0 && errors.Is(e, errRequestTimeout) {
+			r.responseTimeout, try, unreachable = 0, 0, 0
 			c.failOverFrom(at)
 			continue
 		}
@@ -302,10 +304,7 @@ func (c *Client) sendOnce(ctx context.Context, addr string, r request, body []by
 	inner, cancel := context.WithCancelCause(ctx)
 	timeout := c.requestTimeout + r.longPollWait
 	deadline := time.Now().Add(timeout)
-	if r.failOverEarly {
-		timeout -= c.requestTimeout / 2
-	}
-	timer := time.AfterFunc(timeout, func() { cancel(errRequestTimeout) })
+	timer := time.AfterFunc(cmp.Or(r.responseTimeout, timeout), func() { cancel(errRequestTimeout) })
 	stop := func() {
 		timer.Stop()
 		cancel(nil)

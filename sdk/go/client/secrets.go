@@ -12,7 +12,7 @@ import (
 // Secrets returns the namespace's secrets, sorted by name and without their values.
 func (c *Client) Secrets(ctx context.Context) ([]*job.Secret, error) {
 	var list api.SecretList
-	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/secrets", query: listQuery(true, nil)}, &list)
+	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/secrets"}, &list)
 	return list.Secrets, err
 }
 

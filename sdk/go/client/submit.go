@@ -15,11 +15,11 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )
 
-// maxPollWait is the initial duration of a long poll. It is shorter than the idle timeouts of
-// common proxies. If a proxy still cuts a poll short, the client halves the duration of later
+// maxPollWait is the initial duration of a long poll. It is short, so that the client soon notices
+// a frozen node. If a proxy cuts a poll short, the client halves the duration of later
 // polls, down to a minimum of minPollWait.
 const (
-	maxPollWait = 30 * time.Second
+	maxPollWait = 10 * time.Second
 	minPollWait = 500 * time.Millisecond
 )
 

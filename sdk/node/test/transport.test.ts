@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import * as http from "node:http";
 import { once } from "node:events";
 import type { AddressInfo } from "node:net";
-import { it } from "node:test";
+import { it, type TestContext } from "node:test";
 
 import { Client } from "orrery";
 
@@ -105,4 +105,31 @@ it("gives a slow node the whole timeout if the other nodes are down", async (t) 
 	const client = new Client({ addrs: ["127.0.0.1:1", `127.0.0.1:${(server.address() as AddressInfo).port}`], timeout: 2000 });
 	t.after(() => client.close());
 	assert.deepEqual(await client.request("POST", "/v1/jobs"), {});
+});
+
+async function clientOf(t: TestContext, ...nodes: http.RequestListener[]): Promise<Client> {
+	const servers = nodes.map((node) => http.createServer(node));
+	await Promise.all(servers.map((server) => once(server.listen(0, "127.0.0.1"), "listening")));
+	t.after(() => servers.forEach((server) => server.close().closeAllConnections()));
+	const client = new Client({ addrs: servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`), timeout: 6000 });
+	t.after(() => client.close());
+	return client;
+}
+
+it("returns stale data only if no node is current, and warns", async (t) => {
+	const warnings = t.mock.method(process, "emitWarning", () => {}).mock;
+	const stale: http.RequestListener = (_, res) => res.setHeader("Orrery-Stale", "true").end('"old"');
+	const partitioned = await clientOf(t, stale, stale, (_, res) => res.end('"new"'));
+	assert.deepEqual([await partitioned.request("GET", "/v1/jobs"), warnings.callCount()], ["new", 0]);
+	const leaderless = await clientOf(t, stale, (req) => req.socket.destroy());
+	assert.deepEqual([await leaderless.request("GET", "/v1/jobs"), warnings.callCount()], ["old", 1]);
+});
+
+it("resumes a silent stream on the next node", { timeout: 30_000 }, async (t) => {
+	const client = await clientOf(
+		t,
+		(_, res) => res.flushHeaders(),
+		(_, res) => res.end('data: {"id":"1.0"}\n\n'),
+	);
+	assert.deepEqual((await client.events({ after: "oldest" }).next()).value, { id: "1.0" });
 });

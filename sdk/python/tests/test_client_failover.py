@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import socket
 import unittest
+from collections.abc import AsyncIterator
+from unittest import mock
 
 from orrery import AsyncClient
 
@@ -26,3 +29,39 @@ class FrozenNodeTest(unittest.IsolatedAsyncioTestCase):
                         with contextlib.suppress(asyncio.TimeoutError):
                             await asyncio.wait_for(client.request("GET", "/v1/cluster"), 0.6)
                     self.assertEqual(await asyncio.wait_for(client.request("GET", "/v1/cluster"), 10), {})
+
+    async def test_resumes_a_silent_stream_on_the_next_node(self) -> None:
+        with mock.patch("orrery._client.aio.events._KEEPALIVE_INTERVAL", 0):
+            async with client_of(b"\r\n", b'\r\ndata: {"id":"1.0"}\n\n') as client:
+                async with contextlib.aclosing(client.events("oldest")) as events:
+                    self.assertEqual((await asyncio.wait_for(anext(events), 15)).id, "1.0")
+
+
+class StaleNodeTest(unittest.IsolatedAsyncioTestCase):
+    async def test_returns_stale_data_only_if_no_node_is_current(self) -> None:
+        stale = b'Orrery-Stale: true\r\nContent-Length: 5\r\n\r\n"old"'
+        async with client_of(stale, stale, b'Content-Length: 5\r\n\r\n"new"') as client:
+            with self.assertNoLogs("orrery.client"):
+                self.assertEqual(await client.request("GET", "/v1/jobs"), "new")
+        async with client_of(stale, b"not a header\r\n\r\n") as client:
+            with self.assertLogs("orrery.client", "WARNING"):
+                self.assertEqual(await client.request("GET", "/v1/jobs"), "old")
+
+
+@contextlib.asynccontextmanager
+async def client_of(*responses: bytes) -> AsyncIterator[AsyncClient]:
+    """Starts a node for each response. It sends those headers and body, and keeps the connection open."""
+
+    async def serve(response: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with contextlib.closing(writer):
+            await reader.readuntil(b"\r\n\r\n")
+            writer.write(b"HTTP/1.1 200 OK\r\n" + response)
+            await reader.read()
+
+    async with contextlib.AsyncExitStack() as stack:
+        addresses = []
+        for response in responses:
+            server = await asyncio.start_server(functools.partial(serve, response), "127.0.0.1", 0)
+            await stack.enter_async_context(server)
+            addresses.append(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}")
+        yield await stack.enter_async_context(AsyncClient(addresses, timeout=4))

@@ -42,11 +42,8 @@ function preconditions({ ifRevision, ifAbsent }: PutOptions): Record<string, str
 	return { ...(ifRevision !== undefined && { "if-match": `"${ifRevision}"` }), ...(ifAbsent && { "if-none-match": "*" }) };
 }
 
-/**
- * The initial long-poll duration in milliseconds. It is shorter than the idle timeouts of common
- * proxies, so that a proxy does not interrupt the poll.
- */
-const longPollTimeout = 30_000;
+/** The initial long-poll duration in milliseconds. It is short, so that the client soon notices a frozen node. */
+const longPollTimeout = 10_000;
 
 type Content = Pick<Request, "query" | "body" | "headers">;
 

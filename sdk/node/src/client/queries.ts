@@ -46,10 +46,7 @@ export interface BatchFilter {
 
 /** Options for methods that read state. */
 export interface ReadOptions extends Abortable {
-	/**
-	 * If true, the response includes every write that was acknowledged before the call, at the cost of
-	 * extra latency. By default, the response may be slightly stale.
-	 */
+	/** If true, the call fails if no node can reach a leader. By default, it emits a warning and may return stale data. */
 	linearizable?: boolean;
 }
 

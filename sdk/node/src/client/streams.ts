@@ -117,6 +117,7 @@ export async function* followEvents(transport: Transport, r: Request): AsyncGene
 		try {
 			const response = await transport.send({ ...r, headers, stream: true });
 			everOpened = opened = true;
+			transport.leaveIfSilent(response);
 			try {
 				for await (const event of parseEvents(response, (id) => (lastID = id))) {
 					backoff = new Backoff();

@@ -76,6 +76,10 @@ const dialTimeout = 5000;
 const idleTimeout = 60_000;
 /** How long a node may send no response, in milliseconds, before an aborted request makes the client switch nodes. */
 const maxSilence = 1000;
+/** How long to wait for a node, in milliseconds, when the client already has a stale response. */
+const maxProbeTimeout = 3000;
+/** The time between a node's messages on an idle event stream, in milliseconds. */
+const keepAliveInterval = 5000;
 /** The maximum number of bytes to read from an error response. */
 const maxErrorBody = 1 << 20;
 
@@ -88,6 +92,7 @@ export class Transport {
 	readonly #nodes: readonly NodeConnection[];
 	/** The index of the node to try first. It advances when a request is retried or gets no response. */
 	#current = 0;
+	#warnedStale = false;
 
 	constructor(options: ClientOptions) {
 		this.addrs = normalizeAddresses(options.addrs);
@@ -163,7 +168,7 @@ export class Transport {
 			try {
 				const response = await node.send(r, headers, failOverEarly ? timeout - this.timeout / 2 : timeout, timeout);
 				node.silentSince = undefined;
-				return response;
+				return await this.#preferCurrent(index, r, headers, response);
 			} catch (error) {
 				if (!(error instanceof OrreryError)) {
 					// If the caller's deadlines are shorter than the timeout, no request to a frozen node times out.
@@ -215,12 +220,55 @@ export class Transport {
 		}
 	}
 
+	/** Returns the response of the node at `index`, unless it is stale and another node has a current one. */
+	async #preferCurrent(index: number, r: Request, headers: Record<string, string>, response: http.IncomingMessage): Promise<http.IncomingMessage> {
+		if (!isStale(response)) {
+			this.#warnedStale = false;
+			return response;
+		}
+		const count = this.#nodes.length;
+		for (let i = (index + 1) % count; i !== index; i = (i + 1) % count) {
+			try {
+				const other = await this.#nodes[i]!.send(r, headers, Math.min(maxProbeTimeout, this.timeout / 2 / count), this.timeout);
+				if (!isStale(other)) {
+					response.destroy();
+					this.#current = i;
+					return other;
+				}
+				other.destroy();
+			} catch (error) {
+				if (!(error instanceof OrreryError && error.transient)) {
+					response.destroy();
+					throw error;
+				}
+			}
+		}
+		if (!this.#warnedStale) {
+			this.#warnedStale = true;
+			process.emitWarning(`${this.addrs[index]} cannot catch up with a leader, so its data may be stale`, { code: "ORRERY_STALE" });
+		}
+		return response;
+	}
+
+	/** Ends an event stream from the current node, and selects the next node, if its keep-alives stop. */
+	leaveIfSilent(stream: http.IncomingMessage): void {
+		const index = this.#current;
+		stream.setTimeout(keepAliveInterval + this.timeout / 2, () => {
+			this.#failOverFrom(index);
+			stream.destroy(timeoutError);
+		});
+	}
+
 	/** Selects the node after the one at `index`, unless another request has already failed over. */
 	#failOverFrom(index: number): void {
 		if (this.#current === index) {
 			this.#current = (index + 1) % this.#nodes.length;
 		}
 	}
+}
+
+function isStale(response: http.IncomingMessage): boolean {
+	return "orrery-stale" in response.headers;
 }
 
 function isRetryable(r: Request): boolean {

@@ -13,7 +13,7 @@ type Filter = Omit<JobFilter, "type"> & Abortable;
 /** Returns a task's jobs in any state, oldest first. It includes every job whose enqueue has resolved. */
 export async function enqueuedJobs<P, R, Input>(client: Client, task: Task<P, R, Input>, filter: Filter = {}): Promise<TaskJob<Serialized<Input>, R>[]> {
 	const jobs: TaskJob<Serialized<Input>, R>[] = [];
-	for await (const job of client.list({ ...filter, type: task.type, linearizable: true })) {
+	for await (const job of client.list({ ...filter, type: task.type })) {
 		jobs.push(job as TaskJob<Serialized<Input>, R>);
 	}
 	return jobs.reverse();

@@ -22,10 +22,10 @@ from .transport import CurrentNode, Transport
 R = TypeVar("R", bound=Record)
 W = TypeVar("W", bound=Waitable)
 
-# The initial and minimum long-poll durations, in seconds. The initial duration is shorter than the
-# idle timeouts of common proxies. If a proxy interrupts a poll anyway, the client halves the
+# The initial and minimum long-poll durations, in seconds. The initial duration is short, so that the
+# client soon notices a frozen node. If a proxy interrupts a poll, the client halves the
 # duration, down to the minimum.
-_LONG_POLL, _SHORT_POLL = 30.0, 0.5
+_LONG_POLL, _SHORT_POLL = 10.0, 0.5
 
 
 class BaseClient:
@@ -59,8 +59,8 @@ class BaseClient:
             ca_file: A PEM file with CA certificates to trust instead of the system's (ORRERY_CA_FILE).
             ssl_context: A custom TLS context. It cannot be combined with ca_file.
             insecure: Allows sending the token over plain HTTP to other machines (ORRERY_INSECURE).
-            linearizable: Makes reads include every acknowledged write, which requires a leader. By
-                default, reads may lag slightly. It does not apply to streams or to request().
+            linearizable: Makes reads fail if no node can reach a leader. By default, they log a warning
+                and may return stale data. It does not apply to streams or to request().
 
         Raises:
             ValueError: An argument is invalid, or the token would be sent unencrypted.

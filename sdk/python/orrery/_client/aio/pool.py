@@ -88,6 +88,7 @@ class Response:
     """A response whose body has not been read. The caller must close it exactly once."""
 
     def __init__(self, pool: Pool, connection: httpx.AsyncHTTPTransport | None, response: httpx.Response) -> None:
+        self.address = pool.address
         self.status = response.status_code
         self.headers = response.headers
         self._pool = pool

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import time
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
@@ -18,6 +19,10 @@ if TYPE_CHECKING:
     from .pool import Pool, Response
 
 _MAX_SILENCE = 1.0  # seconds without a response before a cancelled request makes the client switch nodes
+_MAX_PROBE_TIMEOUT = 3.0  # seconds to wait for a node when the client already has a stale response
+_STALE_HEADER = "Orrery-Stale"
+
+log = logging.getLogger("orrery.client")
 
 
 @dataclass
@@ -26,6 +31,7 @@ class CurrentNode:
 
     index: int = 0
     silent_since: float | None = None  # when the first request since the last response was sent
+    stale: bool = False  # whether the last response was stale
 
 
 class Transport:
@@ -59,14 +65,54 @@ class Transport:
         while True:
             try:
                 response = await self._send_to(index, request, retries.max_silence)
+                if _STALE_HEADER in response.headers:
+                    response = await self._prefer_current(index, request, response)
+                self._current.stale = _STALE_HEADER in response.headers
                 return response if stream else await response.read_all()
             except Error as exc:
                 if is_node_failure(exc):
-                    failed, index = index, (index + 1) % len(self._pools)
-                    if self._current.index == failed:
-                        self._current.index = index
+                    index = self._fail_over_from(index)
                 delay = retries.delay_or_raise(exc)
             await runtime.sleep(delay)
+
+    def leave(self, address: str) -> None:
+        """Sends later requests to the node after the one with this address."""
+        self._fail_over_from(self._config.addresses.index(address))
+
+    def _fail_over_from(self, failed: int) -> int:
+        index = (failed + 1) % len(self._pools)
+        if self._current.index == failed:
+            self._current.index = index
+        return index
+
+    async def _prefer_current(self, index: int, request: Request, stale: Response) -> Response:
+        """Returns another node's response if it is current, or else `stale` with a warning."""
+        try:
+            current = await self._probe_others(index, request)
+        except BaseException:
+            await stale.aclose()
+            raise
+        if current:
+            await stale.aclose()
+        elif not self._current.stale:
+            log.warning("%s cannot catch up with a leader, so its data may be stale", stale.address)
+        return current or stale
+
+    async def _probe_others(self, index: int, request: Request) -> Response | None:
+        """Switches to the first other node that has a current response, and returns that response."""
+        max_silence = request.wait + min(_MAX_PROBE_TIMEOUT, self._config.timeout / 2)
+        for other in (*range(index + 1, len(self._pools)), *range(index)):
+            try:
+                response = await _send_once(self._pools[other], request, max_silence)
+            except Error as exc:
+                if is_node_failure(exc):
+                    continue
+                raise
+            if _STALE_HEADER not in response.headers:
+                self._current.index = other
+                return response
+            await response.aclose()
+        return None
 
     async def _send_to(self, index: int, request: Request, max_silence: float) -> Response:
         """Sends a request once. If it is cancelled while the node is silent, later requests go to the next node."""

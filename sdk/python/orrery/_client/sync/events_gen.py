@@ -18,7 +18,7 @@ from ..sse import EventParser
 from . import runtime
 from .base_gen import BaseClient, R
 
-_KEEPALIVE_INTERVAL = 15.0  # seconds between a node's messages on an idle stream
+_KEEPALIVE_INTERVAL = 5.0  # seconds between a node's messages on an idle stream
 
 
 class EventMethods(BaseClient):
@@ -89,6 +89,8 @@ class EventMethods(BaseClient):
                             yield record(request.decode(event.data))
                 raise OutcomeUnknown("the node ended the stream", code="no_response")
             except Error as exc:
+                if exc.code == "slow" and connected < math.inf:
+                    transport.leave(response.address)
                 if time.monotonic() - connected >= 1:  # the stream worked, so a proxy probably closed it
                     backoff.reset()
                 runtime.sleep(backoff.delay_or_raise(exc))

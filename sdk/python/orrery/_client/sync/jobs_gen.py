@@ -167,7 +167,7 @@ class JobMethods(BaseClient):
         Args:
             limit: The maximum number of jobs to yield. None means no limit.
             page_size: The number of jobs to fetch per request.
-            consistency: "linearizable" includes every write that has been acknowledged.
+            consistency: "linearizable" fails instead of returning data that may be stale.
             **filter: Query parameters of GET /v1/jobs. A job must match every parameter. If a
                 parameter is a list, the job must match one of the values. The `metadata`
                 parameter is a mapping, and the job must match all of its entries.
