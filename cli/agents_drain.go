@@ -70,7 +70,7 @@ func (a *app) awaitDrained(ctx context.Context, selector string, ids []string) e
 	}
 	ids = slices.Sorted(slices.Values(ids))
 	for before := ""; ; {
-		agents, err := c.SelectAgents(ctx, selector)
+		agents, err := readCurrent(ctx, a, func() ([]api.Agent, error) { return c.SelectAgents(ctx, selector) })
 		if err != nil {
 			return err
 		}

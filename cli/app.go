@@ -13,11 +13,13 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
@@ -51,6 +53,9 @@ type app struct {
 
 	// contextName and contextToken are set by applyContext if the command uses a saved context.
 	contextName, contextToken string
+
+	// staleReads counts the responses that may have been stale.
+	staleReads atomic.Int64
 }
 
 func newApp(env Env) *app {
@@ -73,6 +78,11 @@ func (a *app) newClientWithToken(token string) (*client.Client, error) {
 	c, err := client.New(client.Config{
 		Addrs: a.nodeAddrs(), Token: token, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure(), Namespace: a.activeNamespace(), UserAgent: "orrery/" + version(),
 		Dial: a.dial, Tracer: inheritedTrace(a.getenv("TRACEPARENT")),
+		OnStale: func(addr string) {
+			if a.staleReads.Add(1) == 1 {
+				a.out.StderrPrintf("warning: %s cannot catch up with a leader, so its data may be stale\n", addr)
+			}
+		},
 		OnThrottled: func(e *client.Error) {
 			if (e.Code == job.CodeQuotaExceeded || e.Code == "disk_low") && !a.out.JSONMode && !reported.Swap(true) {
 				a.out.StderrPrintf("%s; retrying\n", output.Sanitize(e.Detail))
@@ -83,6 +93,20 @@ func (a *app) newClientWithToken(token string) (*client.Client, error) {
 		return nil, exit.Usagef("%s", err)
 	}
 	return c, nil
+}
+
+// readCurrent repeats a read until its result is not stale. Commands that poll for an outcome use it.
+func readCurrent[T any](ctx context.Context, a *app, read func() (T, error)) (T, error) {
+	for {
+		before := a.staleReads.Load()
+		v, err := read()
+		if err != nil || a.staleReads.Load() == before {
+			return v, err
+		}
+		if !ctxutil.Sleep(ctx, time.Second) {
+			return v, context.Cause(ctx)
+		}
+	}
 }
 
 // checkLimitAndNewClient returns an error if limit, the value of a --limit flag, is negative.

@@ -63,7 +63,6 @@ func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) erro
 	}
 	limit := opts.Limit
 	opts.Limit = output.LimitPlusOne(limit)
-	opts.Linearizable = true
 	return output.ListFormat[*api.Batch]{
 		Header: []string{"ID", "STATE", "JOBS", "FINISHED", "UNSUCCESSFUL", "AGE", "PARENT", "DESCRIPTION"},
 		RowCells: func(b *api.Batch) []any {

@@ -44,7 +44,7 @@ func newDeadLsCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			d, err := c.DeadLetters(cmd.Context(), client.DeadLetterOptions{Filter: f, Limit: limit, Linearizable: true})
+			d, err := c.DeadLetters(cmd.Context(), client.DeadLetterOptions{Filter: f, Limit: limit})
 			switch {
 			case err != nil:
 				return err

@@ -18,7 +18,7 @@ import (
 const maxShownGaps = 5
 
 func newHistoryCmd(a *app) *cobra.Command {
-	opts := client.HistoryOptions{Linearizable: true}
+	var opts client.HistoryOptions
 	cmd := &cobra.Command{
 		Use:   "history",
 		Short: "Show job counts, failures and durations over time",

@@ -84,7 +84,7 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 	}
 	limit := opts.Limit
 	opts.Limit = output.LimitPlusOne(limit)
-	opts.Linearizable, opts.PageSize = true, 500
+	opts.PageSize = 500
 	return output.ListFormat[*job.Job]{
 		Header: []string{"ID", "TYPE", "QUEUE", "STATE", "PRI", "ATTEMPT", "AGE", "DURATION", "AGENT", "NOTE"},
 		RowCells: func(j *job.Job) []any {

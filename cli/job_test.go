@@ -157,7 +157,7 @@ func TestJobLs(t *testing.T) {
 	if errs != "more results are available; use --limit 0 to show all\n" {
 		t.Errorf("got stderr %q, want a note that the list is truncated", errs)
 	}
-	if want := "GET /v1/jobs?consistency=linearizable&limit=2&meta.k=v&state=failed%2Ccompleted&type=a%2Cb"; f.requestLog[0] != want {
+	if want := "GET /v1/jobs?limit=2&meta.k=v&state=failed%2Ccompleted&type=a%2Cb"; f.requestLog[0] != want {
 		t.Errorf("got request %s\nwant %s", f.requestLog[0], want)
 	}
 	code, out, errs = f.runCLI("job", "ls", "--json", "--limit", "0")

@@ -147,7 +147,7 @@ func (a *app) removeQueue(ctx context.Context, c *client.Client, name string) er
 // unknownQueueText returns "" if the queue exists. Otherwise, it returns a message that the queue
 // does not exist. If another queue has a similar name, the message suggests that name.
 func unknownQueueText(ctx context.Context, c *client.Client, name string) (string, error) {
-	_, err := c.Queue(ctx, name, true)
+	_, err := c.Queue(ctx, name, false)
 	if !errors.Is(err, job.ErrQueueNotFound) {
 		return "", err
 	}

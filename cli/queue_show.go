@@ -25,7 +25,7 @@ are listed in the order in which they will be served.`,
 			if err := checkQueueExists(ctx, c, args[0]); err != nil {
 				return err
 			}
-			q, err := c.Queue(ctx, args[0], true)
+			q, err := c.Queue(ctx, args[0], false)
 			switch {
 			case err != nil:
 				return err

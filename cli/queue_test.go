@@ -85,7 +85,7 @@ func TestDeadLs(t *testing.T) {
 	if code != 0 || !strings.Contains(out, "fail  exit   12 ") || !strings.Contains(out, "\n12 dead letters; most recent:\n") || !strings.Contains(out, "exit: exit code 3") {
 		t.Errorf("got exit code %d and unexpected output:\n%s", code, out)
 	}
-	if !strings.HasPrefix(f.requestLog[0], "GET /v1/dead-letters?consistency=linearizable&created_after=20") {
+	if !strings.HasPrefix(f.requestLog[0], "GET /v1/dead-letters?created_after=20") {
 		t.Errorf("unexpected request: %s", f.requestLog[0])
 	}
 }

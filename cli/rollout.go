@@ -37,7 +37,7 @@ run, and the "orrery run" commands work with any rollout.`,
 }
 
 func newRolloutLsCmd(a *app) *cobra.Command {
-	opts := client.RunListOptions{Linearizable: true}
+	var opts client.RunListOptions
 	cmd := &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},

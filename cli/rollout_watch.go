@@ -71,7 +71,7 @@ func (a *app) watchRollout(ctx context.Context, c *client.Client, id job.ID, out
 	var status *rolloutStatus
 	var loadedAt time.Time
 	progress := newRolloutProgress(a)
-	_, err := followRun(ctx, c, id, func(r *api.Run) (err error) {
+	_, err := a.followRun(ctx, c, id, func(r *api.Run) (err error) {
 		if !r.State.Ended() && time.Since(loadedAt) < targetsRefreshInterval {
 			return nil
 		}

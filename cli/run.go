@@ -31,7 +31,7 @@ func newRunCmd(a *app) *cobra.Command {
 }
 
 func newRunLsCmd(a *app) *cobra.Command {
-	opts := client.RunListOptions{Linearizable: true}
+	var opts client.RunListOptions
 	cmd := &cobra.Command{
 		Use:     "ls",
 		Aliases: []string{"list"},

@@ -34,7 +34,7 @@ The exit code is 0 if the run completed, and 3 if it finished in any other state
 // watchRun shows a workflow run's progress until the run finishes. Interrupting the command does
 // not affect the run.
 func (a *app) watchRun(ctx context.Context, c *client.Client, id job.ID) error {
-	r, err := followRun(ctx, c, id, a.newRunRenderer())
+	r, err := a.followRun(ctx, c, id, a.newRunRenderer())
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (a *app) watchRun(ctx context.Context, c *client.Client, id job.ID) error {
 
 // followRun calls show when a run changes, and at least once per second. It returns the run when
 // the run has finished.
-func followRun(ctx context.Context, c *client.Client, id job.ID, show func(*api.Run) error) (*api.Run, error) {
+func (a *app) followRun(ctx context.Context, c *client.Client, id job.ID, show func(*api.Run) error) (*api.Run, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	changes := make(chan error, 1)
@@ -62,7 +62,7 @@ func followRun(ctx context.Context, c *client.Client, id job.ID, show func(*api.
 	// Refresh once per second as well as on each event, to keep the displayed step durations current.
 	// The first refreshes come sooner, to pick up changes from before the event stream connected.
 	for interval := 25 * time.Millisecond; ; interval = min(2*interval, time.Second) {
-		r, err := c.GetRun(ctx, id)
+		r, err := readCurrent(ctx, a, func() (*api.Run, error) { return c.GetRun(ctx, id) })
 		if err != nil {
 			return nil, err
 		}

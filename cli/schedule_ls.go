@@ -43,7 +43,6 @@ func newScheduleLsCmd(a *app) *cobra.Command {
 		},
 	}
 	opts.PageSize = 500
-	opts.Linearizable = true
 	flags := cmd.Flags()
 	flags.StringSliceVar(&opts.States, "state", nil, "filter by comma-separated `states`: active, paused or ended")
 	flags.StringVar(&opts.Prefix, "prefix", "", "filter by name `prefix`")

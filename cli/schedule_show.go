@@ -36,7 +36,7 @@ func newScheduleShowCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			ticks, err := collectItems(c.Ticks(ctx, s.Name, client.TickOptions{Limit: recentTickCount, Linearizable: true}))
+			ticks, err := collectItems(c.Ticks(ctx, s.Name, client.TickOptions{Limit: recentTickCount}))
 			if err != nil {
 				return err
 			}

@@ -182,7 +182,7 @@ func TestScheduleLs(t *testing.T) {
 	if got := strings.Join(strings.Fields(rows[2]), " "); got != "old at 00:00 every day UTC - - - - 0 paused (too loud)" {
 		t.Errorf("unexpected row for the paused schedule: %s", got)
 	}
-	if f.requestLog[0] != "GET /v1/schedules?consistency=linearizable&limit=500&state=active%2Cpaused&text=x" {
+	if f.requestLog[0] != "GET /v1/schedules?limit=500&state=active%2Cpaused&text=x" {
 		t.Errorf("unexpected request: %s", f.requestLog[0])
 	}
 }

@@ -58,7 +58,7 @@ func newScheduleNextCmd(a *app) *cobra.Command {
 }
 
 func newScheduleTicksCmd(a *app) *cobra.Command {
-	opts := client.TickOptions{PageSize: 500, Linearizable: true}
+	opts := client.TickOptions{PageSize: 500}
 	cmd := &cobra.Command{
 		Use:     "ticks NAME",
 		Aliases: []string{"history"},

@@ -62,7 +62,7 @@ func (d *demo) submitHashJobs(ctx context.Context, files []inputFile, delay job.
 // verifyResults fetches every job and compares its result with a locally computed hash of the file.
 func (d *demo) verifyResults(ctx context.Context, rep *report) error {
 	jobs := make([]*job.Job, 0, len(d.inputFiles))
-	opts := client.ListOptions{Filter: client.Filter{Types: []string{hashJobType}}, PageSize: 500, Linearizable: true}
+	opts := client.ListOptions{Filter: client.Filter{Types: []string{hashJobType}}, PageSize: 500}
 	for j, err := range d.client.List(ctx, opts) {
 		if err != nil {
 			return fmt.Errorf("list the jobs: %w", err)
