@@ -174,12 +174,13 @@ func (e *episode) heal() {
 }
 
 // freeze waits until the leader of a healthy cluster has applied and flushed the whole recorded log.
-// Applying takes virtual time and a local read does not, so subsequent reads all see the same state.
+// Applying takes virtual time and reading an applied log does not, so subsequent reads all see the same state.
 func (e *episode) freeze() {
 	machine := e.leader().machine
 	for ; ; time.Sleep(commitLatency) {
 		synctest.Wait()
-		if applied, _ := machine.AppliedPosition(); applied >= e.log.lastIndex() {
+		applied, _ := machine.AppliedPosition()
+		if committed, _ := e.leader().raft.ReadIndex(e.t.Context()); applied >= max(committed, e.log.lastIndex()) {
 			break
 		}
 	}

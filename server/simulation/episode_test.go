@@ -149,7 +149,9 @@ func (e *episode) run(nodes int, ops []operation) {
 	e.startCluster(nodes)
 	defer e.stop()
 	for _, o := range ops {
-		e.operationIndex.Add(1)
+		if e.operationIndex.Add(1)%readCheckInterval == 0 {
+			e.checkReads()
+		}
 		if *flagTraceOps {
 			text, _ := json.Marshal(o)
 			fmt.Printf("%d %s %.1000s\n", e.operationIndex.Load(), time.Now().UTC().Format("15:04:05.000"), text)

@@ -68,6 +68,11 @@ func (p *Proposer) encodeEntry(`},
 		sourceEdits: []sourceEdit{{"cluster/read_index.go", `for i := r.CommitIndex(); i > rib`, `for i := r.CommitIndex(); !MUTATED && i > rib`}},
 	},
 	{
+		name: "stale", removedSafeguard: "a default read does not catch up with the leader",
+		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
+		sourceEdits: []sourceEdit{{"httpapi/internal/backend/read.go", `	if b.tryCatchUp(ctx) {`, "	if MUTATED { return nil }\n	if b.tryCatchUp(ctx) {"}},
+	},
+	{
 		name: "cursor", removedSafeguard: "apply accepts a tick with a stale cursor or revision",
 		detectingInvariants: "8", chaosFaults: "kill-leader,transfer", chaosRunDuration: "30s",
 		sourceEdits: []sourceEdit{
