@@ -21,6 +21,7 @@ const (
 	ConditionNodeDown            = "node_down"
 	ConditionNodeDiverged        = "node_diverged"
 	ConditionNodeLagging         = "node_lagging"
+	ConditionClockSkew           = "clock_skew"
 	ConditionNodeDegraded        = "node_degraded"
 	ConditionDiskLow             = "disk_low"
 	ConditionSizeLimitExceeded   = "size_limit_exceeded"

@@ -20,7 +20,6 @@ import (
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/remedy"
-	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
 // Backup writes a copy of this node's database to one fsynced file, without blocking writes. The
@@ -288,7 +287,7 @@ func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *r
 // recovery. The result is greater than both the given index and the last ID that this node's state
 // machine has assigned.
 func (cfg *Config) logIndexAfterRestore(known uint64) (uint64, error) {
-	return cfg.nextCounterBase(max(known, uint64(cfg.Machine.LastID())), wallclock.Now()) //nolint:gosec // IDs are positive
+	return cfg.nextCounterBase(max(known, uint64(cfg.Machine.LastID())), cfg.Clock.Now()) //nolint:gosec // IDs are positive
 }
 
 // copyBackupToSnapshotDir copies a backup file into the snapshot directory and returns the path of

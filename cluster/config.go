@@ -20,6 +20,7 @@ import (
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -67,6 +68,8 @@ type Config struct {
 	// Machine is the state machine to which the log is applied. It is required. The caller must
 	// keep the machine's Run method running for as long as [Node.Run] runs.
 	Machine Machine
+	// Clock timestamps log entries. The node keeps it in step with the other nodes. It may be nil.
+	Clock *wallclock.Clock
 	// Version is the program version, which is recorded in every log entry.
 	Version string
 	// PrepareEntry is called on the leader just before each log entry is encoded. It may set
@@ -283,6 +286,7 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Conflicts == nil {
 		cfg.Conflicts = membership.NewConflictTracker(cfg.Log)
 	}
+	cfg.Clock = cmp.Or(cfg.Clock, new(wallclock.Clock))
 	cfg.newestSchemaVersion = cmp.Or(cfg.newestSchemaVersion, schema.NewestSupportedVersion)
 	cfg.HeartbeatTimeout = cmp.Or(cfg.HeartbeatTimeout, 500*time.Millisecond)
 	cfg.ElectionTimeout = cmp.Or(cfg.ElectionTimeout, 500*time.Millisecond)

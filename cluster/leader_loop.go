@@ -12,7 +12,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
 // leaderLoop starts and stops the leader's work as this node gains and loses leadership.
@@ -73,6 +72,7 @@ func (l *leaderLoop) runTerm(ctx context.Context, r *raft.Raft) error {
 		return nil
 	}
 	term := r.CurrentTerm()
+	l.node.syncClock(ctx, r) // this node may have just started with a wrong clock
 	if err := l.initializeCluster(ctx, r); err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (l *leaderLoop) initializeCluster(ctx context.Context, r *raft.Raft) error 
 	if len(items) == 0 {
 		return nil
 	}
-	e := command.Entry{LeaderTime: job.TimeOf(wallclock.Now()), WriterVersion: l.cfg.Version, Items: items}
+	e := command.Entry{LeaderTime: job.TimeOf(l.cfg.Clock.Now()), WriterVersion: l.cfg.Version, Items: items}
 	data, err := e.Append(nil)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/cluster/internal/peers"
 )
 
 // callLeader sends an RPC to the leader. If this node is the leader, it calls the handler directly.
@@ -75,7 +76,7 @@ func callLeaderJSON[A any](ctx context.Context, n *Node, method string, q any) (
 // Handlers returns this node's RPC handlers by method name. They may be called as soon as New has
 // returned, but most of them return job.ErrNotLeader until Run has started Raft.
 func (n *Node) Handlers() map[string]Handler {
-	all := map[string]Handler{}
+	all := map[string]Handler{methodTime: peers.JSONHandler(n.serveTime)}
 	maps.Copy(all, n.membership.Handlers())
 	maps.Copy(all, n.proposeHandlers())
 	maps.Copy(all, n.readIndexBatcher.rpcHandlers())

@@ -19,7 +19,6 @@ import (
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/remedy"
-	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
 // RecoveryResult describes the result of Recover.
@@ -259,7 +258,7 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) er
 		return err
 	}
 	conf := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(n.cfg.ID), Address: address}}})
-	e := command.Entry{LeaderTime: job.TimeOf(wallclock.Now()), WriterVersion: n.cfg.Version, Items: []command.Item{
+	e := command.Entry{LeaderTime: job.TimeOf(n.cfg.Clock.Now()), WriterVersion: n.cfg.Version, Items: []command.Item{
 		{Command: &command.InitCluster{ClusterID: rec.ClusterID, PreviousClusterID: n.cfg.Machine.ClusterID(), AfterRecovery: true}},
 	}}
 	data, err := e.Append(nil)

@@ -90,6 +90,7 @@ func (n *Node) run(ctx context.Context) error {
 	proposerWG.Go(n.proposer.Run)
 	termDone := make(chan struct{})
 	work.Go(func() { defer close(termDone); n.leaderLoop.run(ctx, r) })
+	work.Go(func() { n.runClockSync(ctx, r) })
 	work.Go(func() { n.runSnapshotLoop(ctx, r) })
 	work.Go(func() { n.lifecycle.stallDetector.run(ctx, r) })
 	work.Go(func() { n.membership.RunAnnouncer(ctx, r) })

@@ -21,9 +21,7 @@ type entryApplier struct {
 	// leaderClock is the time on the leader's clock when it proposed the entry. Delays are added to
 	// this time, because the leader's timers use the same clock.
 	//
-	// The "now" field is the timestamp to record in rows and events. It normally equals
-	// leaderClock. If the previous entry has a later timestamp, that timestamp is used instead, so
-	// that recorded times never decrease.
+	// The "now" field is the timestamp to record in rows and events. See entryTime.
 	leaderClock, now job.Time
 	// actor and namespace are copied from the current command. An empty actor means that the actor
 	// is unknown. An empty namespace means the default namespace.
@@ -50,8 +48,7 @@ type entryApplier struct {
 
 // newEntryApplier prepares to apply the entry at a log index. It collects events in eventBuf.
 func newEntryApplier(s *state, index uint64, leaderClock job.Time, eventBuf []model.Event) entryApplier {
-	// Recorded times never decrease, even if a leader's clock is behind or was set back.
-	now := max(leaderClock, s.lastEntryTime)
+	now := entryTime(leaderClock, s.lastEntryTime)
 	return entryApplier{
 		state: s, index: index, leaderClock: leaderClock, now: now,
 		events:      eventBuffer{logIndex: index, now: now, events: eventBuf[:0]},

@@ -121,7 +121,7 @@ func (a *entryApplier) recordStart(j *model.Job, elapsed job.Duration) {
 	at, isFirstReport := &j.Attempts[len(j.Attempts)-1], j.StartedAt == 0
 	j.StartedAt = min(cmp.Or(j.StartedAt, a.now), max(at.DispatchedAt, a.now.Add(-elapsed)))
 	at.StartedAt, at.Wait = j.StartedAt, max(0, j.StartedAt.Sub(max(j.WaitingSince(), j.CreatedAt)))
-	if isFirstReport && a.canMeasureDurations() {
+	if isFirstReport {
 		a.jobHistory(j).Wait.Add(at.Wait)
 	}
 }

@@ -7,8 +7,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// advanceHistory moves the history to the time of this entry. It uses the leader's clock, because
-// a.now stays in the future after a clock that was ahead has been corrected.
+// advanceHistory moves the history to the time of this entry.
 func (a *entryApplier) advanceHistory() {
 	a.tables.History.Advance(a.leaderClock)
 	a.tables.HistoryPeriods.RecordUptime(a.leaderClock, a.term, a.activeSettings.RestoreIndex)
@@ -16,12 +15,6 @@ func (a *entryApplier) advanceHistory() {
 
 // recordUptime has nothing to do, because advanceHistory runs for every entry.
 func (*entryApplier) recordUptime(*command.RecordUptime) error { return nil }
-
-// canMeasureDurations reports whether timestamps are advancing. They stand still while the leader's
-// clock is behind an earlier entry, which would make every duration zero.
-func (a *entryApplier) canMeasureDurations() bool {
-	return job.Duration(a.now-a.leaderClock) <= record.MaxHistoryClockSkew
-}
 
 // jobHistory returns the statistics to which an event of j must be added.
 func (a *entryApplier) jobHistory(j *model.Job) *record.HistoryStats {
@@ -58,9 +51,7 @@ func (a *entryApplier) recordAttemptHistory(j *model.Job, i int) {
 	if failed {
 		a.jobHistory(j).FailedAttempts++
 	}
-	if a.canMeasureDurations() {
-		a.jobHistory(j).Run.Add(j.RunTime(i))
-	}
+	a.jobHistory(j).Run.Add(j.RunTime(i))
 }
 
 // recordRunHistory counts a change to a run that a schedule started. old is nil for a new run, and
@@ -74,7 +65,7 @@ func (a *entryApplier) recordRunHistory(old, next *model.Run) {
 		a.tables.History.Edit(key).Submitted++
 		old = new(model.Run)
 	}
-	timed := hasMeasurableDuration(next) && a.canMeasureDurations()
+	timed := hasMeasurableDuration(next)
 	if timed && old.StartedAt == 0 {
 		a.tables.History.Edit(key).Wait.Add(job.Duration(next.StartedAt - next.CreatedAt))
 	}

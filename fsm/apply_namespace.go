@@ -72,9 +72,10 @@ func (a *entryApplier) setNamespace(c *command.SetNamespace, r *command.Result) 
 	case old != nil && old.Description == c.Description:
 		return nil
 	case old != nil:
-		next.CreatedAt, next.CreatedBy, next.CreatedAfterID, next.Retention = old.CreatedAt, old.CreatedBy, old.CreatedAfterID, old.Retention
+		*next = *old
+		next.Description = c.Description
 	default:
-		next.CreatedAfterID = a.lastIssuedID
+		next.CreatedAfterID, next.CreatedIndex = a.lastIssuedID, a.index
 		n := 0
 		a.tables.Namespaces.Each(func(model.Key, *model.Namespace) { n++ })
 		if n >= maxNamespaces {

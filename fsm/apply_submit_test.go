@@ -176,10 +176,9 @@ func TestSubmitAll(t *testing.T) {
 	})
 }
 
-// TestDelayUsesLeaderClockWhenLogTimeIsAhead moves the leader's clock forward by a day and then
-// corrects it. Log timestamps never decrease, so they remain a day ahead. The state machine must
-// use the leader's clock, not the log timestamp, to decide whether a job is due.
-func TestDelayUsesLeaderClockWhenLogTimeIsAhead(t *testing.T) {
+// TestDelayAfterClockIsSetBack moves the leader's clock forward by a day and then
+// corrects it.
+func TestDelayAfterClockIsSetBack(t *testing.T) {
 	t.Parallel()
 	const day, hour = 24 * 3600 * 1000, 3600 * 1000
 	h := harnessWithSchedule(t, job.OverlapSkip)
@@ -188,7 +187,7 @@ func TestDelayUsesLeaderClockWhenLogTimeIsAhead(t *testing.T) {
 	h.mustApply(submitCommand(nil))
 	h.now = right
 	id := h.mustApply(submitCommand(func(s *model.Spec) { s.RunAt = right + hour })).Job
-	if j := h.job(id); j.State != job.Scheduled || j.ReadyAt != right+hour || j.CreatedAt < right+day {
+	if j := h.job(id); j.State != job.Scheduled || j.ReadyAt != right+hour || j.CreatedAt != h.now {
 		t.Errorf("got state %s, ready at %+d ms, created at %+d ms; want scheduled in an hour", j.State, j.ReadyAt-right, j.CreatedAt-right)
 	}
 	// A delay is measured from the leader's clock, not from the clock of the node that received the

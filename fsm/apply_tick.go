@@ -23,6 +23,10 @@ func (a *entryApplier) recordTick(c *command.RecordTick, r *command.Result) erro
 	if c.RequiredCursor > old.TickCursor {
 		return reject(job.Errorf(job.Conflict, "tick_out_of_order", "schedule %s has unprocessed ticks before %s", c.Schedule, c.Planned))
 	}
+	if old.ProcessedEarly.Contains(c.Planned) && (c.Action.Fires() || c.Action == job.TickQueued) {
+		c = new(*c)
+		c.Action, c.Reason = job.TickSkipped, "already processed while the clock was ahead"
+	}
 	fires := c.Action.Fires()
 	if fires && old.Overlap != job.OverlapAllow && old.Open > 0 {
 		return reject(job.Errorf(job.Conflict, "jobs_open", "schedule %s has %d unfinished jobs", c.Schedule, old.Open))
@@ -39,6 +43,9 @@ func (a *entryApplier) recordTick(c *command.RecordTick, r *command.Result) erro
 	}
 	s := new(*old)
 	s.TickCursor, s.Next = max(c.Planned, c.LastPlanned), c.NextTickAt
+	if c.Action == job.TickMissed {
+		s.MissedTime, s.FirstMissed = model.TimeRange{From: old.TickCursor, Through: s.TickCursor}, c.Planned
+	}
 	c.TemplateKeys.StoreIn(&s.Template)
 	t := model.Tick{Planned: c.Planned, Through: c.LastPlanned, Count: max(1, c.Count), CountIsLowerBound: c.CountIsLowerBound, Action: c.Action, Reason: c.Reason}
 	switch {

@@ -98,7 +98,7 @@ func (m *Machine) checkBackupSpace(path string) error {
 // "at". After the restore, IDs, revisions and other counters continue from at.Index (see
 // NextCounterBase). The caller must hold the flush lock.
 func (m *Machine) backupToSnapshot(ctx context.Context, path string, at SnapshotMarker) error {
-	now := job.TimeOf(time.Now())
+	now := m.Now()
 	hold, err := m.longestActiveLease(ctx)
 	if err != nil {
 		return err

@@ -431,25 +431,6 @@ func TestPauseSchedules(t *testing.T) {
 	}
 }
 
-// TestRestoreResetsTime checks that a restore resets the recorded time of the last log entry if
-// that time is in the future.
-func TestRestoreResetsTime(t *testing.T) {
-	t.Parallel()
-	from := newHarness(t, Config{})
-	from.now = job.TimeOf(time.Now().Add(24 * time.Hour))
-	from.mustApply(submitCommand(nil))
-	path := from.writeBackupFile()
-	h := newHarness(t, Config{})
-	h.now = from.now
-	h.mustApply(&command.InitCluster{ClusterID: "new"})
-	if _, err := h.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: 1000, Term: 2, Configuration: []byte("conf")}); err != nil {
-		t.Fatal(err)
-	}
-	if got := h.machine.LastEntryTime(); got > job.TimeOf(time.Now()) {
-		t.Errorf("the last entry time is still %d ms in the future", got-job.TimeOf(time.Now()))
-	}
-}
-
 // TestRestoreKeepsLongestLease restores a backup with a short lease setting into a cluster that has
 // used a 40s lease. Agents may still hold 40s leases, so the restore must not lower LongestLease.
 func TestRestoreKeepsLongestLease(t *testing.T) {

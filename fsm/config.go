@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -19,6 +20,8 @@ type Config struct {
 	// ReadOnly opens the database for inspection, without changing or creating any file. A missing
 	// database appears empty. Do not call Run, Apply or any other method that changes the state.
 	ReadOnly bool
+	// Clock is the source of Machine.Now. The default is the system clock.
+	Clock *wallclock.Clock
 	// Log receives the machine's log messages. If nil, they are discarded.
 	Log *slog.Logger
 	// Registerer is used to register metrics. If nil, metrics are not registered.

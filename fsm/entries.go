@@ -86,6 +86,9 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 		return nil, nil, 0, fmt.Errorf("log entry %d has term %d, but term %d was already applied: the log does not belong to this database", e.Index, e.Term, m.state.appliedTerm)
 	}
 	a.term = e.Term
+	if a.now < a.lastEntryTime {
+		a.setClockBack()
+	}
 	a.advanceHistory()
 	results, err := a.applyItems(items)
 	if err != nil {

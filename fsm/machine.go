@@ -240,8 +240,11 @@ func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 // ClusterID returns the ID set by the InitCluster command, or "" before the cluster is initialized.
 func (m *Machine) ClusterID() string { return *m.clusterID.Load() }
 
-// LastEntryTime returns the timestamp of the last applied entry, or zero if there is none. If a
-// later entry has an earlier timestamp, Apply uses this time instead. LastEntryTime never blocks.
+// Now returns the cluster's current time. Use it instead of the system clock for any time that is
+// stored or compared with a stored one. Apply never reads it.
+func (m *Machine) Now() job.Time { return job.TimeOf(m.cfg.Clock.Now()) }
+
+// LastEntryTime returns the timestamp of the last applied entry, or zero if there is none. It never blocks.
 func (m *Machine) LastEntryTime() job.Time { return m.appliedPos.Load().time }
 
 // SchemaVersion returns the database's current schema version, as set by the latest Migrate

@@ -44,13 +44,13 @@ func (m *Machine) Tokens() (list []*model.Token) {
 // the whole state is replaced.
 func (m *Machine) AccessChanged() <-chan struct{} { return m.accessSignal.WaitChan() }
 
-// NamespaceCreatedAt returns when a namespace was created. It returns zero for the default namespace
-// and for one that does not exist.
-func (m *Machine) NamespaceCreatedAt(name string) job.Time {
+// NamespaceCreatedAt returns the time and log index of a namespace's creation. Both are zero for the
+// default namespace and for one that does not exist.
+func (m *Machine) NamespaceCreatedAt(name string) (at job.Time, index uint64) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
 	if row, _ := m.liveStore.Tables.Namespaces.Peek(model.Key(name)); row != nil {
-		return row.CreatedAt
+		return row.CreatedAt, row.CreatedIndex
 	}
-	return 0
+	return 0, 0
 }

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
@@ -52,7 +51,7 @@ type sandboxNode struct {
 }
 
 func (n sandboxNode) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-	return n.sandbox.Apply(ctx, job.TimeOf(time.Now()), items...)
+	return n.sandbox.Apply(ctx, n.sandbox.Machine.Now(), items...)
 }
 
 func (n sandboxNode) ReadIndex(context.Context) (uint64, error) {

@@ -181,7 +181,7 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 		if a.lease.ackedHeartbeatAt == 0 {
 			return
 		}
-		startWithinMillis = rateLimitedStartWithinMillis(att, row, now)
+		startWithinMillis = rateLimitedStartWithinMillis(att, row, now, t.scheduler.machine.Now())
 	}
 	secrets, ok := t.decryptSecretsOrFail(att, row, fx)
 	if !ok {
@@ -221,8 +221,8 @@ const maxRateLimitedStartDelay = time.Second
 //
 // The delay is measured from the timestamp of the dispatch's log entry, so it includes a slow commit
 // and a leader change. The time of an earlier send is a fallback for a wall clock that was set back.
-func rateLimitedStartWithinMillis(att *attempt, row *model.Job, now time.Duration) int64 {
-	age := time.Duration(wallNow()-row.DispatchedAt()) * time.Millisecond
+func rateLimitedStartWithinMillis(att *attempt, row *model.Job, now time.Duration, wallNow job.Time) int64 {
+	age := time.Duration(wallNow-row.DispatchedAt()) * time.Millisecond
 	dispatchedAt := min(now-age, cmp.Or(att.dispatchSentAt, now))
 	within := dispatchedAt + maxRateLimitedStartDelay - att.agent.lease.ackedHeartbeatAt
 	return cmp.Or(within.Milliseconds(), -1) // zero would mean no deadline

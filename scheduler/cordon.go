@@ -64,7 +64,7 @@ func (t *leaderTerm) sendStopOrderIfDue(a *agent, fx *deferredEffects) {
 		return
 	}
 	if !o.Immediate && a.inflightJobs()+a.finishingAttempts > 0 {
-		left := o.Deadline.Sub(wallNow()).Duration()
+		left := o.Deadline.Sub(t.scheduler.machine.Now()).Duration()
 		if o.Deadline == 0 || left > 0 {
 			if o.Deadline != 0 {
 				a.drainTimer.Owner = (*drainTimerOwner)(a)

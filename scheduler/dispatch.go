@@ -10,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
 // maxDispatchesPerProposal is the maximum number of dispatches that dispatchLoop proposes together.
@@ -27,7 +26,7 @@ func (t *leaderTerm) dispatchLoop(ctx context.Context) error {
 	for {
 		t.mu.Lock()
 		clear(decisions)
-		decisions = t.matcher.matchJobsToAgents(decisions[:0], maxDispatchesPerProposal, wallNow())
+		decisions = t.matcher.matchJobsToAgents(decisions[:0], maxDispatchesPerProposal, t.scheduler.machine.Now())
 		items = items[:0]
 		commands := make([]command.Dispatch, len(decisions))
 		for i, d := range decisions {
@@ -139,6 +138,3 @@ func (t *leaderTerm) requeueIfStillPending(ctx context.Context, ids []job.ID) {
 		t.requeueIfStillPending(ctx, unread)
 	})
 }
-
-// wallNow returns the wall-clock time as a job.Time.
-func wallNow() job.Time { return job.TimeOf(wallclock.Now()) }

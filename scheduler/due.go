@@ -111,7 +111,7 @@ func (p *dueJobProcessor) runWhenDue(ctx context.Context, a *wallClockAlarm, act
 		}
 		if err != nil {
 			p.log.ErrorContext(ctx, "cannot process due jobs", obs.Err(err))
-			next = job.TimeOf(time.Now().Add(time.Second))
+			next = p.machine.Now().Add(job.Second)
 		}
 		for waiting := true; waiting; {
 			wait := maxDueLoopSleep
@@ -119,14 +119,14 @@ func (p *dueJobProcessor) runWhenDue(ctx context.Context, a *wallClockAlarm, act
 				next = at
 			}
 			if next != 0 {
-				wait = min(wait, time.Until(next.Time()))
+				wait = min(wait, next.Sub(p.machine.Now()).Duration())
 			}
 			tm.Reset(max(0, wait))
 			select {
 			case <-ctx.Done():
 				return nil
 			case <-tm.C:
-				waiting = next == 0 || time.Until(next.Time()) > 0
+				waiting = next == 0 || next > p.machine.Now()
 			case <-a.wakeup:
 			}
 		}
@@ -144,7 +144,7 @@ func (p *dueJobProcessor) flushStoreAndRun(ctx context.Context, act func(context
 // job is due.
 func (p *dueJobProcessor) markDueJobsReady(ctx context.Context) (job.Time, error) {
 	for {
-		ids, next, err := p.machine.DueJobIDs(ctx, wallNow(), dueJobsPageSize)
+		ids, next, err := p.machine.DueJobIDs(ctx, p.machine.Now(), dueJobsPageSize)
 		if err != nil || len(ids) == 0 {
 			return next, err
 		}
@@ -179,7 +179,7 @@ func (p *dueJobProcessor) nextReadyCommandJobCount(ids []job.ID) int {
 // of the next check.
 func (p *dueJobProcessor) expireAndReleaseDependents(ctx context.Context) (job.Time, error) {
 	for {
-		now := wallNow()
+		now := p.machine.Now()
 		ids, next, err := p.machine.JobIDsDueForCheck(ctx, now, dueJobsPageSize)
 		if err != nil || len(ids) == 0 {
 			return next, err

@@ -25,6 +25,7 @@ func (s *fakeStore) RateLimiter(key model.Key) record.RateLimiterRow {
 
 func (s *fakeStore) StickyAgent(key model.Key) string { return s.stickyAgents[key] }
 func (*fakeStore) Type(model.Key) *model.Type         { return nil }
+func (*fakeStore) Now() job.Time                      { return 0 }
 func (*fakeStore) LastEntryTime() job.Time            { return 0 }
 
 func (*fakeStore) Queue(model.Key) (record.QueueInfo, error) { return record.QueueInfo{}, nil }

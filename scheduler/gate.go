@@ -187,7 +187,7 @@ func (r *restoreGate) blockerFor(*readyGroup) *dispatchBlocker { return r.dispat
 // holdDispatchAfterRestore blocks dispatch for the rest of the waiting period that follows a
 // restore. It does nothing if no such period is in effect.
 func (t *leaderTerm) holdDispatchAfterRestore(row *model.SettingsRow) {
-	now := wallNow()
+	now := t.scheduler.machine.Now()
 	left := row.RestoreHoldRemaining(now)
 	if left <= 0 {
 		return

@@ -36,7 +36,6 @@ type limiters struct {
 	// rateClockOffsetMicros is the time at which the term started, in Unix microseconds. See
 	// rateClockMicros.
 	rateClockOffsetMicros int64
-	logClockSkewMicros    int64 // see updateLogClockSkew
 	// limitsToRecheck lists the limits that may now have capacity for their blocked groups.
 	limitsToRecheck []*dispatchBlocker
 	// committedReservations holds the reservations of committed dispatches until the event feed
@@ -59,6 +58,7 @@ type limiters struct {
 type rateStore interface {
 	RateLimiter(key model.Key) record.RateLimiterRow
 	LastEntryTime() job.Time
+	Now() job.Time
 }
 
 // stickyAndSpreadRefs manages the sticky keys and spread zones that dispatchConstraints refer to.
@@ -178,14 +178,10 @@ func (li *limiters) initRateClock(now job.Time) {
 	li.rateClockOffsetMicros = int64(now)*1000 - li.clock.now().Microseconds()
 }
 
-// updateLogClockSkew returns how far the timestamps of log entries are ahead of rateClockMicros, in
-// microseconds. They get ahead when the wall clock is set forward.
-//
-// The result is the largest difference seen so far. A single measurement can be too low, because
-// the log's latest timestamp advances only when an entry is written.
-func (li *limiters) updateLogClockSkew() int64 {
-	li.logClockSkewMicros = max(li.logClockSkewMicros, int64(li.store.LastEntryTime())*1000-li.rateClockMicros())
-	return li.logClockSkewMicros
+// logClockSkew returns how far the timestamps of log entries are ahead of rateClockMicros, in
+// microseconds. The two diverge when the wall clock is adjusted.
+func (li *limiters) logClockSkew() int64 {
+	return int64(max(li.store.LastEntryTime(), li.store.Now()))*1000 - li.rateClockMicros()
 }
 
 // retainConstraints returns the constraints for a group key, or nil if it has none. The caller must
@@ -258,7 +254,7 @@ func (li *limiters) retainRateLimiter(key model.Key) *rateLimiter {
 		state, ok := li.idleRates[key]
 		if !ok {
 			state = li.store.RateLimiter(key)
-			skew := li.updateLogClockSkew()
+			skew := li.logClockSkew()
 			state.NextStartMicros -= skew
 			state.LastStartMicros -= skew
 		}
@@ -304,7 +300,6 @@ func (li *limiters) unrefConstraints(s *dispatchConstraints) {
 		if c.refCount--; c.refCount == 0 {
 			li.timers.Stop(&c.wakeupTimer)
 			delete(li.rateLimiters, c.rateLimiter.key)
-			li.updateLogClockSkew() // a good time to measure, because a log entry has just been applied
 			if c.state.NextStartMicros > li.rateClockMicros() && len(li.idleRates) < maxIdleRateLimiters {
 				li.idleRates[c.rateLimiter.key] = c.state
 			}

@@ -30,7 +30,7 @@ type limiter interface {
 func (li *limiters) pruneIdleRates() int64 {
 	now := li.rateClockMicros()
 	maps.DeleteFunc(li.idleRates, func(_ model.Key, s record.RateLimiterRow) bool { return s.NextStartMicros <= now })
-	return now + li.updateLogClockSkew()
+	return now + li.logClockSkew()
 }
 
 // pruneRatesInterval is how often expired rate limiter state is deleted.

@@ -37,6 +37,7 @@ type scheduleStore interface {
 	Schedule(key model.Key) (*model.Schedule, error)
 	Settings() *model.SettingsRow
 	Type(key model.Key) *model.Type
+	Now() job.Time
 }
 
 func (l *localSchedules) add(row *model.Schedule) {
@@ -157,7 +158,7 @@ func (l *localSchedules) sendToAgentIfChanged(a *agent) {
 // encodeForAgent returns the definitions of an agent's local schedules, including the defaults of
 // their job types. The version in the returned message is a checksum of the definitions.
 func (l *localSchedules) encodeForAgent(a *agent) (*wire.ScheduleSync, error) {
-	m, sum := &wire.ScheduleSync{LeaderUnixMillis: int64(wallNow()), RestoredMillis: int64(l.store.Settings().RestoredAt)}, fnv.New64a()
+	m, sum := &wire.ScheduleSync{LeaderUnixMillis: int64(l.store.Now()), RestoredMillis: int64(l.store.Settings().RestoredAt)}, fnv.New64a()
 	for _, key := range l.keysByAgent[a.key] {
 		row, err := l.store.Schedule(key)
 		if err != nil || row.Agent != a.id {

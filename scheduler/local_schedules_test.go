@@ -57,7 +57,7 @@ func TestLocalScheduleIncludesEndOfLastPause(t *testing.T) {
 		spec := model.ScheduleSpec{Expressions: []string{"* * * * *"}, Agent: "a", Template: model.Template{Spec: specWithTestDefaults(model.Spec{})}}
 		model.NormalizeScheduleSpec(&spec)
 		h.mustApply(&command.SetSchedule{Name: "s", Spec: spec})
-		until := wallNow().Add(job.Second)
+		until := job.TimeOf(time.Now()).Add(job.Second)
 		h.mustApply(&command.PauseSchedule{Name: "s", Paused: true, Until: until})
 		h.advanceClock(time.Minute)
 		h.mustApply(&command.PauseSchedule{Name: "s"})

@@ -116,7 +116,7 @@ func (t *leaderTerm) handleLateLog(a *agent, m *wire.Log, fx *deferredEffects) {
 			if i >= 0 && row.Attempts[i].FinishedAt == 0 {
 				return // the stored attempt is still unfinished; send no acknowledgment, so that the agent resends the lines
 			}
-			recent = i >= 0 && row.Attempts[i].FinishedAt.Add(lateLogWindow) >= job.TimeOf(time.Now())
+			recent = i >= 0 && row.Attempts[i].FinishedAt.Add(lateLogWindow) >= t.scheduler.machine.Now()
 		}
 		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) { t.reportProposer.recordLateLog(a, m, recent, fx) })
 	})

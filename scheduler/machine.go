@@ -40,6 +40,7 @@ type stateMachineReader interface {
 	HasPrunableRates(next int64) bool
 	StickyAgent(key model.Key) string
 	LastEntryTime() job.Time
+	Now() job.Time
 	Types() []*model.Type
 	Type(key model.Key) *model.Type
 	Twin(agent model.Key) *model.Twin

@@ -58,7 +58,7 @@ func (s *Scheduler) PrepareEntry(items []command.Item) func([]command.Result, er
 		}
 		if sub.Spec.RunAt != 0 {
 			if now == 0 {
-				now = wallNow()
+				now = s.machine.Now()
 			}
 			if sub.Spec.RunAt > now {
 				return

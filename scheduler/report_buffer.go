@@ -30,6 +30,7 @@ type reportProposer struct {
 type reportStore interface {
 	Job(ctx context.Context, id job.ID) (*model.Job, error)
 	WriteAmplificationBytes(it *command.Item) int
+	Now() job.Time
 }
 
 // fits reports whether a report of the given size, in bytes, fits within the memory limit for

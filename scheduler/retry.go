@@ -22,6 +22,7 @@ type outcomePolicy struct {
 // outcomeStore is the part of the state machine that outcomePolicy reads.
 type outcomeStore interface {
 	Type(key model.Key) *model.Type
+	Now() job.Time
 }
 
 // finishFromResult converts an agent's result to the command that ends the attempt.
@@ -122,7 +123,7 @@ func (op *outcomePolicy) retryOrFail(att *attempt, outcome job.Outcome, failure 
 	}
 	fin.NextState = job.Pending
 	if delay > 0 {
-		fin.NextState, fin.RunAt = job.Scheduled, wallNow().Add(delay)
+		fin.NextState, fin.RunAt = job.Scheduled, op.store.Now().Add(delay)
 	}
 	return fin
 }
@@ -158,7 +159,7 @@ func (op *outcomePolicy) finishAsSnoozed(att *attempt, outcome job.Outcome, fail
 	}
 	fin := &command.FinishAttempt{
 		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeSnoozed, Error: failure,
-		NextState: job.Scheduled, RunAt: wallNow().Add(wait),
+		NextState: job.Scheduled, RunAt: op.store.Now().Add(wait),
 	}
 	if att.cancelRequested {
 		return asCancelled(fin)

@@ -44,7 +44,7 @@ func TestHalfFinishedJobWakesAtFullLimit(t *testing.T) {
 					} else {
 						a.releaseAttempt(old)
 						h.mustApply(&command.SaveCheckpoint{Job: old, Fence: d.Fence, Seq: 1, Data: []byte("1")},
-							&command.FinishAttempt{Job: old, Fence: d.Fence, Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: wallNow().Add(job.Second)})
+							&command.FinishAttempt{Job: old, Fence: d.Fence, Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: job.TimeOf(time.Now()).Add(job.Second)})
 					}
 					h.submitJob(spec)
 					newer := a.acceptOnlyDispatch() // the old job holds no units

@@ -79,7 +79,7 @@ func (buf *reportProposer) storedWaitAck(m *wire.Step) (ack *wire.StepAck, mayEn
 	if !isPending {
 		return nil, false
 	}
-	now := wallNow()
+	now := buf.store.Now()
 	ack.Pending = true
 	if buf.predatesRestore(m.Fence) && model.SignalForWait(row.Steps, w, now) >= 0 {
 		// An attempt that started before a restore receives no signals, so this wait cannot end until

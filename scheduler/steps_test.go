@@ -67,3 +67,5 @@ func TestWaitWhoseSignalIsWithheldAfterRestoreHasNoDeadline(t *testing.T) {
 		t.Error("the wait cannot end in an attempt that started after the restore")
 	}
 }
+
+func (singleJobStore) Now() job.Time { return job.TimeOf(time.Now()) }

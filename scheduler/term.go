@@ -188,7 +188,7 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 		t.gates.installDiskGate()
 		t.pollDiskSpace(t.clock.now())
 	}
-	t.limiters.initRateClock(max(m.LastEntryTime(), wallNow()))
+	t.limiters.initRateClock(max(m.LastEntryTime(), m.Now()))
 	t.loadLimits()
 	for _, q := range m.Queues() {
 		if q.Paused {

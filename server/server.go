@@ -21,6 +21,7 @@ import (
 	"github.com/orrery-io/orrery/internal/otlp"
 	"github.com/orrery-io/orrery/internal/sso"
 	"github.com/orrery-io/orrery/internal/tracing"
+	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/health"
@@ -49,6 +50,7 @@ type Server struct {
 	notifySender    *notify.Sender
 	ssoProvider     *sso.Provider // nil unless Config.OIDC is set
 	profileListener net.Listener  // nil unless Config.PprofAddr is set
+	clock           wallclock.Clock
 	stateMachine    *fsm.Machine
 	admitter        *admission.Admitter
 	// workflowDefinitionCache caches parsed workflows for the API and the runs service.
@@ -91,6 +93,7 @@ func New(cfg Config) (_ *Server, err error) {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	s := &Server{cfg: cfg, memoryBudget: memory.New(cfg.Memory), ready: make(chan struct{}), metricsRegistry: prometheus.NewRegistry()}
+	s.clock.Local.Offset = cfg.simulationOverrides.ClockOffset
 	s.apiMemoryBudget = newAPIMemoryBudget(s.memoryBudget)
 	s.installLogQueue()
 	s.configReloader = reload.NewRegistry(s.log)

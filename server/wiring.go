@@ -100,6 +100,7 @@ func (s *Server) openStateMachine(ctx context.Context) (err error) {
 	s.metricsRegistry.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	registerStorageWrites(s.metricsRegistry)
 	conf := withFSMMemoryLimits(s.memoryBudget, fsm.Config{Dir: s.dataDir.EntryPath(datadir.DatabaseDir), FilePinRegistry: s.dataDir.PinnedFiles(), OnDamage: s.onDatabaseDamage, DiskReserve: s.diskBudget.ReserveBytes, Log: s.log, Registerer: s.metricsRegistry})
+	conf.Clock = &s.clock
 	conf.MaxDirtyBytes = int(s.capToDiskReserve(int64(conf.MaxDirtyBytes)))
 	if s.stateMachine, err = cluster.OpenOrQuarantineMachine(ctx, conf, s.dataDir.EntryPath(datadir.RaftDir), s.dataDir.NodeID(), s.isStandalone()); err != nil {
 		return err
@@ -208,6 +209,7 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 		ID:                     s.dataDir.NodeID(),
 		LogDir:                 s.dataDir.EntryPath(datadir.RaftDir),
 		Machine:                s.stateMachine,
+		Clock:                  &s.clock,
 		Version:                s.cfg.Version,
 		PrepareEntry:           prepare,
 		OnLeadership:           s.runLeaderTerm,

@@ -202,7 +202,9 @@ func (s *Service) createBackup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for len(found) > max(s.cfg.KeepCount, 1) {
+	// Keep the new backup even if a wrong clock gave the others later names.
+	found = slices.DeleteFunc(found, func(f backupFile) bool { return f.path == path })
+	for len(found) >= max(s.cfg.KeepCount, 1) {
 		if err := os.Remove(found[0].path); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("remove an old backup: %w", err)
 		}

@@ -38,6 +38,8 @@ func (e *inflightEntry) reset() {
 
 // Config configures a [Proposer].
 type Config struct {
+	// Clock timestamps log entries. The default is the system clock.
+	Clock *wallclock.Clock
 	// Version is the program version, which is recorded in every log entry.
 	Version string
 	// PrepareEntry is called for each entry just before it is encoded; see cluster.Config.
@@ -231,7 +233,7 @@ func (p *Proposer) proposeLoop() {
 // encodeEntry returns items as an encoded log entry. Raft keeps the returned slice, so the result is a
 // new copy and never shares memory with the reusable p.encodeBuf.
 func (p *Proposer) encodeEntry(items []command.Item) ([]byte, error) {
-	e := command.Entry{LeaderTime: job.TimeOf(wallclock.Now()), WriterVersion: p.cfg.Version, Items: items}
+	e := command.Entry{LeaderTime: job.TimeOf(p.cfg.Clock.Now()), WriterVersion: p.cfg.Version, Items: items}
 	b, err := e.Append(p.encodeBuf[:0])
 	if err != nil {
 		return nil, err

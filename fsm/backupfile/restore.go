@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"slices"
-	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
@@ -20,8 +19,6 @@ import (
 // sqlRestoreBackup updates a backup's metadata so that the backup can be installed at a given index
 // and term of the cluster's Raft log.
 //
-//   - The timestamp of the last log entry becomes min(max(backup's, cluster's), now). If a wrong
-//     clock has pushed that timestamp into the future, the restore brings it back to the present.
 //   - The ID counters never decrease, so IDs that were issued after the backup are not reused.
 //   - The backup's events are marked as trimmed but are not deleted, because triggers may still
 //     need to process them. See feed.Feed.SubscribeIncludingTrimmed.
@@ -29,7 +26,7 @@ const sqlRestoreBackup = `DROP TABLE backup;
 DELETE FROM feed WHERE idx >= ?1;
 UPDATE meta SET applied_index = ?1, applied_term = ?2, marker_index = ?1, marker_term = ?2, conf_index = ?3, conf = ?4, marker_conf_index = ?3, marker_conf = ?4,
 	cluster_id = CASE ?5 WHEN '' THEN cluster_id ELSE ?5 END,
-	last_id = max(last_id, ?6, ?1), last_chunk = max(last_chunk, ?7), last_time = min(max(last_time, ?8), ?9),
+	last_id = max(last_id, ?6, ?1), last_chunk = max(last_chunk, ?7), last_time = max(last_time, ?8),
 	feed_trimmed = ?1, feed_bytes = (SELECT coalesce(sum(length(doc)), 0) FROM feed)`
 
 // RestoreTarget describes the cluster that a backup is restored into.
@@ -74,7 +71,7 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 			return err
 		}
 		_, err := tx.ExecContext(ctx, sqlRestoreBackup, int64(to.Index), int64(to.Term), int64(to.ConfigurationIndex), record.CopyWithChecksum(to.Configuration), //nolint:gosec // log indexes
-			to.ClusterID, int64(to.LastID), to.LastLogChunkID, int64(to.LastEntryTime), int64(to.Now))
+			to.ClusterID, int64(to.LastID), to.LastLogChunkID, int64(to.LastEntryTime))
 		if err != nil {
 			return err
 		}
@@ -112,7 +109,7 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 // ConvertToStandalone turns a file written by CopyWithoutTrailer into the database of a standalone
 // node, positioned at the given log index and term.
 func ConvertToStandalone(ctx context.Context, path string, index, term uint64) error {
-	return database.ExecOnFile(ctx, path, sqlRestoreBackup, int64(index), int64(term), int64(0), nil, "", int64(0), int64(0), int64(0), int64(job.TimeOf(time.Now()))) //nolint:gosec // log indexes
+	return database.ExecOnFile(ctx, path, sqlRestoreBackup, int64(index), int64(term), int64(0), nil, "", int64(0), int64(0), int64(0)) //nolint:gosec // log indexes
 }
 
 // CopyWithoutTrailer verifies a backup's trailer and copies the backup to a new file, omitting the

@@ -45,7 +45,7 @@ type Item struct {
 type Entry struct {
 	// LeaderTime is the time on the leader's clock when it proposed the entry. The state machine
 	// normally uses it as the entry's timestamp. If the previous entry has a later timestamp, that
-	// timestamp is reused, so that timestamps never decrease.
+	// timestamp is reused, unless the clock was set back by several seconds.
 	LeaderTime job.Time
 	// WriterVersion is the Orrery version that wrote the entry.
 	WriterVersion string

@@ -20,7 +20,7 @@ func TestQueryPlans(t *testing.T) {
 	list := func(change func(*model.JobFilter), up bool) (list, part string) {
 		f := others
 		change(&f)
-		search := &jobSearch{filter: &f, ascending: up}
+		search := &jobSearch{filter: &f, ascending: up, createdAfter: f.CreatedAfter, createdBefore: f.CreatedBefore}
 		if err := r.withSearch(t.Context(), search, func() error { return nil }); err != nil {
 			t.Fatal(err)
 		}

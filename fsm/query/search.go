@@ -39,6 +39,9 @@ type jobSearch struct {
 
 	readTx          database.Queryer
 	singleNamespace bool // true if no namespace other than the default exists
+	// createdAfter and createdBefore are the filter's bounds, widened to times at which a binary search
+	// by ID works. They differ from the filter's only if the clock was once set back.
+	createdAfter, createdBefore job.Time
 	// filtersBeyondState is true if the filter tests anything besides the state, schedule and batch.
 	// Jobs in segments must then be tested one by one, and each is added to scannedCount.
 	filtersBeyondState bool
@@ -85,6 +88,7 @@ const (
 func (rd *Reader) withSearch(ctx context.Context, s *jobSearch, f func() error) error {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
+	s.widenCreationBounds(rd.live.Tables.SettingsRow().RepeatedTime)
 	s.singleNamespace = true
 	rd.live.Tables.Namespaces.Each(func(model.Key, *model.Namespace) { s.singleNamespace = false })
 	if t := rd.live.Tables.Jobs; s.shouldPinJobCache {
@@ -236,9 +240,9 @@ func (js *jobSearch) skipByCreationTime(s *sourceCursor) (err error) {
 			return false
 		}
 		if js.ascending {
-			return j.CreatedAt < js.filter.CreatedAfter
+			return j.CreatedAt < js.createdAfter
 		}
-		return js.filter.CreatedBefore != 0 && j.CreatedAt >= js.filter.CreatedBefore
+		return js.createdBefore != 0 && j.CreatedAt >= js.createdBefore
 	}
 	if len(s.unscannedSegmentJobs) > 0 && outside(0) {
 		s.unscannedSegmentJobs = s.unscannedSegmentJobs[sort.Search(len(s.unscannedSegmentJobs), func(i int) bool { return !outside(i) }):]

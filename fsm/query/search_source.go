@@ -290,6 +290,17 @@ func (s *queueTypeScanner) addIfStateMatches(state queueTypeState) {
 	}
 }
 
+// widenCreationBounds sets createdAfter and createdBefore so that neither splits the repeated time.
+func (js *jobSearch) widenCreationBounds(repeated model.TimeRange) {
+	js.createdAfter, js.createdBefore = js.filter.CreatedAfter, js.filter.CreatedBefore
+	if repeated.Contains(js.createdAfter) {
+		js.createdAfter = repeated.From
+	}
+	if repeated.Contains(js.createdBefore) {
+		js.createdBefore = repeated.Through + 1
+	}
+}
+
 // idBoundsByCreation converts the filter's CreatedAfter and CreatedBefore times to a range of job
 // IDs. The range excludes both low and high. The query argument must be sqlSearchByCreationTime or
 // sqlSearchSegmentsByCreationTime.
@@ -302,14 +313,13 @@ func (js *jobSearch) idBoundsByCreation(ctx context.Context, query string) (low,
 		}
 		return low, high
 	}
-	before, _ := around(js.filter.CreatedAfter)
-	_, next := around(js.filter.CreatedBefore)
+	before, _ := around(js.createdAfter)
+	_, next := around(js.createdBefore)
 	return max(low, before), min(high, next), err
 }
 
 // remainingConditionsSQL returns SQL conditions for the filter fields that the source's index does
-// not already enforce. It needs no condition on the creation time, because the search enforces that
-// part of the filter through a range of job IDs.
+// not already enforce. A range of job IDs enforces the creation time, unless it was widened.
 func (js *jobSearch) remainingConditionsSQL(s *candidateSource) (text string, args []any) {
 	f := js.filter
 	var b strings.Builder
@@ -319,6 +329,8 @@ func (js *jobSearch) remainingConditionsSQL(s *candidateSource) (text string, ar
 			args = append(args, values...)
 		}
 	}
+	cond(js.createdAfter != f.CreatedAfter, "created_at >= ?", int64(f.CreatedAfter))
+	cond(js.createdBefore != f.CreatedBefore, "created_at < ?", int64(f.CreatedBefore))
 	in := func(column string, values []string) {
 		if len(values) > 0 {
 			cond(true, column+" IN ("+strings.Repeat("?, ", len(values)-1)+"?)", toAnySlice(values)...)

@@ -23,6 +23,8 @@ type Namespace struct {
 	// CreatedAfterID is the last ID that was issued before the namespace was created. Runs and batches
 	// up to this ID belong to a deleted namespace that had the same name.
 	CreatedAfterID job.ID `json:"-" msg:"ai,omitempty"`
+	// CreatedIndex is the index of the log entry that created the namespace.
+	CreatedIndex uint64 `json:"-" msg:"ci,omitempty"`
 	// Retention is how long finished jobs in the namespace are kept. If it is nil, the cluster
 	// settings apply.
 	Retention *job.Retention `json:"retention,omitempty" msg:"re,omitempty"`

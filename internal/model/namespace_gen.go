@@ -11,8 +11,8 @@ import (
 func (z *Namespace) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
 	if z.Description == "" {
 		zb0001Len--
@@ -30,9 +30,13 @@ func (z *Namespace) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Retention == nil {
+	if z.CreatedIndex == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if z.Retention == nil {
+		zb0001Len--
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -63,6 +67,11 @@ func (z *Namespace) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.CreatedAfterID))
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "ci"
+			o = append(o, 0xa2, 0x63, 0x69)
+			o = msgp.AppendUint64(o, z.CreatedIndex)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "re"
 			o = append(o, 0xa2, 0x72, 0x65)
 			if z.Retention == nil {
@@ -135,6 +144,12 @@ func (z *Namespace) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.CreatedAfterID = job.ID(zb0003)
 			}
+		case "ci":
+			z.CreatedIndex, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "CreatedIndex")
+				return
+			}
 		case "re":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -166,7 +181,7 @@ func (z *Namespace) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Namespace) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 3
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 3 + msgp.Uint64Size + 3
 	if z.Retention == nil {
 		s += msgp.NilSize
 	} else {

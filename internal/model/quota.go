@@ -32,7 +32,7 @@ type Quota struct {
 }
 
 func (q *Quota) rateLevel(now job.Time) int64 {
-	elapsed := min(max(now.Sub(q.RateLevelAt), 0), job.Minute)
+	elapsed := min(max(now.Sub(q.RateLevelAt), q.RateLevelAt.Sub(now)), job.Minute) // the clock may have been set back
 	return max(q.RateLevel-int64(elapsed)*q.Limits.SubmissionsPerMinute, 0)
 }
 

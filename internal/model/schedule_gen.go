@@ -11,8 +11,8 @@ import (
 func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(33)
-	var zb0001Mask uint64 /* 33 bits */
+	zb0001Len := uint32(36)
+	var zb0001Mask uint64 /* 36 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -70,45 +70,49 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.Next == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x400000
-	}
-	if z.Queued == 0 {
+	if z.FirstMissed == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.QueuedRun == nil {
-		zb0001Len--
-		zb0001Mask |= 0x1000000
-	}
-	if z.QueuedTraceparent == "" {
+	if z.Next == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Open == 0 {
+	if z.Queued == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if len(z.OpenJobs) == 0 {
+	if z.QueuedRun == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.LastTick == 0 {
+	if z.QueuedTraceparent == "" {
+		zb0001Len--
+		zb0001Mask |= 0x10000000
+	}
+	if z.Open == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.LastJob == 0 {
+	if len(z.OpenJobs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
+	if z.LastTick == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100000000
+	}
+	if z.LastJob == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200000000
+	}
 	if z.Outcomes == nil {
 		zb0001Len--
-		zb0001Mask |= 0x80000000
+		zb0001Mask |= 0x400000000
 	}
 	if z.LastHistorySeq == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x100000000
+		zb0001Mask |= 0x800000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -224,17 +228,36 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "cu"
 		o = append(o, 0xa2, 0x63, 0x75)
 		o = msgp.AppendInt64(o, int64(z.TickCursor))
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		// string "mtm"
+		o = append(o, 0xa3, 0x6d, 0x74, 0x6d)
+		o, err = z.MissedTime.MarshalMsg(o)
+		if err != nil {
+			err = msgp.WrapError(err, "MissedTime")
+			return
+		}
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+			// string "fms"
+			o = append(o, 0xa3, 0x66, 0x6d, 0x73)
+			o = msgp.AppendInt64(o, int64(z.FirstMissed))
+		}
+		// string "pea"
+		o = append(o, 0xa3, 0x70, 0x65, 0x61)
+		o, err = z.ProcessedEarly.MarshalMsg(o)
+		if err != nil {
+			err = msgp.WrapError(err, "ProcessedEarly")
+			return
+		}
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "nx"
 			o = append(o, 0xa2, 0x6e, 0x78)
 			o = msgp.AppendInt64(o, int64(z.Next))
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "qu"
 			o = append(o, 0xa2, 0x71, 0x75)
 			o = msgp.AppendInt64(o, int64(z.Queued))
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "qr"
 			o = append(o, 0xa2, 0x71, 0x72)
 			if z.QueuedRun == nil {
@@ -247,17 +270,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "qtp"
 			o = append(o, 0xa3, 0x71, 0x74, 0x70)
 			o = msgp.AppendString(o, z.QueuedTraceparent)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "op"
 			o = append(o, 0xa2, 0x6f, 0x70)
 			o = msgp.AppendInt64(o, z.Open)
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "oj"
 			o = append(o, 0xa2, 0x6f, 0x6a)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.OpenJobs)))
@@ -272,17 +295,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Ticks")
 			return
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "lt"
 			o = append(o, 0xa2, 0x6c, 0x74)
 			o = msgp.AppendInt64(o, int64(z.LastTick))
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "lj"
 			o = append(o, 0xa2, 0x6c, 0x6a)
 			o = msgp.AppendInt64(o, int64(z.LastJob))
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "oc"
 			o = append(o, 0xa2, 0x6f, 0x63)
 			if z.Outcomes == nil {
@@ -295,7 +318,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "sq"
 			o = append(o, 0xa2, 0x73, 0x71)
 			o = msgp.AppendInt64(o, z.LastHistorySeq)
@@ -522,25 +545,47 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.TickCursor = job.Time(zb0013)
 			}
-		case "nx":
+		case "mtm":
+			bts, err = z.MissedTime.UnmarshalMsg(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "MissedTime")
+				return
+			}
+		case "fms":
 			{
 				var zb0014 int64
 				zb0014, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Next")
+					err = msgp.WrapError(err, "FirstMissed")
 					return
 				}
-				z.Next = job.Time(zb0014)
+				z.FirstMissed = job.Time(zb0014)
 			}
-		case "qu":
+		case "pea":
+			bts, err = z.ProcessedEarly.UnmarshalMsg(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ProcessedEarly")
+				return
+			}
+		case "nx":
 			{
 				var zb0015 int64
 				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
+					err = msgp.WrapError(err, "Next")
+					return
+				}
+				z.Next = job.Time(zb0015)
+			}
+		case "qu":
+			{
+				var zb0016 int64
+				zb0016, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
 					err = msgp.WrapError(err, "Queued")
 					return
 				}
-				z.Queued = job.Time(zb0015)
+				z.Queued = job.Time(zb0016)
 			}
 		case "qr":
 			if msgp.IsNil(bts) {
@@ -572,26 +617,26 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "oj":
-			var zb0016 uint32
-			zb0016, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0017 uint32
+			zb0017, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "OpenJobs")
 				return
 			}
-			if cap(z.OpenJobs) >= int(zb0016) {
-				z.OpenJobs = (z.OpenJobs)[:zb0016]
+			if cap(z.OpenJobs) >= int(zb0017) {
+				z.OpenJobs = (z.OpenJobs)[:zb0017]
 			} else {
-				z.OpenJobs = make([]job.ID, zb0016)
+				z.OpenJobs = make([]job.ID, zb0017)
 			}
 			for za0002 := range z.OpenJobs {
 				{
-					var zb0017 int64
-					zb0017, bts, err = msgp.ReadInt64Bytes(bts)
+					var zb0018 int64
+					zb0018, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "OpenJobs", za0002)
 						return
 					}
-					z.OpenJobs[za0002] = job.ID(zb0017)
+					z.OpenJobs[za0002] = job.ID(zb0018)
 				}
 			}
 		case "tc":
@@ -602,23 +647,23 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "lt":
 			{
-				var zb0018 int64
-				zb0018, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0019 int64
+				zb0019, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastTick")
 					return
 				}
-				z.LastTick = job.Time(zb0018)
+				z.LastTick = job.Time(zb0019)
 			}
 		case "lj":
 			{
-				var zb0019 int64
-				zb0019, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0020 int64
+				zb0020, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastJob")
 					return
 				}
-				z.LastJob = job.ID(zb0019)
+				z.LastJob = job.ID(zb0020)
 			}
 		case "oc":
 			if msgp.IsNil(bts) {
@@ -667,7 +712,7 @@ func (z *Schedule) Msgsize() (s int) {
 	} else {
 		s += z.LastMiss.Msgsize()
 	}
-	s += 4 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
+	s += 4 + msgp.Int64Size + 3 + msgp.Int64Size + 4 + z.MissedTime.Msgsize() + 4 + msgp.Int64Size + 4 + z.ProcessedEarly.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
 	if z.QueuedRun == nil {
 		s += msgp.NilSize
 	} else {

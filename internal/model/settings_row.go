@@ -38,6 +38,11 @@ type SettingsRow struct {
 	// ForeignRestoreIndex is the log index of the last restore of another cluster's backup, or
 	// zero. Stored attempts with a lower fencing token were dispatched by another cluster.
 	ForeignRestoreIndex uint64 `msg:"fr,omitempty"`
+	// LastClockReset spans from the new time to the old time of the latest occasion on which the
+	// cluster's clock was set back. RepeatedTime covers all such spans. Timestamps within it do not
+	// follow the order of the log.
+	LastClockReset TimeRange `msg:"cr"`
+	RepeatedTime   TimeRange `msg:"rt"`
 	// Overrides are the settings that do not use their default, sorted by name.
 	Overrides []SettingValue `msg:"v,omitempty"`
 }
@@ -65,4 +70,21 @@ type SettingValue struct {
 	Name string `msg:"n"`
 	// Value is in the setting's unit.
 	Value int64 `msg:"v"`
+}
+
+// TimeRange is a span of time that includes both ends. The zero value is empty.
+type TimeRange struct {
+	From    job.Time `msg:"f,omitempty"`
+	Through job.Time `msg:"t,omitempty"`
+}
+
+// Contains reports whether t is within r.
+func (r TimeRange) Contains(t job.Time) bool { return r.Through != 0 && r.From <= t && t <= r.Through }
+
+// Union returns the smallest range that covers r and other, which must not be empty.
+func (r TimeRange) Union(other TimeRange) TimeRange {
+	if r.Through == 0 {
+		return other
+	}
+	return TimeRange{min(r.From, other.From), max(r.Through, other.Through)}
 }

@@ -72,8 +72,8 @@ func (z SettingValue) Msgsize() (s int) {
 func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
+	zb0001Len := uint32(12)
+	var zb0001Mask uint16 /* 12 bits */
 	_ = zb0001Mask
 	if z.UpdatedAt == 0 {
 		zb0001Len--
@@ -109,7 +109,7 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 	}
 	if len(z.Overrides) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x200
+		zb0001Mask |= 0x800
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -162,7 +162,67 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa2, 0x66, 0x72)
 			o = msgp.AppendUint64(o, z.ForeignRestoreIndex)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		// string "cr"
+		o = append(o, 0xa2, 0x63, 0x72)
+		// check for omitted fields
+		zb0002Len := uint32(2)
+		var zb0002Mask uint8 /* 2 bits */
+		_ = zb0002Mask
+		if z.LastClockReset.From == 0 {
+			zb0002Len--
+			zb0002Mask |= 0x1
+		}
+		if z.LastClockReset.Through == 0 {
+			zb0002Len--
+			zb0002Mask |= 0x2
+		}
+		// variable map header, size zb0002Len
+		o = append(o, 0x80|uint8(zb0002Len))
+
+		// skip if no fields are to be emitted
+		if zb0002Len != 0 {
+			if (zb0002Mask & 0x1) == 0 { // if not omitted
+				// string "f"
+				o = append(o, 0xa1, 0x66)
+				o = msgp.AppendInt64(o, int64(z.LastClockReset.From))
+			}
+			if (zb0002Mask & 0x2) == 0 { // if not omitted
+				// string "t"
+				o = append(o, 0xa1, 0x74)
+				o = msgp.AppendInt64(o, int64(z.LastClockReset.Through))
+			}
+		}
+		// string "rt"
+		o = append(o, 0xa2, 0x72, 0x74)
+		// check for omitted fields
+		zb0003Len := uint32(2)
+		var zb0003Mask uint8 /* 2 bits */
+		_ = zb0003Mask
+		if z.RepeatedTime.From == 0 {
+			zb0003Len--
+			zb0003Mask |= 0x1
+		}
+		if z.RepeatedTime.Through == 0 {
+			zb0003Len--
+			zb0003Mask |= 0x2
+		}
+		// variable map header, size zb0003Len
+		o = append(o, 0x80|uint8(zb0003Len))
+
+		// skip if no fields are to be emitted
+		if zb0003Len != 0 {
+			if (zb0003Mask & 0x1) == 0 { // if not omitted
+				// string "f"
+				o = append(o, 0xa1, 0x66)
+				o = msgp.AppendInt64(o, int64(z.RepeatedTime.From))
+			}
+			if (zb0003Mask & 0x2) == 0 { // if not omitted
+				// string "t"
+				o = append(o, 0xa1, 0x74)
+				o = msgp.AppendInt64(o, int64(z.RepeatedTime.Through))
+			}
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Overrides)))
@@ -281,27 +341,113 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "ForeignRestoreIndex")
 				return
 			}
-		case "v":
+		case "cr":
 			var zb0007 uint32
-			zb0007, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "LastClockReset")
+				return
+			}
+			for zb0007 > 0 {
+				zb0007--
+				field, bts, err = msgp.ReadMapKeyZC(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "LastClockReset")
+					return
+				}
+				switch msgp.UnsafeString(field) {
+				case "f":
+					{
+						var zb0008 int64
+						zb0008, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "LastClockReset", "From")
+							return
+						}
+						z.LastClockReset.From = job.Time(zb0008)
+					}
+				case "t":
+					{
+						var zb0009 int64
+						zb0009, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "LastClockReset", "Through")
+							return
+						}
+						z.LastClockReset.Through = job.Time(zb0009)
+					}
+				default:
+					bts, err = msgp.Skip(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "LastClockReset")
+						return
+					}
+				}
+			}
+		case "rt":
+			var zb0010 uint32
+			zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RepeatedTime")
+				return
+			}
+			for zb0010 > 0 {
+				zb0010--
+				field, bts, err = msgp.ReadMapKeyZC(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "RepeatedTime")
+					return
+				}
+				switch msgp.UnsafeString(field) {
+				case "f":
+					{
+						var zb0011 int64
+						zb0011, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "RepeatedTime", "From")
+							return
+						}
+						z.RepeatedTime.From = job.Time(zb0011)
+					}
+				case "t":
+					{
+						var zb0012 int64
+						zb0012, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "RepeatedTime", "Through")
+							return
+						}
+						z.RepeatedTime.Through = job.Time(zb0012)
+					}
+				default:
+					bts, err = msgp.Skip(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "RepeatedTime")
+						return
+					}
+				}
+			}
+		case "v":
+			var zb0013 uint32
+			zb0013, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Overrides")
 				return
 			}
-			if cap(z.Overrides) >= int(zb0007) {
-				z.Overrides = (z.Overrides)[:zb0007]
+			if cap(z.Overrides) >= int(zb0013) {
+				z.Overrides = (z.Overrides)[:zb0013]
 			} else {
-				z.Overrides = make([]SettingValue, zb0007)
+				z.Overrides = make([]SettingValue, zb0013)
 			}
 			for za0002 := range z.Overrides {
-				var zb0008 uint32
-				zb0008, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0014 uint32
+				zb0014, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Overrides", za0002)
 					return
 				}
-				for zb0008 > 0 {
-					zb0008--
+				for zb0014 > 0 {
+					zb0014--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Overrides", za0002)
@@ -347,9 +493,99 @@ func (z *SettingsRow) Msgsize() (s int) {
 	for za0001 := range z.FormerClusterIDs {
 		s += msgp.StringPrefixSize + len(z.FormerClusterIDs[za0001])
 	}
-	s += 3 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize
+	s += 3 + msgp.Uint64Size + 3 + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Overrides {
 		s += 1 + 2 + msgp.StringPrefixSize + len(z.Overrides[za0002].Name) + 2 + msgp.Int64Size
 	}
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z TimeRange) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
+	_ = zb0001Mask
+	if z.From == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.Through == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "f"
+			o = append(o, 0xa1, 0x66)
+			o = msgp.AppendInt64(o, int64(z.From))
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "t"
+			o = append(o, 0xa1, 0x74)
+			o = msgp.AppendInt64(o, int64(z.Through))
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *TimeRange) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "f":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "From")
+					return
+				}
+				z.From = job.Time(zb0002)
+			}
+		case "t":
+			{
+				var zb0003 int64
+				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Through")
+					return
+				}
+				z.Through = job.Time(zb0003)
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z TimeRange) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size
 	return
 }

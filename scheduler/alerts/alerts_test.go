@@ -55,7 +55,7 @@ func (h *harness) start() {
 		CheckHealth: func(context.Context) api.HealthReport {
 			h.mu.Lock()
 			defer h.mu.Unlock()
-			h.report.CheckedAt = wallNow()
+			h.report.CheckedAt = job.TimeOf(time.Now())
 			return h.report
 		},
 		Send: func(ctx context.Context, a *model.Alert, m *Message) error {
@@ -515,7 +515,7 @@ func (e throttledError) RetryAfter() time.Duration { return time.Duration(e) }
 
 func TestRetryAfterDelaysNextAttempt(t *testing.T) {
 	for requested, want := range map[time.Duration]job.Duration{0: minBackoff, time.Minute: job.Minute, 100 * time.Hour: job.Hour} {
-		k := &tracker{lastAttempt: &attempt{number: 1, finished: wallNow(), err: throttledError(requested)}}
+		k := &tracker{lastAttempt: &attempt{number: 1, finished: job.TimeOf(time.Now()), err: throttledError(requested)}}
 		k.state.Deliveries = []model.AlertDelivery{{State: job.DeliveryPending}}
 		k.recordAttempt()
 		if got := k.state.Deliveries[0].NextAttemptAt.Sub(k.lastAttempt.finished); got != want {

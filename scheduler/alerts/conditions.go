@@ -77,7 +77,7 @@ func (t *term) observeConditions(ctx context.Context, all []*tracker) {
 		return
 	}
 	report := t.cfg.CheckHealth(ctx)
-	conditions, failures, now := problemIndex{}, problemIndex{}, wallNow()
+	conditions, failures, now := problemIndex{}, problemIndex{}, t.cfg.Machine.Now()
 	for i := range report.Conditions {
 		conditions.add(&report.Conditions[i], now)
 	}

@@ -50,7 +50,7 @@ func (t *term) startAttempts(ctx context.Context) {
 	}
 	order := t.newSendOrder()
 	slices.SortFunc(due, order.compare)
-	now := wallNow()
+	now := t.cfg.Machine.Now()
 	for _, k := range due {
 		row, d := k.row, k.state.PendingDelivery()
 		channel := t.cfg.Machine.Channel(model.KeyOf(row.Namespace, row.Channel))
@@ -61,7 +61,7 @@ func (t *term) startAttempts(ctx context.Context) {
 		a, m := attempt{alert: row.Key(), deliveryID: d.ID, number: d.Attempts + 1, started: now}, newMessage(row, d)
 		t.senders.Go(func() {
 			a.err = t.cfg.Send(ctx, row, m)
-			a.finished = wallNow()
+			a.finished = t.cfg.Machine.Now()
 			t.finished <- a
 		})
 	}

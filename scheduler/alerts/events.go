@@ -52,7 +52,7 @@ func (t *term) observeEvents(ctx context.Context, all []*tracker) error {
 	if len(list) == 0 {
 		return nil
 	}
-	f, started, now := t.cfg.Machine.Feed(), time.Now(), wallNow()
+	f, started, now := t.cfg.Machine.Feed(), time.Now(), t.cfg.Machine.Now()
 	end := f.LastEvent().Index
 	cursor := slices.MinFunc(list, func(a, b *tracker) int { return cmp.Compare(a.state.Cursor, b.state.Cursor) }).state.Cursor
 	byTopic, types := subscribersOf(list)

@@ -130,6 +130,10 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 		return r.sizeLimitEndReason()
 	case api.ConditionNodeDown, api.ConditionNodeLagging, api.ConditionNodeDegraded, api.ConditionDiskLow, api.ConditionBackupStale, api.ConditionCertificateExpiring:
 		return r.nodeEndReason(p)
+	case api.ConditionClockSkew:
+		if p.ID != p.Kind { // the condition names a node
+			return r.nodeEndReason(p)
+		}
 	}
 	return unconfirmed
 }

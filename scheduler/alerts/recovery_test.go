@@ -84,7 +84,7 @@ func TestDowntimeDoesNotResolveEvents(t *testing.T) {
 }
 
 func TestBackfillIsNotARecovery(t *testing.T) {
-	now := wallNow()
+	now := job.TimeOf(time.Now())
 	success := &job.ScheduleResult{PlannedAt: now.Add(-30 * job.Day), FinishedAt: now}
 	s := &model.Schedule{CreatedAt: now.Add(-job.Day), Next: now, Outcomes: &job.ScheduleOutcomes{LastSuccess: success}}
 	k := &tracker{row: &model.Alert{AlertSpec: model.AlertSpec{NoSuccessFor: job.Hour}}}
@@ -108,7 +108,7 @@ func TestMissedTicksBetweenChecks(t *testing.T) {
 		miss := func() {
 			h.want(time.Minute + time.Second)
 			s, _ := h.Machine.Schedule("backup")
-			h.MustApply(&command.RecordTick{Schedule: s.Name, ScheduleRev: s.Rev, Planned: wallNow(), Count: 13, Action: job.TickMissed})
+			h.MustApply(&command.RecordTick{Schedule: s.Name, ScheduleRev: s.Rev, Planned: job.TimeOf(time.Now()), Count: 13, Action: job.TickMissed})
 		}
 		miss()
 		h.runSchedule("")
@@ -153,7 +153,7 @@ func TestOverflowEntryKeepsFailingSchedule(t *testing.T) {
 
 func TestRecoveryNeedsEvidence(t *testing.T) {
 	run(t, func(t *testing.T, h *harness) {
-		now := wallNow()
+		now := job.TimeOf(time.Now())
 		r := &recoveryCheck{machine: h.Machine, observed: map[string]*observation{}, nodes: func() map[string]*health.NodeStatus {
 			return map[string]*health.NodeStatus{"disabled": {}, "same": {LastBackup: 1, CertificateExpiry: now}, "fixed": {LastBackup: now, CertificateExpiry: now.Add(job.Day)}}
 		}}

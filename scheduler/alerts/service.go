@@ -9,13 +9,11 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/scheduler/health"
 	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/prometheus/client_golang/prometheus"
@@ -101,8 +99,6 @@ func (s *Service) Lead(ctx context.Context, _ uint64) error {
 	}
 }
 
-func wallNow() job.Time { return job.TimeOf(wallclock.Now()) }
-
 // evaluate updates the problems of all alerts, creates the messages that are due and saves the changes.
 func (t *term) evaluate(ctx context.Context) {
 	list := t.loadTrackers()
@@ -115,7 +111,7 @@ func (t *term) evaluate(ctx context.Context) {
 	}
 	pending := 0
 	for _, k := range list {
-		if k.createMessageIfDue(wallNow()); k.state.PendingDelivery() != nil {
+		if k.createMessageIfDue(t.cfg.Machine.Now()); k.state.PendingDelivery() != nil {
 			pending++
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
@@ -131,7 +130,7 @@ func (c *Checker) awaitNamespaces(ctx context.Context) *findings {
 func (c *Checker) currentCluster() *clusterFindings {
 	f := c.latestCluster.Load()
 	if f == nil || time.Since(f.startedAt) > maxClusterAge || f.caughtUp && c.cfg.Cluster.Leader() == "" {
-		f = &clusterFindings{findings: findings{now: job.TimeOf(time.Now())}}
+		f = &clusterFindings{findings: findings{now: c.cfg.Machine.Now()}}
 		f.skip(ClusterKinds()...)
 	}
 	return f

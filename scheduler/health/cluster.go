@@ -23,7 +23,7 @@ const (
 // The kinds that depend on the leader's view of a member, and on the member's NodeStatus.
 var (
 	memberKinds = []string{api.ConditionNodeDiverged, api.ConditionNodeLagging, api.ConditionNodeDegraded}
-	statusKinds = []string{api.ConditionDiskLow, api.ConditionSizeLimitExceeded, api.ConditionBackupStale, api.ConditionCertificateExpiring}
+	statusKinds = []string{api.ConditionDiskLow, api.ConditionSizeLimitExceeded, api.ConditionBackupStale, api.ConditionCertificateExpiring, api.ConditionClockSkew}
 )
 
 // ClusterKinds returns the kinds of condition that belong to no namespace.
@@ -60,7 +60,7 @@ func (f *clusterFindings) addAfter(grace job.Duration, c api.Condition) {
 // checkCluster runs the cluster checks and stores the results in c.latestCluster.
 func (c *Checker) checkCluster(ctx context.Context) {
 	f := &clusterFindings{startedAt: time.Now(), firstSeen: map[[2]string]time.Time{}}
-	f.now, f.settings = job.TimeOf(f.startedAt), c.cfg.Machine.Settings().EffectiveSettings()
+	f.now, f.settings = c.cfg.Machine.Now(), c.cfg.Machine.Settings().EffectiveSettings()
 	if previous := c.latestCluster.Load(); previous != nil {
 		f.seenBefore = previous.firstSeen
 	}
@@ -100,6 +100,7 @@ func (c *Checker) checkCluster(ctx context.Context) {
 	if s := f.statusByNode[c.cfg.Cluster.Leader()]; s != nil {
 		f.checkSizeLimit(s)
 	}
+	f.checkClockReset(c.cfg.Machine.Settings().LastClockReset)
 	if index == 0 {
 		cause := fmt.Sprintf("Node %s cannot reach a leader that has a quorum, so it accepts no writes and starts no jobs.", c.cfg.NodeID)
 		if len(members) > 1 {
@@ -136,6 +137,7 @@ func (f *clusterFindings) checkMember(m *api.Member, reply *statusReply, hasQuor
 	} else {
 		f.checkDisk(m, &reply.NodeStatus)
 		f.checkBackups(m.ID, &reply.NodeStatus)
+		f.checkClock(m.ID, reply.ClockSkew)
 		f.checkCertificate(m.ID, reply.CertificateExpiry)
 	}
 	warn := func(kind, cause, fix string) {

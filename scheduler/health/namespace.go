@@ -89,7 +89,7 @@ func (c *Checker) checkNamespaces(ctx context.Context) *findings {
 	if !c.currentCluster().caughtUp || c.cfg.Machine.WaitFlushed(ctx) != nil {
 		return uncheckedNamespaces()
 	}
-	all := &findings{now: job.TimeOf(time.Now()), settings: c.cfg.Machine.Settings().EffectiveSettings(), unchecked: map[string][]string{}}
+	all := &findings{now: c.cfg.Machine.Now(), settings: c.cfg.Machine.Settings().EffectiveSettings(), unchecked: map[string][]string{}}
 	list := c.listNamespaces(all)
 	// Check expensive namespaces last, so that they cannot use up the time of the others.
 	slices.SortStableFunc(list, func(a, b *namespace) int { return cmp.Compare(c.costByNamespace[a.name], c.costByNamespace[b.name]) })

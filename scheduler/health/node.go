@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
 // StatusMethod is the name of the RPC that [Checker.ServeStatus] handles.
@@ -43,6 +44,8 @@ type NodeStatus struct {
 	BackupError string `json:"backup_error,omitempty"`
 	// BackupStarting is true if the node has just started and has not finished a backup attempt yet.
 	BackupStarting bool `json:"backup_starting,omitempty"`
+	// ClockSkew is how far the system clock is ahead of the cluster's time, or zero if they agree.
+	ClockSkew time.Duration `json:"clock_skew,omitzero"`
 	// CertificateExpiry is zero without TLS.
 	CertificateExpiry job.Time `json:"certificate_expiry,omitzero"`
 	// SecretKeyIDs identifies the node's secrets keys, starting with the one that encrypts. It is empty
@@ -186,4 +189,31 @@ func (c *Checker) storedKeyIDs() []string {
 		ids[s.KeyID] = true
 	}
 	return slices.Sorted(maps.Keys(ids))
+}
+
+func (f *clusterFindings) checkClock(node string, skew time.Duration) {
+	if skew == 0 {
+		return
+	}
+	direction := "ahead of"
+	if skew < 0 {
+		direction = "behind"
+	}
+	f.add(api.Condition{
+		Kind: api.ConditionClockSkew, Severity: api.SeverityWarning, Node: node,
+		Cause: fmt.Sprintf("The system clock of node %s is %s %s the cluster's time, so the node is ignoring it.", node, job.DurationOf(skew.Abs().Round(time.Second)), direction),
+		Fix:   fmt.Sprintf("Check the time synchronization of every node. The cluster accepts a new time once a majority of nodes has shown it for %s.", wallclock.SettleTime),
+	})
+}
+
+// checkClockReset reports for one health window that the cluster's time went back.
+func (f *clusterFindings) checkClockReset(reset model.TimeRange) {
+	if reset.Through == 0 || f.now.Sub(reset.From) >= f.settings.HealthWindow {
+		return
+	}
+	f.add(api.Condition{
+		Kind: api.ConditionClockSkew, Severity: api.SeverityWarning, Since: reset.From,
+		Cause: fmt.Sprintf("The cluster's clock was set back from %s to %s. Delays and expiry times that were computed before then may end late.", reset.Through, reset.From),
+		Fix:   "Check that the time is now correct. Then review `orrery job ls --state scheduled`, waiting runs and `orrery token ls`.",
+	})
 }

@@ -160,6 +160,13 @@ func scheduleMissed(s *model.Schedule) api.Condition {
 	return c
 }
 
+func scheduleAhead(s *model.Schedule) api.Condition {
+	c := newScheduleCondition(api.ConditionScheduleMissed, s)
+	c.Cause = fmt.Sprintf("Schedule %s will not fire until after %s, because a clock has already shown that time.", s.Name, s.TickCursor)
+	c.Fix = "Correct the clock. To fire sooner, delete and recreate the schedule; ticks that fired early will then fire again."
+	return c
+}
+
 func scheduleOverrunning(s *model.Schedule) api.Condition {
 	c, o := newScheduleCondition(api.ConditionScheduleOverrunning, s), s.Outcomes
 	c.Count, c.Since = o.OverrunTicks, o.OverrunSince
@@ -185,8 +192,12 @@ func keepsFinishing(o *job.ScheduleOutcomes) bool {
 	return o.LastOverrun.Sub(last.FinishedAt) < interval+interval/2+last.FinishedAt.Sub(last.PlannedAt)
 }
 
-// checkNextTick returns a condition if the next tick of s should have been recorded by now.
+// checkNextTick returns a condition if the next tick of s should have been recorded by now, or was
+// recorded too early.
 func checkNextTick(m *fsm.Machine, s *model.Schedule, now job.Time) (api.Condition, bool) {
+	if s.TickCursor.Sub(now) > job.TickGracePeriod {
+		return scheduleAhead(s), true
+	}
 	isLate := func(planned job.Time) bool { return planned != 0 && now.Sub(planned) > s.Jitter+job.TickGracePeriod }
 	if !isLate(s.Next) {
 		return api.Condition{}, false

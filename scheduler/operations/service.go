@@ -16,7 +16,6 @@ import (
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/prometheus/client_golang/prometheus"
@@ -33,6 +32,7 @@ type Machine interface {
 	Query() *query.Reader
 	Feed() *feed.Feed
 	CostEstimator() *cost.Estimator
+	Now() job.Time
 }
 
 // Config holds the dependencies of a Service.
@@ -136,7 +136,7 @@ func (s *Service) runOperationsLoop(ctx context.Context, _ uint64) error {
 // pruneLoop periodically deletes finished operations that have expired.
 func (s *Service) pruneLoop(ctx context.Context, _ uint64) error {
 	for ctxutil.Sleep(ctx, pruneInterval) {
-		before := job.TimeOf(wallclock.Now()).Add(-finishedOperationTTL)
+		before := s.machine.Now().Add(-finishedOperationTTL)
 		var keys []string
 		for _, o := range s.machine.Operations() {
 			if o.State != job.OperationRunning && o.FinishedAt <= before {

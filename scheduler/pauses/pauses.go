@@ -12,7 +12,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
@@ -65,7 +64,7 @@ func (s *Service) Lead(ctx context.Context, term uint64) error {
 // kick channel means that there is a new pause, and wakes the loop early.
 func (s *Service) resumeLoop(ctx context.Context, kick <-chan struct{}) error {
 	for {
-		now := job.TimeOf(wallclock.Now())
+		now := s.machine.Now()
 		items, next := s.dueResumeCommands(now)
 		if len(items) > 0 {
 			if _, err := s.propose(ctx, items...); err != nil && ctx.Err() == nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
 const (
@@ -29,7 +28,7 @@ const (
 func (s *Service) expireArtifactsLoop(ctx context.Context, _ uint64) error {
 	var nextScan time.Time
 	for ctxutil.Sleep(ctx, sweepInterval) {
-		due, err := s.machine.Query().DueArtifacts(ctx, job.TimeOf(wallclock.Now()), maxArtifactsPerSweep)
+		due, err := s.machine.Query().DueArtifacts(ctx, s.machine.Now(), maxArtifactsPerSweep)
 		isComplete := func(a *model.Artifact) bool { return a.Complete }
 		if len(due) < maxArtifactsPerSweep && time.Now().Before(nextScan) {
 			due = slices.DeleteFunc(due, isComplete) // uploads need no search for references
@@ -64,7 +63,7 @@ func (s *Service) expireArtifacts(ctx context.Context, due []*model.Artifact) (e
 	for i, a := range due {
 		c := &command.ExpireArtifact{Name: a.KeyName(), ExpiresAt: a.ExpiresAt}
 		if a.Complete && !unreferenced[a.Key()] {
-			c.KeepUntil = job.TimeOf(wallclock.Now()).Add(referencedArtifactGrace)
+			c.KeepUntil = s.machine.Now().Add(referencedArtifactGrace)
 		} else {
 			bytes += a.Received
 		}

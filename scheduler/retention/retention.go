@@ -8,7 +8,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
 const (
@@ -101,7 +100,7 @@ func (s *Service) deleteExpiredJobs(ctx context.Context, ids []job.ID) (removed 
 // the state machine's in-memory rows have reached their size limit, pruneAgents frees memory by
 // deleting offline agents regardless of age.
 func (s *Service) pruneAgents(ctx context.Context) error {
-	before := job.TimeOf(time.Now())
+	before := s.machine.Now()
 	if !s.machine.CostEstimator().ResidentMemoryFull() {
 		before = before.Add(-s.machine.Settings().EffectiveSettings().AgentRetention)
 	}
@@ -124,7 +123,7 @@ func (s *Service) pruneAgents(ctx context.Context) error {
 // pruneEnrollments deletes the enrollments of agents without a key file, once pruneAgents has deleted
 // the agents. An agent that never connected keeps its enrollment for the agent retention period.
 func (s *Service) pruneEnrollments(ctx context.Context) error {
-	ids := s.machine.AbandonedEnrollments(job.TimeOf(time.Now()).Add(-s.machine.Settings().EffectiveSettings().AgentRetention))
+	ids := s.machine.AbandonedEnrollments(s.machine.Now().Add(-s.machine.Settings().EffectiveSettings().AgentRetention))
 	if len(ids) == 0 {
 		return nil
 	}
@@ -142,7 +141,7 @@ func (s *Service) pruneStickyKeys(ctx context.Context) error {
 	if s.machine.CostEstimator().ResidentMemoryFull() {
 		keep = 2 * job.Hour
 	}
-	before := job.TimeOf(wallclock.Now()).Add(-keep)
+	before := s.machine.Now().Add(-keep)
 	if !s.machine.HasPrunableStickyKeys(before) {
 		return nil
 	}

@@ -39,6 +39,7 @@ type Machine interface {
 	Query() *query.Reader
 	Feed() *feed.Feed
 	CostEstimator() *cost.Estimator
+	Now() job.Time
 }
 
 // Config holds the dependencies of a Service.

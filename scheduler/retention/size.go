@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
 const (
@@ -94,7 +93,7 @@ func (s *Service) limitSize(ctx context.Context, scans []evictionScan) (time.Dur
 		return idleSizeCheckInterval, nil
 	}
 	e := eviction{
-		service: s, now: job.TimeOf(wallclock.Now()), keyLifetime: settings.IdempotencyKeyLifetime,
+		service: s, now: s.machine.Now(), keyLifetime: settings.IdempotencyKeyLifetime,
 		excessBytes: used - limit + limit/sizeMarginDivisor, inUse: map[job.ID]bool{},
 	}
 	err = e.collect(ctx, &scans[0], minKeep)

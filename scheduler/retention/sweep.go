@@ -7,7 +7,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/ctxutil"
-	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
 // maxDeletedRunBytesPerEntry limits the total size of the runs or batches that one log entry deletes,
@@ -15,7 +14,7 @@ import (
 const maxDeletedRunBytesPerEntry = 4 << 20
 
 func (s *Service) newSweep(ctx context.Context) *query.Sweep {
-	return &query.Sweep{Now: job.TimeOf(wallclock.Now()), Rules: s.currentRules(), Pause: func() { ctxutil.Sleep(ctx, pauseBetweenSweepPages) }}
+	return &query.Sweep{Now: s.machine.Now(), Rules: s.currentRules(), Pause: func() { ctxutil.Sleep(ctx, pauseBetweenSweepPages) }}
 }
 
 // deleter collects the IDs of runs or batches, and deletes them in small, paced log entries.

@@ -4,11 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
 const uptimeCheckInterval = 10 * time.Second
@@ -17,7 +15,7 @@ const uptimeCheckInterval = 10 * time.Second
 // history distinguish idle time from an outage, and expires old history.
 func (s *Service) recordUptimeLoop(ctx context.Context, term uint64) error {
 	for ctxutil.Sleep(ctx, uptimeCheckInterval) {
-		if !s.machine.UptimeRecordDue(job.TimeOf(wallclock.Now()), term) {
+		if !s.machine.UptimeRecordDue(s.machine.Now(), term) {
 			continue
 		}
 		if _, err := s.propose(ctx, command.Item{Command: &command.RecordUptime{}}); err != nil && ctx.Err() == nil {

@@ -14,7 +14,6 @@ import (
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -300,5 +299,5 @@ func (d *DefinitionCache) RolloutTargets(ctx context.Context, r *model.Run, step
 
 // readOnlyEnv returns an Env for inspecting a run on any node.
 func (d *DefinitionCache) readOnlyEnv(ctx context.Context, r *model.Run) *runEnv {
-	return &runEnv{term: &leaderTerm{Service: &Service{Config: Config{Machine: d.machine, Definitions: d}}}, ctx: ctx, run: r, now: job.TimeOf(wallclock.Now())}
+	return &runEnv{term: &leaderTerm{Service: &Service{Config: Config{Machine: d.machine, Definitions: d}}}, ctx: ctx, run: r, now: d.machine.Now()}
 }

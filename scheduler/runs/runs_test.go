@@ -83,7 +83,7 @@ func (h *harness) startTerm() {
 		h.configure(&s.Config)
 	}
 	s.DiskLevel = func() disk.SpaceLevel { return disk.SpaceLevel(h.diskLevel.Load()) }
-	s.wallClock = func() time.Time { return time.Now().Add(time.Duration(h.clockOffset.Load())) }
+	s.wallNow = func() job.Time { return job.TimeOf(time.Now().Add(time.Duration(h.clockOffset.Load()))) }
 	if h.usePrepareHook {
 		h.SetPrepareHook(s.PrepareEntry)
 	}

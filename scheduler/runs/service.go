@@ -16,7 +16,6 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/internal/tracing"
-	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/leader"
@@ -81,8 +80,8 @@ const defaultCacheBytes = 32 << 20
 type Service struct {
 	Config
 	metrics *metrics
-	// wallClock returns the current wall-clock time, which can jump in either direction.
-	wallClock func() time.Time
+	// wallNow returns the current wall-clock time, which can jump in either direction.
+	wallNow func() job.Time
 	// activeTerm is nil while this node is not the leader.
 	activeTerm atomic.Pointer[leaderTerm]
 }
@@ -105,7 +104,7 @@ func New(cfg Config) *Service {
 		cfg.DiskLevel = func() disk.SpaceLevel { return disk.OK }
 	}
 	cfg.Propose = leader.WithRetry(cfg.Propose, cfg.Log)
-	return &Service{Config: cfg, metrics: newMetrics(cfg.Registerer), wallClock: wallclock.Now}
+	return &Service{Config: cfg, metrics: newMetrics(cfg.Registerer), wallNow: cfg.Machine.Now}
 }
 
 // leaderTerm holds the service's in-memory state for one leadership term.
@@ -207,6 +206,3 @@ func (t *leaderTerm) enqueueRunInNamespace(namespace string, id job.ID) {
 func (t *leaderTerm) shardOf(id job.ID) *runShard {
 	return t.shards[uint64(id)%numShards] //nolint:gosec // ids are positive
 }
-
-// wallNow returns the wall-clock time as a job.Time.
-func (s *Service) wallNow() job.Time { return job.TimeOf(s.wallClock()) }

@@ -57,7 +57,7 @@ func (t *leaderTerm) tickLoop(ctx context.Context, _ uint64) error {
 	tm := time.NewTimer(maxTickLoopSleep)
 	defer tm.Stop()
 	for ctx.Err() == nil {
-		b, wait := t.nextTickBatch(ctx, wallNow())
+		b, wait := t.nextTickBatch(ctx, t.machine.Now())
 		if len(b.entries) > 0 {
 			t.commitBatch(ctx, b)
 			continue
@@ -257,7 +257,7 @@ var errWorkflowsUnsupported = errors.New("this node does not support workflows")
 // recordTickOutcomes processes the results of a batch. It reports whether a tick was rejected because the
 // cluster is overloaded.
 func (t *leaderTerm) recordTickOutcomes(ctx context.Context, b *tickBatch, results []command.Result) (overloaded bool) {
-	now := wallNow()
+	now := t.machine.Now()
 	for i, item := range b.items {
 		from := b.sources[i]
 		if leader.IsDiskFull(results[i].Error()) {

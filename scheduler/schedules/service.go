@@ -13,7 +13,6 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/tracing"
-	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/prometheus/client_golang/prometheus"
@@ -109,6 +108,3 @@ func (t *leaderTerm) followFeed(ctx context.Context, changes *feed.Subscription)
 		}
 	}
 }
-
-// wallNow returns the wall-clock time as a job.Time.
-func wallNow() job.Time { return job.TimeOf(wallclock.Now()) }

@@ -26,9 +26,7 @@ const noJobStartWindow = time.Minute
 // activeStates are the states of unfinished jobs.
 var activeStates = []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}
 
-// waitForJobs waits until the jobs have finished, and returns how long it waited. A job that was
-// scheduled while a node's clock was set forward may be due far in the future. waitForJobs does not
-// wait for such jobs.
+// waitForJobs waits until the jobs have finished, and returns how long it waited.
 func (ha *harness) waitForJobs(ctx context.Context) time.Duration {
 	start := time.Now()
 	var left []*job.Job
@@ -37,9 +35,6 @@ func (ha *harness) waitForJobs(ctx context.Context) time.Duration {
 	for time.Since(start) < allWorkFinishTimeout && ctx.Err() == nil {
 		var err error
 		left, err = ha.listJobs(limited, ha.nodes[0], client.Filter{Types: []string{"work", tickJobType, "exec", concurrencyLimitedType, rateLimitedType, outputJobType}, States: activeStates})
-		left = slices.DeleteFunc(left, func(j *job.Job) bool {
-			return j.State == job.Scheduled && j.ReadyAt > job.TimeOf(time.Now().Add(noJobStartWindow)) && isInForwardJump(ha.clockJumps, j.ReadyAt)
-		})
 		if err == nil && len(left) == 0 {
 			return time.Since(start)
 		}

@@ -27,9 +27,7 @@ func (ha *harness) waitForRuns(ctx context.Context) {
 				last = err
 				break
 			}
-			if !ha.isRunDelayedByClockJump(ctx, r) {
-				open = append(open, r)
-			}
+			open = append(open, r)
 		}
 		if len(open) == 0 && last == nil {
 			return
@@ -42,46 +40,6 @@ func (ha *harness) waitForRuns(ctx context.Context) {
 		reason, err := c.ExplainRun(ctx, r.ID)
 		ha.violations.add(20, "run %d of %s is still %s after %s: %s %v", r.ID, r.Workflow, r.State, allWorkFinishTimeout, strings.Join(reason, "; "), err)
 	}
-}
-
-// isRunDelayedByClockJump reports whether a forward clock jump has delayed the run r. A wake-up
-// time that was computed during the jump can lie far in the future. The run counts as delayed in
-// two cases:
-//   - It is waiting for such a time.
-//   - The run that holds its concurrency key is waiting for such a time.
-func (ha *harness) isRunDelayedByClockJump(ctx context.Context, r *api.Run) bool {
-	if len(ha.clockJumps) == 0 {
-		return false
-	}
-	late := func(at job.Time) bool {
-		return at > job.TimeOf(time.Now().Add(noJobStartWindow)) && isInForwardJump(ha.clockJumps, at)
-	}
-	ha.workflowWorkload.mu.Lock()
-	defer ha.workflowWorkload.mu.Unlock()
-	if ha.workflowWorkload.clockDelayedTokensOrWorkflows == nil {
-		ha.workflowWorkload.clockDelayedTokensOrWorkflows = map[string]bool{}
-		jobs, err := ha.listJobs(ctx, ha.nodes[0], client.Filter{Types: []string{workflowJobType}, States: []job.State{job.Scheduled}})
-		if err != nil {
-			ha.workflowWorkload.clockDelayedTokensOrWorkflows = nil
-			return false
-		}
-		for _, j := range jobs {
-			var p stepPayload
-			if late(j.ReadyAt) && json.Unmarshal(j.Payload, &p) == nil {
-				ha.workflowWorkload.clockDelayedTokensOrWorkflows[p.RunToken] = true
-			}
-		}
-	}
-	if slices.ContainsFunc(r.Steps, func(s job.RunStep) bool { return late(s.Until) }) {
-		ha.workflowWorkload.clockDelayedTokensOrWorkflows[r.IdempotencyKey] = true
-	}
-	if ha.workflowWorkload.clockDelayedTokensOrWorkflows[r.IdempotencyKey] && r.ConcurrencyKey != "" {
-		ha.workflowWorkload.clockDelayedTokensOrWorkflows[r.Workflow] = true
-	}
-	if r.ConcurrencyKey != "" && ha.workflowWorkload.clockDelayedTokensOrWorkflows[r.Workflow] {
-		ha.workflowWorkload.clockDelayedTokensOrWorkflows[r.IdempotencyKey] = true
-	}
-	return ha.workflowWorkload.clockDelayedTokensOrWorkflows[r.IdempotencyKey]
 }
 
 var openRunStates = slices.DeleteFunc(slices.Clone(job.RunStates[:]), job.RunState.Ended)
@@ -117,16 +75,13 @@ func (ha *harness) checkRuns(ctx context.Context) {
 	}
 	ha.workflowWorkload.mu.Lock()
 	defer ha.workflowWorkload.mu.Unlock()
-	outcomes := stepOutcomesByRunToken(jobs, ha.workflowWorkload.clockDelayedTokensOrWorkflows, ha.violations)
+	outcomes := stepOutcomesByRunToken(jobs, ha.violations)
 	ended := map[job.RunState]int{}
 	for _, run := range ha.workflowWorkload.runs {
 		list := has[run.input.Token]
 		if delete(has, run.input.Token); len(list) != 1 || list[0].ID != run.id {
 			ha.violations.add(22, "got %d runs with key %s, want only run %d", len(list), run.input.Token, run.id)
 			continue
-		}
-		if ha.workflowWorkload.clockDelayedTokensOrWorkflows[run.input.Token] {
-			continue // the run is still waiting
 		}
 		ended[list[0].State]++
 		seen := outcomes[run.input.Token]
@@ -141,9 +96,8 @@ func (ha *harness) checkRuns(ctx context.Context) {
 }
 
 // stepOutcomesByRunToken collects the outcomes of each run's step jobs, in order of job ID. The
-// result is keyed by run token. An unfinished job is reported as a violation. The exception is a
-// run in the "late" map, which holds the runs that a clock jump has delayed.
-func stepOutcomesByRunToken(jobs []*job.Job, late map[string]bool, l *violationLog) map[string]runOutcome {
+// result is keyed by run token. An unfinished job is reported as a violation.
+func stepOutcomesByRunToken(jobs []*job.Job, l *violationLog) map[string]runOutcome {
 	outcomes := map[string]runOutcome{}
 	for _, j := range slices.SortedFunc(slices.Values(jobs), func(a, b *job.Job) int { return int(a.ID - b.ID) }) {
 		var p stepPayload
@@ -159,7 +113,7 @@ func stepOutcomesByRunToken(jobs []*job.Job, late map[string]bool, l *violationL
 			o.completedSteps = append(o.completedSteps, p.StepLabel)
 		case j.State == job.Failed:
 			o.failedSteps = append(o.failedSteps, p.StepLabel)
-		case !j.State.Terminal() && !late[p.RunToken]:
+		case !j.State.Terminal():
 			l.add(21, "job %d (step %s of run %s) is still %s after the run finished", j.ID, p.StepLabel, p.RunToken, j.State)
 		}
 		outcomes[p.RunToken] = o

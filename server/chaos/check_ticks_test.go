@@ -61,12 +61,14 @@ func parseTickEvent(ev job.Event) (t tickEvent, err error) {
 	return t, err
 }
 
+// maxDecisionDelay is an upper bound on how long it takes to record a tick, and on how long the
+// scheduler takes to notice that a job has finished.
+const maxDecisionDelay = job.Time(5 * job.Second)
+
 // tickReplay replays the events of one schedule, from its creation to its deletion.
 type tickReplay struct {
 	schedule        *scheduleInstance
 	reportViolation func(format string, args ...any)
-	maxClockLagAt   func(at job.Time) job.Time
-	earliestClockAt func(at job.Time) job.Time // see earliestClockFunc
 
 	nextUndecidedTick job.Time // planned time of the first tick that has no event yet
 	// unresolvedTimesChangeAt is the time at which the schedule's timing was changed, if a tick was
@@ -101,7 +103,7 @@ func (r *tickReplay) applyDecision(t tickEvent) {
 	case t.firstPlannedAt < r.nextUndecidedTick:
 		r.reportViolation("%s: the ticks up to %s were already recorded", t.description, r.nextUndecidedTick-tickInterval)
 		return
-	case counted != 0 && t.firstPlannedAt <= floorToTick(counted+r.maxClockLagAt(counted))+tickInterval:
+	case counted != 0 && t.firstPlannedAt <= floorToTick(counted)+tickInterval:
 	case t.firstPlannedAt > r.nextUndecidedTick:
 		r.reportViolation("%s: the ticks starting at %s have no event", t.description, r.nextUndecidedTick)
 	}
@@ -126,10 +128,10 @@ func (r *tickReplay) applyFired(t tickEvent) {
 	if r.paused {
 		r.reportViolation("%s created job %d while the schedule was paused", t.description, t.job)
 	}
-	if t.firstPlannedAt <= r.earliestClockAt(r.lastResumedAt) {
+	if t.firstPlannedAt <= r.lastResumedAt {
 		r.reportViolation("%s created job %d for a tick within the pause that ended at %s", t.description, t.job, r.lastResumedAt)
 	}
-	if t.firstPlannedAt > t.recordedAt+r.maxClockLagAt(t.recordedAt) {
+	if t.firstPlannedAt > t.recordedAt {
 		r.reportViolation("%s created job %d at %s, before the planned time", t.description, t.job, t.recordedAt)
 	}
 	if r.schedule.overlap != job.OverlapAllow && len(r.openJobs) > 0 {
@@ -157,7 +159,7 @@ func (r *tickReplay) applyNotFired(t tickEvent) {
 	} else {
 		r.applyDecision(t)
 	}
-	late := t.recordedAt + r.maxClockLagAt(t.recordedAt)
+	late := t.recordedAt
 	switch c := r.schedule.catchUp; t.action {
 	case job.TickMissed:
 		r.expectedTickCounts.Missed += t.tickCount
@@ -173,7 +175,7 @@ func (r *tickReplay) applyNotFired(t tickEvent) {
 		switch {
 		case r.schedule.overlap == job.OverlapAllow:
 			r.reportViolation("%s: a tick was skipped although the overlap policy is allow", t.description)
-		case len(r.openJobs) == 0 && r.lastJobEndedAt+maxDecisionDelay+r.maxClockLagAt(t.recordedAt) < t.firstPlannedAt:
+		case len(r.openJobs) == 0 && r.lastJobEndedAt+maxDecisionDelay < t.firstPlannedAt:
 			r.reportViolation("%s: a tick was skipped although the last job finished at %s", t.description, r.lastJobEndedAt)
 		}
 	case job.TickPaused:
@@ -242,7 +244,7 @@ type tickSummary struct {
 }
 
 // checkTicks replays and checks the schedule events in the feed (invariant 8).
-func checkTicks(events []job.Event, instances []*scheduleInstance, jumps []clockJump, l *violationLog) tickSummary {
+func checkTicks(events []job.Event, instances []*scheduleInstance, l *violationLog) tickSummary {
 	instancesByName := map[string][]*scheduleInstance{}
 	for _, i := range instances {
 		instancesByName[i.name] = append(instancesByName[i.name], i)
@@ -259,7 +261,7 @@ func checkTicks(events []job.Event, instances []*scheduleInstance, jumps []clock
 			}
 			i := instancesByName[ev.Subject.Name][0]
 			instancesByName[ev.Subject.Name] = instancesByName[ev.Subject.Name][1:]
-			now[i.name] = newTickReplay(i, jumps, l)
+			now[i.name] = newTickReplay(i, l)
 			all = append(all, now[i.name])
 		case ev.Subject.Kind == job.KindSchedule:
 			r := now[ev.Subject.Name]
@@ -305,9 +307,9 @@ func checkTicks(events []job.Event, instances []*scheduleInstance, jumps []clock
 	return seen
 }
 
-func newTickReplay(i *scheduleInstance, jumps []clockJump, l *violationLog) *tickReplay {
+func newTickReplay(i *scheduleInstance, l *violationLog) *tickReplay {
 	return &tickReplay{
-		schedule: i, nextUndecidedTick: i.intervalAnchor + tickInterval, maxClockLagAt: maxClockLagFunc(jumps), earliestClockAt: earliestClockFunc(jumps),
+		schedule: i, nextUndecidedTick: i.intervalAnchor + tickInterval,
 		jobByFiredTick: map[job.Time]job.ID{}, openJobs: map[job.ID]bool{},
 		reportViolation: func(format string, args ...any) {
 			l.add(8, "schedule %s (%d): %s", i.name, i.id, fmt.Sprintf(format, args...))

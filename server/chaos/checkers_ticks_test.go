@@ -157,7 +157,7 @@ func TestCheckTicks(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			events := eventsFromScript(t, "s", tt.script)
 			instances := []*scheduleInstance{{scheduleCase: tt.of, id: 7, intervalAnchor: scheduleEpoch}}
-			if got := violatedInvariants(func(l *violationLog) { checkTicks(events, instances, nil, l) }); got != tt.want {
+			if got := violatedInvariants(func(l *violationLog) { checkTicks(events, instances, l) }); got != tt.want {
 				t.Errorf("got violations %q, want %q", got, tt.want)
 			}
 		})
@@ -177,67 +177,10 @@ func TestCheckTicksOfRecreatedSchedule(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := violatedInvariants(func(l *violationLog) { checkTicks(eventsFromScript(t, "s", tt.script), instances, nil, l) }); got != tt.want {
+			if got := violatedInvariants(func(l *violationLog) { checkTicks(eventsFromScript(t, "s", tt.script), instances, l) }); got != tt.want {
 				t.Errorf("got violations %q, want %q", got, tt.want)
 			}
 		})
-	}
-}
-
-// A tick can appear to have fired early if the node's clock is set back after the node decides on
-// the tick but before it records the tick. The checker must accept an early tick only if a clock
-// jump happened at about the same time.
-func TestCheckTicksNearClockJump(t *testing.T) {
-	events := eventsFromScript(t, "s", "fired 1, early 2")
-	instances := []*scheduleInstance{{scheduleCase: scheduleCase{name: "s"}, id: 7, intervalAnchor: scheduleEpoch}}
-	for _, tt := range []struct {
-		name string
-		at   job.Time
-		want string
-	}{
-		{"near", plannedAt(2), ""},
-		{"jump much later", plannedAt(60), "8"},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			if got := violatedInvariants(func(l *violationLog) {
-				checkTicks(events, instances, []clockJump{{jumpedAt: tt.at, forwardBy: 5 * job.Second}}, l)
-			}); got != tt.want {
-				t.Errorf("got violations %q, want %q", got, tt.want)
-			}
-		})
-	}
-}
-
-// After a clock is set back, a schedule's first tick after a resume can have an earlier timestamp
-// than the resume event. The event uses the Raft log's time, which does not advance until the clock
-// catches up. The schedule resumes from the wall clock time, which is earlier.
-func TestCheckTicksResumedAfterClockJump(t *testing.T) {
-	events := eventsFromScript(t, "s", "fired 1, pause, paused 2, at 20, resume, fired 3")
-	instances := []*scheduleInstance{{scheduleCase: scheduleCase{name: "s"}, id: 7, intervalAnchor: scheduleEpoch}}
-	for _, tt := range []struct {
-		name  string
-		jumps []clockJump
-		want  string
-	}{
-		{"no jump", nil, "8"},
-		{"forward jump", []clockJump{{jumpedAt: plannedAt(2), forwardBy: 60 * job.Second}}, ""},
-		{"small forward jump long ago", []clockJump{{jumpedAt: plannedAt(2), forwardBy: 5 * job.Second}}, "8"},
-		{"backward jump", []clockJump{{jumpedAt: plannedAt(20), forwardBy: 5 * job.Second, backwardBy: 20 * job.Second}}, ""},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			if got := violatedInvariants(func(l *violationLog) { checkTicks(events, instances, tt.jumps, l) }); got != tt.want {
-				t.Errorf("got violations %q, want %q", got, tt.want)
-			}
-		})
-	}
-}
-
-func TestIsInForwardJump(t *testing.T) {
-	jumps := []clockJump{{jumpedAt: scheduleEpoch, forwardBy: 10 * job.Minute}}
-	for at, want := range map[job.Time]bool{scheduleEpoch - 1: false, scheduleEpoch + 1: true, scheduleEpoch + job.Time(10*job.Minute) + 1: true, scheduleEpoch + job.Time(12*job.Minute): false} {
-		if got := isInForwardJump(jumps, at); got != want {
-			t.Errorf("isInForwardJump(%s) = %t, want %t", at, got, want)
-		}
 	}
 }
 
@@ -275,7 +218,7 @@ func TestCheckTicksFinalState(t *testing.T) {
 				i.finalTickHistory = append([]*api.Tick{{Tick: job.Tick{Planned: te.firstPlannedAt, Count: 1, At: ev.Time, Action: te.action, Job: ev.Job}}}, i.finalTickHistory...)
 			}
 			tt.change(i)
-			if got := violatedInvariants(func(l *violationLog) { checkTicks(events, []*scheduleInstance{i}, nil, l) }); got != tt.want {
+			if got := violatedInvariants(func(l *violationLog) { checkTicks(events, []*scheduleInstance{i}, l) }); got != tt.want {
 				t.Errorf("got violations %q, want %q", got, tt.want)
 			}
 		})

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
@@ -167,9 +166,7 @@ func processFaults() []fault {
 			if err != nil {
 				return err
 			}
-			// Keep most jumps small, because a forward jump stalls the schedules. After the jump,
-			// each schedule processes every tick up to the new time. When the clock is restored,
-			// the schedule does not fire again until the real time has caught up.
+			// The other nodes outvote this one, so no invariant makes an exception for the jump.
 			by := time.Duration(3+r.IntN(18)) * time.Second
 			if r.IntN(3) == 0 {
 				by = time.Duration(1+r.IntN(30)) * time.Minute
@@ -185,16 +182,11 @@ func processFaults() []fault {
 // jumpClock shifts a node's clock and restores it after the given duration.
 func (ha *harness) jumpClock(ctx context.Context, n *node, by, duration time.Duration) error {
 	ha.logf("  shifting the clock of %s by %s", n.name, by)
-	set := func(d time.Duration) error {
-		now := job.TimeOf(time.Now())
-		ha.clockJumps = append(ha.clockJumps, clockJump{jumpedAt: now, forwardBy: job.DurationOf(max(by, time.Duration(maxDecisionDelay)*time.Millisecond)), backwardBy: job.DurationOf(max(0, -by))})
-		return n.setClockOffset(d)
-	}
-	if err := set(by); err != nil {
+	if err := n.setClockOffset(by); err != nil {
 		return err
 	}
 	ctxutil.Sleep(ctx, duration)
-	return set(0)
+	return n.setClockOffset(0)
 }
 
 // recordLeaderKill records the time at which a leader is killed.

@@ -98,8 +98,7 @@ type harness struct {
 
 	stopWorkloads func() // set by startWorkloads
 
-	verifyOnlyCorruptionCount int // number of file corruptions detected only by cluster verification
-	clockJumps                []clockJump
+	verifyOnlyCorruptionCount int            // number of file corruptions detected only by cluster verification
 	faultCounts               map[string]int // by fault name
 	leaderKills               []leaderKill   // used to measure failover time
 	recoveryTimes             []time.Duration

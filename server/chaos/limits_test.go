@@ -73,9 +73,7 @@ func (ha *harness) checkLimits(ctx context.Context, events []job.Event, records 
 			starts = append(starts, ev.Time)
 		}
 	}
-	if len(ha.clockJumps) == 0 { // skip this check after a clock jump, because the Raft log's timestamps then differ from the leader's clock
-		checkRateLimit(starts, rateLimit, ha.violations)
-	}
+	checkRateLimit(starts, rateLimit, ha.violations)
 	ha.logf("%d concurrency-limited jobs with a peak of %d running; %d rate-limited starts; %d batches", len(limited), peak, len(starts), ha.checkBatches(ctx, callbacks))
 }
 

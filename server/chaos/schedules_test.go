@@ -165,12 +165,6 @@ func (w *scheduleWorkload) recreate(ctx context.Context, r *rand.Rand, t schedul
 	return w.create(ctx, r, t)
 }
 
-// maxNextTickDistance is how far in the future a schedule's next tick may be before the suite
-// recreates the schedule. A forward clock jump can push the next tick far ahead. If the schedule
-// were not recreated, it would stay idle after the clock was restored, until the real time reached
-// that tick.
-const maxNextTickDistance = 30 * time.Second
-
 // run creates a schedule and performs its periodic action until ctx is done.
 func (w *scheduleWorkload) run(ctx context.Context, seed uint64, t scheduleCase, number uint64) {
 	r := rand.New(rand.NewPCG(seed, 500+number))
@@ -196,10 +190,6 @@ func (w *scheduleWorkload) run(ctx context.Context, seed uint64, t scheduleCase,
 				return err
 			})
 		case actionRecreate:
-			i = w.recreate(ctx, r, t)
-		}
-		row, err := w.jobWorkload.newShuffledClient(r, credentials.operator).Schedule(ctx, t.name)
-		if err == nil && row.NextAt.Sub(job.TimeOf(time.Now())) > job.DurationOf(maxNextTickDistance) {
 			i = w.recreate(ctx, r, t)
 		}
 	}
@@ -310,7 +300,7 @@ func (ha *harness) checkSchedules(ctx context.Context, feed []job.Event) {
 	ha.scheduleWorkload.mu.Lock()
 	instances := ha.scheduleWorkload.instances
 	ha.scheduleWorkload.mu.Unlock()
-	seen := checkTicks(feed, instances, ha.clockJumps, ha.violations)
+	seen := checkTicks(feed, instances, ha.violations)
 	var first []*job.Job
 	var rows map[string]string
 	for i, n := range ha.nodes {

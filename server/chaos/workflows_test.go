@@ -26,11 +26,6 @@ type workflowWorkload struct {
 
 	mu   sync.Mutex
 	runs []*workflowRun
-	// clockDelayedTokensOrWorkflows is a set with two kinds of keys. It has the token of each run
-	// that a forward clock jump has delayed. If such a run has a concurrency key, the set also has
-	// its workflow's name, because the workflow's other runs may be waiting for the key. The set is
-	// nil until isRunDelayedByClockJump fills it.
-	clockDelayedTokensOrWorkflows map[string]bool
 }
 
 // workflowRun is a run that the workload has requested.

@@ -12,7 +12,6 @@ import (
 
 // Check validates the stored rows against these rules:
 //   - The expiry clock (see requestTime) never decreases from one row to the next.
-//   - A row's expiry clock is never ahead of the timestamp of the row's log entry.
 //   - A row refers only to log indexes and job IDs that have been issued.
 func Check(ctx context.Context, q database.Queryer, lastIndex uint64, lastID job.ID) error {
 	var before job.Duration
@@ -29,7 +28,7 @@ func Check(ctx context.Context, q database.Queryer, lastIndex uint64, lastID job
 		if err != nil {
 			return err
 		}
-		if !good || at.expiryClock < before || at.expiryClock > job.Duration(at.entryTime) || at.entryTime < 0 || at.entryTime > record.MaxTimestamp {
+		if !good || at.expiryClock < before || at.expiryClock > job.Duration(record.MaxTimestamp) || at.entryTime < 0 || at.entryTime > record.MaxTimestamp {
 			return fmt.Errorf("the stored request results for log entry %d have an invalid index, time or job ID", index)
 		}
 		before = at.expiryClock

@@ -9,7 +9,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/orrery-io/orrery/api"
@@ -166,7 +165,7 @@ func (h *Handler) stopRequestDecoder(to job.StopAction) agentActionDecoder {
 			rest.ReasonField(&c.Reason),
 			rest.BoolField("now", &c.Immediate),
 			rest.FuncField("timeout", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
-				c.Deadline = job.TimeOf(time.Now()).Add(d.Duration(p, value, false))
+				c.Deadline = h.Machine.Now().Add(d.Duration(p, value, false))
 			}),
 		})
 		return func(ids []string) command.Command {

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -155,7 +154,7 @@ func (h *Handler) putAlert(response *rest.Response, r *http.Request, _ *rest.Que
 	if result.Existing {
 		status = http.StatusOK
 	}
-	row.UpdatedAt = job.TimeOf(time.Now()) // row is the response if the alert has already been deleted
+	row.UpdatedAt = h.Machine.Now() // row is the response if the alert has already been deleted
 	return response.WriteJSON(status, h.publicAlert(by, cmp.Or(h.Machine.Alert(row.Key()), row)))
 }
 

@@ -5,7 +5,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -80,7 +79,7 @@ func (h *Handler) Resource() rest.Resource {
 
 // parseFilter returns the request's filter, if the client may read the entries that it selects.
 func (h *Handler) parseFilter(response *rest.Response, r *http.Request, q *rest.Query) (*query.AuditFilter, error) {
-	now := job.TimeOf(time.Now())
+	now := h.Machine.Now()
 	text := func(name string, allowed ...string) string {
 		value := q.NonEmptyString(name, job.MaxAuditTextBytes)
 		if value != "" && len(allowed) > 0 && !slices.Contains(allowed, value) {
@@ -104,7 +103,8 @@ func (h *Handler) parseFilter(response *rest.Response, r *http.Request, q *rest.
 		return nil, rest.BadRequest("invalid_name", "%q is not a valid namespace name: it %s", textutil.Excerpt(f.Namespace), problem)
 	}
 	if !response.Principal.Can(access.Admin, access.Cluster()) {
-		f.Since = max(f.Since, h.Machine.NamespaceCreatedAt(f.Namespace)) // hide a deleted namespace that had the same name
+		createdAt, _ := h.Machine.NamespaceCreatedAt(f.Namespace)
+		f.Since = max(f.Since, createdAt) // hide a deleted namespace that had the same name
 	}
 	return f, response.Require(access.Admin, access.Target{Namespace: f.Namespace})
 }

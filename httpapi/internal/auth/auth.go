@@ -20,6 +20,7 @@ import (
 type Store interface {
 	access.IdentityStore
 	Token(id string) *model.Token
+	Now() job.Time
 	AccessChanged() <-chan struct{}
 }
 

@@ -99,7 +99,7 @@ func (s *issuedTokens) lookup(secret string) (access.Principal, *token.Grant, er
 	g := s.grants[id]
 	if g == nil || g.RevocationCtx.Err() != nil || !sameRoles(g.principal, principal) {
 		s.remove(id, access.ErrRolesChanged)
-		g = newIssuedGrant(lifetime, row, principal)
+		g = s.newGrant(lifetime, row, principal)
 		g.Recheck = func() error { return s.recheck(id, principal) }
 		s.grants[id] = g
 	}
@@ -112,18 +112,18 @@ func (s *issuedTokens) resolve(id string) (*model.Token, access.Principal, error
 	if row == nil || row.Parent != "" && s.store.Token(row.Parent) == nil {
 		return nil, access.Principal{}, ErrUnknownToken
 	}
-	if row.ExpiredAt(job.TimeOf(time.Now())) {
+	if row.ExpiredAt(s.store.Now()) {
 		return nil, access.Principal{}, job.Errorf(job.Unauthorized, "token_expired", "the token expired at %s", row.ExpiresAt).
 			WithHint("sign in again, or ask an administrator for a new token")
 	}
 	return row, access.Resolve(s.store, row.Identity), nil
 }
 
-func newIssuedGrant(lifetime context.Context, row *model.Token, principal access.Principal) *issuedGrant {
+func (s *issuedTokens) newGrant(lifetime context.Context, row *model.Token, principal access.Principal) *issuedGrant {
 	g := &issuedGrant{Grant: token.Grant{ID: row.ID, Name: row.Identity, Credential: access.Credential(row.ID, principal)}, principal: principal}
 	g.RevocationCtx, g.revoke = context.WithCancelCause(lifetime)
 	if row.ExpiresAt != 0 {
-		g.expiry = time.AfterFunc(time.Until(time.UnixMilli(int64(row.ExpiresAt))), func() { g.revoke(access.ErrTokenRevoked) })
+		g.expiry = time.AfterFunc(row.ExpiresAt.Sub(s.store.Now()).Duration(), func() { g.revoke(access.ErrTokenRevoked) })
 	}
 	return g
 }

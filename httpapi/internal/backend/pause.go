@@ -2,7 +2,6 @@ package backend
 
 import (
 	"net/http"
-	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -38,7 +37,7 @@ func (b *Backend) ReadPauseRequest(response *rest.Response, r *http.Request, pau
 		return request, response.RequireEmptyBody(r)
 	}
 	request.Paused = true
-	now, inPast := job.TimeOf(time.Now()), false
+	now, inPast := b.machine.Now(), false
 	setUntil := func(d *rest.Decoder, p rest.FieldPath, until job.Time) {
 		if request.Until != 0 {
 			d.AddErrorf("invalid_value", p, "is ambiguous; specify either until or for, not both")

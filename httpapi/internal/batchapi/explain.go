@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -97,7 +96,7 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, p access.Principal
 		e.addNextStep("POST /v1/jobs/%d/cancel cancels the callback", j.ID)
 	}
 	one := &jobapi.Explainer{}
-	h.JobHandler.ExplainJobState(ctx, p, one, jobs[0], job.TimeOf(time.Now()))
+	h.JobHandler.ExplainJobState(ctx, p, one, jobs[0], h.Machine.Now())
 	for _, reason := range one.Reasons {
 		text := fmt.Sprintf("job %d in the batch is waiting: %s", jobs[0].ID, reason)
 		if e.Reasons = append(e.Reasons, text); slices.Contains(one.Warnings, reason) {

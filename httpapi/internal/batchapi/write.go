@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"reflect"
 	"strconv"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -116,7 +115,7 @@ func (h *Handler) createBatch(response *rest.Response, r *http.Request, q *rest.
 	}
 	defer rest.PutBuffer(b)
 	response.Traceparent = h.Backend.Tracer.StartGroup(response.Traceparent, "batch", response.Namespace)
-	c, err := h.decodeBatch(r.Context(), response, b.Bytes(), job.TimeOf(time.Now()))
+	c, err := h.decodeBatch(r.Context(), response, b.Bytes(), h.Machine.Now())
 	if err == nil {
 		c.CallerAttempt = from
 	}

@@ -157,7 +157,7 @@ func (h *Handler) sendChanges(s *rest.Stream, aggregator *changeAggregator) erro
 // takeChangesMessage returns a message with the aggregated changes and resets the aggregator.
 func (h *Handler) takeChangesMessage(aggregator *changeAggregator) *api.ChangeSummary {
 	c := aggregator.takeChanges()
-	c.At, c.Leader = job.TimeOf(time.Now()), h.Node.Status().Leader
+	c.At, c.Leader = h.Machine.Now(), h.Node.Status().Leader
 	c.Index, _ = h.Machine.AppliedPosition()
 	return c
 }

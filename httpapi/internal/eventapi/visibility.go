@@ -14,9 +14,9 @@ import (
 type visibility struct {
 	principal access.Principal
 	all       bool
-	// createdAt holds the creation times of the namespaces that the client's roles name. Earlier
+	// createdAt holds the log indexes that created the namespaces that the client's roles name. Earlier
 	// events belong to a deleted namespace that had the same name.
-	createdAt map[string]job.Time
+	createdAt map[string]uint64
 }
 
 // visibilityFor returns the client's visibility. It returns an error if the client may view nothing
@@ -30,10 +30,10 @@ func (h *Handler) visibilityFor(p access.Principal, namespaces []string) (visibi
 	if !p.CanInAnyNamespace(access.View) {
 		return visibility{}, p.Denied(access.View, access.Target{})
 	}
-	v := visibility{principal: p, all: p.Can(access.View, access.Cluster()), createdAt: map[string]job.Time{}}
+	v := visibility{principal: p, all: p.Can(access.View, access.Cluster()), createdAt: map[string]uint64{}}
 	for i := range p.Bindings {
 		name := p.Bindings[i].Namespace
-		v.createdAt[name] = h.Machine.NamespaceCreatedAt(name)
+		_, v.createdAt[name] = h.Machine.NamespaceCreatedAt(name)
 	}
 	return v, nil
 }
@@ -43,7 +43,7 @@ func (v *visibility) includes(e *model.Event) bool {
 		return true
 	}
 	t := access.Target{Namespace: e.Subject.Namespace}
-	if t.Namespace == "" || e.Time < v.createdAt[t.Namespace] {
+	if t.Namespace == "" || e.ID.Index < v.createdAt[t.Namespace] {
 		return false
 	}
 	switch e.Subject.Kind {

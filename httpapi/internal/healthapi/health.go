@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -51,7 +50,7 @@ func (h *Handler) getHealth(response *rest.Response, r *http.Request, q *rest.Qu
 	if !p.CanInAnyNamespace(access.View) || only != "" && !p.CanInPartOf(access.View, only) {
 		return p.Denied(access.View, access.Target{Namespace: textutil.Excerpt(only)})
 	}
-	report := api.HealthReport{CheckedAt: job.TimeOf(time.Now()), Unchecked: health.Kinds()}
+	report := api.HealthReport{CheckedAt: h.Machine.Now(), Unchecked: health.Kinds()}
 	if h.Check != nil {
 		report = h.Check(r.Context())
 	}

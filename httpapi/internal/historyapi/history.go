@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -57,7 +56,7 @@ func (h *Handler) Route() rest.Route {
 }
 
 func (h *Handler) getHistory(response *rest.Response, r *http.Request, q *rest.Query) error {
-	hq := parseQuery(q, job.TimeOf(time.Now()))
+	hq := parseQuery(q, h.Machine.Now())
 	hq.Namespace = response.Namespace
 	if err := h.Backend.PrepareJSONReadWithFlush(response, r, q); err != nil {
 		return err

@@ -160,14 +160,14 @@ func (h *EnrollmentHandler) enroll(response *rest.Response, r *http.Request, _ *
 		return err
 	}
 	// Check before proposing, so that an anonymous client cannot write to the log.
-	row, rejection := h.Machine.CheckEnrollment(namespace, c, job.TimeOf(time.Now()))
+	row, rejection := h.Machine.CheckEnrollment(namespace, c, h.Machine.Now())
 	if rejection != nil {
 		ctx, cancel := context.WithTimeout(r.Context(), enrollCatchUpTimeout)
 		defer cancel()
 		if h.Backend.CatchUpWithLeader(ctx) != nil {
 			return job.Errorf(job.Unavailable, "token_unverifiable", "this node cannot reach the leader to check the join token").WithHint("try again, or use another node")
 		}
-		if row, rejection = h.Machine.CheckEnrollment(namespace, c, job.TimeOf(time.Now())); rejection != nil {
+		if row, rejection = h.Machine.CheckEnrollment(namespace, c, h.Machine.Now()); rejection != nil {
 			if rejection.Code != fsm.CodeInvalidJoinToken { // the client has a join token or key of this namespace
 				response.Namespace, response.Audit.EnrollingAgent = namespace, c.Agent
 			}

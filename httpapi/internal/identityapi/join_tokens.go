@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -122,7 +121,7 @@ func (h *EnrollmentHandler) listJoinTokens(response *rest.Response, r *http.Requ
 	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
-	all := h.Machine.JoinTokens(response.Namespace, job.TimeOf(time.Now()))
+	all := h.Machine.JoinTokens(response.Namespace, h.Machine.Now())
 	rows, cursor := page(response, r, q, "join-tokens", all, func(t *model.JoinToken) string { return t.ID })
 	if err := q.Err(); err != nil {
 		return err

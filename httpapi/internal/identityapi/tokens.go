@@ -5,7 +5,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -93,7 +92,7 @@ func (h *Handler) listTokens(response *rest.Response, r *http.Request, q *rest.Q
 		return err
 	}
 	identity, filtered := q.String("identity")
-	now := job.TimeOf(time.Now())
+	now := h.Machine.Now()
 	all := slices.DeleteFunc(h.Machine.Tokens(), func(t *model.Token) bool {
 		return t.ExpiredAt(now) || filtered && t.Identity != identity || !mayManage(response.Principal, t)
 	})

@@ -9,7 +9,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -42,7 +41,7 @@ func (h *Handler) explainJob(response *rest.Response, r *http.Request, q *rest.Q
 		return backend.WrapJobNotFound(id, err)
 	}
 	e := &Explainer{Job: id, State: j.State, Reasons: []string{}, Suggestions: []string{}}
-	h.ExplainJobState(r.Context(), response.Principal, e, j, job.TimeOf(time.Now()))
+	h.ExplainJobState(r.Context(), response.Principal, e, j, h.Machine.Now())
 	return response.WriteJSON(http.StatusOK, e)
 }
 

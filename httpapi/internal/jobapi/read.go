@@ -53,7 +53,7 @@ func (h *Handler) getJob(response *rest.Response, r *http.Request, q *rest.Query
 }
 
 func (h *Handler) listJobs(response *rest.Response, r *http.Request, q *rest.Query) error {
-	f := ParseFilter(q, job.TimeOf(time.Now()))
+	f := ParseFilter(q, h.Machine.Now())
 	f.Namespace = response.Namespace
 	brief := q.Boolean("brief", false)
 	p := q.ParsePage("jobs")

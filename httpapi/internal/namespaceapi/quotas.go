@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -88,7 +87,7 @@ func (h *Handler) writeQuotas(response *rest.Response) error {
 		return fsm.ErrNoNamespace(namespace)
 	}
 	limits, _ := h.Machine.Quotas(namespace)
-	used := h.Machine.QuotaUsage(namespace, job.TimeOf(time.Now()))
+	used := h.Machine.QuotaUsage(namespace, h.Machine.Now())
 	resident := api.QuotaStatus{Name: job.QuotaResidentBytes, Used: used.ResidentBytes, Limit: limits.ResidentBytes}
 	if resident.Limit == 0 {
 		resident.DefaultShare = h.Machine.CostEstimator().ResidentQuota(namespace)

@@ -74,7 +74,7 @@ func restrictToDeadLetters(f *model.JobFilter) bool {
 }
 
 func (h *Handler) listDeadLetters(response *rest.Response, r *http.Request, q *rest.Query) error {
-	f := jobapi.ParseFilter(q, job.TimeOf(time.Now()))
+	f := jobapi.ParseFilter(q, h.Machine.Now())
 	f.Namespace = response.Namespace
 	p := q.ParsePage("dead-letters")
 	if !restrictToDeadLetters(&f) {

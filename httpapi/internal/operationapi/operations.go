@@ -269,7 +269,7 @@ func (h *Handler) readOperationRequest(response *rest.Response, r *http.Request,
 	if err := q.Err(); err != nil {
 		return nil, false, err
 	}
-	now := job.TimeOf(time.Now())
+	now := h.Machine.Now()
 	// A request that cancels or deletes jobs may free memory, so it is allowed even when the node
 	// is out of memory. The action is not known until the body is decoded. Therefore, accept any
 	// small body here, and reject the other actions below.

@@ -7,7 +7,6 @@ import (
 	"math"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -59,7 +58,7 @@ func (h *Handler) readDeadLetterRequest(response *rest.Response, r *http.Request
 	if err := q.Err(); err != nil {
 		return nil, err
 	}
-	now := job.TimeOf(time.Now())
+	now := h.Machine.Now()
 	payloadSize := 0
 	fields := rest.Fields{
 		rest.FuncField("ids", func(d *rest.Decoder, p rest.FieldPath, value []byte) {

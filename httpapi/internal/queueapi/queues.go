@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -126,7 +125,7 @@ func (h *Handler) listQueues(response *rest.Response, r *http.Request, q *rest.Q
 	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
-	activityByQueue, now := map[string]*api.QueueActivity{}, job.TimeOf(time.Now())
+	activityByQueue, now := map[string]*api.QueueActivity{}, h.Machine.Now()
 	types := h.Machine.JobCountsByQueueAndType(response.Namespace)
 	for i := range types {
 		c := &types[i]

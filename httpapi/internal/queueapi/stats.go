@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -99,7 +98,7 @@ func (h *Handler) getStats(response *rest.Response, r *http.Request, q *rest.Que
 //   - The number of job types that were left out.
 //   - The sum argument plus the activity of all job types, including those that were left out.
 func (h *Handler) typeStats(ctx context.Context, types []record.JobTypeCounts, finder *oldestPendingJobFinder, sum api.QueueActivity) (list []api.TypeStats, more int, _ api.QueueActivity) {
-	now := job.TimeOf(time.Now())
+	now := h.Machine.Now()
 	slices.SortStableFunc(types, func(a, b record.JobTypeCounts) int { return cmp.Compare(a.Type, b.Type) })
 	type total struct {
 		from   []record.JobTypeCounts

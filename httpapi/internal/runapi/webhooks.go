@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net/http"
 	"reflect"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -226,7 +225,7 @@ func (h *Handler) identifyDelivery(namespace string, hook *workflow.WebhookTrigg
 		return webhook.Delivery{}, job.Errorf(job.Unavailable, "no_secret", "the webhook's secret does not exist, or this node cannot decrypt it").
 			WithHint("create it with `orrery secret set`, and start every node with the same --secrets-key-file")
 	}
-	delivery, err := hook.Scheme.Verify([]byte(values[hook.SecretName]), header, body, time.Now())
+	delivery, err := hook.Scheme.Verify([]byte(values[hook.SecretName]), header, body, h.Machine.Now().Time())
 	if err != nil {
 		return delivery, job.Errorf(job.Unauthorized, "bad_signature", "invalid webhook signature: %s", err)
 	}

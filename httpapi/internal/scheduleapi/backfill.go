@@ -132,7 +132,7 @@ type backfillRequest struct {
 }
 
 func (h *Handler) readBackfillRequest(response *rest.Response, r *http.Request) (*backfillRequest, error) {
-	now := job.TimeOf(time.Now())
+	now := h.Machine.Now()
 	b := &backfillRequest{to: now}
 	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{
 		rest.TimeField("from", &b.from),

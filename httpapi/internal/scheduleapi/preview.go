@@ -2,7 +2,6 @@ package scheduleapi
 
 import (
 	"net/http"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -30,7 +29,7 @@ func (h *Handler) previewSchedule(response *rest.Response, r *http.Request, _ *r
 	if _, err := h.admitScheduleTarget(r.Context(), response.Namespace, p.spec, nil); err != nil {
 		return err
 	}
-	now := job.TimeOf(time.Now())
+	now := h.Machine.Now()
 	anchor := now - now%job.Time(job.Second)
 	if row, err := h.Machine.Schedule(response.NamespacedKey(p.scheduleName)); err == nil {
 		anchor = row.IntervalAnchor // as in a PUT request, "@every" intervals keep counting from the existing schedule's start time

@@ -5,7 +5,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -124,7 +123,7 @@ func (h *Handler) listSchedules(response *rest.Response, r *http.Request, q *res
 		return err
 	}
 	list := api.ScheduleList{Schedules: []*api.Schedule{}}
-	now, size := job.TimeOf(time.Now()), 0
+	now, size := h.Machine.Now(), 0
 	for row := range h.Machine.SchedulesFrom(response.NamespacedKey(after)) {
 		if row.Namespace != response.Namespace {
 			break
@@ -146,7 +145,7 @@ func (h *Handler) listSchedules(response *rest.Response, r *http.Request, q *res
 const maxNextTicks = 1000
 
 func (h *Handler) getNextTicks(response *rest.Response, r *http.Request, q *rest.Query, name string) error {
-	now := job.TimeOf(time.Now())
+	now := h.Machine.Now()
 	n, from := int(q.Integer("n", 10, 1, maxNextTicks)), parseFutureTimestamp(q, "from", now)
 	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -95,7 +94,7 @@ func (h *Handler) writeSchedule(response *rest.Response, r *http.Request, status
 		return err
 	}
 	response.SetETagRevision(row.Rev)
-	return response.WriteJSON(status, h.scheduleView(response.Principal, row, job.TimeOf(time.Now()), true))
+	return response.WriteJSON(status, h.scheduleView(response.Principal, row, h.Machine.Now(), true))
 }
 
 // maxRecheckedPayloadBytes is the largest payload of a built-in handler that each read validates again.

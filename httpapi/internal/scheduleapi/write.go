@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/url"
 	"reflect"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -140,7 +139,7 @@ func (h *Handler) admitSchedule(ctx context.Context, r *rest.Response, name stri
 	if err != nil {
 		return nil, err
 	}
-	c, err := NewSetScheduleCommand(name, old, spec, job.TimeOf(time.Now()))
+	c, err := NewSetScheduleCommand(name, old, spec, h.Machine.Now())
 	if err != nil {
 		return nil, err
 	}

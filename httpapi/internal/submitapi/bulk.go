@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -134,7 +133,7 @@ func (h *Handler) decodeBulk(response *rest.Response, r *http.Request, body bulk
 	}
 	b := &bulkSubmission{batchTarget: to, itemsNeedJSONCheck: body.isNDJSON, admittedSubmits: make([]*command.Submit, 0, len(raw)), responseIndexBySubmit: make([]int, 0, len(raw))}
 	b.response.Items = make([]api.BatchItem, len(raw))
-	now := job.TimeOf(time.Now())
+	now := h.Machine.Now()
 	var fieldErrs []job.FieldError
 	var first error
 	states := map[job.ID]job.State{}

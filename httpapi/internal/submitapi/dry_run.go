@@ -3,7 +3,6 @@ package submitapi
 import (
 	"context"
 	"net/http"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -24,7 +23,7 @@ func (h *Handler) explainSubmission(response *rest.Response, r *http.Request, q 
 		return err
 	}
 	defer rest.PutBuffer(b)
-	now := job.TimeOf(time.Now())
+	now := h.Machine.Now()
 	run, err := h.dryRunSubmission(r, response, b.Bytes(), now)
 	if err != nil {
 		p, ok := rest.ProblemFromError(err)

@@ -30,7 +30,7 @@ func (h *Handler) submitJob(response *rest.Response, r *http.Request, q *rest.Qu
 	if err != nil {
 		return err
 	}
-	submit, err := h.admitSingleSubmission(r.Context(), response, s, job.TimeOf(time.Now()))
+	submit, err := h.admitSingleSubmission(r.Context(), response, s, h.Machine.Now())
 	if err != nil && submit != nil && h.Backend.JobAlreadySubmitted(response, r, submit.Spec.IdempotencyKey) {
 		err = nil
 	}

@@ -2,9 +2,7 @@ package submitapi
 
 import (
 	"bytes"
-	"time"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/access"
@@ -19,5 +17,5 @@ func (h *Handler) AdmitTemplate(by access.Principal, namespace string, t, stored
 	if stored != nil && stored.Type == t.Type && bytes.Equal(stored.Payload, t.Payload) && bytes.Equal(stored.PayloadBytes, t.PayloadBytes) {
 		admitter = admitter.WithoutBuiltinPayloads()
 	}
-	return submission.RejectionError(p, admitter.AdmitTemplate(by, namespace, t, job.TimeOf(time.Now())))
+	return submission.RejectionError(p, admitter.AdmitTemplate(by, namespace, t, h.Machine.Now()))
 }

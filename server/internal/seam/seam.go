@@ -1,6 +1,8 @@
 package seam
 
 import (
+	"time"
+
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/internal/sockets"
 )
@@ -10,6 +12,8 @@ import (
 type Overrides struct {
 	// Network replaces the network of the HTTP API, the cluster port and notifications.
 	Network sockets.Network
+	// ClockOffset returns the current error of the system clock.
+	ClockOffset func() time.Duration
 	// NewNode wraps cluster.New.
 	NewNode func(cluster.Config) (*cluster.Node, error)
 	// SchedulerMaxGroupBytes, if not zero, replaces the scheduler's share of the memory budget.

@@ -73,9 +73,10 @@ func (c *Certificate) reissue() error {
 	return nil
 }
 
-// current returns the certificate, after renewing it if it is automatic and close to its expiry.
+// current returns the certificate, after renewing it if it is automatic and either close to its
+// expiry or issued while the clock was ahead.
 func (c *Certificate) current() *tls.Certificate {
-	if c.issue != nil && time.Until(c.keyPair.Load().Leaf.NotAfter) < renewBefore {
+	if leaf := c.keyPair.Load().Leaf; c.issue != nil && (time.Until(leaf.NotAfter) < renewBefore || time.Now().Before(leaf.NotBefore)) {
 		_ = c.reissue() // a failure is counted, and the previous certificate stays in use
 	}
 	return c.keyPair.Load()

@@ -62,7 +62,7 @@ func (r *Runner) startRunnableAttempts(ctx context.Context) error {
 	for len(r.cancelByRunningTick) < r.cfg.MaxConcurrentAttempts {
 		var oldest *tickEntry
 		for _, s := range r.schedules {
-			if e := r.nextRunnable(s, now()); e != nil && (oldest == nil || e.plannedAt < oldest.plannedAt) {
+			if e := r.nextRunnable(s, r.now()); e != nil && (oldest == nil || e.plannedAt < oldest.plannedAt) {
 				oldest = e
 			}
 		}
@@ -105,7 +105,7 @@ func (r *Runner) startAttempt(ctx context.Context, e *tickEntry) error {
 			last.Error = &wire.Failure{Kind: f.Kind, Message: text, ExitCode: f.ExitCode, HTTPStatus: f.HTTPStatus}
 		}
 	}
-	j.Attempts = append(j.Attempts, wire.TickAttempt{Number: number, StartedUnixMillis: int64(max(now(), 0))})
+	j.Attempts = append(j.Attempts, wire.TickAttempt{Number: number, StartedUnixMillis: int64(max(r.now(), 0))})
 	if err := r.saveTick(e); err != nil {
 		*j = before
 		return err
@@ -127,10 +127,10 @@ func (r *Runner) finishAttempt(e *tickEntry, result *wire.Result) {
 		}}
 	}
 	last := e.lastAttempt()
-	last.FinishedUnixMillis, last.Outcome, last.Error = max(last.StartedUnixMillis, int64(now())), result.Outcome, result.Error
+	last.FinishedUnixMillis, last.Outcome, last.Error = max(last.StartedUnixMillis, int64(r.now())), result.Outcome, result.Error
 	e.Tick.Job.Result, e.Tick.Job.ResultBytes = result.Result, result.ResultBytes
 	if delay, again := e.countOutcomeAndPlanRetry(result); again && !e.superseded {
-		e.NotBefore = now().Add(delay)
+		e.NotBefore = r.now().Add(delay)
 	} else {
 		e.markFinished()
 	}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,6 +31,7 @@ type runnerFixture struct {
 	restoredAt  job.Time
 	runner      *Runner
 	killRunner  func()
+	clockOffset atomic.Int64
 	// Each attempt takes jobDuration, and the first failuresPerJob attempts of each job fail.
 	jobDuration    time.Duration
 	failuresPerJob int
@@ -58,6 +60,7 @@ func (f *runnerFixture) startRunner() {
 	f.must(err)
 	ctx, cancel := context.WithCancel(f.t.Context())
 	f.runner, f.killRunner = r, func() { cancel(); synctest.Wait() }
+	r.clock.Offset = func() time.Duration { return time.Duration(f.clockOffset.Load()) }
 	go r.Run(ctx)
 }
 
@@ -219,6 +222,17 @@ func TestRunner(t *testing.T) {
 				f.advancePastMinute(5)
 			},
 			executed: "1 4 5", reported: "1 completed, 2-3 missed, 4 completed, 5 completed",
+		},
+		{
+			name: "a brief clock error has no effect",
+			play: func(f *runnerFixture) {
+				f.advancePastMinute(1)
+				f.clockOffset.Store(int64(time.Hour))
+				time.Sleep(4 * time.Second)
+				f.clockOffset.Store(0)
+				f.advancePastMinute(2)
+			},
+			executed: "1 2", reported: "1 completed, 2 completed",
 		},
 		{
 			name: "an acknowledged tick does not fire again",
@@ -534,3 +548,5 @@ func TestRunner(t *testing.T) {
 		})
 	}
 }
+
+func now() job.Time { return job.TimeOf(time.Now()) }

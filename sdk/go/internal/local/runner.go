@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/chanutil"
+	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -45,7 +46,8 @@ type Config struct {
 
 // Runner executes the local schedules of one agent.
 type Runner struct {
-	cfg Config
+	cfg   Config
+	clock wallclock.Steady
 	// loopFuncs carries functions for Run's goroutine to execute. loopExited is closed when that
 	// goroutine stops executing them.
 	loopFuncs  chan func()
@@ -121,7 +123,7 @@ func (r *Runner) processDueTicks(ctx context.Context) error {
 	}
 	var errs []error
 	for _, s := range r.schedules {
-		errs = append(errs, r.enqueueDueTicks(s, now()))
+		errs = append(errs, r.enqueueDueTicks(s, r.now()))
 	}
 	return errors.Join(append(errs, r.startRunnableAttempts(ctx))...)
 }
@@ -142,7 +144,7 @@ func (r *Runner) nextWakeIn() time.Duration {
 	if left := r.initialSyncRemaining(); left > 0 {
 		return left
 	}
-	wait, from := maxLoopSleep, now()
+	wait, from := maxLoopSleep, r.now()
 	if r.draining || r.errorLogged {
 		return wait
 	}
@@ -226,4 +228,4 @@ func (r *Runner) processReceived() error {
 	return nil
 }
 
-func now() job.Time { return job.TimeOf(time.Now()) }
+func (r *Runner) now() job.Time { return job.TimeOf(r.clock.Now()) }
