@@ -54,6 +54,8 @@ type ActiveCall struct {
 type callTable struct {
 	lastCallID    uint64
 	openCallsByID map[uint64]*ActiveCall
+	// moving is set if the session closes after its open calls.
+	moving bool
 }
 
 // Call sends a call to an agent that is connected to this node. It fills in the call's ID and
@@ -88,6 +90,9 @@ func (h *Hub) Call(ctx context.Context, agent model.Key, c wire.Call) (_ *Active
 	case s.closeReason != nil || !s.welcomeSent:
 		s.mu.Unlock()
 		return nil, job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
+	case s.calls.moving:
+		s.mu.Unlock()
+		return nil, job.Errorf(job.Unavailable, "agent_moving", "agent %q is finishing its calls before it moves to another node", id)
 	case len(s.calls.openCallsByID) >= maxConcurrentCallsPerAgent, s.sendQueue.unwrittenBytes > 0 && s.sendQueue.unwrittenBytes+len(c.Payload)+len(c.PayloadBytes) > h.cfg.MaxSendQueueBytes:
 		s.mu.Unlock()
 		return nil, job.Errorf(job.Overloaded, "agent_busy", "agent %q is overloaded: it has too many open calls or its send queue is full", id)
@@ -265,7 +270,7 @@ func (s *session) failOpenCalls() {
 // call. An agent's handler must not return them: most of them make the caller retry, and the
 // handler would then run twice. sanitizeReply renames these kinds if they appear in an agent's
 // reply.
-var reservedErrorKinds = []string{"agent_busy", "agent_gone", "agent_not_connected", "node_unreachable", "too_many_streams"}
+var reservedErrorKinds = []string{"agent_busy", "agent_gone", "agent_moving", "agent_not_connected", "node_unreachable", "too_many_streams"}
 
 // sanitizeReply turns an invalid or oversized reply into a failure. If the reply's error kind is
 // one of reservedErrorKinds, sanitizeReply adds the prefix "handler_" to the kind.

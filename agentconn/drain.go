@@ -1,26 +1,64 @@
 package agentconn
 
 import (
+	"context"
 	"slices"
+	"time"
 
 	"github.com/coder/websocket"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
+// callPollInterval is how often MoveAgents checks whether the open calls have finished.
+const callPollInterval = 10 * time.Millisecond
+
 // SetDraining turns draining on or off. While draining is on, the hub rejects new connections.
-// Turning it on also asks every connected agent to reconnect to another node. The agents keep
-// running their jobs. SetDraining does not wait for the agents to disconnect.
 func (h *Hub) SetDraining(on bool) {
 	h.mu.Lock()
+	defer h.mu.Unlock()
 	h.draining = on
-	h.mu.Unlock()
-	if on {
-		h.disconnectAll("drain", "the node is being drained")
-	}
 }
 
-// RejectAgentsOfSecondCluster disconnects all agents and rejects new ones, like SetDraining(true),
-// but it cannot be reversed. Call it if this node has started a second cluster by mistake, so that
+// MoveAgents asks every connected agent to reconnect to another node. The agents keep running their
+// jobs. A call does not survive its connection, so an agent with open calls receives no new ones, and
+// moves when they have finished or ctx ends. MoveAgents does not wait for the agents to disconnect.
+func (h *Hub) MoveAgents(ctx context.Context) {
+	h.disconnectAfterCalls(ctx, "drain", "the node is being drained")
+}
+
+// Shutdown permanently rejects new connections, and then moves the agents like MoveAgents.
+func (h *Hub) Shutdown(ctx context.Context) {
+	h.mu.Lock()
+	h.running = false
+	h.mu.Unlock()
+	h.disconnectAfterCalls(ctx, "shutdown", "the node is shutting down")
+}
+
+func (h *Hub) disconnectAfterCalls(ctx context.Context, code, reason string) {
+	busy := h.listSessions()
+	ctxutil.Poll(ctx, callPollInterval, func() bool {
+		busy = slices.DeleteFunc(busy, func(s *session) bool {
+			idle := s.rejectNewCalls() == 0
+			if idle {
+				disconnect(code, reason, s)
+			}
+			return idle
+		})
+		return len(busy) == 0
+	})
+	disconnect(code, reason, busy...)
+}
+
+func (s *session) rejectNewCalls() (openCalls int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.calls.moving = true
+	return len(s.calls.openCallsByID)
+}
+
+// RejectAgentsOfSecondCluster disconnects all agents and rejects new ones. Unlike draining,
+// it cannot be reversed. Call it if this node has started a second cluster by mistake, so that
 // its agents return to the original cluster.
 //
 // The agents receive the given reason, which must not be empty. Repeated calls have no effect.
@@ -30,14 +68,14 @@ func (h *Hub) RejectAgentsOfSecondCluster(reason string) {
 	h.secondClusterReason = reason
 	h.mu.Unlock()
 	if first {
-		h.disconnectAll("drain", "the node has started a second cluster")
+		disconnect("drain", "the node has started a second cluster", h.listSessions()...)
 	}
 }
 
-// disconnectAll starts a graceful close of every session and asks the agents to reconnect to
+// disconnect starts a graceful close of the sessions and asks the agents to reconnect to
 // another node.
-func (h *Hub) disconnectAll(code, reason string) {
-	for _, s := range h.listSessions() {
+func disconnect(code, reason string, sessions ...*session) {
+	for _, s := range sessions {
 		s.beginClose(closeReason{
 			code: code, reason: reason, webSocketStatus: websocket.StatusGoingAway,
 			finalMessage:        wire.Message{Bye: &wire.Bye{Reason: reason, Reconnect: true}},

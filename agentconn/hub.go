@@ -181,10 +181,7 @@ func (h *Hub) Run(ctx context.Context) error {
 
 	<-ctx.Done()
 
-	h.mu.Lock()
-	h.running = false
-	h.mu.Unlock()
-	h.disconnectAll("shutdown", "the node is shutting down")
+	h.Shutdown(ctx)
 	cut := time.AfterFunc(h.cfg.StopTimeout, h.closeAllSockets)
 	h.readLoopWG.Wait()
 	cut.Stop()

@@ -25,6 +25,7 @@ const (
 	ConditionNodeDegraded        = "node_degraded"
 	ConditionDiskLow             = "disk_low"
 	ConditionSizeLimitExceeded   = "size_limit_exceeded"
+	ConditionHistoryEvicted      = "history_evicted"
 	ConditionBackupStale         = "backup_stale"
 	ConditionCertificateExpiring = "certificate_expiring"
 	ConditionNoAgent             = "no_agent"

@@ -131,6 +131,10 @@ type Config struct {
 	// Conflicts is the set of conflicts that this node includes in its status. If it is nil, the
 	// node creates an empty set.
 	Conflicts *membership.ConflictTracker
+	// DefaultRetentionBytes becomes the default of retention_size if this node creates the cluster.
+	DefaultRetentionBytes int64
+	// Handover finishes the work that a leadership transfer or a removal would interrupt. It may be nil.
+	Handover membership.Handover
 	// IsDraining reports whether this node is moving its agents to other nodes. It may be nil.
 	IsDraining func() bool
 	// IsStopping reports whether this node was asked to stop. It can return true before the context

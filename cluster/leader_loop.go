@@ -148,7 +148,7 @@ func (l *leaderLoop) initializeCluster(ctx context.Context, r *raft.Raft) error 
 		if err != nil {
 			return err
 		}
-		items = append(items, command.Item{Command: &command.InitCluster{ClusterID: id}})
+		items = append(items, command.Item{Command: &command.InitCluster{ClusterID: id, DefaultRetentionBytes: l.cfg.DefaultRetentionBytes}})
 	}
 	if len(items) == 0 {
 		return nil

@@ -104,7 +104,7 @@ func openNode(cfg Config, openLog func(dir string) (logstore.Backend, error)) (*
 	n.membership = membership.New(membership.Config{
 		ID: cfg.ID, Address: cfg.RaftAddress, HTTPAddress: cfg.HTTPAddress, Version: cfg.Version, NewestSchemaVersion: cfg.newestSchemaVersion,
 		Node: membershipAdapter{n}, Machine: cfg.Machine, LogStore: n.logStore, Peers: cfg.Peers, SeedNodeIDs: cfg.SeedNodeIDs, Conflicts: cfg.Conflicts, WasMember: cfg.WasMember, SaveMembers: cfg.SaveMembers,
-		CheckSplitBrain:       cfg.CheckSplitBrain,
+		CheckSplitBrain: cfg.CheckSplitBrain, Handover: cfg.Handover,
 		MinVotersAfterCleanup: cfg.MinVotersAfterCleanup, DeadNodeCleanupAfter: cfg.deadNodeCleanupAfter, ElectionTimeout: cfg.ElectionTimeout, Log: n.log,
 	})
 	n.snapshotStore = snapshot.New(snapshot.Config{

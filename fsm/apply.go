@@ -203,7 +203,8 @@ func (a *entryApplier) storeJob(old, next *model.Job) {
 // must go through it. old is nil for a new job, and next is nil for a deleted job.
 func (a *entryApplier) putJobRow(old, next *model.Job) {
 	j := cmp.Or(next, old)
-	a.tables.StoredBytes.Add(j.Namespace, record.StoredJobSize(next)-record.StoredJobSize(old))
+	a.tables.StoredBytes.Add(j.Namespace, -record.StoredJobSize(old), old != nil && !old.State.Terminal())
+	a.tables.StoredBytes.Add(j.Namespace, record.StoredJobSize(next), next != nil && !next.State.Terminal())
 	switch {
 	case old == nil:
 		a.tables.Jobs.Insert(j.ID, j)

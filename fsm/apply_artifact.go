@@ -31,6 +31,7 @@ func (a *entryApplier) startUpload(c *command.StartUpload, r *command.Result) er
 		return err
 	}
 	existing, err := a.findArtifact(c.Digest)
+	sizeLimit := a.activeSettings.RetentionBytes
 	switch used := a.tables.ArtifactUsageOf(a.namespace).Bytes; {
 	case err != nil:
 		return err
@@ -47,6 +48,9 @@ func (a *entryApplier) startUpload(c *command.StartUpload, r *command.Result) er
 	case a.tables.ArtifactUsageOf(a.namespace).Count >= maxArtifacts(c.QuotaBytes):
 		return reject(job.Errorf(job.Conflict, "artifact_quota_exceeded", "the namespace has reached its limit of %d artifacts", maxArtifacts(c.QuotaBytes)).
 			WithHint("delete artifacts with `orrery artifact rm`, or raise the artifact_quota setting, which allows one artifact per KiB"))
+	case sizeLimit != model.SettingOff && c.Size > sizeLimit/2-a.tables.ArtifactBytes():
+		return reject(job.Errorf(job.Conflict, "artifact_quota_exceeded", "cannot store another %d bytes: the artifacts of all namespaces may use %d bytes, which is half of retention_size", c.Size, sizeLimit/2).
+			WithHint("delete artifacts with `orrery artifact rm`, or raise the retention_size setting"))
 	}
 	row := &model.Artifact{
 		Namespace: a.namespace, Digest: c.Digest, Name: c.Name, Upload: c.Upload, Size: c.Size, Retention: c.Retention,

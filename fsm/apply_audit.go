@@ -145,7 +145,10 @@ func (a *entryApplier) pruneAudit(limit int64) error {
 		if count == 0 {
 			break
 		}
-		for range min(1+count/16, maxAuditDeletions) {
+		state, n := a.tables.AccessState(), min(1+count/16, maxAuditDeletions)
+		state.AuditEvictions += n
+		a.tables.SetAccessState(state)
+		for range n {
 			if _, err := a.deleteOldestAudit(largest); err != nil {
 				return err
 			}

@@ -46,6 +46,9 @@ func TestFullAuditLogEvictsFromLargestStream(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if n := h.machine.AuditEvictions(); n != 29 {
+		t.Errorf("got %d evictions, want 29", n)
+	}
 	h.mustApply(auditCommand("ann", "second"))
 	if got, want := h.auditActions(""), []string{"second", "last", "noise", "first"}; !slices.Equal(got, want) {
 		t.Errorf("got entries %q, want %q", got, want)

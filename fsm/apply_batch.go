@@ -91,7 +91,7 @@ func (a *entryApplier) insertBatch(b *model.Batch) error {
 	a.batches.storeEditedBatch()
 	a.batches.unstoredBatch = b
 	a.tables.Batches.AddToTotals(b, 1)
-	a.tables.StoredBytes.Add(b.Namespace, record.StoredBatchSize(b))
+	a.tables.StoredBytes.Add(b.Namespace, record.StoredBatchSize(b), false)
 	a.events.emitBatch(job.BatchSubmitted, b, b.Description)
 	a.batches.queueEndCheck(b)
 	if b.Parent == 0 {
@@ -245,7 +245,7 @@ func (a *entryApplier) deleteBatches(c *command.DeleteBatches, r *command.Result
 			continue
 		}
 		a.tables.Batches.Remove(id)
-		a.tables.StoredBytes.Add(b.Namespace, -record.StoredBatchSize(b))
+		a.tables.StoredBytes.Add(b.Namespace, -record.StoredBatchSize(b), false)
 		a.tables.Batches.AddToTotals(b, -1)
 		if !a.predatesNamespace(b.Namespace, id) {
 			a.events.emitBatch(job.BatchDeleted, b, "")

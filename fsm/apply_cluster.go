@@ -5,7 +5,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -16,6 +15,11 @@ func (a *entryApplier) initCluster(c *command.InitCluster) error {
 		return reject(job.Errorf(job.Conflict, "already_initialized", "the cluster is already initialized with ID %s", a.clusterID))
 	}
 	a.clusterID = c.ClusterID
+	if c.DefaultRetentionBytes != 0 {
+		next := new(*a.tables.SettingsRow())
+		next.DefaultRetentionBytes = c.DefaultRetentionBytes
+		a.putSettings(next)
+	}
 	if c.AfterRecovery {
 		a.rebaseAfterRecovery(c.PreviousClusterID)
 	}
@@ -62,8 +66,7 @@ func (a *entryApplier) rebaseAfterRecovery(formerClusterID string) {
 	// Agents may still be running attempts that were recorded only on the lost nodes. Hold back
 	// dispatching until the leases of those attempts have expired.
 	next.RestoredAt, next.RestoreHoldDuration = a.leaderClock, max(a.activeSettings.LongestLease, next.RestoreHoldRemaining(a.leaderClock))
-	a.tables.Settings.Put(record.SettingsKey, next)
-	a.activeSettings = next.EffectiveSettings()
+	a.putSettings(next)
 }
 
 // rebaseAgentVersions raises the versions of twins and local schedules to this entry's log index.

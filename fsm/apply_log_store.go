@@ -128,7 +128,7 @@ func (l attemptLogStore) deleteChunks(j *model.Job, i int) error {
 		l.state.tables.LogChunks.Remove(c.ID)
 	}
 	l.state.tables.LogHeads.Remove(key)
-	l.state.tables.StoredBytes.Add(h.Namespace, -record.StoredLogSize(h))
+	l.state.tables.StoredBytes.Add(h.Namespace, -record.StoredLogSize(h), false)
 	return nil
 }
 

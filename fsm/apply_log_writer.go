@@ -33,7 +33,7 @@ func (w *attemptLogWriter) save(j *model.Job) {
 		return
 	}
 	w.head.Namespace = j.Namespace
-	w.state.tables.StoredBytes.Add(j.Namespace, w.bytesAdded)
+	w.state.tables.StoredBytes.Add(j.Namespace, w.bytesAdded, false)
 	w.state.tables.LogHeads.Put(record.AttemptKey{Job: j.ID, Fence: w.attemptFence}, w.head)
 }
 

@@ -203,7 +203,8 @@ func (a *entryApplier) storeRun(old, next *model.Run) {
 	a.countInChain(old, next)
 	a.countRetainingRun(old, next)
 	a.recordRunHistory(old, next)
-	a.tables.StoredBytes.Add(run.Namespace, record.StoredRunSize(next)-record.StoredRunSize(old))
+	a.tables.StoredBytes.Add(run.Namespace, -record.StoredRunSize(old), old != nil && !old.State.Ended())
+	a.tables.StoredBytes.Add(run.Namespace, record.StoredRunSize(next), next != nil && !next.State.Ended())
 	switch {
 	case next == nil:
 		a.tables.Runs.Remove(old.ID)
@@ -258,18 +259,18 @@ func (a *entryApplier) checkWorkflowExists(namespace string, spec *model.RunSpec
 	return nil
 }
 
-// claimRequest records that the request of a call or notify step may be sent from now on.
+// claimRequest records that the request of a call or notify step may be sent from now on, or reverses that.
 func (a *entryApplier) claimRequest(c *command.ClaimRequest) error {
 	old, err := a.requireRun(c.Run)
 	if err != nil {
 		return err
 	}
-	if s := old.Step(c.Step); s == nil || s.AttemptID != c.AttemptID || !s.Unsent {
+	if s := old.Step(c.Step); s == nil || s.AttemptID != c.AttemptID || s.Unsent == c.Release {
 		return reject(job.Errorf(job.Conflict, "wrong_state", "step %s of run %d has no unsent request for attempt %d", c.Step, c.Run, c.AttemptID))
 	}
 	next := new(*old)
 	next.Steps = slices.Clone(old.Steps)
-	next.Step(c.Step).Unsent = false
+	next.Step(c.Step).Unsent = c.Release
 	a.tables.Runs.Put(next.ID, next)
 	return nil
 }

@@ -32,10 +32,14 @@ func (a *entryApplier) setSettings(c *command.SetSettings) error {
 	if next.EffectiveSettings().Lease != a.activeSettings.Lease {
 		next.LongestLease = max(a.activeSettings.LongestLease, next.EffectiveSettings().Lease)
 	}
-	a.tables.Settings.Put(record.SettingsKey, next)
-	a.activeSettings = next.EffectiveSettings()
+	a.putSettings(next)
 	a.events.emit(job.SettingsChanged, "", describeSettingsChange(old, next)).Subject.Namespace = "" // settings belong to no namespace
 	return nil
+}
+
+func (a *entryApplier) putSettings(next *model.SettingsRow) {
+	a.tables.Settings.Put(record.SettingsKey, next)
+	a.activeSettings = next.EffectiveSettings()
 }
 
 // confirmShorterLease applies a ConfirmShorterLease command, which lowers LongestLease to the current lease
@@ -50,8 +54,7 @@ func (a *entryApplier) confirmShorterLease(c *command.ConfirmShorterLease) error
 	}
 	next := new(*old)
 	next.LongestLease = 0
-	a.tables.Settings.Put(record.SettingsKey, next)
-	a.activeSettings = next.EffectiveSettings()
+	a.putSettings(next)
 	return nil
 }
 
@@ -59,20 +62,17 @@ func (a *entryApplier) confirmShorterLease(c *command.ConfirmShorterLease) error
 func describeSettingsChange(old, next *model.SettingsRow) string {
 	var parts []string
 	for _, s := range model.AllSettings() {
-		was, set := old.Value(s.Name)
-		is, still := next.Value(s.Name)
-		if was == is && set == still {
-			continue
+		if was, is := formatSetting(old, &s), formatSetting(next, &s); was != is {
+			parts = append(parts, s.Name+" "+was+" → "+is)
 		}
-		part := s.Name + " " + formatSetting(&s, was, set) + " → " + formatSetting(&s, is, still)
-		parts = append(parts, part)
 	}
 	return strings.Join(parts, ", ")
 }
 
-func formatSetting(s *model.SettingDefinition, v int64, set bool) string {
+func formatSetting(row *model.SettingsRow, s *model.SettingDefinition) string {
+	v, set := row.Value(s.Name)
 	if !set {
-		return s.Format(s.Default) + " (default)"
+		return s.Format(row.Default(s)) + " (default)"
 	}
 	return s.Format(v)
 }

@@ -106,3 +106,17 @@ func TestLongestLease(t *testing.T) {
 		t.Errorf("after extending the lease: got longest lease %s, want 1m", longest())
 	}
 }
+
+func TestRestoreKeepsTheHigherDefaultRetentionSize(t *testing.T) {
+	for backup, target := range map[int64]int64{1 << 30: 2 << 30, 2 << 30: 1 << 30} {
+		source, h := newHarness(t, Config{}), newHarness(t, Config{})
+		source.mustApply(&command.InitCluster{ClusterID: "source", DefaultRetentionBytes: backup})
+		h.mustApply(&command.InitCluster{ClusterID: "target", DefaultRetentionBytes: target})
+		if _, err := h.machine.InstallSnapshot(t.Context(), source.writeBackupFile(), SnapshotMarker{Index: 500, Term: 1, Configuration: []byte("conf")}); err != nil {
+			t.Fatal(err)
+		}
+		if got := h.machine.Settings().EffectiveSettings().RetentionBytes; got != 2<<30 {
+			t.Errorf("restoring a default of %d over %d: got %d", backup, target, got)
+		}
+	}
+}

@@ -95,7 +95,7 @@ func (a *entryApplier) chargeWorkflowVersion(w *model.Workflow, size int64) erro
 		return reject(exceeded)
 	}
 	w.VersionBytes += size
-	a.tables.StoredBytes.Add(a.namespace, size)
+	a.tables.StoredBytes.Add(a.namespace, size, true)
 	return nil
 }
 
@@ -136,7 +136,7 @@ func (a *entryApplier) removeWorkflow(w *model.Workflow) {
 	for v := w.Version; v > 0; v = w.VersionBefore(v) {
 		a.tables.WorkflowVersions.Remove(model.WorkflowVersionKey(w.Key(), v))
 	}
-	a.tables.StoredBytes.Add(w.Namespace, -w.VersionBytes)
+	a.tables.StoredBytes.Add(w.Namespace, -w.VersionBytes, true)
 	a.tables.Workflows.Remove(w.Key())
 }
 

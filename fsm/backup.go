@@ -112,6 +112,7 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 		ClusterID: s.clusterID, LastID: s.lastIssuedID, LastLogChunkID: s.lastLogChunkID, LastEntryTime: s.lastEntryTime,
 		Now: now, LongestLease: s.activeSettings.LongestLease, RestoreHoldDuration: hold, FormerClusterIDs: settings.FormerClusterIDs,
 		AccessState: s.tables.AccessState(), Database: m.liveStore.DB, HadForeignRestore: settings.ForeignRestoreIndex != 0,
+		DefaultRetentionBytes: settings.DefaultRetentionBytes,
 	}
 	m.liveStore.ApplyMu.Unlock()
 	if target.AccessState != (model.AccessState{}) {

@@ -22,6 +22,27 @@ func (m *Machine) DiskUsage(ctx context.Context) (disk.DatabaseUsage, error) {
 	return d, err
 }
 
+// HistoryBytes returns the uncompressed size of the finished work in all namespaces.
+func (m *Machine) HistoryBytes() int64 {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return m.liveStore.Tables.StoredBytes.HistoryBytes()
+}
+
+// ArtifactBytes estimates the space that all artifacts and uploads take once they are flushed.
+func (m *Machine) ArtifactBytes() int64 {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return m.liveStore.Tables.ArtifactBytes()
+}
+
+// AuditEvictions returns the number of audit entries that have been deleted because the log was full.
+func (m *Machine) AuditEvictions() int64 {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return m.liveStore.Tables.AccessState().AuditEvictions
+}
+
 // ShrinkDatabase returns disk space to the file system by truncating the write-ahead log and
 // releasing some of the database's free pages. Each call releases only a small amount, because it
 // blocks flushes while it runs. Call it repeatedly to release more. If the database was created

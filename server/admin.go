@@ -63,13 +63,16 @@ func (a clusterAdmin) Drain(ctx context.Context, id string, on bool) error {
 // setDraining starts or stops draining. A draining node moves its agents to other nodes, rejects
 // new agents, and transfers leadership if it is the leader. The setting does not survive a restart.
 func (s *Server) setDraining(ctx context.Context, on bool) error {
-	if s.draining.Swap(on) == on {
+	if s.draining.Swap(on) != on {
+		s.agentHub.SetDraining(on)
+		s.peerNetwork.UpdateGossipMeta()
+		s.log.InfoContext(ctx, "draining state changed", obs.Node(s.dataDir.NodeID()), obs.Draining(on))
+	}
+	if !on {
 		return nil
 	}
-	s.agentHub.SetDraining(on)
-	s.peerNetwork.UpdateGossipMeta()
-	s.log.InfoContext(ctx, "draining state changed", obs.Node(s.dataDir.NodeID()), obs.Draining(on))
-	if !on || !s.raftNode.IsLeader() {
+	s.moveAgents(context.WithoutCancel(ctx)) // a client that disconnects must not interrupt calls
+	if !s.raftNode.IsLeader() {
 		return nil
 	}
 	if _, err := s.raftNode.TransferLeadership(ctx, ""); err != nil {

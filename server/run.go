@@ -59,11 +59,13 @@ func (c *component) stopAndWait() error {
 	return c.runErr
 }
 
-// Run runs the node until ctx ends or a component fails. It then stops accepting requests,
+// Run runs the node until ctx ends or a component fails. If ctx ends, it waits up to 35 seconds for
+// the call and notify steps in flight. It then stops accepting requests,
 // redirects agents to other nodes, stops Raft and flushes the database. It returns nil after an
 // ordinary cancellation. Call it only once.
 func (s *Server) Run(ctx context.Context) error {
 	defer s.Close()
+	parent := ctx
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 
@@ -104,6 +106,9 @@ func (s *Server) Run(ctx context.Context) error {
 
 	<-ctx.Done()
 	cause := context.Cause(ctx)
+	if errors.Is(cause, context.Cause(parent)) {
+		s.prepareToStop(context.WithoutCancel(ctx))
+	}
 	err := s.stopComponents(context.WithoutCancel(ctx), components)
 	if lost := s.dataDir.PinnedFiles().Check(); lost != nil {
 		ctx := context.WithoutCancel(ctx)

@@ -59,6 +59,7 @@ type Server struct {
 	raftNode                *cluster.Node
 	scheduler               *scheduler.Scheduler
 	retention               *retention.Service
+	runs                    *runs.Service
 	leaderServiceList       []leader.Service
 	agentHub                *agentconn.Hub
 	agentRelay              *relay.Relay

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/sso"
 	"github.com/orrery-io/orrery/scheduler"
@@ -149,7 +150,7 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	s.leaderServiceList = s.leaderServices(workflows)
+	s.runs, s.leaderServiceList = workflows, s.leaderServices(workflows)
 	if err := s.addHeartbeatService(); err != nil {
 		return err
 	}
@@ -213,6 +214,8 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 		Version:                s.cfg.Version,
 		PrepareEntry:           prepare,
 		OnLeadership:           s.runLeaderTerm,
+		DefaultRetentionBytes:  model.RetentionBytesForDisk(s.diskBudget.TotalBytes()),
+		Handover:               clusterAdmin{s},
 		FilePins:               s.dataDir.PinnedFiles(),
 		OnDiskHang:             s.cfg.OnHang,
 		JoinedBefore:           s.dataDir.ClusterID() != "",

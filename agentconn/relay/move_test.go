@@ -52,6 +52,7 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 			id, _, end := long(c)
 			c.setDraining("n2", true)
 			c.nodes[1].hub.SetDraining(true)
+			c.nodes[1].hub.MoveAgents(t.Context())
 			c.waitUntil("the agent has moved", func() bool { return !slices.Contains([]string{"", "n2"}, c.nodeIDOfAgent("a")) })
 			if elapsed := time.Since(c.getJob(id).Attempts[0].DispatchedAt.Time()); elapsed > 5*time.Second {
 				t.Errorf("reconnecting took %s, want at most 5s", elapsed)
@@ -145,6 +146,7 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 			c.nodes[0].hub.BroadcastNodeURLsIfChanged()
 			synctest.Wait()
 			c.nodes[0].hub.SetDraining(true)
+			c.nodes[0].hub.MoveAgents(t.Context())
 			c.waitUntil("the agent has moved", func() bool { return c.nodeIDOfAgent("a") == "n2" })
 		})
 	})

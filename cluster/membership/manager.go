@@ -66,6 +66,14 @@ type Machine interface {
 	Settings() *model.SettingsRow
 }
 
+// Handover finishes the work that a planned change would interrupt.
+type Handover interface {
+	// Quiesce prepares this node to give up leadership. Unless it fails, the caller must call resume.
+	Quiesce(ctx context.Context) (resume func(), err error)
+	// Drain moves the agents off a node, or lets the node accept agents again.
+	Drain(ctx context.Context, id string, on bool) error
+}
+
 // Config configures a Manager. All fields except Peers, SeedNodeIDs and DeadNodeCleanupAfter are required.
 type Config struct {
 	ID, Address, HTTPAddress, Version string
@@ -89,6 +97,8 @@ type Config struct {
 	// real cluster. While it returns an error, the leader rejects join requests from new nodes. It
 	// may be nil.
 	CheckSplitBrain func() error
+	// Handover may be nil.
+	Handover Handover
 	// MinVotersAfterCleanup is the minimum number of voters that must remain after a dead node is
 	// removed. Tests set DeadNodeCleanupAfter to override the node_cleanup_after setting.
 	MinVotersAfterCleanup int

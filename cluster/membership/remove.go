@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,6 +80,15 @@ func (m *Manager) removePeerOrResign(ctx context.Context, r *raft.Raft, h *peerH
 	if request.ID == m.cfg.ID {
 		_, err := m.transferTo(ctx, r, h, "")
 		return err
+	}
+	if m.cfg.Handover != nil && h.alive(request.ID) {
+		if err := m.cfg.Handover.Drain(ctx, request.ID, true); err != nil {
+			m.log.WarnContext(ctx, "could not drain a node before its removal", obs.PeerNode(request.ID), obs.Err(err))
+		}
+		// Other nodes may have failed during the drain.
+		if err := cmp.Or(context.Cause(ctx), m.checkRemovable(h, conf, request)); err != nil {
+			return err
+		}
 	}
 	return m.removeServer(ctx, r, h, request.ID)
 }

@@ -64,14 +64,25 @@ func (m *Manager) handleTransfer(ctx context.Context, to string) (string, error)
 // chooseTransferTarget picks the voter. transferTo waits until a new leader is known, and returns
 // the new leader's ID. The caller must hold the lock from lockConfigChanges.
 func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, h *peerHealth, to string) (string, error) {
-	limit, cancel := context.WithTimeout(ctx, transferTimeout)
-	defer cancel()
-	target, err := m.transferWithRetry(limit, r, func() (api.Server, error) {
+	choose := func(ctx context.Context) (api.Server, error) {
 		if to != "" {
 			return validateTransferTarget(RaftServers(r), h, to)
 		}
-		return m.chooseTransferTarget(limit, r, PollTimeout, false)
-	})
+		return m.chooseTransferTarget(ctx, r, PollTimeout, false)
+	}
+	if m.cfg.Handover != nil {
+		if _, err := choose(ctx); err != nil { // do not delay any work for an impossible transfer
+			return "", err
+		}
+		resume, err := m.cfg.Handover.Quiesce(ctx)
+		if err != nil {
+			return "", err
+		}
+		defer resume()
+	}
+	limit, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	target, err := m.transferWithRetry(limit, r, func() (api.Server, error) { return choose(limit) })
 	if target.ID == "" {
 		return "", err
 	}

@@ -14,6 +14,7 @@ x-container: &container
 x-node: &node
   <<: *container
   mem_limit: 1g
+  stop_grace_period: 45s
   secrets: [cluster.key, secrets.key, token, ca.pem]
   environment:
     ORRERY_HTTP: ":7700"

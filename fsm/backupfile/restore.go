@@ -47,6 +47,8 @@ type RestoreTarget struct {
 	LastID         job.ID
 	LastLogChunkID int64
 	LastEntryTime  job.Time
+	// DefaultRetentionBytes is the cluster's default of retention_size, which a restore never lowers.
+	DefaultRetentionBytes int64
 	// Now is the time of the restore.
 	Now job.Time
 	// LongestLease is the longest lease that the cluster's agents may hold.
@@ -93,6 +95,7 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 			if to.LongestLease > own { // the cluster's agents may hold longer leases than the backup's settings allow for
 				row.LongestLease = to.LongestLease
 			}
+			row.DefaultRetentionBytes = max(row.DefaultRetentionBytes, to.DefaultRetentionBytes)
 			row.RestoreIndex, row.RestoredAt, row.RestoreHoldDuration = to.Index, to.Now, to.RestoreHoldDuration
 		}))
 		if err != nil {

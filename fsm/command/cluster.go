@@ -45,6 +45,8 @@ type InitCluster struct {
 	// had already issued IDs and revisions. To avoid reusing those numbers, new IDs and revisions
 	// continue from this entry's log index.
 	AfterRecovery bool `msg:"b,omitempty"`
+	// DefaultRetentionBytes, if not zero, sets model.SettingsRow.DefaultRetentionBytes.
+	DefaultRetentionBytes int64 `msg:"dr,omitempty"`
 }
 
 // Kind implements Command.

@@ -91,11 +91,11 @@ func (z *EndAgentSession) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z InitCluster) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *InitCluster) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
 	if z.PreviousClusterID == "" {
 		zb0001Len--
@@ -104,6 +104,10 @@ func (z InitCluster) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.AfterRecovery == false {
 		zb0001Len--
 		zb0001Mask |= 0x4
+	}
+	if z.DefaultRetentionBytes == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -122,6 +126,11 @@ func (z InitCluster) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "b"
 			o = append(o, 0xa1, 0x62)
 			o = msgp.AppendBool(o, z.AfterRecovery)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "dr"
+			o = append(o, 0xa2, 0x64, 0x72)
+			o = msgp.AppendInt64(o, z.DefaultRetentionBytes)
 		}
 	}
 	return
@@ -167,6 +176,12 @@ func (z *InitCluster) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "AfterRecovery")
 				return
 			}
+		case "dr":
+			z.DefaultRetentionBytes, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "DefaultRetentionBytes")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -180,8 +195,8 @@ func (z *InitCluster) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z InitCluster) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.ClusterID) + 2 + msgp.StringPrefixSize + len(z.PreviousClusterID) + 2 + msgp.BoolSize
+func (z *InitCluster) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ClusterID) + 2 + msgp.StringPrefixSize + len(z.PreviousClusterID) + 2 + msgp.BoolSize + 3 + msgp.Int64Size
 	return
 }
 

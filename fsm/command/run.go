@@ -84,11 +84,13 @@ func (*SendRunMessage) Kind() Kind { return KindSendRunMessage }
 
 // ClaimRequest records that the leader is about to send the request of a call or notify step. It
 // clears model.RunStep.Unsent, and is rejected unless that flag is set for the given attempt. An
-// attempt can therefore be claimed only once. The command is not a transition and emits no event.
+// attempt therefore has at most one claim. The command is not a transition and emits no event.
 type ClaimRequest struct {
 	Run       job.ID `msg:"r"`
 	Step      string `msg:"s"`
 	AttemptID int    `msg:"a"`
+	// Release reverses a claim. Only the leader that holds the claim and has sent nothing may set it.
+	Release bool `msg:"u,omitempty"`
 }
 
 // Kind implements Command.

@@ -31,7 +31,7 @@ func (c *checker) checkBatches(ctx context.Context, v *dbView) error {
 			return fmt.Errorf("batch %d %s", id, problem)
 		}
 		c.reportByID("batch", "rm", b.Namespace, id, batchAnomaly(b))
-		c.unmatchedBytes[b.Namespace] -= record.StoredBatchSize(b)
+		c.subtractBytes(b.Namespace, record.StoredBatchSize(b), false)
 		jobs := b.Jobs
 		c.unmatchedBatchCounts[id] = &jobs
 		unfinished[id] += b.Batches.Unfinished

@@ -27,13 +27,13 @@ type checker struct {
 
 	jobCountsByQueue     map[model.Key]*[10]int64 // each queue's number of jobs in each state
 	openJobsBySchedule   map[model.Key]*scheduleOpenJobs
-	unmatchedBatchCounts map[job.ID]*job.StateCounts   // each batch's stored job counts; the check subtracts each job that it finds
-	workflowsToReconcile map[model.Key]*model.Workflow // each workflow's stored run counts; the check subtracts each run that it finds
-	jobKeyBalance        multisetHash                  // compares the idempotency and deduplication keys in use with the key index
-	dependencyBalance    multisetHash                  // checks that whenever job A lists B as a dependent, B lists A as a dependency, and vice versa
-	logHeadBalance       multisetHash                  // compares the attempts that have logs with the log_heads table
-	logChunkBalance      multisetHash                  // compares the chunks listed in log heads with the log_chunks table
-	unmatchedBytes       map[string]int64              // each namespace's usage of the stored_bytes quota; the check subtracts each row that it finds
+	unmatchedBatchCounts map[job.ID]*job.StateCounts      // each batch's stored job counts; the check subtracts each job that it finds
+	workflowsToReconcile map[model.Key]*model.Workflow    // each workflow's stored run counts; the check subtracts each run that it finds
+	jobKeyBalance        multisetHash                     // compares the idempotency and deduplication keys in use with the key index
+	dependencyBalance    multisetHash                     // checks that whenever job A lists B as a dependent, B lists A as a dependency, and vice versa
+	logHeadBalance       multisetHash                     // compares the attempts that have logs with the log_heads table
+	logChunkBalance      multisetHash                     // compares the chunks listed in log heads with the log_chunks table
+	unmatchedBytes       map[string]record.StoredBytesRow // each namespace's usage of the stored_bytes quota; the check subtracts each row that it finds
 	retention            retentionIndexCheck
 	counterCheck
 	Findings

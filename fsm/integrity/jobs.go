@@ -108,7 +108,7 @@ func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
 		counts[j.State]++
 		c.subtractFromBatch(j)
 		c.counterCheck.subtractJob(j)
-		c.unmatchedBytes[j.Namespace] -= record.StoredJobSize(j)
+		c.subtractBytes(j.Namespace, record.StoredJobSize(j), !j.State.Terminal())
 		if j.IdempotencyKey != "" {
 			addToHash(&c.jobKeyBalance, keyOwnedBy(model.KeyOf(j.Namespace, j.IdempotencyKey), j.ID))
 		}

@@ -32,7 +32,7 @@ func (c *checker) checkLogHeads(ctx context.Context, v *dbView) error {
 			return err
 		}
 		subtractFromHash(&c.logHeadBalance, k)
-		c.unmatchedBytes[h.Namespace] -= record.StoredLogSize(h)
+		c.subtractBytes(h.Namespace, record.StoredLogSize(h), false)
 		if !c.checkLogHead(h, k.Fence) {
 			return fmt.Errorf("the log of job %d has inconsistent line or byte counts", k.Job)
 		}

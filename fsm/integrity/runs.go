@@ -31,7 +31,7 @@ func (c *checker) checkWorkflows(ctx context.Context, view *dbView) error {
 		return err
 	}
 	return eachNamedDoc(ctx, view, "SELECT name, doc FROM workflows", func(key model.Key, w *model.Workflow) error {
-		c.unmatchedBytes[w.Namespace] -= w.VersionBytes
+		c.subtractBytes(w.Namespace, w.VersionBytes, true)
 		if w.Key() != key || w.Rev > c.lastLogIndex {
 			return fmt.Errorf("workflow %.40q does not match its key or has a revision beyond the last log entry", key)
 		}

@@ -13,9 +13,9 @@ import (
 )
 
 func (c *checker) loadStoredBytes(ctx context.Context, v *dbView) error {
-	c.unmatchedBytes = make(map[string]int64)
+	c.unmatchedBytes = make(map[string]record.StoredBytesRow)
 	return eachNamedDoc(ctx, v, "SELECT name, doc FROM stored_bytes", func(key model.Key, row *record.StoredBytesRow) error {
-		c.unmatchedBytes[string(key)] = row.Bytes
+		c.unmatchedBytes[string(key)] = *row
 		return nil
 	})
 }
@@ -23,20 +23,26 @@ func (c *checker) loadStoredBytes(ctx context.Context, v *dbView) error {
 func (c *checker) reconcileStoredBytes() {
 	for _, namespace := range slices.Sorted(maps.Keys(c.unmatchedBytes)) {
 		excess := c.unmatchedBytes[namespace]
-		if excess == 0 {
+		if excess == (record.StoredBytesRow{}) {
 			continue
 		}
-		c.reportAnomaly(fmt.Sprintf("namespace %.200q", cmp.Or(namespace, job.DefaultNamespace)), fmt.Sprintf("has a stored_bytes usage that is off by %d", excess), restoreRepairAdvice)
+		c.reportAnomaly(fmt.Sprintf("namespace %.200q", cmp.Or(namespace, job.DefaultNamespace)), fmt.Sprintf("has a stored_bytes usage that is off by %d", cmp.Or(excess.Bytes, excess.LiveBytes)), restoreRepairAdvice)
 		addCorrection(&c.Findings, "stored_bytes", "name", []any{namespace}, func(row *record.StoredBytesRow) bool {
-			row.Bytes -= excess
+			row.Bytes, row.LiveBytes = row.Bytes-excess.Bytes, row.LiveBytes-excess.LiveBytes
 			return row.Bytes != 0
 		})
 	}
 }
 
+func (c *checker) subtractBytes(namespace string, bytes int64, live bool) {
+	row := c.unmatchedBytes[namespace]
+	row.Add(-bytes, live)
+	c.unmatchedBytes[namespace] = row
+}
+
 // subtractRun subtracts a run whose item rows have the given total size.
 func (c *checker) subtractRun(r *model.Run, itemBytes int64) {
-	c.unmatchedBytes[r.Namespace] -= record.StoredRunSize(r) - r.ItemBytes + itemBytes
+	c.subtractBytes(r.Namespace, record.StoredRunSize(r)-r.ItemBytes+itemBytes, !r.State.Ended())
 	if r.ItemBytes != itemBytes {
 		c.reportAnomaly(describeInNamespace("run "+r.ID.String(), r.Namespace), "has a wrong total size for its items", restoreRepairAdvice)
 		addCorrection(&c.Findings, "runs", "id", []any{r.ID}, func(stored *model.Run) bool {

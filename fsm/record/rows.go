@@ -133,4 +133,6 @@ type StickyRow struct {
 // StoredBytesRow holds a namespace's usage of the stored_bytes quota.
 type StoredBytesRow struct {
 	Bytes int64 `msg:"b,omitempty"`
+	// LiveBytes is the part of Bytes that belongs to unfinished jobs and runs, and to workflow definitions.
+	LiveBytes int64 `msg:"l,omitempty"`
 }

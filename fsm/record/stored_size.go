@@ -11,6 +11,13 @@ const (
 	storedStepOverhead = 50
 )
 
+// Add adds bytes, which may be negative, to the usage. If live is set, they count as LiveBytes too.
+func (r *StoredBytesRow) Add(bytes int64, live bool) {
+	if r.Bytes += bytes; live {
+		r.LiveBytes += bytes
+	}
+}
+
 // StoredJobSize returns the size of a job with its inline logs, but without log chunks.
 func StoredJobSize(j *model.Job) int64 {
 	if j == nil {

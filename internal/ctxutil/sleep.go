@@ -16,3 +16,14 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 		return false
 	}
 }
+
+// Poll calls done immediately and then at every interval, until it returns true. Poll returns false if
+// ctx ends first.
+func Poll(ctx context.Context, interval time.Duration, done func() bool) bool {
+	for !done() {
+		if !Sleep(ctx, interval) {
+			return false
+		}
+	}
+	return true
+}

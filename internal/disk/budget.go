@@ -184,6 +184,9 @@ func New(cfg Config) (*Budget, error) {
 	return b, nil
 }
 
+// TotalBytes returns the size of the file system.
+func (b *Budget) TotalBytes() int64 { return b.totalBytes.Load() }
+
 // SpaceLevel returns the level as of the latest check.
 func (b *Budget) SpaceLevel() SpaceLevel { return SpaceLevel(b.level.Load()) }
 

@@ -95,6 +95,8 @@ type AccessState struct {
 	HadIdentities bool   `msg:"h,omitempty"`
 	LastAuditID   job.ID `msg:"id,omitempty"`
 	AuditEntries  int64  `msg:"n,omitempty"`
+	// AuditEvictions counts the audit entries that were deleted because the log was full.
+	AuditEvictions int64 `msg:"ev,omitempty"`
 	// AuditExpiredAt is when all expired audit entries were last deleted.
 	AuditExpiredAt job.Time `msg:"x,omitempty"`
 }

@@ -11,8 +11,8 @@ import (
 func (z *AccessState) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
 	if z.HadIdentities == false {
 		zb0001Len--
@@ -26,9 +26,13 @@ func (z *AccessState) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.AuditExpiredAt == 0 {
+	if z.AuditEvictions == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
+	}
+	if z.AuditExpiredAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -51,6 +55,11 @@ func (z *AccessState) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.AuditEntries)
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "ev"
+			o = append(o, 0xa2, 0x65, 0x76)
+			o = msgp.AppendInt64(o, z.AuditEvictions)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "x"
 			o = append(o, 0xa1, 0x78)
 			o = msgp.AppendInt64(o, int64(z.AuditExpiredAt))
@@ -99,6 +108,12 @@ func (z *AccessState) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "AuditEntries")
 				return
 			}
+		case "ev":
+			z.AuditEvictions, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "AuditEvictions")
+				return
+			}
 		case "x":
 			{
 				var zb0003 int64
@@ -123,7 +138,7 @@ func (z *AccessState) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *AccessState) Msgsize() (s int) {
-	s = 1 + 2 + msgp.BoolSize + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size
+	s = 1 + 2 + msgp.BoolSize + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size
 	return
 }
 

@@ -42,10 +42,11 @@ func ApplyTransition(r *Run, t *RunTransition) *Run {
 	find := next.StepFinder(len(t.ChangedSteps)) // find stays valid in the loop below, because the appends do not reallocate next.Steps and the loop never looks up an appended step
 	for i := range t.ChangedSteps {
 		if old := find(t.ChangedSteps[i].ID); old != nil {
-			// The request may have been claimed after the transition was computed.
-			claimed := old.AttemptID == t.ChangedSteps[i].AttemptID && !old.Unsent
-			*old = t.ChangedSteps[i]
-			old.Unsent = old.Unsent && !claimed
+			changed := t.ChangedSteps[i]
+			if changed.AttemptID == old.AttemptID {
+				changed.Unsent = old.Unsent // the claim may have changed after the transition was computed
+			}
+			*old = changed
 		} else {
 			next.Steps = append(next.Steps, t.ChangedSteps[i])
 		}

@@ -34,7 +34,7 @@ type Settings struct {
 	MaxSnoozes int64
 	// RetentionByState is the default retention of finished jobs, indexed by terminal state.
 	RetentionByState [10]job.Duration
-	// RetentionBytes limits the used size of the database. It may be SettingOff.
+	// RetentionBytes limits the used size of the database without its artifacts. It may be SettingOff.
 	RetentionBytes int64
 	// IdempotencyKeyLifetime is the minimum time for which an idempotency key is retained.
 	IdempotencyKeyLifetime job.Duration
@@ -67,7 +67,7 @@ const SettingOff = -1
 type SettingDefinition struct {
 	Name string
 	Unit job.SettingUnit
-	// Default, Min and Max are in the setting's Unit.
+	// Default, Min and Max are in the setting's Unit. SettingsRow.Default returns a cluster's own default.
 	Default, Min, Max int64
 	// CanBeOff reports whether SettingOff is a valid value.
 	CanBeOff bool
@@ -139,7 +139,7 @@ var settingDefinitions = [...]SettingDefinition{
 	},
 	{
 		Name: "health_window", Default: int64(job.Hour), Min: int64(job.Second), Max: int64(366 * job.Day),
-		Description:  "How long a new dead letter or an offline agent stays in the health report.",
+		Description:  "How long a new dead letter, an eviction or an offline agent stays in the health report.",
 		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.HealthWindow) },
 	},
 	{
@@ -177,9 +177,10 @@ var settingDefinitions = [...]SettingDefinition{
 	retentionSetting(job.Expired, 7*job.Day),
 	retentionSetting(job.Failed, 30*job.Day),
 	{
-		Name: "retention_size", Unit: job.UnitSize, Default: 32 << 30, Min: 1 << 20, Max: 1 << 46, CanBeOff: true,
+		Name: retentionSizeName, Unit: job.UnitSize, Default: maxDefaultRetentionBytes, Min: 1 << 20, Max: 1 << 46, CanBeOff: true,
 		Description: "The size limit of the database. At the limit, the oldest finished jobs, runs and batches are removed " +
-			"before their retention period ends. Unfinished work and unexpired idempotency keys are always kept.",
+			"before their retention period ends. Unfinished work and unexpired idempotency keys are always kept. " +
+			"Artifacts may use another half of this size. The default is lower if the cluster was created on a disk below 161GiB.",
 		fieldPointer: func(s *Settings) *int64 { return &s.RetentionBytes },
 	},
 	retentionSetting(job.TimedOut, 30*job.Day),
@@ -215,11 +216,31 @@ func FindSetting(name string) (SettingDefinition, bool) {
 	return SettingDefinition{}, false
 }
 
+const (
+	retentionSizeName        = "retention_size"
+	maxDefaultRetentionBytes = 32 << 30
+)
+
+// RetentionBytesForDisk returns the default of retention_size for a disk of the given size. The rest of
+// the disk is for backups, artifacts and the reserve.
+func RetentionBytesForDisk(diskBytes int64) int64 {
+	const mib, gib = 1 << 20, 1 << 30
+	return min(max((diskBytes-gib)/5, diskBytes/10), maxDefaultRetentionBytes) / mib * mib
+}
+
+// Default returns the value that a setting has in this cluster unless it is overridden. r may be nil.
+func (r *SettingsRow) Default(s *SettingDefinition) int64 {
+	if r != nil && r.DefaultRetentionBytes > 0 && s.Name == retentionSizeName {
+		return r.DefaultRetentionBytes
+	}
+	return s.Default
+}
+
 // EffectiveSettings returns the defaults with r's overrides applied. r may be nil.
 func (r *SettingsRow) EffectiveSettings() *Settings {
 	s := new(Settings)
 	for i := range settingDefinitions {
-		*settingDefinitions[i].fieldPointer(s) = settingDefinitions[i].Default
+		*settingDefinitions[i].fieldPointer(s) = r.Default(&settingDefinitions[i])
 	}
 	if r != nil {
 		for _, v := range r.Overrides {

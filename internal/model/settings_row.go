@@ -43,6 +43,9 @@ type SettingsRow struct {
 	// follow the order of the log.
 	LastClockReset TimeRange `msg:"cr"`
 	RepeatedTime   TimeRange `msg:"rt"`
+	// DefaultRetentionBytes is the default of retention_size, which was derived from the disk when the
+	// cluster was created. It is zero if the disk's size was unknown.
+	DefaultRetentionBytes int64 `msg:"dr,omitempty"`
 	// Overrides are the settings that do not use their default, sorted by name.
 	Overrides []SettingValue `msg:"v,omitempty"`
 }

@@ -72,8 +72,8 @@ func (z SettingValue) Msgsize() (s int) {
 func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(12)
-	var zb0001Mask uint16 /* 12 bits */
+	zb0001Len := uint32(13)
+	var zb0001Mask uint16 /* 13 bits */
 	_ = zb0001Mask
 	if z.UpdatedAt == 0 {
 		zb0001Len--
@@ -107,9 +107,13 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if len(z.Overrides) == 0 {
+	if z.DefaultRetentionBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
+	}
+	if len(z.Overrides) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -223,6 +227,11 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "dr"
+			o = append(o, 0xa2, 0x64, 0x72)
+			o = msgp.AppendInt64(o, z.DefaultRetentionBytes)
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Overrides)))
@@ -427,6 +436,12 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 				}
 			}
+		case "dr":
+			z.DefaultRetentionBytes, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "DefaultRetentionBytes")
+				return
+			}
 		case "v":
 			var zb0013 uint32
 			zb0013, bts, err = msgp.ReadArrayHeaderBytes(bts)
@@ -493,7 +508,7 @@ func (z *SettingsRow) Msgsize() (s int) {
 	for za0001 := range z.FormerClusterIDs {
 		s += msgp.StringPrefixSize + len(z.FormerClusterIDs[za0001])
 	}
-	s += 3 + msgp.Uint64Size + 3 + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
+	s += 3 + msgp.Uint64Size + 3 + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Overrides {
 		s += 1 + 2 + msgp.StringPrefixSize + len(z.Overrides[za0002].Name) + 2 + msgp.Int64Size
 	}

@@ -79,3 +79,11 @@ func TestSetting_ParseSize(t *testing.T) {
 		}
 	}
 }
+
+func TestRetentionBytesForDisk(t *testing.T) {
+	for diskMiB, wantMiB := range map[int64]int64{0: 0, 256: 25, 2 << 10: 204, 20 << 10: 3891, 1 << 20: 32 << 10} {
+		if got := RetentionBytesForDisk(diskMiB << 20); got != wantMiB<<20 {
+			t.Errorf("a disk of %d MiB: got %d bytes, want %d MiB", diskMiB, got, wantMiB)
+		}
+	}
+}

@@ -37,6 +37,8 @@ type NodeStatus struct {
 	// and nothing more can be removed. Only the leader sets these fields.
 	DatabaseBytes  int64 `json:"database_bytes,omitempty"`
 	SizeLimitUnmet bool  `json:"size_limit_unmet,omitempty"`
+	// LastEviction is when the node, as the leader, last removed finished work because of the limit.
+	LastEviction job.Time `json:"last_eviction,omitzero"`
 	// BackupInterval is zero if automatic backups are disabled. LastBackup is zero if there is none.
 	BackupInterval job.Duration `json:"backup_interval,omitzero"`
 	LastBackup     job.Time     `json:"last_backup,omitzero"`
@@ -116,9 +118,26 @@ func (f *clusterFindings) checkSizeLimit(s *NodeStatus) {
 	}
 	f.add(api.Condition{
 		Kind: api.ConditionSizeLimitExceeded, Severity: api.SeverityWarning,
-		Cause: fmt.Sprintf("The retention_size limit of %s cannot be met: the database uses %s, and no more finished work can be removed. Results are kept for only a few minutes.",
+		Cause: fmt.Sprintf("The retention_size limit of %s cannot be met: the database uses %s, and no more finished work can be removed.",
 			textutil.FormatBytes(limit), textutil.FormatBytes(s.DatabaseBytes)),
-		Fix: "Raise retention_size, reduce the backlog, delete artifacts, or lower idempotency_key_lifetime or event_feed_size. `orrery settings` lists the current values.",
+		Fix: "Raise retention_size, reduce the backlog, or lower idempotency_key_lifetime or event_feed_size. `orrery settings` lists the current values.",
+	})
+}
+
+func (f *clusterFindings) checkEvictions() {
+	var last job.Time
+	for _, s := range f.statusByNode {
+		if s != nil {
+			last = max(last, s.LastEviction)
+		}
+	}
+	if last == 0 || f.now.Sub(last) > f.settings.HealthWindow {
+		return
+	}
+	f.add(api.Condition{
+		Kind: api.ConditionHistoryEvicted, Severity: api.SeverityWarning,
+		Cause: fmt.Sprintf("The database reached retention_size, so finished work was evicted before its retention ended, most recently %s ago.", f.age(last)),
+		Fix:   "Raise retention_size if the disks have room, or shorten the retention of the work that you need least. `orrery settings` lists the current values.",
 	})
 }
 

@@ -120,7 +120,7 @@ func cachedInUse[T any](ctx context.Context, e *eviction, id job.ID, read func(c
 	return e.inUse[id]
 }
 
-// apply removes the chosen rows and flushes, so that the next measurement includes the effect.
+// apply removes the chosen rows.
 func (e *eviction) apply(ctx context.Context) error {
 	if e.rowsChosen() == 0 {
 		return nil
@@ -140,7 +140,7 @@ func (e *eviction) apply(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			s.evictionsCounter.Add(float64(results[0].AffectedCount))
+			s.recordEvictions(int64(results[0].AffectedCount), e.now)
 		}
 	}
 	for n := len(e.runs); n > 0; {
@@ -149,5 +149,5 @@ func (e *eviction) apply(ctx context.Context) error {
 			return err
 		}
 	}
-	return s.machine.Flush(ctx)
+	return nil
 }

@@ -25,6 +25,9 @@ type Machine interface {
 	Job(ctx context.Context, id job.ID) (*model.Job, error)
 	Batch(ctx context.Context, id job.ID) (*model.Batch, error)
 	DiskUsage(ctx context.Context) (disk.DatabaseUsage, error)
+	HistoryBytes() int64
+	ArtifactBytes() int64
+	AuditEvictions() int64
 	WorkflowRun(ctx context.Context, id job.ID) (*model.Run, error)
 	Flush(ctx context.Context) error
 	Agents() []*model.Agent
@@ -73,6 +76,8 @@ type Service struct {
 	// See SizeStatus.
 	usedBytes      atomic.Int64
 	sizeLimitUnmet atomic.Bool
+	// evictions counts the rows that this node has evicted. lastEviction is a job.Time.
+	evictions, lastEviction atomic.Int64
 }
 
 // New returns a Service, which is idle until Lead is called.
@@ -81,6 +86,9 @@ func New(cfg Config) *Service {
 	if cfg.EventWaitIndex == nil {
 		cfg.EventWaitIndex = func() uint64 { return math.MaxUint64 }
 	}
+	promauto.With(cfg.Registerer).NewCounterFunc(prometheus.CounterOpts{
+		Name: "orrery_scheduler_audit_evictions_total", Help: "Audit entries that the cluster deleted because the audit log was full.",
+	}, func() float64 { return float64(cfg.Machine.AuditEvictions()) })
 	return &Service{
 		machine: cfg.Machine, propose: leader.WithRetry(cfg.Propose, log), schedulerFeedIndex: cfg.SchedulerFeedIndex, eventWaitIndex: cfg.EventWaitIndex, log: log,
 		evictionsCounter: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{

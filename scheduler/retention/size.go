@@ -28,8 +28,8 @@ const (
 	maxRescanDelay        = 10 * time.Minute
 )
 
-// SizeStatus returns the used size of the database, and whether it exceeds the retention_size setting
-// although nothing more can be removed. Both are zero unless the service is leading.
+// SizeStatus returns the size of the database without its artifacts, and whether it exceeds
+// retention_size although nothing more can be removed. Both are zero unless the service is leading.
 func (s *Service) SizeStatus() (usedBytes int64, limitUnmet bool) {
 	return s.usedBytes.Load(), s.sizeLimitUnmet.Load()
 }
@@ -57,6 +57,8 @@ func (s *Service) limitSizeLoop(ctx context.Context, _ uint64) error {
 	defer s.usedBytes.Store(0)
 	defer s.sizeLimitUnmet.Store(false)
 	scans := []evictionScan{{}, {FinishedScan: query.FinishedScan{Failed: true}}}
+	report := s.newEvictionLog()
+	defer report.flush(ctx)
 	for {
 		wait, err := s.limitSize(ctx, scans)
 		if err != nil && ctx.Err() == nil {
@@ -65,20 +67,35 @@ func (s *Service) limitSizeLoop(ctx context.Context, _ uint64) error {
 			scans[0].restart()
 			scans[1].restart()
 		}
+		report.flushIfDue(ctx)
 		if !ctxutil.Sleep(ctx, wait) {
 			return nil
 		}
 	}
 }
 
+// measure returns the used size of the database without its artifacts, which have their own limit.
+func (s *Service) measure(ctx context.Context, target int64) (int64, error) {
+	artifacts := s.machine.ArtifactBytes()
+	usage, err := s.machine.DiskUsage(ctx)
+	if err == nil && target != model.SettingOff && usage.UsedBytes-artifacts > target {
+		// A deleted artifact keeps its pages until the next flush.
+		if err = s.machine.Flush(ctx); err == nil {
+			usage, err = s.machine.DiskUsage(ctx)
+		}
+	}
+	return max(1, usage.UsedBytes-max(artifacts, s.machine.ArtifactBytes())), err // an upload counts before it is stored
+}
+
 // limitSize measures the database, removes at most the excess, and returns the time until the next step.
 func (s *Service) limitSize(ctx context.Context, scans []evictionScan) (time.Duration, error) {
-	usage, err := s.machine.DiskUsage(ctx)
+	settings := s.machine.Settings().EffectiveSettings()
+	limit := settings.RetentionBytes
+	target := limit - limit/sizeMarginDivisor
+	used, err := s.measure(ctx, target)
 	if err != nil {
 		return 0, err
 	}
-	settings := s.machine.Settings().EffectiveSettings()
-	used, limit := usage.UsedBytes, settings.RetentionBytes
 	for i := range scans {
 		if scan := &scans[i]; scan.limit != limit || scan.keyLifetime != settings.IdempotencyKeyLifetime {
 			scan.limit, scan.keyLifetime = limit, settings.IdempotencyKeyLifetime
@@ -92,15 +109,18 @@ func (s *Service) limitSize(ctx context.Context, scans []evictionScan) (time.Dur
 	if limit == model.SettingOff || used < limit/2 {
 		return idleSizeCheckInterval, nil
 	}
+	// Half of the limit is reserved for history. Otherwise, data that cannot be evicted, such as a
+	// backlog or the event feed, could displace all of it.
+	evictable := s.machine.HistoryBytes() - limit/2
 	e := eviction{
 		service: s, now: s.machine.Now(), keyLifetime: settings.IdempotencyKeyLifetime,
-		excessBytes: used - limit + limit/sizeMarginDivisor, inUse: map[job.ID]bool{},
+		excessBytes: min(used-target, evictable), inUse: map[job.ID]bool{},
 	}
 	err = e.collect(ctx, &scans[0], minKeep)
-	if err == nil && e.hasRoom() && used-e.bytes > limit { // evict failed work only down to the limit, not the lower target
-		e.excessBytes = used - limit
+	if err == nil && !e.isFull() && used-e.bytes > limit { // evict failed work only down to the limit, not the lower target
+		e.excessBytes = min(used-limit, evictable)
 		err = e.collect(ctx, &scans[1], minKeepFailed)
-		if err == nil && e.hasRoom() {
+		if err == nil && !e.isFull() && used-e.bytes > limit {
 			s.sizeLimitUnmet.Store(true)
 		}
 	}

@@ -109,7 +109,7 @@ func TestSizeLimitRemovesOnlyTheOldestExcess(t *testing.T) {
 
 func TestSizeLimitKeepsWhatIsNeeded(t *testing.T) {
 	runSizeTest(t, func(t *testing.T, s *sizeTest) {
-		s.setLimit(1 << 20)
+		s.setLimit(1)
 		complete := func(spec model.Spec) job.ID { return s.finish(s.submit(spec), job.Completed, 1) }
 		keySpec, uniqueSpec := model.Spec{IdempotencyKey: "k"}, model.Spec{Unique: &model.Unique{Digest: "d", Period: job.Day}}
 		plain, keyed, unique, input := complete(model.Spec{}), complete(keySpec), complete(uniqueSpec), complete(model.Spec{})

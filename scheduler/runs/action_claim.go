@@ -33,6 +33,9 @@ func (s *leaderActionSet) reservePermits(x *transition) (reserved permitReservat
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.handovers.Load() > 0 {
+		return nil
+	}
 	s.lastPlaceholderID--
 	permitted := make(map[int]bool)
 	for i := range x.leaderActions {

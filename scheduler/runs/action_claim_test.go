@@ -3,7 +3,6 @@ package runs
 import (
 	"context"
 	"fmt"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -115,9 +114,7 @@ func TestRequestIsNotSentIfItsClaimIsInDoubt(t *testing.T) {
 
 func TestPauseDuringClaimHoldsRequest(t *testing.T) {
 	runTestOnce(t, wideWorkflow(2, ""), false, func(h *harness) {
-		var claims atomic.Int64
 		server := h.restartWithSlowServer(1, aroundClaims(func(c *command.ClaimRequest, propose func() error) error {
-			claims.Add(1)
 			h.MustApply(&command.SendRunMessage{Run: c.Run, Message: model.RunMessage{Kind: model.RunPause}})
 			return propose()
 		}))
@@ -125,13 +122,12 @@ func TestPauseDuringClaimHoldsRequest(t *testing.T) {
 		id := h.startRun("{}")
 		h.wantStateSoon(id, job.RunPaused)
 		h.wantRequests(server, 1)
+		server = h.restartWithSlowServer(1) // the next leader knows that the request was not sent
+		close(server.reply)
 		h.sendRunMessage(id, model.RunResume, "")
 		h.wantStateSoon(id, job.RunCompleted)
-		h.wantRequests(server, 2)
+		h.wantRequests(server, 1)
 		h.wantNoActions()
-		if n := claims.Load(); n != 1 {
-			h.t.Errorf("%d claims were proposed, want 1", n)
-		}
 	})
 }
 

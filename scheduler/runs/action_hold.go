@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -38,6 +39,11 @@ func (t *leaderTerm) findBlockingRun(ctx context.Context, a *leaderAction) (*mod
 // holdAction frees the slot of a. The action is queued again after the next transition of blocker
 // that leaves blocker unpaused.
 func (t *leaderTerm) holdAction(ctx context.Context, a *leaderAction, blocker *model.Run) {
+	if !a.needsClaim { // the hold can outlast this term, so let the next leader send the request
+		// If the release fails, so does the next claim, which handles the error.
+		_, _ = t.Propose(ctx, command.Item{Namespace: a.namespace, Command: &command.ClaimRequest{Run: a.run, Step: a.step, AttemptID: a.attempt, Release: true}})
+		a.needsClaim = true
+	}
 	t.actions.requeue(a, blocker.ID)
 	// That transition may have been committed since blocker was read.
 	if r, err := t.Machine.WorkflowRun(ctx, blocker.ID); err != nil || r.TransitionCount != blocker.TransitionCount && r.PausedAt == 0 {

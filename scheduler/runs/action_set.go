@@ -6,6 +6,7 @@ import (
 	"context"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -84,6 +85,8 @@ type leaderActionSet struct {
 	unsent *actionQueue
 	// queues has one queue for each kind of action, so that one kind cannot delay another.
 	queues map[workflow.LeaderActionKind]*actionQueue
+	// handovers points to Service.handovers.
+	handovers *atomic.Int32
 
 	mu    sync.Mutex
 	byRun map[job.ID][]*leaderAction
@@ -99,12 +102,12 @@ type leaderActionSet struct {
 	lastPlaceholderID job.ID
 }
 
-func newActionSet(cfg *Config) *leaderActionSet {
+func newActionSet(cfg *Config, handovers *atomic.Int32) *leaderActionSet {
 	queue := func(slots, bytes int) *actionQueue {
 		return newActionQueue(actionUsage{queueEntries: cfg.MaxConcurrentActions * (BytesPerAction / bytesPerWaitingAction), actionSlots: slots, sendPermits: slots, payloadBytes: bytes})
 	}
 	return &leaderActionSet{
-		byRun: make(map[job.ID][]*leaderAction), held: make(map[job.ID]*list.List),
+		byRun: make(map[job.ID][]*leaderAction), held: make(map[job.ID]*list.List), handovers: handovers,
 		inherited: make(map[job.ID]int), reserved: make(map[job.ID]permitReservation), unsent: queue(cfg.MaxConcurrentActions, 0),
 		queues: map[workflow.LeaderActionKind]*actionQueue{
 			workflow.CallAction:   queue(min(cfg.MaxConcurrentActions, cfg.MaxCalls), cfg.MaxActionPayloadBytes),

@@ -21,7 +21,8 @@ import (
 
 // An action is a step that the leader executes itself, such as a call or a notification. The action
 // starts after its step is committed and runs at most once. If the leader fails while the action is
-// in flight, the next leader fails the step with an unknown outcome; see action_claim.go.
+// in flight, the next leader fails the step with an unknown outcome; see action_claim.go. A planned
+// change of leader waits for the action; see handover.go.
 //
 // A small expression can produce a large payload, and a loop can start thousands of steps. A
 // waiting action therefore holds no payload. The payload is rendered from the stored run when the
@@ -80,6 +81,9 @@ func (t *leaderTerm) actionLoop(ctx context.Context, _ uint64) error {
 // requeued if its payload exceeds the available memory, and held if findBlockingRun returns a run.
 // ctx ends with the term. actionCtx also ends when the action is cancelled or loses its slot.
 func (t *leaderTerm) startAction(ctx, actionCtx context.Context, a *leaderAction, wg *sync.WaitGroup) {
+	if t.holdForHandover(a) {
+		return
+	}
 	if t.IsMemoryFull() {
 		ctxutil.Sleep(actionCtx, memoryFullDelay)
 	}

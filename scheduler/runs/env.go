@@ -3,6 +3,8 @@ package runs
 import (
 	"context"
 	"crypto/rand"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -223,7 +225,20 @@ func (e *runEnv) MatchingAgentIDs(selector string) (ids, undecided []string) {
 	if e.term.SelectAgents == nil {
 		return nil, nil
 	}
-	return e.term.SelectAgents(e.run.Namespace, selector)
+	ids, undecided = e.term.SelectAgents(e.run.Namespace, selector)
+	if len(undecided) > 0 && !slices.ContainsFunc(undecided, e.isAgentGone) {
+		e.recordFirstErr(errGaugesPending)
+	}
+	return ids, undecided
+}
+
+// errGaugesPending postpones a transition until agents report to a new leader or through another node.
+// An agent that does not report is lost when its lease expires.
+var errGaugesPending = errors.New("the gauges of some agents are not known yet")
+
+func (e *runEnv) isAgentGone(id string) bool {
+	a := e.Agent(id)
+	return a == nil || !a.Available()
 }
 
 // runningChildRunIDs returns the IDs of the child runs that this run is waiting for.

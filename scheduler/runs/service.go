@@ -84,6 +84,8 @@ type Service struct {
 	wallNow func() job.Time
 	// activeTerm is nil while this node is not the leader.
 	activeTerm atomic.Pointer[leaderTerm]
+	// handovers counts the calls of Quiesce that have not been resumed.
+	handovers atomic.Int32
 }
 
 // New returns a Service, which is idle until Lead is called.
@@ -137,7 +139,7 @@ const numShards = 4
 
 // Lead runs the service for one leadership term, until ctx is done.
 func (s *Service) Lead(ctx context.Context, number uint64) error {
-	t := &leaderTerm{Service: s, startedAt: time.Now(), log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrencyRechecks: newConcurrencyRecheckQueue(), actions: newActionSet(&s.Config), eventWaits: newWaitRegistry(s.Machine.Feed().LastEvent())}
+	t := &leaderTerm{Service: s, startedAt: time.Now(), log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrencyRechecks: newConcurrencyRecheckQueue(), actions: newActionSet(&s.Config, &s.handovers), eventWaits: newWaitRegistry(s.Machine.Feed().LastEvent())}
 	// Subscribe to the feed before reading any rows, so that no change is missed in between.
 	sub := s.Machine.Feed().SubscribeTypes(s.Machine.Feed().LastEvent(), job.RunSubmitted, job.RunNotified, job.RunEnded)
 	for i := range t.shards {

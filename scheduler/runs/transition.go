@@ -67,6 +67,8 @@ func (t *leaderTerm) nextTransitionBatch(ctx context.Context, s *runShard, taken
 		level := t.DiskLevel()
 		x, err := t.loadRunAndPlanTransition(ctx, s, id, level, computed)
 		switch {
+		case errors.Is(err, errGaugesPending):
+			t.enqueueRunAfterDelay(r.namespace, id)
 		case err != nil && ctx.Err() == nil:
 			t.log.ErrorContext(ctx, "failed to compute run transition; retrying", obs.RunID(id), obs.Err(err))
 			t.enqueueRunAfterDelay(r.namespace, id)

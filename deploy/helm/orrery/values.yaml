@@ -17,7 +17,8 @@ server:
   replicas: 3
   # "required" runs each node on a different machine. Use "preferred" for a test cluster with fewer machines.
   antiAffinity: required
-  # Kubernetes does not allow changing these two values after installation.
+  # Kubernetes does not allow changing these two values after installation. The default of the
+  # retention_size setting is derived from the size of the volume.
   storageSize: 20Gi
   storageClass: ""
   # Names for the HTTPS certificate, in addition to those of the pod and the Service.

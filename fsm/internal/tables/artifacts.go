@@ -56,3 +56,12 @@ func (s *Set) ArtifactUsageOf(namespace string) model.ArtifactUsage {
 	}
 	return model.ArtifactUsage{}
 }
+
+// artifactRowBytes is an allowance for the rows and index entries of one artifact.
+const artifactRowBytes = 512
+
+// ArtifactBytes estimates the space that the artifacts and uploads of all namespaces take.
+func (s *Set) ArtifactBytes() (bytes int64) {
+	s.ArtifactUsage.Each(func(_ model.Key, u *model.ArtifactUsage) { bytes += u.Bytes + u.Count*artifactRowBytes })
+	return bytes
+}

@@ -6,15 +6,15 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// StoredBytesTable holds each namespace's usage of the stored_bytes quota. Only Total is safe for
-// concurrent use. The other methods may be called only while applying a log entry.
+// StoredBytesTable holds each namespace's usage of the stored_bytes quota. Total and HistoryBytes are safe
+// for concurrent use. The other methods may be called only while applying a log entry.
 type StoredBytesTable struct {
 	stateTable
 	rows *rowcache.Table[model.Key, record.StoredBytesRow]
 
 	// Consecutive changes are usually in the same namespace, so they are added up before they are stored.
 	pendingNamespace string
-	pendingBytes     int64
+	pending          record.StoredBytesRow
 }
 
 func newStoredBytesTable(s *Set, spec *Spec, e *tableEnv) stateTable {
@@ -24,27 +24,39 @@ func newStoredBytesTable(s *Set, spec *Spec, e *tableEnv) stateTable {
 	return t
 }
 
-// Add records that a namespace's data grew by the given number of bytes, which may be negative.
-func (t *StoredBytesTable) Add(namespace string, bytes int64) {
+// Add records that a namespace's data grew by the given number of bytes, which may be negative. See
+// record.StoredBytesRow.LiveBytes for the data that is live.
+func (t *StoredBytesTable) Add(namespace string, bytes int64, live bool) {
 	if namespace != t.pendingNamespace {
 		t.StorePending()
 		t.pendingNamespace = namespace
 	}
-	t.pendingBytes += bytes
+	t.pending.Add(bytes, live)
 }
 
 // StorePending makes the changes passed to Add visible to Total and to the next flush. It must be
 // called at the end of each log entry.
 func (t *StoredBytesTable) StorePending() {
-	if t.pendingBytes == 0 {
+	var zero record.StoredBytesRow
+	if t.pending == zero {
 		return
 	}
-	if n := t.Total(t.pendingNamespace) + t.pendingBytes; n == 0 {
-		t.rows.Remove(model.Key(t.pendingNamespace))
-	} else {
-		t.rows.Put(model.Key(t.pendingNamespace), &record.StoredBytesRow{Bytes: n})
+	key, next := model.Key(t.pendingNamespace), t.pending
+	if old, _ := t.rows.Peek(key); old != nil {
+		next.Bytes, next.LiveBytes = next.Bytes+old.Bytes, next.LiveBytes+old.LiveBytes
 	}
-	t.pendingBytes = 0
+	if next == zero {
+		t.rows.Remove(key)
+	} else {
+		t.rows.Put(key, &next)
+	}
+	t.pending = zero
+}
+
+// HistoryBytes returns the usage of all namespaces, without their live data.
+func (t *StoredBytesTable) HistoryBytes() (bytes int64) {
+	t.rows.Each(func(_ model.Key, row *record.StoredBytesRow) { bytes += row.Bytes - row.LiveBytes })
+	return bytes
 }
 
 // Total returns the usage of a namespace. "" is the default namespace.

@@ -127,7 +127,7 @@ func (h *Handler) callNow(ctx context.Context, c *activeCall, onMessage func(mod
 // canTryAnotherAgent reports whether r holds an error that occurred before the agent's handler
 // started. After such an error, the call can go to another agent with no risk of running twice.
 func canTryAnotherAgent(r *wire.Reply) bool {
-	return r.Error != nil && slices.Contains([]string{"agent_not_connected", "agent_busy", "no_handler", "draining", "too_many_streams", "node_unreachable"}, r.Error.Kind)
+	return r.Error != nil && slices.Contains([]string{"agent_not_connected", "agent_moving", "agent_busy", "no_handler", "draining", "too_many_streams", "node_unreachable"}, r.Error.Kind)
 }
 
 func callPartFromMessage(agent model.Key, m *wire.Message, start time.Time) *api.CallPart {
@@ -166,7 +166,7 @@ func errorFromCallReply(a *api.CallReply, end api.CallEnd) error {
 		kind, message = a.Error.Kind, a.Error.Message
 	}
 	switch kind {
-	case "agent_not_connected", "agent_gone", "draining", "too_many_streams", "node_unreachable":
+	case "agent_not_connected", "agent_moving", "agent_gone", "draining", "too_many_streams", "node_unreachable":
 		return job.Errorf(job.Unavailable, kind, "%s", message)
 	case "agent_busy":
 		return job.Errorf(job.Overloaded, kind, "%s", message)

@@ -41,7 +41,7 @@ func parseOfflinePolicy(q *rest.Query) offlinePolicy {
 
 // offlineReasons has an entry for each error kind that shows that an agent is offline or draining.
 // The values are used for api.CallTarget.Reason.
-var offlineReasons = map[string]string{"agent_not_connected": "not connected", "draining": "draining", "node_unreachable": "its node is unreachable"}
+var offlineReasons = map[string]string{"agent_not_connected": "not connected", "agent_moving": "moving to another node", "draining": "draining", "node_unreachable": "its node is unreachable"}
 
 // notConnectedReply returns the reply for an agent that is not called because it is offline.
 // executeCall only records such a reply, so passing it to onMessage cannot fail.

@@ -19,7 +19,10 @@ import (
 )
 
 // retryableCallKinds are the kinds of temporary errors after which no handler has started.
-var retryableCallKinds = []string{"agent_not_connected", "agent_busy", "too_many_streams", "node_unreachable", "selector_undecided"}
+var retryableCallKinds = []string{"agent_not_connected", "agent_moving", "agent_busy", "too_many_streams", "node_unreachable", "selector_undecided"}
+
+// reconnectAllowance is added to the timeout of a step that waits for its agent to move to another node.
+const reconnectAllowance = 5 * time.Second
 
 // ExecuteCallStep executes a workflow step that calls an agent. If the call is rejected because the
 // agents are reconnecting, or because they or their nodes are too busy, ExecuteCallStep retries
@@ -28,6 +31,9 @@ func (h *Handler) ExecuteCallStep(ctx context.Context, namespace string, step *w
 	deadline := time.Now().Add(step.Timeout.Duration())
 	for backoff := 50 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
 		output, failed := h.tryCallStep(ctx, namespace, step)
+		if failed != nil && failed.Kind == "agent_moving" { // the agent's node limits this wait
+			deadline = time.Now().Add(step.Timeout.Duration() + reconnectAllowance)
+		}
 		if failed == nil || !slices.Contains(retryableCallKinds, failed.Kind) || time.Until(deadline) < backoff {
 			return output, failed
 		}

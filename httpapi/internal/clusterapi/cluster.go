@@ -83,7 +83,8 @@ var ErrStandalone = &job.Error{
 // Timeouts of cluster operations.
 const (
 	listMembersTimeout      = 5 * time.Second // must exceed the timeout of the RPC that fetches the member list from the leader
-	membershipChangeTimeout = 30 * time.Second
+	joinTimeout             = 30 * time.Second
+	membershipChangeTimeout = 90 * time.Second // a node may wait first for its steps, and then for its calls
 	snapshotTimeout         = 2 * time.Minute
 	verifyTimeout           = 10 * time.Minute
 )
@@ -293,7 +294,7 @@ func (h *Handler) joinNodeByAddress(response *rest.Response, r *http.Request, _ 
 	if n, portErr := strconv.ParseUint(port, 10, 16); err != nil || host == "" || portErr != nil || n == 0 {
 		return rest.InvalidField("invalid_value", "/address", fmt.Sprintf("must be the address of a node's cluster port, such as 10.0.0.2:7701; got %.100q", addr))
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), membershipChangeTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), joinTimeout)
 	defer cancel()
 	if err := h.Cluster.Join(ctx, addr); err != nil {
 		return err

@@ -106,10 +106,10 @@ func (h *Handler) writeSettings(r *rest.Response) error {
 	for _, setting := range model.AllSettings() {
 		v, set := row.Value(setting.Name)
 		if !set {
-			v = setting.Default
+			v = row.Default(&setting)
 		}
 		s.Settings = append(s.Settings, api.Setting{
-			Name: setting.Name, Value: setting.Format(v), Default: setting.Format(setting.Default), Overridden: set,
+			Name: setting.Name, Value: setting.Format(v), Default: setting.Format(row.Default(&setting)), Overridden: set,
 			Unit: setting.Unit.String(), Range: setting.DescribeRange(), Description: setting.Description,
 		})
 	}

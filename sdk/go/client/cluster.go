@@ -11,7 +11,7 @@ import (
 
 // These timeouts are added to Config.Timeout for slow cluster operations.
 const (
-	membershipChangeTimeout = 10 * time.Second
+	membershipChangeTimeout = 80 * time.Second
 	snapshotTimeout         = 2 * time.Minute
 	verifyTimeout           = 10 * time.Minute
 )

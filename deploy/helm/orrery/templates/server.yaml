@@ -21,6 +21,7 @@ spec:
       annotations: {{ toJson $server.podAnnotations }}
     spec:
       {{- include "orrery.pod" (list . $server) | nindent 6 }}
+      terminationGracePeriodSeconds: 45
       affinity:
         podAntiAffinity:
           {{- if eq $server.antiAffinity "required" }}
