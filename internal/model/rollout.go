@@ -5,6 +5,7 @@ import "github.com/orrery-io/orrery/api/job"
 //go:generate go run ../../internal/msgpgen rollout.go
 
 //msgp:replace job.Duration with:int64
+//msgp:replace RolloutPhase with:uint8
 
 // Rollout holds the options with which a step with an "agents" field started, and its position among
 // the batches. The list of its targets is stored at ItemListRunItemNumber.
@@ -23,29 +24,23 @@ type Rollout struct {
 	// so it fails unless a target succeeds.
 	IsSample bool `msg:"s,omitempty"`
 
+	// Phase is zero in a compensation, which has no gates or budgets.
+	Phase RolloutPhase `msg:"ph,omitempty"`
 	// Round is 1 at the start, and increases with each retry of the run.
 	Round int `msg:"r,omitempty"`
 	// Batch is the number of the current batch, or zero before the first. BatchRoom is how many more
 	// targets may start in it.
-	Batch          int64 `msg:"b,omitempty"`
-	BatchRoom      int64 `msg:"br,omitempty"`
-	BatchesInRound int   `msg:"bn,omitempty"`
-	// SizeIndex is the position of the current batch's size in BatchSizes. BatchSucceeded is set once a
-	// target in the current batch has succeeded.
-	SizeIndex      int  `msg:"si,omitempty"`
-	BatchSucceeded bool `msg:"ok,omitempty"`
-	// NeedsGate is set if the current batch has targets, until the steps between batches have completed. InGate
-	// is set once they have started. SkipsGate is set while a retry restarts targets that have run before.
-	NeedsGate bool `msg:"ng,omitempty"`
-	InGate    bool `msg:"g,omitempty"`
-	SkipsGate bool `msg:"sg,omitempty"`
-	// GatedBatch is the latest batch after which the gate passed. CanaryPassed is set if any target had
-	// succeeded by then.
-	GatedBatch   int64 `msg:"gb,omitempty"`
-	CanaryPassed bool  `msg:"cp,omitempty"`
-	// AwaitsResume is set if the rollout has paused its run, and has started no target since. The targets
-	// that had failed or were unreachable by then are excused, and do not count toward the budgets.
-	AwaitsResume       bool  `msg:"ar,omitempty"`
+	Batch     int64 `msg:"b,omitempty"`
+	BatchRoom int64 `msg:"br,omitempty"`
+	// SizesUsed is how many of BatchSizes this round has used. The last of them is the current batch's size.
+	SizesUsed int `msg:"su,omitempty"`
+	// GatedBatch is the latest batch after which the gate passed.
+	GatedBatch int64 `msg:"gb,omitempty"`
+	// FirstGoodBatch and LastGoodBatch are the first and the latest batch in which a target succeeded, or zero.
+	FirstGoodBatch int64 `msg:"fg,omitempty"`
+	LastGoodBatch  int64 `msg:"lg,omitempty"`
+	// The targets that had failed or were unreachable when the rollout last paused its run are excused, and do
+	// not count toward the budgets.
 	ExcusedFailed      int64 `msg:"ef,omitempty"`
 	ExcusedUnreachable int64 `msg:"eu,omitempty"`
 	// NamedAgents are the first few agents that were unreachable or, in a compensation, that could not be
@@ -56,11 +51,15 @@ type Rollout struct {
 // BeginBatch moves the rollout to its next batch. If no target in the current batch has succeeded, the next
 // batch has the same size, because nothing has shown that a larger one is safe.
 func (r *Rollout) BeginBatch() {
-	if r.BatchSucceeded {
-		r.SizeIndex = min(r.SizeIndex+1, len(r.BatchSizes)-1)
+	if r.SizesUsed == 0 || r.LastGoodBatch == r.Batch {
+		r.SizesUsed = min(r.SizesUsed+1, len(r.BatchSizes))
 	}
-	r.Batch, r.BatchRoom, r.BatchSucceeded = r.Batch+1, r.BatchSizes[r.SizeIndex], false
-	r.BatchesInRound++
+	r.Batch, r.BatchRoom = r.Batch+1, r.BatchSizes[r.SizesUsed-1]
+}
+
+// CanaryPassed reports whether the gate has passed after a target had succeeded.
+func (r *Rollout) CanaryPassed() bool {
+	return 0 < r.FirstGoodBatch && r.FirstGoodBatch <= r.GatedBatch
 }
 
 // RunAgent is the agent for which a step with an "agents" field started a run.

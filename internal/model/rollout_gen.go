@@ -11,8 +11,8 @@ import (
 func (z *Rollout) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(23)
-	var zb0001Mask uint32 /* 23 bits */
+	zb0001Len := uint32(19)
+	var zb0001Mask uint32 /* 19 bits */
 	_ = zb0001Mask
 	if len(z.BatchSizes) == 0 {
 		zb0001Len--
@@ -46,65 +46,49 @@ func (z *Rollout) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Round == 0 {
+	if z.Phase == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Batch == 0 {
+	if z.Round == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.BatchRoom == 0 {
+	if z.Batch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.BatchesInRound == 0 {
+	if z.BatchRoom == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.SizeIndex == 0 {
+	if z.SizesUsed == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.BatchSucceeded == false {
+	if z.GatedBatch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.NeedsGate == false {
+	if z.FirstGoodBatch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.InGate == false {
+	if z.LastGoodBatch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.SkipsGate == false {
+	if z.ExcusedFailed == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.GatedBatch == 0 {
+	if z.ExcusedUnreachable == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.CanaryPassed == false {
-		zb0001Len--
-		zb0001Mask |= 0x40000
-	}
-	if z.AwaitsResume == false {
-		zb0001Len--
-		zb0001Mask |= 0x80000
-	}
-	if z.ExcusedFailed == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x100000
-	}
-	if z.ExcusedUnreachable == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x200000
-	}
 	if len(z.NamedAgents) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x400000
+		zb0001Mask |= 0x40000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -155,76 +139,56 @@ func (z *Rollout) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.IsSample)
 		}
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "ph"
+			o = append(o, 0xa2, 0x70, 0x68)
+			o = msgp.AppendUint8(o, uint8(z.Phase))
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendInt(o, z.Round)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "b"
 			o = append(o, 0xa1, 0x62)
 			o = msgp.AppendInt64(o, z.Batch)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "br"
 			o = append(o, 0xa2, 0x62, 0x72)
 			o = msgp.AppendInt64(o, z.BatchRoom)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
-			// string "bn"
-			o = append(o, 0xa2, 0x62, 0x6e)
-			o = msgp.AppendInt(o, z.BatchesInRound)
-		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
-			// string "si"
-			o = append(o, 0xa2, 0x73, 0x69)
-			o = msgp.AppendInt(o, z.SizeIndex)
+			// string "su"
+			o = append(o, 0xa2, 0x73, 0x75)
+			o = msgp.AppendInt(o, z.SizesUsed)
 		}
 		if (zb0001Mask & 0x2000) == 0 { // if not omitted
-			// string "ok"
-			o = append(o, 0xa2, 0x6f, 0x6b)
-			o = msgp.AppendBool(o, z.BatchSucceeded)
-		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
-			// string "ng"
-			o = append(o, 0xa2, 0x6e, 0x67)
-			o = msgp.AppendBool(o, z.NeedsGate)
-		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
-			// string "g"
-			o = append(o, 0xa1, 0x67)
-			o = msgp.AppendBool(o, z.InGate)
-		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
-			// string "sg"
-			o = append(o, 0xa2, 0x73, 0x67)
-			o = msgp.AppendBool(o, z.SkipsGate)
-		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "gb"
 			o = append(o, 0xa2, 0x67, 0x62)
 			o = msgp.AppendInt64(o, z.GatedBatch)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
-			// string "cp"
-			o = append(o, 0xa2, 0x63, 0x70)
-			o = msgp.AppendBool(o, z.CanaryPassed)
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+			// string "fg"
+			o = append(o, 0xa2, 0x66, 0x67)
+			o = msgp.AppendInt64(o, z.FirstGoodBatch)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
-			// string "ar"
-			o = append(o, 0xa2, 0x61, 0x72)
-			o = msgp.AppendBool(o, z.AwaitsResume)
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+			// string "lg"
+			o = append(o, 0xa2, 0x6c, 0x67)
+			o = msgp.AppendInt64(o, z.LastGoodBatch)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "ef"
 			o = append(o, 0xa2, 0x65, 0x66)
 			o = msgp.AppendInt64(o, z.ExcusedFailed)
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "eu"
 			o = append(o, 0xa2, 0x65, 0x75)
 			o = msgp.AppendInt64(o, z.ExcusedUnreachable)
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "na"
 			o = append(o, 0xa2, 0x6e, 0x61)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.NamedAgents)))
@@ -319,6 +283,16 @@ func (z *Rollout) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "IsSample")
 				return
 			}
+		case "ph":
+			{
+				var zb0004 uint8
+				zb0004, bts, err = msgp.ReadUint8Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Phase")
+					return
+				}
+				z.Phase = RolloutPhase(zb0004)
+			}
 		case "r":
 			z.Round, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
@@ -337,40 +311,10 @@ func (z *Rollout) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "BatchRoom")
 				return
 			}
-		case "bn":
-			z.BatchesInRound, bts, err = msgp.ReadIntBytes(bts)
+		case "su":
+			z.SizesUsed, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "BatchesInRound")
-				return
-			}
-		case "si":
-			z.SizeIndex, bts, err = msgp.ReadIntBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "SizeIndex")
-				return
-			}
-		case "ok":
-			z.BatchSucceeded, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "BatchSucceeded")
-				return
-			}
-		case "ng":
-			z.NeedsGate, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "NeedsGate")
-				return
-			}
-		case "g":
-			z.InGate, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "InGate")
-				return
-			}
-		case "sg":
-			z.SkipsGate, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "SkipsGate")
+				err = msgp.WrapError(err, "SizesUsed")
 				return
 			}
 		case "gb":
@@ -379,16 +323,16 @@ func (z *Rollout) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "GatedBatch")
 				return
 			}
-		case "cp":
-			z.CanaryPassed, bts, err = msgp.ReadBoolBytes(bts)
+		case "fg":
+			z.FirstGoodBatch, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "CanaryPassed")
+				err = msgp.WrapError(err, "FirstGoodBatch")
 				return
 			}
-		case "ar":
-			z.AwaitsResume, bts, err = msgp.ReadBoolBytes(bts)
+		case "lg":
+			z.LastGoodBatch, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "AwaitsResume")
+				err = msgp.WrapError(err, "LastGoodBatch")
 				return
 			}
 		case "ef":
@@ -404,16 +348,16 @@ func (z *Rollout) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "na":
-			var zb0004 uint32
-			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "NamedAgents")
 				return
 			}
-			if cap(z.NamedAgents) >= int(zb0004) {
-				z.NamedAgents = (z.NamedAgents)[:zb0004]
+			if cap(z.NamedAgents) >= int(zb0005) {
+				z.NamedAgents = (z.NamedAgents)[:zb0005]
 			} else {
-				z.NamedAgents = make([]string, zb0004)
+				z.NamedAgents = make([]string, zb0005)
 			}
 			for za0002 := range z.NamedAgents {
 				z.NamedAgents[za0002], bts, err = msgp.ReadStringBytes(bts)
@@ -436,7 +380,7 @@ func (z *Rollout) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Rollout) Msgsize() (s int) {
-	s = 3 + 3 + msgp.ArrayHeaderSize + (len(z.BatchSizes) * (msgp.Int64Size)) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Offline) + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Lock) + 2 + msgp.BoolSize + 2 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	s = 3 + 3 + msgp.ArrayHeaderSize + (len(z.BatchSizes) * (msgp.Int64Size)) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Offline) + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Lock) + 2 + msgp.BoolSize + 3 + msgp.Uint8Size + 2 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
 	for za0002 := range z.NamedAgents {
 		s += msgp.StringPrefixSize + len(z.NamedAgents[za0002])
 	}

@@ -95,7 +95,7 @@ func (s *step) mayStartTargets(st *model.RunStep) bool {
 // to do.
 func (ev *evaluator) advanceRollout(s *step, stop stopRequest) {
 	for again := true; again; {
-		if ev.stepState(s).Loop.Rollout.InGate && !ev.advanceGate(s, stop) {
+		if ev.stepState(s).Loop.Rollout.Phase == model.RolloutInGate && !ev.advanceGate(s, stop) {
 			return
 		}
 		again = stop.level == 0 && ev.startTargets(s)
@@ -110,19 +110,24 @@ func (ev *evaluator) advanceRollout(s *step, stop stopRequest) {
 		}
 		ev.stopWork(s, stop)
 	case stop.level == 0 && remaining > 0 && s.mayStartTargets(st):
-	case isOverBudget(st) && l.Rollout.PauseOverBudget && stop.level == 0 && !exited && !isFailedRollback(st.Error):
+	case stop.level == 0 && !exited && mustPause(st):
 		ev.pauseOverBudget(s)
 	case isOverBudget(st):
 		ev.failStep(s, job.StepFailed, budgetError(s, st))
-	case !exited && remaining+l.Cancelled > 0, l.Rollout.AwaitsResume && stop.level > 0:
+	case !exited && remaining+l.Cancelled > 0, l.Rollout.Phase.IsHeld() && stop.level > 0:
 		ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
-	case l.Rollout.AwaitsResume && ev.isPaused():
+	case l.Rollout.Phase.IsHeld() && ev.isPaused():
 	case l.Rollout.IsSample && l.Completed == 0:
 		ev.failStep(s, job.StepFailed, &job.RunError{Step: s.id, Kind: "no_agents", Message: fmt.Sprintf(
 			"the step did not succeed on any of the agents that its target option selected (%d failed, %d unreachable, %d skipped)", l.Failed, l.Unreachable, l.Skipped)})
 	default:
 		ev.endStep(s, job.StepCompleted, nil)
 	}
+}
+
+// mustPause reports whether a rollout is over budget, and an operator may accept its failures.
+func mustPause(st *model.RunStep) bool {
+	return isOverBudget(st) && st.Loop.Rollout.PauseOverBudget && !isFailedRollback(st.Error)
 }
 
 // budgetError returns the error of a rollout that is over budget.
@@ -160,7 +165,10 @@ func (ev *evaluator) pauseOverBudget(s *step) {
 	st := ev.mutableStep(s)
 	m := model.RunMessage{Kind: model.RunPause, Text: truncateStepMessage("step " + s.id + " exceeded its budget: " + budgetError(s, st).Message)}
 	r := st.Loop.Rollout
-	r.ExcusedFailed, r.ExcusedUnreachable, r.NamedAgents, r.AwaitsResume, st.Error = st.Loop.Failed, st.Loop.Unreachable, nil, true, nil
+	r.ExcusedFailed, r.ExcusedUnreachable, r.NamedAgents, st.Error = st.Loop.Failed, st.Loop.Unreachable, nil, nil
+	if st.Loop.UnstartedCount()+st.Loop.Waiting == 0 {
+		r.AdvancePhase(model.OnHeld)
+	}
 	if ev.def.isLoopBody() {
 		ev.send(ev.rootView().run.ID, m)
 		m.Run = ev.run.Parent.Run
@@ -181,27 +189,27 @@ func (ev *evaluator) advanceGate(s *step, stop stopRequest) bool {
 	default:
 		st := ev.mutableStep(s)
 		r := st.Loop.Rollout
-		r.InGate, r.NeedsGate, r.GatedBatch, r.CanaryPassed = false, false, r.Batch, st.Loop.Completed > 0
+		r.GatedBatch = r.Batch
+		r.AdvancePhase(model.OnGatePassed)
 		st.EventCursor = laterCursor(st.EventCursor, ev.latestEventCursor(s.gate()))
 		return true
 	}
 	return false
 }
 
-// isWaitingForBatch reports whether startTargets can do nothing until a running target ends.
-func isWaitingForBatch(l *model.LoopProgress) bool {
-	return l.Running > 0 && l.Rollout.BatchRoom == 0
+// hasTargetToStart reports whether a target is due, and does not have to wait for the current batch to end.
+func hasTargetToStart(l *model.LoopProgress) bool {
+	return l.UnstartedCount() > 0 && (l.Running == 0 || l.Rollout.BatchRoom > 0)
 }
 
 // startTargets starts the due targets that fit into the current batch, and handles the offline ones.
 // It returns true if it has started the gate instead.
 func (ev *evaluator) startTargets(s *step) (startedGate bool) {
-	if st := ev.stepState(s); st.Loop.UnstartedCount() == 0 || isWaitingForBatch(st.Loop) || !s.mayStartTargets(st) || !ev.mayStart() {
+	if st := ev.stepState(s); !hasTargetToStart(st.Loop) || !s.mayStartTargets(st) || !ev.mayStart() {
 		return false
 	}
 	st, targets := ev.mutableStep(s), ev.loopItems(s)
 	l, r := st.Loop, st.Loop.Rollout
-	r.AwaitsResume = false
 	var members []int64 // the current batch, read when the first target starts
 	for l.UnstartedCount() > 0 && ev.mayStart() {
 		cursor, earlier := &l.NextItem, (*model.RunItem)(nil)
@@ -221,17 +229,14 @@ func (ev *evaluator) startTargets(s *step) (startedGate bool) {
 		if !s.mayStartTargets(st) {
 			break
 		}
-		// A retry restarts failed targets without the gate, which might never pass otherwise. Other
-		// targets must not join that batch.
-		if r.SkipsGate && (earlier == nil || !hasRun(earlier)) {
-			r.SkipsGate, r.BatchRoom = false, 0
+		due := model.OnBatchDue
+		if earlier != nil && hasRun(earlier) {
+			due = model.OnRerunDue
+		} else if r.Phase == model.RolloutInRerun {
+			r.BatchRoom = 0
 		}
 		if r.BatchRoom == 0 {
-			if l.Running > 0 {
-				break
-			}
-			if r.InGate = r.NeedsGate && s.gate() != nil && (!r.SkipsGate || r.BatchesInRound > 0); r.InGate {
-				ev.clearLists(s.gate())
+			if l.Running > 0 || ev.startGate(s, due) {
 				break
 			}
 			ev.putBatch(s, r.Batch, members)
@@ -244,11 +249,25 @@ func (ev *evaluator) startTargets(s *step) (startedGate bool) {
 		if earlier != nil {
 			members = slices.DeleteFunc(members, func(member int64) bool { return member == n })
 		}
-		r.BatchRoom, r.NeedsGate, members = r.BatchRoom-1, true, append(members, n)
+		r.BatchRoom, members = r.BatchRoom-1, append(members, n)
+		r.AdvancePhase(model.OnTargetStarted)
 		ev.restartItem(s, targets, n, earlier)
 	}
 	ev.putBatch(s, r.Batch, members)
-	return r.InGate
+	return r.Phase == model.RolloutInGate
+}
+
+// startGate starts the gate of s if it must pass before the batch that is due. It reports whether it did.
+func (ev *evaluator) startGate(s *step, due model.RolloutEvent) bool {
+	r := ev.mutableStep(s).Loop.Rollout
+	if r.AdvancePhase(due); s.gate() == nil {
+		r.AdvancePhase(model.OnGatePassed)
+	}
+	if r.Phase != model.RolloutInGate {
+		return false
+	}
+	ev.clearLists(s.gate())
+	return true
 }
 
 // isUntouched reports whether a rollout that has ended did no work on any target.
@@ -341,7 +360,7 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 		r.BatchRoom = 0
 	}
 	if result.Round = r.Round; result.Error == nil {
-		r.BatchSucceeded = true
+		r.FirstGoodBatch, r.LastGoodBatch = cmp.Or(r.FirstGoodBatch, r.Batch), r.Batch
 		ev.countItem(s, n, result)
 		return
 	}
@@ -353,11 +372,7 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 		}
 		if e.Agent = id; s.compensatedStep == nil && e.Kind == model.AgentUnreachableErrorKind {
 			result.State = offlineItemState(r)
-			// Another target takes its place. Otherwise a canary batch could pass without testing anything.
-			members := slices.DeleteFunc(ev.batchMembers(s, r.Batch), func(member int64) bool { return member == n })
-			r.BatchRoom, r.NeedsGate = r.BatchRoom+1, len(members) > 0
-			ev.putBatch(s, r.Batch, members)
-			ev.countOfflineTarget(s, n, result)
+			ev.withdrawTarget(s, n, result)
 			return
 		}
 	} else if e.Kind == model.AgentUnreachableErrorKind { // a nested rollout failed, but this target's own agent was reachable
@@ -367,6 +382,18 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 		nameAgent(r, id)
 	}
 	ev.countFailedTarget(s, n, id, result)
+}
+
+// withdrawTarget stores the result of a target that did no work, and lets another target take its place in the
+// batch. Otherwise a canary batch could pass without testing anything.
+func (ev *evaluator) withdrawTarget(s *step, n int64, result model.RunItem) {
+	r := ev.mutableStep(s).Loop.Rollout
+	members := slices.DeleteFunc(ev.batchMembers(s, r.Batch), func(member int64) bool { return member == n })
+	if r.BatchRoom++; len(members) == 0 {
+		r.AdvancePhase(model.OnBatchEmptied)
+	}
+	ev.putBatch(s, r.Batch, members)
+	ev.countOfflineTarget(s, n, result)
 }
 
 // countFailedTarget stores the result of a target that failed or was stopped. If that becomes the step's
@@ -483,12 +510,12 @@ func (ev *evaluator) compensateBatches(s *step) bool {
 func (ev *evaluator) reopenRollout(s *step, l *model.LoopProgress) {
 	r := l.Rollout
 	l.Unreachable, l.Skipped, l.Waiting = 0, 0, 0
-	r.Round, r.BatchesInRound, r.BatchRoom, r.SkipsGate = r.Round+1, 0, 0, true
-	r.SizeIndex, r.BatchSucceeded = 0, false
-	r.ExcusedFailed, r.ExcusedUnreachable, r.NamedAgents, r.AwaitsResume = 0, 0, nil, false
+	r.Round, r.SizesUsed, r.BatchRoom = r.Round+1, 0, 0
+	r.ExcusedFailed, r.ExcusedUnreachable, r.NamedAgents = 0, 0, nil
+	r.AdvancePhase(model.OnRetried)
 	if s.compensatedStep != nil {
 		r.Batch, l.NextItem = ev.stepState(s.compensatedStep).Loop.Rollout.Batch, 0
-	} else if r.InGate {
+	} else if r.Phase == model.RolloutInGate {
 		ev.reopenLists(s.gate())
 	}
 }

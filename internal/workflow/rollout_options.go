@@ -202,7 +202,7 @@ func enclosingGateOwner(s *step) *step {
 //
 // Offline agents come first, so that they count toward the budget before any work starts.
 func (o *rolloutOptions) plan(agents []*model.Agent) ([]*model.Agent, *model.Rollout) {
-	r := &model.Rollout{Offline: o.offline, UnreachableAfter: o.unreachableAfter, PauseOverBudget: o.pauseOverBudget, Lock: o.lock, Round: 1}
+	r := &model.Rollout{Offline: o.offline, UnreachableAfter: o.unreachableAfter, PauseOverBudget: o.pauseOverBudget, Lock: o.lock, Phase: model.RolloutReady, Round: 1}
 	var online, offline []*model.Agent
 	for _, a := range agents {
 		if canStartOn(r, a) {
@@ -314,7 +314,7 @@ func planBatches(r model.Rollout, targets []api.RolloutTarget) {
 			continue
 		}
 		if r.BatchRoom == 0 {
-			r.BatchSucceeded = r.BatchesInRound > 0
+			r.LastGoodBatch = r.Batch
 			r.BeginBatch()
 		}
 		r.BatchRoom--

@@ -197,7 +197,7 @@ func (sc *evalScope) batchJSON() (job.JSON, *evalError) {
 			}
 		}
 	}
-	raw, _ := json.Marshal(map[string]any{"number": r.Batch, "agents": ids, "canary": !r.CanaryPassed}) //nolint:errchkjson // as above
+	raw, _ := json.Marshal(map[string]any{"number": r.Batch, "agents": ids, "canary": !r.CanaryPassed()}) //nolint:errchkjson // as above
 	sc.raiseLimitIfLarge(len(raw))
 	sc.expressionBudget.Spend(len(targets.raw) / scannedBytesPerCostUnit)
 	return raw, nil
@@ -215,7 +215,7 @@ func (v *runView) describeRollout(s *step) string {
 	if s.compensatedStep == nil {
 		text += fmt.Sprintf("; %d unreachable, %d skipped and %d waiting to connect", l.Unreachable, l.Skipped, l.Waiting)
 	}
-	if l.Rollout.InGate {
+	if l.Rollout.Phase == model.RolloutInGate {
 		text += fmt.Sprintf(". The steps after batch %d are running", l.Rollout.Batch)
 	}
 	return text + fmt.Sprintf(". To list the agents, use `orrery rollout watch %d`.", v.run.ID) + v.describeFirstRunningItem(s)
