@@ -10,14 +10,15 @@
 //   - generate.go, generate_step.go, generate_events.go: generate random programs
 //   - race_rules.go: the races that are invalid, and that the generator avoids
 //   - scheduler.go: virtual time, and the order of simultaneous events
-//   - run.go, steps.go, loops.go, events.go, rollback.go, retry.go: the interpreter
+//   - run.go, steps.go, loops.go, rollout.go, events.go, rollback.go, retry.go: the interpreter
 //   - signal_race.go: races between stored signals
 //   - trace.go: searches for an order of simultaneous events that reproduces a trace
 //   - shrink.go: simplifies a failing program
 //
 // The programs do not cover these features, which only the engine's own tests check:
 //
-//   - "agents" loops, and "tolerate" as a percentage
+//   - offline agents, percentages, and the options of "agents" other than "batch", "tolerate" and "between"
+//   - the retry of a completed rollout, and a rollback that a user requests
 //   - "workflow" steps with "wait: false", "version" or "returns", and workflows as compensations
 //   - the options of a job, including its retries and timeout, and the workflow's "defaults"
 //   - the timeouts of calls and HTTP requests, and any backoff other than "fixed"

@@ -126,6 +126,7 @@ func runOnEngine(p *referencetest.Program) (referencetest.Trace, error) {
 		}
 		r.Workflows[w.Name], r.definition = d, d
 	}
+	r.Agents = func(string) []string { return referencetest.Agents }
 	random := rand.New(rand.NewPCG(p.Seed, 2))
 	r.LoseTransition = func() bool { return random.IntN(8) == 0 }
 	r.DuplicateMessage = func() bool { return random.IntN(8) == 0 }
@@ -225,7 +226,8 @@ func (r *engineRun) send(c referencetest.Command) {
 		"terminate": {Kind: workflowtest.MessageCancel, Terminate: true},
 		"retry":     {Kind: workflowtest.MessageRetry, Step: c.Name},
 	}[c.Kind]
-	if c.Kind == "retry" && r.definition.CheckRetry(run, &m) != nil {
+	uncovered := run.State == job.RunCompleted && r.definition.IsRollout() // see the package comment
+	if c.Kind == "retry" && (uncovered || r.definition.CheckRetry(run, &m) != nil) {
 		r.record(referencetest.RetryRejected)
 		return
 	}

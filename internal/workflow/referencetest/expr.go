@@ -25,6 +25,7 @@ var (
 	ownOutputExpr = &Expr{"output", func(at execContext) any { return at.output }}
 	errorKindExpr = &Expr{"error.kind", func(at execContext) any { return at.caught.Kind }}
 	exitCodeExpr  = &Expr{"error.exit_code", func(at execContext) any { return at.caught.ExitCode }}
+	batchExpr     = &Expr{"[batch.number, batch.agents, batch.canary]", func(at execContext) any { return at.batch }}
 	runStateExpr  = &Expr{"run.state", func(at execContext) any { return at.run.result.state }}
 )
 

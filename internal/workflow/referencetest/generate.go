@@ -91,7 +91,8 @@ type stepContext struct {
 	//   - inFinally: inside a "finally" list of the step's own workflow.
 	//   - inChild: in a child workflow.
 	//   - concurrent: in a place where other steps, of any workflow, can run at the same time.
-	inFinally, inChild, concurrent bool
+	//   - inTarget: in the work of a rollout's target.
+	inFinally, inChild, concurrent, inTarget bool
 }
 
 func (at stepContext) with(variables ...*Expr) stepContext {
@@ -126,7 +127,7 @@ func (g *generator) program(seed uint64) *Program {
 
 func (g *generator) workflow(prefix string, at stepContext) *Workflow {
 	w := &Workflow{Name: g.name(prefix), OnFailure: pick(g, "stop", "continue", "compensate", "compensate")}
-	at = stepContext{depth: at.depth, deepen: at.deepen, path: inputExpr, inChild: at.depth > 0, concurrent: at.concurrent}
+	at = stepContext{depth: at.depth, deepen: at.deepen, path: inputExpr, inChild: at.depth > 0, concurrent: at.concurrent, inTarget: at.inTarget}
 	if !g.untimed && g.chance(12) {
 		w.Timeout = g.duration(60)
 	}

@@ -72,6 +72,9 @@ func (g *generator) loop(s *Step, at stepContext) stepContext {
 	switch n := g.IntN(100); {
 	case s.Kind == "notify":
 	case n < percent && s.Kind != "call":
+		if g.mayAddRollout(at) && g.chance(50) {
+			return g.rollout(s, at)
+		}
 		items := make([]*Expr, pick(g, 0, 1, 2, 2, 2, 2, 3, 3, 3))
 		for i := range items {
 			items[i] = concat(at.path, literal(fmt.Sprint(".", i)))
@@ -97,6 +100,23 @@ func (g *generator) loop(s *Step, at stepContext) stepContext {
 		s.Retry = &Retry{Attempts: pick(g, 2, 3), Delay: g.duration(3), On: g.pickErrorPatterns(25), Except: g.pickErrorPatterns(25)}
 	}
 	return at
+}
+
+// mayAddRollout reports whether a step can have an "agents" field. Rollouts cannot be nested, and a target's item
+// must not hide that of an enclosing loop, because the path depends on it.
+func (g *generator) mayAddRollout(at stepContext) bool {
+	return !g.untimed && !at.inTarget && at.path == inputExpr
+}
+
+// rollout adds an "agents" field to s, and returns the context of a target's work.
+func (g *generator) rollout(s *Step, at stepContext) stepContext {
+	s.Foreach = &Foreach{Batch: pick(g, []int{1}, []int{2}, []int{1, 2}, []int{1, 3}), Tolerate: pick(g, 0, 0, 1, 2)}
+	if g.chance(60) {
+		id := g.name(g.stepPrefix)
+		s.Foreach.Between = &Step{ID: id, Kind: "job", Value: listOf(literal(id), at.path, batchExpr)}
+	}
+	at.path, at.concurrent, at.inTarget = concat(at.path, itemExpr), true, true
+	return at.with(indexExpr)
 }
 
 func (g *generator) pickErrorPatterns(percent int) []string {

@@ -8,6 +8,8 @@ func (at execContext) loop(s *Step, rec *stepRecord) result {
 		defer at.beginSlowStep()()
 	}
 	switch {
+	case s.isRollout():
+		return at.runWithTimeout(s, func(at execContext) result { return at.withChildScope().rollout(s, rec) })
 	case s.Foreach != nil:
 		return at.runWithTimeout(s, func(at execContext) result { return at.withChildScope().foreach(s, rec) })
 	case s.Repeat != nil:

@@ -101,6 +101,10 @@ var validOutputPattern = regexp.MustCompile("^[^0-3]")
 type Foreach struct {
 	Items           *Expr
 	Limit, Tolerate int
+	// Batch is set if the loop is an "agents" step. Its items are [Agents], and Items and Limit are not used.
+	Batch []int
+	// Between is the job that runs between two batches, or nil.
+	Between *Step
 }
 
 // Repeat is a step's repeat field. Max is zero for an unlimited loop.
@@ -221,28 +225,34 @@ func (p *Program) SimulateOutcome(payload string, n int) Outcome {
 func isCompensation(payload string) bool { return strings.HasPrefix(payload, `["undo`) }
 
 // CanonicalJSON returns JSON text with sorted keys and without spaces. Empty text counts as null.
-// Events are reduced to their type and data, because their IDs and timestamps vary.
+// Events are reduced to their type and data, because their IDs and timestamps vary. The result of a
+// rollout's target is reduced to its output and whether it succeeded.
 func CanonicalJSON(text []byte) string {
 	var v any
 	if len(text) > 0 && json.Unmarshal(text, &v) != nil {
 		return "invalid JSON: " + string(text)
 	}
-	stripEventMetadata(v)
+	stripMetadata(v)
 	return encode(v)
 }
 
-func stripEventMetadata(v any) {
+func stripMetadata(v any) {
 	switch v := v.(type) {
 	case []any:
 		for _, element := range v {
-			stripEventMetadata(element)
+			stripMetadata(element)
 		}
 	case map[string]any:
 		if v["subject"] != nil {
 			maps.DeleteFunc(v, func(key string, _ any) bool { return key != "type" && key != "data" })
 		}
+		if v["state"] != nil {
+			v["succeeded"] = v["state"] == "succeeded"
+			delete(v, "state")
+			delete(v, "error")
+		}
 		for _, field := range v {
-			stripEventMetadata(field)
+			stripMetadata(field)
 		}
 	}
 }

@@ -134,7 +134,12 @@ func renderModifiers(o object, s *Step) {
 	if s.Returns {
 		o["returns"] = object{"type": "string", "pattern": validOutputPattern.String()}
 	}
-	if f := s.Foreach; f != nil {
+	if f := s.Foreach; s.isRollout() {
+		agents := object{"match": "id=*", "batch": f.Batch}.with("tolerate", f.Tolerate)
+		if o["agents"] = agents; f.Between != nil {
+			agents["between"] = renderList([]*Step{f.Between})
+		}
+	} else if f != nil {
 		o.with("foreach", formatTemplate(f.Items)).with("limit", f.Limit).with("tolerate", f.Tolerate)
 	}
 	if r := s.Repeat; r != nil {

@@ -36,7 +36,7 @@ func (r *run) rewind(id string) bool {
 	}
 	isDiscarded := func(rec *stepRecord) bool { return slices.Contains(discarded, rec.step) }
 	for _, rec := range r.frame.records {
-		if isDiscarded(rec) && rec.rollbackSortKey() > 0 && r.workflow.OnFailure == "compensate" {
+		if isDiscarded(rec) && rec.rollbackSortKey() > 0 && r.workflow.mayRollBack() {
 			return false
 		}
 	}

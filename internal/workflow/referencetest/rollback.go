@@ -52,13 +52,20 @@ func (f *frame) rollBack() bool {
 // rollBack compensates the executions of one step in reverse order, starting with the last loop
 // item or repetition.
 func (r *stepRecord) rollBack() bool {
-	limit, running := 1, 0
-	if r.step.Foreach != nil {
-		limit = r.step.Foreach.Limit
+	switch {
+	case r.step.isRollout():
+		return r.rollBackBatches()
+	case r.step.Foreach != nil:
+		return r.rollBackExecutions(r.executions, r.step.Foreach.Limit)
 	}
+	return r.rollBackExecutions(r.executions, 1)
+}
+
+func (r *stepRecord) rollBackExecutions(executions []*execution, limit int) bool {
+	running := 0
 	var at execContext
 	ok := true
-	for _, x := range slices.Backward(r.executions) {
+	for _, x := range slices.Backward(executions) {
 		if x.compensated || !x.ownCompensation(r.step) && !x.nestedFrame().compensable() {
 			continue
 		}

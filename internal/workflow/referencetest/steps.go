@@ -18,6 +18,8 @@ type execContext struct {
 	item, previous, output any
 	index                  int
 	caught                 *Error
+	// batch is the value of batchExpr.
+	batch []any
 	// cursor is the number of events in the feed that a wait at this position does not search.
 	cursor int
 }
@@ -106,6 +108,7 @@ type stepRecord struct {
 	// repetitions counts the completed repetitions, and limit is the count at which the step fails.
 	repetitions, limit int
 	executions         []*execution
+	rollout            rolloutRecord
 	// incompleteOrder is the order field of the latest execution that ended with a failed rollback.
 	incompleteOrder int
 	// cursor is the feed position from which the steps that need this step continue.

@@ -1,0 +1,158 @@
+package referencetest
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Agents are the targets of every rollout. They are always connected.
+var Agents = []string{"a1", "a2", "a3", "a4"}
+
+func (s *Step) isRollout() bool { return s.Foreach != nil && s.Foreach.Batch != nil }
+
+// mayRollBack reports whether a run of w must keep the results that a rollback needs.
+func (w *Workflow) mayRollBack() bool {
+	return w.OnFailure == "compensate" || slices.ContainsFunc(allSteps(w.Steps, w.Finally), (*Step).isRollout)
+}
+
+// rolloutRecord is the history of an "agents" step, which outlasts a retry of the run.
+type rolloutRecord struct {
+	// batches holds indexes into Agents.
+	batches [][]int
+	// checked is the number of batches before the latest gate that passed, and gateStarted is the same for the
+	// latest gate that started.
+	checked, gateStarted int
+	canaryPassed         bool
+}
+
+// rolloutRound is one pass over the targets that have not succeeded.
+type rolloutRound struct {
+	execContext
+	rec         *stepRecord
+	due, sizes  []int
+	failures    int
+	firstErr    *Error
+	interrupted bool
+}
+
+func (at execContext) rollout(s *Step, rec *stepRecord) result {
+	round := &rolloutRound{execContext: at, rec: rec, sizes: s.Foreach.Batch}
+	for i, id := range Agents {
+		if i == len(rec.items) {
+			rec.items, rec.executions = append(rec.items, id), append(rec.executions, &execution{})
+		}
+		if at.noteExit(rec.executions[i].result); rec.executions[i].state != completed {
+			round.due = append(round.due, i)
+		}
+	}
+	// After a retry, one batch of failed targets runs before a gate that has not started.
+	if rec.rollout.gateStarted < len(rec.rollout.batches) && round.mayContinue() {
+		round.runBatch(slices.DeleteFunc(slices.Clone(round.due), func(i int) bool { return rec.executions[i].state == "" }))
+	}
+	for round.mayContinue() {
+		if r := round.runGate(); r.state != completed {
+			return r
+		}
+		if round.mayContinue() {
+			round.runBatch(round.due)
+		}
+	}
+	return round.outcome()
+}
+
+func (r *rolloutRound) isOverBudget() bool {
+	return r.failures > r.rec.step.Foreach.Tolerate || isFailedRollback(r.firstErr)
+}
+
+func (r *rolloutRound) mayContinue() bool {
+	exhausted := r.isOverBudget() && r.onFailure != "finally"
+	return len(r.due) > 0 && !exhausted && r.mayStart()
+}
+
+// runBatch runs as many of the candidates as fit into a batch. They must be the first of the due targets.
+func (r *rolloutRound) runBatch(candidates []int) {
+	batch := candidates[:min(len(candidates), r.sizes[0])]
+	if len(batch) == 0 {
+		return
+	}
+	r.due, r.rec.rollout.batches = r.due[len(batch):], append(r.rec.rollout.batches, batch)
+	var tasks []func() bool
+	for _, i := range batch {
+		tasks = append(tasks, r.spawn(func() { r.runTarget(i) }))
+	}
+	if r.join(tasks); len(r.sizes) > 1 && slices.ContainsFunc(batch, r.hasSucceeded) {
+		r.sizes = r.sizes[1:]
+	}
+}
+
+func (r *rolloutRound) hasSucceeded(i int) bool { return r.rec.executions[i].state == completed }
+
+func (r *rolloutRound) runTarget(i int) {
+	at := r.execContext
+	at.item, at.index = Agents[i], i
+	result := at.execute(r.rec.step, r.rec, r.rec.executions[i])
+	if at.noteExit(result); result.failed() {
+		r.failures, r.firstErr = r.failures+1, firstError(r.firstErr, result.err)
+	}
+	r.interrupted = r.interrupted || result.stopped()
+}
+
+// runGate runs the step between batches, unless it has already checked every batch.
+func (r *rolloutRound) runGate() result {
+	history, gate := &r.rec.rollout, r.rec.step.Foreach.Between
+	if gate == nil || history.checked == len(history.batches) {
+		return success(nil)
+	}
+	at := r.withChildScope()
+	at.frame, at.batch = &frame{parent: at.frame}, []any{len(history.batches), r.uncheckedAgents(), !history.canaryPassed}
+	history.gateStarted = len(history.batches)
+	result := at.runSteps([]*Step{gate})
+	if result.state == completed {
+		history.checked, history.canaryPassed = len(history.batches), slices.ContainsFunc(slices.Concat(history.batches...), r.hasSucceeded)
+	}
+	return result
+}
+
+// uncheckedAgents returns the latest batch, followed by the successful targets that no gate has checked.
+func (r *rolloutRound) uncheckedAgents() (ids []string) {
+	batches := r.rec.rollout.batches[r.rec.rollout.checked:]
+	for n, batch := range slices.Backward(batches) {
+		for _, i := range batch {
+			if (n == len(batches)-1 || r.hasSucceeded(i)) && !slices.Contains(ids, Agents[i]) {
+				ids = append(ids, Agents[i])
+			}
+		}
+	}
+	return ids
+}
+
+func (r *rolloutRound) outcome() result {
+	switch {
+	case r.isOverBudget():
+		return result{state: failed, err: r.firstErr}
+	case r.scope.exit == nil && (r.interrupted || len(r.due) > 0):
+		return stoppedResult
+	}
+	outputs, byAgent := []any{}, map[string]any{}
+	for i, x := range r.rec.executions {
+		outputs, byAgent[Agents[i]] = append(outputs, x.output), map[string]any{"succeeded": x.state == completed, "output": x.output}
+	}
+	out := *cmp.Or(r.scope.exit, new(success(byAgent)))
+	out.outputs = outputs
+	return out
+}
+
+// rollBackBatches compensates one batch at a time, newest first. A retried target belongs to its latest batch.
+func (r *stepRecord) rollBackBatches() bool {
+	ok, seen := true, map[int]bool{}
+	for _, batch := range slices.Backward(r.rollout.batches) {
+		var executions []*execution
+		for _, i := range batch {
+			if !seen[i] {
+				seen[i], executions = true, append(executions, r.executions[i])
+			}
+		}
+		ok = r.rollBackExecutions(executions, len(batch)) && ok
+	}
+	return ok
+}
