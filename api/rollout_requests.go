@@ -27,7 +27,7 @@ type RolloutRequest struct {
 	HealthCommand  []string     `json:"health_command,omitempty" doc:"The program and arguments to run on each target after its command or workflow has succeeded. If the check fails, the target fails."`
 	Delay          job.Duration `json:"delay,omitempty" doc:"How long to wait between batches."`
 	HealthWorkflow string       `json:"health_workflow,omitempty" doc:"The name of a workflow to run between batches, after the delay. Its input has the fields batch (the number of the finished batch) and agents (the IDs of that batch's agents). If it fails, the rollout fails."`
-	Approval       bool         `json:"approval,omitempty" doc:"Whether each batch after the first needs an approval, which is requested after the other gates."`
+	Approval       bool         `json:"approval,omitempty" doc:"Whether each batch after the first needs an approval, which is requested after the other gates. The rollout must have more than one batch."`
 
 	Tags           []string `json:"tags,omitempty" doc:"Tags for finding the run." maxItems:"31"`
 	IdempotencyKey string   `json:"idempotency_key,omitempty" doc:"Repeating a request with the same key and body returns the original run, for as long as that run is retained. You can also send the key in the Idempotency-Key header." maxLength:"256"`

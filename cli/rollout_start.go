@@ -85,7 +85,7 @@ func (f *rolloutStartFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.healthScript, "health-command", "", "shell `command` that must succeed on each target after its work")
 	flags.Var(flagtypes.Duration(&f.delay), "delay", "`duration` to wait between batches")
 	flags.StringVar(&req.HealthWorkflow, "health-workflow", "", "`name` of a workflow that must complete between batches")
-	flags.BoolVar(&req.Approval, "approval", false, "wait for an approval before each batch after the first")
+	flags.BoolVar(&req.Approval, "approval", false, "wait for an approval before each batch after the first; requires --batch")
 	flags.StringSliceVar(&req.Tags, "tag", nil, "comma-separated `tags` for the rollout")
 	flags.StringVar(&req.IdempotencyKey, "idempotency-key", "", "idempotency `key`; repeating the command with this key returns the original rollout")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "show the batches without starting the rollout")

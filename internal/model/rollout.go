@@ -23,6 +23,8 @@ type Rollout struct {
 	// IsSample is set if the targets are only some of the matching agents. Such a step is usually a canary,
 	// so it fails unless a target succeeds.
 	IsSample bool `msg:"s,omitempty"`
+	// IsSurvey is set if both budgets are 100%. Such a step only collects results, so it may reach no agent.
+	IsSurvey bool `msg:"sv,omitempty"`
 
 	// Phase is zero in a compensation, which has no gates or budgets.
 	Phase RolloutPhase `msg:"ph,omitempty"`

@@ -11,8 +11,8 @@ import (
 func (z *Rollout) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(19)
-	var zb0001Mask uint32 /* 19 bits */
+	zb0001Len := uint32(20)
+	var zb0001Mask uint32 /* 20 bits */
 	_ = zb0001Mask
 	if len(z.BatchSizes) == 0 {
 		zb0001Len--
@@ -46,49 +46,53 @@ func (z *Rollout) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Phase == 0 {
+	if z.IsSurvey == false {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Round == 0 {
+	if z.Phase == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Batch == 0 {
+	if z.Round == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.BatchRoom == 0 {
+	if z.Batch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.SizesUsed == 0 {
+	if z.BatchRoom == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.GatedBatch == 0 {
+	if z.SizesUsed == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.FirstGoodBatch == 0 {
+	if z.GatedBatch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.LastGoodBatch == 0 {
+	if z.FirstGoodBatch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.ExcusedFailed == 0 {
+	if z.LastGoodBatch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.ExcusedUnreachable == 0 {
+	if z.ExcusedFailed == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if len(z.NamedAgents) == 0 {
+	if z.ExcusedUnreachable == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
+	}
+	if len(z.NamedAgents) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -139,56 +143,61 @@ func (z *Rollout) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.IsSample)
 		}
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "sv"
+			o = append(o, 0xa2, 0x73, 0x76)
+			o = msgp.AppendBool(o, z.IsSurvey)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "ph"
 			o = append(o, 0xa2, 0x70, 0x68)
 			o = msgp.AppendUint8(o, uint8(z.Phase))
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendInt(o, z.Round)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "b"
 			o = append(o, 0xa1, 0x62)
 			o = msgp.AppendInt64(o, z.Batch)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "br"
 			o = append(o, 0xa2, 0x62, 0x72)
 			o = msgp.AppendInt64(o, z.BatchRoom)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "su"
 			o = append(o, 0xa2, 0x73, 0x75)
 			o = msgp.AppendInt(o, z.SizesUsed)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "gb"
 			o = append(o, 0xa2, 0x67, 0x62)
 			o = msgp.AppendInt64(o, z.GatedBatch)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "fg"
 			o = append(o, 0xa2, 0x66, 0x67)
 			o = msgp.AppendInt64(o, z.FirstGoodBatch)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "lg"
 			o = append(o, 0xa2, 0x6c, 0x67)
 			o = msgp.AppendInt64(o, z.LastGoodBatch)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "ef"
 			o = append(o, 0xa2, 0x65, 0x66)
 			o = msgp.AppendInt64(o, z.ExcusedFailed)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "eu"
 			o = append(o, 0xa2, 0x65, 0x75)
 			o = msgp.AppendInt64(o, z.ExcusedUnreachable)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "na"
 			o = append(o, 0xa2, 0x6e, 0x61)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.NamedAgents)))
@@ -281,6 +290,12 @@ func (z *Rollout) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.IsSample, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "IsSample")
+				return
+			}
+		case "sv":
+			z.IsSurvey, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "IsSurvey")
 				return
 			}
 		case "ph":
@@ -380,7 +395,7 @@ func (z *Rollout) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Rollout) Msgsize() (s int) {
-	s = 3 + 3 + msgp.ArrayHeaderSize + (len(z.BatchSizes) * (msgp.Int64Size)) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Offline) + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Lock) + 2 + msgp.BoolSize + 3 + msgp.Uint8Size + 2 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	s = 3 + 3 + msgp.ArrayHeaderSize + (len(z.BatchSizes) * (msgp.Int64Size)) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Offline) + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Lock) + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 2 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
 	for za0002 := range z.NamedAgents {
 		s += msgp.StringPrefixSize + len(z.NamedAgents[za0002])
 	}

@@ -117,12 +117,23 @@ func (ev *evaluator) advanceRollout(s *step, stop stopRequest) {
 	case !exited && remaining+l.Cancelled > 0, l.Rollout.Phase.IsHeld() && stop.level > 0:
 		ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
 	case l.Rollout.Phase.IsHeld() && ev.isPaused():
-	case l.Rollout.IsSample && l.Completed == 0:
+	case achievedNothing(l):
 		ev.failStep(s, job.StepFailed, &job.RunError{Step: s.id, Kind: "no_agents", Message: fmt.Sprintf(
-			"the step did not succeed on any of the agents that its target option selected (%d failed, %d unreachable, %d skipped)", l.Failed, l.Unreachable, l.Skipped)})
+			"the step did not succeed on any of its agents (%d failed, %d unreachable, %d skipped)", l.Failed, l.Unreachable, l.Skipped)})
 	default:
 		ev.endStep(s, job.StepCompleted, nil)
 	}
+}
+
+// achievedNothing reports whether a rollout that has ended within its budgets must fail anyway.
+func achievedNothing(l *model.LoopProgress) bool {
+	switch {
+	case l.Rollout.IsSample:
+		return l.Completed == 0
+	case l.Rollout.IsSurvey:
+		return l.Skipped == l.Total
+	}
+	return l.Skipped+l.Unreachable == l.Total
 }
 
 // mustPause reports whether a rollout is over budget, and an operator may accept its failures.

@@ -41,9 +41,10 @@ type optionTemplate struct {
 	value *template
 }
 
+var allAgents = countOrPercent{percent: 100}
+
 func defaultRolloutOptions() *rolloutOptions {
-	all := countOrPercent{percent: 100}
-	return &rolloutOptions{target: all, batch: []countOrPercent{all}, offline: failOffline, unreachableAfter: 5 * job.Minute}
+	return &rolloutOptions{target: allAgents, batch: []countOrPercent{allAgents}, offline: failOffline, unreachableAfter: 5 * job.Minute}
 }
 
 // set validates and stores one option. It returns a problem that completes a sentence about the
@@ -132,6 +133,22 @@ func (o *rolloutOptions) checkForStep(s *step) string {
 	return ""
 }
 
+// checkEffect returns a sentence if the other options leave one without any effect, or "". It assumes nothing
+// about the options that are named in computed.
+func (o *rolloutOptions) checkEffect(hasGate bool, computed []string) string {
+	oneBatch := len(o.batch) > 0 && o.batch[0] == allAgents && !slices.Contains(computed, "batch")
+	noSample := o.target == allAgents && !slices.Contains(computed, "target")
+	switch {
+	case hasGate && oneBatch:
+		return `"between" has no effect, because all targets are in one batch; set "batch", such as [1, 100%]`
+	case o.spread != "" && oneBatch && noSample:
+		return `"spread" has no effect, because all agents are in one batch; set "batch" or "target"`
+	case o.tolerateUnreachable != countOrPercent{} && o.offline != failOffline:
+		return `"tolerate_unreachable" has no effect when "offline" is ` + o.offline + "; remove one of them"
+	}
+	return ""
+}
+
 // readAgents parses the "agents" field of the step n into s.loop.
 func (p *parser) readAgents(s *step, n, agents *yaml.Node, path string) {
 	l, at := s.loop, exprContext{step: s}
@@ -145,6 +162,7 @@ func (p *parser) readAgents(s *step, n, agents *yaml.Node, path string) {
 	}
 	l.agentSelector = &template{parts: []templatePart{{literalJSON: []byte(`""`)}}}
 	constants := defaultRolloutOptions()
+	var computed []string
 	p.forEachField(agents, path, "agents", append([]string{"match", "between"}, rolloutOptionNames...), func(name string, v *yaml.Node, path string) bool {
 		switch {
 		case name == "match":
@@ -156,15 +174,15 @@ func (p *parser) readAgents(s *step, n, agents *yaml.Node, path string) {
 		default:
 			value := p.readTemplate(v, at, path)
 			l.options = append(l.options, optionTemplate{name, value})
-			if raw, ok := value.constantValue(); ok {
-				if problem := constants.set(name, raw); problem != "" {
-					p.errorf(v, path, "%s %s", path, problem)
-				}
+			if raw, ok := value.constantValue(); !ok {
+				computed = append(computed, name)
+			} else if problem := constants.set(name, raw); problem != "" {
+				p.errorf(v, path, "%s %s", path, problem)
 			}
 		}
 		return true
 	})
-	if problem := constants.checkForStep(s); problem != "" {
+	if problem := cmp.Or(constants.checkForStep(s), constants.checkEffect(l.gate != nil, computed)); problem != "" {
 		p.errorf(agents, path, "%s", problem)
 	}
 }
@@ -213,6 +231,7 @@ func (o *rolloutOptions) plan(agents []*model.Agent) ([]*model.Agent, *model.Rol
 	}
 	total := min(int64(len(agents)), o.target.ceilOf(int64(len(agents))))
 	r.IsSample = total < int64(len(agents))
+	r.IsSurvey = o.tolerate == allAgents && o.tolerateUnreachable == allAgents
 	online = spreadAcross(o.spread, online)
 	if r.IsSample { // prefer connected agents to those that are only expected to reconnect
 		slices.SortStableFunc(online, func(a, b *model.Agent) int { return cmp.Compare(a.Status, b.Status) })
@@ -277,6 +296,9 @@ func PlanRollout(options job.JSON, agents []*model.Agent, unregistered ...string
 				return nil, job.Errorf(job.Invalid, "invalid_rollout", "%s %s", name, problem)
 			}
 		}
+	}
+	if problem := o.checkEffect(false, nil); problem != "" {
+		return nil, job.Errorf(job.Invalid, "invalid_rollout", "%s", problem)
 	}
 	for _, id := range unregistered {
 		agents = append(slices.Clip(agents), unregisteredAgent(id))

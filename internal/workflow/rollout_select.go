@@ -37,7 +37,26 @@ func chooseTargets(sc *evalScope, s *step, directory AgentDirectory) ([]*model.A
 		return nil, nil, evalErr
 	}
 	targets, r := o.plan(agents)
-	return targets, r, nil
+	return targets, r, checkApprovalIsReached(s, targets, r)
+}
+
+// checkApprovalIsReached returns an error if s would change several agents without reaching the approval in its gate.
+func checkApprovalIsReached(s *step, targets []*model.Agent, r *model.Rollout) *evalError {
+	var count int64
+	for _, a := range targets {
+		if r.Offline == waitOffline || canStartOn(r, a) {
+			count++
+		}
+	}
+	if count <= 1 || count > r.BatchSizes[0] {
+		return nil
+	}
+	for _, other := range s.definition.stepsByID {
+		if other.kind == "approval" && enclosingGateOwner(other) == s {
+			return evalErrorf("the first batch holds all %d targets, so the approval between batches would never be requested; use a smaller first batch", count)
+		}
+	}
+	return nil
 }
 
 // selectAgents returns the agents that match the selectors of s, sorted by ID. It fails if the match

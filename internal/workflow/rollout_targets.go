@@ -14,6 +14,9 @@ import (
 // IsRollout reports whether the workflow has a step with an "agents" field, other than a call.
 func (d *Definition) IsRollout() bool { return d.root.isRollout }
 
+// HasCompensation reports whether a rollback of the workflow can have anything to do.
+func (d *Definition) HasCompensation() bool { return d.hasCompensation }
+
 // CanRunPerTarget reports whether the workflow can be the work of a rollout's target. It cannot if it has
 // an "agents" step outside a group with "pin: false".
 func (d *Definition) CanRunPerTarget() bool {

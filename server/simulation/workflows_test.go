@@ -111,9 +111,10 @@ func (b *opBuilder) randomJobStep() jsonObject {
 }
 
 func (b *opBuilder) randomRolloutOptions() jsonObject {
-	return withFields(jsonObject{"match": b.randomSelector(), "batch": pick[any](b, 1, []any{1, "50%"}), "unreachable_after": "3s"},
-		b.randomFields(30, "offline", pick(b, "skip", "wait"), "tolerate", 1, "tolerate_unreachable", 1, "on_budget_exceeded", "pause",
-			"between", []any{pick(b, jsonObject{"delay": "1s"}, b.randomJobStep())}))
+	options := withFields(jsonObject{"match": b.randomSelector(), "batch": pick[any](b, 1, []any{1, "50%"}), "unreachable_after": "3s"},
+		pick(b, jsonObject{}, jsonObject{"offline": pick(b, "skip", "wait")}, jsonObject{"tolerate_unreachable": 1}))
+	return withFields(options, b.randomFields(30, "tolerate", 1, "on_budget_exceeded", "pause",
+		"between", []any{pick(b, jsonObject{"delay": "1s"}, b.randomJobStep())}))
 }
 
 func (b *opBuilder) randomStep(callees []string, depth int) jsonObject {

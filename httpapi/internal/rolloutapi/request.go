@@ -20,6 +20,9 @@ const (
 	maxBatchSizes = 100
 )
 
+// needsBatches is the problem with a gate that would never run.
+const needsBatches = "has no effect, because it applies between batches and all targets are in the first; set batch, for example to 1,100%"
+
 // request is a decoded api.RolloutRequest with defaults applied. Its JSON encoding is the input of
 // the run.
 type request struct {
@@ -162,6 +165,7 @@ func (req *request) fields() rest.Fields {
 func (req *request) validate() error {
 	var d rest.Decoder
 	hasCommand := req.Command != nil || req.HealthCommand != nil
+	oneBatch := req.Agents.Batch[0] == "100%"
 	for _, rule := range []struct {
 		broken        bool
 		field, detail string
@@ -172,6 +176,9 @@ func (req *request) validate() error {
 		{req.Input != nil && req.Workflow == "", "input", "requires workflow"},
 		{req.RollbackCommand != nil && req.Workflow != "", "rollback_command", "cannot be combined with workflow; add compensate fields to the workflow's steps instead"},
 		{req.rollsBack && req.Command != nil && req.RollbackCommand == nil, "on_budget_exceeded", "cannot be rollback without a rollback command"},
+		{req.approval && oneBatch, "approval", needsBatches},
+		{req.Delay != 0 && oneBatch, "delay", needsBatches},
+		{req.healthWorkflow != "" && oneBatch, "health_workflow", needsBatches},
 		{req.Timeout != 0 && !hasCommand, "timeout", "applies only to commands; set it in the workflow instead"},
 		{req.Queue != "" && !hasCommand, "queue", "applies only to commands; set it in the workflow instead"},
 	} {

@@ -113,7 +113,16 @@ func (h *Handler) plan(ctx context.Context, response *rest.Response, req *reques
 	if err != nil {
 		return nil, job.Errorf(job.Invalid, "invalid_value", "%v", err)
 	}
+	if req.approval && isOneBatch(targets) {
+		return nil, rest.InvalidField("invalid_value", "/approval", needsBatches)
+	}
 	return targets, cmp.Or(checkSpread(req.Agents.Spread, selected.Matching), h.checkCanRunCommands(response, req, selected.Matching, targets))
+}
+
+// isOneBatch reports whether a plan has a first batch, and no target that could start later.
+func isOneBatch(targets []api.RolloutTarget) bool {
+	return slices.ContainsFunc(targets, func(t api.RolloutTarget) bool { return t.Batch == 1 }) &&
+		!slices.ContainsFunc(targets, func(t api.RolloutTarget) bool { return t.Batch > 1 || t.State == api.TargetWaiting })
 }
 
 // checkSpread rejects a label that none of the agents has. Such a label would have no effect.
@@ -180,6 +189,9 @@ func (h *Handler) checkWorkflows(ctx context.Context, response *rest.Response, r
 		d, err := h.Definitions.Get(ctx, response.NamespacedKey(req.Workflow), spec.Version)
 		if err != nil {
 			return err
+		}
+		if req.rollsBack && !d.HasCompensation() {
+			return rest.InvalidField("invalid_value", "/on_budget_exceeded", "cannot be rollback, because the workflow's steps have no compensate fields")
 		}
 		if !d.CanRunPerTarget() {
 			return rest.InvalidField("invalid_value", "/workflow", fmt.Sprintf(
