@@ -21,19 +21,20 @@ func (t *leaderTerm) handleAgentOperatorChange(key model.Key, fx *deferredEffect
 	if a == nil {
 		return
 	}
-	was := a.registration.ServerLabels
+	labels, accepted := a.registration.ServerLabels, a.registration.AcceptsJobs()
 	t.loadCordonAndLabels(a)
-	switch {
-	case !a.welcomeSent:
-	case !a.registration.AcceptsJobs():
-		t.placement.disableAgent(a)
-		t.placement.recheckStickyGroups(a)
+	if !a.welcomeSent {
+		return
+	}
+	changed := accepted != a.registration.AcceptsJobs() || !slices.Equal(labels, a.registration.ServerLabels)
+	if a.registration.Status == job.AgentReady && (a.class == nil || changed) {
+		t.placement.enableAgent(a)
+	}
+	if !a.registration.AcceptsJobs() {
 		for _, att := range a.attempts {
 			att.recall("the agent was cordoned or asked to stop", fx)
 		}
 		t.sendStopOrderIfDue(a, fx)
-	case a.registration.Status == job.AgentReady && (a.class == nil || !slices.Equal(was, a.registration.ServerLabels)):
-		t.placement.enableAgent(a)
 	}
 }
 

@@ -377,9 +377,9 @@ func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (r Wa
 		constraints = g.constraints
 	}
 	switch av := ex.rejectBackoffs.byJob[row.ID]; {
-	case a.registration.PendingStop != nil:
+	case a.registration.PendingStop != nil && row.RestoresAgent != a.id:
 		return WaitReason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s is not accepting new jobs because a %s was requested", a.id, a.registration.PendingStop.Action)}, false
-	case a.registration.Cordoned != nil:
+	case a.registration.Cordoned != nil && row.RestoresAgent != a.id:
 		return WaitReason{Kind: AgentCordoned, Agent: a.id, Text: "agent " + a.id + " has been cordoned" + describePause(a.registration.Cordoned), Until: a.registration.Cordoned.Until}, false
 	case a.registration.Status == job.AgentDraining:
 		return WaitReason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s is draining and does not accept new jobs", a.id)}, false

@@ -262,7 +262,7 @@ func (t *leaderTerm) handleDispatched(row *model.Job, now time.Duration, fx *def
 	switch {
 	case !a.connected:
 		t.revokeAttempt(att, "the agent disconnected before the job was sent to it", fx)
-	case !a.registration.AcceptsJobs():
+	case !a.registration.AcceptsJobs() && row.RestoresAgent != a.id:
 		t.revokeAttempt(att, "the agent was cordoned before the job was sent to it", fx)
 	case a.welcomeSent:
 		t.sendDispatch(att, row, now, fx)

@@ -108,6 +108,8 @@ type agentRequirement struct {
 	selectorText, placement string
 	// onlyAgentID, if set, is the ID of the only eligible agent.
 	onlyAgentID string
+	// restoredAgentID, if set, is the ID of an agent that is eligible even if it accepts no other jobs.
+	restoredAgentID string
 }
 
 // needsPool reports whether the requirement needs its own pool of agents. A pool is needed if the

@@ -54,10 +54,15 @@ func newPlacement(cfg *matcherConfig, ready *readyGroups, credits *creditTracker
 	}
 }
 
-// enableAgent makes an agent eligible for jobs, according to its current registration.
+// enableAgent makes an agent eligible for jobs, according to its current registration. An agent that accepts
+// no jobs gets a class without queues, so it joins only the pools of the jobs that roll it back.
 func (pl *placement) enableAgent(a *agent) {
 	pl.disableAgent(a)
-	a.class = pl.readyGroups.getOrAddClass(&a.registration)
+	served := &a.registration
+	if !served.AcceptsJobs() {
+		served = &model.Agent{Namespace: a.namespace}
+	}
+	a.class = pl.readyGroups.getOrAddClass(served)
 	pl.readyGroups.addClassMember(a.class)
 	pl.joinPools(a)
 	pl.recheckStickyGroups(a) // the agent's types, queues or labels may have changed

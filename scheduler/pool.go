@@ -33,7 +33,7 @@ func requirementOf(k groupKey) agentRequirement {
 	r := agentRequirement{queue: k.queue, jobType: k.jobType}
 	if k.constraintKey != "" {
 		c, _ := k.constraintKey.Constraints() // keys from ConstraintKeyOf are always valid
-		r.selectorText = c.AgentSelector
+		r.selectorText, r.restoredAgentID = c.AgentSelector, c.RestoresAgent
 		if p, _ := model.ParsePlacement(c.Placement); placementOrderOf(p) != nil {
 			r.placement = c.Placement
 		}
@@ -162,9 +162,15 @@ func (pl *placement) joinPools(a *agent) {
 // isPoolCandidate reports whether an agent could belong to the pool. It checks the pool's queue,
 // job type and required agent ID, but does not evaluate the pool's selector.
 func (c *agentClass) isPoolCandidate(a *agent) bool {
-	_, queue := a.class.servedQueues[c.poolRequirement.queue]
-	_, typ := a.class.servedJobTypes[c.poolRequirement.jobType]
-	return queue && typ && !c.selectorIsInvalid && (c.poolRequirement.onlyAgentID == "" || c.poolRequirement.onlyAgentID == a.id)
+	r := c.poolRequirement
+	if c.selectorIsInvalid || r.onlyAgentID != "" && r.onlyAgentID != a.id {
+		return false
+	}
+	if r.restoredAgentID == a.id { // the class of a cordoned agent serves nothing
+		namespace, queue := r.queue.Split()
+		return namespace == a.namespace && servesQueueAndType(&a.registration, &model.Spec{Type: r.jobType, Queue: queue})
+	}
+	return a.class.servesGroup(groupKey{queue: r.queue, jobType: r.jobType})
 }
 
 // agentIDIndexKey returns the index key for an agent ID. Only the agent with that ID is indexed

@@ -265,7 +265,7 @@ func sameRegistration(a, b *model.Agent) bool {
 }
 
 // sendWelcome confirms the agent's registration and sends the messages that were waiting for the
-// welcome. If the agent accepts jobs, it becomes eligible for dispatch.
+// welcome. If the agent is ready, it becomes eligible for dispatch.
 func (t *leaderTerm) sendWelcome(a *agent, reannounced bool, drop []wire.HeldAttempt, fx *deferredEffects) {
 	a.welcomeSent = true
 	number := t.sendWelcomeWithLease(a, drop, fx)
@@ -284,15 +284,15 @@ func (t *leaderTerm) sendWelcome(a *agent, reannounced bool, drop []wire.HeldAtt
 		t.sendIfUndelivered(att, now, fx)
 	}
 	t.sendTwin(a, fx)
-	if a.registrationRejected || a.registration.Status != job.AgentReady || !a.registration.AcceptsJobs() {
-		t.sendStopOrderIfDue(a, fx)
+	t.sendStopOrderIfDue(a, fx)
+	if a.registrationRejected || a.registration.Status != job.AgentReady {
 		return
 	}
 	// Enable the agent only after the welcome is in the outbox. Otherwise, another goroutine could
 	// send a dispatch ahead of the welcome.
 	fx.afterUnlock = append(fx.afterUnlock, func(ctx context.Context) {
 		t.withLockThenRunEffects(ctx, func(*deferredEffects) {
-			if a.connected && a.welcomeSent && a.registration.Status == job.AgentReady && a.registration.AcceptsJobs() && a.class == nil {
+			if a.connected && a.welcomeSent && a.registration.Status == job.AgentReady && a.class == nil {
 				t.placement.enableAgent(a)
 			}
 		})

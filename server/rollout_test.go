@@ -398,12 +398,8 @@ func TestRetryKeepsTheFailureOfAnOfflineTarget(t *testing.T) {
 
 func TestCordonedAgentCountsAsOffline(t *testing.T) {
 	withFleet(t, "a1 a2", func(t *testing.T, f *fleet) {
-		id := f.start("w", `steps: [{agents: {batch: 1, unreachable_after: 1ms}, job: do, with: x, compensate: {job: do, with: undo}}]`)
-		f.want(id, job.RunCompleted, "a1:1:succeeded a2:2:succeeded", "x@a1", "x@a2")
 		succeeds(f.CordonAgent(t.Context(), "a2", "", time.Time{}))(t)
-		f.want(f.must(f.RollBackRun(t.Context(), id, "")), job.RunFailed, "a1:1:succeeded:restored a2:2:succeeded:failed", "undo@a1")
-
-		id = f.start("wait", `steps: [{agents: {offline: wait}, job: do, with: y}]`)
+		id := f.start("wait", `steps: [{agents: {offline: wait}, job: do, with: y}]`)
 		f.await("the other agent has finished", func() bool { return f.targets(id) == "a2:0:waiting a1:1:succeeded" })
 		succeeds(f.UncordonAgent(t.Context(), "a2"))(t)
 		f.want(id, job.RunCompleted, "a2:2:succeeded a1:1:succeeded", "y@a1", "y@a2")

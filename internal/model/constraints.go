@@ -23,6 +23,8 @@ type Constraints struct {
 	Placement string `msg:"p,omitempty"`
 	// DisplacementScope is a copy of Spec.DisplacementScope.
 	DisplacementScope string `msg:"d,omitempty"`
+	// RestoresAgent is a copy of Spec.RestoresAgent.
+	RestoresAgent string `msg:"ra,omitempty"`
 }
 
 // ConstraintKey is the encoded form of Constraints. Pending jobs with the same ConstraintKey, queue
@@ -35,7 +37,7 @@ func ConstraintKeyOf(s *Spec) ConstraintKey {
 	if len(s.Concurrency) == 0 && len(s.Rate) == 0 && s.FairnessKey == "" && s.Requires == "" && s.Placement == "" {
 		return ""
 	}
-	c := Constraints{s.Concurrency, s.Rate, s.FairnessKey, s.Requires, s.Placement, s.DisplacementScope}
+	c := Constraints{s.Concurrency, s.Rate, s.FairnessKey, s.Requires, s.Placement, s.DisplacementScope, s.RestoresAgent}
 	b, _ := c.MarshalMsg(make([]byte, 0, 64)) // encoding Constraints cannot fail
 	return ConstraintKey(b)
 }

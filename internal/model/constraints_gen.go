@@ -11,8 +11,8 @@ import (
 func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
 	if len(z.Concurrency) == 0 {
 		zb0001Len--
@@ -37,6 +37,10 @@ func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.DisplacementScope == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if z.RestoresAgent == "" {
+		zb0001Len--
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -86,6 +90,11 @@ func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "d"
 			o = append(o, 0xa1, 0x64)
 			o = msgp.AppendString(o, z.DisplacementScope)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "ra"
+			o = append(o, 0xa2, 0x72, 0x61)
+			o = msgp.AppendString(o, z.RestoresAgent)
 		}
 	}
 	return
@@ -171,6 +180,12 @@ func (z *Constraints) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "DisplacementScope")
 				return
 			}
+		case "ra":
+			z.RestoresAgent, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RestoresAgent")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -193,6 +208,6 @@ func (z *Constraints) Msgsize() (s int) {
 	for za0002 := range z.Rate {
 		s += z.Rate[za0002].Msgsize()
 	}
-	s += 2 + msgp.StringPrefixSize + len(z.FairnessKey) + 2 + msgp.StringPrefixSize + len(z.AgentSelector) + 2 + msgp.StringPrefixSize + len(z.Placement) + 2 + msgp.StringPrefixSize + len(z.DisplacementScope)
+	s += 2 + msgp.StringPrefixSize + len(z.FairnessKey) + 2 + msgp.StringPrefixSize + len(z.AgentSelector) + 2 + msgp.StringPrefixSize + len(z.Placement) + 2 + msgp.StringPrefixSize + len(z.DisplacementScope) + 3 + msgp.StringPrefixSize + len(z.RestoresAgent)
 	return
 }

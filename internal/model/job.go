@@ -61,6 +61,9 @@ type Spec struct {
 	DisplacementScope string `json:"-" msg:"dsc,omitempty"`
 	// Requires is a selector for the agents that may run the job. "" selects all agents.
 	Requires string `json:"requires,omitempty" msg:"rq,omitempty"`
+	// RestoresAgent is the ID of the rollout target that the job rolls back, or "". A cordon or a pending stop
+	// does not keep the job from that agent.
+	RestoresAgent string `json:"-" msg:"rsg,omitempty"`
 	// Placement is the strategy for choosing among the eligible agents. If it is empty, the least
 	// loaded agent is chosen. See ParsePlacement for the syntax.
 	Placement string `json:"placement,omitempty" msg:"pc,omitempty"`

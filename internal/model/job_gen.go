@@ -1179,8 +1179,8 @@ func (z *Queue) Msgsize() (s int) {
 func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(31)
-	var zb0001Mask uint32 /* 31 bits */
+	zb0001Len := uint32(32)
+	var zb0001Mask uint32 /* 32 bits */
 	_ = zb0001Mask
 	if len(z.Payload) == 0 {
 		zb0001Len--
@@ -1258,37 +1258,41 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.Placement == "" {
+	if z.RestoresAgent == "" {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.Unique == nil {
+	if z.Placement == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.Debounce == nil {
+	if z.Unique == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Collect == nil {
+	if z.Debounce == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.DependsOn == nil {
+	if z.Collect == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.Batch == 0 {
+	if z.DependsOn == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if len(z.Secrets) == 0 {
+	if z.Batch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.CreatedBy == "" {
+	if len(z.Secrets) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
+	}
+	if z.CreatedBy == "" {
+		zb0001Len--
+		zb0001Mask |= 0x80000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1431,11 +1435,16 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.Requires)
 		}
 		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+			// string "rsg"
+			o = append(o, 0xa3, 0x72, 0x73, 0x67)
+			o = msgp.AppendString(o, z.RestoresAgent)
+		}
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "pc"
 			o = append(o, 0xa2, 0x70, 0x63)
 			o = msgp.AppendString(o, z.Placement)
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "uq"
 			o = append(o, 0xa2, 0x75, 0x71)
 			if z.Unique == nil {
@@ -1448,7 +1457,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "db"
 			o = append(o, 0xa2, 0x64, 0x62)
 			if z.Debounce == nil {
@@ -1461,7 +1470,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "co"
 			o = append(o, 0xa2, 0x63, 0x6f)
 			if z.Collect == nil {
@@ -1474,7 +1483,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "do"
 			o = append(o, 0xa2, 0x64, 0x6f)
 			if z.DependsOn == nil {
@@ -1487,12 +1496,12 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "ba"
 			o = append(o, 0xa2, 0x62, 0x61)
 			o = msgp.AppendInt64(o, int64(z.Batch))
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "sx"
 			o = append(o, 0xa2, 0x73, 0x78)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Secrets)))
@@ -1500,7 +1509,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Secrets[za0005])
 			}
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "by"
 			o = append(o, 0xa2, 0x62, 0x79)
 			o = msgp.AppendString(o, z.CreatedBy)
@@ -1741,6 +1750,12 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Requires")
 				return
 			}
+		case "rsg":
+			z.RestoresAgent, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RestoresAgent")
+				return
+			}
 		case "pc":
 			z.Placement, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -1880,7 +1895,7 @@ func (z *Spec) Msgsize() (s int) {
 	for za0004 := range z.KeyExpressions {
 		s += msgp.StringPrefixSize + len(z.KeyExpressions[za0004])
 	}
-	s += 4 + msgp.StringPrefixSize + len(z.DisplacementScope) + 3 + msgp.StringPrefixSize + len(z.Requires) + 3 + msgp.StringPrefixSize + len(z.Placement) + 3
+	s += 4 + msgp.StringPrefixSize + len(z.DisplacementScope) + 3 + msgp.StringPrefixSize + len(z.Requires) + 4 + msgp.StringPrefixSize + len(z.RestoresAgent) + 3 + msgp.StringPrefixSize + len(z.Placement) + 3
 	if z.Unique == nil {
 		s += msgp.NilSize
 	} else {

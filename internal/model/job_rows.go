@@ -36,9 +36,9 @@ func (j *Job) withoutInternalFields() Job {
 		c.Collected = new(*c.Collected)
 		c.Collected.Bytes = 0
 	}
-	if c.KeyExpressions != nil || c.DisplacementScope != "" {
+	if c.KeyExpressions != nil || c.DisplacementScope != "" || c.RestoresAgent != "" {
 		s := c.MutableSpec()
-		s.KeyExpressions, s.DisplacementScope = nil, ""
+		s.KeyExpressions, s.DisplacementScope, s.RestoresAgent = nil, "", ""
 	}
 	if c.Unique != nil {
 		c.MutableSpec().Unique = new(*j.Unique)

@@ -174,6 +174,8 @@ type RunSpec struct {
 	// Agent is set if the run works on one target of a step with an "agents" field. Its jobs and calls
 	// then go to that agent, unless their step has "pin: false".
 	Agent *RunAgent `json:"agent,omitempty" msg:"ag,omitempty"`
+	// InCompensation is set if a compensation started the run or one of its ancestors.
+	InCompensation bool `json:"-" msg:"ic,omitempty"`
 	// Depth is how deeply the run is nested in other runs. A top-level run has depth 1.
 	Depth int `json:"-" msg:"d"`
 	// StepCount is the number of steps in the run's definition. It does not include the steps of

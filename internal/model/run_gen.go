@@ -2353,8 +2353,8 @@ func (z RunMessageKind) Msgsize() (s int) {
 func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(22)
-	var zb0001Mask uint32 /* 22 bits */
+	zb0001Len := uint32(23)
+	var zb0001Mask uint32 /* 23 bits */
 	_ = zb0001Mask
 	if z.RunAs == "" {
 		zb0001Len--
@@ -2392,45 +2392,49 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.StepCount == 0 {
+	if z.InCompensation == false {
 		zb0001Len--
-		zb0001Mask |= 0x1000
+		zb0001Mask |= 0x800
 	}
-	if z.Fanout == 0 {
+	if z.StepCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Cause == (RunCause{}) {
+	if z.Fanout == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Schedule == "" {
+	if z.Cause == (RunCause{}) {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.Tick == 0 {
+	if z.Schedule == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.ScheduledAt == 0 {
+	if z.Tick == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.ConcurrencyKey == "" {
+	if z.ScheduledAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.Traceparent == "" {
+	if z.ConcurrencyKey == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if len(z.Tags) == 0 {
+	if z.Traceparent == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.Retention == 0 {
+	if len(z.Tags) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000
+	}
+	if z.Retention == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2532,20 +2536,25 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "ic"
+			o = append(o, 0xa2, 0x69, 0x63)
+			o = msgp.AppendBool(o, z.InCompensation)
+		}
 		// string "d"
 		o = append(o, 0xa1, 0x64)
 		o = msgp.AppendInt(o, z.Depth)
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "sc"
 			o = append(o, 0xa2, 0x73, 0x63)
 			o = msgp.AppendInt64(o, z.StepCount)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "fo"
 			o = append(o, 0xa2, 0x66, 0x6f)
 			o = msgp.AppendInt64(o, z.Fanout)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
 			// check for omitted fields
@@ -2586,32 +2595,32 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "sn"
 			o = append(o, 0xa2, 0x73, 0x6e)
 			o = msgp.AppendString(o, z.Schedule)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "tk"
 			o = append(o, 0xa2, 0x74, 0x6b)
 			o = msgp.AppendInt64(o, int64(z.Tick))
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "sa"
 			o = append(o, 0xa2, 0x73, 0x61)
 			o = msgp.AppendInt64(o, int64(z.ScheduledAt))
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "k"
 			o = append(o, 0xa1, 0x6b)
 			o = msgp.AppendString(o, z.ConcurrencyKey)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "tp"
 			o = append(o, 0xa2, 0x74, 0x70)
 			o = msgp.AppendString(o, z.Traceparent)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "tg"
 			o = append(o, 0xa2, 0x74, 0x67)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Tags)))
@@ -2619,7 +2628,7 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Tags[za0002])
 			}
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "re"
 			o = append(o, 0xa2, 0x72, 0x65)
 			o = msgp.AppendInt64(o, int64(z.Retention))
@@ -2791,6 +2800,12 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "ic":
+			z.InCompensation, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "InCompensation")
+				return
+			}
 		case "d":
 			z.Depth, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
@@ -2953,7 +2968,7 @@ func (z *RunSpec) Msgsize() (s int) {
 	} else {
 		s += z.Agent.Msgsize()
 	}
-	s += 2 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + 1 + 2 + msgp.StringPrefixSize + len(z.Cause.Kind) + 2 + msgp.StringPrefixSize + len(z.Cause.Name) + 2 + msgp.StringPrefixSize + len(z.Cause.ID) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.ConcurrencyKey) + 3 + msgp.StringPrefixSize + len(z.Traceparent) + 3 + msgp.ArrayHeaderSize
+	s += 3 + msgp.BoolSize + 2 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + 1 + 2 + msgp.StringPrefixSize + len(z.Cause.Kind) + 2 + msgp.StringPrefixSize + len(z.Cause.Name) + 2 + msgp.StringPrefixSize + len(z.Cause.ID) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.ConcurrencyKey) + 3 + msgp.StringPrefixSize + len(z.Traceparent) + 3 + msgp.ArrayHeaderSize
 	for za0002 := range z.Tags {
 		s += msgp.StringPrefixSize + len(z.Tags[za0002])
 	}

@@ -19,7 +19,7 @@ func stringsSize(list []string) (n int) {
 // SpecSize estimates the size in bytes of the spec's variable-length fields.
 func SpecSize(s *Spec) int {
 	n := len(s.Type) + len(s.Queue) + len(s.Payload) + len(s.PayloadBytes) + len(s.CorrelationID) + len(s.IdempotencyKey) +
-		len(s.CreatedBy) + len(s.DisplacementScope) + len(s.FairnessKey) + len(s.Requires) + len(s.Placement) + 8*len(s.Retry.Delays) + stringsSize(s.Tags) + stringsSize(s.KeyExpressions) +
+		len(s.CreatedBy) + len(s.DisplacementScope) + len(s.FairnessKey) + len(s.Requires) + len(s.RestoresAgent) + len(s.Placement) + 8*len(s.Retry.Delays) + stringsSize(s.Tags) + stringsSize(s.KeyExpressions) +
 		stringsSize(s.Retry.On) + stringsSize(s.Retry.Except) + stringsSize(s.Secrets)
 	for i := range s.Metadata {
 		n += 2*stringOverheadBytes + len(s.Metadata[i].Key) + len(s.Metadata[i].Value)

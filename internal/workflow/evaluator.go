@@ -169,7 +169,13 @@ func (ev *evaluator) emit(e model.CustomEvent) {
 // submitJob adds a job for a step, or for the scope's loop item, to the transition.
 func (ev *evaluator) submitJob(s *step, sc *evalScope, tmpl *model.Template, computed bool) {
 	ev.chargeStart(s, len(tmpl.Payload))
-	ev.transition.JobsToSubmit = append(ev.transition.JobsToSubmit, StepJob{Step: s.id, Item: sc.itemNumber, Template: tmpl, Computed: computed})
+	j := StepJob{Step: s.id, Item: sc.itemNumber, Template: tmpl, Computed: computed}
+	if tmpl.Requires != "" && (s.compensatedStep != nil || ev.run.InCompensation) {
+		if target := sc.agent(); target != nil {
+			j.RestoresAgent = target.ID
+		}
+	}
+	ev.transition.JobsToSubmit = append(ev.transition.JobsToSubmit, j)
 }
 
 // startChild adds a child run for a step, or for the scope's loop item, to the transition.

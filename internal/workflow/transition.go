@@ -82,6 +82,8 @@ type StepJob struct {
 	Template *model.Template
 	// Computed is set if an expression chose the job's type or queue.
 	Computed bool
+	// RestoresAgent is copied to the job's model.Spec.
+	RestoresAgent string
 }
 
 // ChildRun is a run to start for a step or a loop item.

@@ -103,7 +103,11 @@ func (w *targetWatch) cancelUnreachable(e *runEnv) (items []command.Item) {
 		if len(items) >= maxTargetCommands || target.Item > int64(len(w.agents)) || !w.isUnreachable(target.Item) {
 			continue
 		}
+		a := e.Agent(w.agents[target.Item-1])
 		e.eachOpenJob(target.Job, target.Child, func(j *model.Job) {
+			if a != nil && a.Available() && j.RestoresAgent == a.ID {
+				return // a cordon does not stop a rollback
+			}
 			if j.State == job.Pending && selector.IsRestrictedToAgent(j.Requires, w.agents[target.Item-1]) {
 				items = append(items, command.Item{Namespace: j.Namespace, Command: &command.Cancel{Job: j.ID, Reason: reason, ExpectedRev: j.Rev, AgentUnreachable: true}})
 			}

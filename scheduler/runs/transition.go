@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -381,6 +382,7 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 			continue
 		}
 		submit.RunStep = &job.StepRef{Run: r.ID, Step: j.Step, Item: j.Item}
+		submit.Spec.RestoresAgent = j.RestoresAgent
 		submit.Spec.Traceparent = t.stepJobTraceparent(x.runAfter, j.Step, &submit.Spec)
 		c.JobsToSubmit = append(c.JobsToSubmit, *submit)
 		if err := limit.chargeStart(c.JobsToSubmit[len(c.JobsToSubmit)-1].Msgsize()); err != nil {
@@ -500,6 +502,7 @@ func (t *leaderTerm) stepJobError(r *model.Run, j *workflow.StepJob, c *command.
 // childRunSpec returns the spec of the child run that c describes. The parent run is r.
 func (t *leaderTerm) childRunSpec(ctx context.Context, r *model.Run, c *workflow.ChildRun, work *budget.Budget) (*model.RunSpec, *job.RunError) {
 	spec := &model.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: c.LoopBodyStepID, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Retention: r.Retention, Agent: c.Agent, Fanout: c.Fanout}
+	spec.InCompensation = r.InCompensation || strings.HasPrefix(c.Step, job.CompensationPrefix)
 	if c.Detached {
 		spec.Depth, spec.Cause = 1, model.RunCause{Kind: "run", Name: c.Step, ID: r.ID.String()}
 	} else {
