@@ -22,7 +22,7 @@ type RolloutRequest struct {
 	Tolerate            string       `json:"tolerate,omitempty" doc:"How many targets may fail in total, as a count or a percentage. The default is 0."`
 	TolerateUnreachable string       `json:"tolerate_unreachable,omitempty" doc:"How many targets may be unreachable in total, as a count or a percentage. The default is 0."`
 	OnBudgetExceeded    string       `json:"on_budget_exceeded,omitempty" enum:"fail,pause,rollback" doc:"The action when too many targets have failed or are unreachable. With rollback, a failed gate or a cancellation also starts a rollback. The default is rollback if rollback_command is set, and otherwise fail."`
-	Lock                string       `json:"lock,omitempty" doc:"The name of a lock. Rollouts with the same lock never work on the same agent concurrently."`
+	Lock                string       `json:"lock,omitempty" doc:"The name of a lock. Rollouts with the same lock never work on the same agent concurrently, and an older one skips the agents that a newer one has changed."`
 
 	HealthCommand  []string     `json:"health_command,omitempty" doc:"The program and arguments to run on each target after its command or workflow has succeeded. If the check fails, the target fails."`
 	Delay          job.Duration `json:"delay,omitempty" doc:"How long to wait between batches."`
@@ -31,6 +31,12 @@ type RolloutRequest struct {
 
 	Tags           []string `json:"tags,omitempty" doc:"Tags for finding the run." maxItems:"31"`
 	IdempotencyKey string   `json:"idempotency_key,omitempty" doc:"Repeating a request with the same key and body returns the original run, for as long as that run is retained. You can also send the key in the Idempotency-Key header." maxLength:"256"`
+}
+
+// RollbackRequest is the body of a request to roll back a run.
+type RollbackRequest struct {
+	Reason string `json:"reason,omitempty" doc:"The reason for the rollback." maxLength:"500"`
+	Force  bool   `json:"force,omitempty" doc:"Whether to also roll back the agents that a newer rollout with the same lock has changed. By default, they are reported as not restored."`
 }
 
 // RolloutPlan is the result of a rollout's dry run.

@@ -37,7 +37,8 @@ const (
 	TargetFailed TargetState = "failed"
 	// TargetUnreachable means that no work started, because the agent was offline.
 	TargetUnreachable TargetState = "unreachable"
-	// TargetSkipped means that no work started, for example because offline agents are skipped.
+	// TargetSkipped means that no work started, for example because the agent was offline or a newer
+	// rollout with the same lock had changed it.
 	TargetSkipped TargetState = "skipped"
 	// TargetUnknown means that the work may have started, but its outcome is not known.
 	TargetUnknown TargetState = "unknown"

@@ -132,13 +132,17 @@ because the rollback could undo that work too.
 The exit code is 3 if a target could not be restored.`,
 		Example: `  orrery rollout rollback 42 --reason "error rate doubled"`,
 		Args:    requireArgCount(1, 1, "a rollout ID"),
-		RunE: a.withID("rollout", func(ctx context.Context, c *client.Client, id job.ID) error {
-			if !yes {
-				if err := a.confirmIfSuperseded(ctx, c, id); err != nil {
+		RunE: a.withID("rollout", func(ctx context.Context, c *client.Client, id job.ID) (err error) {
+			confirmed, rollBack := yes, c.RollBackRun
+			if !confirmed {
+				if confirmed, err = a.confirmIfSuperseded(ctx, c, id); err != nil {
 					return err
 				}
 			}
-			r, err := c.RollBackRun(ctx, id, reason)
+			if confirmed {
+				rollBack = c.ForceRollBackRun
+			}
+			r, err := rollBack(ctx, id, reason)
 			switch {
 			case err != nil:
 				return err
@@ -150,39 +154,39 @@ The exit code is 3 if a target could not be restored.`,
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "`reason` to record on the rollout")
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "return without waiting for the rollback to finish")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "overwrite the work of newer rollouts without asking for confirmation")
 	return cmd
 }
 
 // confirmIfSuperseded asks for confirmation if a newer rollout has worked on any of the same agents,
 // and has not been rolled back.
-func (a *app) confirmIfSuperseded(ctx context.Context, c *client.Client, id job.ID) error {
+func (a *app) confirmIfSuperseded(ctx context.Context, c *client.Client, id job.ID) (asked bool, err error) {
 	r, err := c.GetRun(ctx, id)
 	if err != nil {
-		return err
+		return false, err
 	}
 	changed, err := changedAgents(ctx, c, r)
 	if err != nil {
-		return err
+		return false, err
 	}
 	for newer, err := range c.Runs(ctx, client.RunListOptions{Tags: []string{api.RolloutTag}, Linearizable: true}) {
 		if err != nil || newer.ID <= id {
-			return err
+			return false, err
 		}
 		if newer, err = c.GetRun(ctx, newer.ID); err != nil {
-			return err
+			return false, err
 		}
 		agents, err := changedAgents(ctx, c, newer)
 		if err != nil {
-			return err
+			return false, err
 		}
 		for _, agent := range slices.Sorted(maps.Keys(agents)) {
 			if changed[agent] {
-				return a.requireConfirmation(ctx, fmt.Sprintf("rollout %d is newer and has also worked on agent %s, so this rollback could undo its work. Continue?", newer.ID, agent))
+				return true, a.requireConfirmation(ctx, fmt.Sprintf("rollout %d is newer and has also worked on agent %s, so this rollback could undo its work. Continue?", newer.ID, agent))
 			}
 		}
 	}
-	return nil
+	return false, nil
 }
 
 // changedAgents returns the agents on which a rollout has started work that it has not rolled back.

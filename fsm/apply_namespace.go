@@ -125,6 +125,7 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
 	tables.RemoveWhere(a.tables.Twins, func(x *model.Twin) bool { return x.Namespace == c.Name })
 	tables.RemoveWhere(a.tables.Secrets, func(x *model.Secret) bool { return x.Namespace == c.Name })
 	tables.RemoveInNamespace(a.tables.StickyKeys, c.Name)
+	tables.RemoveInNamespace(a.tables.RolloutLocks, c.Name)
 	tables.RemoveInNamespace(a.tables.RateLimitStates, c.Name)
 	a.removeEnrollmentsInNamespace(c.Name)
 	a.removeRolesInNamespace(c.Name)

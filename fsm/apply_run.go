@@ -357,6 +357,7 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 		text += ": " + next.Error.Message
 	}
 	a.events.emitRun(job.RunEnded, next, text)
+	a.removeLockUse(next)
 	if err := a.retainWorkflowForRollback(next); err != nil {
 		return err
 	}
@@ -552,6 +553,9 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) erro
 			a.events.emitRun(job.RunDeleted, run, "")
 		}
 		r.AffectedCount++
+	}
+	if c.OldestRun != 0 {
+		a.pruneRolloutLocks(c.OldestRun)
 	}
 	r.Jobs = c.Runs // record the IDs, so that a retry of the request gets them too
 	return nil

@@ -17,6 +17,9 @@ func (a *entryApplier) appendToInbox(id job.ID, m *model.RunMessage, text string
 		return err
 	}
 	next := new(*old)
+	if m.Force {
+		next.MayUndoThrough = a.lastIssuedID
+	}
 	m.At = cmp.Or(m.At, a.now) // a signal forwarded from another run keeps its original timestamp
 	if m.Kind == model.RunStepEnded && shouldSpillOutput(len(m.Payload), len(old.Inbox)) {
 		m = a.spillOutput(old, *m)
@@ -126,6 +129,11 @@ func (a *entryApplier) sendRunMessage(c *command.SendRunMessage, r *command.Resu
 	}
 	m := c.Message
 	m.By, m.At = a.actor, a.now
+	if m.Kind == model.RunAdmit && old.HasRolloutLock() {
+		if err := a.takeRolloutLock(old, &m); err != nil {
+			return err
+		}
+	}
 	r.Job = old.ID
 	return a.appendToInbox(old.ID, &m, m.Kind.String())
 }

@@ -41,6 +41,7 @@ func (ha *harness) checkRowsRoundTrip() {
 	checkDirtyRowsRoundTrip(ha.t, "runItems", s.RunItems.Table)
 	checkDirtyRowsRoundTrip(ha.t, "twins", s.Twins)
 	checkDirtyRowsRoundTrip(ha.t, "sticky", s.StickyKeys)
+	checkDirtyRowsRoundTrip(ha.t, "rolloutLocks", s.RolloutLocks)
 	checkDirtyRowsRoundTrip(ha.t, "artifacts", s.Artifacts)
 	checkDirtyRowsRoundTrip(ha.t, "artifactChunks", s.ArtifactChunks)
 	checkDirtyRowsRoundTrip(ha.t, "audit", s.Audit)

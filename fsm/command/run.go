@@ -162,6 +162,8 @@ func (r *AdvanceRun) Unassign() {
 // and are not counted in the Result.
 type DeleteRuns struct {
 	Runs []job.ID `msg:"r"`
+	// OldestRun, if set, is a lower bound for the IDs of all runs. It allows old rollout locks to be deleted.
+	OldestRun job.ID `msg:"o,omitempty"`
 	// AllNamespaces allows the runs to be in any namespace; see DeleteBatches.AllNamespaces.
 	AllNamespaces bool `msg:"a,omitempty"`
 }

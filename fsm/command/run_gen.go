@@ -693,12 +693,16 @@ func (z *ClaimRequest) Msgsize() (s int) {
 func (z *DeleteRuns) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(2)
-	var zb0001Mask uint8 /* 2 bits */
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
-	if z.AllNamespaces == false {
+	if z.OldestRun == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
+	}
+	if z.AllNamespaces == false {
+		zb0001Len--
+		zb0001Mask |= 0x4
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -712,6 +716,11 @@ func (z *DeleteRuns) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.Runs[za0001]))
 		}
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "o"
+			o = append(o, 0xa1, 0x6f)
+			o = msgp.AppendInt64(o, int64(z.OldestRun))
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "a"
 			o = append(o, 0xa1, 0x61)
 			o = msgp.AppendBool(o, z.AllNamespaces)
@@ -761,6 +770,16 @@ func (z *DeleteRuns) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					z.Runs[za0001] = job.ID(zb0003)
 				}
 			}
+		case "o":
+			{
+				var zb0004 int64
+				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "OldestRun")
+					return
+				}
+				z.OldestRun = job.ID(zb0004)
+			}
 		case "a":
 			z.AllNamespaces, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -781,7 +800,7 @@ func (z *DeleteRuns) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *DeleteRuns) Msgsize() (s int) {
-	s = 1 + 2 + msgp.ArrayHeaderSize + (len(z.Runs) * (msgp.Int64Size)) + 2 + msgp.BoolSize
+	s = 1 + 2 + msgp.ArrayHeaderSize + (len(z.Runs) * (msgp.Int64Size)) + 2 + msgp.Int64Size + 2 + msgp.BoolSize
 	return
 }
 

@@ -167,6 +167,15 @@ func (rd *Reader) RunIDsWithLeaderActions(ctx context.Context) (ids []job.ID, er
 	return ids, err
 }
 
+// OldestRunID returns a lower bound for the IDs of all runs, or zero if the database has no runs.
+func (rd *Reader) OldestRunID(ctx context.Context) (job.ID, error) {
+	var ids []job.ID
+	if err := rd.live.QueryRows(ctx, "SELECT id FROM runs ORDER BY id LIMIT 1", nil, idCollector(&ids)); len(ids) == 0 {
+		return 0, err
+	}
+	return ids[0], nil
+}
+
 // queryRunSummaries executes a query that selects workflow run IDs. For each ID, it loads the run's
 // current row and keeps only a summary (see runSummary), because the full rows together might not
 // fit in memory.

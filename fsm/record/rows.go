@@ -130,6 +130,18 @@ type StickyRow struct {
 	UsedAt job.Time `msg:"u"`
 }
 
+// LockRow stores the latest rollouts that have taken one lock on one agent. It outlasts their runs and the agent.
+type LockRow struct {
+	// Uses is sorted by rollout, and is never empty.
+	Uses []LockUse `msg:"u"`
+}
+
+// LockUse identifies a rollout's top-level run, and the run of the target that took the lock.
+type LockUse struct {
+	Rollout job.ID `msg:"r"`
+	Target  job.ID `msg:"t,omitempty"`
+}
+
 // StoredBytesRow holds a namespace's usage of the stored_bytes quota.
 type StoredBytesRow struct {
 	Bytes int64 `msg:"b,omitempty"`

@@ -80,3 +80,6 @@ const (
 	// AgentLostErrorKind means that some had, so the state of the machine is unknown.
 	AgentLostErrorKind = "agent_lost"
 )
+
+// SupersededErrorKind is the error kind of a target's run that could not take its lock, because a newer rollout had.
+const SupersededErrorKind = "rollout_superseded"

@@ -79,6 +79,10 @@ type Run struct {
 	// that deleting the run does not have to read them.
 	ItemBytes int64 `json:"-" msg:"ib,omitempty"`
 
+	// MayUndoThrough is the highest ID that had been issued when a user last forced a rollback of the run. The
+	// rollback may overwrite the work of the rollouts up to that ID.
+	MayUndoThrough job.ID `json:"-" msg:"mu,omitempty"`
+
 	// RetainedWorkflows lists, without duplicates, the workflows that a rollback of this run may
 	// still need. They are the workflows of finished descendant runs that the rollback may have to
 	// compensate, and the run's own workflow once a compensation has failed. The field is set only
@@ -589,7 +593,7 @@ const (
 	// RunEvent delivers, in Payload, an event that a step was waiting for. If Error is set, the
 	// step fails instead.
 	RunEvent
-	// RunAdmit allows a pending run to start.
+	// RunAdmit allows a pending run to start. If Error is set, the run fails instead.
 	RunAdmit
 	// RunDrain asks a loop iteration to start no new steps and let its running work finish (see
 	// StopDrain). Text is the reason.
@@ -646,6 +650,8 @@ type RunMessage struct {
 	// Terminate is set in a RunCancel message that ends the run immediately, without compensations
 	// or finally steps.
 	Terminate bool `msg:"tm,omitempty"`
+	// Force is set in a RunCompensate message that may overwrite the work of newer rollouts.
+	Force bool `msg:"fc,omitempty"`
 	// JobSteps lists the durable steps of the finished job, or is nil if there are none.
 	JobSteps *job.Steps `msg:"in,omitempty"`
 	// Traceparent identifies the span of the step that sent a RunRetry message to its child run.

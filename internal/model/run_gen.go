@@ -749,8 +749,8 @@ func (z RollbackRecovery) Msgsize() (s int) {
 func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(19)
-	var zb0001Mask uint32 /* 19 bits */
+	zb0001Len := uint32(20)
+	var zb0001Mask uint32 /* 20 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -784,33 +784,37 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if len(z.RetainedWorkflows) == 0 {
+	if z.MayUndoThrough == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Chain == nil {
+	if len(z.RetainedWorkflows) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.ChainTotals == nil {
+	if z.Chain == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.CreatedBy == "" {
+	if z.ChainTotals == nil {
 		zb0001Len--
-		zb0001Mask |= 0x8000
+		zb0001Mask |= 0x4000
 	}
-	if len(z.Initiators) == 0 {
+	if z.CreatedBy == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.ReopenedBy == "" {
+	if len(z.Initiators) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.IdempotencyKey == "" {
+	if z.ReopenedBy == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40000
+	}
+	if z.IdempotencyKey == "" {
+		zb0001Len--
+		zb0001Mask |= 0x80000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -889,6 +893,11 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.ItemBytes)
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "mu"
+			o = append(o, 0xa2, 0x6d, 0x75)
+			o = msgp.AppendInt64(o, int64(z.MayUndoThrough))
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "rw"
 			o = append(o, 0xa2, 0x72, 0x77)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.RetainedWorkflows)))
@@ -902,7 +911,7 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt64(o, int64(z.RetainedWorkflows[za0003].Run))
 			}
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "ch"
 			o = append(o, 0xa2, 0x63, 0x68)
 			if z.Chain == nil {
@@ -915,7 +924,7 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "cd"
 			o = append(o, 0xa2, 0x63, 0x64)
 			if z.ChainTotals == nil {
@@ -931,12 +940,12 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "ca"
 		o = append(o, 0xa2, 0x63, 0x61)
 		o = msgp.AppendInt64(o, int64(z.CreatedAt))
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "cb"
 			o = append(o, 0xa2, 0x63, 0x62)
 			o = msgp.AppendString(o, z.CreatedBy)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "it"
 			o = append(o, 0xa2, 0x69, 0x74)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Initiators)))
@@ -944,12 +953,12 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Initiators[za0004])
 			}
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "ro"
 			o = append(o, 0xa2, 0x72, 0x6f)
 			o = msgp.AppendString(o, z.ReopenedBy)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "ik"
 			o = append(o, 0xa2, 0x69, 0x6b)
 			o = msgp.AppendString(o, z.IdempotencyKey)
@@ -1072,27 +1081,37 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "ItemBytes")
 				return
 			}
+		case "mu":
+			{
+				var zb0005 int64
+				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "MayUndoThrough")
+					return
+				}
+				z.MayUndoThrough = job.ID(zb0005)
+			}
 		case "rw":
-			var zb0005 uint32
-			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0006 uint32
+			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "RetainedWorkflows")
 				return
 			}
-			if cap(z.RetainedWorkflows) >= int(zb0005) {
-				z.RetainedWorkflows = (z.RetainedWorkflows)[:zb0005]
+			if cap(z.RetainedWorkflows) >= int(zb0006) {
+				z.RetainedWorkflows = (z.RetainedWorkflows)[:zb0006]
 			} else {
-				z.RetainedWorkflows = make([]RetainedWorkflow, zb0005)
+				z.RetainedWorkflows = make([]RetainedWorkflow, zb0006)
 			}
 			for za0003 := range z.RetainedWorkflows {
-				var zb0006 uint32
-				zb0006, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0007 uint32
+				zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "RetainedWorkflows", za0003)
 					return
 				}
-				for zb0006 > 0 {
-					zb0006--
+				for zb0007 > 0 {
+					zb0007--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "RetainedWorkflows", za0003)
@@ -1107,13 +1126,13 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						}
 					case "r":
 						{
-							var zb0007 int64
-							zb0007, bts, err = msgp.ReadInt64Bytes(bts)
+							var zb0008 int64
+							zb0008, bts, err = msgp.ReadInt64Bytes(bts)
 							if err != nil {
 								err = msgp.WrapError(err, "RetainedWorkflows", za0003, "Run")
 								return
 							}
-							z.RetainedWorkflows[za0003].Run = job.ID(zb0007)
+							z.RetainedWorkflows[za0003].Run = job.ID(zb0008)
 						}
 					default:
 						bts, err = msgp.Skip(bts)
@@ -1160,13 +1179,13 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "ca":
 			{
-				var zb0008 int64
-				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0009 int64
+				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "CreatedAt")
 					return
 				}
-				z.CreatedAt = job.Time(zb0008)
+				z.CreatedAt = job.Time(zb0009)
 			}
 		case "cb":
 			z.CreatedBy, bts, err = msgp.ReadStringBytes(bts)
@@ -1175,16 +1194,16 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "it":
-			var zb0009 uint32
-			zb0009, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0010 uint32
+			zb0010, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Initiators")
 				return
 			}
-			if cap(z.Initiators) >= int(zb0009) {
-				z.Initiators = (z.Initiators)[:zb0009]
+			if cap(z.Initiators) >= int(zb0010) {
+				z.Initiators = (z.Initiators)[:zb0010]
 			} else {
-				z.Initiators = make([]string, zb0009)
+				z.Initiators = make([]string, zb0010)
 			}
 			for za0004 := range z.Initiators {
 				z.Initiators[za0004], bts, err = msgp.ReadStringBytes(bts)
@@ -1227,7 +1246,7 @@ func (z *Run) Msgsize() (s int) {
 	for za0002 := range z.Inbox {
 		s += z.Inbox[za0002].Msgsize()
 	}
-	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
 	for za0003 := range z.RetainedWorkflows {
 		s += 1 + 2 + msgp.StringPrefixSize + len(z.RetainedWorkflows[za0003].Name) + 2 + msgp.Int64Size
 	}
@@ -1821,8 +1840,8 @@ func (z *RunItem) Msgsize() (s int) {
 func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(21)
-	var zb0001Mask uint32 /* 21 bits */
+	zb0001Len := uint32(22)
+	var zb0001Mask uint32 /* 22 bits */
 	_ = zb0001Mask
 	if z.By == "" {
 		zb0001Len--
@@ -1888,17 +1907,21 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.JobSteps == nil {
+	if z.Force == false {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.Traceparent == "" {
+	if z.JobSteps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.SpilledPayloadRow == 0 {
+	if z.Traceparent == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100000
+	}
+	if z.SpilledPayloadRow == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2025,6 +2048,11 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.Terminate)
 		}
 		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+			// string "fc"
+			o = append(o, 0xa2, 0x66, 0x63)
+			o = msgp.AppendBool(o, z.Force)
+		}
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
 			if z.JobSteps == nil {
@@ -2037,12 +2065,12 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "tp"
 			o = append(o, 0xa2, 0x74, 0x70)
 			o = msgp.AppendString(o, z.Traceparent)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "sl"
 			o = append(o, 0xa2, 0x73, 0x6c)
 			o = msgp.AppendInt64(o, z.SpilledPayloadRow)
@@ -2256,6 +2284,12 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Terminate")
 				return
 			}
+		case "fc":
+			z.Force, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Force")
+				return
+			}
 		case "in":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -2311,7 +2345,7 @@ func (z *RunMessage) Msgsize() (s int) {
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 3 + msgp.BoolSize + 3
+	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3
 	if z.JobSteps == nil {
 		s += msgp.NilSize
 	} else {

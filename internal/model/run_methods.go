@@ -122,3 +122,18 @@ func (r *Run) ConcurrencyScope() Key {
 	}
 	return KeyOf(r.Namespace, r.Workflow)
 }
+
+// HasRolloutLock reports whether r works on a target of a rollout that has a lock.
+func (r *Run) HasRolloutLock() bool { return r.LoopStep != "" && r.ConcurrencyKey != "" }
+
+// Root returns the top-level run that contains r, or the highest ancestor that load can find.
+func (r *Run) Root(load func(job.ID) (*Run, error)) (*Run, error) {
+	if r.Parent == nil {
+		return r, nil
+	}
+	parent, err := load(r.Parent.Run)
+	if parent == nil {
+		return r, err
+	}
+	return parent.Root(load)
+}

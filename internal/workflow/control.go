@@ -48,8 +48,25 @@ func (ev *evaluator) handleMessage(m *model.RunMessage) {
 			ev.handleCompensate(m.Kind)
 		}
 	case model.RunAdmit:
-		ev.startPendingRun()
+		if m.Error != nil {
+			ev.failPendingRun(m.Error)
+		} else {
+			ev.startPendingRun()
+		}
 	}
+}
+
+// failPendingRun ends a pending run without its start, retry or rollback. Each can be requested again.
+func (ev *evaluator) failPendingRun(cause *job.RunError) {
+	status := ev.status
+	if status.State != job.RunPending {
+		return
+	}
+	if status.CompensationRequested && status.OutcomeBeforeRollback == 0 {
+		status.OutcomeBeforeRollback, status.ErrorBeforeRollback = status.Outcome, status.Error
+	}
+	status.QueuedRetry, status.Recovery, status.Error = nil, nil, cause
+	ev.endRun(job.RunFailed)
 }
 
 func (v *runView) isPaused() bool { return v.status.PausedAt != 0 }

@@ -293,7 +293,7 @@ func isDue(row *model.RunItem, r *model.Rollout) bool {
 
 // hasRun reports whether a target's latest try did any work.
 func hasRun(row *model.RunItem) bool {
-	return row.Error == nil || row.Error.Kind != model.AgentUnreachableErrorKind
+	return row.State != job.StepSkipped && (row.Error == nil || row.Error.Kind != model.AgentUnreachableErrorKind)
 }
 
 func offlineItemState(r *model.Rollout) job.RunStepState {
@@ -344,10 +344,10 @@ func (ev *evaluator) setAsideTarget(s *step, n int64, id string, a *model.Agent,
 		ev.countFailedTarget(s, n, id, row)
 		return
 	}
-	ev.countOfflineTarget(s, n, row)
+	ev.countIdleTarget(s, n, row)
 }
 
-func (ev *evaluator) countOfflineTarget(s *step, n int64, row model.RunItem) {
+func (ev *evaluator) countIdleTarget(s *step, n int64, row model.RunItem) {
 	l := ev.mutableStep(s).Loop
 	row.Round, row.FinishedAt = l.Rollout.Round, ev.now
 	switch row.State {
@@ -373,6 +373,11 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 	if result.Round = r.Round; result.Error == nil {
 		r.FirstGoodBatch, r.LastGoodBatch = cmp.Or(r.FirstGoodBatch, r.Batch), r.Batch
 		ev.countItem(s, n, result)
+		return
+	}
+	if e := result.Error; r.Lock != "" && e.Kind == model.SupersededErrorKind && e.Step == s.id { // a job's error names an inner step
+		result.State = job.StepSkipped
+		ev.withdrawTarget(s, n, result)
 		return
 	}
 	id := targetID(ev.loopItems(cmp.Or(s.compensatedStep, s)), n)
@@ -404,7 +409,7 @@ func (ev *evaluator) withdrawTarget(s *step, n int64, result model.RunItem) {
 		r.AdvancePhase(model.OnBatchEmptied)
 	}
 	ev.putBatch(s, r.Batch, members)
-	ev.countOfflineTarget(s, n, result)
+	ev.countIdleTarget(s, n, result)
 }
 
 // countFailedTarget stores the result of a target that failed or was stopped. If that becomes the step's

@@ -15,8 +15,14 @@ func deleteRunsCommand(ids []job.ID) command.Command {
 
 // sweepRuns deletes the runs that have expired or whose namespace no longer exists.
 func (s *Service) sweepRuns(ctx context.Context) error {
-	d := deleter{service: s, sweep: s.newSweep(ctx), newCommand: deleteRunsCommand}
-	err := s.machine.Query().EachRunOfDeletedNamespaces(ctx, func(r query.RowSize) error { return d.add(ctx, r.ID, r.StoredBytes) })
+	oldest, err := s.machine.Query().OldestRunID(ctx)
+	if err != nil {
+		return err
+	}
+	d := deleter{service: s, sweep: s.newSweep(ctx), newCommand: func(ids []job.ID) command.Command {
+		return &command.DeleteRuns{Runs: ids, AllNamespaces: true, OldestRun: oldest}
+	}}
+	err = s.machine.Query().EachRunOfDeletedNamespaces(ctx, func(r query.RowSize) error { return d.add(ctx, r.ID, r.StoredBytes) })
 	if err != nil {
 		return err
 	}

@@ -122,7 +122,7 @@ func checkKeyNotHeldByAncestor(e *runEnv, child *model.RunSpec) *job.RunError {
 	}
 	for r := e.run; r != nil; r, _ = e.Run(r.Parent.Run) {
 		// Any two locks can deadlock, because another target can take them in the opposite order.
-		if r.LoopStep != "" && child.LoopStep != "" && r.ConcurrencyKey != "" {
+		if r.HasRolloutLock() && child.LoopStep != "" {
 			return &job.RunError{Kind: "run", Message: fmt.Sprintf("locks cannot be nested, and run %d already holds the lock %s; remove the inner lock", r.ID, r.ConcurrencyKey)}
 		}
 		if r.LoopStep == "" && child.LoopStep == "" && r.Workflow == child.Workflow && r.ConcurrencyKey == child.ConcurrencyKey {
@@ -132,6 +132,20 @@ func checkKeyNotHeldByAncestor(e *runEnv, child *model.RunSpec) *job.RunError {
 		}
 		if r.Parent == nil {
 			break
+		}
+	}
+	return nil
+}
+
+// checkStaysWithinLock returns an error if a detached child of e.run could work on a rollout's target after the
+// target has released its lock.
+func checkStaysWithinLock(e *runEnv, child *model.RunSpec) *job.RunError {
+	if child.Parent != nil || child.Agent == nil {
+		return nil
+	}
+	for r := e.run; r != nil && r.Parent != nil; r, _ = e.Run(r.Parent.Run) {
+		if r.HasRolloutLock() {
+			return &job.RunError{Kind: "run", Message: fmt.Sprintf(`the child run would outlast the lock %s; remove "wait: false", or add "pin: false"`, r.ConcurrencyKey)}
 		}
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -123,6 +124,8 @@ type leaderTerm struct {
 	lineages            lineageCache
 	stops               pendingStops
 	activity            namespaceActivity
+	// targetWatches has a *targetWatch key for each rollout that is running and not paused.
+	targetWatches sync.Map
 	// lastNonBulkTransitionAt controls the throttling of bulk loops, which are loops with very many
 	// items. It holds the job.Time at which a run outside such a loop last advanced. Bulk loops are
 	// throttled for bulkThrottleWindow after this time. See throttle.go.

@@ -44,6 +44,8 @@ func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction, tar
 		return
 	}
 	w.offlineSince = make([]time.Time, len(w.agents))
+	t.targetWatches.Store(w, nil)
+	defer t.targetWatches.Delete(w)
 	for ctxutil.Sleep(ctx, targetAgentCheckInterval) {
 		if err := t.checkTargets(ctx, w); ignoreNotFound(err) != nil && ctx.Err() == nil {
 			t.log.ErrorContext(ctx, "failed to check the target agents of a step", obs.RunID(a.run), obs.Err(err))
@@ -56,23 +58,39 @@ func (t *leaderTerm) checkTargets(ctx context.Context, w *targetWatch) error {
 	if err != nil {
 		return err
 	}
-	st := r.Step(w.action.step)
-	if st == nil || st.AttemptID != w.action.attempt || st.Loop == nil {
+	l := w.progress(r)
+	if l == nil {
 		return nil
 	}
 	e := &runEnv{term: t, ctx: ctx, run: r}
 	var items []command.Item
-	if w.updateOfflineTimes(e) && st.Loop.Running > 0 {
+	if w.updateOfflineTimes(e) && l.Running > 0 {
 		items = w.cancelUnreachable(e)
 	}
-	if st.Loop.Waiting > 0 && w.searchedAt != r.TransitionCount && !r.HasMessage(model.RunTargetOnline) {
-		items = append(items, w.releaseWaiting(e, st.Loop.Rollout.Round)...)
+	if l.Waiting > 0 && w.searchedAt != r.TransitionCount && !r.HasMessage(model.RunTargetOnline) {
+		items = append(items, w.releaseWaiting(e, l.Rollout)...)
 	}
 	if len(items) == 0 || e.firstErr != nil {
 		return e.firstErr
 	}
 	_, err = t.Propose(ctx, items...)
 	return err
+}
+
+// progress returns the state of the watched rollout in its run, or nil if the step has started again.
+func (w *targetWatch) progress(r *model.Run) *model.LoopProgress {
+	if st := r.Step(w.action.step); st != nil && st.AttemptID == w.action.attempt {
+		return st.Loop
+	}
+	return nil
+}
+
+// agentOf returns the ID of a target's agent, or "" if the row is left over from a longer list of targets.
+func (w *targetWatch) agentOf(target *model.RunItem) string {
+	if target.Item > int64(len(w.agents)) {
+		return ""
+	}
+	return w.agents[target.Item-1]
 }
 
 // updateOfflineTimes reads the agents' status. It reports whether any agent is unreachable.
@@ -100,7 +118,7 @@ func (w *targetWatch) isUnreachable(item int64) bool {
 func (w *targetWatch) cancelUnreachable(e *runEnv) (items []command.Item) {
 	reason := "the agent has been offline or cordoned for " + w.unreachableAfter.String()
 	for _, target := range e.runningItems(w.action.step) {
-		if len(items) >= maxTargetCommands || target.Item > int64(len(w.agents)) || !w.isUnreachable(target.Item) {
+		if len(items) >= maxTargetCommands || w.agentOf(target) == "" || !w.isUnreachable(target.Item) {
 			continue
 		}
 		a := e.Agent(w.agents[target.Item-1])
@@ -117,17 +135,25 @@ func (w *targetWatch) cancelUnreachable(e *runEnv) (items []command.Item) {
 }
 
 // releaseWaiting returns the commands that report the waiting targets whose agents are connected.
-func (w *targetWatch) releaseWaiting(e *runEnv, round int) (items []command.Item) {
+func (w *targetWatch) releaseWaiting(e *runEnv, r *model.Rollout) (items []command.Item) {
 	a := w.action
+	var connected []*model.RunItem
 	e.EachItem(a.step, job.StepWaiting, func(target *model.RunItem) bool {
-		if target.Round == round && target.Item <= int64(len(w.agents)) && w.offlineSince[target.Item-1].IsZero() {
+		if target.Round == r.Round && w.agentOf(target) != "" && w.offlineSince[target.Item-1].IsZero() {
+			connected = append(connected, target)
+		}
+		return len(connected) < maxTargetCommands
+	})
+	if len(connected) == 0 && e.firstErr == nil {
+		w.searchedAt = e.run.TransitionCount
+		return nil
+	}
+	deferred := e.term.agentsDueInOlderRollouts(e, r.Lock)
+	for _, target := range connected {
+		if !deferred[w.agentOf(target)] {
 			m := model.RunMessage{Kind: model.RunTargetOnline, Step: a.step, Item: target.Item, AttemptID: a.attempt}
 			items = append(items, command.Item{Namespace: a.namespace, Command: &command.SendRunMessage{Run: a.run, Message: m}})
 		}
-		return len(items) < maxTargetCommands
-	})
-	if len(items) == 0 && e.firstErr == nil {
-		w.searchedAt = e.run.TransitionCount
 	}
 	return items
 }

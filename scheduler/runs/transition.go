@@ -399,7 +399,7 @@ func (t *leaderTerm) buildCommand(ctx context.Context, x *transition, change *wo
 		}
 		spec, e := t.childRunSpec(ctx, r, child, limit.admissionWork)
 		if e == nil {
-			e = checkKeyNotHeldByAncestor(env, spec)
+			e = cmp.Or(checkKeyNotHeldByAncestor(env, spec), checkStaysWithinLock(env, spec))
 		}
 		if e != nil {
 			fail(child.Step, child.Item, e)

@@ -53,7 +53,7 @@ func (e *episode) restoreBackup(n int, query string) {
 	}
 	e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/cluster/restore?confirm=true" + query, Body: string(backup), MustSucceed: true})
 	clear(e.definitionCheckedRuns)
-	e.rollouts = nil // the restore may repeat their commands
+	e.rollouts, e.ledger.lockedReleases = nil, nil // the restore may repeat their commands
 	e.heal()
 }
 

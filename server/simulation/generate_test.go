@@ -170,6 +170,7 @@ func (b *opBuilder) startCheckedWork() {
 	b.startRollout(jsonObject{"batch": []string{"1"}, "on_budget_exceeded": "rollback"}, fleetAgents[1])
 	b.startRollout(jsonObject{"batch": []string{"1"}, "approval": true})
 	b.emitVerbatim((*opBuilder).retryApprovedRun)
+	b.startOvertakenRollout()
 	b.tripSensor()
 	b.applyConfig(len(configDocuments))
 	b.applyConfig(len(configDocuments) / 2)

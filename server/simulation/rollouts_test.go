@@ -31,7 +31,17 @@ func (b *opBuilder) startRollout(options jsonObject, brokenAgents ...string) {
 	}))})
 }
 
+// startOvertakenRollout starts a slow rollout, and then a fast one with the same lock.
+func (b *opBuilder) startOvertakenRollout() {
+	b.startRollout(jsonObject{"batch": []string{"1"}, "delay": "1s", "lock": "fleet"})
+	b.startRollout(jsonObject{"batch": []string{"3"}, "lock": "fleet"})
+}
+
 var rolloutOperations = []weightedGenerator{
+	{2, func(g *opBuilder) {
+		g.startOvertakenRollout()
+		g.maybeInterrupt()
+	}},
 	{6, func(g *opBuilder) {
 		options := g.randomFields(50, "tolerate", "1", "on_budget_exceeded", "rollback", "delay", "1s", "lock", "fleet")
 		options["batch"] = []string{pick(g, "1", "1", "2")}
@@ -57,6 +67,8 @@ type rollout struct {
 type commandLedger struct {
 	mu         sync.Mutex
 	executions map[commandKey][]execution
+	// lockedReleases are the releases of the rollouts with the fleet's lock, oldest first.
+	lockedReleases []string
 }
 
 type commandKey struct{ agent, program, release string }
@@ -97,6 +109,9 @@ func (e *episode) startRollout(o operation) {
 		e.t.Fatal(err)
 	}
 	r.path, e.rollouts = fmt.Sprint("/v1/runs/", run.ID), append(e.rollouts, r)
+	if r.Lock != "" {
+		e.ledger.lockedReleases = append(e.ledger.lockedReleases, r.Command[1])
+	}
 }
 
 // terminateRollouts terminates the rollouts that would wait for an approval forever.
@@ -113,6 +128,9 @@ func (e *episode) terminateRollouts(o operation) {
 func (e *episode) checkRollouts() {
 	time.Sleep(time.Second) // lets the latest termination take effect
 	e.freeze()
+	if err := e.ledger.checkOrder(); err != nil {
+		e.failf("rollouts with the same lock ran out of order: %v", err)
+	}
 	e.rollouts = slices.DeleteFunc(e.rollouts, func(r *rollout) bool {
 		if e.send(operation{MethodOrAction: http.MethodGet, Namespace: fleetNamespace, Path: r.path}).Code == http.StatusNotFound {
 			return true // evicted by retention_size
@@ -131,6 +149,30 @@ func (e *episode) checkRollouts() {
 		}
 		return true
 	})
+}
+
+// checkOrder returns an error if an agent installed or rolled back a release while it had a newer one.
+func (l *commandLedger) checkOrder() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for key, executions := range l.executions {
+		i := slices.Index(l.lockedReleases, key.release)
+		if i < 0 {
+			continue
+		}
+		for _, newer := range l.lockedReleases[i+1:] {
+			if slices.ContainsFunc(executions, func(x execution) bool { return l.hasRelease(key.agent, newer, x.start) }) {
+				return fmt.Errorf("agent %s ran %s %s after it had installed %s", key.agent, key.program, key.release, newer)
+			}
+		}
+	}
+	return nil
+}
+
+// hasRelease reports whether an agent had started to install a release by the given time, and had not rolled it back.
+func (l *commandLedger) hasRelease(id, release string, at time.Time) bool {
+	return slices.ContainsFunc(l.executions[commandKey{id, "install", release}], func(x execution) bool { return !x.start.After(at) }) &&
+		!slices.ContainsFunc(l.executions[commandKey{id, "undo", release}], func(x execution) bool { return x.succeeded && !x.end.After(at) })
 }
 
 func (l *commandLedger) check(r *rollout, state job.RunState, targets []api.RolloutTarget) error {

@@ -33,6 +33,7 @@ type Set struct {
 	Runs                    *rowcache.Table[job.ID, model.Run]
 	RunItems                *RunItemTable
 	RateLimitStates         *rowcache.Table[model.Key, record.RateLimiterRow]
+	RolloutLocks            *rowcache.Table[model.Key, record.LockRow] // by "LOCK/AGENT"
 	StickyKeys              *rowcache.Table[model.Key, record.StickyRow]
 	Types                   *rowcache.Table[model.Key, model.Type]
 	Settings                *rowcache.Table[model.Key, model.SettingsRow]

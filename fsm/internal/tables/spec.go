@@ -112,6 +112,9 @@ var Specs = [...]Spec{
 	{"resource_owners", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
 		return newResidentTable(&s.ResourceOwners, k, m, func(x *record.ResourceOwner) int { return 200 + 2*x.Msgsize() })
 	}},
+	{"rollout_locks", "name", "", 1, func(s *Set, k *Spec, m *tableEnv) stateTable {
+		return newResidentTable(&s.RolloutLocks, k, m, func(*record.LockRow) int { return 400 })
+	}},
 }
 
 // tableEnv holds the dependencies of the table constructors.

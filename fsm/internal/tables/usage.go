@@ -59,6 +59,7 @@ func (s *Set) trackUsage() {
 	trackRows(s, s.Limits, nil)
 	trackRows(s, s.RateLimitStates, nil)
 	trackRows(s, s.StickyKeys, nil)
+	trackRows(s, s.RolloutLocks, nil)
 	trackRows(s, s.Twins, nil)
 	trackRows(s, s.Secrets, nil)
 	trackRows(s, s.Channels, nil)

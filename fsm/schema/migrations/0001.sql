@@ -266,6 +266,9 @@ CREATE INDEX runs_wake ON runs (wake, id) WHERE wake IS NOT NULL;
 CREATE INDEX runs_key ON runs (key, id) WHERE key IS NOT NULL;
 CREATE INDEX runs_acts ON runs (id) WHERE acts IS NOT NULL;
 
+-- The latest rollouts that have taken each lock on each agent.
+CREATE TABLE rollout_locks (name TEXT PRIMARY KEY, doc BLOB NOT NULL) WITHOUT ROWID;
+
 -- The items of loop steps.
 CREATE TABLE run_items (
 	run INTEGER NOT NULL,

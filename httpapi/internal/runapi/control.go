@@ -50,11 +50,18 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			"if the workflow is defined to do so, and executes its finally steps. Compensations and finally steps cannot be cancelled; to skip them, terminate the run. "+
 			"Cancelling a run ends its pause. A run that has already failed still ends as failed. Cancelling a paused run, or one that a step started, needs the operate permission.",
 			`$ORRERY/v1/runs/42/cancel --json '{"reason":"wrong version"}'`),
-		newRoute(model.RunCompensate, access.Operate, "rollback", "rollBackRun", "Roll back a run", "Cancels the run if it is unfinished, and then compensates its completed steps, even if the run has completed. "+
-			"The workflow must have an agents step or `on_failure: compensate`. An agents step restores its batches one at a time, newest first. "+
-			"If an earlier rollback is incomplete, the request repeats the compensations that failed. "+
-			"Returns 409 (nothing_to_roll_back) if the run has no compensation left to run, and 409 (run_is_child) if it has a parent.",
-			`-X POST $ORRERY/v1/runs/42/rollback`),
+		{
+			Method: http.MethodPost, Path: "/v1/runs/{id}/rollback", OperationID: "rollBackRun", Tag: "runs", Permission: access.Operate,
+			Summary: "Roll back a run",
+			Description: "Cancels the run if it is unfinished, and then compensates its completed steps, even if the run has completed. " +
+				"The workflow must have an agents step or `on_failure: compensate`. An agents step restores its batches one at a time, newest first. " +
+				"If an earlier rollback is incomplete, the request repeats the compensations that failed. " +
+				"Returns 409 (nothing_to_roll_back) if the run has no compensation left to run, and 409 (run_is_child) if it has a parent.",
+			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.RollbackRequest](), BodyOptional: true,
+			SuccessResponses: runResponseSpecs(), ErrorStatuses: errorStatuses,
+			CurlExample: `-X POST $ORRERY/v1/runs/42/rollback`,
+			Handle:      h.rollBackRun,
+		},
 		{
 			Method: http.MethodPost, Path: "/v1/runs/{id}/terminate", OperationID: "terminateRun", Tag: "runs", Permission: access.Operate,
 			Summary: "Terminate a run",
@@ -123,6 +130,14 @@ func (h *Handler) approvalRoute(verb string, approve bool, summary string) rest.
 			return h.sendRunMessage(response, r, m)
 		},
 	}
+}
+
+func (h *Handler) rollBackRun(response *rest.Response, r *http.Request, _ *rest.Query) error {
+	m := &model.RunMessage{Kind: model.RunCompensate}
+	if err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{rest.ReasonField(&m.Text), rest.BoolField("force", &m.Force)}); err != nil {
+		return err
+	}
+	return h.sendRunMessage(response, r, m)
 }
 
 func (h *Handler) terminateRun(response *rest.Response, r *http.Request, _ *rest.Query) error {

@@ -95,7 +95,13 @@ func (c *Client) TerminateRun(ctx context.Context, id job.ID, reason string) (*a
 // RollBackRun cancels a run if it is unfinished, and then compensates its completed steps. The workflow
 // must have an agents step or "on_failure: compensate". It returns without waiting for the rollback.
 func (c *Client) RollBackRun(ctx context.Context, id job.ID, reason string) (*api.Run, error) {
-	return c.runAction(ctx, id, "rollback", api.ReasonRequest{Reason: reason})
+	return c.runAction(ctx, id, "rollback", api.RollbackRequest{Reason: reason})
+}
+
+// ForceRollBackRun is like [Client.RollBackRun], but also rolls back the agents that a newer rollout with
+// the same lock has changed.
+func (c *Client) ForceRollBackRun(ctx context.Context, id job.ID, reason string) (*api.Run, error) {
+	return c.runAction(ctx, id, "rollback", api.RollbackRequest{Reason: reason, Force: true})
 }
 
 // RunTargets returns the status of every agent that a run's agents step has selected. If step is "", it

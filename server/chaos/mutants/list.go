@@ -317,6 +317,11 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 		sourceEdits: []sourceEdit{{"internal/workflow/abort.go", "t.Cancellations[i].Terminate = true", "t.Cancellations[i].Terminate = !MUTATED"}},
 	},
 	{
+		name: "rollout-order", removedSafeguard: "a rollout takes a lock on an agent after a newer rollout has",
+		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
+		sourceEdits: []sourceEdit{{"fsm/apply_run_lock.go", "case n > 0 && uses", "case !MUTATED && n > 0 && uses"}},
+	},
+	{
 		name: "rollout-budget", removedSafeguard: "a new leader forgets how many targets of a rollout have failed",
 		testPackage: "./server", testNamePrefix: "TestBadReleaseStopsAtItsBudgetAcrossFailovers",
 		sourceEdits: []sourceEdit{

@@ -80,9 +80,13 @@ export class Runs {
 		return this.#api.postReason(`${path(id)}/terminate`, options);
 	}
 
-	/** Cancels a run if it is unfinished, and then compensates its completed steps. */
-	async rollBack(id: AnyID, options: ReasonOptions = {}): Promise<Run> {
-		return this.#api.postReason(`${path(id)}/rollback`, options);
+	/**
+	 * Cancels a run if it is unfinished, and then compensates its completed steps. With `force`, it also
+	 * rolls back the agents that a newer rollout with the same lock has changed.
+	 */
+	async rollBack(id: AnyID, options: ReasonOptions & { force?: boolean } = {}): Promise<Run> {
+		const { reason, force, ...rest } = options;
+		return this.#api.post(`${path(id)}/rollback`, rest, JSON.stringify({ reason, force }));
 	}
 
 	/** Approves a step that is waiting for approval. */

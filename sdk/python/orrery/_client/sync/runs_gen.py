@@ -85,9 +85,12 @@ class RunMethods(BaseClient):
         """Ends a run without running its cleanup steps."""
         return Run(self._send("POST", api_path("runs", id, "terminate"), {"reason": reason}))
 
-    def roll_back_run(self, id: int, reason: str = "") -> Run:
-        """Runs the compensations of a run's completed steps."""
-        return Run(self._send("POST", api_path("runs", id, "rollback"), {"reason": reason}))
+    def roll_back_run(self, id: int, reason: str = "", *, force: bool = False) -> Run:
+        """Runs the compensations of a run's completed steps.
+
+        With `force`, it also rolls back the agents that a newer rollout with the same lock has changed.
+        """
+        return Run(self._send("POST", api_path("runs", id, "rollback"), {"reason": reason, "force": force}))
 
     def retry_run(self, id: int, *, from_step: str | None = None) -> Run:
         """Runs a finished run again. Completed steps keep their results.

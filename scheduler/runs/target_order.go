@@ -1,0 +1,42 @@
+package runs
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// agentsDueInOlderRollouts returns the agents on which an older rollout with the given lock will start as soon as
+// they are connected. The rollout of e.run lets it go first, because it would otherwise be superseded there.
+//
+// Safety does not depend on this. A rollout that is paused, in a gate or in a full batch delays no other.
+func (t *leaderTerm) agentsDueInOlderRollouts(e *runEnv, lock string) map[string]bool {
+	if lock == "" {
+		return nil
+	}
+	agents, order := map[string]bool{}, e.rootID(e.run)
+	for key := range t.targetWatches.Range {
+		w, _ := key.(*targetWatch)
+		r, env := e.Run(w.action.run)
+		if r == nil || r.Namespace != e.run.Namespace || e.rootID(r) >= order {
+			continue
+		}
+		if l := w.progress(r); l != nil && l.Rollout.Lock == lock && hasRoomForTarget(l) {
+			env.EachItem(w.action.step, job.StepWaiting, func(target *model.RunItem) bool {
+				agents[w.agentOf(target)] = true
+				return true
+			})
+		}
+	}
+	return agents
+}
+
+func hasRoomForTarget(l *model.LoopProgress) bool {
+	return l.Rollout.Phase != model.RolloutInGate && (l.Running == 0 || l.Rollout.BatchRoom > 0)
+}
+
+// rootID returns the ID of the top-level run that contains r.
+func (e *runEnv) rootID(r *model.Run) job.ID {
+	root, err := r.Root(func(id job.ID) (*model.Run, error) { return e.term.Machine.WorkflowRun(e.ctx, id) })
+	e.recordFirstErr(ignoreNotFound(err))
+	return root.ID
+}
