@@ -115,6 +115,9 @@ type sessionReplacementStats struct {
 	lastReplacedAt     time.Duration
 }
 
+// takesJobs reports whether the agent is enabled for more than the jobs that roll it back.
+func (a *agent) takesJobs() bool { return a.class != nil && a.registration.AcceptsJobs() }
+
 // inflightJobs returns the number of jobs that the agent holds or that are being dispatched to it.
 func (a *agent) inflightJobs() int {
 	return len(a.attempts) - a.finishingAttempts + a.reservedDispatches

@@ -68,7 +68,7 @@ func (cr *creditTracker) initAgent(a *agent) {
 // availableCredit returns how many more jobs the agent may receive now.
 func (cr *creditTracker) availableCredit(a *agent) int {
 	switch {
-	case a.class == nil || !cr.breakerAllows(a):
+	case !a.takesJobs() || !cr.breakerAllows(a):
 		return 0
 	case a.breaker.maxUnstartedJobs > 0:
 		return min(a.startedAttempts+a.breaker.maxUnstartedJobs, a.maxInflightJobs(cr.maxPrefetch)) - a.inflightJobs()

@@ -88,7 +88,7 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 	gauge("idle_agents_without_credit", "Number of ready agents that have no jobs and cannot receive any. "+
 		"A value that stays above orrery_scheduler_agents_in_backoff indicates a bug in Orrery.", func(t *leaderTerm) int {
 		return t.agents.countMatching(func(a *agent) bool {
-			return a.class != nil && len(a.attempts) == 0 && t.credits.availableCredit(a) == 0
+			return a.takesJobs() && len(a.attempts) == 0 && t.credits.availableCredit(a) == 0
 		})
 	})
 	gauge("active_attempts", "Number of jobs that are dispatched to agents or running.", func(t *leaderTerm) int { return len(t.attempts.byJobID) })
