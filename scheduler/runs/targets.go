@@ -123,7 +123,7 @@ func (w *targetWatch) cancelUnreachable(e *runEnv) (items []command.Item) {
 		}
 		a := e.Agent(w.agents[target.Item-1])
 		e.eachOpenJob(target.Job, target.Child, func(j *model.Job) {
-			if a != nil && a.Available() && j.RestoresAgent == a.ID {
+			if a != nil && a.Status == job.AgentReady && j.RestoresAgent == a.ID {
 				return // a cordon does not stop a rollback
 			}
 			if j.State == job.Pending && selector.IsRestrictedToAgent(j.Requires, w.agents[target.Item-1]) {
