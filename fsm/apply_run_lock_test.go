@@ -1,0 +1,29 @@
+package fsm
+
+import (
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+func TestRolloutLockIsBoundedAndPruned(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t, Config{})
+	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
+	var newest job.ID
+	for range 2 * maxLockUses {
+		newest = h.mustApply(&command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1, Depth: 1, LoopStep: "s", ConcurrencyKey: "app/a"}}).Job
+		h.mustApply(&command.SendRunMessage{Run: newest, Message: model.RunMessage{Kind: model.RunAdmit}})
+	}
+	locks, key := h.machine.liveStore.Tables.RolloutLocks, model.KeyOf("", "app/a")
+	h.mustApply(&command.DeleteRuns{Runs: []job.ID{newest}, OldestRun: newest - 1})
+	if row, _ := locks.Peek(key); row == nil || len(row.Uses) != maxLockUses || row.Uses[0].Target != 0 {
+		t.Fatalf("got the lock %+v, want %d uses, of which the first is permanent", row, maxLockUses)
+	}
+	h.mustApply(&command.DeleteRuns{Runs: []job.ID{newest}, OldestRun: newest})
+	if row, _ := locks.Peek(key); row != nil {
+		t.Errorf("the lock %+v remains although no older run exists", row)
+	}
+}
