@@ -285,6 +285,7 @@ func TestPausedTimeIsNotWaitTime(t *testing.T) {
 		t.Errorf("got %+v, %v; want job %d to have waited longest", groups, err, other)
 	}
 	h.dispatch(id)
+	h.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
 	if got := h.history(job.Day, query.HistoryQuery{}).Series[0].Total.Wait; got.Max != 1 {
 		t.Errorf("got wait times %+v, want 1ms", got)
 	}

@@ -165,7 +165,7 @@ func (h *harness) checkSelectorInvariants() {
 			h.t.Fatal(err)
 		}
 		for _, a := range t.agents.byKey {
-			if a.class != nil && (g.agentRequirement.onlyAgentID == "" || g.agentRequirement.onlyAgentID == a.id) && s.Matches(a.selectorInput()) && t.credits.availableCredit(a) > 0 && t.credits.mayDispatchNow(a, g.key.jobType, g.constraints, false) {
+			if a.class != nil && (g.agentRequirement.onlyAgentID == "" || g.agentRequirement.onlyAgentID == a.id) && s.Matches(a.selectorInput()) && t.credits.availableCredit(a) > 0 && a.hasFreeSlot() {
 				h.t.Fatalf("a job that requires %q is pending although agent %s is free and matches: %+v", s, a.id, a.registration.Labels)
 			}
 		}
