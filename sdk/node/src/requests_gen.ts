@@ -249,8 +249,6 @@ export interface components {
         RetryRunRequest: {
             /** @description The ID of a step to run again even if it completed, together with all steps that follow it. */
             from?: string;
-            /** @description A replacement for the run's input. Completed steps keep their results. The input cannot change if the workflow contains an approval step or a workflow step. */
-            input?: unknown;
         };
         RunRequest: {
             /** @description Repeating a request with the same key and body returns the original run, for as long as that run is retained. You can also send the key in the Idempotency-Key header. */
@@ -438,7 +436,7 @@ export interface components {
             rate?: components["schemas"]["Rate"][];
             /**
              * @description A selector for the agents that may run the job. It uses the same syntax as the selector parameter of GET /v1/agents.
-             * @example env=prod,gpu_utilization<50
+             * @example env=prod,cpu<0.5
              */
             requires?: string;
             /**
@@ -542,7 +540,7 @@ export interface components {
             rate?: components["schemas"]["Rate"][];
             /**
              * @description A selector for the agents that may run the job. It uses the same syntax as the selector parameter of GET /v1/agents.
-             * @example env=prod,gpu_utilization<50
+             * @example env=prod,cpu<0.5
              */
             requires?: string;
             /**
@@ -598,6 +596,8 @@ export interface components {
             form?: unknown;
             /** @description The reason for the approval or rejection. */
             reason?: string;
+            /** @description The ID of the request that you reviewed, from the run's waiting field. Required if the step may have asked before: after a retry, in a loop or between the batches of a rollout. */
+            request?: string;
         };
     };
     responses: never;

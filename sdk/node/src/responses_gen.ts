@@ -194,6 +194,17 @@ export interface components {
              * @description The size of the output that the handler streamed, in bytes.
              */
             output_size?: number;
+            /**
+             * Format: date-time
+             * @description When the handler started. The agent reports this after about a second, or with the result.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            started_at?: string;
+            /**
+             * @description How long the job had been ready when the handler started.
+             * @example 1h30m
+             */
+            wait?: string;
         };
         BackfillResult: {
             /**
@@ -822,7 +833,7 @@ export interface components {
             snoozed?: number;
             /**
              * Format: date-time
-             * @description When the latest attempt was dispatched.
+             * @description When the latest attempt's handler started. Omitted until its agent reports that.
              * @example 2027-01-31T08:00:00.000Z
              */
             started_at?: string;
@@ -1485,7 +1496,7 @@ export interface components {
             tick?: string;
             /** @description The W3C trace context in which the run was started. */
             traceparent?: string;
-            /** @description Lists which of resume, rollback, delete and retry the run's state does not allow. If a retry is allowed, it can also list retry_with_input, and retry_from:STEP for the first 100 steps. Present only with the graph. */
+            /** @description Lists which of resume, rollback, delete and retry the run's state does not allow. If a retry is allowed, it can also list retry_from:STEP for the first 100 steps. Present only with the graph. */
             unavailable?: string[];
             /**
              * Format: int64
@@ -2349,6 +2360,8 @@ export interface components {
             loop?: string;
             /** @description The message for the approvers. */
             message?: string;
+            /** @description The ID of this request for approval. Send it with the vote. It changes whenever the step asks again. */
+            request?: string;
             /**
              * Format: int64
              * @description The ID of the run to send the vote or signal to. For an approval inside a loop, this is the ID of the run that executes the iteration.

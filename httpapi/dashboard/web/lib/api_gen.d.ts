@@ -212,6 +212,11 @@ export interface components {
         AgentTotals: {
             /**
              * Format: int64
+             * @description The number of jobs that agents are running. It is 0 while the cluster has no leader.
+             */
+            busy_slots: number;
+            /**
+             * Format: int64
              * @description The number of connected agents that are cordoned and start no new jobs.
              */
             cordoned: number;
@@ -619,6 +624,17 @@ export interface components {
              * @description The size of the output that the handler streamed, in bytes.
              */
             output_size?: number;
+            /**
+             * Format: date-time
+             * @description When the handler started. The agent reports this after about a second, or with the result.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            started_at?: string;
+            /**
+             * @description How long the job had been ready when the handler started.
+             * @example 1h30m
+             */
+            wait?: string;
         };
         AuditEntry: {
             /** @description The action, which is usually the ID of an API operation, such as deleteQueue. */
@@ -638,8 +654,12 @@ export interface components {
             identity?: string;
             /** @description The namespace of the action. Omitted for a cluster-wide action. */
             namespace?: string;
+            /** @description The other identities that caused an action of a workflow or schedule, such as the one that started the run. */
+            requested_by?: string[];
             /** @description One of ok, failed, denied, started and unknown. */
             result: string;
+            /** @description A description of the target, such as a job's type and queue or a run's workflow. */
+            subject?: string;
             /** @description The URL path of the resource. */
             target: string;
             /**
@@ -1826,7 +1846,7 @@ export interface components {
              * @description The number of jobs created.
              */
             submitted: number;
-            /** @description The time from ready to dispatched, for the attempts that started. Absent if there were none. */
+            /** @description The time from when a job was ready until its handler started, for each attempt. Absent if there were none. */
             wait?: components["schemas"]["DurationStats"];
         };
         HistorySeries: {
@@ -1864,7 +1884,7 @@ export interface components {
              * @description The number of jobs created.
              */
             submitted: number;
-            /** @description The time from ready to dispatched, for the attempts that started. Absent if there were none. */
+            /** @description The time from when a job was ready until its handler started, for each attempt. Absent if there were none. */
             wait?: components["schemas"]["DurationStats"];
         };
         Identity: {
@@ -2058,7 +2078,7 @@ export interface components {
             snoozed?: number;
             /**
              * Format: date-time
-             * @description When the latest attempt was dispatched.
+             * @description When the latest attempt's handler started. Omitted until its agent reports that.
              * @example 2027-01-31T08:00:00.000Z
              */
             started_at?: string;
@@ -3403,8 +3423,6 @@ export interface components {
         RetryRunRequest: {
             /** @description The ID of a step to run again even if it completed, together with all steps that follow it. */
             from?: string;
-            /** @description A replacement for the run's input. Completed steps keep their results. The input cannot change if the workflow contains an approval step or a workflow step. */
-            input?: unknown;
         };
         RoleBinding: {
             /** @description The namespace in which the role applies, or * for all namespaces and the cluster itself. */
@@ -3420,12 +3438,18 @@ export interface components {
             /** @description Narrows the role to these workflows and their runs. A trailing * matches by prefix. */
             workflows?: string[];
         };
+        RollbackRequest: {
+            /** @description Whether to also roll back the agents that a newer rollout with the same lock has changed. By default, they are reported as not restored. */
+            force?: boolean;
+            /** @description The reason for the rollback. */
+            reason?: string;
+        };
         RolloutPlan: {
             /** @description The targets and their batches, given the agents that are registered and connected now. */
             targets: components["schemas"]["RolloutTarget"][];
         };
         RolloutRequest: {
-            /** @description Whether each batch after the first needs an approval, which is requested after the other gates. */
+            /** @description Whether each batch after the first needs an approval, which is requested after the other gates. The rollout must have more than one batch. */
             approval?: boolean;
             /** @description The sizes of the batches, each a count or a percentage. The last size repeats. The default is one batch with all targets. */
             batch?: string[];
@@ -3444,7 +3468,7 @@ export interface components {
             idempotency_key?: string;
             /** @description The input of workflow. */
             input?: unknown;
-            /** @description The name of a lock. Rollouts with the same lock never work on the same agent concurrently. */
+            /** @description The name of a lock. Rollouts with the same lock never work on the same agent concurrently, and an older one skips the agents that a newer one has changed. */
             lock?: string;
             /** @description A selector, such as env=prod. Every registered agent that matches is a target, even if it is offline. Use id=* for all agents. */
             match: string;
@@ -3621,7 +3645,7 @@ export interface components {
             tick?: string;
             /** @description The W3C trace context in which the run was started. */
             traceparent?: string;
-            /** @description Lists which of resume, rollback, delete and retry the run's state does not allow. If a retry is allowed, it can also list retry_with_input, and retry_from:STEP for the first 100 steps. Present only with the graph. */
+            /** @description Lists which of resume, rollback, delete and retry the run's state does not allow. If a retry is allowed, it can also list retry_from:STEP for the first 100 steps. Present only with the graph. */
             unavailable?: string[];
             /**
              * Format: int64
@@ -4284,7 +4308,7 @@ export interface components {
             rate?: components["schemas"]["Rate"][];
             /**
              * @description A selector for the agents that may run the job. It uses the same syntax as the selector parameter of GET /v1/agents.
-             * @example env=prod,gpu_utilization<50
+             * @example env=prod,cpu<0.5
              */
             requires?: string;
             /**
@@ -4702,7 +4726,7 @@ export interface components {
             rate?: components["schemas"]["Rate"][];
             /**
              * @description A selector for the agents that may run the job. It uses the same syntax as the selector parameter of GET /v1/agents.
-             * @example env=prod,gpu_utilization<50
+             * @example env=prod,cpu<0.5
              */
             requires?: string;
             /**
@@ -5318,6 +5342,8 @@ export interface components {
             form?: unknown;
             /** @description The reason for the approval or rejection. */
             reason?: string;
+            /** @description The ID of the request that you reviewed, from the run's waiting field. Required if the step may have asked before: after a retry, in a loop or between the batches of a rollout. */
+            request?: string;
         };
         WaitingStep: {
             /**
@@ -5329,6 +5355,8 @@ export interface components {
             loop?: string;
             /** @description The message for the approvers. */
             message?: string;
+            /** @description The ID of this request for approval. Send it with the vote. It changes whenever the step asks again. */
+            request?: string;
             /**
              * Format: int64
              * @description The ID of the run to send the vote or signal to. For an approval inside a loop, this is the ID of the run that executes the iteration.

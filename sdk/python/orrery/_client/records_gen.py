@@ -70,6 +70,10 @@ class Attempt(Record):
     """How the attempt finished. Omitted while it is in progress."""
     output_size: int | None
     """The size of the output that the handler streamed, in bytes."""
+    started_at: datetime | None
+    """When the handler started. The agent reports this after about a second, or with the result."""
+    wait: timedelta | None
+    """How long the job had been ready when the handler started."""
 
 
 class BackfillResult(Record):
@@ -488,7 +492,7 @@ class JobRecord(JobBase):
     snoozed: int | None
     """The number of attempts that were snoozed by the handler or by an error rule of the job type."""
     started_at: datetime | None
-    """When the latest attempt was dispatched."""
+    """When the latest attempt's handler started. Omitted until its agent reports that."""
     state: Literal["scheduled", "pending", "dispatched", "running", "completed", "failed", "timed_out", "cancelled", "expired"]
     """The job's current state."""
     steps: Steps | None
@@ -901,8 +905,7 @@ class Run(Waitable):
     """The W3C trace context in which the run was started."""
     unavailable: list[str]
     """Lists which of resume, rollback, delete and retry the run's state does not allow. If a retry is
-    allowed, it can also list retry_with_input, and retry_from:STEP for the first 100 steps. Present only
-    with the graph."""
+    allowed, it can also list retry_from:STEP for the first 100 steps. Present only with the graph."""
     version: int
     """The workflow version, which stays the same for the life of the run."""
     waiting: list[WaitingStep]
@@ -1492,6 +1495,8 @@ class WaitingStep(Record):
     """The ID of the innermost loop step that contains the step. Omitted if the step is not in a loop."""
     message: str | None
     """The message for the approvers."""
+    request: str | None
+    """The ID of this request for approval. Send it with the vote. It changes whenever the step asks again."""
     run: int
     """The ID of the run to send the vote or signal to. For an approval inside a loop, this is the ID of the
     run that executes the iteration."""
