@@ -13,7 +13,7 @@ digest=$(orrery artifact upload "$FLEET/firmware.bin")
 orrery workflow apply -f firmware.yaml
 
 echo "== Updating the sensors"
-orrery rollout start --on group=sensors --batch 10 --offline wait --workflow firmware --set "image=$digest" &
+orrery rollout start --on group=sensors --batch 10 --offline wait --lock firmware --workflow firmware --set "image=$digest" &
 rollout=$!
 wait_for ' 11/12 ' orrery rollout ls
 

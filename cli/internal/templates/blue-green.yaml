@@ -45,7 +45,7 @@ steps:
         retry: {max_attempts: "${{ input.health_attempts }}", backoff: fixed, initial: 3s}
 
   - id: cutover
-    agents: {match: "${{ input.balancers }}", batch: 1, lock: "${{ input.unit }}"}
+    agents: {match: "${{ input.balancers }}", batch: 1, lock: "${{ input.unit }}-traffic"}
     steps:
       # Compensations run in reverse order, so this reload follows the restoration of the link.
       - job: service.status

@@ -22,7 +22,7 @@ steps:
     agents:
       match: "${{ input.agents }}"
       batch: [1, 25%]
-      lock: "${{ input.unit }}"
+      lock: "${{ input.unit }}-config"
     steps:
       # Compensations run in reverse order, so this reload follows the restoration of the file.
       - id: backup

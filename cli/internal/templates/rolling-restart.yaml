@@ -18,7 +18,7 @@ steps:
     agents:
       match: "${{ input.agents }}"
       batch: "${{ input.batch }}"
-      lock: "${{ input.unit }}" # other rollouts with this lock wait for the machine
+      lock: "${{ input.unit }}-restart" # with the lock of a release, a restart would supersede that release
     steps:
       - {job: service.restart, with: {unit: "${{ input.unit }}"}}
       - id: health
