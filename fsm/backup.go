@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/integrity"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 )
@@ -112,8 +113,9 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 		ClusterID: s.clusterID, LastID: s.lastIssuedID, LastLogChunkID: s.lastLogChunkID, LastEntryTime: s.lastEntryTime,
 		Now: now, LongestLease: s.activeSettings.LongestLease, RestoreHoldDuration: hold, FormerClusterIDs: settings.FormerClusterIDs,
 		AccessState: s.tables.AccessState(), Database: m.liveStore.DB, HadForeignRestore: settings.ForeignRestoreIndex != 0,
-		DefaultRetentionBytes: settings.DefaultRetentionBytes,
+		DefaultRetentionBytes: settings.DefaultRetentionBytes, RolloutLocks: map[model.Key]*record.LockRow{},
 	}
+	s.tables.RolloutLocks.Each(func(key model.Key, row *record.LockRow) { target.RolloutLocks[key] = row })
 	m.liveStore.ApplyMu.Unlock()
 	if target.AccessState != (model.AccessState{}) {
 		if err := m.flushLocked(flushOptions{}); err != nil {

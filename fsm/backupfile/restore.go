@@ -56,6 +56,8 @@ type RestoreTarget struct {
 	// RestoreHoldDuration is how long to suspend dispatching after the restore. During that time,
 	// agents may still be running attempts that the backup does not record.
 	RestoreHoldDuration job.Duration
+	// RolloutLocks are the cluster's own.
+	RolloutLocks map[model.Key]*record.LockRow
 	// AccessState and Database are the cluster's own. If AccessState is not the zero value, Database
 	// must have all of the cluster's changes.
 	AccessState model.AccessState
@@ -98,6 +100,9 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 			row.DefaultRetentionBytes = max(row.DefaultRetentionBytes, to.DefaultRetentionBytes)
 			row.RestoreIndex, row.RestoredAt, row.RestoreHoldDuration = to.Index, to.Now, to.RestoreHoldDuration
 		}))
+		if err == nil && (!foreign || slices.Contains(to.FormerClusterIDs, sourceClusterID)) { // the run IDs are comparable
+			err = keepRolloutLocks(ctx, tx, to.RolloutLocks)
+		}
 		if err != nil {
 			return err
 		}
