@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -12,7 +13,7 @@ import (
 
 // The run of a rollout's target must be admitted to its lock before it starts, is retried or is rolled
 // back. One rule therefore orders all of that work: a rollout cannot take a lock on an agent after a newer
-// rollout has taken it. Rollouts are compared by the IDs of their top-level runs.
+// rollout has taken it. Rollouts are compared by the IDs of their top-level runs, and then by their start times.
 
 // maxLockUses is the number of uses that a lock stores.
 const maxLockUses = 8
@@ -33,13 +34,19 @@ func (a *entryApplier) takeRolloutLock(target *model.Run, admission *model.RunMe
 	if err != nil {
 		return err
 	}
-	order := root.ID
-	if target.CompensationRequested {
-		order = max(order, root.MayUndoThrough)
+	use := record.LockUse{Rollout: root.ID, Target: target.ID}
+	if use.StartedAt, err = a.stepStartTime(target.Parent); err != nil {
+		return err
+	}
+	isNewer := func(other record.LockUse) bool {
+		if target.CompensationRequested { // a run may undo its own rollouts, even if a later one has no compensation
+			return other.Rollout > max(root.ID, root.MayUndoThrough)
+		}
+		return cmp.Or(cmp.Compare(other.Rollout, use.Rollout), cmp.Compare(other.StartedAt, use.StartedAt)) > 0
 	}
 	key, uses := a.lockUses(target)
-	switch use, n := (record.LockUse{Rollout: root.ID, Target: target.ID}), len(uses); {
-	case n > 0 && uses[n-1].Rollout > order:
+	switch n := len(uses); {
+	case n > 0 && isNewer(uses[n-1]):
 		admission.Error = supersededError(target, root.ID, uses[n-1].Rollout)
 	case !target.CompensationRequested && !slices.Contains(uses, use):
 		if n == maxLockUses {
@@ -51,8 +58,23 @@ func (a *entryApplier) takeRolloutLock(target *model.Run, admission *model.RunMe
 	return nil
 }
 
+// stepStartTime returns when a step started, or zero if it does not exist.
+func (a *entryApplier) stepStartTime(ref *job.StepRef) (job.Time, error) {
+	if ref == nil {
+		return 0, nil
+	}
+	r, err := a.findRun(ref.Run)
+	if r == nil || r.Step(ref.Step) == nil {
+		return 0, err
+	}
+	return r.Step(ref.Step).StartedAt, nil
+}
+
 func supersededError(target *model.Run, rollout, newer job.ID) *job.RunError {
 	text := fmt.Sprintf("superseded by rollout %d, which is newer and has the same lock", newer)
+	if newer == rollout {
+		text = fmt.Sprintf("superseded by a later step of run %d that has the same lock", newer)
+	}
 	if target.CompensationRequested {
 		text += fmt.Sprintf("; roll that one back first, or overwrite its work with `orrery rollout rollback %d --yes`", rollout)
 	}
@@ -85,5 +107,5 @@ func leftAgentUnchanged(r *model.Run) bool {
 
 // pruneRolloutLocks deletes the locks that can no longer stop a run, given a lower bound for the IDs of all runs.
 func (a *entryApplier) pruneRolloutLocks(oldestRun job.ID) {
-	tables.RemoveWhere(a.tables.RolloutLocks, func(l *record.LockRow) bool { return l.Uses[len(l.Uses)-1].Rollout <= oldestRun })
+	tables.RemoveWhere(a.tables.RolloutLocks, func(l *record.LockRow) bool { return l.Uses[len(l.Uses)-1].Rollout < oldestRun })
 }

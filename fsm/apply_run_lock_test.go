@@ -18,11 +18,11 @@ func TestRolloutLockIsBoundedAndPruned(t *testing.T) {
 		h.mustApply(&command.SendRunMessage{Run: newest, Message: model.RunMessage{Kind: model.RunAdmit}})
 	}
 	locks, key := h.machine.liveStore.Tables.RolloutLocks, model.KeyOf("", "app/a")
-	h.mustApply(&command.DeleteRuns{Runs: []job.ID{newest}, OldestRun: newest - 1})
+	h.mustApply(&command.DeleteRuns{Runs: []job.ID{newest}, OldestRun: newest})
 	if row, _ := locks.Peek(key); row == nil || len(row.Uses) != maxLockUses || row.Uses[0].Target != 0 {
 		t.Fatalf("got the lock %+v, want %d uses, of which the first is permanent", row, maxLockUses)
 	}
-	h.mustApply(&command.DeleteRuns{Runs: []job.ID{newest}, OldestRun: newest})
+	h.mustApply(&command.DeleteRuns{Runs: []job.ID{newest}, OldestRun: newest + 1})
 	if row, _ := locks.Peek(key); row != nil {
 		t.Errorf("the lock %+v remains although no older run exists", row)
 	}

@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -38,6 +39,20 @@ func TestReturningAgentRunsRolloutsInOrder(t *testing.T) {
 	})
 }
 
+func TestReturningAgentRunsRolloutsOfOneRunInOrder(t *testing.T) {
+	withFleet(t, "a1", func(_ *testing.T, f *fleet) {
+		f.disconnect("a1")
+		f.define("child", `steps: [{agents: {lock: app, offline: wait}, steps: [{job: do, with: v2}]}]`)
+		id := f.start("w", `steps: [{parallel: {
+			older: [{agents: {lock: app, offline: wait}, steps: [{job: do, with: v1, compensate: {job: do, with: undo}}]}],
+			newer: [{delay: 700ms}, {workflow: child}]}}]`)
+		time.Sleep(10100 * time.Millisecond) // the newer rollout is the next to check the agent
+		f.connect("a1")
+		f.want(id, job.RunCompleted, "a1:1:succeeded", "v1@a1", "v2@a1")
+		f.want(f.rollBack(id), job.RunCancelled, "a1:1:succeeded:restored", "undo@a1")
+	})
+}
+
 func TestOlderRolloutCannotUndoNewer(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *fleet){
 		"later batch, after the newer run and the agent were deleted": func(t *testing.T, f *fleet) {
@@ -66,6 +81,26 @@ func TestOlderRolloutCannotUndoNewer(t *testing.T) {
 			newer := f.release("v2", "match: id=a1")
 			f.must(f.WaitRun(t.Context(), f.must(f.SignalRun(t.Context(), older, "go", nil))))
 			f.want(newer, job.RunCompleted, "a1:1:succeeded", "v2@a1")
+		},
+		"parallel branch of the same run": func(_ *testing.T, f *fleet) {
+			f.define("child", `steps: [{agents: {lock: app, match: id=a2}, steps: [{job: do, with: v2}]}]`)
+			f.setFailing("v1@a1")
+			id := f.start("w", `steps: [{parallel: {
+				older: [{agents: {lock: app, batch: 1, tolerate: 1, between: [{delay: 2s}]}, steps: [{job: do, with: v1}]}],
+				newer: [{delay: 1s}, {workflow: child}]}}]`)
+			f.want(id, job.RunCompleted, "a1:1:failed a2:0:skipped a3:2:succeeded", "v1@a1", "v2@a2", "v1@a3")
+			f.setFailing()
+			f.retry(id)
+			time.Sleep(time.Minute)
+			f.want(id, job.RunCompleted, "a1:3:succeeded a2:0:skipped a3:2:succeeded", "v1@a1")
+		},
+		"restore of a backup that lacks the newer one": func(t *testing.T, f *fleet) {
+			older, path := f.release("v1", "batch: 1, "+signalGate), filepath.Join(t.TempDir(), "backup")
+			succeeds(f.Backup(t.Context(), path, nil))(t)
+			f.release("v2", "match: id=a2")
+			succeeds(f.Restore(t.Context(), path, client.RestoreOptions{}))(t)
+			time.Sleep(time.Minute)
+			f.want(f.must(f.SignalRun(t.Context(), older, "go", nil)), job.RunCompleted, "a1:1:succeeded a2:0:skipped a3:2:succeeded", "v1@a1", "v2@a2", "v1@a3")
 		},
 		"retry, which still needs the gate": func(t *testing.T, f *fleet) {
 			f.setFailing("v1@a2")

@@ -140,6 +140,8 @@ type LockRow struct {
 type LockUse struct {
 	Rollout job.ID `msg:"r"`
 	Target  job.ID `msg:"t,omitempty"`
+	// StartedAt is when the rollout's step started. It orders the rollouts of one top-level run.
+	StartedAt job.Time `msg:"s,omitempty"`
 }
 
 // StoredBytesRow holds a namespace's usage of the stored_bytes quota.

@@ -376,12 +376,16 @@ func (z *LockRow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.AppendArrayHeader(o, uint32(len(z.Uses)))
 	for za0001 := range z.Uses {
 		// check for omitted fields
-		zb0002Len := uint32(2)
-		var zb0002Mask uint8 /* 2 bits */
+		zb0002Len := uint32(3)
+		var zb0002Mask uint8 /* 3 bits */
 		_ = zb0002Mask
 		if z.Uses[za0001].Target == 0 {
 			zb0002Len--
 			zb0002Mask |= 0x2
+		}
+		if z.Uses[za0001].StartedAt == 0 {
+			zb0002Len--
+			zb0002Mask |= 0x4
 		}
 		// variable map header, size zb0002Len
 		o = append(o, 0x80|uint8(zb0002Len))
@@ -395,6 +399,11 @@ func (z *LockRow) MarshalMsg(b []byte) (o []byte, err error) {
 				// string "t"
 				o = append(o, 0xa1, 0x74)
 				o = msgp.AppendInt64(o, int64(z.Uses[za0001].Target))
+			}
+			if (zb0002Mask & 0x4) == 0 { // if not omitted
+				// string "s"
+				o = append(o, 0xa1, 0x73)
+				o = msgp.AppendInt64(o, int64(z.Uses[za0001].StartedAt))
 			}
 		}
 	}
@@ -466,6 +475,16 @@ func (z *LockRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							}
 							z.Uses[za0001].Target = job.ID(zb0005)
 						}
+					case "s":
+						{
+							var zb0006 int64
+							zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "Uses", za0001, "StartedAt")
+								return
+							}
+							z.Uses[za0001].StartedAt = job.Time(zb0006)
+						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
@@ -489,7 +508,7 @@ func (z *LockRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *LockRow) Msgsize() (s int) {
-	s = 1 + 2 + msgp.ArrayHeaderSize + (len(z.Uses) * (5 + msgp.Int64Size + msgp.Int64Size))
+	s = 1 + 2 + msgp.ArrayHeaderSize + (len(z.Uses) * (7 + msgp.Int64Size + msgp.Int64Size + msgp.Int64Size))
 	return
 }
 
@@ -497,12 +516,16 @@ func (z *LockRow) Msgsize() (s int) {
 func (z LockUse) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(2)
-	var zb0001Mask uint8 /* 2 bits */
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
 	if z.Target == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
+	}
+	if z.StartedAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -516,6 +539,11 @@ func (z LockUse) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "t"
 			o = append(o, 0xa1, 0x74)
 			o = msgp.AppendInt64(o, int64(z.Target))
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendInt64(o, int64(z.StartedAt))
 		}
 	}
 	return
@@ -559,6 +587,16 @@ func (z *LockUse) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Target = job.ID(zb0003)
 			}
+		case "s":
+			{
+				var zb0004 int64
+				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "StartedAt")
+					return
+				}
+				z.StartedAt = job.Time(zb0004)
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -573,7 +611,7 @@ func (z *LockUse) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z LockUse) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size
 	return
 }
 

@@ -1,26 +1,30 @@
 package runs
 
 import (
+	"cmp"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // agentsDueInOlderRollouts returns the agents on which an older rollout with the given lock will start as soon as
-// they are connected. The rollout of e.run lets it go first, because it would otherwise be superseded there.
+// they are connected. The given step of e.run lets it go first, because it would otherwise be superseded there.
 //
 // Safety does not depend on this. A rollout that is paused, in a gate or in a full batch delays no other.
-func (t *leaderTerm) agentsDueInOlderRollouts(e *runEnv, lock string) map[string]bool {
+func (t *leaderTerm) agentsDueInOlderRollouts(e *runEnv, step, lock string) map[string]bool {
 	if lock == "" {
 		return nil
 	}
-	agents, order := map[string]bool{}, e.rootID(e.run)
+	agents, root, startedAt := map[string]bool{}, e.rootID(e.run), e.run.Step(step).StartedAt
 	for key := range t.targetWatches.Range {
 		w, _ := key.(*targetWatch)
 		r, env := e.Run(w.action.run)
-		if r == nil || r.Namespace != e.run.Namespace || e.rootID(r) >= order {
+		if r == nil || r.Namespace != e.run.Namespace || w.progress(r) == nil {
 			continue
 		}
-		if l := w.progress(r); l != nil && l.Rollout.Lock == lock && hasRoomForTarget(l) {
+		st := r.Step(w.action.step)
+		isOlder := cmp.Or(cmp.Compare(e.rootID(r), root), cmp.Compare(st.StartedAt, startedAt)) < 0
+		if isOlder && st.Loop.Rollout.Lock == lock && hasRoomForTarget(st.Loop) {
 			env.EachItem(w.action.step, job.StepWaiting, func(target *model.RunItem) bool {
 				agents[w.agentOf(target)] = true
 				return true

@@ -148,7 +148,7 @@ func (w *targetWatch) releaseWaiting(e *runEnv, r *model.Rollout) (items []comma
 		w.searchedAt = e.run.TransitionCount
 		return nil
 	}
-	deferred := e.term.agentsDueInOlderRollouts(e, r.Lock)
+	deferred := e.term.agentsDueInOlderRollouts(e, a.step, r.Lock)
 	for _, target := range connected {
 		if !deferred[w.agentOf(target)] {
 			m := model.RunMessage{Kind: model.RunTargetOnline, Step: a.step, Item: target.Item, AttemptID: a.attempt}

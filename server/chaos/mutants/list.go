@@ -319,7 +319,7 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 	{
 		name: "rollout-order", removedSafeguard: "a rollout takes a lock on an agent after a newer rollout has",
 		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
-		sourceEdits: []sourceEdit{{"fsm/apply_run_lock.go", "case n > 0 && uses", "case !MUTATED && n > 0 && uses"}},
+		sourceEdits: []sourceEdit{{"fsm/apply_run_lock.go", "case n > 0 && isNewer", "case !MUTATED && n > 0 && isNewer"}},
 	},
 	{
 		name: "rollout-budget", removedSafeguard: "a new leader forgets how many targets of a rollout have failed",
