@@ -44,6 +44,14 @@ func TestRetryDoesNotReuseApproval(t *testing.T) {
 		"approval in child": {"{id: review, workflow: review}, " + pay, "pay", denied},
 		"unfinished loop":   {ok + "{id: each, foreach: [1], steps: [" + pay + ", {fail: broken}]}", "each", denied},
 		"rolled-back child": {ok + "{workflow: saga}", "", denied},
+		"rolled-back item":  {ok + "{foreach: [1], workflow: saga}", "", denied},
+		"child in loop":     {ok + "{foreach: [1], steps: [{workflow: saga}]}", "", denied},
+		"both in loop":      {"{foreach: [1], steps: [" + ok + "{workflow: saga}]}", "", denied},
+		"grandchild":        {ok + "{workflow: outer}", "", denied},
+		"child on agent":    {ok + "{agents: zone, steps: [{workflow: saga}]}", "", denied},
+		"resumed loop":      {ok + "{foreach: [1], steps: [" + pay + ", {fail: broken}]}", "", ""},
+		"tolerated child":   {ok + "{workflow: outer, on_error: continue}", "", ""},
+		"new vote":          {ok + "{workflow: outer}", "ok", ""},
 		"plain retry":       {ok + pay, "", ""},
 		"failed step":       {ok + pay, "last", ""},
 		"approval itself":   {ok + pay, "ok", ""},
@@ -53,6 +61,7 @@ func TestRetryDoesNotReuseApproval(t *testing.T) {
 			withFleet(t, "a1", func(t *testing.T, f *fleet) {
 				f.define("review", "steps: ["+ok+"]")
 				f.define("saga", "on_failure: compensate\nsteps: [{job: do, with: a, compensate: {job: do, with: b}}, "+pay+", {fail: broken}]")
+				f.define("outer", "steps: [{workflow: saga}]")
 				id := f.start("w", "steps: ["+c.steps+", {id: last, fail: broken}]")
 				f.must(f.Approve(t.Context(), f.awaitRequest(id).Run, "ok", api.VoteRequest{}))
 				f.must(f.WaitRun(t.Context(), id))

@@ -137,8 +137,10 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 		}
 	}
 	ev.reopenLists(ev.def.mainSteps)
-	if err := ev.checkApprovalsNotReused(); err != nil {
-		return err
+	if ev.run.Parent == nil { // a retry is accepted or rejected at the top level
+		if err := ev.checkApprovalsNotReused(nil, nil); err != nil {
+			return err
+		}
 	}
 	ev.clearLists(ev.def.finallySteps)
 	ev.reopenRun(job.RunRunning)
@@ -314,26 +316,77 @@ func (ev *evaluator) clearDependents(s *step) {
 	}
 }
 
+// CheckRetriedChildren returns an error if the retry m, which CheckRetry has accepted, would repeat
+// approved work in the iterations or child runs of r.
+func (d *Definition) CheckRetriedChildren(r *model.Run, env AsyncEventEnv, m *model.RunMessage) *job.Error {
+	if !r.Flags.Has(model.ContainsApproval) {
+		return nil
+	}
+	return d.checkResumedRun(r, env, m, nil)
+}
+
+// checkResumedRun tries the retry m on a copy of r, and returns the result of checkApprovalsNotReused.
+func (d *Definition) checkResumedRun(r *model.Run, env Env, m *model.RunMessage, before *step) *job.Error {
+	ev := newEvaluator(d, r, nil, r.FinishedAt, 0)
+	if resumes := ev.reopenForRetry(m) == nil && ev.status.State == job.RunRunning; !resumes {
+		return nil
+	}
+	children, _ := env.(AsyncEventEnv)
+	return ev.checkApprovalsNotReused(children, before)
+}
+
 // checkApprovalsNotReused returns an error if a retry has discarded completed work, but has kept an
 // approval that preceded the work. Finally steps are exempt, because they clean up after every try.
-func (ev *evaluator) checkApprovalsNotReused() *job.Error {
-	if ev.run.Parent != nil || !ev.status.Flags.Has(model.ContainsApproval) { // a retry is accepted or rejected at the top level
+// before is the approved step that precedes the whole run, if any. Child runs are checked unless env is nil.
+func (ev *evaluator) checkApprovalsNotReused(env AsyncEventEnv, before *step) *job.Error {
+	if before == nil && !ev.status.Flags.Has(model.ContainsApproval) {
 		return nil
 	}
 	approvalOf := make(map[*step]*step)
-	ev.traceApprovals(ev.def.mainSteps, nil, approvalOf)
+	ev.traceApprovals(ev.def.mainSteps, before, approvalOf)
 	for i := range ev.run.Steps {
 		old := &ev.run.Steps[i]
 		s := ev.def.stepsByID[old.ID]
-		if approvalOf[s] == nil || s.inFinally {
+		approval, traced := approvalOf[s]
+		if !traced || s.inFinally {
 			continue
 		}
-		if ev.stepState(s) == nil && mayHaveCompletedWork(old) {
-			return job.Errorf(job.Conflict, "needs_approval", "step %s cannot run again, because it has already used the approval from step %s", s.id, approvalOf[s].id).
-				WithHint("to request the approval again, retry from step %s or an earlier step, or start a new run", approvalOf[s].id)
+		reused := approval != nil && mayHaveCompletedWork(old)
+		if st := ev.stepState(s); st != nil {
+			reused = env != nil && s.startsRuns() && childrenReuseApproval(env, st, approval)
+		}
+		if reused {
+			from := cmp.Or(approval, s).id
+			return job.Errorf(job.Conflict, "needs_approval", "step %s cannot run again, because it has already used the approval from step %s", s.id, from).
+				WithHint("to request the approval again, retry from step %s or an earlier step, or start a new run", from)
 		}
 	}
 	return nil
+}
+
+// childrenReuseApproval reports whether a step that a retry has kept would repeat approved work in
+// one of its runs. A run that cannot be resumed, for example after its rollback, starts over.
+func childrenReuseApproval(env AsyncEventEnv, st *model.RunStep, approval *step) (reused bool) {
+	if st.State.Ended() || st.InHandler() {
+		return false
+	}
+	reuses := func(child job.ID, flags model.ResultFlags) bool {
+		switch d, r, childEnv := env.RunWithDefinition(child); {
+		case r != nil && r.State == job.RunCompleted:
+			return false
+		case r != nil && flags.Has(model.Resumable):
+			return d.checkResumedRun(r, childEnv, new(model.RunMessage), approval) != nil
+		}
+		return approval != nil
+	}
+	if st.Loop == nil {
+		return st.Run != 0 && reuses(st.Run, st.Flags)
+	}
+	env.EachItem(st.ID, 0, func(it *model.RunItem) bool {
+		reused = it.State.Unsuccessful() && it.Child != 0 && reuses(it.Child, it.Flags)
+		return !reused
+	})
+	return reused
 }
 
 // traceApprovals maps each step in the lists to the first approved step that precedes it, or to nil.

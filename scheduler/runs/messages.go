@@ -156,7 +156,13 @@ func (d *DefinitionCache) validateRetry(ctx context.Context, r *model.Run, m *mo
 	if rejection := def.CheckRetry(r, m); rejection != nil {
 		return rejection
 	}
-	if def.RetryMayRollBack(r, m) {
+	env := d.readOnlyEnv(ctx, r)
+	switch rejection := def.CheckRetriedChildren(r, env, m); {
+	case env.firstErr != nil:
+		return env.firstErr
+	case rejection != nil:
+		return rejection
+	case def.RetryMayRollBack(r, m):
 		return d.checkChildWorkflowsExist(r, "resumed")
 	}
 	return nil
