@@ -28,6 +28,7 @@ func TestNarrowedRoleLearnsNothingOutsideItsScope(t *testing.T) {
 		a.put("/v1/schedules/other", `{"expressions":["@daily"],"template":{"type":"payroll"}}`).wantStatus(201)
 		const typo = `{"expressions":["@daily"],"template":{"type":"exe"}}`
 		a.put("/v1/schedules/own", typo).wantStatus(201)
+		a.put("/v1/types/bonus", `{"defaults":{"queue":"finance"}}`).wantStatus(201)
 		a.explainer[0] = nil
 		a.explainer[2] = []scheduler.WaitReason{{Kind: scheduler.TypePaused}}
 		a.explainer[3] = []scheduler.WaitReason{
@@ -52,6 +53,8 @@ func TestNarrowedRoleLearnsNothingOutsideItsScope(t *testing.T) {
 			{"POST", "call/exe", "", "did you mean"},
 			{"POST", "call/echo?selector=evn=x", "", "did you mean"},
 			{"POST", "call/echo?target=all", "1", "vault"},
+			{"POST", "explain", `{"type":"bonus"}`, "finance"},
+			{"POST", "jobs", `{"type":"bonus"}`, "finance"},
 			{"POST", "jobs/2/cancel", "", "payroll"},
 		} {
 			narrowed, full := a.sendRequest(tt.method, "/v1/"+tt.path, tt.body, app...).body, a.sendRequest(tt.method, "/v1/"+tt.path, tt.body).body

@@ -13,10 +13,17 @@ import (
 // The defaults d may be nil. The argument fairnessFrom is the job's unevaluated fairness key
 // expression, if it has one.
 func (p Principal) CheckJobOfType(namespace string, s *model.Spec, fairnessFrom string, d *job.Defaults) *job.Error {
-	if err := p.CheckJob(namespace, s); err != nil || d == nil {
+	err := p.CheckJob(namespace, s)
+	if d == nil {
 		return err
 	}
 	t := JobTarget(namespace, s)
+	if err != nil {
+		if s.Queue == d.Queue && !p.Can(View, t) { // the principal may not learn the type's defaults
+			return p.DeniedFor(Submit, "the default queue of "+Target{Namespace: namespace, Type: s.Type}.String())
+		}
+		return err
+	}
 	if p.Can(Operate, t) {
 		return nil
 	}
