@@ -48,6 +48,7 @@ func (a *API) auditRequest(response *rest.Response, r *http.Request) {
 // with an invalid token is denied before its namespace has been resolved.
 func (a *API) denialEntry(response *rest.Response, r *http.Request) *model.AuditEntry {
 	e := response.NewAuditEntry()
+	e.Subject = cmp.Or(e.Subject, rest.AuditText(response.Audit.Denial))
 	if rt := response.Audit.Route; rt != nil && rt.Namespaced {
 		e.Namespace = cmp.Or(r.URL.Query().Get("namespace"), r.Header.Get(job.NamespaceHeader), job.DefaultNamespace)
 		if e.Namespace != job.DefaultNamespace && !a.machine.HasNamespace(e.Namespace) {

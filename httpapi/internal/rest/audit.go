@@ -30,6 +30,8 @@ type AuditState struct {
 	Recorded bool
 	// ErrorCode is the code of the error response, if any.
 	ErrorCode string
+	// Denial is the message of a permission_denied response, which names what the client attempted.
+	Denial string
 }
 
 // unauditedOperations lists the routes that do not only read, and still are not in the audit log.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/traceparent"
@@ -266,6 +267,9 @@ func (re *Response) WriteError(r *http.Request, err error) {
 		p = re.logAndHideInternalError(r.Context(), err, MethodAttr(r.Method), URLPathAttr(r.URL.Path))
 	}
 	re.Audit.ErrorCode = p.Code
+	if p.Code == access.CodeDenied {
+		re.Audit.Denial = p.Detail
+	}
 	h := re.Header()
 	switch p.Status {
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
