@@ -102,7 +102,9 @@ class RunMethods(BaseClient):
         """Sends a signal with a JSON payload to a run, which stores it until a step waits for it."""
         return Run(await self._send("POST", api_path("runs", id, "signals", name), _text.encode_json(payload)))
 
-    async def approve(self, id: int, step: str, reason: str = "", *, request: str | None = None, form: Any = None) -> Run:
+    async def approve(
+        self, id: int, step: str, reason: str = "", *, request: str | None = None, form: Any = None
+    ) -> Run:
         """Votes to approve an approval step of a run.
 
         `request` is the ID of the request that the voter reviewed, from the run's `waiting` list. It is
@@ -111,7 +113,9 @@ class RunMethods(BaseClient):
         body = json_object({"request": request, "reason": reason, "form": form})
         return Run(await self._send("POST", api_path("runs", id, "steps", step, "approve"), body))
 
-    async def reject(self, id: int, step: str, reason: str = "", *, request: str | None = None, form: Any = None) -> Run:
+    async def reject(
+        self, id: int, step: str, reason: str = "", *, request: str | None = None, form: Any = None
+    ) -> Run:
         """Votes to reject an approval step of a run.
 
         `request` is the ID of the request that the voter reviewed, from the run's `waiting` list. It is

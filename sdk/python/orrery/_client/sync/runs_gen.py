@@ -104,7 +104,9 @@ class RunMethods(BaseClient):
         """Sends a signal with a JSON payload to a run, which stores it until a step waits for it."""
         return Run(self._send("POST", api_path("runs", id, "signals", name), _text.encode_json(payload)))
 
-    def approve(self, id: int, step: str, reason: str = "", *, request: str | None = None, form: Any = None) -> Run:
+    def approve(
+        self, id: int, step: str, reason: str = "", *, request: str | None = None, form: Any = None
+    ) -> Run:
         """Votes to approve an approval step of a run.
 
         `request` is the ID of the request that the voter reviewed, from the run's `waiting` list. It is
@@ -113,7 +115,9 @@ class RunMethods(BaseClient):
         body = json_object({"request": request, "reason": reason, "form": form})
         return Run(self._send("POST", api_path("runs", id, "steps", step, "approve"), body))
 
-    def reject(self, id: int, step: str, reason: str = "", *, request: str | None = None, form: Any = None) -> Run:
+    def reject(
+        self, id: int, step: str, reason: str = "", *, request: str | None = None, form: Any = None
+    ) -> Run:
         """Votes to reject an approval step of a run.
 
         `request` is the ID of the request that the voter reviewed, from the run's `waiting` list. It is
