@@ -7,9 +7,9 @@ import enum
 import json
 import tempfile
 from collections.abc import Callable, Iterable, Sequence
-from datetime import date, datetime, timedelta
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
-from types import GenericAlias
+from types import GenericAlias, SimpleNamespace
 from typing import Annotated, Any, NamedTuple, Union
 from uuid import UUID
 from zoneinfo import ZoneInfo
@@ -53,6 +53,10 @@ class Account(pydantic.BaseModel, extra="allow"):
     def sign_in(self) -> "Account":
         self._session = 1
         return self
+
+
+class Row(pydantic.BaseModel, from_attributes=True):
+    id: int
 
 
 class Options(TypedDict):
@@ -177,6 +181,11 @@ def test_plain_value_arrives_equal_or_is_rejected(value: Any) -> None:
         (Account, Account().sign_in(), "value._session"),
         (Account, Account.model_validate({"more": {1}}), "value.more: set"),
         (list[Options], [{"size": 1, "more": 2}], "more"),
+        (collections.deque[Options], collections.deque([{"size": 1, "more": 2}]), "more"),
+        (Row | dict[str, Any], {"id": 1, "more": 2}, "dict would arrive as Row"),
+        (list[Account | dict[str, Any]], [{"score": 1.0}], "dict would arrive as Account"),
+        (ZoneInfo | str, "UTC", "str would arrive as ZoneInfo"),
+        (time, time(9, tzinfo=ZoneInfo("Europe/Paris")), "would change"),
         (set[float], {2**53 + 1}, "rounded"),
         (list[float], [2**53 + 1], "rounded"),
     ],
@@ -197,6 +206,9 @@ REPEATED_HOUR = datetime(2030, 10, 27, 2, 30, fold=1, tzinfo=ZoneInfo("Europe/Pa
         (Account, Account(userId=1), Account(userId=1)),
         (Annotated[str, pydantic.AfterValidator(lambda text: text.lower())], "A", "a"),
         (datetime, REPEATED_HOUR, datetime.fromisoformat("2030-10-27T02:30+01:00")),
+        (dict[datetime, int], {REPEATED_HOUR: 1}, {datetime.fromisoformat("2030-10-27T02:30+01:00"): 1}),
+        (Annotated[str | None, pydantic.AfterValidator(lambda text: text or None)], "", None),
+        (Row, SimpleNamespace(id=1, more=2), Row(id=1)),
     ],
 )
 def test_documented_conversions(annotation: Any, value: Any, expected: Any) -> None:

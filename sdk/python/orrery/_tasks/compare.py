@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import dataclasses
+from collections import deque
 from collections.abc import Iterator
-from datetime import datetime
+from datetime import datetime, time
 from typing import Any
 
 from pydantic import BaseModel, Secret, SecretBytes, SecretStr
@@ -23,20 +24,27 @@ def check_equal(path: str, sent: Any, received: Any) -> None:
         return
     before, after = parts
     for key, item in before.items():
+        if isinstance(key, datetime) and key not in after:
+            key = datetime.fromisoformat(key.isoformat())  # == is false in the hour when clocks change
         if key not in after:
             raise TypeError(f"{path}: the key {key!r} would not arrive unchanged; annotate its type or use a str")
         check_equal(f"{path}.{key}", item, after[key])
 
 
 def check_validation(path: str, given: Any, validated: Any) -> None:
-    """Raises TypeError if validation lost data. Other changes come from the user's own validators."""
+    """Raises TypeError if validation lost data or converted a value. Validators may normalize a value."""
     if isinstance(given, int) and isinstance(validated, float) and float(given) != given:
         raise TypeError(f"{path}: the integer would be rounded to a float; annotate it as int")
     if isinstance(given, (set, frozenset, dict)) and type(validated) is type(given):
         for member in given:
             if isinstance(member, int) and member not in validated:
                 check_validation(path, member, float(member))
-    if given is validated or not (parts := _matching_parts(given, validated)):
+    if given is validated:
+        return
+    parts = _matching_parts(given, validated)
+    if parts is None:
+        if not _may_differ(given, validated):
+            check_equal(path, given, validated)
         return
     before, after = parts
     for key, item in before.items():
@@ -44,6 +52,17 @@ def check_validation(path: str, given: Any, validated: Any) -> None:
             raise TypeError(f"{path}: the key {key!r} would be dropped; remove it or add it to the annotation")
         if item is not after.get(key):
             check_validation(f"{path}.{key}", item, after.get(key))
+
+
+def _may_differ(given: Any, validated: Any) -> bool:
+    """Reports whether a difference can only come from a validator or option that the user chose.
+
+    Even in strict mode, Pydantic builds some objects by itself, such as a model from a dict.
+    """
+    if type(validated) is type(given) or type(validated) in SCALARS:
+        return True
+    from_attributes = isinstance(validated, BaseModel) and validated.model_config.get("from_attributes", False)
+    return from_attributes and not isinstance(given, dict)
 
 
 def fields(value: Any) -> dict[str, Any] | None:
@@ -63,7 +82,7 @@ def _matching_parts(a: Any, b: Any) -> tuple[dict[Any, Any], dict[Any, Any]] | N
     becomes_list = type(b) is list and (isinstance(a, list) or type(a) is tuple)
     if type(a) is not type(b) and not becomes_list:
         return None
-    if isinstance(a, (list, tuple)):
+    if isinstance(a, (list, tuple, deque)):
         return (dict(enumerate(a)), dict(enumerate(b))) if len(a) == len(b) else None
     state = fields(a)
     return None if state is None else (state, fields(b) or {})
@@ -74,6 +93,8 @@ def _equal(sent: Any, received: Any) -> bool:
         return False
     if isinstance(sent, datetime) and isinstance(received, datetime):
         return sent.isoformat() == received.isoformat()  # == is false in the hour when clocks change
+    if isinstance(sent, time) and sent.tzinfo and sent.utcoffset() is None:
+        return False  # both JSON and == ignore a named time zone
     if type(sent) is not type(received):
         return bool(sent == received)
     # A class with a custom serializer may have no ==, or an elementwise one as in NumPy.
