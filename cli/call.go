@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -168,7 +169,8 @@ func (a *app) runCall(ctx context.Context, typ string, payload any, opts client.
 	if err != nil {
 		return err
 	}
-	printer := callPrinter{app: a, multipleAgents: targetsMultipleAgents(opts), isExec: typ == "exec", opts: opts}
+	printer := callPrinter{app: a, multipleAgents: targetsMultipleAgents(opts), isExec: typ == "exec", opts: opts, partialLines: map[agentStream]string{}}
+	defer printer.endLines()
 	for p, err := range c.Call(ctx, typ, payload, opts) {
 		if err != nil {
 			return err
@@ -196,6 +198,16 @@ type callPrinter struct {
 	failedReplies  []*api.CallReply
 	successCount   int
 	endSummary     api.CallEnd
+	partialLines   map[agentStream]string
+}
+
+// maxPartialLineBytes is the length at which a line is printed without waiting for its end.
+const maxPartialLineBytes = 1 << 20
+
+// agentStream identifies the stdout or stderr of an agent.
+type agentStream struct {
+	agent  string
+	stderr bool
 }
 
 func (c *callPrinter) printAndTallyCallPart(p *api.CallPart) {
@@ -209,46 +221,70 @@ func (c *callPrinter) printAndTallyCallPart(p *api.CallPart) {
 			break
 		}
 		var out struct {
-			Files json.RawMessage `json:"files"`
+			Files job.JSON `json:"files"`
 		}
 		if json.Unmarshal(p.Reply.Result, &out) == nil {
-			c.printLines(p.Agent, string(out.Files), false)
+			c.printData(p.Agent, out.Files, nil)
 		}
 	case p.End != nil:
 		c.endSummary = *p.End
 	case p.Line != nil:
-		c.printLines(p.Agent, p.Line.Text+"\n", p.Line.Level == "stderr" || !c.isExec)
+		text := p.Line.Text
+		if !p.Line.Continued {
+			text += "\n"
+		}
+		c.print(agentStream{agent: p.Agent, stderr: p.Line.Level == "stderr" || !c.isExec}, text)
 	case p.Progress != nil:
 	default:
 		c.printData(p.Agent, p.Data, p.DataBytes)
 	}
 }
 
-// printData prints a JSON value or raw bytes from an agent. If the call has only one agent, raw
-// bytes are written unchanged. All other data is printed as lines of text.
+// printData prints a JSON value on its own line, or raw bytes.
 func (c *callPrinter) printData(agent string, text job.JSON, raw []byte) {
-	if len(raw) > 0 && !c.multipleAgents && !c.app.out.JSONMode {
-		c.app.out.Printf("%s", raw)
-		return
+	if len(text) > 0 {
+		c.endLine(agentStream{agent: agent})
+		raw = fmt.Appendf(nil, "%s\n", text)
 	}
-	c.printLines(agent, string(text)+string(raw), false)
+	c.print(agentStream{agent: agent}, string(raw))
 }
 
-// printLines prints an agent's lines to stdout, or to stderr if toStderr is set.
-func (c *callPrinter) printLines(agent, text string, toStderr bool) {
+// print prints text unchanged if the call has one agent. Otherwise, it prints the lines that are
+// complete, each with the agent's ID.
+func (c *callPrinter) print(s agentStream, text string) {
 	if c.app.out.JSONMode || text == "" {
 		return
 	}
 	printf := c.app.out.Printf
-	if toStderr {
+	if s.stderr {
 		printf = c.app.out.StderrPrintf
 	}
-	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
-		if c.multipleAgents {
-			printf("%s  %s\n", agent, output.Sanitize(line))
+	if !c.multipleAgents {
+		printf("%s", text)
+		return
+	}
+	text = c.partialLines[s] + text
+	delete(c.partialLines, s)
+	for line := range strings.Lines(text) {
+		line, complete := strings.CutSuffix(line, "\n")
+		if complete || len(line) > maxPartialLineBytes {
+			printf("%s  %s\n", s.agent, output.Sanitize(line))
 		} else {
-			printf("%s\n", line)
+			c.partialLines[s] = line
 		}
+	}
+}
+
+// endLine prints the incomplete line of s, if there is one.
+func (c *callPrinter) endLine(s agentStream) {
+	if c.partialLines[s] != "" {
+		c.print(s, "\n")
+	}
+}
+
+func (c *callPrinter) endLines() {
+	for s := range c.partialLines {
+		c.endLine(s)
 	}
 }
 

@@ -40,3 +40,20 @@ func TestFireAndForgetDoesNotClaimSuccess(t *testing.T) {
 		t.Errorf("got exit code %d and %q", code, errs)
 	}
 }
+
+func TestCallKeepsLinesWhole(t *testing.T) {
+	t.Parallel()
+	const parts = `{"agent":"a","line":{"level":"stdout","text":"12","continued":true}}
+{"agent":"a","line":{"level":"stderr","text":"warning"}}
+{"agent":"a","line":{"level":"stdout","text":"34"}}
+{"agent":"a","data_bytes":"NQ=="}
+{"agent":"a","data_bytes":"Ngo3"}
+{"end":{}}`
+	for target, want := range map[string]string{"1": "1234\n56\n7", "all": "a  1234\na  56\na  7\n"} {
+		f := newFixture(t)
+		f.stubResponse("POST /v1/call/exec", 200, parts)
+		if _, out, _ := f.runCLI("call", "exec", "--target", target); out != want {
+			t.Errorf("--target %s: got %q, want %q", target, out, want)
+		}
+	}
+}
