@@ -19,7 +19,7 @@ func newJobLogsCmd(a *app) *cobra.Command {
 		Use:   "logs ID",
 		Short: "Show the log of a job",
 		Long: `Show the log of a job's latest attempt. With --follow, stream the log of that attempt and
-any later attempts until the job finishes.`,
+any later attempts until the job finishes. The exit code is then 3 unless the job completed.`,
 		Example: `  orrery job logs 42 --tail 100
   orrery job logs 42 --follow
   orrery job logs 42 --attempt 1 --raw > output.txt`,
@@ -31,7 +31,14 @@ any later attempts until the job finishes.`,
 			if opts.Follow {
 				opts.Follow = a.prepareToFollowLog(ctx, c, id)
 			}
-			return a.showLog(ctx, c, id, opts, raw)
+			if err := a.showLog(ctx, c, id, opts, raw); err != nil || !opts.Follow {
+				return err
+			}
+			j, err := c.Get(ctx, id)
+			if err != nil || j.State.Waiting() || j.State.Active() {
+				return err
+			}
+			return a.reportJobOutcome(j, false)
 		}),
 	}
 	flags := cmd.Flags()

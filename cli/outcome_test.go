@@ -74,3 +74,15 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 		}
 	}
 }
+
+func TestFollowedLogReportsOutcome(t *testing.T) {
+	t.Parallel()
+	for state, want := range map[string]int{"completed": exit.OK, "failed": exit.JobFailed} {
+		f := newFixture(t)
+		f.stubResponse("GET /v1/jobs/7/logs", 200, "event: end\ndata: {}\n\n")
+		f.stubResponse("GET /v1/jobs/7", 200, `{"id":7,"state":"`+state+`"}`)
+		if code, _, errs := f.runCLI("job", "logs", "7", "--follow", "--raw"); code != want {
+			t.Errorf("%s: got exit code %d and %q, want %d", state, code, errs, want)
+		}
+	}
+}
