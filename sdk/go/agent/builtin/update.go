@@ -51,6 +51,8 @@ const (
 	// restartRecheckDelay is how long an update job snoozes before it checks that the new version
 	// is running.
 	restartRecheckDelay = 10 * time.Second
+	// updateStallTimeout is how long a download may receive no data.
+	updateStallTimeout = time.Minute
 )
 
 // ParseUpdateKey parses a PEM-encoded Ed25519 public key in PKIX format, as written by OpenSSL.
@@ -182,6 +184,12 @@ func (u *updateHandler) install(ctx context.Context, program []byte, allowDowngr
 
 // download returns the body at url. It fails if the body exceeds maxBytes.
 func (u *updateHandler) download(ctx context.Context, url string, maxBytes int64) ([]byte, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stall := time.AfterFunc(updateStallTimeout, func() {
+		cancel(newHandlerError("timeout", "the download received no data for %s", updateStallTimeout))
+	})
+	defer stall.Stop()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, payloads.EscapeURL(url), nil)
 	if err != nil {
 		return nil, badPayloadError("has an invalid URL in \"url\"")
@@ -191,7 +199,7 @@ func (u *updateHandler) download(ctx context.Context, url string, maxBytes int64
 		return nil, transportError(ctx, req, err)
 	}
 	defer resp.Body.Close()
-	data, err := io.ReadAll(io.LimitReader(resp.Body, maxBytes+1))
+	data, err := io.ReadAll(io.LimitReader(stallReader{resp.Body, stall}, maxBytes+1))
 	switch {
 	case err != nil:
 		return nil, transportError(ctx, req, err)
@@ -201,6 +209,18 @@ func (u *updateHandler) download(ctx context.Context, url string, maxBytes int64
 		return nil, agent.Permanent(newHandlerError("too_large", "%s is larger than %s", redactURL(req.URL), Size(maxBytes)))
 	}
 	return data, nil
+}
+
+// stallReader restarts a download's stall timer before each read.
+type stallReader struct {
+	body  io.Reader
+	timer *time.Timer
+}
+
+// Read implements io.Reader.
+func (r stallReader) Read(p []byte) (int, error) {
+	r.timer.Reset(updateStallTimeout)
+	return r.body.Read(p)
 }
 
 // fileChecksum returns the hex-encoded SHA-256 checksum of a file, or "" if it cannot be read.

@@ -12,7 +12,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/orrery-io/orrery/internal/nettest"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -110,4 +113,24 @@ func TestUpdate(t *testing.T) {
 	if _, err := ParseUpdateKey([]byte("key")); err == nil {
 		t.Error("ParseUpdateKey accepted input that is not PEM")
 	}
+}
+
+func TestUpdateAbandonsStalledDownload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := nettest.StartServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			for range 4 {
+				time.Sleep(30 * time.Second)
+				_, _ = w.Write([]byte("x"))
+				_ = http.NewResponseController(w).Flush()
+			}
+			<-r.Context().Done()
+		}))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		u, start := updateHandler{client: server.Client()}, time.Now()
+		_, err := u.download(ctx, server.URL, maxBinaryBytes)
+		if took := time.Since(start).Round(time.Second); err == nil || took != 3*time.Minute {
+			t.Errorf("got %v after %s, want an error one minute after the last byte", err, took)
+		}
+	})
 }
