@@ -38,6 +38,12 @@ func (c *fakeAgentCaller) CallAgents(ctx context.Context, req *agentconn.CallAge
 			r = &wire.Reply{Outcome: "timed_out", Error: &wire.Failure{Kind: "timeout", Message: "too long"}}
 		case "parts":
 			chunks = []*wire.Chunk{{LogLine: &wire.LogLine{Level: "info", Text: "begins"}}, {Data: job.JSON(`1`)}, {Data: job.JSON(`2`)}}
+		case "bytes":
+			chunks = []*wire.Chunk{{Bytes: []byte("a")}, {Bytes: []byte("bc")}}
+		case "flood":
+			chunks = slices.Repeat([]*wire.Chunk{{Bytes: make([]byte, 32<<10)}}, 1<<10)
+		case "binary":
+			r.ResultBytes = []byte("abc")
 		case "away":
 			r = &wire.Reply{Outcome: "failed", Error: &wire.Failure{Kind: "agent_not_connected", Message: "gone"}}
 			if a.ID == "a3" {
@@ -72,7 +78,7 @@ func newCallTestAPIWithMemory(t *testing.T, budget MemoryBudget) *testAPI {
 	a := newTestAPI(t, func(c *Config) { c.Caller, c.MemoryBudget = new(fakeAgentCaller), budget })
 	for id, env := range map[string]string{"a1": "prod", "a2": "prod", "a3": "test"} {
 		var capabilities []job.Capability
-		for _, typ := range []string{"echo", "fail", "late", "parts", "away", "gone", "silent", "exec"} {
+		for _, typ := range []string{"echo", "fail", "late", "parts", "bytes", "flood", "binary", "away", "gone", "silent", "exec"} {
 			capabilities = append(capabilities, job.Capability{Type: typ})
 		}
 		a.propose(&command.SetAgent{Agent: model.Agent{
@@ -178,6 +184,29 @@ func TestCallAgents(t *testing.T) {
 			r := a.sendRequest("POST", "/v1/call/"+query, `1`)
 			if r.status < 400 || !strings.Contains(string(r.body), strings.ReplaceAll(detail, `"`, `\"`)) {
 				t.Errorf("%s: %d %s", query, r.status, r.body)
+			}
+		}
+	})
+}
+
+func TestCallsKeepBinaryOutput(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a := newCallTestAPI(t)
+		const abc = `"YWJj"`
+		for typ, want := range map[string]string{"bytes": abc, "binary": abc, "flood": "too_large"} {
+			collected := a.post("/v1/call/"+typ, "")
+			multiplexed := a.sendRequest("POST", "/v1/calls", `{"id":1,"agent":"a1","type":"`+typ+`"}`, "Content-Type", "application/x-ndjson")
+			for _, body := range []string{string(collected.body), string(multiplexed.body)} {
+				if !strings.Contains(body, want) {
+					t.Errorf("%s: got %.200s, want %s", typ, body, want)
+				}
+			}
+			output, err := a.ExecuteCallStep(t.Context(), "", &workflow.Call{Type: typ, Timeout: job.Minute})
+			if len(output) > workflow.MaxCallOutputBytes {
+				output = job.JSON("too_large")
+			}
+			if err != nil || string(output) != want {
+				t.Errorf("%s: got the step output %.200q and %+v, want %s", typ, output, err, want)
 			}
 		}
 	})

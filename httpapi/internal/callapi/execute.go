@@ -151,6 +151,22 @@ func callPartFromMessage(agent model.Key, m *wire.Message, start time.Time) *api
 	return p
 }
 
+// withSentBytes wraps a callback of executeCall for a caller that receives only replies. If a handler
+// sends raw bytes and returns nothing, the bytes become its result. They are cut off just past
+// maxBytes, so each() must reject a result that exceeds maxBytes.
+func withSentBytes(maxBytes int, each func(p *api.CallPart) error) func(p *api.CallPart) error {
+	sent := map[string][]byte{}
+	return func(p *api.CallPart) error {
+		switch r, b := p.Reply, sent[p.Agent]; {
+		case r == nil:
+			sent[p.Agent] = append(b, p.DataBytes[:min(len(p.DataBytes), maxBytes+1-len(b))]...)
+		case r.Outcome == job.OutcomeCompleted.String() && len(r.Result)+len(r.ResultBytes) == 0:
+			r.ResultBytes = b
+		}
+		return each(p)
+	}
+}
+
 // errorFromCallReply converts a failed reply to an API error. A nil reply means that the agent did
 // not reply in time, and results in a timeout error. For a successful reply, errorFromCallReply
 // returns nil.

@@ -274,12 +274,12 @@ func (cs *multiplexSession) runCall(ctx context.Context, cancelCall context.Canc
 	var err error
 	rejection := cs.h.admitCall(cs.w.Principal, cs.w.Namespace, &one.callMessage)
 	if rejection == nil {
-		_, err = cs.h.executeCall(ctx, cancelCall, &one, func(p *api.CallPart) error {
+		_, err = cs.h.executeCall(ctx, cancelCall, &one, withSentBytes(MaxCallLineBytes, func(p *api.CallPart) error {
 			if p.Reply != nil {
 				last = p.Reply
 			}
 			return nil
-		})
+		}))
 	}
 	cs.mu.Lock()
 	delete(cs.cancelByCallID, c.ID)

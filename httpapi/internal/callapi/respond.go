@@ -96,12 +96,17 @@ func (h *Handler) callAndCollectReplies(response *rest.Response, r *http.Request
 	res, size := api.CallResult{Replies: []api.CallReply{}}, 0
 	var held int64 // bytes reserved from the stream memory pool, in addition to BaseCallMemoryBytes
 	defer func() { response.StreamMemoryPool().Release(held) }()
-	if res.CallEnd, err = h.executeCall(ctx, end, c, func(p *api.CallPart) error {
-		if p.Reply == nil {
-			return nil
+	collect := withSentBytes(maxCollectedReplyBytes, func(p *api.CallPart) error {
+		if p.Reply != nil {
+			res.Replies = append(res.Replies, *p.Reply)
 		}
-		size += rest.EstimateFailureJSONSize(p.Reply.Error)
-		if size += len(p.Reply.Result) + len(p.Reply.ResultBytes); size > maxCollectedReplyBytes {
+		return nil
+	})
+	if res.CallEnd, err = h.executeCall(ctx, end, c, func(p *api.CallPart) error {
+		if p.Reply != nil {
+			size += rest.EstimateFailureJSONSize(p.Reply.Error) + len(p.Reply.Result) + len(p.Reply.ResultBytes)
+		}
+		if size += len(p.DataBytes); size > maxCollectedReplyBytes {
 			return job.Errorf(job.TooLarge, "too_large", "the total size of the replies exceeds the limit of %d bytes", maxCollectedReplyBytes).WithHint("stream them with Accept: %s", rest.MediaNDJSON)
 		}
 		if more := int64(size) - BaseCallMemoryBytes - held; more > 0 {
@@ -112,8 +117,7 @@ func (h *Handler) callAndCollectReplies(response *rest.Response, r *http.Request
 			}
 			held += more
 		}
-		res.Replies = append(res.Replies, *p.Reply)
-		return nil
+		return collect(p)
 	}); err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package callapi
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -67,19 +68,21 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 	defer stop(nil)
 	var last *api.CallReply
 	var chunks chunkArray
-	end, err := h.executeCall(ctx, stop, c, func(p *api.CallPart) error {
+	end, err := h.executeCall(ctx, stop, c, withSentBytes(workflow.MaxCallOutputBytes, func(p *api.CallPart) error {
 		if p.Reply != nil {
 			last = p.Reply
 		} else if len(p.Data) > 0 {
 			chunks.add(p.Data)
 		}
 		return nil
-	})
+	}))
 	switch {
 	case err != nil:
 		return nil, toRunError(err)
 	case last == nil || last.Outcome != job.OutcomeCompleted.String():
 		return nil, runErrorFromReply(last, end)
+	case len(last.ResultBytes) > 0:
+		return job.JSON(`"` + base64.StdEncoding.EncodeToString(last.ResultBytes) + `"`), nil
 	case len(last.Result) > 0 || len(chunks) == 0:
 		return last.Result, nil
 	}

@@ -54,7 +54,7 @@ type BroadcastResult[R any] struct {
 func Broadcast[R any](ctx context.Context, c *Client, typ string, args any, opts CallOptions) (BroadcastResult[R], error) {
 	opts.Target = cmp.Or(opts.Target, "all")
 	all := BroadcastResult[R]{Results: map[string]R{}, Failures: map[string]error{}}
-	for p, err := range c.Call(ctx, typ, args, opts) {
+	for p, err := range withSentBytes(c.Call(ctx, typ, args, opts)) {
 		switch {
 		case err != nil:
 			return all, err
@@ -77,4 +77,20 @@ func Broadcast[R any](ctx context.Context, c *Client, typ string, args any, opts
 		}
 	}
 	return all, nil
+}
+
+// withSentBytes uses the raw bytes that a handler sent as its result, if it returned nothing.
+func withSentBytes(parts iter.Seq2[api.CallPart, error]) iter.Seq2[api.CallPart, error] {
+	return func(yield func(api.CallPart, error) bool) {
+		sent := map[string][]byte{}
+		for p, err := range parts {
+			sent[p.Agent] = append(sent[p.Agent], p.DataBytes...)
+			if r := p.Reply; r != nil && len(r.Result)+len(r.ResultBytes) == 0 {
+				r.ResultBytes = sent[p.Agent]
+			}
+			if !yield(p, err) {
+				return
+			}
+		}
+	}
 }

@@ -278,7 +278,7 @@ func Invoke[R any](ctx context.Context, c *Client, typ string, args any, opts Ca
 // reuse of the HTTP connection. It streams only if opts.Input is set.
 func (c *Client) firstCallReply(ctx context.Context, typ string, args any, opts CallOptions) (*api.CallReply, *api.CallEnd, error) {
 	if opts.Input != nil {
-		for p, err := range c.Call(ctx, typ, args, opts) {
+		for p, err := range withSentBytes(c.Call(ctx, typ, args, opts)) {
 			if err != nil || p.Reply != nil || p.End != nil {
 				return p.Reply, p.End, err
 			}

@@ -308,6 +308,7 @@ describe("Agent", () => {
 							throw error;
 						}
 					})
+					.handle("download", (job) => job.send(Buffer.from("abc")))
 					.handle("parts", async (job) => {
 						await job.send({ n: 1 });
 						await job.send(Buffer.from("two"));
@@ -315,6 +316,7 @@ describe("Agent", () => {
 					}),
 			async (agent) => {
 				assert.equal(await client.invoke("echo", "ä", { agent: agent.id }), "ä");
+				assert.deepEqual(await client.invoke("download"), Buffer.from("abc"));
 				const parts = [];
 				for await (const part of client.call("parts")) {
 					parts.push(part.data ?? part.data_bytes?.toString() ?? part.reply?.result ?? part.end?.end_reason);

@@ -257,6 +257,10 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         def double(job: orrery.BlockingJob) -> Any:
             return job.payload * 2
 
+        @self.agent.handler("download")
+        def download(job: orrery.BlockingJob) -> Any:
+            yield from (b"a", b"bc")
+
         await self.start_agent()
         while not self.agent.connected:
             await asyncio.sleep(0.01)
@@ -266,6 +270,7 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         )
         self.assertEqual([part.line["text"] for part in parts if part.line], ["thinking"])
         self.assertEqual(await self.client.invoke("double", 21, agent=self.agent.id), 42)
+        self.assertEqual(await self.client.invoke("download", agent=self.agent.id), b"abc")
         with self.assertRaisesRegex(orrery.CallFailed, "TypeError"):
             await self.client.invoke("double", {}, agent=self.agent.id)
 

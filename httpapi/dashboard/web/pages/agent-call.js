@@ -92,12 +92,12 @@ export function CallForm({ types: offered, total, first, selector }) {
  * Any other result is shown as JSON.
  * @param {{of: any}} props
  */
-function CallOutput({ of: { result, error } }) {
+function CallOutput({ of: { result, result_bytes: base64, error } }) {
   if (error) return html`<pre class="step-error">${error.message}</pre>`;
   const stdout = result?.stdout ?? result?.stdout_truncated;
   if (typeof stdout === "string") {
     return html`<pre class="step-log" tabindex="0">${stdout}<span class="wrong">${result.stderr}</span></pre>
       ${result.exit_code > 0 && html`<p class="wrong">Exit code ${result.exit_code}</p>`}`;
   }
-  return html`<${JsonView} value=${result ?? null} />`;
+  return html`<${JsonView} value=${base64 ? { base64 } : (result ?? null)} />`;
 }

@@ -380,9 +380,15 @@ export class Client {
 	 * @throws {@link CallError} if the handler does not complete or no agent replies.
 	 */
 	async invoke<R = unknown>(type: string, payload?: unknown, options: CallOptions & Abortable = {}): Promise<R> {
-		for await (const { reply, end } of this.call(type, payload, options)) {
+		const sent = new Map<string | undefined, Uint8Array[]>();
+		for await (const { agent, data_bytes, reply, end } of this.call(type, payload, options)) {
+			const chunks = sent.get(agent) ?? [];
+			if (data_bytes) {
+				chunks.push(data_bytes);
+				sent.set(agent, chunks);
+			}
 			if (reply?.outcome === "completed") {
-				return (reply.result_bytes ?? reply.result ?? null) as R;
+				return (reply.result_bytes ?? reply.result ?? (chunks.length > 0 ? Buffer.concat(chunks) : null)) as R;
 			}
 			if (reply ?? end) {
 				throw new CallError(reply, end);

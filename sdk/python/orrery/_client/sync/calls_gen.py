@@ -116,10 +116,13 @@ class CallMethods(BaseClient):
             type, payload, agent=agent, selector=selector, placement=placement, offline=offline, timeout=timeout
         )
         reply = end = None
+        sent = bytearray()
         for part in parts:
             reply, end = part.reply or reply, part.end
+            if isinstance(part.data, bytes):
+                sent += part.data
         if reply is None:
             raise CallFailed(None, end)
         if reply.outcome != "completed":
             raise CallFailed(reply, None)
-        return reply.result
+        return bytes(sent) if sent and reply.result is None else reply.result
