@@ -45,13 +45,39 @@ func (a *entryApplier) rewindSchedule(key model.Key) {
 	old, _ := a.tables.Schedules.Peek(key)
 	s := new(*old)
 	if s.TickCursor > s.MissedTime.Through {
-		s.ProcessedEarly = s.ProcessedEarly.Union(model.TimeRange{From: s.MissedTime.Through + 1, Through: s.TickCursor})
+		s.ProcessedEarly = slices.DeleteFunc(slices.Clone(s.ProcessedEarly), func(r model.TimeRange) bool { return r.Through <= s.MissedTime.From })
+		s.ProcessedEarly = append(s.ProcessedEarly, model.TimeRange{From: s.MissedTime.Through + 1, Through: s.TickCursor})
 	}
 	s.TickCursor, s.Next = s.MissedTime.From, s.FirstMissed
 	s.MissedTime, s.LastResumedAt = model.TimeRange{}, min(s.LastResumedAt, a.now)
+	s.LastTick, s.LastMissAt = min(s.LastTick, a.now), min(s.LastMissAt, a.now)
+	clampOutcomes(editOutcomes(s), a.now)
 	s.Rev = a.index // rejects ticks that were decided before the clock changed
 	a.tables.Schedules.Put(key, s)
 	a.events.emit(job.ScheduleSet, key, "rewound, because the clock was set back")
+}
+
+func wasProcessedEarly(s *model.Schedule, tick job.Time) bool {
+	return slices.ContainsFunc(s.ProcessedEarly, func(r model.TimeRange) bool { return r.Contains(tick) })
+}
+
+// clampOutcomes moves the future times in o to now. Results are ordered by time, so a success in the
+// future would hide every new failure.
+func clampOutcomes(o *job.ScheduleOutcomes, now job.Time) {
+	clamp := func(r *job.ScheduleResult) *job.ScheduleResult {
+		if r != nil {
+			r = new(*r)
+			r.PlannedAt, r.FinishedAt = min(r.PlannedAt, now), min(r.FinishedAt, now)
+		}
+		return r
+	}
+	o.LastSuccess, o.LastFailure, o.Recent = clamp(o.LastSuccess), clamp(o.LastFailure), slices.Clone(o.Recent)
+	for i := range o.Recent {
+		o.Recent[i] = *clamp(&o.Recent[i])
+	}
+	for _, t := range []*job.Time{&o.FailingSince, &o.MissedSince, &o.OverrunSince, &o.LastOverrun, &o.OpenSince} {
+		*t = min(*t, now)
+	}
 }
 
 // keysWhere returns the sorted keys of the rows that match.

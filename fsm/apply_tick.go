@@ -23,7 +23,7 @@ func (a *entryApplier) recordTick(c *command.RecordTick, r *command.Result) erro
 	if c.RequiredCursor > old.TickCursor {
 		return reject(job.Errorf(job.Conflict, "tick_out_of_order", "schedule %s has unprocessed ticks before %s", c.Schedule, c.Planned))
 	}
-	if old.ProcessedEarly.Contains(c.Planned) && (c.Action.Fires() || c.Action == job.TickQueued) {
+	if wasProcessedEarly(old, c.Planned) && (c.Action.Fires() || c.Action == job.TickQueued) {
 		c = new(*c)
 		c.Action, c.Reason = job.TickSkipped, "already processed while the clock was ahead"
 	}

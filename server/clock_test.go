@@ -14,6 +14,8 @@ import (
 	"github.com/orrery-io/orrery/server/simtest"
 )
 
+const untilClockAccepted = wallclock.SettleTime + 25*time.Second
+
 // clockTest has a leader with an adjustable system clock, and a schedule that fires every two seconds.
 type clockTest struct {
 	t      *testing.T
@@ -99,13 +101,12 @@ func TestRecoveryFromLastingClockError(t *testing.T) {
 		t.Run(by.String(), func(t *testing.T) {
 			t.Parallel()
 			simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
-				const untilAccepted = wallclock.SettleTime + 25*time.Second
 				c := newClockTest(t, sim, 1, 0)
-				c.shift(by, untilAccepted)
+				c.shift(by, untilClockAccepted)
 				if by < 0 {
 					c.raw.want("GET", "/v1/health", "", http.StatusOK, "will not fire until")
 				}
-				c.shift(0, untilAccepted)
+				c.shift(0, untilClockAccepted)
 				if by > 0 {
 					c.raw.want("GET", "/v1/health", "", http.StatusOK, "was set back")
 				}
@@ -118,4 +119,23 @@ func TestRecoveryFromLastingClockError(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestScheduleAfterRepeatedClockErrors(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		c := newClockTest(t, sim, 1, 0)
+		cancelLatest := func() job.ID {
+			id := must(c.node.Client.Schedule(t.Context(), "s")).LastJob
+			return must(c.node.Client.Cancel(t.Context(), id, "")).ID
+		}
+		for _, by := range []time.Duration{100 * time.Second, 1000 * time.Hour} {
+			c.shift(by, untilClockAccepted)
+			cancelLatest()
+			c.shift(0, untilClockAccepted)
+		}
+		c.checkPresent()
+		latest := cancelLatest()
+		equal(t, must(c.node.Client.Schedule(t.Context(), "s")).Outcomes.Recent[0].Job, latest)
+	})
 }

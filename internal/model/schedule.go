@@ -137,10 +137,10 @@ type Schedule struct {
 	TickCursor job.Time `json:"-" msg:"cu"`
 	// MissedTime is the span that the cursor last crossed by missing ticks, and FirstMissed is the
 	// first of those ticks. If the clock is set back into the span, the cursor returns to its start.
-	// ProcessedEarly then covers the later ticks that already have an outcome.
-	MissedTime     TimeRange `json:"-" msg:"mtm"`
-	FirstMissed    job.Time  `json:"-" msg:"fms,omitempty"`
-	ProcessedEarly TimeRange `json:"-" msg:"pea"`
+	// ProcessedEarly then covers the later ticks that already have an outcome, with one range for each error.
+	MissedTime     TimeRange   `json:"-" msg:"mtm"`
+	FirstMissed    job.Time    `json:"-" msg:"fms,omitempty"`
+	ProcessedEarly []TimeRange `json:"-" msg:"pea,omitempty"`
 	// Next is the planned time of the next tick, or zero if there is none.
 	Next job.Time `json:"next_at,omitempty,omitzero" msg:"nx,omitempty"`
 	// Queued is the planned time of a tick that is waiting for the schedule's earlier jobs or runs

@@ -74,6 +74,10 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
+	if len(z.ProcessedEarly) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1000000
+	}
 	if z.Next == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
@@ -240,12 +244,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa3, 0x66, 0x6d, 0x73)
 			o = msgp.AppendInt64(o, int64(z.FirstMissed))
 		}
-		// string "pea"
-		o = append(o, 0xa3, 0x70, 0x65, 0x61)
-		o, err = z.ProcessedEarly.MarshalMsg(o)
-		if err != nil {
-			err = msgp.WrapError(err, "ProcessedEarly")
-			return
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+			// string "pea"
+			o = append(o, 0xa3, 0x70, 0x65, 0x61)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.ProcessedEarly)))
+			for za0002 := range z.ProcessedEarly {
+				o, err = z.ProcessedEarly[za0002].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "ProcessedEarly", za0002)
+					return
+				}
+			}
 		}
 		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "nx"
@@ -284,8 +293,8 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "oj"
 			o = append(o, 0xa2, 0x6f, 0x6a)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.OpenJobs)))
-			for za0002 := range z.OpenJobs {
-				o = msgp.AppendInt64(o, int64(z.OpenJobs[za0002]))
+			for za0003 := range z.OpenJobs {
+				o = msgp.AppendInt64(o, int64(z.OpenJobs[za0003]))
 			}
 		}
 		// string "tc"
@@ -562,30 +571,43 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.FirstMissed = job.Time(zb0014)
 			}
 		case "pea":
-			bts, err = z.ProcessedEarly.UnmarshalMsg(bts)
+			var zb0015 uint32
+			zb0015, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "ProcessedEarly")
 				return
 			}
-		case "nx":
-			{
-				var zb0015 int64
-				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
+			if cap(z.ProcessedEarly) >= int(zb0015) {
+				z.ProcessedEarly = (z.ProcessedEarly)[:zb0015]
+			} else {
+				z.ProcessedEarly = make([]TimeRange, zb0015)
+			}
+			for za0002 := range z.ProcessedEarly {
+				bts, err = z.ProcessedEarly[za0002].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Next")
+					err = msgp.WrapError(err, "ProcessedEarly", za0002)
 					return
 				}
-				z.Next = job.Time(zb0015)
 			}
-		case "qu":
+		case "nx":
 			{
 				var zb0016 int64
 				zb0016, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
+					err = msgp.WrapError(err, "Next")
+					return
+				}
+				z.Next = job.Time(zb0016)
+			}
+		case "qu":
+			{
+				var zb0017 int64
+				zb0017, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
 					err = msgp.WrapError(err, "Queued")
 					return
 				}
-				z.Queued = job.Time(zb0016)
+				z.Queued = job.Time(zb0017)
 			}
 		case "qr":
 			if msgp.IsNil(bts) {
@@ -617,26 +639,26 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "oj":
-			var zb0017 uint32
-			zb0017, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0018 uint32
+			zb0018, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "OpenJobs")
 				return
 			}
-			if cap(z.OpenJobs) >= int(zb0017) {
-				z.OpenJobs = (z.OpenJobs)[:zb0017]
+			if cap(z.OpenJobs) >= int(zb0018) {
+				z.OpenJobs = (z.OpenJobs)[:zb0018]
 			} else {
-				z.OpenJobs = make([]job.ID, zb0017)
+				z.OpenJobs = make([]job.ID, zb0018)
 			}
-			for za0002 := range z.OpenJobs {
+			for za0003 := range z.OpenJobs {
 				{
-					var zb0018 int64
-					zb0018, bts, err = msgp.ReadInt64Bytes(bts)
+					var zb0019 int64
+					zb0019, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "OpenJobs", za0002)
+						err = msgp.WrapError(err, "OpenJobs", za0003)
 						return
 					}
-					z.OpenJobs[za0002] = job.ID(zb0018)
+					z.OpenJobs[za0003] = job.ID(zb0019)
 				}
 			}
 		case "tc":
@@ -647,23 +669,23 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "lt":
 			{
-				var zb0019 int64
-				zb0019, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0020 int64
+				zb0020, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastTick")
 					return
 				}
-				z.LastTick = job.Time(zb0019)
+				z.LastTick = job.Time(zb0020)
 			}
 		case "lj":
 			{
-				var zb0020 int64
-				zb0020, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0021 int64
+				zb0021, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastJob")
 					return
 				}
-				z.LastJob = job.ID(zb0020)
+				z.LastJob = job.ID(zb0021)
 			}
 		case "oc":
 			if msgp.IsNil(bts) {
@@ -712,7 +734,11 @@ func (z *Schedule) Msgsize() (s int) {
 	} else {
 		s += z.LastMiss.Msgsize()
 	}
-	s += 4 + msgp.Int64Size + 3 + msgp.Int64Size + 4 + z.MissedTime.Msgsize() + 4 + msgp.Int64Size + 4 + z.ProcessedEarly.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
+	s += 4 + msgp.Int64Size + 3 + msgp.Int64Size + 4 + z.MissedTime.Msgsize() + 4 + msgp.Int64Size + 4 + msgp.ArrayHeaderSize
+	for za0002 := range z.ProcessedEarly {
+		s += z.ProcessedEarly[za0002].Msgsize()
+	}
+	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
 	if z.QueuedRun == nil {
 		s += msgp.NilSize
 	} else {
