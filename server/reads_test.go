@@ -117,12 +117,20 @@ func TestWaitsLeaveUnusableNode(t *testing.T) {
 	for name, fault := range map[string]func(*simtest.Cluster, *simtest.Node){
 		"cut off": func(_ *simtest.Cluster, n *simtest.Node) { n.Isolate() },
 		"frozen":  func(c *simtest.Cluster, n *simtest.Node) { c.Net.Isolate(n.IP()) },
+		"long outage": func(c *simtest.Cluster, n *simtest.Node) {
+			n.Isolate()
+			n.Others()[0].Isolate()
+			time.Sleep(2 * time.Minute)
+			c.Net.Heal()
+			time.Sleep(15 * time.Second)
+			n.Isolate()
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simtest.Run(t, func(t *testing.T, c *simtest.Cluster) {
 				c.Start(3)
 				n := c.Leader()
-				ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				id := must(n.Client.Submit(ctx, api.Submission{Type: "x"})).ID
 				var wg sync.WaitGroup
@@ -136,6 +144,7 @@ func TestWaitsLeaveUnusableNode(t *testing.T) {
 				}
 				time.Sleep(time.Second)
 				fault(c, n)
+				defer time.AfterFunc(30*time.Second, cancel).Stop()
 				must(c.Leader(n.Others()...).Client.Cancel(ctx, id, ""))
 				wg.Wait()
 			})

@@ -10,7 +10,7 @@ import (
 
 // reconnectBackoff controls the delay between retries of an interrupted stream or long poll. The
 // delay grows exponentially, with jitter, up to two seconds. Retrying stops one minute after the
-// first failure.
+// first failure, unless a node reports that it is waiting for a leader.
 type reconnectBackoff struct {
 	giveUpAt  time.Time
 	nextDelay time.Duration
@@ -22,7 +22,9 @@ const (
 	maxReconnectDelay     = 2 * time.Second
 )
 
-func newReconnectBackoff() *reconnectBackoff { return &reconnectBackoff{} }
+func newReconnectBackoff() *reconnectBackoff {
+	return &reconnectBackoff{nextDelay: initialReconnectDelay}
+}
 
 // waitIfRetryable reports whether the caller should retry a request that failed with err. Before it
 // returns true, it sleeps for the backoff delay.
@@ -30,8 +32,8 @@ func (b *reconnectBackoff) waitIfRetryable(ctx context.Context, err error) bool 
 	if ctx.Err() != nil || !isTransient(err) {
 		return false
 	}
-	if b.giveUpAt.IsZero() {
-		b.giveUpAt, b.nextDelay = time.Now().Add(reconnectGiveUpAfter), initialReconnectDelay
+	if b.giveUpAt.IsZero() || isLeaderless(err) {
+		b.giveUpAt = time.Now().Add(reconnectGiveUpAfter)
 	}
 	if time.Now().After(b.giveUpAt) {
 		return false

@@ -63,7 +63,7 @@ type Config struct {
 	// OnThrottled, if not nil, is called before the client waits to repeat a request that got status
 	// 429. It may be called concurrently.
 	OnThrottled func(*Error)
-	// OnStale is called with a node's address before the client returns data that may be stale, which
+	// OnStale is called with a node's address when a read may be stale or a wait is stalled, which
 	// happens only if none of its nodes can catch up with a leader. It may be called concurrently. By
 	// default, the client logs a warning with log/slog.
 	OnStale func(addr string)

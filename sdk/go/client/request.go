@@ -168,6 +168,7 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 	start := time.Now()
 	unreachable, restarting := 0, false
 	var reached error // the latest error from a reachable node, which explains more than a failed connection
+	var reachedAddr string
 	for try := 1; ; try++ {
 		at, sentAt := c.currentAddrIndex.Load(), time.Now()
 		resp, err := c.sendOnce(ctx, c.nodeAddrs[at], r, body)
@@ -201,7 +202,7 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 		if e.Code == CodeUnreachable {
 			unreachable++
 		} else {
-			reached = err
+			reached, reachedAddr = err, c.nodeAddrs[at]
 		}
 		restarting = restarting || e.nodeIsRestarting()
 		delay := min(max(e.RetryAfter, 200*time.Millisecond), 2*time.Second)
@@ -214,6 +215,7 @@ func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, er
 			if n := len(c.nodeAddrs); n > 1 && unreachable == n {
 				e.Detail = fmt.Sprintf("all nodes are unreachable (%s): %s", strings.Join(c.nodeAddrs, ", "), e.Detail)
 			}
+			c.reportStalledWait(ctx, r, reachedAddr, reached)
 			return nil, cmp.Or(outcome, reached, err)
 		}
 		c.failOverFrom(at)

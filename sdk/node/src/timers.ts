@@ -48,7 +48,7 @@ const maxBackoff = 2000;
 
 /**
  * Exponential backoff for resuming a poll or stream. Delays grow to 2 seconds, and retries stop
- * after a minute.
+ * after a minute, unless a node reports that it is waiting for a leader.
  */
 export class Backoff {
 	#deadline = 0;
@@ -58,9 +58,11 @@ export class Backoff {
 	 * Sleeps before the next retry and returns true. If the retry window has passed, it returns
 	 * false without sleeping.
 	 */
-	async retry(signal?: AbortSignal): Promise<boolean> {
+	async retry(error: { code: string }, signal?: AbortSignal): Promise<boolean> {
 		const now = performance.now();
-		this.#deadline ||= now + retryWindow;
+		if (this.#deadline === 0 || error.code === "no_leader") {
+			this.#deadline = now + retryWindow;
+		}
 		if (now > this.#deadline) {
 			return false;
 		}

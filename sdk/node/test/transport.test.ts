@@ -133,3 +133,12 @@ it("resumes a silent stream on the next node", { timeout: 30_000 }, async (t) =>
 	);
 	assert.deepEqual((await client.events({ after: "oldest" }).next()).value, { id: "1.0" });
 });
+
+it("keeps waiting while a node reports that there is no leader", async (t) => {
+	let minutes = 0;
+	t.mock.method(performance, "now", () => minutes * 60_000);
+	const client = await clientOf(t, (_, res) =>
+		++minutes > 4 ? res.end('{"id":"1","state":"completed"}') : res.writeHead(503, { "content-type": "application/problem+json" }).end('{"status":503,"code":"no_leader"}'),
+	);
+	assert.equal((await client.wait("1")).state, "completed");
+});

@@ -11,6 +11,8 @@ from collections.abc import AsyncIterator
 from unittest import mock
 
 from orrery import AsyncClient
+from orrery._client.retries import Backoff, Retries
+from orrery.errors import Unavailable
 
 
 async def respond(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -46,6 +48,16 @@ class StaleNodeTest(unittest.IsolatedAsyncioTestCase):
         async with client_of(stale, b"not a header\r\n\r\n") as client:
             with self.assertLogs("orrery.client", "WARNING"):
                 self.assertEqual(await client.request("GET", "/v1/jobs"), "old")
+
+    async def test_keeps_waiting_while_a_node_reports_no_leader(self) -> None:
+        retries = Retries(mock.Mock(writes=False), mock.Mock(addresses=["a", "b"], timeout=30))
+        retries.delay_or_raise(Unavailable("", code="no_leader", status=503))
+        with self.assertRaises(Unavailable) as raised:
+            retries.delay_or_raise(Unavailable("", code="unreachable"))
+        backoff = Backoff()
+        for now in (0, 600):
+            with mock.patch("time.monotonic", return_value=now):
+                self.assertGreater(backoff.delay_or_raise(raised.exception), 0)
 
 
 @contextlib.asynccontextmanager

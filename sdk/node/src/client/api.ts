@@ -107,7 +107,7 @@ export class API {
 				if (performance.now() - startedAt >= 500 && (error.code === "no_response" || error.status === 502 || error.status === 504)) {
 					poll = Math.max(poll / 2, 500);
 				}
-				if (!(await backoff.retry(signal))) {
+				if (!(await backoff.retry(error, signal))) {
 					throw error;
 				}
 				continue;

@@ -82,7 +82,7 @@ export async function* readResumable(transport: Transport, r: Request): AsyncGen
 			if (cause instanceof OrreryError && cause.status === 416) {
 				return; // the transfer broke after the last byte
 			}
-			if (!(cause instanceof OrreryError && cause.transient && (await backoff?.retry(r.signal)))) {
+			if (!(cause instanceof OrreryError && cause.transient && (await backoff?.retry(cause, r.signal)))) {
 				throw cause;
 			}
 		}
@@ -143,7 +143,7 @@ export async function* followEvents(transport: Transport, r: Request): AsyncGene
 		if (opened && performance.now() - startedAt >= 1000) {
 			backoff = new Backoff(); // the stream was open for at least a second, so treat this as a routine disconnect, such as by a proxy
 		}
-		if (!(await backoff.retry(r.signal))) {
+		if (!(await backoff.retry(failure, r.signal))) {
 			throw failure;
 		}
 	}

@@ -34,6 +34,7 @@ class Retries:
         self._unreachable = 0
         self._restarting = False
         self._outcome: Error | None = None  # the latest error after which the request may have taken effect
+        self._no_leader: Error | None = None  # explains more than a failed connection to another node
 
     @property
     def max_silence(self) -> float:
@@ -52,6 +53,8 @@ class Retries:
         self._unreachable += error.code == "unreachable"
         if self._request.writes and not isinstance(error, _NO_EFFECT_ERRORS):
             self._outcome = error
+        if error.code == "no_leader":
+            self._no_leader = error
         if self._fail_over_early and error.code == "slow":
             self._fail_over_early, self._tries, self._unreachable = False, len(self._addresses), 0
             return 0
@@ -70,6 +73,8 @@ class Retries:
         return self._request.retryable and (error.code in ("no_response", "outcome_unknown") or error.status == 503)
 
     def _summarize(self, error: Error) -> Error:
+        if self._no_leader and not error.status:
+            return self._no_leader
         if not self._restarting and self._unreachable == len(self._addresses) > 1:
             detail = f"cannot reach any of {', '.join(self._addresses)}: {error.detail}"
             return Unavailable(detail, code=error.code, hint=error.hint)
@@ -82,7 +87,10 @@ def is_node_failure(error: Error) -> bool:
 
 
 class Backoff:
-    """Exponential backoff for resuming a poll or stream. Delays grow to 2 s and stop after a minute."""
+    """Exponential backoff for resuming a poll or stream.
+
+    Delays grow to 2 s and stop after a minute, unless a node reports that it is waiting for a leader.
+    """
 
     def __init__(self) -> None:
         self.reset()
@@ -94,7 +102,7 @@ class Backoff:
     def delay_or_raise(self, error: Error) -> float:
         """Returns the seconds to wait. Raises the error if it is permanent or the time is up."""
         now = time.monotonic()
-        if self._deadline is None:
+        if self._deadline is None or error.code == "no_leader":
             self._deadline = now + 60
         transient = (not error.status and error.code != "bad_response") or error.status in (429, 502, 503, 504)
         if not transient or now > self._deadline:
