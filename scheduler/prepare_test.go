@@ -23,6 +23,7 @@ func newLoadedScheduler(tb testing.TB) (*Scheduler, *leaderTerm) {
 	tb.Helper()
 	s := newScheduler(Config{}, nil)
 	t := newTerm(s, 1)
+	s.machine = clockOnlyMachine{}
 	t.loaded.Store(true)
 	s.activeTerm.Store(t)
 	return s, t
@@ -203,3 +204,7 @@ func BenchmarkPrepare(b *testing.B) {
 		})
 	}
 }
+
+type clockOnlyMachine struct{ stateMachine }
+
+func (clockOnlyMachine) Now() job.Time { return job.TimeOf(time.Now()) }

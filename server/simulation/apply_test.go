@@ -69,14 +69,14 @@ func (e *episode) checkApply() {
 	}
 	e.pendingApply = nil
 	if e.heal(); !a.acknowledged {
-		e.apply(a.request)
+		e.apply(configNamespace, a.request)
 	}
 	var export api.ResourceExport
 	e.get(configNamespace, "/v1/export?consistency=linearizable", &export)
 	if got, want := configMarkers(export.Files), configMarkers(a.request.Files); !slices.Equal(got, want) {
 		e.failf("the export contains %q, but %q were applied (acknowledged: %t)", got, want, a.acknowledged)
 	}
-	e.checkNoDiff(a.request)
+	e.checkNoDiff(configNamespace, a.request)
 }
 
 const exportAllPath = "/v1/export?all=true&consistency=linearizable"
@@ -85,7 +85,7 @@ const exportAllPath = "/v1/export?all=true&consistency=linearizable"
 func (e *episode) checkExport() {
 	var export api.ResourceExport
 	e.get("", exportAllPath, &export)
-	e.checkNoDiff(api.ApplyRequest{Files: export.Files})
+	e.checkNoDiff("", api.ApplyRequest{Files: export.Files})
 }
 
 // checkExportIfChanged is like checkExport, but runs between operations. It tolerates faults, overload
@@ -110,15 +110,15 @@ func (e *episode) checkExportIfChanged() {
 	}
 }
 
-func (e *episode) checkNoDiff(r api.ApplyRequest) {
+func (e *episode) checkNoDiff(namespace string, r api.ApplyRequest) {
 	r.DryRun = true
-	if changes := e.apply(r).Changes; len(changes) > 0 {
+	if changes := e.apply(namespace, r).Changes; len(changes) > 0 {
 		e.failf("want no diff, got %+v for the files %+v", changes, r.Files)
 	}
 }
 
-func (e *episode) apply(r api.ApplyRequest) (result api.ApplyResult) {
-	e.call(operation{MethodOrAction: http.MethodPost, Namespace: configNamespace, Path: "/v1/apply", Body: encodeJSON(r)}, &result)
+func (e *episode) apply(namespace string, r api.ApplyRequest) (result api.ApplyResult) {
+	e.call(operation{MethodOrAction: http.MethodPost, Namespace: namespace, Path: "/v1/apply", Body: encodeJSON(r)}, &result)
 	return result
 }
 
