@@ -32,8 +32,10 @@ func TestNarrowedRoleLearnsNothingOutsideItsScope(t *testing.T) {
 		a.explainer[0] = nil
 		a.explainer[2] = []scheduler.WaitReason{{Kind: scheduler.TypePaused}}
 		a.explainer[3] = []scheduler.WaitReason{
-			{Kind: scheduler.FairnessWait, Text: "tenant globex"}, {Kind: scheduler.NoAgent, Text: "env is prod"},
-			{Kind: scheduler.AgentCordoned, Agent: "vault", Text: "vault"}, {Kind: scheduler.AgentBusy, Text: "vault"},
+			{Kind: scheduler.FairnessWait, Text: "tenant globex"},
+			{Kind: scheduler.NoAgent, Text: "env is prod"},
+			{Kind: scheduler.AgentCordoned, Agent: "vault", Text: "vault"},
+			{Kind: scheduler.AgentBusy, Text: "vault"},
 		}
 
 		for _, tt := range []struct{ method, path, body, fact string }{
