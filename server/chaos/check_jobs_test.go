@@ -18,11 +18,6 @@ import (
 // allWorkFinishTimeout is how long jobs and runs may take to finish after the last fault is healed.
 const allWorkFinishTimeout = 3 * time.Minute
 
-// noJobStartWindow determines which jobs waitForJobs ignores: those that are due further in the
-// future than this. It must wait for jobs that are due sooner, because they could start while the
-// test compares the nodes' rows.
-const noJobStartWindow = time.Minute
-
 // activeStates are the states of unfinished jobs.
 var activeStates = []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}
 
