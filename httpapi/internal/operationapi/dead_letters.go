@@ -91,7 +91,7 @@ func (h *Handler) listDeadLetters(response *rest.Response, r *http.Request, q *r
 	list := api.DeadLetters{Total: groups.Total, TotalIsLowerBound: groups.TotalIsLowerBound, Groups: []api.DeadLetterGroup{}, Scanned: groups.ScannedJobCount}
 	shown := groups.Groups[:min(len(groups.Groups), maxDeadLetterGroups)]
 	list.OmittedGroupCount = len(groups.Groups) - len(shown)
-	hour := record.StartOfStep(job.TimeOf(start), job.Hour)
+	hour := record.StartOfStep(h.Machine.Now(), job.Hour)
 	list.TrendSince = hour.Add(-(record.ErrorTrendHours - 1) * job.Hour)
 	for _, g := range shown {
 		trend := record.ShiftTrend(g.Trend[:], g.LastFailedAt, hour)

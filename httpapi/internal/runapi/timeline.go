@@ -63,7 +63,7 @@ func (h *Handler) getRunTimeline(response *rest.Response, r *http.Request, q *re
 		return err
 	}
 	start := time.Now()
-	top.now = job.TimeOf(start)
+	top.now = h.Machine.Now()
 	t := &timelineReader{h: h, now: top.now, graphs: map[definitionKey]map[string]api.WorkflowStep{}, mayView: func(child *model.Run) bool {
 		return response.Principal.Can(access.View, access.Target{Namespace: child.Namespace, Workflow: child.Workflow})
 	}}
