@@ -24,7 +24,7 @@ func TestArtifacts(t *testing.T) {
 		wantStored := func(count, bytes int) {
 			t.Helper()
 			var list api.ArtifactList
-			if a.get("/v1/artifacts?consistency=linearizable").wantStatus(200).decode(&list); len(list.Artifacts) != count || list.UsedBytes != int64(bytes) {
+			if a.get("/v1/artifacts").wantStatus(200).decode(&list); len(list.Artifacts) != count || list.UsedBytes != int64(bytes) {
 				t.Fatalf("got %+v, want %d artifacts with %d bytes", list, count, bytes)
 			}
 		}
@@ -110,7 +110,7 @@ func TestArtifactQuotaIncludesUnfinishedUploads(t *testing.T) {
 		want := func(got, status int, used int64) {
 			t.Helper()
 			var list api.ArtifactList
-			if a.get("/v1/artifacts?consistency=linearizable").wantStatus(200).decode(&list); got != status || list.UsedBytes != used {
+			if a.get("/v1/artifacts").wantStatus(200).decode(&list); got != status || list.UsedBytes != used {
 				t.Errorf("got status %d and %d used bytes, want %d and %d", got, list.UsedBytes, status, used)
 			}
 		}

@@ -31,7 +31,7 @@ func TestBatches(t *testing.T) {
 			t.Fatalf("unexpected response with Location %s: %s", r.header.Get("Location"), r.body)
 		}
 		var jobs api.JobList
-		a.get(fmt.Sprintf("/v1/jobs?batch=%d&consistency=linearizable", batch.ID)).wantStatus(200).decode(&jobs)
+		a.get(fmt.Sprintf("/v1/jobs?batch=%d", batch.ID)).wantStatus(200).decode(&jobs)
 		if len(jobs.Jobs) != 2 || jobs.Jobs[0].Batch != batch.ID || jobs.Jobs[1].ID != batch.JobIDs[0] {
 			t.Errorf("got jobs %+v, want the batch's two jobs", jobs)
 		}
@@ -136,7 +136,7 @@ func TestListBatches(t *testing.T) {
 			a.post("/v1/batches", fmt.Sprintf(`{"open":%v,"description":"Number %d"}`, i%2 == 0, i)).wantStatus(201)
 		}
 		var list api.BatchList
-		a.get("/v1/batches?state=open&limit=2&consistency=linearizable").wantStatus(200).decode(&list)
+		a.get("/v1/batches?state=open&limit=2").wantStatus(200).decode(&list)
 		if len(list.Batches) != 2 || list.Batches[0].Description != "Number 4" || list.NextCursor == "" {
 			t.Fatalf("%+v", list)
 		}

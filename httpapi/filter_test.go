@@ -30,7 +30,7 @@ func TestListJobs(t *testing.T) {
 			})
 		}
 		var seen []job.ID
-		target := "/v1/jobs?queue=q1&limit=5&consistency=linearizable"
+		target := "/v1/jobs?queue=q1&limit=5"
 		for pages := 0; ; pages++ {
 			r := a.get(target).wantStatus(200)
 			var page api.JobList
@@ -63,13 +63,13 @@ func TestListJobs(t *testing.T) {
 			t.Errorf("got %d jobs, want 12", len(seen))
 		}
 		if a.node.readIndexCalls == 0 {
-			t.Error("a linearizable list did not call ReadIndex")
+			t.Error("the list did not call ReadIndex")
 		}
 		// A cursor is valid only with the route and filter that produced it.
-		a.get("/v1/jobs?queue=q0&limit=5&consistency=linearizable").wantStatus(200).decode(&list)
+		a.get("/v1/jobs?queue=q0&limit=5").wantStatus(200).decode(&list)
 		a.get("/v1/jobs?queue=q1&cursor="+list.NextCursor).wantProblem(400, "invalid_cursor")
 		a.get("/v1/dead-letters?queue=q0&cursor="+list.NextCursor).wantProblem(400, "invalid_cursor")
-		a.get("/v1/jobs?meta.n=7&consistency=linearizable").wantStatus(200).decode(&list)
+		a.get("/v1/jobs?meta.n=7").wantStatus(200).decode(&list)
 		if len(list.Jobs) != 1 {
 			t.Errorf("got %d jobs with the metadata, want 1", len(list.Jobs))
 		}

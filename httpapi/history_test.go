@@ -16,7 +16,7 @@ func TestHistory(t *testing.T) {
 		a.post("/v1/jobs", `{"type":"video.encode","queue":"media"}`).wantStatus(201)
 
 		var h api.History
-		a.get("/v1/history?consistency=linearizable&group_by=queue&limit=1&compare=true").wantStatus(200).decode(&h)
+		a.get("/v1/history?group_by=queue&limit=1&compare=true").wantStatus(200).decode(&h)
 		if len(h.Series) != 2 || h.Step != job.Minute || len(h.Gaps) == 0 || h.Gaps[0].Since != h.Since {
 			t.Fatalf("got %+v, want two series, and a gap before the cluster existed", h)
 		}

@@ -240,12 +240,12 @@ func TestDeadLetters(t *testing.T) {
 		other := b.createDeadLetter()
 		alive := b.submitJob()
 		var dead api.DeadLetters
-		b.get("/v1/dead-letters?consistency=linearizable&limit=2").wantStatus(200).decode(&dead)
+		b.get("/v1/dead-letters?limit=2").wantStatus(200).decode(&dead)
 		if dead.Total != 4 || len(dead.Groups) != 2 || dead.Groups[0].Type != "mail" || dead.Groups[0].Count != 3 || dead.Groups[0].Message != "it broke" ||
 			len(dead.Jobs) != 2 || dead.NextCursor == "" {
 			t.Errorf("%+v", dead)
 		}
-		b.get("/v1/dead-letters?consistency=linearizable&state=timed_out").wantStatus(200).decode(&dead)
+		b.get("/v1/dead-letters?state=timed_out").wantStatus(200).decode(&dead)
 		if dead.Total != 0 || len(dead.Groups) != 0 || len(dead.Jobs) != 0 {
 			t.Errorf("state=timed_out: got %+v, want no jobs", dead)
 		}
@@ -341,8 +341,8 @@ func TestListJobsBrief(t *testing.T) {
 		id := a.submitJob(func(s *model.Spec) { s.Payload = job.JSON(`{"a":1}`) })
 		a.finishJob(id, a.dispatchJob(id), job.Completed)
 		var full, brief api.JobList
-		a.get("/v1/jobs?consistency=linearizable").wantStatus(200).decode(&full)
-		a.get("/v1/jobs?brief=true&consistency=linearizable").wantStatus(200).decode(&brief)
+		a.get("/v1/jobs").wantStatus(200).decode(&full)
+		a.get("/v1/jobs?brief=true").wantStatus(200).decode(&brief)
 		if j := full.Jobs[0]; j.Payload == nil || j.Attempts == nil {
 			t.Fatalf("the full list omits the payload or the attempts: %+v", j)
 		}

@@ -80,7 +80,7 @@ func TestResponseMemoryLimit(t *testing.T) {
 		for range 5 {
 			a.post("/v1/jobs", largeSubmissionBody()).wantStatus(201)
 		}
-		path := "/v1/jobs?limit=500&consistency=linearizable"
+		path := "/v1/jobs?limit=500"
 		count := 0
 		for pages := 0; path != ""; pages++ {
 			var list api.JobList

@@ -32,7 +32,7 @@ func TestNamespacesDefault(t *testing.T) {
 		a.post("/v1/jobs?namespace=default", `{"type":"echo"}`).wantStatus(201)
 		a.sendRequest("POST", "/v1/jobs", `{"type":"echo"}`, job.NamespaceHeader, "default").wantStatus(201)
 		var list api.JobList
-		if a.get("/v1/jobs?consistency=linearizable").wantStatus(200).decode(&list); len(list.Jobs) != 2 {
+		if a.get("/v1/jobs").wantStatus(200).decode(&list); len(list.Jobs) != 2 {
 			t.Errorf("%+v", list)
 		}
 		if r := a.get("/v1/jobs/1"); strings.Contains(string(r.body), "namespace") {

@@ -60,13 +60,9 @@ func TestNamespacesAreIsolated(t *testing.T) {
 			var jobs api.JobList
 			var queues api.QueueList
 			var schedules api.ScheduleList
-			fresh := "?consistency=linearizable"
-			if in != "" {
-				fresh = in + "&consistency=linearizable"
-			}
-			a.get("/v1/jobs" + fresh).wantStatus(200).decode(&jobs)
-			a.get("/v1/queues" + fresh).wantStatus(200).decode(&queues)
-			a.get("/v1/schedules" + fresh).wantStatus(200).decode(&schedules)
+			a.get("/v1/jobs" + in).wantStatus(200).decode(&jobs)
+			a.get("/v1/queues" + in).wantStatus(200).decode(&queues)
+			a.get("/v1/schedules" + in).wantStatus(200).decode(&schedules)
 			if len(jobs.Jobs) != 1 || len(queues.Queues) != 1 || len(schedules.Schedules) != 1 {
 				t.Errorf("%q: got %d jobs, %d queues and %d schedules, want one of each", in, len(jobs.Jobs), len(queues.Queues), len(schedules.Schedules))
 			}
@@ -74,7 +70,7 @@ func TestNamespacesAreIsolated(t *testing.T) {
 		// The URLs in the Location and Link headers include the request's namespace.
 		r := a.sendRequest("POST", "/v1/jobs", `{"type":"echo"}`, job.NamespaceHeader, "team-a").wantStatus(201)
 		a.get(r.header.Get("Location")).wantStatus(200)
-		r = a.sendRequest("GET", "/v1/jobs?limit=1&consistency=linearizable", "", job.NamespaceHeader, "team-a").wantStatus(200)
+		r = a.sendRequest("GET", "/v1/jobs?limit=1", "", job.NamespaceHeader, "team-a").wantStatus(200)
 		next, _, _ := strings.Cut(strings.TrimPrefix(r.header.Get("Link"), "<"), ">")
 		var page api.JobList
 		if a.get(next).wantStatus(200).decode(&page); len(page.Jobs) != 1 || page.Jobs[0].Namespace != "team-a" {

@@ -42,7 +42,7 @@ func TestNarrowedRoleLearnsNothingOutsideItsScope(t *testing.T) {
 			{"GET", "jobs/2", "", "payroll"},
 			{"GET", "runs/5", "", "merger"},
 			{"GET", "runs/6", "", "prod"},
-			{"GET", "runs?workflow=own&consistency=linearizable", "", "prod"},
+			{"GET", "runs?workflow=own", "", "prod"},
 			{"GET", "schedules/other", "", "payroll"},
 			{"GET", "schedules/own", "", "did you mean"},
 			{"POST", "schedules/preview", typo, "did you mean"},

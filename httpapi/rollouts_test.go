@@ -116,7 +116,7 @@ func TestInvalidRolloutsAreRejected(t *testing.T) {
 				}
 			}
 		}
-		if r := a.get("/v1/workflows?consistency=linearizable"); strings.Contains(string(r.body), "rollout-") {
+		if r := a.get("/v1/workflows"); strings.Contains(string(r.body), "rollout-") {
 			t.Errorf("a rejected rollout saved its workflow: %s", r.body)
 		}
 	})

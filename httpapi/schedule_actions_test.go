@@ -31,7 +31,7 @@ func TestRunSchedule(t *testing.T) {
 		// A schedule can be run manually even if it is paused or its previous job has not finished.
 		a.post("/v1/schedules/s/pause", "").wantStatus(200)
 		a.post("/v1/schedules/s/run", "").wantStatus(201)
-		list := a.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).decodeTickList()
+		list := a.get("/v1/schedules/s/ticks").wantStatus(200).decodeTickList()
 		if len(list.Ticks) != 2 || list.Ticks[1].Action != job.TickManual || list.Ticks[1].Job != j.ID || list.Ticks[1].Reason != "data came late" || list.Ticks[1].Late != 0 {
 			t.Errorf("%+v", list)
 		}

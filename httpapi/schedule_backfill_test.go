@@ -58,7 +58,7 @@ func TestBackfill(t *testing.T) {
 				}
 			}
 		}
-		list := a.get("/v1/schedules/s/ticks?limit=1&consistency=linearizable").wantStatus(200).decodeTickList()
+		list := a.get("/v1/schedules/s/ticks?limit=1").wantStatus(200).decodeTickList()
 		if x := list.Ticks[0]; x.Action != job.TickBackfilled || x.Planned != at(4) || x.Through != at(5) || x.Count != 2 || x.Job == 0 || x.Reason != "again" || x.Late != 0 {
 			t.Errorf("%+v", x)
 		}

@@ -29,7 +29,7 @@ func TestTicks(t *testing.T) {
 		tick(command.RecordTick{Action: job.TickMissed, Count: 3, CountIsLowerBound: true, LastPlanned: planned.Add(2 * job.Hour), Reason: "too late"})
 		a.post("/v1/schedules/s/run", "").wantStatus(201)
 
-		all := a.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).decodeTickList()
+		all := a.get("/v1/schedules/s/ticks").wantStatus(200).decodeTickList()
 		if len(all.Ticks) != 4 || all.NextCursor != "" {
 			t.Fatalf("%+v", all)
 		}
@@ -41,7 +41,7 @@ func TestTicks(t *testing.T) {
 			t.Errorf("%+v", x)
 		}
 		var seqs []int64
-		target := "/v1/schedules/s/ticks?limit=3&consistency=linearizable"
+		target := "/v1/schedules/s/ticks?limit=3"
 		for {
 			r := a.get(target).wantStatus(200)
 			page := r.decodeTickList()
@@ -76,7 +76,7 @@ func TestTickLateness(t *testing.T) {
 		a.propose(&command.DeleteSchedule{Name: "s"}, &command.SetSchedule{Name: "s", Spec: row.ScheduleSpec, TickCursor: 1})
 		at := now().Add(-90 * job.Second)
 		a.propose(&command.RecordTick{Schedule: "s", ScheduleRev: a.storedSchedule("s").Rev, Planned: at, Action: job.TickCaughtUp})
-		tick := a.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200).decodeTickList().Ticks[0]
+		tick := a.get("/v1/schedules/s/ticks").wantStatus(200).decodeTickList().Ticks[0]
 		if tick.Late < 90*job.Second || tick.Late != tick.At.Sub(at) {
 			t.Errorf("%+v", tick)
 		}
@@ -172,7 +172,7 @@ func TestSchedulesInOtherLists(t *testing.T) {
 		a.post("/v1/schedules/t/run", "").wantStatus(201)
 		a.submitJob()
 		var jobs api.JobList
-		a.get("/v1/jobs?schedule=s&consistency=linearizable").wantStatus(200).decode(&jobs)
+		a.get("/v1/jobs?schedule=s").wantStatus(200).decode(&jobs)
 		if len(jobs.Jobs) != 1 || jobs.Jobs[0].ID != id || jobs.Jobs[0].Schedule != "s" {
 			t.Errorf("%+v", jobs)
 		}

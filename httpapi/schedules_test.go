@@ -356,7 +356,7 @@ func TestDeleteSchedule(t *testing.T) {
 		a.sendRequest("DELETE", "/v1/schedules/s", "", "If-Match", tag).wantProblem(404, "schedule_not_found")
 		a.get("/v1/schedules/s/ticks").wantProblem(404, "schedule_not_found")
 		var jobs api.JobList
-		a.get("/v1/jobs?schedule=s&consistency=linearizable").wantStatus(200).decode(&jobs)
+		a.get("/v1/jobs?schedule=s").wantStatus(200).decode(&jobs)
 		if len(jobs.Jobs) != 1 {
 			t.Errorf("%d jobs are left, want 1", len(jobs.Jobs))
 		}

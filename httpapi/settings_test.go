@@ -45,7 +45,7 @@ func TestSettings(t *testing.T) {
 		if _, s = r.decodeSettingsAndFind("retention_failed"); s.Value != "30d" || s.Overridden {
 			t.Errorf("after a reset with null: got %+v, want the default", s)
 		}
-		if _, s = a.get("/v1/settings?consistency=linearizable").wantStatus(200).decodeSettingsAndFind("max_lost"); s.Value != "2" {
+		if _, s = a.get("/v1/settings").wantStatus(200).decodeSettingsAndFind("max_lost"); s.Value != "2" {
 			t.Errorf("got %+v", s)
 		}
 		before := a.machine.Settings().Rev

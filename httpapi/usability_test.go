@@ -142,7 +142,7 @@ func TestDeepObjectQueryParameters(t *testing.T) {
 		a.post("/v1/jobs", `{"type":"x","metadata":{"env":"test"}}`).wantStatus(201)
 		for _, q := range []string{"meta.env=prod", "meta[env]=prod", "meta%5Benv%5D=prod"} {
 			var list api.JobList
-			a.get("/v1/jobs?consistency=linearizable&" + q).wantStatus(200).decode(&list)
+			a.get("/v1/jobs?" + q).wantStatus(200).decode(&list)
 			if len(list.Jobs) != 1 {
 				t.Errorf("%s: got %d jobs, want 1", q, len(list.Jobs))
 			}

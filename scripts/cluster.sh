@@ -233,7 +233,7 @@ ready "$victim"
 say "4. check that every node reports all jobs as completed"
 for i in 1 2 3; do
 	deadline=$((SECONDS + 60))
-	until [[ $(curl -fs "http://$(http "$i")/v1/queues/default?consistency=linearizable" | sed -n 's/^[^[]*"counts":{"completed":\([0-9]*\)}.*/\1/p') == "$submitted" ]]; do
+	until [[ $(curl -fs "http://$(http "$i")/v1/queues/default" | sed -n 's/^[^[]*"counts":{"completed":\([0-9]*\)}.*/\1/p') == "$submitted" ]]; do
 		if ((SECONDS > deadline)); then
 			curl -s "http://$(http "$i")/v1/queues/default" >&2
 			fail "node $i should have exactly $submitted jobs, all completed"

@@ -193,7 +193,7 @@ func (n *testNode) memoryBytes(field string) int64 {
 // checkServesArtifact waits until the node has an artifact, and verifies the content that it serves.
 func (n *testNode) checkServesArtifact(digest string) {
 	n.t.Helper()
-	url := "http://" + n.httpAddr + "/v1/artifacts/" + digest + "/content?consistency=linearizable"
+	url := "http://" + n.httpAddr + "/v1/artifacts/" + digest + "/content"
 	n.testCluster.eventually("the artifact on "+n.httpAddr, func() (bool, string) {
 		req, err := http.NewRequestWithContext(n.t.Context(), http.MethodGet, url, nil)
 		if err != nil {

@@ -27,7 +27,7 @@ func TestUploadIsDeletedAfterCrash(t *testing.T) {
 		raw := newRawClient(t, sim, receiver)
 		checkUsage := func(bytes int64) error {
 			var list api.ArtifactList
-			mustSucceed(t, json.Unmarshal([]byte(raw.want(http.MethodGet, "/v1/artifacts?consistency=linearizable", "", http.StatusOK, "")), &list))
+			mustSucceed(t, json.Unmarshal([]byte(raw.want(http.MethodGet, "/v1/artifacts", "", http.StatusOK, "")), &list))
 			return errUnless(list.UsedBytes == bytes && len(list.Artifacts) == 0, list)
 		}
 		mustSucceed(t, checkUsage(size))

@@ -69,7 +69,7 @@ func TestBatchCallbacksFireOnceAcrossFailovers(t *testing.T) {
 			t.Errorf("got batch state %s with job counts %v, want succeeded with %d completed jobs", last.State, last.Jobs, first+more)
 		}
 		callbacks := map[string]job.ID{}
-		for j, err := range c.List(ctx, client.ListOptions{Filter: client.Filter{Types: []string{"callback"}}, Linearizable: true}) {
+		for j, err := range c.List(ctx, client.ListOptions{Filter: client.Filter{Types: []string{"callback"}}}) {
 			mustSucceed(t, err)
 			if callbacks[string(j.Payload)] != 0 || j.CallbackOf != b.ID {
 				t.Errorf("callback %s is a duplicate or belongs to the wrong batch (%d)", j.Payload, j.CallbackOf)
@@ -85,7 +85,7 @@ func TestBatchCallbacksFireOnceAcrossFailovers(t *testing.T) {
 			}
 		}
 		jobs := 0
-		for _, err := range c.List(ctx, client.ListOptions{Filter: client.Filter{Batches: []job.ID{b.ID}}, PageSize: 500, Linearizable: true}) {
+		for _, err := range c.List(ctx, client.ListOptions{Filter: client.Filter{Batches: []job.ID{b.ID}}, PageSize: 500}) {
 			mustSucceed(t, err)
 			jobs++
 		}

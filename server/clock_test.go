@@ -50,7 +50,7 @@ func (c *clockTest) newToken(lifetime job.Duration) rawClient {
 
 func (c *clockTest) ticks(f client.Filter) (planned []job.Time) {
 	f.Types = []string{"tick"}
-	for j, err := range c.node.Client.List(c.t.Context(), client.ListOptions{Filter: f, Linearizable: true}) {
+	for j, err := range c.node.Client.List(c.t.Context(), client.ListOptions{Filter: f}) {
 		mustSucceed(c.t, err)
 		planned = append(planned, j.Tick)
 	}

@@ -198,20 +198,3 @@ func (c rawClient) followEvents() (io.Closer, <-chan error) {
 	}()
 	return resp.Body, ended
 }
-
-// linearizableClient returns a client whose reads are never stale.
-func linearizableClient(sim *simtest.Cluster) *client.Client {
-	return sim.NewClient(client.Config{HTTP: &http.Client{Transport: linearizableReads{sim.Host.Transport()}}})
-}
-
-type linearizableReads struct{ next http.RoundTripper }
-
-func (l linearizableReads) RoundTrip(req *http.Request) (*http.Response, error) {
-	if req.Method == http.MethodGet {
-		req = req.Clone(req.Context())
-		query := req.URL.Query()
-		query.Set("consistency", "linearizable")
-		req.URL.RawQuery = query.Encode()
-	}
-	return l.next.RoundTrip(req)
-}

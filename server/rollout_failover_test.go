@@ -22,7 +22,7 @@ func TestBadReleaseStopsAtItsBudgetAcrossFailovers(t *testing.T) {
 		agents, batch, budget := testenv.NormalOrLong(20, 500), testenv.NormalOrLong(3, 10), testenv.NormalOrLong(4, 35)
 		jobsPerLeader := testenv.NormalOrLong(5, 13)
 		sim.Start(3)
-		c := linearizableClient(sim)
+		c := sim.Client()
 
 		// Each job reports to the loop below, and therefore waits while the loop replaces the leader.
 		type report struct{ agentID, action string }

@@ -413,7 +413,7 @@ func TestRollbackSkipsTargetWhoseJobNeverStarted(t *testing.T) {
 			id := f.start(name, "on_failure: compensate\nsteps: [{agents: {}, "+step+"}]")
 			f.await("the job exists", func() bool {
 				// A stale list could still show the previous run's job as pending.
-				return count(f.List(t.Context(), client.ListOptions{Linearizable: true, Filter: client.Filter{States: []job.State{job.Pending}}})) > 0
+				return count(f.List(t.Context(), client.ListOptions{Filter: client.Filter{States: []job.State{job.Pending}}})) > 0
 			})
 			f.want(f.must(f.CancelRun(t.Context(), id, "")), job.RunCancelled, "a1:1:failed")
 		}

@@ -75,7 +75,7 @@ func TestConcurrentTwinUpdatesSurviveFailover(t *testing.T) {
 		for i := range writers {
 			want.PerWriter[fmt.Sprint(i)] = rounds
 		}
-		c := linearizableClient(sim)
+		c := sim.Client()
 		sim.Eventually("a converged twin", func() error {
 			twin, err := c.Twin(ctx, "pump")
 			if err != nil {

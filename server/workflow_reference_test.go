@@ -34,8 +34,7 @@ func TestWorkflowsAgreeWithReferenceAcrossLeaderKills(t *testing.T) {
 			programsPerKill = 4
 		}
 		sim.Start(3)
-		// After a failover, a stale read could return a run's result from before its retry.
-		sample := &workflowSample{t: t, client: linearizableClient(sim), programs: make(map[uint64]*sampledProgram)}
+		sample := &workflowSample{t: t, client: sim.Client(), programs: make(map[uint64]*sampledProgram)}
 		for _, id := range []string{"a", "b"} {
 			sim.StartAgent(agent.Config{ID: id, Slots: 16}, func(a *agent.Agent) { agent.Handle(a, "work", sample.work) })
 		}

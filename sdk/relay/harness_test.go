@@ -133,7 +133,7 @@ func (c *cluster) leader(t *testing.T) (index int) {
 func (c *cluster) jobCounts(t *testing.T) (counts map[string]int) {
 	waitFor(t, "the list of jobs", func() bool {
 		counts = map[string]int{}
-		for j, err := range c.List(t.Context(), client.ListOptions{PageSize: 500, Linearizable: true}) {
+		for j, err := range c.List(t.Context(), client.ListOptions{PageSize: 500}) {
 			if err != nil {
 				t.Log(err)
 				return false

@@ -22,8 +22,7 @@ const retriedJobType = "repeat"
 
 // maxRetryAge is how long the workload may keep resending a request after its first try. The
 // cluster must still have the request's ID when the last retry arrives. The value is therefore well
-// below the retention period for request IDs. The margin is needed because each forward clock jump
-// can shorten that period by up to a minute.
+// below the retention period for request IDs.
 const maxRetryAge = 4 * time.Minute
 
 // retryWorkload tests request IDs. It repeats requests later and on other nodes, and it reuses

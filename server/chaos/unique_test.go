@@ -50,8 +50,7 @@ func (ha *harness) checkUnique(ctx context.Context) {
 }
 
 // checkUniqueJobs checks that the lifetimes of jobs with the same payload do not overlap (invariant
-// 13). The jobs' timestamps come from the Raft log and never decrease, so clock jumps do not affect
-// this check.
+// 13).
 func checkUniqueJobs(node string, jobs []*job.Job, l *violationLog) {
 	jobs = slices.SortedFunc(slices.Values(jobs), func(a, b *job.Job) int { return cmp.Compare(a.ID, b.ID) })
 	last := map[string]*job.Job{}

@@ -130,8 +130,7 @@ func Example_list() {
 			States:       []job.State{job.Completed, job.Failed},
 			CreatedAfter: time.Now().Add(-24 * time.Hour),
 		},
-		PageSize:     2, // List fetches further pages as the loop advances
-		Linearizable: true,
+		PageSize: 2, // List fetches further pages as the loop advances
 	}
 	for j, err := range c.List(ctx, opts) {
 		if err != nil {

@@ -34,7 +34,6 @@ async function run(f) {
   const namespace = "test-" + ++started;
   const url = cluster.nodes[started % 3]?.url ?? "";
   await apiClient(url)("PUT", "/v1/namespaces/" + namespace, {});
-  await Promise.all(cluster.nodes.map((n) => until(() => apiClient(n.url)("GET", "/v1/namespaces/" + namespace))));
   /** @type {TestEnvironment["startAgent"]} */
   const startAgent = async (id, ...flags) => {
     const kill = await cluster.startAgent("--namespace", namespace, "--id", id, "--slots", "8", ...flags);

@@ -45,7 +45,7 @@ describe("Client", () => {
 		const created = await client.submitBatch(Array.from({ length: 25 }, (_, i) => ({ type: "many", payload: i, tags: ["t"] })));
 		assert.equal(created.accepted, 25);
 		const got: Job[] = [];
-		for await (const job of client.list({ type: "many", tag: "t", pageSize: 7, linearizable: true })) {
+		for await (const job of client.list({ type: "many", tag: "t", pageSize: 7 })) {
 			got.push(job);
 		}
 		assert.deepEqual(got.map((job) => job.payload), Array.from({ length: 25 }, (_, i) => 24 - i));
@@ -74,7 +74,7 @@ describe("Client", () => {
 		await client.batches.cancel(batch.id);
 		assert.equal((await client.batches.wait(batch.id)).state, "cancelled");
 		const ids: string[] = [];
-		for await (const { id } of client.batches.list({ text: "night", linearizable: true })) {
+		for await (const { id } of client.batches.list({ text: "night" })) {
 			ids.push(id);
 		}
 		assert.deepEqual(ids, [batch.id]);
@@ -171,7 +171,7 @@ describe("Client", () => {
 		const proxied = new Client({ addrs: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}` });
 		const jobs = await Promise.all(Array.from({ length: 10 }, (_, i) => proxied.submit({ type: "once", payload: i })));
 		const all: string[] = [];
-		for await (const job of client.list({ type: "once", linearizable: true })) {
+		for await (const job of client.list({ type: "once" })) {
 			all.push(job.id);
 		}
 		assert(responses >= 2);

@@ -81,7 +81,7 @@ def test_lost_response_creates_one_job(connect: Connect, proxy: Proxy) -> None:
     proxy.cut_after = 0
     job = client.submit(type)
     assert proxy.requests == ["POST /v1/jobs"] * 2
-    assert [stored.id for stored in client.jobs(type=type, consistency="linearizable")] == [job.id]
+    assert [stored.id for stored in client.jobs(type=type)] == [job.id]
 
 
 def test_rejection_of_an_unread_body_is_reported(connect: Connect, cluster: Cluster) -> None:
@@ -95,7 +95,6 @@ def test_rejection_of_an_unread_body_is_reported(connect: Connect, cluster: Clus
 def test_event_stream_resumes(connect: Connect, proxy: Proxy) -> None:
     client, data = connect(proxy.address), "a\u2028b\x85" * 100
     after, *ids = [client.emit_event("order.paid", data) for _ in range(8)]
-    client.request("GET", "/v1/events", consistency="linearizable")
     proxy.requests.clear()
     proxy.cut_after = 3000
     events = client.events(after, follow=False, types="order.paid")

@@ -71,7 +71,7 @@ def test_handle_of_a_waiting_job(orrery_client: orrery.Client) -> None:
         handle.wait(TIMEOUT)
     with pytest.raises(orrery.Invalid):
         add.enqueue_many([add.submission(1), add.options(priority=99).submission(2)])
-    assert len(list(orrery_client.jobs(consistency="linearizable"))) == 1
+    assert len(list(orrery_client.jobs())) == 1
 
 
 def test_flags_configure_the_agent(orrery_node: str) -> None:

@@ -243,7 +243,6 @@ export async function expensive_search_refreshes_on_request({ page, api, visit, 
   await visit("jobs?filter=type%3Drare");
   await until(() => api("POST", "/v1/jobs", { type: "other" }).then(() => button("Refresh").isVisible()));
   await api("POST", "/v1/jobs", { type: "rare" });
-  await api("GET", "/v1/jobs?consistency=linearizable");
   await expectText("No jobs match the filter");
   await button("Refresh").click();
   await page.getByRole("row", { name: "rare" }).waitFor();
@@ -356,7 +355,6 @@ export async function only_possible_actions_are_offered({ page, api, visit, butt
   await visit(`runs/${run.id}?step=child`);
   assert.equal(await button("Retry from this step").count(), 0);
 
-  await api("GET", "/v1/jobs?consistency=linearizable"); // the list shows only flushed changes
   await visit("jobs");
   await page.getByLabel(`Select ${job.id}`, { exact: true }).check();
   const enabled = await page.locator(".bulk button:enabled:not(.plain)").allInnerTexts();

@@ -93,7 +93,7 @@ export async function single_sign_on({ page, context, cluster, api, namespace, b
   assert.match((await login).stdout, /logged in as oidc:joe@example.com/);
   assert.match((await orrery("whoami")).stdout, /viewer/);
   await orrery("logout");
-  const left = await apiClient(home)("GET", "/v1/tokens?identity=oidc:joe@example.com&consistency=linearizable");
+  const left = await apiClient(home)("GET", "/v1/tokens?identity=oidc:joe@example.com");
   assert.deepEqual(left.tokens, []);
 }
 
