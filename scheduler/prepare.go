@@ -113,7 +113,8 @@ func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.
 		!t.credits.inflightBytesFull() && !t.credits.inflightShareFull(namespace) && !g.fairQueueHasBacklog() {
 		// Jobs of other groups may be waiting for a busy agent. Only the matcher compares priorities
 		// across groups, so leave prefetching to it unless the job is very short.
-		if a := t.matcher.chooseAgent(g, 0, sub.Spec.NeedsFreeSlot() || sub.ExpiresIn != 0); a != nil && (a.hasFreeSlot() || t.credits.isVeryShort(k.jobType)) {
+		a := t.matcher.chooseAgent(g, 0, sub.Spec.NeedsFreeSlot() || sub.ExpiresIn != 0)
+		if a != nil && (a.hasFreeSlot() || t.credits.isVeryShort(k.jobType)) {
 			kib := 1 + (len(sub.Spec.Payload)+len(sub.Spec.PayloadBytes))>>10
 			t.credits.reserveCredit(a, k.jobType, kib)
 			assign := a.toAssignCommand()

@@ -292,7 +292,8 @@ func (t *leaderTerm) sendWelcome(a *agent, reannounced bool, drop []wire.HeldAtt
 	// send a dispatch ahead of the welcome.
 	fx.afterUnlock = append(fx.afterUnlock, func(ctx context.Context) {
 		t.withLockThenRunEffects(ctx, func(*deferredEffects) {
-			if a.connected && a.welcomeSent && a.registration.Status == job.AgentReady && a.class == nil {
+			stillReady := a.connected && a.welcomeSent && a.registration.Status == job.AgentReady
+			if stillReady && a.class == nil {
 				t.placement.enableAgent(a)
 			}
 		})

@@ -79,9 +79,7 @@ type Assignment struct {
 }
 
 // RateLimitUpdate sets the earliest time at which the next job that uses Key may start. The time is
-// expressed as a delay from the entry's timestamp, because entry timestamps never decrease. An
-// absolute time from the leader's clock would be unreliable after a leader change, because the new
-// leader's clock may differ.
+// expressed as a delay from the entry's timestamp, because the next leader's clock may differ.
 type RateLimitUpdate struct {
 	Key model.Key `msg:"k"`
 	// DelayMicros is the time from the log entry's timestamp until the next job may start, in

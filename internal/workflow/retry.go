@@ -114,13 +114,14 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 	}
 	status.Retries++
 	from, incomplete := m.Step, status.Flags.Has(model.RollbackIncomplete)
+	fullyRolledBack := !incomplete && ev.rollbackFlags() == model.RolledBack
 	switch rolledBack := ev.hasStartedRollback(); {
 	case status.Outcome == job.RunCompleted && !rolledBack && !incomplete:
 		if err := ev.reopenCompletedRollout(from); err != nil {
 			return err
 		}
 		from, status.CompletedEarlier = "", true
-	case rolledBack && (from != "" || !incomplete && ev.rollbackFlags() == model.RolledBack):
+	case rolledBack && (from != "" || fullyRolledBack):
 		return job.Errorf(job.Conflict, "compensated", "the run cannot be resumed, because its steps have been compensated").
 			WithHint("start a new run; only a failed compensation can be retried, with a retry that has no options")
 	case incomplete && from != "":

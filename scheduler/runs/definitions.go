@@ -232,7 +232,7 @@ func (d *DefinitionCache) newRunSpec(ctx context.Context, namespace, name string
 	return spec, nil
 }
 
-// checkVersionAllowed returns an error if the given version of w may not be run with new input. The
+// checkVersionAllowed returns an error if the given version of w may not be started. The
 // latest version is always allowed. An older version is allowed only if the latest version sets
 // allow_old_versions, because the older version may lack an approval or a check that was added
 // since.

@@ -28,7 +28,8 @@ func Check(ctx context.Context, q database.Queryer, lastIndex uint64, lastID job
 		if err != nil {
 			return err
 		}
-		if !good || at.expiryClock < before || at.expiryClock > job.Duration(record.MaxTimestamp) || at.entryTime < 0 || at.entryTime > record.MaxTimestamp {
+		inRange := at.entryTime >= 0 && max(at.entryTime, job.Time(at.expiryClock)) <= record.MaxTimestamp
+		if !good || !inRange || at.expiryClock < before {
 			return fmt.Errorf("the stored request results for log entry %d have an invalid index, time or job ID", index)
 		}
 		before = at.expiryClock

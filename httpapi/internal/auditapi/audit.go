@@ -122,9 +122,6 @@ func (h *Handler) listEntries(response *rest.Response, r *http.Request, q *rest.
 	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
 		return err
 	}
-	if err := q.Err(); err != nil {
-		return err
-	}
 	if err := h.Machine.Flush(r.Context()); err != nil {
 		return err
 	}

@@ -192,7 +192,7 @@ func (h *Handler) rejectFutureEventID(ctx context.Context, r *rest.Response, aft
 	if applied, _ := h.Machine.AppliedPosition(); after.Index <= applied {
 		return nil
 	}
-	if err := h.Backend.CatchUpOnce(ctx, r); err != nil {
+	if err := h.Backend.CatchUpOnce(ctx, r); err != nil { // the request may have consistency=stale
 		return err
 	}
 	if applied, _ := h.Machine.AppliedPosition(); after.Index > applied {

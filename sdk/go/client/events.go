@@ -32,7 +32,7 @@ type EventOptions struct {
 	JobTypes  []string
 	Schedules []string
 	// NoFollow makes the stream end instead of waiting for new events. The stream ends after the
-	// newest event that the node had at the time of the call. The node may be behind the leader.
+	// newest event at the time of the call.
 	NoFollow bool
 }
 

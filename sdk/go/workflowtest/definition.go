@@ -40,8 +40,7 @@ const (
 	MessagePause  = model.RunPause
 	MessageResume = model.RunResume
 	MessageCancel = model.RunCancel
-	// MessageRetry resumes a failed run. If Message.Payload is set, it replaces the run's input. If
-	// Message.Step is set, that step and the steps that follow it run again.
+	// MessageRetry resumes a failed run. If Message.Step is set, that step and the steps that follow it run again.
 	MessageRetry = model.RunRetry
 )
 

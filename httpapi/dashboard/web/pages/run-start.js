@@ -6,7 +6,7 @@ import { navigate, link } from "../lib/router.js";
 import { toastError } from "../lib/toast.js";
 
 /**
- * Reports whether a workflow was generated for rollouts. Nobody may edit it or start it with new input.
+ * Reports whether a workflow was generated for rollouts. Nobody may edit it or start it directly.
  * @param {string} name
  */
 export const isGenerated = (name) => /^rollout-[0-9a-f]{12}$/.test(name);

@@ -93,8 +93,8 @@ func isInvalidInJSONTag(r rune) bool {
 
 // isHiddenBy reports whether encoding/json omits f because another field has the same name.
 func (f *jsonField) isHiddenBy(other jsonField) bool {
-	return f.name == other.name &&
-		(len(other.index) < len(f.index) || len(other.index) == len(f.index) && (other.tagged || !f.tagged))
+	losesTie := len(other.index) == len(f.index) && (other.tagged || !f.tagged)
+	return f.name == other.name && (len(other.index) < len(f.index) || losesTie)
 }
 
 // omits reports whether the field's options may omit the value v.
