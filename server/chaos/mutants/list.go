@@ -289,7 +289,7 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 	{
 		name: "approval-reuse", removedSafeguard: "a retry repeats an approved step without a new vote",
 		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
-		sourceEdits: []sourceEdit{{"internal/workflow/retry.go", "ev.checkApprovalsNotReused(); err != nil", "ev.checkApprovalsNotReused(); !MUTATED && err != nil"}},
+		sourceEdits: []sourceEdit{{"internal/workflow/retry.go", "if reused {", "if !MUTATED && reused {"}},
 	},
 	{
 		name: "last-repetition", removedSafeguard: "only the last repetition of a step is compensated",
