@@ -91,7 +91,7 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 		if since, ok := q.oldestReadyAt[info.Key()]; ok {
 			age := 0.0
 			if since > 0 && info.CountsByState[job.Pending] > 0 {
-				age = max(0, job.TimeOf(now).Sub(since).Duration().Seconds())
+				age = max(0, q.scheduler.machine.Now().Sub(since).Duration().Seconds())
 			}
 			gauge(q.oldestAgeDesc, age, string(info.Key()))
 		}
