@@ -8,7 +8,7 @@ import { readdirSync } from "node:fs";
 import { after, describe, test } from "node:test";
 import { openBrowser, openTab } from "./browser.js";
 import { clusterTests } from "./cluster.js";
-import { apiClient, startCluster, until } from "./harness.js";
+import { apiClient, startCluster } from "./harness.js";
 import { historyTests, openHistoryTab } from "./history.js";
 
 /**
@@ -35,12 +35,8 @@ async function run(f) {
   const url = cluster.nodes[started % 3]?.url ?? "";
   await apiClient(url)("PUT", "/v1/namespaces/" + namespace, {});
   /** @type {TestEnvironment["startAgent"]} */
-  const startAgent = async (id, ...flags) => {
-    const kill = await cluster.startAgent("--namespace", namespace, "--id", id, "--slots", "8", ...flags);
-    // The test's node may not have applied the agent's registration yet.
-    await until(() => apiClient(url, namespace)("GET", "/v1/agents/" + id));
-    return kill;
-  };
+  const startAgent = (id, ...flags) =>
+    cluster.startAgent("--namespace", namespace, "--id", id, "--slots", "8", ...flags);
   const [tab, kill] = await Promise.all([openTab(browser, url, namespace), startAgent("ant")]);
   await runInTab({ ...tab, cluster, startAgent }, f).finally(kill);
 }
