@@ -282,7 +282,7 @@ func (s *Server) nodeURLsForAgents() (urls []string) {
 
 func (s *Server) openBackups(context.Context) (err error) {
 	s.localBackups, err = localbackup.New(localbackup.Config{
-		DataDir: s.dataDir, Machine: s.stateMachine, DiskBudget: s.diskBudget,
+		DataDir: s.dataDir, Machine: s.stateMachine, DiskBudget: s.diskBudget, Clock: &s.clock,
 		Interval: s.cfg.BackupEvery, KeepCount: s.cfg.BackupKeep, ProgramVersion: s.cfg.Version,
 		Log: s.log, Registerer: s.metricsRegistry,
 	})

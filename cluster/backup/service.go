@@ -19,6 +19,7 @@ import (
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/metric"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -39,6 +40,8 @@ type Config struct {
 	// includes the space that must remain free after the backup. If that much space cannot be
 	// freed, the backup is skipped. If RequiredFreeBytes is nil, the free space is not checked.
 	RequiredFreeBytes func() int64
+	// Clock dates the backups. If it is nil, the system clock does.
+	Clock *wallclock.Clock
 	// Log receives the service's log messages. If it is nil, they are discarded.
 	Log *slog.Logger
 	// Registerer registers the metrics. It may be nil.
@@ -107,7 +110,7 @@ func (s *Service) Run(ctx context.Context) error {
 		if found, err := s.listBackups(); err == nil && len(found) > 0 {
 			// The next backup is due one interval after the newest backup. Limit the wait to one
 			// interval, in case that backup has a timestamp in the future.
-			wait = max(wait, min(s.cfg.Interval-time.Since(found[len(found)-1].createdAt), s.cfg.Interval))
+			wait = max(wait, min(s.cfg.Interval-s.cfg.Clock.Now().Sub(found[len(found)-1].createdAt), s.cfg.Interval))
 		}
 		for {
 			if !ctxutil.Sleep(ctx, wait) {
@@ -188,7 +191,7 @@ func (s *Service) createBackup(ctx context.Context) error {
 	if err := s.ensureFreeSpace(ctx); err != nil {
 		return err
 	}
-	now := time.Now().UTC()
+	now := s.cfg.Clock.Now().UTC()
 	path := filepath.Join(s.cfg.Dir, filePrefix+now.Format(fileTimeLayout)+fileSuffix)
 	var written *writtenBackup
 	if s.cfg.LastChangeIndex != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
 func TestScheduleAndRetention(t *testing.T) {
@@ -84,6 +85,14 @@ func TestScheduleAndRetention(t *testing.T) {
 		pass(t, s, 2*time.Minute)
 		if got := files(t, dir); len(got) != 3 || !slices.Contains(got, have[len(have)-1]) {
 			t.Errorf("got files %q, want three that include the newest of %q", got, have)
+		}
+	})
+	run("backups follow the cluster's time", func(t *testing.T, dir string, s *Service, _ *error) {
+		s.cfg.Clock = new(wallclock.Clock)
+		s.cfg.Clock.Set(wallclock.ReadingOf(time.Now().AddDate(-1, 0, 0)))
+		pass(t, s, 25*time.Hour)
+		if got := files(t, dir); !slices.Equal(got, []string{"orrery-19990101T000100Z.db.zst", "orrery-19990102T000100Z.db.zst"}) {
+			t.Errorf("got files %q, want two daily backups from 1999", got)
 		}
 	})
 	run("other files are left alone", func(t *testing.T, dir string, s *Service, _ *error) {

@@ -28,7 +28,7 @@ func (s *Service) reuseBackup() bool {
 		return false
 	}
 	next := *last
-	next.reuses, next.currentAt = last.reuses+1, time.Now()
+	next.reuses, next.currentAt = last.reuses+1, s.cfg.Clock.Now()
 	s.lastWritten.Store(&next)
 	return true
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -35,6 +36,7 @@ type Config struct {
 	DataDir    *datadir.Dir
 	Machine    *fsm.Machine
 	DiskBudget *disk.Budget
+	Clock      *wallclock.Clock
 	// Interval and KeepCount correspond to BackupEvery and BackupKeep in server.Config.
 	Interval  time.Duration
 	KeepCount int
@@ -61,6 +63,7 @@ func New(cfg Config) (s *Service, err error) {
 		Interval:          s.cfg.Interval,
 		KeepCount:         s.cfg.KeepCount,
 		RequiredFreeBytes: s.requiredFreeBytes,
+		Clock:             s.cfg.Clock,
 		Log:               s.cfg.Log,
 		Registerer:        cfg.Registerer,
 	})
