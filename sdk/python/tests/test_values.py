@@ -187,6 +187,7 @@ def test_plain_value_arrives_equal_or_is_rejected(value: Any) -> None:
         (ZoneInfo | str, "UTC", "str would arrive as ZoneInfo"),
         (time, time(9, tzinfo=ZoneInfo("Europe/Paris")), "would change"),
         (set[float], {2**53 + 1}, "rounded"),
+        (set[tuple[float]], {(2**53 + 1,)}, "rounded"),
         (list[float], [2**53 + 1], "rounded"),
     ],
 )

@@ -37,8 +37,8 @@ def check_validation(path: str, given: Any, validated: Any) -> None:
         raise TypeError(f"{path}: the integer would be rounded to a float; annotate it as int")
     if isinstance(given, (set, frozenset, dict)) and type(validated) is type(given):
         for member in given:
-            if isinstance(member, int) and member not in validated:
-                check_validation(path, member, float(member))
+            if member not in validated:
+                _check_rounding(path, member)
     if given is validated:
         return
     parts = _matching_parts(given, validated)
@@ -52,6 +52,15 @@ def check_validation(path: str, given: Any, validated: Any) -> None:
             raise TypeError(f"{path}: the key {key!r} would be dropped; remove it or add it to the annotation")
         if item is not after.get(key):
             check_validation(f"{path}.{key}", item, after.get(key))
+
+
+def _check_rounding(path: str, key: Any) -> None:
+    """Raises TypeError if a key or set member contains an integer that a float cannot hold."""
+    if isinstance(key, int):
+        check_validation(path, key, float(key))
+    elif isinstance(key, (tuple, frozenset)):
+        for item in key:
+            _check_rounding(path, item)
 
 
 def _may_differ(given: Any, validated: Any) -> bool:
