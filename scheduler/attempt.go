@@ -197,7 +197,7 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 	t.attempts.armDeadlineTimer(att)
 	fx.sendToAgent(a, wire.Message{Dispatch: &wire.Dispatch{
 		Job: row.ID, Fence: row.Fence, Type: row.Type, Queue: row.Queue,
-		Attempt: row.LatestAttemptNumber(), MaxAttempts: row.MaxAttempts, Priority: row.Priority,
+		Attempt: row.LatestAttemptNumber(), MaxAttempts: row.FinalAttempt(row.LatestAttemptNumber(), row.Failures), Priority: row.Priority,
 		Payload: row.Payload, PayloadBytes: row.PayloadBytes, CreatedUnixMillis: int64(row.CreatedAt),
 		TimeoutMillis: int64(row.Timeout), LeaseMillis: int64(row.Lease), Metadata: row.Metadata.Map(), Tags: row.Tags,
 		CorrelationID: row.CorrelationID, Traceparent: t.scheduler.cfg.Tracer.AttemptTraceparent(row), Schedule: row.Schedule, PlannedTickMillis: int64(row.Tick),

@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"testing"
@@ -148,5 +149,26 @@ func TestRunTimeStartsWithTheHandler(t *testing.T) {
 		total := succeeds(b.History(t.Context(), client.HistoryOptions{}))(t).Series[0].Total
 		near("the mean wait", total.Wait.Mean, totalWait/backlogJobs)
 		near("the mean run time", total.Run.Mean, (slowRunTime+(backlogJobs-1)*shortRunTime)/backlogJobs)
+	})
+}
+
+func TestHandlerRecognizesItsLastAttempt(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		sim.StartStandalone()
+		b := startBacklog(t, sim, api.Submission{MaxAttempts: 2})
+		equal(t, b.next(t).State, job.Dispatched)
+		b.agent.Crash()
+		sim.StartAgent(agent.Config{ID: "b"}, func(a *agent.Agent) {
+			agent.Handle(a, "work", func(_ context.Context, j *agent.Job[job.JSON]) (bool, error) {
+				if j.ID == slowJob+1 && j.Attempt != j.MaxAttempts {
+					return false, errors.New("not the last attempt")
+				}
+				return true, nil
+			})
+		})
+		time.Sleep(time.Minute)
+		equal(t, b.next(t).State, job.Completed)
+		equal(t, b.next(t).Failures, 1)
 	})
 }

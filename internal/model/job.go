@@ -272,6 +272,12 @@ func (s *Spec) NeedsFreeSlot() bool {
 	return s.MaxAttempts == 1 || s.ExpiresAt != 0 || s.Unique.changesAtDispatch()
 }
 
+// FinalAttempt returns the number of the last attempt that a job gets if the current attempt and all
+// later ones fail. It can exceed MaxAttempts, which counts only failures.
+func (s *Spec) FinalAttempt(current, failures int) int {
+	return current + max(0, s.MaxAttempts-failures-1)
+}
+
 // WasInterrupted reports whether one of the job's attempts was lost or revoked.
 func (j *Job) WasInterrupted() bool {
 	for i := range j.Attempts {
@@ -344,7 +350,12 @@ func (j *Job) RunTimeBefore(i int) job.Duration {
 	return total
 }
 
-func attemptDuration(a *job.Attempt) job.Duration { return max(0, a.FinishedAt.Sub(a.StartedAt)) }
+func attemptDuration(a *job.Attempt) job.Duration {
+	if a.StartedAt == 0 {
+		return 0
+	}
+	return max(0, a.FinishedAt.Sub(a.StartedAt))
+}
 
 // WakesAt returns the time at which a scheduled job stops waiting. For a paused job, that is the
 // end of the pause. For any other job, it is ReadyAt. Zero means that no such time is set.

@@ -36,7 +36,9 @@ type RawJob struct {
 	// Queue is the queue that the job was taken from.
 	Queue string
 	// Attempt is the number of this attempt, starting at 1.
-	Attempt     int
+	Attempt int
+	// MaxAttempts is the number of the last attempt. It grows with each attempt that does not count
+	// as a failure.
 	MaxAttempts int
 	// Snoozed is the number of earlier attempts that snoozed the job. See [Snooze].
 	Snoozed  int

@@ -71,7 +71,8 @@ type localAttemptContextKey struct{}
 func (a *Agent) executeLocal(ctx context.Context, of *local.Attempt) {
 	at, spec := &localAttempt{Attempt: of}, of.Spec
 	raw := &RawJob{
-		Type: spec.Type, Queue: spec.Queue, Attempt: of.Number, MaxAttempts: spec.MaxAttempts, Snoozed: of.SnoozeCount, Priority: spec.Priority,
+		Type: spec.Type, Queue: spec.Queue, Attempt: of.Number, MaxAttempts: spec.FinalAttempt(of.Number, of.FailureCount),
+		Snoozed: of.SnoozeCount, Priority: spec.Priority,
 		Payload: spec.Payload, PayloadBytes: spec.PayloadBytes, LastCheckpoint: of.LastCheckpoint, CreatedAt: of.PlannedAt.Time(), Timeout: spec.Timeout.Duration(),
 		Metadata: spec.Metadata.Map(), Tags: spec.Tags, CorrelationID: spec.CorrelationID, Traceparent: spec.Traceparent,
 		Schedule: of.ScheduleName, Tick: of.PlannedAt.Time(), sink: at,

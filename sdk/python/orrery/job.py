@@ -52,6 +52,7 @@ class Attempt:
     fence: int = 0
     queue: str = "default"
     attempt: int = 1
+    # The number of the last attempt. It grows with each attempt that does not count as a failure.
     max_attempts: int = 1
     # The number of earlier attempts that were snoozed.
     snoozed: int = 0

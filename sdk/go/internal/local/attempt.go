@@ -21,9 +21,9 @@ type Attempt struct {
 	ScheduleName string
 	PlannedAt    job.Time
 	Spec         *model.Spec
-	// Number is the attempt number, starting at 1. SnoozeCount is the number of earlier attempts
-	// that were snoozed.
-	Number, SnoozeCount int
+	// Number is the attempt number, starting at 1. SnoozeCount and FailureCount count the earlier
+	// attempts that were snoozed or failed.
+	Number, SnoozeCount, FailureCount int
 	// LastCheckpoint is the most recent checkpoint that an earlier attempt saved, if any.
 	LastCheckpoint []byte
 
@@ -113,7 +113,7 @@ func (r *Runner) startAttempt(ctx context.Context, e *tickEntry) error {
 	ctx, r.cancelByRunningTick[e] = context.WithCancelCause(ctx)
 	go r.cfg.ExecuteAttempt(ctx, &Attempt{
 		ScheduleName: e.schedule.Row.Name, PlannedAt: e.plannedAt, Spec: e.Spec, Number: number, SnoozeCount: e.SnoozeCount, LastCheckpoint: e.Checkpoint,
-		runner: r, tickEntry: e,
+		FailureCount: e.FailureCount, runner: r, tickEntry: e,
 	})
 	return nil
 }

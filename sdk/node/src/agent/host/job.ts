@@ -49,6 +49,7 @@ export interface JobDetails<Payload> {
 	queue: string;
 	/** The attempt number, starting at 1. */
 	attempt: number;
+	/** The number of the last attempt. It grows with each attempt that does not count as a failure. */
 	maxAttempts: number;
 	/** The number of earlier attempts that were snoozed. */
 	snoozed: number;
