@@ -202,7 +202,7 @@ func (rd *Reader) queryRunSummaries(ctx context.Context, query string, args ...a
 func runSummary(r *model.Run) *model.Run {
 	s := &model.Run{
 		ID: r.ID, Namespace: r.Namespace, RunStatus: model.RunStatus{State: r.State, CompensationRequested: r.CompensationRequested},
-		RunSpec: model.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: r.LoopStep, Parent: r.Parent, ConcurrencyKey: r.ConcurrencyKey},
+		RunSpec: model.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: r.LoopStep, Parent: r.Parent, Agent: r.Agent, ConcurrencyKey: r.ConcurrencyKey},
 	}
 	if r.QueuedRetry != nil {
 		s.QueuedRetry = new(model.QueuedRetry)

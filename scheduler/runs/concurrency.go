@@ -167,8 +167,12 @@ func (t *leaderTerm) recheckConcurrencyKey(ctx context.Context, id job.ID) {
 // that key become free.
 func (t *leaderTerm) admitWaitingRunsLoop(ctx context.Context, _ uint64) error {
 	t.concurrencyRechecks.requestRecheckAll()
+	var retry <-chan time.Time
 	for {
 		select {
+		case <-retry:
+			retry = nil
+			t.concurrencyRechecks.requestRecheckAll()
 		case <-ctx.Done():
 			return nil
 		case <-t.concurrencyRechecks.wakeup:
@@ -182,25 +186,41 @@ func (t *leaderTerm) admitWaitingRunsLoop(ctx context.Context, _ uint64) error {
 				t.concurrencyRechecks.add(concurrencyKeyOf(r), false)
 			}
 		}
-		list, needsFlush := t.concurrencyRechecks.take()
-		var err error
-		if needsFlush {
-			err = t.Machine.Flush(ctx)
-		}
-		flushed := err == nil
-		for _, key := range list {
-			if !flushed {
-				t.concurrencyRechecks.add(key, true)
-			} else if keyErr := t.admitRunsForKey(ctx, key); keyErr != nil { // continue with the other keys after an error
-				err = keyErr
-				t.concurrencyRechecks.add(key, true)
-			}
+		heldByJob, err := t.admitRunsForQueuedKeys(ctx)
+		if heldByJob && retry == nil {
+			retry = time.After(time.Second)
 		}
 		if err != nil && ctx.Err() == nil {
 			t.log.ErrorContext(ctx, "failed to admit runs waiting for a concurrency key", obs.Err(err))
 			ctxutil.Sleep(ctx, time.Second)
 		}
 	}
+}
+
+// admitRunsForQueuedKeys rechecks the queued keys, and queues those again whose check fails. See
+// withoutHeldLocks for heldByJob.
+func (t *leaderTerm) admitRunsForQueuedKeys(ctx context.Context) (heldByJob bool, err error) {
+	keys, needsFlush := t.concurrencyRechecks.take()
+	if needsFlush {
+		err = t.Machine.Flush(ctx)
+	}
+	var free []runConcurrencyKey
+	if err == nil {
+		free, heldByJob, err = t.withoutHeldLocks(ctx, keys)
+	}
+	if err != nil {
+		for _, key := range keys {
+			t.concurrencyRechecks.add(key, true)
+		}
+		return false, err
+	}
+	for _, key := range free {
+		if keyErr := t.admitRunsForKey(ctx, key); keyErr != nil { // continue with the other keys after an error
+			err = keyErr
+			t.concurrencyRechecks.add(key, true)
+		}
+	}
+	return heldByJob, err
 }
 
 // These constants limit how many workflow runs openRunsForKey reads for one concurrency key. The
