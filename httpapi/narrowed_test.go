@@ -64,6 +64,10 @@ func TestNarrowedRoleLearnsNothingOutsideItsScope(t *testing.T) {
 				t.Errorf("%s: want %q in only the second response:\n%s\n%s", tt.path, tt.fact, narrowed, full)
 			}
 		}
+		denied := a.sendRequest("PUT", "/v1/schedules/new", `{"expressions":["@daily"],"template":{"type":"bonus"}}`, app...)
+		if denied.wantStatus(403); strings.Contains(string(denied.body), "finance") {
+			t.Errorf("the denial names the type's default queue: %s", denied.body)
+		}
 	})
 }
 

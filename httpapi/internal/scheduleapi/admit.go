@@ -32,7 +32,13 @@ func (h *Handler) admitScheduleTarget(ctx context.Context, namespace string, s *
 
 // requireOnTarget checks the client's permission for the job or workflow that s starts.
 func (h *Handler) requireOnTarget(r *rest.Response, required access.Permission, s *model.ScheduleSpec) error {
-	return r.Require(required, access.ScheduleTarget(r.Namespace, s, h.jobTypeDefaults(r.Namespace, s.Template.Type)))
+	t := access.ScheduleTarget(r.Namespace, s, h.jobTypeDefaults(r.Namespace, s.Template.Type))
+	err := r.Require(required, t)
+	if usesDefault := t.Queue != access.ScheduleTarget(r.Namespace, s, nil).Queue; err != nil && usesDefault {
+		t.Queue = "" // the client may not be allowed to see the type's defaults
+		return r.Principal.DeniedFor(required, "the default queue of "+t.String())
+	}
+	return err
 }
 
 // authorizeStart checks that the client may operate the schedule s, and could start its job or run
