@@ -34,19 +34,13 @@ func (a *entryApplier) takeRolloutLock(target *model.Run, admission *model.RunMe
 	if err != nil {
 		return err
 	}
-	use := record.LockUse{Rollout: root.ID, Target: target.ID}
-	if use.StartedAt, err = a.stepStartTime(target.Parent); err != nil {
-		return err
-	}
-	isNewer := func(other record.LockUse) bool {
-		if target.CompensationRequested { // a run may undo its own rollouts, even if a later one has no compensation
-			return other.Rollout > max(root.ID, root.MayUndoThrough)
-		}
-		return cmp.Or(cmp.Compare(other.Rollout, use.Rollout), cmp.Compare(other.StartedAt, use.StartedAt)) > 0
-	}
+	use := record.LockUse{Rollout: root.ID, Target: target.ID, StartedAt: a.stepStartTime(target.Parent)}
 	key, uses := a.lockUses(target)
+	if i := indexOfUse(uses, target); i >= 0 && target.CompensationRequested {
+		use = uses[i] // the target's parent is now the compensation, which started later
+	}
 	switch n := len(uses); {
-	case n > 0 && isNewer(uses[n-1]):
+	case n > 0 && isNewer(uses[n-1], use) && !a.mayUndo(target, root, uses[n-1]):
 		admission.Error = supersededError(target, root.ID, uses[n-1].Rollout)
 	case !target.CompensationRequested && !slices.Contains(uses, use):
 		if n == maxLockUses {
@@ -58,16 +52,50 @@ func (a *entryApplier) takeRolloutLock(target *model.Run, admission *model.RunMe
 	return nil
 }
 
+func indexOfUse(uses []record.LockUse, target *model.Run) int {
+	return slices.IndexFunc(uses, func(u record.LockUse) bool { return u.Target == target.ID })
+}
+
+func isNewer(x, y record.LockUse) bool {
+	return cmp.Or(cmp.Compare(x.Rollout, y.Rollout), cmp.Compare(x.StartedAt, y.StartedAt)) > 0
+}
+
+// mayUndo reports whether target is being rolled back, and that rollback was forced or includes the newer use.
+func (a *entryApplier) mayUndo(target, root *model.Run, newer record.LockUse) bool {
+	if !target.CompensationRequested {
+		return false
+	}
+	origin := target // the run in which the rollback began
+	for origin != nil && origin.CompensationRequested && origin.Parent != nil {
+		origin = a.runOrNil(origin.Parent.Run)
+	}
+	if origin == nil || origin.ID == root.ID {
+		return newer.Rollout <= max(root.ID, root.MayUndoThrough)
+	}
+	for r := a.runOrNil(newer.Target); r != nil && r.Parent != nil; r = a.runOrNil(r.Parent.Run) {
+		if r.Parent.Run == origin.ID {
+			return true
+		}
+	}
+	return newer.Rollout <= root.MayUndoThrough
+}
+
+// runOrNil is like findRun, but defers a read error.
+func (a *entryApplier) runOrNil(id job.ID) *model.Run {
+	r, err := a.findRun(id)
+	a.deferredReadErr = cmp.Or(a.deferredReadErr, err)
+	return r
+}
+
 // stepStartTime returns when a step started, or zero if it does not exist.
-func (a *entryApplier) stepStartTime(ref *job.StepRef) (job.Time, error) {
+func (a *entryApplier) stepStartTime(ref *job.StepRef) job.Time {
 	if ref == nil {
-		return 0, nil
+		return 0
 	}
-	r, err := a.findRun(ref.Run)
-	if r == nil || r.Step(ref.Step) == nil {
-		return 0, err
+	if r := a.runOrNil(ref.Run); r != nil && r.Step(ref.Step) != nil {
+		return r.Step(ref.Step).StartedAt
 	}
-	return r.Step(ref.Step).StartedAt, nil
+	return 0
 }
 
 func supersededError(target *model.Run, rollout, newer job.ID) *job.RunError {
@@ -83,11 +111,11 @@ func supersededError(target *model.Run, rollout, newer job.ID) *job.RunError {
 
 // removeLockUse lets older rollouts take the lock of a finished run again, if the run left its agent unchanged.
 func (a *entryApplier) removeLockUse(r *model.Run) {
-	if !r.HasRolloutLock() || !leftAgentUnchanged(r) {
+	if !r.HasRolloutLock() || !a.leftAgentUnchanged(r) {
 		return
 	}
 	key, uses := a.lockUses(r)
-	switch i := slices.IndexFunc(uses, func(u record.LockUse) bool { return u.Target == r.ID }); {
+	switch i := indexOfUse(uses, r); {
 	case i < 0:
 	case len(uses) == 1:
 		a.tables.RolloutLocks.Remove(key)
@@ -97,12 +125,28 @@ func (a *entryApplier) removeLockUse(r *model.Run) {
 }
 
 // leftAgentUnchanged reports whether a target's run was rolled back, or never reached its agent.
-func leftAgentUnchanged(r *model.Run) bool {
+func (a *entryApplier) leftAgentUnchanged(r *model.Run) bool {
 	if r.Flags.Has(model.RolledBack) {
 		return !r.Flags.Has(model.RollbackIncomplete)
 	}
 	unreachable := r.Error != nil && r.Error.Kind == model.AgentUnreachableErrorKind && r.Error.Agent == ""
-	return unreachable && r.Retries == 0
+	return unreachable && r.Retries == 0 || a.startedNoWork(r)
+}
+
+// startedNoWork reports whether r, which may be nil, ended unsuccessfully while its first jobs were still queued.
+func (a *entryApplier) startedNoWork(r *model.Run) bool {
+	if r == nil || r.Retries > 0 {
+		return false
+	}
+	return r.State.Ended() && r.State != job.RunCompleted && !slices.ContainsFunc(r.Steps, func(st model.RunStep) bool {
+		switch {
+		case st.StartCount > 1 || st.Repetitions > 0:
+			return true
+		case st.Run != 0:
+			return !a.startedNoWork(a.runOrNil(st.Run))
+		}
+		return st.StartCount == 1 && !st.Flags.Has(model.JobNeverStarted)
+	})
 }
 
 // pruneRolloutLocks deletes the locks that can no longer stop a run, given a lower bound for the IDs of all runs.

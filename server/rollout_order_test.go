@@ -1,14 +1,17 @@
 package server_test
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -102,6 +105,25 @@ func TestOlderRolloutCannotUndoNewer(t *testing.T) {
 			time.Sleep(time.Minute)
 			f.want(f.must(f.SignalRun(t.Context(), older, "go", nil)), job.RunCompleted, "a1:1:succeeded a2:0:skipped a3:2:succeeded", "v1@a1", "v2@a2", "v1@a3")
 		},
+		"restore of a backup in which the target had started": func(t *testing.T, f *fleet) {
+			older := f.start("v1", `steps: [{agents: {lock: app, match: id!=a3}, steps: [{delay: 5s}, {job: do, with: v1}]}]`)
+			time.Sleep(time.Second)
+			path := filepath.Join(t.TempDir(), "backup")
+			succeeds(f.Backup(t.Context(), path, nil))(t)
+			f.want(older, job.RunCompleted, "a1:1:succeeded a2:1:succeeded", "v1@a1 v1@a2")
+			f.release("v2", "match: id=a2")
+			succeeds(f.Restore(t.Context(), path, client.RestoreOptions{}))(t)
+			time.Sleep(time.Minute)
+			f.want(older, job.RunFailed, "a1:1:succeeded a2:1:failed", "v2@a2", "v1@a1")
+		},
+		"rollback of a child in the same run": func(_ *testing.T, f *fleet) {
+			f.define("child", `on_failure: compensate
+steps: [{agents: {lock: app}, steps: [{job: do, with: v1, compensate: {job: do, with: undo}}]}, {delay: 2s}, {fail: unhealthy}]`)
+			id := f.start("w", `steps: [{parallel: {
+				older: [{workflow: child, on_error: continue}],
+				newer: [{delay: 1s}, {agents: {lock: app, match: id=a2}, steps: [{job: do, with: v2}]}]}}]`)
+			f.want(id, job.RunFailed, "a2:1:succeeded", "v1@a1 v1@a2 v1@a3", "v2@a2", "undo@a1 undo@a3")
+		},
 		"retry, which still needs the gate": func(t *testing.T, f *fleet) {
 			f.setFailing("v1@a2")
 			older := f.release("v1", "batch: 2, between: [{job: do, requires: id=a1, with: gate}]")
@@ -133,6 +155,54 @@ func TestOlderRolloutCannotUndoNewer(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { withFleet(t, "a1 a2 a3", test) })
 	}
+}
+
+func TestLockOutlastsTheJobsOfATerminatedRollout(t *testing.T) {
+	for name, work := range map[string]string{"job": "job: flash", "child": "workflow: child", "deleted": "job: flash"} {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, "", func(t *testing.T, f *fleet) {
+				var flashed atomic.Bool
+				f.sim.StartAgent(agent.Config{ID: "a1", Slots: 2}, func(a *agent.Agent) {
+					agent.Handle(a, "flash", func(context.Context, *agent.Job[any]) (bool, error) {
+						time.Sleep(8 * time.Second)
+						return flashed.Swap(true), nil
+					})
+					agent.Handle(a, "do", func(context.Context, *agent.Job[string]) (bool, error) {
+						if !flashed.Load() {
+							t.Error("the newer rollout started before the older one's job had stopped")
+						}
+						return true, nil
+					})
+				})
+				f.define("child", `steps: [{job: flash}]`)
+				older := f.start("v1", `steps: [{agents: {lock: app}, steps: [{`+work+`}]}]`)
+				time.Sleep(time.Second)
+				newer := f.release("v2", "match: id=a1")
+				f.must(f.WaitRun(t.Context(), f.must(f.TerminateRun(t.Context(), older, ""))))
+				if name == "deleted" {
+					time.Sleep(time.Second)
+					mustSucceed(t, f.DeleteRun(t.Context(), older))
+				}
+				time.Sleep(10 * time.Second)
+				f.want(newer, job.RunCompleted, "a1:1:succeeded")
+			})
+		})
+	}
+}
+
+func TestRolloutSupersedesOnlyAfterStartingWork(t *testing.T) {
+	withFleet(t, "a1 a2 a3 a4", func(t *testing.T, f *fleet) {
+		const queued = "{job: do, queue: unserved}, {job: do}"
+		older := f.release("v1", "batch: [1, 3], "+signalGate)
+		f.define("child", "steps: ["+queued+"]")
+		for id, steps := range map[string]string{"a2": queued, "a3": "{workflow: child}", "a4": "{job: do, with: v2}, " + queued} {
+			newer := f.start(id, "steps: [{agents: {lock: app, match: id="+id+"}, steps: ["+steps+"]}]")
+			time.Sleep(time.Second)
+			f.must(f.WaitRun(t.Context(), f.must(f.CancelRun(t.Context(), newer, ""))))
+		}
+		f.want(f.must(f.SignalRun(t.Context(), older, "go", nil)), job.RunCompleted,
+			"a1:1:succeeded a2:2:succeeded a3:2:succeeded a4:0:skipped", "v1@a1", "v2@a4", "v1@a2 v1@a3")
+	})
 }
 
 func TestCordonedTargetIsRolledBack(t *testing.T) {
