@@ -182,7 +182,7 @@ func (a *app) confirmIfSuperseded(ctx context.Context, c *client.Client, id job.
 		}
 		for _, agent := range slices.Sorted(maps.Keys(agents)) {
 			if changed[agent] {
-				return true, a.requireConfirmation(ctx, fmt.Sprintf("rollout %d is newer and has also worked on agent %s, so this rollback could undo its work. Continue?", newer.ID, agent))
+				return true, a.requireConfirmation(ctx, fmt.Sprintf("rollout %d is newer and has also worked on agent %s, so this rollback could undo its work and that of any other newer rollout. Continue?", newer.ID, agent))
 			}
 		}
 	}

@@ -90,7 +90,7 @@ func selectAgents(sc *evalScope, s *step, directory AgentDirectory) ([]*model.Ag
 	if len(undecided) > 0 {
 		return nil, &evalError{kind: "selector_undecided", message: fmt.Sprintf(
 			"cannot determine whether these agents match %s, because their gauges are not known or they are not registered: %s; "+
-				"retry when they are connected, or exclude them with id!=ID; to compare a label instead of a gauge, write labels.NAME", description, textutil.ListNames(undecided))}
+				"retry when they are connected, or exclude them with id!=ID", description, textutil.ListNames(undecided))}
 	}
 	if len(agents) == 0 {
 		return nil, &evalError{kind: "no_agents", message: "no agent matches " + description}

@@ -72,6 +72,9 @@ func (c *Checker) checkApprovals(ctx context.Context, n *namespace) error {
 	for workflow, found := range byWorkflow {
 		found.Kind, found.Severity, found.Workflow = api.ConditionApprovalsPending, api.SeverityInfo, workflow
 		found.Cause = fmt.Sprintf("Workflow %s has %s waiting for approval.", workflow, textutil.FormatCount(found.Count, "run"))
+		if model.IsGeneratedWorkflow(workflow) {
+			found.Cause = "Approval is pending for " + textutil.FormatCount(found.Count, "rollout") + "."
+		}
 		found.Fix = fmt.Sprintf("Review the run with %s, and then approve or reject it.", n.command("run show %s", found.Run))
 		n.add(found)
 	}

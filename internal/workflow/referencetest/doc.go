@@ -19,6 +19,7 @@
 //
 //   - offline agents, percentages, and the options of "agents" other than "batch", "tolerate" and "between"
 //   - the retry of a completed rollout, and a rollback that a user requests
+//   - the rejection of a retry that would reuse an approval inside an iteration or child run
 //   - "workflow" steps with "wait: false", "version" or "returns", and workflows as compensations
 //   - the options of a job, including its retries and timeout, and the workflow's "defaults"
 //   - the timeouts of calls and HTTP requests, and any backoff other than "fixed"
