@@ -36,7 +36,8 @@ func (r *run) rewind(id string) bool {
 	}
 	isDiscarded := func(rec *stepRecord) bool { return slices.Contains(discarded, rec.step) }
 	for _, rec := range r.frame.records {
-		if isDiscarded(rec) && rec.rollbackSortKey() > 0 && r.workflow.mayRollBack() {
+		isKept := rec.rollbackSortKey() > 0 || slices.ContainsFunc(rec.executions, func(x *execution) bool { return x.endedUncompensated })
+		if isDiscarded(rec) && isKept && r.workflow.mayRollBack() {
 			return false
 		}
 	}

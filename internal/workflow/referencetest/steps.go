@@ -132,6 +132,8 @@ type execution struct {
 	compensated bool
 	// incomplete is set while a rollback in the execution's child run or body is incomplete.
 	incomplete bool
+	// endedUncompensated is set if the execution ended with an incomplete rollback of its main steps.
+	endedUncompensated bool
 	// cursor is the feed position that the execution reached.
 	cursor int
 }
@@ -341,6 +343,7 @@ func (at execContext) execute(s *Step, rec *stepRecord, x *execution) result {
 	if x.incomplete = isFailedRollback(x.err) && (x.child != nil || x.body != nil); x.incomplete {
 		rec.incompleteOrder = x.order
 	}
+	x.endedUncompensated = x.incomplete && !rec.inFinally && x.nestedFrame().compensable()
 	return x.result
 }
 

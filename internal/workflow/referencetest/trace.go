@@ -103,11 +103,17 @@ func CheckTrace(p *Program, got Trace, tries int) (Verdict, Trace) {
 			// Prefer to change the order of events shortly before the traces first differ. Those
 			// events are the most likely cause of the difference.
 			back := random.IntN(1 + random.IntN(len(candidates)))
+			if random.IntN(4) == 0 { // the start has the most ties, and its order can show much later
+				back = len(candidates) - 1
+			}
 			next[candidates[len(candidates)-1-back]] = random.Uint64()
 		}
 		trace, nextTies := interpret(p, next)
 		n, _ := firstDifference(got, trace)
 		if n < matched {
+			if matched < len(got) && slices.Contains(trace, got[matched]) && !slices.Contains(want, got[matched]) {
+				verdict = Undecided // this order produces the missing event, although it differs elsewhere
+			}
 			continue
 		}
 		if same, _ := firstDifference(want, trace); n > matched {
