@@ -343,7 +343,9 @@ func (at execContext) execute(s *Step, rec *stepRecord, x *execution) result {
 	if x.incomplete = isFailedRollback(x.err) && (x.child != nil || x.body != nil); x.incomplete {
 		rec.incompleteOrder = x.order
 	}
-	x.endedUncompensated = x.incomplete && !rec.inFinally && x.nestedFrame().compensable()
+	if s.Foreach == nil || !x.endedUncompensated { // a loop keeps the mark when it retries the item
+		x.endedUncompensated = x.incomplete && !rec.inFinally && x.nestedFrame().compensable()
+	}
 	return x.result
 }
 
