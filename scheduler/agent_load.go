@@ -1,10 +1,13 @@
 package scheduler
 
 import (
+	"context"
 	"maps"
+	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -31,6 +34,28 @@ func (s *Scheduler) AgentLoad(key model.Key) (api.AgentLoad, bool) {
 		return api.AgentLoad{}, false
 	}
 	return t.agentStatusReport(a), true
+}
+
+// ActiveJobsOn returns the dispatched and running jobs of the given agents. It first waits until the
+// scheduler has processed all earlier events, so ctx must end with the leader's term.
+func (s *Scheduler) ActiveJobsOn(ctx context.Context, agents []model.Key) (ids []job.ID, err error) {
+	last := s.machine.LastEvent().Index
+	t := s.loadedTerm()
+	for ; t == nil || s.FeedIndex() < last; t = s.loadedTerm() {
+		if !ctxutil.Sleep(ctx, time.Millisecond) {
+			return nil, context.Cause(ctx)
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, key := range agents {
+		if a := t.agents.byKey[key]; a != nil {
+			for _, att := range a.attempts {
+				ids = append(ids, att.jobID)
+			}
+		}
+	}
+	return ids, nil
 }
 
 // AgentLoads returns the load of every agent, by key. It returns false if this node is not the

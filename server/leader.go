@@ -129,6 +129,7 @@ func (s *Server) newRunService() (*runs.Service, error) {
 		CallAgent: func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError) {
 			return s.httpAPI.ExecuteCallStep(ctx, namespace, c)
 		},
+		ActiveJobsOn:      s.scheduler.ActiveJobsOn,
 		SendNotification:  sender.Send,
 		SecretKeys:        s.secrets.Keys,
 		MaxNotifyRequests: s.socketLimits.MaxNotifyRequests,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -168,11 +169,15 @@ func (t *leaderTerm) recheckConcurrencyKey(ctx context.Context, id job.ID) {
 func (t *leaderTerm) admitWaitingRunsLoop(ctx context.Context, _ uint64) error {
 	t.concurrencyRechecks.requestRecheckAll()
 	var retry <-chan time.Time
+	heldByJobs := map[runConcurrencyKey]bool{} // polled, because the end of a job causes no recheck
 	for {
 		select {
 		case <-retry:
 			retry = nil
-			t.concurrencyRechecks.requestRecheckAll()
+			for key := range heldByJobs {
+				t.concurrencyRechecks.add(key, false)
+			}
+			clear(heldByJobs)
 		case <-ctx.Done():
 			return nil
 		case <-t.concurrencyRechecks.wakeup:
@@ -186,8 +191,9 @@ func (t *leaderTerm) admitWaitingRunsLoop(ctx context.Context, _ uint64) error {
 				t.concurrencyRechecks.add(concurrencyKeyOf(r), false)
 			}
 		}
-		heldByJob, err := t.admitRunsForQueuedKeys(ctx)
-		if heldByJob && retry == nil {
+		held, err := t.admitRunsForQueuedKeys(ctx)
+		maps.Copy(heldByJobs, held)
+		if len(held) > 0 && retry == nil {
 			retry = time.After(time.Second)
 		}
 		if err != nil && ctx.Err() == nil {
@@ -199,7 +205,7 @@ func (t *leaderTerm) admitWaitingRunsLoop(ctx context.Context, _ uint64) error {
 
 // admitRunsForQueuedKeys rechecks the queued keys, and queues those again whose check fails. See
 // withoutHeldLocks for heldByJob.
-func (t *leaderTerm) admitRunsForQueuedKeys(ctx context.Context) (heldByJob bool, err error) {
+func (t *leaderTerm) admitRunsForQueuedKeys(ctx context.Context) (heldByJob map[runConcurrencyKey]bool, err error) {
 	keys, needsFlush := t.concurrencyRechecks.take()
 	if needsFlush {
 		err = t.Machine.Flush(ctx)
@@ -212,7 +218,7 @@ func (t *leaderTerm) admitRunsForQueuedKeys(ctx context.Context) (heldByJob bool
 		for _, key := range keys {
 			t.concurrencyRechecks.add(key, true)
 		}
-		return false, err
+		return nil, err
 	}
 	for _, key := range free {
 		if keyErr := t.admitRunsForKey(ctx, key); keyErr != nil { // continue with the other keys after an error

@@ -2,6 +2,8 @@ package runs
 
 import (
 	"context"
+	"errors"
+	"maps"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -9,9 +11,8 @@ import (
 )
 
 // withoutHeldLocks returns the keys other than the rollout locks that are held, by a target or by one of its
-// jobs. A job outlasts its target if the run is terminated. The end of a job causes no recheck, so heldByJob
-// tells the caller to try again later.
-func (t *leaderTerm) withoutHeldLocks(ctx context.Context, keys []runConcurrencyKey) (free []runConcurrencyKey, heldByJob bool, err error) {
+// jobs. A job outlasts its target if the run is terminated.
+func (t *leaderTerm) withoutHeldLocks(ctx context.Context, keys []runConcurrencyKey) (free []runConcurrencyKey, heldByJob map[runConcurrencyKey]bool, err error) {
 	wanted := map[model.Key][]runConcurrencyKey{} // by agent
 	for _, k := range keys {
 		if _, workflow := k.workflow.Split(); workflow != "" {
@@ -20,37 +21,44 @@ func (t *leaderTerm) withoutHeldLocks(ctx context.Context, keys []runConcurrency
 		}
 		open, err := t.openRunsForKey(ctx, k)
 		if err != nil {
-			return nil, false, err
+			return nil, nil, err
 		}
 		if len(open) > 0 && !slices.ContainsFunc(open, func(r *model.Run) bool { return !awaitsConcurrencySlot(r) }) {
 			agent := model.KeyOf(open[0].Namespace, open[0].Agent.ID)
 			free, wanted[agent] = append(free, k), append(wanted[agent], k)
 		}
 	}
-	if len(wanted) == 0 {
-		return free, false, nil
+	if len(wanted) == 0 || t.ActiveJobsOn == nil {
+		return free, nil, nil
 	}
 	held, err := t.locksHeldByJobs(ctx, wanted)
-	return slices.DeleteFunc(free, func(k runConcurrencyKey) bool { return held[k] }), len(held) > 0, err
+	return slices.DeleteFunc(free, func(k runConcurrencyKey) bool { return held[k] }), held, err
 }
 
 // locksHeldByJobs returns those of the given locks under which their agent is still executing a job.
 func (t *leaderTerm) locksHeldByJobs(ctx context.Context, byAgent map[model.Key][]runConcurrencyKey) (map[runConcurrencyKey]bool, error) {
-	if err := t.Machine.Flush(ctx); err != nil {
+	ids, err := t.ActiveJobsOn(ctx, slices.Collect(maps.Keys(byAgent)))
+	if err != nil {
 		return nil, err
 	}
 	held := map[runConcurrencyKey]bool{}
-	return held, t.Machine.Query().EachActiveJob(ctx, func(j *model.Job) error {
-		for _, lock := range byAgent[model.KeyOf(j.Namespace, j.Agent)] {
+	for _, id := range ids {
+		j, err := t.Machine.Job(ctx, id)
+		if errors.Is(err, job.ErrJobNotFound) {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		for _, lock := range byAgent[j.AgentKey()] {
 			switch holds, err := t.mayHoldLock(ctx, j.RunStep, lock); {
 			case err != nil:
-				return err
+				return nil, err
 			case holds:
 				held[lock] = true
 			}
 		}
-		return nil
-	})
+	}
+	return held, nil
 }
 
 // mayHoldLock reports whether a step is inside a target with the given lock, or inside a deleted run.

@@ -37,6 +37,8 @@ type Config struct {
 	// SelectAgents implements workflow.Env.MatchingAgentIDs for a namespace. If it is nil, no agent
 	// matches.
 	SelectAgents func(namespace, selector string) (ids, undecided []string)
+	// ActiveJobsOn returns the dispatched and running jobs of some agents. If it is nil, there are none.
+	ActiveJobsOn func(ctx context.Context, agents []model.Key) ([]job.ID, error)
 	// CallAgent executes a call step. If it is nil, all call steps fail.
 	CallAgent func(ctx context.Context, namespace string, c *workflow.Call) (job.JSON, *job.RunError)
 	// SendNotification sends the HTTP request of a notify step. If it is nil, all notify steps
