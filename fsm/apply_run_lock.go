@@ -111,7 +111,7 @@ func supersededError(target *model.Run, rollout, newer job.ID) *job.RunError {
 
 // removeLockUse lets older rollouts take the lock of a finished run again, if the run left its agent unchanged.
 func (a *entryApplier) removeLockUse(r *model.Run) {
-	if !r.HasRolloutLock() || !a.leftAgentUnchanged(r) {
+	if !r.HasRolloutLock() || !leftAgentUnchanged(r) {
 		return
 	}
 	key, uses := a.lockUses(r)
@@ -125,28 +125,12 @@ func (a *entryApplier) removeLockUse(r *model.Run) {
 }
 
 // leftAgentUnchanged reports whether a target's run was rolled back, or never reached its agent.
-func (a *entryApplier) leftAgentUnchanged(r *model.Run) bool {
+func leftAgentUnchanged(r *model.Run) bool {
 	if r.Flags.Has(model.RolledBack) {
 		return !r.Flags.Has(model.RollbackIncomplete)
 	}
 	unreachable := r.Error != nil && r.Error.Kind == model.AgentUnreachableErrorKind && r.Error.Agent == ""
-	return unreachable && r.Retries == 0 || a.startedNoWork(r)
-}
-
-// startedNoWork reports whether r, which may be nil, ended unsuccessfully while its first jobs were still queued.
-func (a *entryApplier) startedNoWork(r *model.Run) bool {
-	if r == nil || r.Retries > 0 {
-		return false
-	}
-	return r.State.Ended() && r.State != job.RunCompleted && !slices.ContainsFunc(r.Steps, func(st model.RunStep) bool {
-		switch {
-		case st.StartCount > 1 || st.Repetitions > 0:
-			return true
-		case st.Run != 0:
-			return !a.startedNoWork(a.runOrNil(st.Run))
-		}
-		return st.StartCount == 1 && !st.Flags.Has(model.JobNeverStarted)
-	})
+	return unreachable && r.Retries == 0
 }
 
 // pruneRolloutLocks deletes the locks that can no longer stop a run, given a lower bound for the IDs of all runs.

@@ -69,6 +69,13 @@ func TestOlderRolloutCannotUndoNewer(t *testing.T) {
 			f.connect("a2")
 			f.want(f.must(f.SignalRun(t.Context(), older, "go", nil)), job.RunCompleted, "a1:1:succeeded a2:0:skipped a3:2:succeeded", "v1@a3")
 		},
+		"later batch, after the newer one was cancelled": func(t *testing.T, f *fleet) {
+			older := f.release("v1", "batch: 1, "+signalGate)
+			newer := f.start("v2", `steps: [{agents: {lock: app, match: id=a2}, steps: [{job: do, queue: unserved}]}]`)
+			time.Sleep(time.Second)
+			f.must(f.WaitRun(t.Context(), f.must(f.CancelRun(t.Context(), newer, ""))))
+			f.want(f.must(f.SignalRun(t.Context(), older, "go", nil)), job.RunCompleted, "a1:1:succeeded a2:0:skipped a3:2:succeeded", "v1@a1", "v1@a3")
+		},
 		"paused while the agent returns": func(t *testing.T, f *fleet) {
 			f.disconnect("a1")
 			older, newer := f.release("v1", "match: id=a1, offline: wait"), f.release("v2", "match: id=a1, offline: wait")
@@ -123,6 +130,13 @@ steps: [{agents: {lock: app}, steps: [{job: do, with: v1, compensate: {job: do, 
 				older: [{workflow: child, on_error: continue}],
 				newer: [{delay: 1s}, {agents: {lock: app, match: id=a2}, steps: [{job: do, with: v2}]}]}}]`)
 			f.want(id, job.RunFailed, "a2:1:succeeded", "v1@a1 v1@a2 v1@a3", "v2@a2", "undo@a1 undo@a3")
+		},
+		"rollback of a child that contains both": func(_ *testing.T, f *fleet) {
+			f.define("child", `on_failure: compensate
+steps: [{agents: {lock: app, match: id=a1}, steps: [{job: do, with: v1, compensate: {job: do, with: undo}}]},
+  {delay: 1s}, {agents: {lock: app, match: id=a1}, steps: [{job: do, with: check}]}, {fail: unhealthy}]`)
+			id := f.start("w", `steps: [{agents: {match: id=a2}, job: do, with: x}, {workflow: child}]`)
+			f.want(id, job.RunFailed, "a2:1:succeeded", "x@a2", "v1@a1", "check@a1", "undo@a1")
 		},
 		"retry, which still needs the gate": func(t *testing.T, f *fleet) {
 			f.setFailing("v1@a2")
@@ -188,21 +202,6 @@ func TestLockOutlastsTheJobsOfATerminatedRollout(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestRolloutSupersedesOnlyAfterStartingWork(t *testing.T) {
-	withFleet(t, "a1 a2 a3 a4", func(t *testing.T, f *fleet) {
-		const queued = "{job: do, queue: unserved}, {job: do}"
-		older := f.release("v1", "batch: [1, 3], "+signalGate)
-		f.define("child", "steps: ["+queued+"]")
-		for id, steps := range map[string]string{"a2": queued, "a3": "{workflow: child}", "a4": "{job: do, with: v2}, " + queued} {
-			newer := f.start(id, "steps: [{agents: {lock: app, match: id="+id+"}, steps: ["+steps+"]}]")
-			time.Sleep(time.Second)
-			f.must(f.WaitRun(t.Context(), f.must(f.CancelRun(t.Context(), newer, ""))))
-		}
-		f.want(f.must(f.SignalRun(t.Context(), older, "go", nil)), job.RunCompleted,
-			"a1:1:succeeded a2:2:succeeded a3:2:succeeded a4:0:skipped", "v1@a1", "v2@a4", "v1@a2 v1@a3")
-	})
 }
 
 func TestCordonedTargetIsRolledBack(t *testing.T) {

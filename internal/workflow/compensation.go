@@ -27,7 +27,7 @@ func (ev *evaluator) executionFlags(s *step, m *model.RunMessage) model.ResultFl
 	started := m.Job != 0 || m.Run != 0 || m.AttemptID != 0
 	// After a retry, an earlier job may have done work, and this result replaces its record.
 	if m.Flags.Has(model.JobNeverStarted) && ev.status.Retries == 0 && ev.stepState(s).StartCount == 1 {
-		started, flags = false, flags|model.JobNeverStarted
+		started = false
 	}
 	switch u := s.compensation; {
 	case u == nil:
