@@ -302,7 +302,7 @@ func (at execContext) runChildWorkflow(s *Step, x *execution) result {
 func (at execContext) runJobOrCall(s *Step, payload *Expr, abandon func() bool) result {
 	if s.isRequest() {
 		// A call or request is sent some time after its step has started.
-		sent := at.spawn(at.yield)
+		sent := at.spawn(at.yieldToTimers)
 		if at.await(func() bool { return sent() || abandon() }); abandon() {
 			return stoppedResult
 		}

@@ -92,6 +92,16 @@ func (s *scheduler) yield() {
 	s.await(always)
 }
 
+// yieldToTimers is like yield, but in some orders it also lets overdue timers fire first.
+func (s *scheduler) yieldToTimers() {
+	settled := func() bool {
+		return s.paused || !slices.ContainsFunc(s.timers, func(t *timer) bool { return t.overdue })
+	}
+	if s.yield(); !settled() && s.random != nil && s.random.IntN(2) == 0 {
+		s.await(settled)
+	}
+}
+
 // deferTurn is like yield, but takes effect at the task's next call to await.
 func (s *scheduler) deferTurn() {
 	s.turns++
