@@ -51,6 +51,9 @@ func (at execContext) rollout(s *Step, rec *stepRecord) result {
 	}
 	for round.mayContinue() {
 		if r := round.runGate(); r.state != completed {
+			if isFailedRollback(round.firstErr) { // outranks the gate's error
+				break
+			}
 			return r
 		}
 		if round.mayContinue() {
