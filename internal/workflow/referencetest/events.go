@@ -57,7 +57,9 @@ func (at execContext) waitForEvent(s *Step, x *execution) result {
 	at.deferTurn()
 	at.await(func() bool { return due() || at.scope.stopped() || w.match() > 0 && !race.holdsBack(w) })
 	defer at.endSlowStep()
-	if at.scope.stopped() {
+	// A loop's iteration receives a cancellation as a message, which an event can overtake.
+	mayOvertake := at.frame.parent != nil && race == nil && w.match() > 0
+	if at.scope.stopped() && (!mayOvertake || !at.inSomeOrders()) {
 		return stoppedResult
 	}
 	if n := w.match(); n > 0 {

@@ -97,10 +97,13 @@ func (s *scheduler) yieldToTimers() {
 	settled := func() bool {
 		return s.paused || !slices.ContainsFunc(s.timers, func(t *timer) bool { return t.overdue })
 	}
-	if s.yield(); !settled() && s.random != nil && s.random.IntN(2) == 0 {
+	if s.yield(); !settled() && s.inSomeOrders() {
 		s.await(settled)
 	}
 }
+
+// inSomeOrders chooses between two legal outcomes of a tie. It is false in the default order.
+func (s *scheduler) inSomeOrders() bool { return s.random != nil && s.random.IntN(2) == 0 }
 
 // deferTurn is like yield, but takes effect at the task's next call to await.
 func (s *scheduler) deferTurn() {
