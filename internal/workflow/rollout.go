@@ -193,6 +193,8 @@ func (ev *evaluator) pauseOverBudget(s *step) {
 func (ev *evaluator) advanceGate(s *step, stop stopRequest) bool {
 	switch list := ev.advanceLists(s.gate(), stop); {
 	case list.open:
+	case list.failure != nil && isFailedRollback(ev.stepState(s).Error): // no step may handle this error
+		ev.failStep(s, job.StepFailed, ev.stepState(s).Error)
 	case list.failure != nil:
 		ev.failStep(s, job.StepFailed, list.failure.Error)
 	case list.stopped:

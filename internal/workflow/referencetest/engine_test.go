@@ -87,6 +87,17 @@ func TestEngineAgreesWithReference(t *testing.T) {
 	}
 }
 
+// In these programs, a rollout's gate fails after the rollback of one of its targets has failed.
+func TestFailedGateDoesNotHideFailedRollback(t *testing.T) {
+	for _, seed := range []uint64{86087, 94258} {
+		p := referencetest.Generate(seed)
+		got, err := runOnEngine(p)
+		if verdict, want := referencetest.CheckTrace(p, got, searchTries); err != nil || verdict != referencetest.Legal {
+			t.Errorf("seed %d: %v\nengine:\n%sinterpreter:\n%s", seed, err, got, want)
+		}
+	}
+}
+
 // describeDisagreement describes a program on which the engine and the reference model disagree. It
 // shrinks the program first, and includes the trace from each side.
 func describeDisagreement(p *referencetest.Program) string {
