@@ -30,6 +30,8 @@ type Admitter struct {
 	workBudget *budget.Budget
 	// skipBuiltinPayloads is set by WithoutBuiltinPayloads.
 	skipBuiltinPayloads bool
+	// resubmission is set by ForResubmission.
+	resubmission bool
 }
 
 type compileCaches struct {
@@ -68,6 +70,14 @@ const MaxRequestCost = 30_000_000
 func (a *Admitter) WithBudget(b *budget.Budget) *Admitter {
 	c := *a
 	c.workBudget = b
+	return &c
+}
+
+// ForResubmission returns an Admitter for a job whose idempotency key is already stored. It skips the
+// checks that an accepted job can fail later, when its deadline has passed or its type has a new schema.
+func (a *Admitter) ForResubmission() *Admitter {
+	c := *a
+	c.resubmission = true
 	return &c
 }
 
@@ -126,11 +136,6 @@ func newRejection(code string, fields []job.FieldError) *Rejection {
 // AdmitJob validates the job that the template t describes and returns the command that submits the
 // job. It does not modify t. It checks the job's delay and deadline against the given current time.
 // It rejects a job that the principal may not submit, and records the principal as the job's creator.
-//
-// AdmitJob returns both a command and a rejection if the only problem is the job's start time, its
-// deadline or a schema violation. Such a request may be a retry that was valid at first, before the
-// deadline passed or the schema changed. The caller can then propose the command to look up the
-// result of the original request.
 func (a *Admitter) AdmitJob(by access.Principal, namespace string, t *model.Template, now job.Time) (*command.Submit, *Rejection) {
 	return a.admit(by, namespace, a.jobTypeOrEmpty(namespace, t), t, now)
 }
@@ -144,10 +149,7 @@ func (a *Admitter) AdmitSimpleJob(by access.Principal, namespace string, t *mode
 	if len(typ.Schema) > 0 || spec.Requires != "" || hasKeyExpressions(&spec, fairness) {
 		return nil
 	}
-	c, rejection := a.WithoutBuiltinPayloads().admit(by, namespace, typ, t, now)
-	if rejection != nil {
-		return nil
-	}
+	c, _ := a.WithoutBuiltinPayloads().admit(by, namespace, typ, t, now)
 	return c
 }
 
@@ -249,25 +251,25 @@ func (a *Admitter) admit(by access.Principal, namespace string, typ *model.Type,
 	// validation, but the times that get stored are computed later from the leader's clock.
 	spec := c.Spec
 	model.ResolveRelativeTimes(&spec, now, t.Delay, t.ExpiresIn)
+	if a.resubmission {
+		spec.RunAt, spec.ExpiresAt = 0, 0
+	}
 	fieldErrs := append(model.ValidateSpec(&spec), computed...)
 	if spec.ExpiresAt != 0 && spec.ExpiresAt <= now {
 		fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/expires_at", Detail: "is in the past"})
 	}
-	var mismatches []job.FieldError
-	if len(fieldErrs) == 0 {
-		mismatches = append(a.validatePayloadSchema(typ, &c.Spec), a.validateBuiltinPayload(typ, &c.Spec)...)
+	code := CodeInvalidValue
+	if len(fieldErrs) == 0 && !a.resubmission {
+		code = CodeInvalidPayload
+		fieldErrs = append(a.validatePayloadSchema(typ, &c.Spec), a.validateBuiltinPayload(typ, &c.Spec)...)
 	}
 	if a.workBudget.Err() != nil {
 		return nil, workLimitRejection()
 	}
-	if len(fieldErrs) == 0 {
-		return c, newRejection(CodeInvalidPayload, mismatches)
+	if len(fieldErrs) > 0 {
+		return nil, newRejection(code, fieldErrs)
 	}
-	spec.RunAt, spec.ExpiresAt = 0, 0
-	if len(model.ValidateSpec(&spec))+len(computed) > 0 {
-		c = nil
-	}
-	return c, newRejection(CodeInvalidValue, fieldErrs)
+	return c, nil
 }
 
 func workLimitRejection() *Rejection {

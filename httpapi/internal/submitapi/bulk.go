@@ -35,6 +35,8 @@ type bulkSubmission struct {
 	scratchSubmission       submission.Submission // reused for each item
 	// itemsNeedJSONCheck is set for NDJSON, whose lines have not yet been validated as JSON.
 	itemsNeedJSONCheck bool
+	atomic             bool
+	dependencyStates   map[job.ID]job.State // see ResolveDependencies
 }
 
 func (b *bulkSubmission) rejectItem(index int, p *api.Problem) {
@@ -132,11 +134,11 @@ func (h *Handler) decodeBulk(response *rest.Response, r *http.Request, body bulk
 		return nil, rest.BadRequest("empty_batch", "the request contains no jobs")
 	}
 	b := &bulkSubmission{batchTarget: to, itemsNeedJSONCheck: body.isNDJSON, admittedSubmits: make([]*command.Submit, 0, len(raw)), responseIndexBySubmit: make([]int, 0, len(raw))}
+	b.atomic, b.dependencyStates = body.atomic, map[job.ID]job.State{}
 	b.response.Items = make([]api.BatchItem, len(raw))
 	now := h.Machine.Now()
 	var fieldErrs []job.FieldError
 	var first error
-	states := map[job.ID]job.State{}
 	expansion := h.NewExpansionBudget(r.Context(), response, "jobs", maxBulkBodyBytes(body.atomic))
 	for i := range raw {
 		// Check for cancellation before each job. Admitting a job can be slow, because it may
@@ -150,16 +152,7 @@ func (h *Handler) decodeBulk(response *rest.Response, r *http.Request, body bulk
 			// relative to the job: "/payload" instead of "/3/payload".
 			p = rest.FieldPath{}
 		}
-		submit, err := h.decodeBulkItem(response, b, p, raw[i], now)
-		if err == nil && !body.atomic {
-			err = rejectDependsOnItems(p, submit)
-		}
-		if err == nil {
-			err = h.ResolveDependencies(r.Context(), response, p, submit, states)
-		}
-		if err != nil && submit != nil && h.Backend.JobAlreadySubmitted(response, r, submit.Spec.IdempotencyKey) {
-			err = nil
-		}
+		submit, err := h.decodeBulkItem(response, r, b, p, raw[i], now)
 		if err := expansion.ChargeJob(submit, err); err != nil {
 			return nil, err
 		}
@@ -231,7 +224,7 @@ func (h *Handler) readSubmittedJobs(ctx context.Context, r *rest.Response, items
 }
 
 // decodeBulkItem decodes and admits the job at p.
-func (h *Handler) decodeBulkItem(r *rest.Response, b *bulkSubmission, p rest.FieldPath, raw []byte, now job.Time) (*command.Submit, error) {
+func (h *Handler) decodeBulkItem(response *rest.Response, r *http.Request, b *bulkSubmission, p rest.FieldPath, raw []byte, now job.Time) (*command.Submit, error) {
 	if b.itemsNeedJSONCheck {
 		if e := rest.CheckJSON("the job", raw); e != nil {
 			return nil, e
@@ -245,11 +238,20 @@ func (h *Handler) decodeBulkItem(r *rest.Response, b *bulkSubmission, p rest.Fie
 	if err != nil {
 		return nil, err
 	}
-	c, err := h.AdmitSubmission(r, s, p, now)
-	if c != nil {
-		c.CallerAttempt = to.CallerAttempt
+	c, err := h.AdmitSubmission(response, s, p, now)
+	if err == nil && !b.atomic {
+		err = rejectDependsOnItems(p, c)
 	}
-	return c, err
+	if err == nil {
+		err = h.ResolveDependencies(r.Context(), response, p, c, b.dependencyStates)
+	}
+	if err != nil {
+		if c, err = h.admitResubmission(response, r, s, err); err != nil {
+			return nil, err
+		}
+	}
+	c.CallerAttempt = to.CallerAttempt
+	return c, nil
 }
 
 // splitItems returns the raw JSON of each job. If the body is a JSON array, splitItems validates

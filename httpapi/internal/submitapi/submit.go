@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
 // submitJob serves POST /v1/jobs, which is the API's hot path. It decodes and admits the job,
@@ -31,8 +32,8 @@ func (h *Handler) submitJob(response *rest.Response, r *http.Request, q *rest.Qu
 		return err
 	}
 	submit, err := h.admitSingleSubmission(r.Context(), response, s, h.Machine.Now())
-	if err != nil && submit != nil && h.Backend.JobAlreadySubmitted(response, r, submit.Spec.IdempotencyKey) {
-		err = nil
+	if err != nil {
+		submit, err = h.admitResubmission(response, r, s, err)
 	}
 	res, err := h.Backend.ProposeChecked(response, r, 0, submit, err)
 	if err != nil {
@@ -113,8 +114,7 @@ func (h *Handler) readSubmissionBody(response *rest.Response, r *http.Request) (
 }
 
 // admitSingleSubmission validates a submission that is not part of a bulk request, applies its
-// defaults and returns its command. It may return both a command and an error; see AdmitSubmission
-// for the reason.
+// defaults and returns its command.
 func (h *Handler) admitSingleSubmission(ctx context.Context, r *rest.Response, s *submission.Submission, now job.Time) (*command.Submit, error) {
 	c, err := h.AdmitSubmission(r, s, rest.FieldPath{}, now)
 	if err == nil {
@@ -123,26 +123,42 @@ func (h *Handler) admitSingleSubmission(ctx context.Context, r *rest.Response, s
 	if err == nil {
 		err = h.ResolveDependencies(ctx, r, rest.FieldPath{}, c, nil)
 	}
-	return c, err
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
 }
 
 // AdmitSubmission applies defaults to a submission, validates it and returns its command. The path
 // p locates the submission in the request body.
-//
-// If the only problem is an expired deadline, AdmitSubmission returns both the command and the
-// error. The client may be resending a submission that was accepted before the deadline. If the
-// idempotency key matches an existing job, the caller still proposes the command, so that the
-// client receives that job. See backend.Backend.JobAlreadySubmitted.
 func (h *Handler) AdmitSubmission(r *rest.Response, s *submission.Submission, p rest.FieldPath, now job.Time) (*command.Submit, error) {
-	t := s.Template()
-	c, rejection := h.Admitter.WithBudget(r.AdmissionWorkBudget).AdmitJob(r.Principal, r.Namespace, &t, now)
-	if c != nil {
-		c.Spec.Traceparent = h.SampleJob(r, &c.Spec)
+	c, rejection := h.admitWith(h.Admitter, r, s, now)
+	return c, submission.RejectionError(p, rejection)
+}
+
+// admitResubmission reconsiders a rejected submission, which may have been accepted before its deadline
+// passed or a dependency was deleted. If a job with its idempotency key exists, admitResubmission returns a
+// command that finds that job. Otherwise, it returns the rejection.
+func (h *Handler) admitResubmission(response *rest.Response, r *http.Request, s *submission.Submission, rejection error) (*command.Submit, error) {
+	if h.Backend.JobAlreadySubmitted(response, r, s.Spec.IdempotencyKey) {
+		if c, invalid := h.admitWith(h.Admitter.ForResubmission(), response, s, h.Machine.Now()); invalid == nil {
+			return c, nil
+		}
 	}
-	if c != nil && s.Spec.IdempotencyKey != "" {
+	return nil, rejection
+}
+
+func (h *Handler) admitWith(a *admission.Admitter, r *rest.Response, s *submission.Submission, now job.Time) (*command.Submit, *admission.Rejection) {
+	t := s.Template()
+	c, rejection := a.WithBudget(r.AdmissionWorkBudget).AdmitJob(r.Principal, r.Namespace, &t, now)
+	if rejection != nil {
+		return nil, rejection
+	}
+	c.Spec.Traceparent = h.SampleJob(r, &c.Spec)
+	if s.Spec.IdempotencyKey != "" {
 		c.BodyHash = s.IdempotencyHash()
 	}
-	return c, submission.RejectionError(p, rejection)
+	return c, nil
 }
 
 // SampleJob returns the traceparent to store with a job that the request creates.
