@@ -13,22 +13,30 @@ const (
 type Alert struct {
 	Name string `json:"name"`
 	job.AlertSpec
-	Status       string              `json:"status" enum:"ok,firing" doc:"The status is firing while the alert has an unresolved problem."`
-	Problems     []*job.AlertProblem `json:"problems" doc:"The unresolved problems that you may view. Their details can be 30 seconds old."`
-	LastDelivery *job.AlertDelivery  `json:"last_delivery,omitempty" doc:"The newest delivery."`
-	Error        string              `json:"error,omitempty" doc:"Why the alert cannot send messages. Absent if it can."`
-	UpdatedAt    job.Time            `json:"updated_at" doc:"When the alert was saved."`
-	UpdatedBy    string              `json:"updated_by,omitempty" doc:"The identity that saved the alert."`
+	// The status is firing while the alert has an unresolved problem.
+	Status string `json:"status" enum:"ok,firing"`
+	// Problems holds the unresolved problems that you may view. Their details can be 30 seconds old.
+	Problems []*job.AlertProblem `json:"problems"`
+	// LastDelivery is the newest delivery.
+	LastDelivery *job.AlertDelivery `json:"last_delivery,omitempty"`
+	// Error is why the alert cannot send messages. Absent if it can.
+	Error string `json:"error,omitempty"`
+	// UpdatedAt is when the alert was saved.
+	UpdatedAt job.Time `json:"updated_at"`
+	// UpdatedBy is the identity that saved the alert.
+	UpdatedBy string `json:"updated_by,omitempty"`
 }
 
 // AlertList is the response to GET /v1/alerts.
 type AlertList struct {
-	Alerts []*Alert `json:"alerts" doc:"The alerts, sorted by name."`
+	// Alerts holds the alerts, sorted by name.
+	Alerts []*Alert `json:"alerts"`
 }
 
 // AlertDeliveryList is the response to GET /v1/alerts/{name}/deliveries.
 type AlertDeliveryList struct {
-	Deliveries []*job.AlertDelivery `json:"deliveries" doc:"The latest 20 deliveries, newest first."`
+	// Deliveries holds the latest 20 deliveries, newest first.
+	Deliveries []*job.AlertDelivery `json:"deliveries"`
 }
 
 // AlertMessage is the data that an alert sends to a webhook channel.

@@ -11,37 +11,55 @@ const (
 
 // ResourceFile is a YAML or JSON file that defines resources.
 type ResourceFile struct {
-	Path    string `json:"path" doc:"The file's name, which is used in error messages."`
-	Content string `json:"content" doc:"One or more YAML documents. GET /v1/schemas/resources.json describes them."`
+	// Path is the file's name, which is used in error messages.
+	Path string `json:"path"`
+	// Content is one or more YAML documents. GET /v1/schemas/resources.json describes them.
+	Content string `json:"content"`
 }
 
 // ApplyRequest is the body of POST /v1/apply.
 type ApplyRequest struct {
-	Files       []ResourceFile `json:"files" doc:"The resource files."`
-	DefaultKind string         `json:"default_kind,omitempty" doc:"The kind of documents that specify none, such as schedule."`
-	Set         string         `json:"set,omitempty" doc:"The name of the set that manages these resources. A set belongs to the request's namespace. If omitted, ownership does not change."`
-	Prune       bool           `json:"prune,omitempty" doc:"Delete the set's resources that the files no longer define. Requires set."`
-	TakeOver    bool           `json:"take_over,omitempty" doc:"Move resources from other sets into this set. Requires set."`
-	DryRun      bool           `json:"dry_run,omitempty" doc:"Validate the files and return the changes without making them."`
+	// Files holds the resource files.
+	Files []ResourceFile `json:"files"`
+	// DefaultKind is the kind of documents that specify none, such as schedule.
+	DefaultKind string `json:"default_kind,omitempty"`
+	// Set is the name of the set that manages these resources. A set belongs to the request's namespace. If
+	// omitted, ownership does not change.
+	Set string `json:"set,omitempty"`
+	// Delete the set's resources that the files no longer define. Requires set.
+	Prune bool `json:"prune,omitempty"`
+	// Move resources from other sets into this set. Requires set.
+	TakeOver bool `json:"take_over,omitempty"`
+	// Validate the files and return the changes without making them.
+	DryRun bool `json:"dry_run,omitempty"`
 }
 
 // ApplyResult is the response to POST /v1/apply.
 type ApplyResult struct {
-	Changes   []ResourceChange `json:"changes" doc:"The changes, in the order in which they are made."`
-	Unchanged int              `json:"unchanged" doc:"The number of resources that already match the files."`
+	// Changes holds the changes, in the order in which they are made.
+	Changes []ResourceChange `json:"changes"`
+	// Unchanged is the number of resources that already match the files.
+	Unchanged int `json:"unchanged"`
 }
 
 // ResourceChange describes the change to one resource.
 type ResourceChange struct {
-	Action    string   `json:"action" enum:"create,update,delete,adopt" doc:"The type of change. adopt adds a resource to the set without changing its definition."`
-	Kind      string   `json:"kind" doc:"The kind of resource, such as schedule."`
-	Namespace string   `json:"namespace,omitempty" doc:"The resource's namespace. Omitted for the default namespace and for cluster-wide resources."`
-	Name      string   `json:"name,omitempty" doc:"The resource's name. Omitted for the settings."`
-	Diff      string   `json:"diff,omitempty" doc:"A unified diff of the definition as YAML. Only a dry run returns it."`
-	Warnings  []string `json:"warnings,omitempty" doc:"Possible mistakes in a valid definition."`
+	// Action is the type of change. adopt adds a resource to the set without changing its definition.
+	Action string `json:"action" enum:"create,update,delete,adopt"`
+	// Kind is the kind of resource, such as schedule.
+	Kind string `json:"kind"`
+	// Namespace is the resource's namespace. Omitted for the default namespace and for cluster-wide resources.
+	Namespace string `json:"namespace,omitempty"`
+	// Name is the resource's name. Omitted for the settings.
+	Name string `json:"name,omitempty"`
+	// Diff is a unified diff of the definition as YAML. Only a dry run returns it.
+	Diff string `json:"diff,omitempty"`
+	// Possible mistakes in a valid definition.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // ResourceExport is the response to GET /v1/export.
 type ResourceExport struct {
-	Files []ResourceFile `json:"files" doc:"One file for each kind of resource in each namespace."`
+	// Files holds one file for each kind of resource in each namespace.
+	Files []ResourceFile `json:"files"`
 }

@@ -25,18 +25,30 @@ func IsDigest(s string) bool {
 
 // Artifact describes a file that is stored in the cluster.
 type Artifact struct {
-	Digest    string   `json:"digest" doc:"The artifact's identifier: sha256: followed by the SHA-256 hash of the content in lowercase hexadecimal."`
-	Size      int64    `json:"size" doc:"The size of the content in bytes."`
-	Name      string   `json:"name,omitempty" doc:"The label from the first upload, usually a file name. It does not have to be unique."`
-	CreatedAt job.Time `json:"created_at" doc:"When the first upload finished."`
-	CreatedBy string   `json:"created_by,omitempty" doc:"The name of the token that uploaded the artifact."`
-	ExpiresAt job.Time `json:"expires_at" doc:"The earliest time at which retention deletes the artifact. The time is postponed while the artifact is referenced."`
+	// Digest is the artifact's identifier: sha256: followed by the SHA-256 hash of the content in lowercase
+	// hexadecimal.
+	Digest string `json:"digest"`
+	// Size is the size of the content in bytes.
+	Size int64 `json:"size"`
+	// Name is the label from the first upload, usually a file name. It does not have to be unique.
+	Name string `json:"name,omitempty"`
+	// CreatedAt is when the first upload finished.
+	CreatedAt job.Time `json:"created_at"`
+	// CreatedBy is the name of the token that uploaded the artifact.
+	CreatedBy string `json:"created_by,omitempty"`
+	// ExpiresAt is the earliest time at which retention deletes the artifact. The time is postponed while the
+	// artifact is referenced.
+	ExpiresAt job.Time `json:"expires_at"`
 }
 
 // ArtifactList is one page of the artifacts in a namespace.
 type ArtifactList struct {
-	Artifacts  []Artifact `json:"artifacts" doc:"The artifacts, ordered by digest."`
-	NextCursor string     `json:"next_cursor,omitempty" doc:"The cursor for the next page. Omitted on the last page."`
-	UsedBytes  int64      `json:"used_bytes" doc:"The total size of the namespace's artifacts and unfinished uploads."`
-	QuotaBytes int64      `json:"quota_bytes" doc:"The limit for used_bytes, from the artifact_quota setting."`
+	// Artifacts holds the artifacts, ordered by digest.
+	Artifacts []Artifact `json:"artifacts"`
+	// NextCursor is the cursor for the next page. Omitted on the last page.
+	NextCursor string `json:"next_cursor,omitempty"`
+	// UsedBytes is the total size of the namespace's artifacts and unfinished uploads.
+	UsedBytes int64 `json:"used_bytes"`
+	// QuotaBytes is the limit for used_bytes, from the artifact_quota setting.
+	QuotaBytes int64 `json:"quota_bytes"`
 }

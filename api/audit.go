@@ -4,6 +4,8 @@ import "github.com/orrery-io/orrery/api/job"
 
 // AuditList is the response to GET /v1/audit.
 type AuditList struct {
-	Entries    []*job.AuditEntry `json:"entries" doc:"The entries, newest first."`
-	NextCursor string            `json:"next_cursor,omitempty" doc:"The cursor for the next page. Omitted on the last page."`
+	// Entries holds the entries, newest first.
+	Entries []*job.AuditEntry `json:"entries"`
+	// NextCursor is the cursor for the next page. Omitted on the last page.
+	NextCursor string `json:"next_cursor,omitempty"`
 }

@@ -11,64 +11,99 @@ import (
 
 // CallReply is one agent's response to a call.
 type CallReply struct {
-	Agent       string       `json:"agent"`
-	Outcome     string       `json:"outcome" doc:"The outcome: completed, failed, timed_out or cancelled."`
-	Result      job.JSON     `json:"result,omitempty" doc:"The handler's result as JSON."`
-	ResultBytes []byte       `json:"result_bytes,omitempty" doc:"The handler's result as base64-encoded bytes, instead of the result field."`
-	Error       *job.Failure `json:"error,omitempty" doc:"The error, if the handler did not complete."`
-	DurationMS  int64        `json:"duration_ms" doc:"The elapsed time in milliseconds."`
+	// Agent is the ID of the agent that replied.
+	Agent string `json:"agent"`
+	// Outcome is the outcome: completed, failed, timed_out or cancelled.
+	Outcome string `json:"outcome"`
+	// Result is the handler's result as JSON.
+	Result job.JSON `json:"result,omitempty"`
+	// ResultBytes is the handler's result as base64-encoded bytes, instead of the result field.
+	ResultBytes []byte `json:"result_bytes,omitempty"`
+	// Error is the error, if the handler did not complete.
+	Error *job.Failure `json:"error,omitempty"`
+	// DurationMS is the elapsed time in milliseconds.
+	DurationMS int64 `json:"duration_ms"`
 }
 
 // CallEnd describes how a call ended.
 type CallEnd struct {
-	Reason             string   `json:"end_reason" doc:"Why the call ended: all_replied (every agent replied), max_replies (the requested number of replies arrived), sentinel (an agent sent the sentinel value), timeout, or idle_timeout (no agent sent anything within the idle timeout)."`
-	CalledAgentCount   int      `json:"agents_called" doc:"The number of agents that were called."`
-	UnresponsiveAgents []string `json:"unresponsive,omitempty" doc:"The IDs of the agents that did not reply."`
+	// Reason is why the call ended: all_replied (every agent replied), max_replies (the requested number of
+	// replies arrived), sentinel (an agent sent the sentinel value), timeout, or idle_timeout (no agent sent
+	// anything within the idle timeout).
+	Reason string `json:"end_reason"`
+	// CalledAgentCount is the number of agents that were called.
+	CalledAgentCount int `json:"agents_called"`
+	// UnresponsiveAgents holds the IDs of the agents that did not reply.
+	UnresponsiveAgents []string `json:"unresponsive,omitempty"`
+	// Targets holds the status of every target agent, sorted by ID. A call to all agents lists every
+	// registered agent that matches the selector.
+	//
 	// Targets has one entry for each agent, so it can be longer than CalledAgentCount.
-	Targets []CallTarget `json:"targets" doc:"The status of every target agent, sorted by ID. A call to all agents lists every registered agent that matches the selector."`
+	Targets []CallTarget `json:"targets"`
 }
 
 // CallTarget is the final status of one agent that a call was addressed to.
 type CallTarget struct {
-	Agent  string      `json:"agent" doc:"The ID of the agent."`
-	Status TargetState `json:"status" doc:"What happened on the agent. The handler did not run on an unreachable or skipped agent. If the status is unknown, it may have run." enum:"succeeded,failed,unreachable,skipped,unknown"`
-	Reason string      `json:"reason,omitempty" doc:"Why the agent is unreachable, skipped or unknown. For a failed agent, see the error in its reply."`
+	// Agent is the ID of the agent.
+	Agent string `json:"agent"`
+	// Status is what happened on the agent. The handler did not run on an unreachable or skipped agent. If the
+	// status is unknown, it may have run.
+	Status TargetState `json:"status" enum:"succeeded,failed,unreachable,skipped,unknown"`
+	// Reason is why the agent is unreachable, skipped or unknown. For a failed agent, see the error in its
+	// reply.
+	Reason string `json:"reason,omitempty"`
 }
 
 // CallResult is the response to a call that is not streamed.
 type CallResult struct {
-	Replies []CallReply `json:"replies" doc:"The replies, in order of arrival."`
+	// Replies holds the replies, in order of arrival.
+	Replies []CallReply `json:"replies"`
 	CallEnd
 }
 
 // CallPart is one event of a streamed call. Exactly one field other than Agent is set.
 type CallPart struct {
-	Agent     string        `json:"agent,omitempty"`
-	Line      *job.LogLine  `json:"line,omitempty" doc:"A line that the handler logged."`
-	Progress  *job.Progress `json:"progress,omitempty" doc:"The progress that the handler reported."`
-	Data      job.JSON      `json:"data,omitempty" doc:"A chunk of the handler's streamed output, as JSON."`
-	DataBytes []byte        `json:"data_bytes,omitempty" doc:"A chunk of the handler's streamed output, as base64-encoded bytes."`
-	Reply     *CallReply    `json:"reply,omitempty" doc:"The agent's reply, which is the last event from that agent."`
-	End       *CallEnd      `json:"end,omitempty" doc:"How the call ended. This is the last event of the stream."`
+	Agent string `json:"agent,omitempty"`
+	// Line is a line that the handler logged.
+	Line *job.LogLine `json:"line,omitempty"`
+	// Progress is the progress that the handler reported.
+	Progress *job.Progress `json:"progress,omitempty"`
+	// Data is a chunk of the handler's streamed output, as JSON.
+	Data job.JSON `json:"data,omitempty"`
+	// DataBytes is a chunk of the handler's streamed output, as base64-encoded bytes.
+	DataBytes []byte `json:"data_bytes,omitempty"`
+	// Reply is the agent's reply, which is the last event from that agent.
+	Reply *CallReply `json:"reply,omitempty"`
+	// End is how the call ended. This is the last event of the stream.
+	End *CallEnd `json:"end,omitempty"`
 }
 
 // MultiplexedCall is one line of the request stream of POST /v1/calls.
 type MultiplexedCall struct {
-	ID           uint64   `json:"id" doc:"A positive number that identifies the call and is repeated in its reply. It must be unique among the request's in-flight calls."`
-	Agent        string   `json:"agent" doc:"The ID of the agent to call."`
-	Type         string   `json:"type" doc:"The job type whose handler runs the call."`
-	Payload      job.JSON `json:"payload,omitempty"`
-	PayloadBytes []byte   `json:"payload_bytes,omitempty" doc:"The payload as base64-encoded bytes, instead of the payload field."`
-	// Timeout is in milliseconds, unlike a time.Duration. Set it with a constant such as
-	// [job.Minute], or convert a time.Duration with [job.DurationOf].
-	Timeout     job.Duration `json:"timeout,omitempty" doc:"The time limit for the handler. The default is 30s and the maximum is 24h."`
-	Cancel      bool         `json:"cancel,omitempty" doc:"Cancel the in-flight call with this ID. Set no other field except id."`
-	Traceparent string       `json:"traceparent,omitempty" doc:"The W3C trace context of this call. The traceparent header of the request is not used."`
+	// ID is a positive number that identifies the call and is repeated in its reply. It must be unique among
+	// the request's in-flight calls.
+	ID uint64 `json:"id"`
+	// Agent is the ID of the agent to call.
+	Agent string `json:"agent"`
+	// Type is the job type whose handler runs the call.
+	Type    string   `json:"type"`
+	Payload job.JSON `json:"payload,omitempty"`
+	// PayloadBytes is the payload as base64-encoded bytes, instead of the payload field.
+	PayloadBytes []byte `json:"payload_bytes,omitempty"`
+	// Timeout is the time limit for the handler. The default is 30s and the maximum is 24h.
+	//
+	// Set it with a constant such as [job.Minute], or convert a time.Duration with [job.DurationOf].
+	Timeout job.Duration `json:"timeout,omitempty"`
+	// Cancel the in-flight call with this ID. Set no other field except id.
+	Cancel bool `json:"cancel,omitempty"`
+	// Traceparent is the W3C trace context of this call. The traceparent header of the request is not used.
+	Traceparent string `json:"traceparent,omitempty"`
 }
 
 // MultiplexedReply is one line of the response stream of POST /v1/calls.
 type MultiplexedReply struct {
-	ID uint64 `json:"id" doc:"The ID of the call, or 0 for an error that ends the whole request."`
+	// ID is the ID of the call, or 0 for an error that ends the whole request.
+	ID uint64 `json:"id"`
 	CallReply
 }
 

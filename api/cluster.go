@@ -8,85 +8,126 @@ import (
 
 // ClusterInfo is the state of the cluster as one node sees it.
 type ClusterInfo struct {
-	ClusterID        string            `json:"cluster_id" doc:"The cluster's permanent ID. Empty until the cluster has been bootstrapped."`
-	Version          string            `json:"version" doc:"The Orrery version of this node."`
-	ClusterVersion   int               `json:"cluster_version,omitempty" doc:"The version of the data formats and behavior that the cluster uses. It rises when every member supports a newer one."`
-	Upgrade          *Upgrade          `json:"upgrade,omitempty" doc:"The progress of a rolling upgrade. Absent if no upgrade is in progress, or if there is no leader."`
-	Node             string            `json:"node" doc:"The ID of this node."`
-	Leader           string            `json:"leader" doc:"The ID of the leader. Empty while there is no leader."`
-	State            string            `json:"state" doc:"The Raft state of this node: starting, follower, candidate, leader or stopped."`
-	Term             uint64            `json:"term" doc:"The current Raft term."`
-	Commit           uint64            `json:"commit" doc:"The highest log index known to be committed."`
-	Applied          uint64            `json:"applied" doc:"The highest log index that this node has applied."`
-	Synced           uint64            `json:"synced" doc:"The highest log index that is synced to this node's database on disk."`
-	Snapshot         uint64            `json:"snapshot" doc:"The log index of the latest snapshot."`
-	LogFirst         uint64            `json:"log_first" doc:"The index of the oldest retained log entry."`
-	LogLast          uint64            `json:"log_last" doc:"The index of the newest log entry."`
-	LastContact      time.Time         `json:"last_contact,omitzero" doc:"When this node last had contact with the leader."`
-	Installing       *SnapshotProgress `json:"installing,omitempty" doc:"The progress of the database snapshot that this node is receiving. Absent if no transfer is in progress."`
-	AwaitingSnapshot bool              `json:"awaiting_snapshot,omitempty" doc:"True if this node has lost its database and is waiting for a snapshot from the leader."`
-	WaitingReason    string            `json:"waiting_reason,omitempty" doc:"Why this node is not yet a member of a cluster."`
-	Servers          []Server          `json:"servers" doc:"The servers in this node's Raft configuration."`
-	Members          []Member          `json:"members,omitempty" doc:"The status of each member as seen by the leader, or by this node while there is no leader. Absent if the status could not be retrieved."`
-	MembersError     string            `json:"members_error,omitempty" doc:"The error that explains why the members field is absent."`
-	Anomalies        int               `json:"anomalies,omitempty" doc:"The number of anomalies (rows that break a validation or consistency rule) in the restored backup. Present only in the response to a restore. POST /v1/cluster/verify lists the remaining anomalies and how to repair them."`
+	// ClusterID is the cluster's permanent ID. Empty until the cluster has been bootstrapped.
+	ClusterID string `json:"cluster_id"`
+	// Version is the Orrery version of this node.
+	Version string `json:"version"`
+	// ClusterVersion is the version of the data formats and behavior that the cluster uses. It rises when
+	// every member supports a newer one.
+	ClusterVersion int `json:"cluster_version,omitempty"`
+	// Upgrade is the progress of a rolling upgrade. Absent if no upgrade is in progress, or if there is no
+	// leader.
+	Upgrade *Upgrade `json:"upgrade,omitempty"`
+	// Node is the ID of this node.
+	Node string `json:"node"`
+	// Leader is the ID of the leader. Empty while there is no leader.
+	Leader string `json:"leader"`
+	// State is the Raft state of this node: starting, follower, candidate, leader or stopped.
+	State string `json:"state"`
+	// Term is the current Raft term.
+	Term uint64 `json:"term"`
+	// Commit is the highest log index known to be committed.
+	Commit uint64 `json:"commit"`
+	// Applied is the highest log index that this node has applied.
+	Applied uint64 `json:"applied"`
+	// Synced is the highest log index that is synced to this node's database on disk.
+	Synced uint64 `json:"synced"`
+	// Snapshot is the log index of the latest snapshot.
+	Snapshot uint64 `json:"snapshot"`
+	// LogFirst is the index of the oldest retained log entry.
+	LogFirst uint64 `json:"log_first"`
+	// LogLast is the index of the newest log entry.
+	LogLast uint64 `json:"log_last"`
+	// LastContact is when this node last had contact with the leader.
+	LastContact time.Time `json:"last_contact,omitzero"`
+	// Installing is the progress of the database snapshot that this node is receiving. Absent if no transfer
+	// is in progress.
+	Installing *SnapshotProgress `json:"installing,omitempty"`
+	// AwaitingSnapshot is true if this node has lost its database and is waiting for a snapshot from the
+	// leader.
+	AwaitingSnapshot bool `json:"awaiting_snapshot,omitempty"`
+	// WaitingReason is why this node is not yet a member of a cluster.
+	WaitingReason string `json:"waiting_reason,omitempty"`
+	// Servers holds the servers in this node's Raft configuration.
+	Servers []Server `json:"servers"`
+	// Members holds the status of each member as seen by the leader, or by this node while there is no leader.
+	// Absent if the status could not be retrieved.
+	Members []Member `json:"members,omitempty"`
+	// MembersError is the error that explains why the members field is absent.
+	MembersError string `json:"members_error,omitempty"`
+	// Anomalies is the number of anomalies (rows that break a validation or consistency rule) in the restored
+	// backup. Present only in the response to a restore. POST /v1/cluster/verify lists the remaining anomalies
+	// and how to repair them.
+	Anomalies int `json:"anomalies,omitempty"`
 }
 
 // Upgrade is the progress of a rolling upgrade.
 type Upgrade struct {
-	Version        string   `json:"version" doc:"The newest Orrery version that any member runs."`
-	ClusterVersion int      `json:"cluster_version" doc:"The cluster version after the upgrade."`
-	Pending        []string `json:"pending,omitempty" doc:"The IDs of the members that run another build or are down."`
-	Summary        string   `json:"summary" doc:"A human-readable description of the progress."`
+	// Version is the newest Orrery version that any member runs.
+	Version string `json:"version"`
+	// ClusterVersion is the cluster version after the upgrade.
+	ClusterVersion int `json:"cluster_version"`
+	// Pending holds the IDs of the members that run another build or are down.
+	Pending []string `json:"pending,omitempty"`
+	// Summary is a human-readable description of the progress.
+	Summary string `json:"summary"`
 }
 
 // Server is an entry in the Raft configuration.
 type Server struct {
-	ID      string `json:"id"`
+	// ID is the node's permanent ID.
+	ID string `json:"id"`
+	// Address is the address at which other nodes connect to this node.
 	Address string `json:"address"`
-	Voter   bool   `json:"voter"`
+	// Voter reports whether the node counts toward the quorum. A new node becomes a voter after it has caught
+	// up.
+	Voter bool `json:"voter"`
 }
 
 // Member is a node of the cluster as the leader sees it.
 type Member struct {
 	Server
-	// Leader is true if this node is the leader.
+	// Leader reports whether the node is the leader.
 	Leader bool `json:"leader"`
-	// HTTP is the address of the node's API, or "" if it is unknown.
-	HTTP    string `json:"http,omitempty"`
+	// HTTP is the address of the node's HTTP API.
+	HTTP string `json:"http,omitempty"`
+	// Version is the Orrery version that the node runs.
 	Version string `json:"version,omitempty"`
-	// MaxClusterVersion is the newest cluster version that the node supports, or 0 if it is unknown.
+	// MaxClusterVersion is the newest cluster version that the node supports. Omitted if it is unknown.
 	MaxClusterVersion int `json:"max_cluster_version,omitempty"`
-	// Alive is false if the leader has had no recent contact with the node. LastContact is the time
-	// of the last contact.
-	Alive       bool      `json:"alive"`
+	// Alive reports whether the leader has had recent contact with the node.
+	Alive bool `json:"alive"`
+	// LastContact is the time of the leader's last contact with the node.
 	LastContact time.Time `json:"last_contact,omitzero"`
-	// DiskProblem describes a problem with the node's disk, or is "" if none is known.
+	// DiskProblem is a description of a problem with the node's disk. Omitted if there is no known problem.
 	DiskProblem string `json:"disk_problem,omitempty"`
-	// Divergence is set while this node's data differs from another node's data, and neither
-	// version is shared by a majority of nodes. The string contains the log index and each node's
-	// checksum.
+	// Divergence is a description of a data mismatch between this node and another node, with the log index
+	// and each node's checksum. Present only while the mismatch is unresolved, which means that neither node's
+	// data matches a majority of the nodes.
 	Divergence string `json:"divergence,omitempty"`
-	// Stuck describes why the node's writes are stalled, or is "" if they are not.
+	// Stuck is the reason that writes are stalled on the node. Omitted if writes are not stalled.
 	Stuck string `json:"stuck,omitempty"`
-	// Conflicts describes the misconfigured nodes that this node has seen recently, such as nodes
-	// with a duplicate ID. Each entry includes the fix.
+	// Misconfigured nodes that this node has seen in the last two minutes. A node is listed if it has the same
+	// cluster key but belongs to another cluster, if it duplicates a node ID, or if it is a member that the
+	// leader has no record of. Each entry includes the fix.
 	Conflicts []string `json:"conflicts,omitempty"`
-	// Stale is true if this information does not come from the leader, because there was no leader
-	// to query. It comes instead from the node that handled the request, which has little
-	// information about other nodes.
+	// Stale is true if no leader was available, so this entry reflects only the responding node's view.
+	//
+	// It comes instead from the node that handled the request, which has little information about other nodes.
 	Stale bool `json:"stale,omitempty"`
-	// Applied is the highest log index that the node has applied. Lag is the number of entries by
-	// which it trails the leader.
+	// Applied is the index of the last log entry that the node has applied.
 	Applied uint64 `json:"applied"`
-	Lag     uint64 `json:"lag"`
-	// Installing is set while the node receives a database snapshot.
+	// Lag is the number of log entries by which the node is behind the leader.
+	Lag uint64 `json:"lag"`
+	// Installing is the progress of the snapshot that the node is receiving. Omitted if it is not receiving a
+	// snapshot.
 	Installing *SnapshotProgress `json:"installing,omitempty"`
-	// Draining is true while the node moves its agents to other nodes and accepts no new agents.
+	// Draining reports whether the node is moving its agents to other nodes and rejecting new agents.
 	Draining bool `json:"draining,omitempty"`
-	// Memory is the node's memory limit and usage, or nil if the node has not reported them.
+	// Memory is the node's memory limit and usage. Omitted if the node has not reported them.
 	Memory *Memory `json:"memory,omitempty"`
-	// State summarizes the node's condition.
+	// State is the node's state: ready, joining, installing (receiving a snapshot), restoring, draining,
+	// degraded, stopping, stopped, unreachable, or unknown if no leader is available.
 	State MemberState `json:"state"`
 }
 
@@ -117,62 +158,74 @@ type Memory struct {
 
 // SnapshotProgress is the progress of a database snapshot transfer, in bytes.
 type SnapshotProgress struct {
+	// Bytes is the number of bytes received so far.
 	Bytes int64 `json:"bytes"`
-	Size  int64 `json:"size"`
+	// Size is the total size of the snapshot in bytes.
+	Size int64 `json:"size"`
 }
 
 // Verification is the result of comparing the state of all nodes.
 type Verification struct {
 	// Index is the log index at which the nodes were compared.
 	Index uint64 `json:"index"`
-	// Equal is true if all nodes that responded have identical rows.
+	// Equal reports whether all nodes that responded have identical data.
 	Equal bool `json:"equal"`
-	// Hashes maps each node ID to the hash of that node's state. Missing lists the nodes that did
-	// not respond.
-	Hashes  map[string]string `json:"hashes"`
-	Missing []string          `json:"missing,omitempty"`
-	// Inconsistencies lists the nodes whose database is internally inconsistent. It maps each node
-	// ID to a description of the problem. These nodes have no entry in Hashes. If the map is not
-	// empty, Equal is false.
+	// Hashes holds the hash of each node's data, by node ID.
+	Hashes map[string]string `json:"hashes"`
+	// Missing holds the nodes that did not respond.
+	Missing []string `json:"missing,omitempty"`
+	// Contradictions within a node's data, by node ID. A node listed here has no hash, and the equal field is
+	// false.
+	//
+	// It maps each node ID to a description of the problem. These nodes have no entry in Hashes.
 	Inconsistencies map[string]string `json:"inconsistencies,omitempty"`
-	// Anomalies reports rows that are intact but break a validation or consistency rule, or is nil
-	// if there are none. Anomalies do not affect the Equal field.
+	// Rows that are intact but fail a validation check. These rows do not affect backups, restores or the
+	// `equal` field. Omitted if there are no such rows.
 	Anomalies *job.AnomalyReport `json:"anomalies,omitempty"`
-	// Resyncing lists the nodes whose data differs from the data on a majority of the voting nodes.
-	// Each listed node quarantines its database and fetches a new copy from the leader.
+	// Resyncing holds the nodes whose data differs from the data on a majority of the voters. Each of these
+	// nodes quarantines its database and downloads a new copy from the leader.
 	Resyncing []string `json:"resyncing,omitempty"`
 }
 
 // JoinRequest is the body of POST /v1/cluster/join.
 type JoinRequest struct {
-	Address string `json:"address" doc:"The cluster address (host and port) of another node." example:"10.0.0.2:7701"`
+	// Address is the cluster address (host and port) of another node.
+	Address string `json:"address" example:"10.0.0.2:7701"`
 }
 
 // RemoveRequest is the body of POST /v1/cluster/remove.
 type RemoveRequest struct {
-	ID    string `json:"id" doc:"The ID of the node to remove." example:"n-k3xq7w2abc"`
-	Force bool   `json:"force,omitempty" doc:"Remove the node even if the remaining nodes cannot form a quorum right now. The removal takes effect once enough nodes are reachable."`
+	// ID is the ID of the node to remove.
+	ID string `json:"id" example:"n-k3xq7w2abc"`
+	// Remove the node even if the remaining nodes cannot form a quorum right now. The removal takes effect
+	// once enough nodes are reachable.
+	Force bool `json:"force,omitempty"`
 }
 
 // DrainRequest is the body of POST /v1/cluster/drain.
 type DrainRequest struct {
-	ID      string `json:"id" doc:"The ID of the node to drain." example:"n-k3xq7w2abc"`
-	Enabled *bool  `json:"enabled,omitempty" doc:"Set to false to stop draining. The default is true."`
+	// ID is the ID of the node to drain.
+	ID string `json:"id" example:"n-k3xq7w2abc"`
+	// Set to false to stop draining. The default is true.
+	Enabled *bool `json:"enabled,omitempty"`
 }
 
 // TransferRequest is the body of POST /v1/cluster/transfer.
 type TransferRequest struct {
-	To string `json:"to,omitempty" doc:"The ID of the node that should become the leader. The default is the most up-to-date follower." example:"n-k3xq7w2abc"`
+	// To is the ID of the node that should become the leader. The default is the most up-to-date follower.
+	To string `json:"to,omitempty" example:"n-k3xq7w2abc"`
 }
 
 // TransferResult is the response to a leadership transfer.
 type TransferResult struct {
-	Leader string `json:"leader" doc:"The ID of the new leader."`
+	// Leader is the ID of the new leader.
+	Leader string `json:"leader"`
 }
 
 // SnapshotResult is the response to POST /v1/cluster/snapshot.
 type SnapshotResult struct {
-	Index uint64 `json:"index" doc:"The log index up to which all entries are synced to the database on disk."`
+	// Index is the log index up to which all entries are synced to the database on disk.
+	Index uint64 `json:"index"`
 }
 
 // Health is the response of /healthz and /readyz.

@@ -44,11 +44,18 @@ const (
 
 // HealthReport is the response to GET /v1/health.
 type HealthReport struct {
-	Status      string              `json:"status" enum:"ok,warning,critical,unknown" doc:"The highest severity of any condition. If there is no warning or critical condition, the status is ok, or unknown if a check could not run."`
-	CheckedAt   job.Time            `json:"checked_at" doc:"When the checks ran."`
-	Conditions  []Condition         `json:"conditions" doc:"The current problems, most severe first."`
-	Unchecked   []string            `json:"unchecked,omitempty" doc:"The kinds of condition that could not be checked completely. The report may be missing problems of these kinds."`
-	UncheckedIn map[string][]string `json:"unchecked_in,omitempty" doc:"For each kind that is unchecked only in some namespaces, the names of those namespaces."`
+	// Status is the highest severity of any condition. If there is no warning or critical condition, the
+	// status is ok, or unknown if a check could not run.
+	Status string `json:"status" enum:"ok,warning,critical,unknown"`
+	// CheckedAt is when the checks ran.
+	CheckedAt job.Time `json:"checked_at"`
+	// Conditions holds the current problems, most severe first.
+	Conditions []Condition `json:"conditions"`
+	// Unchecked holds the kinds of condition that could not be checked completely. The report may be missing
+	// problems of these kinds.
+	Unchecked []string `json:"unchecked,omitempty"`
+	// For each kind that is unchecked only in some namespaces, the names of those namespaces.
+	UncheckedIn map[string][]string `json:"unchecked_in,omitempty"`
 }
 
 // Checked reports whether the report lists every condition of a kind in a namespace. Only then does the
@@ -62,25 +69,44 @@ func (r *HealthReport) Checked(kind, namespace string) bool {
 
 // Condition is a problem that a health check found.
 type Condition struct {
-	ID        string   `json:"id" doc:"Identifies the problem for as long as it lasts, on every node."`
-	Kind      string   `json:"kind" doc:"The kind of problem, such as disk_low or schedule_failing."`
-	Severity  string   `json:"severity" enum:"info,warning,critical"`
-	Cause     string   `json:"cause" doc:"What is wrong."`
-	Fix       string   `json:"fix" doc:"What to do about it."`
-	Namespace string   `json:"namespace,omitempty" doc:"The affected namespace. Absent for a problem with the cluster or a node."`
-	Node      string   `json:"node,omitempty" doc:"The affected node."`
-	Queue     string   `json:"queue,omitempty" doc:"The affected queue."`
-	Type      string   `json:"type,omitempty" doc:"The affected job type."`
-	Schedule  string   `json:"schedule,omitempty" doc:"The affected schedule."`
-	Workflow  string   `json:"workflow,omitempty" doc:"The affected workflow."`
-	Job       job.ID   `json:"job,omitempty" doc:"An example of an affected job."`
-	Run       job.ID   `json:"run,omitempty" doc:"An example of an affected run."`
-	Count     int64    `json:"count,omitempty" doc:"The number of affected jobs, runs, ticks or agents."`
-	Since     job.Time `json:"since,omitempty,omitzero" doc:"When the problem started, if known."`
+	// ID identifies the problem for as long as it lasts, on every node.
+	ID string `json:"id"`
+	// Kind is the kind of problem, such as disk_low or schedule_failing.
+	Kind     string `json:"kind"`
+	Severity string `json:"severity" enum:"info,warning,critical"`
+	// Cause is what is wrong.
+	Cause string `json:"cause"`
+	// Fix is what to do about it.
+	Fix string `json:"fix"`
+	// Namespace is the affected namespace. Absent for a problem with the cluster or a node.
+	Namespace string `json:"namespace,omitempty"`
+	// Node is the affected node.
+	Node string `json:"node,omitempty"`
+	// Queue is the affected queue.
+	Queue string `json:"queue,omitempty"`
+	// Type is the affected job type.
+	Type string `json:"type,omitempty"`
+	// Schedule is the affected schedule.
+	Schedule string `json:"schedule,omitempty"`
+	// Workflow is the affected workflow.
+	Workflow string `json:"workflow,omitempty"`
+	// Job is an example of an affected job.
+	Job job.ID `json:"job,omitempty"`
+	// Run is an example of an affected run.
+	Run job.ID `json:"run,omitempty"`
+	// Count is the number of affected jobs, runs, ticks or agents.
+	Count int64 `json:"count,omitempty"`
+	// Since is when the problem started, if known.
+	Since job.Time `json:"since,omitempty,omitzero"`
 
-	CountIsLowerBound bool     `json:"count_is_lower_bound,omitempty" doc:"For dead_letters and jobs_expired: more jobs may be affected than the check counted."`
-	DiskFreeBytes     int64    `json:"disk_free_bytes,omitempty" doc:"For disk_low: the node's free disk space."`
-	CertificateExpiry job.Time `json:"certificate_expiry,omitempty,omitzero" doc:"For certificate_expiring: when the certificate expires."`
-	OfflineAgents     []string `json:"offline_agents,omitempty" doc:"For agents_offline: the sorted agent IDs. Absent if there are more than five."`
-	DeletedWorkflow   string   `json:"deleted_workflow,omitempty" doc:"For schedule_failing: the schedule's workflow, if it no longer exists."`
+	// For dead_letters and jobs_expired: more jobs may be affected than the check counted.
+	CountIsLowerBound bool `json:"count_is_lower_bound,omitempty"`
+	// For disk_low: the node's free disk space.
+	DiskFreeBytes int64 `json:"disk_free_bytes,omitempty"`
+	// For certificate_expiring: when the certificate expires.
+	CertificateExpiry job.Time `json:"certificate_expiry,omitempty,omitzero"`
+	// For agents_offline: the sorted agent IDs. Absent if there are more than five.
+	OfflineAgents []string `json:"offline_agents,omitempty"`
+	// For schedule_failing: the schedule's workflow, if it no longer exists.
+	DeletedWorkflow string `json:"deleted_workflow,omitempty"`
 }

@@ -14,12 +14,20 @@ import "github.com/orrery-io/orrery/api/job"
 //   - compare=true: add each series' totals for the preceding range of the same length.
 //   - points=false: return only totals.
 type History struct {
-	Since      job.Time        `json:"since" doc:"The start of the first point."`
-	Until      job.Time        `json:"until" doc:"The end of the last point. It is in the future if that point is still in progress."`
-	Step       job.Duration    `json:"step" doc:"The width of each point."`
-	Series     []HistorySeries `json:"series" doc:"One series for each group, busiest first. Without group_by, there is exactly one series."`
-	Gaps       []HistoryGap    `json:"gaps" doc:"The parts of the range that have no data, oldest first: the cluster did not exist, was down or had no quorum, or a restore discarded the data."`
-	Incomplete bool            `json:"incomplete,omitempty" doc:"True if the namespace exceeded its limit on series, so that some jobs were recorded without the names that this request filters or groups by."`
+	// Since is the start of the first point.
+	Since job.Time `json:"since"`
+	// Until is the end of the last point. It is in the future if that point is still in progress.
+	Until job.Time `json:"until"`
+	// Step is the width of each point.
+	Step job.Duration `json:"step"`
+	// Series holds one series for each group, busiest first. Without group_by, there is exactly one series.
+	Series []HistorySeries `json:"series"`
+	// Gaps holds the parts of the range that have no data, oldest first: the cluster did not exist, was down
+	// or had no quorum, or a restore discarded the data.
+	Gaps []HistoryGap `json:"gaps"`
+	// Incomplete is true if the namespace exceeded its limit on series, so that some jobs were recorded
+	// without the names that this request filters or groups by.
+	Incomplete bool `json:"incomplete,omitempty"`
 }
 
 // HistoryGap is a period for which there is no data.
@@ -30,33 +38,50 @@ type HistoryGap struct {
 
 // HistorySeries is the history of one group of jobs.
 type HistorySeries struct {
-	Name     string         `json:"name,omitempty" doc:"The job type, queue or schedule. Absent without group_by, and if other is true."`
-	Other    bool           `json:"other,omitempty" doc:"True for a final series that combines all groups that are not listed."`
-	Total    HistoryStats   `json:"total" doc:"The statistics of the whole range."`
-	Previous *HistoryStats  `json:"previous,omitempty" doc:"The statistics of the preceding range of the same length. Present if compare is true and that range has data."`
-	Points   []HistoryPoint `json:"points,omitempty" doc:"One point for every step, oldest first."`
+	// Name is the job type, queue or schedule. Absent without group_by, and if other is true.
+	Name string `json:"name,omitempty"`
+	// Other is true for a final series that combines all groups that are not listed.
+	Other bool `json:"other,omitempty"`
+	// Total is the statistics of the whole range.
+	Total HistoryStats `json:"total"`
+	// Previous is the statistics of the preceding range of the same length. Present if compare is true and
+	// that range has data.
+	Previous *HistoryStats `json:"previous,omitempty"`
+	// Points holds one point for every step, oldest first.
+	Points []HistoryPoint `json:"points,omitempty"`
 }
 
 // HistoryPoint holds the statistics of one step.
 type HistoryPoint struct {
-	At     job.Time `json:"at" doc:"The start of the step."`
-	NoData bool     `json:"no_data,omitempty" doc:"True if the whole step lies in a gap. Its counts are then unknown, not zero."`
+	// At is the start of the step.
+	At job.Time `json:"at"`
+	// NoData is true if the whole step lies in a gap. Its counts are then unknown, not zero.
+	NoData bool `json:"no_data,omitempty"`
 	HistoryStats
 }
 
 // HistoryStats describes the jobs of a period. For a schedule that starts a workflow, it describes runs.
 type HistoryStats struct {
-	Submitted      int64          `json:"submitted" doc:"The number of jobs created."`
-	Completed      int64          `json:"completed" doc:"The number of jobs that completed."`
-	Failed         int64          `json:"failed" doc:"The number of jobs that expired or entered the dead-letter queue."`
-	FailedAttempts int64          `json:"failed_attempts" doc:"The number of attempts that failed or timed out, including those that were retried."`
-	Wait           *DurationStats `json:"wait,omitempty" doc:"The time from when a job was ready until its handler started, for each attempt. Absent if there were none."`
-	Run            *DurationStats `json:"run,omitempty" doc:"The run time, summed across suspensions and snoozes, of the attempts that completed, failed or timed out. Absent if there were none."`
+	// Submitted is the number of jobs created.
+	Submitted int64 `json:"submitted"`
+	// Completed is the number of jobs that completed.
+	Completed int64 `json:"completed"`
+	// Failed is the number of jobs that expired or entered the dead-letter queue.
+	Failed int64 `json:"failed"`
+	// FailedAttempts is the number of attempts that failed or timed out, including those that were retried.
+	FailedAttempts int64 `json:"failed_attempts"`
+	// Wait is the time from when a job was ready until its handler started, for each attempt. Absent if there
+	// were none.
+	Wait *DurationStats `json:"wait,omitempty"`
+	// Run is the run time, summed across suspensions and snoozes, of the attempts that completed, failed or
+	// timed out. Absent if there were none.
+	Run *DurationStats `json:"run,omitempty"`
 }
 
 // DurationStats summarizes a set of durations. The percentiles are estimates; the other fields are exact.
 type DurationStats struct {
-	Count int64        `json:"count" doc:"The number of samples."`
+	// Count is the number of samples.
+	Count int64        `json:"count"`
 	Mean  job.Duration `json:"mean"`
 	P50   job.Duration `json:"p50"`
 	P95   job.Duration `json:"p95"`

@@ -8,11 +8,17 @@ import (
 
 // JobTypeDefinition is the body of PUT /v1/types/{name}.
 type JobTypeDefinition struct {
-	Description string           `json:"description,omitempty" doc:"A human-readable description." maxLength:"1000"`
-	Schema      PayloadSchema    `json:"schema,omitzero" doc:"The JSON Schema for payloads (draft 4 to 2020-12), up to 64 KiB. External references are not allowed. Jobs whose payload does not match are rejected."`
-	Defaults    *TypeDefaults    `json:"defaults,omitzero" doc:"Default values for jobs of this type. A default applies when a submission omits the field."`
-	ErrorRules  []ErrorRule      `json:"error_rules,omitempty" doc:"Rules that select how particular failures are handled. The first matching rule applies." maxItems:"50"`
-	Retention   *RetentionPolicy `json:"retention,omitzero" doc:"How long finished jobs of this type are kept."`
+	// Description is a human-readable description.
+	Description string `json:"description,omitempty" maxLength:"1000"`
+	// Schema is the JSON Schema for payloads (draft 4 to 2020-12), up to 64 KiB. External references are not
+	// allowed. Jobs whose payload does not match are rejected.
+	Schema PayloadSchema `json:"schema,omitzero"`
+	// Default values for jobs of this type. A default applies when a submission omits the field.
+	Defaults *TypeDefaults `json:"defaults,omitzero"`
+	// Rules that select how particular failures are handled. The first matching rule applies.
+	ErrorRules []ErrorRule `json:"error_rules,omitempty" maxItems:"50"`
+	// Retention is how long finished jobs of this type are kept.
+	Retention *RetentionPolicy `json:"retention,omitzero"`
 }
 
 // TypeDefaults are the submission fields for which a job type can set defaults. See [Submission]
@@ -36,21 +42,30 @@ type TypeDefaults struct {
 
 // ErrorRule selects the action for failures that match a pattern.
 type ErrorRule struct {
-	Match  string          `json:"match" doc:"An error pattern, as in a retry policy: a kind such as timeout, a string of the form \"kind: message\", an exit code such as exit:75, or an HTTP status such as http:5xx. In a kind or message, * matches any text." example:"smtp: 4*"`
-	Action job.ErrorAction `json:"action" doc:"How to handle a matching error. With retry, the attempt counts as a failure and the job is retried after the rule's delay. With fail, the job fails immediately. With snooze, the job is retried after the rule's delay and no failure is counted."`
-	Delay  time.Duration   `json:"delay,omitzero" doc:"The time until the next attempt. By default, the job's retry policy sets the delay."`
+	// Match is an error pattern, as in a retry policy: a kind such as timeout, a string of the form "kind:
+	// message", an exit code such as exit:75, or an HTTP status such as http:5xx. In a kind or message, *
+	// matches any text.
+	Match string `json:"match" example:"smtp: 4*"`
+	// Action is how to handle a matching error. With retry, the attempt counts as a failure and the job is
+	// retried after the rule's delay. With fail, the job fails immediately. With snooze, the job is retried
+	// after the rule's delay and no failure is counted.
+	Action job.ErrorAction `json:"action"`
+	// Delay is the time until the next attempt. By default, the job's retry policy sets the delay.
+	Delay time.Duration `json:"delay,omitzero"`
 }
 
 // JobType is a declared job type.
 type JobType struct {
 	job.Type
-	Agents int `json:"agents" doc:"The number of connected agents that handle this type."`
+	// Agents is the number of connected agents that handle this type.
+	Agents int `json:"agents"`
 }
 
 // JobTypeList is a page of job types, ordered by name.
 type JobTypeList struct {
-	Types      []*JobType `json:"types"`
-	NextCursor string     `json:"next_cursor,omitempty" doc:"Pass this value as the cursor parameter to get the next page. Absent on the last page."`
+	Types []*JobType `json:"types"`
+	// Pass this value as the cursor parameter to get the next page. Absent on the last page.
+	NextCursor string `json:"next_cursor,omitempty"`
 }
 
 // PayloadSchema is a JSON Schema: any value that encodes as a JSON object or boolean, such as a

@@ -11,70 +11,105 @@ import (
 
 // JobList is a page of jobs, newest first.
 type JobList struct {
-	Jobs       []*job.Job `json:"jobs"`
-	NextCursor string     `json:"next_cursor,omitempty" doc:"Pass this value as the cursor parameter to get the next page. Absent on the last page."`
-	Scanned    int64      `json:"scanned,omitempty" doc:"The number of jobs that were scanned because no index covers the whole filter. A scan stops after half a second, so a page can be short or empty even though more jobs match."`
+	Jobs []*job.Job `json:"jobs"`
+	// Pass this value as the cursor parameter to get the next page. Absent on the last page.
+	NextCursor string `json:"next_cursor,omitempty"`
+	// Scanned is the number of jobs that were scanned because no index covers the whole filter. A scan stops
+	// after half a second, so a page can be short or empty even though more jobs match.
+	Scanned int64 `json:"scanned,omitempty"`
 
-	Previews []JobPreview `json:"previews,omitempty" doc:"A preview of each job, in the same order as the jobs. Present only if the brief parameter is set."`
+	// Previews is a preview of each job, in the same order as the jobs. Present only if the brief parameter is
+	// set.
+	Previews []JobPreview `json:"previews,omitempty"`
 }
 
 // JobPreview summarizes a job in a list that omits large fields.
 type JobPreview struct {
-	Payload string `json:"payload,omitempty" doc:"The first 120 bytes of the payload's JSON text, or the size of a binary payload."`
-	Waiting string `json:"waiting,omitempty" doc:"A short description of what a pending or scheduled job is waiting for. Omitted if the job itself is paused."`
+	// Payload is the first 120 bytes of the payload's JSON text, or the size of a binary payload.
+	Payload string `json:"payload,omitempty"`
+	// Waiting is a short description of what a pending or scheduled job is waiting for. Omitted if the job
+	// itself is paused.
+	Waiting string `json:"waiting,omitempty"`
 }
 
 // JobPatch is the body of PATCH /v1/jobs/{id}. Zero fields leave the job unchanged.
 type JobPatch struct {
-	Priority     *int          `json:"priority,omitempty" doc:"The new priority. Jobs with a higher priority run first." minimum:"0" maximum:"9"`
-	Queue        string        `json:"queue,omitempty" doc:"The queue to move the job to." maxLength:"200"`
-	RunAt        time.Time     `json:"run_at,omitzero" doc:"The earliest time at which the job may run. A time in the past, or null, means immediately."`
-	Delay        time.Duration `json:"delay,omitempty" doc:"How long from now until the job may run. Use it instead of run_at."`
-	Payload      any           `json:"payload,omitzero" doc:"The new payload."`
-	PayloadBytes []byte        `json:"payload_bytes,omitempty" doc:"The payload as base64-encoded bytes, instead of the payload field."`
+	// Priority is the new priority. Jobs with a higher priority run first.
+	Priority *int `json:"priority,omitempty" minimum:"0" maximum:"9"`
+	// Queue is the queue to move the job to.
+	Queue string `json:"queue,omitempty" maxLength:"200"`
+	// RunAt is the earliest time at which the job may run. A time in the past, or null, means immediately.
+	RunAt time.Time `json:"run_at,omitzero"`
+	// Delay is how long from now until the job may run. Use it instead of run_at.
+	Delay time.Duration `json:"delay,omitempty"`
+	// Payload is the new payload.
+	Payload any `json:"payload,omitzero"`
+	// PayloadBytes is the payload as base64-encoded bytes, instead of the payload field.
+	PayloadBytes []byte `json:"payload_bytes,omitempty"`
 }
 
 // ReasonRequest is the body of an action that takes only a reason, such as a cancellation.
 type ReasonRequest struct {
-	Reason string `json:"reason,omitempty" doc:"The reason for the action." maxLength:"500"`
+	// Reason is the reason for the action.
+	Reason string `json:"reason,omitempty" maxLength:"500"`
 }
 
 // PauseRequest is the body of a request to pause a job, queue, type, schedule or limit, or to
 // cordon an agent.
 type PauseRequest struct {
-	Reason string        `json:"reason,omitempty" doc:"The reason for the pause." maxLength:"500"`
-	Until  time.Time     `json:"until,omitzero" doc:"When to resume automatically. If you omit both this field and the 'for' field, the pause lasts until you resume manually."`
-	For    time.Duration `json:"for,omitzero" doc:"How long to pause, counted from now. Use it instead of the until field."`
+	// Reason is the reason for the pause.
+	Reason string `json:"reason,omitempty" maxLength:"500"`
+	// Until is when to resume automatically. If you omit both this field and the 'for' field, the pause lasts
+	// until you resume manually.
+	Until time.Time `json:"until,omitzero"`
+	// For is how long to pause, counted from now. Use it instead of the until field.
+	For time.Duration `json:"for,omitzero"`
 }
 
 // Explanation explains why a job is not running, or how it finished.
 type Explanation struct {
-	Job         job.ID    `json:"job"`
-	State       job.State `json:"state"`
-	Stuck       bool      `json:"stuck" doc:"True if the job cannot make progress until an operator intervenes or a suitable agent connects."`
-	Reasons     []string  `json:"reasons" doc:"Sentences that explain why the job is not running, or how it finished."`
-	Suggestions []string  `json:"suggestions" doc:"Suggested actions, one sentence each. Empty if no action is needed."`
-	Warnings    []string  `json:"warnings,omitempty" doc:"The reasons that an operator caused, even if they end automatically: a paused queue, type or limit, or cordons on all eligible agents."`
+	Job   job.ID    `json:"job"`
+	State job.State `json:"state"`
+	// Stuck is true if the job cannot make progress until an operator intervenes or a suitable agent connects.
+	Stuck bool `json:"stuck"`
+	// Sentences that explain why the job is not running, or how it finished.
+	Reasons []string `json:"reasons"`
+	// Suggested actions, one sentence each. Empty if no action is needed.
+	Suggestions []string `json:"suggestions"`
+	// Warnings holds the reasons that an operator caused, even if they end automatically: a paused queue, type
+	// or limit, or cordons on all eligible agents.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // JobEvents lists the events of one job.
 type JobEvents struct {
-	Events []job.Event `json:"events" doc:"The job's events, oldest first. Events that have been dropped from the event feed are omitted."`
+	// Events holds the job's events, oldest first. Events that have been dropped from the event feed are
+	// omitted.
+	Events []job.Event `json:"events"`
 }
 
 // JobLog is a page of an attempt's log.
 type JobLog struct {
-	Job       job.ID    `json:"job"`
-	Attempt   int       `json:"attempt" doc:"The number of the attempt that logged the lines, or 0 if the job has no attempts yet."`
-	State     job.State `json:"state" doc:"The job's current state."`
-	Lines     []LogLine `json:"lines" doc:"The log lines, in order."`
-	Gap       *LogGap   `json:"gap,omitempty" doc:"A summary of the log lines that are missing from this page. The gap.lines and gap.bytes fields are totals for all gaps, and gap.after is the position of the first gap. To find each gap, look for log lines that have a dropped_lines field."`
-	NextAfter int64     `json:"next_after,omitempty" doc:"Present if there are more lines. To get the next page, pass this value as the 'after' parameter, and also set the 'attempt' parameter."`
+	Job job.ID `json:"job"`
+	// Attempt is the number of the attempt that logged the lines, or 0 if the job has no attempts yet.
+	Attempt int `json:"attempt"`
+	// State is the job's current state.
+	State job.State `json:"state"`
+	// Lines holds the log lines, in order.
+	Lines []LogLine `json:"lines"`
+	// Gap is a summary of the log lines that are missing from this page. The gap.lines and gap.bytes fields
+	// are totals for all gaps, and gap.after is the position of the first gap. To find each gap, look for log
+	// lines that have a dropped_lines field.
+	Gap *LogGap `json:"gap,omitempty"`
+	// Present if there are more lines. To get the next page, pass this value as the 'after' parameter, and
+	// also set the 'attempt' parameter.
+	NextAfter int64 `json:"next_after,omitempty"`
 }
 
 // LogLine is one line of a job's log.
 type LogLine struct {
-	Attempt int       `json:"attempt" doc:"The number of the attempt that logged the line."`
+	// Attempt is the number of the attempt that logged the line.
+	Attempt int       `json:"attempt"`
 	Fence   job.Fence `json:"fence"`
 	job.LogLine
 }
@@ -83,29 +118,43 @@ type LogLine struct {
 // exceeds its size limit or rate limit. They can also be lost while the cluster has no leader to
 // store them.
 type LogGap struct {
-	Attempt int   `json:"attempt"`
-	Lines   int64 `json:"lines" doc:"The number of missing lines."`
-	Bytes   int64 `json:"bytes" doc:"The approximate size of the missing lines in bytes."`
-	After   int64 `json:"after" doc:"The sequence number of the last line before the gap."`
+	Attempt int `json:"attempt"`
+	// Lines is the number of missing lines.
+	Lines int64 `json:"lines"`
+	// Bytes is the approximate size of the missing lines in bytes.
+	Bytes int64 `json:"bytes"`
+	// After is the sequence number of the last line before the gap.
+	After int64 `json:"after"`
 }
 
 // JobPart is one event of a job's live stream. Exactly one field other than ID and Attempt is set.
 type JobPart struct {
-	ID        string        `json:"id" doc:"The position in the stream. Send it as the Last-Event-ID header to resume after this event."`
-	Attempt   int           `json:"attempt,omitempty" doc:"The number of the attempt that the event belongs to."`
-	State     job.State     `json:"state,omitempty" doc:"The job's new state."`
-	Line      *job.LogLine  `json:"line,omitempty" doc:"A line that the handler logged."`
-	Progress  *job.Progress `json:"progress,omitempty" doc:"The progress that the handler reported."`
-	Data      job.JSON      `json:"data,omitempty" doc:"A chunk of the handler's streamed output, as JSON."`
-	DataBytes []byte        `json:"data_bytes,omitempty" doc:"A chunk of the handler's streamed output, as base64-encoded bytes."`
-	Missing   int64         `json:"missing,omitempty" doc:"The number of output bytes that were skipped at this point because they are no longer available."`
-	End       *JobEnd       `json:"end,omitempty" doc:"How the job finished. This is the last event of the stream."`
+	// ID is the position in the stream. Send it as the Last-Event-ID header to resume after this event.
+	ID string `json:"id"`
+	// Attempt is the number of the attempt that the event belongs to.
+	Attempt int `json:"attempt,omitempty"`
+	// State is the job's new state.
+	State job.State `json:"state,omitempty"`
+	// Line is a line that the handler logged.
+	Line *job.LogLine `json:"line,omitempty"`
+	// Progress is the progress that the handler reported.
+	Progress *job.Progress `json:"progress,omitempty"`
+	// Data is a chunk of the handler's streamed output, as JSON.
+	Data job.JSON `json:"data,omitempty"`
+	// DataBytes is a chunk of the handler's streamed output, as base64-encoded bytes.
+	DataBytes []byte `json:"data_bytes,omitempty"`
+	// Missing is the number of output bytes that were skipped at this point because they are no longer
+	// available.
+	Missing int64 `json:"missing,omitempty"`
+	// End is how the job finished. This is the last event of the stream.
+	End *JobEnd `json:"end,omitempty"`
 }
 
 // JobEnd is the last event of a job's live stream.
 type JobEnd struct {
-	State job.State    `json:"state"`
-	Error *job.Failure `json:"error,omitempty" doc:"The error, if the job did not complete."`
+	State job.State `json:"state"`
+	// Error is the error, if the job did not complete.
+	Error *job.Failure `json:"error,omitempty"`
 }
 
 // String returns the line as it appears in a text/plain stream. If lines were dropped just before

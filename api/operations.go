@@ -4,18 +4,29 @@ import "github.com/orrery-io/orrery/api/job"
 
 // OperationRequest is the body of POST /v1/operations.
 type OperationRequest struct {
-	Action    job.BulkAction `json:"action" doc:"The action to apply to each job. The cancel action also asks running jobs to stop. The retry and redrive actions apply to dead letters unless the filter specifies other states. The delete action applies to finished jobs, and the set action edits waiting jobs."`
-	Filter    JobFilter      `json:"filter" doc:"The filter that selects the jobs. {} selects all jobs."`
-	Set       JobPatch       `json:"set,omitzero" doc:"The job fields to change when the action is set or redrive. The redrive action can change only the payload and queue fields."`
-	Reason    string         `json:"reason,omitempty" doc:"The reason for the operation. It is stored with the jobs that the operation cancels." maxLength:"500"`
-	PerSecond int            `json:"per_second,omitempty" doc:"The maximum number of jobs to change per second. By default, the operation runs as fast as it can without delaying other work." minimum:"1" maximum:"1000000"`
-	DryRun    bool           `json:"dry_run,omitempty" doc:"Count the matching jobs without changing them."`
+	// Action is the action to apply to each job. The cancel action also asks running jobs to stop. The retry
+	// and redrive actions apply to dead letters unless the filter specifies other states. The delete action
+	// applies to finished jobs, and the set action edits waiting jobs.
+	Action job.BulkAction `json:"action"`
+	// Filter is the filter that selects the jobs. {} selects all jobs.
+	Filter JobFilter `json:"filter"`
+	// Set is the job fields to change when the action is set or redrive. The redrive action can change only
+	// the payload and queue fields.
+	Set JobPatch `json:"set,omitzero"`
+	// Reason is the reason for the operation. It is stored with the jobs that the operation cancels.
+	Reason string `json:"reason,omitempty" maxLength:"500"`
+	// PerSecond is the maximum number of jobs to change per second. By default, the operation runs as fast as
+	// it can without delaying other work.
+	PerSecond int `json:"per_second,omitempty" minimum:"1" maximum:"1000000"`
+	// Count the matching jobs without changing them.
+	DryRun bool `json:"dry_run,omitempty"`
 }
 
 // Operation is a bulk operation and its progress.
 type Operation struct {
 	job.Operation
-	Progress float64 `json:"progress" doc:"The progress as a percentage, from 0 to 100."`
+	// Progress is the progress as a percentage, from 0 to 100.
+	Progress float64 `json:"progress"`
 }
 
 // OperationList lists bulk operations, newest first.
@@ -25,11 +36,16 @@ type OperationList struct {
 
 // OperationPreview is the result of a dry run of a bulk operation.
 type OperationPreview struct {
-	DryRun              bool           `json:"dry_run" doc:"Always true. Nothing was changed."`
-	Action              job.BulkAction `json:"action" doc:"The action that would be applied to each job."`
-	Filter              string         `json:"filter" doc:"The filter as it would be stored, with explicit states and absolute timestamps."`
-	Matched             int64          `json:"matched" doc:"The number of jobs that currently match."`
-	MatchedIsLowerBound bool           `json:"matched_is_lower_bound" doc:"True if counting stopped after 2 seconds, so more jobs match than reported."`
+	// Always true. Nothing was changed.
+	DryRun bool `json:"dry_run"`
+	// Action is the action that would be applied to each job.
+	Action job.BulkAction `json:"action"`
+	// Filter is the filter as it would be stored, with explicit states and absolute timestamps.
+	Filter string `json:"filter"`
+	// Matched is the number of jobs that currently match.
+	Matched int64 `json:"matched"`
+	// MatchedIsLowerBound is true if counting stopped after 2 seconds, so more jobs match than reported.
+	MatchedIsLowerBound bool `json:"matched_is_lower_bound"`
 }
 
 // JobFilter selects jobs with the query parameters of GET /v1/jobs. It is either a map from

@@ -5,12 +5,19 @@ import "github.com/orrery-io/orrery/api/job"
 // Queue is a queue with its job counts.
 type Queue struct {
 	job.Queue
-	Counts map[job.State]int64 `json:"counts" doc:"The number of jobs in each state. States with no jobs are omitted."`
+	// Counts holds the number of jobs in each state. States with no jobs are omitted.
+	Counts map[job.State]int64 `json:"counts"`
 	QueueActivity
-	Types              []TypeStats    `json:"types,omitempty" doc:"Statistics for up to 100 job types, starting with the type that has the most waiting and running jobs. Omitted in queue lists."`
-	OmittedTypeCount   int            `json:"omitted_types,omitempty" doc:"The number of job types that are not listed."`
-	Tenants            []TenantStatus `json:"tenants,omitempty" doc:"Up to 100 tenants of the queue, in the order in which the fair queue will serve them. Omitted in queue lists."`
-	OmittedTenantCount int            `json:"omitted_tenants,omitempty" doc:"The number of tenants that are not listed."`
+	// Statistics for up to 100 job types, starting with the type that has the most waiting and running jobs.
+	// Omitted in queue lists.
+	Types []TypeStats `json:"types,omitempty"`
+	// OmittedTypeCount is the number of job types that are not listed.
+	OmittedTypeCount int `json:"omitted_types,omitempty"`
+	// Tenants holds up to 100 tenants of the queue, in the order in which the fair queue will serve them.
+	// Omitted in queue lists.
+	Tenants []TenantStatus `json:"tenants,omitempty"`
+	// OmittedTenantCount is the number of tenants that are not listed.
+	OmittedTenantCount int `json:"omitted_tenants,omitempty"`
 }
 
 // QueueList lists all queues, ordered by name.
@@ -20,13 +27,15 @@ type QueueList struct {
 
 // TenantStatus is the status of one tenant in a queue's fair scheduling.
 type TenantStatus struct {
-	// Tenant is the fairness key. "" represents all jobs that have no fairness key.
+	// Tenant is the tenant's fairness key. An empty string represents all jobs without one.
 	Tenant string `json:"tenant"`
-	Weight int    `json:"weight"`
-	// Running is the number of the tenant's jobs that use a slot.
+	// Weight is the tenant's share of dispatches, relative to the default weight of 1.
+	Weight int `json:"weight"`
+	// Running is the number of the tenant's jobs that are dispatched or running.
 	Running int `json:"running"`
-	// Waiting is the number of the tenant's pending jobs. If counting stopped early,
-	// WaitingIsLowerBound is set and the actual number may be higher.
-	Waiting             int  `json:"waiting"`
+	// Waiting is the number of the tenant's jobs that are ready to run.
+	Waiting int `json:"waiting"`
+	// WaitingIsLowerBound is true if counting stopped early, so more jobs may be waiting than the `waiting`
+	// field reports.
 	WaitingIsLowerBound bool `json:"waiting_is_lower_bound,omitempty"`
 }

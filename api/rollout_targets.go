@@ -7,20 +7,32 @@ const RolloutTag = "rollout"
 
 // RolloutTargets lists the agents that a step with an "agents" field works on.
 type RolloutTargets struct {
-	Step    string          `json:"step" doc:"The ID of the step."`
-	Targets []RolloutTarget `json:"targets" doc:"The targets, in their planned order. The list is empty until the step starts."`
+	// Step is the ID of the step.
+	Step string `json:"step"`
+	// Targets holds the targets, in their planned order. The list is empty until the step starts.
+	Targets []RolloutTarget `json:"targets"`
 }
 
 // RolloutTarget is the status of one agent in a rollout.
 type RolloutTarget struct {
-	Agent         string        `json:"agent" doc:"The agent's ID."`
-	State         TargetState   `json:"state" doc:"pending, waiting (for the agent to connect) or running; afterward succeeded, failed, unreachable, skipped or unknown."`
-	Batch         int64         `json:"batch,omitempty" doc:"The batch in which the target last started or, if it is pending, is expected to start. Batches are numbered from 1."`
-	Job           job.ID        `json:"job,omitempty" doc:"The target's job, if the step runs one job per agent."`
-	Run           job.ID        `json:"run,omitempty" doc:"The target's child run, if the step runs several steps or a workflow per agent."`
-	Error         *job.RunError `json:"error,omitempty" doc:"Why the target has not succeeded."`
-	Rollback      RollbackState `json:"rollback,omitempty" doc:"running, restored or failed. Absent unless a rollback has reached the target and had something to undo."`
-	RollbackError *job.RunError `json:"rollback_error,omitempty" doc:"Why the target could not be restored."`
+	// Agent is the agent's ID.
+	Agent string `json:"agent"`
+	// pending, waiting (for the agent to connect) or running; afterward succeeded, failed, unreachable,
+	// skipped or unknown.
+	State TargetState `json:"state"`
+	// Batch is the batch in which the target last started or, if it is pending, is expected to start. Batches
+	// are numbered from 1.
+	Batch int64 `json:"batch,omitempty"`
+	// Job is the target's job, if the step runs one job per agent.
+	Job job.ID `json:"job,omitempty"`
+	// Run is the target's child run, if the step runs several steps or a workflow per agent.
+	Run job.ID `json:"run,omitempty"`
+	// Error is why the target has not succeeded.
+	Error *job.RunError `json:"error,omitempty"`
+	// running, restored or failed. Absent unless a rollback has reached the target and had something to undo.
+	Rollback RollbackState `json:"rollback,omitempty"`
+	// RollbackError is why the target could not be restored.
+	RollbackError *job.RunError `json:"rollback_error,omitempty"`
 }
 
 // TargetState is the state of a [RolloutTarget] or a [CallTarget].

@@ -90,67 +90,120 @@ func SubmissionFields() (fields []SubmissionField) {
 // RetryPolicy selects the errors to retry and sets the delay between attempts. The zero value
 // retries every error and doubles the delay from 1 second up to 10 minutes, with jitter.
 type RetryPolicy struct {
-	Backoff    job.Backoff     `json:"backoff,omitempty" doc:"How the delay grows. The default is exponential." enum:"exponential,linear,fixed,list"`
-	Initial    time.Duration   `json:"initial,omitzero" doc:"The first delay. The default is 1s."`
-	Max        time.Duration   `json:"max,omitzero" doc:"The longest delay. The default is 10m."`
-	Multiplier float64         `json:"multiplier,omitempty" doc:"The growth factor for exponential backoff. The default is 2." minimum:"1" maximum:"100"`
-	Delays     []time.Duration `json:"delays,omitempty" doc:"The delay before each retry, for list backoff. The last delay is repeated for any further retries." maxItems:"100"`
-	NoJitter   bool            `json:"no_jitter,omitempty" doc:"Disables the random jitter of ±25%."`
-	On         []string        `json:"on,omitempty" doc:"Retry only the errors that match one of these patterns: an error kind such as timeout, a string of the form \"kind: message\", an exit code such as exit:75, or an HTTP status such as http:429 or http:5xx. In a kind or message, * matches any text. The default is all errors. A lost attempt is retried regardless of this field." maxItems:"32"`
-	Except     []string        `json:"except,omitempty" doc:"Never retry the errors that match one of these patterns, even if they match the on field." maxItems:"32"`
+	// Backoff is how the delay grows. The default is exponential.
+	Backoff job.Backoff `json:"backoff,omitempty" enum:"exponential,linear,fixed,list"`
+	// Initial is the first delay. The default is 1s.
+	Initial time.Duration `json:"initial,omitzero"`
+	// Max is the longest delay. The default is 10m.
+	Max time.Duration `json:"max,omitzero"`
+	// Multiplier is the growth factor for exponential backoff. The default is 2.
+	Multiplier float64 `json:"multiplier,omitempty" minimum:"1" maximum:"100"`
+	// Delays holds the delay before each retry, for list backoff. The last delay is repeated for any further
+	// retries.
+	Delays []time.Duration `json:"delays,omitempty" maxItems:"100"`
+	// NoJitter disables the random jitter of ±25%.
+	NoJitter bool `json:"no_jitter,omitempty"`
+	// Retry only the errors that match one of these patterns: an error kind such as timeout, a string of the
+	// form "kind: message", an exit code such as exit:75, or an HTTP status such as http:429 or http:5xx. In a
+	// kind or message, * matches any text. The default is all errors. A lost attempt is retried regardless of
+	// this field.
+	On []string `json:"on,omitempty" maxItems:"32"`
+	// Never retry the errors that match one of these patterns, even if they match the on field.
+	Except []string `json:"except,omitempty" maxItems:"32"`
 }
 
 // UniquePolicy prevents duplicate jobs. With the zero value, a submission is a duplicate if an
 // unfinished job has the same type and payload.
 type UniquePolicy struct {
-	By         []string       `json:"by,omitempty" doc:"The fields to compare. Two jobs are duplicates if they have the same type and all of these fields match. You can list payload (the default), queue, tags, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'." maxItems:"16"`
-	States     []job.State    `json:"states,omitempty" doc:"The states in which the job blocks duplicates. The default is all unfinished states. A finished job blocks duplicates only if its state is listed."`
-	Period     time.Duration  `json:"period,omitzero" doc:"How long the job blocks duplicates, counted from its submission and regardless of its state. The job is retained for at least this long. Use this field instead of the states field."`
-	OnConflict job.OnConflict `json:"on_conflict,omitempty" doc:"How to handle a duplicate submission. With 'return' (the default), the existing job is returned. With 'reject', the response is 409 with the code not_unique and the existing job's ID. With 'replace', the existing job is updated if it is still waiting. If that job has already been dispatched, 'replace' creates a new job that runs afterward." enum:"return,reject,replace"`
+	// By holds the fields to compare. Two jobs are duplicates if they have the same type and all of these
+	// fields match. You can list payload (the default), queue, tags, or JSON pointers into the payload such as
+	// /customer/id. To compare jobs by type alone, specify 'type'.
+	By []string `json:"by,omitempty" maxItems:"16"`
+	// States holds the states in which the job blocks duplicates. The default is all unfinished states. A
+	// finished job blocks duplicates only if its state is listed.
+	States []job.State `json:"states,omitempty"`
+	// Period is how long the job blocks duplicates, counted from its submission and regardless of its state.
+	// The job is retained for at least this long. Use this field instead of the states field.
+	Period time.Duration `json:"period,omitzero"`
+	// OnConflict is how to handle a duplicate submission. With 'return' (the default), the existing job is
+	// returned. With 'reject', the response is 409 with the code not_unique and the existing job's ID. With
+	// 'replace', the existing job is updated if it is still waiting. If that job has already been dispatched,
+	// 'replace' creates a new job that runs afterward.
+	OnConflict job.OnConflict `json:"on_conflict,omitempty" enum:"return,reject,replace"`
 }
 
 // DebouncePolicy delays a job until the Wait period passes without another submission for the same
 // key. Each new submission updates the waiting job, so only the last submission is executed.
 type DebouncePolicy struct {
-	Key     string        `json:"key,omitempty" doc:"Submissions with the same type and key are merged into one job." maxLength:"256"`
-	Wait    time.Duration `json:"wait" doc:"The job runs once no further submission has arrived for this long."`
-	MaxWait time.Duration `json:"max_wait,omitzero" doc:"The longest delay, counted from the first submission. By default, there is no limit."`
+	// Submissions with the same type and key are merged into one job.
+	Key string `json:"key,omitempty" maxLength:"256"`
+	// The job runs once no further submission has arrived for this long.
+	Wait time.Duration `json:"wait"`
+	// MaxWait is the longest delay, counted from the first submission. By default, there is no limit.
+	MaxWait time.Duration `json:"max_wait,omitzero"`
 }
 
 // CollectPolicy merges submissions into one job whose payload is the list of their payloads.
 type CollectPolicy struct {
-	Key  string        `json:"key,omitempty" doc:"Submissions with the same type, queue and key are merged into one job." maxLength:"256"`
-	Max  int           `json:"max,omitempty" doc:"The job runs as soon as it has collected this many payloads." minimum:"2" maximum:"1000" default:"100"`
-	Wait time.Duration `json:"wait" doc:"The longest time to collect payloads, counted from the first submission."`
+	// Submissions with the same type, queue and key are merged into one job.
+	Key string `json:"key,omitempty" maxLength:"256"`
+	// The job runs as soon as it has collected this many payloads.
+	Max int `json:"max,omitempty" minimum:"2" maximum:"1000" default:"100"`
+	// Wait is the longest time to collect payloads, counted from the first submission.
+	Wait time.Duration `json:"wait"`
 }
 
 // BatchResult is the response to a request that submits many jobs.
 type BatchResult struct {
-	Items    []BatchItem `json:"items" doc:"One result for each submission, in request order."`
-	Accepted int         `json:"accepted" doc:"The number of submissions that were accepted, including those that matched an existing job."`
-	Rejected int         `json:"rejected"`
+	// Items holds one result for each submission, in request order.
+	Items []BatchItem `json:"items"`
+	// Accepted is the number of submissions that were accepted, including those that matched an existing job.
+	Accepted int `json:"accepted"`
+	Rejected int `json:"rejected"`
 }
 
 // BatchItem is the outcome of one submission in a BatchResult.
 type BatchItem struct {
-	Index        int              `json:"index" doc:"The submission's zero-based position in the request."`
-	Status       int              `json:"status" doc:"The HTTP status that the submission would have received as a separate request." example:"201"`
-	ID           job.ID           `json:"id,omitempty"`
-	Existing     bool             `json:"existing,omitempty" doc:"True if no new job was created, because the idempotency key was used before or the submission was deduplicated."`
-	DedupOutcome job.DedupOutcome `json:"deduplication,omitempty" doc:"How the submission was merged into an existing job." enum:"returned,replaced,debounced,collected"`
-	Job          *job.Job         `json:"job,omitempty" doc:"The job. Present only if the request had the header 'Prefer: return=representation'. Omitted if the jobs are too large to return."`
-	Problem      *Problem         `json:"problem,omitempty" doc:"The error, if the submission was rejected."`
+	// Index is the submission's zero-based position in the request.
+	Index int `json:"index"`
+	// Status is the HTTP status that the submission would have received as a separate request.
+	Status int    `json:"status" example:"201"`
+	ID     job.ID `json:"id,omitempty"`
+	// Existing is true if no new job was created, because the idempotency key was used before or the
+	// submission was deduplicated.
+	Existing bool `json:"existing,omitempty"`
+	// DedupOutcome is how the submission was merged into an existing job.
+	DedupOutcome job.DedupOutcome `json:"deduplication,omitempty" enum:"returned,replaced,debounced,collected"`
+	// Job is the job. Present only if the request had the header 'Prefer: return=representation'. Omitted if
+	// the jobs are too large to return.
+	Job *job.Job `json:"job,omitempty"`
+	// Problem is the error, if the submission was rejected.
+	Problem *Problem `json:"problem,omitempty"`
 }
 
 // SubmissionDryRun predicts what would happen to a submission.
 type SubmissionDryRun struct {
-	Outcome      string           `json:"outcome" doc:"The predicted outcome. start: the job would start immediately. wait: it would have to wait. deduplicate: an existing job would be returned instead of a new one. fail: it would fail immediately because a dependency has failed. reject: the submission would be rejected." enum:"start,wait,deduplicate,fail,reject"`
-	Stuck        bool             `json:"stuck" doc:"True if the job could not make progress until an operator intervenes or a suitable agent connects."`
-	Reasons      []string         `json:"reasons" doc:"Sentences that explain the predicted outcome."`
-	Suggestions  []string         `json:"suggestions" doc:"Suggested actions, one sentence each. Empty if no action is needed."`
-	Agent        string           `json:"agent,omitempty" doc:"The agent that would receive the job."`
-	Job          job.ID           `json:"job,omitempty" doc:"The ID of the existing job that the submission matches."`
-	DedupOutcome job.DedupOutcome `json:"deduplication,omitempty" doc:"How the submission would be merged into the existing job. Absent if it matches by idempotency key." enum:"returned,replaced,debounced,collected"`
-	Problem      *Problem         `json:"problem,omitempty" doc:"The error that POST /v1/jobs would return."`
-	Submission   *job.Spec        `json:"submission,omitempty" doc:"The submission as it would be stored, with the job type's defaults applied and without the payload."`
+	// Outcome is the predicted outcome. start: the job would start immediately. wait: it would have to wait.
+	// deduplicate: an existing job would be returned instead of a new one. fail: it would fail immediately
+	// because a dependency has failed. reject: the submission would be rejected.
+	Outcome string `json:"outcome" enum:"start,wait,deduplicate,fail,reject"`
+	// Stuck is true if the job could not make progress until an operator intervenes or a suitable agent
+	// connects.
+	Stuck bool `json:"stuck"`
+	// Sentences that explain the predicted outcome.
+	Reasons []string `json:"reasons"`
+	// Suggested actions, one sentence each. Empty if no action is needed.
+	Suggestions []string `json:"suggestions"`
+	// Agent is the agent that would receive the job.
+	Agent string `json:"agent,omitempty"`
+	// Job is the ID of the existing job that the submission matches.
+	Job job.ID `json:"job,omitempty"`
+	// DedupOutcome is how the submission would be merged into the existing job. Absent if it matches by
+	// idempotency key.
+	DedupOutcome job.DedupOutcome `json:"deduplication,omitempty" enum:"returned,replaced,debounced,collected"`
+	// Problem is the error that POST /v1/jobs would return.
+	Problem *Problem `json:"problem,omitempty"`
+	// Submission is the submission as it would be stored, with the job type's defaults applied and without the
+	// payload.
+	Submission *job.Spec `json:"submission,omitempty"`
 }

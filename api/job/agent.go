@@ -65,15 +65,16 @@ const MaxAgentHistory = 32
 
 // AgentChange is an entry in an agent's history.
 type AgentChange struct {
+	// At is the time of the change, according to the leader's clock.
 	At Time `json:"at" msg:"a"`
-	// Event is the kind of change. The connection events are "connected", "moved", "upgraded",
-	// "draining", "disconnected", "lost" and "left". The operator actions are "cordoned",
-	// "uncordoned", "changed" and "stop_requested".
+	// Event is the kind of change. Connection events are connected, moved (from another node), upgraded,
+	// draining, disconnected, lost and left. Operator actions are cordoned, uncordoned, changed (labels) and
+	// stop_requested (drain, shutdown or restart).
 	Event string `json:"event" msg:"w"`
-	// Detail is optional additional information, such as a reason.
+	// Additional information, such as the reason.
 	Detail string `json:"detail,omitempty" msg:"d,omitempty"`
-	// Node is the node to which the agent was connected. By is the name of the token that made the
-	// change.
+	// Node is the node that the agent was connected to.
 	Node string `json:"node,omitempty" msg:"n,omitempty"`
-	By   string `json:"by,omitempty" msg:"b,omitempty"`
+	// By is the identity that made the change. Omitted if the agent made the change itself.
+	By string `json:"by,omitempty" msg:"b,omitempty"`
 }

@@ -4,11 +4,11 @@ package job
 // would reject if it were submitted now, and a counter that does not match the actual number of
 // rows. Unlike corruption, an anomaly never prevents a backup, verification or restore.
 type Anomaly struct {
-	// Resource identifies the data, for example `job 42` or `schedule "nightly" in namespace "shop"`.
+	// Resource is the affected data, such as job 42.
 	Resource string `json:"resource"`
-	// Problem describes the rule that the data breaks.
+	// Problem is the validation check that the data fails.
 	Problem string `json:"problem"`
-	// Repair explains how to remove the anomaly.
+	// Repair is how to remove the anomaly.
 	Repair string `json:"repair"`
 }
 

@@ -67,8 +67,11 @@ func (s BatchState) Ended() bool { return s >= BatchSucceeded }
 // Callbacks holds the IDs of the callback jobs that were submitted when a batch finished. An ID is
 // zero if that callback has not been submitted.
 type Callbacks struct {
-	Success  ID `json:"success,omitempty" msg:"s,omitempty"`
-	Failure  ID `json:"failure,omitempty" msg:"f,omitempty"`
+	// Success is the ID of the job created from on_success.
+	Success ID `json:"success,omitempty" msg:"s,omitempty"`
+	// Failure is the ID of the job created from on_failure.
+	Failure ID `json:"failure,omitempty" msg:"f,omitempty"`
+	// Complete is the ID of the job created from on_complete.
 	Complete ID `json:"complete,omitempty" msg:"c,omitempty"`
 }
 

@@ -90,21 +90,26 @@ const (
 
 // Attempt is one execution of a job on one agent.
 type Attempt struct {
-	// Number is the attempt's number, starting at 1.
-	Number int    `json:"number" msg:"n"`
-	Fence  Fence  `json:"fence" msg:"f"`
-	Agent  string `json:"agent" msg:"a"`
-	Node   string `json:"node,omitempty" msg:"no,omitempty"`
+	// Number is the attempt number, starting at 1.
+	Number int `json:"number" msg:"n"`
+	// Fence is the attempt's fencing token, which is the Raft log index at which the attempt was dispatched.
+	Fence Fence `json:"fence" msg:"f"`
+	// Agent is the agent that ran the attempt.
+	Agent string `json:"agent" msg:"a"`
+	// Node is the node that the agent was connected to.
+	Node string `json:"node,omitempty" msg:"no,omitempty"`
 	// Wait is how long the job had been ready when the handler started.
 	Wait Duration `json:"wait,omitempty,omitzero" msg:"w,omitempty"`
-	// The timestamps use the leader's clock. StartedAt is when the handler started. It is zero until
-	// the agent reports that, which it does after about a second or with the result.
-	DispatchedAt Time     `json:"dispatched_at" msg:"d"`
-	StartedAt    Time     `json:"started_at,omitempty,omitzero" msg:"s,omitempty"`
-	FinishedAt   Time     `json:"finished_at,omitempty,omitzero" msg:"e,omitempty"`
-	Outcome      Outcome  `json:"outcome,omitempty,omitzero" msg:"o,omitempty"`
-	Error        *Failure `json:"error,omitempty" msg:"er,omitempty"`
-	// OutputBytes is the size of the output that the handler streamed.
+	// DispatchedAt is when the attempt was dispatched to the agent.
+	DispatchedAt Time `json:"dispatched_at" msg:"d"`
+	// StartedAt is when the handler started. The agent reports this after about a second, or with the result.
+	StartedAt Time `json:"started_at,omitempty,omitzero" msg:"s,omitempty"`
+	// FinishedAt is when the attempt finished. Omitted while it is in progress.
+	FinishedAt Time `json:"finished_at,omitempty,omitzero" msg:"e,omitempty"`
+	// Outcome is how the attempt finished. Omitted while it is in progress.
+	Outcome Outcome  `json:"outcome,omitempty,omitzero" msg:"o,omitempty"`
+	Error   *Failure `json:"error,omitempty" msg:"er,omitempty"`
+	// OutputBytes is the size of the output that the handler streamed, in bytes.
 	OutputBytes int64 `json:"output_size,omitempty" msg:"se,omitempty"`
 	// HasLog is set once the attempt has a log.
 	HasLog bool `json:"has_log,omitempty" msg:"lg,omitempty"`
@@ -112,26 +117,35 @@ type Attempt struct {
 
 // Failure describes why an attempt or a job was unsuccessful.
 type Failure struct {
-	// Kind classifies the failure, for example "error", "panic", "timeout", "exit", "lost",
-	// "no_handler" or "dependency". Handlers can define their own kinds.
-	Kind    string `json:"kind" msg:"k"`
+	// Kind is the category of the failure: error, panic, timeout, exit, lost, no_handler, dependency, or a
+	// kind that the handler defines.
+	//
+	// Handlers can define their own kinds.
+	Kind string `json:"kind" msg:"k"`
+	// Message is the error message.
 	Message string `json:"message" msg:"m,omitempty"`
-	Stack   string `json:"stack,omitempty" msg:"s,omitempty"`
-	// ExitCode is set if the attempt ran a process that exited with a code.
+	// Stack is the stack trace of a panic.
+	Stack string `json:"stack,omitempty" msg:"s,omitempty"`
+	// ExitCode is the exit code, if the job ran a process.
 	ExitCode *int `json:"exit_code,omitempty" msg:"x,omitempty"`
-	// HTTPStatus is set if the attempt failed because of an HTTP response with this status code.
+	// HTTPStatus is the status code of the HTTP response that caused the failure, if the handler reported one.
 	HTTPStatus int `json:"http_status,omitempty" msg:"h,omitempty"`
-	// Permanent is true if the handler marked the error as not retryable.
+	// Permanent reports whether the handler marked the failure as not retryable.
 	Permanent bool `json:"permanent,omitempty" msg:"p,omitempty"`
 }
 
 // Progress is the progress that a handler reported.
 type Progress struct {
+	// Percent is the percentage complete, from 0 to 100.
 	Percent float64 `json:"percent,omitempty" msg:"p,omitempty"`
-	Step    int     `json:"step,omitempty" msg:"s,omitempty"`
-	Steps   int     `json:"steps,omitempty" msg:"n,omitempty"`
-	Message string  `json:"message,omitempty" msg:"m,omitempty"`
-	At      Time    `json:"at,omitempty,omitzero" msg:"a,omitempty"`
+	// Step is the number of the current step.
+	Step int `json:"step,omitempty" msg:"s,omitempty"`
+	// Steps is the total number of steps.
+	Steps int `json:"steps,omitempty" msg:"n,omitempty"`
+	// Message is a human-readable progress message.
+	Message string `json:"message,omitempty" msg:"m,omitempty"`
+	// At is when the progress was reported.
+	At Time `json:"at,omitempty,omitzero" msg:"a,omitempty"`
 }
 
 // LogLine is one line that a handler logged.
@@ -141,15 +155,14 @@ type LogLine struct {
 	Seq int64 `json:"seq" msg:"s"`
 	// Time is when the line was logged, by the agent's clock.
 	Time Time `json:"time" msg:"t"`
-	// Level is "debug", "info", "warn" or "error". For the output of a process, it is "stdout" or
-	// "stderr".
+	// Level is the severity: debug, info, warn or error. For the output of a process, it is stdout or stderr.
 	Level string `json:"level" msg:"l"`
 	Text  string `json:"text" msg:"x"`
-	// Continued is true if Text is an incomplete line, which did not end with a newline. The rest
-	// of the line follows in the next LogLine with the same Level.
+	// Continued is true if the text did not end with a newline. The rest follows in the next line with the
+	// same level.
 	Continued bool `json:"continued,omitempty" msg:"m,omitempty"`
-	// DroppedLines is the number of lines dropped immediately before this one. DroppedBytes is
-	// their approximate size.
+	// DroppedLines is the number of lines dropped immediately before this one.
 	DroppedLines int64 `json:"dropped_lines,omitempty" msg:"c,omitempty"`
+	// DroppedBytes is the approximate size of the dropped lines.
 	DroppedBytes int64 `json:"dropped_bytes,omitempty" msg:"cb,omitempty"`
 }

@@ -40,19 +40,24 @@ func (w *WhenFull) UnmarshalText(text []byte) error {
 
 // Concurrency limits how many jobs with the same key run at the same time.
 type Concurrency struct {
+	// Jobs with the same key share the concurrency limit.
 	Key string `json:"key,omitempty" msg:"k"`
-	// KeyFrom is an expression that computes Key. The expression is evaluated when the job is
-	// submitted. When you read the job later, it contains the computed Key but not the expression.
+	// KeyFrom is a CEL expression that computes the `key` field, such as "tenant:" + payload.tenant. It is
+	// evaluated when the request is received. It can use the variables type, queue, priority, payload, tags
+	// and metadata. The job stores the computed key, not the expression.
 	KeyFrom string `json:"key_from,omitempty" msg:"kf,omitempty"`
-	// Limit is how many units the jobs with this key may use at the same time. A job uses one unit
-	// by default (see Units).
+	// Limit is the maximum number of units in use at the same time. If a concurrency limit is declared for the
+	// key, the declared limit takes precedence and you can omit this field.
 	//
 	// If Limit is zero, the limit declared for the key with PUT /v1/limits/{key} applies. If the
 	// key has no declared limit either, concurrency is unlimited.
 	Limit int `json:"limit,omitempty" msg:"l,omitempty"`
-	// Units is the number of units that the job uses. Zero means 1. If Units exceeds the limit, the
-	// job can still run, but it uses the whole limit.
-	Units    int      `json:"units,omitempty" msg:"u,omitempty"`
+	// Units is the number of units that the job uses. Defaults to 1.
+	//
+	// If Units exceeds the limit, the job can still run, but it uses the whole limit.
+	Units int `json:"units,omitempty" msg:"u,omitempty"`
+	// WhenFull is the action to take if the job is next in line but the concurrency limit is reached. The
+	// default, queue, makes the job wait.
 	WhenFull WhenFull `json:"when_full,omitempty" msg:"w,omitempty"`
 }
 
@@ -60,34 +65,46 @@ type Concurrency struct {
 // every 100 ms. N is measured in units, and each start uses one unit by default (see [Rate]). After
 // an idle period, jobs may use up to Burst units at once.
 type RateLimit struct {
+	// N is the number of units available in each period. A job consumes its units when it starts.
 	N int `json:"n" msg:"n"`
-	// Per is the length of the period. It counts milliseconds, whereas a time.Duration counts
-	// nanoseconds. Set it with [Minute] or [DurationOf].
+	// Per is the length of the period.
+	//
+	// It counts milliseconds, whereas a time.Duration counts nanoseconds. Set it with [Minute] or
+	// [DurationOf].
 	Per Duration `json:"per" msg:"p"`
-	// Burst is the number of units that jobs may use at once after an idle period. The default is
-	// 20 ms worth of units, but at least 1. For example, a rate of 1,000 per second has a default
-	// burst of 20.
+	// Burst is the number of units that jobs can consume in a single burst after an idle period. By default,
+	// jobs start at evenly spaced intervals.
+	//
+	// The default is 20 ms worth of units, but at least 1. For example, a rate of 1,000 per second has a
+	// default burst of 20.
 	Burst int `json:"burst,omitempty" msg:"b,omitempty"`
 }
 
 // Rate limits how often jobs with the same key start.
 type Rate struct {
-	// Key and KeyFrom have the same meaning as in Concurrency.
-	Key     string `json:"key,omitempty" msg:"k"`
+	// Jobs with the same key share the rate limit.
+	Key string `json:"key,omitempty" msg:"k"`
+	// KeyFrom is a CEL expression that computes the `key` field, such as "tenant:" + payload.tenant. It is
+	// evaluated when the request is received. It can use the variables type, queue, priority, payload, tags
+	// and metadata. The job stores the computed key, not the expression.
 	KeyFrom string `json:"key_from,omitempty" msg:"kf,omitempty"`
-	// N is how many units the jobs with this key may use in each period of length Per. A job uses
-	// its units when it starts.
+	// N is the number of units available in each period. A job consumes its units when it starts. If a rate
+	// limit is declared for the key, the declared limit takes precedence and you can omit this field.
 	//
 	// If N is zero, the rate limit declared for the key with PUT /v1/limits/{key} applies. If the
 	// key has no declared limit either, the rate is unlimited.
 	N int `json:"n,omitempty" msg:"n,omitempty"`
-	// Per is the length of the period. It counts milliseconds, whereas a time.Duration counts
-	// nanoseconds. Set it with [Minute] or [DurationOf].
-	Per   Duration `json:"per,omitempty" msg:"p,omitempty"`
-	Burst int      `json:"burst,omitempty" msg:"b,omitempty"`
-	// Units is the number of units that the job uses. Zero means 1.
+	// Per is the length of the period.
+	//
+	// It counts milliseconds, whereas a time.Duration counts nanoseconds. Set it with [Minute] or
+	// [DurationOf].
+	Per Duration `json:"per,omitempty" msg:"p,omitempty"`
+	// Burst is the number of units that jobs can consume in a single burst after an idle period. By default,
+	// jobs start at evenly spaced intervals.
+	Burst int `json:"burst,omitempty" msg:"b,omitempty"`
+	// Units is the number of units that the job uses. Defaults to 1.
 	Units int `json:"units,omitempty" msg:"u,omitempty"`
-	// WhenFull is QueueWhenFull or DropWhenFull.
+	// WhenFull is the action if the rate limit is reached: queue (the default) or drop.
 	WhenFull WhenFull `json:"when_full,omitempty" msg:"w,omitempty"`
 }
 

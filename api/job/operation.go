@@ -45,16 +45,19 @@ func (a *BulkAction) UnmarshalText(b []byte) error {
 
 // JobChange is an edit to a job that is waiting or being redriven. The zero value changes nothing.
 type JobChange struct {
-	// Priority is the new priority, from 0 to 9. Nil leaves it unchanged.
-	Priority *int   `json:"priority,omitempty" msg:"p,omitempty"`
-	Queue    string `json:"queue,omitempty" msg:"q,omitempty"`
-	// RunAt is the earliest time at which the job may run. If RunAt is in the past, the job may run
-	// immediately. Delay is an alternative to RunAt, and counts from the time when the change is
-	// applied. Do not set both RunAt and Delay.
-	RunAt Time     `json:"run_at,omitempty,omitzero" msg:"r,omitempty"`
+	// Priority is the new priority. Jobs with a higher priority run first.
+	Priority *int `json:"priority,omitempty" msg:"p,omitempty"`
+	// Queue is the new queue.
+	Queue string `json:"queue,omitempty" msg:"q,omitempty"`
+	// RunAt is the new earliest start time.
+	//
+	// If RunAt is in the past, the job may run immediately.
+	RunAt Time `json:"run_at,omitempty,omitzero" msg:"r,omitempty"`
+	// Delay is the new start delay, measured from the time at which each job is changed.
 	Delay Duration `json:"delay,omitempty" msg:"d,omitempty"`
-	// Payload or PayloadBytes replaces the job's payload. Set at most one of them.
-	Payload      JSON   `json:"payload,omitempty" msg:"pl,omitempty"`
+	// Payload is the new JSON payload.
+	Payload JSON `json:"payload,omitempty" msg:"pl,omitempty"`
+	// PayloadBytes is the new binary payload, encoded in base64.
 	PayloadBytes []byte `json:"payload_bytes,omitempty" msg:"pb,omitempty"`
 }
 
@@ -111,7 +114,9 @@ const (
 
 // JobError describes why a bulk operation could not change a job.
 type JobError struct {
-	Job     ID     `json:"job" msg:"j"`
+	// Job is the job's ID.
+	Job ID `json:"job" msg:"j"`
+	// Message is the reason that the job could not be changed.
 	Message string `json:"message" msg:"m"`
 }
 

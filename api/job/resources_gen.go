@@ -28,21 +28,20 @@ type Agent struct {
 	Identity string `json:"identity,omitempty"`
 
 	Status AgentStatus `json:"status"`
-	// Session identifies the agent's latest connection. Node is the node that holds that
-	// connection.
+	// Session identifies the agent's latest connection.
 	Session string `json:"session,omitempty"`
-	Node    string `json:"node,omitempty"`
+	// Node is the node that holds the latest connection.
+	Node string `json:"node,omitempty"`
 
-	// ServerLabels are labels set by operators. If the agent has its own label with the same key,
-	// the server label takes precedence. Operators can set ServerLabels, Cordoned and PendingStop
-	// even while the agent is offline.
+	// ServerLabels holds the labels that operators set, even while the agent is offline. They override the
+	// agent's own labels.
 	ServerLabels Labels `json:"server_labels,omitempty"`
 	// Cordoned is set while the agent is cordoned and receives no new jobs.
 	Cordoned *Pause `json:"cordoned,omitempty"`
-	// PendingStop is the stop request that the agent has not carried out yet, or nil.
+	// PendingStop is the stop request that the agent has not carried out yet.
 	PendingStop *PendingStop `json:"pending_stop,omitempty"`
 
-	// FirstSeenAt, ConnectedAt and DisconnectedAt use the leader's clock.
+	// FirstSeenAt is when the agent first connected. All of an agent's times use the leader's clock.
 	FirstSeenAt    Time `json:"first_seen_at"`
 	ConnectedAt    Time `json:"connected_at"`
 	DisconnectedAt Time `json:"disconnected_at,omitempty,omitzero"`
@@ -99,8 +98,9 @@ type PendingStop struct {
 	Immediate bool `json:"now,omitempty"`
 	// Deadline is when the agent stops waiting for its jobs. Zero means that it waits indefinitely.
 	Deadline Time `json:"deadline,omitempty,omitzero"`
-	// At is when the stop was requested. By is the name of the token that requested it.
-	At     Time   `json:"at"`
+	// At is when the stop was requested.
+	At Time `json:"at"`
+	// By is the identity that requested the stop.
 	By     string `json:"by,omitempty"`
 	Reason string `json:"reason,omitempty"`
 }
@@ -108,22 +108,40 @@ type PendingStop struct {
 // AlertSpec defines an alert. An alert with Events or CustomEvents reports events. Any other alert
 // reports health conditions.
 type AlertSpec struct {
-	Channel       string   `json:"channel" doc:"The channel that receives the messages."`
-	Conditions    []string `json:"conditions,omitempty" doc:"The kinds of health condition to report. The default is all kinds."`
-	MinSeverity   string   `json:"min_severity,omitempty" enum:"info,warning,critical" doc:"The lowest severity to report. The default is warning, or info if conditions is set."`
-	NoSuccessFor  Duration `json:"no_success_for,omitempty" doc:"Also report if the schedule has not succeeded for this long, or is deleted. Requires schedule."`
-	Events        []string `json:"events,omitempty" doc:"The built-in event types to report instead of health conditions. The additional types run.failed and batch.failed select runs and batches that failed."`
-	CustomEvents  []string `json:"custom_events,omitempty" doc:"The custom event types to report instead of health conditions."`
-	Schedule      string   `json:"schedule,omitempty" doc:"Report only on this schedule."`
-	Queue         string   `json:"queue,omitempty" doc:"Report only on this queue."`
-	Type          string   `json:"type,omitempty" doc:"Report only on this job type."`
-	Workflow      string   `json:"workflow,omitempty" doc:"Report only on this workflow."`
-	AllNamespaces bool     `json:"all_namespaces,omitempty" doc:"Report on all namespaces. Requires the operate permission for all namespaces."`
-	GroupWait     Duration `json:"group_wait,omitempty" doc:"How long to collect further changes before sending a message. The default is 10s."`
-	Interval      Duration `json:"interval,omitempty" doc:"The minimum time between two messages. The default is 5m."`
-	ResolveAfter  Duration `json:"resolve_after,omitempty" doc:"How long a group of events must be quiet before it is resolved. The default is 15m."`
-	RemindEvery   Duration `json:"remind_every,omitempty" doc:"Repeat the unresolved problems after this long without a message. By default, there are no reminders."`
-	RunAs         string   `json:"run_as,omitempty" doc:"The identity whose permissions limit what the alert reports. The default is the identity that saves the alert."`
+	// Channel is the channel that receives the messages.
+	Channel string `json:"channel"`
+	// Conditions holds the kinds of health condition to report. The default is all kinds.
+	Conditions []string `json:"conditions,omitempty"`
+	// MinSeverity is the lowest severity to report. The default is warning, or info if conditions is set.
+	MinSeverity string `json:"min_severity,omitempty" enum:"info,warning,critical"`
+	// Also report if the schedule has not succeeded for this long, or is deleted. Requires schedule.
+	NoSuccessFor Duration `json:"no_success_for,omitempty"`
+	// Events holds the built-in event types to report instead of health conditions. The additional types
+	// run.failed and batch.failed select runs and batches that failed.
+	Events []string `json:"events,omitempty"`
+	// CustomEvents holds the custom event types to report instead of health conditions.
+	CustomEvents []string `json:"custom_events,omitempty"`
+	// Report only on this schedule.
+	Schedule string `json:"schedule,omitempty"`
+	// Report only on this queue.
+	Queue string `json:"queue,omitempty"`
+	// Report only on this job type.
+	Type string `json:"type,omitempty"`
+	// Report only on this workflow.
+	Workflow string `json:"workflow,omitempty"`
+	// Report on all namespaces. Requires the operate permission for all namespaces.
+	AllNamespaces bool `json:"all_namespaces,omitempty"`
+	// GroupWait is how long to collect further changes before sending a message. The default is 10s.
+	GroupWait Duration `json:"group_wait,omitempty"`
+	// Interval is the minimum time between two messages. The default is 5m.
+	Interval Duration `json:"interval,omitempty"`
+	// ResolveAfter is how long a group of events must be quiet before it is resolved. The default is 15m.
+	ResolveAfter Duration `json:"resolve_after,omitempty"`
+	// Repeat the unresolved problems after this long without a message. By default, there are no reminders.
+	RemindEvery Duration `json:"remind_every,omitempty"`
+	// RunAs is the identity whose permissions limit what the alert reports. The default is the identity that
+	// saves the alert.
+	RunAs string `json:"run_as,omitempty"`
 }
 
 // WatchesEvents reports whether the alert reports events rather than health conditions.
@@ -131,120 +149,161 @@ func (s *AlertSpec) WatchesEvents() bool { return len(s.Events)+len(s.CustomEven
 
 // AlertProblem is a health condition or a group of similar events that an alert reports.
 type AlertProblem struct {
-	ID         string `json:"id" doc:"Identifies the problem in all messages of the alert."`
-	Kind       string `json:"kind" doc:"The kind of condition, the event type, or events_missed."`
-	Severity   string `json:"severity,omitempty" enum:"info,warning,critical" doc:"The severity of a condition. Events have none."`
-	Cause      string `json:"cause" doc:"What is wrong. For events, this and the following fields describe the latest event in the group."`
-	Fix        string `json:"fix,omitempty" doc:"What to do about it."`
-	Namespace  string `json:"namespace,omitempty" doc:"The affected namespace. Absent for a problem with the cluster or a node."`
-	Queue      string `json:"queue,omitempty" doc:"The affected queue."`
-	Type       string `json:"type,omitempty" doc:"The affected job type."`
-	Schedule   string `json:"schedule,omitempty" doc:"The affected schedule."`
-	Workflow   string `json:"workflow,omitempty" doc:"The affected workflow."`
-	Job        ID     `json:"job,omitempty" doc:"An example of an affected job."`
-	Run        ID     `json:"run,omitempty" doc:"An example of an affected run."`
-	Overflow   bool   `json:"overflow,omitempty" doc:"Whether this entry summarizes the problems of its kind that exceed the alert's limit."`
-	Count      int64  `json:"count,omitempty" doc:"The number of events since the previous message."`
-	Total      int64  `json:"total,omitempty" doc:"The number of events since the problem started, or the number of conditions in an overflow entry."`
-	Since      Time   `json:"since" doc:"When the problem started, or when the alert first saw it."`
-	LastEvent  Time   `json:"last_event,omitempty,omitzero" doc:"The time of the latest event."`
-	ResolvedAt Time   `json:"resolved_at,omitempty,omitzero" doc:"When the problem ended. Absent while it lasts."`
-	EndReason  string `json:"end_reason,omitempty" doc:"Why the problem is no longer reported, if it ended without a recovery."`
+	// ID identifies the problem in all messages of the alert.
+	ID string `json:"id"`
+	// Kind is the kind of condition, the event type, or events_missed.
+	Kind string `json:"kind"`
+	// Severity is the severity of a condition. Events have none.
+	Severity string `json:"severity,omitempty" enum:"info,warning,critical"`
+	// Cause is what is wrong. For events, this and the following fields describe the latest event in the
+	// group.
+	Cause string `json:"cause"`
+	// Fix is what to do about it.
+	Fix string `json:"fix,omitempty"`
+	// Namespace is the affected namespace. Absent for a problem with the cluster or a node.
+	Namespace string `json:"namespace,omitempty"`
+	// Queue is the affected queue.
+	Queue string `json:"queue,omitempty"`
+	// Type is the affected job type.
+	Type string `json:"type,omitempty"`
+	// Schedule is the affected schedule.
+	Schedule string `json:"schedule,omitempty"`
+	// Workflow is the affected workflow.
+	Workflow string `json:"workflow,omitempty"`
+	// Job is an example of an affected job.
+	Job ID `json:"job,omitempty"`
+	// Run is an example of an affected run.
+	Run ID `json:"run,omitempty"`
+	// Overflow reports whether this entry summarizes the problems of its kind that exceed the alert's limit.
+	Overflow bool `json:"overflow,omitempty"`
+	// Count is the number of events since the previous message.
+	Count int64 `json:"count,omitempty"`
+	// Total is the number of events since the problem started, or the number of conditions in an overflow
+	// entry.
+	Total int64 `json:"total,omitempty"`
+	// Since is when the problem started, or when the alert first saw it.
+	Since Time `json:"since"`
+	// LastEvent is the time of the latest event.
+	LastEvent Time `json:"last_event,omitempty,omitzero"`
+	// ResolvedAt is when the problem ended. Absent while it lasts.
+	ResolvedAt Time `json:"resolved_at,omitempty,omitzero"`
+	// EndReason is why the problem is no longer reported, if it ended without a recovery.
+	EndReason string `json:"end_reason,omitempty"`
 }
 
 // AlertDelivery records the attempts to send one message of an alert.
 type AlertDelivery struct {
-	ID            string `json:"id" doc:"The ID of the message, which is the same in every attempt."`
-	State         string `json:"state" enum:"pending,delivered,dropped" doc:"A pending delivery is retried until it succeeds. It is dropped if the alert no longer covers any of its problems."`
-	Title         string `json:"title,omitempty" doc:"The title of the message. Absent if you may not view the message's problems."`
-	CreatedAt     Time   `json:"created_at" doc:"When the message was created."`
-	Attempts      int    `json:"attempts" doc:"The number of finished attempts."`
-	LastAttemptAt Time   `json:"last_attempt_at,omitempty,omitzero" doc:"When the latest attempt started."`
-	NextAttemptAt Time   `json:"next_attempt_at,omitempty,omitzero" doc:"When a failed attempt will be repeated."`
-	Error         string `json:"error,omitempty" doc:"Why the latest attempt failed. Absent if you may not view the message's problems."`
+	// ID is the ID of the message, which is the same in every attempt.
+	ID string `json:"id"`
+	// State is a pending delivery is retried until it succeeds. It is dropped if the alert no longer covers
+	// any of its problems.
+	State string `json:"state" enum:"pending,delivered,dropped"`
+	// Title is the title of the message. Absent if you may not view the message's problems.
+	Title string `json:"title,omitempty"`
+	// CreatedAt is when the message was created.
+	CreatedAt Time `json:"created_at"`
+	// Attempts is the number of finished attempts.
+	Attempts int `json:"attempts"`
+	// LastAttemptAt is when the latest attempt started.
+	LastAttemptAt Time `json:"last_attempt_at,omitempty,omitzero"`
+	// NextAttemptAt is when a failed attempt will be repeated.
+	NextAttemptAt Time `json:"next_attempt_at,omitempty,omitzero"`
+	// Error is why the latest attempt failed. Absent if you may not view the message's problems.
+	Error string `json:"error,omitempty"`
 }
 
 // AuditEntry is an entry in the audit log. It never holds a request body, a payload or a secret.
 type AuditEntry struct {
-	// ID increases with each entry. It is unrelated to the IDs of jobs.
-	ID   ID   `json:"id"`
+	// ID is the entry's ID, which increases with each entry.
+	ID ID `json:"id"`
+	// Time is when the entry was recorded, according to the leader's clock.
 	Time Time `json:"time"`
-	// Category is admin, change, execution or denial.
+	// Category is one of admin, change, execution and denial.
 	Category string `json:"category"`
-	// Identity is "" for anonymous clients, and for the clients of a node without tokens.
+	// Identity is the responsible identity. Omitted for anonymous clients and on a node without tokens.
 	Identity string `json:"identity,omitempty"`
-	// RequestedBy lists the other identities that caused an action of a workflow or schedule.
+	// RequestedBy holds the other identities that caused an action of a workflow or schedule, such as the one
+	// that started the run.
 	RequestedBy []string `json:"requested_by,omitempty"`
-	// TokenID and Address describe the client. They are "" if the cluster acted for the identity.
+	// TokenID is the ID of the client's token. Omitted for a token from the token file, and if the cluster
+	// acted for the identity.
 	TokenID string `json:"token_id,omitempty"`
+	// Address is the IP address that the request came from. Omitted if the cluster acted for the identity.
 	Address string `json:"address,omitempty"`
-	// Namespace is the name of a namespace, or "" for a cluster-wide action.
+	// Namespace is the namespace of the action. Omitted for a cluster-wide action.
 	Namespace string `json:"namespace,omitempty"`
-	// Action is usually the ID of an API operation, such as "deleteQueue".
+	// Action is the action, which is usually the ID of an API operation, such as deleteQueue.
 	Action string `json:"action"`
 	// Target is the URL path of the resource.
 	Target string `json:"target"`
-	// Subject describes the target, such as a job's type and queue, because the entry outlives it.
+	// Subject is a description of the target, such as a job's type and queue or a run's workflow.
 	Subject string `json:"subject,omitempty"`
-	// Result is ok, failed, denied, started or unknown.
+	// Result is one of ok, failed, denied, started and unknown.
 	Result string `json:"result"`
-	// Detail is human-readable text, such as an error code or the roles that were granted.
+	// Human-readable details, such as an error code or the roles that were granted.
 	Detail string `json:"detail,omitempty"`
 }
 
 // BatchSpec is the validated definition of a batch with its defaults filled in.
 type BatchSpec struct {
 	// Description is a human-readable description.
-	Description string   `json:"description,omitempty"`
-	Tags        []string `json:"tags,omitempty"`
-	Metadata    Labels   `json:"metadata,omitempty"`
-	// Parent is the ID of the parent batch, or zero. A parent does not finish before its nested
-	// batches.
+	Description string `json:"description,omitempty"`
+	// Tags that you can filter batches by.
+	Tags []string `json:"tags,omitempty"`
+	// Key-value pairs for your own use.
+	Metadata Labels `json:"metadata,omitempty"`
+	// Parent is the parent batch, which does not finish until this batch has finished.
 	Parent ID `json:"parent,omitempty"`
-	// OnSuccess, OnFailure and OnComplete are optional callback jobs. Each callback is submitted at
-	// most once. OnComplete is submitted when the batch finishes. OnFailure is submitted if the
-	// batch finishes with unsuccessful jobs. OnSuccess is submitted once every job has completed
-	// successfully. If failed jobs are retried, that can happen after the batch has finished.
-	OnSuccess  *Template `json:"on_success,omitempty"`
-	OnFailure  *Template `json:"on_failure,omitempty"`
+	// OnSuccess is the job to create when every job in the batch has completed.
+	OnSuccess *Template `json:"on_success,omitempty"`
+	// OnFailure is the job to create if the batch finishes and not every job has completed.
+	OnFailure *Template `json:"on_failure,omitempty"`
+	// OnComplete is the job to create when the batch finishes, regardless of the outcome.
 	OnComplete *Template `json:"on_complete,omitempty"`
 }
 
 // Batch is a group of jobs that are counted together. When the jobs have finished, the batch
 // submits its callback jobs.
 type Batch struct {
-	// ID comes from the same sequence as job IDs and is lower than the IDs of the batch's jobs.
+	// ID is the batch's ID, which is lower than the IDs of its jobs.
 	ID ID `json:"id"`
-	// Namespace is the namespace of the batch and its jobs. It is "" for the default namespace.
+	// Namespace is the namespace of the batch and its jobs. Omitted for the default namespace.
 	Namespace string `json:"namespace,omitempty"`
 	BatchSpec
 
+	// State is the batch's state. An open batch accepts jobs and cannot finish. A running batch finishes when
+	// its last job does. A cancelling batch is stopping its jobs. The terminal states are succeeded, failed
+	// and cancelled. A failed batch changes to succeeded if its unsuccessful jobs are retried and complete.
 	State BatchState `json:"state"`
-	// Jobs counts the batch's jobs by state. Finished jobs are still counted after they are
-	// deleted.
+	// Jobs is the number of jobs in each state. States with no jobs are omitted. Finished jobs are still
+	// counted after they are deleted.
 	Jobs StateCounts `json:"jobs"`
-	// Batches counts the batches nested directly in this one.
+	// Batches is the number of nested batches, by outcome.
 	Batches NestedCounts `json:"batches,omitzero"`
-	// Callbacks holds the IDs of the callback jobs that have been submitted.
+	// Callbacks is the callback jobs that were created when the batch finished.
 	Callbacks Callbacks `json:"callbacks,omitzero"`
 
-	// CreatedAt and the other timestamps use the leader's clock. CreatedBy is the name of the token
-	// that created the batch, or "" if there was none.
-	CreatedAt Time   `json:"created_at"`
+	// CreatedAt is when the batch was created.
+	CreatedAt Time `json:"created_at"`
+	// CreatedBy is the identity that created the batch.
 	CreatedBy string `json:"created_by,omitempty"`
-	ClosedAt  Time   `json:"closed_at,omitempty,omitzero"`
+	// ClosedAt is when the batch was closed. A closed batch accepts new jobs only from running jobs that
+	// belong to it.
+	ClosedAt Time `json:"closed_at,omitempty,omitzero"`
 	// FinishedAt is when the batch first finished.
-	FinishedAt   Time   `json:"finished_at,omitempty,omitzero"`
+	FinishedAt Time `json:"finished_at,omitempty,omitzero"`
+	// CancelReason is the reason given for the cancellation.
 	CancelReason string `json:"cancel_reason,omitempty"`
 }
 
 // NestedCounts counts a batch's nested batches by state.
 type NestedCounts struct {
-	// Unfinished, Succeeded and Failed are the numbers of nested batches. Cancelled batches count
-	// as failed.
+	// Unfinished is the number of nested batches that have not finished.
 	Unfinished int64 `json:"unfinished,omitempty"`
-	Succeeded  int64 `json:"succeeded,omitempty"`
-	Failed     int64 `json:"failed,omitempty"`
+	// Succeeded is the number of nested batches that succeeded.
+	Succeeded int64 `json:"succeeded,omitempty"`
+	// Failed is the number of nested batches that failed or were cancelled.
+	Failed int64 `json:"failed,omitempty"`
 }
 
 // Unfinished returns the number of the batch's unfinished jobs and nested batches.
@@ -253,28 +312,32 @@ func (b *Batch) Unfinished() int64 { return b.Jobs.Unfinished() + b.Batches.Unfi
 // ChannelSpec specifies where a channel sends its messages. It holds no credentials, only the names of
 // secrets.
 type ChannelSpec struct {
-	// Type is "webhook", "slack", "teams" or "email".
+	// Type is the kind of destination: webhook, slack, teams or email.
 	Type string `json:"type"`
-	// URL is the address of a webhook. Viewers can read it, so Slack and Teams channels must use
-	// URLSecret, which names the secret that holds the address.
-	URL       string `json:"url,omitempty"`
+	// URL is the URL of a webhook. Viewers can read it, so use url_secret if it contains a credential.
+	URL string `json:"url,omitempty"`
+	// URLSecret is the name of the secret that holds the URL. Slack and Teams channels require it.
 	URLSecret string `json:"url_secret,omitempty"`
-	// SigningSecret names the secret that holds a webhook's Standard Webhooks signing key.
+	// SigningSecret is the name of the secret that holds a webhook's Standard Webhooks signing key.
 	SigningSecret string `json:"signing_secret,omitempty"`
 	// SMTP is the mail server's host and port.
 	SMTP string `json:"smtp,omitempty"`
-	// TLS is "starttls", "implicit" or "none". The default is "implicit" for port 465, and otherwise
-	// "starttls".
-	TLS            string   `json:"tls,omitempty"`
-	Username       string   `json:"username,omitempty"`
-	PasswordSecret string   `json:"password_secret,omitempty"`
-	From           string   `json:"from,omitempty"`
-	To             []string `json:"to,omitempty"`
+	// TLS is how to encrypt the SMTP connection: starttls, implicit or none. Defaults to implicit for port
+	// 465, and otherwise to starttls.
+	TLS string `json:"tls,omitempty"`
+	// Username is the SMTP user name.
+	Username string `json:"username,omitempty"`
+	// PasswordSecret is the name of the secret that holds the SMTP password.
+	PasswordSecret string `json:"password_secret,omitempty"`
+	// From is the sender's email address.
+	From string `json:"from,omitempty"`
+	// To holds the recipients' email addresses.
+	To []string `json:"to,omitempty"`
 }
 
 // Channel is a named destination for the messages of alerts and notify steps.
 type Channel struct {
-	// Namespace is "" for the default namespace.
+	// Namespace is the name of the namespace. It is empty for the default namespace.
 	Namespace string `json:"namespace,omitempty"`
 	Name      string `json:"name"`
 	ChannelSpec
@@ -287,9 +350,9 @@ type Channel struct {
 type Checkpoint struct {
 	// Fence is the fencing token of the attempt that saved the checkpoint.
 	Fence Fence `json:"fence"`
-	At    Time  `json:"at"`
-	// Bytes is the length of the data. The handler receives the data along with the job. Other
-	// clients request the data with GET /v1/jobs/{id}/checkpoint.
+	// At is when the checkpoint was saved.
+	At Time `json:"at"`
+	// Bytes is the size of the checkpoint data, in bytes.
 	Bytes int `json:"bytes"`
 }
 
@@ -313,56 +376,65 @@ type Unique struct {
 // Collected holds the payloads that a job with a Collect policy has gathered. When the job stops
 // collecting, the gathered payloads become the job's payload.
 type Collected struct {
-	// Payloads holds the collected payloads in submission order.
+	// Payloads holds the collected payloads, in submission order.
 	Payloads []JSON `json:"payloads"`
 }
 
 // AgentGrant lists what an enrolled agent may claim.
 type AgentGrant struct {
-	// IDs lists the IDs under which agents may enroll. An empty list allows any unused ID.
+	// IDs holds the IDs under which agents may enroll. A trailing * matches by prefix. By default, an agent
+	// may choose any unused ID.
 	IDs []string `json:"ids,omitempty"`
-	// Labels and Group are assigned to the agent. It cannot claim other labels or another group.
+	// Labels is the agent's labels. It cannot claim others.
 	Labels Labels `json:"labels,omitempty"`
-	Group  string `json:"group,omitempty"`
-	// Queues and Types narrow the agent's role. An empty list allows any queue or type.
+	// Group is the agent's group. It cannot claim another.
+	Group string `json:"group,omitempty"`
+	// Queues holds the queues that the agent may use. A trailing * matches by prefix. By default, it may use
+	// any queue.
 	Queues []string `json:"queues,omitempty"`
-	Types  []string `json:"types,omitempty"`
+	// Types holds the job types that the agent may handle, in jobs and in calls. A trailing * matches by
+	// prefix. By default, it may handle any type.
+	Types []string `json:"types,omitempty"`
 }
 
 // JoinToken describes a credential with which agents enroll in a namespace. It authenticates no other
 // request. The cluster stores only a hash of the token itself.
 type JoinToken struct {
-	// ID is the start of Hash in hexadecimal. It is not secret.
+	// ID is the join token's ID, which is not secret.
 	ID string `json:"id"`
-	// Namespace is "" for the default namespace.
-	Namespace   string     `json:"namespace,omitempty"`
-	Description string     `json:"description,omitempty"`
-	Grant       AgentGrant `json:"grant"`
-	// RequireApproval keeps each agent pending until an administrator approves it.
+	// Namespace is the name of the namespace. It is empty for the default namespace.
+	Namespace   string `json:"namespace,omitempty"`
+	Description string `json:"description,omitempty"`
+	// Grant is what the enrolled agents may claim.
+	Grant AgentGrant `json:"grant"`
+	// RequireApproval reports whether an administrator must approve each agent.
 	RequireApproval bool `json:"require_approval,omitempty"`
-	// Uses counts the agents that have enrolled, up to MaxUses.
-	Uses      int    `json:"uses"`
+	// Uses is the number of agents that have enrolled.
+	Uses int `json:"uses"`
+	// MaxUses is the number of agents that can enroll.
 	MaxUses   int    `json:"max_uses"`
 	CreatedAt Time   `json:"created_at"`
 	CreatedBy string `json:"created_by,omitempty"`
-	ExpiresAt Time   `json:"expires_at"`
+	// ExpiresAt is when the join token stops working. Enrolled agents are not affected.
+	ExpiresAt Time `json:"expires_at"`
 }
 
 // Enrollment binds an agent ID to the key that the agent generated.
 type Enrollment struct {
 	// Agent is the agent's ID.
 	Agent string `json:"agent"`
-	// Namespace is "" for the default namespace.
+	// Namespace is the name of the namespace. It is empty for the default namespace.
 	Namespace string `json:"namespace,omitempty"`
-	// State is pending, approved or revoked.
+	// State is the enrollment's state: pending, approved or revoked.
 	State string `json:"state"`
-	// KeyID is the token ID of the agent's key, and KeyHash is the key's SHA-256 hash.
+	// KeyID is the token ID of the agent's key. The agent logs it while it waits for approval.
 	KeyID string `json:"key_id"`
 	// JoinToken is the ID of the join token that the agent used.
-	JoinToken string     `json:"join_token"`
-	Grant     AgentGrant `json:"grant"`
-	// Ephemeral is set if the agent keeps its key only in memory. The enrollment is then deleted
-	// after the agent's record, unless it was revoked.
+	JoinToken string `json:"join_token"`
+	// Grant is what the agent may claim.
+	Grant AgentGrant `json:"grant"`
+	// Ephemeral reports whether the agent keeps its key only in memory. The enrollment is then deleted after
+	// the agent's record, unless it was revoked.
 	Ephemeral bool `json:"ephemeral,omitempty"`
 	// Address is the network address from which the agent enrolled.
 	Address   string `json:"address,omitempty"`
@@ -375,45 +447,55 @@ type Enrollment struct {
 // about the cluster settings, the subject has no name, ID or namespace. For a custom event, the
 // name is the subject that the sender chose, if any.
 type Subject struct {
-	Kind      string `json:"kind"`
+	// Kind is the kind of resource, or custom for a custom event.
+	Kind string `json:"kind"`
+	// Namespace is the resource's namespace. Omitted for cluster-wide resources.
 	Namespace string `json:"namespace,omitempty"`
-	Name      string `json:"name,omitempty"`
-	ID        ID     `json:"id,omitempty"`
+	// Name is the resource's name, if it has one. For a run, this is the name of its workflow. For a custom
+	// event, it is the subject that the sender chose.
+	Name string `json:"name,omitempty"`
+	// ID is the resource's ID. Omitted for resources that are identified by name.
+	ID ID `json:"id,omitempty"`
 }
 
 // Event is an entry in the event feed, the ordered and replayable record of changes in the cluster.
 type Event struct {
+	// ID is the event's position in the feed, which is the same on every node.
 	ID EventID `json:"id"`
-	// Time is the timestamp of the event's log entry, by the leader's clock.
-	Time    Time      `json:"time"`
-	Type    EventType `json:"type"`
-	Subject Subject   `json:"subject"`
+	// Time is when the event occurred, according to the leader's clock.
+	Time Time `json:"time"`
+	// Type is the event type: a built-in type, such as job.completed, or a custom type.
+	Type EventType `json:"type"`
+	// Subject is the resource that the event is about.
+	Subject Subject `json:"subject"`
 
-	// Job is the ID of the job that the event is about. If the event's subject is something else,
-	// such as a schedule, Job is the job that the subject created, if any. The fields from JobType
-	// through Agent describe the same job.
-	Job     ID     `json:"job,omitempty"`
+	// Job is the ID of the job that the event is about. If the event is about a resource that created a job,
+	// such as a schedule, this is the created job.
+	Job ID `json:"job,omitempty"`
+	// JobType is the job's type.
 	JobType string `json:"job_type,omitempty"`
-	Queue   string `json:"queue,omitempty"`
+	// Queue is the job's queue.
+	Queue string `json:"queue,omitempty"`
 	// FromQueue is the job's previous queue, if the event moved the job.
 	FromQueue string `json:"from_queue,omitempty"`
 	// State is the job's state after the event.
 	State State `json:"state,omitempty,omitzero"`
 	Fence Fence `json:"fence,omitempty"`
-	// Attempt is the number of the attempt that the event refers to.
-	Attempt int    `json:"attempt,omitempty"`
-	Agent   string `json:"agent,omitempty"`
+	// Attempt is the number of the attempt that the event is about.
+	Attempt int `json:"attempt,omitempty"`
+	// Agent is the agent that the attempt was dispatched to.
+	Agent string `json:"agent,omitempty"`
 
-	// Schedule is the name of the schedule that created the event's job or run. It is empty for the
-	// step jobs and child runs of a scheduled run.
+	// Schedule is the schedule that created the job or run. Omitted for the step jobs and child runs of a
+	// scheduled run.
 	Schedule string `json:"schedule,omitempty"`
 
-	// Detail is human-readable text, such as an error message or a reason.
+	// Human-readable details, such as an error message or a reason.
 	Detail string `json:"detail,omitempty"`
 
-	// Data is the JSON value that was sent with a custom event, if any.
+	// Data is the data of a custom event.
 	Data JSON `json:"data,omitempty"`
-	// Run is the ID of the run whose "emit" step emitted a custom event.
+	// Run is the ID of the run whose emit step emitted the custom event.
 	Run ID `json:"run,omitempty"`
 }
 
@@ -429,13 +511,13 @@ func (e Event) EndsJob() bool {
 
 // Identity is a person or program that holds roles. It authenticates with tokens.
 type Identity struct {
-	// Name is unique in the cluster. See package access for the reserved prefixes.
+	// Name is the identity's name, which is unique in the cluster.
 	Name        string `json:"name"`
 	Description string `json:"description,omitempty"`
-	// Roles lists the identity's own roles.
+	// Roles holds the identity's own roles.
 	Roles []RoleBinding `json:"roles,omitempty"`
-	// Groups lists the groups that the identity provider reported at the last single sign-on. For
-	// each group G, the identity also holds the roles of the identity "group:G".
+	// Groups holds the groups from the identity's last single sign-on. For each group G, the identity also
+	// holds the roles of the identity group:G.
 	Groups []string `json:"groups,omitempty"`
 	// Rev is the log index of the latest change.
 	Rev       uint64 `json:"revision"`
@@ -445,33 +527,33 @@ type Identity struct {
 
 // RoleBinding grants a role in a namespace, optionally only for some queues, job types or workflows.
 type RoleBinding struct {
-	// Role is admin, operator, submitter, approver, viewer, agent or metrics.
+	// Role is one of admin, operator, submitter, approver, viewer, agent and metrics.
 	Role string `json:"role"`
-	// Namespace is the name of a namespace, or "*" for all namespaces and the cluster itself.
+	// Namespace is the namespace in which the role applies, or * for all namespaces and the cluster itself.
 	Namespace string `json:"namespace"`
-	// Queues and Types narrow the role to the jobs that match both lists. If one of the two lists is
-	// empty, only the other applies.
+	// Queues narrows the role to the jobs in these queues. A trailing * matches by prefix.
 	Queues []string `json:"queues,omitempty"`
-	Types  []string `json:"types,omitempty"`
-	// Workflows narrows the role to these workflows and their runs.
+	// Types narrows the role to the jobs of these types. A trailing * matches by prefix.
+	Types []string `json:"types,omitempty"`
+	// Workflows narrows the role to these workflows and their runs. A trailing * matches by prefix.
 	Workflows []string `json:"workflows,omitempty"`
-	// Secrets lists the secrets that the role's jobs and workflows may use. It adds a permission, and
-	// does not narrow the role.
+	// Secrets holds the secrets that the role's jobs and workflows may use. A trailing * matches by prefix.
+	// This field adds a permission, and does not narrow the role.
 	Secrets []string `json:"secrets,omitempty"`
 }
 
 // Token describes a credential of an identity. The cluster stores only a hash of the token itself.
 type Token struct {
-	// ID is the start of Hash in hexadecimal. It is not secret.
+	// ID is the token's ID, which is not secret.
 	ID string `json:"id"`
-	// Kind is the token's purpose. It also appears in the token's prefix, as in "orr_api_".
+	// Kind is the token's purpose, such as api.
 	Kind string `json:"kind"`
-	// Identity is the name of the identity that the token authenticates.
+	// Identity is the identity that the token authenticates.
 	Identity    string `json:"identity"`
 	Description string `json:"description,omitempty"`
 	CreatedAt   Time   `json:"created_at"`
 	CreatedBy   string `json:"created_by,omitempty"`
-	// ExpiresAt is when the token stops working. Zero means never.
+	// ExpiresAt is when the token stops working. Omitted if it does not expire.
 	ExpiresAt Time `json:"expires_at,omitempty,omitzero"`
 }
 
@@ -480,143 +562,166 @@ func (t *Token) ExpiredAt(now Time) bool { return t.ExpiresAt != 0 && t.ExpiresA
 
 // Spec is a validated submission with its defaults filled in.
 type Spec struct {
-	Type  string `json:"type"`
+	// Type is the job type, which selects the handler.
+	Type string `json:"type"`
+	// Queue is the queue. A queue is created automatically when its first job is submitted.
 	Queue string `json:"queue"`
-	// Payload is any JSON value, and PayloadBytes is raw binary data. At most one of them is set.
-	Payload      JSON   `json:"payload,omitempty"`
+	// Payload is the handler's input, exactly as submitted.
+	Payload JSON `json:"payload,omitempty"`
+	// PayloadBytes is the handler's binary input, base64-encoded.
 	PayloadBytes []byte `json:"payload_bytes,omitempty"`
-	// Priority ranges from 0 to 9. Jobs with a higher priority run first.
+	// Jobs with a higher priority run first. Jobs with the same priority run in order of arrival.
 	Priority int `json:"priority"`
-	// MaxAttempts is the maximum number of attempts that may fail or time out. It is at least 1.
+	// MaxAttempts is the maximum number of attempts that may fail or time out. If you set this field to 1, the
+	// job runs at most once.
 	MaxAttempts int `json:"max_attempts"`
-	// Retry is the backoff policy for the delay between attempts.
+	// Retry is the errors to retry and the delay between attempts.
 	Retry Retry `json:"retry,omitzero"`
-	// Timeout is the time limit for each attempt. Zero means no limit.
+	// Timeout is the time limit for each attempt. By default, there is no limit.
 	Timeout Duration `json:"timeout,omitempty"`
-	// Lease is how long the agent may go without a heartbeat before the attempt is considered lost.
-	// Zero means the cluster's lease setting, which is 15 seconds by default.
+	// Lease is how long the agent may go without a heartbeat before the attempt is considered lost. If the
+	// cluster's lease setting is longer, that setting applies instead. The minimum is 2s.
 	Lease Duration `json:"lease,omitempty"`
-	// ExpiresAt is the deadline for starting the first attempt. Zero means no deadline.
+	// The job expires if it has not started by this time.
 	ExpiresAt Time `json:"expires_at,omitempty,omitzero"`
-	// RunAt is the earliest time at which the job may run. Zero means immediately.
-	RunAt         Time     `json:"run_at,omitempty,omitzero"`
-	Tags          []string `json:"tags,omitempty"`
-	Metadata      Labels   `json:"metadata,omitempty"`
-	CorrelationID string   `json:"correlation_id,omitempty"`
-	Traceparent   string   `json:"traceparent,omitempty"`
-	// IdempotencyKey makes a repeated submission return the original job.
+	// RunAt is the earliest time at which the job may run.
+	RunAt Time `json:"run_at,omitempty,omitzero"`
+	// Tags for finding the job.
+	Tags []string `json:"tags,omitempty"`
+	// Metadata is up to 64 key-value pairs for finding the job. The handler also receives them.
+	Metadata Labels `json:"metadata,omitempty"`
+	// CorrelationID is an identifier of your choice that links related jobs.
+	CorrelationID string `json:"correlation_id,omitempty"`
+	// Traceparent is the W3C trace context. If this field is omitted, the traceparent header is used.
+	Traceparent string `json:"traceparent,omitempty"`
+	// Repeating a submission with the same key and body returns the original job, for as long as that job is
+	// retained. Reusing the key with a different body returns 422. You can also send the key in the
+	// Idempotency-Key header.
 	IdempotencyKey string `json:"idempotency_key,omitempty"`
-	// Retention is how long the job is kept after it finishes. If it is zero, the retention of the
-	// job's type, queue, namespace or cluster applies.
+	// Retention is how long the job is kept after it finishes.
 	Retention Duration `json:"retention,omitempty"`
-	// Concurrency and Rate are the limits that the job shares with other jobs. FairnessKey
-	// identifies the job's tenant for fair queuing. All three are optional.
+	// Concurrency limits, which cap how many jobs with the same key run at the same time.
 	Concurrency []Concurrency `json:"concurrency,omitempty"`
-	Rate        []Rate        `json:"rate,omitempty"`
-	FairnessKey string        `json:"fairness_key,omitempty"`
-	// Requires is a selector for the agents that may run the job. "" selects all agents.
+	// Rate limits, which cap how often jobs with the same key start.
+	Rate []Rate `json:"rate,omitempty"`
+	// FairnessKey is the tenant that the job belongs to. A queue serves its tenants in proportion to their
+	// weights, regardless of how many jobs each has.
+	FairnessKey string `json:"fairness_key,omitempty"`
+	// Requires is a selector for the agents that may run the job. It uses the same syntax as the selector
+	// parameter of GET /v1/agents.
 	Requires string `json:"requires,omitempty"`
-	// Placement is the strategy for choosing among the eligible agents. If it is empty, the least
-	// loaded agent is chosen. See ParsePlacement for the syntax.
+	// Placement is how to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE,
+	// highest GAUGE, spread LABEL or sticky KEY.
 	Placement string `json:"placement,omitempty"`
-	// Unique, Debounce and Collect control whether a submission is merged into an existing job.
-	// DependsOn lists the jobs that must finish first. Each is nil if unused.
-	Unique    *Unique    `json:"unique,omitempty"`
-	Debounce  *Debounce  `json:"debounce,omitempty"`
-	Collect   *Collect   `json:"collect,omitempty"`
+	// Unique prevents duplicate jobs. Pass true to deduplicate against unfinished jobs with the same type and
+	// payload.
+	Unique *Unique `json:"unique,omitempty"`
+	// Debounce delays the job until submissions with the same debounce key stop arriving. Each submission
+	// restarts the delay, which is set by debounce.wait. Only the last submission runs.
+	Debounce *Debounce `json:"debounce,omitempty"`
+	// Collect merges submissions into one job whose payload is the list of their payloads. The other fields
+	// come from the first submission.
+	Collect *Collect `json:"collect,omitempty"`
+	// DependsOn makes the job wait for other jobs to finish. You can pass just a list of job IDs.
 	DependsOn *DependsOn `json:"depends_on,omitempty"`
-	// Batch is the ID of the batch that the job belongs to, or zero.
+	// Batch is the ID of the batch that the job belongs to. The batch must be open when the job is submitted.
 	Batch ID `json:"batch,omitempty"`
-	// Secrets names the secrets whose values the job's agent receives with each attempt.
+	// Secrets holds the names of the secrets that the handler needs. Only the agent that executes the job
+	// receives their values.
 	Secrets []string `json:"secrets,omitempty"`
-	// CreatedBy is the identity that is responsible for the job: its submitter, or the identity that
-	// its schedule or workflow runs as. It is "" on a node without tokens.
+	// CreatedBy is the identity that is responsible for the job: its submitter, or the identity that its
+	// schedule or workflow runs as. Omitted on a node without tokens.
 	CreatedBy string `json:"created_by,omitempty"`
 }
 
 // Job is a unit of work, with its state and its attempts. The embedded Spec is nil only in the zero
 // Job.
 type Job struct {
+	// ID is the job's ID. IDs increase in the order in which jobs are created.
 	ID ID `json:"id"`
-	// Namespace is the namespace of the job and of its queue, agents and schedule. It is "" for the
-	// default namespace.
+	// Namespace is the namespace of the job and of its queue, agent and schedule. Omitted for the default
+	// namespace.
 	Namespace string `json:"namespace,omitempty"`
 	*Spec
 
+	// State is the job's current state.
 	State State `json:"state"`
-	// Rev is incremented on every recorded change to the job.
+	// Rev is a number that increases with every stored change. It is the first part of the ETag.
 	Rev uint64 `json:"revision"`
-	// CreatedAt is when the submission was recorded, by the leader's clock.
+	// CreatedAt is when the job was created.
 	CreatedAt Time `json:"created_at"`
-	// ReadyAt is the earliest time at which a waiting job may run. It is zero while the job waits
-	// for other jobs, because the time is not known yet. Pending jobs with the same priority are
-	// ordered by ReadyAt.
+	// ReadyAt is the earliest time at which a waiting job can run. Omitted while the job waits for
+	// dependencies.
 	ReadyAt Time `json:"ready_at,omitempty,omitzero"`
-	// StartedAt is when the latest attempt's handler started, or zero if its agent has not reported that.
+	// StartedAt is when the latest attempt's handler started. Omitted until its agent reports that.
 	StartedAt Time `json:"started_at,omitempty,omitzero"`
-	// FinishedAt is when the job reached its terminal state.
+	// FinishedAt is when the job reached a terminal state.
 	FinishedAt Time `json:"finished_at,omitempty,omitzero"`
 
-	// Fence is the fencing token of the latest attempt. It remains set after the attempt finishes.
+	// Fence is the fencing token of the latest attempt. The token never decreases, and requests with an older
+	// token are rejected.
 	Fence Fence `json:"fence,omitempty"`
-	// Agent is the ID of the agent that has the job while the job is Dispatched or Running. In
-	// other states, Agent is the agent of the latest attempt.
+	// Agent is the ID of the agent that received the current or last attempt.
 	Agent string `json:"agent,omitempty"`
-	// Failures counts the attempts that failed or timed out. MaxAttempts limits this count.
+	// Failures is the number of attempts that failed or timed out. max_attempts limits this number.
 	Failures int `json:"failures"`
-	// Lost counts the attempts whose agent was lost.
+	// Lost is the number of attempts whose agent was lost.
 	Lost int `json:"lost"`
-	// Snoozed counts the attempts that postponed the job without failing.
+	// Snoozed is the number of attempts that were snoozed by the handler or by an error rule of the job type.
 	Snoozed int `json:"snoozed,omitempty"`
-	// Attempts holds up to MaxAttemptsKept of the most recent attempts, oldest first. While the job
-	// is Dispatched or Running, the last attempt is in progress and has no FinishedAt.
+	// Attempts holds the most recent attempts, oldest first. The last attempt is unfinished while the job is
+	// dispatched or running.
 	Attempts []Attempt `json:"attempts,omitempty"`
-	// AttemptsDropped counts older attempts that are no longer kept.
+	// AttemptsDropped is the number of older attempts that are no longer stored.
 	AttemptsDropped int `json:"attempts_dropped,omitempty"`
 
-	Result      JSON     `json:"result,omitempty"`
-	ResultBytes []byte   `json:"result_bytes,omitempty"`
-	Error       *Failure `json:"error,omitempty"`
-	// ErrorGroup is the ID of a dead letter's error group. Dead letters that failed with a similar
-	// error have the same ID. It is empty for other jobs.
+	// Result is the value that the handler returned.
+	Result JSON `json:"result,omitempty"`
+	// ResultBytes is the binary data that the handler returned, base64-encoded.
+	ResultBytes []byte `json:"result_bytes,omitempty"`
+	// Error is why the job or its last attempt did not succeed.
+	Error *Failure `json:"error,omitempty"`
+	// ErrorGroup is an identifier shared by jobs in the dead-letter queue that failed in the same way. Omitted
+	// for other jobs.
 	ErrorGroup string `json:"error_group,omitempty"`
 
+	// Progress is the latest progress that the handler reported.
 	Progress *Progress `json:"progress,omitempty"`
 
-	// Trimmed is set if the job's payload, result and logs were removed to keep the database within
-	// the retention_size setting. Only completed jobs are trimmed.
+	// Trimmed reports whether the payload, result and logs of this completed job were removed to keep the
+	// database within the retention_size setting.
 	Trimmed bool `json:"trimmed,omitempty"`
 
-	// CancelRequested is set if the job was cancelled while running and its handler has not stopped
-	// yet.
-	CancelRequested bool   `json:"cancel_requested,omitempty"`
-	CancelReason    string `json:"cancel_reason,omitempty"`
+	// CancelRequested reports whether cancellation was requested and the job has not stopped yet.
+	CancelRequested bool `json:"cancel_requested,omitempty"`
+	// CancelReason is the reason given for the cancellation.
+	CancelReason string `json:"cancel_reason,omitempty"`
 
-	// Paused is set while the job is paused. A paused job is in the Scheduled state and is not
-	// dispatched.
+	// Details of the pause. Omitted if the job is not paused.
 	Paused *Pause `json:"paused,omitempty"`
 
-	// Schedule is the name of the schedule that submitted the job. Tick is the planned time of the
-	// tick, or zero if the schedule was triggered manually. The job of a workflow step inherits both
-	// fields from its run, but does not count as one of the schedule's jobs.
+	// Schedule is the schedule that created the job, or that started the job's workflow run.
 	Schedule string `json:"schedule,omitempty"`
-	Tick     Time   `json:"tick,omitempty,omitzero"`
-	// RunStep is the workflow step that the job executes, or nil if the job is not part of a run.
+	// Tick is the scheduled time of the tick that created the job or its run. Omitted for a job that was
+	// started manually.
+	Tick Time `json:"tick,omitempty,omitzero"`
+	// RunStep is the workflow step that the job executes. Omitted if the job is not part of a run.
 	RunStep *StepRef `json:"run_step,omitempty"`
-	// CallbackOf is the ID of the batch that submitted this job as a callback, or zero.
+	// CallbackOf is the batch that created this job as a callback.
 	CallbackOf ID `json:"callback_of,omitempty"`
 
-	// Checkpoint describes the latest checkpoint that an attempt saved, or is nil if there is none.
+	// Checkpoint is the checkpoint that an attempt saved for the next attempt. GET /v1/jobs/{id}/checkpoint
+	// returns its data.
 	Checkpoint *Checkpoint `json:"checkpoint,omitempty"`
 
-	// Steps records the handler's durable steps, or is nil if there are none.
+	// Steps is the state of the handler's steps. Omitted if the handler does not use steps.
 	Steps *Steps `json:"steps,omitempty"`
 
-	// WaitingFor lists the jobs that this job is still waiting for. If this job finished while it
-	// was still waiting, the list is kept.
+	// WaitingFor holds the dependencies that the job is still waiting for, or was waiting for when it
+	// finished.
 	WaitingFor []ID `json:"waiting_for,omitempty"`
-	// Collected holds the payloads gathered by the job's Collect policy. When the job stops
-	// collecting, these payloads become the job's payload.
+	// Collected is the payloads that the job's collect policy has gathered so far. When collection ends, they
+	// become the job's payload.
 	Collected *Collected `json:"collected,omitempty"`
 }
 
@@ -638,66 +743,70 @@ type Queue struct {
 	// Reason is the reason for the pause.
 	Reason   string `json:"reason,omitempty"`
 	PausedAt Time   `json:"paused_at,omitempty,omitzero"`
-	// PausedBy is the name of the token that paused the queue, or "" if there was none.
+	// PausedBy is the identity that paused the queue.
 	PausedBy string `json:"paused_by,omitempty"`
-	// PausedUntil is when the queue resumes automatically. Zero means never.
+	// PausedUntil is when the pause expires. Omitted if it is indefinite.
 	PausedUntil Time `json:"paused_until,omitempty,omitzero"`
-	// Retention is how long the queue's finished jobs are kept. If it is nil, the namespace's
-	// retention applies.
+	// Retention is how long the queue's finished jobs are kept. If omitted, the namespace's retention applies.
 	Retention *Retention `json:"retention,omitempty"`
 }
 
 // Type is a job type that an operator has defined or paused. A job may also use a type that has
 // never been defined.
 type Type struct {
-	// Namespace is the type's namespace. It is "" for the default namespace.
+	// Namespace is the type's namespace. Omitted for the default namespace.
 	Namespace string `json:"namespace,omitempty"`
-	Name      string `json:"name"`
+	// Name is the name that jobs use in their type field.
+	Name string `json:"name"`
 	TypeSpec
 
-	// Rev is the log index of the latest change, including pausing and resuming.
+	// Rev is a number that increases with every change. It is the first part of the ETag.
 	Rev uint64 `json:"revision"`
-	// CreatedAt and UpdatedAt use the leader's clock. UpdatedBy is the name of the token that last
-	// changed the definition, or "" if there was none.
-	CreatedAt Time   `json:"created_at"`
-	UpdatedAt Time   `json:"updated_at"`
+	// CreatedAt is when the type was first defined or paused.
+	CreatedAt Time `json:"created_at"`
+	// UpdatedAt is when the type was last changed.
+	UpdatedAt Time `json:"updated_at"`
+	// UpdatedBy is the identity that last changed the definition. Omitted if no token was used.
 	UpdatedBy string `json:"updated_by,omitempty"`
 
-	// Paused is set while jobs of this type are not dispatched. PausedUntil is when the pause ends
-	// automatically, or zero if it does not.
-	Paused      bool   `json:"paused"`
+	// Paused reports whether dispatch is paused for jobs of this type.
+	Paused bool `json:"paused"`
+	// PauseReason is the reason given for the pause.
 	PauseReason string `json:"pause_reason,omitempty"`
-	PausedAt    Time   `json:"paused_at,omitempty,omitzero"`
-	PausedBy    string `json:"paused_by,omitempty"`
-	PausedUntil Time   `json:"paused_until,omitempty,omitzero"`
+	// PausedAt is when the pause started.
+	PausedAt Time `json:"paused_at,omitempty,omitzero"`
+	// PausedBy is the identity that paused the type. Omitted if no token was used.
+	PausedBy string `json:"paused_by,omitempty"`
+	// PausedUntil is when the pause expires. Omitted if it is indefinite.
+	PausedUntil Time `json:"paused_until,omitempty,omitzero"`
 }
 
 // Limit is a limit declared for one key or for all keys that match a pattern. A declared limit
 // overrides the limits set on individual jobs. It takes effect immediately, even for jobs that are
 // already waiting.
 type Limit struct {
-	// Namespace is the limit's namespace. It is "" for the default namespace.
+	// Namespace is the limit's namespace. Omitted for the default namespace.
 	Namespace string `json:"namespace,omitempty"`
-	// Key is an exact key or a pattern. A pattern is a prefix followed by *, and matches all keys
-	// with that prefix. Each matching key is counted separately. If several limits match a key, the
-	// longest match applies.
-	Key         string `json:"key"`
+	// Key is a key, or a prefix followed by *. A pattern applies the limit to each matching key separately.
+	Key string `json:"key"`
+	// Description is a human-readable description.
 	Description string `json:"description,omitempty"`
-	// Concurrency is the number of units that jobs may use at the same time. A job uses one unit
-	// unless it specifies more. Rate limits how fast jobs may start, in units per period. If either
-	// field is unset, the value that the jobs specify applies.
-	Concurrency int        `json:"concurrency,omitempty"`
-	Rate        *RateLimit `json:"rate,omitempty"`
-	// Weight is the fair-queue weight of the tenant with this fairness key. Zero means 1.
+	// Concurrency is the maximum number of units that running jobs with this key can use at the same time.
+	// Each job uses one unit by default.
+	Concurrency int `json:"concurrency,omitempty"`
+	// Rate is the maximum rate at which jobs with this key can start, measured in units. Each job uses one
+	// unit by default.
+	Rate *RateLimit `json:"rate,omitempty"`
+	// Weight is the fair-queue weight of the tenant with this fairness key, relative to the default weight of
+	// 1.
 	Weight int `json:"weight,omitempty"`
-	// Paused is set while the key is paused. Jobs that use a paused key do not start.
+	// Details of the pause that blocks jobs with this key. Omitted if the key is not paused.
 	Paused *Pause `json:"paused,omitempty"`
-	// Rev is the log index of the latest change, including pausing and resuming.
+	// Rev is a number that increases with every change. It is the first part of the ETag.
 	Rev uint64 `json:"revision,omitempty"`
-	// UpdatedAt is when the limit was last declared. It is zero if the key was paused but never
-	// declared.
+	// UpdatedAt is when the limit was declared or last changed. Omitted if no limit is declared.
 	UpdatedAt Time `json:"updated_at,omitempty,omitzero"`
-	// UpdatedBy is the name of the token that last changed the limit, or "" if there was none.
+	// UpdatedBy is the identity that declared or last changed the limit.
 	UpdatedBy string `json:"updated_by,omitempty"`
 }
 
@@ -729,58 +838,65 @@ type Namespace struct {
 	Name string `json:"name"`
 	// Description is a human-readable description.
 	Description string `json:"description,omitempty"`
-	// CreatedAt uses the leader's clock. CreatedBy is the name of the token that created the
-	// namespace, or "" if there was none.
-	CreatedAt Time   `json:"created_at,omitzero"`
+	// CreatedAt is the time at which the namespace was created. Omitted for the default namespace.
+	CreatedAt Time `json:"created_at,omitzero"`
+	// CreatedBy is the identity that created the namespace.
 	CreatedBy string `json:"created_by,omitempty"`
-	// Retention is how long finished jobs in the namespace are kept. If it is nil, the cluster
-	// settings apply.
+	// Retention is how long finished jobs in the namespace are retained. Omitted values default to the cluster
+	// settings.
 	Retention *Retention `json:"retention,omitempty"`
 }
 
 // Operation applies an action to all jobs that a filter selects. It visits the jobs in ID order, up
 // to MaxJobID. It changes a job if the job matches the filter at the time of the visit.
 type Operation struct {
-	// ID comes from the same sequence as job IDs.
-	ID        ID         `json:"id"`
-	Namespace string     `json:"namespace,omitempty"`
-	Action    BulkAction `json:"action"`
-	// Filter selects the jobs, in the query string syntax of GET /v1/jobs. It lists the job states
-	// explicitly, and its timestamps are absolute.
+	// ID is the operation's ID, from the same sequence as job IDs.
+	ID ID `json:"id"`
+	// Namespace is the namespace of the operation's jobs. Omitted for the default namespace.
+	Namespace string `json:"namespace,omitempty"`
+	// Action is the action to apply to each job.
+	Action BulkAction `json:"action"`
+	// Filter is the filter that selects the jobs, in the query syntax of GET /v1/jobs.
 	Filter string `json:"filter"`
-	// Set holds the changes that BulkSet and BulkRedrive apply.
+	// Set is the changes to apply to each job. A payload larger than 1 KiB is removed from this field when the
+	// operation finishes.
 	Set JobChange `json:"set,omitzero"`
-	// Reason is stored with the jobs that the operation cancels.
+	// Reason is the reason given when the operation was started.
 	Reason string `json:"reason,omitempty"`
-	// PerSecond is the maximum number of jobs changed per second. If it is zero, the operation runs
-	// as fast as it can without delaying other work.
+	// PerSecond is the maximum number of jobs to change per second.
 	PerSecond int `json:"per_second,omitempty"`
 
+	// State is the operation's current state.
 	State OperationState `json:"state"`
-	// Rev is incremented each time the operation processes a chunk of jobs.
-	Rev       uint64 `json:"revision"`
-	CreatedAt Time   `json:"created_at"`
-	// CreatedBy is the name of the token that started the operation, or "" if there was none.
-	CreatedBy  string `json:"created_by,omitempty"`
-	FinishedAt Time   `json:"finished_at,omitempty,omitzero"`
+	// Rev increases each time the operation makes progress.
+	Rev uint64 `json:"revision"`
+	// CreatedAt is the time at which the operation was started.
+	CreatedAt Time `json:"created_at"`
+	// CreatedBy is the identity that started the operation.
+	CreatedBy string `json:"created_by,omitempty"`
+	// FinishedAt is the time at which the operation finished.
+	FinishedAt Time `json:"finished_at,omitempty,omitzero"`
 
-	// MaxJobID is the highest job ID at the time the operation started.
+	// MaxJobID is the highest job ID at the time the operation started. The operation ignores jobs with a
+	// higher ID.
 	MaxJobID ID `json:"max_job_id"`
-	// Position is the job ID up to which the operation has scanned.
+	// Position is the ID of the last job that the operation has examined.
 	Position ID `json:"position"`
 
-	// Total is the number of jobs that matched when the operation started. TotalIsLowerBound is set
-	// if the count was cut short by a time limit.
-	Total             int64 `json:"total"`
-	TotalIsLowerBound bool  `json:"total_is_lower_bound,omitempty"`
-	// Done counts the jobs that were changed. Skipped counts the jobs whose state had changed so
-	// that the action no longer applied. Failed counts the jobs that could not be changed. Errors
-	// lists the errors for the earliest of the failed jobs.
-	Done    int64      `json:"done"`
-	Skipped int64      `json:"skipped"`
-	Failed  int64      `json:"failed"`
-	Errors  []JobError `json:"errors,omitempty"`
-	// Error is the reason why the operation failed.
+	// Total is the number of jobs that matched the filter when the operation started.
+	Total int64 `json:"total"`
+	// TotalIsLowerBound is true if counting stopped early, so more jobs may have matched than the total field
+	// reports.
+	TotalIsLowerBound bool `json:"total_is_lower_bound,omitempty"`
+	// Done is the number of jobs that were changed.
+	Done int64 `json:"done"`
+	// Skipped is the number of jobs that were skipped because the action no longer applied to their state.
+	Skipped int64 `json:"skipped"`
+	// Failed is the number of jobs that could not be changed.
+	Failed int64 `json:"failed"`
+	// Errors holds the errors for the first jobs that could not be changed.
+	Errors []JobError `json:"errors,omitempty"`
+	// Error is the error that stopped the operation.
 	Error string `json:"error,omitempty"`
 }
 
@@ -793,105 +909,105 @@ type RunAgent struct {
 
 // Run is one execution of a workflow.
 type Run struct {
-	// ID comes from the same sequence as job IDs and is lower than the IDs of the run's jobs.
+	// ID is the run's ID, which is lower than the IDs of its jobs.
 	ID ID `json:"id"`
-	// Namespace is the namespace of the run, its workflow and its jobs. It is "" for the default
-	// namespace.
+	// Namespace is the namespace of the run and its jobs. Omitted for the default namespace.
 	Namespace string `json:"namespace,omitempty"`
 	RunSpec
 	RunStatus
 
-	// Steps lists the steps in the order in which they started or were skipped. It includes
-	// compensation steps, whose IDs start with CompensationPrefix.
+	// Steps holds the steps that have started or were skipped, in chronological order. A compensation has the
+	// ID of the step that it rolls back, prefixed with ~.
 	Steps []RunStep `json:"steps"`
 
-	// CreatedAt and the other timestamps use the leader's clock. CreatedBy is the identity that
-	// started the run, or "" on a node without tokens. A run that a step starts inherits it.
-	CreatedAt Time   `json:"created_at"`
+	// CreatedAt is the time at which the run was created.
+	CreatedAt Time `json:"created_at"`
+	// CreatedBy is the identity that started the run. A run that a step starts inherits it. For an event
+	// trigger or a signed webhook, it is the workflow's identity.
 	CreatedBy string `json:"created_by,omitempty"`
-	// Initiators lists the identities other than CreatedBy that caused the run or chose its input, such
-	// as the sender of its trigger's event. Like the creator, they cannot approve the run by default.
+	// Initiators holds the identities other than created_by that caused the run or chose its input. They
+	// cannot approve a step unless it has allow_self.
 	Initiators []string `json:"initiators,omitempty"`
-	// IdempotencyKey is the key with which the run was started, or "".
+	// IdempotencyKey is the idempotency key with which the run was created.
 	IdempotencyKey string `json:"idempotency_key,omitempty"`
 }
 
 // RunSpec holds the parameters with which a run was started. It never changes.
 type RunSpec struct {
-	// Workflow and Version identify the definition. A run keeps its version when the workflow is
-	// updated.
+	// Workflow is the name of the workflow.
 	Workflow string `json:"workflow"`
-	Version  int    `json:"version"`
-	// RunAs is the identity whose permissions the run's steps use. See WorkflowVersion.RunAs.
+	// Version is the workflow version, which stays the same for the life of the run.
+	Version int `json:"version"`
+	// RunAs is the identity whose permissions the run's steps use. Omitted if the workflow was saved without a
+	// token.
 	RunAs string `json:"run_as,omitempty"`
-	// LoopStep is set if the run is one iteration of a loop. It is the ID of the loop step, and the
-	// run executes that step's body once. LoopStep is "" for a run of the whole workflow.
+	// If this run is one iteration of a loop, the ID of the loop step. Omitted if the run executes a whole
+	// workflow.
 	LoopStep string `json:"loop_step,omitempty"`
-	// Input is the validated input, with defaults applied. Loop iterations use the field
-	// differently:
-	//   - In a foreach iteration, it holds the item.
-	//   - In a repeat iteration, it holds the previous iteration's output, but only if the loop
-	//     body
-	//     reads that output.
+	// Input is the run's input, with defaults applied.
 	Input JSON `json:"input,omitempty"`
-	// Parent is the step of another run that started this run, or nil.
+	// Parent is the step of the parent run that started this run. Omitted if the run has no parent.
 	Parent *StepRef `json:"parent,omitempty"`
 	// Agent is set if the run works on one target of a step with an "agents" field. Its jobs and calls
 	// then go to that agent, unless their step has "pin: false".
 	Agent *RunAgent `json:"agent,omitempty"`
-	// Cause describes what started the run.
+	// Cause is the trigger that started the run. Omitted if a client started it directly.
 	Cause RunCause `json:"cause,omitzero"`
-	// Schedule is the name of the schedule that started the run, or "". Tick is the planned time of
-	// the tick, or zero if the schedule was triggered manually. The jobs and runs that the run's
-	// steps start inherit both fields.
+	// Schedule is the schedule that started the run. The run's child runs and jobs inherit the `schedule` and
+	// `tick` fields.
 	Schedule string `json:"schedule,omitempty"`
-	Tick     Time   `json:"tick,omitempty,omitzero"`
-	// ConcurrencyKey groups the runs that share the workflow's concurrency limit. It is "" if the
-	// run has no key.
+	// Tick is the planned time of the schedule's tick. Omitted if the schedule was run manually.
+	Tick Time `json:"tick,omitempty,omitzero"`
+	// Runs with the same key share the workflow's concurrency limit.
 	ConcurrencyKey string `json:"concurrency_key,omitempty"`
-	// Traceparent is the W3C trace context in which the run was started, or "".
+	// Traceparent is the W3C trace context in which the run was started.
 	Traceparent string `json:"traceparent,omitempty"`
-	// Tags are labels for finding the run.
+	// Tags by which you can filter runs.
 	Tags []string `json:"tags,omitempty"`
-	// Retention is how long the run is kept after it finishes. Zero means the default.
+	// Retention is how long the run is retained after it finishes. Defaults to the cluster's retention for
+	// completed jobs.
 	Retention Duration `json:"retention,omitempty"`
 }
 
 // RunCause describes what started a run.
 type RunCause struct {
-	// Kind is "schedule", "event", "webhook" or "run". It is "" if a client started the run
-	// directly.
+	// Kind is the kind of trigger: schedule, event, webhook or run.
 	Kind string `json:"kind,omitempty"`
-	// Name is the name of the schedule or trigger, or the ID of the step that started the run.
+	// Name is the name of the schedule or trigger, or the ID of the step.
 	Name string `json:"name,omitempty"`
-	// ID identifies what started the run. For a schedule, it is the tick's planned time. Otherwise,
-	// it is the ID of the event, webhook delivery or originating run.
+	// ID identifies the tick, event or webhook delivery.
 	ID string `json:"id,omitempty"`
 }
 
 // RunStatus is the part of a run that changes as it executes, apart from its steps.
 type RunStatus struct {
+	// State is the run's state. A pending run is waiting for other runs with the same concurrency key. A
+	// paused run starts no new steps. A stopping run is waiting for its active steps to finish. A compensating
+	// run is rolling back its completed steps.
 	State RunState `json:"state"`
-	// Outcome is the terminal state that the run will reach. It is zero until that is decided.
+	// Outcome is the terminal state that the run will reach. Omitted until the outcome is decided.
 	Outcome RunState `json:"outcome,omitempty,omitzero"`
-	Output  JSON     `json:"output,omitempty"`
+	// Output is the run's output.
+	Output JSON `json:"output,omitempty"`
 	// OutputOmitted is true if the output was discarded because it is too large.
 	OutputOmitted bool `json:"output_omitted,omitempty"`
-	// Error describes why the run cannot complete. If several steps failed, Error comes from the
-	// step that failed first.
+	// Error is the error that prevented the run from completing.
 	Error *RunError `json:"error,omitempty"`
 
-	StartedAt  Time `json:"started_at,omitempty,omitzero"`
+	// StartedAt is the time at which the run started. Omitted while it is pending.
+	StartedAt Time `json:"started_at,omitempty,omitzero"`
+	// FinishedAt is the time at which the run most recently finished.
 	FinishedAt Time `json:"finished_at,omitempty,omitzero"`
-	// Deadline is when the run times out. Zero means never.
+	// Deadline is the time at which the run times out. Omitted if it has no timeout.
 	Deadline Time `json:"deadline,omitempty,omitzero"`
-	// PausedAt is when the run was paused, or zero if it is not paused. Time spent paused does not
-	// count toward delays and timeouts.
-	PausedAt Time   `json:"paused_at,omitempty,omitzero"`
+	// PausedAt is the time at which the run was paused. Omitted unless it is paused. A pending run that is
+	// paused keeps the state pending until it gets its concurrency slot.
+	PausedAt Time `json:"paused_at,omitempty,omitzero"`
+	// PausedBy is the identity that paused the run.
 	PausedBy string `json:"paused_by,omitempty"`
-	// Reason is the reason given for pausing or cancelling the run.
+	// Reason is the reason that the run was paused or cancelled.
 	Reason string `json:"reason,omitempty"`
-	// Signals are the buffered signals that no step has consumed yet, oldest first.
+	// Signals that the run has received but no step has consumed yet.
 	Signals []Signal `json:"signals,omitempty"`
 	// Retries is the number of times that the run was retried from the point of failure.
 	Retries int `json:"retries,omitempty"`
@@ -902,55 +1018,53 @@ type RunStatus struct {
 
 // RunStep is the status of one step of a run.
 type RunStep struct {
-	// ID is the step's ID in the workflow definition. The ID of a compensation step starts with
-	// CompensationPrefix.
-	ID    string       `json:"id"`
+	// ID is the step's ID in the workflow definition.
+	ID string `json:"id"`
+	// State is the step's state. A waiting step is waiting for a timer, a signal, an event or an approval.
 	State RunStepState `json:"state"`
-	// Job or Run is the ID of the job or child run that executes the step, or zero. If the step was
-	// started more than once, the ID belongs to the latest execution.
+	// Job is the ID of the job that executes the step.
 	Job ID `json:"job,omitempty"`
+	// Run is the ID of the child run that executes the step.
 	Run ID `json:"run,omitempty"`
-	// StartCount is the number of times that the step was started. It exceeds 1 if the step was
-	// repeated, retried or resumed.
+	// StartCount is the number of times that the step has been started.
 	StartCount int `json:"start_count,omitempty"`
 	// Repetitions is the number of completed repetitions of a step with a repeat field.
 	Repetitions int `json:"repetitions,omitempty"`
 	// ConsecutiveFailures is the number of times that the step has failed since it last succeeded.
 	ConsecutiveFailures int `json:"consecutive_failures,omitempty"`
-	// Branch is the 1-based number of the selected branch. This is the branch that the step chose,
-	// or the winner of a race. Zero means all branches.
+	// Branch is the number of the selected branch, starting at 1. In a race, this is the winning branch.
 	Branch int `json:"branch,omitempty"`
-	// Catch identifies the catch entry that handles the step's failure. Entries are numbered from
-	// 1, and zero means that none was selected. CaughtError is the failure that the entry handles.
-	Catch       int       `json:"catch,omitempty"`
+	// Catch is the number of the catch handler that was selected for the step's failure, starting at 1.
+	Catch int `json:"catch,omitempty"`
+	// CaughtError is the error that the catch handler handles.
 	CaughtError *RunError `json:"caught_error,omitempty"`
-	// Outcome is used only for a step that has "finally" steps. While those run, it holds the state
-	// in which the step's main work ended. The step then ends in this state, except that a failed
-	// "finally" step turns a completion into a failure.
+	// Outcome is the step's result before its `finally` steps ran. The step stays in the running state until
+	// its `finally` steps have finished.
 	Outcome RunStepState `json:"outcome,omitempty,omitzero"`
 	// Stopping is the state in which the step will finish after being asked to stop. It is zero if
 	// the step was not asked to stop.
-	Stopping   RunStepState `json:"stopping,omitempty,omitzero"`
-	StartedAt  Time         `json:"started_at,omitempty,omitzero"`
-	FinishedAt Time         `json:"finished_at,omitempty,omitzero"`
-	// Until is when the step's timer expires. At that time, the step stops waiting, times out or is
-	// started again. Zero means that no timer is set.
-	Until  Time      `json:"until,omitempty,omitzero"`
-	Output JSON      `json:"output,omitempty"`
-	Error  *RunError `json:"error,omitempty"`
-	// OutputOmitted is true if the output is too large to store in the run. The full value is in
-	// the step's job or child run. Expressions can still read an omitted output if it is at most 4
-	// MiB.
+	Stopping RunStepState `json:"stopping,omitempty,omitzero"`
+	// StartedAt is the time at which the step started.
+	StartedAt Time `json:"started_at,omitempty,omitzero"`
+	// FinishedAt is the time at which the step finished.
+	FinishedAt Time `json:"finished_at,omitempty,omitzero"`
+	// Until is the time at which the step stops waiting or times out.
+	Until Time `json:"until,omitempty,omitzero"`
+	// Output is the step's output.
+	Output JSON `json:"output,omitempty"`
+	// Error is the error that prevented the step from completing.
+	Error *RunError `json:"error,omitempty"`
+	// OutputOmitted is true if the output is too large to include in the run. The step's job or child run has
+	// the full value.
 	OutputOmitted bool `json:"output_omitted,omitempty"`
 	// Signal is the name of the signal that a wait step waits for.
 	Signal string `json:"signal,omitempty"`
-	// Reason is human-readable text about the step. It can explain why the step was skipped or what
-	// the step is waiting for. It can also be a message that the step produced.
+	// Reason is the reason that the step was skipped or is waiting.
 	Reason string `json:"reason,omitempty"`
-	// Loop is the progress of a loop step. It is nil for other steps.
+	// Loop is the progress of a loop step.
 	Loop *LoopProgress `json:"items,omitempty"`
-	// JobSteps lists the durable steps of this step's job, without their results. It is nil if
-	// there are none.
+	// JobSteps is the durable steps that the job's handler recorded while executing this workflow step. Lists
+	// up to about 70 of the most recent steps, without their results. Includes any wait in progress.
 	JobSteps *Steps `json:"steps,omitempty"`
 	// Votes holds the votes cast on an approval step.
 	Votes []Vote `json:"votes,omitempty"`
@@ -958,11 +1072,15 @@ type RunStep struct {
 
 // LoopProgress counts the items of a loop step.
 type LoopProgress struct {
-	Total     int64 `json:"total"`
-	Running   int64 `json:"running"`
+	// Total is the total number of items.
+	Total int64 `json:"total"`
+	// Running is the number of items in progress.
+	Running int64 `json:"running"`
+	// Completed is the number of completed items.
 	Completed int64 `json:"completed"`
-	Failed    int64 `json:"failed"`
-	// Cancelled counts the items that were stopped because the step or the run stopped.
+	// Failed is the number of items that failed or timed out.
+	Failed int64 `json:"failed"`
+	// Cancelled is the number of items that were stopped because the step or the run stopped.
 	Cancelled int64 `json:"cancelled,omitempty"`
 	// These fields are used only by a step with an "agents" field. They count the targets whose agent
 	// was offline, according to the step's "offline" option.
@@ -974,12 +1092,18 @@ type LoopProgress struct {
 // RunItem is the state of one item of a loop step.
 type RunItem struct {
 	StepRef
-	State      RunStepState `json:"state"`
-	Job        ID           `json:"job,omitempty"`
-	Child      ID           `json:"child,omitempty"`
-	Output     JSON         `json:"output,omitempty"`
-	Error      *RunError    `json:"error,omitempty"`
-	FinishedAt Time         `json:"finished_at,omitempty,omitzero"`
+	// State is the item's state.
+	State RunStepState `json:"state"`
+	// Job is the ID of the job that processes the item.
+	Job ID `json:"job,omitempty"`
+	// Child is the ID of the child run that processes the item.
+	Child ID `json:"child,omitempty"`
+	// Output is the item's output.
+	Output JSON `json:"output,omitempty"`
+	// Error is the error that prevented the item from completing.
+	Error *RunError `json:"error,omitempty"`
+	// FinishedAt is the time at which the item finished.
+	FinishedAt Time `json:"finished_at,omitempty,omitzero"`
 	// OutputOmitted is true if the output was discarded because it is too large.
 	OutputOmitted bool `json:"output_omitted,omitempty"`
 }
@@ -998,98 +1122,104 @@ func (r *Run) Step(id string) *RunStep {
 // step.
 type Template struct {
 	Spec
-	// Delay and ExpiresIn set the job's RunAt and ExpiresAt, relative to the time at which the job
-	// is submitted. Zero leaves the field unset.
-	Delay     Duration `json:"delay,omitempty"`
+	// Delay is how long after its tick the job may run.
+	Delay Duration `json:"delay,omitempty"`
+	// The job expires if it has not started within this time after its tick.
 	ExpiresIn Duration `json:"expires_in,omitempty"`
-	// FairnessKeyFrom is an expression that computes the fairness key. See Concurrency.KeyFrom.
+	// FairnessKeyFrom is an expression that computes the job's fairness key. It works like the key_from field
+	// in concurrency and rate limits.
 	FairnessKeyFrom string `json:"fairness_key_from,omitempty"`
 }
 
 // ScheduleSpec is the validated definition of a schedule with its defaults filled in.
 type ScheduleSpec struct {
+	// Description is a human-readable description.
 	Description string `json:"description,omitempty"`
-	// Expressions are the cron expressions, intervals and fixed times at which the schedule fires.
-	// A time that matches several expressions fires once.
+	// Expressions holds the expressions that define when the schedule fires. A time that matches several
+	// expressions fires only once.
 	Expressions []string `json:"expressions"`
 	// Timezone is the IANA time zone in which the expressions are evaluated.
 	Timezone string `json:"timezone"`
-	// Start and End bound the planned times. Start is inclusive and End is exclusive. Zero means no
-	// bound.
+	// The schedule has no ticks before this time.
 	Start Time `json:"start,omitempty,omitzero"`
-	End   Time `json:"end,omitempty,omitzero"`
-	// Exclude lists dates and weekly time windows in which the schedule does not fire.
+	// The schedule has no ticks at or after this time.
+	End Time `json:"end,omitempty,omitzero"`
+	// Dates and weekly time windows in which the schedule does not fire.
 	Exclude []string `json:"exclude,omitempty"`
-	// Jitter is the upper bound of a pseudorandom delay added to each tick. A given tick always
-	// gets the same delay.
-	Jitter  Duration      `json:"jitter,omitempty"`
-	CatchUp CatchUp       `json:"catch_up"`
+	// Jitter delays each tick by a pseudorandom amount less than this duration. The delay is deterministic for
+	// a given tick.
+	Jitter Duration `json:"jitter,omitempty"`
+	// CatchUp is the policy for ticks that could not fire on time.
+	CatchUp CatchUp `json:"catch_up"`
+	// Overlap is the policy for a tick that is due while earlier jobs of the schedule are unfinished.
 	Overlap OverlapPolicy `json:"overlap"`
-	// Template is the job that each tick submits. If Workflow is set, each tick starts a workflow
-	// run instead. The run uses the workflow's latest version and receives Input.
+	// Template is the job that each tick creates.
 	Template Template `json:"template,omitzero"`
-	Workflow string   `json:"workflow,omitempty"`
-	Input    JSON     `json:"input,omitempty"`
-	// Agent is set for a local schedule. That agent executes the ticks itself, even while
-	// disconnected, and reports them afterward. Agent cannot be changed.
+	// Workflow is the workflow that each tick starts, instead of creating a job.
+	Workflow string `json:"workflow,omitempty"`
+	// Input is the input for each run of the workflow.
+	Input JSON `json:"input,omitempty"`
+	// Agent is the ID of the agent that runs the schedule. Setting this field makes the schedule a local
+	// schedule. The agent stores the schedule on its disk, runs the ticks even while offline, and reports them
+	// afterward. This field cannot be changed.
 	Agent string `json:"agent,omitempty"`
-	// RunAs is the identity that is responsible for the schedule's jobs and runs. If it is empty, the
-	// identity that last changed the definition is responsible.
+	// RunAs is the identity that is responsible for the schedule's jobs and runs. If omitted, the identity in
+	// updated_by is responsible.
 	RunAs string `json:"run_as,omitempty"`
 }
 
 // Schedule submits a job or starts a workflow run at recurring times.
 type Schedule struct {
-	// ID identifies the schedule and comes from the same sequence as job IDs. A job with a lower ID
-	// is therefore older than this schedule. If such a job names this schedule, it belongs to a
-	// deleted schedule that had the same name.
+	// ID is the schedule's ID. IDs increase in creation order.
 	ID ID `json:"id"`
-	// Namespace is the namespace of the schedule and its jobs. It is "" for the default namespace.
+	// Namespace is the namespace of the schedule and its jobs. Omitted for the default namespace.
 	Namespace string `json:"namespace,omitempty"`
-	Name      string `json:"name"`
+	// Name is the schedule's name.
+	Name string `json:"name"`
 	ScheduleSpec
 
-	// Rev is the log index of the latest change to the definition, including pausing and resuming.
-	// Ticks do not change it.
+	// Rev changes when the schedule is edited, paused or resumed, but not when it fires. The ETag starts with
+	// this value.
 	Rev uint64 `json:"revision"`
-	// AgentRev is the latest revision that the agent of a local schedule has confirmed.
+	// AgentRev is the latest revision that the agent is known to have. Omitted until the agent has received
+	// the schedule.
 	AgentRev uint64 `json:"agent_revision,omitempty"`
-	// CreatedAt and UpdatedAt are when the definition was created and last changed, by the leader's
-	// clock.
+	// CreatedAt is the time at which the schedule was created.
 	CreatedAt Time `json:"created_at"`
+	// UpdatedAt is the time at which the definition was last changed.
 	UpdatedAt Time `json:"updated_at"`
-	// UpdatedBy is the identity that last changed the definition. Pausing and resuming do not change it.
+	// UpdatedBy is the identity that last changed the definition.
 	UpdatedBy string `json:"updated_by,omitempty"`
-	// IntervalAnchor is the starting point for the schedule's interval expressions. An expression
-	// that specifies its own anchor ignores this field.
+	// IntervalAnchor is the time from which intervals are measured.
 	IntervalAnchor Time `json:"anchor"`
 
-	Paused      bool   `json:"paused"`
+	// Paused reports whether the schedule is paused.
+	Paused bool `json:"paused"`
+	// PauseReason is the reason that the schedule was paused.
 	PauseReason string `json:"pause_reason,omitempty"`
-	PausedAt    Time   `json:"paused_at,omitempty,omitzero"`
-	// PausedBy is the name of the token that paused the schedule, or "" if there was none.
+	// PausedAt is the time at which the schedule was paused.
+	PausedAt Time `json:"paused_at,omitempty,omitzero"`
+	// PausedBy is the identity that paused the schedule. Omitted if no token was used.
 	PausedBy string `json:"paused_by,omitempty"`
-	// PausedUntil is when the schedule resumes automatically. Zero means never.
+	// PausedUntil is the time at which the schedule resumes automatically. Omitted if the pause is indefinite.
 	PausedUntil Time `json:"paused_until,omitempty,omitzero"`
 
 	// Next is the planned time of the next tick, or zero if there is none.
 	Next Time `json:"next_at,omitempty,omitzero"`
-	// Queued is the planned time of a tick that is waiting for the schedule's earlier jobs or runs
-	// to finish. It is zero if no tick is waiting.
+	// Queued is the planned time of the tick that is waiting for earlier jobs or runs to finish.
 	Queued Time `json:"queued,omitempty,omitzero"`
-	// Open is the number of the schedule's unfinished jobs or runs. OpenJobs lists up to
-	// MaxOpenJobs of the most recent ones, oldest first.
-	Open     int64 `json:"open"`
-	OpenJobs []ID  `json:"open_jobs,omitempty"`
+	// Open is the number of the schedule's jobs or runs that have not finished.
+	Open int64 `json:"open"`
+	// OpenJobs holds the IDs of the 100 most recent unfinished jobs or runs, oldest first.
+	OpenJobs []ID `json:"open_jobs,omitempty"`
 
-	// Ticks counts the schedule's ticks by outcome.
+	// Ticks is the number of ticks by outcome.
 	Ticks TickCounts `json:"ticks"`
-	// LastTick is the planned time of the latest tick that fired. LastJob is the ID of the
-	// schedule's most recent job or run.
+	// LastTick is the planned time of the most recent tick that created a job or run.
 	LastTick Time `json:"last_tick,omitempty,omitzero"`
-	LastJob  ID   `json:"last_job,omitempty"`
-	// Outcomes summarizes how the schedule's jobs or runs have ended. It is nil until the first tick
-	// or manual run.
+	// LastJob is the ID of the most recent job or run that the schedule created.
+	LastJob ID `json:"last_job,omitempty"`
+	// Outcomes is how the schedule's jobs or runs have ended. Omitted until the first tick or manual run.
 	Outcomes *ScheduleOutcomes `json:"outcomes,omitempty"`
 }
 
@@ -1104,58 +1234,63 @@ func (s *Schedule) OutcomesOrZero() ScheduleOutcomes {
 // Tick is an entry in a schedule's history: the outcome of one planned time, or of several consecutive
 // ones.
 type Tick struct {
-	// Seq is the entry's sequence number within its schedule's history.
+	// Seq is the entry's sequence number within the schedule.
 	Seq int64 `json:"seq"`
 	// Planned is the planned time of the tick, or of the first tick if the entry covers several.
 	Planned Time `json:"planned_at"`
-	// Through is set if the entry covers several ticks. It is the planned time of the last one.
+	// Through is the planned time of the last tick, if the entry covers several consecutive ticks.
 	Through Time `json:"through,omitempty,omitzero"`
-	// Count is the number of ticks. CountIsLowerBound is set if not all of them were counted.
-	Count             int  `json:"count"`
+	// Count is the number of ticks that the entry covers.
+	Count int `json:"count"`
+	// CountIsLowerBound is true if counting stopped early, so the entry may cover more ticks than the count
+	// field reports.
 	CountIsLowerBound bool `json:"count_is_lower_bound,omitempty"`
-	// At is when the entry was recorded, by the leader's clock.
-	At     Time       `json:"at"`
+	// At is the time at which the entry was recorded.
+	At Time `json:"at"`
+	// Action is the outcome: fired (on time), caught_up (fired late), missed (too late for the catch-up
+	// policy), skipped or queued (by the overlap policy), paused, changed (the schedule's times were edited
+	// before the due tick fired), manual or backfilled. A queued tick gets a second entry when it fires.
 	Action TickAction `json:"action"`
-	// Reason explains the action. It is empty if the action needs no explanation.
+	// Reason is a human-readable explanation of the outcome.
 	Reason string `json:"reason,omitempty"`
-	// Job or Run is the ID of the job or run that the tick created. If the entry covers a backfill
-	// of several ticks, the ID belongs to the first job or run.
+	// Job is the ID of the job that was created. For a backfill, this is the first job.
 	Job ID `json:"job,omitempty"`
+	// Run is the ID of the run that was started, if the schedule starts a workflow.
 	Run ID `json:"run,omitempty"`
 }
 
 // Secret describes a named value that the cluster stores encrypted. The API never returns the value.
 type Secret struct {
-	// Namespace is "" for the default namespace.
+	// Namespace is the name of the namespace. It is empty for the default namespace.
 	Namespace string `json:"namespace,omitempty"`
 	Name      string `json:"name"`
-	// KeyID identifies the key that the value is encrypted with.
+	// KeyID is the ID of the key that the value is encrypted with.
 	KeyID string `json:"key_id"`
-	// UpdatedAt and UpdatedBy record when the value was set, and by which identity. Key rotation does
-	// not change them.
-	UpdatedAt Time   `json:"updated_at"`
+	// UpdatedAt is when the value was set.
+	UpdatedAt Time `json:"updated_at"`
+	// UpdatedBy is the identity that set the value.
 	UpdatedBy string `json:"updated_by,omitempty"`
 }
 
 // Twin holds an agent's desired state and the state that the agent reports. A twin can exist before
 // its agent first connects, and persists while the agent is offline.
 type Twin struct {
-	// Namespace is the agent's namespace. It is "" for the default namespace.
+	// Namespace is the agent's namespace. Omitted for the default namespace.
 	Namespace string `json:"namespace,omitempty"`
 	// Agent is the agent's ID.
 	Agent string `json:"agent"`
-	// Desired is the state that the agent should have. Reported is the state that the agent last
-	// reported.
-	Desired  TwinState `json:"desired"`
+	// Desired is the state that the agent should reach.
+	Desired TwinState `json:"desired"`
+	// Reported is the state that the agent last reported.
 	Reported TwinState `json:"reported"`
-	// ObservedVersion is the latest version of Desired that the agent has applied or failed to
-	// apply. It is reset to zero when the agent connects, and by a restore or recovery.
+	// ObservedVersion is the latest version of the desired state that the agent has applied or failed to apply
+	// since it last connected.
 	ObservedVersion uint64 `json:"observed_version,omitempty"`
-	// Error describes why the agent could not apply the version in ObservedVersion. It is "" if the
-	// agent reported no error.
+	// Error is why the agent could not apply its desired state (the version in the observed_version field).
+	// Omitted if there was no error.
 	Error string `json:"error,omitempty"`
-	// Unconfirmed is true if Reported may be out of date. It is set when the agent connects, and by
-	// a restore or recovery. It is cleared when the agent confirms its state.
+	// Unconfirmed is true after the agent connects, and after a restore or recovery, until the agent has
+	// confirmed its reported state. Until then, the difference contains every desired field.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
 
@@ -1178,39 +1313,46 @@ func (t *Twin) Difference() JSON {
 // Workflow describes a workflow across all its versions. New runs use the newest version by
 // default.
 type Workflow struct {
-	// Namespace is the namespace of the workflow and its runs. It is "" for the default namespace.
-	Namespace   string `json:"namespace,omitempty"`
-	Name        string `json:"name"`
+	// Namespace is the namespace of the workflow and its runs. Omitted for the default namespace.
+	Namespace string `json:"namespace,omitempty"`
+	// Name is the workflow's name.
+	Name string `json:"name"`
+	// Description is a human-readable description.
 	Description string `json:"description,omitempty"`
-	// Version is the latest version. All versions are kept. Version numbers start at 1, and a
-	// restore or recovery can leave gaps.
+	// Version is the version of the definition. New runs use the latest version by default.
 	Version int `json:"version"`
-	// Rev is the log index of the latest change to the definition.
+	// Rev changes with every new version. The ETag starts with this value.
 	Rev uint64 `json:"revision"`
-	// CreatedAt and UpdatedAt use the leader's clock. UpdatedBy is the name of the token that saved
-	// the latest version, or "" if there was none.
-	CreatedAt Time   `json:"created_at"`
-	UpdatedAt Time   `json:"updated_at"`
+	// CreatedAt is the time at which the first version was saved.
+	CreatedAt Time `json:"created_at"`
+	// UpdatedAt is the time at which the latest version was saved.
+	UpdatedAt Time `json:"updated_at"`
+	// UpdatedBy is the identity that saved the latest version. Omitted if no token was used.
 	UpdatedBy string `json:"updated_by,omitempty"`
-	// HasTriggers is set if the latest definition has triggers that start runs automatically.
+	// HasTriggers reports whether the workflow has triggers that start runs automatically.
 	HasTriggers bool `json:"has_triggers,omitempty"`
 	// TriggerError is the most recent error that prevented a trigger from starting a run.
-	// TriggerErrorAt is when it occurred.
-	TriggerError   string `json:"trigger_error,omitempty"`
-	TriggerErrorAt Time   `json:"trigger_error_at,omitempty,omitzero"`
-	// Runs counts the workflow's runs by state, excluding child runs.
+	TriggerError string `json:"trigger_error,omitempty"`
+	// TriggerErrorAt is when that error occurred.
+	TriggerErrorAt Time `json:"trigger_error_at,omitempty,omitzero"`
+	// Runs is the number of runs in each state. States with no runs are omitted.
 	Runs RunCounts `json:"runs"`
 }
 
 // WorkflowVersion describes one version of a workflow's definition. It never changes.
 type WorkflowVersion struct {
+	// Namespace is the workflow's namespace. Omitted for the default namespace.
 	Namespace string `json:"namespace,omitempty"`
-	Name      string `json:"name"`
-	Version   int    `json:"version"`
-	CreatedAt Time   `json:"created_at"`
+	// Name is the workflow's name.
+	Name string `json:"name"`
+	// Version is the version number. Versions start at 1. After a restore or recovery, some version numbers
+	// are skipped.
+	Version int `json:"version"`
+	// CreatedAt is the time at which the version was saved.
+	CreatedAt Time `json:"created_at"`
+	// CreatedBy is the identity that saved the version. Omitted if no token was used.
 	CreatedBy string `json:"created_by,omitempty"`
-	// RunAs is the identity whose permissions the version's steps and triggers use: the definition's
-	// run_as field, or else CreatedBy. It is "", which has every permission, if the version was
-	// saved without a token or before the cluster supported identities.
+	// RunAs is the identity whose permissions the version's steps and triggers use. If it is omitted, they
+	// have every permission.
 	RunAs string `json:"run_as,omitempty"`
 }

@@ -8,11 +8,21 @@ package job
 // several levels. They are checked in this order: job, job type, queue, namespace, cluster
 // settings. The first nonzero duration applies.
 type Retention struct {
+	// Completed is how long to keep jobs in the completed state. If omitted, the period is inherited from a
+	// broader retention policy.
 	Completed Duration `json:"completed,omitempty" msg:"co,omitempty"`
-	Failed    Duration `json:"failed,omitempty" msg:"fa,omitempty"`
-	TimedOut  Duration `json:"timed_out,omitempty" msg:"to,omitempty"`
+	// Failed is how long to keep jobs in the failed state. If omitted, the period is inherited from a broader
+	// retention policy.
+	Failed Duration `json:"failed,omitempty" msg:"fa,omitempty"`
+	// TimedOut is how long to keep jobs in the timed_out state. If omitted, the period is inherited from a
+	// broader retention policy.
+	TimedOut Duration `json:"timed_out,omitempty" msg:"to,omitempty"`
+	// Cancelled is how long to keep jobs in the cancelled state. If omitted, the period is inherited from a
+	// broader retention policy.
 	Cancelled Duration `json:"cancelled,omitempty" msg:"ca,omitempty"`
-	Expired   Duration `json:"expired,omitempty" msg:"ex,omitempty"`
+	// Expired is how long to keep jobs in the expired state. If omitted, the period is inherited from a
+	// broader retention policy.
+	Expired Duration `json:"expired,omitempty" msg:"ex,omitempty"`
 }
 
 // FieldForState returns a pointer to the field for a terminal state, or nil for any other state.

@@ -115,29 +115,36 @@ func (s RunStepState) Unsuccessful() bool { return s >= StepFailed }
 
 // StepRef identifies a step of a run, or one item of a loop step.
 type StepRef struct {
-	Run  ID     `json:"run" msg:"r"`
+	// Run is the run's ID.
+	Run ID `json:"run" msg:"r"`
+	// Step is the loop step's ID.
 	Step string `json:"step" msg:"s"`
-	// Item is the item's number, starting at 1. It is zero if the reference is to a whole step.
+	// Item is the item's number, starting at 1.
+	//
+	// It is zero if the reference is to a whole step.
 	Item int64 `json:"item,omitempty" msg:"i,omitempty"`
 }
 
 // RunError describes why a run or one of its steps did not complete.
 type RunError struct {
-	// Step is the ID of the step that failed. It is "" if no step caused the error, as when the run
-	// times out.
+	// Step is the ID of the step that failed.
+	//
+	// It is "" if no step caused the error, as when the run times out.
 	Step string `json:"step,omitempty" msg:"s,omitempty"`
-	// Item is the number of the failed item in the innermost loop, starting at 1. It is zero if the
-	// step is not in a loop.
+	// Item is the number of the item that failed in the innermost loop, starting at 1.
 	Item int64 `json:"item,omitempty" msg:"i,omitempty"`
 	// Agent is the ID of the target on which the step failed, if it is in a step with an "agents" field.
 	Agent string `json:"agent,omitempty" msg:"a,omitempty"`
-	// Kind is the Failure.Kind of the step's job, or a workflow error kind such as "expression",
-	// "timeout", "rejected", "output_too_large" or "run".
-	Kind    string `json:"kind" msg:"k"`
+	// Kind is a machine-readable error kind.
+	//
+	// Kind is the Failure.Kind of the step's job, or a workflow error kind such as "expression", "timeout",
+	// "rejected", "output_too_large" or "run".
+	Kind string `json:"kind" msg:"k"`
+	// Message is a human-readable error message.
 	Message string `json:"message" msg:"m"`
-	// ExitCode is the exit code of the process that failed, or zero if there was none.
+	// ExitCode is the exit code of the process that failed, if any.
 	ExitCode int `json:"exit_code,omitempty" msg:"x,omitempty"`
-	// HTTPStatus is the status code of the HTTP response that caused the error, or zero.
+	// HTTPStatus is the status code of the HTTP response that caused the error, if any.
 	HTTPStatus int `json:"http_status,omitempty" msg:"h,omitempty"`
 }
 
@@ -146,10 +153,14 @@ const CompensationPrefix = "~"
 
 // Vote is one approval or rejection of an approval step.
 type Vote struct {
-	By      string `json:"by,omitempty" msg:"b,omitempty"`
-	At      Time   `json:"at" msg:"a"`
-	Approve bool   `json:"approve" msg:"y"`
-	Reason  string `json:"reason,omitempty" msg:"r,omitempty"`
-	// Form holds the submitted form values, or is nil if there are none.
+	// By is the identity that cast the vote.
+	By string `json:"by,omitempty" msg:"b,omitempty"`
+	// At is the time of the vote.
+	At Time `json:"at" msg:"a"`
+	// Approve is true for an approval and false for a rejection.
+	Approve bool `json:"approve" msg:"y"`
+	// Reason is the reason given for the vote.
+	Reason string `json:"reason,omitempty" msg:"r,omitempty"`
+	// Form is the form values submitted with the vote.
 	Form JSON `json:"form,omitempty" msg:"f,omitempty"`
 }

@@ -26,11 +26,17 @@ const (
 // CatchUp selects which overdue ticks still fire. The zero value fires the latest tick if it is at
 // most a day old.
 type CatchUp struct {
+	// Policy is which overdue ticks to fire: `last` fires only the most recent tick, `all` fires every tick in
+	// order, and `none` fires a tick only if it is at most one minute late.
 	Policy CatchUpPolicy `json:"policy" msg:"p,omitempty"`
-	// Window is how late a tick may be and still fire. Zero means DefaultCatchUpWindow.
+	// Window is the maximum delay after which a tick can still fire.
+	//
+	// Zero means DefaultCatchUpWindow.
 	Window Duration `json:"window,omitempty" msg:"w,omitempty"`
-	// Max is the maximum number of overdue ticks that CatchUpAll fires. If more ticks are overdue,
-	// only the most recent Max ticks fire. Zero means DefaultCatchUpMax.
+	// Max is the maximum number of overdue ticks to fire when the policy is `all`. The most recent ticks are
+	// chosen.
+	//
+	// Zero means DefaultCatchUpMax.
 	Max int `json:"max,omitempty" msg:"m,omitempty"`
 }
 
@@ -54,17 +60,17 @@ const (
 
 // TickCounts counts a schedule's ticks by outcome since the schedule was created.
 type TickCounts struct {
-	// Fired counts the ticks that fired, on time or by catching up.
+	// Ticks that created a job, either on time or by catching up.
 	Fired int64 `json:"fired" msg:"f,omitempty"`
-	// Missed counts the ticks that were too late for the catch-up policy.
+	// Ticks that were too late to fire under the catch-up policy.
 	Missed int64 `json:"missed" msg:"m,omitempty"`
-	// Skipped counts the ticks that were skipped, for example because earlier jobs were unfinished
-	// or a newer tick replaced them.
+	// Ticks that were skipped because of unfinished jobs or a newer tick.
 	Skipped int64 `json:"skipped" msg:"s,omitempty"`
-	// Paused counts the ticks that were due while the schedule was paused.
+	// Ticks that were due while the schedule was paused.
 	Paused int64 `json:"paused" msg:"p,omitempty"`
-	// Unknown counts the ticks that the agent may or may not have executed. It applies only to
-	// local schedules, which an agent runs by itself. See TickUnknown.
+	// Ticks of a local schedule that the agent may or may not have run.
+	//
+	// It applies only to local schedules, which an agent runs by itself.
 	Unknown int64 `json:"unknown,omitempty" msg:"u,omitempty"`
 }
 

@@ -65,12 +65,15 @@ var DefaultRetry = Retry{Backoff: BackoffExponential, Initial: Second, Max: 10 *
 
 // FieldError is a validation error for one field of a request.
 type FieldError struct {
-	// Pointer is a JSON pointer to the field, such as /retry/initial.
+	// Pointer is the location of the error: a JSON pointer into the body, ?name for a query parameter, or the
+	// name of a header.
 	Pointer string `json:"pointer"`
-	// Detail describes the problem. It is worded to follow the field's name, as in "is required".
+	// Detail is a description of the error.
+	//
+	// It is worded to follow the field's name, as in "is required".
 	Detail string `json:"detail"`
-	// Position is the character position of the error within the field's value, starting at 1. It
-	// is zero if the error applies to the whole field.
+	// Position is the 1-based character position of the error in the field's value. Omitted if the error
+	// applies to the whole field.
 	Position int `json:"position,omitempty"`
 }
 

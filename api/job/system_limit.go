@@ -3,11 +3,14 @@ package job
 // SystemLimit is a fixed limit that keeps a single request from overloading a node or the cluster.
 // Unlike a setting, it cannot be changed.
 type SystemLimit struct {
+	// Name is the name of the limit.
 	Name string `json:"name"`
-	// Value is the limit in bytes, in milliseconds or as a count, depending on Unit.
-	Value int64       `json:"value"`
-	Unit  SettingUnit `json:"unit"`
-	// Description explains what is limited.
+	// Value is the value of the limit. Sizes are in bytes and durations are in milliseconds. For a count, the
+	// description field states what is counted.
+	Value int64 `json:"value"`
+	// Unit is the unit of the value.
+	Unit SettingUnit `json:"unit"`
+	// Description is a description of the limit.
 	Description string `json:"description"`
 }
 

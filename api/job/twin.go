@@ -15,12 +15,15 @@ const (
 
 // TwinState is the desired or reported state of a twin.
 type TwinState struct {
-	// Version is the log index of the latest change. It always increases and is never reused, even
-	// if the twin is deleted and recreated. Zero means that the state is not set.
+	// Version increases with every change and is never reused. Send it in If-Match to make an update
+	// conditional. Omitted if the state has not been set.
+	//
+	// It always increases and is never reused, even if the twin is deleted and recreated.
 	Version uint64 `json:"version,omitempty" msg:"v,omitempty"`
-	// State is a JSON object with no null fields.
+	// State is the state, as a JSON object.
 	State JSON `json:"state,omitempty" msg:"s,omitempty"`
-	// UpdatedAt is when the state last changed. UpdatedBy is the name of the token that changed it.
-	UpdatedAt Time   `json:"updated_at,omitempty,omitzero" msg:"u,omitempty"`
+	// UpdatedAt is the time of the last change.
+	UpdatedAt Time `json:"updated_at,omitempty,omitzero" msg:"u,omitempty"`
+	// UpdatedBy is the identity that made the last change. Omitted if the agent made the change itself.
 	UpdatedBy string `json:"updated_by,omitempty" msg:"b,omitempty"`
 }

@@ -5,7 +5,11 @@
 // has no fields tagged json:"-", no msg tags, and only the first paragraph of the doc comment. For each
 // struct, apigen also generates a Public method that converts the row to its copy.
 //
-// It runs in internal/model and writes public_gen.go and api/job/resources_gen.go.
+// Apigen also takes the descriptions in the OpenAPI document from the doc comments of the public types'
+// fields; see describe.
+//
+// It runs in internal/model and writes public_gen.go, api/job/resources_gen.go and
+// httpapi/internal/openapi/field_docs_gen.go.
 package main
 
 import (
@@ -68,9 +72,14 @@ func generate(modelDir string) (map[string][]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("format the conversions: %w", err)
 	}
+	docs, err := fieldDocsSource(filepath.Join(modelDir, "../../api"), resources)
+	if err != nil {
+		return nil, fmt.Errorf("collect the field descriptions: %w", err)
+	}
 	return map[string][]byte{
-		filepath.Join(modelDir, "../../api/job/resources_gen.go"): resources,
-		filepath.Join(modelDir, "public_gen.go"):                  conversions,
+		filepath.Join(modelDir, "../../httpapi/internal/openapi/field_docs_gen.go"): docs,
+		filepath.Join(modelDir, "../../api/job/resources_gen.go"):                   resources,
+		filepath.Join(modelDir, "public_gen.go"):                                    conversions,
 	}, nil
 }
 
@@ -174,10 +183,8 @@ func (g *generator) copyStruct(decl *ast.GenDecl) (string, error) {
 		b.WriteString(types.ExprString(field.Type))
 		if tagged {
 			fmt.Fprintf(&b, " `json:%q", jsonTag)
-			for _, key := range []string{"enum", "doc"} { // for the OpenAPI document
-				if value, ok := tags.Lookup(key); ok {
-					fmt.Fprintf(&b, " %s:%q", key, value)
-				}
+			if value, ok := tags.Lookup("enum"); ok { // for the OpenAPI document
+				fmt.Fprintf(&b, " enum:%q", value)
 			}
 			b.WriteByte('`')
 		}

@@ -33,28 +33,27 @@ type Agent struct {
 	Identity string `json:"identity,omitempty" msg:"idn,omitempty"`
 
 	Status job.AgentStatus `json:"status" msg:"st"`
-	// Session identifies the agent's latest connection. Node is the node that holds that
-	// connection.
+	// Session identifies the agent's latest connection.
 	Session string `json:"session,omitempty" msg:"se,omitempty"`
-	Node    string `json:"node,omitempty" msg:"no,omitempty"`
+	// Node is the node that holds the latest connection.
+	Node string `json:"node,omitempty" msg:"no,omitempty"`
 	// SessionLogIndex is the index of the log entry that recorded Session. If one of the agent's
 	// attempts has a fencing token above SessionLogIndex, the attempt was dispatched during this
 	// session.
 	SessionLogIndex uint64 `json:"-" msg:"si,omitempty"`
 
-	// ServerLabels are labels set by operators. If the agent has its own label with the same key,
-	// the server label takes precedence. Operators can set ServerLabels, Cordoned and PendingStop
-	// even while the agent is offline.
+	// ServerLabels holds the labels that operators set, even while the agent is offline. They override the
+	// agent's own labels.
 	ServerLabels job.Labels `json:"server_labels,omitempty" msg:"sl,omitempty"`
 	// Cordoned is set while the agent is cordoned and receives no new jobs.
 	Cordoned *job.Pause `json:"cordoned,omitempty" msg:"co,omitempty"`
-	// PendingStop is the stop request that the agent has not carried out yet, or nil.
+	// PendingStop is the stop request that the agent has not carried out yet.
 	PendingStop *PendingStop `json:"pending_stop,omitempty" msg:"or,omitempty"`
 
 	// History holds up to MaxAgentHistory of the most recent changes, oldest first.
 	History []job.AgentChange `json:"-" msg:"hi,omitempty"`
 
-	// FirstSeenAt, ConnectedAt and DisconnectedAt use the leader's clock.
+	// FirstSeenAt is when the agent first connected. All of an agent's times use the leader's clock.
 	FirstSeenAt    job.Time `json:"first_seen_at" msg:"fs"`
 	ConnectedAt    job.Time `json:"connected_at" msg:"ca"`
 	DisconnectedAt job.Time `json:"disconnected_at,omitempty,omitzero" msg:"da,omitempty"`
@@ -133,10 +132,11 @@ type PendingStop struct {
 	Immediate bool `json:"now,omitempty" msg:"n,omitempty"`
 	// Deadline is when the agent stops waiting for its jobs. Zero means that it waits indefinitely.
 	Deadline job.Time `json:"deadline,omitempty,omitzero" msg:"u,omitempty"`
-	// At is when the stop was requested. By is the name of the token that requested it.
-	At     job.Time `json:"at" msg:"a"`
-	By     string   `json:"by,omitempty" msg:"b,omitempty"`
-	Reason string   `json:"reason,omitempty" msg:"r,omitempty"`
+	// At is when the stop was requested.
+	At job.Time `json:"at" msg:"a"`
+	// By is the identity that requested the stop.
+	By     string `json:"by,omitempty" msg:"b,omitempty"`
+	Reason string `json:"reason,omitempty" msg:"r,omitempty"`
 	// LogIndex is the index of the log entry that recorded the request. It distinguishes this
 	// request from others.
 	LogIndex uint64 `json:"-" msg:"i"`

@@ -13,22 +13,40 @@ import "github.com/orrery-io/orrery/api/job"
 //
 //apigen:public
 type AlertSpec struct {
-	Channel       string       `json:"channel" msg:"c" doc:"The channel that receives the messages."`
-	Conditions    []string     `json:"conditions,omitempty" msg:"k,omitempty" doc:"The kinds of health condition to report. The default is all kinds."`
-	MinSeverity   string       `json:"min_severity,omitempty" msg:"s,omitempty" enum:"info,warning,critical" doc:"The lowest severity to report. The default is warning, or info if conditions is set."`
-	NoSuccessFor  job.Duration `json:"no_success_for,omitempty" msg:"ns,omitempty" doc:"Also report if the schedule has not succeeded for this long, or is deleted. Requires schedule."`
-	Events        []string     `json:"events,omitempty" msg:"e,omitempty" doc:"The built-in event types to report instead of health conditions. The additional types run.failed and batch.failed select runs and batches that failed."`
-	CustomEvents  []string     `json:"custom_events,omitempty" msg:"ce,omitempty" doc:"The custom event types to report instead of health conditions."`
-	Schedule      string       `json:"schedule,omitempty" msg:"sn,omitempty" doc:"Report only on this schedule."`
-	Queue         string       `json:"queue,omitempty" msg:"q,omitempty" doc:"Report only on this queue."`
-	Type          string       `json:"type,omitempty" msg:"t,omitempty" doc:"Report only on this job type."`
-	Workflow      string       `json:"workflow,omitempty" msg:"w,omitempty" doc:"Report only on this workflow."`
-	AllNamespaces bool         `json:"all_namespaces,omitempty" msg:"a,omitempty" doc:"Report on all namespaces. Requires the operate permission for all namespaces."`
-	GroupWait     job.Duration `json:"group_wait,omitempty" msg:"g,omitempty" doc:"How long to collect further changes before sending a message. The default is 10s."`
-	Interval      job.Duration `json:"interval,omitempty" msg:"i,omitempty" doc:"The minimum time between two messages. The default is 5m."`
-	ResolveAfter  job.Duration `json:"resolve_after,omitempty" msg:"r,omitempty" doc:"How long a group of events must be quiet before it is resolved. The default is 15m."`
-	RemindEvery   job.Duration `json:"remind_every,omitempty" msg:"re,omitempty" doc:"Repeat the unresolved problems after this long without a message. By default, there are no reminders."`
-	RunAs         string       `json:"run_as,omitempty" msg:"ru,omitempty" doc:"The identity whose permissions limit what the alert reports. The default is the identity that saves the alert."`
+	// Channel is the channel that receives the messages.
+	Channel string `json:"channel" msg:"c"`
+	// Conditions holds the kinds of health condition to report. The default is all kinds.
+	Conditions []string `json:"conditions,omitempty" msg:"k,omitempty"`
+	// MinSeverity is the lowest severity to report. The default is warning, or info if conditions is set.
+	MinSeverity string `json:"min_severity,omitempty" msg:"s,omitempty" enum:"info,warning,critical"`
+	// Also report if the schedule has not succeeded for this long, or is deleted. Requires schedule.
+	NoSuccessFor job.Duration `json:"no_success_for,omitempty" msg:"ns,omitempty"`
+	// Events holds the built-in event types to report instead of health conditions. The additional types
+	// run.failed and batch.failed select runs and batches that failed.
+	Events []string `json:"events,omitempty" msg:"e,omitempty"`
+	// CustomEvents holds the custom event types to report instead of health conditions.
+	CustomEvents []string `json:"custom_events,omitempty" msg:"ce,omitempty"`
+	// Report only on this schedule.
+	Schedule string `json:"schedule,omitempty" msg:"sn,omitempty"`
+	// Report only on this queue.
+	Queue string `json:"queue,omitempty" msg:"q,omitempty"`
+	// Report only on this job type.
+	Type string `json:"type,omitempty" msg:"t,omitempty"`
+	// Report only on this workflow.
+	Workflow string `json:"workflow,omitempty" msg:"w,omitempty"`
+	// Report on all namespaces. Requires the operate permission for all namespaces.
+	AllNamespaces bool `json:"all_namespaces,omitempty" msg:"a,omitempty"`
+	// GroupWait is how long to collect further changes before sending a message. The default is 10s.
+	GroupWait job.Duration `json:"group_wait,omitempty" msg:"g,omitempty"`
+	// Interval is the minimum time between two messages. The default is 5m.
+	Interval job.Duration `json:"interval,omitempty" msg:"i,omitempty"`
+	// ResolveAfter is how long a group of events must be quiet before it is resolved. The default is 15m.
+	ResolveAfter job.Duration `json:"resolve_after,omitempty" msg:"r,omitempty"`
+	// Repeat the unresolved problems after this long without a message. By default, there are no reminders.
+	RemindEvery job.Duration `json:"remind_every,omitempty" msg:"re,omitempty"`
+	// RunAs is the identity whose permissions limit what the alert reports. The default is the identity that
+	// saves the alert.
+	RunAs string `json:"run_as,omitempty" msg:"ru,omitempty"`
 }
 
 // WatchesEvents reports whether the alert reports events rather than health conditions.
@@ -82,25 +100,46 @@ func (s *AlertState) PendingDelivery() *AlertDelivery {
 //
 //apigen:public
 type AlertProblem struct {
-	ID         string   `json:"id" msg:"id" doc:"Identifies the problem in all messages of the alert."`
-	Kind       string   `json:"kind" msg:"k" doc:"The kind of condition, the event type, or events_missed."`
-	Severity   string   `json:"severity,omitempty" msg:"s,omitempty" enum:"info,warning,critical" doc:"The severity of a condition. Events have none."`
-	Cause      string   `json:"cause" msg:"c,omitempty" doc:"What is wrong. For events, this and the following fields describe the latest event in the group."`
-	Fix        string   `json:"fix,omitempty" msg:"f,omitempty" doc:"What to do about it."`
-	Namespace  string   `json:"namespace,omitempty" msg:"ns,omitempty" doc:"The affected namespace. Absent for a problem with the cluster or a node."`
-	Queue      string   `json:"queue,omitempty" msg:"q,omitempty" doc:"The affected queue."`
-	Type       string   `json:"type,omitempty" msg:"t,omitempty" doc:"The affected job type."`
-	Schedule   string   `json:"schedule,omitempty" msg:"sn,omitempty" doc:"The affected schedule."`
-	Workflow   string   `json:"workflow,omitempty" msg:"w,omitempty" doc:"The affected workflow."`
-	Job        job.ID   `json:"job,omitempty" msg:"j,omitempty" doc:"An example of an affected job."`
-	Run        job.ID   `json:"run,omitempty" msg:"r,omitempty" doc:"An example of an affected run."`
-	Overflow   bool     `json:"overflow,omitempty" msg:"o,omitempty" doc:"Whether this entry summarizes the problems of its kind that exceed the alert's limit."`
-	Count      int64    `json:"count,omitempty" msg:"n,omitempty" doc:"The number of events since the previous message."`
-	Total      int64    `json:"total,omitempty" msg:"to,omitempty" doc:"The number of events since the problem started, or the number of conditions in an overflow entry."`
-	Since      job.Time `json:"since" msg:"si" doc:"When the problem started, or when the alert first saw it."`
-	LastEvent  job.Time `json:"last_event,omitempty,omitzero" msg:"le,omitempty" doc:"The time of the latest event."`
-	ResolvedAt job.Time `json:"resolved_at,omitempty,omitzero" msg:"ra,omitempty" doc:"When the problem ended. Absent while it lasts."`
-	EndReason  string   `json:"end_reason,omitempty" msg:"er,omitempty" doc:"Why the problem is no longer reported, if it ended without a recovery."`
+	// ID identifies the problem in all messages of the alert.
+	ID string `json:"id" msg:"id"`
+	// Kind is the kind of condition, the event type, or events_missed.
+	Kind string `json:"kind" msg:"k"`
+	// Severity is the severity of a condition. Events have none.
+	Severity string `json:"severity,omitempty" msg:"s,omitempty" enum:"info,warning,critical"`
+	// Cause is what is wrong. For events, this and the following fields describe the latest event in the
+	// group.
+	Cause string `json:"cause" msg:"c,omitempty"`
+	// Fix is what to do about it.
+	Fix string `json:"fix,omitempty" msg:"f,omitempty"`
+	// Namespace is the affected namespace. Absent for a problem with the cluster or a node.
+	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
+	// Queue is the affected queue.
+	Queue string `json:"queue,omitempty" msg:"q,omitempty"`
+	// Type is the affected job type.
+	Type string `json:"type,omitempty" msg:"t,omitempty"`
+	// Schedule is the affected schedule.
+	Schedule string `json:"schedule,omitempty" msg:"sn,omitempty"`
+	// Workflow is the affected workflow.
+	Workflow string `json:"workflow,omitempty" msg:"w,omitempty"`
+	// Job is an example of an affected job.
+	Job job.ID `json:"job,omitempty" msg:"j,omitempty"`
+	// Run is an example of an affected run.
+	Run job.ID `json:"run,omitempty" msg:"r,omitempty"`
+	// Overflow reports whether this entry summarizes the problems of its kind that exceed the alert's limit.
+	Overflow bool `json:"overflow,omitempty" msg:"o,omitempty"`
+	// Count is the number of events since the previous message.
+	Count int64 `json:"count,omitempty" msg:"n,omitempty"`
+	// Total is the number of events since the problem started, or the number of conditions in an overflow
+	// entry.
+	Total int64 `json:"total,omitempty" msg:"to,omitempty"`
+	// Since is when the problem started, or when the alert first saw it.
+	Since job.Time `json:"since" msg:"si"`
+	// LastEvent is the time of the latest event.
+	LastEvent job.Time `json:"last_event,omitempty,omitzero" msg:"le,omitempty"`
+	// ResolvedAt is when the problem ended. Absent while it lasts.
+	ResolvedAt job.Time `json:"resolved_at,omitempty,omitzero" msg:"ra,omitempty"`
+	// EndReason is why the problem is no longer reported, if it ended without a recovery.
+	EndReason string `json:"end_reason,omitempty" msg:"er,omitempty"`
 	// Announced is set if a message has included the problem, and the problem has not become worse since.
 	Announced bool `json:"-" msg:"a,omitempty"`
 	// JobCount is the exact number of dead letters or expired jobs, or zero if it is unknown.
@@ -116,14 +155,23 @@ type AlertProblem struct {
 //
 //apigen:public
 type AlertDelivery struct {
-	ID            string   `json:"id" msg:"id" doc:"The ID of the message, which is the same in every attempt."`
-	State         string   `json:"state" msg:"s" enum:"pending,delivered,dropped" doc:"A pending delivery is retried until it succeeds. It is dropped if the alert no longer covers any of its problems."`
-	Title         string   `json:"title,omitempty" msg:"t,omitempty" doc:"The title of the message. Absent if you may not view the message's problems."`
-	CreatedAt     job.Time `json:"created_at" msg:"ca" doc:"When the message was created."`
-	Attempts      int      `json:"attempts" msg:"n,omitempty" doc:"The number of finished attempts."`
-	LastAttemptAt job.Time `json:"last_attempt_at,omitempty,omitzero" msg:"la,omitempty" doc:"When the latest attempt started."`
-	NextAttemptAt job.Time `json:"next_attempt_at,omitempty,omitzero" msg:"na,omitempty" doc:"When a failed attempt will be repeated."`
-	Error         string   `json:"error,omitempty" msg:"e,omitempty" doc:"Why the latest attempt failed. Absent if you may not view the message's problems."`
+	// ID is the ID of the message, which is the same in every attempt.
+	ID string `json:"id" msg:"id"`
+	// State is a pending delivery is retried until it succeeds. It is dropped if the alert no longer covers
+	// any of its problems.
+	State string `json:"state" msg:"s" enum:"pending,delivered,dropped"`
+	// Title is the title of the message. Absent if you may not view the message's problems.
+	Title string `json:"title,omitempty" msg:"t,omitempty"`
+	// CreatedAt is when the message was created.
+	CreatedAt job.Time `json:"created_at" msg:"ca"`
+	// Attempts is the number of finished attempts.
+	Attempts int `json:"attempts" msg:"n,omitempty"`
+	// LastAttemptAt is when the latest attempt started.
+	LastAttemptAt job.Time `json:"last_attempt_at,omitempty,omitzero" msg:"la,omitempty"`
+	// NextAttemptAt is when a failed attempt will be repeated.
+	NextAttemptAt job.Time `json:"next_attempt_at,omitempty,omitzero" msg:"na,omitempty"`
+	// Error is why the latest attempt failed. Absent if you may not view the message's problems.
+	Error string `json:"error,omitempty" msg:"e,omitempty"`
 	// ClusterWide is set if the message may describe anything outside the alert's namespace.
 	ClusterWide bool `json:"-" msg:"cw,omitempty"`
 	// Problems and StillFiring are the contents of the message. Problems is kept only while the

@@ -18,29 +18,35 @@ import (
 //
 //apigen:public
 type AuditEntry struct {
-	// ID increases with each entry. It is unrelated to the IDs of jobs.
-	ID   job.ID   `json:"id" msg:"id,omitempty"`
+	// ID is the entry's ID, which increases with each entry.
+	//
+	// It is unrelated to the IDs of jobs.
+	ID job.ID `json:"id" msg:"id,omitempty"`
+	// Time is when the entry was recorded, according to the leader's clock.
 	Time job.Time `json:"time" msg:"t,omitempty"`
-	// Category is admin, change, execution or denial.
+	// Category is one of admin, change, execution and denial.
 	Category string `json:"category" msg:"c,omitempty"`
-	// Identity is "" for anonymous clients, and for the clients of a node without tokens.
+	// Identity is the responsible identity. Omitted for anonymous clients and on a node without tokens.
 	Identity string `json:"identity,omitempty" msg:"i,omitempty"`
-	// RequestedBy lists the other identities that caused an action of a workflow or schedule.
+	// RequestedBy holds the other identities that caused an action of a workflow or schedule, such as the one
+	// that started the run.
 	RequestedBy []string `json:"requested_by,omitempty" msg:"rb,omitempty"`
-	// TokenID and Address describe the client. They are "" if the cluster acted for the identity.
+	// TokenID is the ID of the client's token. Omitted for a token from the token file, and if the cluster
+	// acted for the identity.
 	TokenID string `json:"token_id,omitempty" msg:"k,omitempty"`
+	// Address is the IP address that the request came from. Omitted if the cluster acted for the identity.
 	Address string `json:"address,omitempty" msg:"ad,omitempty"`
-	// Namespace is the name of a namespace, or "" for a cluster-wide action.
+	// Namespace is the namespace of the action. Omitted for a cluster-wide action.
 	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
-	// Action is usually the ID of an API operation, such as "deleteQueue".
+	// Action is the action, which is usually the ID of an API operation, such as deleteQueue.
 	Action string `json:"action" msg:"a,omitempty"`
 	// Target is the URL path of the resource.
 	Target string `json:"target" msg:"g,omitempty"`
-	// Subject describes the target, such as a job's type and queue, because the entry outlives it.
+	// Subject is a description of the target, such as a job's type and queue or a run's workflow.
 	Subject string `json:"subject,omitempty" msg:"s,omitempty"`
-	// Result is ok, failed, denied, started or unknown.
+	// Result is one of ok, failed, denied, started and unknown.
 	Result string `json:"result" msg:"r,omitempty"`
-	// Detail is human-readable text, such as an error code or the roles that were granted.
+	// Human-readable details, such as an error code or the roles that were granted.
 	Detail string `json:"detail,omitempty" msg:"d,omitempty"`
 }
 

@@ -13,18 +13,21 @@ import "github.com/orrery-io/orrery/api/job"
 //apigen:public
 type BatchSpec struct {
 	// Description is a human-readable description.
-	Description string     `json:"description,omitempty" msg:"d,omitempty"`
-	Tags        []string   `json:"tags,omitempty" msg:"tg,omitempty"`
-	Metadata    job.Labels `json:"metadata,omitempty" msg:"md,omitempty"`
-	// Parent is the ID of the parent batch, or zero. A parent does not finish before its nested
-	// batches.
+	Description string `json:"description,omitempty" msg:"d,omitempty"`
+	// Tags that you can filter batches by.
+	Tags []string `json:"tags,omitempty" msg:"tg,omitempty"`
+	// Key-value pairs for your own use.
+	Metadata job.Labels `json:"metadata,omitempty" msg:"md,omitempty"`
+	// Parent is the parent batch, which does not finish until this batch has finished.
 	Parent job.ID `json:"parent,omitempty" msg:"p,omitempty"`
-	// OnSuccess, OnFailure and OnComplete are optional callback jobs. Each callback is submitted at
-	// most once. OnComplete is submitted when the batch finishes. OnFailure is submitted if the
-	// batch finishes with unsuccessful jobs. OnSuccess is submitted once every job has completed
-	// successfully. If failed jobs are retried, that can happen after the batch has finished.
-	OnSuccess  *Template `json:"on_success,omitempty" msg:"os,omitempty"`
-	OnFailure  *Template `json:"on_failure,omitempty" msg:"of,omitempty"`
+	// OnSuccess is the job to create when every job in the batch has completed.
+	//
+	// Each callback is submitted at most once. If failed jobs are retried, that can happen after the batch has
+	// finished.
+	OnSuccess *Template `json:"on_success,omitempty" msg:"os,omitempty"`
+	// OnFailure is the job to create if the batch finishes and not every job has completed.
+	OnFailure *Template `json:"on_failure,omitempty" msg:"of,omitempty"`
+	// OnComplete is the job to create when the batch finishes, regardless of the outcome.
 	OnComplete *Template `json:"on_complete,omitempty" msg:"oc,omitempty"`
 }
 
@@ -35,29 +38,35 @@ type BatchSpec struct {
 //
 //apigen:public
 type Batch struct {
-	// ID comes from the same sequence as job IDs and is lower than the IDs of the batch's jobs.
+	// ID is the batch's ID, which is lower than the IDs of its jobs.
 	ID job.ID `json:"id" msg:"id"`
-	// Namespace is the namespace of the batch and its jobs. It is "" for the default namespace.
+	// Namespace is the namespace of the batch and its jobs. Omitted for the default namespace.
 	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
 	BatchSpec `msg:"s"`
 
+	// State is the batch's state. An open batch accepts jobs and cannot finish. A running batch finishes when
+	// its last job does. A cancelling batch is stopping its jobs. The terminal states are succeeded, failed
+	// and cancelled. A failed batch changes to succeeded if its unsuccessful jobs are retried and complete.
 	State job.BatchState `json:"state" msg:"st"`
-	// Jobs counts the batch's jobs by state. Finished jobs are still counted after they are
-	// deleted.
+	// Jobs is the number of jobs in each state. States with no jobs are omitted. Finished jobs are still
+	// counted after they are deleted.
 	Jobs job.StateCounts `json:"jobs" msg:"j"`
-	// Batches counts the batches nested directly in this one.
+	// Batches is the number of nested batches, by outcome.
 	Batches NestedCounts `json:"batches,omitzero" msg:"b,omitempty"`
-	// Callbacks holds the IDs of the callback jobs that have been submitted.
+	// Callbacks is the callback jobs that were created when the batch finished.
 	Callbacks job.Callbacks `json:"callbacks,omitzero" msg:"c,omitempty"`
 
-	// CreatedAt and the other timestamps use the leader's clock. CreatedBy is the name of the token
-	// that created the batch, or "" if there was none.
+	// CreatedAt is when the batch was created.
 	CreatedAt job.Time `json:"created_at" msg:"ca"`
-	CreatedBy string   `json:"created_by,omitempty" msg:"cb,omitempty"`
-	ClosedAt  job.Time `json:"closed_at,omitempty,omitzero" msg:"cl,omitempty"`
+	// CreatedBy is the identity that created the batch.
+	CreatedBy string `json:"created_by,omitempty" msg:"cb,omitempty"`
+	// ClosedAt is when the batch was closed. A closed batch accepts new jobs only from running jobs that
+	// belong to it.
+	ClosedAt job.Time `json:"closed_at,omitempty,omitzero" msg:"cl,omitempty"`
 	// FinishedAt is when the batch first finished.
-	FinishedAt   job.Time `json:"finished_at,omitempty,omitzero" msg:"e,omitempty"`
-	CancelReason string   `json:"cancel_reason,omitempty" msg:"cx,omitempty"`
+	FinishedAt job.Time `json:"finished_at,omitempty,omitzero" msg:"e,omitempty"`
+	// CancelReason is the reason given for the cancellation.
+	CancelReason string `json:"cancel_reason,omitempty" msg:"cx,omitempty"`
 	// Depth is the nesting depth, starting at 1.
 	Depth int `json:"-" msg:"dp"`
 }
@@ -66,11 +75,14 @@ type Batch struct {
 //
 //apigen:public
 type NestedCounts struct {
-	// Unfinished, Succeeded and Failed are the numbers of nested batches. Cancelled batches count
-	// as failed.
+	// Unfinished is the number of nested batches that have not finished.
+	//
+	// Cancelled batches count as failed.
 	Unfinished int64 `json:"unfinished,omitempty" msg:"u,omitempty"`
-	Succeeded  int64 `json:"succeeded,omitempty" msg:"s,omitempty"`
-	Failed     int64 `json:"failed,omitempty" msg:"f,omitempty"`
+	// Succeeded is the number of nested batches that succeeded.
+	Succeeded int64 `json:"succeeded,omitempty" msg:"s,omitempty"`
+	// Failed is the number of nested batches that failed or were cancelled.
+	Failed int64 `json:"failed,omitempty" msg:"f,omitempty"`
 }
 
 // Unfinished returns the number of the batch's unfinished jobs and nested batches.

@@ -16,23 +16,27 @@ import (
 //
 //apigen:public
 type ChannelSpec struct {
-	// Type is "webhook", "slack", "teams" or "email".
+	// Type is the kind of destination: webhook, slack, teams or email.
 	Type string `json:"type" msg:"t"`
-	// URL is the address of a webhook. Viewers can read it, so Slack and Teams channels must use
-	// URLSecret, which names the secret that holds the address.
-	URL       string `json:"url,omitempty" msg:"u,omitempty"`
+	// URL is the URL of a webhook. Viewers can read it, so use url_secret if it contains a credential.
+	URL string `json:"url,omitempty" msg:"u,omitempty"`
+	// URLSecret is the name of the secret that holds the URL. Slack and Teams channels require it.
 	URLSecret string `json:"url_secret,omitempty" msg:"us,omitempty"`
-	// SigningSecret names the secret that holds a webhook's Standard Webhooks signing key.
+	// SigningSecret is the name of the secret that holds a webhook's Standard Webhooks signing key.
 	SigningSecret string `json:"signing_secret,omitempty" msg:"ss,omitempty"`
 	// SMTP is the mail server's host and port.
 	SMTP string `json:"smtp,omitempty" msg:"h,omitempty"`
-	// TLS is "starttls", "implicit" or "none". The default is "implicit" for port 465, and otherwise
-	// "starttls".
-	TLS            string   `json:"tls,omitempty" msg:"tl,omitempty"`
-	Username       string   `json:"username,omitempty" msg:"un,omitempty"`
-	PasswordSecret string   `json:"password_secret,omitempty" msg:"ps,omitempty"`
-	From           string   `json:"from,omitempty" msg:"f,omitempty"`
-	To             []string `json:"to,omitempty" msg:"to,omitempty"`
+	// TLS is how to encrypt the SMTP connection: starttls, implicit or none. Defaults to implicit for port
+	// 465, and otherwise to starttls.
+	TLS string `json:"tls,omitempty" msg:"tl,omitempty"`
+	// Username is the SMTP user name.
+	Username string `json:"username,omitempty" msg:"un,omitempty"`
+	// PasswordSecret is the name of the secret that holds the SMTP password.
+	PasswordSecret string `json:"password_secret,omitempty" msg:"ps,omitempty"`
+	// From is the sender's email address.
+	From string `json:"from,omitempty" msg:"f,omitempty"`
+	// To holds the recipients' email addresses.
+	To []string `json:"to,omitempty" msg:"to,omitempty"`
 }
 
 // SecretNames returns the names of the secrets that the channel uses.
@@ -44,7 +48,7 @@ func (s *ChannelSpec) SecretNames() []string {
 //
 //apigen:public
 type Channel struct {
-	// Namespace is "" for the default namespace.
+	// Namespace is the name of the namespace. It is empty for the default namespace.
 	Namespace   string `json:"namespace,omitempty" msg:"ns,omitempty"`
 	Name        string `json:"name" msg:"n"`
 	ChannelSpec `msg:"s"`

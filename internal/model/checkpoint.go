@@ -17,10 +17,13 @@ type Checkpoint struct {
 	// Fence is the fencing token of the attempt that saved the checkpoint.
 	Fence job.Fence `json:"fence" msg:"f"`
 	// Seq is the checkpoint's sequence number within its attempt, starting at 1.
-	Seq int64    `json:"-" msg:"s"`
-	At  job.Time `json:"at" msg:"a"`
-	// Bytes is the length of the data. The handler receives the data along with the job. Other
-	// clients request the data with GET /v1/jobs/{id}/checkpoint.
+	Seq int64 `json:"-" msg:"s"`
+	// At is when the checkpoint was saved.
+	At job.Time `json:"at" msg:"a"`
+	// Bytes is the size of the checkpoint data, in bytes.
+	//
+	// The handler receives the data along with the job. Other clients request the data with GET
+	// /v1/jobs/{id}/checkpoint.
 	Bytes int    `json:"bytes" msg:"n"`
 	Data  []byte `json:"-" msg:"d,omitempty"`
 }

@@ -40,7 +40,7 @@ type Unique struct {
 //
 //apigen:public
 type Collected struct {
-	// Payloads holds the collected payloads in submission order.
+	// Payloads holds the collected payloads, in submission order.
 	Payloads []job.JSON `json:"payloads" msg:"p"`
 	// Bytes is the size of the payloads when encoded as a JSON array.
 	Bytes int `json:"-" msg:"b"`

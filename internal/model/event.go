@@ -8,47 +8,59 @@ import "github.com/orrery-io/orrery/api/job"
 //
 //apigen:public
 type Subject struct {
-	Kind      string `json:"kind"`
+	// Kind is the kind of resource, or custom for a custom event.
+	Kind string `json:"kind"`
+	// Namespace is the resource's namespace. Omitted for cluster-wide resources.
 	Namespace string `json:"namespace,omitempty"`
-	Name      string `json:"name,omitempty"`
-	ID        job.ID `json:"id,omitempty"`
+	// Name is the resource's name, if it has one. For a run, this is the name of its workflow. For a custom
+	// event, it is the subject that the sender chose.
+	Name string `json:"name,omitempty"`
+	// ID is the resource's ID. Omitted for resources that are identified by name.
+	ID job.ID `json:"id,omitempty"`
 }
 
 // Event is an entry in the event feed, the ordered and replayable record of changes in the cluster.
 //
 //apigen:public
 type Event struct {
+	// ID is the event's position in the feed, which is the same on every node.
 	ID job.EventID `json:"id"`
-	// Time is the timestamp of the event's log entry, by the leader's clock.
-	Time    job.Time      `json:"time"`
-	Type    job.EventType `json:"type"`
-	Subject Subject       `json:"subject"`
+	// Time is when the event occurred, according to the leader's clock.
+	Time job.Time `json:"time"`
+	// Type is the event type: a built-in type, such as job.completed, or a custom type.
+	Type job.EventType `json:"type"`
+	// Subject is the resource that the event is about.
+	Subject Subject `json:"subject"`
 
-	// Job is the ID of the job that the event is about. If the event's subject is something else,
-	// such as a schedule, Job is the job that the subject created, if any. The fields from JobType
-	// through Agent describe the same job.
-	Job     job.ID `json:"job,omitempty"`
+	// Job is the ID of the job that the event is about. If the event is about a resource that created a job,
+	// such as a schedule, this is the created job.
+	//
+	// The fields from JobType through Agent describe the same job.
+	Job job.ID `json:"job,omitempty"`
+	// JobType is the job's type.
 	JobType string `json:"job_type,omitempty"`
-	Queue   string `json:"queue,omitempty"`
+	// Queue is the job's queue.
+	Queue string `json:"queue,omitempty"`
 	// FromQueue is the job's previous queue, if the event moved the job.
 	FromQueue string `json:"from_queue,omitempty"`
 	// State is the job's state after the event.
 	State job.State `json:"state,omitempty,omitzero"`
 	Fence job.Fence `json:"fence,omitempty"`
-	// Attempt is the number of the attempt that the event refers to.
-	Attempt int    `json:"attempt,omitempty"`
-	Agent   string `json:"agent,omitempty"`
+	// Attempt is the number of the attempt that the event is about.
+	Attempt int `json:"attempt,omitempty"`
+	// Agent is the agent that the attempt was dispatched to.
+	Agent string `json:"agent,omitempty"`
 
-	// Schedule is the name of the schedule that created the event's job or run. It is empty for the
-	// step jobs and child runs of a scheduled run.
+	// Schedule is the schedule that created the job or run. Omitted for the step jobs and child runs of a
+	// scheduled run.
 	Schedule string `json:"schedule,omitempty"`
 
-	// Detail is human-readable text, such as an error message or a reason.
+	// Human-readable details, such as an error message or a reason.
 	Detail string `json:"detail,omitempty"`
 
-	// Data is the JSON value that was sent with a custom event, if any.
+	// Data is the data of a custom event.
 	Data job.JSON `json:"data,omitempty"`
-	// Run is the ID of the run whose "emit" step emitted a custom event.
+	// Run is the ID of the run whose emit step emitted the custom event.
 	Run job.ID `json:"run,omitempty"`
 
 	// Initiator is the identity whose request caused the event. If no client caused the event

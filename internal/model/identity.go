@@ -10,13 +10,13 @@ import "github.com/orrery-io/orrery/api/job"
 //
 //apigen:public
 type Identity struct {
-	// Name is unique in the cluster. See package access for the reserved prefixes.
+	// Name is the identity's name, which is unique in the cluster.
 	Name        string `json:"name" msg:"n"`
 	Description string `json:"description,omitempty" msg:"d,omitempty"`
-	// Roles lists the identity's own roles.
+	// Roles holds the identity's own roles.
 	Roles []RoleBinding `json:"roles,omitempty" msg:"r,omitempty"`
-	// Groups lists the groups that the identity provider reported at the last single sign-on. For
-	// each group G, the identity also holds the roles of the identity "group:G".
+	// Groups holds the groups from the identity's last single sign-on. For each group G, the identity also
+	// holds the roles of the identity group:G.
 	Groups []string `json:"groups,omitempty" msg:"g,omitempty"`
 	// Rev is the log index of the latest change.
 	Rev       uint64   `json:"revision" msg:"rv"`
@@ -30,18 +30,20 @@ type Identity struct {
 //
 //apigen:public
 type RoleBinding struct {
-	// Role is admin, operator, submitter, approver, viewer, agent or metrics.
+	// Role is one of admin, operator, submitter, approver, viewer, agent and metrics.
 	Role string `json:"role" msg:"r"`
-	// Namespace is the name of a namespace, or "*" for all namespaces and the cluster itself.
+	// Namespace is the namespace in which the role applies, or * for all namespaces and the cluster itself.
 	Namespace string `json:"namespace" msg:"ns"`
-	// Queues and Types narrow the role to the jobs that match both lists. If one of the two lists is
-	// empty, only the other applies.
+	// Queues narrows the role to the jobs in these queues. A trailing * matches by prefix.
+	//
+	// If one of the two lists is empty, only the other applies.
 	Queues []string `json:"queues,omitempty" msg:"q,omitempty"`
-	Types  []string `json:"types,omitempty" msg:"t,omitempty"`
-	// Workflows narrows the role to these workflows and their runs.
+	// Types narrows the role to the jobs of these types. A trailing * matches by prefix.
+	Types []string `json:"types,omitempty" msg:"t,omitempty"`
+	// Workflows narrows the role to these workflows and their runs. A trailing * matches by prefix.
 	Workflows []string `json:"workflows,omitempty" msg:"w,omitempty"`
-	// Secrets lists the secrets that the role's jobs and workflows may use. It adds a permission, and
-	// does not narrow the role.
+	// Secrets holds the secrets that the role's jobs and workflows may use. A trailing * matches by prefix.
+	// This field adds a permission, and does not narrow the role.
 	Secrets []string `json:"secrets,omitempty" msg:"s,omitempty"`
 }
 
@@ -49,18 +51,20 @@ type RoleBinding struct {
 //
 //apigen:public
 type Token struct {
-	// ID is the start of Hash in hexadecimal. It is not secret.
+	// ID is the token's ID, which is not secret.
+	//
+	// ID is the start of Hash in hexadecimal.
 	ID string `json:"id" msg:"id"`
-	// Kind is the token's purpose. It also appears in the token's prefix, as in "orr_api_".
+	// Kind is the token's purpose, such as api.
 	Kind string `json:"kind" msg:"k"`
-	// Identity is the name of the identity that the token authenticates.
+	// Identity is the identity that the token authenticates.
 	Identity    string `json:"identity" msg:"i"`
 	Description string `json:"description,omitempty" msg:"d,omitempty"`
 	// Hash is the SHA-256 hash of the token.
 	Hash      []byte   `json:"-" msg:"h"`
 	CreatedAt job.Time `json:"created_at" msg:"ca"`
 	CreatedBy string   `json:"created_by,omitempty" msg:"cb,omitempty"`
-	// ExpiresAt is when the token stops working. Zero means never.
+	// ExpiresAt is when the token stops working. Omitted if it does not expire.
 	ExpiresAt job.Time `json:"expires_at,omitempty,omitzero" msg:"ex,omitempty"`
 	// Parent is the ID of the issued token that created this session, if any.
 	Parent string `json:"-" msg:"pa,omitempty"`

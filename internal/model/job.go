@@ -15,43 +15,56 @@ import "github.com/orrery-io/orrery/api/job"
 //
 //apigen:public
 type Spec struct {
-	Type  string `json:"type" msg:"t"`
+	// Type is the job type, which selects the handler.
+	Type string `json:"type" msg:"t"`
+	// Queue is the queue. A queue is created automatically when its first job is submitted.
 	Queue string `json:"queue" msg:"q"`
-	// Payload is any JSON value, and PayloadBytes is raw binary data. At most one of them is set.
-	Payload      job.JSON `json:"payload,omitempty" msg:"p,omitempty"`
-	PayloadBytes []byte   `json:"payload_bytes,omitempty" msg:"pb,omitempty"`
-	// Priority ranges from 0 to 9. Jobs with a higher priority run first.
+	// Payload is the handler's input, exactly as submitted.
+	Payload job.JSON `json:"payload,omitempty" msg:"p,omitempty"`
+	// PayloadBytes is the handler's binary input, base64-encoded.
+	PayloadBytes []byte `json:"payload_bytes,omitempty" msg:"pb,omitempty"`
+	// Jobs with a higher priority run first. Jobs with the same priority run in order of arrival.
 	Priority int `json:"priority" msg:"pr,omitempty"`
-	// MaxAttempts is the maximum number of attempts that may fail or time out. It is at least 1.
+	// MaxAttempts is the maximum number of attempts that may fail or time out. If you set this field to 1, the
+	// job runs at most once.
 	MaxAttempts int `json:"max_attempts" msg:"ma,omitempty"`
-	// Retry is the backoff policy for the delay between attempts.
+	// Retry is the errors to retry and the delay between attempts.
 	Retry job.Retry `json:"retry,omitzero" msg:"r,omitempty"`
-	// Timeout is the time limit for each attempt. Zero means no limit.
+	// Timeout is the time limit for each attempt. By default, there is no limit.
 	Timeout job.Duration `json:"timeout,omitempty" msg:"to,omitempty"`
-	// Lease is how long the agent may go without a heartbeat before the attempt is considered lost.
-	// Zero means the cluster's lease setting, which is 15 seconds by default.
+	// Lease is how long the agent may go without a heartbeat before the attempt is considered lost. If the
+	// cluster's lease setting is longer, that setting applies instead. The minimum is 2s.
 	//
 	// A Lease that is shorter than the lease of the agent's session has no effect. The agent does
 	// not renew each job separately: one heartbeat renews its session and all of its jobs.
 	Lease job.Duration `json:"lease,omitempty" msg:"le,omitempty"`
-	// ExpiresAt is the deadline for starting the first attempt. Zero means no deadline.
+	// The job expires if it has not started by this time.
 	ExpiresAt job.Time `json:"expires_at,omitempty,omitzero" msg:"ex,omitempty"`
-	// RunAt is the earliest time at which the job may run. Zero means immediately.
-	RunAt         job.Time   `json:"run_at,omitempty,omitzero" msg:"ra,omitempty"`
-	Tags          []string   `json:"tags,omitempty" msg:"tg,omitempty"`
-	Metadata      job.Labels `json:"metadata,omitempty" msg:"md,omitempty"`
-	CorrelationID string     `json:"correlation_id,omitempty" msg:"ci,omitempty"`
-	Traceparent   string     `json:"traceparent,omitempty" msg:"tp,omitempty"`
-	// IdempotencyKey makes a repeated submission return the original job.
+	// RunAt is the earliest time at which the job may run.
+	RunAt job.Time `json:"run_at,omitempty,omitzero" msg:"ra,omitempty"`
+	// Tags for finding the job.
+	Tags []string `json:"tags,omitempty" msg:"tg,omitempty"`
+	// Metadata is up to 64 key-value pairs for finding the job. The handler also receives them.
+	Metadata job.Labels `json:"metadata,omitempty" msg:"md,omitempty"`
+	// CorrelationID is an identifier of your choice that links related jobs.
+	CorrelationID string `json:"correlation_id,omitempty" msg:"ci,omitempty"`
+	// Traceparent is the W3C trace context. If this field is omitted, the traceparent header is used.
+	Traceparent string `json:"traceparent,omitempty" msg:"tp,omitempty"`
+	// Repeating a submission with the same key and body returns the original job, for as long as that job is
+	// retained. Reusing the key with a different body returns 422. You can also send the key in the
+	// Idempotency-Key header.
 	IdempotencyKey string `json:"idempotency_key,omitempty" msg:"ik,omitempty"`
-	// Retention is how long the job is kept after it finishes. If it is zero, the retention of the
-	// job's type, queue, namespace or cluster applies.
+	// Retention is how long the job is kept after it finishes.
+	//
+	// If it is zero, the retention of the job's type, queue, namespace or cluster applies.
 	Retention job.Duration `json:"retention,omitempty" msg:"rt,omitempty"`
-	// Concurrency and Rate are the limits that the job shares with other jobs. FairnessKey
-	// identifies the job's tenant for fair queuing. All three are optional.
+	// Concurrency limits, which cap how many jobs with the same key run at the same time.
 	Concurrency []job.Concurrency `json:"concurrency,omitempty" msg:"cc,omitempty"`
-	Rate        []job.Rate        `json:"rate,omitempty" msg:"rl,omitempty"`
-	FairnessKey string            `json:"fairness_key,omitempty" msg:"fk,omitempty"`
+	// Rate limits, which cap how often jobs with the same key start.
+	Rate []job.Rate `json:"rate,omitempty" msg:"rl,omitempty"`
+	// FairnessKey is the tenant that the job belongs to. A queue serves its tenants in proportion to their
+	// weights, regardless of how many jobs each has.
+	FairnessKey string `json:"fairness_key,omitempty" msg:"fk,omitempty"`
 	// KeyExpressions are the expressions that produced the concurrency, rate and fairness keys.
 	// When the job is edited, the admission check evaluates these expressions again. It rejects an
 	// edit that would change a key.
@@ -59,26 +72,35 @@ type Spec struct {
 	// DisplacementScope limits the cancel_oldest and keep_newest policies of the job's limits. If it
 	// is set, it is the submitter's name, and the job displaces only jobs with the same scope.
 	DisplacementScope string `json:"-" msg:"dsc,omitempty"`
-	// Requires is a selector for the agents that may run the job. "" selects all agents.
+	// Requires is a selector for the agents that may run the job. It uses the same syntax as the selector
+	// parameter of GET /v1/agents.
 	Requires string `json:"requires,omitempty" msg:"rq,omitempty"`
 	// RestoresAgent is the ID of the rollout target that the job rolls back, or "". A cordon or a pending stop
 	// does not keep the job from that agent.
 	RestoresAgent string `json:"-" msg:"rsg,omitempty"`
-	// Placement is the strategy for choosing among the eligible agents. If it is empty, the least
-	// loaded agent is chosen. See ParsePlacement for the syntax.
+	// Placement is how to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE,
+	// highest GAUGE, spread LABEL or sticky KEY.
+	//
+	// See ParsePlacement for the syntax.
 	Placement string `json:"placement,omitempty" msg:"pc,omitempty"`
-	// Unique, Debounce and Collect control whether a submission is merged into an existing job.
-	// DependsOn lists the jobs that must finish first. Each is nil if unused.
-	Unique    *Unique        `json:"unique,omitempty" msg:"uq,omitempty"`
-	Debounce  *job.Debounce  `json:"debounce,omitempty" msg:"db,omitempty"`
-	Collect   *job.Collect   `json:"collect,omitempty" msg:"co,omitempty"`
+	// Unique prevents duplicate jobs. Pass true to deduplicate against unfinished jobs with the same type and
+	// payload.
+	Unique *Unique `json:"unique,omitempty" msg:"uq,omitempty"`
+	// Debounce delays the job until submissions with the same debounce key stop arriving. Each submission
+	// restarts the delay, which is set by debounce.wait. Only the last submission runs.
+	Debounce *job.Debounce `json:"debounce,omitempty" msg:"db,omitempty"`
+	// Collect merges submissions into one job whose payload is the list of their payloads. The other fields
+	// come from the first submission.
+	Collect *job.Collect `json:"collect,omitempty" msg:"co,omitempty"`
+	// DependsOn makes the job wait for other jobs to finish. You can pass just a list of job IDs.
 	DependsOn *job.DependsOn `json:"depends_on,omitempty" msg:"do,omitempty"`
-	// Batch is the ID of the batch that the job belongs to, or zero.
+	// Batch is the ID of the batch that the job belongs to. The batch must be open when the job is submitted.
 	Batch job.ID `json:"batch,omitempty" msg:"ba,omitempty"`
-	// Secrets names the secrets whose values the job's agent receives with each attempt.
+	// Secrets holds the names of the secrets that the handler needs. Only the agent that executes the job
+	// receives their values.
 	Secrets []string `json:"secrets,omitempty" msg:"sx,omitempty"`
-	// CreatedBy is the identity that is responsible for the job: its submitter, or the identity that
-	// its schedule or workflow runs as. It is "" on a node without tokens.
+	// CreatedBy is the identity that is responsible for the job: its submitter, or the identity that its
+	// schedule or workflow runs as. Omitted on a node without tokens.
 	CreatedBy string `json:"created_by,omitempty" msg:"by,omitempty"`
 }
 
@@ -90,88 +112,103 @@ type Spec struct {
 //
 //apigen:public
 type Job struct {
+	// ID is the job's ID. IDs increase in the order in which jobs are created.
 	ID job.ID `json:"id" msg:"id"`
-	// Namespace is the namespace of the job and of its queue, agents and schedule. It is "" for the
-	// default namespace.
+	// Namespace is the namespace of the job and of its queue, agent and schedule. Omitted for the default
+	// namespace.
 	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
 	*Spec     `msg:"s"`
 
+	// State is the job's current state.
 	State job.State `json:"state" msg:"st"`
-	// Rev is incremented on every recorded change to the job.
+	// Rev is a number that increases with every stored change. It is the first part of the ETag.
 	Rev uint64 `json:"revision" msg:"rv"`
-	// CreatedAt is when the submission was recorded, by the leader's clock.
+	// CreatedAt is when the job was created.
 	CreatedAt job.Time `json:"created_at" msg:"ca"`
-	// ReadyAt is the earliest time at which a waiting job may run. It is zero while the job waits
-	// for other jobs, because the time is not known yet. Pending jobs with the same priority are
-	// ordered by ReadyAt.
+	// ReadyAt is the earliest time at which a waiting job can run. Omitted while the job waits for
+	// dependencies.
+	//
+	// It is zero while the job waits for other jobs, because the time is not known yet. Pending jobs with the
+	// same priority are ordered by ReadyAt.
 	ReadyAt job.Time `json:"ready_at,omitempty,omitzero" msg:"rd,omitempty"`
-	// StartedAt is when the latest attempt's handler started, or zero if its agent has not reported that.
+	// StartedAt is when the latest attempt's handler started. Omitted until its agent reports that.
 	StartedAt job.Time `json:"started_at,omitempty,omitzero" msg:"sa,omitempty"`
-	// FinishedAt is when the job reached its terminal state.
+	// FinishedAt is when the job reached a terminal state.
 	FinishedAt job.Time `json:"finished_at,omitempty,omitzero" msg:"fa,omitempty"`
 
-	// Fence is the fencing token of the latest attempt. It remains set after the attempt finishes.
+	// Fence is the fencing token of the latest attempt. The token never decreases, and requests with an older
+	// token are rejected.
+	//
+	// It remains set after the attempt finishes.
 	Fence job.Fence `json:"fence,omitempty" msg:"f,omitempty"`
-	// Agent is the ID of the agent that has the job while the job is Dispatched or Running. In
-	// other states, Agent is the agent of the latest attempt.
+	// Agent is the ID of the agent that received the current or last attempt.
 	Agent string `json:"agent,omitempty" msg:"ag,omitempty"`
-	// Failures counts the attempts that failed or timed out. MaxAttempts limits this count.
+	// Failures is the number of attempts that failed or timed out. max_attempts limits this number.
 	Failures int `json:"failures" msg:"nf,omitempty"`
-	// Lost counts the attempts whose agent was lost.
+	// Lost is the number of attempts whose agent was lost.
 	Lost int `json:"lost" msg:"nl,omitempty"`
-	// Snoozed counts the attempts that postponed the job without failing.
+	// Snoozed is the number of attempts that were snoozed by the handler or by an error rule of the job type.
 	Snoozed int `json:"snoozed,omitempty" msg:"sn,omitempty"`
-	// Attempts holds up to MaxAttemptsKept of the most recent attempts, oldest first. While the job
-	// is Dispatched or Running, the last attempt is in progress and has no FinishedAt.
+	// Attempts holds the most recent attempts, oldest first. The last attempt is unfinished while the job is
+	// dispatched or running.
 	Attempts []job.Attempt `json:"attempts,omitempty" msg:"at,omitempty"`
-	// AttemptsDropped counts older attempts that are no longer kept.
+	// AttemptsDropped is the number of older attempts that are no longer stored.
 	AttemptsDropped int `json:"attempts_dropped,omitempty" msg:"ad,omitempty"`
 
-	Result      job.JSON     `json:"result,omitempty" msg:"re,omitempty"`
-	ResultBytes []byte       `json:"result_bytes,omitempty" msg:"rb,omitempty"`
-	Error       *job.Failure `json:"error,omitempty" msg:"er,omitempty"`
-	// ErrorGroup is the ID of a dead letter's error group. Dead letters that failed with a similar
-	// error have the same ID. It is empty for other jobs.
+	// Result is the value that the handler returned.
+	Result job.JSON `json:"result,omitempty" msg:"re,omitempty"`
+	// ResultBytes is the binary data that the handler returned, base64-encoded.
+	ResultBytes []byte `json:"result_bytes,omitempty" msg:"rb,omitempty"`
+	// Error is why the job or its last attempt did not succeed.
+	Error *job.Failure `json:"error,omitempty" msg:"er,omitempty"`
+	// ErrorGroup is an identifier shared by jobs in the dead-letter queue that failed in the same way. Omitted
+	// for other jobs.
 	//
 	// See ErrorGroupOf.
 	ErrorGroup string `json:"error_group,omitempty" msg:"eg,omitempty"`
 
+	// Progress is the latest progress that the handler reported.
 	Progress *job.Progress `json:"progress,omitempty" msg:"pg,omitempty"`
 
-	// Trimmed is set if the job's payload, result and logs were removed to keep the database within
-	// the retention_size setting. Only completed jobs are trimmed.
+	// Trimmed reports whether the payload, result and logs of this completed job were removed to keep the
+	// database within the retention_size setting.
 	Trimmed bool `json:"trimmed,omitempty" msg:"tm,omitempty"`
 
-	// CancelRequested is set if the job was cancelled while running and its handler has not stopped
-	// yet.
-	CancelRequested bool   `json:"cancel_requested,omitempty" msg:"cr,omitempty"`
-	CancelReason    string `json:"cancel_reason,omitempty" msg:"cx,omitempty"`
+	// CancelRequested reports whether cancellation was requested and the job has not stopped yet.
+	CancelRequested bool `json:"cancel_requested,omitempty" msg:"cr,omitempty"`
+	// CancelReason is the reason given for the cancellation.
+	CancelReason string `json:"cancel_reason,omitempty" msg:"cx,omitempty"`
 
-	// Paused is set while the job is paused. A paused job is in the Scheduled state and is not
-	// dispatched.
+	// Details of the pause. Omitted if the job is not paused.
+	//
+	// A paused job is in the Scheduled state and is not dispatched.
 	Paused *job.Pause `json:"paused,omitempty" msg:"pz,omitempty"`
 
-	// Schedule is the name of the schedule that submitted the job. Tick is the planned time of the
-	// tick, or zero if the schedule was triggered manually. The job of a workflow step inherits both
-	// fields from its run, but does not count as one of the schedule's jobs.
-	Schedule string   `json:"schedule,omitempty" msg:"sc,omitempty"`
-	Tick     job.Time `json:"tick,omitempty,omitzero" msg:"tk,omitempty"`
-	// RunStep is the workflow step that the job executes, or nil if the job is not part of a run.
+	// Schedule is the schedule that created the job, or that started the job's workflow run.
+	//
+	// The job of a workflow step inherits both fields from its run, but does not count as one of the
+	// schedule's jobs.
+	Schedule string `json:"schedule,omitempty" msg:"sc,omitempty"`
+	// Tick is the scheduled time of the tick that created the job or its run. Omitted for a job that was
+	// started manually.
+	Tick job.Time `json:"tick,omitempty,omitzero" msg:"tk,omitempty"`
+	// RunStep is the workflow step that the job executes. Omitted if the job is not part of a run.
 	RunStep *job.StepRef `json:"run_step,omitempty" msg:"of,omitempty"`
-	// CallbackOf is the ID of the batch that submitted this job as a callback, or zero.
+	// CallbackOf is the batch that created this job as a callback.
 	CallbackOf job.ID `json:"callback_of,omitempty" msg:"cb,omitempty"`
 
-	// Checkpoint describes the latest checkpoint that an attempt saved, or is nil if there is none.
+	// Checkpoint is the checkpoint that an attempt saved for the next attempt. GET /v1/jobs/{id}/checkpoint
+	// returns its data.
 	Checkpoint *Checkpoint `json:"checkpoint,omitempty" msg:"ck,omitempty"`
 
-	// Steps records the handler's durable steps, or is nil if there are none.
+	// Steps is the state of the handler's steps. Omitted if the handler does not use steps.
 	Steps *job.Steps `json:"steps,omitempty" msg:"sp,omitempty"`
 
-	// WaitingFor lists the jobs that this job is still waiting for. If this job finished while it
-	// was still waiting, the list is kept.
+	// WaitingFor holds the dependencies that the job is still waiting for, or was waiting for when it
+	// finished.
 	WaitingFor []job.ID `json:"waiting_for,omitempty" msg:"wf,omitempty"`
-	// Collected holds the payloads gathered by the job's Collect policy. When the job stops
-	// collecting, these payloads become the job's payload.
+	// Collected is the payloads that the job's collect policy has gathered so far. When collection ends, they
+	// become the job's payload.
 	Collected *Collected `json:"collected,omitempty" msg:"cl,omitempty"`
 	// Relations holds the job's deduplication key and dependents, or is nil if it has neither.
 	Relations *Relations `json:"-" msg:"ti,omitempty"`
@@ -299,12 +336,11 @@ type Queue struct {
 	// Reason is the reason for the pause.
 	Reason   string   `json:"reason,omitempty" msg:"r,omitempty"`
 	PausedAt job.Time `json:"paused_at,omitempty,omitzero" msg:"pa,omitempty"`
-	// PausedBy is the name of the token that paused the queue, or "" if there was none.
+	// PausedBy is the identity that paused the queue.
 	PausedBy string `json:"paused_by,omitempty" msg:"pb,omitempty"`
-	// PausedUntil is when the queue resumes automatically. Zero means never.
+	// PausedUntil is when the pause expires. Omitted if it is indefinite.
 	PausedUntil job.Time `json:"paused_until,omitempty,omitzero" msg:"pu,omitempty"`
-	// Retention is how long the queue's finished jobs are kept. If it is nil, the namespace's
-	// retention applies.
+	// Retention is how long the queue's finished jobs are kept. If omitted, the namespace's retention applies.
 	Retention *job.Retention `json:"retention,omitempty" msg:"re,omitempty"`
 }
 

@@ -11,25 +11,30 @@ import "github.com/orrery-io/orrery/api/job"
 //
 //apigen:public
 type Type struct {
-	// Namespace is the type's namespace. It is "" for the default namespace.
-	Namespace    string `json:"namespace,omitempty" msg:"ns,omitempty"`
+	// Namespace is the type's namespace. Omitted for the default namespace.
+	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
+	// Name is the name that jobs use in their type field.
 	Name         string `json:"name" msg:"n"`
 	job.TypeSpec `msg:"s"`
 
-	// Rev is the log index of the latest change, including pausing and resuming.
+	// Rev is a number that increases with every change. It is the first part of the ETag.
 	Rev uint64 `json:"revision" msg:"rv"`
-	// CreatedAt and UpdatedAt use the leader's clock. UpdatedBy is the name of the token that last
-	// changed the definition, or "" if there was none.
+	// CreatedAt is when the type was first defined or paused.
 	CreatedAt job.Time `json:"created_at" msg:"ca"`
+	// UpdatedAt is when the type was last changed.
 	UpdatedAt job.Time `json:"updated_at" msg:"ua"`
-	UpdatedBy string   `json:"updated_by,omitempty" msg:"ub,omitempty"`
+	// UpdatedBy is the identity that last changed the definition. Omitted if no token was used.
+	UpdatedBy string `json:"updated_by,omitempty" msg:"ub,omitempty"`
 
-	// Paused is set while jobs of this type are not dispatched. PausedUntil is when the pause ends
-	// automatically, or zero if it does not.
-	Paused      bool     `json:"paused" msg:"p,omitempty"`
-	PauseReason string   `json:"pause_reason,omitempty" msg:"pr,omitempty"`
-	PausedAt    job.Time `json:"paused_at,omitempty,omitzero" msg:"pa,omitempty"`
-	PausedBy    string   `json:"paused_by,omitempty" msg:"pb,omitempty"`
+	// Paused reports whether dispatch is paused for jobs of this type.
+	Paused bool `json:"paused" msg:"p,omitempty"`
+	// PauseReason is the reason given for the pause.
+	PauseReason string `json:"pause_reason,omitempty" msg:"pr,omitempty"`
+	// PausedAt is when the pause started.
+	PausedAt job.Time `json:"paused_at,omitempty,omitzero" msg:"pa,omitempty"`
+	// PausedBy is the identity that paused the type. Omitted if no token was used.
+	PausedBy string `json:"paused_by,omitempty" msg:"pb,omitempty"`
+	// PausedUntil is when the pause expires. Omitted if it is indefinite.
 	PausedUntil job.Time `json:"paused_until,omitempty,omitzero" msg:"pu,omitempty"`
 }
 

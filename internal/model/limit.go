@@ -17,28 +17,30 @@ import (
 //
 //apigen:public
 type Limit struct {
-	// Namespace is the limit's namespace. It is "" for the default namespace.
+	// Namespace is the limit's namespace. Omitted for the default namespace.
 	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
-	// Key is an exact key or a pattern. A pattern is a prefix followed by *, and matches all keys
-	// with that prefix. Each matching key is counted separately. If several limits match a key, the
-	// longest match applies.
-	Key         string `json:"key" msg:"k"`
+	// Key is a key, or a prefix followed by *. A pattern applies the limit to each matching key separately.
+	Key string `json:"key" msg:"k"`
+	// Description is a human-readable description.
 	Description string `json:"description,omitempty" msg:"d,omitempty"`
-	// Concurrency is the number of units that jobs may use at the same time. A job uses one unit
-	// unless it specifies more. Rate limits how fast jobs may start, in units per period. If either
-	// field is unset, the value that the jobs specify applies.
-	Concurrency int            `json:"concurrency,omitempty" msg:"c,omitempty"`
-	Rate        *job.RateLimit `json:"rate,omitempty" msg:"r,omitempty"`
-	// Weight is the fair-queue weight of the tenant with this fairness key. Zero means 1.
+	// Concurrency is the maximum number of units that running jobs with this key can use at the same time.
+	// Each job uses one unit by default.
+	Concurrency int `json:"concurrency,omitempty" msg:"c,omitempty"`
+	// Rate is the maximum rate at which jobs with this key can start, measured in units. Each job uses one
+	// unit by default.
+	Rate *job.RateLimit `json:"rate,omitempty" msg:"r,omitempty"`
+	// Weight is the fair-queue weight of the tenant with this fairness key, relative to the default weight of
+	// 1.
 	Weight int `json:"weight,omitempty" msg:"w,omitempty"`
-	// Paused is set while the key is paused. Jobs that use a paused key do not start.
+	// Details of the pause that blocks jobs with this key. Omitted if the key is not paused.
 	Paused *job.Pause `json:"paused,omitempty" msg:"p,omitempty"`
-	// Rev is the log index of the latest change, including pausing and resuming.
+	// Rev is a number that increases with every change. It is the first part of the ETag.
 	Rev uint64 `json:"revision,omitempty" msg:"rv"`
-	// UpdatedAt is when the limit was last declared. It is zero if the key was paused but never
-	// declared.
+	// UpdatedAt is when the limit was declared or last changed. Omitted if no limit is declared.
+	//
+	// It is zero if the key was paused but never declared.
 	UpdatedAt job.Time `json:"updated_at,omitempty,omitzero" msg:"ua"`
-	// UpdatedBy is the name of the token that last changed the limit, or "" if there was none.
+	// UpdatedBy is the identity that declared or last changed the limit.
 	UpdatedBy string `json:"updated_by,omitempty" msg:"ub,omitempty"`
 }
 

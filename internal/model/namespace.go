@@ -16,16 +16,16 @@ type Namespace struct {
 	Name string `json:"name" msg:"n"`
 	// Description is a human-readable description.
 	Description string `json:"description,omitempty" msg:"d,omitempty"`
-	// CreatedAt uses the leader's clock. CreatedBy is the name of the token that created the
-	// namespace, or "" if there was none.
+	// CreatedAt is the time at which the namespace was created. Omitted for the default namespace.
 	CreatedAt job.Time `json:"created_at,omitzero" msg:"ca,omitempty"`
-	CreatedBy string   `json:"created_by,omitempty" msg:"cb,omitempty"`
+	// CreatedBy is the identity that created the namespace.
+	CreatedBy string `json:"created_by,omitempty" msg:"cb,omitempty"`
 	// CreatedAfterID is the last ID that was issued before the namespace was created. Runs and batches
 	// up to this ID belong to a deleted namespace that had the same name.
 	CreatedAfterID job.ID `json:"-" msg:"ai,omitempty"`
 	// CreatedIndex is the index of the log entry that created the namespace.
 	CreatedIndex uint64 `json:"-" msg:"ci,omitempty"`
-	// Retention is how long finished jobs in the namespace are kept. If it is nil, the cluster
-	// settings apply.
+	// Retention is how long finished jobs in the namespace are retained. Omitted values default to the cluster
+	// settings.
 	Retention *job.Retention `json:"retention,omitempty" msg:"re,omitempty"`
 }

@@ -16,50 +16,61 @@ import "github.com/orrery-io/orrery/api/job"
 //
 //apigen:public
 type Operation struct {
-	// ID comes from the same sequence as job IDs.
-	ID        job.ID         `json:"id" msg:"id"`
-	Namespace string         `json:"namespace,omitempty" msg:"ns,omitempty"`
-	Action    job.BulkAction `json:"action" msg:"a"`
-	// Filter selects the jobs, in the query string syntax of GET /v1/jobs. It lists the job states
-	// explicitly, and its timestamps are absolute.
+	// ID is the operation's ID, from the same sequence as job IDs.
+	ID job.ID `json:"id" msg:"id"`
+	// Namespace is the namespace of the operation's jobs. Omitted for the default namespace.
+	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
+	// Action is the action to apply to each job.
+	Action job.BulkAction `json:"action" msg:"a"`
+	// Filter is the filter that selects the jobs, in the query syntax of GET /v1/jobs.
+	//
+	// It lists the job states explicitly, and its timestamps are absolute.
 	Filter string `json:"filter" msg:"f,omitempty"`
-	// Set holds the changes that BulkSet and BulkRedrive apply.
+	// Set is the changes to apply to each job. A payload larger than 1 KiB is removed from this field when the
+	// operation finishes.
 	Set job.JobChange `json:"set,omitzero" msg:"c"`
-	// Reason is stored with the jobs that the operation cancels.
+	// Reason is the reason given when the operation was started.
 	Reason string `json:"reason,omitempty" msg:"r,omitempty"`
-	// PerSecond is the maximum number of jobs changed per second. If it is zero, the operation runs
-	// as fast as it can without delaying other work.
+	// PerSecond is the maximum number of jobs to change per second.
+	//
+	// If it is zero, the operation runs as fast as it can without delaying other work.
 	PerSecond int `json:"per_second,omitempty" msg:"ps,omitempty"`
 
+	// State is the operation's current state.
 	State job.OperationState `json:"state" msg:"st"`
-	// Rev is incremented each time the operation processes a chunk of jobs.
-	Rev       uint64   `json:"revision" msg:"rv"`
+	// Rev increases each time the operation makes progress.
+	Rev uint64 `json:"revision" msg:"rv"`
+	// CreatedAt is the time at which the operation was started.
 	CreatedAt job.Time `json:"created_at" msg:"ca"`
-	// CreatedBy is the name of the token that started the operation, or "" if there was none.
-	CreatedBy  string   `json:"created_by,omitempty" msg:"cb,omitempty"`
+	// CreatedBy is the identity that started the operation.
+	CreatedBy string `json:"created_by,omitempty" msg:"cb,omitempty"`
+	// FinishedAt is the time at which the operation finished.
 	FinishedAt job.Time `json:"finished_at,omitempty,omitzero" msg:"fa,omitempty"`
 
-	// MaxJobID is the highest job ID at the time the operation started.
+	// MaxJobID is the highest job ID at the time the operation started. The operation ignores jobs with a
+	// higher ID.
 	MaxJobID job.ID `json:"max_job_id" msg:"t"`
-	// Position is the job ID up to which the operation has scanned.
+	// Position is the ID of the last job that the operation has examined.
 	Position job.ID `json:"position" msg:"p,omitempty"`
 	// JobsToRevisit lists jobs that changed after the operation selected them but before it applied
 	// its action. The scan has already moved past these jobs (see Position), so the operation must
 	// check them again separately.
 	JobsToRevisit []job.ID `json:"-" msg:"ag,omitempty"`
 
-	// Total is the number of jobs that matched when the operation started. TotalIsLowerBound is set
-	// if the count was cut short by a time limit.
-	Total             int64 `json:"total" msg:"n,omitempty"`
-	TotalIsLowerBound bool  `json:"total_is_lower_bound,omitempty" msg:"al,omitempty"`
-	// Done counts the jobs that were changed. Skipped counts the jobs whose state had changed so
-	// that the action no longer applied. Failed counts the jobs that could not be changed. Errors
-	// lists the errors for the earliest of the failed jobs.
-	Done    int64          `json:"done" msg:"d,omitempty"`
-	Skipped int64          `json:"skipped" msg:"sk,omitempty"`
-	Failed  int64          `json:"failed" msg:"fl,omitempty"`
-	Errors  []job.JobError `json:"errors,omitempty" msg:"e,omitempty"`
-	// Error is the reason why the operation failed.
+	// Total is the number of jobs that matched the filter when the operation started.
+	Total int64 `json:"total" msg:"n,omitempty"`
+	// TotalIsLowerBound is true if counting stopped early, so more jobs may have matched than the total field
+	// reports.
+	TotalIsLowerBound bool `json:"total_is_lower_bound,omitempty" msg:"al,omitempty"`
+	// Done is the number of jobs that were changed.
+	Done int64 `json:"done" msg:"d,omitempty"`
+	// Skipped is the number of jobs that were skipped because the action no longer applied to their state.
+	Skipped int64 `json:"skipped" msg:"sk,omitempty"`
+	// Failed is the number of jobs that could not be changed.
+	Failed int64 `json:"failed" msg:"fl,omitempty"`
+	// Errors holds the errors for the first jobs that could not be changed.
+	Errors []job.JobError `json:"errors,omitempty" msg:"e,omitempty"`
+	// Error is the error that stopped the operation.
 	Error string `json:"error,omitempty" msg:"er,omitempty"`
 }
 

@@ -52,10 +52,9 @@ type ChainTotals struct {
 //
 //apigen:public
 type Run struct {
-	// ID comes from the same sequence as job IDs and is lower than the IDs of the run's jobs.
+	// ID is the run's ID, which is lower than the IDs of its jobs.
 	ID job.ID `json:"id" msg:"id"`
-	// Namespace is the namespace of the run, its workflow and its jobs. It is "" for the default
-	// namespace.
+	// Namespace is the namespace of the run and its jobs. Omitted for the default namespace.
 	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
 	RunSpec   `msg:"s"`
 	RunStatus `msg:"h"`
@@ -63,8 +62,8 @@ type Run struct {
 	// TransitionCount is the number of recorded transitions. It is used to reject a transition that
 	// was computed from an outdated version of the run.
 	TransitionCount uint64 `json:"-" msg:"t,omitempty"`
-	// Steps lists the steps in the order in which they started or were skipped. It includes
-	// compensation steps, whose IDs start with CompensationPrefix.
+	// Steps holds the steps that have started or were skipped, in chronological order. A compensation has the
+	// ID of the step that it rolls back, prefixed with ~.
 	Steps []RunStep `json:"steps" msg:"st,omitempty"`
 	// Inbox holds the messages that no transition has consumed yet, oldest first.
 	Inbox []RunMessage `json:"-" msg:"in,omitempty"`
@@ -94,16 +93,17 @@ type Run struct {
 	Chain       *RunChain    `json:"-" msg:"ch,omitempty"`
 	ChainTotals *ChainTotals `json:"-" msg:"cd,omitempty"`
 
-	// CreatedAt and the other timestamps use the leader's clock. CreatedBy is the identity that
-	// started the run, or "" on a node without tokens. A run that a step starts inherits it.
+	// CreatedAt is the time at which the run was created.
 	CreatedAt job.Time `json:"created_at" msg:"ca"`
-	CreatedBy string   `json:"created_by,omitempty" msg:"cb,omitempty"`
-	// Initiators lists the identities other than CreatedBy that caused the run or chose its input, such
-	// as the sender of its trigger's event. Like the creator, they cannot approve the run by default.
+	// CreatedBy is the identity that started the run. A run that a step starts inherits it. For an event
+	// trigger or a signed webhook, it is the workflow's identity.
+	CreatedBy string `json:"created_by,omitempty" msg:"cb,omitempty"`
+	// Initiators holds the identities other than created_by that caused the run or chose its input. They
+	// cannot approve a step unless it has allow_self.
 	Initiators []string `json:"initiators,omitempty" msg:"it,omitempty"`
 	// ReopenedBy is the identity that last retried or rolled back the run or its parent.
 	ReopenedBy string `json:"-" msg:"ro,omitempty"`
-	// IdempotencyKey is the key with which the run was started, or "".
+	// IdempotencyKey is the idempotency key with which the run was created.
 	IdempotencyKey string `json:"idempotency_key,omitempty" msg:"ik,omitempty"`
 }
 
@@ -146,19 +146,22 @@ func (r *Run) UndeletableWorkflows() []RetainedWorkflow {
 //
 //apigen:public
 type RunSpec struct {
-	// Workflow and Version identify the definition. A run keeps its version when the workflow is
-	// updated.
+	// Workflow is the name of the workflow.
+	//
+	// A run keeps its version when the workflow is updated.
 	Workflow string `json:"workflow" msg:"w"`
-	Version  int    `json:"version" msg:"v"`
-	// RunAs is the identity whose permissions the run's steps use. See WorkflowVersion.RunAs.
+	// Version is the workflow version, which stays the same for the life of the run.
+	Version int `json:"version" msg:"v"`
+	// RunAs is the identity whose permissions the run's steps use. Omitted if the workflow was saved without a
+	// token.
 	RunAs string `json:"run_as,omitempty" msg:"ru,omitempty"`
 	// InputAuthors lists the identities of the workflows that led to this run, which can choose its
 	// input. ExternalInput is set if an event or a signed webhook started this run or one of those
 	// workflows. Both fields restrict the steps whose job type, queue or call type is computed.
 	InputAuthors  []string `json:"-" msg:"ia,omitempty"`
 	ExternalInput bool     `json:"-" msg:"xi,omitempty"`
-	// LoopStep is set if the run is one iteration of a loop. It is the ID of the loop step, and the
-	// run executes that step's body once. LoopStep is "" for a run of the whole workflow.
+	// If this run is one iteration of a loop, the ID of the loop step. Omitted if the run executes a whole
+	// workflow.
 	LoopStep string `json:"loop_step,omitempty" msg:"b,omitempty"`
 	// LoopIndex is the position of the iteration in its loop, starting at 0.
 	LoopIndex int64 `json:"-" msg:"x,omitempty"`
@@ -166,6 +169,8 @@ type RunSpec struct {
 	// first step waits for an event, only events after this position can match. Runs that are not
 	// loop iterations do not use the field.
 	EventCursor *EventCursor `json:"-" msg:"ec,omitempty"`
+	// Input is the run's input, with defaults applied.
+	//
 	// Input is the validated input, with defaults applied. Loop iterations use the field
 	// differently:
 	//   - In a foreach iteration, it holds the item.
@@ -173,7 +178,7 @@ type RunSpec struct {
 	//     body
 	//     reads that output.
 	Input job.JSON `json:"input,omitempty" msg:"i,omitempty"`
-	// Parent is the step of another run that started this run, or nil.
+	// Parent is the step of the parent run that started this run. Omitted if the run has no parent.
 	Parent *job.StepRef `json:"parent,omitempty" msg:"p,omitempty"`
 	// Agent is set if the run works on one target of a step with an "agents" field. Its jobs and calls
 	// then go to that agent, unless their step has "pin: false".
@@ -188,24 +193,24 @@ type RunSpec struct {
 	// Fanout is the number of copies of this run that the enclosing loops may execute concurrently.
 	// The copies share the pending_jobs quota. It is zero without such a loop or quota.
 	Fanout int64 `json:"-" msg:"fo,omitempty"`
-	// Cause describes what started the run.
+	// Cause is the trigger that started the run. Omitted if a client started it directly.
 	Cause RunCause `json:"cause,omitzero" msg:"c,omitempty"`
-	// Schedule is the name of the schedule that started the run, or "". Tick is the planned time of
-	// the tick, or zero if the schedule was triggered manually. The jobs and runs that the run's
-	// steps start inherit both fields.
-	Schedule string   `json:"schedule,omitempty" msg:"sn,omitempty"`
-	Tick     job.Time `json:"tick,omitempty,omitzero" msg:"tk,omitempty"`
+	// Schedule is the schedule that started the run. The run's child runs and jobs inherit the `schedule` and
+	// `tick` fields.
+	Schedule string `json:"schedule,omitempty" msg:"sn,omitempty"`
+	// Tick is the planned time of the schedule's tick. Omitted if the schedule was run manually.
+	Tick job.Time `json:"tick,omitempty,omitzero" msg:"tk,omitempty"`
 	// ScheduledAt is set only if an ancestor of this run was started by triggering a schedule
 	// manually. Such a run has no Tick, so ScheduledAt holds the ancestor's start time instead.
 	ScheduledAt job.Time `json:"-" msg:"sa,omitempty"`
-	// ConcurrencyKey groups the runs that share the workflow's concurrency limit. It is "" if the
-	// run has no key.
+	// Runs with the same key share the workflow's concurrency limit.
 	ConcurrencyKey string `json:"concurrency_key,omitempty" msg:"k,omitempty"`
-	// Traceparent is the W3C trace context in which the run was started, or "".
+	// Traceparent is the W3C trace context in which the run was started.
 	Traceparent string `json:"traceparent,omitempty" msg:"tp,omitempty"`
-	// Tags are labels for finding the run.
+	// Tags by which you can filter runs.
 	Tags []string `json:"tags,omitempty" msg:"tg,omitempty"`
-	// Retention is how long the run is kept after it finishes. Zero means the default.
+	// Retention is how long the run is retained after it finishes. Defaults to the cluster's retention for
+	// completed jobs.
 	Retention job.Duration `json:"retention,omitempty" msg:"re,omitempty"`
 }
 
@@ -213,13 +218,15 @@ type RunSpec struct {
 //
 //apigen:public
 type RunCause struct {
-	// Kind is "schedule", "event", "webhook" or "run". It is "" if a client started the run
-	// directly.
+	// Kind is the kind of trigger: schedule, event, webhook or run.
+	//
+	// It is "" if a client started the run directly.
 	Kind string `json:"kind,omitempty" msg:"k,omitempty"`
-	// Name is the name of the schedule or trigger, or the ID of the step that started the run.
+	// Name is the name of the schedule or trigger, or the ID of the step.
 	Name string `json:"name,omitempty" msg:"n,omitempty"`
-	// ID identifies what started the run. For a schedule, it is the tick's planned time. Otherwise,
-	// it is the ID of the event, webhook delivery or originating run.
+	// ID identifies the tick, event or webhook delivery.
+	//
+	// For a schedule, it is the tick's planned time.
 	ID string `json:"id,omitempty" msg:"i,omitempty"`
 }
 
@@ -229,13 +236,17 @@ type RunCause struct {
 //
 //apigen:public
 type RunStatus struct {
+	// State is the run's state. A pending run is waiting for other runs with the same concurrency key. A
+	// paused run starts no new steps. A stopping run is waiting for its active steps to finish. A compensating
+	// run is rolling back its completed steps.
 	State job.RunState `json:"state" msg:"s"`
 	// StateVersion is the workflow.StateVersion of the engine that computed the run's transitions.
 	// It is zero before the first transition.
 	StateVersion int `json:"-" msg:"sv,omitempty"`
-	// Outcome is the terminal state that the run will reach. It is zero until that is decided.
+	// Outcome is the terminal state that the run will reach. Omitted until the outcome is decided.
 	Outcome job.RunState `json:"outcome,omitempty,omitzero" msg:"o,omitempty"`
-	Output  job.JSON     `json:"output,omitempty" msg:"ou,omitempty"`
+	// Output is the run's output.
+	Output job.JSON `json:"output,omitempty" msg:"ou,omitempty"`
 	// OutputOmitted is true if the output was discarded because it is too large.
 	OutputOmitted bool `json:"output_omitted,omitempty" msg:"oo,omitempty"`
 	// Flags and EventCursor are reported to the parent run when this run finishes.
@@ -245,22 +256,28 @@ type RunStatus struct {
 	// which the run started.
 	Flags       ResultFlags  `json:"-" msg:"f,omitempty"`
 	EventCursor *EventCursor `json:"-" msg:"ec,omitempty"`
-	// Error describes why the run cannot complete. If several steps failed, Error comes from the
-	// step that failed first.
+	// Error is the error that prevented the run from completing.
+	//
+	// If several steps failed, Error comes from the step that failed first.
 	Error *job.RunError `json:"error,omitempty" msg:"e,omitempty"`
 	// WakeAt is when the run must next be evaluated if no message arrives earlier. Zero means
 	// never. A run with messages in its inbox is due immediately, regardless of WakeAt. See also
 	// WakeImmediately.
 	WakeAt job.Time `json:"-" msg:"wk,omitempty"`
 
-	StartedAt  job.Time `json:"started_at,omitempty,omitzero" msg:"sa,omitempty"`
+	// StartedAt is the time at which the run started. Omitted while it is pending.
+	StartedAt job.Time `json:"started_at,omitempty,omitzero" msg:"sa,omitempty"`
+	// FinishedAt is the time at which the run most recently finished.
 	FinishedAt job.Time `json:"finished_at,omitempty,omitzero" msg:"ea,omitempty"`
-	// Deadline is when the run times out. Zero means never.
+	// Deadline is the time at which the run times out. Omitted if it has no timeout.
 	Deadline job.Time `json:"deadline,omitempty,omitzero" msg:"dl,omitempty"`
-	// PausedAt is when the run was paused, or zero if it is not paused. Time spent paused does not
-	// count toward delays and timeouts.
+	// PausedAt is the time at which the run was paused. Omitted unless it is paused. A pending run that is
+	// paused keeps the state pending until it gets its concurrency slot.
+	//
+	// Time spent paused does not count toward delays and timeouts.
 	PausedAt job.Time `json:"paused_at,omitempty,omitzero" msg:"pa,omitempty"`
-	PausedBy string   `json:"paused_by,omitempty" msg:"pb,omitempty"`
+	// PausedBy is the identity that paused the run.
+	PausedBy string `json:"paused_by,omitempty" msg:"pb,omitempty"`
 	// ResumedAt is when the latest pause ended, or zero if no pause has ended.
 	ResumedAt job.Time `json:"-" msg:"ra,omitempty"`
 	// PausedByParent is set while the run is paused because its parent is.
@@ -272,14 +289,14 @@ type RunStatus struct {
 	// StopLevel is set if the run was asked to stop, or has timed out. StopReason explains why.
 	StopLevel  StopLevel `json:"-" msg:"sl,omitempty"`
 	StopReason string    `json:"-" msg:"sr,omitempty"`
-	// Reason is the reason given for pausing or cancelling the run.
+	// Reason is the reason that the run was paused or cancelled.
 	Reason string `json:"reason,omitempty" msg:"r,omitempty"`
 	// LastSequence is a counter that numbers the run's step attempts and results.
 	LastSequence int `json:"-" msg:"en,omitempty"`
 	// NeedsLeader is set while the leader has work to do for one of the run's steps. For example,
 	// the leader may be executing the step itself or watching for an event that the step needs.
 	NeedsLeader bool `json:"-" msg:"ac,omitempty"`
-	// Signals are the buffered signals that no step has consumed yet, oldest first.
+	// Signals that the run has received but no step has consumed yet.
 	Signals []job.Signal `json:"signals,omitempty" msg:"sg,omitempty"`
 	// LastSignalAt is the time of the run's latest signal. Each signal gets a later time than the
 	// previous one, so that the times record the order of arrival.
@@ -343,16 +360,21 @@ type QueuedRetry struct {
 //
 //apigen:public
 type RunStep struct {
-	// ID is the step's ID in the workflow definition. The ID of a compensation step starts with
-	// CompensationPrefix.
-	ID    string           `json:"id" msg:"i"`
+	// ID is the step's ID in the workflow definition.
+	//
+	// The ID of a compensation step starts with CompensationPrefix.
+	ID string `json:"id" msg:"i"`
+	// State is the step's state. A waiting step is waiting for a timer, a signal, an event or an approval.
 	State job.RunStepState `json:"state" msg:"s"`
-	// Job or Run is the ID of the job or child run that executes the step, or zero. If the step was
-	// started more than once, the ID belongs to the latest execution.
+	// Job is the ID of the job that executes the step.
+	//
+	// If the step was started more than once, the ID belongs to the latest execution.
 	Job job.ID `json:"job,omitempty" msg:"j,omitempty"`
+	// Run is the ID of the child run that executes the step.
 	Run job.ID `json:"run,omitempty" msg:"r,omitempty"`
-	// StartCount is the number of times that the step was started. It exceeds 1 if the step was
-	// repeated, retried or resumed.
+	// StartCount is the number of times that the step has been started.
+	//
+	// It exceeds 1 if the step was repeated, retried or resumed.
 	StartCount int `json:"start_count,omitempty" msg:"n,omitempty"`
 	// AttemptID identifies the step's latest attempt. It is unique in the run, even across retries.
 	AttemptID int `json:"-" msg:"at,omitempty"`
@@ -363,16 +385,19 @@ type RunStep struct {
 	Repetitions int `json:"repetitions,omitempty" msg:"rp,omitempty"`
 	// ConsecutiveFailures is the number of times that the step has failed since it last succeeded.
 	ConsecutiveFailures int `json:"consecutive_failures,omitempty" msg:"ts,omitempty"`
-	// Branch is the 1-based number of the selected branch. This is the branch that the step chose,
-	// or the winner of a race. Zero means all branches.
+	// Branch is the number of the selected branch, starting at 1. In a race, this is the winning branch.
+	//
+	// This is the branch that the step chose, or the winner of a race.
 	Branch int `json:"branch,omitempty" msg:"br,omitempty"`
-	// Catch identifies the catch entry that handles the step's failure. Entries are numbered from
-	// 1, and zero means that none was selected. CaughtError is the failure that the entry handles.
-	Catch       int           `json:"catch,omitempty" msg:"ca,omitempty"`
+	// Catch is the number of the catch handler that was selected for the step's failure, starting at 1.
+	Catch int `json:"catch,omitempty" msg:"ca,omitempty"`
+	// CaughtError is the error that the catch handler handles.
 	CaughtError *job.RunError `json:"caught_error,omitempty" msg:"ce,omitempty"`
-	// Outcome is used only for a step that has "finally" steps. While those run, it holds the state
-	// in which the step's main work ended. The step then ends in this state, except that a failed
-	// "finally" step turns a completion into a failure.
+	// Outcome is the step's result before its `finally` steps ran. The step stays in the running state until
+	// its `finally` steps have finished.
+	//
+	// While those run, it holds the state in which the step's main work ended. The step then ends in this
+	// state, except that a failed "finally" step turns a completion into a failure.
 	Outcome job.RunStepState `json:"outcome,omitempty,omitzero" msg:"oc,omitempty"`
 	// IsCleanup is set if the step keeps running when its run is cancelled. That is true of
 	// compensations and of the steps in the run's own "finally" lists.
@@ -381,9 +406,11 @@ type RunStep struct {
 	StopSent StopLevel `json:"-" msg:"ss,omitempty"`
 	// Stopping is the state in which the step will finish after being asked to stop. It is zero if
 	// the step was not asked to stop.
-	Stopping   job.RunStepState `json:"stopping,omitempty,omitzero" msg:"sp,omitempty"`
-	StartedAt  job.Time         `json:"started_at,omitempty,omitzero" msg:"sa,omitempty"`
-	FinishedAt job.Time         `json:"finished_at,omitempty,omitzero" msg:"ea,omitempty"`
+	Stopping job.RunStepState `json:"stopping,omitempty,omitzero" msg:"sp,omitempty"`
+	// StartedAt is the time at which the step started.
+	StartedAt job.Time `json:"started_at,omitempty,omitzero" msg:"sa,omitempty"`
+	// FinishedAt is the time at which the step finished.
+	FinishedAt job.Time `json:"finished_at,omitempty,omitzero" msg:"ea,omitempty"`
 	// EndOrder numbers the run's steps in the order in which they finished. A step with nested
 	// steps or loop items takes its number from whichever of them finished last.
 	EndOrder int `json:"-" msg:"o,omitempty"`
@@ -411,24 +438,28 @@ type RunStep struct {
 	// Each repetition moves PacedUntil forward by a fixed interval. When PacedUntil gets too far
 	// ahead of the current time, the next repetition is delayed.
 	PacedUntil job.Time `json:"-" msg:"pu,omitempty"`
-	// Until is when the step's timer expires. At that time, the step stops waiting, times out or is
-	// started again. Zero means that no timer is set.
-	Until  job.Time      `json:"until,omitempty,omitzero" msg:"u,omitempty"`
-	Output job.JSON      `json:"output,omitempty" msg:"ou,omitempty"`
-	Error  *job.RunError `json:"error,omitempty" msg:"e,omitempty"`
-	// OutputOmitted is true if the output is too large to store in the run. The full value is in
-	// the step's job or child run. Expressions can still read an omitted output if it is at most 4
-	// MiB.
+	// Until is the time at which the step stops waiting or times out.
+	Until job.Time `json:"until,omitempty,omitzero" msg:"u,omitempty"`
+	// Output is the step's output.
+	Output job.JSON `json:"output,omitempty" msg:"ou,omitempty"`
+	// Error is the error that prevented the step from completing.
+	Error *job.RunError `json:"error,omitempty" msg:"e,omitempty"`
+	// OutputOmitted is true if the output is too large to include in the run. The step's job or child run has
+	// the full value.
+	//
+	// Expressions can still read an omitted output if it is at most 4 MiB.
 	OutputOmitted bool `json:"output_omitted,omitempty" msg:"oo,omitempty"`
 	// Signal is the name of the signal that a wait step waits for.
 	Signal string `json:"signal,omitempty" msg:"sg,omitempty"`
-	// Reason is human-readable text about the step. It can explain why the step was skipped or what
-	// the step is waiting for. It can also be a message that the step produced.
+	// Reason is the reason that the step was skipped or is waiting.
+	//
+	// It can explain why the step was skipped or what the step is waiting for. It can also be a message that
+	// the step produced.
 	Reason string `json:"reason,omitempty" msg:"re,omitempty"`
-	// Loop is the progress of a loop step. It is nil for other steps.
+	// Loop is the progress of a loop step.
 	Loop *LoopProgress `json:"items,omitempty" msg:"l,omitempty"`
-	// JobSteps lists the durable steps of this step's job, without their results. It is nil if
-	// there are none.
+	// JobSteps is the durable steps that the job's handler recorded while executing this workflow step. Lists
+	// up to about 70 of the most recent steps, without their results. Includes any wait in progress.
 	JobSteps *job.Steps `json:"steps,omitempty" msg:"in,omitempty"`
 	// Votes holds the votes cast on an approval step.
 	Votes []job.Vote `json:"votes,omitempty" msg:"v,omitempty"`
@@ -460,11 +491,15 @@ func (s *RunStep) InHandler() bool { return s.Catch > 0 || s.Outcome != 0 }
 //
 //apigen:public
 type LoopProgress struct {
-	Total     int64 `json:"total" msg:"t"`
-	Running   int64 `json:"running" msg:"r,omitempty"`
+	// Total is the total number of items.
+	Total int64 `json:"total" msg:"t"`
+	// Running is the number of items in progress.
+	Running int64 `json:"running" msg:"r,omitempty"`
+	// Completed is the number of completed items.
 	Completed int64 `json:"completed" msg:"c,omitempty"`
-	Failed    int64 `json:"failed" msg:"f,omitempty"`
-	// Cancelled counts the items that were stopped because the step or the run stopped.
+	// Failed is the number of items that failed or timed out.
+	Failed int64 `json:"failed" msg:"f,omitempty"`
+	// Cancelled is the number of items that were stopped because the step or the run stopped.
 	Cancelled int64 `json:"cancelled,omitempty" msg:"x,omitempty"`
 	// NextItem is the number of the next item to start, counted from 1. When NextItem exceeds
 	// Total, no items remain.
@@ -493,12 +528,18 @@ func (l *LoopProgress) UnstartedCount() int64 {
 //apigen:public
 type RunItem struct {
 	job.StepRef `msg:"k"`
-	State       job.RunStepState `json:"state" msg:"s"`
-	Job         job.ID           `json:"job,omitempty" msg:"j,omitempty"`
-	Child       job.ID           `json:"child,omitempty" msg:"c,omitempty"`
-	Output      job.JSON         `json:"output,omitempty" msg:"o,omitempty"`
-	Error       *job.RunError    `json:"error,omitempty" msg:"e,omitempty"`
-	FinishedAt  job.Time         `json:"finished_at,omitempty,omitzero" msg:"ea,omitempty"`
+	// State is the item's state.
+	State job.RunStepState `json:"state" msg:"s"`
+	// Job is the ID of the job that processes the item.
+	Job job.ID `json:"job,omitempty" msg:"j,omitempty"`
+	// Child is the ID of the child run that processes the item.
+	Child job.ID `json:"child,omitempty" msg:"c,omitempty"`
+	// Output is the item's output.
+	Output job.JSON `json:"output,omitempty" msg:"o,omitempty"`
+	// Error is the error that prevented the item from completing.
+	Error *job.RunError `json:"error,omitempty" msg:"e,omitempty"`
+	// FinishedAt is the time at which the item finished.
+	FinishedAt job.Time `json:"finished_at,omitempty,omitzero" msg:"ea,omitempty"`
 	// OutputOmitted is true if the output was discarded because it is too large.
 	OutputOmitted bool `json:"output_omitted,omitempty" msg:"oo,omitempty"`
 	// Round is the Rollout.Round in which a target got this state.

@@ -23,11 +23,14 @@ import (
 //apigen:public
 type Template struct {
 	Spec `msg:"s"`
-	// Delay and ExpiresIn set the job's RunAt and ExpiresAt, relative to the time at which the job
-	// is submitted. Zero leaves the field unset.
-	Delay     job.Duration `json:"delay,omitempty" msg:"d,omitempty"`
+	// Delay is how long after its tick the job may run.
+	//
+	// Zero leaves the field unset.
+	Delay job.Duration `json:"delay,omitempty" msg:"d,omitempty"`
+	// The job expires if it has not started within this time after its tick.
 	ExpiresIn job.Duration `json:"expires_in,omitempty" msg:"x,omitempty"`
-	// FairnessKeyFrom is an expression that computes the fairness key. See Concurrency.KeyFrom.
+	// FairnessKeyFrom is an expression that computes the job's fairness key. It works like the key_from field
+	// in concurrency and rate limits.
 	FairnessKeyFrom string `json:"fairness_key_from,omitempty" msg:"ff,omitempty"`
 	// OmittedFields lists the fields that the template does not set. Each time a job is submitted,
 	// these fields take the job type's current defaults.
@@ -49,33 +52,42 @@ func (t Template) IsZero() bool { return reflect.ValueOf(t.publicValue()).IsZero
 //
 //apigen:public
 type ScheduleSpec struct {
+	// Description is a human-readable description.
 	Description string `json:"description,omitempty" msg:"ds,omitempty"`
-	// Expressions are the cron expressions, intervals and fixed times at which the schedule fires.
-	// A time that matches several expressions fires once.
+	// Expressions holds the expressions that define when the schedule fires. A time that matches several
+	// expressions fires only once.
 	Expressions []string `json:"expressions" msg:"ex"`
 	// Timezone is the IANA time zone in which the expressions are evaluated.
 	Timezone string `json:"timezone" msg:"tz"`
-	// Start and End bound the planned times. Start is inclusive and End is exclusive. Zero means no
-	// bound.
+	// The schedule has no ticks before this time.
 	Start job.Time `json:"start,omitempty,omitzero" msg:"st,omitempty"`
-	End   job.Time `json:"end,omitempty,omitzero" msg:"en,omitempty"`
-	// Exclude lists dates and weekly time windows in which the schedule does not fire.
+	// The schedule has no ticks at or after this time.
+	End job.Time `json:"end,omitempty,omitzero" msg:"en,omitempty"`
+	// Dates and weekly time windows in which the schedule does not fire.
 	Exclude []string `json:"exclude,omitempty" msg:"xc,omitempty"`
-	// Jitter is the upper bound of a pseudorandom delay added to each tick. A given tick always
-	// gets the same delay.
-	Jitter  job.Duration      `json:"jitter,omitempty" msg:"ji,omitempty"`
-	CatchUp job.CatchUp       `json:"catch_up" msg:"cu"`
+	// Jitter delays each tick by a pseudorandom amount less than this duration. The delay is deterministic for
+	// a given tick.
+	Jitter job.Duration `json:"jitter,omitempty" msg:"ji,omitempty"`
+	// CatchUp is the policy for ticks that could not fire on time.
+	CatchUp job.CatchUp `json:"catch_up" msg:"cu"`
+	// Overlap is the policy for a tick that is due while earlier jobs of the schedule are unfinished.
 	Overlap job.OverlapPolicy `json:"overlap" msg:"ov,omitempty"`
-	// Template is the job that each tick submits. If Workflow is set, each tick starts a workflow
-	// run instead. The run uses the workflow's latest version and receives Input.
+	// Template is the job that each tick creates.
+	//
+	// The run uses the workflow's latest version and receives Input.
 	Template Template `json:"template,omitzero" msg:"te"`
-	Workflow string   `json:"workflow,omitempty" msg:"wf,omitempty"`
-	Input    job.JSON `json:"input,omitempty" msg:"in,omitempty"`
-	// Agent is set for a local schedule. That agent executes the ticks itself, even while
-	// disconnected, and reports them afterward. Agent cannot be changed.
+	// Workflow is the workflow that each tick starts, instead of creating a job.
+	Workflow string `json:"workflow,omitempty" msg:"wf,omitempty"`
+	// Input is the input for each run of the workflow.
+	Input job.JSON `json:"input,omitempty" msg:"in,omitempty"`
+	// Agent is the ID of the agent that runs the schedule. Setting this field makes the schedule a local
+	// schedule. The agent stores the schedule on its disk, runs the ticks even while offline, and reports them
+	// afterward. This field cannot be changed.
 	Agent string `json:"agent,omitempty" msg:"ag,omitempty"`
-	// RunAs is the identity that is responsible for the schedule's jobs and runs. If it is empty, the
-	// identity that last changed the definition is responsible.
+	// RunAs is the identity that is responsible for the schedule's jobs and runs. If omitted, the identity in
+	// updated_by is responsible.
+	//
+	// If it is empty, the identity that last changed the definition is responsible.
 	RunAs string `json:"run_as,omitempty" msg:"ra,omitempty"`
 }
 
@@ -85,25 +97,30 @@ type ScheduleSpec struct {
 //
 //apigen:public
 type Schedule struct {
-	// ID identifies the schedule and comes from the same sequence as job IDs. A job with a lower ID
-	// is therefore older than this schedule. If such a job names this schedule, it belongs to a
-	// deleted schedule that had the same name.
+	// ID is the schedule's ID. IDs increase in creation order.
+	//
+	// A job with a lower ID is therefore older than this schedule. If such a job names this schedule, it
+	// belongs to a deleted schedule that had the same name.
 	ID job.ID `json:"id" msg:"id"`
-	// Namespace is the namespace of the schedule and its jobs. It is "" for the default namespace.
-	Namespace    string `json:"namespace,omitempty" msg:"ns,omitempty"`
+	// Namespace is the namespace of the schedule and its jobs. Omitted for the default namespace.
+	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
+	// Name is the schedule's name.
 	Name         string `json:"name" msg:"n"`
 	ScheduleSpec `msg:"s"`
 
-	// Rev is the log index of the latest change to the definition, including pausing and resuming.
-	// Ticks do not change it.
+	// Rev changes when the schedule is edited, paused or resumed, but not when it fires. The ETag starts with
+	// this value.
 	Rev uint64 `json:"revision" msg:"rv"`
-	// AgentRev is the latest revision that the agent of a local schedule has confirmed.
+	// AgentRev is the latest revision that the agent is known to have. Omitted until the agent has received
+	// the schedule.
 	AgentRev uint64 `json:"agent_revision,omitempty" msg:"ar,omitempty"`
-	// CreatedAt and UpdatedAt are when the definition was created and last changed, by the leader's
-	// clock.
+	// CreatedAt is the time at which the schedule was created.
 	CreatedAt job.Time `json:"created_at" msg:"ca"`
+	// UpdatedAt is the time at which the definition was last changed.
 	UpdatedAt job.Time `json:"updated_at" msg:"ua"`
-	// UpdatedBy is the identity that last changed the definition. Pausing and resuming do not change it.
+	// UpdatedBy is the identity that last changed the definition.
+	//
+	// Pausing and resuming do not change it.
 	UpdatedBy string `json:"updated_by,omitempty" msg:"ub,omitempty"`
 	// FormerTypes lists the job types that a local schedule had before its current one, oldest first.
 	// An agent that was disconnected during a change may still report jobs of those types.
@@ -112,16 +129,20 @@ type Schedule struct {
 	TimesEditedAt job.Time `json:"-" msg:"te,omitempty"`
 	// UnconfirmedTick is the first tick after that edit. It is zero once the agent has confirmed the edit.
 	UnconfirmedTick job.Time `json:"-" msg:"ut,omitempty"`
-	// IntervalAnchor is the starting point for the schedule's interval expressions. An expression
-	// that specifies its own anchor ignores this field.
+	// IntervalAnchor is the time from which intervals are measured.
+	//
+	// An expression that specifies its own anchor ignores this field.
 	IntervalAnchor job.Time `json:"anchor" msg:"an"`
 
-	Paused      bool     `json:"paused" msg:"p,omitempty"`
-	PauseReason string   `json:"pause_reason,omitempty" msg:"pr,omitempty"`
-	PausedAt    job.Time `json:"paused_at,omitempty,omitzero" msg:"pa,omitempty"`
-	// PausedBy is the name of the token that paused the schedule, or "" if there was none.
+	// Paused reports whether the schedule is paused.
+	Paused bool `json:"paused" msg:"p,omitempty"`
+	// PauseReason is the reason that the schedule was paused.
+	PauseReason string `json:"pause_reason,omitempty" msg:"pr,omitempty"`
+	// PausedAt is the time at which the schedule was paused.
+	PausedAt job.Time `json:"paused_at,omitempty,omitzero" msg:"pa,omitempty"`
+	// PausedBy is the identity that paused the schedule. Omitted if no token was used.
 	PausedBy string `json:"paused_by,omitempty" msg:"pb,omitempty"`
-	// PausedUntil is when the schedule resumes automatically. Zero means never.
+	// PausedUntil is the time at which the schedule resumes automatically. Omitted if the pause is indefinite.
 	PausedUntil job.Time `json:"paused_until,omitempty,omitzero" msg:"pu,omitempty"`
 	// LastResumedAt is when the schedule was last resumed. A tick does not fire if its planned time
 	// is at or before LastResumedAt.
@@ -143,26 +164,24 @@ type Schedule struct {
 	ProcessedEarly []TimeRange `json:"-" msg:"pea,omitempty"`
 	// Next is the planned time of the next tick, or zero if there is none.
 	Next job.Time `json:"next_at,omitempty,omitzero" msg:"nx,omitempty"`
-	// Queued is the planned time of a tick that is waiting for the schedule's earlier jobs or runs
-	// to finish. It is zero if no tick is waiting.
+	// Queued is the planned time of the tick that is waiting for earlier jobs or runs to finish.
 	Queued job.Time `json:"queued,omitempty,omitzero" msg:"qu,omitempty"`
 	// QueuedRun is the run that the queued tick will start. It is nil if the tick submits a job.
 	QueuedRun *RunSpec `json:"-" msg:"qr,omitempty"`
 	// QueuedTraceparent is the trace context of the queued tick, or "".
 	QueuedTraceparent string `json:"-" msg:"qtp,omitempty"`
-	// Open is the number of the schedule's unfinished jobs or runs. OpenJobs lists up to
-	// MaxOpenJobs of the most recent ones, oldest first.
-	Open     int64    `json:"open" msg:"op,omitempty"`
+	// Open is the number of the schedule's jobs or runs that have not finished.
+	Open int64 `json:"open" msg:"op,omitempty"`
+	// OpenJobs holds the IDs of the 100 most recent unfinished jobs or runs, oldest first.
 	OpenJobs []job.ID `json:"open_jobs,omitempty" msg:"oj,omitempty"`
 
-	// Ticks counts the schedule's ticks by outcome.
+	// Ticks is the number of ticks by outcome.
 	Ticks job.TickCounts `json:"ticks" msg:"tc"`
-	// LastTick is the planned time of the latest tick that fired. LastJob is the ID of the
-	// schedule's most recent job or run.
+	// LastTick is the planned time of the most recent tick that created a job or run.
 	LastTick job.Time `json:"last_tick,omitempty,omitzero" msg:"lt,omitempty"`
-	LastJob  job.ID   `json:"last_job,omitempty" msg:"lj,omitempty"`
-	// Outcomes summarizes how the schedule's jobs or runs have ended. It is nil until the first tick
-	// or manual run.
+	// LastJob is the ID of the most recent job or run that the schedule created.
+	LastJob job.ID `json:"last_job,omitempty" msg:"lj,omitempty"`
+	// Outcomes is how the schedule's jobs or runs have ended. Omitted until the first tick or manual run.
 	Outcomes *job.ScheduleOutcomes `json:"outcomes,omitempty" msg:"oc,omitempty"`
 	// LastHistorySeq is the sequence number of the latest history entry.
 	LastHistorySeq int64 `json:"-" msg:"sq,omitempty"`
@@ -190,22 +209,29 @@ func (s *Schedule) Active() bool { return !s.Paused && (s.Next != 0 || s.Queued 
 //
 //apigen:public
 type Tick struct {
-	// Seq is the entry's sequence number within its schedule's history.
+	// Seq is the entry's sequence number within the schedule.
 	Seq int64 `json:"seq" msg:"q"`
 	// Planned is the planned time of the tick, or of the first tick if the entry covers several.
 	Planned job.Time `json:"planned_at" msg:"p"`
-	// Through is set if the entry covers several ticks. It is the planned time of the last one.
+	// Through is the planned time of the last tick, if the entry covers several consecutive ticks.
 	Through job.Time `json:"through,omitempty,omitzero" msg:"t,omitempty"`
-	// Count is the number of ticks. CountIsLowerBound is set if not all of them were counted.
-	Count             int  `json:"count" msg:"c"`
+	// Count is the number of ticks that the entry covers.
+	Count int `json:"count" msg:"c"`
+	// CountIsLowerBound is true if counting stopped early, so the entry may cover more ticks than the count
+	// field reports.
 	CountIsLowerBound bool `json:"count_is_lower_bound,omitempty" msg:"l,omitempty"`
-	// At is when the entry was recorded, by the leader's clock.
-	At     job.Time       `json:"at" msg:"a"`
+	// At is the time at which the entry was recorded.
+	At job.Time `json:"at" msg:"a"`
+	// Action is the outcome: fired (on time), caught_up (fired late), missed (too late for the catch-up
+	// policy), skipped or queued (by the overlap policy), paused, changed (the schedule's times were edited
+	// before the due tick fired), manual or backfilled. A queued tick gets a second entry when it fires.
 	Action job.TickAction `json:"action" msg:"x"`
-	// Reason explains the action. It is empty if the action needs no explanation.
+	// Reason is a human-readable explanation of the outcome.
 	Reason string `json:"reason,omitempty" msg:"r,omitempty"`
-	// Job or Run is the ID of the job or run that the tick created. If the entry covers a backfill
-	// of several ticks, the ID belongs to the first job or run.
+	// Job is the ID of the job that was created. For a backfill, this is the first job.
+	//
+	// If the entry covers a backfill of several ticks, the ID belongs to the first job or run.
 	Job job.ID `json:"job,omitempty" msg:"j,omitempty"`
+	// Run is the ID of the run that was started, if the schedule starts a workflow.
 	Run job.ID `json:"run,omitempty" msg:"rn,omitempty"`
 }

@@ -15,16 +15,18 @@ import (
 //
 //apigen:public
 type Secret struct {
-	// Namespace is "" for the default namespace.
+	// Namespace is the name of the namespace. It is empty for the default namespace.
 	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
 	Name      string `json:"name" msg:"n"`
-	// KeyID identifies the key that the value is encrypted with.
+	// KeyID is the ID of the key that the value is encrypted with.
 	KeyID      string `json:"key_id" msg:"k"`
 	Ciphertext []byte `json:"-" msg:"c"`
-	// UpdatedAt and UpdatedBy record when the value was set, and by which identity. Key rotation does
-	// not change them.
+	// UpdatedAt is when the value was set.
+	//
+	// Key rotation does not change them.
 	UpdatedAt job.Time `json:"updated_at" msg:"ua"`
-	UpdatedBy string   `json:"updated_by,omitempty" msg:"ub,omitempty"`
+	// UpdatedBy is the identity that set the value.
+	UpdatedBy string `json:"updated_by,omitempty" msg:"ub,omitempty"`
 }
 
 // Key returns the secret's storage key.

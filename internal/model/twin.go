@@ -11,22 +11,24 @@ import "github.com/orrery-io/orrery/api/job"
 //
 //apigen:public
 type Twin struct {
-	// Namespace is the agent's namespace. It is "" for the default namespace.
+	// Namespace is the agent's namespace. Omitted for the default namespace.
 	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
 	// Agent is the agent's ID.
 	Agent string `json:"agent" msg:"a"`
-	// Desired is the state that the agent should have. Reported is the state that the agent last
-	// reported.
-	Desired  job.TwinState `json:"desired" msg:"d"`
+	// Desired is the state that the agent should reach.
+	Desired job.TwinState `json:"desired" msg:"d"`
+	// Reported is the state that the agent last reported.
 	Reported job.TwinState `json:"reported" msg:"r"`
-	// ObservedVersion is the latest version of Desired that the agent has applied or failed to
-	// apply. It is reset to zero when the agent connects, and by a restore or recovery.
+	// ObservedVersion is the latest version of the desired state that the agent has applied or failed to apply
+	// since it last connected.
+	//
+	// It is reset to zero when the agent connects, and by a restore or recovery.
 	ObservedVersion uint64 `json:"observed_version,omitempty" msg:"s,omitempty"`
-	// Error describes why the agent could not apply the version in ObservedVersion. It is "" if the
-	// agent reported no error.
+	// Error is why the agent could not apply its desired state (the version in the observed_version field).
+	// Omitted if there was no error.
 	Error string `json:"error,omitempty" msg:"e,omitempty"`
-	// Unconfirmed is true if Reported may be out of date. It is set when the agent connects, and by
-	// a restore or recovery. It is cleared when the agent confirms its state.
+	// Unconfirmed is true after the agent connects, and after a restore or recovery, until the agent has
+	// confirmed its reported state. Until then, the difference contains every desired field.
 	Unconfirmed bool `json:"unconfirmed,omitempty" msg:"u,omitempty"`
 }
 

@@ -20,23 +20,27 @@ import (
 //
 //apigen:public
 type Workflow struct {
-	// Namespace is the namespace of the workflow and its runs. It is "" for the default namespace.
-	Namespace   string `json:"namespace,omitempty" msg:"ns,omitempty"`
-	Name        string `json:"name" msg:"n"`
+	// Namespace is the namespace of the workflow and its runs. Omitted for the default namespace.
+	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
+	// Name is the workflow's name.
+	Name string `json:"name" msg:"n"`
+	// Description is a human-readable description.
 	Description string `json:"description,omitempty" msg:"d,omitempty"`
-	// Version is the latest version. All versions are kept. Version numbers start at 1, and a
-	// restore or recovery can leave gaps.
+	// Version is the version of the definition. New runs use the latest version by default.
+	//
+	// Version numbers start at 1, and a restore or recovery can leave gaps.
 	Version int `json:"version" msg:"v"`
 	// VersionGaps lists the numbers that were skipped because of a restore or recovery, in ascending order.
 	VersionGaps []VersionGap `json:"-" msg:"g,omitempty"`
-	// Rev is the log index of the latest change to the definition.
+	// Rev changes with every new version. The ETag starts with this value.
 	Rev uint64 `json:"revision" msg:"rv"`
-	// CreatedAt and UpdatedAt use the leader's clock. UpdatedBy is the name of the token that saved
-	// the latest version, or "" if there was none.
+	// CreatedAt is the time at which the first version was saved.
 	CreatedAt job.Time `json:"created_at" msg:"ca"`
+	// UpdatedAt is the time at which the latest version was saved.
 	UpdatedAt job.Time `json:"updated_at" msg:"ua"`
-	UpdatedBy string   `json:"updated_by,omitempty" msg:"ub,omitempty"`
-	// HasTriggers is set if the latest definition has triggers that start runs automatically.
+	// UpdatedBy is the identity that saved the latest version. Omitted if no token was used.
+	UpdatedBy string `json:"updated_by,omitempty" msg:"ub,omitempty"`
+	// HasTriggers reports whether the workflow has triggers that start runs automatically.
 	HasTriggers bool `json:"has_triggers,omitempty" msg:"tr,omitempty"`
 	// TriggerMemoryBytes estimates the memory that the latest definition uses once it is parsed. It
 	// is zero unless the definition has event triggers. The leader keeps such definitions in
@@ -46,8 +50,8 @@ type Workflow struct {
 	// All events at or before this log index have been checked.
 	TriggerCursor uint64 `json:"-" msg:"se,omitempty"`
 	// TriggerError is the most recent error that prevented a trigger from starting a run.
-	// TriggerErrorAt is when it occurred.
-	TriggerError   string   `json:"trigger_error,omitempty" msg:"f,omitempty"`
+	TriggerError string `json:"trigger_error,omitempty" msg:"f,omitempty"`
+	// TriggerErrorAt is when that error occurred.
 	TriggerErrorAt job.Time `json:"trigger_error_at,omitempty,omitzero" msg:"fa,omitempty"`
 	// CreatedAfterID is the last ID that the cluster issued before the workflow was created. A
 	// workflow can be deleted and created again with the same name. Runs with a higher ID belong to
@@ -55,7 +59,7 @@ type Workflow struct {
 	CreatedAfterID job.ID `json:"-" msg:"si,omitempty"`
 	// VersionBytes is how much the workflow's versions count toward the stored_bytes quota.
 	VersionBytes int64 `json:"-" msg:"vb,omitempty"`
-	// Runs counts the workflow's runs by state, excluding child runs.
+	// Runs is the number of runs in each state. States with no runs are omitted.
 	Runs job.RunCounts `json:"runs" msg:"r"`
 	// OpenChildRunCount counts the unfinished child runs, which Runs excludes.
 	OpenChildRunCount int64 `json:"-" msg:"oc,omitempty"`
@@ -104,16 +108,24 @@ func (w *Workflow) Matches(x RetainedWorkflow) bool {
 //
 //apigen:public
 type WorkflowVersion struct {
+	// Namespace is the workflow's namespace. Omitted for the default namespace.
 	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
-	Name      string `json:"name" msg:"n"`
-	Version   int    `json:"version" msg:"v"`
+	// Name is the workflow's name.
+	Name string `json:"name" msg:"n"`
+	// Version is the version number. Versions start at 1. After a restore or recovery, some version numbers
+	// are skipped.
+	Version int `json:"version" msg:"v"`
 	// Source is the definition's original YAML or JSON.
-	Source    []byte   `json:"-" msg:"s"`
+	Source []byte `json:"-" msg:"s"`
+	// CreatedAt is the time at which the version was saved.
 	CreatedAt job.Time `json:"created_at" msg:"ca"`
-	CreatedBy string   `json:"created_by,omitempty" msg:"cb,omitempty"`
-	// RunAs is the identity whose permissions the version's steps and triggers use: the definition's
-	// run_as field, or else CreatedBy. It is "", which has every permission, if the version was
-	// saved without a token or before the cluster supported identities.
+	// CreatedBy is the identity that saved the version. Omitted if no token was used.
+	CreatedBy string `json:"created_by,omitempty" msg:"cb,omitempty"`
+	// RunAs is the identity whose permissions the version's steps and triggers use. If it is omitted, they
+	// have every permission.
+	//
+	// It is "", which has every permission, if the version was saved without a token or before the cluster
+	// supported identities.
 	RunAs string `json:"run_as,omitempty" msg:"ru,omitempty"`
 	// LogIndex is the log index at which the version was stored. The version's triggers apply to
 	// the events after that index, up to and including the LogIndex of the next version.

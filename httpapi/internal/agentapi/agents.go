@@ -38,27 +38,6 @@ func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "agents", Doc: "Inspect and manage agents, the worker processes that run jobs.",
 		Routes: append(h.agentRoutes(), h.agentActionRoutes()...),
-		FieldDocs: rest.FieldDocs{
-			"AgentChange": {
-				"at": "The time of the change, according to the leader's clock.",
-				"event": "The kind of change. Connection events are connected, moved (from another node), upgraded, draining, " +
-					"disconnected, lost and left. Operator actions are cordoned, uncordoned, changed (labels) and " +
-					"stop_requested (drain, shutdown or restart).",
-				"detail": "Additional information, such as the reason.",
-				"node":   "The node that the agent was connected to.",
-				"by":     "The identity that made the change. Omitted if the agent made the change itself.",
-			},
-			"AgentLoad": {
-				"connected": "Whether the agent is connected to a node.",
-				"held":      "The number of jobs assigned to the agent.",
-				"waiting":   "The number of assigned jobs that were queued on the agent at its last heartbeat.",
-				"credit": "The number of additional jobs that can be dispatched to the agent now. " +
-					"An agent that runs short jobs prefetches extra jobs, so its credit can exceed its slots.",
-				"backoff":        "Why the agent receives too few jobs to fill its slots. Present only while dispatch to the agent is backing off.",
-				"last_heartbeat": "The time of the last heartbeat, according to the leader's clock.",
-				"gauges":         "The gauge values that the agent reported in its last heartbeat.",
-			},
-		},
 	}
 }
 

@@ -36,25 +36,6 @@ func (h *Handler) TwinResource() rest.Resource {
 	return rest.Resource{
 		Tag: "twins", Doc: "Manage the desired and reported state of agents. Twins remain available while their agents are offline.",
 		Routes: h.twinRoutes(),
-		FieldDocs: rest.FieldDocs{
-			"Twin": {
-				"namespace":        "The agent's namespace. Omitted for the default namespace.",
-				"agent":            "The agent's ID.",
-				"desired":          "The state that the agent should reach.",
-				"reported":         "The state that the agent last reported.",
-				"observed_version": "The latest version of the desired state that the agent has applied or failed to apply since it last connected.",
-				"error":            "Why the agent could not apply its desired state (the version in the observed_version field). Omitted if there was no error.",
-				"unconfirmed": "True after the agent connects, and after a restore or recovery, until the agent has confirmed its reported state. " +
-					"Until then, the difference contains every desired field.",
-			},
-			"TwinState": {
-				"version": "Increases with every change and is never reused. Send it in If-Match to make an update conditional. " +
-					"Omitted if the state has not been set.",
-				"state":      "The state, as a JSON object.",
-				"updated_at": "The time of the last change.",
-				"updated_by": "The identity that made the last change. Omitted if the agent made the change itself.",
-			},
-		},
 	}
 }
 

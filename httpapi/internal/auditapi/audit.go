@@ -36,21 +36,6 @@ func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "audit", Clusterwide: true,
 		Doc: "Find out who changed something, ran a command or was denied access.",
-		FieldDocs: rest.FieldDocs{"AuditEntry": {
-			"id":           "The entry's ID, which increases with each entry.",
-			"time":         "When the entry was recorded, according to the leader's clock.",
-			"category":     "One of admin, change, execution and denial.",
-			"identity":     "The responsible identity. Omitted for anonymous clients and on a node without tokens.",
-			"requested_by": "The other identities that caused an action of a workflow or schedule, such as the one that started the run.",
-			"token_id":     "The ID of the client's token. Omitted for a token from the token file, and if the cluster acted for the identity.",
-			"address":      "The IP address that the request came from. Omitted if the cluster acted for the identity.",
-			"namespace":    "The namespace of the action. Omitted for a cluster-wide action.",
-			"action":       "The action, which is usually the ID of an API operation, such as deleteQueue.",
-			"target":       "The URL path of the resource.",
-			"subject":      "A description of the target, such as a job's type and queue or a run's workflow.",
-			"result":       "One of ok, failed, denied, started and unknown.",
-			"detail":       "Human-readable details, such as an error code or the roles that were granted.",
-		}},
 		Routes: []rest.Route{{
 			Method: http.MethodGet, Path: "/v1/audit", OperationID: "listAuditEntries", Tag: "audit", Permission: access.Authenticated,
 			Summary: "List or export audit entries",

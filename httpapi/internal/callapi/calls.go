@@ -137,7 +137,6 @@ func (h *Handler) Resource() rest.Resource {
 			},
 			h.multiplexedCallsRoute(),
 		}...),
-		FieldDocs: rest.FieldDocs{"CallReply": {"agent": "The ID of the agent that replied."}, "CallPart": {"agent": "The ID of the agent that sent this part."}},
 	}
 }
 

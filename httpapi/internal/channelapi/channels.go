@@ -32,26 +32,12 @@ type Handler struct {
 	tests testLimiter
 }
 
-var fieldDocs = map[string]string{
-	"type":            "The kind of destination: webhook, slack, teams or email.",
-	"url":             "The URL of a webhook. Viewers can read it, so use url_secret if it contains a credential.",
-	"url_secret":      "The name of the secret that holds the URL. Slack and Teams channels require it.",
-	"signing_secret":  "The name of the secret that holds a webhook's Standard Webhooks signing key.",
-	"smtp":            "The mail server's host and port.",
-	"tls":             "How to encrypt the SMTP connection: starttls, implicit or none. Defaults to implicit for port 465, and otherwise to starttls.",
-	"username":        "The SMTP user name.",
-	"password_secret": "The name of the secret that holds the SMTP password.",
-	"from":            "The sender's email address.",
-	"to":              "The recipients' email addresses.",
-}
-
 // Resource returns the routes and documentation for a namespace's channels.
 func (h *Handler) Resource() rest.Resource {
 	notFound := []int{http.StatusNotFound}
 	return rest.Resource{
-		Tag:       "channels",
-		Doc:       "Define where alerts and notify steps send messages: webhooks, Slack, Microsoft Teams and email.",
-		FieldDocs: rest.FieldDocs{"Channel": fieldDocs, "ChannelSpec": fieldDocs},
+		Tag: "channels",
+		Doc: "Define where alerts and notify steps send messages: webhooks, Slack, Microsoft Teams and email.",
 		Routes: []rest.Route{
 			{
 				Method: http.MethodGet, Path: "/v1/channels", OperationID: "listChannels", Tag: "channels", Permission: access.View,

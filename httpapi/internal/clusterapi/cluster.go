@@ -105,57 +105,6 @@ func (h *Handler) Resource() rest.Resource {
 		Clusterwide: true,
 		Tag:         "cluster", Doc: "Manage cluster membership, leadership and backups.",
 		Routes: h.clusterRoutes(),
-		FieldDocs: rest.FieldDocs{
-			"Server": {
-				"id":      "The node's permanent ID.",
-				"address": "The address at which other nodes connect to this node.",
-				"voter":   "Whether the node counts toward the quorum. A new node becomes a voter after it has caught up.",
-			},
-			"Member": {
-				"id":                  "The node's permanent ID.",
-				"address":             "The address at which other nodes connect to this node.",
-				"voter":               "Whether the node counts toward the quorum. A new node becomes a voter after it has caught up.",
-				"leader":              "Whether the node is the leader.",
-				"http":                "The address of the node's HTTP API.",
-				"version":             "The Orrery version that the node runs.",
-				"alive":               "Whether the leader has had recent contact with the node.",
-				"last_contact":        "The time of the leader's last contact with the node.",
-				"applied":             "The index of the last log entry that the node has applied.",
-				"lag":                 "The number of log entries by which the node is behind the leader.",
-				"installing":          "The progress of the snapshot that the node is receiving. Omitted if it is not receiving a snapshot.",
-				"disk_problem":        "A description of a problem with the node's disk. Omitted if there is no known problem.",
-				"max_cluster_version": "The newest cluster version that the node supports. Omitted if it is unknown.",
-				"divergence":          "A description of a data mismatch between this node and another node, with the log index and each node's checksum. Present only while the mismatch is unresolved, which means that neither node's data matches a majority of the nodes.",
-				"stuck":               "The reason that writes are stalled on the node. Omitted if writes are not stalled.",
-				"conflicts":           "Misconfigured nodes that this node has seen in the last two minutes. A node is listed if it has the same cluster key but belongs to another cluster, if it duplicates a node ID, or if it is a member that the leader has no record of. Each entry includes the fix.",
-				"stale":               "True if no leader was available, so this entry reflects only the responding node's view.",
-				"draining":            "Whether the node is moving its agents to other nodes and rejecting new agents.",
-				"state": "The node's state: ready, joining, installing (receiving a snapshot), restoring, draining, degraded, " +
-					"stopping, stopped, unreachable, or unknown if no leader is available.",
-			},
-			"SnapshotProgress": {
-				"bytes": "The number of bytes received so far.",
-				"size":  "The total size of the snapshot in bytes.",
-			},
-			"AnomalyReport": {
-				"count": "The total number of anomalies.",
-				"list":  "The first 100 anomalies.",
-			},
-			"Anomaly": {
-				"resource": "The affected data, such as job 42.",
-				"problem":  "The validation check that the data fails.",
-				"repair":   "How to remove the anomaly.",
-			},
-			"Verification": {
-				"anomalies":       "Rows that are intact but fail a validation check. These rows do not affect backups, restores or the `equal` field. Omitted if there are no such rows.",
-				"index":           "The log index at which the nodes were compared.",
-				"equal":           "Whether all nodes that responded have identical data.",
-				"hashes":          "The hash of each node's data, by node ID.",
-				"missing":         "The nodes that did not respond.",
-				"inconsistencies": "Contradictions within a node's data, by node ID. A node listed here has no hash, and the equal field is false.",
-				"resyncing":       "The nodes whose data differs from the data on a majority of the voters. Each of these nodes quarantines its database and downloads a new copy from the leader.",
-			},
-		},
 	}
 }
 

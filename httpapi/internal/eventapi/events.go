@@ -36,30 +36,6 @@ func (h *Handler) Resource() rest.Resource {
 		SchemaAliases: map[reflect.Type]reflect.Type{
 			reflect.TypeFor[job.EventID](): reflect.TypeFor[eventIDSchema](),
 		},
-		FieldDocs: rest.FieldDocs{
-			"Event": {
-				"id":       "The event's position in the feed, which is the same on every node.",
-				"time":     "When the event occurred, according to the leader's clock.",
-				"type":     "The event type: a built-in type, such as job.completed, or a custom type.",
-				"subject":  "The resource that the event is about.",
-				"job":      "The ID of the job that the event is about. If the event is about a resource that created a job, such as a schedule, this is the created job.",
-				"job_type": "The job's type.",
-				"queue":    "The job's queue.",
-				"state":    "The job's state after the event.",
-				"attempt":  "The number of the attempt that the event is about.",
-				"agent":    "The agent that the attempt was dispatched to.",
-				"schedule": "The schedule that created the job or run. Omitted for the step jobs and child runs of a scheduled run.",
-				"detail":   "Human-readable details, such as an error message or a reason.",
-				"data":     "The data of a custom event.",
-				"run":      "The ID of the run whose emit step emitted the custom event.",
-			},
-			"Subject": {
-				"kind":      "The kind of resource, or custom for a custom event.",
-				"namespace": "The resource's namespace. Omitted for cluster-wide resources.",
-				"name":      "The resource's name, if it has one. For a run, this is the name of its workflow. For a custom event, it is the subject that the sender chose.",
-				"id":        "The resource's ID. Omitted for resources that are identified by name.",
-			},
-		},
 	}
 }
 

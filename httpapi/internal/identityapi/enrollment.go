@@ -42,34 +42,7 @@ type EnrollmentHandler struct {
 func (h *EnrollmentHandler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "enrollment", Clusterwide: true,
-		Doc: "Give each agent its own identity and key.",
-		FieldDocs: rest.FieldDocs{
-			"AgentGrant": {
-				"ids":    "The IDs under which agents may enroll. A trailing * matches by prefix. By default, an agent may choose any unused ID.",
-				"labels": "The agent's labels. It cannot claim others.",
-				"group":  "The agent's group. It cannot claim another.",
-				"queues": "The queues that the agent may use. A trailing * matches by prefix. By default, it may use any queue.",
-				"types":  "The job types that the agent may handle, in jobs and in calls. A trailing * matches by prefix. By default, it may handle any type.",
-			},
-			"JoinToken": {
-				"id":               "The join token's ID, which is not secret.",
-				"grant":            "What the enrolled agents may claim.",
-				"require_approval": "Whether an administrator must approve each agent.",
-				"uses":             "The number of agents that have enrolled.",
-				"max_uses":         "The number of agents that can enroll.",
-				"expires_at":       "When the join token stops working. Enrolled agents are not affected.",
-			},
-			"Enrollment": {
-				"agent":      "The agent's ID.",
-				"state":      "The enrollment's state: pending, approved or revoked.",
-				"key_id":     "The token ID of the agent's key. The agent logs it while it waits for approval.",
-				"join_token": "The ID of the join token that the agent used.",
-				"grant":      "What the agent may claim.",
-				"ephemeral":  "Whether the agent keeps its key only in memory. The enrollment is then deleted after the agent's record, unless it was revoked.",
-				"address":    "The network address from which the agent enrolled.",
-				"decided_by": "The identity that last approved or revoked the enrollment.",
-			},
-		},
+		Doc:    "Give each agent its own identity and key.",
 		Routes: slices.Concat(h.joinTokenRoutes(), h.enrollmentRoutes(), []rest.Route{h.caRoute()}),
 	}
 }

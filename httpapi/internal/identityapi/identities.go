@@ -26,27 +26,7 @@ type Handler struct {
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "access", Clusterwide: true,
-		Doc: "Manage identities, their roles and their tokens.",
-		FieldDocs: rest.FieldDocs{
-			"Identity": {
-				"roles":  "The identity's own roles.",
-				"groups": "The groups from the identity's last single sign-on. For each group G, the identity also holds the roles of the identity group:G.",
-			},
-			"RoleBinding": {
-				"role":      "One of admin, operator, submitter, approver, viewer, agent and metrics.",
-				"namespace": "The namespace in which the role applies, or * for all namespaces and the cluster itself.",
-				"queues":    "Narrows the role to the jobs in these queues. A trailing * matches by prefix.",
-				"types":     "Narrows the role to the jobs of these types. A trailing * matches by prefix.",
-				"workflows": "Narrows the role to these workflows and their runs. A trailing * matches by prefix.",
-				"secrets":   "The secrets that the role's jobs and workflows may use. A trailing * matches by prefix. This field adds a permission, and does not narrow the role.",
-			},
-			"Token": {
-				"id":         "The token's ID, which is not secret.",
-				"kind":       "The token's purpose, such as api.",
-				"identity":   "The identity that the token authenticates.",
-				"expires_at": "When the token stops working. Omitted if it does not expire.",
-			},
-		},
+		Doc:    "Manage identities, their roles and their tokens.",
 		Routes: slices.Concat(h.identityRoutes(), h.tokenRoutes(), h.selfRoutes()),
 	}
 }

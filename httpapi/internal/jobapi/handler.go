@@ -48,7 +48,6 @@ func (h *Handler) Resource() rest.Resource {
 			reflect.TypeFor[job.Collect]():   reflect.TypeFor[api.CollectPolicy](),
 			reflect.TypeFor[job.DependsOn](): reflect.TypeFor[submission.Dependencies](),
 		},
-		FieldDocs: jobFieldDocs(),
 	}
 }
 

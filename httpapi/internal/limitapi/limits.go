@@ -40,56 +40,6 @@ func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "limits", Doc: "Manage concurrency limits, rate limits and fair-queue weights for jobs that share a key.",
 		Routes: slices.Concat(h.limitRoutes(), h.limitPauseRoutes()),
-		FieldDocs: rest.FieldDocs{
-			"Limit": {
-				"namespace":   "The limit's namespace. Omitted for the default namespace.",
-				"key":         "A key, or a prefix followed by *. A pattern applies the limit to each matching key separately.",
-				"description": "A human-readable description.",
-				"concurrency": "The maximum number of units that running jobs with this key can use at the same time. Each job uses one unit by default.",
-				"rate":        "The maximum rate at which jobs with this key can start, measured in units. Each job uses one unit by default.",
-				"weight":      "The fair-queue weight of the tenant with this fairness key, relative to the default weight of 1.",
-				"paused":      "Details of the pause that blocks jobs with this key. Omitted if the key is not paused.",
-				"revision":    "A number that increases with every change. It is the first part of the ETag.",
-				"updated_at":  "When the limit was declared or last changed. Omitted if no limit is declared.",
-				"updated_by":  "The identity that declared or last changed the limit.",
-			},
-			"RateLimit": {
-				"n":     "The number of units available in each period. A job consumes its units when it starts.",
-				"per":   "The length of the period.",
-				"burst": "The number of units that jobs can consume in a single burst after an idle period. By default, jobs start at evenly spaced intervals.",
-			},
-			"Concurrency": {
-				"key":       "Jobs with the same key share the concurrency limit.",
-				"key_from":  submission.KeyFromDoc,
-				"limit":     "The maximum number of units in use at the same time. If a concurrency limit is declared for the key, the declared limit takes precedence and you can omit this field.",
-				"units":     "The number of units that the job uses. Defaults to 1.",
-				"when_full": "The action to take if the job is next in line but the concurrency limit is reached. The default, queue, makes the job wait.",
-			},
-			"Rate": {
-				"key":       "Jobs with the same key share the rate limit.",
-				"key_from":  submission.KeyFromDoc,
-				"n":         "The number of units available in each period. A job consumes its units when it starts. If a rate limit is declared for the key, the declared limit takes precedence and you can omit this field.",
-				"per":       "The length of the period.",
-				"burst":     "The number of units that jobs can consume in a single burst after an idle period. By default, jobs start at evenly spaced intervals.",
-				"units":     "The number of units that the job uses. Defaults to 1.",
-				"when_full": "The action if the rate limit is reached: queue (the default) or drop.",
-			},
-			"KeyUsage": {
-				"key":                    "The concurrency, rate or fairness key.",
-				"concurrency":            "The effective concurrency limit. This is the limit declared for the key. If no limit is declared, it is the limit that the newest jobs specify.",
-				"rate":                   "The effective rate limit. This is the rate declared for the key. If no rate is declared, it is the rate that the newest jobs specify.",
-				"running":                "The number of units in use under the concurrency limit.",
-				"waiting":                "The number of jobs waiting for the key's concurrency or rate limit.",
-				"waiting_is_lower_bound": "True if counting stopped early, so more jobs may be waiting than the waiting field reports.",
-				"starts_in":              "The time until the rate limit allows the next job to start.",
-				"tenant_usage":           "Per-queue usage for the tenant that this fairness key identifies.",
-			},
-			"TenantUsage": {
-				"queue":   "The name of the queue.",
-				"weight":  "The tenant's share of dispatches, relative to the default weight of 1.",
-				"running": "The number of the tenant's jobs that are dispatched or running.",
-			},
-		},
 	}
 }
 

@@ -28,11 +28,6 @@ func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "namespaces", Clusterwide: true,
 		Doc: "Manage namespaces, which isolate jobs, queues, schedules and agents from those of other namespaces.",
-		FieldDocs: rest.FieldDocs{"Namespace": {
-			"created_at": "The time at which the namespace was created. Omitted for the default namespace.",
-			"created_by": "The identity that created the namespace.",
-			"retention":  "How long finished jobs in the namespace are retained. Omitted values default to the cluster settings.",
-		}},
 		Routes: append([]rest.Route{
 			{
 				Method: http.MethodGet, Path: "/v1/namespaces", OperationID: "listNamespaces", Tag: "namespaces", Permission: access.Authenticated,

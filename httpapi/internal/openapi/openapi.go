@@ -41,16 +41,15 @@ func Build(version string, resources []rest.Resource) ([]byte, error) {
 		Security: []map[string][]string{{"token": {}}, {}},
 	}
 	requests := map[string]bool{}
-	docs := problemFieldDocs()
 	for _, res := range resources {
 		doc.Tags = append(doc.Tags, &huma.Tag{Name: res.Tag, Description: res.Doc})
-		maps.Copy(docs, res.FieldDocs)
 		for i := range res.Routes {
 			doc.AddOperation(buildOperation(reg, &res.Routes[i], requests))
 		}
 	}
 	schemas := reg.Map()
-	annotateSchemas(schemas, requests, docs)
+	describeFields(reg)
+	annotateSchemas(schemas, requests)
 	var b bytes.Buffer
 	b.Grow(1 << 20) // about the size of the document
 	err := writeIndented(&b, "", incrementalJSONObject{
@@ -287,17 +286,14 @@ func buildParameter(p *rest.Param) *huma.Param {
 	return d
 }
 
-// annotateSchemas adds the descriptions and constraints that cannot be derived from the Go types.
-func annotateSchemas(schemas map[string]*huma.Schema, requests map[string]bool, docs rest.FieldDocs) {
+// annotateSchemas adds the constraints that cannot be derived from the Go types.
+func annotateSchemas(schemas map[string]*huma.Schema, requests map[string]bool) {
 	for name, s := range schemas {
 		if !requests[name] {
 			// Allow additional properties in responses, because later versions may add fields.
 			s.AdditionalProperties = nil
 		}
-		for field, f := range s.Properties {
-			if text := docs[name][field]; text != "" {
-				f.Description = text
-			}
+		for _, f := range s.Properties {
 			if requests[name] {
 				f.Description, f.Default = appendDefaultToDescription(f.Description, f.Default), nil
 			}
@@ -324,15 +320,4 @@ func appendDefaultToDescription(text string, def any) string {
 		formatted = strconv.Quote(s)
 	}
 	return strings.TrimSpace(text + " Defaults to " + formatted + ".")
-}
-
-// problemFieldDocs documents the types that are nested in a Problem.
-func problemFieldDocs() rest.FieldDocs {
-	return rest.FieldDocs{
-		"FieldError": {
-			"pointer":  "The location of the error: a JSON pointer into the body, ?name for a query parameter, or the name of a header.",
-			"detail":   "A description of the error.",
-			"position": "The 1-based character position of the error in the field's value. Omitted if the error applies to the whole field.",
-		},
-	}
 }

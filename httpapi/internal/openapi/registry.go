@@ -1,10 +1,12 @@
 package openapi
 
 import (
+	"cmp"
 	"reflect"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -15,7 +17,7 @@ import (
 // package job and the types that the given resources declare.
 func newSchemaRegistry(resources []rest.Resource) huma.Registry {
 	template := submission.TemplateSchemaType()
-	reg := huma.NewMapRegistry("#/components/schemas/", func(t reflect.Type, hint string) string {
+	reg := huma.NewMapRegistry(schemaPrefix, func(t reflect.Type, hint string) string {
 		switch t {
 		case template:
 			return reflect.TypeFor[api.ScheduleTemplate]().Name()
@@ -78,4 +80,34 @@ func (enumSchema[T, P]) Schema(huma.Registry) *huma.Schema {
 		s.Enum = append(s.Enum, name)
 	}
 	return s
+}
+
+const schemaPrefix = "#/components/schemas/"
+
+// describeFields gives each property the description that apigen took from its field's doc comment.
+func describeFields(reg huma.Registry) {
+	for name, s := range reg.Map() {
+		describeStruct(s, reg.TypeFromRef(schemaPrefix+name))
+	}
+	// A template shares its Go fields with a job, but some of them mean something else.
+	template := reg.Map()["Template"]
+	for _, f := range api.SubmissionFields() {
+		if p := template.Properties[f.Name]; p != nil {
+			p.Description = f.TemplateDoc
+		}
+	}
+}
+
+func describeStruct(s *huma.Schema, t reflect.Type) {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	for f := range t.Fields() {
+		if f.Anonymous {
+			describeStruct(s, f.Type)
+		}
+	}
+	for name, p := range s.Properties {
+		p.Description = cmp.Or(fieldDocs[t.String()+"."+name], p.Description)
+	}
 }

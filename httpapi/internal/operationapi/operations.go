@@ -34,40 +34,6 @@ func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "operations", Doc: "Change many jobs in the background and track the progress.",
 		Routes: h.operationRoutes(),
-		FieldDocs: rest.FieldDocs{
-			"Operation": {
-				"id":                   "The operation's ID, from the same sequence as job IDs.",
-				"namespace":            "The namespace of the operation's jobs. Omitted for the default namespace.",
-				"action":               "The action to apply to each job.",
-				"filter":               "The filter that selects the jobs, in the query syntax of GET /v1/jobs.",
-				"set":                  "The changes to apply to each job. A payload larger than 1 KiB is removed from this field when the operation finishes.",
-				"reason":               "The reason given when the operation was started.",
-				"per_second":           "The maximum number of jobs to change per second.",
-				"state":                "The operation's current state.",
-				"revision":             "Increases each time the operation makes progress.",
-				"created_at":           "The time at which the operation was started.",
-				"created_by":           "The identity that started the operation.",
-				"finished_at":          "The time at which the operation finished.",
-				"max_job_id":           "The highest job ID at the time the operation started. The operation ignores jobs with a higher ID.",
-				"position":             "The ID of the last job that the operation has examined.",
-				"total":                "The number of jobs that matched the filter when the operation started.",
-				"total_is_lower_bound": "True if counting stopped early, so more jobs may have matched than the total field reports.",
-				"done":                 "The number of jobs that were changed.",
-				"skipped":              "The number of jobs that were skipped because the action no longer applied to their state.",
-				"failed":               "The number of jobs that could not be changed.",
-				"errors":               "The errors for the first jobs that could not be changed.",
-				"error":                "The error that stopped the operation.",
-			},
-			"JobChange": {
-				"priority":      "The new priority. Jobs with a higher priority run first.",
-				"queue":         "The new queue.",
-				"run_at":        "The new earliest start time.",
-				"delay":         "The new start delay, measured from the time at which each job is changed.",
-				"payload":       "The new JSON payload.",
-				"payload_bytes": "The new binary payload, encoded in base64.",
-			},
-			"JobError": {"job": "The job's ID.", "message": "The reason that the job could not be changed."},
-		},
 	}
 }
 

@@ -41,13 +41,6 @@ func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "queues", Doc: "Inspect, pause and resume queues.",
 		Routes: append(h.queueRoutes(), h.queueRetentionRoutes()...),
-		FieldDocs: rest.FieldDocs{"TenantStatus": {
-			"tenant":                 "The tenant's fairness key. An empty string represents all jobs without one.",
-			"weight":                 "The tenant's share of dispatches, relative to the default weight of 1.",
-			"running":                "The number of the tenant's jobs that are dispatched or running.",
-			"waiting":                "The number of the tenant's jobs that are ready to run.",
-			"waiting_is_lower_bound": "True if counting stopped early, so more jobs may be waiting than the `waiting` field reports.",
-		}},
 	}
 }
 

@@ -49,14 +49,9 @@ type Resource struct {
 	// Clusterwide is set if the resource does not belong to a namespace.
 	Clusterwide bool
 	Routes      []Route
-	FieldDocs   FieldDocs
 	// SchemaAliases maps types with a custom JSON encoding to the types that document them.
 	SchemaAliases map[reflect.Type]reflect.Type
 }
-
-// FieldDocs holds the OpenAPI descriptions of fields, keyed by schema name and then by field name.
-// It is used for types whose fields have no doc tags.
-type FieldDocs map[string]map[string]string
 
 // HandlerFunc serves a request. If it returns an error, the router passes the error to WriteError.
 type HandlerFunc func(w *Response, r *http.Request, q *Query) error

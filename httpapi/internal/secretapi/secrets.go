@@ -36,11 +36,6 @@ func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "secrets",
 		Doc: "Store credentials for jobs, webhooks and notify steps. Values are encrypted, and no endpoint returns them.",
-		FieldDocs: rest.FieldDocs{"Secret": {
-			"key_id":     "The ID of the key that the value is encrypted with.",
-			"updated_at": "When the value was set.",
-			"updated_by": "The identity that set the value.",
-		}},
 		Routes: []rest.Route{
 			{
 				Method: http.MethodGet, Path: "/v1/secrets", OperationID: "listSecrets", Tag: "secrets", Permission: access.View,

@@ -49,12 +49,6 @@ func (h *Handler) Resource() rest.Resource {
 		Clusterwide: true,
 		Tag:         "settings", Doc: "View and change the settings that apply to every node in the cluster.",
 		Routes: append(h.settingsRoutes(), h.systemLimitRoutes()...),
-		FieldDocs: rest.FieldDocs{"SystemLimit": {
-			"name":        "The name of the limit.",
-			"value":       "The value of the limit. Sizes are in bytes and durations are in milliseconds. For a count, the description field states what is counted.",
-			"unit":        "The unit of the value.",
-			"description": "A description of the limit.",
-		}},
 	}
 }
 

@@ -2,7 +2,6 @@ package submission
 
 import (
 	"cmp"
-	"maps"
 	"reflect"
 	"slices"
 	"strconv"
@@ -155,23 +154,3 @@ func TemplateSchemaType() reflect.Type {
 	}
 	return reflect.StructOf(fields)
 }
-
-// FieldDocs returns the OpenAPI descriptions of the submission fields, keyed by field name. Use it
-// to document a response that has the same fields as a submission.
-//
-// If the template argument is true, the descriptions are worded for a job template. The entries of
-// the overrides map replace or add descriptions.
-func FieldDocs(template bool, overrides map[string]string) map[string]string {
-	docs := map[string]string{}
-	for _, f := range api.SubmissionFields() {
-		if docs[f.Name] = f.Doc; template {
-			docs[f.Name] = f.TemplateDoc
-		}
-	}
-	maps.Copy(docs, overrides)
-	return docs
-}
-
-// KeyFromDoc is the OpenAPI description of the key_from field.
-const KeyFromDoc = "A CEL expression that computes the `key` field, such as \"tenant:\" + payload.tenant. It is evaluated when the request is received. " +
-	"It can use the variables type, queue, priority, payload, tags and metadata. The job stores the computed key, not the expression."

@@ -1,24 +1,16 @@
 package typeapi
 
 import (
-	"fmt"
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/schema"
 )
-
-func errorPolicyFieldDocs() map[string]string {
-	return map[string]string{
-		"match":  "The failures that the rule applies to: a pattern for the error kind, or for \"kind: message\". * matches any text.",
-		"action": "The action to take when a failure matches.",
-		"delay":  "The delay before the next attempt. If omitted, the job's retry policy applies.",
-	}
-}
 
 // payloadSchemaOpenAPIType documents a field whose value is a JSON Schema.
 type payloadSchemaOpenAPIType struct{}
@@ -95,12 +87,4 @@ func decodeErrorPolicies(d *rest.Decoder, p rest.FieldPath, raw []byte) (policie
 		policies = append(policies, e)
 	})
 	return policies
-}
-
-func retentionFieldDocs() map[string]string {
-	docs := map[string]string{}
-	for _, s := range rest.TerminalStates {
-		docs[s.String()] = fmt.Sprintf("How long to keep jobs in the %s state. If omitted, the period is inherited from a broader retention policy.", s)
-	}
-	return docs
 }

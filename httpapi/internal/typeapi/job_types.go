@@ -14,7 +14,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/admission"
@@ -35,29 +34,6 @@ func (h *Handler) Resource() rest.Resource {
 		Routes: slices.Concat(h.typeRoutes(), h.typePauseRoutes()),
 		SchemaAliases: map[reflect.Type]reflect.Type{
 			reflect.TypeFor[api.PayloadSchema](): reflect.TypeFor[payloadSchemaOpenAPIType](),
-		},
-		FieldDocs: rest.FieldDocs{
-			"JobType": {
-				"namespace":    "The type's namespace. Omitted for the default namespace.",
-				"name":         "The name that jobs use in their type field.",
-				"description":  "A human-readable description.",
-				"schema":       "The JSON Schema of the payload.",
-				"defaults":     "Default values for fields that a submission omits.",
-				"error_rules":  "Rules that specify how to handle matching failures.",
-				"retention":    "How long to keep finished jobs of this type. Omitted states use the queue's retention policy.",
-				"revision":     "A number that increases with every change. It is the first part of the ETag.",
-				"created_at":   "When the type was first defined or paused.",
-				"updated_at":   "When the type was last changed.",
-				"updated_by":   "The identity that last changed the definition. Omitted if no token was used.",
-				"paused":       "Whether dispatch is paused for jobs of this type.",
-				"pause_reason": "The reason given for the pause.",
-				"paused_at":    "When the pause started.",
-				"paused_by":    "The identity that paused the type. Omitted if no token was used.",
-				"paused_until": "When the pause expires. Omitted if it is indefinite.",
-			},
-			"Defaults":    submission.FieldDocs(false, nil),
-			"ErrorPolicy": errorPolicyFieldDocs(),
-			"Retention":   retentionFieldDocs(),
 		},
 	}
 }

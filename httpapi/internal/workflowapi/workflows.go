@@ -65,61 +65,6 @@ func (h *Handler) Resource() rest.Resource {
 		SchemaAliases: map[reflect.Type]reflect.Type{
 			reflect.TypeFor[job.RunCounts](): reflect.TypeFor[rest.StateCountsSchema](),
 		},
-		FieldDocs: rest.FieldDocs{
-			"Workflow": {
-				"namespace":    "The namespace of the workflow and its runs. Omitted for the default namespace.",
-				"name":         "The workflow's name.",
-				"description":  "A human-readable description.",
-				"version":      "The version of the definition. New runs use the latest version by default.",
-				"revision":     "Changes with every new version. The ETag starts with this value.",
-				"created_at":   "The time at which the first version was saved.",
-				"updated_at":   "The time at which the latest version was saved.",
-				"updated_by":   "The identity that saved the latest version. Omitted if no token was used.",
-				"has_triggers": "Whether the workflow has triggers that start runs automatically.",
-				"runs":         "The number of runs in each state. States with no runs are omitted.",
-			},
-			"WorkflowVersion": {
-				"namespace":  "The workflow's namespace. Omitted for the default namespace.",
-				"name":       "The workflow's name.",
-				"version":    "The version number. Versions start at 1. After a restore or recovery, some version numbers are skipped.",
-				"created_at": "The time at which the version was saved.",
-				"created_by": "The identity that saved the version. Omitted if no token was used.",
-				"run_as":     "The identity whose permissions the version's steps and triggers use. If it is omitted, they have every permission.",
-			},
-			"WorkflowProblem": {
-				"line":    "The line number of the problem, starting at 1.",
-				"column":  "The column number in characters, starting at 1.",
-				"path":    "The path of the affected field in the definition.",
-				"message": "A description of the problem.",
-			},
-			"PlannedStep": {
-				"id":     "The step's ID.",
-				"action": "The predicted action: run, skip, fail, or maybe if it depends on the output of other steps.",
-				"reason": "The reason for the predicted action, if the action is skip, fail or maybe.",
-				"items":  "The number of items in a loop step. Omitted if it is not known in advance.",
-			},
-			"WorkflowStep": {
-				"id":               "The step's ID.",
-				"kind":             "The kind of step.",
-				"name":             "The step's target, such as a job type, a workflow name or a signal name.",
-				"needs":            "The IDs of the steps that must finish before this step starts.",
-				"parent":           "The ID of the step that contains this step.",
-				"branch":           "The branch of the parent step that contains this step.",
-				"loop":             "Whether the step runs once for each item in a list.",
-				"rollout":          "Whether the step runs a job, a workflow or nested steps once per agent. `GET /v1/runs/{id}/targets` lists the agents of such a step.",
-				"has_compensation": "Whether the step has a compensation that rolls it back.",
-				"finally":          "Whether the step is in a `finally` list, either directly or nested inside another step. The list can belong to the workflow or to a step. You cannot retry a run from a step in a `finally` list.",
-				"signal":           "The name of the signal that the step waits for.",
-				"approval":         "The approval that the step requires.",
-			},
-			"Approval": {
-				"by":         "The identities that may vote.",
-				"allow_self": "Whether the identity that started the run may approve the step.",
-				"roles":      "Roles and single sign-on groups, of which a voter needs one. If both `by` and `roles` are empty, anyone with the approve permission may vote.",
-				"count":      "The number of approvals required.",
-				"form":       "The JSON Schema of the form that voters fill in.",
-			},
-		},
 	}
 }
 
