@@ -10,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 )
@@ -34,10 +33,6 @@ var errProposalBacklog = job.Errorf(job.Overloaded, "overloaded", "the leader is
 // errMemoryFull rejects commands that create work while the leader is at its memory limit.
 var errMemoryFull = job.Errorf(job.Overloaded, "memory_full", "the leader is temporarily out of memory for new jobs").
 	WithHint("try again in a second; --memory sets the node's memory limit")
-
-// errResidentRowsFull rejects commands that would add to the rows that are always kept in memory.
-var errResidentRowsFull = job.Errorf(job.TooLarge, "resident_memory_full", "schedules, workflows, job types, queues, running bulk edits and agents have filled the part of the node's memory that is reserved for them").
-	WithHint("delete unused schedules, job types and agent labels, use fewer distinct queues, or raise --memory on all nodes")
 
 const (
 	// admissionCheckInterval is how often the leader checks its followers.
@@ -74,10 +69,7 @@ type admissionControl struct {
 	// If the leader's disk fills up between two checks, the leader can look up the cluster's new
 	// level immediately.
 	quorumDiskLevelByOwnLevel [disk.Full + 1]atomic.Int32
-	// cleanupBytesByDiskLevel records, for each disk level, how much of cleanupAllowanceBytes has
-	// been used.
-	cleanupBytesByDiskLevel [disk.Full + 1]atomic.Int64
-	unmeasuredWrites        unmeasuredWrites
+	unmeasuredWrites          unmeasuredWrites
 
 	logSamples            []logPositionSample // oldest first
 	progressByFollower    map[string]*followerProgress
@@ -120,7 +112,6 @@ func (a *admissionControl) resetLeaderState(allowance disk.WriteAllowance) {
 	a.throttlingNewJobs.Store(false)
 	for own := range disk.Full + 1 {
 		a.quorumDiskLevelByOwnLevel[own].Store(int32(own)) // until the followers report their disk levels, assume that the quorum's level equals this node's
-		a.cleanupBytesByDiskLevel[own].Store(0)
 	}
 	a.logSamples, a.throttleReason = nil, ""
 	clear(a.progressByFollower)
@@ -341,9 +332,6 @@ func (a *admissionControl) runAdmissionChecks(ctx context.Context) {
 		if i := len(a.logSamples) - int(diskMeasurementDelay/admissionCheckInterval); i >= 0 {
 			a.unmeasuredWrites.measuredBytes.Store(a.logSamples[i].finishedWriteBytes)
 		}
-		for level := a.node.DiskLevel() + 1; level <= disk.Full; level++ {
-			a.cleanupBytesByDiskLevel[level].Store(0)
-		}
 		a.updateThrottle(now, queued, followers, a.currentLagLimits(now, first))
 		for _, id := range a.newlyTooSlowFollowers {
 			a.log.WarnContext(ctx, "a follower is too slow; the leader will not wait for it until it has caught up", obs.PeerNode(id), obs.Elapsed(maxThrottleDuration))
@@ -359,36 +347,16 @@ func (a *admissionControl) runAdmissionChecks(ctx context.Context) {
 	}
 }
 
-// commandFilter rejects commands before they are proposed. The zero value accepts all commands.
+// commandFilter rejects commands before they are proposed. Followers use the zero value, which is skipped.
 type commandFilter struct {
+	machine          Machine
 	newWorkRejection *job.Error // rejects commands that create work; nil if they are accepted
-	// machineIfResidentFull is the state machine if resident rows have used up their memory budget,
-	// and nil otherwise. Resident rows, such as schedules and job types, always stay in memory. The
-	// filter uses the machine to find and reject commands that would add such rows.
-	machineIfResidentFull Machine
-	// machineIfHasQuotas is the state machine if a namespace's resident rows may be limited by a quota
-	// or a default share, and nil otherwise.
-	machineIfHasQuotas Machine
-	// residentGrowth holds the rows that the call's earlier items add. It is set with machineIfHasQuotas.
-	residentGrowth *cost.ResidentGrowth
-	// machineIfHasTriggers is the state machine if the commands include a workflow with event
-	// triggers, and nil otherwise. The filter uses the machine to check that the triggers fit in
-	// memory.
-	machineIfHasTriggers Machine
 	// olderClusterSchema is the cluster's schema version if it is older than this node's, and zero
 	// otherwise.
 	olderClusterSchema int
-	// machineIfDiskFull is nil unless the disk is treated as full. When the field is set, the
-	// filter accepts only commands on an allow-list. The filter uses this state machine to look up
-	// the bulk operation of an AdvanceOperation command.
-	machineIfDiskFull Machine
-	// cleanupBytesUsed counts the bytes of the cleanup commands accepted while disk space is low.
-	// It is nil at other times. See chargeCleanupAllowance.
-	cleanupBytesUsed *atomic.Int64
+	diskLow, diskFull  bool
 	// limitPayloadSize is true if large payloads for existing jobs and runs must be rejected.
 	limitPayloadSize bool
-	// fromLeaderService is true for commands that a leader service generated.
-	fromLeaderService bool
 }
 
 // currentCommandFilter returns the current restrictions for a call that writes size bytes.
@@ -401,9 +369,9 @@ func (a *admissionControl) currentCommandFilter(service bool, size, unmeasured i
 	case a.node.activeLeaderTerm.Load() == 0:
 		return f // only the leader filters commands
 	case level == disk.Full, service && unmeasured > allowance.AnyWriteBytes:
-		f.newWorkRejection, f.machineIfDiskFull, f.cleanupBytesUsed = command.ErrDiskFull, a.cfg.Machine, &a.cleanupBytesByDiskLevel[disk.Full]
+		f.newWorkRejection, f.diskFull = command.ErrDiskFull, true
 	case level != disk.OK:
-		f.newWorkRejection, f.limitPayloadSize, f.cleanupBytesUsed = errDiskLow, true, &a.cleanupBytesByDiskLevel[level]
+		f.newWorkRejection, f.limitPayloadSize, f.diskLow = errDiskLow, true, true
 	case size > allowance.NewWorkBytes:
 		f.newWorkRejection, f.limitPayloadSize = errRequestExceedsDisk, true
 	case unmeasured > allowance.NewWorkBytes:
@@ -415,12 +383,7 @@ func (a *admissionControl) currentCommandFilter(service bool, size, unmeasured i
 	case a.throttlingNewJobs.Load():
 		f.newWorkRejection = errFollowersLagging
 	}
-	if a.cfg.Machine.CostEstimator().ResidentMemoryFull() {
-		f.machineIfResidentFull = a.cfg.Machine
-	}
-	if a.cfg.Machine.CostEstimator().HasResidentQuotas() {
-		f.machineIfHasQuotas, f.residentGrowth = a.cfg.Machine, new(cost.ResidentGrowth)
-	}
+	f.machine = a.cfg.Machine
 	if have := a.cfg.Machine.SchemaVersion(); have < a.cfg.newestSchemaVersion {
 		f.olderClusterSchema = have
 	}
@@ -432,38 +395,16 @@ func (f commandFilter) rejectionFor(it *command.Item) *job.Error {
 	if it.Command == nil {
 		return nil // the proposer rejects empty items
 	}
-	if f.machineIfHasTriggers != nil {
-		if err := f.machineIfHasTriggers.CostEstimator().CheckTriggerMemory(it); err != nil {
-			return err
-		}
-	}
-	// With a full pool, every default share is used up, and errResidentRowsFull gives the better advice.
-	// It does not cover the keys of jobs.
-	if f.machineIfHasQuotas != nil && (f.machineIfResidentFull == nil || cost.UsesResidentKeys(it.Command)) {
-		if err := f.machineIfHasQuotas.CostEstimator().CheckResidentQuota(it, f.residentGrowth); err != nil {
-			return err
-		}
-	}
 	switch k := it.Command.Kind(); {
 	case f.olderClusterSchema != 0 && command.MinSchemaVersion(it.Command) > f.olderClusterSchema:
 		return command.ErrTooNew(k)
-	case f.machineIfResidentFull != nil && f.machineIfResidentFull.CostEstimator().GrowsResidentMemory(it):
-		return errResidentRowsFull
-	case f.cleanupBytesUsed != nil && command.MayFreeDiskSpace(it.Command) && (f.machineIfDiskFull != nil || k.CreatesRows()):
-		return f.chargeCleanupAllowance(it.Command)
-	case f.machineIfDiskFull != nil && !f.allowedOnFullDisk(it):
-		return f.newWorkRejection
-	case f.newWorkRejection != nil && k.CreatesRows():
+	case (f.diskLow || f.diskFull) && f.allowedOnFullDisk(it):
+	case f.diskFull, f.newWorkRejection != nil && k.CreatesRows():
 		return f.newWorkRejection
 	case f.limitPayloadSize && attachedPayloadSize(it.Command) > maxPayloadBytesOnLowDisk:
 		return f.newWorkRejection
 	}
-	return nil
-}
-
-func hasEventTriggers(it command.Item) bool {
-	c, ok := it.Command.(*command.SetWorkflow)
-	return ok && c.TriggerMemoryBytes > 0
+	return f.machine.CheckResidentMemory(it)
 }
 
 // filterAndReserveDisk returns the items that may be proposed now, and their size in bytes. The
@@ -478,7 +419,7 @@ func (a *admissionControl) filterAndReserveDisk(service bool, items []command.It
 		return nil, 0, nil, err
 	}
 	size = a.estimateWriteBytes(items)
-	accepted, mergeResults, err = a.applyFilter(a.currentCommandFilter(service, size, a.addAdmitted(size)), service, items)
+	accepted, mergeResults, err = a.applyFilter(a.currentCommandFilter(service, size, a.addAdmitted(size)), items)
 	if len(accepted) < len(items) {
 		rejected := size - a.estimateWriteBytes(accepted)
 		a.unmeasuredWrites.subtractRejected(rejected)
@@ -489,20 +430,21 @@ func (a *admissionControl) filterAndReserveDisk(service bool, items []command.It
 
 // applyFilter runs the items through a command filter. Its results have the same meaning as those
 // of filterAndReserveDisk.
-func (a *admissionControl) applyFilter(f commandFilter, service bool, items []command.Item) (accepted []command.Item, mergeResults func([]command.Result) []command.Result, err error) {
-	if a.node.activeLeaderTerm.Load() != 0 && slices.ContainsFunc(items, hasEventTriggers) {
-		f.machineIfHasTriggers = a.cfg.Machine
-	}
+func (a *admissionControl) applyFilter(f commandFilter, items []command.Item) (accepted []command.Item, mergeResults func([]command.Result) []command.Result, err error) {
 	if f == (commandFilter{}) {
 		return items, nil, nil
 	}
-	f.fromLeaderService = service
-	rejections := make([]*job.Error, len(items))
+	var rejections []*job.Error
 	rejected, full := 0, 0
 	for i := range items {
-		if rejections[i] = f.rejectionFor(&items[i]); rejections[i] == nil {
+		rejection := f.rejectionFor(&items[i])
+		if rejection == nil {
 			continue
 		}
+		if rejections == nil {
+			rejections = make([]*job.Error, len(items))
+		}
+		rejections[i] = rejection
 		rejected++
 		if rejections[i] == f.newWorkRejection {
 			full++

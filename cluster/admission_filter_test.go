@@ -62,9 +62,7 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 
 func TestCommandFilterRejectsNewWorkWhenMemoryIsFull(t *testing.T) {
 	t.Parallel()
-	// Enable the filter's check for event triggers as well. When memory is full, the filter must
-	// still reject a command that passes that check.
-	f := commandFilter{newWorkRejection: errMemoryFull, machineIfHasTriggers: &machinetest.Machine{}}
+	f := commandFilter{newWorkRejection: errMemoryFull, machine: &machinetest.Machine{}}
 	for _, k := range command.Kinds() {
 		want := map[command.Kind]*job.Error{
 			command.KindSubmit: errMemoryFull, command.KindSubmitAll: errMemoryFull, command.KindSetSchedule: errMemoryFull,
@@ -122,13 +120,13 @@ func TestLowDiskRejectsLargePayloads(t *testing.T) {
 			&command.SignalJob{Payload: payload},
 			&command.SendRunMessage{Message: model.RunMessage{Kind: model.RunSignal, Payload: payload}},
 		} {
-			rejected := commandFilter{newWorkRejection: errDiskLow, limitPayloadSize: true}.rejectionFor(&command.Item{Command: c}) != nil
+			rejected := commandFilter{machine: &machinetest.Machine{}, newWorkRejection: errDiskLow, limitPayloadSize: true}.rejectionFor(&command.Item{Command: c}) != nil
 			if rejected != (size > maxPayloadBytesOnLowDisk) {
 				t.Errorf("%s with %d bytes: rejected = %v", c.Kind(), size, rejected)
 			}
 		}
 		result := &command.SendRunMessage{Message: model.RunMessage{Kind: model.RunStepEnded, Payload: payload}}
-		if err := (commandFilter{newWorkRejection: errDiskLow, limitPayloadSize: true}).rejectionFor(&command.Item{Command: result}); err != nil {
+		if err := (commandFilter{machine: &machinetest.Machine{}, newWorkRejection: errDiskLow, limitPayloadSize: true}).rejectionFor(&command.Item{Command: result}); err != nil {
 			t.Errorf("a step result of %d bytes was rejected: %v", size, err)
 		}
 	}

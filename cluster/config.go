@@ -15,7 +15,6 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/disk"
@@ -54,7 +53,8 @@ type Machine interface {
 	TermHistory() fsm.TermHistory
 	HasCorruptSnapshot() bool
 	SetDivergenceAlarm(on bool)
-	CostEstimator() *cost.Estimator
+	ItemsFittingInEntry(items []command.Item, limit int) (n, bytes int)
+	CheckResidentMemory(it *command.Item) *job.Error
 }
 
 var _ Machine = (*fsm.Machine)(nil)
@@ -199,7 +199,7 @@ type Config struct {
 	// placed in a log entry of its own.
 	//
 	// The rows of related jobs, such as dependencies, are counted against a separate budget. See
-	// cost.Estimator.ItemsFittingInEntry.
+	// fsm.Machine.ItemsFittingInEntry.
 	MaxEntryTouchedRowBytes int
 	// These fields limit replication and caching:
 	//   - MaxAppendEntries is the number of log entries that are read in one batch to be replicated

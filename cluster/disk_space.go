@@ -27,34 +27,6 @@ var errWriteBurstExceedsDisk = job.Errorf(job.Overloaded, "overloaded", "the clu
 var errRequestExceedsDisk = job.Errorf(job.Overloaded, "disk_low", "the cluster does not have enough disk space for a request of this size").
 	WithHint("send a smaller batch, delete artifacts, finished jobs and runs, or add disk space")
 
-// errCleanupAllowanceUsed rejects a command that configures cleanup, such as a retention change, if
-// the command does not fit in the remaining cleanupAllowanceBytes.
-var errCleanupAllowanceUsed = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on disk space and cannot store more settings, retention changes or bulk deletions").
-	WithHint("delete artifacts, delete jobs and runs by ID, or add disk space; `orrery cluster status` shows the affected nodes")
-
-const (
-	// cleanupAllowanceBytes is how many bytes of cleanup commands the leader accepts while disk
-	// space is low. Cleanup commands, such as retention changes, are accepted because they can help
-	// to free space.
-	//
-	// The bytes are counted separately for each disk level. A level's count is reset when the disk
-	// recovers to a better level, or when the leader changes.
-	cleanupAllowanceBytes = 1 << 20
-	// cleanupCommandOverheadBytes is added to the size of each command that counts toward
-	// cleanupAllowanceBytes. It estimates the rows and events that the command creates.
-	cleanupCommandOverheadBytes = 2 << 10
-)
-
-// chargeCleanupAllowance counts c toward cleanupAllowanceBytes, or returns an error if it does not fit.
-func (f commandFilter) chargeCleanupAllowance(c command.Command) *job.Error {
-	size := int64(c.Msgsize() + cleanupCommandOverheadBytes)
-	if f.cleanupBytesUsed.Add(size) > cleanupAllowanceBytes {
-		f.cleanupBytesUsed.Add(-size)
-		return errCleanupAllowanceUsed
-	}
-	return nil
-}
-
 // maxPayloadBytesOnLowDisk is the largest payload that a client can attach to an existing job or
 // workflow run while disk space is low. Small payloads stay allowed because work that was already
 // accepted may need a signal or an approval to finish.
@@ -187,11 +159,11 @@ func (w *unmeasuredWrites) subtractRejected(size int64) { w.admittedBytes.Add(-s
 func (w *unmeasuredWrites) addFinished(size int64) { w.finishedBytes.Add(size) }
 
 // estimateWriteBytes estimates how many bytes the items will write to disk. This is their encoded
-// size, plus the size of the templates and payloads that are copied when the items are applied.
+// size.
 func (a *admissionControl) estimateWriteBytes(items []command.Item) (size int64) {
 	for i := range items {
 		if items[i].Command != nil {
-			size += int64(items[i].MaxEncodedSize() + a.cfg.Machine.CostEstimator().WriteAmplificationBytes(&items[i]))
+			size += int64(items[i].MaxEncodedSize())
 		}
 	}
 	return size
@@ -199,11 +171,9 @@ func (a *admissionControl) estimateWriteBytes(items []command.Item) (size int64)
 
 // allowedOnFullDisk reports whether the item is on the allow-list for a full disk.
 func (f commandFilter) allowedOnFullDisk(it *command.Item) bool {
-	from := command.Origin{FromLeaderService: f.fromLeaderService}
 	if c, ok := it.Command.(*command.AdvanceOperation); ok {
-		if o, err := f.machineIfDiskFull.Operation(model.BulkOperationKey(it.Namespace, c.Operation)); err == nil {
-			from.BulkAction = o.Action
-		}
+		o, err := f.machine.Operation(model.BulkOperationKey(it.Namespace, c.Operation))
+		return err == nil && o.Action == job.BulkDelete
 	}
-	return command.AllowedOnFullDisk(it.Command, from)
+	return command.AllowedOnFullDisk(it.Command)
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func TestDiskLevelFollowsTheMajority(t *testing.T) {
@@ -41,7 +40,7 @@ func TestDiskLevelFollowsTheMajority(t *testing.T) {
 				t.Errorf("%s: a cancellation returned %v", when, err)
 			}
 		}
-		levels.Store(followers[0], disk.Critical)
+		levels.Store(followers[0], disk.Full)
 		expect("one node is full", disk.OK)
 		levels.Store(leader.cfg.ID, disk.Low)
 		expect("two nodes are short of space", disk.Low)
@@ -50,48 +49,7 @@ func TestDiskLevelFollowsTheMajority(t *testing.T) {
 		if err := c.stop(followers[1]); err != nil {
 			t.Fatal(err)
 		}
-		expect("the full node is needed for the quorum", disk.Critical)
-	})
-}
-
-func TestCleanupCommandsCannotFillTheDisk(t *testing.T) {
-	testenv.SkipIfShort(t)
-	t.Parallel()
-	runSynctestCase(t, "one node", func(t *testing.T) {
-		var level atomic.Int32
-		cluster := newMemCluster(t, 1, func(cfg *Config) {
-			cfg.DiskLevel = func() disk.SpaceLevel { return disk.SpaceLevel(level.Load()) }
-		})
-		cluster.submitJob("1")
-		propose := func(c command.Command) error {
-			_, err := cluster.awaitLeader().Propose(t.Context(), command.Item{Command: c})
-			return err
-		}
-		setLevel := func(l disk.SpaceLevel) {
-			level.Store(int32(l))
-			time.Sleep(time.Second)
-		}
-		typeRetention := &command.SetJobType{Name: "t", Spec: job.TypeSpec{Retention: &job.Retention{}}}
-		setLevel(disk.Low)
-		if err := propose(typeRetention); err != nil {
-			t.Errorf("setting a type's retention on a low disk returned %v", err)
-		}
-		for _, c := range []command.Command{
-			&command.SetRetention{Queue: "q"}, &command.SetSettings{}, &command.StartOperation{Action: job.BulkDelete}, typeRetention,
-		} {
-			setLevel(disk.Critical)
-			setLevel(disk.Full)
-			accepted := 0
-			for accepted <= cleanupAllowanceBytes/cleanupCommandOverheadBytes && propose(c) == nil {
-				accepted++
-			}
-			if err := propose(c); accepted < 100 || !errors.Is(err, errCleanupAllowanceUsed) {
-				t.Errorf("%s: %d commands were accepted and the next returned %v; want at least 100, then errCleanupAllowanceUsed", c.Kind(), accepted, err)
-			}
-			if err := propose(&command.Cancel{Job: 1}); err != nil {
-				t.Errorf("a cancellation returned %v", err)
-			}
-		}
+		expect("the full node is needed for the quorum", disk.Full)
 	})
 }
 

@@ -145,7 +145,7 @@ func (n *Node) logStoreConfig(file logstore.Backend) logstore.Config {
 func (n *Node) proposerConfig() proposer.Config {
 	return proposer.Config{
 		Clock:   n.cfg.Clock,
-		Version: n.cfg.Version, PrepareEntry: n.lifecycle.stallDetector.monitoredPrepare, OnCommit: n.commitNotifier.onCommit, Fail: n.lifecycle.fail, FitItemsInEntry: n.cfg.Machine.CostEstimator().ItemsFittingInEntry,
+		Version: n.cfg.Version, PrepareEntry: n.lifecycle.stallDetector.monitoredPrepare, OnCommit: n.commitNotifier.onCommit, Fail: n.lifecycle.fail, FitItemsInEntry: n.cfg.Machine.ItemsFittingInEntry,
 		ApplyToRaft: func(data []byte) raft.ApplyFuture {
 			return n.raft.Load().ApplyLog(raft.Log{Data: data, Extensions: logstore.CommandChecksum(data)}, 0)
 		},

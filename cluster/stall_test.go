@@ -14,7 +14,6 @@ import (
 	"github.com/orrery-io/orrery/cluster/internal/machinetest"
 	"github.com/orrery-io/orrery/cluster/proposer"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/cost"
 )
 
 // oneShotBlocker blocks the first goroutine that calls blockIfArmed after armed is set, until
@@ -169,7 +168,7 @@ func TestIdleProposerWithQueuedCommandsIsStuck(t *testing.T) {
 		n, commit := &Node{}, make(blockedFuture)
 		d := &stallDetector{nodeDeps: nodeDeps{node: n, cfg: &cfg, log: cfg.Log}}
 		n.proposer = proposer.New(proposer.Config{
-			PrepareEntry: d.monitoredPrepare, ApplyToRaft: func([]byte) raft.ApplyFuture { return commit }, FitItemsInEntry: (*cost.Estimator)(nil).ItemsFittingInEntry,
+			PrepareEntry: d.monitoredPrepare, ApplyToRaft: func([]byte) raft.ApplyFuture { return commit }, FitItemsInEntry: new(machinetest.Machine).ItemsFittingInEntry,
 			MaxEntryItems: 1, MaxEntryBytes: 1 << 20, MaxEntryTouchedRowBytes: 1 << 20, MaxQueuedItems: 10, MaxQueuedBytes: 1 << 20,
 		})
 		n.proposer.StartAccepting()

@@ -7,7 +7,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
@@ -31,10 +30,10 @@ const (
 // for job B, then B's row lists A as a dependent. When A fails, B's row is rewritten to remove A.
 // The running total is kept in unlinkedDependencyBytes.
 //
-// The limit is deliberately higher than cost.MaxRelatedBytes, which caps the size of one request's
+// The limit is deliberately higher than MaxRelatedBytes, which caps the size of one request's
 // dependencies. Jobs that share the same dependencies can therefore all fail in one entry without
 // reaching the limit.
-const maxUnlinkedBytes = cost.MaxRelatedBytes + 1<<20
+const maxUnlinkedBytes = MaxRelatedBytes + 1<<20
 
 // pendingSideEffects tracks the updates to related jobs that remain to be applied after a command.
 type pendingSideEffects struct {

@@ -15,7 +15,7 @@ import (
 // a job's retry, counts toward the usage. Only checkDetachedRunQuota and the ceilings of storageClass
 // limit it.
 //
-// The other two quotas depend on a node's memory. See cost.Estimator.CheckResidentQuota and
+// The other two quotas depend on a node's memory. See Machine.CheckResidentMemory and
 // httpapi/internal/rest/stream_quota.go.
 
 // setQuotas replaces the quotas of the command's namespace.

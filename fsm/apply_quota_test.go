@@ -8,7 +8,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
@@ -192,7 +191,7 @@ func TestStickyKeysCountTowardResidentQuota(t *testing.T) {
 	h := newHarness(t, Config{})
 	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{ResidentBytes: 5000}})
 	check := func(c command.Command) *job.Error {
-		return h.machine.CostEstimator().CheckResidentQuota(&command.Item{Command: c}, new(cost.ResidentGrowth))
+		return h.machine.CheckResidentMemory(&command.Item{Command: c})
 	}
 	accepted := 0
 	for ; accepted < 100; accepted++ {

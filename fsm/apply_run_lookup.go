@@ -4,13 +4,12 @@ import (
 	"context"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // loadedRuns holds the runs that one log entry has read from SQLite. It is emptied when it would
-// exceed cost.MaxRelatedBytes.
+// exceed MaxRelatedBytes.
 //
 // A full row cache evicts a clean row as soon as the row is loaded. Without loadedRuns, thousands
 // of commands that only read the same large run, such as rejected starts, would each load it again.
@@ -35,7 +34,7 @@ func (a *entryApplier) findRun(id job.ID) (*model.Run, error) {
 		return nil, err
 	}
 	size := record.RunSize(r)
-	if loaded.rows == nil || loaded.bytes+size > cost.MaxRelatedBytes {
+	if loaded.rows == nil || loaded.bytes+size > MaxRelatedBytes {
 		*loaded = loadedRuns{rows: make(map[job.ID]*model.Run)}
 	}
 	loaded.rows[id] = r

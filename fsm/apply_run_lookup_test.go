@@ -8,7 +8,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
@@ -60,13 +59,11 @@ func TestEntrySeesItsOwnChangesToLoadedRun(t *testing.T) {
 func TestFitEntryCountsStoredRunsOnce(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)
-	const fit, rounds = cost.MaxRelatedBytes / largeRunBytes, 3
+	const fit, rounds = MaxRelatedBytes / largeRunBytes, 3
 	h, ids := startLargeRuns(t, fit+1)
 	for name, build := range map[string]func(job.ID) command.Command{
-		"triggered start": func(id job.ID) command.Command { return &command.StartRun{TriggeringRunID: id} },
-		"transition":      func(id job.ID) command.Command { return &command.AdvanceRun{Run: id} },
-		"client message":  func(id job.ID) command.Command { return &command.SendRunMessage{Run: id} },
-		"deletion":        func(id job.ID) command.Command { return &command.DeleteRuns{Runs: []job.ID{id}} },
+		"transition":     func(id job.ID) command.Command { return &command.AdvanceRun{Run: id} },
+		"client message": func(id job.ID) command.Command { return &command.SendRunMessage{Run: id} },
 		"message from a run": func(id job.ID) command.Command {
 			return &command.AdvanceRun{MessagesToRuns: []command.MessageToRun{{Run: id}}}
 		},
@@ -75,7 +72,7 @@ func TestFitEntryCountsStoredRunsOnce(t *testing.T) {
 		for _, id := range append(slices.Repeat(ids[:fit], rounds), ids[fit]) {
 			items = append(items, command.Item{Command: build(id)})
 		}
-		if got, _ := h.machine.CostEstimator().ItemsFittingInEntry(items, cost.MaxRelatedBytes); got != fit*rounds {
+		if got, _ := h.machine.ItemsFittingInEntry(items, MaxRelatedBytes); got != fit*rounds {
 			t.Errorf("%s: %d commands share an entry, want %d", name, got, fit*rounds)
 		}
 	}

@@ -73,7 +73,7 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 	if !next.HasTriggers {
 		next.TriggerCursor = a.index // new triggers ignore events that occurred before this log entry
 	}
-	next.Description, next.HasTriggers, next.TriggerMemoryBytes = c.Description, c.HasTriggers, c.TriggerMemoryBytes
+	next.Description, next.HasTriggers = c.Description, c.HasTriggers
 	next.Rev, next.UpdatedAt, next.UpdatedBy = a.index, a.now, a.actor
 	a.tables.Workflows.Put(next.Key(), next)
 	v := &model.WorkflowVersion{Namespace: a.namespace, Name: c.Name, Version: next.Version, Source: c.Source, CreatedAt: a.now, CreatedBy: a.actor, RunAs: c.RunAs, LogIndex: a.index}

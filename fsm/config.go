@@ -53,12 +53,9 @@ type Config struct {
 	// default is 256 MiB.
 	MaxKeyIndexBytes int
 	// MaxResidentBytes limits the total size of the rows that always stay in memory, such as
-	// schedules, queues and agents. When the limit is reached, cost.Estimator.ResidentMemoryFull
+	// schedules, queues and agents. When the limit is reached, Machine.ResidentMemoryFull
 	// returns true. The default is 1 GiB.
 	MaxResidentBytes int
-	// MaxTriggerBytes limits the memory used by workflow triggers. Only CheckTriggerMemory enforces
-	// this limit, and Apply ignores it. The default is 64 MiB.
-	MaxTriggerBytes int
 
 	// OnDamage, if not nil, is called each time a read finds a corrupt row. The reader also
 	// receives the error. OnDamage must not block or call methods of the Machine.
@@ -94,7 +91,6 @@ func (c *Config) normalize() {
 	c.MaxEventRingBytes = cmp.Or(c.MaxEventRingBytes, 32<<20)
 	c.MaxKeyIndexBytes = cmp.Or(c.MaxKeyIndexBytes, 256<<20)
 	c.MaxResidentBytes = cmp.Or(c.MaxResidentBytes, 1<<30)
-	c.MaxTriggerBytes = cmp.Or(c.MaxTriggerBytes, 64<<20)
 	c.maxRequestLogBytes = cmp.Or(c.maxRequestLogBytes, requestlog.MaxStoredBytes)
 	if c.migrations == nil {
 		c.migrations = schema.Migrations()

@@ -12,7 +12,7 @@ import (
 func (m *Machine) DiskUsage(ctx context.Context) (disk.DatabaseUsage, error) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	d := disk.DatabaseUsage{ProjectedBytes: m.liveStore.Tables.Batches.PendingCallbackBytes.Load()}
+	var d disk.DatabaseUsage
 	var err error
 	d.UsedBytes, d.FreePageBytes, err = m.liveStore.DB.UsedAndFreeBytes(ctx)
 	m.liveStore.ApplyMu.Lock()

@@ -75,26 +75,18 @@ func TestCallbacksCountBeforeTheyAreCreated(t *testing.T) {
 	h := newHarness(t, Config{})
 	gate := h.mustApply(submitCommand(nil)).Job
 	jobs := h.createBatchesWithLargeCallbacks(n, gate)
-	promised := h.diskUsage().ProjectedBytes
-	if promised < n*512<<10 {
-		t.Errorf("got %d projected bytes, want at least the size of all callbacks", promised)
+	if got := h.machine.JobsFittingInCommand(jobs, 0, 2<<20); got != 3 {
+		t.Errorf("%d jobs with large callbacks fit into a command, want 3", got)
 	}
-	if got := h.machine.CostEstimator().JobCost(jobs[n-1]); got < 1<<20 {
-		t.Errorf("got a cost of %d bytes for the last job of a batch, want at least 1 MiB", got)
-	}
-	h.reopen()
-	if got := h.diskUsage().ProjectedBytes; got != promised {
-		t.Errorf("got %d projected bytes after a restart, want %d", got, promised)
-	}
-
+	unfinished := h.machine.liveStore.Tables.Batches.CountsByState[job.BatchRunning].Load
 	h.mustApply(&command.Cancel{Job: gate})
-	if got := h.diskUsage().ProjectedBytes; got < promised/2 || got == promised {
-		t.Errorf("one entry left %d of %d bytes; it should create some callbacks but not most", got, promised)
+	if got := unfinished(); got < n/2 || got == n {
+		t.Errorf("one entry left %d of %d batches; it should finish some but not most", got, n)
 	}
 	for range n {
 		h.mustApply(&command.NotifyDependents{Job: gate})
 	}
-	if got := h.diskUsage().ProjectedBytes; got != 0 {
-		t.Errorf("got %d projected bytes after all batches ended, want 0", got)
+	if got := unfinished(); got != 0 {
+		t.Errorf("got %d unfinished batches, want 0", got)
 	}
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -18,23 +17,20 @@ func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
 	spec := model.ScheduleSpec{Expressions: []string{"* * * * *"}, Template: model.Template{Spec: submitCommand(func(s *model.Spec) { s.Payload = text }).Spec}}
 	model.NormalizeScheduleSpec(&spec)
 	h.mustApply(&command.SetSchedule{Name: "s", Spec: spec})
-	h.mustApply(&command.ChangeTwin{Agents: []model.Key{"a", "b"}, Side: model.TwinDesired, Patch: text})
 	fired := command.LocalTick{Attempts: make([]job.Attempt, 1)}
 	for name, c := range map[string]struct {
 		command command.Command
-		copies  int // expected copies of the payload; an updated schedule row counts as one copy
+		copies  int // expected copies of the payload
 	}{
-		"tick":             {&command.RecordTick{Schedule: "s", Action: job.TickFired}, 2},
-		"missed tick":      {&command.RecordTick{Schedule: "s", Action: job.TickMissed}, 1},
+		"tick":             {&command.RecordTick{Schedule: "s", Action: job.TickFired}, 1},
 		"unknown schedule": {&command.RecordTick{Schedule: "other", Action: job.TickFired}, 0},
-		"run now":          {&command.TriggerSchedule{Schedule: "s"}, 2},
-		"backfill":         {&command.TriggerSchedule{Schedule: "s", BackfillTimes: make([]job.Time, 5)}, 6},
+		"run now":          {&command.TriggerSchedule{Schedule: "s"}, 1},
+		"backfill":         {&command.TriggerSchedule{Schedule: "s", BackfillTimes: make([]job.Time, 5)}, 5},
 		"backfill of runs": {&command.TriggerSchedule{Schedule: "s", BackfillTimes: make([]job.Time, 5), RunSpec: &model.RunSpec{Input: text}}, 5},
 		"local ticks":      {&command.ReportTicks{Schedule: "s", Ticks: []command.LocalTick{fired, {}, fired}}, 3},
-		"twins":            {&command.ChangeTwin{Agents: []model.Key{"a", "b"}, Patch: job.JSON("{}")}, 2},
-		"redrive":          {&command.Redrive{Jobs: make([]job.ID, 4), NewPayload: text}, 3},
+		"redrive":          {&command.Redrive{Jobs: make([]job.ID, 4), NewPayload: text}, 4},
 	} {
-		if _, got := h.machine.CostEstimator().ItemsFittingInEntry([]command.Item{{Command: c.command}}, cost.MaxRelatedBytes); got/size != c.copies {
+		if _, got := h.machine.ItemsFittingInEntry([]command.Item{{Command: c.command}}, MaxRelatedBytes); got/size != c.copies {
 			t.Errorf("%s costs %d bytes, want %d copies of %d", name, got, c.copies, size)
 		}
 	}

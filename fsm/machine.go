@@ -10,7 +10,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/integrity"
@@ -27,8 +26,7 @@ import (
 // concurrent use.
 //
 // Machine's own methods look up single rows and read the tables that are kept entirely in memory.
-// Use Query for lists and searches, Feed for events, and CostEstimator to estimate what a command
-// will cost.
+// Use Query for lists and searches, and Feed for events.
 type Machine struct {
 	cfg          Config
 	log          *slog.Logger
@@ -54,7 +52,6 @@ type Machine struct {
 	flusher     flushState
 	feed        *feed.Feed
 	queryReader *query.Reader
-	estimator   *cost.Estimator
 
 	verifier          integrity.Verifier
 	snapshotIsCorrupt atomic.Bool
@@ -71,9 +68,6 @@ func (m *Machine) Query() *query.Reader { return m.queryReader }
 
 // Feed returns the event feed.
 func (m *Machine) Feed() *feed.Feed { return m.feed }
-
-// CostEstimator returns the estimator of the memory and disk space that commands use.
-func (m *Machine) CostEstimator() *cost.Estimator { return m.estimator }
 
 // Open opens the database in cfg.Dir, creating it if necessary. It returns an error if the file is
 // not an Orrery database, has a schema that is too new, or is found to be corrupt. Open performs a
@@ -92,7 +86,6 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 	m.liveStore.MachineErr, m.liveStore.OnDamage = m.fatalError, func(err error) { m.cfg.OnDamage(err) }
 	m.feed = feed.New(&m.liveStore, cfg.MaxEventRingBytes)
 	m.queryReader = query.NewReader(&m.liveStore, m.Flush)
-	m.estimator = cost.NewEstimator(&m.liveStore, cfg.MaxResidentBytes, cfg.MaxTriggerBytes)
 	currentGeneration := database.CurrentGeneration
 	if cfg.ReadOnly {
 		currentGeneration = database.FindCurrentGeneration

@@ -18,11 +18,11 @@ func TestResidentMemoryFull(t *testing.T) {
 	}
 	h.mustApply(agent("a", 9_000))
 	h.mustApply(&command.PauseQueue{Queue: "q", Paused: true})
-	if h.machine.CostEstimator().ResidentMemoryFull() {
+	if h.machine.ResidentMemoryFull() {
 		t.Error("ResidentMemoryFull = true at half of the limit")
 	}
 	h.mustApply(agent("b", 17_000))
-	if !h.machine.CostEstimator().ResidentMemoryFull() {
+	if !h.machine.ResidentMemoryFull() {
 		t.Error("ResidentMemoryFull = false above the limit")
 	}
 	for c, want := range map[command.Command]bool{
@@ -41,19 +41,19 @@ func TestResidentMemoryFull(t *testing.T) {
 		&command.Submit{Spec: model.Spec{Queue: job.DefaultQueue}}:                                                   false,
 		&command.CreateBatch{Jobs: []command.Submit{{Spec: model.Spec{Queue: "new"}}}}:                               true,
 	} {
-		if got := h.machine.CostEstimator().GrowsResidentMemory(&command.Item{Command: c}); got != want {
-			t.Errorf("%s: GrowsResidentMemory = %v, want %v", c.Kind(), got, want)
+		if got := h.machine.CheckResidentMemory(&command.Item{Command: c}) != nil; got != want {
+			t.Errorf("%s: rejected = %v, want %v", c.Kind(), got, want)
 		}
 	}
 	h.mustApply(&command.PruneAgents{IDs: []string{"a", "b"}})
 	h.flush()
-	if h.machine.CostEstimator().ResidentMemoryFull() {
+	if h.machine.ResidentMemoryFull() {
 		t.Error("deleted agents still count toward the limit")
 	}
 	for i := range 60 {
 		h.mustApply(&command.SetNamespace{Name: fmt.Sprint("n", i), Description: strings.Repeat("x", 200)})
 	}
-	if !h.machine.CostEstimator().ResidentMemoryFull() {
+	if !h.machine.ResidentMemoryFull() {
 		t.Error("namespaces do not count toward the limit")
 	}
 }
@@ -61,10 +61,10 @@ func TestResidentMemoryFull(t *testing.T) {
 func TestOtherRowsCannotLockOutAgents(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{MaxResidentBytes: 20 << 10})
-	for i := 0; !h.machine.CostEstimator().ResidentMemoryFull(); i++ {
+	for i := 0; !h.machine.ResidentMemoryFull(); i++ {
 		h.mustApply(&command.PauseQueue{Queue: fmt.Sprint("q", i), Paused: true})
 	}
-	if h.machine.CostEstimator().GrowsResidentMemory(&command.Item{Command: &command.SetAgent{Agent: model.Agent{ID: "first"}}}) {
+	if h.machine.CheckResidentMemory(&command.Item{Command: &command.SetAgent{Agent: model.Agent{ID: "first"}}}) != nil {
 		t.Error("the first agent would be rejected because other rows fill the limit")
 	}
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 )
 
@@ -27,7 +26,6 @@ func (m *Machine) NewSandbox() *Sandbox {
 	set := m.liveStore.Tables.CopyConfiguration(tables.Config{MaxCachedJobs: 1024, MaxJobCacheBytes: cacheBytes, MaxLogCacheBytes: cacheBytes, MaxKeyIndexBytes: cacheBytes})
 	c := &Machine{cfg: m.cfg, log: m.log, queryReader: m.queryReader, stoppedCh: m.stoppedCh}
 	c.liveStore.Tables, c.liveStore.MachineErr, c.liveStore.OnDamage = set, m.fatalError, func(error) {}
-	c.estimator = cost.NewEstimator(&c.liveStore, m.cfg.MaxResidentBytes, m.cfg.MaxTriggerBytes)
 	c.flusher.flushedIndex.Store(math.MaxUint64) // makes Flush return immediately
 	c.clusterID.Store(m.clusterID.Load())
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/runapi"
@@ -126,7 +126,7 @@ func TestRedriveWithLargeNewPayloadSplitsCommands(t *testing.T) {
 func TestRedriveWithManyDependenciesSplitsCommands(t *testing.T) {
 	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
-		const n = 11
+		const n = 21
 		failed := a.createDeadLetter()
 		var dependents []string
 		for last := failed; len(dependents) < n; {
@@ -206,7 +206,7 @@ func TestSubmissionLimitsRelatedJobs(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		large := job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`)
 		var ids, dependents []string
-		for range cost.MaxRelatedBytes/job.MaxPayloadBytes + 1 {
+		for range fsm.MaxRelatedBytes/job.MaxPayloadBytes + 1 {
 			id := a.submitJob(func(s *model.Spec) { s.Payload = large }).String()
 			ids, dependents = append(ids, id), append(dependents, `{"type":"b","depends_on":[`+id+`]}`)
 		}
@@ -234,18 +234,5 @@ func TestNewBatchLimitsDependencies(t *testing.T) {
 		}
 		dependent := `{"type":"b","depends_on":[` + strings.Join(ids, ",") + `]}`
 		a.post("/v1/batches", `{"jobs":[`+strings.Repeat(dependent+",", job.MaxBatchJobs/len(ids))+dependent+`]}`).wantStatus(413)
-	})
-}
-
-func TestBackfillIsChargedAtExpandedSize(t *testing.T) {
-	testenv.SkipIfShort(t)
-	inVirtualTime(t, func(t *testing.T) {
-		a, budget := newLowMemoryTestAPI(t)
-		budget.RequestBodies.AcquireOrReject(1) // make the pool nonempty, because an empty pool admits a request of any size
-		defer budget.RequestBodies.Release(1)
-		putWorkflowWithLargeDefault(a)
-		a.put("/v1/schedules/s", `{"expressions":"0 0 * * *","workflow":"w"}`).wantStatus(201)
-		a.post("/v1/schedules/s/backfill", `{"from":"1999-01-01T00:00:00Z","to":"1999-01-21T00:00:00Z"}`).wantProblem(429, "memory_full")
-		a.post("/v1/schedules/s/backfill", `{"from":"1999-01-01T00:00:00Z","to":"1999-01-02T00:00:00Z"}`).wantStatus(200)
 	})
 }

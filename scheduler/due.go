@@ -165,13 +165,7 @@ func (p *dueJobProcessor) markDueJobsReady(ctx context.Context) (job.Time, error
 
 // nextReadyCommandJobCount returns how many jobs from the start of ids fit in one MarkPending command.
 func (p *dueJobProcessor) nextReadyCommandJobCount(ids []job.ID) int {
-	size := 0
-	for i, id := range ids[:min(len(ids), maxJobsPerReadyCommand)] {
-		if size += p.machine.JobCost(id); size > maxBytesPerReadyCommand && i > 0 {
-			return i
-		}
-	}
-	return min(len(ids), maxJobsPerReadyCommand)
+	return p.machine.JobsFittingInCommand(ids[:min(len(ids), maxJobsPerReadyCommand)], 0, maxBytesPerReadyCommand)
 }
 
 // expireAndReleaseDependents expires the jobs whose start deadline has passed. It also proposes a

@@ -211,7 +211,7 @@ func (buf *reportProposer) handleTicks(a *agent, m *wire.TickReport, fx *deferre
 	for i := range m.Ticks {
 		c.Ticks = append(c.Ticks, localTickFromWire(&m.Ticks[i]))
 	}
-	size := m.Msgsize() + buf.store.WriteAmplificationBytes(&item)
+	size := m.Msgsize()
 	a.scheduleSync.savingTicks = true
 	buf.usedBytes += size
 	session := a.sessionID

@@ -5,8 +5,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -48,7 +46,6 @@ type stateMachineReader interface {
 	LocalSchedules() []*model.Schedule
 	Identity(name string) *model.Identity
 	AccessChanged() <-chan struct{}
-	WriteAmplificationBytes(it *command.Item) int
 }
 
 // feedSubscription reads batches of events from the event feed.
@@ -60,7 +57,7 @@ type feedSubscription interface {
 // last flush.
 type pendingJobStore interface {
 	Flush(ctx context.Context) error
-	JobCost(id job.ID) int
+	JobsFittingInCommand(ids []job.ID, growth, limit int) int
 	NextReadyGroup(ctx context.Context, g *query.ReadyGroup) (found bool, err error)
 	ReadyJobs(ctx context.Context, group query.ReadyGroup, after query.ReadyCursor, limit int) ([]query.ReadyJob, error)
 	OldestReadyTime(ctx context.Context, queue model.Key, seeks int) (job.Time, error)
@@ -78,9 +75,8 @@ func newMachineAdapter(m *fsm.Machine) machineAdapter {
 	parts := struct {
 		*fsm.Machine
 		*query.Reader
-		*cost.Estimator
 		*feed.Feed
-	}{m, m.Query(), m.CostEstimator(), m.Feed()}
+	}{m, m.Query(), m.Feed()}
 	return machineAdapter{parts, func(after job.EventID) feedSubscription { return parts.Subscribe(after) }}
 }
 

@@ -29,7 +29,6 @@ type reportProposer struct {
 // reportStore is the part of the state machine that reportProposer reads.
 type reportStore interface {
 	Job(ctx context.Context, id job.ID) (*model.Job, error)
-	WriteAmplificationBytes(it *command.Item) int
 	Now() job.Time
 }
 

@@ -38,7 +38,7 @@ func (s *Server) diskCriticalFunc() func() bool {
 	if s.cfg.DiskReserve < 0 {
 		return nil
 	}
-	return func() bool { return s.raftNode.DiskLevel() >= disk.Critical }
+	return func() bool { return s.raftNode.DiskLevel() == disk.Full }
 }
 
 // snapshotThreshold returns the size of the Raft log that triggers a snapshot. If

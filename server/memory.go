@@ -48,7 +48,6 @@ func withFSMMemoryLimits(b *memory.Budget, cfg fsm.Config) fsm.Config {
 	cfg.MaxLogCacheBytes = memoryShareBytes(b, 64, 2, 32)
 	cfg.MaxKeyIndexBytes = memoryShareBytes(b, 16, 4, 512)
 	cfg.MaxResidentBytes = memoryShareBytes(b, 8, 16, 1024)
-	cfg.MaxTriggerBytes = triggerMemoryLimit(b)
 	return cfg
 }
 

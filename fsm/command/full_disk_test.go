@@ -18,34 +18,30 @@ func TestFullDiskAllowList(t *testing.T) {
 		KindPruneStickyKeys, KindFinishAttempt, KindCancel, KindCancelBatch, KindAdvanceRun, KindDeleteSecret, KindDeleteChannel, KindDeleteAlert, KindSetAlert, KindSetChannel, KindSetSecret,
 		KindRevokeJoinToken, KindRevokeEnrollment, KindDeleteEnrollment, KindPruneEnrollments,
 		KindDeleteArtifact, KindExpireArtifact, KindSetIdentity, KindDeleteIdentity, KindCreateToken, KindRevokeToken,
+		KindRequestAgentAction, KindAdvanceTriggerCursor, KindAdvanceAlert,
 	}
 	for _, k := range Kinds() {
-		if got := AllowedOnFullDisk(New(k), Origin{}); got != slices.Contains(allowed, k) {
+		if got := AllowedOnFullDisk(New(k)); got != slices.Contains(allowed, k) {
 			t.Errorf("%s: allowed = %v", k, got)
 		}
 	}
 	long := strings.Repeat("é", job.MaxShortReasonBytes)
 	for i, c := range []struct {
 		command Command
-		from    Origin
 		want    bool
 	}{
-		{&FinishAttempt{Result: make(job.JSON, maxResultBytesOnFullDisk+1)}, Origin{}, false},
-		{&FinishAttempt{Error: &job.Failure{Message: strings.Repeat("x", maxResultBytesOnFullDisk)}}, Origin{}, false},
-		{&SetWorkflow{Precondition: Precondition{MustExist: true}}, Origin{}, true},
-		{&SetWorkflow{Precondition: Precondition{MustExist: true}, HasTriggers: true}, Origin{}, false},
-		{&SetAgent{}, Origin{FromLeaderService: true}, false},
-		{&Cancel{}, Origin{FromLeaderService: true}, false},
-		{&Cancel{Reason: long}, Origin{}, false},
-		{&Cancel{Reason: model.TruncateReason(long)}, Origin{}, true},
-		{&SendRunMessage{Message: model.RunMessage{Kind: model.RunCancel}}, Origin{}, true},
-		{&StartOperation{Action: job.BulkDelete}, Origin{}, true},
-		{&AdvanceOperation{}, Origin{FromLeaderService: true, BulkAction: job.BulkDelete}, true},
-		{&AdvanceOperation{}, Origin{FromLeaderService: true, BulkAction: job.BulkCancel}, false},
-		{&AdvanceRun{JobsToSubmit: []Submit{{}}}, Origin{FromLeaderService: true}, false},
-		{&AdvanceRun{MessagesToRuns: []MessageToRun{{}}}, Origin{FromLeaderService: true}, false},
+		{&FinishAttempt{Result: make(job.JSON, maxResultBytesOnFullDisk+1)}, false},
+		{&FinishAttempt{Error: &job.Failure{Message: strings.Repeat("x", maxResultBytesOnFullDisk)}}, false},
+		{&SetWorkflow{Precondition: Precondition{MustExist: true}}, true},
+		{&SetWorkflow{Precondition: Precondition{MustExist: true}, HasTriggers: true}, false},
+		{&SetAgent{}, false},
+		{&Cancel{Reason: long}, false},
+		{&Cancel{Reason: model.TruncateReason(long)}, true},
+		{&SendRunMessage{Message: model.RunMessage{Kind: model.RunCancel}}, true},
+		{&StartOperation{Action: job.BulkDelete}, true},
+		{&AdvanceRun{JobsToSubmit: []Submit{{}}}, false},
 	} {
-		if got := AllowedOnFullDisk(c.command, c.from); got != c.want {
+		if got := AllowedOnFullDisk(c.command); got != c.want {
 			t.Errorf("case %d (%s): allowed = %v", i, c.command.Kind(), got)
 		}
 	}

@@ -19,10 +19,8 @@ type SetWorkflow struct {
 	Description string `msg:"d,omitempty"`
 	// Source is the definition exactly as it was submitted.
 	Source []byte `msg:"s"`
-	// HasTriggers reports whether the workflow has event triggers, and TriggerMemoryBytes is the
-	// memory that they need on the leader.
-	HasTriggers        bool `msg:"t,omitempty"`
-	TriggerMemoryBytes int  `msg:"tb,omitempty"`
+	// HasTriggers reports whether the workflow has event triggers.
+	HasTriggers bool `msg:"t,omitempty"`
 	// Precondition is checked against the workflow's revision.
 	Precondition Precondition `msg:"w,omitempty"`
 	// RunAs is copied to model.WorkflowVersion.RunAs.

@@ -1165,8 +1165,8 @@ func (z *SendRunMessage) Msgsize() (s int) {
 func (z *SetWorkflow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
 	if z.Description == "" {
 		zb0001Len--
@@ -1176,13 +1176,9 @@ func (z *SetWorkflow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.TriggerMemoryBytes == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x10
-	}
 	if z.RunAs == "" {
 		zb0001Len--
-		zb0001Mask |= 0x40
+		zb0001Mask |= 0x20
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1205,11 +1201,6 @@ func (z *SetWorkflow) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa1, 0x74)
 			o = msgp.AppendBool(o, z.HasTriggers)
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
-			// string "tb"
-			o = append(o, 0xa2, 0x74, 0x62)
-			o = msgp.AppendInt(o, z.TriggerMemoryBytes)
-		}
 		// string "w"
 		o = append(o, 0xa1, 0x77)
 		o, err = z.Precondition.MarshalMsg(o)
@@ -1217,7 +1208,7 @@ func (z *SetWorkflow) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Precondition")
 			return
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "ru"
 			o = append(o, 0xa2, 0x72, 0x75)
 			o = msgp.AppendString(o, z.RunAs)
@@ -1268,12 +1259,6 @@ func (z *SetWorkflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "HasTriggers")
 				return
 			}
-		case "tb":
-			z.TriggerMemoryBytes, bts, err = msgp.ReadIntBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "TriggerMemoryBytes")
-				return
-			}
 		case "w":
 			bts, err = z.Precondition.UnmarshalMsg(bts)
 			if err != nil {
@@ -1300,7 +1285,7 @@ func (z *SetWorkflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *SetWorkflow) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.BytesPrefixSize + len(z.Source) + 2 + msgp.BoolSize + 3 + msgp.IntSize + 2 + z.Precondition.Msgsize() + 3 + msgp.StringPrefixSize + len(z.RunAs)
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.BytesPrefixSize + len(z.Source) + 2 + msgp.BoolSize + 2 + z.Precondition.Msgsize() + 3 + msgp.StringPrefixSize + len(z.RunAs)
 	return
 }
 

@@ -18,7 +18,6 @@ type SpaceLevel int32
 const (
 	OK SpaceLevel = iota
 	Low
-	Critical
 	Full
 )
 
@@ -44,18 +43,11 @@ type DatabaseUsage struct {
 	UsedBytes, FreePageBytes int64
 	// UnflushedBytes estimates the size of the rows that are waiting to be written.
 	UnflushedBytes int64
-	// ProjectedBytes estimates the size of the rows that already accepted work will create later.
-	// The cluster does not check disk space again before it creates those rows.
-	ProjectedBytes int64
 }
 
 // headroom returns the disk space that must stay free on top of the reserve. The space must be
-// enough for a backup, or for a worst-case transaction. Such a transaction rewrites every existing
-// row and also creates the rows that ProjectedBytes estimates.
-//
-// ProjectedBytes counts twice, because new rows are written first to the write-ahead log and then
-// to the database.
-func (d DatabaseUsage) headroom() int64 { return d.UsedBytes + d.UnflushedBytes + 2*d.ProjectedBytes }
+// enough for a backup, or for a transaction that rewrites every row.
+func (d DatabaseUsage) headroom() int64 { return d.UsedBytes + d.UnflushedBytes }
 
 // WriteAllowance limits how many bytes of commands may be written before the disk space is measured
 // again. Without this limit, a burst of commands could fill the disk between two measurements.
@@ -179,7 +171,7 @@ func New(cfg Config) (*Budget, error) {
 		gauge("orrery_disk_free_bytes", "Free space on the file system of the data directory.", b.freeBytes.Load)
 		gauge("orrery_disk_reserve_bytes", "Disk space reserved for work that has already been accepted.", b.ReserveBytes)
 		gauge("orrery_disk_needed_bytes", "Minimum available disk space required to accept new work. This is the disk reserve plus space for a copy of the database.", b.requiredBytes.Load)
-		gauge("orrery_disk_level", "0 if this node has enough disk space, 1 if it is low, 2 if it is critical, 3 if it is full.", func() int64 { return int64(b.SpaceLevel()) })
+		gauge("orrery_disk_level", "0 if this node has enough disk space, 1 if it is low, 2 if it is full.", func() int64 { return int64(b.SpaceLevel()) })
 	}
 	return b, nil
 }
@@ -308,8 +300,6 @@ func (b *Budget) updateLevel(ctx context.Context) {
 		b.cfg.Log.InfoContext(ctx, "disk space is sufficient again", attrs...)
 	case Low:
 		b.cfg.Log.WarnContext(ctx, "disk space is low; cancel and delete runs, delete artifacts and finished jobs, shorten retention or add space", attrs...)
-	case Critical:
-		b.cfg.Log.ErrorContext(ctx, "disk space is critically low; cancel and delete runs, delete jobs or add space", attrs...)
 	case Full:
 		b.cfg.Log.ErrorContext(ctx, "the disk is almost full; delete artifacts, finished jobs and runs or add space", attrs...)
 	}
@@ -352,8 +342,6 @@ func classifyLevel(free, available, needed, reserve int64, old SpaceLevel) Space
 	switch {
 	case available < reserve/2+margin(Full), free < reserve/4:
 		return Full
-	case available < max(needed/2, reserve*3/4)+margin(Critical), free < reserve*3/8:
-		return Critical
 	case available < needed+margin(Low), free < reserve/2:
 		return Low
 	default:

@@ -38,13 +38,12 @@ func TestLevels(t *testing.T) {
 		{"backups are deleted before work is rejected", 700, 0, 0, OK, 0},
 		{"unflushed rows count as written", 850, 0, 50, Low, 0},
 		{"the level does not flap", 850, 0, 0, Low, 0},
-		{"a quarter of the reserve is used", 590, 0, 0, Critical, 0},
+		{"a quarter of the reserve is used", 590, 0, 0, Low, 0},
 		{"half of the reserve is used", 390, 0, 0, Full, 0},
 		{"the full level does not flap", 450, 0, 0, Full, 0},
 		{"some space was added", 750, 0, 0, Low, 0},
 		{"deleted rows make space in the database", 600, 400, 0, OK, 0},
 		{"new work stops before the logs run out of space", 390, 2000, 0, Low, 0},
-		{"dispatching stops next", 290, 2000, 0, Critical, 0},
 		{"the logs cannot use space in the database", 190, 2000, 0, Full, 0},
 	} {
 		free, reusable, unflushed = step.free, step.reusable, step.unflushed
@@ -78,8 +77,7 @@ func TestDatabaseNeedsHeadroom(t *testing.T) {
 	}{
 		{"a copy of the database and the reserve fit", DatabaseUsage{UsedBytes: 4400}, OK, 0},
 		{"a copy and the reserve no longer fit", DatabaseUsage{UsedBytes: 4600}, Low, 0},
-		{"half of the needed space is used", DatabaseUsage{UsedBytes: 6400}, Critical, 0},
-		{"callbacks count before they are created", DatabaseUsage{UsedBytes: 2500, ProjectedBytes: 2500}, Low, 0},
+		{"half of the needed space is used", DatabaseUsage{UsedBytes: 6400}, Low, 0},
 		{"free pages that prevent a backup are released", DatabaseUsage{UsedBytes: 100, FreePageBytes: 6000}, OK, 4000},
 		{"other free pages are kept", DatabaseUsage{UsedBytes: 100, FreePageBytes: 2000}, OK, 2000},
 	} {
@@ -96,7 +94,7 @@ func TestTemporaryCopyCountsAsAvailable(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(scratch, "backup.db"), make([]byte, 4000), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for dir, want := range map[string]SpaceLevel{scratch: OK, "": Critical} {
+	for dir, want := range map[string]SpaceLevel{scratch: OK, "": Low} {
 		b, err := New(Config{
 			ScratchDir: dir, ReserveBytes: 1000,
 			measureFileSystem: func(string) (int64, int64, error) { return 2000, 10_000, nil },

@@ -10,11 +10,7 @@
 //	below needed + reserve     the node skips automatic backups
 //	below needed + reserve/2   the node deletes automatic backups, oldest first
 //	below needed               [Low]: the cluster rejects new work
-//	below needed/2             [Critical]: the cluster also stops dispatching jobs
-//	below reserve/2            [Full]: the cluster rejects every command that is not on an allowlist
-//
-// The threshold for Critical is at least three quarters of the reserve, so that Critical is always
-// reached before Full.
+//	below reserve/2            [Full]: the cluster also stops dispatching jobs and storing large results
 //
 // The level is measured periodically. [WriteAllowance] limits how much may be written between two
 // measurements. Other processes can take space at any time, so the leader also calls
@@ -23,7 +19,7 @@
 // Requested backups, restores and Raft snapshots may use most of the fixed reserve. See
 // [MinFreeBytes].
 //
-// At every level, the cluster still accepts small results and single cancellations, and deletion
+// At every level, the cluster still accepts small results and cancellations, and deletion
 // and retention keep working. Each restriction ends automatically when space is available again.
 //
 // budget.go computes the level. copies.go checks the space for temporary copies of the database.

@@ -42,10 +42,6 @@ type Workflow struct {
 	UpdatedBy string `json:"updated_by,omitempty" msg:"ub,omitempty"`
 	// HasTriggers reports whether the workflow has triggers that start runs automatically.
 	HasTriggers bool `json:"has_triggers,omitempty" msg:"tr,omitempty"`
-	// TriggerMemoryBytes estimates the memory that the latest definition uses once it is parsed. It
-	// is zero unless the definition has event triggers. The leader keeps such definitions in
-	// memory.
-	TriggerMemoryBytes int `json:"-" msg:"tb,omitempty"`
 	// TriggerCursor marks how far the event feed has been checked against the workflow's triggers.
 	// All events at or before this log index have been checked.
 	TriggerCursor uint64 `json:"-" msg:"se,omitempty"`

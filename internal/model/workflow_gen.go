@@ -72,8 +72,8 @@ func (z VersionGap) Msgsize() (s int) {
 func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(19)
-	var zb0001Mask uint32 /* 19 bits */
+	zb0001Len := uint32(18)
+	var zb0001Mask uint32 /* 18 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -95,37 +95,33 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.TriggerMemoryBytes == 0 {
+	if z.TriggerCursor == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.TriggerCursor == 0 {
+	if z.TriggerError == "" {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.TriggerError == "" {
+	if z.TriggerErrorAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.TriggerErrorAt == 0 {
+	if z.CreatedAfterID == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.CreatedAfterID == 0 {
+	if z.VersionBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.VersionBytes == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x8000
-	}
 	if z.OpenChildRunCount == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x20000
+		zb0001Mask |= 0x10000
 	}
 	if z.RetainingRunCount == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x40000
+		zb0001Mask |= 0x20000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -182,31 +178,26 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.HasTriggers)
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
-			// string "tb"
-			o = append(o, 0xa2, 0x74, 0x62)
-			o = msgp.AppendInt(o, z.TriggerMemoryBytes)
-		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "se"
 			o = append(o, 0xa2, 0x73, 0x65)
 			o = msgp.AppendUint64(o, z.TriggerCursor)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendString(o, z.TriggerError)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "fa"
 			o = append(o, 0xa2, 0x66, 0x61)
 			o = msgp.AppendInt64(o, int64(z.TriggerErrorAt))
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "si"
 			o = append(o, 0xa2, 0x73, 0x69)
 			o = msgp.AppendInt64(o, int64(z.CreatedAfterID))
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "vb"
 			o = append(o, 0xa2, 0x76, 0x62)
 			o = msgp.AppendInt64(o, z.VersionBytes)
@@ -218,12 +209,12 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Runs")
 			return
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "oc"
 			o = append(o, 0xa2, 0x6f, 0x63)
 			o = msgp.AppendInt64(o, z.OpenChildRunCount)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "rr"
 			o = append(o, 0xa2, 0x72, 0x72)
 			o = msgp.AppendInt64(o, z.RetainingRunCount)
@@ -360,12 +351,6 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "HasTriggers")
 				return
 			}
-		case "tb":
-			z.TriggerMemoryBytes, bts, err = msgp.ReadIntBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "TriggerMemoryBytes")
-				return
-			}
 		case "se":
 			z.TriggerCursor, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
@@ -436,7 +421,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Workflow) Msgsize() (s int) {
-	s = 3 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.IntSize + 2 + msgp.ArrayHeaderSize + (len(z.VersionGaps) * (5 + msgp.IntSize + msgp.IntSize)) + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.TriggerError) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + z.Runs.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size
+	s = 3 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.IntSize + 2 + msgp.ArrayHeaderSize + (len(z.VersionGaps) * (5 + msgp.IntSize + msgp.IntSize)) + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 3 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.TriggerError) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + z.Runs.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size
 	return
 }
 

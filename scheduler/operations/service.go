@@ -10,7 +10,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/ctxutil"
@@ -31,7 +30,7 @@ type Machine interface {
 	Job(ctx context.Context, id job.ID) (*model.Job, error)
 	Query() *query.Reader
 	Feed() *feed.Feed
-	CostEstimator() *cost.Estimator
+	JobsFittingInCommand(ids []job.ID, growth, limit int) int
 	Now() job.Time
 }
 

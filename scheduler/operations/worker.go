@@ -7,7 +7,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
@@ -237,27 +236,11 @@ func (w *operationWorker) nextStepJobCount(o *model.Operation, others int) int {
 		limit = min(limit, max(1, o.PerSecond/10))
 	}
 	limit = min(len(w.selectedJobs), max(0, limit-others))
-	var weight cost.EntryCost
-	dependencies := cost.DependencyBudget{}
-	for i, r := range w.selectedJobs[:limit] {
-		related := weight.RelatedBytes
-		w.service.machine.CostEstimator().AddJobCost(&weight, r.ID)
-		weight.DirectBytes += len(o.Set.Payload) + len(o.Set.PayloadBytes)
-		// Stop before the first job that would make the step exceed maxStepBytes. Include at least
-		// one job, so that the operation makes progress.
-		//
-		// Two totals are checked separately. DirectBytes covers the jobs' own rows. RelatedBytes
-		// covers the other rows that must be loaded with the jobs, and counts a shared row once.
-		// Even if RelatedBytes is already over the limit, a job that does not increase it is
-		// accepted.
-		if i > 0 && (weight.DirectBytes > maxStepBytes || weight.RelatedBytes > max(maxStepBytes, related)) {
-			return i
-		}
-		if (o.Action == job.BulkRetry || o.Action == job.BulkRedrive) && !w.service.machine.CostEstimator().DependenciesFit(dependencies, r.ID) {
-			return max(i, 1)
-		}
+	ids := make([]job.ID, limit)
+	for i := range ids {
+		ids[i] = w.selectedJobs[i].ID
 	}
-	return limit
+	return w.service.machine.JobsFittingInCommand(ids, len(o.Set.Payload)+len(o.Set.PayloadBytes), maxStepBytes)
 }
 
 // updateMetrics counts the outcomes of a step by comparing the operation's current row with its row

@@ -101,7 +101,7 @@ func (s *Service) deleteExpiredJobs(ctx context.Context, ids []job.ID) (removed 
 // deleting offline agents regardless of age.
 func (s *Service) pruneAgents(ctx context.Context) error {
 	before := s.machine.Now()
-	if !s.machine.CostEstimator().ResidentMemoryFull() {
+	if !s.machine.ResidentMemoryFull() {
 		before = before.Add(-s.machine.Settings().EffectiveSettings().AgentRetention)
 	}
 	var ids []string
@@ -138,7 +138,7 @@ const stickyKeyTTL = job.Day
 // has reached its memory limit for rows, the period drops to two hours to free memory.
 func (s *Service) pruneStickyKeys(ctx context.Context) error {
 	keep := stickyKeyTTL
-	if s.machine.CostEstimator().ResidentMemoryFull() {
+	if s.machine.ResidentMemoryFull() {
 		keep = 2 * job.Hour
 	}
 	before := s.machine.Now().Add(-keep)

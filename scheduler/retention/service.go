@@ -9,7 +9,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -41,7 +40,7 @@ type Machine interface {
 	UptimeRecordDue(now job.Time, term uint64) bool
 	Query() *query.Reader
 	Feed() *feed.Feed
-	CostEstimator() *cost.Estimator
+	ResidentMemoryFull() bool
 	Now() job.Time
 }
 

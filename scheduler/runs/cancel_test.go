@@ -55,7 +55,7 @@ func TestCancellationBehindLargeResults(t *testing.T) {
 	// cancellation message arrives after them, so the child's first transition does not read it.
 	const source = `{workflow: w, steps: [{id: outer, foreach: [1], steps: [
 		{id: one, job: a}, {id: each, needs: [], foreach: "${{ range(50) }}", limit: 24, job: a}]}]}`
-	for _, level := range []disk.SpaceLevel{disk.Low, disk.Critical} {
+	for _, level := range []disk.SpaceLevel{disk.Low, disk.Full} {
 		t.Run(fmt.Sprint(level), func(t *testing.T) {
 			runTestOnce(t, source, false, func(h *harness) {
 				id := h.startRun("{}")
@@ -97,7 +97,7 @@ func TestCancellationIsRecordedWhileFinallyWaitsForDisk(t *testing.T) {
 	runTestInBothModes(t, `{workflow: w, steps: [{delay: 1h}], finally: [{job: tidy, with: 1}]}`, func(h *harness) {
 		id := h.startRun("{}")
 		time.Sleep(time.Minute)
-		h.diskLevel.Store(int32(disk.Critical))
+		h.diskLevel.Store(int32(disk.Full))
 		h.sendRunMessage(id, model.RunCancel, "")
 		time.Sleep(time.Minute)
 		h.executeJobsAndWant("[]")

@@ -17,31 +17,24 @@ import (
 const (
 	// maxLowDiskTransitionBytes is the largest transition that is proposed while disk space is low.
 	maxLowDiskTransitionBytes = 32 << 10
-	// These constants estimate the size of a transition that stops a run and does nothing else. The
-	// estimate starts at stopTransitionBaseBytes. Each changed step, item, job or run adds
-	// stopTransitionBytesPerRow. A transition that fits within the estimate is assumed to store no
-	// new data.
-	stopTransitionBaseBytes   = 8 << 10
-	stopTransitionBytesPerRow = 1 << 10
 )
 
 // mustWaitForDisk reports whether the transition t must wait for disk space. Waiting is necessary
 // because a single workflow run can write any amount of data. The result depends on the disk level:
 //   - At disk.Low, only large transitions wait.
-//   - At disk.Critical and disk.Full, small transitions wait too.
+//   - At disk.Full, small transitions wait too.
 //
 // A transition that stops a run and stores no new data normally does not wait. It waits only if the
 // disk is full and the Raft log would reject its command.
 func mustWaitForDisk(t *transition, level disk.SpaceLevel) bool {
 	c := t.command
-	if level == disk.Full && !command.AllowedOnFullDisk(c, command.Origin{FromLeaderService: true}) {
+	if level == disk.Full && !command.AllowedOnFullDisk(c) {
 		return true
 	}
 	if level == disk.OK || level == disk.Low && c.Msgsize() <= maxLowDiskTransitionBytes || t.isAbort || t.isMinimalStop {
 		return false
 	}
-	rows := len(c.Transition.ChangedSteps) + len(c.Transition.ChangedItems) + len(c.JobsToCancel) + len(c.MessagesToRuns)
-	return !isStoppingOrCancelled(t.runBefore) || len(c.JobsToSubmit)+len(c.RunsToStart)+len(c.Events) > 0 || c.Msgsize() > stopTransitionBaseBytes+rows*stopTransitionBytesPerRow
+	return !isStoppingOrCancelled(t.runBefore) || !command.AllowedOnFullDisk(c)
 }
 
 // isStoppingOrCancelled reports whether r is stopping or has a cancellation in its inbox. It

@@ -54,9 +54,9 @@ func TestSmallTransitionsOfLargeRunsAreSplit(t *testing.T) {
 	})
 }
 
-func TestSmallTransitionsWaitOnCriticalDisk(t *testing.T) {
+func TestSmallTransitionsWaitOnFullDisk(t *testing.T) {
 	runTestInBothModes(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(20) }}", limit: 1, steps: [{log: x}]}]}`, func(h *harness) {
-		h.diskLevel.Store(int32(disk.Critical))
+		h.diskLevel.Store(int32(disk.Full))
 		id := h.startRun("{}")
 		time.Sleep(time.Minute)
 		if r := h.getRun(id); r.TransitionCount > 1 {
@@ -68,11 +68,11 @@ func TestSmallTransitionsWaitOnCriticalDisk(t *testing.T) {
 	})
 }
 
-func TestLargeRunCanBeCancelledOnCriticalDisk(t *testing.T) {
+func TestLargeRunCanBeCancelledOnFullDisk(t *testing.T) {
 	runTestInBothModes(t, `{workflow: w, steps: [{id: each, foreach: "${{ range(500) }}", limit: 500, job: a}]}`, func(h *harness) {
 		id := h.startRun("{}")
 		time.Sleep(time.Minute)
-		h.diskLevel.Store(int32(disk.Critical))
+		h.diskLevel.Store(int32(disk.Full))
 		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
 		h.executeJobsAndWantOutcome(id, job.RunCancelled, "")
 	})
@@ -132,7 +132,7 @@ func TestPrepareLimitsTheWholeEntry(t *testing.T) {
 	})
 }
 
-func TestRunTreeCanBeCancelledOnCriticalDisk(t *testing.T) {
+func TestRunTreeCanBeCancelledOnFullDisk(t *testing.T) {
 	runTestOnce(t, `{workflow: w, steps: [{foreach: "${{ range(200) }}", limit: 200, steps: [{foreach: "${{ range(2) }}", steps: [{delay: 1h}]}]}]}`, false, func(h *harness) {
 		id := h.startRun("{}")
 		time.Sleep(time.Minute)
@@ -142,7 +142,7 @@ func TestRunTreeCanBeCancelledOnCriticalDisk(t *testing.T) {
 		if steps := h.getRun(id).ChainTotals.OpenSteps; steps != 600 {
 			h.t.Errorf("the chain has %d steps in open runs, want 600", steps)
 		}
-		h.diskLevel.Store(int32(disk.Critical))
+		h.diskLevel.Store(int32(disk.Full))
 		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
 		h.executeJobsAndWantOutcome(id, job.RunCancelled, "")
 		if totals := h.getRun(id).ChainTotals; totals.OpenRuns != 0 || totals.OpenSteps != 0 {

@@ -471,7 +471,7 @@ func (t *leaderTerm) addCancellation(c *command.AdvanceRun, x *workflow.Cancella
 func (t *leaderTerm) admitStepJob(r *model.Run, template *model.Template, e *runEnv, work *budget.Budget) (*command.Submit, error) {
 	by := access.Resolve(t.Machine, r.RunAs)
 	if e.memoryOnly {
-		if c := t.Admitter.AdmitSimpleJob(by, r.Namespace, template, e.now); c != nil && !t.Machine.CostEstimator().StepJobNeedsAdmission(r.Namespace, c) {
+		if c := t.Admitter.AdmitSimpleJob(by, r.Namespace, template, e.now); c != nil && t.Machine.CheckResidentMemory(&command.Item{Namespace: r.Namespace, Command: c}) == nil {
 			return c, nil
 		}
 		e.recordFirstErr(errNeedsStorage)

@@ -169,7 +169,7 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 		}
 		item := command.Item{Namespace: row.Namespace, Command: c}
 		b.items, b.sources = append(b.items, item), append(b.sources, commandSource{e, at})
-		b.sizeBytes += item.MaxEncodedSize() + t.machine.CostEstimator().WriteAmplificationBytes(&item)
+		b.sizeBytes += item.MaxEncodedSize() + row.Msgsize()
 	}
 }
 
@@ -242,7 +242,7 @@ func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *model.Schedule, now
 		}
 		if err != nil {
 			a.rejectReason = "workflow " + row.Workflow + " cannot be started: " + err.Error()
-		} else if queued && row.QueuedRun == nil && len(a.runSpec.Input) > maxQueuedRunInputBytes && t.machine.CostEstimator().ResidentMemoryFull() {
+		} else if queued && row.QueuedRun == nil && len(a.runSpec.Input) > maxQueuedRunInputBytes && t.machine.ResidentMemoryFull() {
 			a.rejectReason = "there is no memory left to queue the run's input; use a smaller input or raise --memory"
 		}
 	}

@@ -19,7 +19,6 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -200,8 +199,13 @@ func (m *Machine) ClusterID() string {
 // Settings implements cluster.Machine.
 func (m *Machine) Settings() *model.SettingsRow { return nil }
 
-// CostEstimator implements cluster.Machine. A nil estimator reports no cost.
-func (m *Machine) CostEstimator() *cost.Estimator { return nil }
+// ItemsFittingInEntry implements cluster.Machine. All items fit.
+func (m *Machine) ItemsFittingInEntry(items []command.Item, _ int) (n, bytes int) {
+	return len(items), 0
+}
+
+// CheckResidentMemory implements cluster.Machine. It accepts every item.
+func (m *Machine) CheckResidentMemory(*command.Item) *job.Error { return nil }
 
 // Operation always returns job.ErrOperationNotFound, because the fake stores no operations.
 func (m *Machine) Operation(model.Key) (*model.Operation, error) {

@@ -53,14 +53,6 @@ func (e *tableEnv) loadRun(ctx context.Context, id job.ID) (*model.Run, error) {
 	return loadDoc[model.Run](ctx, e.db, "run", sqlGetRun, int64(id))
 }
 
-// storedRunBytes implements Set.StoredRunBytes.
-func (e *tableEnv) storedRunBytes(id job.ID) (n int) {
-	if e.db.LookupRow(context.Background(), sqlRunSize, []any{int64(id)}, &n) != nil {
-		return 0
-	}
-	return n
-}
-
 func (e *tableEnv) loadRunItem(ctx context.Context, ref job.StepRef) (*model.RunItem, error) {
 	return loadDoc[model.RunItem](ctx, e.db, "item", sqlGetRunItem, int64(ref.Run), ref.Step, ref.Item)
 }

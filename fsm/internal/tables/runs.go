@@ -19,7 +19,6 @@ const (
 )
 
 func newRunTable(s *Set, spec *Spec, e *tableEnv) stateTable {
-	s.StoredRunBytes = e.storedRunBytes
 	s.Runs = rowcache.New(rowcache.Config[job.ID, model.Run]{
 		Hash: hashID[job.ID], RowBytes: record.RunSize, Load: e.loadRun,
 		IsCold:  func(r *model.Run) bool { return r.State.Ended() },

@@ -63,9 +63,6 @@ type Set struct {
 	allTables []stateTable // in the order of Specs, followed by the keys
 	usage     usageByNamespace
 
-	// StoredRunBytes returns the size of a run's row in SQLite, without loading the row. It returns
-	// 0 if there is no row or the read fails.
-	StoredRunBytes func(job.ID) int
 	// ReadArtifactChunk returns a chunk without caching it, or nil if it does not exist.
 	ReadArtifactChunk func(context.Context, record.ChunkKey) (*model.ArtifactChunk, error)
 }

@@ -15,9 +15,8 @@ import (
 type Usage struct {
 	// These counts are the same on all nodes.
 	PendingJobs, UnfinishedRuns, Agents atomic.Int64
-	// These sizes are estimates, so code that applies log entries must not use them. ResidentBytes
-	// includes AgentBytes.
-	ResidentBytes, AgentBytes atomic.Int64
+	// ResidentBytes is an estimate, so code that applies log entries must not use it.
+	ResidentBytes atomic.Int64
 }
 
 // usageByNamespace is safe for concurrent use.
@@ -66,11 +65,10 @@ func (s *Set) trackUsage() {
 	trackRows(s, s.Alerts, nil)
 	trackRows(s, s.ResourceOwners, nil)
 	trackRows(s, s.JoinTokens, nil)
-	trackRows(s, s.Enrollments, func(u *Usage, _ *model.Enrollment, sign, size int64) { u.AgentBytes.Add(sign * size) })
+	trackRows(s, s.Enrollments, nil)
 	trackRows(s, s.Operations, nil)
-	trackRows(s, s.Workflows, func(u *Usage, w *model.Workflow, sign, _ int64) { u.UnfinishedRuns.Add(sign * w.Runs.Open()) })
-	trackRows(s, s.Agents.Table, func(u *Usage, a *model.Agent, sign, size int64) {
-		u.AgentBytes.Add(sign * size)
+	trackRows(s, s.Workflows, func(u *Usage, w *model.Workflow, sign int64) { u.UnfinishedRuns.Add(sign * w.Runs.Open()) })
+	trackRows(s, s.Agents.Table, func(u *Usage, a *model.Agent, sign int64) {
 		if CountsTowardAgentQuota(a) {
 			u.Agents.Add(sign)
 		}
@@ -80,7 +78,7 @@ func (s *Set) trackUsage() {
 // trackRows charges the rows of a resident table to the namespace in their keys. If count is not nil,
 // it is called with a sign of 1 for each version of a row that is added, and -1 for each that is
 // replaced or removed.
-func trackRows[V any](s *Set, t *rowcache.Table[model.Key, V], count func(u *Usage, row *V, sign, size int64)) {
+func trackRows[V any](s *Set, t *rowcache.Table[model.Key, V], count func(u *Usage, row *V, sign int64)) {
 	change := func(key model.Key, apply func()) {
 		old, _ := t.Peek(key)
 		oldSize, _ := t.CachedRowBytes(key)
@@ -94,10 +92,10 @@ func trackRows[V any](s *Set, t *rowcache.Table[model.Key, V], count func(u *Usa
 		u := s.Usage(namespace)
 		u.ResidentBytes.Add(int64(size - oldSize))
 		if count != nil && old != nil {
-			count(u, old, -1, int64(oldSize))
+			count(u, old, -1)
 		}
 		if count != nil && next != nil {
-			count(u, next, 1, int64(size))
+			count(u, next, 1)
 		}
 	}
 	base := *t

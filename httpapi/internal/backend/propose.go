@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
@@ -116,11 +116,10 @@ func (b *Backend) CheckCommandSupported(ctx context.Context, c command.Command) 
 // CheckRelatedJobsSize enforces the related_jobs limit on a whole request. It adds up the sizes of
 // the jobs that the request's submissions refer to, such as their dependencies.
 func (b *Backend) CheckRelatedJobsSize(items ...command.Item) error {
-	size := b.machine.CostEstimator().RelatedBytes(items...)
-	if size <= cost.MaxRelatedBytes {
+	if b.machine.RelatedJobsFit(items...) {
 		return nil
 	}
-	return job.Errorf(job.TooLarge, "too_large", "the existing jobs that this request depends on, replaces or adds payloads to have a total size of %d bytes; the limit is %d", size, cost.MaxRelatedBytes).
+	return job.Errorf(job.TooLarge, "too_large", "the existing jobs that this request depends on, replaces or adds payloads to exceed the limit of %d bytes in total", fsm.MaxRelatedBytes).
 		WithHint("nothing was created; submit fewer jobs per request, or put the large jobs in a batch and use its callback instead of depends_on " +
 			"(completed dependencies do not count toward the limit)")
 }
@@ -134,7 +133,7 @@ func (b *Backend) startedRunAndJobBytes(items []command.Item) (size int64) {
 	for i := range items {
 		switch c := items[i].Command.(type) {
 		case *command.StartRun, *command.TriggerSchedule:
-			size += int64(c.Msgsize() + b.machine.CostEstimator().WriteAmplificationBytes(&items[i]))
+			size += int64(c.Msgsize())
 		}
 	}
 	return size

@@ -89,9 +89,6 @@ func (h *Handler) writeQuotas(response *rest.Response) error {
 	limits, _ := h.Machine.Quotas(namespace)
 	used := h.Machine.QuotaUsage(namespace, h.Machine.Now())
 	resident := api.QuotaStatus{Name: job.QuotaResidentBytes, Used: used.ResidentBytes, Limit: limits.ResidentBytes}
-	if resident.Limit == 0 {
-		resident.DefaultShare = h.Machine.CostEstimator().ResidentQuota(namespace)
-	}
 	streams := api.QuotaStatus{Name: job.QuotaStreams, Limit: limits.Streams}
 	streams.Used, streams.DefaultShare = response.StreamMemoryPool().Usage()
 	return response.WriteJSON(http.StatusOK, &api.NamespaceQuotas{Namespace: cmp.Or(namespace, job.DefaultNamespace), Quotas: []api.QuotaStatus{

@@ -11,7 +11,6 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -230,14 +229,8 @@ func (h *Handler) processRemainingChunks(ctx context.Context, r *rest.Response, 
 		return res, err
 	}
 	change := func(ids []job.ID) error {
-		// Use smaller chunks if the new payload is large. Each job stores a separate copy of the
-		// payload, so the data that one command writes grows with the size of the chunk.
-		maxJobs := max(1, rest.MaxPageBytes/max(1, len(u.request.newPayload)))
 		for len(ids) > 0 {
-			chunk, dependencies := ids[:min(len(ids), maxJobs)], cost.DependencyBudget{}
-			if i := slices.IndexFunc(chunk, func(id job.ID) bool { return !h.Machine.CostEstimator().DependenciesFit(dependencies, id) }); i > 0 {
-				chunk = chunk[:i]
-			}
+			chunk := ids[:h.Machine.JobsFittingInCommand(ids, len(u.request.newPayload), rest.MaxPageBytes)]
 			ids = ids[len(chunk):]
 			changed := 0
 			if !u.request.dryRun {

@@ -328,7 +328,7 @@ func (h *Handler) putWorkflow(response *rest.Response, r *http.Request, _ *rest.
 	}
 	runAs, rejection := h.authorizeDefinition(r.Context(), response, d)
 	set := command.SetWorkflow{
-		Name: name, Description: d.Description, Source: source, HasTriggers: len(d.Triggers) > 0, TriggerMemoryBytes: d.HeapBytesIfEventTriggered(),
+		Name: name, Description: d.Description, Source: source, HasTriggers: len(d.Triggers) > 0,
 		Precondition: precondition, RunAs: runAs,
 	}
 	if d.RunAs == "" && !response.Principal.HasStoredIdentity() && h.Backend.CheckCommandSupported(r.Context(), &set) != nil {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/cost"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
@@ -34,7 +33,7 @@ func TestFitEntry(t *testing.T) {
 		if k == command.KindAppendLog || k == command.KindDelete {
 			want = 0 // these commands keep no job row in memory
 		}
-		if _, got := h.machine.CostEstimator().ItemsFittingInEntry([]command.Item{{Command: c}}, cost.MaxRelatedBytes); got < want || want == 0 && got != 0 {
+		if _, got := h.machine.ItemsFittingInEntry([]command.Item{{Command: c}}, MaxRelatedBytes); got < want || want == 0 && got != 0 {
 			t.Errorf("%s costs %d bytes, want %d or more", k, got, want)
 		}
 	}
@@ -57,7 +56,7 @@ func TestFitEntryCountsRelatedJobs(t *testing.T) {
 		"new batch":    &command.CreateBatch{Jobs: []command.Submit{*dependent(), *dependent()}},
 		"cancellation": &command.Cancel{Job: h.mustApply(dependent()).Job},
 	} {
-		if _, got := h.machine.CostEstimator().ItemsFittingInEntry([]command.Item{{Command: c}}, cost.MaxRelatedBytes); got < size || got >= 2*size {
+		if _, got := h.machine.ItemsFittingInEntry([]command.Item{{Command: c}}, MaxRelatedBytes); got < size || got >= 2*size {
 			t.Errorf("%s costs %d bytes, want one row of about %d", name, got, size)
 		}
 	}
@@ -68,7 +67,7 @@ func TestFitEntryCountsSharedJobsOnce(t *testing.T) {
 	testenv.SkipIfShort(t)
 	h := newHarness(t, Config{})
 	const size = 1_000_000
-	const fit = cost.MaxRelatedBytes / size
+	const fit = MaxRelatedBytes / size
 	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
 	var submits, cancels []command.Item
 	for range fit + 1 {
@@ -80,7 +79,7 @@ func TestFitEntryCountsSharedJobsOnce(t *testing.T) {
 	for name, items := range map[string][]command.Item{"submissions": submits, "cancellations": cancels} {
 		const limit, rounds = 2 << 20, 20
 		items = append(slices.Repeat(items[:fit], rounds), items[fit])
-		if got, _ := h.machine.CostEstimator().ItemsFittingInEntry(items, limit); got != fit*rounds {
+		if got, _ := h.machine.ItemsFittingInEntry(items, limit); got != fit*rounds {
 			t.Errorf("%d %s share an entry, want %d", got, name, fit*rounds)
 		}
 	}

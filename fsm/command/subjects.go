@@ -1,0 +1,65 @@
+package command
+
+import "github.com/orrery-io/orrery/api/job"
+
+// ChangedJobs returns the existing jobs whose rows c rewrites directly.
+func ChangedJobs(c Command) []job.ID {
+	var id job.ID
+	switch c := c.(type) {
+	case *Dispatch:
+		id = c.Job
+	case *StartAttempt:
+		id = c.Job
+	case *SetProgress:
+		id = c.Job
+	case *SaveCheckpoint:
+		id = c.Job
+	case *SaveStep:
+		id = c.Job
+	case *SignalJob:
+		id = c.Job
+	case *FinishAttempt:
+		id = c.Job
+	case *Cancel:
+		id = c.Job
+	case *Expire:
+		id = c.Job
+	case *Retry:
+		id = c.Job
+	case *Promote:
+		id = c.Job
+	case *PauseJob:
+		id = c.Job
+	case *NotifyDependents:
+		id = c.Job
+	case *EditJob:
+		id = c.Job
+	case *MarkPending:
+		return c.Jobs
+	case *Redrive:
+		return c.Jobs
+	case *AdvanceOperation:
+		return c.Jobs
+	default:
+		return nil
+	}
+	return []job.ID{id}
+}
+
+// EachSubmission calls f for each job that c submits.
+func EachSubmission(c Command, f func(*Submit)) {
+	var jobs []Submit
+	switch c := c.(type) {
+	case *Submit:
+		f(c)
+	case *SubmitAll:
+		jobs = c.Jobs
+	case *CreateBatch:
+		jobs = c.Jobs
+	case *AdvanceRun:
+		jobs = c.JobsToSubmit
+	}
+	for i := range jobs {
+		f(&jobs[i])
+	}
+}

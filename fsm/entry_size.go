@@ -1,0 +1,184 @@
+package fsm
+
+import (
+	"context"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// A command of a few bytes can change a row of a megabyte, and changed rows stay in memory until the
+// next flush. The methods in this file cap the rows that one request, command or log entry refers to.
+// They are called before a proposal, never by Apply.
+
+const (
+	// MaxRelatedBytes caps the rows that commands change as a side effect: dependencies, duplicates
+	// that are replaced, and runs.
+	MaxRelatedBytes = 32 << 20
+	// minRelatedJobBytes is the least that a related job counts, which caps their number too.
+	minRelatedJobBytes = MaxRelatedBytes / (2 * job.MaxBatchJobs)
+	// largeRowBytes is the row size up to which the cap on an entry's commands is sufficient.
+	largeRowBytes = 64 << 10
+)
+
+// ItemsFittingInEntry returns how many of the first items fit into one log entry, and the size of the
+// rows that they refer to. The limit applies to the items' own rows. The first item always fits.
+func (m *Machine) ItemsFittingInEntry(items []command.Item, limit int) (n, bytes int) {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	t := m.liveStore.Tables
+	hasLargeRows := max(t.Jobs.Stats.LargestRowBytes(), t.Runs.Stats.LargestRowBytes(), t.Batches.Stats.LargestRowBytes()) > largeRowBytes
+	r := rowTotals{tables: t}
+	return r.fit(len(items), limit, func(i int) {
+		r.own += copiedBytes(t, &items[i])
+		if hasLargeRows {
+			r.addItem(&items[i])
+		}
+	})
+}
+
+// JobsFittingInCommand is like ItemsFittingInEntry for the jobs of one bulk command, which adds
+// growth bytes to each job.
+func (m *Machine) JobsFittingInCommand(ids []job.ID, growth, limit int) int {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	r := rowTotals{tables: m.liveStore.Tables}
+	n, _ := r.fit(len(ids), limit, func(i int) {
+		r.own += growth
+		r.addJob(ids[i])
+	})
+	return n
+}
+
+// RelatedJobsFit reports whether the existing jobs that the submissions in items depend on, replace
+// or merge into are within MaxRelatedBytes.
+func (m *Machine) RelatedJobsFit(items ...command.Item) bool {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	r := rowTotals{tables: m.liveStore.Tables}
+	for i := range items {
+		r.addSubmissions(&items[i])
+	}
+	return r.related <= MaxRelatedBytes
+}
+
+// rowTotals adds up the sizes of rows. It ignores read errors, which Apply will report.
+type rowTotals struct {
+	tables       *tables.Set
+	own, related int
+	shared       map[job.ID]bool // counted jobs, batches and runs, whose IDs come from one sequence
+}
+
+// fit calls add for 0 to count-1 until a cap is exceeded. It returns the number and size of those
+// that fit.
+func (r *rowTotals) fit(count, limit int, add func(int)) (n, bytes int) {
+	for ; n < count; n++ {
+		add(n)
+		if n > 0 && (r.own > limit || r.related > MaxRelatedBytes) {
+			break
+		}
+		bytes = r.own + r.related
+	}
+	return n, bytes
+}
+
+// needsCounting reports true once for each shared row, and never after the cap is exceeded.
+func (r *rowTotals) needsCounting(id job.ID) bool {
+	if id == 0 || r.shared[id] || r.related > MaxRelatedBytes {
+		return false
+	}
+	if r.shared == nil {
+		r.shared = map[job.ID]bool{}
+	}
+	r.shared[id] = true
+	return true
+}
+
+func (r *rowTotals) addItem(it *command.Item) {
+	r.addSubmissions(it)
+	for _, id := range command.ChangedJobs(it.Command) {
+		r.addJob(id)
+	}
+	switch c := it.Command.(type) {
+	case *command.AdvanceRun:
+		r.addRun(c.Run)
+		for i := range c.MessagesToRuns {
+			r.addRun(c.MessagesToRuns[i].Run)
+		}
+	case *command.SendRunMessage:
+		r.addRun(c.Run)
+	case *command.ClaimRequest:
+		r.addRun(c.Run)
+	}
+}
+
+// addJob counts a job and the rows that may change when it finishes.
+func (r *rowTotals) addJob(id job.ID) {
+	j, _ := r.tables.Jobs.Get(context.Background(), id)
+	if j == nil {
+		return
+	}
+	r.own += record.JobSize(j)
+	r.addRelatedJobs(j.WaitingFor...)
+	if j.RunStep != nil {
+		r.addRun(j.RunStep.Run)
+	}
+	for batch := j.Batch; r.needsCounting(batch); {
+		if b, _ := r.tables.Batches.Get(context.Background(), batch); b != nil {
+			r.own += record.BatchSize(b)
+			batch = b.Parent
+		}
+	}
+}
+
+func (r *rowTotals) addRun(id job.ID) {
+	if r.needsCounting(id) {
+		if run, _ := r.tables.Runs.Get(context.Background(), id); run != nil {
+			r.related += record.RunSize(run)
+		}
+	}
+}
+
+func (r *rowTotals) addRelatedJobs(ids ...job.ID) {
+	for _, id := range ids {
+		if r.needsCounting(id) {
+			r.related += max(r.tables.Jobs.JobBytesWithoutLoading(id), minRelatedJobBytes)
+		}
+	}
+}
+
+func (r *rowTotals) addSubmissions(it *command.Item) {
+	command.EachSubmission(it.Command, func(c *command.Submit) {
+		s := &c.Spec
+		if s.DependsOn != nil {
+			r.addRelatedJobs(record.JobsToWaitFor(s, 0, c.CompletedDeps)...)
+		}
+		if s.Deduplicates() && (s.Unique == nil || s.Unique.OnConflict == job.ConflictReplace) {
+			if owner, err := r.tables.IdempotencyAndDedupKeys.Get(context.Background(), model.KeyOf(it.Namespace, record.DedupKey(s))); err == nil {
+				r.addRelatedJobs(owner.ID)
+			}
+		}
+	})
+}
+
+// copiedBytes returns the size of the copies that an item makes of a schedule's template or a payload.
+func copiedBytes(t *tables.Set, it *command.Item) int {
+	schedule := func(name string) int {
+		n, _ := t.Schedules.CachedRowBytes(model.KeyOf(it.Namespace, name))
+		return n
+	}
+	switch c := it.Command.(type) {
+	case *command.RecordTick:
+		return schedule(c.Schedule)
+	case *command.ReportTicks:
+		return len(c.Ticks) * schedule(c.Schedule)
+	case *command.TriggerSchedule:
+		return max(1, len(c.BackfillTimes)) * max(schedule(c.Schedule), c.Msgsize())
+	case *command.Redrive:
+		return len(c.Jobs) * len(c.NewPayload)
+	}
+	return 0
+}

@@ -1,0 +1,134 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// Resident rows, such as schedules, queues and agents, stay in memory until they are deleted. Their
+// sizes and their limit differ between nodes, so the leader checks them before it proposes a command.
+
+var errResidentMemoryFull = job.Errorf(job.TooLarge, "resident_memory_full", "schedules, workflows, job types, queues, running bulk edits and agents have filled the part of the node's memory that is reserved for them").
+	WithHint("delete unused schedules, job types and agent labels, use fewer distinct queues, or raise --memory on all nodes")
+
+// ResidentMemoryFull reports whether the resident rows have reached Config.MaxResidentBytes.
+func (m *Machine) ResidentMemoryFull() bool {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return m.liveStore.Tables.ResidentBytes() >= int64(m.cfg.MaxResidentBytes)
+}
+
+// CheckResidentMemory rejects a command that adds to the resident rows after they have reached the
+// node's limit or the namespace's resident_bytes quota.
+func (m *Machine) CheckResidentMemory(it *command.Item) *job.Error {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	t, limit := m.liveStore.Tables, int64(m.cfg.MaxResidentBytes)
+	namespace, grows := it.Namespace, growsResidentRows(t, it)
+	subjectToQuota := grows
+	switch c := it.Command.(type) {
+	case *command.SetAgent, *command.EnrollAgent:
+		// Accepted jobs need agents, so agents have another quarter of the limit to themselves.
+		grows = grows && t.Agents.Stats.Bytes()+t.Enrollments.Stats.Bytes() >= limit/4
+		limit, subjectToQuota = limit+limit/4, false
+	case *command.SetNamespace, *command.PauseJobType, *command.PauseLimit, *command.AdvanceRun:
+		subjectToQuota = false
+	case *command.StartRun: // in place of its steps
+		subjectToQuota = true
+	case *command.ChangeTwin: // an agent's report names its namespace only in the key
+		if len(c.Agents) > 0 {
+			namespace, _ = c.Agents[0].Split()
+		}
+	default:
+		command.EachSubmission(c, func(s *command.Submit) { // dispatching stores these keys
+			subjectToQuota = subjectToQuota || len(s.Spec.Rate) > 0 || strings.HasPrefix(s.Spec.Placement, "sticky")
+		})
+	}
+	if grows && t.ResidentBytes() >= limit {
+		return errResidentMemoryFull
+	}
+	if q := t.Quota(namespace); subjectToQuota && q != nil && q.Limits.ResidentBytes > 0 {
+		if used := t.Usage(namespace).ResidentBytes.Load(); used >= q.Limits.ResidentBytes {
+			return model.ErrQuotaExceeded(namespace, job.QuotaResidentBytes, used, q.Limits.ResidentBytes, "delete unused schedules, job types, queues and agents")
+		}
+	}
+	return nil
+}
+
+// growsResidentRows reports whether a command creates a resident row or could enlarge one by much.
+func growsResidentRows(t *tables.Set, it *command.Item) (grows bool) {
+	key := func(name string) model.Key { return model.KeyOf(it.Namespace, name) }
+	isNewQueue := func(name string) bool {
+		if name == "" || name == job.DefaultQueue {
+			return false
+		}
+		_, exists := t.Queues.Get(key(name))
+		return !exists
+	}
+	switch c := it.Command.(type) {
+	case *command.SetJobType, *command.ChangeTwin, *command.CreateJoinToken, *command.EnrollAgent:
+		return true
+	case *command.SetAgent:
+		old, _ := t.Agents.Peek(c.Agent.Key())
+		return old == nil || declaredAgentBytes(&c.Agent) > declaredAgentBytes(old)
+	case *command.SetSchedule:
+		old, _ := t.Schedules.Peek(key(c.Name))
+		return old == nil || declaredScheduleBytes(&c.Spec) > declaredScheduleBytes(&old.ScheduleSpec) ||
+			c.Spec.Template.Queue != old.Template.Queue
+	case *command.LabelAgents:
+		return len(c.Set) > 0
+	case *command.SetResourceOwner:
+		return c.Set != ""
+	case *command.SetNamespace:
+		return !t.HasNamespace(c.Name)
+	case *command.SetWorkflow:
+		return isNewRow(t.Workflows, key(c.Name))
+	case *command.PauseJobType:
+		return isNewRow(t.Types, key(c.Name))
+	case *command.SetLimit:
+		return isNewRow(t.Limits, key(c.Limit.Key))
+	case *command.PauseLimit:
+		return isNewRow(t.Limits, key(c.Key))
+	case *command.SetSecret: // replacing a leaked value must always be possible
+		return isNewRow(t.Secrets, key(c.Name))
+	case *command.SetAlert:
+		return isNewRow(t.Alerts, key(c.Name))
+	case *command.SetChannel:
+		return isNewRow(t.Channels, key(c.Name))
+	case *command.StartOperation:
+		return c.JobChange.SetsPayload() || isNewQueue(c.JobChange.Queue)
+	case *command.Redrive:
+		return isNewQueue(c.NewQueue)
+	case *command.EditJob:
+		return isNewQueue(c.Change.Queue)
+	case *command.SetRetention:
+		return isNewQueue(c.Queue)
+	case *command.PauseQueue:
+		return isNewQueue(c.Queue)
+	case *command.CreateBatch:
+		grows = slices.ContainsFunc(c.CallbackQueues(), isNewQueue)
+	}
+	command.EachSubmission(it.Command, func(s *command.Submit) { grows = grows || isNewQueue(s.Spec.Queue) })
+	return grows
+}
+
+func isNewRow[V any](t *rowcache.Table[model.Key, V], key model.Key) bool {
+	row, _ := t.Peek(key)
+	return row == nil
+}
+
+// declaredAgentBytes omits the fields that change whenever an agent reconnects.
+func declaredAgentBytes(a *model.Agent) int {
+	return (&model.Agent{Labels: a.Labels, Capabilities: a.Capabilities, Queues: a.Queues}).Msgsize()
+}
+
+// declaredScheduleBytes omits the fields that depend on who stores the schedule.
+func declaredScheduleBytes(s *model.ScheduleSpec) int {
+	return s.Msgsize() - len(s.RunAs) - len(s.Template.CreatedBy)
+}
