@@ -81,14 +81,6 @@ type agentWorkload struct {
 	// lastDispatchLogIndex is the log index of the latest committed dispatch.
 	reservedDispatches, uncommittedDispatches int
 	lastDispatchLogIndex                      uint64
-	// nextSlotHoldAt is the earliest time at which a slot may be held again.
-	nextSlotHoldAt time.Duration
-	// postponedGroup is the group that is next in line for a slot hold, or nil. See postponeHold.
-	postponedGroup *readyGroup
-	// slotHolder is the group for which one slot is kept free, or nil. slotHoldTimer limits how long
-	// the slot stays free. See slot_hold.go.
-	slotHolder    *readyGroup
-	slotHoldTimer timerq.Timer
 	// startedAttempts counts the attempts whose handler is known to have started.
 	startedAttempts int
 	// returnedAttempts counts the results and rejections that the agent has sent in this term.

@@ -392,12 +392,6 @@ func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (r Wa
 		return WaitReason{Kind: AgentHeldBack, Text: fmt.Sprintf("dispatch to agent %s is throttled because the agent repeatedly failed to accept jobs", a.id)}, false
 	}
 	text := fmt.Sprintf("agent %s is busy: it has %s and %s", a.id, textutil.FormatCount(a.inflightJobs(), "job"), textutil.FormatCount(a.registration.Slots, "slot"))
-	if g := a.slotHolder; g != nil {
-		j, ok := g.jobWindow.Head()
-		if l, isRate := g.blockedBy.limiter.(*rateLimiter); ok && isRate {
-			text += fmt.Sprintf(", with 1 slot briefly reserved for job %s, which is waiting for rate limit %s", j.ID, nameWithoutNamespace(l.key))
-		}
-	}
 	return WaitReason{Kind: AgentBusy, Text: text}, false
 }
 

@@ -41,17 +41,15 @@ func newBlocker(explain func() WaitReason) *dispatchBlocker {
 //
 // A group that is due for a hold passes while none of its agents is free. It then places the hold
 // only when its turn for a slot comes, and does not keep units idle until then.
-//
-// A group that needs to hold a slot passes too, to wait in line for that slot. Do not dispatch a job
-// on this result alone if readyGroup.mayAwaitSlotHold is true.
 func (rg *readyGroups) passGatesOrBlock(g *readyGroup) bool {
 	b := g.blockedBy
 	if b == nil {
-		if b = rg.blockerFor(g); b == nil || rg.limiters.needsSlotHold(g, b) {
+		if b = rg.blockerFor(g); b == nil {
+			g.awaitsSlotWithHold = g.holdSeq != 0
 			return true
 		}
-		rg.limiters.postponeHold(g, b)
-		if rg.limiters.needsHold(g, b) {
+		rg.limiters.releaseIfOvertaken(g, b)
+		if g.needsHold(b) {
 			if g.bestAgent() == nil {
 				return true
 			}

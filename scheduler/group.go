@@ -1,8 +1,6 @@
 package scheduler
 
 import (
-	"time"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/internal/minheap"
@@ -31,8 +29,6 @@ type readyGroup struct {
 	// the group is blocked, blockerWaitLink is its entry in blockedBy.blockedGroups.
 	blockedBy       *dispatchBlocker
 	blockerWaitLink groupClassLink
-	// nextHoldAt is the earliest time at which the group may hold units again; see postponeHold.
-	nextHoldAt time.Duration
 	// missedTurns counts how often a limit has unblocked the group since its last dispatch. holdSeq
 	// is the sequence number of the group's hold, or zero if it has none. See hold.go.
 	missedTurns int
@@ -40,9 +36,8 @@ type readyGroup struct {
 	// plannedStartMicros is the time on the rate clock for which the hold keeps the group's rate
 	// keys available, or zero.
 	plannedStartMicros int64
-	// heldAgent is the agent on which the hold keeps a slot free, or nil. It is set only while a rate
-	// limit blocks the group. See slot_hold.go.
-	heldAgent *agent
+	// awaitsSlotWithHold is set once the group has passed all gates during its current hold.
+	awaitsSlotWithHold bool
 	// classLinks has one entry for each class that serves the group.
 	classLinks []*groupClassLink
 	// indexInRequirementList is the group's index in readyGroups.byRequirement[requirement].

@@ -22,7 +22,8 @@ import (
 // A rate limit's idle time is lost, so a hold on rate keys protects only one planned start: the time
 // at which all of the group's rate limits allow a start. Other jobs may start if they do not delay it.
 // If the group misses that time, for example because it has no slot, the keys are free again.
-// A hold can also keep a slot free for that time; see slot_hold.go.
+// No slot is ever kept idle, so jobs on other agents can take every start from a job whose own agents
+// are always busy. docs/guides/limits.md lists this case.
 
 const (
 	// turnsBeforeHold is the number of missed turns after which a group places a hold, if it is
@@ -59,7 +60,7 @@ func (c *semaphoreClaim) hasCapacityFor(g *readyGroup) bool {
 // earliestStartFor returns the time on the rate clock at which g's next job may start. The job must
 // not delay the planned start of a group whose hold is older than g's own.
 func (c *rateClaim) earliestStartFor(g *readyGroup) int64 {
-	start := c.delayForSlotWindow(g, c.earliestStartMicros())
+	start := c.earliestStartMicros()
 	if len(c.holds) == 0 || c.intervalMicros() == 0 {
 		return start
 	}
@@ -102,14 +103,14 @@ func (g *readyGroup) isOneOfSeveralRates(b *dispatchBlocker) bool {
 }
 
 // needsHold reports whether g, which b is about to block, should place a hold.
-func (li *limiters) needsHold(g *readyGroup, b *dispatchBlocker) bool {
+func (g *readyGroup) needsHold(b *dispatchBlocker) bool {
 	_, isSemaphore := b.limiter.(*semaphore)
-	return g.holdSeq == 0 && g.isDueForHold() && li.clock.now() >= g.nextHoldAt && (isSemaphore || g.isOneOfSeveralRates(b))
+	return g.isDueForHold() && (isSemaphore || g.isOneOfSeveralRates(b))
 }
 
-// isDueForHold reports whether g has missed enough turns for a hold and is first in line.
+// isDueForHold reports whether g has missed enough turns for a new hold and is first in line.
 func (g *readyGroup) isDueForHold() bool {
-	if g.missedTurns < turnsBeforeHold {
+	if g.holdSeq != 0 || g.missedTurns < turnsBeforeHold {
 		return false
 	}
 	first, ok := g.jobWindow.Head()
@@ -145,13 +146,21 @@ func (li *limiters) stopWaiting(g *readyGroup) {
 	if g.holdSeq == 0 {
 		return
 	}
-	li.releaseSlot(g)
-	g.holdSeq, g.plannedStartMicros = 0, 0
+	g.holdSeq, g.plannedStartMicros, g.awaitsSlotWithHold = 0, 0, false
 	for _, t := range g.constraints.limitTenants {
 		t.limit.holds = slices.DeleteFunc(t.limit.holds, func(h *readyGroup) bool { return h == g })
 		li.queueRecheck(t.limit)
 	}
 	g.removeReadyLinks()
+}
+
+// releaseIfOvertaken releases g's hold if the blocker b is a rate limit that other jobs used while g
+// waited for a slot. That can recur indefinitely, and g must not keep its other keys idle for so long.
+func (li *limiters) releaseIfOvertaken(g *readyGroup, b *dispatchBlocker) {
+	if _, isRate := b.limiter.(*rateLimiter); isRate && g.awaitsSlotWithHold {
+		g.missedTurns = 0
+		li.stopWaiting(g)
+	}
 }
 
 // endTurn resets g's missed turns and releases its hold. Call it when a job leaves the front of the
@@ -178,8 +187,10 @@ func (li *limiters) slowRateBlocker(g *readyGroup) *dispatchBlocker {
 // the first group in line. It reports whether it moved a group.
 func (rg *readyGroups) evictStalledGroup(s *semaphore) bool {
 	stalled := func(g *readyGroup) bool {
-		b := rg.blockerFor(g)
-		return b != nil && b.limiter == nil || rg.limiters.slowRateBlocker(g) != nil && (g.holdSeq != 0 || !g.constraints.hasWhenFullPolicy)
+		if b := rg.blockerFor(g); b != nil && b.limiter == nil {
+			return true
+		}
+		return rg.limiters.slowRateBlocker(g) != nil && (g.holdSeq != 0 || !g.constraints.hasWhenFullPolicy)
 	}
 	g := s.blockedGroups.nextLink().group
 	if i := slices.IndexFunc(s.holds, stalled); i >= 0 {
@@ -193,18 +204,11 @@ func (rg *readyGroups) evictStalledGroup(s *semaphore) bool {
 	return true
 }
 
-// recheckAfterPause releases the slots that paused groups hold. It also rechecks every semaphore that
-// has blocked groups, because the pause may have stalled the first group in line or a group with a hold.
+// recheckAfterPause rechecks every semaphore that has blocked groups, because the
+// pause may have stalled the first group in line or a group with a hold.
 func (rg *readyGroups) recheckAfterPause() {
 	li := rg.limiters
 	for _, s := range li.semaphores {
 		li.queueRecheck(&s.dispatchBlocker)
-	}
-	for _, l := range li.rateLimiters {
-		for _, g := range l.holds {
-			if b := rg.blockerFor(g); b != nil && b.limiter == nil {
-				li.releaseSlot(g)
-			}
-		}
 	}
 }

@@ -47,7 +47,6 @@ type limiters struct {
 
 	store                          rateStore
 	placement                      stickyAndSpreadRefs
-	credits                        *creditTracker
 	clock                          termClock
 	feedCursor                     *feedCursor
 	timers                         *timerq.Queue
@@ -141,13 +140,9 @@ type rateLimiter struct {
 	state record.RateLimiterRow
 	// reservations counts the dispatches with this key that the event feed has not reported yet.
 	reservations int
-	// lastAgent is the agent of the latest rate-limited dispatch with this key, or nil.
-	lastAgent *agent
-	// slotWaiter is the latest group that called requestSlotWindows, or nil. It may have stopped waiting.
-	slotWaiter  *readyGroup
-	limiters    *limiters
-	refCount    int
-	wakeupTimer timerq.Timer
+	limiters     *limiters
+	refCount     int
+	wakeupTimer  timerq.Timer
 	dispatchBlocker
 }
 
@@ -336,7 +331,6 @@ func (li *limiters) reserveForDispatch(g *readyGroup, to *agent) (res limitReser
 			if res.rateCostsMicros = append(res.rateCostsMicros, cost); cost > 0 {
 				next := max(c.state.NextStartMicros, now) + cost
 				c.state = record.RateLimiterRow{NextStartMicros: next, LastStartMicros: now, LastUnits: c.unitsPerJob}
-				c.lastAgent = to
 				charges = append(charges, command.RateLimitUpdate{Key: c.rateLimiter.key, DelayMicros: next - now, Units: c.unitsPerJob})
 			}
 		}

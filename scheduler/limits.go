@@ -179,9 +179,7 @@ func (rg *readyGroups) unblockLimitWaiters() bool {
 		}
 		b.blockedGroups.remove(l)
 		l.group.blockedBy = nil
-		limiters.releaseSlot(l.group)
 		l.group.missedTurns++ // a dispatch resets the count
-		l.group.requestSlotWindows()
 		if rg.offerGroupToClasses(l.group); len(rg.classesToMatch) > 0 {
 			return true
 		}

@@ -62,7 +62,6 @@ func newMatcher(cfg matcherConfig) *dispatchMatcher {
 	// Set these fields last, because the components depend on each other. Groups use placement to
 	// look up their pools, and placement links pools to groups.
 	mt.readyGroups.placement, mt.limiters.placement = mt.placement, mt.placement
-	mt.limiters.credits = mt.credits
 	return mt
 }
 
@@ -89,9 +88,6 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 		if g == nil || !mt.canTakeNextJob(c, g) {
 			c.queuedForMatching = false
 			mt.readyGroups.classesToMatch = mt.readyGroups.classesToMatch[:len(mt.readyGroups.classesToMatch)-1]
-			continue
-		}
-		if g.mayAwaitSlotHold() && mt.readyGroups.blockAtFreeSlot(g) {
 			continue
 		}
 		j, _ := g.jobWindow.Pop()

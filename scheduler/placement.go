@@ -159,7 +159,7 @@ func (o *placementOrder) prefers(p, q *agentHeapEntry) bool {
 	return a.lessLoaded(b)
 }
 
-func (a *agent) hasFreeSlot() bool { return a.inflightJobs() < a.usableSlots() }
+func (a *agent) hasFreeSlot() bool { return a.inflightJobs() < a.registration.Slots }
 
 // bestAgent returns the preferred available agent for g, or nil if there is none.
 func (g *readyGroup) bestAgent() *agent {

@@ -45,9 +45,8 @@ func shortJobThreshold(commitLatency time.Duration) time.Duration {
 // jobs.
 func (a *agent) maxInflightJobs(maxPrefetch int) int {
 	took := a.avgJobDuration
-	// Do not prefetch while a slot is reserved for slotHolder, because a prefetched job would take it.
-	if a.slotHolder != nil || a.prefetchSuspended || took <= 0 || took >= shortJobThreshold(a.commitLatency) {
-		return a.usableSlots()
+	if a.prefetchSuspended || took <= 0 || took >= shortJobThreshold(a.commitLatency) {
+		return a.registration.Slots
 	}
 	slots := a.registration.Slots
 	work := int64(slots) * int64(prefetchCommits*a.commitLatency)

@@ -109,7 +109,7 @@ func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.
 	if !g.hasAgents() {
 		return
 	}
-	if t.readyGroups.passGatesOrBlock(g) && !g.mayAwaitSlotHold() && g.unassignedProposals == 0 && g.awaitedFeedIndex <= t.feedCursor.logIndex && !g.jobWindow.HasJobAhead(sub.Spec.Priority) &&
+	if t.readyGroups.passGatesOrBlock(g) && g.unassignedProposals == 0 && g.awaitedFeedIndex <= t.feedCursor.logIndex && !g.jobWindow.HasJobAhead(sub.Spec.Priority) &&
 		!t.credits.inflightBytesFull() && !t.credits.inflightShareFull(namespace) && !g.fairQueueHasBacklog() {
 		// Jobs of other groups may be waiting for a busy agent. Only the matcher compares priorities
 		// across groups, so leave prefetching to it unless the job is very short.

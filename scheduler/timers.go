@@ -44,8 +44,6 @@ func (t *leaderTerm) handleTimer(owner any, now time.Duration, fx *deferredEffec
 		t.credits.updateAvailability(o.agent)
 	case *rateLimiter:
 		t.limiters.queueRecheck(&o.dispatchBlocker)
-	case *readyGroup:
-		t.limiters.releaseSlot(o)
 	case *rejectBackoff:
 		t.rejectBackoffs.handleTimer(o, now)
 	case *restoreGate:
