@@ -76,11 +76,8 @@ type agentWorkload struct {
 	// already free.
 	finishingAttempts int
 	// reservedDispatches counts the proposed dispatches to this agent that have not appeared in the
-	// event feed yet. uncommittedDispatches counts how many of those are still uncommitted.
-	//
-	// lastDispatchLogIndex is the log index of the latest committed dispatch.
-	reservedDispatches, uncommittedDispatches int
-	lastDispatchLogIndex                      uint64
+	// event feed yet.
+	reservedDispatches int
 	// startedAttempts counts the attempts whose handler is known to have started.
 	startedAttempts int
 	// returnedAttempts counts the results and rejections that the agent has sent in this term.

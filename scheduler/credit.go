@@ -106,28 +106,15 @@ func (cr *creditTracker) updateAvailability(a *agent) {
 }
 
 // reserveCredit uses one of the agent's dispatch credits for a job whose size is given in KiB. The
-// caller must later call settleReservation exactly once.
+// credit stays reserved until the dispatch appears in the event feed, or releaseCredit is called.
 func (cr *creditTracker) reserveCredit(a *agent, typ string, kib int) {
 	a.prefetchSuspended = a.prefetchSuspended || !cr.isShort(typ)
 	a.reservedDispatches++
-	a.uncommittedDispatches++
 	a.reservedKiB += kib
 	cr.inflightKiB.Add(a.namespace, int64(kib))
 	cr.dispatchSeq++
 	a.lastDispatchSeq = cr.dispatchSeq
 	cr.updateAvailability(a)
-}
-
-// settleReservation records the outcome of a proposed dispatch. If the dispatch was committed, pass
-// its log index. The agent's credit then stays reserved until the dispatch appears in the event
-// feed. If the dispatch was not committed, pass zero, which releases the credit immediately.
-func (cr *creditTracker) settleReservation(a *agent, index uint64) {
-	a.uncommittedDispatches--
-	if index == 0 {
-		cr.releaseCredit(a)
-		return
-	}
-	a.lastDispatchLogIndex = max(a.lastDispatchLogIndex, index)
 }
 
 // releaseCredit returns one reserved credit to the agent.

@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func TestCreditIsReturnedOnlyForRejectedDispatches(t *testing.T) {
+func TestReleasedCreditIsAvailableAgain(t *testing.T) {
 	t.Parallel()
 	m := newTestMatcher()
 	a := addDefaultAgent(m, "a", 2)
@@ -18,8 +18,7 @@ func TestCreditIsReturnedOnlyForRejectedDispatches(t *testing.T) {
 	if n := m.credits.availableCredit(a); n != 0 || a.class.availableAgents.first() != nil {
 		t.Fatalf("fully reserved agent has %d credits, want 0 and the agent unavailable", n)
 	}
-	m.credits.settleReservation(a, 5)
-	m.credits.settleReservation(a, 0)
+	m.credits.releaseCredit(a)
 	if n := m.credits.availableCredit(a); n != 1 || a.class.availableAgents.first() == nil {
 		t.Errorf("agent has %d credits, want 1 and the agent available", n)
 	}
@@ -42,7 +41,7 @@ func TestBytesInFlightLimitOneAgentThenAll(t *testing.T) {
 	if !m.credits.inflightBytesFull() {
 		t.Fatal("the limit is not reached")
 	}
-	if m.credits.settleReservation(last, 0); m.credits.inflightBytesFull() || len(m.dispatchWakeup) == 0 {
+	if m.credits.releaseCredit(last); m.credits.inflightBytesFull() || len(m.dispatchWakeup) == 0 {
 		t.Error("releasing bytes did not resume dispatching")
 	}
 }
@@ -77,7 +76,7 @@ func TestBytesInFlightAreSharedAmongNamespaces(t *testing.T) {
 		t.Fatalf("dispatched %v, want only the default namespace to be paused", got)
 	}
 	<-m.dispatchWakeup
-	if m.credits.settleReservation(foreign, 0); len(m.dispatchWakeup) == 0 || len(matchJobAgentPairs(m)) != 1 {
+	if m.credits.releaseCredit(foreign); len(m.dispatchWakeup) == 0 || len(matchJobAgentPairs(m)) != 1 {
 		t.Error("dispatching did not resume when the namespace's share grew")
 	}
 }

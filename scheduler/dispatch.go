@@ -30,8 +30,7 @@ func (t *leaderTerm) dispatchLoop(ctx context.Context) error {
 		items = items[:0]
 		commands := make([]command.Dispatch, len(decisions))
 		for i, d := range decisions {
-			commands[i] = command.Dispatch{Job: d.job.ID, Assign: d.agent.toAssignCommand(), ExpectedQueue: d.group.key.queueNameUnlessDefault()}
-			commands[i].Assign.RateCharges = d.rateCharges
+			commands[i] = command.Dispatch{Job: d.job.ID, Assign: d.assignment(), ExpectedQueue: d.group.key.queueNameUnlessDefault()}
 			items = append(items, command.Item{Command: &commands[i]})
 		}
 		t.mu.Unlock()
@@ -67,10 +66,9 @@ func (k groupKey) queueNameUnlessDefault() string {
 	return ""
 }
 
-// toAssignCommand returns the command.Assignment value that directs a job to the agent's current
-// session.
-func (a *agent) toAssignCommand() command.Assignment {
-	return command.Assignment{Agent: a.id, Session: a.sessionID, Node: a.nodeID}
+// assignment directs the job to the current session of the chosen agent.
+func (d *dispatchDecision) assignment() command.Assignment {
+	return command.Assignment{Agent: d.agent.id, Session: d.agent.sessionID, Node: d.agent.nodeID, RateCharges: d.rateCharges}
 }
 
 // settleDispatches handles the results of proposed dispatches. If a dispatch was not committed, the
@@ -83,28 +81,20 @@ func (t *leaderTerm) settleDispatches(ctx context.Context, decisions []dispatchD
 			t.credits.observeCommit(t.clock.now() - proposedAt)
 		}
 		for i, d := range decisions {
-			recorded := uint64(0)
 			if err == nil && results[i].Err == nil {
-				recorded = results[i].Index
+				t.matcher.settle(&d, results[i].Index)
+				continue
 			}
-			t.limiters.settleReservation(d.reservation, recorded)
+			t.matcher.settle(&d, 0)
 			switch {
-			case err != nil:
-				t.credits.settleReservation(d.agent, 0)
-				t.readyGroups.addToWindow(d.group, d.job)
-			case results[i].Err == nil:
-				t.credits.settleReservation(d.agent, results[i].Index)
-			case results[i].Err.Code == fsm.CodeDispatchPaused:
-				t.credits.settleReservation(d.agent, 0)
+			case err != nil, results[i].Err.Code == fsm.CodeDispatchPaused:
 				t.readyGroups.addToWindow(d.group, d.job)
 			case results[i].Err.Code == fsm.CodeRunStopping:
-				t.credits.settleReservation(d.agent, 0)
 				stopping = append(stopping, d.job.ID)
 			default:
 				// The state machine rejected the dispatch because the job is no longer pending or
 				// was deleted. The in-memory list of pending jobs was out of date.
 				t.scheduler.metrics.rejectedDispatches.Inc()
-				t.credits.settleReservation(d.agent, 0)
 			}
 		}
 	})

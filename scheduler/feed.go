@@ -26,7 +26,9 @@ func (t *leaderTerm) feedLoop(ctx context.Context, sub feedSubscription) error {
 		if err != nil {
 			return fmt.Errorf("read event feed: %w", err)
 		}
-		events = t.loadMissingJobRows(ctx, events)
+		if events, err = t.loadMissingJobRows(ctx, events); err != nil {
+			return err
+		}
 		for rest := events; len(rest) > 0; {
 			chunk := rest[:min(len(rest), feedBatchSize)]
 			rest = rest[len(chunk):]
@@ -57,35 +59,27 @@ func (t *leaderTerm) advanceFeedCursor(index uint64) {
 // from the store have no rows.
 //
 // If a job's state has changed since the event, the row is left nil. A later event will report the
-// new state.
-func (t *leaderTerm) loadMissingJobRows(ctx context.Context, events []model.Event) []model.Event {
-	missing := func(e model.Event) bool {
-		// Also load the row of a cancelled or expired job. The scheduler needs the row to find the
-		// job's group and remove the job from it.
-		withdrawn := e.Type == job.JobCancelled || e.Type == job.JobExpired
-		return e.Row == nil && e.Job != 0 && (e.State.Waiting() || e.State.Active() || withdrawn)
-	}
-	if !slices.ContainsFunc(events, missing) {
-		return events
+// new state. An unreadable dispatch is an error, which restarts the scheduler from the stored state.
+func (t *leaderTerm) loadMissingJobRows(ctx context.Context, events []model.Event) ([]model.Event, error) {
+	if !slices.ContainsFunc(events, lacksJobRow) {
+		return events, nil
 	}
 	events = slices.Clone(events)
-	for i := range events {
-		if !missing(events[i]) {
+	for i, e := range events {
+		if !lacksJobRow(e) {
 			continue
 		}
-		row, err := t.scheduler.machine.Job(ctx, events[i].Job)
-		if errors.Is(err, job.ErrJobNotFound) {
-			continue // the job has since been deleted
-		}
-		if err != nil {
-			t.log.WarnContext(ctx, "cannot read the job that an event refers to", obs.JobID(events[i].Job), obs.Err(err))
-			continue
-		}
-		if row.State == events[i].State {
+		switch row, err := t.scheduler.machine.Job(ctx, e.Job); {
+		case errors.Is(err, job.ErrJobNotFound): // the job has since been deleted
+		case err != nil && e.Type == job.JobDispatched:
+			return nil, fmt.Errorf("read dispatched job %d: %w", e.Job, err)
+		case err != nil:
+			t.log.WarnContext(ctx, "cannot read the job that an event refers to", obs.JobID(e.Job), obs.Err(err))
+		case row.State == e.State:
 			events[i].Row = row
 		}
 	}
-	return events
+	return events, nil
 }
 
 // handleFeedEvent handles events[i]. It takes the whole slice so that it can look at the next
@@ -269,4 +263,14 @@ func (t *leaderTerm) handleDispatched(row *model.Job, now time.Duration, fx *def
 	default: // the dispatch will be sent after the agent's welcome message
 	}
 	t.credits.updateAvailability(a)
+}
+
+// lacksJobRow reports whether handling e requires a row that e does not carry. The row of a cancelled or
+// expired job identifies the group from which to remove the job.
+func lacksJobRow(e model.Event) bool {
+	if e.Row != nil || e.Job == 0 {
+		return false
+	}
+	withdrawn := e.Type == job.JobCancelled || e.Type == job.JobExpired
+	return e.State.Waiting() || e.State.Active() || withdrawn
 }

@@ -30,12 +30,8 @@ type harness struct {
 	logSequencer fsmtest.Sequencer
 	proposeHook  func(items []command.Item) error
 
-	allowLeadError bool // if set, an error from Lead does not fail the test
-	auditRepairs   []string
-	// If allowAuditRepairs is set, the harness appends the leader's audit repairs to auditRepairs.
-	// Otherwise any repair fails the test.
-	allowAuditRepairs bool
-	leadErr           error // the error that Lead returned
+	allowLeadError bool  // if set, an error from Lead does not fail the test
+	leadErr        error // the error that Lead returned
 
 	mu           sync.Mutex
 	sessions     map[string]*fakeAgent
@@ -66,7 +62,6 @@ func runWithWrappedMachine(t *testing.T, cfg Config, wrap func(stateMachine) sta
 		m, stopMachine := fsmtest.StartMachine(t, dir)
 		h.machine = m
 		cfg.Machine, cfg.Propose, cfg.SendToAgents = m, h.propose, h.deliverToAgents
-		cfg.OnAuditRepair = h.recordRepair
 		h.scheduler = newScheduler(cfg, wrap(newMachineAdapter(m)))
 		defer func() { // runs even if f calls t.Fatal
 			h.stopTerm()
@@ -76,15 +71,32 @@ func runWithWrappedMachine(t *testing.T, cfg Config, wrap func(stateMachine) sta
 		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.InitCluster{ClusterID: "test"})
 		h.startTerm()
 		f(h)
+		h.checkAgentCounters()
 	})
 }
 
-func (h *harness) recordRepair(detail string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.auditRepairs = append(h.auditRepairs, detail)
-	if !h.allowAuditRepairs {
-		h.t.Errorf("unexpected audit repair: %s", detail)
+// checkAgentCounters fails the test if the leader has leaked or miscounted a slot.
+func (h *harness) checkAgentCounters() {
+	synctest.Wait()
+	t := h.scheduler.loadedTerm()
+	if t == nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, a := range t.agents.byKey {
+		finishing, started := 0, 0
+		for _, att := range a.attempts {
+			if att.slotFreed {
+				finishing++
+			}
+			if att.startedAt != 0 {
+				started++
+			}
+		}
+		if a.reservedDispatches != 0 || a.finishingAttempts != finishing || a.startedAttempts != started {
+			h.t.Errorf("agent %s has %+v, want 0 reserved, %d finishing and %d started", a.id, a.agentWorkload, finishing, started)
+		}
 	}
 }
 

@@ -12,6 +12,10 @@ import (
 // these lists with the leader's records. If a list proves that the agent does not hold an attempt,
 // the leader finishes the attempt.
 
+// recordStartAfter is how long the leader waits before it marks a job as running, if the agent sends no
+// start message and only lists the attempt in its heartbeats.
+const recordStartAfter = time.Second
+
 // handleHeartbeat compares the attempts in a heartbeat with the leader's records. It also renews
 // the agent's lease, but only after a quorum has confirmed that this node is still the leader.
 func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now time.Duration, fx *deferredEffects) {
@@ -30,7 +34,6 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 		t.recordSessionEnd(a, job.AgentDisconnected, fx)
 		return
 	}
-	t.auditAgentCounters(a)
 	t.retryRegistration(a, fx)
 	if a.gauges = hb.Gauges; a.gauges == nil {
 		a.gauges = map[string]float64{} // nil would mean that the agent has not reported yet
@@ -109,7 +112,7 @@ func (t *leaderTerm) reconcileHeldAttempts(a *agent, held, outbox []wire.HeldAtt
 			continue
 		}
 		t.markHandlerStarted(att, now, now)
-		if att.phase != phaseRunning && now-att.startedAt >= t.scheduler.cfg.RecordStartAfter {
+		if att.phase != phaseRunning && now-att.startedAt >= recordStartAfter {
 			t.proposeStart(att, now-att.startedAt, fx)
 		}
 	}

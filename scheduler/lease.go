@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
@@ -25,7 +26,7 @@ import (
 // lease takes effect only after a heartbeat shows that the agent has seen the welcome.
 //
 // A new leader assumes that agents use Settings.LongestLease. When no agent can still be using a
-// lease that long, lowerLongestLease lowers the setting.
+// lease that long, lowerLongestLeaseLoop lowers the setting.
 
 // agentLease is the lease of one agent. Its times are on the term's clock.
 type agentLease struct {
@@ -174,20 +175,21 @@ func (t *leaderTerm) reloadSettings() {
 	})
 }
 
-// lowerLongestLease lowers Settings.LongestLease to the current lease duration. It does nothing
-// while any agent may still be using a longer lease.
-func (t *leaderTerm) lowerLongestLease(ctx context.Context) error {
-	rev, ok := t.canLowerLongestLease()
-	if !ok {
-		return nil
+// leaseCheckInterval is how often lowerLongestLeaseLoop checks the leases.
+const leaseCheckInterval = 10 * time.Second
+
+// lowerLongestLeaseLoop lowers Settings.LongestLease to the current lease duration, once no agent can
+// still be using a longer lease.
+func (t *leaderTerm) lowerLongestLeaseLoop(ctx context.Context) error {
+	for ctxutil.Sleep(ctx, leaseCheckInterval) {
+		if rev, ok := t.canLowerLongestLease(); ok {
+			t.proposalQueue.push([]pendingProposal{{
+				item:     command.Item{Command: &command.ConfirmShorterLease{SettingsRev: rev}},
+				onResult: func(command.Result, error, *deferredEffects) { t.setSettings(t.scheduler.machine.Settings()) },
+			}})
+		}
 	}
-	_, err := t.scheduler.proposeWithRetry(ctx, command.Item{Command: &command.ConfirmShorterLease{SettingsRev: rev}})
-	if err == nil {
-		t.mu.Lock()
-		t.setSettings(t.scheduler.machine.Settings())
-		t.mu.Unlock()
-	}
-	return err
+	return nil
 }
 
 // canLowerLongestLease reports whether Settings.LongestLease can be lowered, and returns the

@@ -119,7 +119,7 @@ func TestLeaseSetting(t *testing.T) {
 		})
 	})
 	t.Run("the longest lease is kept while an agent may still use it", func(t *testing.T) {
-		runWithHarness(t, Config{AuditInterval: time.Second}, func(h *harness) {
+		runWithHarness(t, Config{}, func(h *harness) {
 			a := h.connectAgent("x", 1)
 			id := h.submitJob(model.Spec{})
 			a.acceptOnlyDispatch()

@@ -98,19 +98,53 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 			mt.readyGroups.endTurn(g)
 			continue // expiryLoop will expire the job
 		}
-		a := mt.chooseAgent(g, j.ID, j.NeedsFreeSlot)
-		if a == nil {
+		if d, ok := mt.assign(g, j); ok {
+			decisions = append(decisions, d)
+		} else {
 			mt.readyGroups.endTurn(g)
 			mt.rejectBackoffs.parkJob(g, j)
-			continue
 		}
-		mt.credits.reserveCredit(a, g.key.jobType, j.SizeKiBAtLeastOne())
-		r, charges := mt.limiters.reserveForDispatch(g, a)
-		mt.readyGroups.endTurn(g)
-		decisions = append(decisions, dispatchDecision{j, g, a, r, charges})
-		mt.placement.assignStickyKey(g, a)
 	}
 	return decisions
+}
+
+// matchNewJob is like matchJobsToAgents for one job that is still being submitted, and so is not in its
+// group yet. It returns false if the job has to join the group and wait.
+func (mt *dispatchMatcher) matchNewJob(g *readyGroup, j window.Job) (dispatchDecision, bool) {
+	if namespace, _ := g.key.queue.Split(); mt.credits.inflightBytesFull() || mt.credits.inflightShareFull(namespace) {
+		return dispatchDecision{}, false
+	}
+	if !mt.readyGroups.passGatesOrBlock(g) || mt.readyGroups.hasJobAhead(g, j) {
+		return dispatchDecision{}, false
+	}
+	// Jobs of other groups may be waiting for a busy agent. Only matchJobsToAgents compares priorities
+	// across groups, so leave prefetching to it unless the job is very short.
+	j.NeedsFreeSlot = j.NeedsFreeSlot || !mt.credits.isVeryShort(g.key.jobType)
+	return mt.assign(g, j)
+}
+
+// assign decides every dispatch. Given the next job of a group that has passed its gates, it chooses an
+// agent and reserves credit and limits. It returns false if no agent can take the job. Otherwise, the
+// caller must settle the decision exactly once.
+func (mt *dispatchMatcher) assign(g *readyGroup, j window.Job) (dispatchDecision, bool) {
+	a := mt.chooseAgent(g, j.ID, j.NeedsFreeSlot)
+	if a == nil {
+		return dispatchDecision{}, false
+	}
+	mt.credits.reserveCredit(a, g.key.jobType, j.SizeKiBAtLeastOne())
+	r, charges := mt.limiters.reserveForDispatch(g, a)
+	mt.readyGroups.endTurn(g)
+	mt.placement.assignStickyKey(g, a)
+	return dispatchDecision{j, g, a, r, charges}, true
+}
+
+// settle records the log index of a committed dispatch, which keeps its reservations until the event feed
+// reports it. Pass zero if the dispatch was not committed, to release them immediately.
+func (mt *dispatchMatcher) settle(d *dispatchDecision, index uint64) {
+	mt.limiters.settleReservation(d.reservation, index)
+	if index == 0 {
+		mt.credits.releaseCredit(d.agent)
+	}
 }
 
 // canTakeNextJob reports whether an agent of c may receive the first job of g now.

@@ -23,7 +23,6 @@ type metrics struct {
 	rejectedResults    prometheus.Counter
 	droppedLogLines    prometheus.Counter
 	windowRefills      prometheus.Counter
-	auditRepairs       *prometheus.CounterVec
 	breakerTrips       map[deliveryFailure]prometheus.Counter
 	jobTypeMetrics     *typeMetrics
 }
@@ -57,7 +56,6 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 		droppedLogLines:  counter("dropped_log_lines_total", "Number of log lines dropped because too many were waiting to be committed. Agents resend them."),
 		windowRefills:    counter("window_refills_total", "Number of database reads that loaded pending jobs into memory."),
 	}
-	m.auditRepairs = f.NewCounterVec(prometheus.CounterOpts{Name: "orrery_scheduler_repairs_total", Help: "Number of errors that the leader found and repaired in its accounting of agents. Each indicates a bug in Orrery."}, []string{"counter"})
 	held := f.NewCounterVec(prometheus.CounterOpts{Name: "orrery_scheduler_agent_backoffs_total", Help: "Number of times that dispatch to an agent was paused because it repeatedly failed to accept jobs, " +
 		"by the kind of the last failure."}, []string{"reason"})
 	m.breakerTrips = map[deliveryFailure]prometheus.Counter{}
@@ -84,12 +82,6 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 			n += t.credits.availableCredit(a)
 		}
 		return n
-	})
-	gauge("idle_agents_without_credit", "Number of ready agents that have no jobs and cannot receive any. "+
-		"A value that stays above orrery_scheduler_agents_in_backoff indicates a bug in Orrery.", func(t *leaderTerm) int {
-		return t.agents.countMatching(func(a *agent) bool {
-			return a.takesJobs() && len(a.attempts) == 0 && t.credits.availableCredit(a) == 0
-		})
 	})
 	gauge("active_attempts", "Number of jobs that are dispatched to agents or running.", func(t *leaderTerm) int { return len(t.attempts.byJobID) })
 	gauge("window_jobs", "Number of pending jobs in the scheduler's memory.", func(t *leaderTerm) int {

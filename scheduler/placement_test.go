@@ -195,7 +195,7 @@ func BenchmarkPlacement(b *testing.B) {
 					m.credits.reserveCredit(a, "work", 1)
 					r, _ := m.limiters.reserveForDispatch(g, a)
 					m.limiters.settleReservation(r, 0)
-					m.credits.settleReservation(a, 0)
+					m.credits.releaseCredit(a)
 				}
 			})
 		}

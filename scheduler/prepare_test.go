@@ -89,11 +89,11 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 		a := addTestAgent(term.matcher, "x", 2, queues, types)
 		term.feedCursor.logIndex = 8
 		done := s.PrepareEntry([]command.Item{submitItem(model.Spec{}), submitItem(model.Spec{})})
-		done([]command.Result{{Index: 7, Job: 1, Dispatched: true}, {Index: 9, Job: 2, Dispatched: true}}, nil)
+		done([]command.Result{{Index: 7, Job: 1, Replayed: true}, {Index: 9, Job: 2, Dispatched: true}}, nil)
 		if a.inflightJobs() != 1 {
 			t.Errorf("got %d jobs in flight after one new and one replayed dispatch, want 1", a.inflightJobs())
 		}
-		s.PrepareEntry([]command.Item{submitItem(model.Spec{})})([]command.Result{{Index: 7, Job: 1, Dispatched: true}}, nil)
+		s.PrepareEntry([]command.Item{submitItem(model.Spec{})})([]command.Result{{Index: 7, Job: 1, Replayed: true}}, nil)
 		if a.inflightJobs() != 1 {
 			t.Errorf("got %d jobs in flight after an entry with only a replayed result, want 1", a.inflightJobs())
 		}

@@ -47,16 +47,6 @@ type Config struct {
 	// Registerer registers the scheduler's metrics. If it is nil, they are not registered.
 	Registerer prometheus.Registerer
 
-	// RecordStartAfter applies to agents that send no start message, and report started attempts
-	// only in their heartbeats. It is how long the leader waits before it marks such a job as
-	// running. Zero means 1s.
-	RecordStartAfter time.Duration
-	// AuditInterval is the time between audits, which compare the attempts and leases in memory
-	// with the stored state. Zero means 1m.
-	AuditInterval time.Duration
-	// OnAuditRepair, if not nil, is called with a description of each mismatch that an audit
-	// repairs. It is called with a lock held and must not call the Scheduler.
-	OnAuditRepair func(what string)
 	// MaxInflightBytes limits the total size of dispatches that agents have not acknowledged yet.
 	// MaxPendingLogBytes limits the total size of uncommitted log lines and other reports. For each
 	// field, zero means 64 MiB.
@@ -80,8 +70,6 @@ func (cfg *Config) setDefaults() {
 	cfg.MaxPendingLogBytes = cmp.Or(cfg.MaxPendingLogBytes, 64<<20)
 	cfg.MaxGroupBytes = cmp.Or(cfg.MaxGroupBytes, 1<<30)
 	cfg.MaxMetricLabels = max(0, cmp.Or(cfg.MaxMetricLabels, 100))
-	cfg.RecordStartAfter = cmp.Or(cfg.RecordStartAfter, time.Second)
-	cfg.AuditInterval = cmp.Or(cfg.AuditInterval, defaultAuditInterval)
 }
 
 // Scheduler dispatches jobs to agents while this node is the leader. It is safe for concurrent use,

@@ -147,7 +147,7 @@ func (t *leaderTerm) run(ctx context.Context) error {
 		// Run two dispatch loops, so that new dispatches need not wait for the previous entry to
 		// commit.
 		t.dispatchLoop, t.dispatchLoop,
-		t.timerLoop, t.groupLoader.refillLoop, t.whenFullLoop, t.pruneRatesLoop, t.dueJobProcessor.dueLoop, t.dueJobProcessor.expiryLoop, t.auditAndLowerLeaseLoop,
+		t.timerLoop, t.groupLoader.refillLoop, t.whenFullLoop, t.pruneRatesLoop, t.dueJobProcessor.dueLoop, t.dueJobProcessor.expiryLoop, t.lowerLongestLeaseLoop,
 		t.recheckLocalSchedulesLoop,
 		func(ctx context.Context) error { return t.placement.selectionLoop(ctx, &t.mu) },
 		t.groupLoader.spillLoop,

@@ -119,10 +119,6 @@ type Config struct {
 	// seconds. The function should exit the process, so that the hung node does not appear healthy.
 	// Do not rely on Run to return, because Run may be blocked as well.
 	OnHang func(error)
-	// OnRepair, if not nil, is called whenever the leader finds and repairs a mismatch between its
-	// in-memory record of attempts and the stored state. The argument describes the mismatch.
-	// OnRepair is called with a lock held, so it must not block.
-	OnRepair func(what string)
 	// Log receives the node's log messages. Nil discards them. The log handler may block without
 	// stalling the node, because a separate goroutine calls it from a 1 MiB queue. When the queue
 	// is full, the oldest lines are dropped. Run and Close wait up to a second for queued lines. To

@@ -39,7 +39,7 @@ const childEnv = "ORRERY_TEST_CHILD"
 // childConfig configures a child process.
 type childConfig struct {
 	Config
-	OnHang, OnRepair struct{} // hide the fields of Config that JSON cannot encode
+	OnHang struct{} // hide the field of Config that JSON cannot encode
 
 	Role          string   // the default is nodeRole
 	Args          []string // described by each role
@@ -137,7 +137,6 @@ func runChildNode(ctx context.Context, child childConfig) error {
 	cfg.Version = "test"
 	cfg.Log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: child.LogLevel}))
 	cfg.OnHang = exitChild
-	cfg.OnRepair = func(what string) { panic("the leader repaired its accounting: " + what) }
 	s, err := New(cfg)
 	if err != nil {
 		return err

@@ -138,7 +138,6 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 		ConfirmLeadership: s.confirmLeadership,
 		SendToAgents:      s.agentRelay.Deliver,
 		DiskCritical:      s.diskCriticalFunc(),
-		OnAuditRepair:     s.cfg.OnRepair,
 		Tracer:            s.tracer,
 		SecretKeys:        s.secrets.Keys,
 		MaxMetricLabels:   s.cfg.MetricsLabelLimit,

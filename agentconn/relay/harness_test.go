@@ -114,9 +114,7 @@ func (s *simCluster) addNode(id string) {
 		return ids
 	}
 	x.relay = New(Config{NodeID: id, Mesh: lossyMesh{x.mesh, x}, PeerIDs: others, Log: log})
-	x.scheduler = scheduler.New(scheduler.Config{Machine: s.sharedStateMachine, Propose: x.propose, SendToAgents: x.relay.Deliver, Log: log, OnAuditRepair: func(description string) {
-		s.t.Errorf("the leader repaired its accounting: %s", description)
-	}})
+	x.scheduler = scheduler.New(scheduler.Config{Machine: s.sharedStateMachine, Propose: x.propose, SendToAgents: x.relay.Deliver, Log: log})
 	x.hub = agentconn.New(agentconn.Config{
 		NodeID: id, SendToLeader: x.relay.SendToLeader, Log: log,
 		NodeURLs: s.agentNodeURLs,

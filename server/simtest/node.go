@@ -73,7 +73,6 @@ func (c *Cluster) AddNode(configure ...func(*server.Config)) *Node {
 		Memory:         8 << 30, // all tests share one heap
 		Version:        "test",
 		Log:            slog.New(slog.NewTextHandler(n.Log, nil)),
-		OnRepair:       func(what string) { c.t.Errorf("the leader repaired its accounting: %s", what) },
 	}
 	n.MoveTo(ip)
 	for _, f := range configure {

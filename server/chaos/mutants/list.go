@@ -127,10 +127,7 @@ func (p *Proposer) encodeEntry(`},
 		name: "slot", removedSafeguard: "a repeated request leaks its reserved slot",
 		testPackage: "./scheduler", testNamePrefix: "TestPrepareAssignsAgentsAtSubmit",
 		sourceEdits: []sourceEdit{
-			{"scheduler/prepare.go", `if err == nil && a.itemIndex < len(results) && dispatchedByEntry(`, `if MUTATED || err == nil && a.itemIndex < len(results) && dispatchedByEntry(`},
-			// Also disable the periodic audit. If it stayed enabled, it would hide the bug by
-			// freeing the leaked slot.
-			{"scheduler/audit.go", "	freed, running := 0, 0\n", "	if MUTATED {\n		return\n	}\n	freed, running := 0, 0\n"},
+			{"scheduler/prepare.go", `&& results[a.itemIndex].Dispatched {`, `&& (MUTATED || results[a.itemIndex].Dispatched) {`},
 		},
 	},
 	{
