@@ -51,7 +51,7 @@ func TestSettings(t *testing.T) {
 		h.setSetting("max_lost", 2)
 		rev, events := h.machine.Settings().Rev, len(allFeedEvents(t, h.machine))
 		h.mustApply(set("max_lost", 2))
-		h.mustApply(&command.SetSettings{ResetNames: []string{"ack_timeout"}})
+		h.mustApply(&command.SetSettings{ResetNames: []string{"agent_retention"}})
 		if h.machine.Settings().Rev != rev || len(allFeedEvents(t, h.machine)) != events {
 			t.Errorf("got %+v", h.machine.Settings())
 		}

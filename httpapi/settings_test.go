@@ -41,7 +41,7 @@ func TestSettings(t *testing.T) {
 			t.Errorf("got %+v", s)
 		}
 		a.patch("/v1/settings", `{"retention_failed":"8d"}`, "If-Match", `"0"`).wantProblem(412, "precondition_failed")
-		r = a.patch("/v1/settings", `{"retention_failed":null,"ack_timeout":null}`, "If-Match", fmt.Sprintf(`"%d"`, all.Revision)).wantStatus(200)
+		r = a.patch("/v1/settings", `{"retention_failed":null,"agent_retention":null}`, "If-Match", fmt.Sprintf(`"%d"`, all.Revision)).wantStatus(200)
 		if _, s = r.decodeSettingsAndFind("retention_failed"); s.Value != "30d" || s.Overridden {
 			t.Errorf("after a reset with null: got %+v, want the default", s)
 		}
@@ -93,7 +93,7 @@ func TestUnknownSettingSuggestsNames(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		for body, want := range map[string]string{
 			`{"retention_complted":"1d"}`: `retention_complted is not a setting; did you mean "retention_completed"?`,
-			`{"foo":null}`:                "foo is not a setting; valid settings are ack_timeout, agent_retention,",
+			`{"foo":null}`:                "foo is not a setting; valid settings are agent_retention,",
 		} {
 			if p := decodeProblem(t, a.sendRequest("PATCH", "/v1/settings", body).wantStatus(400)); p.Code != "unknown_field" || !strings.HasPrefix(p.Detail, want) {
 				t.Errorf("%s: %s %q, want %q", body, p.Code, p.Detail, want)

@@ -193,7 +193,7 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 	if att.unackedKiB == 0 {
 		t.credits.chargeUnackedBytes(att, row)
 	}
-	att.ackDeadline = now + t.settings.DispatchAckTimeout.Duration()
+	att.ackDeadline = now + t.settings.DispatchAckTimeout().Duration()
 	t.attempts.armDeadlineTimer(att)
 	fx.sendToAgent(a, wire.Message{Dispatch: &wire.Dispatch{
 		Job: row.ID, Fence: row.Fence, Type: row.Type, Queue: row.Queue,
@@ -291,13 +291,13 @@ func (t *leaderTerm) handleAttemptDeadline(att *attempt, now time.Duration, fx *
 		case reached(att.timeoutAt):
 			t.dropOverdueAttempt(att, "the attempt exceeded its timeout of "+job.DurationOf(att.attemptTimeout).String()+" and the agent did not stop it", fx)
 		case reached(att.ackDeadline) && att.phase == phaseLostInTransit:
-			att.ackDeadline = now + t.settings.DispatchAckTimeout.Duration()
+			att.ackDeadline = now + t.settings.DispatchAckTimeout().Duration()
 			if att.agent.welcomeSent { // if the agent has not been welcomed yet, the dispatch is resent after the welcome
 				t.resendDispatch(att, fx)
 			}
 		case reached(att.ackDeadline) && att.phase == phaseUnlisted:
 			t.backOffAfterDeliveryFailure(att, failureUnacked, now)
-			t.revokeAttempt(att, "the agent did not acknowledge the dispatch within "+t.settings.DispatchAckTimeout.String(), fx)
+			t.revokeAttempt(att, "the agent did not acknowledge the dispatch within "+t.settings.DispatchAckTimeout().String(), fx)
 		case reached(att.ackDeadline):
 			att.ackDeadline = 0 // do not revoke the attempt yet; wait for the agent's next heartbeat or for its lease to expire
 		}

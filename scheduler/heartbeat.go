@@ -200,7 +200,7 @@ func (t *leaderTerm) expireIfUnlistedInHellos(att *attempt, now time.Duration, f
 // earlier term. It does nothing if the attempt's timeout has already been started.
 func (t *leaderTerm) startAckTimeout(att *attempt, now time.Duration) {
 	if att.dispatchSentAt == 0 {
-		att.dispatchSentAt, att.ackDeadline = max(now, 1), now+t.settings.DispatchAckTimeout.Duration()
+		att.dispatchSentAt, att.ackDeadline = max(now, 1), now+t.settings.DispatchAckTimeout().Duration()
 	}
 }
 

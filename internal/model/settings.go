@@ -21,8 +21,6 @@ type Settings struct {
 	// Lease is reduced, an agent may still hold a longer lease that was granted earlier.
 	// LongestLease is the longest lease that any agent may still hold.
 	Lease, LongestLease job.Duration
-	// DispatchAckTimeout is how long an agent has to acknowledge a dispatch.
-	DispatchAckTimeout job.Duration
 	// CancelGrace is how long a handler has to stop after cancellation is requested. It is also how
 	// long the leader waits for the agent's report after an attempt times out.
 	CancelGrace job.Duration
@@ -80,12 +78,6 @@ type SettingDefinition struct {
 // settingDefinitions lists all settings, sorted by name. To add a setting, add an entry here and a
 // field to Settings.
 var settingDefinitions = [...]SettingDefinition{
-	{
-		Name: "ack_timeout", Default: int64(5 * job.Second), Min: int64(job.Second), Max: int64(5 * job.Minute),
-		Description: "How long an agent has to acknowledge a dispatch. After that, the leader checks with the agent " +
-			"and may dispatch the job to another agent.",
-		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.DispatchAckTimeout) },
-	},
 	{
 		Name: "agent_retention", Default: int64(job.Day), Min: int64(job.Minute), Max: int64(366 * job.Day),
 		Description:  "How long an offline agent remains listed.",
@@ -266,6 +258,9 @@ func (s *Settings) LeaseMargin() job.Duration { return s.Lease / 5 }
 
 // HeartbeatInterval returns the time between an agent's heartbeats.
 func (s *Settings) HeartbeatInterval() job.Duration { return s.Lease / 3 }
+
+// DispatchAckTimeout returns how long an agent has to acknowledge a dispatch.
+func (s *Settings) DispatchAckTimeout() job.Duration { return min(5*job.Second, s.HeartbeatInterval()) }
 
 // Value returns the override for a setting. It returns false if the setting uses its default.
 func (r *SettingsRow) Value(name string) (int64, bool) {

@@ -205,7 +205,7 @@ func (c *cluster) setLease(ctx context.Context, lease time.Duration, limit time.
 	defer cancel()
 	for i := 0; ; i++ {
 		n := c.nodes[i%len(c.nodes)]
-		body := strings.NewReader(fmt.Sprintf(`{"lease":%q,"ack_timeout":%q,"cancel_grace":"1s"}`, lease, min(lease/3, 5*time.Second)))
+		body := strings.NewReader(fmt.Sprintf(`{"lease":%q,"cancel_grace":"1s"}`, lease))
 		req, err := http.NewRequestWithContext(ctx, http.MethodPatch, "https://"+n.httpAddr+"/v1/settings", body)
 		if err != nil {
 			return err

@@ -330,7 +330,7 @@ var clusterRequests = []weightedGenerator{
 	{4, func(g *opBuilder) {
 		g.patch("/v1/settings", g.randomFields(25,
 			"lease", pick[any](g, "5s", "30s", nil), "max_lost", pick[any](g, 0, 100, nil), "max_snoozes", pick[any](g, 0, 1, nil),
-			"cancel_grace", pick[any](g, "1s", nil), "ack_timeout", pick[any](g, "1s", nil), "agent_retention", "1m",
+			"cancel_grace", pick[any](g, "1s", nil), "agent_retention", "1m",
 			"attempt_log_size", "16KiB", "event_feed_size", "1MiB", "idempotency_key_lifetime", pick[any](g, "1s", nil),
 			"retention_completed", pick[any](g, "1s", nil), "retention_failed", pick[any](g, "1s", nil), "retention_cancelled", "1s",
 			"retention_size", pick[any](g, "1MiB", "off", nil),

@@ -20,13 +20,13 @@ func TestSettings(t *testing.T) {
 		t.Errorf("got %+v", s)
 	}
 	_, err = server.client.PatchSettings(t.Context(), client.SettingsChange{
-		Values: map[string]string{"max_lost": "2"}, Reset: []string{"ack_timeout"}, Revision: new(uint64(0)),
+		Values: map[string]string{"max_lost": "2"}, Reset: []string{"agent_retention"}, Revision: new(uint64(0)),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	c := server.requests()[1]
-	if c.method != http.MethodPatch || c.path != "/v1/settings" || c.body != `{"ack_timeout":null,"max_lost":"2"}` || c.header.Get("If-Match") != `"0"` {
+	if c.method != http.MethodPatch || c.path != "/v1/settings" || c.body != `{"agent_retention":null,"max_lost":"2"}` || c.header.Get("If-Match") != `"0"` {
 		t.Errorf("unexpected request: %s %s with body %s and header %v", c.method, c.path, c.body, c.header)
 	}
 }
