@@ -17,6 +17,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
 )
 
@@ -78,11 +79,7 @@ func NormalizeNumbers(raw []byte, b *budget.Budget) []byte {
 	for i := 0; i < len(raw); i++ {
 		switch c := raw[i]; {
 		case c == '"':
-			for i++; i < len(raw) && raw[i] != '"'; i++ {
-				if raw[i] == '\\' {
-					i++
-				}
-			}
+			i = job.JSON(raw).StringEnd(i) - 1
 		case c == '-' || isDigit(c):
 			start := i
 			for i+1 < len(raw) && (isDigit(raw[i+1]) || strings.IndexByte(".eE+-", raw[i+1]) >= 0) {

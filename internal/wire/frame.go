@@ -9,6 +9,9 @@ import (
 	"slices"
 
 	"github.com/tinylib/msgp/msgp"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
 // MaxFrameSize is the maximum size of a frame in bytes, in both directions. It is large enough for
@@ -130,20 +133,26 @@ func decodeMsgpack(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) 
 }
 
 func decodeJSON(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) {
-	s := jsonFrameSplitter{remaining: b, limits: l}
-	if err := s.readOpenBracket(); err != nil {
-		return nil, err
+	if !job.JSON(b).Valid() {
+		// encoding/json describes the mistake, and tolerates invalid UTF-8.
+		if err := json.Unmarshal(b, new(json.RawMessage)); err != nil {
+			return nil, fmt.Errorf("the frame %w: %w", ErrMalformed, err)
+		}
 	}
-	for i := 0; ; i++ {
-		raw, err := s.nextMessage()
-		if err != nil {
-			return nil, err
-		}
-		if raw == nil {
-			return msgs, nil
-		}
+	if jsonscan.Kind(b) != '[' {
+		return nil, fmt.Errorf("the frame %w: it must be an array of messages", ErrMalformed)
+	}
+	values := 0
+	for i, raw := range jsonscan.Elements(b) {
 		if i >= l.MaxMessages {
 			return nil, fmt.Errorf("the frame %w: it has more than %d messages", ErrTooLarge, l.MaxMessages)
+		}
+		if jsonscan.Kind(raw) != '{' {
+			return nil, fmt.Errorf("the frame %w: a message must be an object", ErrMalformed)
+		}
+		err := checkJSONLimits(raw, messageDepth, &values, l)
+		if err != nil {
+			return nil, err
 		}
 		var m Message
 		if err := json.Unmarshal(raw, &m); err != nil {
@@ -153,6 +162,7 @@ func decodeJSON(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) {
 			return nil, err
 		}
 	}
+	return msgs, nil
 }
 
 // appendIfKnown appends m to msgs unless its kind is unknown. i is m's index in the frame, for

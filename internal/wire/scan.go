@@ -3,6 +3,9 @@ package wire
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
 // checkMsgpackLimits checks that b is exactly one complete MessagePack value within the limits on
@@ -102,150 +105,35 @@ var msgpackTypeTable = [32]struct{ head, length, inner uint8 }{
 	{3, 2, 2}, {5, 4, 2}, // map
 }
 
-// jsonFrameSplitter splits a JSON frame into its messages without decoding them. It enforces the
-// limits and checks just enough syntax to find the message boundaries. encoding/json checks the
-// rest.
-type jsonFrameSplitter struct {
-	remaining   []byte
-	limits      DecodeLimits
-	valueCount  int
-	expectComma bool
-}
+// userFields names the fields that hold user JSON. The limits do not apply to their values, because
+// encoding/json copies them without decoding them.
+var userFields = []string{`"payload"`, `"result"`, `"data"`, `"desired"`, `"difference"`, `"reported"`, `"schedule"`}
 
-func (s *jsonFrameSplitter) readOpenBracket() error {
-	s.skipSpace()
-	if len(s.remaining) == 0 || s.remaining[0] != '[' {
-		return fmt.Errorf("the frame %w: it must be an array of messages", ErrMalformed)
-	}
-	s.remaining = s.remaining[1:]
-	return nil
-}
+// messageDepth is the nesting depth of a message in a frame.
+const messageDepth = 2
 
-// nextMessage returns the bytes of the next message, or nil at the end of the frame.
-func (s *jsonFrameSplitter) nextMessage() ([]byte, error) {
-	s.skipSpace()
-	if len(s.remaining) > 0 && s.remaining[0] == ']' {
-		s.remaining = s.remaining[1:]
-		s.skipSpace()
-		if len(s.remaining) > 0 {
-			return nil, fmt.Errorf("the frame %w: it has %d trailing bytes", ErrMalformed, len(s.remaining))
-		}
-		return nil, nil
+// checkJSONLimits checks a valid JSON value at the given depth against the limits on depth and value
+// count. It adds the number of values to *count.
+func checkJSONLimits(b []byte, depth int, count *int, l DecodeLimits) error {
+	if *count++; *count > l.MaxValues {
+		return fmt.Errorf("the frame %w: it has more than %d values", ErrTooLarge, l.MaxValues)
 	}
-	if s.expectComma {
-		if len(s.remaining) == 0 {
-			return nil, errTruncated
-		}
-		if s.remaining[0] != ',' {
-			return nil, fmt.Errorf("the frame %w: messages must be separated by a comma", ErrMalformed)
-		}
-		s.remaining = s.remaining[1:]
-		s.skipSpace()
+	if depth > l.MaxDepth {
+		return fmt.Errorf("the frame %w: it is nested more than %d levels deep", ErrTooLarge, l.MaxDepth)
 	}
-	s.expectComma = true
-	if len(s.remaining) == 0 || s.remaining[0] != '{' {
-		return nil, fmt.Errorf("the frame %w: a message must be an object", ErrMalformed)
-	}
-	n, err := s.objectLength()
-	if err != nil {
-		return nil, err
-	}
-	raw := s.remaining[:n]
-	s.remaining = s.remaining[n:]
-	return raw, nil
-}
-
-// objectLength returns the length of the JSON object at the start of s.remaining. It enforces the
-// limits on nesting depth and on the number of values.
-//
-// Messages that carry user JSON, such as results and dispatches, are exempt from the limits. This
-// is safe because encoding/json copies user JSON without decoding it.
-func (s *jsonFrameSplitter) objectLength() (int, error) {
-	free := carriesUserJSON(s.remaining)
-	// Messages for local schedules mix user JSON with protocol fields. Only the user JSON, in the
-	// "result" and "payload" fields, is exempt from the limits.
-	//
-	// While the scan is inside one of those two fields, the variable "own" holds the field's
-	// nesting depth. Elsewhere it is 0.
-	mixed, own := hasAnyPrefix(s.remaining, `{"ticks":`, `{"schedules":`), 0
-	depth := 1 // the frame's array is level 1
-	for i := 0; i < len(s.remaining); i++ {
-		count := 0
-		switch s.remaining[i] {
-		case '"':
-			end := jsonStringEnd(s.remaining[i+1:])
-			if end < 0 {
-				return 0, errTruncated
-			}
-			if mixed && own == 0 && hasAnyPrefix(s.remaining[i:], `"result":`, `"payload":`) {
-				own = depth
-			}
-			i += end
-		case '{', '[':
-			depth++
-			count = 1
-		case ',':
-			free = free && depth > 2 // a message with more than one top-level field is not exempt from the limits
-			count = 1
-		case ':':
-			count = 1
-		case '}', ']':
-			if depth--; depth == 1 {
-				return i + 1, nil
-			}
+	for _, value := range jsonscan.Elements(b) {
+		if err := checkJSONLimits(value, depth+1, count, l); err != nil {
+			return err
 		}
-		if depth < own || depth == own && s.remaining[i] == ',' {
-			own = 0
-		}
-		if free || own > 0 {
+	}
+	for key, value := range jsonscan.Members(b) {
+		*count++
+		if depth > messageDepth && slices.Contains(userFields, string(key)) {
 			continue
 		}
-		if s.valueCount += count; s.valueCount > s.limits.MaxValues {
-			return 0, fmt.Errorf("the frame %w: it has more than %d values", ErrTooLarge, s.limits.MaxValues)
-		}
-		if depth > s.limits.MaxDepth {
-			return 0, fmt.Errorf("the frame %w: it is nested more than %d levels deep", ErrTooLarge, s.limits.MaxDepth)
+		if err := checkJSONLimits(value, depth+1, count, l); err != nil {
+			return err
 		}
 	}
-	return 0, errTruncated
-}
-
-// carriesUserJSON reports whether the message at the start of b is of a kind that carries user
-// JSON.
-func carriesUserJSON(b []byte) bool {
-	return hasAnyPrefix(b, `{"result":`, `{"dispatch":`, `{"reply":`, `{"chunk":`, `{"call":`, `{"twin":`, `{"step":`, `{"agent_message":`)
-}
-
-func hasAnyPrefix(b []byte, prefixes ...string) bool {
-	for _, p := range prefixes {
-		if len(b) >= len(p) && string(b[:len(p)]) == p {
-			return true
-		}
-	}
-	return false
-}
-
-// jsonStringEnd returns the offset just past the closing quote of a string, or -1 if the string is
-// unterminated. b must start just after the opening quote.
-func jsonStringEnd(b []byte) int {
-	for i := 0; i < len(b); i++ {
-		switch b[i] {
-		case '\\':
-			i++
-		case '"':
-			return i + 1
-		}
-	}
-	return -1
-}
-
-func (s *jsonFrameSplitter) skipSpace() {
-	for len(s.remaining) > 0 {
-		switch s.remaining[0] {
-		case ' ', '\t', '\r', '\n':
-			s.remaining = s.remaining[1:]
-		default:
-			return
-		}
-	}
+	return nil
 }
