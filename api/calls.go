@@ -78,35 +78,6 @@ type CallPart struct {
 	End *CallEnd `json:"end,omitempty"`
 }
 
-// MultiplexedCall is one line of the request stream of POST /v1/calls.
-type MultiplexedCall struct {
-	// ID is a positive number that identifies the call and is repeated in its reply. It must be unique among
-	// the request's in-flight calls.
-	ID uint64 `json:"id"`
-	// Agent is the ID of the agent to call.
-	Agent string `json:"agent"`
-	// Type is the job type whose handler runs the call.
-	Type    string   `json:"type"`
-	Payload job.JSON `json:"payload,omitempty"`
-	// PayloadBytes is the payload as base64-encoded bytes, instead of the payload field.
-	PayloadBytes []byte `json:"payload_bytes,omitempty"`
-	// Timeout is the time limit for the handler. The default is 30s and the maximum is 24h.
-	//
-	// Set it with a constant such as [job.Minute], or convert a time.Duration with [job.DurationOf].
-	Timeout job.Duration `json:"timeout,omitempty"`
-	// Cancel the in-flight call with this ID. Set no other field except id.
-	Cancel bool `json:"cancel,omitempty"`
-	// Traceparent is the W3C trace context of this call. The traceparent header of the request is not used.
-	Traceparent string `json:"traceparent,omitempty"`
-}
-
-// MultiplexedReply is one line of the response stream of POST /v1/calls.
-type MultiplexedReply struct {
-	// ID is the ID of the call, or 0 for an error that ends the whole request.
-	ID uint64 `json:"id"`
-	CallReply
-}
-
 // EventName returns the name of the server-sent event that carries the part.
 func (p *CallPart) EventName() string {
 	switch {

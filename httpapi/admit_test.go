@@ -57,7 +57,6 @@ func TestAdmission(t *testing.T) {
 			{"POST", "/v1/dead-letters/redrive", `{"filter":{},"payload":$P}`, nil},
 			{"POST", "/v1/agents/a2/call/echo", `$P`, nil},
 			{"POST", "/v1/call/echo", `$P`, nil},
-			{"POST", "/v1/calls", `{"id":1,"agent":"a2","type":"echo","payload":$P}`, []string{"Content-Type", rest.MediaNDJSON}},
 		} {
 			dead := a.createDeadLetter()
 			for i, payload := range payloads {

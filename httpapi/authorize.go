@@ -108,7 +108,7 @@ type targetCheck func(response *rest.Response, r *http.Request, q *rest.Query, r
 // checkedByHandler lists the routes that accept a narrowed role without a check of the URL. Each
 // handler either authorizes the job or call itself, or accesses no stored jobs or runs.
 var checkedByHandler = []string{
-	"submitJob", "submitBatch", "createBatch", "explainSubmission", "callAgent", "callAgents", "multiplexCalls",
+	"submitJob", "submitBatch", "createBatch", "explainSubmission", "callAgent", "callAgents",
 	"connectAgent", "previewSchedule", "validateWorkflow", "getWorkflowSchema", "getArtifact", "downloadArtifact", "uploadArtifact",
 	"applyResources", "getResourceSchema",
 }

@@ -194,12 +194,8 @@ func TestCallsKeepBinaryOutput(t *testing.T) {
 		a := newCallTestAPI(t)
 		const abc = `"YWJj"`
 		for typ, want := range map[string]string{"bytes": abc, "binary": abc, "flood": "too_large"} {
-			collected := a.post("/v1/call/"+typ, "")
-			multiplexed := a.sendRequest("POST", "/v1/calls", `{"id":1,"agent":"a1","type":"`+typ+`"}`, "Content-Type", "application/x-ndjson")
-			for _, body := range []string{string(collected.body), string(multiplexed.body)} {
-				if !strings.Contains(body, want) {
-					t.Errorf("%s: got %.200s, want %s", typ, body, want)
-				}
+			if body := string(a.post("/v1/call/"+typ, "").body); !strings.Contains(body, want) {
+				t.Errorf("%s: got %.200s, want %s", typ, body, want)
 			}
 			output, err := a.ExecuteCallStep(t.Context(), "", &workflow.Call{Type: typ, Timeout: job.Minute})
 			if len(output) > workflow.MaxCallOutputBytes {

@@ -127,10 +127,6 @@ func TestAgentRoutesNeedOperate(t *testing.T) {
 		submitter := a.signInAs("ann", "submitter")
 		queueOperator := a.signInAs("bob", `{"role":"operator","namespace":"default","queues":["default"]}`)
 		caller := a.signInAs("eve", `{"role":"submitter","namespace":"default","types":["echo"]}`)
-		multiplex := func(auth []string, agent, typ string) string {
-			line := fmt.Sprintf(`{"id":1,"agent":%q,"type":%q}`, agent, typ)
-			return string(a.post("/v1/calls", line, append([]string{"Content-Type", "application/x-ndjson"}, auth...)...).body)
-		}
 		for _, auth := range [][]string{submitter, queueOperator, caller} {
 			for _, rt := range a.routes {
 				if rt.Method != "GET" && (strings.HasPrefix(rt.Path, "/v1/agents") || rt.Path == "/v1/twins") {
@@ -141,9 +137,7 @@ func TestAgentRoutesNeedOperate(t *testing.T) {
 				a.post("/v1/call/"+call, "{}", auth...).wantProblem(403, "permission_denied")
 			}
 			for _, agent := range []string{"a1", "unknown"} {
-				if got := multiplex(auth, agent, "exec"); !strings.Contains(got, "permission_denied") {
-					t.Errorf("a multiplexed call to %s returned %s, want a denial", agent, got)
-				}
+				a.post("/v1/agents/"+agent+"/call/exec", "{}", auth...).wantProblem(403, "permission_denied")
 			}
 		}
 		a.post("/v1/agents/a1/call/echo", "1", submitter...).wantProblem(403, "permission_denied")

@@ -130,12 +130,9 @@ func TestTracesAreConnected(t *testing.T) {
 		for part, err := range app.Call(ctx, "echo", spanCanary, client.CallOptions{}) {
 			succeeds(part, err)(t)
 		}
-		conn := app.NewCallConn()
-		defer conn.Close()
-		succeeds(conn.Invoke(ctx, "a1", "echo", nil, 0))(t)
 		two := []api.Submission{{Type: "echo"}, {Type: "echo"}}
 		succeeds(app.SubmitBatch(ctx, two, client.BatchOptions{}))(t)
-		want[id] = "app(" + strings.Join([]string{call, call, echo, echo}, ", ") + ")"
+		want[id] = "app(" + strings.Join([]string{call, echo, echo}, ", ") + ")"
 
 		// Submissions that the client combines keep their own traces.
 		var wg sync.WaitGroup

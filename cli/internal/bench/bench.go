@@ -46,7 +46,6 @@ type benchmark struct {
 	// These fields hold the CPU time that this process had used at the start and at the end of the
 	// measured interval.
 	ownCPUTimeAtStart, ownCPUTimeAtEnd time.Duration
-	sharedCallConns                    []*client.CallConn
 	idleAgentCost                      *IdleAgentCost
 	initialClusterState                clusterCountsSnapshot
 	currentStage                       atomic.Pointer[progressStage]

@@ -3,12 +3,8 @@ package bench
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
-
-	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/workload"
 )
 
 // measureCalls measures the round-trip time of calls to one agent or to all agents. It creates no
@@ -17,33 +13,8 @@ func (b *benchmark) measureCalls(ctx context.Context) error {
 	if err := b.connectConfiguredAgents(ctx); err != nil {
 		return err
 	}
-	for range b.cfg.SharedCallConnections {
-		line := b.client.NewCallConn()
-		defer line.Close()
-		b.sharedCallConns = append(b.sharedCallConns, line)
-	}
 	b.setStage("calling agents", b.loadDuration(), b.counters.ackedJobs.Load)
 	return b.generateLoad(ctx)
-}
-
-// callOverSharedConn makes one call over a multiplexed connection that several workers share.
-func (s *loadWorker) callOverSharedConn(ctx context.Context, t requestTicket) error {
-	b := s.bench
-	s.requestsSent++
-	payload := json.RawMessage(workload.New(s.seed + s.requestsSent).JSON(b.cfg.PayloadBytes))
-	putZeroPadded(payload[1:1+timestampDigits], uint64(max(t.dueOffset, 0)))
-	reply, err := b.sharedCallConns[s.connIndex%len(b.sharedCallConns)].Invoke(ctx, fmt.Sprintf("%s-%0*d", b.queueName, agentIDDigits, s.nextAgentNumber()), JobType, payload, 0)
-	switch {
-	case ctx.Err() != nil:
-		return nil //nolint:nilerr // the benchmark has ended
-	case err != nil:
-		b.counters.recordError(networkErrorKind(err), err.Error())
-		s.recordUnackedJobs(t, true)
-		return nil
-	case reply.Outcome != job.Completed.String():
-		return fmt.Errorf("call to agent %s was unsuccessful: %s, %+v", reply.Agent, reply.Outcome, reply.Error)
-	}
-	return s.recordAck(t, rawHTTPResponse{}, b.elapsed())
 }
 
 // nextAgentNumber returns the number of the agent to call, starting at 1, in round-robin order.

@@ -55,11 +55,7 @@ func (b *benchmark) generateLoad(ctx context.Context) error {
 				if !ok {
 					return
 				}
-				send := w.sendWithRetries
-				if len(b.sharedCallConns) > 0 {
-					send = w.callOverSharedConn
-				}
-				if err := send(inner, t); err != nil {
+				if err := w.sendWithRetries(inner, t); err != nil {
 					fail(err)
 				}
 			}

@@ -135,7 +135,6 @@ func (h *Handler) Resource() rest.Resource {
 				CurlExample:      `"$ORRERY/v1/call/echo?target=all&selector=env=prod" --json '{"hello":"world"}'`,
 				Handle:           h.callAgents,
 			},
-			h.multiplexedCallsRoute(),
 		}...),
 	}
 }

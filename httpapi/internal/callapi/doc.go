@@ -9,7 +9,6 @@
 //   - execute.go: runs a call, with its timeouts and fallback agents
 //   - respond.go: returns one reply, all replies or a stream
 //   - input.go: streams the request body to the agent
-//   - multiplex.go: many calls over one request
 //   - messages.go: one-way messages
 //   - workflow_step.go: calls made by workflow runs
 package callapi

@@ -39,7 +39,7 @@ type AuditState struct {
 // package callapi records calls.
 var unauditedOperations = []string{
 	"submitJob", "submitBatch", "createBatch", "addToBatch", "closeBatch", "startRun", "startRuns", "emitEvent", "receiveWebhook", "uploadArtifact",
-	"callAgent", "callAgents", "multiplexCalls", "sendMessage",
+	"callAgent", "callAgents", "sendMessage",
 }
 
 // IsAudited reports whether the request's commands belong in the audit log. That is the default.

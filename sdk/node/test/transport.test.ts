@@ -32,7 +32,6 @@ it("resends a generic request only if that is safe", async (t) => {
 	});
 	for (const [method, path, tries] of [
 		["POST", "/v1/call/t", 1],
-		["POST", "/v1/calls", 1],
 		["POST", "/v1/agents/a/call/t", 1],
 		["POST", "/v1/agents/a/messages", 1],
 		["POST", "/v1/cluster/transfer", 1],

@@ -24,7 +24,6 @@ class RetryTest(unittest.IsolatedAsyncioTestCase):
         self.addCleanup(client.close)
         for method, path, tries in [
             ("POST", "/v1/call/t", 1),
-            ("POST", "/v1/calls", 1),
             ("POST", "/v1/agents/a/call/t", 1),
             ("POST", "/v1/agents/a/messages", 1),
             ("POST", "/v1/cluster/transfer", 1),
