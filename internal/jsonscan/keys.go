@@ -2,6 +2,7 @@ package jsonscan
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -60,7 +61,7 @@ func checkValueKeys(dec *jsontext.Decoder, t reflect.Type) error {
 	if _, err := dec.ReadToken(); err != nil {
 		return err
 	}
-	var seen []*structField
+	var seen []*StructField
 	for kind := dec.PeekKind(); kind != '}' && kind != ']'; kind = dec.PeekKind() {
 		element, err := readKeyAndValueType(dec, t, &seen)
 		if err == nil {
@@ -79,7 +80,7 @@ func checkValueKeys(dec *jsontext.Decoder, t reflect.Type) error {
 // the value's key from dec. It returns nil if the key matches no struct field.
 //
 // *seen lists the struct fields that earlier keys have set. Setting a field twice is an error.
-func readKeyAndValueType(dec *jsontext.Decoder, t reflect.Type, seen *[]*structField) (reflect.Type, error) {
+func readKeyAndValueType(dec *jsontext.Decoder, t reflect.Type, seen *[]*StructField) (reflect.Type, error) {
 	if t.Kind() == reflect.Slice || t.Kind() == reflect.Array {
 		return t.Elem(), nil
 	}
@@ -90,10 +91,10 @@ func readKeyAndValueType(dec *jsontext.Decoder, t reflect.Type, seen *[]*structF
 	if t.Kind() == reflect.Map {
 		return t.Elem(), nil
 	}
-	key, fields := token.String(), fieldsOf(t)
-	i := slices.IndexFunc(fields, func(f *structField) bool { return f.jsonName == key })
+	key, fields := token.String(), StructFields(t)
+	i := slices.IndexFunc(fields, func(f *StructField) bool { return f.jsonName == key })
 	if i < 0 {
-		i = slices.IndexFunc(fields, func(f *structField) bool { return strings.EqualFold(f.jsonName, key) })
+		i = slices.IndexFunc(fields, func(f *StructField) bool { return strings.EqualFold(f.jsonName, key) })
 	}
 	if i < 0 {
 		return nil, nil
@@ -109,46 +110,53 @@ func readKeyAndValueType(dec *jsontext.Decoder, t reflect.Type, seen *[]*structF
 	return f.typ, nil
 }
 
-// structField is a struct field as encoding/json sees it.
-type structField struct {
+// StructField is a struct field as encoding/json sees it.
+type StructField struct {
+	// Index is the argument for [reflect.Value.FieldByIndex].
+	Index []int
+	// Omittable is set if the field has the option omitempty or omitzero.
+	Omittable bool
+
 	jsonName   string
 	hasJSONTag bool
 	typ        reflect.Type
 }
 
-// fieldCache maps a struct type to its []*structField.
+// fieldCache maps a struct type to its []*StructField.
 var fieldCache sync.Map
 
-// fieldsOf returns the fields of a struct type in order of precedence, including the fields of
+// StructFields returns the fields of a struct type in order of precedence, including the fields of
 // embedded structs. Less deeply embedded fields come first. At the same depth, tagged fields come
 // before untagged fields.
-func fieldsOf(t reflect.Type) []*structField {
+func StructFields(t reflect.Type) []*StructField {
 	if cached, ok := fieldCache.Load(t); ok {
-		fields, _ := cached.([]*structField)
+		fields, _ := cached.([]*StructField)
 		return fields
 	}
-	var fields []*structField
+	var fields []*StructField
 	visited := map[reflect.Type]bool{t: true}
-	for level := []reflect.Type{t}; len(level) > 0; {
-		var embedded []reflect.Type
-		var untagged []*structField
-		for _, s := range level {
-			for f := range s.Fields() {
-				name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-				inner := f.Type
-				if inner.Kind() == reflect.Pointer {
-					inner = inner.Elem()
+	for level := []*StructField{{typ: t}}; len(level) > 0; {
+		var embedded, untagged []*StructField
+		for _, parent := range level {
+			for f := range parent.typ.Fields() {
+				name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+				field := &StructField{
+					Index: slices.Concat(parent.Index, f.Index), Omittable: strings.Contains(options, "omit"),
+					jsonName: cmp.Or(name, f.Name), hasJSONTag: name != "", typ: f.Type,
 				}
-				embedsStruct := f.Anonymous && inner.Kind() == reflect.Struct
+				if f.Type.Kind() == reflect.Pointer {
+					field.typ = f.Type.Elem()
+				}
+				embedsStruct := f.Anonymous && field.typ.Kind() == reflect.Struct
 				switch {
 				case f.Tag.Get("json") == "-", !f.IsExported() && !embedsStruct:
-				case name != "":
-					fields = append(fields, &structField{jsonName: name, hasJSONTag: true, typ: f.Type})
+				case field.hasJSONTag:
+					fields = append(fields, field)
 				case !embedsStruct:
-					untagged = append(untagged, &structField{jsonName: f.Name, typ: f.Type})
-				case !visited[inner]:
-					visited[inner] = true
-					embedded = append(embedded, inner)
+					untagged = append(untagged, field)
+				case !visited[field.typ]:
+					visited[field.typ] = true
+					embedded = append(embedded, field)
 				}
 			}
 		}

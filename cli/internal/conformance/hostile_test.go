@@ -3,7 +3,6 @@ package conformance
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"math"
 	"runtime"
 	"strings"
@@ -18,11 +17,6 @@ type trap func()
 
 func (t trap) Error() string                { t(); return "" }
 func (t trap) MarshalJSON() ([]byte, error) { t(); return nil, nil }
-
-// selfContainingGroup is a log value that expands without end.
-type selfContainingGroup struct{}
-
-func (g selfContainingGroup) LogValue() slog.Value { return slog.GroupValue(slog.Any("self", g)) }
 
 func newHostileValue(name string) any {
 	switch name {
@@ -39,9 +33,10 @@ func newHostileValue(name string) any {
 		}
 		return v
 	case "cyclic":
-		m := map[string]any{}
-		m["self"] = m
-		return m
+		type node struct{ Next *node }
+		n := new(node)
+		n.Next = n
+		return n
 	case "nan":
 		return math.NaN()
 	case "infinity":
@@ -82,11 +77,6 @@ func useHostileValue(ctx context.Context, j *agent.Job[hostileArgs]) (any, error
 		if err, ok := v.(error); ok {
 			return nil, err
 		}
-		if j.Args.Value == "cyclic" {
-			err := new(agent.Error)
-			err.Err = err
-			return nil, err
-		}
 		return nil, &agent.Error{Message: text}
 	case "exception":
 		if t, ok := v.(trap); ok {
@@ -101,10 +91,6 @@ func useHostileValue(ctx context.Context, j *agent.Job[hostileArgs]) (any, error
 		return nil, agent.Snooze(time.Duration(n))
 	case "log_text":
 		j.Log().Info("value", "v", v)
-		if j.Args.Value == "cyclic" {
-			j.Logf("%v", v)
-			j.Log().Info("value", "v", selfContainingGroup{})
-		}
 	case "log_level":
 		j.LogLine(text, "text")
 	case "progress_percent":

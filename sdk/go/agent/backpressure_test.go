@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"strconv"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -126,36 +125,17 @@ func TestOperationsFailAfterTimeout(t *testing.T) {
 	}
 }
 
-// lastTextSink records the text that is passed to the log, before the log shortens it.
+type textMarshalerFunc func() ([]byte, error)
+
+func (f textMarshalerFunc) MarshalText() ([]byte, error) { return f() }
+
+// lastTextSink records the text that is passed to the log.
 type lastTextSink struct {
 	handlerSink
 	text string
 }
 
 func (s *lastTextSink) writeLogLines(_ time.Time, _, text string) { s.text = text }
-
-func TestLargeTextIsAbridgedBeforeFormatting(t *testing.T) {
-	sink, large := new(lastTextSink), make([]byte, 2*maxTextBytes)
-	j := &RawJob{sink: sink}
-	for _, v := range []any{large, string(large)} {
-		for name, log := range map[string]func(){
-			"attribute": func() { j.Log().Info("m", "k", v) },
-			"message":   func() { j.Log().Info(string(large)) }, //nolint:sloglint // the test needs a huge message
-			"%v":        func() { j.Logf("%v", v) },
-			"%q":        func() { j.Logf("%q", v) },
-		} {
-			if log(); len(sink.text) > maxTextBytes || !strings.Contains(sink.text, "2097152 bytes total") {
-				t.Errorf("%s of type %T: got %d bytes, want an abridged text", name, v, len(sink.text))
-			}
-		}
-		j.Logf("%.2x", v)
-		expectEqual(t, "the text with a precision", sink.text, "0000")
-	}
-}
-
-type textMarshalerFunc func() ([]byte, error)
-
-func (f textMarshalerFunc) MarshalText() ([]byte, error) { return f() }
 
 func TestLogUsesMarshalText(t *testing.T) {
 	sink := new(lastTextSink)

@@ -157,10 +157,7 @@ func encodeResult(r *wire.Result, out any) error {
 	case json.RawMessage:
 		r.Result = slices.Clone(job.JSON(v))
 	default:
-		text, err := jsonvalue.EncodeWithin(out, job.MaxPayloadBytes)
-		if errors.Is(err, jsonvalue.ErrTooLarge) {
-			return Permanent(&Error{Kind: "result_too_large", Message: fmt.Sprintf("the result is larger than the limit of %d bytes", job.MaxPayloadBytes)})
-		}
+		text, err := jsonvalue.Encode(out)
 		if err != nil {
 			return Permanent(&Error{Kind: "bad_result", Message: "the result cannot be encoded: " + err.Error(), Err: err})
 		}

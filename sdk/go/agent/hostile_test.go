@@ -27,7 +27,6 @@ var hostileFunctions = map[string]func() (any, error){
 	"no JSON today":    func() (any, error) { return trap(func() { panic("no JSON today") }), nil },
 	"Goexit":           func() (any, error) { return trap(runtime.Goexit), nil },
 	"nil *agent.Error": func() (any, error) { return nil, (*Error)(nil) },
-	"wraps itself":     func() (any, error) { e := new(Error); e.Err = e; return nil, e },
 }
 
 func TestHostileStep(t *testing.T) {

@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"encoding"
+	"errors"
 	"fmt"
 	"log/slog"
 	"reflect"
@@ -68,9 +70,27 @@ func usableError(err error) (usable error) {
 			usable = errorFromPanic(fmt.Sprintf("reading the error of type %T: %s", err, formatValue(v)))
 		}
 	}()
-	if !canReadError(err) {
-		return fmt.Errorf("the error of type %T wraps itself, wraps too many or too long errors, or is wrapped more than %d levels deep", err, maxValueDepth)
-	}
+	_ = errors.Is(err, errors.ErrUnsupported) // visits the whole chain
 	_ = err.Error()
 	return err
+}
+
+// formatValue is like fmt.Sprint, but prefers MarshalText and does not panic.
+func formatValue(v any) (text string) {
+	if p := reflect.ValueOf(v); p.Kind() == reflect.Pointer && p.IsNil() {
+		return "<nil>"
+	}
+	defer func() {
+		if recover() != nil {
+			text = fmt.Sprintf("(a value of type %T that panics when it is formatted)", v)
+		}
+	}()
+	if m, ok := v.(encoding.TextMarshaler); ok {
+		b, err := m.MarshalText()
+		if err != nil {
+			return "!ERROR:" + err.Error()
+		}
+		return string(b)
+	}
+	return fmt.Sprint(v)
 }

@@ -133,9 +133,7 @@ func (j *RawJob) hasSink() bool { return j != nil && j.sink != nil }
 // Log returns a logger that writes to the job's log. Each record is formatted as its message
 // followed by key=value attributes. All levels from slog.LevelDebug up are enabled.
 //
-// A value that implements encoding.TextMarshaler is formatted with MarshalText. Any other value has
-// the same limits as an argument of [RawJob.Logf]. Once a record exceeds 16 MiB, its remaining
-// attributes are dropped.
+// A value that implements encoding.TextMarshaler is formatted with MarshalText.
 func (j *RawJob) Log() *slog.Logger {
 	if !j.hasSink() {
 		return slog.New(slog.DiscardHandler)
@@ -144,22 +142,7 @@ func (j *RawJob) Log() *slog.Logger {
 }
 
 // Logf formats a line like fmt.Sprintf and adds it to the job's log at level "info".
-//
-// If the arguments contain a cycle, are nested more than 1000 levels deep or would expand to more
-// than 16 MiB, Logf logs the format and a note instead. The limits do not apply inside a value's own
-// String, Error, GoString or Format method. If an argument is a string or []byte of more than 1 MiB,
-// only its start and end are formatted.
-func (j *RawJob) Logf(format string, args ...any) {
-	if false {
-		_ = fmt.Sprintf(format, args...) // lets go vet check the format strings of callers
-	}
-	operands := abridgeOperands(args)
-	if !canFormat(format, operands) {
-		j.LogLine("info", format+" "+oversizedValueText)
-		return
-	}
-	j.LogLine("info", fmt.Sprintf(format, operands...))
-}
+func (j *RawJob) Logf(format string, args ...any) { j.LogLine("info", fmt.Sprintf(format, args...)) }
 
 // LogLine adds text to the job's log. The level is "debug", "info", "warn" or "error". For the
 // output of a process, use the level "stdout" or "stderr". Any other level becomes "info". Text is

@@ -89,14 +89,6 @@ func abridge[T string | []byte](text T) string {
 	return strings.Join(slices.Concat(head[:min(len(head), keptTextLines)], []string{note}, tail[max(0, len(tail)-keptTextLines):]), "\n")
 }
 
-// abridgeIfLarge abridges text if it exceeds maxTextBytes.
-func abridgeIfLarge(text string) string {
-	if len(text) > maxTextBytes {
-		return abridge(text)
-	}
-	return text
-}
-
 // splitLines yields the lines of text without their line endings. It abridges a large text.
 func splitLines(text string) iter.Seq[string] {
 	if len(text) > maxTextBytes || strings.Count(text, "\n") > maxTextLines {

@@ -1,12 +1,8 @@
 package agent
 
 import (
-	"bytes"
 	"context"
-	"encoding"
-	"fmt"
 	"log/slog"
-	"reflect"
 	"strconv"
 	"strings"
 	"time"
@@ -31,10 +27,10 @@ func (h *jobLogHandler) Enabled(_ context.Context, level slog.Level) bool {
 // Handle logs a record as one line, or as several if the message contains newlines.
 func (h *jobLogHandler) Handle(_ context.Context, r slog.Record) error {
 	b := make([]byte, 0, 128)
-	b = append(b, abridgeIfLarge(r.Message)...)
+	b = append(b, r.Message...)
 	b = append(b, h.formattedAttrs...)
 	r.Attrs(func(a slog.Attr) bool {
-		b = appendAttr(b, h.groupPrefix, a, 0)
+		b = appendAttr(b, h.groupPrefix, a)
 		return true
 	})
 	at := r.Time
@@ -50,7 +46,7 @@ func (h *jobLogHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	handler := *h
 	b := []byte(handler.formattedAttrs)
 	for _, a := range attrs {
-		b = appendAttr(b, handler.groupPrefix, a, 0)
+		b = appendAttr(b, handler.groupPrefix, a)
 	}
 	handler.formattedAttrs = string(b)
 	return &handler
@@ -79,74 +75,28 @@ func levelName(l slog.Level) string {
 	}
 }
 
-const (
-	// maxGroupDepth ends the expansion of a slog.LogValuer whose group contains the LogValuer itself.
-	maxGroupDepth = 32
-	// droppedAttrsText replaces the attributes that follow the first maxFormattedBytes of a record.
-	droppedAttrsText = " (the remaining attributes were dropped)"
-)
-
-// appendAttr appends an attribute that is nested in the given number of groups.
-func appendAttr(b []byte, prefix string, a slog.Attr, depth int) []byte {
-	if len(b) > maxFormattedBytes {
-		return append(bytes.TrimSuffix(b, []byte(droppedAttrsText)), droppedAttrsText...)
-	}
+// appendAttr appends an attribute in the format of slog.TextHandler.
+func appendAttr(b []byte, prefix string, a slog.Attr) []byte {
 	v := a.Value.Resolve()
 	switch {
-	case v.Kind() == slog.KindAny:
-		v = slog.StringValue(formatAttrValue(v.Any()))
-	case v.Kind() == slog.KindGroup && depth >= maxGroupDepth:
-		v = slog.StringValue("(a group that is nested too deeply)")
-	}
-	if a.Key == "" && v.Kind() != slog.KindGroup {
-		if a.Equal(slog.Attr{}) {
-			return b
-		}
-	}
-	if v.Kind() == slog.KindGroup {
+	case v.Kind() == slog.KindGroup:
 		if a.Key != "" {
 			prefix += a.Key + "."
 		}
 		for _, inner := range v.Group() {
-			b = appendAttr(b, prefix, inner, depth+1)
+			b = appendAttr(b, prefix, inner)
 		}
 		return b
+	case a.Equal(slog.Attr{}):
+		return b
 	}
-	b = append(b, ' ')
-	b = appendQuotedIfNeeded(b, prefix+a.Key)
-	b = append(b, '=')
-	if v.Kind() == slog.KindTime {
-		return v.Time().AppendFormat(b, time.RFC3339Nano)
-	}
-	return appendQuotedIfNeeded(b, v.String())
-}
-
-// formatAttrValue is like formatValue, but prefers MarshalText, as slog.TextHandler does.
-func formatAttrValue(v any) (text string) {
-	m, ok := v.(encoding.TextMarshaler)
-	if !ok {
-		return formatValue(v)
-	}
-	defer func() {
-		if recover() == nil {
-			return
-		}
-		text = fmt.Sprintf("(a value of type %T that panics when it is formatted)", v)
-		if p := reflect.ValueOf(v); p.Kind() == reflect.Pointer && p.IsNil() {
-			text = "<nil>"
-		}
-	}()
-	b, err := m.MarshalText()
-	if err != nil {
-		return "!ERROR:" + formatValue(err)
-	}
-	return string(b)
+	b = appendQuotedIfNeeded(append(b, ' '), prefix+a.Key)
+	return appendQuotedIfNeeded(append(b, '='), formatValue(v.Any()))
 }
 
 // appendQuotedIfNeeded appends s, quoting it if it is empty or contains spaces, quotes, "=" or
-// unprintable characters. It abridges a large string first, because quoting can quadruple the size.
+// unprintable characters.
 func appendQuotedIfNeeded(b []byte, s string) []byte {
-	s = abridgeIfLarge(s)
 	plain := s != "" && !strings.ContainsAny(s, `"=`) && !strings.ContainsFunc(s, func(r rune) bool {
 		return unicode.IsSpace(r) || !unicode.IsPrint(r)
 	})

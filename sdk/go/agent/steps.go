@@ -232,11 +232,11 @@ func (at *attempt) recordCancellation(ctx context.Context, name string, cause *S
 // continues the phrase "the result of the step".
 func encodeStepResult(s *stepState, v any) (result job.JSON, err error) {
 	err = s.callCodec(func() (err error) {
-		result, err = jsonvalue.EncodeWithin(v, job.MaxStepsSize)
+		result, err = jsonvalue.Encode(v)
 		return err
 	})
 	switch {
-	case errors.Is(err, jsonvalue.ErrTooLarge), len(result) > job.MaxStepsSize:
+	case len(result) > job.MaxStepsSize:
 		return nil, fmt.Errorf("is too large: the limit is %d bytes; store it elsewhere and return a reference", job.MaxStepsSize)
 	case err != nil:
 		return nil, fmt.Errorf("cannot be encoded as JSON: %w", err)

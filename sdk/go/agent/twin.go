@@ -176,12 +176,9 @@ func withoutFields(state, fields job.JSON) job.JSON {
 func encodeReportedState(fields any) (job.JSON, error) {
 	var state job.JSON
 	err := isolate(func() (err error) {
-		state, err = jsonvalue.EncodeWithin(fields, job.MaxTwinStateBytes)
+		state, err = jsonvalue.Encode(fields)
 		return err
 	})
-	if errors.Is(err, jsonvalue.ErrTooLarge) {
-		return nil, fmt.Errorf("agent: the twin's reported state is too large; the limit is %d bytes", job.MaxTwinStateBytes)
-	}
 	if err != nil {
 		return nil, fmt.Errorf("agent: encode the twin's reported state: %w", err)
 	}

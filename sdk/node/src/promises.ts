@@ -43,3 +43,9 @@ export function trackUnawaited<T>(source: Promise<T>, unawaited: Set<Promise<unk
 	unawaited.add(result);
 	return Object.defineProperty(result, "constructor", { get: () => (unawaited.delete(result), Promise) });
 }
+
+/** Like String, but a promise that the caller forgot to await cannot cause an unhandled rejection. */
+export function toText(value: unknown): string {
+	catchRejection(value);
+	return String(value);
+}

@@ -1,5 +1,5 @@
 // Encodes users' values, such as payloads and results. JSON.stringify silently loses the content of many
-// types, and can block the event loop for hours on a small value with shared references.
+// types.
 
 import { types } from "node:util";
 
@@ -9,13 +9,17 @@ import { catchRejection } from "./promises.js";
 export class TooLargeError extends Error {}
 
 /**
- * Like JSON.stringify, but with bounded work and only the conversions that docs/guides/handlers.md lists.
+ * Like JSON.stringify, but with only the conversions that docs/guides/handlers.md lists.
  *
- * @throws TooLargeError if the JSON would have more than `limit` characters. An omitted property counts as one.
+ * @throws TooLargeError if the JSON has more than `limit` characters.
  * @throws TypeError if the value is nested too deeply, or if JSON would lose its content.
  */
 export function toJSON(value: unknown, limit: number, maxDepth = 64): string | undefined {
-	return new Encoder(limit, maxDepth).encode(value);
+	const json = new Encoder(maxDepth).encode(value);
+	if (json !== undefined && json.length > limit) {
+		throw new TooLargeError(`is larger than the limit of ${limit} bytes`);
+	}
+	return json;
 }
 
 /** Encodes a part of a request. It leaves the limits to the node, but detects cycles. */
@@ -28,29 +32,16 @@ const { isRawJSON } = JSON as { isRawJSON?: (value: unknown) => boolean };
 
 /** Passes a checked copy to JSON.stringify, so that getters and toJSON methods run only once. */
 class Encoder {
-	/** A lower bound for the length of the JSON. */
-	#size = 0;
 	#problem: string | undefined;
 
-	constructor(
-		readonly limit: number,
-		readonly maxDepth: number,
-	) {}
+	constructor(readonly maxDepth: number) {}
 
 	encode(value: unknown): string | undefined {
 		const copy = this.#copy(value, "", 0);
 		if (this.#problem) {
 			throw new TypeError(this.#problem);
 		}
-		const json: string | undefined = JSON.stringify(copy);
-		this.#grow((json?.length ?? 0) - this.#size);
-		return json;
-	}
-
-	#grow(length: number): void {
-		if ((this.#size += length) > this.limit) {
-			throw new TooLargeError(`is larger than the limit of ${this.limit} bytes`);
-		}
+		return JSON.stringify(copy);
 	}
 
 	/** Does not throw, because the rest of the value may hold promises whose rejections must be handled. */
@@ -64,11 +55,9 @@ class Encoder {
 		}
 		const converted = typeof value === "object" || typeof value === "bigint" ? applyToJSON(value, key) : value;
 		switch (typeof converted) {
-			case "string":
-				this.#grow(converted.length);
-				return converted;
 			case "number":
 				return Number.isFinite(converted) ? converted : this.#reject(key, String(converted));
+			case "string":
 			case "boolean":
 			case "undefined":
 				return converted;
@@ -79,20 +68,10 @@ class Encoder {
 				if (depth >= this.maxDepth) {
 					throw new TypeError(`the value is circular or nested more than ${this.maxDepth} levels deep`);
 				}
-				return Array.isArray(converted) ? this.#copyArray(converted, depth + 1) : this.#copyObject(converted, key, depth + 1);
+				return Array.isArray(converted) ? converted.map((item, i) => this.#copy(item, i, depth + 1)) : this.#copyObject(converted, key, depth + 1);
 			default:
 				return this.#reject(key, `a ${typeof converted}`);
 		}
-	}
-
-	#copyArray(items: unknown[], depth: number): unknown[] {
-		const { length } = items;
-		this.#grow(length);
-		const copy = [];
-		for (let i = 0; i < length; i++) {
-			copy.push(this.#copy(items[i], i, depth));
-		}
-		return copy;
 	}
 
 	#copyObject(object: object, key: Key, depth: number): unknown {
@@ -105,7 +84,6 @@ class Encoder {
 		const copy: Record<string, unknown> = { ...object };
 		for (const name of Object.keys(copy)) {
 			copy[name] = this.#copy(copy[name], name, depth);
-			this.#grow(copy[name] === undefined ? 1 : name.length + 1);
 		}
 		return copy;
 	}

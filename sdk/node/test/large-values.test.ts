@@ -45,44 +45,11 @@ it("logs a warning if an object is piped into an output stream", async () => {
 	assert.match(lines.join("\n"), /^the stdout log stream failed: .*"chunk"/);
 });
 
-it("stops encoding a result that is too large", () => {
-	const after = { toJSON: () => assert.fail("encoding continued") };
-	let shared: unknown = "x".repeat(100);
-	for (let i = 0; i < 40; i++) {
-		shared = [shared, shared];
-	}
-	for (const value of [new Array(2 ** 28), "x".repeat(1 << 20), shared]) {
-		assert.throws(() => encodeResult([value, after]), { kind: "result_too_large" });
-	}
-});
-
-it("lists the keys of an object that is too large only once", (t) => {
-	const ownKeys = t.mock.fn(Reflect.ownKeys);
-	const object = Object.fromEntries(Array.from({ length: 2000 }, (_, i) => [String(i).padEnd(1000, "k"), i]));
-	assert.throws(() => encodeResult(new Proxy(object, { ownKeys })), { kind: "result_too_large" });
-	assert.equal(ownKeys.mock.callCount(), 1);
-});
-
 it("encodes a result at the limit like JSON.stringify", () => {
 	const small = { omitted: undefined, list: [undefined], date: new Date(0) };
 	for (const value of [small, "x".repeat(maxResultBytes - 2), [10, ...new Array<number>(maxResultBytes / 2 - 2).fill(0)]]) {
 		assert.equal(encodeResult(value).result, JSON.stringify(value));
 	}
-});
-
-it("limits the work for values with shared references", () => {
-	const friends = Array.from({ length: 14 }, (): unknown[] => []);
-	friends.forEach((list) => list.push(...friends));
-	const { job, lines } = recordingJob();
-	for (const value of [friends, Object.assign(new Error(), { message: friends }), new Uint8Array(1 << 24), 1n << 10_000_000n]) {
-		job.log(value as never);
-		assert.ok(lines.splice(0).join("").length < 256 << 10);
-		assert.equal(outcomeFromError(value, undefined)?.outcome, "failed");
-	}
-	assert.equal(outcomeFromError(new JobError(friends as never, { retryAfter: "1".repeat(1e6) }), undefined)?.outcome, "failed");
-	assert.throws(() => encodeResult(friends), { kind: "bad_result" });
-	const omitted = Object.fromEntries(Array.from({ length: 1000 }, (_, i) => [`k${i}`, undefined]));
-	assert.throws(() => encodeResult(new Array(200_000).fill(omitted)), { kind: "result_too_large" });
 });
 
 it("converts ordinary values like String and JSON.stringify", () => {
@@ -102,7 +69,6 @@ it("handles the rejections of promises in a value", async () => {
 	for (const value of [{ toJSON: fail }, [fail(), { nested: fail() }]]) {
 		assert.throws(() => encodeResult(value), { kind: "bad_result" });
 	}
-	outcomeFromError({ toString: fail }, undefined);
 	outcomeFromError(fail(), undefined);
 	await new Promise(setImmediate); // an unhandled rejection fails the test
 });

@@ -1,10 +1,9 @@
 import { inspect } from "node:util";
 
 import { toMilliseconds } from "../encode.js";
-import { catchRejection } from "../promises.js";
+import { catchRejection, toText } from "../promises.js";
 import type { Duration } from "../scalars.js";
 import { toJSON, TooLargeError } from "../value.js";
-import { toNumber, toText } from "./convert.js";
 
 /** Throw a JobError from a handler to fail the attempt and control how the job is retried. */
 export class JobError extends Error {
@@ -220,7 +219,7 @@ function convertError(error: unknown, cause: StopError | undefined): Outcome | u
 }
 
 /** Rounds `n` up to a non-negative integer that a node can decode. NaN becomes 0. */
-export const toWireInteger = (n: number): number => Math.min(Math.max(Math.ceil(toNumber(n)) || 0, 0), Number.MAX_SAFE_INTEGER);
+export const toWireInteger = (n: number): number => Math.min(Math.max(Math.ceil(Number(n)) || 0, 0), Number.MAX_SAFE_INTEGER);
 
 /** Returns the message of any thrown value. It never throws. */
 export function describe(error: unknown): string {

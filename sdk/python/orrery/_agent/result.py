@@ -5,9 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import contextlib
-import itertools
 import math
-from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
@@ -74,40 +72,13 @@ def encode_result(value: Any) -> bytes:
     nested.
     """
     try:
-        # The encoder holds the interpreter lock until it is done, which would delay heartbeats.
-        text = _text.encode_json(value) if _space_left(value, _text.MAX_PAYLOAD, 0) >= 0 else None
+        text = _text.encode_json(value)
     except Exception as exc:
         raise _unencodable(exc) from exc
-    if text is None:
-        message = f"the result is larger than the limit of {_text.MAX_PAYLOAD} bytes"
-        raise Failure(message, kind="result_too_large", permanent=True)
     check_size(len(text))
     if _text.too_deep(text):
         raise Failure(f"the result is nested deeper than {_text.MAX_DEPTH} levels", kind="bad_result", permanent=True)
     return text
-
-
-def _space_left(value: Any, space: int, depth: int) -> int:
-    """Subtracts a lower bound for the size of a value's JSON from `space`, in bytes.
-
-    It stops as soon as the difference is negative. Raises ValueError if the value is nested too
-    deeply.
-    """
-    if isinstance(value, (str, bytes, bytearray)):
-        return space - len(value) - 2
-    if isinstance(value, int):
-        return space - 1 - value.bit_length() // 4
-    if not isinstance(value, (dict, list, tuple, set, frozenset)):
-        return space - 1
-    if depth > _text.MAX_DEPTH:
-        raise ValueError(f"the value is nested deeper than {_text.MAX_DEPTH} levels or contains itself")
-    space -= 1 + len(value)
-    items: Iterable[Any] = itertools.chain.from_iterable(value.items()) if isinstance(value, dict) else value
-    for item in items:
-        if space < 0:
-            break
-        space = _space_left(item, space, depth + 1)
-    return space
 
 
 def _unencodable(cause: BaseException) -> Failure:
@@ -178,7 +149,7 @@ def _encode_error(error: BaseException) -> dict[str, Any]:
         return {"kind": "snoozed", "message": message}
     if isinstance(error, Failure):
         # An untyped caller may pass a status code or None, which must not discard `permanent`.
-        kind = error.kind if isinstance(error.kind, str) else describe.safe_repr(error.kind) if error.kind else ""
+        kind = error.kind if isinstance(error.kind, str) else repr(error.kind) if error.kind else ""
         details: dict[str, Any] = {"kind": _text.truncate(kind.strip(), _MAX_KIND) or "error", "message": message}
         if error.permanent:
             details["permanent"] = True
@@ -194,7 +165,7 @@ def _encode_error(error: BaseException) -> dict[str, Any]:
     if isinstance(error, asyncio.CancelledError):
         return {"kind": "error", "message": "the handler was cancelled by the application"}
     if isinstance(error, SystemExit):
-        message = f"the handler called sys.exit({describe.safe_repr(error.code)})"
+        message = f"the handler called sys.exit({error.code!r})"
         message = _text.truncate(message, describe.MAX_MESSAGE)
     return {
         "kind": _text.truncate(type(error).__name__, _MAX_KIND),

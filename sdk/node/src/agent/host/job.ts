@@ -1,10 +1,9 @@
 import type { Writable } from "node:stream";
 
 import type { Serialized } from "../../payload.js";
-import { mayIgnore, trackUnawaited } from "../../promises.js";
+import { mayIgnore, toText, trackUnawaited } from "../../promises.js";
 import type { Duration, ID } from "../../scalars.js";
 import type { Progress } from "../../types.js";
-import { toNumber, toText } from "../convert.js";
 import { JobError, outcomeFromValue, toWireInteger, truncate, type Outcome } from "../outcomes.js";
 import { BacklogFullError } from "./backlog.js";
 import { abridge, splitLines } from "./log-text.js";
@@ -208,7 +207,7 @@ export class RunningJob<Payload = unknown> {
 	 * Frequent updates are coalesced.
 	 */
 	progress(percent: number, message?: string): void {
-		this.#sink.progress({ percent: Math.min(Math.max(toNumber(percent) || 0, 0), 100), message: truncateProgress(message) });
+		this.#sink.progress({ percent: Math.min(Math.max(Number(percent) || 0, 0), 100), message: truncateProgress(message) });
 	}
 
 	/** Reports progress as a step count. For example, `progressStep(3, 10)` means step 3 of 10. */
