@@ -278,8 +278,6 @@ type RunStatus struct {
 	PausedAt job.Time `json:"paused_at,omitempty,omitzero" msg:"pa,omitempty"`
 	// PausedBy is the identity that paused the run.
 	PausedBy string `json:"paused_by,omitempty" msg:"pb,omitempty"`
-	// ResumedAt is when the latest pause ended, or zero if no pause has ended.
-	ResumedAt job.Time `json:"-" msg:"ra,omitempty"`
 	// PausedByParent is set while the run is paused because its parent is.
 	PausedByParent bool `json:"-" msg:"pp,omitempty"`
 	// PausedByUser is set while a user has paused this run itself. That pause outlasts the parent's.
@@ -468,9 +466,6 @@ type RunStep struct {
 	Approved bool `json:"-" msg:"ap,omitempty"`
 	// WaitStartLogIndex is the log index at which the step started waiting for an event.
 	WaitStartLogIndex uint64 `json:"-" msg:"si,omitempty"`
-	// PostponedEventAt is set if a waiting step has received its event, but the event must not take
-	// effect before an earlier timer. It is the time of the event, which is stored in a RunItem row.
-	PostponedEventAt job.Time `json:"-" msg:"pe,omitempty"`
 	// EventCursor is the step's position in the event feed. If the step waits for an event, it
 	// considers only the events after this position.
 	//

@@ -101,7 +101,7 @@ func (t *Transition) abortStep(step model.RunStep, w Env, now job.Time) {
 	}
 	t.Status.LastSequence++
 	step.State, step.FinishedAt, step.EndOrder, step.Error = job.StepCancelled, now, t.Status.LastSequence, stopped
-	step.Stopping, step.StopSent, step.Until, step.PostponedEventAt, step.Reason, step.Votes, step.JobSteps = 0, 0, 0, 0, "", nil, nil
+	step.Stopping, step.StopSent, step.Until, step.Reason, step.Votes, step.JobSteps = 0, 0, 0, "", nil, nil
 	cancel(step.Job, step.Run)
 	if step.Loop != nil {
 		step.Loop = new(*step.Loop)

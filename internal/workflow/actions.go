@@ -52,7 +52,7 @@ func (v *runView) engineActions() (actions []LeaderAction) {
 		case *waitStep:
 			// An iteration starts no steps while it synchronizes its signals. An event must not decide
 			// a race in the meantime, because it could not do so outside a loop.
-			if a.event != nil && st.PostponedEventAt == 0 && (v.status.SignalSync == 0 || !s.isInRace()) {
+			if a.event != nil && (v.status.SignalSync == 0 || !s.isInRace()) {
 				action.Kind, action.Event = EventAction, &EventFilter{Types: a.event.Types, condition: a.event.condition, waitingStep: s, waitingRun: v}
 			}
 		}

@@ -19,7 +19,7 @@ const StateVersion = 1
 // Advance consumes the messages in the run's inbox, even messages that have no effect. If Advance
 // reaches its work limit, it leaves the remaining messages for the next transition.
 //
-// A timer or event may have to wait for the event matcher or for another run. The run then remains
+// A timer may have to wait for the event matcher. The run then remains
 // due although its transition changes nothing, and the caller must call Advance again later.
 func Advance(d *Definition, r *model.Run, w Env) *Transition {
 	return AdvanceUpTo(d, r, w, MaxStartsPerTransition)
@@ -42,12 +42,11 @@ func AdvanceUpTo(d *Definition, r *model.Run, w Env, starts int) *Transition {
 		ev.startRun()
 	}
 	ev.consumeInbox()
-	ev.fireTimers()
 	for again := true; again; {
 		phase := ev.status.State
 		ev.advancePhase()
 		ev.startRequestedRollback()
-		again = phase != ev.status.State || ev.offerSignals() || ev.deliverPostponedEvent()
+		again = phase != ev.status.State || ev.offerSignals()
 	}
 	ev.finishSignalExchange()
 	ev.forwardPause()
@@ -58,36 +57,18 @@ func AdvanceUpTo(d *Definition, r *model.Run, w Env, starts int) *Transition {
 	return ev.finishTransition()
 }
 
-// consumeInbox handles the messages in the run's inbox. Handling a message never starts a step.
+// consumeInbox handles the messages in the run's inbox, unless a timer must fire first; see timers.go. It never
+// starts a step.
 func (ev *evaluator) consumeInbox() {
-	// An expensive transition may stop early and leave messages for the next transition. That is
-	// not allowed for a pending or finished run, because the last message in the inbox may be the
-	// one that starts or reopens the run.
-	mayYield := ev.run.State != job.RunPending && !ev.run.State.Ended()
-	settled, raceHasEvent := false, false
-	for i := range ev.run.Inbox {
-		m := &ev.run.Inbox[i]
-		// The waits of a race receive one event per transition. The steps that follow a wait can
-		// then finish its branch before a newer event finishes another branch.
-		isRaceEvent := ev.isEventForRace(m)
-		if i > 0 && mayYield && (ev.transitionBudget.Used() >= yieldAfterCost || isRaceEvent && raceHasEvent) {
-			ev.transition.ConsumedMessageCount, ev.needsNextTransition = i, true
-			return
+	n := len(ev.run.Inbox)
+	if deadline := ev.expiredDeadline(); deadline != 0 {
+		var mayFire bool
+		if n, mayFire = ev.messagesBefore(deadline); n == 0 && mayFire {
+			ev.fireTimers(deadline)
 		}
-		raceHasEvent = raceHasEvent || isRaceEvent
-		// Before handling the first "cancelled" result, fire the timers and work out which steps
-		// must stop. This matters after a failover. Suppose that a step timed out and the previous
-		// leader cancelled its jobs, but never committed the transition that records the timeout.
-		// Unless the timer fires first, the jobs appear to have been cancelled by a user.
-		if !settled && m.State == job.StepCancelled {
-			if s := ev.def.ownStep(m.Step); s != nil && ev.isRunningWithoutStopRequest(s) {
-				ev.order.cancelledStep = s
-			}
-			ev.fireTimers()
-			ev.advanceWithoutStarting()
-			settled = true
-		}
-		ev.handleMessage(m)
+	}
+	if n = ev.handleMessages(ev.run.Inbox[:n]); n < len(ev.run.Inbox) {
+		ev.transition.ConsumedMessageCount, ev.needsNextTransition = n, true
 	}
 }
 
@@ -256,14 +237,40 @@ func (ev *evaluator) setWakeTime() {
 	status := ev.status
 	switch status.WakeAt = 0; {
 	case status.State.Ended() || status.State == job.RunPending:
-	case ev.needsNextTransition || ev.hasPostponedEvent() && status.SignalSync == 0:
+	case ev.needsNextTransition:
 		status.WakeAt = model.WakeImmediately
-	case !ev.isPaused() && status.SignalSync == 0:
+	case !ev.timersAreStopped():
 		status.WakeAt = status.Deadline
 		for _, st := range ev.stepStates {
-			if st != nil && st.Until > 0 && (status.WakeAt == 0 || st.Until < status.WakeAt) {
-				status.WakeAt = st.Until
+			if st != nil {
+				status.WakeAt = earlierTime(status.WakeAt, st.Until)
 			}
 		}
 	}
+}
+
+// handleMessages handles some or all of the messages, and returns how many.
+func (ev *evaluator) handleMessages(messages []model.RunMessage) int {
+	// A pending or finished run handles all of them, because the last may be the one that starts or reopens it.
+	mayYield := ev.run.State != job.RunPending && !ev.run.State.Ended()
+	settled, raceHasEvent := false, false
+	for i := range messages {
+		m := &messages[i]
+		// The waits of a race receive one event per transition. The steps that follow a wait can
+		// then finish its branch before a newer event finishes another branch.
+		isRaceEvent := ev.isEventForRace(m)
+		isFull := ev.transitionBudget.Used() >= yieldAfterCost || isRaceEvent && raceHasEvent
+		if i > 0 && mayYield && isFull {
+			return i
+		}
+		raceHasEvent = raceHasEvent || isRaceEvent
+		// An earlier leader may have cancelled jobs because of the preceding messages, without committing the
+		// transition. Work out which steps must stop, or a user would appear to have cancelled those jobs.
+		if !settled && m.State == job.StepCancelled {
+			ev.advanceWithoutStarting()
+			settled = true
+		}
+		ev.handleMessage(m)
+	}
+	return len(messages)
 }

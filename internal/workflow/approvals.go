@@ -20,8 +20,8 @@ const maxFormBytes = maxInlineOutputBytes
 // handleVote records a vote on an approval step. It ends the step on a rejection, or once the step
 // has enough approvals.
 func (ev *evaluator) handleVote(m *model.RunMessage) {
-	s := ev.def.ownStep(m.Step)
-	if s == nil || !ev.isWaiting(s) || m.AttemptID != 0 && m.AttemptID != ev.stepState(s).AttemptID {
+	s := ev.waitingStepFor(m)
+	if s == nil {
 		return
 	}
 	a, ok := s.handler.(*approvalStep)

@@ -376,7 +376,6 @@ func (ev *evaluator) endStep(s *step, state job.RunStepState, e *job.RunError) {
 		st.Reason = ""
 	}
 	st.Error, st.Stopping, st.StopSent, st.Until = truncateErrorTo(e, maxStepMessageBytes), 0, 0, 0
-	ev.discardPostponedEvent(s)
 	if s.finallySteps != nil && st.StartCount > 0 && state != job.StepSkipped {
 		st.State, st.Outcome = job.StepRunning, state
 		return

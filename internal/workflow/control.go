@@ -113,7 +113,7 @@ func (ev *evaluator) resume() {
 	status := ev.status
 	length := ev.now.Sub(status.PausedAt)
 	status.Deadline, status.PausedAt, status.PausedBy = status.Deadline.Add(length), 0, ""
-	status.PausedByParent, status.PausedByUser, status.ResumedAt = false, false, ev.now
+	status.PausedByParent, status.PausedByUser = false, false
 	if status.StopLevel == 0 && status.Outcome != job.RunCancelled { // keep Reason if it describes a cancellation
 		status.Reason = ""
 	}
@@ -182,48 +182,7 @@ func (ev *evaluator) requestStop(level model.StopLevel, reason string) bool {
 	return true
 }
 
-// fireTimers handles the run's deadline if it has passed, and then the expired step timers,
-// earliest first. It does not start the retries and repetitions that are due; advanceAttempt does
-// that.
-func (ev *evaluator) fireTimers() {
-	status := ev.status
-	if ev.isPaused() || status.State.Ended() {
-		return
-	}
-	if status.Deadline > 0 && status.Deadline <= ev.now && !ev.isTimerHeld(nil, status.Deadline) {
-		text := fmt.Sprintf("the run exceeded its timeout of %s", ev.def.Timeout)
-		if ev.requestStop(model.StopCancel, text) && status.Outcome == 0 {
-			status.Outcome, status.Error = job.RunTimedOut, &job.RunError{Kind: timeoutErrorKind, Message: text}
-		}
-	}
-	if status.SignalSync != 0 { // the iteration stands still until its owner replies
-		return
-	}
-	var due []*step
-	for _, s := range ev.def.steps {
-		if ev.hasTimer(s) && ev.stepState(s).Until <= ev.now {
-			due = append(due, s)
-		}
-	}
-	slices.SortStableFunc(due, func(a, b *step) int { return cmp.Compare(ev.stepState(a).Until, ev.stepState(b).Until) })
-	for _, s := range due {
-		if ev.isTimerHeld(s, ev.stepState(s).Until) {
-			continue
-		}
-		if ev.stepState(s).State == job.StepRunning {
-			st := ev.mutableStep(s)
-			st.Stopping, st.Until = job.StepTimedOut, 0
-		} else if w, ok := s.handler.(waitingHandler); ok {
-			w.expire(ev, s)
-		}
-	}
-}
 
-// hasTimer reports whether s has a timeout or a delay for fireTimers to handle.
-func (v *runView) hasTimer(s *step) bool {
-	st := v.stepState(s)
-	return st != nil && st.Until > 0 && (st.State == job.StepRunning || s.isWaitStep())
-}
 
 func describeActor(name, reason string) (text string) {
 	if name != "" {

@@ -28,7 +28,7 @@
 //     rollout_targets.go reports their status.
 //   - outputs.go and items.go store and read data that does not fit into the run's row.
 //   - signals.go, signal_queue.go, approvals.go and events.go deliver what waiting steps wait for.
-//   - control.go handles pauses, cancellations and timeouts.
+//   - control.go handles pauses and cancellations. timers.go orders timeouts and delays among the messages.
 //   - abort.go ends a run without its cleanup, after a termination or a permanent error.
 //   - trigger.go matches triggers.
 //   - plan.go and explain.go describe runs to users.

@@ -33,7 +33,6 @@ type evaluator struct {
 	startBytesLeft, startsLeft int
 	needsNextTransition        bool
 	signals                    signalState
-	order                      orderProgress
 }
 
 // stepChange describes what the current transition has done to a step.

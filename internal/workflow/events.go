@@ -19,17 +19,13 @@ import (
 // Where branches or loop items join, the run continues with the latest of their cursors. Later
 // steps therefore do not receive the same events again.
 
-// AsyncEventEnv is an Env in which events reach waiting steps asynchronously, and runs can lag behind
-// each other.
+// AsyncEventEnv is an Env in which events reach waiting steps asynchronously.
 type AsyncEventEnv interface {
 	Env
-	// MayTimeOut reports whether a timer that can stop the waiting step st is allowed to fire. It is
+	// MayTimeOut reports whether a timer may fire although the step st waits for an event. It is
 	// called after the timer's deadline has passed. It returns true only if it is certain that no
 	// event matched up to the deadline.
 	MayTimeOut(st *model.RunStep, deadline job.Time) bool
-	// MayHold reports whether work in other runs may still hold a timer with the given deadline, or
-	// an event with the given time. It must return false eventually.
-	MayHold(at job.Time) bool
 	// RunWithDefinition is like Run, but also returns the definition that the run executes. It
 	// returns nil if the run or its definition no longer exists.
 	RunWithDefinition(id job.ID) (*Definition, *model.Run, Env)
@@ -127,14 +123,10 @@ func (ev *evaluator) skipEventsBeforeWait(s *step) {
 
 // isEventForRace reports whether m carries an event for a step that is waiting inside a race.
 func (ev *evaluator) isEventForRace(m *model.RunMessage) bool {
-	if m.Kind != model.RunEvent {
-		return false
-	}
-	s := ev.def.ownStep(m.Step)
-	return s != nil && ev.isWaiting(s) && s.isInRace()
+	return m.Kind == model.RunEvent && ev.waitingStepFor(m).isInRace()
 }
 
-// isInRace reports whether s is inside a race of its own run or iteration.
+// isInRace reports whether s, which may be nil, is inside a race of its own run or iteration.
 func (s *step) isInRace() bool {
 	for s != nil && !s.isRace {
 		s = s.parentGroup
@@ -145,78 +137,23 @@ func (s *step) isInRace() bool {
 // handleEvent ends a step that is waiting for an event. m carries either the first matching event
 // or an error from evaluating the step's event filter.
 func (ev *evaluator) handleEvent(m *model.RunMessage) {
-	s := ev.def.ownStep(m.Step)
-	if s == nil || !s.waitsForEvent() || !ev.isWaiting(s) || ev.stepState(s).PostponedEventAt != 0 || ev.isStoppedByRun(s) {
-		return
-	}
-	switch st := ev.stepState(s); {
-	case m.AttemptID != 0 && m.AttemptID != st.AttemptID:
+	switch s := ev.waitingStepFor(m); {
+	case s == nil || !s.waitsForEvent() || ev.isStoppedByRun(s):
 	case m.Error != nil:
 		ev.skipEventsBeforeWait(s)
 		ev.failWait(s, job.StepFailed, m.Error.Kind, m.Error.Message)
 	default:
-		at := max(eventTime(m.Payload, st), 1)
-		if s.isInRace() && ev.hasPostponedEvent() || ev.isEventHeld(s, at) {
-			ev.mutableStep(s).PostponedEventAt = at
-			ev.putItem(postponedEventStep(s), 0, model.RunItem{State: job.StepCompleted, Output: m.Payload})
-		} else {
-			ev.deliverEvent(s, m.Payload)
+		ev.completeWait(s, m.Payload)
+		if id, err := job.ParseEventID(stringField(m.Payload, "id")); err == nil {
+			ev.mutableStep(s).EventCursor = new(model.EventCursor(id))
 		}
 	}
 }
 
-// deliverEvent completes a wait step, and moves its cursor to the event.
-func (ev *evaluator) deliverEvent(s *step, event job.JSON) {
-	ev.completeWait(s, event)
-	if id, err := job.ParseEventID(stringField(event, "id")); err == nil {
-		ev.mutableStep(s).EventCursor = new(model.EventCursor(id))
-	}
-}
 
-// postponedEventStep names the row that holds the postponed event of s. The event does not stay in
-// the inbox, where it would block the messages that its timer may be waiting for.
-func postponedEventStep(s *step) string { return s.id + ".event" }
 
-func (v *runView) hasPostponedEvent() bool {
-	return v.def.waitsForEvents && slices.ContainsFunc(v.stepStates, func(st *model.RunStep) bool { return st != nil && st.PostponedEventAt != 0 })
-}
 
-// deliverPostponedEvent delivers the oldest postponed event that is no longer held, and reports
-// whether there was one. The caller must advance the steps before it delivers the next event.
-func (ev *evaluator) deliverPostponedEvent() bool {
-	if !ev.hasPostponedEvent() || ev.signalsUnsettled() || ev.mustYield() {
-		return false
-	}
-	var oldest *step
-	var oldestEvent job.JSON
-	var oldestID job.EventID
-	for _, s := range ev.def.steps {
-		st := ev.stepState(s)
-		if st == nil || st.PostponedEventAt == 0 || oldest != nil && st.PostponedEventAt > ev.stepState(oldest).PostponedEventAt || ev.isEventHeld(s, st.PostponedEventAt) {
-			continue
-		}
-		row := ev.scanItem(postponedEventStep(s), 0)
-		if row == nil { // the read failed, so the transition will be discarded
-			return false
-		}
-		id, _ := job.ParseEventID(stringField(row.Output, "id"))
-		if oldest == nil || st.PostponedEventAt < ev.stepState(oldest).PostponedEventAt || id.Less(oldestID) {
-			oldest, oldestEvent, oldestID = s, row.Output, id
-		}
-	}
-	if oldest != nil {
-		ev.deliverEvent(oldest, oldestEvent)
-	}
-	return oldest != nil
-}
 
-// discardPostponedEvent deletes the postponed event of a step that has ended, if it has one.
-func (ev *evaluator) discardPostponedEvent(s *step) {
-	if st := ev.mutableStep(s); st.PostponedEventAt != 0 {
-		st.PostponedEventAt = 0
-		ev.putItem(postponedEventStep(s), 0, model.RunItem{State: job.StepCompleted, Removed: true})
-	}
-}
 
 // isStoppedByRun reports whether the run has a stop request that applies to s. The request takes
 // effect only after the whole inbox has been handled, but a later event must not overtake it.
@@ -229,17 +166,19 @@ func (ev *evaluator) isStoppedByRun(s *step) bool {
 	return ev.status.State == job.RunStopping && ev.status.StopLevel > 0
 }
 
-// eventTime returns the time that orders an event against the timers of the waiting step st. That
+// eventTime returns the time that orders the event in m against the run's timers. That
 // is normally the event's timestamp, or zero if it has none.
 //
 // An event that is already in the feed when the wait's start is committed never misses the wait's
 // own timeout. Its timestamp can still be later than that deadline, because the deadline is
 // computed before the transition is committed, and the same transition can emit the event.
-func eventTime(event job.JSON, st *model.RunStep) (at job.Time) {
-	if at.UnmarshalText([]byte(stringField(event, "time"))) != nil {
+func (v *runView) eventTime(m *model.RunMessage) (at job.Time) {
+	s := v.waitingStepFor(m)
+	if s == nil || at.UnmarshalText([]byte(stringField(m.Payload, "time"))) != nil {
 		return 0
 	}
-	if id, err := job.ParseEventID(stringField(event, "id")); err == nil && id.Index <= st.WaitStartLogIndex && st.Until > 0 {
+	st := v.stepState(s)
+	if id, err := job.ParseEventID(stringField(m.Payload, "id")); err == nil && id.Index <= st.WaitStartLogIndex && st.Until > 0 {
 		return min(at, st.Until)
 	}
 	return at
@@ -250,4 +189,17 @@ func stringField(object job.JSON, name string) string {
 	raw, _ := jsonField(object, name)
 	text, _ := decodeJSONString(raw)
 	return text
+}
+
+// waitingStepFor returns the step to which an event or vote is addressed, or nil if that attempt no longer waits.
+func (v *runView) waitingStepFor(m *model.RunMessage) *step {
+	if s := v.def.ownStep(m.Step); s != nil && v.isWaiting(s) && isForAttempt(m, v.stepState(s)) {
+		return s
+	}
+	return nil
+}
+
+// isForAttempt reports whether m names the current attempt of a step, or none.
+func isForAttempt(m *model.RunMessage, st *model.RunStep) bool {
+	return m.AttemptID == 0 || m.AttemptID == st.AttemptID
 }

@@ -14,7 +14,6 @@ import (
 //	ID.batch   1…    the item numbers of one batch of a rollout
 //	ID.output  0     a large output
 //	ID.output  1     the small fields of that output
-//	ID.event   0     an event that a wait step has received before an earlier timer fired
 //	.output    0     the large output of a run whose "finally" steps are in progress
 //	?NAME      0…    the queue of iterations that wait for the signal NAME
 //	?          ID    the mark of an iteration that is busy with a signal
@@ -128,25 +127,18 @@ func (v *runView) eachItem(step string, last int64, f func(*model.RunItem) bool)
 // eachIteration calls f for each running iteration of s, a step with a loop body. If f returns
 // false, eachIteration stops and returns false.
 func (v *runView) eachIteration(s *step, f func(*runView) bool) bool {
-	return v.eachChildID(s, func(id job.ID) bool {
-		r, w := v.env.Run(id)
-		return r == nil || f(newRunView(s.loopBody(), r, w))
-	})
-}
-
-// eachChildID calls visit for each child run whose result s has yet to receive. If visit returns
-// false, eachChildID stops and returns false.
-func (v *runView) eachChildID(s *step, visit func(job.ID) bool) bool {
 	more := true
+	visit := func(id job.ID) bool {
+		r, w := v.env.Run(id)
+		more = r == nil || f(newRunView(s.loopBody(), r, w))
+		return more
+	}
 	switch st := v.stepState(s); {
 	case st == nil || st.State != job.StepRunning || st.InHandler():
 	case st.Run != 0:
-		more = visit(st.Run)
+		visit(st.Run)
 	case st.Loop != nil && st.Loop.Running > 0:
-		v.env.EachItem(s.id, job.StepRunning, func(it *model.RunItem) bool {
-			more = it.Child == 0 || visit(it.Child)
-			return more
-		})
+		v.env.EachItem(s.id, job.StepRunning, func(it *model.RunItem) bool { return it.Child == 0 || visit(it.Child) })
 	}
 	return more
 }

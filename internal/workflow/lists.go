@@ -225,7 +225,7 @@ func (ev *evaluator) advanceAttempt(s *step, stop stopRequest) {
 		ev.abandonSignal(s)
 		ev.endStep(s, job.StepCancelled, stoppedError(s, stop.reason))
 	case st.State == job.StepWaiting:
-		if !s.isWaitStep() && st.Until <= ev.now && ev.mayStart() && !ev.isAttemptHeld(s) { // a retry or repetition is due
+		if !s.isWaitStep() && st.Until <= ev.now && ev.mayStart() { // a retry or repetition is due
 			ev.startAttempt(s)
 		}
 	case s.isRace:

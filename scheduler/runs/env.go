@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
@@ -52,16 +51,6 @@ func (e *runEnv) MayTimeOut(st *model.RunStep, deadline job.Time) bool {
 		e.term.requestActionSync(e.run.Namespace, e.run.ID)
 	}
 	return ok
-}
-
-// maxHoldTime limits how long other runs can hold a timer or event. It counts from the deadline or
-// the event, or from the start of the term or the end of a pause if that is later. It must stay short,
-// because busy runs can always have something in progress, and they keep working while a timeout is held.
-const maxHoldTime = 5 * job.Second
-
-// MayHold implements workflow.AsyncEventEnv.
-func (e *runEnv) MayHold(at job.Time) bool {
-	return e.now.Sub(at) < maxHoldTime || time.Since(e.term.startedAt) < maxHoldTime.Duration()
 }
 
 // RunWithDefinition implements workflow.AsyncEventEnv.

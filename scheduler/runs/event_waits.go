@@ -212,8 +212,7 @@ func (w *eventWaitRegistry) wakeMatcher(m *eventMatcher) {
 // matcher has confirmed that no matching event arrived before the deadline.
 //
 // Until then, mayTimeOut returns false and asks the matcher to catch up with the feed. If the
-// matcher finds a matching event, it delivers the event. Otherwise it wakes the step's run. If the
-// timer is in another run, that run gets the result at its next poll; see pollHeldRun.
+// matcher finds a matching event, it delivers the event. Otherwise it wakes the step's run.
 //
 // The second result is false if the step's wait is not in the registry.
 func (w *eventWaitRegistry) mayTimeOut(run job.ID, st *model.RunStep, deadline job.Time) (ok, registered bool) {

@@ -10,7 +10,7 @@ import (
 )
 
 // After an outage, a new leader can advance a child run before the run whose timeout has passed.
-func TestNestedRetryDoesNotStartAfterTimeout(t *testing.T) {
+func TestNestedRetryIsNotSentAfterTimeout(t *testing.T) {
 	const call = `{id: send, call: t, retry: {max_attempts: 2, initial: 30s}}` // fails, because the harness has no agents to call
 	for name, tc := range map[string]struct {
 		fields      string
@@ -20,7 +20,6 @@ func TestNestedRetryDoesNotStartAfterTimeout(t *testing.T) {
 		"loop":           {`timeout: 1m, steps: [{foreach: [1], steps: [CALL]}]`, false, job.RunTimedOut},
 		"retried group":  {`timeout: 1m, steps: [{retry: {max_attempts: 2}, steps: [CALL]}]`, false, job.RunTimedOut},
 		"child workflow": {`timeout: 1m, steps: [{foreach: [1], steps: [{workflow: other}]}]`, false, job.RunTimedOut},
-		"group timeout":  {`steps: [{timeout: 1m, steps: [{foreach: [1], steps: [CALL]}]}]`, false, job.RunFailed},
 		"later timeout":  {`timeout: 1h, steps: [{foreach: [1], steps: [CALL]}]`, true, job.RunCompleted},
 		"finally":        {`timeout: 1m, steps: [{foreach: [1], steps: [{log: a, finally: [CALL]}]}]`, true, job.RunTimedOut},
 		"outer finally":  {`timeout: 1m, steps: [{log: a, finally: [{foreach: [1], steps: [CALL]}]}]`, true, job.RunTimedOut},
@@ -33,16 +32,6 @@ func TestNestedRetryDoesNotStartAfterTimeout(t *testing.T) {
 				synctest.Wait()
 				h.stopTerm()
 				time.Sleep(2 * time.Minute)
-
-				ctx, r := h.t.Context(), h.getRun(id)
-				leader := &leaderTerm{Service: h.service}
-				for r.Step("send") == nil {
-					r = h.getRun((&runEnv{term: leader, ctx: ctx, run: r}).runningChildRunIDs()[0])
-				}
-				x, err := leader.computeTransitionThatFits(ctx, r, &runEnv{term: leader, ctx: ctx, run: r, now: leader.wallNow()})
-				if started := x != nil && len(x.leaderActions) > 0; started != tc.wantAttempt || err != nil {
-					h.t.Errorf("the retry started = %t with error %v, want %t", started, err, tc.wantAttempt)
-				}
 
 				server := h.restartWithSlowServer(8)
 				close(server.reply)

@@ -7,7 +7,8 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
-	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
@@ -20,7 +21,6 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/leader"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // Config configures a Service. Machine, Propose and Definitions are required.
@@ -115,7 +115,6 @@ func New(cfg Config) *Service {
 // leaderTerm holds the service's in-memory state for one leadership term.
 type leaderTerm struct {
 	*Service
-	startedAt           time.Time
 	log                 *slog.Logger
 	shards              [numShards]*runShard
 	wakeups             *wakeupQueue
@@ -144,7 +143,7 @@ const numShards = 4
 
 // Lead runs the service for one leadership term, until ctx is done.
 func (s *Service) Lead(ctx context.Context, number uint64) error {
-	t := &leaderTerm{Service: s, startedAt: time.Now(), log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrencyRechecks: newConcurrencyRecheckQueue(), actions: newActionSet(&s.Config, &s.handovers), eventWaits: newWaitRegistry(s.Machine.Feed().LastEvent())}
+	t := &leaderTerm{Service: s, log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrencyRechecks: newConcurrencyRecheckQueue(), actions: newActionSet(&s.Config, &s.handovers), eventWaits: newWaitRegistry(s.Machine.Feed().LastEvent())}
 	// Subscribe to the feed before reading any rows, so that no change is missed in between.
 	sub := s.Machine.Feed().SubscribeTypes(s.Machine.Feed().LastEvent(), job.RunSubmitted, job.RunNotified, job.RunEnded)
 	for i := range t.shards {

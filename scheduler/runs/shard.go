@@ -65,9 +65,6 @@ type runShard struct {
 	parkedRunsByDiskLevel [disk.Full + 1]map[queuedRun]struct{}
 	// panicCounts counts the consecutive panics of each run. Only the shard's goroutine uses it.
 	panicCounts map[job.ID]int
-	// pollsPaidAt holds, for each namespace, the time at which its polls so far are back within their
-	// share of the shard's time. Only the shard's goroutine uses it. See pollInterval.
-	pollsPaidAt map[string]time.Time
 	// nextBulkStartAt is the earliest time at which throttled bulk loops may start more items. Each
 	// started item moves this time forward by bulkItemInterval.
 	nextBulkStartAt time.Time
@@ -77,7 +74,7 @@ func newShard() *runShard {
 	return &runShard{
 		runQueue: newRunQueue(), background: newBackgroundWorker(), runsNeedingActionSync: make(map[job.ID]struct{}),
 		throttledRuns: make(map[job.ID]struct{}), panicCounts: make(map[job.ID]int),
-		splittingRuns: make(map[job.ID]struct{}), pollsPaidAt: make(map[string]time.Time),
+		splittingRuns: make(map[job.ID]struct{}),
 	}
 }
 

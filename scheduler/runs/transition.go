@@ -246,7 +246,6 @@ func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, 
 	if s.background.skip(id) {
 		return nil, nil //nolint:nilnil // the run returns with the worker's result
 	}
-	start := time.Now()
 	if !c.isCurrent(r) {
 		c = t.compute(ctx, r, level, budget.WithLimit(maxShardValidationCost))
 	}
@@ -256,7 +255,7 @@ func (t *leaderTerm) loadRunAndPlanTransition(ctx context.Context, s *runShard, 
 	}
 	x, err = c.transition, c.err
 	if x == nil && err == nil {
-		t.pollHeldRun(s, r, now, time.Since(start))
+		t.pollHeldRun(r, now)
 		if s.takeActionSync(id) {
 			err = t.syncCommittedRun(ctx, r, now)
 		}

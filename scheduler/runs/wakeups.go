@@ -26,14 +26,6 @@ const (
 	wakeupPageSize = 1000
 	// runRetryDelay is the delay before a run is processed again after an error.
 	runRetryDelay = 5 * time.Second
-	// A held run is polled every fastPollInterval at first, and every slowPollInterval once it is
-	// overdue by that much.
-	fastPollInterval = 20 * job.Millisecond
-	slowPollInterval = job.Second
-	// The intervals grow, up to about maxPollBackoff, while the polls of a namespace take more than
-	// one part in pollTimeDivisor of a shard's time.
-	pollTimeDivisor = 10
-	maxPollBackoff  = 10 * time.Second
 )
 
 // wakeupQueue holds the runs that are due to wake up within wakeupLookahead.
@@ -100,27 +92,11 @@ func (t *leaderTerm) enqueueRunAfterDelay(namespace string, id job.ID) {
 	time.AfterFunc(runRetryDelay, func() { t.enqueueRunInNamespace(namespace, id) })
 }
 
-// pollHeldRun schedules another look at a run that is due but cannot advance. A timer or event of
-// such a run is waiting for the event matcher or for another run. Polling writes nothing to the log.
-//
-// The wake-up time is a multiple of the interval, so that repeated calls lead to a single poll.
-func (t *leaderTerm) pollHeldRun(s *runShard, r *model.Run, now job.Time, cost time.Duration) {
-	interval := job.Time(s.pollInterval(r, now, cost))
+// pollHeldRun schedules another look at a run that is due but cannot advance. The wake-up time is a whole
+// second, so that repeated calls lead to a single poll.
+func (t *leaderTerm) pollHeldRun(r *model.Run, now job.Time) {
+	const interval = job.Time(job.Second)
 	t.wakeups.schedule(now-now%interval+interval, now, r.Namespace, r.ID)
-}
-
-// pollInterval records the time that a poll of r took, and returns the interval for the next poll.
-func (s *runShard) pollInterval(r *model.Run, now job.Time, cost time.Duration) job.Duration {
-	backoff := min(max(0, time.Until(s.pollsPaidAt[r.Namespace]))+cost*pollTimeDivisor, maxPollBackoff)
-	s.pollsPaidAt[r.Namespace] = time.Now().Add(backoff)
-	interval := slowPollInterval
-	if now.Sub(r.WakeAt) < slowPollInterval {
-		interval = fastPollInterval
-	}
-	for interval.Duration() < backoff {
-		interval *= 2
-	}
-	return interval
 }
 
 // wakeupLoop enqueues each run when its wake-up time arrives.
