@@ -30,9 +30,8 @@ type expression struct {
 	pathRoot     *variable
 	pathSegments []pathSegment
 	program      *celProgram
-	// inCommand is set if checkCommandValue must check the result. mustBeOneWord is set if a
-	// script uses the result in a position where it needs exactly one shell word.
-	inCommand, mustBeOneWord bool
+	// inCommand is set if checkCommandValue must check the result.
+inCommand bool
 }
 
 // celProgram is a CEL expression. Expressions with the same text share a celProgram, because

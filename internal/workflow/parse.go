@@ -30,7 +30,7 @@ type parser struct {
 	variables           map[string]*variable
 	pendingExpressions  []*pendingExpression
 	programsByText      map[string]*celProgram
-	commandPayloads     []commandPayload
+	pendingScripts []pendingScript
 	// schemasByText caches compiled schemas by their JSON text.
 	schemasByText map[string]*schema.Schema
 	// jobDefaults is the workflow's "defaults" mapping, or nil. A job inherits each field of the
@@ -94,7 +94,7 @@ func ParseContext(ctx context.Context, text []byte, o ParseOptions) (_ *Definiti
 	}
 	if len(p.allSteps) <= MaxSteps { // past this limit, steps are not parsed, so a reference to one would cause a false error
 		p.compileExpressions()
-		p.checkShellExpressions()
+		p.checkScripts()
 	}
 	if len(p.problems) > 0 {
 		return nil, p.sortedProblems()

@@ -87,12 +87,9 @@ func (s *source) reportSyntaxError(err error) {
 // mappingValue returns the value of a key in a YAML mapping, or nil if n is not a mapping or lacks
 // the key.
 func mappingValue(n *yaml.Node, name string) *yaml.Node {
-	if n == nil || n.Kind != yaml.MappingNode {
-		return nil
-	}
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		if n.Content[i].Value == name {
-			return n.Content[i+1]
+	for key, value := range mappingFields(n) {
+		if key.Value == name {
+			return value
 		}
 	}
 	return nil
@@ -218,4 +215,18 @@ func nodeTypeName(n *yaml.Node) string {
 		return n.Value
 	}
 	return "a number"
+}
+
+// mappingFields iterates over the keys and values of n. It yields nothing if n is nil or not a mapping.
+func mappingFields(n *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
+	return func(yield func(key, value *yaml.Node) bool) {
+		if n == nil || n.Kind != yaml.MappingNode {
+			return
+		}
+		for i := 0; i+1 < len(n.Content); i += 2 {
+			if !yield(n.Content[i], n.Content[i+1]) {
+				return
+			}
+		}
+	}
 }
