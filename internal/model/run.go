@@ -12,6 +12,8 @@ import "github.com/orrery-io/orrery/api/job"
 //msgp:replace job.RunStepState with:uint8
 //msgp:replace RunMessageKind with:uint8
 //msgp:replace ResultFlags with:uint8
+//msgp:replace RunPhase with:uint8
+//msgp:replace RollbackRule with:uint8
 //msgp:replace StopLevel with:uint8
 
 // RunChain is the position of a workflow run in its chain. A chain consists of a root run and all
@@ -240,6 +242,8 @@ type RunStatus struct {
 	// paused run starts no new steps. A stopping run is waiting for its active steps to finish. A compensating
 	// run is rolling back its completed steps.
 	State job.RunState `json:"state" msg:"s"`
+	// Phase is the position of the run in its lifecycle. From the first transition on, State is derived from it.
+	Phase RunPhase `json:"-" msg:"ph,omitempty"`
 	// StateVersion is the workflow.StateVersion of the engine that computed the run's transitions.
 	// It is zero before the first transition.
 	StateVersion int `json:"-" msg:"sv,omitempty"`
@@ -282,8 +286,6 @@ type RunStatus struct {
 	PausedByParent bool `json:"-" msg:"pp,omitempty"`
 	// PausedByUser is set while a user has paused this run itself. That pause outlasts the parent's.
 	PausedByUser bool `json:"-" msg:"pu,omitempty"`
-	// ResumeState is the state to which a paused run returns.
-	ResumeState job.RunState `json:"-" msg:"rs,omitempty"`
 	// StopLevel is set if the run was asked to stop, or has timed out. StopReason explains why.
 	StopLevel  StopLevel `json:"-" msg:"sl,omitempty"`
 	StopReason string    `json:"-" msg:"sr,omitempty"`
@@ -309,22 +311,19 @@ type RunStatus struct {
 	RetriedAt job.Time `json:"-" msg:"rta,omitempty"`
 	// Retries is the number of times that the run was retried from the point of failure.
 	Retries int `json:"retries,omitempty" msg:"rt,omitempty"`
-	// QueuedRetry is set while the run is pending because a retry is waiting for the concurrency key.
+	// QueuedRetry is set in RunPhaseRetryQueued.
 	QueuedRetry *QueuedRetry `json:"-" msg:"qr,omitempty"`
 	// CompensationRequested is set if the parent run or a user has asked this finished run to roll back, or to
 	// repeat the compensations that failed.
 	CompensationRequested bool `json:"compensation_requested,omitempty" msg:"ud,omitempty"`
-	// RollBackWhenStopped is set if a user has requested a rollback of this run before it finished.
-	RollBackWhenStopped bool `json:"-" msg:"rw,omitempty"`
-	// CompletedEarlier is set if the run had completed before it was retried. A failure of the retry then
-	// starts no rollback, which would undo work that the user wanted to keep.
-	CompletedEarlier bool `json:"-" msg:"ce,omitempty"`
+	// RollbackRule decides whether RunPhaseCompensating follows the main steps.
+	RollbackRule RollbackRule `json:"-" msg:"rr,omitempty"`
 	// OutcomeBeforeRollback and ErrorBeforeRollback save the run's original Outcome and Error when
 	// a compensation fails at any depth, because that failure overwrites both fields. The saved
 	// values are restored when the failed compensations are retried.
 	OutcomeBeforeRollback job.RunState  `json:"-" msg:"bo,omitempty"`
 	ErrorBeforeRollback   *job.RunError `json:"-" msg:"be,omitempty"`
-	// Recovery is set while a reopened run repeats the incomplete rollbacks of its child runs.
+	// Recovery is set in RunPhaseRollbackQueued and RunPhaseRecovering.
 	Recovery *RollbackRecovery `json:"-" msg:"rc,omitempty"`
 	// Seed holds the random bytes from which the uuid function derives its results. It is nil until
 	// the function is first called.

@@ -3014,62 +3014,62 @@ func (z *RunSpec) Msgsize() (s int) {
 func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(37)
-	var zb0001Mask uint64 /* 37 bits */
+	zb0001Len := uint32(35)
+	var zb0001Mask uint64 /* 35 bits */
 	_ = zb0001Mask
-	if z.StateVersion == 0 {
+	if z.Phase == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Outcome == 0 {
+	if z.StateVersion == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if len(z.Output) == 0 {
+	if z.Outcome == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.OutputOmitted == false {
+	if len(z.Output) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Flags == 0 {
+	if z.OutputOmitted == false {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.EventCursor == nil {
+	if z.Flags == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Error == nil {
+	if z.EventCursor == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.WakeAt == 0 {
+	if z.Error == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.StartedAt == 0 {
+	if z.WakeAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.FinishedAt == 0 {
+	if z.StartedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Deadline == 0 {
+	if z.FinishedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.PausedAt == 0 {
+	if z.Deadline == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.PausedBy == "" {
+	if z.PausedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.ResumedAt == 0 {
+	if z.PausedBy == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
@@ -3081,85 +3081,77 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.ResumeState == 0 {
+	if z.StopLevel == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.StopLevel == 0 {
+	if z.StopReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.StopReason == "" {
+	if z.Reason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.Reason == "" {
+	if z.LastSequence == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.LastSequence == 0 {
+	if z.NeedsLeader == false {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.NeedsLeader == false {
+	if len(z.Signals) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if len(z.Signals) == 0 {
+	if z.LastSignalAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.LastSignalAt == 0 {
+	if z.SignalSync == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.SignalSync == 0 {
+	if z.ApprovalReset == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.ApprovalReset == false {
+	if z.RetriedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.RetriedAt == 0 {
+	if z.Retries == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.Retries == 0 {
+	if z.QueuedRetry == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.QueuedRetry == nil {
+	if z.CompensationRequested == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.CompensationRequested == false {
+	if z.RollbackRule == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.RollBackWhenStopped == false {
+	if z.OutcomeBeforeRollback == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.CompletedEarlier == false {
+	if z.ErrorBeforeRollback == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.OutcomeBeforeRollback == 0 {
+	if z.Recovery == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
 	}
-	if z.ErrorBeforeRollback == nil {
-		zb0001Len--
-		zb0001Mask |= 0x400000000
-	}
-	if z.Recovery == nil {
-		zb0001Len--
-		zb0001Mask |= 0x800000000
-	}
 	if len(z.Seed) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x1000000000
+		zb0001Mask |= 0x400000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -3170,31 +3162,36 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x73)
 		o = msgp.AppendUint8(o, uint8(z.State))
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "ph"
+			o = append(o, 0xa2, 0x70, 0x68)
+			o = msgp.AppendUint8(o, uint8(z.Phase))
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "sv"
 			o = append(o, 0xa2, 0x73, 0x76)
 			o = msgp.AppendInt(o, z.StateVersion)
 		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
 			o = msgp.AppendUint8(o, uint8(z.Outcome))
 		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "ou"
 			o = append(o, 0xa2, 0x6f, 0x75)
 			o = msgp.AppendBytes(o, []byte(z.Output))
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "oo"
 			o = append(o, 0xa2, 0x6f, 0x6f)
 			o = msgp.AppendBool(o, z.OutputOmitted)
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendUint8(o, uint8(z.Flags))
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "ec"
 			o = append(o, 0xa2, 0x65, 0x63)
 			if z.EventCursor == nil {
@@ -3224,7 +3221,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			if z.Error == nil {
@@ -3237,40 +3234,35 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "wk"
 			o = append(o, 0xa2, 0x77, 0x6b)
 			o = msgp.AppendInt64(o, int64(z.WakeAt))
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "sa"
 			o = append(o, 0xa2, 0x73, 0x61)
 			o = msgp.AppendInt64(o, int64(z.StartedAt))
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "ea"
 			o = append(o, 0xa2, 0x65, 0x61)
 			o = msgp.AppendInt64(o, int64(z.FinishedAt))
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "dl"
 			o = append(o, 0xa2, 0x64, 0x6c)
 			o = msgp.AppendInt64(o, int64(z.Deadline))
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "pa"
 			o = append(o, 0xa2, 0x70, 0x61)
 			o = msgp.AppendInt64(o, int64(z.PausedAt))
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "pb"
 			o = append(o, 0xa2, 0x70, 0x62)
 			o = msgp.AppendString(o, z.PausedBy)
-		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
-			// string "ra"
-			o = append(o, 0xa2, 0x72, 0x61)
-			o = msgp.AppendInt64(o, int64(z.ResumedAt))
 		}
 		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "pp"
@@ -3283,36 +3275,31 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.PausedByUser)
 		}
 		if (zb0001Mask & 0x20000) == 0 { // if not omitted
-			// string "rs"
-			o = append(o, 0xa2, 0x72, 0x73)
-			o = msgp.AppendUint8(o, uint8(z.ResumeState))
-		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "sl"
 			o = append(o, 0xa2, 0x73, 0x6c)
 			o = msgp.AppendUint8(o, uint8(z.StopLevel))
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "sr"
 			o = append(o, 0xa2, 0x73, 0x72)
 			o = msgp.AppendString(o, z.StopReason)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendString(o, z.Reason)
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "en"
 			o = append(o, 0xa2, 0x65, 0x6e)
 			o = msgp.AppendInt(o, z.LastSequence)
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "ac"
 			o = append(o, 0xa2, 0x61, 0x63)
 			o = msgp.AppendBool(o, z.NeedsLeader)
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "sg"
 			o = append(o, 0xa2, 0x73, 0x67)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Signals)))
@@ -3324,32 +3311,32 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "ls"
 			o = append(o, 0xa2, 0x6c, 0x73)
 			o = msgp.AppendInt64(o, int64(z.LastSignalAt))
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "sy"
 			o = append(o, 0xa2, 0x73, 0x79)
 			o = msgp.AppendInt(o, z.SignalSync)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "ar"
 			o = append(o, 0xa2, 0x61, 0x72)
 			o = msgp.AppendBool(o, z.ApprovalReset)
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "rta"
 			o = append(o, 0xa3, 0x72, 0x74, 0x61)
 			o = msgp.AppendInt64(o, int64(z.RetriedAt))
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "rt"
 			o = append(o, 0xa2, 0x72, 0x74)
 			o = msgp.AppendInt(o, z.Retries)
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "qr"
 			o = append(o, 0xa2, 0x71, 0x72)
 			if z.QueuedRetry == nil {
@@ -3362,27 +3349,22 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "ud"
 			o = append(o, 0xa2, 0x75, 0x64)
 			o = msgp.AppendBool(o, z.CompensationRequested)
 		}
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+			// string "rr"
+			o = append(o, 0xa2, 0x72, 0x72)
+			o = msgp.AppendUint8(o, uint8(z.RollbackRule))
+		}
 		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
-			// string "rw"
-			o = append(o, 0xa2, 0x72, 0x77)
-			o = msgp.AppendBool(o, z.RollBackWhenStopped)
-		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
-			// string "ce"
-			o = append(o, 0xa2, 0x63, 0x65)
-			o = msgp.AppendBool(o, z.CompletedEarlier)
-		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "bo"
 			o = append(o, 0xa2, 0x62, 0x6f)
 			o = msgp.AppendUint8(o, uint8(z.OutcomeBeforeRollback))
 		}
-		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "be"
 			o = append(o, 0xa2, 0x62, 0x65)
 			if z.ErrorBeforeRollback == nil {
@@ -3395,7 +3377,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "rc"
 			o = append(o, 0xa2, 0x72, 0x63)
 			if z.Recovery == nil {
@@ -3440,7 +3422,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "sd"
 			o = append(o, 0xa2, 0x73, 0x64)
 			o = msgp.AppendBytes(o, z.Seed)
@@ -3477,6 +3459,16 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.State = job.RunState(zb0002)
 			}
+		case "ph":
+			{
+				var zb0003 uint8
+				zb0003, bts, err = msgp.ReadUint8Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Phase")
+					return
+				}
+				z.Phase = RunPhase(zb0003)
+			}
 		case "sv":
 			z.StateVersion, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
@@ -3485,23 +3477,23 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "o":
 			{
-				var zb0003 uint8
-				zb0003, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0004 uint8
+				zb0004, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Outcome")
 					return
 				}
-				z.Outcome = job.RunState(zb0003)
+				z.Outcome = job.RunState(zb0004)
 			}
 		case "ou":
 			{
-				var zb0004 []byte
-				zb0004, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Output))
+				var zb0005 []byte
+				zb0005, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Output))
 				if err != nil {
 					err = msgp.WrapError(err, "Output")
 					return
 				}
-				z.Output = job.JSON(zb0004)
+				z.Output = job.JSON(zb0005)
 			}
 		case "oo":
 			z.OutputOmitted, bts, err = msgp.ReadBoolBytes(bts)
@@ -3511,13 +3503,13 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "f":
 			{
-				var zb0005 uint8
-				zb0005, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0006 uint8
+				zb0006, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Flags")
 					return
 				}
-				z.Flags = ResultFlags(zb0005)
+				z.Flags = ResultFlags(zb0006)
 			}
 		case "ec":
 			if msgp.IsNil(bts) {
@@ -3530,14 +3522,14 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.EventCursor == nil {
 					z.EventCursor = new(EventCursor)
 				}
-				var zb0006 uint32
-				zb0006, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0007 uint32
+				zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "EventCursor")
 					return
 				}
-				for zb0006 > 0 {
-					zb0006--
+				for zb0007 > 0 {
+					zb0007--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "EventCursor")
@@ -3584,69 +3576,59 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "wk":
 			{
-				var zb0007 int64
-				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0008 int64
+				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "WakeAt")
 					return
 				}
-				z.WakeAt = job.Time(zb0007)
+				z.WakeAt = job.Time(zb0008)
 			}
 		case "sa":
-			{
-				var zb0008 int64
-				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "StartedAt")
-					return
-				}
-				z.StartedAt = job.Time(zb0008)
-			}
-		case "ea":
 			{
 				var zb0009 int64
 				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "FinishedAt")
+					err = msgp.WrapError(err, "StartedAt")
 					return
 				}
-				z.FinishedAt = job.Time(zb0009)
+				z.StartedAt = job.Time(zb0009)
 			}
-		case "dl":
+		case "ea":
 			{
 				var zb0010 int64
 				zb0010, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Deadline")
+					err = msgp.WrapError(err, "FinishedAt")
 					return
 				}
-				z.Deadline = job.Time(zb0010)
+				z.FinishedAt = job.Time(zb0010)
 			}
-		case "pa":
+		case "dl":
 			{
 				var zb0011 int64
 				zb0011, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
+					err = msgp.WrapError(err, "Deadline")
+					return
+				}
+				z.Deadline = job.Time(zb0011)
+			}
+		case "pa":
+			{
+				var zb0012 int64
+				zb0012, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
 					err = msgp.WrapError(err, "PausedAt")
 					return
 				}
-				z.PausedAt = job.Time(zb0011)
+				z.PausedAt = job.Time(zb0012)
 			}
 		case "pb":
 			z.PausedBy, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "PausedBy")
 				return
-			}
-		case "ra":
-			{
-				var zb0012 int64
-				zb0012, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "ResumedAt")
-					return
-				}
-				z.ResumedAt = job.Time(zb0012)
 			}
 		case "pp":
 			z.PausedByParent, bts, err = msgp.ReadBoolBytes(bts)
@@ -3660,25 +3642,15 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "PausedByUser")
 				return
 			}
-		case "rs":
+		case "sl":
 			{
 				var zb0013 uint8
 				zb0013, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "ResumeState")
-					return
-				}
-				z.ResumeState = job.RunState(zb0013)
-			}
-		case "sl":
-			{
-				var zb0014 uint8
-				zb0014, bts, err = msgp.ReadUint8Bytes(bts)
-				if err != nil {
 					err = msgp.WrapError(err, "StopLevel")
 					return
 				}
-				z.StopLevel = StopLevel(zb0014)
+				z.StopLevel = StopLevel(zb0013)
 			}
 		case "sr":
 			z.StopReason, bts, err = msgp.ReadStringBytes(bts)
@@ -3705,16 +3677,16 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "sg":
-			var zb0015 uint32
-			zb0015, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0014 uint32
+			zb0014, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Signals")
 				return
 			}
-			if cap(z.Signals) >= int(zb0015) {
-				z.Signals = (z.Signals)[:zb0015]
+			if cap(z.Signals) >= int(zb0014) {
+				z.Signals = (z.Signals)[:zb0014]
 			} else {
-				z.Signals = make([]job.Signal, zb0015)
+				z.Signals = make([]job.Signal, zb0014)
 			}
 			for za0001 := range z.Signals {
 				bts, err = z.Signals[za0001].UnmarshalMsg(bts)
@@ -3725,13 +3697,13 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "ls":
 			{
-				var zb0016 int64
-				zb0016, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0015 int64
+				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastSignalAt")
 					return
 				}
-				z.LastSignalAt = job.Time(zb0016)
+				z.LastSignalAt = job.Time(zb0015)
 			}
 		case "sy":
 			z.SignalSync, bts, err = msgp.ReadIntBytes(bts)
@@ -3747,13 +3719,13 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "rta":
 			{
-				var zb0017 int64
-				zb0017, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0016 int64
+				zb0016, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "RetriedAt")
 					return
 				}
-				z.RetriedAt = job.Time(zb0017)
+				z.RetriedAt = job.Time(zb0016)
 			}
 		case "rt":
 			z.Retries, bts, err = msgp.ReadIntBytes(bts)
@@ -3784,17 +3756,15 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "CompensationRequested")
 				return
 			}
-		case "rw":
-			z.RollBackWhenStopped, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "RollBackWhenStopped")
-				return
-			}
-		case "ce":
-			z.CompletedEarlier, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "CompletedEarlier")
-				return
+		case "rr":
+			{
+				var zb0017 uint8
+				zb0017, bts, err = msgp.ReadUint8Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "RollbackRule")
+					return
+				}
+				z.RollbackRule = RollbackRule(zb0017)
 			}
 		case "bo":
 			{
@@ -3895,7 +3865,7 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunStatus) Msgsize() (s int) {
-	s = 3 + 2 + msgp.Uint8Size + 3 + msgp.IntSize + 2 + msgp.Uint8Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 3 + msgp.BoolSize + 2 + msgp.Uint8Size + 3
+	s = 3 + 2 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.IntSize + 2 + msgp.Uint8Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 3 + msgp.BoolSize + 2 + msgp.Uint8Size + 3
 	if z.EventCursor == nil {
 		s += msgp.NilSize
 	} else {
@@ -3907,7 +3877,7 @@ func (z *RunStatus) Msgsize() (s int) {
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.StopReason) + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
+	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.StopReason) + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Signals {
 		s += z.Signals[za0001].Msgsize()
 	}
@@ -3917,7 +3887,7 @@ func (z *RunStatus) Msgsize() (s int) {
 	} else {
 		s += z.QueuedRetry.Msgsize()
 	}
-	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3
+	s += 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3
 	if z.ErrorBeforeRollback == nil {
 		s += msgp.NilSize
 	} else {
@@ -3937,8 +3907,8 @@ func (z *RunStatus) Msgsize() (s int) {
 func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(39)
-	var zb0001Mask uint64 /* 39 bits */
+	zb0001Len := uint32(38)
+	var zb0001Mask uint64 /* 38 bits */
 	_ = zb0001Mask
 	if z.Job == 0 {
 		zb0001Len--
@@ -4080,13 +4050,9 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1000000000
 	}
-	if z.PostponedEventAt == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x2000000000
-	}
 	if z.EventCursor == nil {
 		zb0001Len--
-		zb0001Mask |= 0x4000000000
+		zb0001Mask |= 0x2000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -4314,11 +4280,6 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendUint64(o, z.WaitStartLogIndex)
 		}
 		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
-			// string "pe"
-			o = append(o, 0xa2, 0x70, 0x65)
-			o = msgp.AppendInt64(o, int64(z.PostponedEventAt))
-		}
-		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
 			// string "ec"
 			o = append(o, 0xa2, 0x65, 0x63)
 			if z.EventCursor == nil {
@@ -4697,16 +4658,6 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "WaitStartLogIndex")
 				return
 			}
-		case "pe":
-			{
-				var zb0015 int64
-				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "PostponedEventAt")
-					return
-				}
-				z.PostponedEventAt = job.Time(zb0015)
-			}
 		case "ec":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -4718,14 +4669,14 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.EventCursor == nil {
 					z.EventCursor = new(EventCursor)
 				}
-				var zb0016 uint32
-				zb0016, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0015 uint32
+				zb0015, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "EventCursor")
 					return
 				}
-				for zb0016 > 0 {
-					zb0016--
+				for zb0015 > 0 {
+					zb0015--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "EventCursor")
@@ -4795,7 +4746,7 @@ func (z *RunStep) Msgsize() (s int) {
 	for za0001 := range z.Votes {
 		s += z.Votes[za0001].Msgsize()
 	}
-	s += 3 + msgp.BoolSize + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3
+	s += 3 + msgp.BoolSize + 3 + msgp.Uint64Size + 3
 	if z.EventCursor == nil {
 		s += msgp.NilSize
 	} else {

@@ -1,7 +1,6 @@
 package workflow
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -41,7 +40,8 @@ func Terminate(r *model.Run, w Env) *Transition {
 	}
 	t := abort(r, w, messages, TruncateError(cause))
 	if t.RunEnded {
-		t.Status.State, t.Status.Outcome, t.Status.Reason = job.RunCancelled, job.RunCancelled, r.Inbox[i].Text
+		t.Status.End(job.RunCancelled, w.Now())
+		t.Status.Reason = r.Inbox[i].Text
 	}
 	for i := range t.Cancellations {
 		t.Cancellations[i].Terminate = true
@@ -67,13 +67,15 @@ func abort(r *model.Run, w Env, messages int, cause *job.RunError) *Transition {
 	if s.State.Ended() && !slices.ContainsFunc(r.Inbox[:messages], reopens) {
 		return t
 	}
-	if cmp.Or(r.ResumeState, r.State) == job.RunCompensating { // a retry completes the rollback, and restores this result
+	if r.Phase.IsRollback() { // a retry completes the rollback, and restores this result
 		s.OutcomeBeforeRollback, s.ErrorBeforeRollback = s.Outcome, s.Error
 	}
-	s.State, s.Outcome, s.FinishedAt, s.Error = job.RunFailed, job.RunFailed, now, cause
-	s.NeedsLeader, s.WakeAt, s.Deadline, s.PausedAt, s.PausedBy, s.Signals, s.Output = false, 0, 0, 0, "", nil, nil
-	s.PausedByParent, s.PausedByUser, s.ResumeState, s.StopLevel, s.StopReason, s.Flags = false, false, 0, 0, "", s.Flags&^model.SucceededEarly
-	s.OutputOmitted, s.QueuedRetry, s.Recovery, s.RollBackWhenStopped, t.RunEnded = false, nil, nil, false, true
+	s.End(job.RunFailed, now)
+	s.Error, s.Output, s.OutputOmitted, s.Flags = cause, nil, false, s.Flags&^model.SucceededEarly
+	s.NeedsLeader, s.WakeAt, s.Signals, t.RunEnded = false, 0, nil, true
+	if s.RollbackRule == model.RollbackAlways {
+		s.RollbackRule = model.RollbackByPolicy
+	}
 	if s.OutcomeBeforeRollback != 0 || slices.ContainsFunc(r.Steps, func(st model.RunStep) bool { return st.IncompleteRollbacks > 0 }) {
 		s.Flags |= model.RollbackIncomplete
 	}

@@ -32,28 +32,19 @@ func AdvanceUpTo(d *Definition, r *model.Run, w Env, starts int) *Transition {
 	ev := newEvaluator(d, r, w, w.Now(), starts)
 	defer ev.largeWork.close()
 	ev.status.StateVersion = StateVersion
-	// A paused run is stored with the state RunPaused, and ResumeState holds the state that it had
-	// before the pause. Compute the transition with that earlier state. The evaluator still knows
-	// that the run is paused, because PausedAt is set.
-	if ev.status.State == job.RunPaused {
-		ev.status.State, ev.status.ResumeState = cmp.Or(ev.status.ResumeState, job.RunRunning), 0
-	}
-	if ev.status.State == job.RunRunning && ev.status.StartedAt == 0 {
+	if r.Phase == model.RunPhaseNew && r.State == job.RunRunning {
 		ev.startRun()
 	}
 	ev.consumeInbox()
 	for again := true; again; {
-		phase := ev.status.State
-		ev.advancePhase()
+		phase := ev.status.Phase
+		ev.advanceSteps()
 		ev.startRequestedRollback()
-		again = phase != ev.status.State || ev.offerSignals()
+		again = phase != ev.status.Phase || ev.offerSignals()
 	}
 	ev.finishSignalExchange()
 	ev.forwardPause()
 	ev.setWakeTime()
-	if ev.isPaused() && ev.status.State != job.RunPending {
-		ev.status.State, ev.status.ResumeState = job.RunPaused, ev.status.State
-	}
 	return ev.finishTransition()
 }
 
@@ -74,25 +65,28 @@ func (ev *evaluator) consumeInbox() {
 
 // startRun moves the run to the running state and sets its deadline.
 func (ev *evaluator) startRun() {
-	ev.status.State, ev.status.StartedAt = job.RunRunning, cmp.Or(ev.status.StartedAt, ev.now)
+	ev.openRun(model.OnRunStarted)
+	ev.status.StartedAt = cmp.Or(ev.status.StartedAt, ev.now)
 	if ev.def.Timeout > 0 {
 		ev.status.Deadline = ev.timerAfter(ev.def.Timeout)
 	}
 }
 
-// advancePhase performs the work of the run's current phase, and may move the run to the next one.
-func (ev *evaluator) advancePhase() {
+// advanceSteps performs the work of the run's current phase, and may move the run to the next one.
+func (ev *evaluator) advanceSteps() {
 	ev.recordStartCursor()
 	// Propagate the results of finished steps before starting any step. Otherwise, a step could
 	// start in one part of the run although a failure in another part should prevent it.
 	ev.advanceWithoutStarting()
 	ev.startsEnabled = !ev.isPaused()
-	switch ev.status.State {
-	case job.RunRunning, job.RunStopping:
+	switch ev.status.Phase {
+	case model.RunPhaseRunning, model.RunPhaseStopping:
 		ev.advanceMainSteps()
-	case job.RunCompensating:
+	case model.RunPhaseRecovering:
+		ev.advanceRecovery()
+	case model.RunPhaseCompensating:
 		ev.advanceRollback()
-	case job.RunFinishing:
+	case model.RunPhaseFinishing:
 		ev.advanceFinallySteps()
 	default:
 	}
@@ -111,10 +105,10 @@ func (ev *evaluator) isHeld() bool {
 
 // advanceWithoutStarting advances the steps of the current phase as far as possible without starting anything.
 func (ev *evaluator) advanceWithoutStarting() {
-	switch ev.status.State {
-	case job.RunRunning, job.RunStopping:
+	switch ev.status.Phase {
+	case model.RunPhaseRunning, model.RunPhaseStopping:
 		ev.advanceLists(ev.def.mainSteps, ev.runStopRequest())
-	case job.RunFinishing:
+	case model.RunPhaseFinishing:
 		ev.advanceLists(ev.def.finallySteps, stopRequest{})
 	default:
 	}
@@ -128,8 +122,10 @@ func (ev *evaluator) runStopRequest() stopRequest {
 func (ev *evaluator) advanceMainSteps() {
 	status := ev.status
 	list := ev.advanceLists(ev.def.mainSteps, ev.runStopRequest())
-	if list.failure != nil && status.Outcome == 0 && (!list.open || ev.def.root.onFailure != continueOnFailure) {
-		status.State, status.Outcome, status.Error = job.RunStopping, job.RunFailed, list.failure.Error
+	failureIsFinal := !list.open || ev.def.root.onFailure != continueOnFailure
+	if list.failure != nil && status.Outcome == 0 && failureIsFinal {
+		status.AdvancePhase(model.OnRunStopped)
+		status.Outcome, status.Error = job.RunFailed, list.failure.Error
 	}
 	if list.open || ev.isHeld() {
 		return
@@ -146,13 +142,25 @@ func (ev *evaluator) advanceMainSteps() {
 	default:
 		ev.completeMainSteps(list.exit)
 	}
-	status.State, status.Deadline = job.RunFinishing, 0
+	status.Deadline = 0
 	if ev.def.isLoopBody() {
 		status.EventCursor = ev.latestEventCursor(ev.def.mainSteps)
-	} else if status.Outcome != job.RunCompleted && (ev.def.onFailure == compensateOnFailure && !status.CompletedEarlier || status.RollBackWhenStopped) {
-		status.State, status.RollBackWhenStopped = job.RunCompensating, false
+	} else if status.Outcome != job.RunCompleted && ev.rollsBackOnFailure() {
+		status.RollbackRule = model.RollbackByPolicy
+		status.AdvancePhase(model.OnRollbackDue)
 		return
 	}
+	ev.endWork()
+}
+
+func (v *runView) rollsBackOnFailure() bool {
+	rule := v.status.RollbackRule
+	return rule == model.RollbackAlways || rule == model.RollbackByPolicy && v.def.onFailure == compensateOnFailure
+}
+
+// endWork moves the run on to the workflow's finally steps.
+func (ev *evaluator) endWork() {
+	ev.status.AdvancePhase(model.OnWorkEnded)
 	ev.reportIncompleteRollback()
 }
 
@@ -216,9 +224,7 @@ func (ev *evaluator) advanceFinallySteps() {
 // endRun moves the run to a terminal state.
 func (ev *evaluator) endRun(state job.RunState) {
 	status := ev.status
-	status.State, status.Outcome, status.FinishedAt, status.Deadline = state, state, ev.now, 0
-	status.PausedAt, status.PausedBy, status.StopLevel, status.StopReason = 0, "", 0, ""
-	status.PausedByParent, status.PausedByUser = false, false
+	status.End(state, ev.now)
 	status.Flags = status.Flags&^(model.HasUncompensatedWork|model.RolledBack|model.RollbackIncomplete) | ev.rollbackFlags()
 	if status.OutcomeBeforeRollback != 0 || ev.latestIncompleteRollback(math.MaxInt) != nil {
 		status.Flags |= model.RollbackIncomplete

@@ -126,22 +126,24 @@ func (d *Definition) CheckRollback(r *model.Run) *job.Error {
 
 // requestRollback handles a user's request to roll back a top-level run.
 func (ev *evaluator) requestRollback(m *model.RunMessage) {
-	if !ev.status.State.Ended() && !ev.status.CompensationRequested {
-		ev.status.RollBackWhenStopped = true
+	switch status := ev.status; {
+	case status.Phase == model.RunPhaseEnded:
+		status.RollbackRule = model.RollbackAlways
+	case !status.CompensationRequested:
+		status.RollbackRule = model.RollbackAlways
 		ev.cancel(m)
-		return
 	}
-	ev.status.RollBackWhenStopped = ev.status.State.Ended()
 }
 
 // startRequestedRollback reopens the run if it has ended, and a user has requested a rollback that
 // has not happened yet.
 func (ev *evaluator) startRequestedRollback() {
 	status := ev.status
-	if !status.RollBackWhenStopped || !status.State.Ended() {
+	if status.RollbackRule != model.RollbackAlways || !status.State.Ended() {
 		return
 	}
-	if status.RollBackWhenStopped = false; status.Flags.Has(model.HasUncompensatedWork|model.RollbackIncomplete) && !isTermination(status.Error) {
+	status.RollbackRule = model.RollbackByPolicy
+	if status.Flags.Has(model.HasUncompensatedWork|model.RollbackIncomplete) && !isTermination(status.Error) {
 		ev.handleCompensate(model.RunCompensate)
 	}
 }
@@ -153,7 +155,7 @@ func (ev *evaluator) handleCompensate(kind model.RunMessageKind) {
 	if !status.State.Ended() {
 		return
 	}
-	status.CompensationRequested, status.RollBackWhenStopped = true, false
+	status.CompensationRequested = true
 	status.Recovery = &model.RollbackRecovery{ThenRollBack: kind == model.RunCompensate || ev.hasStartedRollback()}
 	if status.Outcome == job.RunCompleted && !ev.def.isLoopBody() {
 		status.Outcome, status.Reason, status.Output = job.RunCancelled, "the parent run requested compensation", nil
@@ -162,25 +164,14 @@ func (ev *evaluator) handleCompensate(kind model.RunMessageKind) {
 		}
 	}
 	if ev.run.ConcurrencyKey != "" {
-		ev.reopenRun(job.RunPending)
+		ev.openRun(model.OnRollbackQueued)
 	} else {
 		ev.reopenForRollback()
 	}
 }
 
-// advanceRollback compensates the steps one at a time, in reverse order of completion. A reopened
-// run first repeats the incomplete rollbacks of its children.
+// advanceRollback compensates the steps one at a time, in reverse order of completion.
 func (ev *evaluator) advanceRollback() {
-	if recovery := ev.status.Recovery; recovery != nil {
-		if !ev.advanceRecovery() {
-			return
-		}
-		if ev.status.Recovery = nil; !recovery.ThenRollBack {
-			ev.finishRollback()
-			return
-		}
-		ev.reopenFailedCompensations()
-	}
 	for s := ev.nextStepToCompensate(); s != nil; s = ev.nextStepToCompensate() {
 		u := s.compensation
 		if ev.stepState(u) == nil && ev.mayStart() {
@@ -193,7 +184,7 @@ func (ev *evaluator) advanceRollback() {
 			return
 		}
 	}
-	ev.finishRollback()
+	ev.endWork()
 }
 
 // nextStepToCompensate returns the step whose compensation is in progress or comes next, or nil.
@@ -326,12 +317,6 @@ func (ev *evaluator) compensationResult(u *step, m *model.RunMessage) model.RunI
 	return model.RunItem{State: job.StepFailed, Job: m.Job, Child: m.Run, Flags: flags, Error: errorFromMessage(u, m)}
 }
 
-// finishRollback ends the compensation phase.
-func (ev *evaluator) finishRollback() {
-	ev.status.State = job.RunFinishing
-	ev.reportIncompleteRollback()
-}
-
 // reportIncompleteRollback fails the run if a rollback is incomplete, in the run or in a descendant.
 // It saves the run's result, which is restored when the compensations are repeated.
 func (ev *evaluator) reportIncompleteRollback() {
@@ -395,10 +380,10 @@ func (v *runView) hasStartedRollback() bool {
 	return false
 }
 
-// reopenForRollback moves the run to the compensation phase, and restores the result that it had
+// reopenForRollback moves the run to model.RunPhaseRecovering, and restores the result that it had
 // before a compensation failed.
 func (ev *evaluator) reopenForRollback() {
-	ev.reopenRun(job.RunCompensating)
+	ev.openRun(model.OnRecoveryDue)
 	if status := ev.status; status.OutcomeBeforeRollback != 0 {
 		status.Outcome, status.Error = status.OutcomeBeforeRollback, status.ErrorBeforeRollback
 		status.OutcomeBeforeRollback, status.ErrorBeforeRollback = 0, nil

@@ -62,10 +62,10 @@ func (ev *evaluator) failPendingRun(cause *job.RunError) {
 	if status.State != job.RunPending {
 		return
 	}
-	if status.CompensationRequested && status.OutcomeBeforeRollback == 0 {
+	if status.Phase == model.RunPhaseRollbackQueued && status.OutcomeBeforeRollback == 0 {
 		status.OutcomeBeforeRollback, status.ErrorBeforeRollback = status.Outcome, status.Error
 	}
-	status.QueuedRetry, status.Recovery, status.Error = nil, nil, cause
+	status.Error = cause
 	ev.endRun(job.RunFailed)
 }
 
@@ -90,7 +90,8 @@ func (ev *evaluator) pause(m *model.RunMessage) {
 		status.PausedByUser = true
 	}
 	if !ev.isPaused() {
-		status.PausedAt, status.PausedBy, status.Reason = ev.now, m.By, cmp.Or(status.Reason, m.Text)
+		status.SetPause(ev.now, m.By)
+		status.Reason = cmp.Or(status.Reason, m.Text)
 	}
 }
 
@@ -112,8 +113,8 @@ func (ev *evaluator) resume() {
 	}
 	status := ev.status
 	length := ev.now.Sub(status.PausedAt)
-	status.Deadline, status.PausedAt, status.PausedBy = status.Deadline.Add(length), 0, ""
-	status.PausedByParent, status.PausedByUser = false, false
+	status.Deadline = status.Deadline.Add(length)
+	status.SetPause(0, "")
 	if status.StopLevel == 0 && status.Outcome != job.RunCancelled { // keep Reason if it describes a cancellation
 		status.Reason = ""
 	}
@@ -174,15 +175,13 @@ func (ev *evaluator) cancel(m *model.RunMessage) {
 // requestStop asks the run's main steps to stop. It returns false if they are not running.
 func (ev *evaluator) requestStop(level model.StopLevel, reason string) bool {
 	status := ev.status
-	if status.State != job.RunRunning && status.State != job.RunStopping {
+	if !status.AdvancePhase(model.OnRunStopped) {
 		return false
 	}
 	stop := ev.runStopRequest().atLeast(level, reason)
-	status.State, status.StopLevel, status.StopReason, status.Deadline = job.RunStopping, stop.level, stop.reason, 0
+	status.StopLevel, status.StopReason, status.Deadline = stop.level, stop.reason, 0
 	return true
 }
-
-
 
 func describeActor(name, reason string) (text string) {
 	if name != "" {

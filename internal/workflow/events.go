@@ -2,7 +2,6 @@ package workflow
 
 import (
 	"math"
-	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
@@ -150,11 +149,6 @@ func (ev *evaluator) handleEvent(m *model.RunMessage) {
 	}
 }
 
-
-
-
-
-
 // isStoppedByRun reports whether the run has a stop request that applies to s. The request takes
 // effect only after the whole inbox has been handled, but a later event must not overtake it.
 func (ev *evaluator) isStoppedByRun(s *step) bool {
@@ -163,7 +157,7 @@ func (ev *evaluator) isStoppedByRun(s *step) bool {
 			return false
 		}
 	}
-	return ev.status.State == job.RunStopping && ev.status.StopLevel > 0
+	return ev.status.Phase == model.RunPhaseStopping && ev.status.StopLevel > 0
 }
 
 // eventTime returns the time that orders the event in m against the run's timers. That

@@ -24,9 +24,9 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 	v := newRunView(d, r, w)
 	switch r.State {
 	case job.RunPending:
-		if r.CompensationRequested {
+		if r.Phase == model.RunPhaseRollbackQueued {
 			addLine("A rollback of this run was requested, and the rollback is queued.")
-		} else if r.QueuedRetry != nil {
+		} else if r.Phase == model.RunPhaseRetryQueued {
 			addLine("The run was retried, and the retry is queued.")
 		}
 		if r.LoopStep != "" {
@@ -46,7 +46,7 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 	case job.RunStopping:
 		addLine("The run %s. It starts no new steps and is waiting for its running steps to finish.", describeOutcome(cmp.Or(r.Outcome, job.RunCancelled)))
 	case job.RunCompensating:
-		if r.Recovery != nil {
+		if r.Phase == model.RunPhaseRecovering {
 			addLine("The run is repeating the failed compensations of its child runs.")
 			break
 		}
@@ -86,8 +86,7 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 
 // isCleaningUp reports whether r is executing compensations or finally steps.
 func isCleaningUp(r *model.Run) bool {
-	phase := cmp.Or(r.ResumeState, r.State)
-	return phase == job.RunCompensating || phase == job.RunFinishing ||
+	return r.Phase.IsCleanup() ||
 		slices.ContainsFunc(r.Steps, func(st model.RunStep) bool { return st.Outcome != 0 && !st.State.Ended() })
 }
 

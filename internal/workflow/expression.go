@@ -31,7 +31,7 @@ type expression struct {
 	pathSegments []pathSegment
 	program      *celProgram
 	// inCommand is set if checkCommandValue must check the result.
-inCommand bool
+	inCommand bool
 }
 
 // celProgram is a CEL expression. Expressions with the same text share a celProgram, because

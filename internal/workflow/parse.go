@@ -30,7 +30,7 @@ type parser struct {
 	variables           map[string]*variable
 	pendingExpressions  []*pendingExpression
 	programsByText      map[string]*celProgram
-	pendingScripts []pendingScript
+	pendingScripts      []pendingScript
 	// schemasByText caches compiled schemas by their JSON text.
 	schemasByText map[string]*schema.Schema
 	// jobDefaults is the workflow's "defaults" mapping, or nil. A job inherits each field of the

@@ -73,9 +73,23 @@ func (v *runView) latestIncompleteRollback(below int) (latest *step) {
 	return latest
 }
 
-// advanceRecovery reopens the children whose rollback is incomplete, one at a time and latest first.
+// advanceRecovery performs the work of model.RunPhaseRecovering.
+func (ev *evaluator) advanceRecovery() {
+	if !ev.recoverChildren() {
+		return
+	}
+	if ev.status.Recovery.ThenRollBack {
+		ev.status.AdvancePhase(model.OnRollbackDue)
+		ev.reopenFailedCompensations()
+	} else {
+		ev.endWork()
+	}
+	ev.status.Recovery = nil
+}
+
+// recoverChildren reopens the children whose rollback is incomplete, one at a time and latest first.
 // It reports whether it has finished with all of them.
-func (ev *evaluator) advanceRecovery() bool {
+func (ev *evaluator) recoverChildren() bool {
 	waiter := ev.def.recoveryStep
 	if waiter == nil {
 		return true
@@ -126,7 +140,7 @@ func (v *runView) nextExecutionToRecover(at *model.RollbackRecovery) *step {
 	return s
 }
 
-// handleChildRecovered handles the result of the child run that advanceRecovery has reopened.
+// handleChildRecovered handles the result of the child run that recoverChildren has reopened.
 func (ev *evaluator) handleChildRecovered(m *model.RunMessage) {
 	ev.clearStep(ev.def.recoveryStep)
 	s, n := ev.def.ownStep(ev.status.Recovery.Step), ev.status.Recovery.Item

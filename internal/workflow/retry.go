@@ -60,7 +60,7 @@ func (ev *evaluator) queueRetry(m *model.RunMessage) {
 	status := ev.status
 	status.QueuedRetry = &model.QueuedRetry{From: m.Step, Outcome: status.Outcome, Error: status.Error}
 	status.Outcome, status.Error, status.Reason = 0, nil, ""
-	ev.reopenRun(job.RunPending)
+	ev.openRun(model.OnRetryQueued)
 }
 
 // dequeueRetry removes the queued retry and restores the run's earlier result. It returns the
@@ -88,20 +88,21 @@ func (ev *evaluator) cancelQueuedRetry(m *model.RunMessage) {
 
 // startPendingRun starts a pending run, or its queued retry or rollback.
 func (ev *evaluator) startPendingRun() {
-	switch {
-	case ev.status.State != job.RunPending:
-	case ev.status.QueuedRetry != nil:
+	switch ev.status.Phase {
+	case model.RunPhaseNew:
+		ev.startRun()
+	case model.RunPhaseRetryQueued:
 		_ = ev.reopenForRetry(ev.dequeueRetry()) // handleRetry has checked the retry, and the steps have not changed since
-	case ev.status.CompensationRequested:
+	case model.RunPhaseRollbackQueued:
 		ev.reopenForRollback()
 	default:
-		ev.startRun()
 	}
 }
 
-// reopenRun moves a finished run to the given phase.
-func (ev *evaluator) reopenRun(phase job.RunState) {
-	ev.status.State, ev.status.FinishedAt, ev.transition.RunEnded = phase, 0, false
+// openRun applies an event that starts the run, or reopens it if it has ended.
+func (ev *evaluator) openRun(e model.RunPhaseEvent) {
+	ev.status.AdvancePhase(e)
+	ev.status.FinishedAt, ev.transition.RunEnded = 0, false
 }
 
 // reopenForRetry prepares the run's unsuccessful steps to execute again. If the run has started a
@@ -120,7 +121,7 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 		if err := ev.reopenCompletedRollout(from); err != nil {
 			return err
 		}
-		from, status.CompletedEarlier = "", true
+		from, status.RollbackRule = "", cmp.Or(status.RollbackRule, model.RollbackNever)
 	case rolledBack && (from != "" || fullyRolledBack):
 		return job.Errorf(job.Conflict, "compensated", "the run cannot be resumed, because its steps have been compensated").
 			WithHint("start a new run; only a failed compensation can be retried, with a retry that has no options")
@@ -144,7 +145,6 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 		}
 	}
 	ev.clearLists(ev.def.finallySteps)
-	ev.reopenRun(job.RunRunning)
 	status.Outcome, status.Error, status.Reason = 0, nil, ""
 	ev.startRun()
 	return nil

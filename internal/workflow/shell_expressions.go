@@ -50,9 +50,9 @@ var (
 func (p *parser) classifyCommand(argv []string) []textKind {
 	kinds := make([]textKind, len(argv)+1)
 	for i := range argv {
-if i > 1 && scriptOptions[shellScript].MatchString(argv[i-2]) && kinds[i-1] == shellScript {
-continue // in sh -c SCRIPT sh ARGS, the second sh only names the script
-}
+		if i > 1 && scriptOptions[shellScript].MatchString(argv[i-2]) && kinds[i-1] == shellScript {
+			continue // in sh -c SCRIPT sh ARGS, the second sh only names the script
+		}
 		kind, from, to := findScript(argv, i)
 		for j := from; j < to; j++ {
 			if kinds[j] == plainData {

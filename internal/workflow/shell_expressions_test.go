@@ -54,12 +54,6 @@ func TestShellExpressionsInArgv(t *testing.T) {
 	)
 }
 
-
-
-
-
-
-
 func TestShellExpressionAdviceForEvaluatedPositions(t *testing.T) {
 	for _, script := range []string{"echo $((@Q))", "eval echo @Q", "sh -c @Q", "ssh h echo @Q", `ssh h "echo @X"`} {
 		script = strings.NewReplacer("@X", "${{ input.x }}", "@Q", "${{ quote(input.x) }}").Replace(script)
@@ -90,7 +84,6 @@ func TestShellExpressionsWithQuote(t *testing.T) {
 	checkShellCommands(t, true, "python3,-c,print(@Q)", "fish,-c,echo @Q", "ssh,host,sh,-c,@Q")
 	checkShellCommands(t, false, "ssh,host,ls,@Q")
 }
-
 
 func TestShellExpressionsInFilesOfOtherDirectories(t *testing.T) {
 	checkShellSteps(t, `{job: exec, with: {argv: [sh, a.sh], dir: d, files: {d/a.sh: "echo @X"}}}`, true)

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
@@ -40,19 +39,11 @@ func renderScript(d *workflow.Definition, x string, list []string) (script strin
 	return script
 }
 
-
 var safeScripts = []string{
 	"set -eu\ncd @Q || exit 1\nif [ @Q = @Q ]; then echo \"${HOME:-/}\" >>@Q; fi",
 	"case @Q in a|@Q) echo $((1+2));; esac; for i in @L; do echo \"$i\" @Q; done",
 	"export A=@Q B=$(echo @Q); f() { local a=@Q; }; printf '%s\\n' @Q @L | cat",
 }
-
-
-
-
-
-
-
 
 func TestShellScriptsInRealShells(t *testing.T) {
 	for _, script := range safeScripts {
@@ -65,7 +56,7 @@ func runWithHostileValues(t *testing.T, script string) {
 	t.Helper()
 	d := parseScript(script)
 	if d == nil {
-t.Fatalf("%q was rejected", script)
+		t.Fatalf("%q was rejected", script)
 	}
 	dir := t.TempDir()
 	for _, x := range []string{"a[$(>injected)]", "\nE\n>injected\n", "';>injected;'\";>injected;\"`>injected`"} {

@@ -1,7 +1,6 @@
 package runs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -41,8 +40,7 @@ func mustWaitForDisk(t *transition, level disk.SpaceLevel) bool {
 // ignores the inbox while r is executing compensation or "finally" steps, because those steps
 // cannot be cancelled.
 func isStoppingOrCancelled(r *model.Run) bool {
-	phase := cmp.Or(r.ResumeState, r.State)
-	return r.State == job.RunStopping || phase != job.RunCompensating && phase != job.RunFinishing && r.HasMessage(model.RunCancel)
+	return r.State == job.RunStopping || !r.Phase.IsCleanup() && r.HasMessage(model.RunCancel)
 }
 
 // minimalStopTransition returns a smaller transition for a run that is stopping. It is used when
