@@ -64,13 +64,13 @@ func TestWakeupAfterClockJumpsBack(t *testing.T) {
 		term := h.service.activeTerm.Load()
 		runShard := term.shards[id%numShards]
 		runShard.mu.Lock()
-		runShard.throttledRuns[id] = struct{}{} // prevents transitions while the clock is skewed
+		runShard.splittingRuns[id] = struct{}{} // prevents transitions while the clock is skewed
 		runShard.mu.Unlock()
 		h.setClockOffset(time.Hour)
 		time.Sleep(2 * time.Second)
 		h.setClockOffset(0)
 		runShard.mu.Lock()
-		delete(runShard.throttledRuns, id)
+		delete(runShard.splittingRuns, id)
 		runShard.mu.Unlock()
 		time.Sleep(wakeupLoadInterval)
 		h.wantCompleted(id)

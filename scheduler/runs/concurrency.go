@@ -314,7 +314,7 @@ func (t *leaderTerm) admitRunsForKey(ctx context.Context, k runConcurrencyKey) e
 			queued = true // this run has to wait, so later runs must wait too, even if their workflow version has a higher limit
 		}
 	}
-	for part := range t.activity.proposals(items) {
+	for part := range slices.Chunk(items, maxRunsPerBatch) {
 		if _, err := t.Propose(ctx, part...); err != nil {
 			return err
 		}

@@ -17,9 +17,8 @@
 //   - service.go, shard.go and wakeups.go queue the runs that have work.
 //   - transition.go computes and commits transitions. env.go provides the data for the computation.
 //   - prepare.go adds a transition to the log entry that causes the transition.
-//   - size.go, disk.go, throttle.go and abort.go limit transitions. They also fail a run that
+//   - size.go, disk.go and abort.go limit transitions. They also fail a run that
 //     exceeds a limit.
-//   - fair_share.go keeps proposals small while namespaces compete.
 //   - concurrency.go admits runs that share a concurrency key.
 //   - actions.go executes call and notify steps. targets.go handles unreachable agents.
 //   - event_waits.go and event_matcher.go deliver events to waiting steps.

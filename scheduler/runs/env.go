@@ -85,7 +85,7 @@ func (e *runEnv) IsOfDeletedWorkflow(id job.ID) bool {
 
 // PendingJobsQuota implements workflow.QuotaEnv.
 func (e *runEnv) PendingJobsQuota() int64 {
-	limits, _ := e.term.Machine.Quotas(e.run.Namespace)
+	limits := e.term.Machine.Quotas(e.run.Namespace)
 	return limits.PendingJobs
 }
 

@@ -316,7 +316,7 @@ func (t *leaderTerm) releaseMatchSlotAndPropose(ctx context.Context, m *eventMat
 	<-m.namespaceMatchers.matchSemaphore
 	// One event can wake many steps. Propose the messages in chunks, so that they do not delay
 	// other writes to the log.
-	for part := range t.activity.proposals(m.pendingMessages) {
+	for part := range slices.Chunk(m.pendingMessages, maxRunsPerBatch) {
 		t.proposeIdempotent(ctx, part...)
 	}
 	m.pendingMessages, m.pendingPayloadBytes = nil, 0

@@ -124,13 +124,8 @@ type leaderTerm struct {
 	loopListCache       loopListCache
 	lineages            lineageCache
 	stops               pendingStops
-	activity            namespaceActivity
 	// targetWatches has a *targetWatch key for each rollout that is running and not paused.
 	targetWatches sync.Map
-	// lastNonBulkTransitionAt controls the throttling of bulk loops, which are loops with very many
-	// items. It holds the job.Time at which a run outside such a loop last advanced. Bulk loops are
-	// throttled for bulkThrottleWindow after this time. See throttle.go.
-	lastNonBulkTransitionAt atomic.Int64
 	// lastChainLimitMessage is the last message that reportChainLimit logged.
 	lastChainLimitMessage atomic.Pointer[string]
 	// quotaLogMinute is the Unix minute in which a run that waits for a quota was last logged.
@@ -205,7 +200,6 @@ func (t *leaderTerm) followFeed(ctx context.Context, sub *feed.Subscription) err
 
 // enqueueRunInNamespace adds a run to its shard's queue, so that its next transition is computed.
 func (t *leaderTerm) enqueueRunInNamespace(namespace string, id job.ID) {
-	t.activity.record(namespace)
 	t.shardOf(id).enqueue(namespace, id)
 }
 

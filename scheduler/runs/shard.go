@@ -53,8 +53,6 @@ type runShard struct {
 	// the run's actions, event waits and wake-up time. For these runs, the shard still has to do
 	// so. The set also holds runs that have more steps to queue; see leaderAction.hasOverflow.
 	runsNeedingActionSync map[job.ID]struct{}
-	// throttledRuns holds the runs that are currently yielding to other runs. See throttle.go.
-	throttledRuns map[job.ID]struct{}
 	// splittingRuns holds the runs whose transition is being committed by one of splitWorkers. The
 	// shard skips them until then. See commitInBackground.
 	splittingRuns map[job.ID]struct{}
@@ -65,15 +63,12 @@ type runShard struct {
 	parkedRunsByDiskLevel [disk.Full + 1]map[queuedRun]struct{}
 	// panicCounts counts the consecutive panics of each run. Only the shard's goroutine uses it.
 	panicCounts map[job.ID]int
-	// nextBulkStartAt is the earliest time at which throttled bulk loops may start more items. Each
-	// started item moves this time forward by bulkItemInterval.
-	nextBulkStartAt time.Time
 }
 
 func newShard() *runShard {
 	return &runShard{
 		runQueue: newRunQueue(), background: newBackgroundWorker(), runsNeedingActionSync: make(map[job.ID]struct{}),
-		throttledRuns: make(map[job.ID]struct{}), panicCounts: make(map[job.ID]int),
+		panicCounts:   make(map[job.ID]int),
 		splittingRuns: make(map[job.ID]struct{}),
 	}
 }

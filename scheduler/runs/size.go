@@ -134,7 +134,7 @@ func (t *leaderTerm) withInboxPrefix(ctx context.Context, r *model.Run) (*model.
 	prefix, size := *r, 0
 	prefix.Inbox = slices.Clone(r.Inbox)
 	for i := range prefix.Inbox {
-		if !keepAll && (size > maxInboxBytesPerTransition || i == contendedInboxMessages && t.activity.isContended(r.Namespace)) {
+		if !keepAll && size > maxInboxBytesPerTransition {
 			prefix.Inbox = prefix.Inbox[:i]
 			break
 		}
@@ -159,11 +159,8 @@ func (t *leaderTerm) withInboxPrefix(ctx context.Context, r *model.Run) (*model.
 // well as their number.
 func (t *leaderTerm) cancelsTooLargeForEntry(ctx context.Context, x *transition) bool {
 	c := x.command
-	switch n := len(c.JobsToCancel) + len(c.MessagesToRuns); {
-	case n <= maxCancelsPerEntry:
+	if len(c.JobsToCancel)+len(c.MessagesToRuns) <= maxCancelsPerEntry {
 		return false
-	case n > maxRunsPerBatch && t.activity.isContended(x.runBefore.Namespace):
-		return true
 	}
 	size := 0
 	for i := 0; i < len(c.JobsToCancel) && size <= maxCancelledBytesPerEntry; i++ {
@@ -204,7 +201,7 @@ const (
 func (t *leaderTerm) commitInBackground(ctx context.Context, s *runShard, x *transition) {
 	namespace, id := x.runBefore.Namespace, x.runBefore.ID
 	if !s.startSplitting(id) {
-		s.throttleRun(namespace, id, splitRetryDelay)
+		time.AfterFunc(splitRetryDelay, func() { s.enqueue(namespace, id) })
 		return
 	}
 	s.splitWorkers.Go(func() {
@@ -273,7 +270,7 @@ func (t *leaderTerm) proposeCancelsInChunks(ctx context.Context, x *transition) 
 		return repeatable
 	})
 	for _, chunk := range chunks {
-		for part := range t.activity.proposals(chunk) {
+		for part := range slices.Chunk(chunk, maxRunsPerBatch) {
 			results, err := t.Propose(ctx, part...)
 			// Give up only if the proposal failed or the log is overloaded. Ignore any other rejection,
 			// because it means that the job or child run has already ended.

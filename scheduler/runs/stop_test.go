@@ -153,7 +153,7 @@ func TestDescendantsStartNothingAfterAnAncestorIsPaused(t *testing.T) {
 				root := h.startRun("{}")
 				synctest.Wait()
 				slow := map[string]job.ID{"root": root, "iteration": h.getRunItem(root, "outer", 1).Child}[slowRun]
-				h.service.activeTerm.Load().shardOf(slow).throttleRun("", slow, time.Minute)
+				h.delayTransitions(slow, time.Minute)
 				h.sendRunMessage(root, model.RunPause, "")
 				h.executeJobsAndWant("[one ]") // a job that was already submitted still runs
 				time.Sleep(2 * time.Minute)
@@ -245,5 +245,15 @@ func TestNoJobStartsWhileALargeLoopIsCancelled(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		h.executeJobsAndWant("[cleanup ]")
 		h.wantStateSoon(id, job.RunCancelled)
+	})
+}
+
+// delayTransitions makes the shard skip a run for d.
+func (h *harness) delayTransitions(id job.ID, d time.Duration) {
+	s := h.service.activeTerm.Load().shardOf(id)
+	s.startSplitting(id)
+	time.AfterFunc(d, func() {
+		s.finishSplitting(id)
+		s.enqueue("", id)
 	})
 }

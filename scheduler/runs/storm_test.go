@@ -70,7 +70,7 @@ func TestDescendantsWaitForAncestorCancellation(t *testing.T) {
 		root := h.startRun("{}")
 		before := len(h.allRuns())
 		// Delay the root's transition until the timers of its grandchildren have expired.
-		h.service.activeTerm.Load().shardOf(root).throttleRun("", root, 2*time.Minute)
+		h.delayTransitions(root, 2*time.Minute)
 		h.sendRunMessage(root, model.RunCancel, "")
 		time.Sleep(90 * time.Second)
 		if after := len(h.allRuns()); after != before {

@@ -51,18 +51,14 @@ func (t *leaderTerm) shardLoop(ctx context.Context, s *runShard) error {
 func (t *leaderTerm) nextTransitionBatch(ctx context.Context, s *runShard, taken []queuedRun) ([]*transition, []queuedRun) {
 	var batch []*transition
 	size, runBytes := 0, 0
-	takenByNamespace, shareUsed := make(map[string]int), false
-	for start := time.Now(); !shareUsed && len(taken) < maxRunsPerBatch && size <= maxBatchBytes && runBytes <= maxBatchRunRowBytes && time.Since(start) < maxBatchComputeTime; {
+	for start := time.Now(); len(taken) < maxRunsPerBatch && size <= maxBatchBytes && runBytes <= maxBatchRunRowBytes && time.Since(start) < maxBatchComputeTime; {
 		r, computed, ok := s.next(taken)
 		if !ok {
 			break
 		}
 		taken = append(taken, r)
-		namespace := cmp.Or(r.namespace, job.DefaultNamespace)
-		takenByNamespace[namespace]++
-		shareUsed = takenByNamespace[namespace] >= t.activity.maxRunsPerProposal(namespace)
 		id := r.id
-		if s.isThrottled(id) || s.isSplitting(id) {
+		if s.isSplitting(id) {
 			continue
 		}
 		level := t.DiskLevel()
@@ -105,7 +101,6 @@ func (t *leaderTerm) commitTransitions(ctx context.Context, s *runShard, batch [
 		err := results[i].Error()
 		switch e := results[i].Err; {
 		case e == nil:
-			t.throttleBulk(s, x)
 			if hasStopRequest(x.runBefore) { // otherwise, keep the record of a request that has just arrived
 				t.handOverStopRequest(x)
 			}
@@ -349,7 +344,6 @@ func (t *leaderTerm) computeWithStartLimit(ctx context.Context, d *workflow.Defi
 	if starts == 0 {
 		replaceOutputsWithInboxRefs(x.command, prefix.Inbox)
 	}
-	t.noteNonBulkTransition(x, e.now)
 	return x, nil
 }
 
