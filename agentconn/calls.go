@@ -6,8 +6,10 @@ import (
 	"sync"
 
 	"github.com/coder/websocket"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/chanutil"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -33,10 +35,10 @@ type ActiveCall struct {
 	mu               sync.Mutex
 	unreadMessages   []wire.Message
 	unreadChunkBytes int64 // flow-control credit used up by the chunks in unreadMessages
-	// unreadBytes is the total size of the messages that the call holds in memory. These are
-	// unreadMessages, plus the message that Next returned most recently. lastReturnedBytes is the
-	// size of that one message.
-	unreadBytes, lastReturnedBytes int64
+	// unreadBytes is the total size of unreadMessages. memory also covers the message that Next
+	// returned most recently.
+	unreadBytes int64
+	memory      memory.Charge
 	// inputCreditBytes is the remaining credit for sending input to the agent, at most
 	// callFlowWindowBytes.
 	inputCreditBytes int64
@@ -67,54 +69,20 @@ type callTable struct {
 //
 // If the payload is large, Call may have to wait for memory. It gives up after a minute, or earlier
 // if ctx ends.
-func (h *Hub) Call(ctx context.Context, agent model.Key, c wire.Call) (_ *ActiveCall, err error) {
-	namespace, id := agent.Split()
-	cancel, err := h.reserveEncodedCopy(ctx, namespace, c.Payload, c.PayloadBytes)
+func (h *Hub) Call(ctx context.Context, agent model.Key, c wire.Call) (*ActiveCall, error) {
+	s, err := h.sessionOf(agent)
 	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		if err != nil {
-			cancel()
-		}
-	}()
-	h.mu.RLock()
-	s := h.sessionsByAgent[string(agent)]
-	h.mu.RUnlock()
-	if s == nil {
-		return nil, job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
+	call, err := s.openCall(&c)
+	if err != nil {
+		return nil, err
 	}
-	call := &ActiveCall{session: s, messageAvailable: make(chan struct{}, 1), inputCreditAvailable: make(chan struct{}, 1)}
-	s.mu.Lock()
-	switch {
-	case s.closeReason != nil || !s.welcomeSent:
-		s.mu.Unlock()
-		return nil, job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
-	case s.calls.moving:
-		s.mu.Unlock()
-		return nil, job.Errorf(job.Unavailable, "agent_moving", "agent %q is finishing its calls before it moves to another node", id)
-	case len(s.calls.openCallsByID) >= maxConcurrentCallsPerAgent, s.sendQueue.unwrittenBytes > 0 && s.sendQueue.unwrittenBytes+len(c.Payload)+len(c.PayloadBytes) > h.cfg.MaxSendQueueBytes:
-		s.mu.Unlock()
-		return nil, job.Errorf(job.Overloaded, "agent_busy", "agent %q is overloaded: it has too many open calls or its send queue is full", id)
-	case !h.payloadBudget.acquire(&s.queuedPayloads, namespace, c.Payload, c.PayloadBytes, h.cfg.MaxQueuedPayloadBytes):
-		s.mu.Unlock()
-		return nil, errPayloadBudgetFull
+	if err := s.sendPayload(ctx, wire.Message{Call: &c}); err != nil {
+		s.removeCall(c.CallID)
+		return nil, err
 	}
-	s.calls.lastCallID++
-	c.CallID = s.calls.lastCallID
-	if call.id = c.CallID; !c.FireAndForget {
-		c.InitialCreditBytes = callFlowWindowBytes
-		if s.calls.openCallsByID == nil {
-			s.calls.openCallsByID = make(map[uint64]*ActiveCall)
-		}
-		s.calls.openCallsByID[c.CallID] = call
-	}
-	s.mu.Unlock()
 	h.metrics.callsSent.Inc()
-	s.sendToAgent([]wire.Message{{Call: &c}})
-	if c.FireAndForget {
-		return nil, nil //nolint:nilnil // a fire-and-forget call has no ActiveCall
-	}
 	return call, nil
 }
 
@@ -128,13 +96,12 @@ func (h *Hub) Call(ctx context.Context, agent model.Key, c wire.Call) (_ *Active
 func (a *ActiveCall) Next(ctx context.Context) (wire.Message, error) {
 	for {
 		a.mu.Lock()
-		a.trySetUnreadBytes(a.unreadBytes - a.lastReturnedBytes)
-		a.lastReturnedBytes = 0
+		a.memory.Shrink(a.unreadBytes)
 		if len(a.unreadMessages) > 0 {
 			m := a.unreadMessages[0]
 			a.unreadMessages[0] = wire.Message{}
 			a.unreadMessages = a.unreadMessages[1:]
-			a.lastReturnedBytes = callMessageSize(&m)
+			a.unreadBytes -= int64(m.Msgsize())
 			if m.Chunk != nil {
 				a.unreadChunkBytes -= m.Chunk.CreditCost()
 			}
@@ -170,14 +137,12 @@ func (a *ActiveCall) grantReplyCredit(m *wire.Message) {
 // Close ends the call. If the agent's handler has not replied yet, Close asks the agent to cancel
 // the handler.
 func (a *ActiveCall) Close(reason string) {
-	a.session.mu.Lock()
-	delete(a.session.calls.openCallsByID, a.id)
-	a.session.mu.Unlock()
+	a.session.removeCall(a.id)
 	a.mu.Lock()
 	finished := a.finished && !a.chunkDropped
 	a.chunkDropped = false
-	a.finished, a.unreadMessages, a.lastReturnedBytes = true, nil, 0
-	a.trySetUnreadBytes(0)
+	a.finished, a.unreadMessages = true, nil
+	a.memory.Release()
 	a.wakeWaiters()
 	a.mu.Unlock()
 	if !finished {
@@ -224,8 +189,8 @@ func (s *session) handleCallMessage(m *wire.Message) *closeReason {
 		}
 		sanitizeChunk(c)
 	}
-	if !x.trySetUnreadBytes(x.unreadBytes + callMessageSize(m)) {
-		x.finished, x.err, x.chunkDropped = true, errReplyBudgetFull, m.Chunk != nil
+	if x.unreadBytes += int64(m.Msgsize()); !x.memory.Grow(memory.Unread, x.unreadBytes) {
+		x.finished, x.err, x.chunkDropped = true, errNoReplyMemory, m.Chunk != nil
 		x.wakeWaiters()
 		return nil
 	}
@@ -253,8 +218,8 @@ func (s *session) failOpenCalls() {
 	s.mu.Lock()
 	all := s.calls.openCallsByID
 	s.calls.openCallsByID = nil
-	s.hub.payloadBudget.release(&s.queuedPayloads)
-	s.hub.payloadBudget.release(&s.writingPayloads)
+	s.queuedPayloads.release()
+	s.writingPayloads.release()
 	s.mu.Unlock()
 	for _, c := range all {
 		c.mu.Lock()
@@ -296,3 +261,38 @@ func sanitizeChunk(c *wire.Chunk) {
 		c.Data, c.Bytes = nil, c.Data
 	}
 }
+
+// openCall assigns c its ID. Unless c is fire-and-forget, it also registers and returns an ActiveCall.
+func (s *session) openCall(c *wire.Call) (call *ActiveCall, _ error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch _, id := model.Key(s.agentKey).Split(); {
+	case s.calls.moving && s.closeReason == nil:
+		return nil, job.Errorf(job.Unavailable, "agent_moving", "agent %q is finishing its calls before it moves to another node", id)
+	case len(s.calls.openCallsByID) >= maxConcurrentCallsPerAgent:
+		return nil, job.Errorf(job.Overloaded, "agent_busy", "agent %q is overloaded: it has too many open calls", id)
+	}
+	s.calls.lastCallID++
+	if c.CallID = s.calls.lastCallID; !c.FireAndForget {
+		c.InitialCreditBytes = callFlowWindowBytes
+		call = &ActiveCall{
+			session: s, id: c.CallID, memory: s.hub.cfg.Memory.NewCharge(),
+			messageAvailable: make(chan struct{}, 1), inputCreditAvailable: make(chan struct{}, 1),
+		}
+		if s.calls.openCallsByID == nil {
+			s.calls.openCallsByID = make(map[uint64]*ActiveCall)
+		}
+		s.calls.openCallsByID[c.CallID] = call
+	}
+	return call, nil
+}
+
+func (s *session) removeCall(id uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.calls.openCallsByID, id)
+}
+
+var errNoReplyMemory = job.Errorf(job.Overloaded, "memory_full",
+	"the handler ran, but its reply was discarded because the agent's node holds too many unread replies; "+
+		"read faster, call fewer agents at a time, or raise --memory")

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -29,12 +28,11 @@ func TestOversizedHelloIsRejected(t *testing.T) {
 
 func TestLargeFrameBeforeHelloReservesMemory(t *testing.T) {
 	t.Parallel()
-	pool := memory.NewPool("in", 8<<20)
-	s := &session{hub: New(Config{InboundMemory: pool})}
-	if _, err := s.readFrameBytes(t.Context(), strings.NewReader(strings.Repeat(" ", 1<<20)), nil); err != nil {
+	s := &session{hub: New(Config{})}
+	if _, err := s.readFrameBytes(strings.NewReader(strings.Repeat(" ", 1<<20)), nil); err != nil {
 		t.Fatal(err)
 	}
-	if pool.UsedBytes() < 1<<20 {
-		t.Errorf("a 1 MiB frame reserved %d bytes, want at least 1 MiB", pool.UsedBytes())
+	if len(s.hub.largeFrames) != 1 {
+		t.Error("a 1 MiB frame does not count as a large frame")
 	}
 }

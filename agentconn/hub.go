@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/memory"
-	"github.com/orrery-io/orrery/internal/share"
 	"github.com/orrery-io/orrery/internal/wire"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // Config configures a Hub. A zero duration or size selects the default.
@@ -39,9 +39,6 @@ type Config struct {
 	Log            *slog.Logger
 	Registerer     prometheus.Registerer
 
-	// HasSeveralNamespaces reports whether each namespace is limited to its default share of
-	// MaxSessions, InboundMemory and MaxQueuedPayloadBytes. If it is nil, no shares apply.
-	HasSeveralNamespaces func() bool
 	// MaxSessions is the maximum number of agent connections to this node. The default is 20,000.
 	MaxSessions int
 	// HelloTimeout is how long a new connection has to send its hello. The default is 10 seconds.
@@ -57,11 +54,12 @@ type Config struct {
 	// MaxMissedHeartbeats is the number of consecutive missed heartbeats after which a connection
 	// is closed. The default is 3.
 	MaxMissedHeartbeats int
-	// InboundMemory limits the memory used to read large frames from agents. If it is nil, there is
-	// no limit. The hub reserves memory as soon as it detects that a frame is large, and releases
-	// the memory after forwarding the frame's messages. If no memory is available, the hub stops
-	// reading from that agent and waits.
-	InboundMemory *memory.Pool
+	// Memory is charged for the payloads of calls and user messages until they are written, and for
+	// replies until they are read. If it is nil, there is no limit.
+	Memory *memory.Semaphore
+	// MaxLargeFrames is how many large frames the hub reads concurrently. The default is 32. Frames are
+	// not charged to Memory, because results and heartbeats must never wait for clients.
+	MaxLargeFrames int
 	// LeaderCongested reports whether results are piling up, either at the leader or on the link to
 	// the leader. While it returns true, the hub pauses after each large frame that it reads. If
 	// LeaderCongested is nil, the hub never pauses for congestion.
@@ -70,14 +68,6 @@ type Config struct {
 	// queued for one agent. The default is 64 MiB. If a dispatch does not fit, the hub sends the
 	// leader a reject message for it.
 	MaxSendQueueBytes int
-	// MaxQueuedPayloadBytes limits the total size of the large payloads in the send queues of all
-	// agents. It applies to the payloads of calls and user messages. The default is 64 MiB. A
-	// payload that does not fit is rejected.
-	MaxQueuedPayloadBytes int
-	// MaxUnreadReplyBytes limits the total size of the replies from agents that callers have not
-	// read yet. The default is 256 MiB. One namespace can use at most half of the limit. A call
-	// fails if its reply does not fit.
-	MaxUnreadReplyBytes int
 	// MaxRetainedOutputBytes limits the streamed job output that the hub keeps for readers that
 	// attach later. The default is 64 MiB.
 	MaxRetainedOutputBytes int
@@ -103,9 +93,7 @@ func (c Config) withDefaults() Config {
 	c.CloseTimeout = cmp.Or(c.CloseTimeout, 2*time.Second)
 	c.StopTimeout = cmp.Or(c.StopTimeout, 500*time.Millisecond)
 	c.MaxMissedHeartbeats = cmp.Or(c.MaxMissedHeartbeats, 3)
-	c.MaxQueuedPayloadBytes = cmp.Or(c.MaxQueuedPayloadBytes, 64<<20)
 	c.MaxRetainedOutputBytes = cmp.Or(c.MaxRetainedOutputBytes, 64<<20)
-	c.MaxUnreadReplyBytes = cmp.Or(c.MaxUnreadReplyBytes, 256<<20)
 	c.MaxSendQueueBytes = cmp.Or(c.MaxSendQueueBytes, 64<<20)
 	c.MaxSendQueueMessages = cmp.Or(c.MaxSendQueueMessages, 16<<10)
 	return c
@@ -114,9 +102,6 @@ func (c Config) withDefaults() Config {
 // Hub manages the agent connections of one node. It accepts connections only while Run is running.
 // It is safe for concurrent use.
 type Hub struct {
-	payloadBudget payloadBudget
-	replyBudget   replyBudget
-
 	cfg                 Config
 	log                 *slog.Logger
 	metrics             *metrics
@@ -126,6 +111,7 @@ type Hub struct {
 	abuseThrottle       abuseThrottle
 	bufferPool          sync.Pool // of *[]byte; shared so that idle sessions hold no buffer
 
+	largeFrames    chan struct{} // holds one element for each large frame being read
 	closedSessions closedSessionCache
 	readLoopWG     sync.WaitGroup // the sessions' readLoop goroutines
 	waitingWriters atomic.Int32   // writeLoop goroutines that have been created but have not run yet
@@ -142,7 +128,6 @@ type Hub struct {
 	draining          bool
 	announcedNodeURLs []string
 	sessions          map[*session]struct{} // includes connections that have not sent a hello
-	namespaceSessions share.Ledger          // counts the entries of sessions
 	sessionsByID      map[string]*session
 	sessionsByAgent   map[string]*session // the newest session of each agent
 }
@@ -159,10 +144,10 @@ func New(cfg Config) *Hub {
 		sessions:        make(map[*session]struct{}),
 		sessionsByID:    make(map[string]*session),
 		sessionsByAgent: make(map[string]*session),
+		largeFrames:     make(chan struct{}, cmp.Or(cfg.MaxLargeFrames, 32)),
 		runStarted:      make(chan struct{}),
 	}
 	h.logSubscribers.droppedLinesMetric = m.subscriberLinesDropped
-	h.payloadBudget.encodedCopyMemory = memory.NewPool("payload_copies", int64(cfg.MaxQueuedPayloadBytes))
 	h.jobOutputs.maxTotalBytes = int64(cfg.MaxRetainedOutputBytes)
 	return h
 }
@@ -287,16 +272,14 @@ func (h *Hub) listSessions() []*session {
 }
 
 // startSession registers a new connection and starts its reader. It returns false if the hub is not
-// running or is sending its agents to other nodes, or if the namespace has used its share.
+// running or is sending its agents to other nodes.
 func (h *Hub) startSession(ctx context.Context, s *session) bool {
-	tenant := h.tenant(s.namespace)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.running || h.draining || h.secondClusterReason != "" || h.sessionShareFull(tenant) {
+	if !h.running || h.draining || h.secondClusterReason != "" {
 		return false
 	}
 	h.sessions[s] = struct{}{}
-	h.namespaceSessions.Add(s.namespace, 1)
 	h.metrics.openSessions.Set(float64(len(h.sessions)))
 	h.readLoopWG.Go(func() { s.readLoop(ctx) })
 	return true
@@ -319,7 +302,6 @@ func (h *Hub) removeSession(s *session) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.sessions, s)
-	h.namespaceSessions.Add(s.namespace, -1)
 	delete(h.sessionsByID, s.id)
 	if h.sessionsByAgent[s.agentKey] == s {
 		delete(h.sessionsByAgent, s.agentKey)
@@ -329,7 +311,7 @@ func (h *Hub) removeSession(s *session) {
 
 // upgradeRejectionReason returns an error code and message if the hub cannot accept another
 // connection, and empty strings if it can.
-func (h *Hub) upgradeRejectionReason(tenant share.Tenant) (code, reason string) {
+func (h *Hub) upgradeRejectionReason() (code, reason string) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	switch {
@@ -341,21 +323,9 @@ func (h *Hub) upgradeRejectionReason(tenant share.Tenant) (code, reason string) 
 		return "draining", "this node is being drained and is not accepting agents; use " + h.otherNodeHintText()
 	case len(h.sessions) >= h.cfg.MaxSessions:
 		return "too_many_agents", "this node has reached its limit of connected agents; use another node"
-	case h.sessionShareFull(tenant):
-		return "too_many_agents", "the namespace has used its share of this node's agent connections; use another node, or raise --max-connections"
 	default:
 		return "", ""
 	}
-}
-
-// tenant returns the tenant that is charged for a namespace's agents. The caller must not hold mu.
-func (h *Hub) tenant(namespace string) share.Tenant {
-	return share.Tenant{Name: namespace, Limited: h.cfg.HasSeveralNamespaces != nil && h.cfg.HasSeveralNamespaces()}
-}
-
-// sessionShareFull reports whether a tenant has used its share of MaxSessions. The caller holds mu.
-func (h *Hub) sessionShareFull(tenant share.Tenant) bool {
-	return tenant.Limited && h.namespaceSessions.Exceeds(tenant.Name, 1, int64(h.cfg.MaxSessions))
 }
 
 // otherNodeHintText returns a phrase such as "another node, such as URL". A draining node includes

@@ -2,11 +2,8 @@ package agentconn
 
 import (
 	"context"
-	"errors"
+	"net"
 	"time"
-
-	"github.com/orrery-io/orrery/internal/share"
-	"github.com/orrery-io/orrery/internal/wire"
 )
 
 const (
@@ -14,9 +11,6 @@ const (
 	// the node reserves memory for the frame. Within this limit, the node extends the read deadline
 	// whenever more of the frame arrives.
 	largeFrameTimeout = 30 * time.Second
-	// largeFrameCopies is how many copies of a large frame are held in memory: one raw and one
-	// decoded.
-	largeFrameCopies = 2
 	// maxUnthrottledFrameBytes is the size of the largest frame that is exempt from backpressure.
 	// After such a frame, the reader does not pause, even if the leader is congested.
 	maxUnthrottledFrameBytes = 4 << 10
@@ -29,34 +23,29 @@ const (
 
 // frameReservation tracks the memory that the reader has reserved for the current frame.
 type frameReservation struct {
-	reservedBytes int64     // reserved from Config.InboundMemory
-	frameBytes    int       // set once the whole frame has been read
-	readDeadline  time.Time // until this time, the socket's read deadline is extended whenever more of the frame arrives
+	isLarge      bool      // the frame counts toward Config.MaxLargeFrames
+	frameBytes   int       // set once the whole frame has been read
+	readDeadline time.Time // until this time, the socket's read deadline is extended whenever more of the frame arrives
 }
 
-// reserveLargeFrame reserves memory for a large frame, waiting if necessary.
+// reserveLargeFrame waits until the hub may read another large frame.
 //
 // During the wait, the node does not read from the agent and therefore sees no heartbeats.
 // reserveLargeFrame keeps extending the read deadline, so that the agent is not disconnected for
 // missing heartbeats.
-func (s *session) reserveLargeFrame(ctx context.Context) error {
-	if s.currentFrameReservation.reservedBytes > 0 || s.hub.cfg.InboundMemory == nil {
-		return nil
-	}
-	n := int64(largeFrameCopies * wire.MaxFrameSize)
-	for {
-		limit, cancel := context.WithTimeout(ctx, time.Second)
-		err := s.hub.cfg.InboundMemory.For(s.hub.tenant(s.namespace)).AcquireWait(limit, n)
-		cancel()
-		switch {
-		case err == nil:
-			s.currentFrameReservation.reservedBytes, s.currentFrameReservation.readDeadline = n, time.Now().Add(largeFrameTimeout)
-			return nil
-		case ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded) || s.isClosing():
-			return err
+func (s *session) reserveLargeFrame() error {
+	for !s.currentFrameReservation.isLarge {
+		select {
+		case s.hub.largeFrames <- struct{}{}:
+			s.currentFrameReservation = frameReservation{isLarge: true, readDeadline: time.Now().Add(largeFrameTimeout)}
+		case <-time.After(time.Second):
+			if s.isClosing() {
+				return net.ErrClosed
+			}
+			s.extendReadDeadline()
 		}
-		s.extendReadDeadline()
 	}
+	return nil
 }
 
 // throttleAndReleaseFrame releases the memory of a frame that has been forwarded. If the leader is
@@ -65,8 +54,10 @@ func (s *session) reserveLargeFrame(ctx context.Context) error {
 func (s *session) throttleAndReleaseFrame(ctx context.Context) {
 	frame := s.currentFrameReservation
 	s.currentFrameReservation = frameReservation{}
-	defer s.hub.cfg.InboundMemory.For(share.Tenant{Name: s.namespace}).Release(frame.reservedBytes)
-	if frame.reservedBytes == 0 && frame.frameBytes <= maxUnthrottledFrameBytes || !s.hub.cfg.LeaderCongested() {
+	if frame.isLarge {
+		defer func() { <-s.hub.largeFrames }()
+	}
+	if frame.frameBytes <= maxUnthrottledFrameBytes || !s.hub.cfg.LeaderCongested() {
 		return
 	}
 	tick := time.NewTicker(congestionPollInterval)

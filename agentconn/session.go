@@ -48,10 +48,10 @@ type session struct {
 	mu        sync.Mutex
 	attempts  attemptTracker
 	sendQueue sendQueue
-	// queuedPayloads and writingPayloads identify the payloads that this session counts against
-	// Hub.payloadBudget. The payloads in queuedPayloads are still in the send queue. Those in
+	// queuedPayloads and writingPayloads hold the charges of calls and user messages.
+	// The payloads in queuedPayloads are still in the send queue. Those in
 	// writingPayloads are being written to the agent.
-	queuedPayloads, writingPayloads []payloadKey
+	queuedPayloads, writingPayloads payloadCharges
 	undeliverableDispatches         undeliverableDispatches
 	heartbeats                      heartbeatState
 	calls                           callTable
@@ -261,7 +261,7 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 	}
 	buf := s.hub.getBuffer()
 	defer s.hub.putBuffer(buf)
-	if *buf, err = s.readFrameBytes(ctx, r, *buf); err != nil {
+	if *buf, err = s.readFrameBytes(r, *buf); err != nil {
 		return nil, s.closeReasonForReadError(err)
 	}
 	s.currentFrameReservation.frameBytes = len(*buf)
@@ -281,10 +281,10 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 // readFrameBytes reads one frame from r into b, growing b as needed. It stops after MaxFrameSize+1
 // bytes. The extra byte lets the decoder detect an oversized frame.
 //
-// For a large frame, readFrameBytes waits for memory from Config.InboundMemory, even if the frame
+// For a large frame, readFrameBytes waits for its turn, even if the frame
 // is the hello. Once the hello has been received, each part of a large frame extends the read
 // deadline.
-func (s *session) readFrameBytes(ctx context.Context, r io.Reader, b []byte) ([]byte, error) {
+func (s *session) readFrameBytes(r io.Reader, b []byte) ([]byte, error) {
 	const part = 64 << 10
 	limit := wire.MaxFrameSize
 	b = b[:0]
@@ -304,10 +304,10 @@ func (s *session) readFrameBytes(ctx context.Context, r io.Reader, b []byte) ([]
 			return b, err
 		}
 		if len(b) >= part {
-			if s.announcedHello != nil && (s.currentFrameReservation.reservedBytes == 0 || time.Now().Before(s.currentFrameReservation.readDeadline)) {
+			if s.announcedHello != nil && (!s.currentFrameReservation.isLarge || time.Now().Before(s.currentFrameReservation.readDeadline)) {
 				s.extendReadDeadline()
 			}
-			if err := s.reserveLargeFrame(ctx); err != nil {
+			if err := s.reserveLargeFrame(); err != nil {
 				return b, err
 			}
 		}

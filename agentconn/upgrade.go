@@ -23,7 +23,7 @@ import (
 // from the job.NamespaceHeader header. If the header is absent, the default namespace is used. To
 // limit what the agent may claim, see WithAuthorization.
 func (h *Hub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if code, reason := h.upgradeRejectionReason(h.tenant(r.Header.Get(job.NamespaceHeader))); code != "" {
+	if code, reason := h.upgradeRejectionReason(); code != "" {
 		w.Header().Set("Retry-After", "2")
 		h.rejectUpgrade(w, http.StatusServiceUnavailable, code, reason)
 		return

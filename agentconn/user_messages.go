@@ -26,45 +26,19 @@ const (
 //
 // If the message is large, SendUserMessage may have to wait for memory. It gives up after a minute,
 // or earlier if ctx ends.
-func (h *Hub) SendUserMessage(ctx context.Context, agent model.Key, p *wire.AgentMessage) (err error) {
-	namespace, id := agent.Split()
-	cancel, err := h.reserveEncodedCopy(ctx, namespace, p.Data, p.Bytes)
+func (h *Hub) SendUserMessage(ctx context.Context, agent model.Key, p *wire.AgentMessage) error {
+	s, err := h.sessionOf(agent)
 	if err != nil {
 		return err
-	}
-	defer func() {
-		if err != nil {
-			cancel()
-		}
-	}()
-	h.mu.RLock()
-	s := h.sessionsByAgent[string(agent)]
-	h.mu.RUnlock()
-	if s == nil {
-		return job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
 	}
 	s.upstreamMu.Lock()
 	acceptsMessages := s.announcedHello != nil && s.announcedHello.AcceptsMessages
 	s.upstreamMu.Unlock()
 	if !acceptsMessages {
+		_, id := agent.Split()
 		return job.Errorf(job.Conflict, "messages_not_supported", "agent %q does not accept messages because it has no message handler", id)
 	}
-	m := wire.Message{AgentMessage: p}
-	s.mu.Lock()
-	size := m.Msgsize()
-	connected, full := s.closeReason == nil && s.welcomeSent, s.sendQueue.unwrittenBytes > 0 && s.sendQueue.unwrittenBytes+size > h.cfg.MaxSendQueueBytes
-	acquired := connected && !full && h.payloadBudget.acquire(&s.queuedPayloads, namespace, p.Data, p.Bytes, h.cfg.MaxQueuedPayloadBytes)
-	s.mu.Unlock()
-	switch {
-	case !connected:
-		return job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
-	case full:
-		return job.Errorf(job.Overloaded, "agent_busy", "agent %q is reading too slowly, and its send queue is full", id)
-	case !acquired:
-		return errPayloadBudgetFull
-	}
-	s.sendToAgent([]wire.Message{m})
-	return nil
+	return s.sendPayload(ctx, wire.Message{AgentMessage: p})
 }
 
 // UserMessageListener receives the user messages that an agent sends.

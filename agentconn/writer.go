@@ -38,15 +38,17 @@ func (q *sendQueue) collectQueuedDispatchKeys() map[attemptKey]bool {
 // exceed Config.MaxSendQueueBytes, the leader receives a reject for that dispatch instead. If the
 // queue exceeds its limit on the number of messages, the session is closed.
 func (s *session) sendToAgent(msgs []wire.Message) {
-	if s.enqueue(msgs) {
+	s.mu.Lock()
+	hasRejects := s.enqueue(msgs)
+	s.mu.Unlock()
+	if hasRejects {
 		s.sendQueuedRejects()
 	}
 }
 
 // enqueue adds msgs to the send queue, and reports whether there are rejects to send to the leader.
+// s.mu must be held.
 func (s *session) enqueue(msgs []wire.Message) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	if s.closeReason != nil {
 		return false // the session is closing; its final envelope will list for the leader the dispatches that the agent may have received
 	}
@@ -78,7 +80,7 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 			if _, rejected := s.undeliverableDispatches.heartbeatSeqAtReject[a]; rejected {
 				continue
 			}
-			if s.sendQueue.unwrittenBytes > 0 && s.sendQueue.unwrittenBytes+size > s.hub.cfg.MaxSendQueueBytes {
+			if !s.sendQueueHasRoom(size) {
 				if queued == nil {
 					queued = s.sendQueue.collectQueuedDispatchKeys()
 				}
@@ -88,8 +90,6 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 				continue
 			}
 			s.sendQueue.unwrittenBytes += size
-		case m.Call != nil, m.AgentMessage != nil:
-			s.sendQueue.unwrittenBytes += m.Msgsize()
 		}
 		s.heartbeats.highestDispatchNumber = max(s.heartbeats.highestDispatchNumber, dispatchNumberOf(&m))
 		s.sendQueue.msgs = wire.AppendPooled(s.sendQueue.msgs, &m)
@@ -100,6 +100,11 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 	}
 	s.startWriter()
 	return len(s.undeliverableDispatches.unsentRejects) > 0
+}
+
+// sendQueueHasRoom reports whether a message of the given size may be queued. s.mu must be held.
+func (s *session) sendQueueHasRoom(size int) bool {
+	return s.sendQueue.unwrittenBytes == 0 || s.sendQueue.unwrittenBytes+size <= s.hub.cfg.MaxSendQueueBytes
 }
 
 // dispatchNumberOf returns a message's dispatch sequence number, or zero if it has none.
@@ -133,7 +138,7 @@ func (s *session) takeSendQueue() ([]wire.Message, *closeReason) {
 	defer s.mu.Unlock()
 	msgs := s.sendQueue.msgs
 	s.sendQueue = sendQueue{unwrittenMessages: len(msgs), writerActive: true}
-	s.hub.payloadBudget.release(&s.writingPayloads)
+	s.writingPayloads.release()
 	s.writingPayloads, s.queuedPayloads = s.queuedPayloads, nil
 	s.undeliverableDispatches.warningLogged = false
 	for i := range msgs {
@@ -172,7 +177,7 @@ func (s *session) writeLoop(ctx context.Context) {
 		}
 		wire.ReleasePooled(msgs)
 		s.mu.Lock()
-		s.hub.payloadBudget.release(&s.writingPayloads)
+		s.writingPayloads.release()
 		if more = len(s.sendQueue.msgs) > 0 || s.closeReason != nil; !more {
 			s.sendQueue = sendQueue{} // clears writerActive, so the next message starts a new writer
 		}

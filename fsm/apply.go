@@ -100,7 +100,7 @@ func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
 		a.validCredential = it.Credential
 	}
 	if it.Request != nil {
-		if known, err := a.requestLog.ReplayOrReject(it, r, a.index, a.now, a.tables.HasSeveralNamespaces); known || err != nil {
+		if known, err := a.requestLog.ReplayOrReject(it, r, a.index, a.now); known || err != nil {
 			return err
 		}
 	}

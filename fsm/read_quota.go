@@ -5,22 +5,14 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// Quotas returns the quotas of a namespace. "" is the default namespace. It also reports whether the
-// cluster has several namespaces, in which case default shares apply.
-func (m *Machine) Quotas(namespace string) (limits model.QuotaLimits, shared bool) {
+// Quotas returns the quotas of a namespace. "" is the default namespace.
+func (m *Machine) Quotas(namespace string) (limits model.QuotaLimits) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
 	if q := m.liveStore.Tables.Quota(namespace); q != nil {
 		limits = q.Limits
 	}
-	return limits, m.liveStore.Tables.HasSeveralNamespaces()
-}
-
-// HasSeveralNamespaces reports whether a namespace besides the default one exists, in which case
-// default shares apply.
-func (m *Machine) HasSeveralNamespaces() bool {
-	_, shared := m.Quotas("")
-	return shared
+	return limits
 }
 
 // QuotaUsage returns how much of each quota an existing namespace uses at the given time. Streams is

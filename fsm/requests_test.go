@@ -367,45 +367,25 @@ func BenchmarkRequests(b *testing.B) {
 	}
 }
 
-func TestRequestLogIsSharedAmongNamespaces(t *testing.T) {
+func TestFullRequestLogAcceptsAdministrators(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{maxRequestLogBytes: 8000})
 	id := 0
 	// fill submits jobs until the request log rejects one, and checks the size that the log reaches.
-	fill := func(namespace, actor string, wantBytes int64) (accepted int) {
+	fill := func(actor string, wantBytes int64) {
 		t.Helper()
-		for ; ; accepted++ {
+		for {
 			id++
 			it := submitWithRequestID(fmt.Sprint(id))
-			it.Namespace, it.Actor = namespace, actor
+			it.Actor = actor
 			if err := h.applyItems(it)[0].Err; err != nil {
 				if got := h.machine.RequestStats().Bytes; err.Code != "request_ids_full" || got < wantBytes || got > wantBytes+200 {
-					t.Fatalf("namespace %q: got %v at %d bytes, want request_ids_full at about %d", namespace, err, got, wantBytes)
+					t.Fatalf("actor %q: got %v at %d bytes, want request_ids_full at about %d", actor, err, got, wantBytes)
 				}
-				return accepted
+				return
 			}
 		}
 	}
-	expire := func() {
-		for range 12 {
-			h.now += job.Time(job.Minute)
-			id++
-			it := submitWithRequestID(fmt.Sprint(id))
-			it.Request.TTL = 1
-			h.applyItems(it)
-		}
-	}
-	h.mustApply(&command.SetNamespace{Name: "deleted"})
-	h.mustApply(&command.DeleteNamespace{Name: "deleted"})
-	fill("", "", 8000)
-	fill("", "file:root", 8500)
-	h.mustApply(&command.SetNamespace{Name: "a"})
-	for range 2 {
-		expire()
-		fill("a", "", 4000)
-		if h.reopen(); fill("a", "", 4000) != 0 {
-			t.Error("a restart changed the namespace's usage")
-		}
-		fill("", "", 5950)
-	}
+	fill("", 8000)
+	fill("file:root", 8500)
 }

@@ -120,7 +120,7 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 		}
 		return results[0][0], m.Flush(ctx)
 	}
-	if limits, _ := m.Quotas(""); limits != (model.QuotaLimits{}) { // a full quota would reject the test job
+	if limits := m.Quotas(""); limits != (model.QuotaLimits{}) { // a full quota would reject the test job
 		if _, err := apply(&command.SetQuotas{}); err != nil {
 			return err
 		}

@@ -15,7 +15,7 @@ var errTooManyAnonymousRequests = job.Errorf(job.Overloaded, "memory_full", "thi
 
 // errTooManyConnections rejects a request whose connection was accepted while the node was already
 // at its connection limit.
-var errTooManyConnections = job.Errorf(job.Unavailable, "too_many_connections", "this node has reached its connection limit, or your namespace has used its share of that limit").
+var errTooManyConnections = job.Errorf(job.Unavailable, "too_many_connections", "this node has reached its connection limit").
 	WithHint("retry in a second or use another node; the limit depends on --max-connections and the node's open file limit")
 
 // serveOverConnLimit handles an authenticated request on a connection that exceeds the connection
@@ -40,7 +40,6 @@ func (a *API) serveOverConnLimit(response *rest.Response, r *http.Request) {
 func (a *API) serveAnonymous(response *rest.Response, r *http.Request, handler http.Handler) {
 	share, ok := connlimit.ReserveRequest(r)
 	defer share.Release()
-	response.AnonymousBudget = share
 	rc := http.NewResponseController(response.ResponseWriter)
 	if r.ProtoMajor == 1 {
 		_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))

@@ -72,25 +72,22 @@ func TestAnonymousRequestsHaveDeadlines(t *testing.T) {
 	})
 }
 
-func TestAnonymousBodiesUseTheirOwnBudget(t *testing.T) {
+func TestAnonymousBodiesLeaveRoomForOthers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		bodies := memory.NewPool("request_bodies", 64<<20)
-		send := serveAPIWithConnLimits(t, MemoryBudget{RequestBodies: bodies})
+		inFlight := memory.NewSemaphore(2 << 20)
+		send := serveAPIWithConnLimits(t, MemoryBudget{InFlight: inFlight})
 		upload := func(size, sent int) net.Conn {
 			return send(fmt.Sprintf("POST /webhook HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", size, strings.Repeat(" ", sent)))
 		}
-		stalled := upload(300<<10, 299<<10)
+		upload(300<<10, 299<<10)
 		synctest.Wait()
-		if n := bodies.UsedBytes(); n != 0 {
-			t.Errorf("an unauthenticated body holds %d bytes of the pool for authenticated ones", n)
+		for size, want := range map[int]int{100 << 10: http.StatusTooManyRequests, 4 << 10: http.StatusOK} {
+			if resp, err := http.ReadResponse(bufio.NewReader(upload(size, size)), nil); err != nil || resp.StatusCode != want {
+				t.Errorf("%d bytes: got %v, %v; want status %d", size, resp, err, want)
+			}
 		}
-		// This body is too large for a pooled buffer, which would need no reservation.
-		resp, err := http.ReadResponse(bufio.NewReader(upload(260<<10, 260<<10)), nil)
-		if err != nil || resp.StatusCode != http.StatusOK {
-			t.Fatalf("got %v, %v; want status 200", resp, err)
-		}
-		if n, _ := stalled.Read(make([]byte, 1)); n > 0 {
-			t.Error("the stalled upload was not evicted")
+		if n := inFlight.Used(); n >= inFlight.Limit(memory.Input) {
+			t.Errorf("unauthenticated bodies hold %d bytes, which leaves nothing for authenticated ones", n)
 		}
 	})
 }

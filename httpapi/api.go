@@ -6,6 +6,9 @@ import (
 	"log/slog"
 	"net/http"
 	"sync"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -33,7 +36,6 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/runs"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // Scheduler reports agent load and explains why jobs are waiting. On every node, it returns the
@@ -127,6 +129,8 @@ type Config struct {
 
 // API is the HTTP handler of a node. It is safe for concurrent use.
 type API struct {
+	http2Requests atomic.Int64 // authenticated, and in flight
+
 	restServer    *rest.Server
 	backend       *backend.Backend
 	machine       *fsm.Machine

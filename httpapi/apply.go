@@ -68,9 +68,9 @@ func (*responseBuffer) WriteHeader(int)     {}
 // responseAs starts an internal request with the caller's current roles, which an earlier internal
 // request may have changed. The state machine checks the token and the roles again for each command.
 func (a *API) responseAs(ctx context.Context, caller *rest.Response, w http.ResponseWriter) *rest.Response {
-	// The caller has reserved the memory. Waiting for its share of a pool here would delay other tenants.
+	// The caller has reserved the memory.
 	r := rest.NewServer(rest.MemoryBudget{NodeMemoryExhausted: caller.MemoryExhausted}, a.log).NewResponse(w)
-	r.Principal, r.TokenGrant, r.Tenant, r.Audit = caller.Principal, caller.TokenGrant, caller.Tenant, caller.Audit
+	r.Principal, r.TokenGrant, r.Audit = caller.Principal, caller.TokenGrant, caller.Audit
 	if g := caller.TokenGrant; g != nil && g.Credential != "" {
 		r.Principal = access.Resolve(a.machine, caller.Principal.Name)
 		r.TokenGrant = &token.Grant{ID: g.ID, Name: g.Name, Credential: access.Credential(g.ID, r.Principal), RevocationCtx: ctx}

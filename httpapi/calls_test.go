@@ -15,7 +15,6 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/httpapi/internal/callapi"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -208,12 +207,15 @@ func TestCallsKeepBinaryOutput(t *testing.T) {
 	})
 }
 
-func TestCollectedRepliesUseStreamMemory(t *testing.T) {
+func TestCollectedRepliesAreCharged(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		a := newCallTestAPIWithMemory(t, MemoryBudget{Streams: memory.NewPool("streams", 5*callapi.BaseCallMemoryBytes)})
-		payload := `"` + strings.Repeat("x", 2*callapi.BaseCallMemoryBytes) + `"`
+		inFlight := memory.NewSemaphore(1 << 20)
+		a := newCallTestAPIWithMemory(t, MemoryBudget{InFlight: inFlight})
+		payload := `"` + strings.Repeat("x", memory.FreeBytes/4) + `"`
+		release := fill(inFlight, memory.Unread)
 		a.post("/v1/call/echo?target=all", payload).wantProblem(413, "too_large")
-		a.post("/v1/call/echo?target=2", payload).wantStatus(200)
+		release()
+		a.post("/v1/call/echo?target=all", payload).wantStatus(200)
 	})
 }
 

@@ -40,7 +40,8 @@ func postFullBodyThenRead(t *testing.T, conn net.Conn, path string, body int) (*
 
 func TestErrorReachesClientWithUnreadBody(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		a := newTestAPI(t, func(c *Config) { c.MemoryBudget.RequestBodies = memory.NewPool("request_bodies", 1<<20) })
+		a, inFlight := newLowMemoryTestAPI(t)
+		defer fill(inFlight, memory.Input)()
 		for _, test := range []struct {
 			path   string
 			body   int

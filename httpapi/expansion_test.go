@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/runapi"
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
@@ -61,8 +62,9 @@ func TestRunBatchLimitsExpandedSize(t *testing.T) {
 func TestRunBatchChargesDefaultsToRequestMemory(t *testing.T) {
 	testenv.SkipIfShort(t)
 	inVirtualTime(t, func(t *testing.T) {
-		a, _ := newLowMemoryTestAPI(t)
+		a, budget := newLowMemoryTestAPI(t)
 		putWorkflowWithLargeDefault(a)
+		defer fill(budget, memory.Input)()
 		a.post("/v1/workflows/w/runs/batch", repeatedJSONArray("{}", 20)).wantProblem(429, "memory_full")
 	})
 }

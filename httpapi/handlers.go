@@ -33,6 +33,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
 	"github.com/orrery-io/orrery/httpapi/internal/typeapi"
 	"github.com/orrery-io/orrery/httpapi/internal/workflowapi"
+	"github.com/orrery-io/orrery/internal/memory"
 )
 
 // newHandlersAndResources creates the handler for each area of the API, such as jobs or queues. It
@@ -83,7 +84,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	}
 
 	identities := &identityapi.Handler{Backend: b, Machine: m}
-	apply := applyapi.New(b, a.restServer.MemoryBudget.RequestBodies, a.applyTarget(cfg, a), func() *applyapi.Target { return a.newSandbox(*cfg) }, a.openAPIDocument)
+	apply := applyapi.New(b, a.restServer.MemoryBudget.InFlight.Limit(memory.Input), a.applyTarget(cfg, a), func() *applyapi.Target { return a.newSandbox(*cfg) }, a.openAPIDocument)
 	a.runHandler, a.batchHandler = runs, batches
 
 	// These resources combine the routes of several handlers.

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -20,19 +21,17 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-// newLowMemoryTestAPI returns an API with small memory pools. The test fails if any pool still has
-// memory reserved when the test ends.
-func newLowMemoryTestAPI(t *testing.T) (*testAPI, *MemoryBudget) {
-	r := &MemoryBudget{RequestBodies: memory.NewPool("request_bodies", 4<<20), Responses: memory.NewPool("responses", 8<<20), Streams: memory.NewPool("streams", 4*rest.WaitingRequestMemoryBytes)}
-	full := false
-	r.NodeMemoryExhausted = func() bool { return full }
-	a := newTestAPI(t, func(c *Config) { c.MemoryBudget = *r })
+// newLowMemoryTestAPI returns an API with a small semaphore. The test fails if any memory is still
+// charged when the test ends.
+func newLowMemoryTestAPI(t *testing.T) (*testAPI, *memory.Semaphore) {
+	s := memory.NewSemaphore(8 << 20)
+	a := newTestAPI(t, func(c *Config) { c.MemoryBudget = MemoryBudget{InFlight: s, MaxStreams: 1, MaxRequests: 1} })
 	t.Cleanup(func() {
-		if n := r.RequestBodies.UsedBytes() + r.Responses.UsedBytes() + r.Streams.UsedBytes(); n != 0 {
+		if n := s.Used(); n != 0 {
 			t.Errorf("%d bytes were not released", n)
 		}
 	})
-	return a, r
+	return a, s
 }
 
 const largeBodyPrefix = `{"type":"echo","payload":"`
@@ -45,7 +44,7 @@ func TestBodyMemoryLimit(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		a, r := newLowMemoryTestAPI(t)
 		a.post("/v1/jobs", largeSubmissionBody()).wantStatus(201)
-		r.RequestBodies.AcquireOrReject(3 << 20)
+		release := fill(r, memory.Input)
 		response := a.post("/v1/jobs", largeSubmissionBody())
 		response.wantProblem(429, "memory_full")
 		if response.header.Get("Retry-After") == "" {
@@ -53,7 +52,8 @@ func TestBodyMemoryLimit(t *testing.T) {
 		}
 		a.post("/v1/jobs/batch", "["+largeSubmissionBody()+"]").wantProblem(429, "memory_full")
 		a.post("/v1/jobs", `{"type":"echo"}`).wantStatus(201) // small bodies are still accepted
-		r.RequestBodies.Release(3 << 20)
+		a.get("/v1/jobs").wantStatus(200)
+		release()
 		a.post("/v1/jobs/batch", "["+largeSubmissionBody()+"]").wantStatus(200)
 	})
 }
@@ -94,22 +94,23 @@ func TestResponseMemoryLimit(t *testing.T) {
 				path = "/v1/jobs?limit=500&cursor=" + list.NextCursor
 			}
 		}
-		if count != 5 || r.Responses.UsedBytes() != 0 {
-			t.Errorf("got %d jobs and %d bytes still reserved, want 5 and 0", count, r.Responses.UsedBytes())
+		if count != 5 || r.Used() != 0 {
+			t.Errorf("got %d jobs and %d bytes still reserved, want 5 and 0", count, r.Used())
 		}
 	})
 }
 
-func TestStreamMemoryLimit(t *testing.T) {
+func TestStreamLimit(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		a, r := newLowMemoryTestAPI(t)
+		a, _ := newLowMemoryTestAPI(t)
 		id := a.submitJob()
-		r.Streams.AcquireOrReject(4 * rest.WaitingRequestMemoryBytes)
+		go a.get("/v1/jobs/" + id.String() + "?wait=2s")
+		time.Sleep(time.Second)
 		a.get("/v1/jobs/"+id.String()+"?wait=10s").wantProblem(503, "too_many_streams")
 		a.sendRequest(http.MethodGet, "/v1/events", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
 		a.sendRequest(http.MethodGet, "/v1/jobs/"+id.String()+"/logs", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
 		a.sendRequest(http.MethodGet, "/v1/jobs/"+id.String()+"/events", "", "Accept", rest.MediaSSE).wantProblem(503, "too_many_streams")
-		r.Streams.Release(4 * rest.WaitingRequestMemoryBytes)
+		time.Sleep(2 * time.Second)
 		a.get("/v1/jobs/" + id.String() + "?wait=1ms").wantStatus(200)
 	})
 }
@@ -126,8 +127,8 @@ func TestWaitingRequestRetainsNoRow(t *testing.T) {
 
 func checkWaiterRetainsNoRow(t *testing.T, query string) {
 	const count = 12
-	responsePool := memory.NewPool("responses", 8<<20)
-	a := newTestAPIWithMachine(t, fsm.Config{MaxJobCacheBytes: 1 << 20, MaxDirtyBytes: 1 << 20, MaxEventRingBytes: 1 << 20}, func(c *Config) { c.MemoryBudget.Responses = responsePool })
+	inFlight := memory.NewSemaphore(8 << 20)
+	a := newTestAPIWithMachine(t, fsm.Config{MaxJobCacheBytes: 1 << 20, MaxDirtyBytes: 1 << 20, MaxEventRingBytes: 1 << 20}, func(c *Config) { c.MemoryBudget.InFlight = inFlight })
 	var ids []job.ID
 	for range count {
 		ids = append(ids, a.submitJob(func(s *model.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`) }))
@@ -143,7 +144,7 @@ func checkWaiterRetainsNoRow(t *testing.T, query string) {
 		return int64(m.HeapAlloc) //nolint:gosec // the heap is far smaller than MaxInt64
 	}
 	before := live()
-	responsePool.AcquireOrReject(8 << 20)
+	defer fill(inFlight, memory.Output)()
 	ctx, cancel := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	var responded atomic.Int64
@@ -160,40 +161,43 @@ func checkWaiterRetainsNoRow(t *testing.T, query string) {
 	}
 	cancel()
 	all.Wait()
-	responsePool.Release(8 << 20)
-}
-
-func TestHTTP2RequestsAreLimitedByMemory(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		pool := memory.NewPool("http2_requests", 100<<10)
-		a := newTestAPI(t, func(c *Config) { c.MemoryBudget.HTTP2Requests = pool })
-		status := func(protoMajor, headerBytes int) int {
-			r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/v1/queues", nil)
-			r.ProtoMajor = protoMajor
-			r.Header.Set("Cookie", strings.Repeat("x", headerBytes))
-			w := httptest.NewRecorder()
-			a.ServeHTTP(w, r)
-			return w.Code
-		}
-		pool.AcquireOrReject(40 << 10)
-		if small, large, http1 := status(2, 1), status(2, 30<<10), status(1, 30<<10); small != 200 || large != 429 || http1 != 200 {
-			t.Errorf("got status %d for small headers, %d for large ones and %d for large ones over HTTP/1; want 200, 429 and 200", small, large, http1)
-		}
-		if pool.UsedBytes() != 40<<10 {
-			t.Errorf("%d bytes are in use after the requests", pool.UsedBytes())
-		}
-	})
 }
 
 func TestUnpagedListsReserveMemory(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		a, r := newLowMemoryTestAPI(t)
-		r.Responses.AcquireOrReject(8 << 20)
-		defer r.Responses.Release(8 << 20)
+		defer fill(r, memory.Output)()
 		for _, path := range []string{"/v1/queues", "/v1/limits", "/v1/operations", "/v1/namespaces", "/v1/overview", "/v1/workflows/w/versions"} {
 			a.get(path).wantProblem(429, "memory_full")
 		}
 		a.get("/healthz").wantStatus(200)
 		a.get("/v1/jobs/" + a.submitJob().String()).wantStatus(200)
+	})
+}
+
+// fill leaves no room in s for the given priority.
+func fill(s *memory.Semaphore, p memory.Priority) (release func()) {
+	c := s.NewCharge()
+	c.Grow(p, s.Limit(p))
+	return c.Release
+}
+
+func TestHTTP2RequestsAreLimited(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a, _ := newLowMemoryTestAPI(t)
+		status := func(protoMajor int, path string) int {
+			r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost"+path, nil)
+			r.ProtoMajor = protoMajor
+			w := httptest.NewRecorder()
+			a.ServeHTTP(w, r)
+			return w.Code
+		}
+		go status(2, "/v1/jobs/"+a.submitJob().String()+"?wait=2s")
+		time.Sleep(time.Second)
+		during, http1 := status(2, "/v1/queues"), status(1, "/v1/queues")
+		time.Sleep(2 * time.Second)
+		if after := status(2, "/v1/queues"); during != 429 || http1 != 200 || after != 200 {
+			t.Errorf("got status %d at the limit, %d over HTTP/1 and %d afterward; want 429, 200 and 200", during, http1, after)
+		}
 	})
 }

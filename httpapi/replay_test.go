@@ -388,10 +388,10 @@ func TestCommittedRequestIsNotReportedAsRejected(t *testing.T) {
 	})
 	t.Run("no more requests may wait", func(t *testing.T) {
 		inVirtualTime(t, func(t *testing.T) {
-			a, budget := newLowMemoryTestAPI(t)
+			a, _ := newLowMemoryTestAPI(t)
 			a.put("/v1/workflows/w", `{"workflow":"w","steps":[{"wait":"go"}]}`).wantStatus(201)
-			budget.Streams.AcquireOrReject(4 * rest.WaitingRequestMemoryBytes)
-			defer budget.Streams.Release(4 * rest.WaitingRequestMemoryBytes)
+			_, stop, _ := a.restServer.NewResponse(nil).RegisterLongRequest(t.Context())
+			defer stop()
 			a.post("/v1/workflows/w/runs?wait=10m", "").wantStatus(201)
 			a.post("/v1/runs/1/signals/go", "").wantStatus(200)
 			a.post("/v1/jobs?wait=10m", `{"type":"echo"}`).wantStatus(201)

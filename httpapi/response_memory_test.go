@@ -8,10 +8,8 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/httpapi/internal/callapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/scheduleapi"
-	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
@@ -37,16 +35,6 @@ func TestLogPagesAreLimitedInBytes(t *testing.T) {
 				t.Errorf("%q returns %d lines of text, want %d", query, n, want)
 			}
 		}
-	})
-}
-
-func TestStreamedCallsReserveTheirPayload(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		pool := memory.NewPool("streams", 3*callapi.BaseCallMemoryBytes)
-		pool.AcquireOrReject(1) // reserve one byte, because a pool with no reservations accepts a request of any size
-		a := newCallTestAPIWithMemory(t, MemoryBudget{Streams: pool})
-		a.post("/v1/call/echo", `"`+strings.Repeat("x", 2*callapi.BaseCallMemoryBytes)+`"`, "Accept", rest.MediaNDJSON).wantProblem(503, "too_many_streams")
-		a.post("/v1/call/echo", `"x"`, "Accept", rest.MediaNDJSON).wantStatus(200)
 	})
 }
 

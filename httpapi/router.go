@@ -52,7 +52,7 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	response := a.restServer.NewResponse(rw)
 	response.Audit.Request = r
 	response.Traceparent = traceparent.Sanitize(r.Header.Get(traceparent.Header))
-	defer response.ReleaseAllMemory()
+	defer response.Memory.Release()
 	defer a.auditRequest(response, r)
 	a.metrics.requestsInFlight.Inc()
 	defer a.metrics.requestsInFlight.Dec()
@@ -71,13 +71,12 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		a.serveAnonymous(response, r, a.mux)
 		return
 	}
-	response.Tenant = a.tenantOf(response.Principal, r)
-	if !connlimit.MarkAuthenticated(r, response.Tenant) {
+	if !connlimit.MarkAuthenticated(r, !response.Principal.HasStoredIdentity()) {
 		a.serveOverConnLimit(response, r)
 		return
 	}
 	if r.ProtoMajor > 1 {
-		a.serveHTTP2WithinBudget(response, r)
+		a.serveHTTP2(response, r)
 		return
 	}
 	a.mux.ServeHTTP(response, r)
@@ -97,25 +96,15 @@ func (a *API) handlePanic(response *rest.Response, r *http.Request, v any) {
 	}
 }
 
-// serveHTTP2WithinBudget serves an authenticated HTTP/2 request, and charges the request's memory
-// to MemoryBudget.HTTP2Requests. If that pool is exhausted, the request is rejected.
-func (a *API) serveHTTP2WithinBudget(response *rest.Response, r *http.Request) {
-	pool, size := a.restServer.MemoryBudget.HTTP2Requests.For(response.Tenant), connlimit.EstimateRequestBytes(r)
-	if !pool.AcquireOrReject(size) {
-		// Send the rejection without a body. A client can stall the delivery of a body through
-		// HTTP/2 flow control. The rejected request would then keep using memory that no budget
-		// accounts for.
-		response.Header().Set("Retry-After", "1")
-		response.WriteHeader(http.StatusTooManyRequests)
+// serveHTTP2 serves an authenticated HTTP/2 request, unless too many are in flight.
+func (a *API) serveHTTP2(response *rest.Response, r *http.Request) {
+	open, limit := a.http2Requests.Add(1), a.restServer.MemoryBudget.MaxRequests
+	defer a.http2Requests.Add(-1)
+	if limit > 0 && open > limit {
+		response.WriteError(r, rest.ErrNoMemory)
 		return
 	}
-	defer pool.Release(size)
 	a.mux.ServeHTTP(response, r)
-	// Flush now, because the request's memory reservation is released when this function returns.
-	// The reservation must last until the client has accepted the response.
-	rc := http.NewResponseController(response.ResponseWriter)
-	defer limitHTTP2WriteTime(rc)()
-	_ = rc.Flush()
 }
 
 // registerRoutes adds routes to the mux. It wraps each handler in these steps:
@@ -160,7 +149,7 @@ func (a *API) registerRoutes(routes []rest.Route) {
 				response.StreamNamespace = a.eventStreamNamespace(response.Principal, r)
 			}
 			if err == nil && reserves {
-				err = response.WaitForResponseMemory(r.Context(), rest.ListMemoryBytes)
+				err = response.ReserveEncodingMemory(r, rest.MaxPageBytes)
 			}
 			if err == nil {
 				err = rt.Handle(response, r, q)

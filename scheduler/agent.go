@@ -16,8 +16,7 @@ type agent struct {
 	// namespace and id are the two parts of key.
 	namespace, id string
 	// registration is the agent's latest registration. It may not have been committed yet.
-	registration    model.Agent
-	classMemoryCost classMemoryCost
+	registration model.Agent
 	// sessionID and nodeID identify the latest session.
 	sessionID   string
 	nodeID      string

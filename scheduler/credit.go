@@ -4,18 +4,13 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/share"
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
-	"github.com/prometheus/client_golang/prometheus"
 )
-
-// creditStore is the part of the state machine that creditTracker reads.
-type creditStore interface {
-	HasSeveralNamespaces() bool
-}
 
 // creditTracker determines each agent's credit, which is the number of additional jobs that the
 // agent may receive. The matcher picks agents from heaps that contain only agents with credit.
@@ -23,18 +18,13 @@ type creditStore interface {
 //
 //   - its slots, plus the jobs that it may prefetch
 //   - its circuit breaker
-//   - the total size of the dispatches in flight, of which one agent may use up to a quarter, and
-//     one namespace its default share
+//   - the total size of the dispatches in flight, of which one agent may use up to a quarter
 //
 // A dispatch is in flight from the moment the leader chooses the agent until the agent acknowledges
 // the dispatch or disconnects.
 type creditTracker struct {
-	// inflightKiB is the size of all dispatches in flight, by namespace.
-	inflightKiB share.Ledger
-	// classesOverShare holds the classes that the matcher skipped because their namespace had used
-	// its share of the bytes in flight. The key is the namespace.
-	classesOverShare map[string]map[*agentClass]struct{}
-	store            creditStore
+	// inflightKiB is the size of all dispatches in flight.
+	inflightKiB int
 	// dispatchSeq is a logical clock that advances with each dispatch and each new agent. The
 	// current value is copied to that agent's lastDispatchSeq. The agent with the lowest value has
 	// therefore waited longest for a job.
@@ -111,7 +101,7 @@ func (cr *creditTracker) reserveCredit(a *agent, typ string, kib int) {
 	a.prefetchSuspended = a.prefetchSuspended || !cr.isShort(typ)
 	a.reservedDispatches++
 	a.reservedKiB += kib
-	cr.inflightKiB.Add(a.namespace, int64(kib))
+	cr.inflightKiB += kib
 	cr.dispatchSeq++
 	a.lastDispatchSeq = cr.dispatchSeq
 	cr.updateAvailability(a)
@@ -135,46 +125,13 @@ func (cr *creditTracker) decrementReservation(a *agent) {
 	kib := a.reservedKiB / a.reservedDispatches
 	a.reservedDispatches--
 	a.reservedKiB -= kib
-	cr.releaseInflightKiB(a, kib)
+	cr.releaseInflightKiB(kib)
 }
 
 // inflightBytesFull reports whether the bytes in flight have reached their limit, which stops all
 // dispatching.
 func (cr *creditTracker) inflightBytesFull() bool {
-	return cr.inflightKiB.Total() >= int64(cr.maxInflightBytes>>10)
-}
-
-// inflightShareFull reports whether a namespace has used its share of the bytes in flight, which
-// stops dispatching in that namespace.
-func (cr *creditTracker) inflightShareFull(namespace string) bool {
-	return cr.inflightKiB.Exceeds(namespace, 1, int64(cr.maxInflightBytes>>10)) && cr.store.HasSeveralNamespaces()
-}
-
-// pauseClassOverShare reports whether the namespace of c has used its share of the bytes in flight.
-// If so, it records c for resumeClassesWithinShare. The class must have an available agent.
-func (cr *creditTracker) pauseClassOverShare(c *agentClass) bool {
-	namespace := c.availableAgents.entries[0].agent.namespace
-	if !cr.inflightShareFull(namespace) {
-		return false
-	}
-	if cr.classesOverShare[namespace] == nil {
-		cr.classesOverShare[namespace] = make(map[*agentClass]struct{})
-	}
-	cr.classesOverShare[namespace][c] = struct{}{}
-	return true
-}
-
-// resumeClassesWithinShare queues paused classes for matching if their namespace is below its share.
-func (cr *creditTracker) resumeClassesWithinShare() {
-	for namespace, classes := range cr.classesOverShare {
-		if cr.inflightShareFull(namespace) {
-			continue
-		}
-		for c := range classes {
-			cr.readyGroups.queueClassForMatching(c)
-		}
-		delete(cr.classesOverShare, namespace)
-	}
+	return cr.inflightKiB >= cr.maxInflightBytes>>10
 }
 
 // agentInflightBytesFull reports whether the bytes in flight to the agent have reached the
@@ -190,7 +147,7 @@ func dispatchKiB(row *model.Job) int { return max(1, query.ReadyJobOf(row).Memor
 func (cr *creditTracker) chargeUnackedBytes(att *attempt, row *model.Job) {
 	att.unackedKiB = dispatchKiB(row)
 	att.agent.unackedKiB += att.unackedKiB
-	cr.inflightKiB.Add(att.agent.namespace, int64(att.unackedKiB))
+	cr.inflightKiB += att.unackedKiB
 }
 
 // releaseUnackedBytes reverses chargeUnackedBytes. It may be called more than once.
@@ -200,7 +157,7 @@ func (cr *creditTracker) releaseUnackedBytes(att *attempt) {
 	}
 	was := cr.agentInflightBytesFull(att.agent)
 	att.agent.unackedKiB -= att.unackedKiB
-	cr.releaseInflightKiB(att.agent, att.unackedKiB)
+	cr.releaseInflightKiB(att.unackedKiB)
 	att.unackedKiB = 0
 	if was {
 		cr.updateAvailability(att.agent)
@@ -208,11 +165,11 @@ func (cr *creditTracker) releaseUnackedBytes(att *attempt) {
 }
 
 // releaseInflightKiB subtracts kib from the total size of the dispatches in flight. If the total
-// or a namespace was at its limit, dispatching had stopped, so it also wakes the dispatch loop.
-func (cr *creditTracker) releaseInflightKiB(a *agent, kib int) {
+// was at its limit, dispatching had stopped, so it also wakes the dispatch loop.
+func (cr *creditTracker) releaseInflightKiB(kib int) {
 	was := cr.inflightBytesFull()
-	cr.inflightKiB.Add(a.namespace, -int64(kib))
-	if was || len(cr.classesOverShare) > 0 {
+	cr.inflightKiB -= kib
+	if was {
 		chanutil.Notify(cr.dispatchWakeup)
 	}
 }

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"testing"
 	"time"
-
-	"github.com/orrery-io/orrery/internal/model"
 )
 
 func TestReleasedCreditIsAvailableAgain(t *testing.T) {
@@ -60,23 +58,5 @@ func TestBreakerPauseAndWindowDouble(t *testing.T) {
 		if b.recordSuccess(8); b.maxUnstartedJobs != want || b.tripped() != (want > 0) {
 			t.Fatalf("window = %d, tripped = %t; want a window of %d", b.maxUnstartedJobs, b.tripped(), want)
 		}
-	}
-}
-
-func TestBytesInFlightAreSharedAmongNamespaces(t *testing.T) {
-	t.Parallel()
-	m := newTestMatcher()
-	m.credits.maxInflightBytes, m.credits.store = 400<<10, &fakeStore{severalNamespaces: true}
-	stalled, foreign := addDefaultAgent(m, "stalled", 10), newTestAgent(m, model.KeyOf("other", "x"))
-	addTestAgent(m, "idle", 10, []string{"default"}, []string{"a"})
-	m.credits.reserveCredit(stalled, "work", 190)
-	m.credits.reserveCredit(foreign, "work", 50)
-	addPendingJobs(m, "default", "a", 1)
-	if got := matchJobAgentPairs(m); len(got) != 0 || m.credits.inflightShareFull("other") {
-		t.Fatalf("dispatched %v, want only the default namespace to be paused", got)
-	}
-	<-m.dispatchWakeup
-	if m.credits.releaseCredit(foreign); len(m.dispatchWakeup) == 0 || len(matchJobAgentPairs(m)) != 1 {
-		t.Error("dispatching did not resume when the namespace's share grew")
 	}
 }

@@ -12,12 +12,9 @@ import (
 
 // fakeStore replaces the state machine in tests of single components.
 type fakeStore struct {
-	nextRateStarts    map[model.Key]int64
-	stickyAgents      map[model.Key]string
-	severalNamespaces bool
+	nextRateStarts map[model.Key]int64
+	stickyAgents   map[model.Key]string
 }
-
-func (s *fakeStore) HasSeveralNamespaces() bool { return s.severalNamespaces }
 
 func (s *fakeStore) RateLimiter(key model.Key) record.RateLimiterRow {
 	return record.RateLimiterRow{NextStartMicros: s.nextRateStarts[key]}

@@ -19,7 +19,6 @@ type stateMachine interface {
 
 // stateMachineReader lists the methods of *fsm.Machine and its components that the scheduler calls.
 type stateMachineReader interface {
-	HasSeveralNamespaces() bool
 	ClusterID() string
 	LastEvent() job.EventID
 	pendingJobStore

@@ -43,7 +43,6 @@ type matcherStore interface {
 	rateStore
 	stickyStore
 	pauseStore
-	creditStore
 }
 
 // newMatcher creates a matcher and its components.
@@ -54,7 +53,6 @@ func newMatcher(cfg matcherConfig) *dispatchMatcher {
 	mt.gates = newDispatchGates(mt.readyGroups, cfg.store)
 	mt.credits = &creditTracker{
 		avgJobDurations: make(avgDurationsByJobType), maxInflightBytes: cfg.maxInflightBytes, maxPrefetch: cfg.maxPrefetch,
-		classesOverShare: make(map[string]map[*agentClass]struct{}), store: cfg.store,
 		clock: cfg.clock, timers: cfg.timers, readyGroups: mt.readyGroups, log: cfg.log, breakerTripCounters: cfg.breakerTripCounters, dispatchWakeup: mt.dispatchWakeup,
 	}
 	mt.rejectBackoffs = &rejectBackoffs{byJob: make(map[job.ID]*rejectBackoff), clock: cfg.clock, timers: cfg.timers, readyGroups: mt.readyGroups}
@@ -78,7 +76,6 @@ type dispatchDecision struct {
 // matchJobsToAgents appends dispatch decisions to the slice. It stops when the slice has limit
 // elements, or when no more jobs can be dispatched.
 func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit int, now job.Time) []dispatchDecision {
-	mt.credits.resumeClassesWithinShare()
 	for len(decisions) < limit && !mt.credits.inflightBytesFull() && (len(mt.readyGroups.classesToMatch) > 0 || mt.readyGroups.unblockLimitWaiters()) {
 		c := mt.readyGroups.classesToMatch[len(mt.readyGroups.classesToMatch)-1]
 		g := mt.readyGroups.nextDispatchableGroup(c)
@@ -111,7 +108,7 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 // matchNewJob is like matchJobsToAgents for one job that is still being submitted, and so is not in its
 // group yet. It returns false if the job has to join the group and wait.
 func (mt *dispatchMatcher) matchNewJob(g *readyGroup, j window.Job) (dispatchDecision, bool) {
-	if namespace, _ := g.key.queue.Split(); mt.credits.inflightBytesFull() || mt.credits.inflightShareFull(namespace) {
+	if mt.credits.inflightBytesFull() {
 		return dispatchDecision{}, false
 	}
 	if !mt.readyGroups.passGatesOrBlock(g) || mt.readyGroups.hasJobAhead(g, j) {
@@ -149,7 +146,7 @@ func (mt *dispatchMatcher) settle(d *dispatchDecision, index uint64) {
 
 // canTakeNextJob reports whether an agent of c may receive the first job of g now.
 func (mt *dispatchMatcher) canTakeNextJob(c *agentClass, g *readyGroup) bool {
-	if len(c.availableAgents.entries) == 0 || mt.credits.pauseClassOverShare(c) {
+	if len(c.availableAgents.entries) == 0 {
 		return false
 	}
 	next, _ := g.jobWindow.Head()

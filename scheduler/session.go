@@ -56,11 +56,6 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 		return
 	}
 	row := agentRowFromHello(env)
-	cost := classMemoryCostOf(&row)
-	if err := t.agents.checkClassMemoryLimit(model.Key(env.Agent), cost, t.scheduler.cfg.MaxGroupBytes, t.scheduler.machine.HasSeveralNamespaces()); err != nil {
-		fx.closeSession(env, err)
-		return
-	}
 	_, alreadyKnown := t.agents.byKey[model.Key(env.Agent)]
 	a := t.getOrAddAgent(model.Key(env.Agent))
 	if !alreadyKnown && !env.Reannounced && env.OpenSessionHello.HighestDispatchSeq == 0 && t.isNewAgent(a.key) {
@@ -95,7 +90,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 	t.leases.renew(a, now)
 	first := a.registration.FirstSeenAt
 	draining := a.registration.Session == env.Session && a.registration.Status == job.AgentDraining
-	a.registration, a.classMemoryCost = row, cost
+	a.registration = row
 	if draining {
 		a.registration.Status = job.AgentDraining // the agent started draining after it sent this hello, so keep that status
 	}

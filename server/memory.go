@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/scheduler/admission"
@@ -108,25 +109,12 @@ func withClusterMemoryLimits(b *memory.Budget, cfg cluster.Config) cluster.Confi
 	return cfg
 }
 
-// newAPIMemoryBudget creates the memory pools for API requests. Even at its minimum size, the pool
-// for request bodies can hold the largest allowed batch.
-func newAPIMemoryBudget(b *memory.Budget) httpapi.MemoryBudget {
-	return httpapi.MemoryBudget{
-		RequestBodies:       b.NewPool("request_bodies", b.ClampedShare(8, 40*mib, 1024*mib)),
-		Responses:           b.NewPool("responses", b.ClampedShare(16, 8*mib, 512*mib)),
-		Streams:             b.NewPool("streams", b.ClampedShare(16, 8*mib, 1024*mib)),
-		HTTP2Requests:       b.NewPool("http2_requests", b.ClampedShare(8, 16*mib, 2048*mib)),
-		NodeMemoryExhausted: b.NearLimit,
-	}
-}
-
 // withAgentMemoryLimits sets the memory limits of agent connections.
 func withAgentMemoryLimits(b *memory.Budget, cfg agentconn.Config) agentconn.Config {
-	cfg.InboundMemory = b.NewPool("agent_inbound", b.ClampedShare(16, 8*mib, 256*mib))
+	cfg.Memory = b.InFlight
+	cfg.MaxLargeFrames = memoryShareBytes(b, 16, 8, 256) / (2 * wire.MaxFrameSize) // raw and decoded
 	cfg.MaxSendQueueBytes = memoryShareBytes(b, 32, 4, 64)
-	cfg.MaxQueuedPayloadBytes = memoryShareBytes(b, 16, 8, 256)
 	cfg.MaxRetainedOutputBytes = memoryShareBytes(b, 16, 8, 64)
-	cfg.MaxUnreadReplyBytes = memoryShareBytes(b, 4, 16, 2048)
 	return cfg
 }
 
@@ -161,4 +149,11 @@ func withLinkMemoryLimits(b *memory.Budget, cfg peers.Config) peers.Config {
 	cfg.LinkQueueBytes = memoryShareBytes(b, 32, 8, 64)
 	cfg.LinkRequestBytes = memoryShareBytes(b, 16, 16, 128)
 	return cfg
+}
+
+// apiMemoryBudget returns the limits on requests in flight. Streams leave half of the connections
+// for other requests.
+func (s *Server) apiMemoryBudget() httpapi.MemoryBudget {
+	conns := s.socketLimits.MaxClientConns
+	return httpapi.MemoryBudget{InFlight: s.memoryBudget.InFlight, MaxRequests: int64(conns), MaxStreams: (conns + 1) / 2, NodeMemoryExhausted: s.memoryBudget.NearLimit}
 }

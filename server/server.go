@@ -68,7 +68,6 @@ type Server struct {
 	httpAPI                 *httpapi.API
 	advertisedURL           string
 	memoryBudget            *memory.Budget
-	apiMemoryBudget         httpapi.MemoryBudget
 	diskBudget              *disk.Budget
 	socketLimits            fdbudget.Limits
 	metricsRegistry         *prometheus.Registry
@@ -95,7 +94,6 @@ func New(cfg Config) (_ *Server, err error) {
 	}
 	s := &Server{cfg: cfg, memoryBudget: memory.New(cfg.Memory), ready: make(chan struct{}), metricsRegistry: prometheus.NewRegistry()}
 	s.clock.Local.Offset = cfg.simulationOverrides.ClockOffset
-	s.apiMemoryBudget = newAPIMemoryBudget(s.memoryBudget)
 	s.installLogQueue()
 	s.configReloader = reload.NewRegistry(s.log)
 	defer func() {

@@ -197,7 +197,7 @@ func (s *Server) openPeerNetwork() (err error) {
 
 // newRelay creates the relay between agents and the leader.
 func (s *Server) newRelay() *relay.Relay {
-	cfg := relay.Config{NodeID: s.dataDir.NodeID(), IsResultBacklogFull: s.resultsCongested, StreamMemory: s.apiMemoryBudget.Streams, Log: s.log}
+	cfg := relay.Config{NodeID: s.dataDir.NodeID(), IsResultBacklogFull: s.resultsCongested, Memory: s.memoryBudget.InFlight, Log: s.log}
 	if s.peerNetwork != nil {
 		cfg.Mesh, cfg.PeerIDs = s.peerNetwork.Mesh(), s.peerNetwork.AgentHostIDs
 	}
@@ -237,15 +237,14 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 // the hub and the scheduler.
 func (s *Server) openAgentHub(context.Context) error {
 	s.agentHub = agentconn.New(withAgentMemoryLimits(s.memoryBudget, agentconn.Config{
-		NodeID:               s.dataDir.NodeID(),
-		SendToLeader:         s.agentRelay.SendToLeader,
-		LeaderCongested:      s.resultsCongested,
-		AttemptSecrets:       s.attemptSecrets,
-		HasSeveralNamespaces: s.stateMachine.HasSeveralNamespaces,
-		MaxSessions:          s.socketLimits.MaxAgentConns(),
-		NodeURLs:             s.nodeURLsForAgents,
-		Log:                  s.log,
-		Registerer:           s.metricsRegistry,
+		NodeID:          s.dataDir.NodeID(),
+		SendToLeader:    s.agentRelay.SendToLeader,
+		LeaderCongested: s.resultsCongested,
+		AttemptSecrets:  s.attemptSecrets,
+		MaxSessions:     s.socketLimits.MaxAgentConns(),
+		NodeURLs:        s.nodeURLsForAgents,
+		Log:             s.log,
+		Registerer:      s.metricsRegistry,
 	}))
 	s.agentRelay.Bind(s.agentHub, s.scheduler)
 	s.rejectAgentsIfSecondCluster()
@@ -319,7 +318,7 @@ func (s *Server) newAPI() *httpapi.API {
 		TempDir:             s.dataDir.EntryPath(datadir.ScratchDir),
 		DiskReserveBytes:    s.diskBudget.ReserveBytes,
 		DiskLow:             s.diskLow,
-		MemoryBudget:        s.apiMemoryBudget,
+		MemoryBudget:        s.apiMemoryBudget(),
 		MetricsGatherer:     s.metricsRegistry,
 		MetricsRegisterer:   s.metricsRegistry,
 		Log:                 s.log,

@@ -7,15 +7,11 @@ import (
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wire"
 )
-
-// When this node serves a call for another node, it reserves memoryBytesPerRemoteCall bytes. If the
-// call streams input, it also reserves callInputMemoryBytes. Unread replies have a separate limit,
-// agentconn.Config.MaxUnreadReplyBytes.
-const memoryBytesPerRemoteCall, callInputMemoryBytes = 64 << 10, 512 << 10
 
 // CallAgents sends a call to each agent in the request. Each call goes through the node that the
 // agent is connected to. CallAgents passes the agents' chunks and replies to onMessage, one at a
@@ -237,14 +233,11 @@ func (r *Relay) serveCall(ctx context.Context, from string, body []byte, send fu
 	if err != nil || len(envs) == 0 || len(envs[0].Messages) != 1 || envs[0].Messages[0].Call == nil {
 		return job.Errorf(job.Invalid, "invalid_request", "the request does not contain a call")
 	}
-	size := memoryBytesPerRemoteCall + int64(len(body)) // reserve space for the body too, because the call stays in memory until all agents have replied
-	if envs[0].Messages[0].Call.StreamsInput {
-		size += callInputMemoryBytes
-	}
-	if !r.streamMemory.AcquireOrReject(size) {
+	charge := r.memory.NewCharge() // the payload stays in memory until all agents have replied
+	if !charge.Grow(memory.Input, int64(len(body))) {
 		return job.Errorf(job.Overloaded, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.nodeID)
 	}
-	defer r.streamMemory.Release(size)
+	defer charge.Release()
 	request := perNodeCallRequest{agents: make([]model.Key, len(envs)), call: envs[0].Messages[0].Call}
 	for i := range envs {
 		request.agents[i] = model.Key(envs[i].Agent)

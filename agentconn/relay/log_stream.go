@@ -16,9 +16,6 @@ import (
 // nodes that were unreachable.
 const logSubscribeRetryInterval = time.Second
 
-// streamMemoryBytes is the memory charged for the buffers of one stream to another node.
-const streamMemoryBytes = 256 << 10
-
 // SubscribeLog streams a job's future log lines and progress. It works no matter which node the
 // job's agent is connected to. The caller must close the subscriber.
 func (r *Relay) SubscribeLog(id job.ID) *agentconn.LogSubscriber {
@@ -91,10 +88,6 @@ func (r *Relay) serveLogStream(ctx context.Context, _ string, body []byte, send 
 	if n <= 0 {
 		return job.Errorf(job.Invalid, "invalid_request", "the request does not contain a job ID")
 	}
-	if !r.streamMemory.AcquireOrReject(streamMemoryBytes) {
-		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.nodeID)
-	}
-	defer r.streamMemory.Release(streamMemoryBytes)
 	s := r.hub.SubscribeLog(job.ID(id))
 	defer s.Close()
 	for {

@@ -62,10 +62,6 @@ func (r *Relay) serveOutputStream(ctx context.Context, _ string, body []byte, se
 	if err := json.Unmarshal(body, &opts); err != nil {
 		return job.Errorf(job.Invalid, "invalid_request", "the request does not contain valid output options")
 	}
-	if !r.streamMemory.AcquireOrReject(streamMemoryBytes) {
-		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.nodeID)
-	}
-	defer r.streamMemory.Release(streamMemoryBytes)
 	return r.streamLocalOutput(ctx, opts, func(c *wire.Chunk) error {
 		b, err := wire.AppendFrame(nil, wire.Msgpack, []wire.Message{{Chunk: c}})
 		if err != nil {

@@ -80,7 +80,7 @@ type Relay struct {
 	scheduler Scheduler
 
 	isResultBacklogFull func() bool
-	streamMemory        *memory.Pool
+	memory              *memory.Semaphore
 
 	leadershipSnapshot atomic.Pointer[leadershipView]
 	agentLoadCache     agentLoadCache
@@ -133,17 +133,17 @@ type Config struct {
 	// IsResultBacklogFull reports whether this node's backlog of job results waiting to be recorded
 	// is full. If the function is nil, the backlog is never considered full.
 	IsResultBacklogFull func() bool
-	// StreamMemory limits the memory for the calls and streams that this node serves for other
+	// Memory is charged for the payloads of the calls that this node serves for other
 	// nodes. If it is nil, there is no limit.
-	StreamMemory *memory.Pool
-	Log          *slog.Logger
+	Memory *memory.Semaphore
+	Log    *slog.Logger
 }
 
 // New returns a relay and registers its handlers with the mesh. Call Bind before the mesh runs.
 func New(cfg Config) *Relay {
 	r := &Relay{
 		nodeID: cfg.NodeID, mesh: cfg.Mesh, peerIDs: cfg.PeerIDs, log: cfg.Log,
-		isResultBacklogFull: cfg.IsResultBacklogFull, streamMemory: cfg.StreamMemory,
+		isResultBacklogFull: cfg.IsResultBacklogFull, memory: cfg.Memory,
 		resyncSoon: make(chan struct{}, 1), resyncNow: make(chan struct{}, 1), nodesNeedingResync: make(map[string]bool),
 	}
 	r.leadershipSnapshot.Store(new(leadershipView))

@@ -10,9 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -169,34 +167,6 @@ func TestSubscribeLogFromEveryNode(t *testing.T) {
 		}
 		close(end)
 		c.waitUntil("the job has completed", func() bool { return c.getJob(id).State == job.Completed })
-	})
-}
-
-// A node serves only as many remote log subscribers as fit in its stream memory.
-func TestRemoteLogSubscribersAreLimited(t *testing.T) {
-	t.Parallel()
-	runSimCluster(t, 2, func(c *simCluster) {
-		at, from := c.nodes[1], c.nodes[0]
-		at.relay.streamMemory = memory.NewPool("streams", 2*streamMemoryBytes)
-		var all []*agentconn.LogSubscriber
-		for range 5 {
-			all = append(all, from.relay.SubscribeLog(1))
-		}
-		time.Sleep(10 * logSubscribeRetryInterval)
-		if n := at.hub.LogSubscriberCount(); n != 2 {
-			t.Errorf("got %d log subscribers on the remote node, want 2", n)
-		}
-		for _, s := range all[:3] {
-			s.Close()
-		}
-		c.waitUntil("the remaining subscribers are connected", func() bool { return at.hub.LogSubscriberCount() == 2 })
-		for _, s := range all[3:] {
-			s.Close()
-		}
-		c.waitUntil("no subscribers remain", func() bool { return at.hub.LogSubscriberCount() == 0 })
-		if used := at.relay.streamMemory.UsedBytes(); used != 0 {
-			t.Errorf("%d bytes of stream memory are still in use, want 0", used)
-		}
 	})
 }
 

@@ -82,10 +82,6 @@ func (r *Relay) streamLocalUserMessages(ctx context.Context, agent model.Key, on
 
 // serveUserMessageStream streams the messages of a local agent to another node.
 func (r *Relay) serveUserMessageStream(ctx context.Context, _ string, body []byte, send func([]byte) error) error {
-	if !r.streamMemory.AcquireOrReject(streamMemoryBytes) {
-		return job.Errorf(job.Unavailable, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.nodeID)
-	}
-	defer r.streamMemory.Release(streamMemoryBytes)
 	return r.streamLocalUserMessages(ctx, model.Key(body), func(messages []*wire.AgentMessage, dropped int) error {
 		msgs := make([]wire.Message, len(messages))
 		for i, p := range messages {

@@ -4,10 +4,11 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/chanutil"
 )
 
 // budgetUnitsPerFullEntry is how many budget units a full log entry costs. All ProposeBackground
@@ -69,14 +70,16 @@ func (p *Proposer) proposeBackgroundPart(ctx context.Context, items []command.It
 	if err := p.background.acquire(ctx, laneKey{items[0].Namespace, items[0].Command.Kind()}, weight); err != nil {
 		return nil, err
 	}
-	defer p.background.units.Release(weight)
+	defer p.background.release(weight)
 	return p.Propose(ctx, items)
 }
 
 // backgroundBudget is the budget that all ProposeBackground calls share. Callers wait in lanes, and
 // the lanes take turns, so that a backlog in one lane does not delay the others.
 type backgroundBudget struct {
-	units *memory.Pool
+	limit    int64
+	used     atomic.Int64
+	released chan struct{} // wakes the holder of turn
 	// turn is held by the one caller that waits for units. This keeps a stream of small calls from
 	// starving a large call.
 	turn chan struct{}
@@ -101,7 +104,7 @@ type lane struct {
 }
 
 func newBackgroundBudget(units int64) *backgroundBudget {
-	return &backgroundBudget{units: memory.NewPool("background", units), turn: make(chan struct{}, 1), lanes: make(map[laneKey]*lane)}
+	return &backgroundBudget{limit: units, released: make(chan struct{}, 1), turn: make(chan struct{}, 1), lanes: make(map[laneKey]*lane)}
 }
 
 // acquire waits for the caller's turn and then for weight units. It fails only if ctx is done.
@@ -116,7 +119,20 @@ func (b *backgroundBudget) acquire(ctx context.Context, key laneKey, weight int6
 		return context.Cause(ctx)
 	}
 	defer func() { <-b.turn }()
-	return b.units.AcquireWait(ctx, weight)
+	for b.used.Load() > max(b.limit-weight, 0) {
+		select {
+		case <-b.released:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	b.used.Add(weight)
+	return nil
+}
+
+func (b *backgroundBudget) release(weight int64) {
+	b.used.Add(-weight)
+	chanutil.Notify(b.released)
 }
 
 // lock acquires a channel that is used as a FIFO mutex. It returns false if ctx is done first.

@@ -34,7 +34,7 @@ func TestBackgroundLanesTakeTurns(t *testing.T) {
 		for range 6 {
 			synctest.Wait()
 			got = append(got, <-admitted)
-			b.units.Release(1)
+			b.release(1)
 		}
 		if want := []laneKey{results, results, transitions, other, results, results}; !slices.Equal(got, want) {
 			t.Errorf("order = %v, want %v", got, want)

@@ -10,8 +10,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/orrery-io/orrery/internal/share"
 )
 
 // fakeConn is a connection with a configurable remote address. Reading from it returns data without
@@ -58,13 +56,13 @@ func TestAnonymousConnectionsAreEvictedFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := NewListener(nil, Config{MaxAuthenticatedConns: 3, MaxAnonymousConns: 10, MaxAnonymousBytes: 1 << 20})
 		first, second, third := admitFakeConn(l, "10.0.0.1"), admitFakeConn(l, "10.0.0.1"), admitFakeConn(l, "10.0.0.1")
-		MarkAuthenticated(newRequestOn(first, 1), share.Tenant{})
+		MarkAuthenticated(newRequestOn(first, 1), false)
 		fourth := admitFakeConn(l, "10.0.0.1")
 		if wasEvicted(first) || !wasEvicted(second) || wasEvicted(third) {
 			t.Fatalf("evicted: %v %v %v, want only the second", wasEvicted(first), wasEvicted(second), wasEvicted(third))
 		}
-		MarkAuthenticated(newRequestOn(third, 1), share.Tenant{})
-		MarkAuthenticated(newRequestOn(fourth, 1), share.Tenant{})
+		MarkAuthenticated(newRequestOn(third, 1), false)
+		MarkAuthenticated(newRequestOn(fourth, 1), false)
 		if admitFakeConn(l, "10.0.0.1") != nil {
 			t.Fatal("admitted a connection although all others are authenticated")
 		}
@@ -99,7 +97,7 @@ func TestReconnectStormIsNotEvicted(t *testing.T) {
 			if i%10 == 0 {
 				handshake = 4 * minEvictionGrace
 			}
-			time.AfterFunc(handshake, func() { MarkAuthenticated(newRequestOn(c, 1), share.Tenant{}) })
+			time.AfterFunc(handshake, func() { MarkAuthenticated(newRequestOn(c, 1), false) })
 		}
 		time.Sleep(time.Minute)
 		if s := l.Stats(); s.OpenConns != 200 || s.EvictedConns != 0 {
@@ -113,7 +111,7 @@ func TestUnfinishedInputIsCharged(t *testing.T) {
 		const budget = 4 << 20
 		l := NewListener(nil, Config{MaxAuthenticatedConns: 100, MaxAnonymousConns: 100, MaxAnonymousBytes: budget})
 		small, trusted := admitFakeConn(l, "10.0.0.1"), admitFakeConn(l, "10.0.0.1")
-		MarkAuthenticated(newRequestOn(trusted, 1), share.Tenant{})
+		MarkAuthenticated(newRequestOn(trusted, 1), false)
 		io.CopyN(io.Discard, small, unchargedInputBytes)
 		io.CopyN(io.Discard, trusted, 2*budget)
 		for range 20 {
@@ -160,7 +158,7 @@ func TestRequestsShareTheBudget(t *testing.T) {
 
 		// An authenticated HTTP/2 connection can also carry unauthenticated requests. Those
 		// requests are rejected when the budget is full, but the connection is not evicted.
-		MarkAuthenticated(newRequestOn(proxy, 2), share.Tenant{})
+		MarkAuthenticated(newRequestOn(proxy, 2), false)
 		var requests []*RequestReservation
 		for ok = true; ok && len(requests) < 100; {
 			var r *RequestReservation
@@ -177,26 +175,4 @@ func TestRequestsShareTheBudget(t *testing.T) {
 			t.Errorf("got %d charged bytes after releasing all requests, want 0", s.ChargedBytes)
 		}
 	})
-}
-
-func TestConnectionIsChargedToItsLatestTenant(t *testing.T) {
-	l := NewListener(nil, Config{MaxAuthenticatedConns: 4, MaxAnonymousConns: 4, MaxAnonymousBytes: 1 << 20})
-	c := admitFakeConn(l, "10.0.0.1")
-	want := func(a, b int64) {
-		t.Helper()
-		if l.tenantConns.Used("a") != a || l.tenantConns.Used("b") != b {
-			t.Errorf("got %+v, want a=%d and b=%d", l.tenantConns, a, b)
-		}
-	}
-	MarkAuthenticated(newRequestOn(c, 1), share.Tenant{Name: "a"})
-	MarkAuthenticated(newRequestOn(c, 1), share.Tenant{Name: "b"})
-	want(0, 1)
-	ReserveRequest(newRequestOn(c, 1))
-	want(0, 0)
-	MarkAuthenticated(newRequestOn(c, 1), share.Tenant{Name: "a"})
-	want(1, 0)
-	c.Close()
-	c.Close()
-	MarkAuthenticated(newRequestOn(c, 1), share.Tenant{Name: "b"})
-	want(0, 0)
 }

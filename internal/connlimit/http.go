@@ -97,7 +97,8 @@ func onConnState(nc net.Conn, state http.ConnState) {
 // It returns false if the limit on authenticated connections (Config.MaxAuthenticatedConns) or the
 // tenant's share of it has been reached. The handler must then treat r as unauthenticated and close
 // the connection. If r did not arrive through a Listener, MarkAuthenticated returns true.
-func MarkAuthenticated(r *http.Request, tenant share.Tenant) bool {
+func MarkAuthenticated(r *http.Request, admin bool) bool {
+	tenant := share.Tenant{Admin: admin}
 	c, _ := r.Context().Value(connContextKey{}).(*conn)
 	if c == nil {
 		return true

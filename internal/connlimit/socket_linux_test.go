@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/orrery-io/orrery/internal/share"
 )
 
 func listenTCP(t *testing.T, maxBytes int64) *Listener {
@@ -77,7 +75,7 @@ func TestSendBufferIsSmallOnlyWhileAnonymous(t *testing.T) {
 		t.Fatalf("got a send buffer of %d bytes, want between 1 byte and 256 KiB", send)
 	}
 	awaitStats(t, l, func(s Stats) bool { return s.ChargedBytes > 0 })
-	MarkAuthenticated(newRequestOn(c, 1), share.Tenant{})
+	MarkAuthenticated(newRequestOn(c, 1), false)
 	if s := l.Stats(); limit() != 0 || s.ChargedBytes != 0 {
 		t.Errorf("after authentication: got unsent limit %d and stats %+v, want no limit and no charge", limit(), s)
 	}

@@ -24,7 +24,7 @@ import (
 // applyPackages lists the packages whose code runs while a log entry is applied. All their files
 // are checked, except for filesOutsideApply.
 var applyPackages = []string{
-	"api/job", "internal/access", "internal/model", "internal/share", "internal/textutil",
+	"api/job", "internal/access", "internal/model", "internal/textutil",
 	"fsm", "fsm/command", "fsm/feed", "fsm/record", "fsm/schema",
 	"fsm/internal/expiry", "fsm/internal/keyindex", "fsm/internal/notify", "fsm/internal/requestlog", "fsm/internal/rowcache", "fsm/internal/segment", "fsm/internal/tables",
 }

@@ -28,15 +28,15 @@ const (
 	forceGCAfter      = time.Second
 )
 
-// Budget is the memory limit of a process. It holds the process's pools and tracks whether the heap
+// Budget is the memory limit of a process. It holds the semaphore and tracks whether the heap
 // is near the limit.
 type Budget struct {
 	limitBytes int64
-	pools      []*Pool
+	// InFlight is the node's semaphore. Its size is a quarter of the limit.
+	InFlight *Semaphore
 
 	liveHeapBytes atomic.Int64 // live heap after the latest garbage collection
 	heapNearLimit atomic.Bool
-	timesFull     atomic.Int64 // number of times the budget has become full
 }
 
 // New returns a budget of the given number of bytes, but at least MinBudgetBytes. Zero means
@@ -45,7 +45,8 @@ func New(bytes int64) *Budget {
 	if bytes <= 0 {
 		bytes = AvailableBytes()
 	}
-	return &Budget{limitBytes: max(bytes, MinBudgetBytes)}
+	bytes = max(bytes, MinBudgetBytes)
+	return &Budget{limitBytes: bytes, InFlight: NewSemaphore(bytes / 4)}
 }
 
 // Limit returns the size of the budget in bytes.
@@ -60,14 +61,6 @@ func (b *Budget) HeapLimit() int64 {
 // ClampedShare returns the size of the budget divided by parts, clamped to [minBytes, maxBytes].
 func (b *Budget) ClampedShare(parts, minBytes, maxBytes int64) int64 {
 	return max(minBytes, min(maxBytes, b.limitBytes/parts))
-}
-
-// NewPool creates a pool of the given size and includes it in the budget's metrics. Call it before
-// RegisterMetrics.
-func (b *Budget) NewPool(name string, bytes int64) *Pool {
-	p := NewPool(name, bytes)
-	b.pools = append(b.pools, p)
-	return p
 }
 
 // NearLimit reports whether the live heap is near its limit, in which case callers should reject new
@@ -117,30 +110,22 @@ func (b *Budget) observeHeap(live int64) {
 	switch full := b.heapNearLimit.Load(); {
 	case !full && live > b.HeapLimit()/5*4:
 		b.heapNearLimit.Store(true)
-		b.timesFull.Add(1)
 	case full && live < b.HeapLimit()/4*3:
 		b.heapNearLimit.Store(false)
 	}
 }
 
-// RegisterMetrics registers the metrics of the budget and its pools with r.
+// RegisterMetrics registers the metrics of the budget with r.
 func (b *Budget) RegisterMetrics(r prometheus.Registerer) {
-	gauge := func(name, help string, labels prometheus.Labels, f func() float64) {
-		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, f))
+	gauge := func(name, help string, f func() float64) {
+		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, f))
 	}
-	gauge("orrery_memory_limit_bytes", "Memory limit of this process.", nil, func() float64 { return float64(b.limitBytes) })
-	gauge("orrery_memory_full", "1 while new jobs are rejected because the live heap is near the memory limit, otherwise 0.", nil, func() float64 {
+	gauge("orrery_memory_limit_bytes", "Memory limit of this process.", func() float64 { return float64(b.limitBytes) })
+	gauge("orrery_memory_full", "1 while new jobs are rejected because the live heap is near the memory limit, otherwise 0.", func() float64 {
 		if b.NearLimit() {
 			return 1
 		}
 		return 0
 	})
-	for _, p := range b.pools {
-		labels := prometheus.Labels{"pool": p.name}
-		gauge("orrery_memory_pool_bytes", "Memory currently acquired from the pool.", labels, func() float64 { return float64(p.usedBytes.Load()) })
-		gauge("orrery_memory_pool_limit_bytes", "Capacity of the memory pool.", labels, func() float64 { return float64(p.limitBytes) })
-		r.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
-			Name: "orrery_memory_pool_rejections_total", Help: "Acquisitions that failed because the memory pool was full.", ConstLabels: labels,
-		}, func() float64 { return float64(p.rejectionCount.Load()) }))
-	}
+	gauge("orrery_memory_in_flight_bytes", "Memory held for large requests, responses and calls. Large requests are rejected above an eighth of the memory limit.", func() float64 { return float64(b.InFlight.Used()) })
 }

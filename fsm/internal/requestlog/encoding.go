@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
-	"math"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -41,8 +40,6 @@ type storedResult struct {
 	partCount       uint32       // at least 1
 	expiresAt       job.Duration // on the expiry clock
 	firstPartResult command.Result
-	namespace       string
-	encodedBytes    int // set by encodeResults and decodeResults
 }
 
 // isJobOnlyResult reports whether a result contains only the ID of a new job.
@@ -90,34 +87,28 @@ const (
 	encodingJobID      = iota // only a job ID
 	encodingJobRange          // a range of consecutive job IDs (first ID and count), then the other fields in MessagePack
 	encodingFullResult        // the whole result in MessagePack
-	encodingNamespace         // a namespace other than the default one, followed by one of the other encodings
 )
 
 var errMalformedRequestRow = errors.New("malformed row of request results")
 
 // encodeResults encodes the results of one log entry. The encoding starts with the format byte, the
 // entry's time and the expiry clock. Each result then has its key, request digest, first part
-// number, part count, TTL, namespace and value.
+// number, part count, TTL and value.
 func encodeResults(at requestTime, list []storedResult) ([]byte, error) {
 	b := encodeRowHeader(at)
 	for i := range list {
-		result, start := &list[i], len(b)
+		result := &list[i]
 		b = append(b, result.key[:]...)
 		b = append(b, result.requestDigest[:]...)
 		b = binary.AppendUvarint(b, uint64(result.firstPart))
 		b = binary.AppendUvarint(b, uint64(result.partCount))
 		b = binary.AppendVarint(b, int64(result.expiresAt-at.expiryClock))
-		if result.namespace != "" {
-			b = binary.AppendUvarint(append(b, encodingNamespace), uint64(len(result.namespace)))
-			b = append(b, result.namespace...)
-		}
 		r := result.firstPartResult
 		r.Index, r.Dispatched, r.Run, r.Transitioned = 0, false, 0, false // do not store these: Index is already the row's key, and a retry never returns the other three
 		switch {
 		case isJobOnlyResult(&r):
 			b = append(b, encodingJobID)
 			b = binary.AppendUvarint(b, uint64(r.Job)) //nolint:gosec // not negative
-			result.encodedBytes = len(b) - start
 			continue
 		case areConsecutive(r.Jobs):
 			b = append(b, encodingJobRange)
@@ -131,7 +122,6 @@ func encodeResults(at requestTime, list []storedResult) ([]byte, error) {
 		if b, err = r.MarshalMsg(b); err != nil {
 			return nil, err
 		}
-		result.encodedBytes = len(b) - start
 	}
 	return b, nil
 }
@@ -162,14 +152,11 @@ func decodeResults(index int64, b []byte, f func(at requestTime, result *storedR
 	var result storedResult
 	for len(r.unread) > 0 && !r.malformed {
 		result = storedResult{}
-		before := len(r.unread)
 		copy(result.key[:], r.bytes(len(result.key)))
 		copy(result.requestDigest[:], r.bytes(len(result.requestDigest)))
 		result.firstPart, result.partCount = r.uint32(), r.uint32()
 		result.expiresAt = at.expiryClock + job.Duration(r.varint())
-		result.namespace = r.namespace()
 		r.readResult(&result.firstPartResult)
-		result.encodedBytes = before - len(r.unread)
 		result.firstPartResult.Index = uint64(index) //nolint:gosec // a log index
 		if r.malformed || result.partCount == 0 {
 			break
@@ -203,14 +190,6 @@ func (r *resultReader) byte() byte {
 		return x[0]
 	}
 	return 0
-}
-
-func (r *resultReader) namespace() string {
-	if len(r.unread) == 0 || r.unread[0] != encodingNamespace {
-		return ""
-	}
-	r.byte()
-	return string(r.bytes(int(min(r.uvarint(), math.MaxInt32))))
 }
 
 func (r *resultReader) uvarint() uint64 {

@@ -49,7 +49,6 @@ func FuzzDecodeResults(f *testing.F) {
 	add(storedResult{partCount: 1, expiresAt: 1_200_000, firstPartResult: command.Result{Job: 7}})
 	add(storedResult{firstPart: 3, partCount: 500, firstPartResult: command.Result{Job: math.MaxInt64 / 2}}, storedResult{partCount: 1, firstPartResult: command.Result{Jobs: []job.ID{5, 6, 7}, AffectedCount: 3}})
 	add(storedResult{partCount: 1, firstPartResult: command.Result{Jobs: []job.ID{5, 9}, Existing: true}}, storedResult{partCount: 1, firstPartResult: command.Result{Err: job.ErrJobNotFound}})
-	add(storedResult{partCount: 1, namespace: "shop", firstPartResult: command.Result{Job: 7}})
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		decode := func(b []byte) (now requestTime, list []storedResult, err error) {

@@ -3,7 +3,6 @@ package requestlog
 import (
 	"fmt"
 	"strings"
-	"unique"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -11,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/share"
 )
 
 // MaxStoredBytes is the maximum total size of the stored results. It must be the same on every
@@ -48,10 +46,9 @@ type Log struct {
 
 	rowSummaries        []requestRowSummary // unexpired rows, oldest first
 	resultCount         int64               // total results in rowSummaries
-	storedBytes         share.Ledger        // by namespace
-	charges             []namespaceCharge   // for the rows in rowSummaries, oldest first
-	expiredThroughIndex int64               // rows up to this log index have expired
-	deletedThroughIndex int64               // rows up to this log index were passed to a flush, which deletes them
+	storedBytes         int64
+	expiredThroughIndex int64 // rows up to this log index have expired
+	deletedThroughIndex int64 // rows up to this log index were passed to a flush, which deletes them
 
 	currentEntryResults    []storedResult // results of the entry being applied
 	entryHadFullRejection  bool           // the current entry had a request rejected for lack of space
@@ -73,14 +70,6 @@ type requestRowSummary struct {
 	bytes       int32
 }
 
-// namespaceCharge records how many bytes of a row count toward a namespace's share. The default
-// namespace has no such records: it is charged for the row's remaining bytes.
-type namespaceCharge struct {
-	logIndex  int64
-	namespace string
-	bytes     int64
-}
-
 // unflushedRow holds the encoded results of one log entry until they are written to SQLite.
 type unflushedRow struct {
 	logIndex int64
@@ -98,9 +87,9 @@ type requestResults struct {
 // result in r. An item is skipped in these cases:
 //   - The item has already been applied. The result is the original result.
 //   - The item's request ID was used for a different request. The result is an error.
-//   - The request ID is new, and the request log or the namespace's share of it is full. The result
-//     is an error. Shares apply if shared returns true.
-func (l *Log) ReplayOrReject(it *command.Item, r *command.Result, index uint64, now job.Time, shared func() bool) (bool, error) {
+//   - The request ID is new, and the request log is full. The result
+//     is an error.
+func (l *Log) ReplayOrReject(it *command.Item, r *command.Result, index uint64, now job.Time) (bool, error) {
 	if err := l.lookUpAndCacheResults(it.Request.ID, l.clockAt(now)); err != nil {
 		return false, err
 	}
@@ -116,7 +105,7 @@ func (l *Log) ReplayOrReject(it *command.Item, r *command.Result, index uint64, 
 			return true, nil
 		}
 	}
-	if len(l.lastLookup.results) == 0 && l.isFullFor(it, shared) {
+	if len(l.lastLookup.results) == 0 && l.isFullFor(it) {
 		l.rejectedCount++
 		l.entryHadFullRejection = true
 		*r = command.Result{Index: index, Err: errRequestsFull(l.maxBytes)}
@@ -125,13 +114,13 @@ func (l *Log) ReplayOrReject(it *command.Item, r *command.Result, index uint64, 
 	return false, nil
 }
 
-// isFullFor reports whether an item's new request ID must be rejected. Token-file administrators have
-// no share and may exceed the limit by a sixteenth, so that they can revoke the token that filled it.
-func (l *Log) isFullFor(it *command.Item, shared func() bool) bool {
+// isFullFor reports whether an item's new request ID must be rejected. Token-file administrators
+// may exceed the limit by a sixteenth, so that they can revoke the token that filled it.
+func (l *Log) isFullFor(it *command.Item) bool {
 	if strings.HasPrefix(it.Actor, access.FilePrefix) {
-		return l.storedBytes.Total() >= l.maxBytes+l.maxBytes/16
+		return l.storedBytes >= l.maxBytes+l.maxBytes/16
 	}
-	return l.storedBytes.Total() >= l.maxBytes || l.storedBytes.Exceeds(it.Namespace, 1, l.maxBytes) && shared()
+	return l.storedBytes >= l.maxBytes
 }
 
 func errRequestReused(key string) *job.Error {
@@ -141,7 +130,7 @@ func errRequestReused(key string) *job.Error {
 }
 
 func errRequestsFull(limit int64) *job.Error {
-	return job.Errorf(job.Overloaded, "request_ids_full", "the cluster's storage for request IDs is full (%d MiB), or the namespace has used its share; new request IDs are rejected until older ones expire", limit>>20).
+	return job.Errorf(job.Overloaded, "request_ids_full", "the cluster's storage for request IDs is full (%d MiB); new request IDs are rejected until older ones expire", limit>>20).
 		WithHint("try again in a few seconds, submit many jobs in one request, " +
 			"or omit Orrery-Request-Id from requests that are safe to repeat")
 }
@@ -195,7 +184,7 @@ func (l *Log) findStoredResults(to []storedResult, key requestKey, clock job.Dur
 func (l *Log) Add(it *command.Item, r *command.Result, now job.Time) {
 	result := storedResult{
 		key: l.lastLookup.key, requestDigest: it.Request.Digest, firstPart: it.RequestPart, partCount: 1,
-		expiresAt: l.clockAt(now).expiryClock + it.Request.TTL, firstPartResult: *r, namespace: it.Namespace,
+		expiresAt: l.clockAt(now).expiryClock + it.Request.TTL, firstPartResult: *r,
 	}
 	l.currentEntryResults = appendOrMergeResult(l.currentEntryResults, &result)
 	l.lastLookup.results = appendOrMergeResult(l.lastLookup.results, &result)
@@ -233,37 +222,17 @@ func (l *Log) FinishEntry(index uint64, now job.Time) error {
 	return nil
 }
 
-// indexResult adds a result to the index and to its row's summary, and charges it to its namespace.
+// indexResult adds a result to the index and to its row's summary.
 func (l *Log) indexResult(sum *requestRowSummary, r *storedResult) {
 	sum.resultCount++
 	sum.expiresAt = max(sum.expiresAt, r.expiresAt)
 	l.index.add(r.key, sum.logIndex, sum.recordedAt.expiryClock)
-	if r.namespace == "" {
-		return
-	}
-	bytes := int64(r.encodedBytes)
-	if sum.resultCount == 1 {
-		bytes += int64(len(encodeRowHeader(sum.recordedAt))) + record.ChecksumSize + sqliteRowOverhead
-	}
-	l.moveFromDefaultNamespace(r.namespace, bytes)
-	for i := len(l.charges) - 1; i >= 0 && l.charges[i].logIndex == sum.logIndex; i-- {
-		if l.charges[i].namespace == r.namespace {
-			l.charges[i].bytes += bytes
-			return
-		}
-	}
-	l.charges = append(l.charges, namespaceCharge{sum.logIndex, unique.Make(r.namespace).Value(), bytes})
-}
-
-func (l *Log) moveFromDefaultNamespace(to string, bytes int64) {
-	l.storedBytes.Add("", -bytes)
-	l.storedBytes.Add(to, bytes)
 }
 
 func (l *Log) appendSummary(sum requestRowSummary) {
 	l.rowSummaries = append(l.rowSummaries, sum)
 	l.resultCount += int64(sum.resultCount)
-	l.storedBytes.Add("", int64(sum.bytes))
+	l.storedBytes += int64(sum.bytes)
 }
 
 // dropExpiredRows drops the oldest rows, stopping at the first row with an unexpired result. All
@@ -272,7 +241,7 @@ func (l *Log) dropExpiredRows() {
 	n := 0
 	for n < len(l.rowSummaries) && l.rowSummaries[n].expiresAt <= l.lastRecordedAt.expiryClock {
 		l.resultCount -= int64(l.rowSummaries[n].resultCount)
-		l.storedBytes.Add("", -int64(l.rowSummaries[n].bytes))
+		l.storedBytes -= int64(l.rowSummaries[n].bytes)
 		l.expiredThroughIndex = l.rowSummaries[n].logIndex
 		n++
 	}
@@ -281,12 +250,6 @@ func (l *Log) dropExpiredRows() {
 	}
 	if l.rowSummaries = l.rowSummaries[n:]; len(l.rowSummaries) == 0 {
 		l.rowSummaries = nil
-	}
-	for len(l.charges) > 0 && l.charges[0].logIndex <= l.expiredThroughIndex {
-		l.moveFromDefaultNamespace(l.charges[0].namespace, -l.charges[0].bytes)
-		if l.charges = l.charges[1:]; len(l.charges) == 0 {
-			l.charges = nil
-		}
 	}
 	l.index.dropExpiredGenerations(l.expiredThroughIndex)
 }
@@ -310,7 +273,7 @@ type Stats struct {
 
 // Stats returns statistics. The parameter "now" is the time of the last applied entry.
 func (l *Log) Stats(now job.Time) Stats {
-	s := Stats{ResultCount: l.resultCount, Bytes: l.storedBytes.Total(), RejectedWhenFull: l.rejectedCount, ReusedIDCount: l.reusedIDCount, IndexGenerations: len(l.index.generations)}
+	s := Stats{ResultCount: l.resultCount, Bytes: l.storedBytes, RejectedWhenFull: l.rejectedCount, ReusedIDCount: l.reusedIDCount, IndexGenerations: len(l.index.generations)}
 	if len(l.rowSummaries) > 0 {
 		s.OldestResultAge = max(0, job.Duration(now-l.rowSummaries[0].recordedAt.entryTime))
 	}

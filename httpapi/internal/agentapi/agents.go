@@ -165,7 +165,7 @@ func (h *Handler) listAgents(response *rest.Response, r *http.Request, q *rest.Q
 // whole response in memory. The response can be very large: the list is not paginated by default,
 // and an agent's JSON can be several times the size of its stored record.
 func (h *Handler) streamAgentList(r *rest.Response, agents []*model.Agent, newest map[string]string, nextCursor string) {
-	r.ShrinkResponseMemory(rest.MaxPageBytes)
+	r.Memory.Shrink(rest.MaxPageBytes)
 	r.Header().Set("Content-Type", rest.MediaJSON)
 	r.WriteHeader(http.StatusOK)
 	rc := http.NewResponseController(r.ResponseWriter)

@@ -27,7 +27,7 @@ func (h *Handler) export(response *rest.Response, r *http.Request, q *rest.Query
 	if err := h.backend.PrepareJSONRead(response, r, q); err != nil {
 		return err
 	}
-	response.ReleaseAllMemory() // the tenant's running apply may need the memory before it can finish
+	response.Memory.Release() // the tenant's running apply may need the memory before it can finish
 	files, size := map[string][]string{}, 0
 	err := h.limiter.run(r.Context(), response, func(ctx context.Context, t *task) error {
 		if err := t.takeTurn(ctx); err != nil {

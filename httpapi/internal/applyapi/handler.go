@@ -2,7 +2,6 @@ package applyapi
 
 import (
 	"context"
-	"math"
 	"net/http"
 	"reflect"
 	"sync"
@@ -13,7 +12,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
-	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
@@ -66,14 +64,10 @@ type Handler struct {
 }
 
 // New returns a Handler. It calls openAPIDocument when the JSON Schema is first requested. One request
-// may use three quarters of bodies, the pool for request bodies, which is nil if memory is not limited.
-func New(b *backend.Backend, bodies *memory.Pool, cluster *Target, newSandbox func() *Target, openAPIDocument func() ([]byte, error)) *Handler {
+// may use maxBytes of memory.
+func New(b *backend.Backend, maxBytes int64, cluster *Target, newSandbox func() *Target, openAPIDocument func() ([]byte, error)) *Handler {
 	schema := sync.OnceValues(func() ([]byte, error) { return buildSchema(openAPIDocument) })
-	limit := int64(math.MaxInt64)
-	if bodies != nil {
-		limit = bodies.LimitBytes() / 4 * 3
-	}
-	return &Handler{backend: b, cluster: cluster, newSandbox: newSandbox, schema: schema, limiter: newLimiter(limit)}
+	return &Handler{backend: b, cluster: cluster, newSandbox: newSandbox, schema: schema, limiter: newLimiter(maxBytes)}
 }
 
 // Resource returns the routes.

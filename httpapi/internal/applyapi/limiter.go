@@ -12,31 +12,31 @@ import (
 const (
 	// timeout limits a request, including its waits. It is shorter than the Go client's timeout.
 	timeout = 4 * time.Minute
-	// timeSlice is how long a request computes before it lets other tenants' requests continue.
+	// timeSlice is how long a request computes before it lets other clients' requests continue.
 	timeSlice = 250 * time.Millisecond
 )
 
-// limiter shares the node among requests. Each tenant runs one request at a time, and these requests
+// limiter shares the node among requests. Each client runs one request at a time, and these requests
 // take turns to compute. Only the request that has the turn may hold parsed YAML, which can be a
 // hundred times larger than its text. Anything that it keeps between turns must be reserved.
 type limiter struct {
 	maxReservedBytes int64 // for each request
 	turn             chan struct{}
-	running          sync.Map // maps a tenant's name to a channel that is closed when its request ends
+	running          sync.Map // maps a client's name to a channel that is closed when its request ends
 }
 
 func newLimiter(maxReservedBytes int64) *limiter {
 	return &limiter{maxReservedBytes: maxReservedBytes, turn: make(chan struct{}, 1)}
 }
 
-// run waits until the caller's tenant has no running request, and calls f. The task starts without the turn.
+// run waits until the caller has no running request, and calls f. The task starts without the turn.
 func (l *limiter) run(ctx context.Context, caller *rest.Response, f func(context.Context, *task) error) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	done := make(chan struct{})
 	defer close(done)
 	for {
-		v, _ := l.running.LoadOrStore(caller.Tenant.Name, done)
+		v, _ := l.running.LoadOrStore(caller.Principal.Name, done)
 		current, _ := v.(chan struct{})
 		if current == done {
 			break
@@ -47,7 +47,7 @@ func (l *limiter) run(ctx context.Context, caller *rest.Response, f func(context
 			return context.Cause(ctx)
 		}
 	}
-	defer l.running.Delete(caller.Tenant.Name)
+	defer l.running.Delete(caller.Principal.Name)
 	t := &task{limiter: l, caller: caller}
 	defer t.endTurn()
 	return f(ctx, t)
@@ -81,7 +81,7 @@ func (t *task) endTurn() {
 	}
 }
 
-// reserve charges n more bytes to the tenant's share of the memory for request bodies.
+// reserve charges n more bytes to the request.
 func (t *task) reserve(n int) error {
 	if t.reservedBytes += int64(n); t.reservedBytes > t.limiter.maxReservedBytes {
 		return rest.TooLarge("", fmt.Sprintf("these resources need more than the %d MiB of memory that this node allows for one request; "+

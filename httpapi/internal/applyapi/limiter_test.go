@@ -18,7 +18,7 @@ func TestTenantsTakeTurns(t *testing.T) {
 		var computing atomic.Int32
 		request := func(tenant string, resources int, cost time.Duration) error {
 			caller := new(rest.Response)
-			caller.Tenant.Name = tenant
+			caller.Principal.Name = tenant
 			return l.run(t.Context(), caller, func(ctx context.Context, task *task) error {
 				for range resources {
 					if err := task.takeTurn(ctx); err != nil {

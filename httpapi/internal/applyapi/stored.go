@@ -158,7 +158,7 @@ func settingOverrides(row *model.SettingsRow) map[string]string {
 }
 
 func namespaceDefinition(m *fsm.Machine, name string) *containerDefinition {
-	quotas, _ := m.Quotas(storedNamespace(name))
+	quotas := m.Quotas(storedNamespace(name))
 	d := &containerDefinition{Quotas: api.QuotaLimits(quotas)}
 	if name == job.DefaultNamespace {
 		return d

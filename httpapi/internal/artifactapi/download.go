@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -20,7 +21,11 @@ func (h *Handler) download(response *rest.Response, r *http.Request, q *rest.Que
 	if err != nil {
 		return err
 	}
-	ctx, stop, err := response.RegisterLongRequest(r.Context(), transferMemoryBytes)
+	response.Memory.Release()
+	if !response.Memory.Grow(memory.Low, transferMemoryBytes) {
+		return rest.ErrTooManyStreams
+	}
+	ctx, stop, err := response.RegisterLongRequest(r.Context())
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -44,7 +45,10 @@ func (h *Handler) upload(response *rest.Response, r *http.Request, q *rest.Query
 	if err != nil {
 		return err
 	}
-	ctx, stop, err := response.RegisterLongRequest(r.Context(), transferMemoryBytes)
+	if !response.Memory.Grow(memory.Low, transferMemoryBytes) {
+		return rest.ErrTooManyStreams
+	}
+	ctx, stop, err := response.RegisterLongRequest(r.Context())
 	if err != nil {
 		return err
 	}

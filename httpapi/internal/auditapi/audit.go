@@ -131,7 +131,7 @@ func (h *Handler) listEntries(response *rest.Response, r *http.Request, q *rest.
 // export streams all matching entries. It aborts the response if it cannot finish, so that a partial
 // export does not look complete.
 func (h *Handler) export(response *rest.Response, r *http.Request, f *query.AuditFilter, before job.ID) error {
-	ctx, stop, err := response.RegisterLongRequest(r.Context(), rest.EventStreamMemoryBytes)
+	ctx, stop, err := response.RegisterLongRequest(r.Context())
 	if err != nil {
 		return err
 	}

@@ -18,8 +18,8 @@ const (
 
 // FollowChanges is like Response.RegisterLongRequest, for a request that waits for future changes. The
 // context also ends if this node stops receiving changes, so that the client can move to another node.
-func (b *Backend) FollowChanges(ctx context.Context, r *rest.Response, memoryBytes int64) (_ context.Context, stop func(), _ error) {
-	ctx, unregister, err := r.RegisterLongRequest(ctx, memoryBytes)
+func (b *Backend) FollowChanges(ctx context.Context, r *rest.Response) (_ context.Context, stop func(), _ error) {
+	ctx, unregister, err := r.RegisterLongRequest(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -34,11 +34,11 @@ func (b *Backend) FollowChanges(ctx context.Context, r *rest.Response, memoryByt
 
 // AwaitOutcome is like FollowChanges, for a stream that ends with a job's outcome. A stale node rejects
 // the stream, because the job may have been retried.
-func (b *Backend) AwaitOutcome(ctx context.Context, r *rest.Response, memoryBytes int64) (_ context.Context, stop func(), _ error) {
+func (b *Backend) AwaitOutcome(ctx context.Context, r *rest.Response) (_ context.Context, stop func(), _ error) {
 	if r.Stale {
 		return nil, nil, errStale
 	}
-	return b.FollowChanges(ctx, r, memoryBytes)
+	return b.FollowChanges(ctx, r)
 }
 
 // stalenessMonitor cancels requests when the node cannot catch up with a leader. All requests share one

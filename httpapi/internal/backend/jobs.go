@@ -73,15 +73,11 @@ func (b *Backend) WriteJob(ctx context.Context, r *rest.Response, status int, j 
 func (b *Backend) ReserveJobResponseMemory(ctx context.Context, r *rest.Response, j *model.Job) (*model.Job, error) {
 	for {
 		n := rest.EstimateJobJSONSize(j)
-		if n <= rest.UnmeteredResponseBytes {
-			return j, nil
-		}
-		r.ReleaseBodyMemory()
-		if r.TryReserveResponseMemory(3 * int64(n)) {
+		if r.TryReserveEncodingMemory(n) {
 			return j, nil
 		}
 		id := j.ID
-		if err := r.WaitForResponseMemory(ctx, 3*int64(n)); err != nil {
+		if err := r.ReserveEncodingMemory(r.Audit.Request, n); err != nil {
 			return nil, err
 		}
 		var err error

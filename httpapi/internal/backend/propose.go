@@ -69,7 +69,7 @@ func (b *Backend) ProposeItems(ctx context.Context, r *rest.Response, items ...c
 	if err := b.CheckRelatedJobsSize(items...); err != nil {
 		return b.replayItems(ctx, r, items, err)
 	}
-	if size := b.startedRunAndJobBytes(items); size > rest.UnmeteredBodyBytes && !r.TryReserveBodyMemory(size) {
+	if !r.TryReserveBodyMemory(b.startedRunAndJobBytes(items)) {
 		return nil, rest.ErrNoMemory
 	}
 	for i := range items {

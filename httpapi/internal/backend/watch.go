@@ -170,7 +170,7 @@ func (ws *watcherSet) close() {
 func AwaitRow[T any](ctx context.Context, b *Backend, r *rest.Response, id job.ID, d time.Duration, terminalOnly bool, read func(context.Context, job.ID) (*T, error), isDone func(*T) (bool, error)) (*T, error) {
 	watch := b.watchers.addWatcher(id, terminalOnly)
 	defer watch.Close()
-	waiting, stop, err := b.FollowChanges(ctx, r, rest.WaitingRequestMemoryBytes)
+	waiting, stop, err := b.FollowChanges(ctx, r)
 	if err != nil && r.Committed {
 		return read(ctx, id)
 	}

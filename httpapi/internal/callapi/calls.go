@@ -68,8 +68,6 @@ const (
 	callTimeoutGracePeriod = 500 * time.Millisecond
 	// maxCollectedReplyBytes is the maximum total size of the replies in a non-streaming response.
 	maxCollectedReplyBytes = 16 << 20
-	// BaseCallMemoryBytes is the memory that every call reserves from the streams pool.
-	BaseCallMemoryBytes = 64 << 10
 )
 
 // Resource returns the routes and documentation for calls and messages.

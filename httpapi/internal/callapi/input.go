@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -24,9 +25,7 @@ const (
 	inputChunkBytes = 64 << 10
 	// defaultInputCallTimeout is the default timeout of a call with streamed input.
 	defaultInputCallTimeout = 24 * time.Hour
-	// inputBufferBytes is the amount of memory that a call reserves for buffering its input.
-	inputBufferBytes = 448 << 10
-	// maxBufferedInputValues is how many input values larger than inputChunkBytes a call can hold
+	// maxBufferedInputValues is how many input values a call can hold
 	// in memory at the same time. There can be three: one queued for the agent, one waiting in the
 	// buffer, and one being read from the request.
 	maxBufferedInputValues = 3
@@ -37,15 +36,6 @@ const (
 // running at this point, so a retry would run them twice.
 var errNoInputMemory = job.Errorf(job.TooLarge, "too_large", "this node does not have enough memory to buffer a large input value").
 	WithHint("send smaller values, make fewer concurrent calls, or increase --memory")
-
-// initialMemoryBytes returns the number of bytes that the call reserves from
-// rest.MemoryBudget.Streams when it starts.
-func (c *activeCall) initialMemoryBytes() int64 {
-	if c.streamedInput != nil {
-		return BaseCallMemoryBytes + inputBufferBytes
-	}
-	return BaseCallMemoryBytes
-}
 
 // prepareInput configures c to stream the request body to the handler, and reads the payload from
 // PayloadHeader.
@@ -70,9 +60,9 @@ func (c *activeCall) prepareInput(r *http.Request) error {
 // waits until an agent asks for input before it reads the body. If the copy fails, the returned
 // context is cancelled.
 //
-// Memory for long JSON values is reserved from the streams pool. The returned function stops the
+// The returned function stops the
 // goroutine, waits for it to exit and releases the reserved memory.
-func (c *activeCall) startStreamingInput(ctx context.Context, response *rest.Response, r *http.Request, streams memoryPool) (_ context.Context, stop func()) {
+func (c *activeCall) startStreamingInput(ctx context.Context, response *rest.Response, r *http.Request) (_ context.Context, stop func()) {
 	if c.streamedInput == nil {
 		return ctx, func() {}
 	}
@@ -84,7 +74,7 @@ func (c *activeCall) startStreamingInput(ctx context.Context, response *rest.Res
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	done := make(chan struct{})
-	long := &longInputReservation{pool: streams}
+	buffered := response.NewCharge()
 	go func() {
 		defer close(done)
 		if c.streamedInput.WaitForReader(ctx) != nil {
@@ -92,9 +82,9 @@ func (c *activeCall) startStreamingInput(ctx context.Context, response *rest.Res
 		}
 		copyTo := copyRawInput
 		if c.inputIsNDJSON {
-			copyTo = long.copyJSONLines
+			copyTo = copyJSONLines
 		}
-		if err := copyTo(ctx, c.streamedInput, r.Body); err != nil {
+		if err := copyTo(ctx, c.streamedInput, r.Body, &buffered); err != nil {
 			cancel(err)
 			return
 		}
@@ -104,17 +94,20 @@ func (c *activeCall) startStreamingInput(ctx context.Context, response *rest.Res
 		cancel(nil)
 		_ = rc.SetReadDeadline(time.Unix(1, 0)) // interrupt a blocked read
 		<-done
-		streams.Release(long.reservedBytes)
+		buffered.Release()
 	}
 }
 
 var errTruncatedInput = &rest.HTTPError{Cause: job.Errorf(job.Invalid, "incomplete_body", "the request body was truncated"), StatusOverride: http.StatusBadRequest}
 
 // copyRawInput copies raw bytes from the request body to the call's input as they arrive.
-func copyRawInput(ctx context.Context, in *agentconn.CallInput, body io.Reader) error {
+func copyRawInput(ctx context.Context, in *agentconn.CallInput, body io.Reader, buffered *memory.Charge) error {
 	buf := make([]byte, inputChunkBytes)
 	for {
 		n, err := body.Read(buf)
+		if !buffered.Grow(memory.Unread, maxBufferedInputValues*int64(n)) {
+			return errNoInputMemory
+		}
 		if n > 0 {
 			part := buf[:n:n]
 			if n < inputChunkBytes/2 {
@@ -135,31 +128,8 @@ func copyRawInput(ctx context.Context, in *agentconn.CallInput, body io.Reader) 
 	}
 }
 
-// memoryPool is the source of the memory for long input values.
-type memoryPool interface {
-	AcquireOrReject(bytes int64) bool
-	Release(bytes int64)
-}
-
-// longInputReservation is the memory that a call has reserved for input values longer than inputChunkBytes.
-type longInputReservation struct {
-	pool          memoryPool
-	reservedBytes int64
-}
-
-// reserve grows the memory reservation so that maxBufferedInputValues input values of size bytes
-// each can be buffered. It reports whether enough memory was available.
-func (r *longInputReservation) reserve(size int) bool {
-	more := max(maxBufferedInputValues*int64(size-inputChunkBytes)-r.reservedBytes, 0)
-	if !r.pool.AcquireOrReject(more) {
-		return false
-	}
-	r.reservedBytes += more
-	return true
-}
-
 // copyJSONLines copies JSON values, one per line, from the request body to the call's input.
-func (r *longInputReservation) copyJSONLines(ctx context.Context, in *agentconn.CallInput, body io.Reader) error {
+func copyJSONLines(ctx context.Context, in *agentconn.CallInput, body io.Reader, buffered *memory.Charge) error {
 	lines := bufio.NewReaderSize(body, inputChunkBytes)
 	var line []byte
 	for {
@@ -168,7 +138,7 @@ func (r *longInputReservation) copyJSONLines(ctx context.Context, in *agentconn.
 		switch {
 		case len(line) > job.MaxPayloadBytes+1:
 			return rest.TooLarge("", "an input value exceeds the limit of 1 MiB")
-		case !r.reserve(len(line)):
+		case !buffered.Grow(memory.Unread, maxBufferedInputValues*int64(len(line))):
 			return errNoInputMemory
 		case errors.Is(err, bufio.ErrBufferFull):
 			continue

@@ -16,17 +16,17 @@ import (
 func TestLongInputValuesAreCharged(t *testing.T) {
 	t.Parallel()
 	const size = 512 << 10
-	pool := memory.NewPool("streams", 2<<20)
+	pool := memory.NewSemaphore(1 << 20)
 	start := func() (context.Context, func(), error) {
 		c := &activeCall{streamedInput: agentconn.NewCallInput(), inputIsNDJSON: true}
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader(`"`+strings.Repeat("x", size)+`"`))
-		ctx, stop := c.startStreamingInput(t.Context(), &rest.Response{ResponseWriter: httptest.NewRecorder()}, r, pool)
+		ctx, stop := c.startStreamingInput(t.Context(), rest.NewServer(rest.MemoryBudget{InFlight: pool}, nil).NewResponse(httptest.NewRecorder()), r)
 		_, err := c.streamedInput.NewReader().Next(ctx)
 		return ctx, stop, err
 	}
 	_, stopFirst, err := start()
-	if err != nil || pool.UsedBytes() < size {
-		t.Errorf("first call: got error %v and %d bytes charged, want no error and at least the size of the value", err, pool.UsedBytes())
+	if err != nil || pool.Used() < size {
+		t.Errorf("first call: got error %v and %d bytes charged, want no error and at least the size of the value", err, pool.Used())
 	}
 	ctx, stopSecond, _ := start()
 	if err := context.Cause(ctx); !errors.Is(err, errNoInputMemory) {
@@ -34,7 +34,7 @@ func TestLongInputValuesAreCharged(t *testing.T) {
 	}
 	stopFirst()
 	stopSecond()
-	if pool.UsedBytes() != 0 {
-		t.Errorf("%d bytes are still charged after both calls stopped, want 0", pool.UsedBytes())
+	if pool.Used() != 0 {
+		t.Errorf("%d bytes are still charged after both calls stopped, want 0", pool.Used())
 	}
 }

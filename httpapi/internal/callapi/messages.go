@@ -108,7 +108,7 @@ func (h *Handler) streamAgentMessages(response *rest.Response, r *http.Request, 
 	if _, err := h.Machine.Agent(key); err != nil {
 		return agentapi.WrapAgentNotFound(id, err)
 	}
-	ctx, stop, err := h.Backend.FollowChanges(r.Context(), response, rest.LogStreamMemoryBytes)
+	ctx, stop, err := h.Backend.FollowChanges(r.Context(), response)
 	if err != nil {
 		return err
 	}

@@ -9,18 +9,19 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/memory"
 )
 
 // callAndWriteRawReply calls a single agent and uses the agent's result as the response body, with
 // no wrapper object. If the agent sends data chunks before the result, each chunk is written as it
 // arrives. Each JSON chunk is written on a separate line.
 func (h *Handler) callAndWriteRawReply(response *rest.Response, r *http.Request, c *activeCall) error {
-	ctx, end, stop, err := response.RegisterCall(r, c.initialMemoryBytes())
+	ctx, end, stop, err := response.RegisterCall(r)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, stopInput := c.startStreamingInput(ctx, response, r, response.StreamMemoryPool())
+	ctx, stopInput := c.startStreamingInput(ctx, response, r)
 	defer stopInput()
 	var last *api.CallReply
 	rc := http.NewResponseController(response.ResponseWriter)
@@ -86,16 +87,14 @@ func (h *Handler) callAndWriteRawReply(response *rest.Response, r *http.Request,
 
 // callAndCollectReplies waits for the call to end and writes all replies as one api.CallResult.
 func (h *Handler) callAndCollectReplies(response *rest.Response, r *http.Request, c *activeCall) error {
-	ctx, end, stop, err := response.RegisterCall(r, c.initialMemoryBytes())
+	ctx, end, stop, err := response.RegisterCall(r)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, stopInput := c.startStreamingInput(ctx, response, r, response.StreamMemoryPool())
+	ctx, stopInput := c.startStreamingInput(ctx, response, r)
 	defer stopInput()
 	res, size := api.CallResult{Replies: []api.CallReply{}}, 0
-	var held int64 // bytes reserved from the stream memory pool, in addition to BaseCallMemoryBytes
-	defer func() { response.StreamMemoryPool().Release(held) }()
 	collect := withSentBytes(maxCollectedReplyBytes, func(p *api.CallPart) error {
 		if p.Reply != nil {
 			res.Replies = append(res.Replies, *p.Reply)
@@ -109,19 +108,13 @@ func (h *Handler) callAndCollectReplies(response *rest.Response, r *http.Request
 		if size += len(p.DataBytes); size > maxCollectedReplyBytes {
 			return job.Errorf(job.TooLarge, "too_large", "the total size of the replies exceeds the limit of %d bytes", maxCollectedReplyBytes).WithHint("stream them with Accept: %s", rest.MediaNDJSON)
 		}
-		if more := int64(size) - BaseCallMemoryBytes - held; more > 0 {
-			// If memory is short, report too_large instead of status 429. A 429 would make the
-			// client retry the call, and the handlers would run a second time.
-			if !response.StreamMemoryPool().AcquireOrReject(more) {
-				return job.Errorf(job.TooLarge, "too_large", "the handlers ran, but this node does not have enough memory to collect %d bytes of replies", size).WithHint("stream them with Accept: %s", rest.MediaNDJSON)
-			}
-			held += more
+		// If memory is short, report too_large instead of status 429. A 429 would make the
+		// client retry the call, and the handlers would run a second time.
+		if !response.Memory.Grow(memory.Unread, rest.EncodingCopies*int64(size)) {
+			return job.Errorf(job.TooLarge, "too_large", "the handlers ran, but this node does not have enough memory to collect %d bytes of replies", size).WithHint("stream them with Accept: %s", rest.MediaNDJSON)
 		}
 		return collect(p)
 	}); err != nil {
-		return err
-	}
-	if err := response.ReserveEncodingMemory(r, size); err != nil {
 		return err
 	}
 	return response.WriteJSON(http.StatusOK, &res)
@@ -130,15 +123,12 @@ func (h *Handler) callAndCollectReplies(response *rest.Response, r *http.Request
 // callAndStreamReplies streams each chunk and reply to the client as it arrives, followed by an end
 // event.
 func (h *Handler) callAndStreamReplies(response *rest.Response, r *http.Request, c *activeCall, format string) error {
-	// Reserve memory for the payload as part of the call. The request body's reservation has
-	// covered the payload so far, but it is released when the stream starts. The payload stays in
-	// memory until the call ends.
-	ctx, end, stop, err := response.RegisterCall(r, c.initialMemoryBytes()+int64(len(c.callMessage.Payload)+len(c.callMessage.PayloadBytes)))
+	ctx, end, stop, err := response.RegisterCall(r)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, stopInput := c.startStreamingInput(ctx, response, r, response.StreamMemoryPool())
+	ctx, stopInput := c.startStreamingInput(ctx, response, r)
 	defer stopInput()
 	s := rest.NewStream(response, r, format)
 	if s == nil {

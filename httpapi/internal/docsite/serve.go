@@ -118,9 +118,9 @@ func (s *Site) writeStatic(w *rest.Response, mediaType, file string) error {
 }
 
 func writeBudgetedBody(w *rest.Response, status int, body []byte) error {
-	// Charge the response body to the budget for anonymous requests. The body stays in memory until
+	// Charge the response body. The body stays in memory until
 	// the client has read it, and the client may be slow.
-	if w.AnonymousBudget != nil && !w.AnonymousBudget.Grow(int64(len(body))) {
+	if !w.TryReserveBodyMemory(int64(len(body))) {
 		return errTooManySearches
 	}
 	w.Header().Set("Content-Type", mediaHTML)

@@ -92,7 +92,7 @@ func (h *Handler) followChanges(response *rest.Response, r *http.Request, q *res
 	if format == rest.MediaJSON {
 		return response.WriteJSON(http.StatusOK, h.takeChangesMessage(aggregator))
 	}
-	ctx, stop, err := h.Backend.FollowChanges(r.Context(), response, rest.EventStreamMemoryBytes)
+	ctx, stop, err := h.Backend.FollowChanges(r.Context(), response)
 	if err != nil {
 		return err
 	}

@@ -181,7 +181,7 @@ func (h *Handler) rejectFutureEventID(ctx context.Context, r *rest.Response, aft
 // streamStoredEvents streams existing events, up to the given limit, and does not wait for new
 // ones.
 func (h *Handler) streamStoredEvents(response *rest.Response, r *http.Request, format string, after job.EventID, filter eventFilter, limit int) error {
-	ctx, stop, err := response.RegisterLongRequest(r.Context(), rest.EventStreamMemoryBytes)
+	ctx, stop, err := response.RegisterLongRequest(r.Context())
 	if err != nil {
 		return err
 	}
@@ -225,7 +225,7 @@ var errHeadRequest = errors.New("HEAD request has no response body")
 
 // followEvents streams events until the client disconnects, the node becomes stale or the API closes.
 func (h *Handler) followEvents(response *rest.Response, r *http.Request, format string, after job.EventID, filter eventFilter) error {
-	ctx, stop, err := h.Backend.FollowChanges(r.Context(), response, rest.EventStreamMemoryBytes)
+	ctx, stop, err := h.Backend.FollowChanges(r.Context(), response)
 	if err != nil {
 		return err
 	}

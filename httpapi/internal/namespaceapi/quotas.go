@@ -86,11 +86,10 @@ func (h *Handler) writeQuotas(response *rest.Response) error {
 	if !h.Machine.HasNamespace(namespace) {
 		return fsm.ErrNoNamespace(namespace)
 	}
-	limits, _ := h.Machine.Quotas(namespace)
+	limits := h.Machine.Quotas(namespace)
 	used := h.Machine.QuotaUsage(namespace, h.Machine.Now())
 	resident := api.QuotaStatus{Name: job.QuotaResidentBytes, Used: used.ResidentBytes, Limit: limits.ResidentBytes}
-	streams := api.QuotaStatus{Name: job.QuotaStreams, Limit: limits.Streams}
-	streams.Used, streams.DefaultShare = response.StreamMemoryPool().Usage()
+	streams := api.QuotaStatus{Name: job.QuotaStreams, Used: response.OpenStreams(), Limit: limits.Streams}
 	return response.WriteJSON(http.StatusOK, &api.NamespaceQuotas{Namespace: cmp.Or(namespace, job.DefaultNamespace), Quotas: []api.QuotaStatus{
 		{Name: job.QuotaPendingJobs, Used: used.PendingJobs, Limit: limits.PendingJobs},
 		{Name: job.QuotaUnfinishedRuns, Used: used.UnfinishedRuns, Limit: limits.UnfinishedRuns},

@@ -142,7 +142,7 @@ func (h *Handler) getOperation(response *rest.Response, r *http.Request, q *rest
 // without an error.
 func (h *Handler) awaitOperationFinished(ctx context.Context, r *rest.Response, o *model.Operation, d time.Duration) (*model.Operation, error) {
 	ended := h.Machine.Feed().SubscribeTypes(h.Machine.Feed().LastEvent(), job.OperationEnded)
-	waiting, stop, err := h.Backend.FollowChanges(ctx, r, rest.WaitingRequestMemoryBytes)
+	waiting, stop, err := h.Backend.FollowChanges(ctx, r)
 	if err != nil {
 		return nil, err
 	}

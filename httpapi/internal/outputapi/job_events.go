@@ -54,7 +54,7 @@ func (h *Handler) getJobEvents(response *rest.Response, r *http.Request, q *rest
 	if follow {
 		register = h.Backend.AwaitOutcome
 	}
-	ctx, stop, err := register(r.Context(), response, rest.EventStreamMemoryBytes)
+	ctx, stop, err := register(r.Context(), response)
 	if err != nil {
 		return err
 	}

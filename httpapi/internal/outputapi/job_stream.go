@@ -85,7 +85,7 @@ func (h *Handler) streamJob(response *rest.Response, r *http.Request, q *rest.Qu
 	if s.logTailer.currentAttempt > j.LatestAttemptNumber() {
 		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; the number of attempts so far is %d", id, s.logTailer.currentAttempt, j.LatestAttemptNumber())
 	}
-	ctx, stop, err := h.Backend.AwaitOutcome(r.Context(), response, rest.LogStreamMemoryBytes)
+	ctx, stop, err := h.Backend.AwaitOutcome(r.Context(), response)
 	if err != nil {
 		return err
 	}

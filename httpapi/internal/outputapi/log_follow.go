@@ -53,7 +53,7 @@ type logSink interface {
 
 // followLog streams log lines until the job finishes.
 func (h *Handler) followLog(response *rest.Response, r *http.Request, format string, req logRequest) error {
-	ctx, stop, err := h.Backend.AwaitOutcome(r.Context(), response, rest.LogStreamMemoryBytes)
+	ctx, stop, err := h.Backend.AwaitOutcome(r.Context(), response)
 	if err != nil {
 		return err
 	}

@@ -178,7 +178,7 @@ func (h *Handler) getLogs(response *rest.Response, r *http.Request, q *rest.Quer
 
 // streamStoredLog sends up to req.maxLines stored lines, reading one small page at a time.
 func (h *Handler) streamStoredLog(response *rest.Response, r *http.Request, format string, j *model.Job, req logRequest) error {
-	ctx, stop, err := response.RegisterLongRequest(r.Context(), rest.EventStreamMemoryBytes)
+	ctx, stop, err := response.RegisterLongRequest(r.Context())
 	if err != nil {
 		return err
 	}

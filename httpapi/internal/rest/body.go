@@ -40,19 +40,12 @@ func (re *Response) ReadBody(r *http.Request, limit int64) (*bytes.Buffer, error
 	if limit > MaxSmallBodyBytes && re.MemoryExhausted() {
 		return nil, ErrNoMemory
 	}
-	b := GetBuffer()
-	var err error
-	if body := io.LimitReader(r.Body, limit+1); r.ContentLength > 0 && r.ContentLength <= UnmeteredBodyBytes {
-		b.Grow(int(r.ContentLength) + bytes.MinRead)
-		_, err = b.ReadFrom(body)
-	} else {
-		b, err = re.readWithReservation(b, body, r.ContentLength, limit)
-	}
+	b, err := re.readWithReservation(GetBuffer(), io.LimitReader(r.Body, limit+1), r.ContentLength, limit)
 	switch n := int64(b.Len()); {
 	case errors.Is(err, ErrNoMemory):
 	case err != nil && errors.Is(err, os.ErrDeadlineExceeded):
 		timeout := BodyTimeout
-		if re.AnonymousBudget != nil {
+		if re.AuthError != nil {
 			timeout = AnonymousBodyTimeout
 		}
 		err = BadRequest("body_timeout", "the request body was not received within %s", timeout)

@@ -24,7 +24,7 @@ const (
 // drainBody discards the rest of the request body. The caller must first write the response and set
 // a read deadline.
 func (re *Response) drainBody(r *http.Request) {
-	re.ReleaseBodyMemory()
+	re.Memory.Release()
 	_ = http.NewResponseController(re.ResponseWriter).Flush()
 	_, _ = io.CopyN(io.Discard, r.Body, maxDrainBytes)
 }

@@ -1,12 +1,14 @@
 package rest
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"sync"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 var errCallRevoked = job.Errorf(job.Unknown, job.ErrOutcomeUnknown.Code, "the call was cancelled, because your token was revoked or your roles changed; its handlers may have run")
@@ -34,30 +36,39 @@ func (re *Response) checkMaySendData(status int) error {
 	return nil
 }
 
-// RegisterLongRequest reserves memoryBytes for a request that waits or streams. The returned
+// RegisterLongRequest admits a request that waits or streams. The returned
 // context is cancelled when ctx is done, the Server closes or the client's token is revoked. The
 // caller must call stop.
-func (re *Response) RegisterLongRequest(ctx context.Context, memoryBytes int64) (_ context.Context, stop func(), err error) {
-	ctx, _, stop, err = re.register(ctx, memoryBytes, re.CheckNotRevoked)
+func (re *Response) RegisterLongRequest(ctx context.Context) (_ context.Context, stop func(), err error) {
+	ctx, _, stop, err = re.register(ctx, re.CheckNotRevoked)
 	return ctx, stop, err
 }
 
 // RegisterCall is like RegisterLongRequest, for a call to agents. Use end(cause) to cancel the
 // context early.
-func (re *Response) RegisterCall(r *http.Request, memoryBytes int64) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
-	return re.register(r.Context(), memoryBytes, func() error { return errCallRevoked })
+func (re *Response) RegisterCall(r *http.Request) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
+	return re.register(r.Context(), func() error { return errCallRevoked })
 }
 
-func (re *Response) register(ctx context.Context, memoryBytes int64, revokedCause func() error) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
+func (re *Response) register(ctx context.Context, revokedCause func() error) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
 	if err := re.CheckNotRevoked(); err != nil {
 		return nil, nil, nil, err
 	}
-	pool := re.StreamMemoryPool()
-	if err := pool.acquire(1, memoryBytes); err != nil {
-		return nil, nil, nil, err
+	if re.MemoryExhausted() {
+		return nil, nil, nil, ErrTooManyStreams
+	}
+	s, namespace := re.server, cmp.Or(re.Namespace, re.StreamNamespace)
+	var quota int64
+	if s.Quotas != nil {
+		quota = s.Quotas(namespace).Streams
 	}
 	ctx, end = context.WithCancelCause(ctx)
-	unregister, stopRevokeWatch := re.server.longRequests.add(end), func() bool { return true }
+	unregister, err := s.longRequests.add(end, namespace, quota, s.MemoryBudget.MaxStreams)
+	if err != nil {
+		end(nil)
+		return nil, nil, nil, err
+	}
+	stopRevokeWatch := func() bool { return true }
 	if re.TokenGrant != nil {
 		stopRevokeWatch = context.AfterFunc(re.TokenGrant.RevocationCtx, func() { end(revokedCause()) })
 	}
@@ -65,39 +76,44 @@ func (re *Response) register(ctx context.Context, memoryBytes int64, revokedCaus
 		stopRevokeWatch()
 		unregister()
 		end(nil)
-		pool.release(1, memoryBytes)
 	}, nil
 }
 
-// longRequestRegistry tracks open streams and waiting requests so that Server.Close can cancel them. The zero
-// value is ready to use, and it is safe for concurrent use.
+// longRequestRegistry tracks open streams and waiting requests so that Server.Close can cancel them.
+// It is safe for concurrent use.
 type longRequestRegistry struct {
 	mu          sync.Mutex
 	cancelsByID map[int64]context.CancelCauseFunc
+	byNamespace map[string]int64
 	lastID      int64
 	closed      bool
 }
 
-// add registers a cancel function and returns a function that unregisters it. If the registry is
-// already closed, add calls the cancel function immediately.
-func (l *longRequestRegistry) add(cancel context.CancelCauseFunc) (unregister func()) {
+// add registers a cancel function, unless the namespace's quota or the node's limit has been reached.
+// Zero means no limit. If the registry is already closed, add calls the cancel function immediately.
+func (l *longRequestRegistry) add(cancel context.CancelCauseFunc, namespace string, quota int64, limit int) (unregister func(), _ error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.closed {
+	switch open := l.byNamespace[namespace]; {
+	case l.closed:
 		cancel(job.ErrClosed)
-		return func() {}
-	}
-	if l.cancelsByID == nil {
-		l.cancelsByID = map[int64]context.CancelCauseFunc{}
+	case quota > 0 && open >= quota:
+		return nil, model.ErrQuotaExceeded(namespace, job.QuotaStreams, open, quota, "close some streams, calls or waiting requests, or use another node")
+	case limit > 0 && len(l.cancelsByID) >= limit:
+		return nil, ErrTooManyStreams
 	}
 	l.lastID++
-	n := l.lastID
-	l.cancelsByID[n] = cancel
+	id := l.lastID
+	l.cancelsByID[id] = cancel
+	l.byNamespace[namespace]++
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		delete(l.cancelsByID, n)
-	}
+		delete(l.cancelsByID, id)
+		if l.byNamespace[namespace]--; l.byNamespace[namespace] == 0 {
+			delete(l.byNamespace, namespace)
+		}
+	}, nil
 }
 
 func (l *longRequestRegistry) close() {
@@ -119,4 +135,13 @@ func (l *longRequestRegistry) count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.cancelsByID)
+}
+
+// OpenStreams returns the number of streams, calls and waiting requests that the request's namespace
+// has on this node.
+func (re *Response) OpenStreams() int64 {
+	l := &re.server.longRequests
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.byNamespace[re.Namespace]
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"net/http"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -19,21 +20,21 @@ import (
 // arrives.
 func TestBodyMemoryIsReservedIncrementally(t *testing.T) {
 	t.Parallel()
-	pool := memory.NewPool("request_bodies", 8<<20) // the final capacity depends on which buffers are pooled
-	r := memoryReservation{budget: &MemoryBudget{RequestBodies: pool}}
+	pool := memory.NewSemaphore(8 << 20) // the final capacity depends on which buffers are pooled
+	r := Response{Memory: pool.NewCharge()}
 	src := io.MultiReader(strings.NewReader(strings.Repeat("x", 1000)), iotest.ErrReader(errors.New("broken")))
 	b, err := r.readWithReservation(bytes.NewBuffer(make([]byte, 0, 2048)), src, 1<<20, 1<<20)
-	if err == nil || b.Len() != 1000 || b.Cap() > 4096 || pool.UsedBytes() != 0 {
-		t.Errorf("got length %d, capacity %d, %d bytes reserved, error %v; want 1000, at most 4096, 0 and an error", b.Len(), b.Cap(), pool.UsedBytes(), err)
+	if err == nil || b.Len() != 1000 || b.Cap() > 4096 || pool.Used() != 0 {
+		t.Errorf("got length %d, capacity %d, %d bytes reserved, error %v; want 1000, at most 4096, 0 and an error", b.Len(), b.Cap(), pool.Used(), err)
 	}
 	text := strings.Repeat("y", 1<<20)
 	for _, contentLength := range []int64{-1, 1 << 20} {
 		b, err = r.readWithReservation(bytes.NewBuffer(make([]byte, 0, 2048)), iotest.HalfReader(strings.NewReader(text)), contentLength, 2<<20)
-		if err != nil || b.String() != text || r.bodyBytes < 2<<20 {
-			t.Errorf("got length %d, %d bytes reserved, error %v; want the whole body and at least 2 MiB reserved", b.Len(), r.bodyBytes, err)
+		if err != nil || b.String() != text || pool.Used() < 2<<20 {
+			t.Errorf("got length %d, %d bytes reserved, error %v; want the whole body and at least 2 MiB reserved", b.Len(), pool.Used(), err)
 		}
-		if r.ReleaseAllMemory(); pool.UsedBytes() != 0 {
-			t.Errorf("%d bytes are still reserved after ReleaseAllMemory", pool.UsedBytes())
+		if r.Memory.Release(); pool.Used() != 0 {
+			t.Errorf("%d bytes are still reserved after Release", pool.Used())
 		}
 	}
 }
@@ -56,15 +57,17 @@ func TestJobSizeCountsLargeFields(t *testing.T) {
 func TestWaitForResponseMemoryTimesOutUnlessCommitted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		p := memory.NewPool("responses", 100)
-		p.AcquireOrReject(100)
-		r := Response{memoryReservation: memoryReservation{budget: &MemoryBudget{Responses: p}}}
-		if err := r.WaitForResponseMemory(t.Context(), 1); !errors.Is(err, ErrNoMemory) {
+		const size = 1 << 20
+		p := memory.NewSemaphore(size)
+		other, r := p.NewCharge(), Response{Memory: p.NewCharge()}
+		other.Grow(memory.Output, size)
+		request := &http.Request{Method: http.MethodGet}
+		if err := r.ReserveEncodingMemory(request, size); !errors.Is(err, ErrNoMemory) {
 			t.Errorf("got error %v, want ErrNoMemory", err)
 		}
-		r.Committed = true
-		time.AfterFunc(2*responseMemoryTimeout, func() { p.Release(100) })
-		if err := r.WaitForResponseMemory(t.Context(), 1); err != nil {
+		request.Method = http.MethodPost
+		time.AfterFunc(2*responseMemoryTimeout, other.Release)
+		if err := r.ReserveEncodingMemory(request, size); err != nil {
 			t.Errorf("after a commit: got error %v, want the request to wait", err)
 		}
 	})
@@ -74,10 +77,11 @@ func TestBodyReservationDoesNotDependOnThePooledBuffer(t *testing.T) {
 	t.Parallel()
 	const size = 1_000_000
 	for _, capacity := range []int{2048, 40_000, 140_000, maxPooledBufferBytes} {
-		r := memoryReservation{budget: &MemoryBudget{RequestBodies: memory.NewPool("bodies", 10*size)}}
+		pool := memory.NewSemaphore(10 * size)
+		r := Response{Memory: pool.NewCharge()}
 		_, err := r.readWithReservation(bytes.NewBuffer(make([]byte, 0, capacity)), bytes.NewReader(make([]byte, size)), size, 2*size)
-		if err != nil || r.bodyBytes < 2*size {
-			t.Errorf("initial capacity %d: got error %v and %d bytes reserved, want at least %d", capacity, err, r.bodyBytes, 2*size)
+		if err != nil || pool.Used() < 2*size {
+			t.Errorf("initial capacity %d: got error %v and %d bytes reserved, want at least %d", capacity, err, pool.Used(), 2*size)
 		}
 	}
 }

@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json/v1"
+
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/token"
 )
@@ -21,7 +23,8 @@ import (
 // namespace and memory reservation. Only the request's goroutine may use it.
 type Response struct {
 	http.ResponseWriter
-	memoryReservation
+	// Memory is the charge for the request's body, and later for its response.
+	Memory memory.Charge
 	server *Server
 	// Status is the HTTP status of the response, or 0 if the response has not started.
 	Status int
@@ -169,8 +172,7 @@ func (re *Response) WriteBody(status int, media string, b *bytes.Buffer) {
 		re.WriteError(re.Audit.Request, err)
 		return
 	}
-	re.ReleaseBodyMemory()
-	re.ShrinkResponseMemory(int64(b.Cap()))
+	re.Memory.Shrink(int64(b.Cap()))
 	h := re.Header()
 	if re.hasETagRevision && re.Write304IfETagMatches(b.Bytes()) {
 		return

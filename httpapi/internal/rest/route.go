@@ -119,12 +119,12 @@ func (rt *Route) hasParam(name string) bool {
 	return slices.ContainsFunc(rt.Params, func(p Param) bool { return p.Name == name })
 }
 
-// ReservesListMemory reports whether the router reserves ListMemoryBytes before it calls the
+// ReservesListMemory reports whether the router reserves the memory for one page before it calls the
 // handler. The result is true for most GET routes, so the author of a new route does not have to
 // remember the reservation.
 //
 // The result is false for a route that can wait or stream, because such a route would hold the
-// memory for too long. Its handler must call ReserveEncodingMemory or TryReserveResponseMemory
+// memory for too long. Its handler must call ReserveEncodingMemory or TryReserveEncodingMemory
 // itself.
 func (rt *Route) ReservesListMemory() bool {
 	names := rt.QueryParamNames()

@@ -1,8 +1,11 @@
 package rest
 
 import (
+	"context"
 	"log/slog"
 	"net/http"
+
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // Server holds the state that all requests share. It is safe for concurrent use.
@@ -10,21 +13,20 @@ type Server struct {
 	// MemoryBudget limits the memory of requests in flight.
 	MemoryBudget MemoryBudget
 	// Quotas provides the quotas on streams. If it is nil, only MemoryBudget limits them.
-	Quotas QuotaSource
+	Quotas func(namespace string) model.QuotaLimits
 
-	streamAccounts streamAccounts
-	log            *slog.Logger
-	longRequests   longRequestRegistry
+	log          *slog.Logger
+	longRequests longRequestRegistry
 }
 
 // NewServer returns a Server that logs internal errors to log.
 func NewServer(memory MemoryBudget, log *slog.Logger) *Server {
-	return &Server{MemoryBudget: memory, log: log}
+	return &Server{MemoryBudget: memory, log: log, longRequests: longRequestRegistry{cancelsByID: map[int64]context.CancelCauseFunc{}, byNamespace: map[string]int64{}}}
 }
 
-// NewResponse wraps the writer of one request. Call ReleaseAllMemory on the result when the request ends.
+// NewResponse wraps the writer of one request. Release its Memory when the request ends.
 func (s *Server) NewResponse(rw http.ResponseWriter) *Response {
-	return &Response{ResponseWriter: rw, memoryReservation: memoryReservation{budget: &s.MemoryBudget}, server: s}
+	return &Response{ResponseWriter: rw, Memory: s.MemoryBudget.InFlight.NewCharge(), server: s}
 }
 
 // LongRequestCount returns the number of open streams, calls and waiting requests.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/traceparent"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -73,7 +74,9 @@ func NewStream(response *Response, r *http.Request, format string) *Stream {
 	}
 	response.IsLongRunning = true
 	response.WriteHeader(http.StatusOK)
-	response.ReleaseAllMemory()
+	if r.Method == http.MethodGet { // otherwise, the body stays in memory
+		response.Memory.Release()
+	}
 	if r.Method == http.MethodHead {
 		return nil
 	}
@@ -161,8 +164,7 @@ func (s *Stream) SendKeepAlive(id string) error {
 
 // Flush sends the buffered data. The client must read the data within streamWriteTimeout.
 //
-// If a large event has enlarged the buffer, Flush frees the buffer afterward, because the stream's
-// memory reservation does not include the extra capacity.
+// Flush frees a large buffer, so that an idle stream holds little memory.
 func (s *Stream) Flush() error {
 	if s.ClusterRestored != nil && s.ClusterRestored() {
 		s.Buf.Reset()
@@ -172,13 +174,19 @@ func (s *Stream) Flush() error {
 		return nil
 	}
 	err := s.writeToClient(s.Buf.Bytes())
-	if s.Buf.Reset(); s.Buf.Cap() > 4*StreamBufferBytes {
+	if s.Buf.Reset(); s.Buf.Cap() > memory.FreeBytes {
 		s.Buf = bytes.Buffer{}
 	}
 	return err
 }
 
+// writeToClient holds a charge for b and its source until the client has accepted b.
 func (s *Stream) writeToClient(b []byte) error {
+	unsent := s.w.NewCharge()
+	if !unsent.Grow(memory.Unread, EncodingCopies*int64(len(b))) {
+		return errors.Join(ErrClientWriteFailed, ErrNoMemory)
+	}
+	defer unsent.Release()
 	_ = s.rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout))
 	_, err := s.w.Write(b)
 	if err == nil {

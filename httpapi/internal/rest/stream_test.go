@@ -16,7 +16,7 @@ import (
 func TestStreamReleasesLargeBuffer(t *testing.T) {
 	t.Parallel()
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil)
-	s := NewStream(&Response{ResponseWriter: httptest.NewRecorder(), memoryReservation: memoryReservation{budget: new(MemoryBudget)}}, r, MediaNDJSON)
+	s := NewStream(&Response{ResponseWriter: httptest.NewRecorder(), server: new(Server)}, r, MediaNDJSON)
 	if err := s.WriteEvent("", "data", strings.Repeat("x", 1<<20)); err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func TestStreamReleasesLargeBuffer(t *testing.T) {
 func TestInterruptedStreamIsAborted(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
-	w := &Response{ResponseWriter: httptest.NewRecorder(), server: &Server{log: slog.New(slog.DiscardHandler)}, memoryReservation: memoryReservation{budget: new(MemoryBudget)}}
+	w := &Response{ResponseWriter: httptest.NewRecorder(), server: &Server{log: slog.New(slog.DiscardHandler)}}
 	s := NewStream(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil), MediaNDJSON)
 	defer func() {
 		if err, _ := recover().(error); !errors.Is(err, http.ErrAbortHandler) {

@@ -205,7 +205,7 @@ func (h *Handler) AwaitRunFinished(ctx context.Context, response *rest.Response,
 func (h *Handler) WriteRun(response *rest.Response, r *http.Request, status int, run *model.Run, graph bool) error {
 	shown := *run
 	shown.Steps = h.withJobStepSummaries(run.Steps)
-	if size := shown.Msgsize(); size > rest.UnmeteredResponseBytes && !response.TryReserveResponseMemory(3*int64(size)) {
+	if size := shown.Msgsize(); !response.TryReserveEncodingMemory(size) {
 		// Drop the reference to the workflow run while waiting for memory, and read the run again
 		// afterward. Any number of requests can be waiting here. If each request kept a large run
 		// in memory, memory use would be unbounded.

@@ -192,7 +192,7 @@ func (h *Handler) startRun(response *rest.Response, r *http.Request, q *rest.Que
 	if err != nil {
 		return err
 	}
-	response.ReleaseBodyMemory()
+	response.Memory.Release()
 	var run *model.Run
 	if wait > 0 {
 		run, err = h.AwaitRunFinished(r.Context(), response, res.Job, wait)

@@ -77,7 +77,7 @@ func (h *Handler) patchSchedule(response *rest.Response, r *http.Request, q *res
 		}
 		// Reserve extra memory if the stored schedule is large. Even a small patch makes several
 		// copies of the whole schedule.
-		if size := old.Msgsize(); size > rest.UnmeteredBodyBytes && !response.TryReserveBodyMemory(int64(2*len(patch)+6*size)) {
+		if size := old.Msgsize(); !response.TryReserveBodyMemory(int64(2*len(patch) + 6*size)) {
 			return nil, rest.ErrNoMemory
 		}
 		return applySchedulePatch(&old.ScheduleSpec, patch, replace)

@@ -199,7 +199,7 @@ func (h *Handler) replayOrRejectItem(response *rest.Response, r *http.Request, b
 //
 // The client has to fetch a missing job with a separate request.
 func (h *Handler) readSubmittedJobs(ctx context.Context, r *rest.Response, items []api.BatchItem, omitPayloads bool) []*model.Job {
-	r.ReleaseBodyMemory()
+	r.Memory.Release()
 	jobs, size := make([]*model.Job, len(items)), 0
 	for i := range items {
 		item := &items[i]
@@ -213,7 +213,7 @@ func (h *Handler) readSubmittedJobs(ctx context.Context, r *rest.Response, items
 		if omitPayloads && !item.Existing {
 			j = withoutPayload(j)
 		}
-		if size += rest.EstimateJobJSONSize(j); size > rest.MaxPageBytes || size > rest.UnmeteredResponseBytes && !r.TryReserveResponseMemory(3*int64(size)) {
+		if size += rest.EstimateJobJSONSize(j); size > rest.MaxPageBytes || !r.TryReserveEncodingMemory(size) {
 			return jobs
 		}
 		jobs[i] = j

@@ -134,7 +134,7 @@ func (e *BulkRequestBudget) chargeItem(size int, rejection error) error {
 		return e.tooLargeError(fmt.Sprintf("%d selector checks (agents times distinct selectors) for one request", MaxSelectorMatches), "use fewer distinct selectors")
 	case e.usedBytes > e.maxBytes:
 		return e.tooLargeError(fmt.Sprintf("%d MiB for one request, including their defaults and validation errors", e.maxBytes>>20), "make the defaults smaller")
-	case e.usedBytes > rest.UnmeteredBodyBytes && !e.response.TryReserveBodyMemory(e.usedBytes):
+	case !e.response.TryReserveBodyMemory(e.usedBytes):
 		return rest.ErrNoMemory
 	}
 	return nil

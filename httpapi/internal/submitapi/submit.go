@@ -39,7 +39,7 @@ func (h *Handler) submitJob(response *rest.Response, r *http.Request, q *rest.Qu
 	if err != nil {
 		return err
 	}
-	response.ReleaseBodyMemory()
+	response.Memory.Release()
 	return h.writeSubmittedJob(response, r, &res, wait, prefer)
 }
 

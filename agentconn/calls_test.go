@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -12,7 +13,7 @@ func TestUnreadRepliesAreLimited(t *testing.T) {
 	const size = 100 << 10
 	s, _ := newDetachedSession(wire.Msgpack)
 	h := s.hub
-	h.cfg.MaxUnreadReplyBytes, h.sessionsByAgent["a"], s.welcomeSent = 3*size, s, true
+	h.cfg.Memory, h.sessionsByAgent["a"], s.welcomeSent = memory.NewSemaphore(size), s, true
 	call := func(m wire.Message, want error) *ActiveCall {
 		t.Helper()
 		c, err := h.Call(t.Context(), "a", wire.Call{Type: "t"})
@@ -34,17 +35,13 @@ func TestUnreadRepliesAreLimited(t *testing.T) {
 		return wire.Message{Reply: &wire.Reply{Outcome: "completed", ResultBytes: make([]byte, n)}}
 	}
 	first := call(reply(size), nil) // this reply counts against the budget until first.Next or first.Close is called
-	call(reply(size), errReplyBudgetFull).Close("")
+	call(reply(size), errNoReplyMemory).Close("")
 	call(reply(100), nil).Close("")
-	call(wire.Message{Chunk: &wire.Chunk{Bytes: make([]byte, size)}}, errReplyBudgetFull).Close("")
-	if !h.replyBudget.tryAdd("other", size/2, 3*size) {
-		t.Error("one namespace has used the whole budget")
-	}
-	h.replyBudget.tryAdd("other", -size/2, 3*size)
+	call(wire.Message{Chunk: &wire.Chunk{Bytes: make([]byte, size)}}, errNoReplyMemory).Close("")
 	first.Close("")
 	call(reply(size), nil).Close("")
-	if h.replyBudget.totalBytes != 0 || len(h.replyBudget.bytesByNamespace) != 0 {
-		t.Errorf("%d bytes were not released", h.replyBudget.totalBytes)
+	if h.cfg.Memory.Used() != 0 {
+		t.Errorf("%d bytes were not released", h.cfg.Memory.Used())
 	}
 }
 
