@@ -150,7 +150,7 @@ func TestAttempt(t *testing.T) {
 			handle: func(a *Agent) {
 				Handle(a, "t", func(context.Context, *Job[job.JSON]) (string, error) { return huge, nil })
 			},
-			outcome: "failed", kind: "result_too_large", message: "larger than the limit of 1048576 bytes", check: assertPermanent,
+			outcome: "failed", kind: "result_too_large", message: "the limit is 1048576", check: assertPermanent,
 		},
 		{
 			name: "a result of the largest size",

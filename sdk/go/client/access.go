@@ -13,7 +13,7 @@ import (
 
 // WhoAmI returns the client's identity and roles.
 func (c *Client) WhoAmI(ctx context.Context) (*api.WhoAmI, error) {
-	return requestAndDecodeNew[api.WhoAmI](ctx, c, request{method: http.MethodGet, path: "/v1/auth/whoami"})
+	return fetch[api.WhoAmI](ctx, c, get("/v1/auth/whoami", nil))
 }
 
 // PermissionQuery is the question that [Client.CheckPermission] asks.
@@ -32,22 +32,20 @@ func (c *Client) CheckPermission(ctx context.Context, p PermissionQuery) (*api.P
 	if p.Cluster {
 		q.Set("namespace", "*")
 	}
-	return requestAndDecodeNew[api.PermissionCheck](ctx, c, request{method: http.MethodGet, path: "/v1/auth/can-i", query: q})
+	return fetch[api.PermissionCheck](ctx, c, get("/v1/auth/can-i", q))
 }
 
 // Identities iterates over all identities, sorted by name.
 func (c *Client) Identities(ctx context.Context) iter.Seq2[*job.Identity, error] {
-	return paginate(0, 0, url.Values{}, func(q url.Values) ([]*job.Identity, string, error) {
-		var page api.IdentityList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/identities", query: q}, &page)
-		return page.Identities, page.NextCursor, err
+	return paginate(ctx, c, get("/v1/identities", nil), 0, 0, func(l *api.IdentityList) ([]*job.Identity, string) {
+		return l.Identities, l.NextCursor
 	})
 }
 
 // Identity returns an identity. If the identity does not exist, the
 // error's code is "identity_not_found".
 func (c *Client) Identity(ctx context.Context, name string) (*job.Identity, error) {
-	return requestAndDecodeNew[job.Identity](ctx, c, request{method: http.MethodGet, path: identityPath(name)})
+	return fetch[job.Identity](ctx, c, get(identityPath(name), nil))
 }
 
 // SetIdentity creates an identity, or replaces its description and roles.
@@ -65,32 +63,30 @@ func (c *Client) UpdateIdentity(ctx context.Context, name string, revision uint6
 }
 
 func (c *Client) putIdentity(ctx context.Context, name string, body api.IdentityRequest, header http.Header) (*job.Identity, error) {
-	return requestAndDecodeNew[job.Identity](ctx, c, request{method: http.MethodPut, path: identityPath(name), header: header, body: body, idempotent: true})
+	return fetch[job.Identity](ctx, c, request{method: http.MethodPut, path: identityPath(name), header: header, body: body, idempotent: true})
 }
 
 // DeleteIdentity deletes an identity and revokes its tokens.
 func (c *Client) DeleteIdentity(ctx context.Context, name string) error {
-	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: identityPath(name), idempotent: true}, nil)
+	return c.do(ctx, del(identityPath(name)), nil)
 }
 
 func identityPath(name string) string { return "/v1/identities/" + url.PathEscape(name) }
 
 // CreateToken creates a token for an identity. The result holds the only copy of the token.
 func (c *Client) CreateToken(ctx context.Context, body api.TokenRequest) (*api.CreatedToken, error) {
-	return requestAndDecodeNew[api.CreatedToken](ctx, c, request{method: http.MethodPost, path: "/v1/tokens", body: body})
+	return fetch[api.CreatedToken](ctx, c, request{method: http.MethodPost, path: "/v1/tokens", body: body})
 }
 
 // Tokens iterates over the unexpired tokens of an identity. If identity is "", it iterates over all
 // tokens that the client may see.
 func (c *Client) Tokens(ctx context.Context, identity string) iter.Seq2[*job.Token, error] {
-	return paginate(0, 0, listQuery(false, map[string]string{"identity": identity}), func(q url.Values) ([]*job.Token, string, error) {
-		var page api.TokenList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/tokens", query: q}, &page)
-		return page.Tokens, page.NextCursor, err
+	return paginate(ctx, c, get("/v1/tokens", listQuery(false, map[string]string{"identity": identity})), 0, 0, func(l *api.TokenList) ([]*job.Token, string) {
+		return l.Tokens, l.NextCursor
 	})
 }
 
 // RevokeToken revokes the token with the given ID.
 func (c *Client) RevokeToken(ctx context.Context, id string) error {
-	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: "/v1/tokens/" + url.PathEscape(id), idempotent: true}, nil)
+	return c.do(ctx, del("/v1/tokens/"+url.PathEscape(id)), nil)
 }

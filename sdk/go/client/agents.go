@@ -16,24 +16,24 @@ func (c *Client) Agents(ctx context.Context) ([]api.Agent, error) { return c.Sel
 // SelectAgents returns the agents that match a selector, such as "env=prod,cpu<0.5". An
 // empty selector matches all agents.
 func (c *Client) SelectAgents(ctx context.Context, selector string) ([]api.Agent, error) {
-	r := request{method: http.MethodGet, path: "/v1/agents", query: url.Values{}}
+	r := get("/v1/agents", url.Values{})
 	if selector != "" {
 		r.query.Set("selector", selector)
 	}
 	var page api.AgentList
-	err := c.doAndDecode(ctx, r, &page)
+	err := c.do(ctx, r, &page)
 	return page.Agents, err
 }
 
 // Agent returns the agent with the given ID.
 func (c *Client) Agent(ctx context.Context, id string) (*api.Agent, error) {
-	return requestAndDecodeNew[api.Agent](ctx, c, request{method: http.MethodGet, path: "/v1/agents/" + url.PathEscape(id)})
+	return fetch[api.Agent](ctx, c, get("/v1/agents/"+url.PathEscape(id), nil))
 }
 
 // AgentHistory returns the recorded changes to an agent, oldest first.
 func (c *Client) AgentHistory(ctx context.Context, id string) ([]job.AgentChange, error) {
 	var h api.AgentHistory
-	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/agents/" + url.PathEscape(id) + "/history"}, &h)
+	err := c.do(ctx, get("/v1/agents/"+url.PathEscape(id)+"/history", nil), &h)
 	return h.Changes, err
 }
 
@@ -68,7 +68,7 @@ func (c *Client) StopAgent(ctx context.Context, id string, to job.StopAction, r 
 
 func (c *Client) changeAgent(ctx context.Context, method, id, verb string, body any) (*api.Agent, error) {
 	r := request{method: method, path: "/v1/agents/" + url.PathEscape(id) + verb, body: body, idempotent: true}
-	return requestAndDecodeNew[api.Agent](ctx, c, r)
+	return fetch[api.Agent](ctx, c, r)
 }
 
 // SelectedAgents applies an action to all agents that match a selector. The selector is evaluated
@@ -115,11 +115,11 @@ func (s *SelectedAgents) sendWithSelector(ctx context.Context, method, path stri
 	if s.DryRun {
 		r.query.Set("dry_run", "true")
 	}
-	return requestAndDecodeNew[api.AgentActionResult](ctx, s.client, r)
+	return fetch[api.AgentActionResult](ctx, s.client, r)
 }
 
 // DeleteAgent deletes the record of an offline agent, including the agent's server-assigned labels
 // and any cordon set with [Client.CordonAgent].
 func (c *Client) DeleteAgent(ctx context.Context, id string) error {
-	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: "/v1/agents/" + url.PathEscape(id), idempotent: true}, nil)
+	return c.do(ctx, del("/v1/agents/"+url.PathEscape(id)), nil)
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"net/http"
 	"net/url"
 
 	"github.com/orrery-io/orrery/api"
@@ -12,30 +11,30 @@ import (
 // Alerts returns the namespace's alerts, sorted by name.
 func (c *Client) Alerts(ctx context.Context) ([]*api.Alert, error) {
 	var list api.AlertList
-	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/alerts"}, &list)
+	err := c.do(ctx, get("/v1/alerts", nil), &list)
 	return list.Alerts, err
 }
 
 // Alert returns an alert. If it does not exist, the error's code is "alert_not_found".
 func (c *Client) Alert(ctx context.Context, name string) (*api.Alert, error) {
-	return requestAndDecodeNew[api.Alert](ctx, c, request{method: http.MethodGet, path: alertPath(name)})
+	return fetch[api.Alert](ctx, c, get(alertPath(name), nil))
 }
 
 // SetAlert creates an alert or replaces its definition. Zero fields get their defaults.
 func (c *Client) SetAlert(ctx context.Context, name string, spec job.AlertSpec) (*api.Alert, error) {
-	return requestAndDecodeNew[api.Alert](ctx, c, request{method: http.MethodPut, path: alertPath(name), body: spec, idempotent: true})
+	return fetch[api.Alert](ctx, c, put(alertPath(name), spec))
 }
 
 // AlertDeliveries returns an alert's latest deliveries, newest first.
 func (c *Client) AlertDeliveries(ctx context.Context, name string) ([]*job.AlertDelivery, error) {
 	var list api.AlertDeliveryList
-	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: alertPath(name) + "/deliveries"}, &list)
+	err := c.do(ctx, get(alertPath(name)+"/deliveries", nil), &list)
 	return list.Deliveries, err
 }
 
 // DeleteAlert deletes an alert and discards its undelivered message.
 func (c *Client) DeleteAlert(ctx context.Context, name string) error {
-	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: alertPath(name), idempotent: true}, nil)
+	return c.do(ctx, del(alertPath(name)), nil)
 }
 
 func alertPath(name string) string { return "/v1/alerts/" + url.PathEscape(name) }

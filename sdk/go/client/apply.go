@@ -19,13 +19,13 @@ const applyWait = 5 * time.Minute
 // Apply makes the cluster's resources match the files. If any file is invalid, nothing changes. After
 // any other error, some changes may have been made, and it is safe to call Apply again.
 func (c *Client) Apply(ctx context.Context, r api.ApplyRequest) (*api.ApplyResult, error) {
-	return requestAndDecodeNew[api.ApplyResult](ctx, c, request{method: http.MethodPost, path: "/v1/apply", body: r, idempotent: true, longPollWait: applyWait})
+	return fetch[api.ApplyResult](ctx, c, request{method: http.MethodPost, path: "/v1/apply", body: r, idempotent: true, longPollWait: applyWait})
 }
 
 // ResourceSchema returns the JSON Schema of a document in a file for [Client.Apply].
 func (c *Client) ResourceSchema(ctx context.Context) (api.JSONObject, error) {
 	var schema api.JSONObject
-	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/schemas/resources.json"}, &schema)
+	err := c.do(ctx, get("/v1/schemas/resources.json", nil), &schema)
 	return schema, err
 }
 
@@ -34,6 +34,6 @@ func (c *Client) ResourceSchema(ctx context.Context) (api.JSONObject, error) {
 // exported.
 func (c *Client) Export(ctx context.Context, all bool) ([]api.ResourceFile, error) {
 	var export api.ResourceExport
-	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/export", query: listQuery(false, map[string]string{"all": strconv.FormatBool(all)}), longPollWait: applyWait}, &export)
+	err := c.do(ctx, request{method: http.MethodGet, path: "/v1/export", query: listQuery(false, map[string]string{"all": strconv.FormatBool(all)}), longPollWait: applyWait}, &export)
 	return export.Files, err
 }

@@ -75,7 +75,7 @@ func (c *Client) UploadArtifact(ctx context.Context, content io.ReaderAt, size i
 	if opts.Retention != 0 {
 		r.query.Set("retention", job.Duration(opts.Retention.Milliseconds()).String())
 	}
-	return requestAndDecodeNew[api.Artifact](ctx, c, r)
+	return fetch[api.Artifact](ctx, c, r)
 }
 
 // DownloadArtifact writes an artifact to the file at path, with mode 0600. progress may be nil.
@@ -106,22 +106,20 @@ func (c *Client) DownloadArtifact(ctx context.Context, digest, path string, prog
 // Artifact returns an artifact's metadata. If the artifact does not exist, the error's code is
 // "artifact_not_found".
 func (c *Client) Artifact(ctx context.Context, digest string) (*api.Artifact, error) {
-	return requestAndDecodeNew[api.Artifact](ctx, c, request{method: http.MethodGet, path: artifactPath(digest)})
+	return fetch[api.Artifact](ctx, c, get(artifactPath(digest), nil))
 }
 
 // Artifacts returns the namespace's artifacts, ordered by digest. It yields at most limit
 // artifacts, or all of them if limit is zero.
 func (c *Client) Artifacts(ctx context.Context, limit int) iter.Seq2[api.Artifact, error] {
-	return paginate(limit, 0, url.Values{}, func(q url.Values) ([]api.Artifact, string, error) {
-		var page api.ArtifactList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/artifacts", query: q}, &page)
-		return page.Artifacts, page.NextCursor, err
+	return paginate(ctx, c, get("/v1/artifacts", nil), limit, 0, func(l *api.ArtifactList) ([]api.Artifact, string) {
+		return l.Artifacts, l.NextCursor
 	})
 }
 
 // DeleteArtifact deletes an artifact immediately, even if a job or run refers to it.
 func (c *Client) DeleteArtifact(ctx context.Context, digest string) error {
-	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: artifactPath(digest), idempotent: true}, nil)
+	return c.do(ctx, del(artifactPath(digest)), nil)
 }
 
 func artifactPath(digest string) string { return "/v1/artifacts/" + url.PathEscape(digest) }

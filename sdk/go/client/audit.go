@@ -3,8 +3,6 @@ package client
 import (
 	"context"
 	"iter"
-	"net/http"
-	"net/url"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -37,9 +35,7 @@ func (c *Client) AuditEntries(ctx context.Context, o AuditOptions) iter.Seq2[*jo
 			q.Set(name, job.TimeOf(t).String())
 		}
 	}
-	return paginate(o.Limit, 500, q, func(q url.Values) ([]*job.AuditEntry, string, error) {
-		var page api.AuditList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/audit", query: q}, &page)
-		return page.Entries, page.NextCursor, err
+	return paginate(ctx, c, get("/v1/audit", q), o.Limit, 500, func(l *api.AuditList) ([]*job.AuditEntry, string) {
+		return l.Entries, l.NextCursor
 	})
 }

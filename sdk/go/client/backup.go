@@ -202,7 +202,7 @@ func (c *Client) Restore(ctx context.Context, path string, opts RestoreOptions) 
 			return &progressReader{r: io.NewSectionReader(file, 0, size), totalBytes: size, onProgress: opts.Progress}
 		},
 	}
-	return requestAndDecodeNew[api.ClusterInfo](ctx, c, r)
+	return fetch[api.ClusterInfo](ctx, c, r)
 }
 
 // progressReader calls onProgress after each read that returns data.

@@ -41,7 +41,7 @@ func batchPath(id job.ID) string { return "/v1/batches/" + id.String() }
 func (c *Client) CreateBatch(ctx context.Context, d api.BatchDefinition, from Attempt) (*api.CreatedBatch, error) {
 	r := request{method: http.MethodPost, path: "/v1/batches", query: url.Values{}, body: d, idempotent: true}
 	from.addToQuery(r.query)
-	return requestAndDecodeNew[api.CreatedBatch](ctx, c, r)
+	return fetch[api.CreatedBatch](ctx, c, r)
 }
 
 // AddOptions holds the options for [Client.AddToBatch].
@@ -75,24 +75,24 @@ func (c *Client) AddToBatch(ctx context.Context, id job.ID, jobs []api.Submissio
 
 // CloseBatch closes an open batch. A closed batch finishes when its last job finishes.
 func (c *Client) CloseBatch(ctx context.Context, id job.ID) (*api.Batch, error) {
-	return requestAndDecodeNew[api.Batch](ctx, c, request{method: http.MethodPost, path: batchPath(id) + "/close", idempotent: true})
+	return fetch[api.Batch](ctx, c, post(batchPath(id)+"/close", nil))
 }
 
 // CancelBatch cancels the unfinished jobs in a batch and in its nested batches. Cancellation may
 // still be in progress when the call returns, so check the State of the returned batch. The
 // optional reason is stored with the batch.
 func (c *Client) CancelBatch(ctx context.Context, id job.ID, reason string) (*api.Batch, error) {
-	return requestAndDecodeNew[api.Batch](ctx, c, request{method: http.MethodPost, path: batchPath(id) + "/cancel", body: api.ReasonRequest{Reason: reason}, idempotent: true})
+	return fetch[api.Batch](ctx, c, post(batchPath(id)+"/cancel", api.ReasonRequest{Reason: reason}))
 }
 
 // DeleteBatch deletes a finished batch. It does not delete the batch's jobs.
 func (c *Client) DeleteBatch(ctx context.Context, id job.ID) error {
-	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: batchPath(id), idempotent: true}, nil)
+	return c.do(ctx, del(batchPath(id)), nil)
 }
 
 // Batch returns the batch with the given ID.
 func (c *Client) Batch(ctx context.Context, id job.ID) (*api.Batch, error) {
-	return requestAndDecodeNew[api.Batch](ctx, c, request{method: http.MethodGet, path: batchPath(id)})
+	return fetch[api.Batch](ctx, c, get(batchPath(id), nil))
 }
 
 // WaitBatch blocks until a batch finishes, and then returns the batch. The error is nil even if the
@@ -100,13 +100,13 @@ func (c *Client) Batch(ctx context.Context, id job.ID) (*api.Batch, error) {
 // in the same way as [Client.Wait].
 func (c *Client) WaitBatch(ctx context.Context, id job.ID) (*api.Batch, error) {
 	return pollUntilFinished(ctx, func(poll time.Duration) (*api.Batch, error) {
-		return requestAndDecodeNew[api.Batch](ctx, c, request{method: http.MethodGet, path: batchPath(id), query: url.Values{"wait": {poll.String()}}, longPollWait: poll})
+		return fetch[api.Batch](ctx, c, request{method: http.MethodGet, path: batchPath(id), query: url.Values{"wait": {poll.String()}}, longPollWait: poll})
 	}, func(b *api.Batch) bool { return b.State.Ended() })
 }
 
 // ExplainBatch reports why a batch has not finished yet.
 func (c *Client) ExplainBatch(ctx context.Context, id job.ID) (*api.BatchExplanation, error) {
-	return requestAndDecodeNew[api.BatchExplanation](ctx, c, request{method: http.MethodGet, path: batchPath(id) + "/explain"})
+	return fetch[api.BatchExplanation](ctx, c, get(batchPath(id)+"/explain", nil))
 }
 
 // BatchListOptions holds the filters and paging options for [Client.Batches]. The zero value lists
@@ -136,9 +136,7 @@ func (c *Client) Batches(ctx context.Context, opts BatchListOptions) iter.Seq2[*
 	if opts.Parent != 0 {
 		q.Set("parent", opts.Parent.String())
 	}
-	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*api.Batch, string, error) {
-		var l api.BatchList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/batches", query: q}, &l)
-		return l.Batches, l.NextCursor, err
+	return paginate(ctx, c, get("/v1/batches", q), opts.Limit, opts.PageSize, func(l *api.BatchList) ([]*api.Batch, string) {
+		return l.Batches, l.NextCursor
 	})
 }

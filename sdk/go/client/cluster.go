@@ -19,7 +19,7 @@ const (
 // Cluster returns the status of the cluster as seen by the responding node. It works even when the
 // cluster has no leader.
 func (c *Client) Cluster(ctx context.Context) (*api.ClusterInfo, error) {
-	return requestAndDecodeNew[api.ClusterInfo](ctx, c, request{method: http.MethodGet, path: "/v1/cluster"})
+	return fetch[api.ClusterInfo](ctx, c, get("/v1/cluster", nil))
 }
 
 // Members returns the members of the cluster as seen by the leader. If there is no leader, it
@@ -63,7 +63,7 @@ func (c *Client) DrainNode(ctx context.Context, id string, on bool) (*api.Cluste
 
 func (c *Client) changeMembership(ctx context.Context, verb string, body any, repeat bool) (*api.ClusterInfo, error) {
 	r := request{method: http.MethodPost, path: "/v1/cluster/" + verb, body: body, longPollWait: membershipChangeTimeout, idempotent: repeat}
-	return requestAndDecodeNew[api.ClusterInfo](ctx, c, r)
+	return fetch[api.ClusterInfo](ctx, c, r)
 }
 
 // TransferLeadership transfers leadership to the node with the given ID and returns the new
@@ -74,7 +74,7 @@ func (c *Client) TransferLeadership(ctx context.Context, to string) (leader stri
 	if to != "" {
 		r.body = api.TransferRequest{To: to}
 	}
-	err = c.doAndDecode(ctx, r, &result)
+	err = c.do(ctx, r, &result)
 	return result.Leader, err
 }
 
@@ -82,7 +82,7 @@ func (c *Client) TransferLeadership(ctx context.Context, to string) (leader stri
 // check the result's Equal field.
 func (c *Client) Verify(ctx context.Context) (*api.Verification, error) {
 	r := request{method: http.MethodPost, path: "/v1/cluster/verify", longPollWait: verifyTimeout, idempotent: true}
-	return requestAndDecodeNew[api.Verification](ctx, c, r)
+	return fetch[api.Verification](ctx, c, r)
 }
 
 // Snapshot makes the responding node sync its database and truncate its Raft log. It returns the
@@ -90,6 +90,6 @@ func (c *Client) Verify(ctx context.Context) (*api.Verification, error) {
 func (c *Client) Snapshot(ctx context.Context) (index uint64, err error) {
 	var result api.SnapshotResult
 	r := request{method: http.MethodPost, path: "/v1/cluster/snapshot", longPollWait: snapshotTimeout, idempotent: true}
-	err = c.doAndDecode(ctx, r, &result)
+	err = c.do(ctx, r, &result)
 	return result.Index, err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"iter"
-	"net/http"
 	"net/url"
 	"strings"
 
@@ -79,7 +78,7 @@ func (c *Client) Events(ctx context.Context, opts EventOptions) iter.Seq2[job.Ev
 		if opts.NoFollow && opts.After == nil {
 			return // these options select only future events but do not wait for them, so there is nothing to yield
 		}
-		if err := c.followEvents(ctx, opts, yield); err != errConsumerDone { //nolint:errorlint // it is never wrapped
+		if err := c.followEvents(ctx, opts, yield); err != nil {
 			yield(job.Event{}, err)
 		}
 	}
@@ -90,7 +89,7 @@ func (c *Client) Events(ctx context.Context, opts EventOptions) iter.Seq2[job.Ev
 // types. The client's automatic retries never emit the event twice.
 func (c *Client) EmitEvent(ctx context.Context, e api.EventRequest) (job.EventID, error) {
 	var emitted api.EmittedEvent
-	err := c.doAndDecode(ctx, request{method: http.MethodPost, path: "/v1/events", body: e, idempotent: true}, &emitted)
+	err := c.do(ctx, post("/v1/events", e), &emitted)
 	return emitted.ID, err
 }
 
@@ -99,12 +98,11 @@ func (c *Client) EmitEvent(ctx context.Context, e api.EventRequest) (job.EventID
 func (c *Client) fetchLatestEventsAndCursor(ctx context.Context, q url.Values) (events []job.Event, next string, err error) {
 	q.Set("after", cursorLatest)
 	var page api.EventList
-	err = c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/events", query: q}, &page)
+	err = c.do(ctx, get("/v1/events", q), &page)
 	return page.Events, page.NextAfter, err
 }
 
-// followEvents passes each event in the stream to the yield function. It always returns a non-nil
-// error, which is errConsumerDone if the stream ended normally.
+// followEvents passes each event in the stream to the yield function.
 func (c *Client) followEvents(ctx context.Context, opts EventOptions, yield func(job.Event, error) bool) error {
 	var last job.EventID
 	q := opts.query()
@@ -119,7 +117,7 @@ func (c *Client) followEvents(ctx context.Context, opts EventOptions, yield func
 		for _, e := range events {
 			last = e.ID
 			if !yield(e, nil) {
-				return errConsumerDone
+				return nil
 			}
 		}
 		q.Set("after", next)
@@ -128,10 +126,7 @@ func (c *Client) followEvents(ctx context.Context, opts EventOptions, yield func
 		q.Set("after", formatEventCursor(last))
 	}
 	onEvent := func(ev sseEvent) (bool, error) {
-		switch ev.Name {
-		case "error":
-			return false, decodeErrorEvent(ev.Data)
-		case "end":
+		if ev.Name == "end" {
 			return false, nil
 		}
 		var e job.Event
@@ -144,8 +139,7 @@ func (c *Client) followEvents(ctx context.Context, opts EventOptions, yield func
 		last = e.ID
 		return yield(e, nil), nil
 	}
-	r := request{method: http.MethodGet, path: "/v1/events", query: q, streamsResponse: true}
-	return c.followSSE(ctx, r, onEvent)
+	return c.followSSE(ctx, get("/v1/events", q), onEvent)
 }
 
 // formatEventCursor returns the value of the "after" parameter for id.

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"net/http"
 
 	"github.com/orrery-io/orrery/api"
 )
@@ -11,5 +10,5 @@ import (
 // reports whether the job would start, wait, be deduplicated, fail or be rejected. If the
 // submission would be rejected, the error is nil and the result describes the rejection.
 func (c *Client) ExplainSubmission(ctx context.Context, s api.Submission) (*api.SubmissionDryRun, error) {
-	return requestAndDecodeNew[api.SubmissionDryRun](ctx, c, request{method: http.MethodPost, path: "/v1/explain", body: s, idempotent: true})
+	return fetch[api.SubmissionDryRun](ctx, c, post("/v1/explain", s))
 }

@@ -2,15 +2,14 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"net/http"
 	"time"
 )
-
-// errConsumerDone signals that a stream ended normally because its callback returned false.
-var errConsumerDone = errors.New("done")
 
 // minHealthyStreamAge is how long a stream must stay open to count as healthy, if it delivers no
 // events. When a healthy stream closes, the client resets its reconnect backoff. The likely cause
@@ -20,7 +19,7 @@ const minHealthyStreamAge = time.Second
 // followSSE reads a stream of server-sent events. If the stream is interrupted, followSSE
 // reconnects and resumes by sending Last-Event-ID. It does not retry if the first connection fails.
 //
-// If onEvent returns false, followSSE returns errConsumerDone. Otherwise it returns the error that
+// If onEvent returns false, followSSE returns nil. Otherwise it returns the error that
 // made it stop reconnecting.
 func (c *Client) followSSE(ctx context.Context, r request, onEvent func(sseEvent) (more bool, err error)) error {
 	backoff := newReconnectBackoff()
@@ -30,7 +29,7 @@ func (c *Client) followSSE(ctx context.Context, r request, onEvent func(sseEvent
 		answered, events, err := c.readSSEStream(ctx, r, &lastID, onEvent)
 		connected = connected || answered
 		switch {
-		case ctx.Err() != nil, !connected, !isTransient(err):
+		case err == nil, ctx.Err() != nil, !connected, !isTransient(err):
 			return err
 		case events > 0, answered && time.Since(start) >= minHealthyStreamAge:
 			backoff = newReconnectBackoff()
@@ -42,8 +41,9 @@ func (c *Client) followSSE(ctx context.Context, r request, onEvent func(sseEvent
 }
 
 // readSSEStream reads events from one connection until it ends. It reports whether the node
-// responded and how many events were received. It always returns a non-nil error.
+// responded and how many events were received. The error is nil only if onEvent ended the stream.
 func (c *Client) readSSEStream(ctx context.Context, r request, lastID *string, onEvent func(sseEvent) (bool, error)) (connected bool, n int, err error) {
+	r.streamsResponse = true
 	r.header = http.Header{"Accept": {"text/event-stream"}}
 	if *lastID != "" {
 		r.header.Set("Last-Event-Id", *lastID)
@@ -77,12 +77,11 @@ func (c *Client) readSSEStream(ctx context.Context, r request, lastID *string, o
 			return true, n, transportError(responseNodeAddr(resp), err)
 		}
 		n++
-		more, err := onEvent(ev)
-		switch {
-		case err != nil:
+		if ev.Name == "error" {
+			return true, n, decodeErrorEvent(ev.Data)
+		}
+		if more, err := onEvent(ev); err != nil || !more {
 			return true, n, err
-		case !more:
-			return true, n, errConsumerDone
 		}
 	}
 }
@@ -104,4 +103,21 @@ type silenceDetector struct {
 func (d silenceDetector) Read(p []byte) (int, error) {
 	defer time.AfterFunc(maxStreamSilence, d.onSilence).Stop()
 	return d.stream.Read(p)
+}
+
+// followJSON yields the decoded events of a stream. If isLast is not nil, it identifies the final event.
+func followJSON[T any](ctx context.Context, c *Client, r request, isLast func(T) bool) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		err := c.followSSE(ctx, r, func(ev sseEvent) (more bool, err error) {
+			var v T
+			if err := json.Unmarshal(ev.Data, &v); err != nil {
+				return false, unreadableStreamError(err)
+			}
+			return yield(v, nil) && (isLast == nil || !isLast(v)), nil
+		})
+		if err != nil {
+			var none T
+			yield(none, err)
+		}
+	}
 }

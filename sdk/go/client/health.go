@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"net/http"
 	"net/url"
 
 	"github.com/orrery-io/orrery/api"
@@ -16,5 +15,5 @@ func (c *Client) HealthReport(ctx context.Context, namespace string) (*api.Healt
 	if namespace != "" {
 		query.Set("namespace", namespace)
 	}
-	return requestAndDecodeNew[api.HealthReport](ctx, c, request{method: http.MethodGet, path: "/v1/health", query: query})
+	return fetch[api.HealthReport](ctx, c, get("/v1/health", query))
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"net/http"
 	"strconv"
 	"time"
 
@@ -50,5 +49,5 @@ func (c *Client) History(ctx context.Context, opts HistoryOptions) (*api.History
 	setIf(opts.Compare, "compare", "true")
 	setIf(opts.TotalsOnly, "points", "false")
 	setIf(opts.Linearizable, "consistency", "linearizable")
-	return requestAndDecodeNew[api.History](ctx, c, request{method: http.MethodGet, path: "/v1/history", query: q})
+	return fetch[api.History](ctx, c, get("/v1/history", q))
 }

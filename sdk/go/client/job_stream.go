@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"io"
 	"iter"
 	"net/http"
@@ -41,22 +40,9 @@ func (o *WatchOptions) query() url.Values {
 // iterator yields a part with End set and stops. If the connection is lost, Watch reconnects, to
 // another node if necessary. It then resumes after the last part that it yielded.
 func (c *Client) Watch(ctx context.Context, id job.ID, opts WatchOptions) iter.Seq2[api.JobPart, error] {
-	return func(yield func(api.JobPart, error) bool) {
-		r := request{method: http.MethodGet, path: jobPath(id) + "/stream", query: opts.query(), streamsResponse: true, lastEventID: opts.After}
-		err := c.followSSE(ctx, r, func(ev sseEvent) (more bool, err error) {
-			if ev.Name == "error" {
-				return false, decodeErrorEvent(ev.Data)
-			}
-			var p api.JobPart
-			if err := json.Unmarshal(ev.Data, &p); err != nil {
-				return false, unreadableStreamError(err)
-			}
-			return yield(p, nil) && p.End == nil, nil
-		})
-		if err != nil && err != errConsumerDone { //nolint:errorlint // it is never wrapped
-			yield(api.JobPart{}, err)
-		}
-	}
+	r := get(jobPath(id)+"/stream", opts.query())
+	r.lastEventID = opts.After
+	return followJSON(ctx, c, r, func(p api.JobPart) bool { return p.End != nil })
 }
 
 // Output returns a reader for the raw output that the handler streams during one attempt of a job.

@@ -42,17 +42,15 @@ func (c *Client) Types(ctx context.Context, opts TypeOptions) iter.Seq2[*api.Job
 	if opts.Paused != nil {
 		q.Set("paused", strconv.FormatBool(*opts.Paused))
 	}
-	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*api.JobType, string, error) {
-		var l api.JobTypeList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/types", query: q}, &l)
-		return l.Types, l.NextCursor, err
+	return paginate(ctx, c, get("/v1/types", q), opts.Limit, opts.PageSize, func(l *api.JobTypeList) ([]*api.JobType, string) {
+		return l.Types, l.NextCursor
 	})
 }
 
 // Type returns the definition of a job type. If the type is neither defined nor paused, Type
 // returns an error that matches [job.ErrTypeNotFound], even if jobs of that type exist.
 func (c *Client) Type(ctx context.Context, name string) (*api.JobType, error) {
-	return requestAndDecodeNew[api.JobType](ctx, c, request{method: http.MethodGet, path: jobTypePath(name, "")})
+	return fetch[api.JobType](ctx, c, get(jobTypePath(name, ""), nil))
 }
 
 // PutType creates or replaces the definition of a job type. A paused type remains paused.
@@ -63,30 +61,30 @@ func (c *Client) PutType(ctx context.Context, name string, d api.JobTypeDefiniti
 // PutTypeBody is like [Client.PutType] but accepts any value whose JSON encoding is a job type
 // definition, such as a json.RawMessage.
 func (c *Client) PutTypeBody(ctx context.Context, name string, body any, when Precondition) (*api.JobType, error) {
-	return requestAndDecodeNew[api.JobType](ctx, c, request{method: http.MethodPut, path: jobTypePath(name, ""), body: body, header: when.header(), idempotent: true})
+	return fetch[api.JobType](ctx, c, request{method: http.MethodPut, path: jobTypePath(name, ""), body: body, header: when.header(), idempotent: true})
 }
 
 // DeleteType deletes the definition of a job type. If the type is paused, DeleteType also resumes
 // it. It does not delete jobs of that type.
 func (c *Client) DeleteType(ctx context.Context, name string, when Precondition) error {
-	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: jobTypePath(name, ""), header: when.header(), idempotent: true}, nil)
+	return c.do(ctx, request{method: http.MethodDelete, path: jobTypePath(name, ""), header: when.header(), idempotent: true}, nil)
 }
 
 // PauseType prevents jobs of a type from starting until the type is resumed. If until is nonzero,
 // the type resumes automatically at that time. Running jobs are not affected. The reason is
 // optional, and the type does not need to have a definition.
 func (c *Client) PauseType(ctx context.Context, name, reason string, until time.Time) (*api.JobType, error) {
-	return requestAndDecodeNew[api.JobType](ctx, c, request{method: http.MethodPost, path: jobTypePath(name, "pause"), body: api.PauseRequest{Reason: reason, Until: until}, idempotent: true})
+	return fetch[api.JobType](ctx, c, post(jobTypePath(name, "pause"), api.PauseRequest{Reason: reason, Until: until}))
 }
 
 // ResumeType lets the jobs of a paused type start again.
 func (c *Client) ResumeType(ctx context.Context, name string) (*api.JobType, error) {
-	return requestAndDecodeNew[api.JobType](ctx, c, request{method: http.MethodPost, path: jobTypePath(name, "resume"), idempotent: true})
+	return fetch[api.JobType](ctx, c, post(jobTypePath(name, "resume"), nil))
 }
 
 // SystemLimits returns the built-in limits, sorted by name. These limits cannot be configured.
 func (c *Client) SystemLimits(ctx context.Context) ([]job.SystemLimit, error) {
 	var all api.SystemLimits
-	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/limits/system"}, &all)
+	err := c.do(ctx, get("/v1/limits/system", nil), &all)
 	return all.Limits, err
 }

@@ -21,7 +21,7 @@ func (c *Client) Get(ctx context.Context, id job.ID) (*job.Job, error) {
 
 // Explain reports why a job is not running, based on the leader's current state.
 func (c *Client) Explain(ctx context.Context, id job.ID) (*api.Explanation, error) {
-	return requestAndDecodeNew[api.Explanation](ctx, c, request{method: http.MethodGet, path: jobPath(id) + "/explain"})
+	return fetch[api.Explanation](ctx, c, get(jobPath(id)+"/explain", nil))
 }
 
 // newJobToDecodeInto returns an empty Job whose Spec is already allocated, so that callers need no
@@ -35,7 +35,7 @@ func (c *Client) getJob(ctx context.Context, id job.ID, wait time.Duration) (*jo
 		r.query = url.Values{"wait": {wait.String()}}
 	}
 	j := newJobToDecodeInto()
-	if err := c.doAndDecode(ctx, r, j); err != nil {
+	if err := c.do(ctx, r, j); err != nil {
 		return nil, err
 	}
 	return j, nil
@@ -135,7 +135,7 @@ func (c *Client) jobAction(ctx context.Context, id job.ID, verb string, body any
 		o(&when)
 	}
 	r := request{method: http.MethodPost, path: jobPath(id) + "/" + verb, body: body, header: when.header(), idempotent: true}
-	if err := c.doAndDecode(ctx, r, j); err != nil {
+	if err := c.do(ctx, r, j); err != nil {
 		return nil, err
 	}
 	return j, nil
@@ -169,7 +169,7 @@ func (c *Client) ReadPart(ctx context.Context, id job.ID, part Part) ([]byte, er
 // JobEvents returns the events of a job, oldest first.
 func (c *Client) JobEvents(ctx context.Context, id job.ID) ([]job.Event, error) {
 	var page api.JobEvents
-	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: jobPath(id) + "/events"}, &page)
+	err := c.do(ctx, get(jobPath(id)+"/events", nil), &page)
 	return page.Events, err
 }
 
@@ -194,9 +194,7 @@ func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[*job.Job,
 	if opts.Linearizable {
 		q.Set("consistency", "linearizable")
 	}
-	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*job.Job, string, error) {
-		var l api.JobList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/jobs", query: q}, &l)
-		return l.Jobs, l.NextCursor, err
+	return paginate(ctx, c, get("/v1/jobs", q), opts.Limit, opts.PageSize, func(l *api.JobList) ([]*job.Job, string) {
+		return l.Jobs, l.NextCursor
 	})
 }

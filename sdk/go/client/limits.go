@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"encoding/json"
-	"net/http"
 	"net/url"
 	"time"
 
@@ -16,25 +15,25 @@ import (
 // with the most waiting jobs are listed. The second result is the number of keys that were omitted.
 func (c *Client) Limits(ctx context.Context, prefix string) (limits []api.Limit, more int, err error) {
 	var page api.LimitList
-	r := request{method: http.MethodGet, path: "/v1/limits"}
+	r := get("/v1/limits", nil)
 	if prefix != "" {
 		r.query = url.Values{"prefix": {prefix}}
 	}
-	err = c.doAndDecode(ctx, r, &page)
+	err = c.do(ctx, r, &page)
 	return page.Limits, page.OmittedKeyCount, err
 }
 
 // Limit returns the limit for a key or pattern. The error's code is "limit_not_found" if the key
 // has no declared limit and no job uses it.
 func (c *Client) Limit(ctx context.Context, key string) (*api.Limit, error) {
-	return requestAndDecodeNew[api.Limit](ctx, c, request{method: http.MethodGet, path: limitPath(key)})
+	return fetch[api.Limit](ctx, c, get(limitPath(key), nil))
 }
 
 // SetLimit declares the limit for l.Key, replacing any previous declaration. It takes effect
 // immediately. Only the Key, Description, Concurrency, Rate and Weight fields are used.
 func (c *Client) SetLimit(ctx context.Context, l job.Limit) (*api.Limit, error) {
 	body := api.LimitRequest{Description: l.Description, Concurrency: l.Concurrency, Rate: l.Rate, Weight: l.Weight}
-	return requestAndDecodeNew[api.Limit](ctx, c, request{method: http.MethodPut, path: limitPath(l.Key), body: body, idempotent: true})
+	return fetch[api.Limit](ctx, c, put(limitPath(l.Key), body))
 }
 
 // LimitChange is a partial update for [Client.PatchLimit]. A nil field leaves that setting
@@ -77,24 +76,24 @@ func addToPatch[T comparable](patch map[string]any, name string, to *T) {
 // PatchLimit updates some fields of the limit for a key. If the key has no declared limit yet,
 // PatchLimit creates one.
 func (c *Client) PatchLimit(ctx context.Context, key string, change LimitChange) (*api.Limit, error) {
-	return requestAndDecodeNew[api.Limit](ctx, c, request{method: http.MethodPatch, path: limitPath(key), body: change, idempotent: true})
+	return fetch[api.Limit](ctx, c, patch(limitPath(key), change))
 }
 
 // PauseLimit prevents jobs that use a key from starting until the key is resumed. The key may be a
 // pattern, and does not need a declared limit. If until is nonzero, the key resumes automatically
 // at that time. Running jobs are not affected. The reason is optional.
 func (c *Client) PauseLimit(ctx context.Context, key, reason string, until time.Time) (*api.Limit, error) {
-	return requestAndDecodeNew[api.Limit](ctx, c, request{method: http.MethodPost, path: limitPath(key) + "/pause", body: api.PauseRequest{Reason: reason, Until: until}, idempotent: true})
+	return fetch[api.Limit](ctx, c, post(limitPath(key)+"/pause", api.PauseRequest{Reason: reason, Until: until}))
 }
 
 // ResumeLimit lets the jobs that use a paused key start again.
 func (c *Client) ResumeLimit(ctx context.Context, key string) (*api.Limit, error) {
-	return requestAndDecodeNew[api.Limit](ctx, c, request{method: http.MethodPost, path: limitPath(key) + "/resume", idempotent: true})
+	return fetch[api.Limit](ctx, c, post(limitPath(key)+"/resume", nil))
 }
 
 // DeleteLimit deletes the declared limit for a key or pattern.
 func (c *Client) DeleteLimit(ctx context.Context, key string) error {
-	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: limitPath(key), idempotent: true}, nil)
+	return c.do(ctx, del(limitPath(key)), nil)
 }
 
 func limitPath(key string) string { return "/v1/limits/" + url.PathEscape(key) }

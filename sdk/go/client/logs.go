@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"iter"
-	"net/http"
 	"net/url"
 	"strconv"
 
@@ -86,7 +85,7 @@ func (c *Client) readLog(ctx context.Context, id job.ID, opts LogOptions, yield 
 		}
 		q.Set("limit", strconv.Itoa(size))
 		var page api.JobLog
-		if err := c.doAndDecode(ctx, request{method: http.MethodGet, path: jobPath(id) + "/logs", query: q}, &page); err != nil {
+		if err := c.do(ctx, get(jobPath(id)+"/logs", q), &page); err != nil {
 			yield(api.LogLine{}, err)
 			return
 		}
@@ -136,13 +135,10 @@ func (c *Client) followLog(ctx context.Context, id job.ID, opts LogOptions, yiel
 			}
 		case "end":
 			return false, nil
-		case "error":
-			return false, decodeErrorEvent(ev.Data)
 		}
 		return true, nil
 	}
-	r := request{method: http.MethodGet, path: jobPath(id) + "/logs", query: q, streamsResponse: true}
-	if err := c.followSSE(ctx, r, onEvent); err != nil && err != errConsumerDone { //nolint:errorlint // it is never wrapped
+	if err := c.followSSE(ctx, get(jobPath(id)+"/logs", q), onEvent); err != nil {
 		yield(api.LogLine{}, err)
 	}
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"iter"
 	"net/http"
 	"net/url"
@@ -24,24 +23,12 @@ func (c *Client) SendMessage(ctx context.Context, agent, topic string, message a
 		r.header.Set("Content-Type", "application/octet-stream")
 		r.body = encodedBody(raw)
 	}
-	return c.doAndDecode(ctx, r, nil)
+	return c.do(ctx, r, nil)
 }
 
 // Messages returns an iterator over the messages that an agent sends from now on, regardless of
 // which node the agent is connected to. It runs until ctx is done or an error occurs. If the
 // connection is lost, Messages reconnects, but messages sent in the meantime are lost.
 func (c *Client) Messages(ctx context.Context, agent string) iter.Seq2[api.AgentMessage, error] {
-	return func(yield func(api.AgentMessage, error) bool) {
-		r := request{method: http.MethodGet, path: "/v1/agents/" + url.PathEscape(agent) + "/messages", streamsResponse: true}
-		err := c.followSSE(ctx, r, func(ev sseEvent) (more bool, err error) {
-			var m api.AgentMessage
-			if err := json.Unmarshal(ev.Data, &m); err != nil {
-				return false, unreadableStreamError(err)
-			}
-			return yield(m, nil), nil
-		})
-		if err != nil && err != errConsumerDone { //nolint:errorlint // it is never wrapped
-			yield(api.AgentMessage{}, err)
-		}
-	}
+	return followJSON[api.AgentMessage](ctx, c, get("/v1/agents/"+url.PathEscape(agent)+"/messages", nil), nil)
 }

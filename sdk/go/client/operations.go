@@ -20,7 +20,7 @@ func (c *Client) PatchJob(ctx context.Context, id job.ID, patch api.JobPatch, op
 	}
 	j := newJobToDecodeInto()
 	r := request{method: http.MethodPatch, path: jobPath(id), body: patch, header: when.header(), idempotent: true}
-	if err := c.doAndDecode(ctx, r, j); err != nil {
+	if err := c.do(ctx, r, j); err != nil {
 		return nil, err
 	}
 	return j, nil
@@ -28,7 +28,7 @@ func (c *Client) PatchJob(ctx context.Context, id job.ID, patch api.JobPatch, op
 
 // Delete deletes a finished job and its log.
 func (c *Client) Delete(ctx context.Context, id job.ID) error {
-	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: jobPath(id), idempotent: true}, nil)
+	return c.do(ctx, del(jobPath(id)), nil)
 }
 
 // Bulk describes a bulk operation, which applies one action to all jobs that match a filter.
@@ -61,7 +61,7 @@ func (c *Client) PreviewOperation(ctx context.Context, b Bulk) (*api.OperationPr
 		return nil, err
 	}
 	r := request{method: http.MethodPost, path: "/v1/operations", query: url.Values{"dry_run": {"true"}}, body: body, idempotent: true}
-	return requestAndDecodeNew[api.OperationPreview](ctx, c, r)
+	return fetch[api.OperationPreview](ctx, c, r)
 }
 
 // StartOperation starts a bulk operation, which runs in the background. Use [Client.Operation] to
@@ -71,14 +71,14 @@ func (c *Client) StartOperation(ctx context.Context, b Bulk) (*api.Operation, er
 	if err != nil {
 		return nil, err
 	}
-	return requestAndDecodeNew[api.Operation](ctx, c, request{method: http.MethodPost, path: "/v1/operations", body: body, idempotent: true})
+	return fetch[api.Operation](ctx, c, post("/v1/operations", body))
 }
 
 // Operations returns all bulk operations, newest first. Finished operations are retained for a
 // week.
 func (c *Client) Operations(ctx context.Context) ([]api.Operation, error) {
 	var page api.OperationList
-	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/operations"}, &page)
+	err := c.do(ctx, get("/v1/operations", nil), &page)
 	return page.Operations, err
 }
 
@@ -87,7 +87,7 @@ func (c *Client) Operations(ctx context.Context) ([]api.Operation, error) {
 // failures like [Client.Wait].
 func (c *Client) Operation(ctx context.Context, id job.ID, wait time.Duration) (*api.Operation, error) {
 	r := request{method: http.MethodGet, path: operationPath(id), longPollWait: wait}
-	get := func(time.Duration) (*api.Operation, error) { return requestAndDecodeNew[api.Operation](ctx, c, r) }
+	get := func(time.Duration) (*api.Operation, error) { return fetch[api.Operation](ctx, c, r) }
 	if wait <= 0 {
 		return get(0)
 	}
@@ -97,7 +97,7 @@ func (c *Client) Operation(ctx context.Context, id job.ID, wait time.Duration) (
 
 // CancelOperation stops a bulk operation. Changes that it has already made are not rolled back.
 func (c *Client) CancelOperation(ctx context.Context, id job.ID) (*api.Operation, error) {
-	return requestAndDecodeNew[api.Operation](ctx, c, request{method: http.MethodPost, path: operationPath(id) + "/cancel", idempotent: true})
+	return fetch[api.Operation](ctx, c, post(operationPath(id)+"/cancel", nil))
 }
 
 func operationPath(id job.ID) string { return "/v1/operations/" + strconv.FormatInt(int64(id), 10) }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"iter"
 	"maps"
 	"net/url"
@@ -9,11 +10,12 @@ import (
 
 // paginate returns an iterator over a paginated list. The limit argument is the maximum number of
 // items to yield, or zero for all items. The size argument is the page size, which defaults to 100.
-// The fetch function requests one page and returns its items and the next cursor, which is empty
+// The contents function returns a page's items and the next cursor, which is empty
 // after the last page.
-func paginate[T any](limit, size int, q url.Values, fetch func(url.Values) ([]T, string, error)) iter.Seq2[T, error] {
+func paginate[Page, T any](ctx context.Context, c *Client, r request, limit, size int, contents func(*Page) ([]T, string)) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
-		q := maps.Clone(q) // copy, so that the iterator can be used more than once
+		q := url.Values{}
+		maps.Copy(q, r.query) // copy, so that the iterator can be used more than once
 		if size <= 0 {
 			size = 100
 		}
@@ -23,12 +25,13 @@ func paginate[T any](limit, size int, q url.Values, fetch func(url.Values) ([]T,
 				ask = min(size, left)
 			}
 			q.Set("limit", strconv.Itoa(ask))
-			items, cursor, err := fetch(q)
+			page, err := fetch[Page](ctx, c, get(r.path, q))
 			if err != nil {
 				var none T
 				yield(none, err)
 				return
 			}
+			items, cursor := contents(page)
 			for _, x := range items {
 				if !yield(x, nil) {
 					return

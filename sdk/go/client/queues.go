@@ -15,18 +15,18 @@ import (
 // Queues returns all queues, sorted by name.
 func (c *Client) Queues(ctx context.Context) ([]api.Queue, error) {
 	var page api.QueueList
-	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/queues"}, &page)
+	err := c.do(ctx, get("/v1/queues", nil), &page)
 	return page.Queues, err
 }
 
 // Queue returns the queue with the given name. If linearizable is true, Queue fails instead of
 // returning data that may be stale.
 func (c *Client) Queue(ctx context.Context, name string, linearizable bool) (*api.Queue, error) {
-	r := request{method: http.MethodGet, path: "/v1/queues/" + url.PathEscape(name)}
+	r := get("/v1/queues/"+url.PathEscape(name), nil)
 	if linearizable {
 		r.query = url.Values{"consistency": {"linearizable"}}
 	}
-	return requestAndDecodeNew[api.Queue](ctx, c, r)
+	return fetch[api.Queue](ctx, c, r)
 }
 
 // PauseQueue stops dispatching jobs from a queue until the queue is resumed. Running jobs are not
@@ -44,15 +44,15 @@ func (c *Client) PauseQueueUntil(ctx context.Context, name, reason string, until
 // SetQueueRetention sets how long finished jobs in a queue are retained. The policy also applies to
 // jobs that have already finished. Pass the zero policy to remove the queue's own retention policy.
 func (c *Client) SetQueueRetention(ctx context.Context, name string, keep api.RetentionPolicy) (*api.Queue, error) {
-	r := request{method: http.MethodPut, path: "/v1/queues/" + url.PathEscape(name) + "/retention", body: keep, idempotent: true}
-	return requestAndDecodeNew[api.Queue](ctx, c, r)
+	r := put("/v1/queues/"+url.PathEscape(name)+"/retention", keep)
+	return fetch[api.Queue](ctx, c, r)
 }
 
 // DeleteQueue deletes a queue. The queue must have no unfinished jobs and no dead letters.
 // Submitting another job to the queue creates it again. The new queue is not paused, even if the
 // deleted queue was. The error matches [job.ErrQueueNotFound] if the queue does not exist.
 func (c *Client) DeleteQueue(ctx context.Context, name string) error {
-	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: "/v1/queues/" + url.PathEscape(name), idempotent: true}, nil)
+	return c.do(ctx, del("/v1/queues/"+url.PathEscape(name)), nil)
 }
 
 // ResumeQueue resumes dispatching jobs from a paused queue.
@@ -62,7 +62,7 @@ func (c *Client) ResumeQueue(ctx context.Context, name string) error {
 
 func (c *Client) queueAction(ctx context.Context, name, verb string, body any) error {
 	path := "/v1/queues/" + url.PathEscape(name) + "/" + verb
-	return c.doAndDecode(ctx, request{method: http.MethodPost, path: path, body: body, idempotent: true}, nil)
+	return c.do(ctx, post(path, body), nil)
 }
 
 // DeadLetterOptions holds the filter and options for [Client.DeadLetters].
@@ -88,7 +88,7 @@ func (c *Client) DeadLetters(ctx context.Context, opts DeadLetterOptions) (*api.
 	if opts.Linearizable {
 		q.Set("consistency", "linearizable")
 	}
-	return requestAndDecodeNew[api.DeadLetters](ctx, c, request{method: http.MethodGet, path: "/v1/dead-letters", query: q})
+	return fetch[api.DeadLetters](ctx, c, get("/v1/dead-letters", q))
 }
 
 // DeadLetterSelection selects jobs in the dead-letter queue, either by ID or by filter. A pointer
@@ -131,6 +131,6 @@ func (c *Client) deadLetterAction(ctx context.Context, verb string, s DeadLetter
 		r.query = url.Values{"dry_run": {"true"}}
 	}
 	var a api.DeadLetterResult
-	err := c.doAndDecode(ctx, r, &a)
+	err := c.do(ctx, r, &a)
 	return a, err
 }

@@ -56,18 +56,32 @@ type request struct {
 	lastEventID     string
 }
 
-// requestAndDecodeNew sends a request and decodes the response into a new T.
-func requestAndDecodeNew[T any](ctx context.Context, c *Client, r request) (*T, error) {
+func get(path string, query url.Values) request {
+	return request{method: http.MethodGet, path: path, query: query}
+}
+
+func post(path string, body any) request  { return write(http.MethodPost, path, body) }
+func put(path string, body any) request   { return write(http.MethodPut, path, body) }
+func patch(path string, body any) request { return write(http.MethodPatch, path, body) }
+func del(path string) request             { return write(http.MethodDelete, path, nil) }
+
+// write returns a request that is safe to retry, because the cluster deduplicates it by its ID.
+func write(method, path string, body any) request {
+	return request{method: method, path: path, body: body, idempotent: true}
+}
+
+// fetch sends a request and decodes the response into a new T.
+func fetch[T any](ctx context.Context, c *Client, r request) (*T, error) {
 	out := new(T)
-	if err := c.doAndDecode(ctx, r, out); err != nil {
+	if err := c.do(ctx, r, out); err != nil {
 		return nil, err
 	}
 	return out, nil
 }
 
-// doAndDecode sends a request and decodes the response into out. If out is nil, the response body
+// do sends a request and decodes the response into out. If out is nil, the response body
 // is discarded.
-func (c *Client) doAndDecode(ctx context.Context, r request, out any) error {
+func (c *Client) do(ctx context.Context, r request, out any) error {
 	resp, err := c.doWithRetry(ctx, r)
 	if err != nil {
 		return err
@@ -295,9 +309,10 @@ func canRetry(e *Error, idempotent bool) bool {
 		return true
 	case !idempotent:
 		return false
+	case e.Code == CodeNoResponse:
+		return !errors.Is(e, errRequestTimeout)
 	}
-	return e.Code == CodeNoResponse && !errors.Is(e, errRequestTimeout) ||
-		e.Status == http.StatusServiceUnavailable || e.Code == job.ErrOutcomeUnknown.Code
+	return e.Status == http.StatusServiceUnavailable || e.Code == job.ErrOutcomeUnknown.Code
 }
 
 // sendOnce sends a request to one node, without retries. If the request fails, sendOnce returns an

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"net/http"
 
 	"github.com/orrery-io/orrery/api"
 )
@@ -13,11 +12,11 @@ import (
 // A rollout is a workflow run. Pass the run's ID to methods such as [Client.WaitRun],
 // [Client.RunTargets], [Client.PauseRun] and [Client.RollBackRun].
 func (c *Client) StartRollout(ctx context.Context, req api.RolloutRequest) (*api.Run, error) {
-	return requestAndDecodeNew[api.Run](ctx, c, request{method: http.MethodPost, path: "/v1/rollouts", body: req, idempotent: true})
+	return fetch[api.Run](ctx, c, post("/v1/rollouts", req))
 }
 
 // PlanRollout performs a dry run of [Client.StartRollout]. It validates req, and returns the
 // targets and batches that the rollout would have if it started now.
 func (c *Client) PlanRollout(ctx context.Context, req api.RolloutRequest) (*api.RolloutPlan, error) {
-	return requestAndDecodeNew[api.RolloutPlan](ctx, c, request{method: http.MethodPost, path: "/v1/rollouts/plan", body: req, idempotent: true})
+	return fetch[api.RolloutPlan](ctx, c, post("/v1/rollouts/plan", req))
 }

@@ -37,7 +37,7 @@ func (c *Client) StartRun(ctx context.Context, workflow string, input any, opts 
 	if opts.IdempotencyKey != "" {
 		r.header.Set("Idempotency-Key", opts.IdempotencyKey)
 	}
-	return requestAndDecodeNew[api.Run](ctx, c, r)
+	return fetch[api.Run](ctx, c, r)
 }
 
 // PlanRun performs a dry run of a workflow. It reports which steps would run for the given input,
@@ -45,14 +45,14 @@ func (c *Client) StartRun(ctx context.Context, workflow string, input any, opts 
 func (c *Client) PlanRun(ctx context.Context, workflow string, input any, version int) ([]api.PlannedStep, error) {
 	body := api.RunRequest{Input: input, Version: version}
 	var p api.WorkflowPlan
-	err := c.doAndDecode(ctx, request{method: http.MethodPost, path: workflowPath(workflow) + "/plan", body: body, idempotent: true}, &p)
+	err := c.do(ctx, post(workflowPath(workflow)+"/plan", body), &p)
 	return p.Steps, err
 }
 
 // GetRun returns the run with the given ID, including its steps, the graph of its workflow and the
 // approvals and signals that it is waiting for.
 func (c *Client) GetRun(ctx context.Context, id job.ID) (*api.Run, error) {
-	return requestAndDecodeNew[api.Run](ctx, c, request{method: http.MethodGet, path: runPath(id), query: url.Values{"graph": {"true"}}})
+	return fetch[api.Run](ctx, c, get(runPath(id), url.Values{"graph": {"true"}}))
 }
 
 // WaitRun blocks until a workflow run finishes, and then returns the run. The error is nil even if
@@ -60,13 +60,13 @@ func (c *Client) GetRun(ctx context.Context, id job.ID) (*api.Run, error) {
 // in the same way as [Client.Wait].
 func (c *Client) WaitRun(ctx context.Context, id job.ID) (*api.Run, error) {
 	return pollUntilFinished(ctx, func(poll time.Duration) (*api.Run, error) {
-		return requestAndDecodeNew[api.Run](ctx, c, request{method: http.MethodGet, path: runPath(id), query: url.Values{"wait": {poll.String()}}, longPollWait: poll})
+		return fetch[api.Run](ctx, c, request{method: http.MethodGet, path: runPath(id), query: url.Values{"wait": {poll.String()}}, longPollWait: poll})
 	}, func(r *api.Run) bool { return r.State.Ended() })
 }
 
 // runAction sends a command to a run and returns the updated run.
 func (c *Client) runAction(ctx context.Context, id job.ID, action string, body any) (*api.Run, error) {
-	return requestAndDecodeNew[api.Run](ctx, c, request{method: http.MethodPost, path: runPath(id) + "/" + action, body: body, idempotent: true})
+	return fetch[api.Run](ctx, c, post(runPath(id)+"/"+action, body))
 }
 
 // PauseRun prevents a run from starting new steps until it is resumed. Running steps are not
@@ -112,7 +112,7 @@ func (c *Client) RunTargets(ctx context.Context, id job.ID, step string) (*api.R
 		q.Set("step", step)
 	}
 	var targets api.RolloutTargets
-	if err := c.doAndDecode(ctx, request{method: http.MethodGet, path: runPath(id) + "/targets", query: q}, &targets); err != nil {
+	if err := c.do(ctx, get(runPath(id)+"/targets", q), &targets); err != nil {
 		return nil, err
 	}
 	return &targets, nil
@@ -146,14 +146,14 @@ func (c *Client) Reject(ctx context.Context, id job.ID, step string, v api.VoteR
 // DeleteRun deletes a finished workflow run. Any child runs are deleted in the background. The
 // run's jobs are not deleted.
 func (c *Client) DeleteRun(ctx context.Context, id job.ID) error {
-	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: runPath(id), idempotent: true}, nil)
+	return c.do(ctx, del(runPath(id)), nil)
 }
 
 // ExplainRun returns human-readable sentences that explain why a run has not finished and suggest
 // what to do next.
 func (c *Client) ExplainRun(ctx context.Context, id job.ID) ([]string, error) {
 	var e api.RunExplanation
-	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: runPath(id) + "/explain"}, &e)
+	err := c.do(ctx, get(runPath(id)+"/explain", nil), &e)
 	return e.Reasons, err
 }
 
@@ -167,7 +167,7 @@ func (c *Client) RunItems(ctx context.Context, id job.ID, step string, states ..
 		}
 		for {
 			var page api.RunItems
-			if err := c.doAndDecode(ctx, request{method: http.MethodGet, path: runPath(id) + "/steps/" + url.PathEscape(step) + "/items", query: q}, &page); err != nil {
+			if err := c.do(ctx, get(runPath(id)+"/steps/"+url.PathEscape(step)+"/items", q), &page); err != nil {
 				yield(nil, err)
 				return
 			}
@@ -209,10 +209,8 @@ func (c *Client) Runs(ctx context.Context, opts RunListOptions) iter.Seq2[*api.R
 	if opts.Parent != 0 {
 		q.Set("parent", opts.Parent.String())
 	}
-	return paginate(opts.Limit, opts.PageSize, q, func(q url.Values) ([]*api.Run, string, error) {
-		var l api.RunList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/runs", query: q}, &l)
-		return l.Runs, l.NextCursor, err
+	return paginate(ctx, c, get("/v1/runs", q), opts.Limit, opts.PageSize, func(l *api.RunList) ([]*api.Run, string) {
+		return l.Runs, l.NextCursor
 	})
 }
 
@@ -220,6 +218,6 @@ func (c *Client) Runs(ctx context.Context, opts RunListOptions) iter.Seq2[*api.R
 // independently, so check each result. An error means that the request as a whole failed.
 func (c *Client) StartRuns(ctx context.Context, workflow string, runs []api.RunRequest) ([]api.StartRunResult, error) {
 	var r api.StartRunsResult
-	err := c.doAndDecode(ctx, request{method: http.MethodPost, path: workflowPath(workflow) + "/runs/batch", body: runs, idempotent: true}, &r)
+	err := c.do(ctx, post(workflowPath(workflow)+"/runs/batch", runs), &r)
 	return r.Runs, err
 }

@@ -49,16 +49,14 @@ func (o *ScheduleOptions) query() url.Values {
 // Schedules returns an iterator over the matching schedules, sorted by name. It fetches pages as
 // needed and stops after yielding an error.
 func (c *Client) Schedules(ctx context.Context, opts ScheduleOptions) iter.Seq2[*api.Schedule, error] {
-	return paginate(opts.Limit, opts.PageSize, opts.query(), func(q url.Values) ([]*api.Schedule, string, error) {
-		var l api.ScheduleList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/schedules", query: q}, &l)
-		return l.Schedules, l.NextCursor, err
+	return paginate(ctx, c, get("/v1/schedules", opts.query()), opts.Limit, opts.PageSize, func(l *api.ScheduleList) ([]*api.Schedule, string) {
+		return l.Schedules, l.NextCursor
 	})
 }
 
 // Schedule returns the schedule with the given name.
 func (c *Client) Schedule(ctx context.Context, name string) (*api.Schedule, error) {
-	return requestAndDecodeNew[api.Schedule](ctx, c, request{method: http.MethodGet, path: schedulePath(name, "")})
+	return fetch[api.Schedule](ctx, c, get(schedulePath(name, ""), nil))
 }
 
 // Precondition makes a write conditional on the current state of the resource, for optimistic
@@ -96,7 +94,7 @@ func (c *Client) PutSchedule(ctx context.Context, name string, d api.ScheduleDef
 // PutScheduleBody is like [Client.PutSchedule] but accepts any value that encodes to a JSON
 // schedule definition, such as a json.RawMessage.
 func (c *Client) PutScheduleBody(ctx context.Context, name string, body any, when Precondition) (*api.Schedule, error) {
-	return requestAndDecodeNew[api.Schedule](ctx, c, request{method: http.MethodPut, path: schedulePath(name, ""), body: body, header: when.header(), idempotent: true})
+	return fetch[api.Schedule](ctx, c, request{method: http.MethodPut, path: schedulePath(name, ""), body: body, header: when.header(), idempotent: true})
 }
 
 // PatchSchedule updates some fields of a schedule. patch must encode to a JSON merge patch (RFC
@@ -107,13 +105,13 @@ func (c *Client) PatchSchedule(ctx context.Context, name string, patch any, when
 	if len(replace) > 0 {
 		query.Set("replace", strings.Join(replace, ","))
 	}
-	return requestAndDecodeNew[api.Schedule](ctx, c, request{method: http.MethodPatch, path: schedulePath(name, ""), query: query, body: patch, header: when.header(), idempotent: true})
+	return fetch[api.Schedule](ctx, c, request{method: http.MethodPatch, path: schedulePath(name, ""), query: query, body: patch, header: when.header(), idempotent: true})
 }
 
 // DeleteSchedule deletes a schedule and its history. It does not delete the jobs that the schedule
 // created.
 func (c *Client) DeleteSchedule(ctx context.Context, name string, when Precondition) error {
-	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: schedulePath(name, ""), header: when.header(), idempotent: true}, nil)
+	return c.do(ctx, request{method: http.MethodDelete, path: schedulePath(name, ""), header: when.header(), idempotent: true}, nil)
 }
 
 // JobOrRun is the result of [Client.RunSchedule]. Exactly one field is set.
@@ -143,8 +141,8 @@ func (x *JobOrRun) UnmarshalJSON(data []byte) error {
 // schedule's history.
 func (c *Client) RunSchedule(ctx context.Context, name, reason string) (JobOrRun, error) {
 	var started JobOrRun
-	r := request{method: http.MethodPost, path: schedulePath(name, "run"), body: api.ReasonRequest{Reason: reason}, idempotent: true}
-	if err := c.doAndDecode(ctx, r, &started); err != nil {
+	r := post(schedulePath(name, "run"), api.ReasonRequest{Reason: reason})
+	if err := c.do(ctx, r, &started); err != nil {
 		return JobOrRun{}, err
 	}
 	return started, nil
@@ -153,20 +151,20 @@ func (c *Client) RunSchedule(ctx context.Context, name, reason string) (JobOrRun
 // PauseSchedule prevents a schedule from firing until it is resumed. If until is nonzero, the
 // schedule resumes automatically at that time. The optional reason is shown with the schedule.
 func (c *Client) PauseSchedule(ctx context.Context, name, reason string, until time.Time) (*api.Schedule, error) {
-	return requestAndDecodeNew[api.Schedule](ctx, c, request{method: http.MethodPost, path: schedulePath(name, "pause"), body: api.PauseRequest{Reason: reason, Until: until}, idempotent: true})
+	return fetch[api.Schedule](ctx, c, post(schedulePath(name, "pause"), api.PauseRequest{Reason: reason, Until: until}))
 }
 
 // ResumeSchedule resumes a paused schedule. Ticks that were due during the pause do not fire.
 func (c *Client) ResumeSchedule(ctx context.Context, name string) (*api.Schedule, error) {
-	return requestAndDecodeNew[api.Schedule](ctx, c, request{method: http.MethodPost, path: schedulePath(name, "resume"), idempotent: true})
+	return fetch[api.Schedule](ctx, c, post(schedulePath(name, "resume"), nil))
 }
 
 // BackfillSchedule creates a job or run for each tick of a schedule in a past time range. One call
 // can create at most [job.MaxBackfillJobs] jobs or runs. The call is atomic: it creates all of them
 // or none.
 func (c *Client) BackfillSchedule(ctx context.Context, name string, b api.BackfillRequest) (*api.BackfillResult, error) {
-	r := request{method: http.MethodPost, path: schedulePath(name, "backfill"), body: b, idempotent: true}
-	return requestAndDecodeNew[api.BackfillResult](ctx, c, r)
+	r := post(schedulePath(name, "backfill"), b)
+	return fetch[api.BackfillResult](ctx, c, r)
 }
 
 // NextTicks returns up to n upcoming ticks of a schedule, starting at the time "from". If n is
@@ -179,7 +177,7 @@ func (c *Client) NextTicks(ctx context.Context, name string, n int, from time.Ti
 	if !from.IsZero() {
 		q.Set("from", job.TimeOf(from).String())
 	}
-	return requestAndDecodeNew[api.NextTicks](ctx, c, request{method: http.MethodGet, path: schedulePath(name, "next"), query: q})
+	return fetch[api.NextTicks](ctx, c, get(schedulePath(name, "next"), q))
 }
 
 // PreviewOptions holds the options for [Client.PreviewSchedule].
@@ -203,8 +201,8 @@ func (c *Client) PreviewSchedule(ctx context.Context, d api.ScheduleDefinition, 
 // PreviewScheduleBody is like [Client.PreviewSchedule] but accepts any value that encodes to a JSON
 // schedule definition. The object may also have the fields "name", "n" and "from".
 func (c *Client) PreviewScheduleBody(ctx context.Context, body any) (*api.SchedulePreview, error) {
-	r := request{method: http.MethodPost, path: "/v1/schedules/preview", body: body, idempotent: true}
-	return requestAndDecodeNew[api.SchedulePreview](ctx, c, r)
+	r := post("/v1/schedules/preview", body)
+	return fetch[api.SchedulePreview](ctx, c, r)
 }
 
 // TickOptions holds the paging options for [Client.Ticks].
@@ -220,9 +218,7 @@ type TickOptions struct {
 // Ticks returns an iterator over the history of a schedule, newest first. Each entry describes what
 // the cluster did for one tick, and why. The iterator stops after yielding an error.
 func (c *Client) Ticks(ctx context.Context, name string, opts TickOptions) iter.Seq2[*api.Tick, error] {
-	return paginate(opts.Limit, opts.PageSize, listQuery(opts.Linearizable, nil), func(q url.Values) ([]*api.Tick, string, error) {
-		var l api.TickList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: schedulePath(name, "ticks"), query: q}, &l)
-		return l.Ticks, l.NextCursor, err
+	return paginate(ctx, c, get(schedulePath(name, "ticks"), listQuery(opts.Linearizable, nil)), opts.Limit, opts.PageSize, func(l *api.TickList) ([]*api.Tick, string) {
+		return l.Ticks, l.NextCursor
 	})
 }

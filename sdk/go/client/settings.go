@@ -10,7 +10,7 @@ import (
 
 // Settings returns the cluster-wide settings.
 func (c *Client) Settings(ctx context.Context) (*api.Settings, error) {
-	return requestAndDecodeNew[api.Settings](ctx, c, request{method: http.MethodGet, path: "/v1/settings"})
+	return fetch[api.Settings](ctx, c, get("/v1/settings", nil))
 }
 
 // SettingsChange is a partial update for [Client.PatchSettings].
@@ -37,5 +37,5 @@ func (c *Client) PatchSettings(ctx context.Context, change SettingsChange) (*api
 	if change.Revision != nil {
 		h.Set("If-Match", `"`+strconv.FormatUint(*change.Revision, 10)+`"`)
 	}
-	return requestAndDecodeNew[api.Settings](ctx, c, request{method: http.MethodPatch, path: "/v1/settings", body: patch, header: h, idempotent: true})
+	return fetch[api.Settings](ctx, c, request{method: http.MethodPatch, path: "/v1/settings", body: patch, header: h, idempotent: true})
 }

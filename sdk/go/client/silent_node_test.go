@@ -64,7 +64,7 @@ func TestSilentNodeFailover(t *testing.T) {
 					t.Fatal(err)
 				}
 				start := time.Now()
-				if err := c.doAndDecode(t.Context(), tc.request, nil); (err != nil) != tc.fails {
+				if err := c.do(t.Context(), tc.request, nil); (err != nil) != tc.fails {
 					t.Errorf("got error %v, want failure: %t", err, tc.fails)
 				}
 				if elapsed := time.Since(start); nodes.tried != tc.tried || elapsed != tc.elapsed {

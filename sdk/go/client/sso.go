@@ -23,12 +23,12 @@ type SSOLogin struct {
 // must be at least 1024. If the node has no identity provider, the error's code is "sso_not_configured".
 func (c *Client) StartSSO(ctx context.Context, port int) (*SSOLogin, error) {
 	body := map[string]string{"port": strconv.Itoa(port)}
-	return requestAndDecodeNew[SSOLogin](ctx, c, request{method: http.MethodPost, path: "/sso/start", body: body})
+	return fetch[SSOLogin](ctx, c, request{method: http.MethodPost, path: "/sso/start", body: body})
 }
 
 // FinishSSO exchanges the callback's code for a session token. A code works only once. If the user has
 // no roles, the error's code is "no_roles".
 func (c *Client) FinishSSO(ctx context.Context, login *SSOLogin, code string) (*api.CreatedToken, error) {
 	body := map[string]string{"code": code, "secret": login.Secret}
-	return requestAndDecodeNew[api.CreatedToken](ctx, c, request{method: http.MethodPost, path: "/sso/token", body: body})
+	return fetch[api.CreatedToken](ctx, c, request{method: http.MethodPost, path: "/sso/token", body: body})
 }

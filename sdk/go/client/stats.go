@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"net/http"
 
 	"github.com/orrery-io/orrery/api"
 )
@@ -10,5 +9,5 @@ import (
 // Stats returns job counts and recent throughput, in total and by job type. Its cost does not
 // depend on the number of jobs.
 func (c *Client) Stats(ctx context.Context) (*api.Stats, error) {
-	return requestAndDecodeNew[api.Stats](ctx, c, request{method: http.MethodGet, path: "/v1/stats"})
+	return fetch[api.Stats](ctx, c, get("/v1/stats", nil))
 }

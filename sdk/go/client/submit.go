@@ -50,7 +50,7 @@ func (c *Client) SubmitWithOutcome(ctx context.Context, s api.Submission) (*job.
 	var heads http.Header
 	var outcome job.DedupOutcome
 	j := newJobToDecodeInto()
-	err := c.doAndDecode(ctx, request{method: http.MethodPost, path: "/v1/jobs", body: s, idempotent: true, responseHeaderOut: &heads}, j)
+	err := c.do(ctx, request{method: http.MethodPost, path: "/v1/jobs", body: s, idempotent: true, responseHeaderOut: &heads}, j)
 	endSpan(j, err)
 	if err != nil {
 		return nil, 0, err
@@ -71,7 +71,7 @@ func (c *Client) submitUnbatched(ctx context.Context, body encodedBody) (*job.Jo
 	if len(body) >= minOmittedPayloadBytes {
 		r.header = http.Header{"Prefer": {preferOmitPayload}}
 	}
-	if err := c.doAndDecode(ctx, r, j); err != nil {
+	if err := c.do(ctx, r, j); err != nil {
 		return nil, err
 	}
 	if header.Get("Content-Location") == "" { // the job is new
@@ -157,7 +157,7 @@ func (c *Client) SubmitBatchJSON(ctx context.Context, jobs [][]byte, opts BatchO
 	if len(jobs) == 0 {
 		return &api.BatchResult{}, nil
 	}
-	r := request{method: http.MethodPost, path: "/v1/jobs/batch", body: jsonArray(jobs), idempotent: true}
+	r := post("/v1/jobs/batch", jsonArray(jobs))
 	if opts.Atomic {
 		r.query = url.Values{"atomic": {"true"}}
 	}
@@ -167,7 +167,7 @@ func (c *Client) SubmitBatchJSON(ctx context.Context, jobs [][]byte, opts BatchO
 // submitBatch sends a request that submits n jobs, and checks that the response has n items.
 func (c *Client) submitBatch(ctx context.Context, n int, r request) (*api.BatchResult, error) {
 	res := new(api.BatchResult)
-	if err := c.doAndDecode(ctx, r, res); err != nil {
+	if err := c.do(ctx, r, res); err != nil {
 		return nil, err
 	}
 	if len(res.Items) != n {

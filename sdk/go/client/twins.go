@@ -11,10 +11,8 @@ import (
 // Twins returns a summary of every twin, sorted by agent ID.
 func (c *Client) Twins(ctx context.Context) ([]api.TwinSummary, error) {
 	var all []api.TwinSummary
-	for t, err := range paginate(0, 0, url.Values{}, func(q url.Values) ([]api.TwinSummary, string, error) {
-		var l api.TwinList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/twins", query: q}, &l)
-		return l.Twins, l.NextCursor, err
+	for t, err := range paginate(ctx, c, get("/v1/twins", nil), 0, 0, func(l *api.TwinList) ([]api.TwinSummary, string) {
+		return l.Twins, l.NextCursor
 	}) {
 		if err != nil {
 			return nil, err
@@ -33,34 +31,34 @@ func (s *SelectedAgents) PatchDesired(ctx context.Context, patch any) (*api.Agen
 // Twin returns an agent's twin, which holds its desired and reported state. If neither state has
 // been set, the error's code is "twin_not_found".
 func (c *Client) Twin(ctx context.Context, agent string) (*api.Twin, error) {
-	return requestAndDecodeNew[api.Twin](ctx, c, request{method: http.MethodGet, path: twinPath(agent)})
+	return fetch[api.Twin](ctx, c, get(twinPath(agent), nil))
 }
 
 // PatchDesired updates part of an agent's desired state. patch must encode to a JSON merge patch
 // (RFC 7396). The precondition's Revision is compared with the version of the desired state.
 func (c *Client) PatchDesired(ctx context.Context, agent string, patch any, when Precondition) (*api.Twin, error) {
-	return requestAndDecodeNew[api.Twin](ctx, c, request{method: http.MethodPatch, path: twinPath(agent) + "/desired", body: patch, header: when.header(), idempotent: true})
+	return fetch[api.Twin](ctx, c, request{method: http.MethodPatch, path: twinPath(agent) + "/desired", body: patch, header: when.header(), idempotent: true})
 }
 
 // PutDesired replaces an agent's desired state. state must encode to a JSON object.
 func (c *Client) PutDesired(ctx context.Context, agent string, state any, when Precondition) (*api.Twin, error) {
-	return requestAndDecodeNew[api.Twin](ctx, c, request{method: http.MethodPut, path: twinPath(agent) + "/desired", body: state, header: when.header(), idempotent: true})
+	return fetch[api.Twin](ctx, c, request{method: http.MethodPut, path: twinPath(agent) + "/desired", body: state, header: when.header(), idempotent: true})
 }
 
 // PatchReported applies a JSON merge patch to an agent's reported state. Use it to report state on
 // behalf of an agent that has no connection of its own.
 func (c *Client) PatchReported(ctx context.Context, agent string, patch any, when Precondition) (*api.Twin, error) {
-	return requestAndDecodeNew[api.Twin](ctx, c, request{method: http.MethodPatch, path: twinPath(agent) + "/reported", body: patch, header: when.header(), idempotent: true})
+	return fetch[api.Twin](ctx, c, request{method: http.MethodPatch, path: twinPath(agent) + "/reported", body: patch, header: when.header(), idempotent: true})
 }
 
 // PutReported replaces an agent's reported state. state must encode to a JSON object.
 func (c *Client) PutReported(ctx context.Context, agent string, state any, when Precondition) (*api.Twin, error) {
-	return requestAndDecodeNew[api.Twin](ctx, c, request{method: http.MethodPut, path: twinPath(agent) + "/reported", body: state, header: when.header(), idempotent: true})
+	return fetch[api.Twin](ctx, c, request{method: http.MethodPut, path: twinPath(agent) + "/reported", body: state, header: when.header(), idempotent: true})
 }
 
 // DeleteTwin deletes an agent's desired and reported state.
 func (c *Client) DeleteTwin(ctx context.Context, agent string) error {
-	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: twinPath(agent), idempotent: true}, nil)
+	return c.do(ctx, del(twinPath(agent)), nil)
 }
 
 func twinPath(agent string) string { return "/v1/agents/" + url.PathEscape(agent) + "/twin" }

@@ -29,56 +29,54 @@ func withDefinitionBody(r request, source []byte) request {
 // same text again has no effect. If the definition is invalid, the returned error is an [*Error]
 // whose Errors field lists the problems.
 func (c *Client) PutWorkflow(ctx context.Context, name string, source []byte, when Precondition) (*api.Workflow, error) {
-	return requestAndDecodeNew[api.Workflow](ctx, c, withDefinitionBody(request{method: http.MethodPut, path: workflowPath(name), header: when.header()}, source))
+	return fetch[api.Workflow](ctx, c, withDefinitionBody(request{method: http.MethodPut, path: workflowPath(name), header: when.header()}, source))
 }
 
 // ValidateWorkflow checks a YAML or JSON workflow definition without storing it. The returned
 // WorkflowValidation lists any problems in the definition.
 func (c *Client) ValidateWorkflow(ctx context.Context, source []byte) (*api.WorkflowValidation, error) {
-	return requestAndDecodeNew[api.WorkflowValidation](ctx, c, withDefinitionBody(request{method: http.MethodPost, path: "/v1/workflows/validate"}, source))
+	return fetch[api.WorkflowValidation](ctx, c, withDefinitionBody(request{method: http.MethodPost, path: "/v1/workflows/validate"}, source))
 }
 
 // Workflow returns the named workflow, including the requested version of its definition. Version 0
 // means the latest version.
 func (c *Client) Workflow(ctx context.Context, name string, version int) (*api.Workflow, error) {
-	r := request{method: http.MethodGet, path: workflowPath(name), query: url.Values{}}
+	r := get(workflowPath(name), url.Values{})
 	if version != 0 {
 		r.query.Set("version", strconv.Itoa(version))
 	}
-	return requestAndDecodeNew[api.Workflow](ctx, c, r)
+	return fetch[api.Workflow](ctx, c, r)
 }
 
 // WorkflowVersions returns the versions of a workflow, newest first, without their source text.
 func (c *Client) WorkflowVersions(ctx context.Context, name string) ([]*job.WorkflowVersion, error) {
 	var v api.WorkflowVersions
-	err := c.doAndDecode(ctx, request{method: http.MethodGet, path: workflowPath(name) + "/versions"}, &v)
+	err := c.do(ctx, get(workflowPath(name)+"/versions", nil), &v)
 	return v.Versions, err
 }
 
 // DiffWorkflow returns a unified diff between two versions of a workflow. If newer is 0, it is the
 // latest version. If older is 0, it is the version before newer.
 func (c *Client) DiffWorkflow(ctx context.Context, name string, older, newer int) (*api.WorkflowDiff, error) {
-	r := request{method: http.MethodGet, path: workflowPath(name) + "/diff", query: url.Values{}}
+	r := get(workflowPath(name)+"/diff", url.Values{})
 	for param, version := range map[string]int{"from": older, "to": newer} {
 		if version != 0 {
 			r.query.Set(param, strconv.Itoa(version))
 		}
 	}
-	return requestAndDecodeNew[api.WorkflowDiff](ctx, c, r)
+	return fetch[api.WorkflowDiff](ctx, c, r)
 }
 
 // DeleteWorkflow deletes a workflow and all of its versions. It fails if the workflow has
 // unfinished runs.
 func (c *Client) DeleteWorkflow(ctx context.Context, name string, when Precondition) error {
-	return c.doAndDecode(ctx, request{method: http.MethodDelete, path: workflowPath(name), header: when.header(), idempotent: true}, nil)
+	return c.do(ctx, request{method: http.MethodDelete, path: workflowPath(name), header: when.header(), idempotent: true}, nil)
 }
 
 // Workflows returns an iterator over all workflows, sorted by name. It fetches pages as needed and
 // stops after yielding an error.
 func (c *Client) Workflows(ctx context.Context) iter.Seq2[*api.Workflow, error] {
-	return paginate(0, 0, url.Values{}, func(q url.Values) ([]*api.Workflow, string, error) {
-		var l api.WorkflowList
-		err := c.doAndDecode(ctx, request{method: http.MethodGet, path: "/v1/workflows", query: q}, &l)
-		return l.Workflows, l.NextCursor, err
+	return paginate(ctx, c, get("/v1/workflows", nil), 0, 0, func(l *api.WorkflowList) ([]*api.Workflow, string) {
+		return l.Workflows, l.NextCursor
 	})
 }
