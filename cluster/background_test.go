@@ -19,7 +19,12 @@ func TestBackgroundProposalsDoNotCrowdOutClients(t *testing.T) {
 			for _, p := range numberedPayloads(1+i*each, (i+1)*each) {
 				items = append(items, newSubmitItem(p))
 			}
-			outcomes = append(outcomes, n.proposeAsync(WithBackgroundPriority(t.Context()), items...))
+			outcome := make(chan proposeResult, 1)
+go func() {
+results, err := n.ProposeBackground(t.Context(), items...)
+outcome <- proposeResult{results, err}
+}()
+outcomes = append(outcomes, outcome)
 		}
 		n.awaitQueued(t, 2*entryItems)
 		client := n.proposeAsync(t.Context(), newSubmitItem("client"))

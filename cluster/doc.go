@@ -34,8 +34,8 @@
 // After winning an election, a node waits until all earlier entries are applied. It then
 // initializes the cluster if the cluster is empty, opens the proposer and calls Config.OnLeadership
 // (leader_loop.go). The context passed to OnLeadership is cancelled when the term ends. The next
-// term's work does not start until OnLeadership has returned. Commands proposed with that context
-// are committed in the same term or not at all.
+// term's work does not start until OnLeadership has returned. [Node.ProposeInTerm] commits the
+// commands of that work in the same term or not at all.
 //
 // A leader that shuts down drains its proposals and transfers leadership (lifecycle.go). Each step
 // has a timeout. A leader whose write path is stuck steps down (stall.go).

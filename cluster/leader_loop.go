@@ -80,7 +80,7 @@ func (l *leaderLoop) runTerm(ctx context.Context, r *raft.Raft) error {
 	l.log.InfoContext(ctx, "this node became the leader", obs.Term(term))
 	defer l.node.membership.StartReconciler(ctx, r)()
 	if l.startAcceptingProposals(ctx, term) {
-		err := l.cfg.OnLeadership(context.WithValue(ctx, leaderTermContextKey{}, term), term)
+		err := l.cfg.OnLeadership(ctx, term)
 		if err != nil && ctx.Err() == nil {
 			return fmt.Errorf("run leader services in term %d: %w", term, err)
 		}

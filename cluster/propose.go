@@ -24,8 +24,7 @@ func (n *Node) proposeHandlers() map[string]Handler {
 //
 // Propose works on any node. A follower forwards the call to the leader. The follower then waits
 // until it has applied the commands itself, unless ctx is cancelled first. If no leader is
-// available, Propose waits for up to Config.LeaderWaitTimeout. If ctx comes from
-// Config.OnLeadership, the call is committed in the same term or not at all.
+// available, Propose waits for up to Config.LeaderWaitTimeout.
 //
 // A leader failure can leave the outcome unknown. In that case, Propose retries the call only if
 // every item has a request ID. The state machine uses these IDs to detect duplicates.
@@ -37,9 +36,9 @@ func (n *Node) proposeHandlers() map[string]Handler {
 //
 // If an individual command is rejected, the rejection is reported in that command's Result.
 func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-	results, err := n.proposeLocal(ctx, items)
+	results, err := n.proposeLocal(ctx, fromClient, items)
 	outcomeUnknown := canRetryUnknownOutcome(items, err)
-	if err == nil || !outcomeUnknown && !isRetryableOnNewLeader(err) || !n.canRetryElsewhere(ctx) {
+	if retryable := outcomeUnknown || isRetryableOnNewLeader(err); !retryable || !n.canRetryElsewhere(ctx) {
 		return results, err
 	}
 	if !n.lifecycle.tryBeginInflightCall() {
@@ -70,13 +69,34 @@ func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Re
 	return all, nil
 }
 
+// ProposeInTerm is Propose for the leader's services. The call is never forwarded or retried, so with
+// the context of Config.OnLeadership, it is committed in that term or not at all.
+func (n *Node) ProposeInTerm(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+return n.proposeLocal(ctx, fromService, items)
+}
+
+// ProposeBackground is ProposeInTerm for work that must not delay clients or the scheduler. All
+// background proposals share a small part of the proposer's queue, and wait while that part is full.
+func (n *Node) ProposeBackground(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+return n.proposeLocal(ctx, fromBackgroundService, items)
+}
+
+// origin is the source of a proposal. It selects the admission rules and the priority.
+type origin int
+
+const (
+fromClient origin = iota
+fromService
+fromBackgroundService
+)
+
 // proposeViaLeader proposes items through the current leader. The items must fit into one request.
 func (n *Node) proposeViaLeader(ctx context.Context, items []command.Item) (results []command.Result, err error) {
 	var unknownErr error // the error from the most recent attempt that may or may not have been committed
 	err = n.retryWithLeader(ctx, n.cfg.LeaderWaitTimeout, func(leader string) error {
 		proposer.ClearAgentAssignments(items)
 		if leader == n.cfg.ID {
-			results, err = n.proposeLocal(ctx, items)
+			results, err = n.proposeLocal(ctx, fromClient, items)
 		} else {
 			var index uint64
 			if index, results, err = n.forwarder.Propose(ctx, items); err == nil {
@@ -130,14 +150,14 @@ func splitBySize(items []command.Item, maxBytes int) iter.Seq[[]command.Item] {
 
 // proposeLocal applies admission control and passes items to this node's proposer. It fails unless
 // this node is the leader.
-func (n *Node) proposeLocal(ctx context.Context, items []command.Item) ([]command.Result, error) {
-	accepted, size, mergeResults, err := n.admission.filterAndReserveDisk(ctx.Value(leaderTermContextKey{}) != nil, items)
+func (n *Node) proposeLocal(ctx context.Context, from origin, items []command.Item) ([]command.Result, error) {
+	accepted, size, mergeResults, err := n.admission.filterAndReserveDisk(from != fromClient, items)
 	if err != nil {
 		return nil, err
 	}
 	defer n.admission.unmeasuredWrites.addFinished(size)
 	propose := n.proposer.Propose
-	if ctx.Value(backgroundContextKey{}) != nil {
+	if from == fromBackgroundService {
 		propose = n.proposer.ProposeBackground
 	}
 	results, err := propose(ctx, accepted)
@@ -147,23 +167,13 @@ func (n *Node) proposeLocal(ctx context.Context, items []command.Item) ([]comman
 	return results, err
 }
 
-// WithBackgroundPriority returns a context for low-priority proposals, which must not delay
-// proposals from clients or the scheduler. On the leader, all background proposals share a small
-// part of the proposer's queue. They wait while that part is full.
-func WithBackgroundPriority(ctx context.Context) context.Context {
-	return context.WithValue(ctx, backgroundContextKey{}, true)
-}
 
-type backgroundContextKey struct{}
 
-// leaderTermContextKey marks the context that is passed to Config.OnLeadership.
-type leaderTermContextKey struct{}
 
 // canRetryElsewhere reports whether a call that failed on this node may be forwarded to the current
-// or next leader. The result is false if the node is standalone or closed, or if ctx is done. It is
-// also false if ctx comes from Config.OnLeadership, because such a call must not outlive its term.
+// or next leader. The result is false if the node is standalone or closed, or if ctx is done.
 func (n *Node) canRetryElsewhere(ctx context.Context) bool {
-	return n.cfg.Peers != nil && ctx.Err() == nil && ctx.Value(leaderTermContextKey{}) == nil && !n.lifecycle.isClosed()
+	return n.cfg.Peers != nil && ctx.Err() == nil  && !n.lifecycle.isClosed()
 }
 
 // isRetryableOnNewLeader reports whether err means that nothing was committed because the target

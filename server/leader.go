@@ -89,17 +89,17 @@ func (s *Server) runLeaderServices(ctx context.Context, term uint64) error {
 	return leader.Run(ctx, term, services)
 }
 
-// propose calls Propose on the Raft node. The leader's services cannot be given the Raft node's
+// propose calls ProposeInTerm on the Raft node. The leader's services cannot be given the Raft node's
 // method directly, because they are created before the Raft node.
 func (s *Server) propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-	return s.raftNode.Propose(ctx, items...)
+	return s.raftNode.ProposeInTerm(ctx, items...)
 }
 
 // proposeBackground is like the propose method, but uses background priority. Every leader service
 // except the scheduler proposes with background priority, so that job dispatches and job results
 // from the scheduler do not wait behind bulk work.
 func (s *Server) proposeBackground(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-	return s.raftNode.Propose(cluster.WithBackgroundPriority(ctx), items...)
+	return s.raftNode.ProposeBackground(ctx, items...)
 }
 
 // confirmLeadership returns nil if this node was still the leader of term at some point after the

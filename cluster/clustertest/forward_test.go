@@ -287,17 +287,17 @@ func TestForward(t *testing.T) {
 		l := c.AwaitLeader()
 		ctx := <-terms
 		c.MustProposeWithRetry(l, NewSubmitItem("1", ""))
-		if _, err := l.Propose(ctx, NewSubmitItem("2", "")); err != nil {
+		if _, err := l.ProposeInTerm(ctx, NewSubmitItem("2", "")); err != nil {
 			t.Error(err)
 		}
 		f := c.AwaitFollowers()[0]
-		if _, err := f.Propose(ctx, NewSubmitItem("3", "")); !errors.Is(err, job.ErrNotLeader) {
+		if _, err := f.ProposeInTerm(ctx, NewSubmitItem("3", "")); !errors.Is(err, job.ErrNotLeader) {
 			t.Errorf("Propose with a leader's context on a follower returned %v, want ErrNotLeader", err)
 		}
 		c.Net.Isolate(l.ID)
 		c.AwaitLeader(l)
 		<-ctx.Done()
-		if _, err := l.Propose(ctx, NewSubmitItem("4", "")); err == nil {
+		if _, err := l.ProposeInTerm(ctx, NewSubmitItem("4", "")); err == nil {
 			t.Error("a deposed leader's command was committed")
 		}
 		c.Net.Heal()

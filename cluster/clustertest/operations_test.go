@@ -31,7 +31,7 @@ func testBulkOperationSurvivesFailovers(t *testing.T) {
 			propose := func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 				if c := c.Load(); c != nil {
 					if n := c.Nodes[i].NodeIfRunning(); n != nil {
-						return n.Propose(ctx, items...)
+						return n.ProposeBackground(ctx, items...)
 					}
 				}
 				return nil, job.ErrNotLeader
