@@ -1,9 +1,8 @@
 package agentconn
 
 import (
-	"context"
-
 	"github.com/coder/websocket"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -15,18 +14,6 @@ type Authorization struct {
 	// AdmitHello returns an error unless the agent may make the claims in a valid hello. It may
 	// modify the hello. If AdmitHello is nil, the agent may claim anything.
 	AdmitHello func(*wire.Hello) *job.Error
-}
-
-type authorizationKey struct{}
-
-// WithAuthorization returns the context for a request to Hub.ServeHTTP.
-func WithAuthorization(ctx context.Context, a Authorization) context.Context {
-	return context.WithValue(ctx, authorizationKey{}, a)
-}
-
-func authorizationOf(ctx context.Context) Authorization {
-	a, _ := ctx.Value(authorizationKey{}).(Authorization)
-	return a
 }
 
 // authorizeHello returns the reason for closing the session if the hello is not allowed.

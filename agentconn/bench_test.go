@@ -52,7 +52,7 @@ func benchmarkJobRoundTrip(b *testing.B, f wire.Format, inFlight int) {
 		defer close(done)
 		hub.Run(ctx)
 	}()
-	srv := httptest.NewServer(hub)
+	srv := httptest.NewServer(hub.Handler(Authorization{}))
 	defer func() {
 		cancel()
 		<-done
@@ -168,7 +168,7 @@ func BenchmarkIdleAgent(b *testing.B) {
 		defer close(done)
 		hub.Run(ctx)
 	}()
-	srv := httptest.NewServer(hub)
+	srv := httptest.NewServer(hub.Handler(Authorization{}))
 	defer func() {
 		cancel()
 		<-done

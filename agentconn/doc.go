@@ -46,7 +46,7 @@
 //     wire.MaxFrameSize itself, so that it can report the error to the agent.
 //   - Ping only returns if another goroutine is reading from the connection.
 //   - Accept completes the upgrade, after which no HTTP error can be sent. Authenticate the request
-//     before it reaches Hub.ServeHTTP.
+//     before it reaches Hub.Handler.
 //   - Compression costs memory for each connection. Keep it disabled.
 //
 // # Files

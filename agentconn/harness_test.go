@@ -43,7 +43,7 @@ func newHubFixture(t testing.TB, change ...func(*Config)) *hubFixture {
 	fixture.hub = New(cfg)
 	network := nettest.New(1)
 	network.SetBufferSize(1 << 20) // blocks writes to an agent that does not read
-	fixture.server = network.Host("127.0.0.1").StartServer(t, fixture.hub)
+	fixture.server = network.Host("127.0.0.1").StartServer(t, fixture.hub.Handler(Authorization{}))
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // cancelled in the cleanup, before the server closes
 	fixture.stopHub = cancel
 	go func() {

@@ -494,7 +494,7 @@ func TestFailedWriteReportsRevokedToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hf, revoked := newHubFixture(t), new(atomic.Bool)
 		hf.server = nettest.StartServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			hf.hub.ServeHTTP(revokedWriter{w, revoked}, r)
+			hf.hub.Handler(Authorization{})(revokedWriter{w, revoked}, r)
 		}))
 
 		_, env := hf.connect(t, wire.JSON, "a")

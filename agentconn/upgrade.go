@@ -16,13 +16,17 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// ServeHTTP upgrades a request to a WebSocket connection and returns. The session continues in the
+// Handler returns a handler that upgrades a request to a WebSocket connection and returns. The session continues in the
 // background until it is closed or Run stops. Cross-origin browser requests are rejected.
 //
 // The caller must first authenticate the request for the agent's namespace. The namespace is taken
-// from the job.NamespaceHeader header. If the header is absent, the default namespace is used. To
-// limit what the agent may claim, see WithAuthorization.
-func (h *Hub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// from the job.NamespaceHeader header. If the header is absent, the default namespace is used. The
+// authorization limits what the agent may claim.
+func (h *Hub) Handler(a Authorization) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) { h.accept(w, r, a) }
+}
+
+func (h *Hub) accept(w http.ResponseWriter, r *http.Request, a Authorization) {
 	if code, reason := h.upgradeRejectionReason(); code != "" {
 		w.Header().Set("Retry-After", "2")
 		h.rejectUpgrade(w, http.StatusServiceUnavailable, code, reason)
@@ -43,7 +47,7 @@ func (h *Hub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.delayAbusiveHost(r.RemoteAddr)
 	s := &session{
 		hub:                h,
-		sessionRequestInfo: sessionRequestInfo{remoteAddr: r.RemoteAddr, namespace: r.Header.Get(job.NamespaceHeader), authorization: authorizationOf(r.Context())},
+		sessionRequestInfo: sessionRequestInfo{remoteAddr: r.RemoteAddr, namespace: r.Header.Get(job.NamespaceHeader), authorization: a},
 		writerDone:         make(chan struct{}),
 		readerDone:         make(chan struct{}),
 		heartbeats:         heartbeatState{silenceTimeout: welcomeTimeout},

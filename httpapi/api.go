@@ -50,7 +50,7 @@ type Scheduler interface {
 
 // Hub accepts agent connections and communicates with the agents on all nodes.
 type Hub interface {
-	http.Handler
+	agentapi.Hub
 	callapi.Hub
 	outputapi.Hub
 }

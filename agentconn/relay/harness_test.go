@@ -174,7 +174,7 @@ func (n *simNode) run() {
 	hubCtx, stopHub := context.WithCancel(ctx)
 	n.stopHub = stopHub
 	start(hubCtx, n.hub.Run)
-	srv := &http.Server{Handler: n.hub, ReadHeaderTimeout: time.Minute}
+	srv := &http.Server{Handler: n.hub.Handler(agentconn.Authorization{}), ReadHeaderTimeout: time.Minute}
 	wg.Go(func() { _ = srv.Serve(n.cluster.network.listen(n.id)) })
 	for _, node := range n.cluster.nodes {
 		n.mesh.KeepConnected(node.id)

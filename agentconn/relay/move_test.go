@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -60,7 +61,7 @@ func TestAgentsMoveBetweenNodes(t *testing.T) {
 			// A draining node rejects new connections and suggests another node.
 			rec := httptest.NewRecorder()
 			req := httptest.NewRequest(http.MethodGet, wire.ConnectPath, http.NoBody)
-			c.nodes[1].hub.ServeHTTP(rec, req)
+			c.nodes[1].hub.Handler(agentconn.Authorization{})(rec, req)
 			var problem struct{ Code, Detail string }
 			if err := json.Unmarshal(rec.Body.Bytes(), &problem); err != nil || rec.Code != http.StatusServiceUnavailable || problem.Code != "draining" ||
 				!strings.Contains(problem.Detail, "http://n1") {

@@ -45,7 +45,7 @@ func peerDecodeLimits() wire.DecodeLimits {
 
 // Hub is the part of *agentconn.Hub that the relay uses.
 type Hub interface {
-	http.Handler
+	Handler(agentconn.Authorization) http.HandlerFunc
 	Deliver(envelopes []wire.Envelope)
 	ReannounceSessions(ctx context.Context)
 	SubscribeLog(id job.ID) *agentconn.LogSubscriber
@@ -174,5 +174,5 @@ func New(cfg Config) *Relay {
 // because the relay must exist before the hub and the scheduler can be created.
 func (r *Relay) Bind(hub Hub, sched Scheduler) { r.hub, r.scheduler = hub, sched }
 
-// ServeHTTP accepts an agent's WebSocket connection to this node.
-func (r *Relay) ServeHTTP(w http.ResponseWriter, req *http.Request) { r.hub.ServeHTTP(w, req) }
+// Handler returns a handler that accepts an agent's WebSocket connection to this node.
+func (r *Relay) Handler(a agentconn.Authorization) http.HandlerFunc { return r.hub.Handler(a) }

@@ -30,7 +30,7 @@ type Handler struct {
 	Backend          *backend.Backend
 	Machine          *fsm.Machine
 	Scheduler        Scheduler
-	WebSocketHandler http.Handler // accepts WebSocket connections from agents
+	WebSocketHandler Hub
 }
 
 // Resource returns the routes and documentation for agents.
@@ -231,12 +231,17 @@ func WrapAgentNotFound(id string, err error) error {
 	return rest.ReplaceNotFoundMessage(err, job.ErrAgentNotFound, "agent %q not found", id)
 }
 
+// Hub accepts WebSocket connections from agents.
+type Hub interface {
+	Handler(agentconn.Authorization) http.HandlerFunc
+}
+
 // connectAgent passes the request to WebSocketHandler and blocks until the agent disconnects.
 func (h *Handler) connectAgent(response *rest.Response, r *http.Request, _ *rest.Query) error {
 	response.IsLongRunning = true
 	r.Header.Set(job.NamespaceHeader, response.Namespace)
 	principal, namespace := response.Principal, response.Namespace
-	ctx := agentconn.WithAuthorization(r.Context(), agentconn.Authorization{
+	accept := h.WebSocketHandler.Handler(agentconn.Authorization{
 		Identity: principal.AgentOwner(),
 		AdmitHello: func(hello *wire.Hello) *job.Error {
 			err := h.admitHello(principal, namespace, hello)
@@ -246,7 +251,7 @@ func (h *Handler) connectAgent(response *rest.Response, r *http.Request, _ *rest
 			return err
 		},
 	})
-	h.WebSocketHandler.ServeHTTP(response, r.WithContext(ctx))
+	accept(response, r)
 	return nil
 }
 

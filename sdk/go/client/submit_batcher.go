@@ -185,7 +185,7 @@ func (s *submitBatcher) sendBatch(batch []*pendingSubmit) {
 	}
 	ctx, cancel := contextUntilAllCancel(batch)
 	defer cancel()
-	res, err := s.client.submitPendingAsBatch(context.WithValue(ctx, sharedRequestKey{}, true), batch)
+	res, err := s.client.submitPendingAsBatch(ctx, batch)
 	var rest sync.WaitGroup
 	for i, submit := range batch {
 		var item api.BatchItem
@@ -261,7 +261,7 @@ func (c *Client) submitPendingAsBatch(ctx context.Context, batch []*pendingSubmi
 // contextUntilAllCancel returns a context that is cancelled once the context of every submission in
 // the batch is done. It needs only one goroutine, which waits for each context in turn.
 func contextUntilAllCancel(batch []*pendingSubmit) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(batch[0].ctx))
+	ctx, cancel := context.WithCancel(context.Background()) // a shared request belongs to no caller's trace
 	stop := context.AfterFunc(batch[0].ctx, func() {
 		defer cancel()
 		for _, s := range batch[1:] {

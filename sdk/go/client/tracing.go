@@ -18,12 +18,8 @@ type Tracer interface {
 	StartSubmit(ctx context.Context, jobType string) (context.Context, func(*job.Job, error))
 }
 
-// sharedRequestKey marks the context of a request that combines the submissions of several callers.
-// Such a request belongs to no caller's trace.
-type sharedRequestKey struct{}
-
 func (c *Client) traceparent(ctx context.Context) string {
-	if c.tracer == nil || ctx.Value(sharedRequestKey{}) != nil {
+	if c.tracer == nil {
 		return ""
 	}
 	return c.tracer.Traceparent(ctx)
