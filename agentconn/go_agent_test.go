@@ -26,7 +26,7 @@ func TestGoAgent(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // cancelled below
 		ended := make(chan error, 1)
 		go func() { ended <- hub.Run(ctx) }()
-		server := nettest.StartServer(t, hub.Handler(Authorization{}))
+		server := nettest.StartServer(t, hub.Handler(agentconn.Authorization{}))
 
 		next := func(label string, is func(*wire.Envelope) bool) wire.Envelope {
 			t.Helper()

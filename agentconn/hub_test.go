@@ -103,7 +103,7 @@ func TestHandshake(t *testing.T) {
 	})
 
 	runSynctestCase(t, "is_rejected_when_the_hub_does_not_run", func(t *testing.T) {
-		srv := nettest.StartServer(t, New(Config{NodeID: "n1", SendToLeader: func([]wire.Envelope) {}}))
+		srv := nettest.StartServer(t, New(Config{NodeID: "n1", SendToLeader: func([]wire.Envelope) {}}).Handler(Authorization{}))
 		resp, problem := request(t, srv, with("Sec-WebSocket-Protocol", wire.SubprotocolJSON))
 		if resp.StatusCode != http.StatusServiceUnavailable || problem["code"] != "shutting_down" {
 			t.Errorf("got %d %v, want 503 shutting_down", resp.StatusCode, problem)
