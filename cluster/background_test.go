@@ -20,11 +20,11 @@ func TestBackgroundProposalsDoNotCrowdOutClients(t *testing.T) {
 				items = append(items, newSubmitItem(p))
 			}
 			outcome := make(chan proposeResult, 1)
-go func() {
-results, err := n.ProposeBackground(t.Context(), items...)
-outcome <- proposeResult{results, err}
-}()
-outcomes = append(outcomes, outcome)
+			go func() {
+				results, err := n.ProposeBackground(t.Context(), items...)
+				outcome <- proposeResult{results, err}
+			}()
+			outcomes = append(outcomes, outcome)
 		}
 		n.awaitQueued(t, 2*entryItems)
 		client := n.proposeAsync(t.Context(), newSubmitItem("client"))

@@ -19,7 +19,7 @@
 //     commands has a request ID, which lets the state machine detect duplicates.
 //
 // Raft has no backpressure, so a follower can fall further and further behind a busy leader.
-// Admission control (admission.go) therefore rejects new jobs with job.Overloaded, which is HTTP
+// Admission control (throttle.go) therefore rejects new jobs with job.Overloaded, which is HTTP
 // 429. It does so while a live follower lags too far or the leader's own queue is delayed. It also
 // rejects commands when memory or disk space is low (disk_space.go). Finally, it rejects commands
 // that need a newer cluster version.

@@ -1,11 +1,10 @@
 package cluster
 
 import (
-	"sync/atomic"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/internal/metric"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // metrics holds this package's Prometheus metrics.
@@ -14,17 +13,9 @@ type metrics struct {
 	leaderTermsStarted prometheus.Counter
 	backupsRestored    prometheus.Counter
 	// Replica verification.
-	verifications prometheus.Counter
-	divergedNodes prometheus.Gauge
-	// Admission control.
-	throttled             prometheus.Gauge
-	rejectedCommands      prometheus.Counter
-	rejectedSinceThrottle atomic.Int64 // reset when throttling ends
-}
-
-func (m *metrics) countRejected(n int) {
-	m.rejectedCommands.Add(float64(n))
-	m.rejectedSinceThrottle.Add(int64(n))
+	verifications    prometheus.Counter
+	divergedNodes    prometheus.Gauge
+	rejectedCommands prometheus.Counter
 }
 
 func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
@@ -36,11 +27,11 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 		divergedNodes: metric.Gauge(reg, "orrery_cluster_diverged_nodes",
 			"Nodes whose state differed from the majority's in the latest verification."),
 		backupsRestored: metric.Counter(reg, "orrery_cluster_restores_total", "Backups that this node has restored as the leader."),
-		throttled: metric.Gauge(reg, "orrery_cluster_throttled",
-			"1 while this node is the leader and rejects new jobs because a follower is lagging or the leader's write queue is too long."),
 		rejectedCommands: metric.Counter(reg, "orrery_cluster_rejected_submissions_total",
 			"Commands that this node rejected as the leader because of overload, low memory or low disk space."),
 	}
+	metric.GaugeFunc(reg, "orrery_cluster_throttled", "1 while this node is the leader and rejects new jobs because a follower is lagging or the leader's write queue is too long.",
+		func() float64 { return boolToFloat(n.admission.throttle.rejection.Load() != nil) })
 	metric.GaugeFunc(reg, "orrery_cluster_divergence_alarm",
 		"1 while this node and another node have different data, and neither copy matches a majority of the nodes.",
 		func() float64 { return boolToFloat(n.divergenceDetector.alarmReason() != "") })

@@ -72,22 +72,22 @@ func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Re
 // ProposeInTerm is Propose for the leader's services. The call is never forwarded or retried, so with
 // the context of Config.OnLeadership, it is committed in that term or not at all.
 func (n *Node) ProposeInTerm(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-return n.proposeLocal(ctx, fromService, items)
+	return n.proposeLocal(ctx, fromService, items)
 }
 
 // ProposeBackground is ProposeInTerm for work that must not delay clients or the scheduler. All
 // background proposals share a small part of the proposer's queue, and wait while that part is full.
 func (n *Node) ProposeBackground(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-return n.proposeLocal(ctx, fromBackgroundService, items)
+	return n.proposeLocal(ctx, fromBackgroundService, items)
 }
 
 // origin is the source of a proposal. It selects the admission rules and the priority.
 type origin int
 
 const (
-fromClient origin = iota
-fromService
-fromBackgroundService
+	fromClient origin = iota
+	fromService
+	fromBackgroundService
 )
 
 // proposeViaLeader proposes items through the current leader. The items must fit into one request.
@@ -167,13 +167,10 @@ func (n *Node) proposeLocal(ctx context.Context, from origin, items []command.It
 	return results, err
 }
 
-
-
-
 // canRetryElsewhere reports whether a call that failed on this node may be forwarded to the current
 // or next leader. The result is false if the node is standalone or closed, or if ctx is done.
 func (n *Node) canRetryElsewhere(ctx context.Context) bool {
-	return n.cfg.Peers != nil && ctx.Err() == nil  && !n.lifecycle.isClosed()
+	return n.cfg.Peers != nil && ctx.Err() == nil && !n.lifecycle.isClosed()
 }
 
 // isRetryableOnNewLeader reports whether err means that nothing was committed because the target

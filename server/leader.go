@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/disk"

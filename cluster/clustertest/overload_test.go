@@ -9,12 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // slowMachine simulates a state machine on a slow disk.
@@ -56,7 +56,6 @@ func testOverload(t *testing.T) {
 	c := Start(t, Config{RealFSM: true, Configure: func(i int, cfg *cluster.Config) {
 		registries[i] = prometheus.NewRegistry()
 		cfg.Registerer, cfg.SnapshotThresholdBytes = registries[i], keeps
-		cfg.TrailingLogs = testenv.NormalOrLong[uint64](128, 8192) // throttling starts when a follower lags by half of this many entries
 		if i == 2 {
 			cfg.Machine = slowMachine{cfg.Machine, ctx.Done()}
 		}

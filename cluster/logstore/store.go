@@ -117,9 +117,6 @@ func (s *Store) TakeWriteCounters() (size, entries int64) {
 	return s.bytesSinceMarker.Swap(0), s.entriesSinceMarker.Swap(0)
 }
 
-// TotalBytesWritten returns the number of bytes of entry data written since the store was opened.
-func (s *Store) TotalBytesWritten() int64 { return s.totalBytesWritten.Load() }
-
 // IsMonotonic returns true, which makes Raft delete the whole log after it installs a snapshot.
 // Otherwise, Raft would keep stale entries, and there would be a gap between them and the new
 // entries.

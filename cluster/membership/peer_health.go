@@ -41,6 +41,8 @@ type Follower struct {
 	Alive bool
 	// LagEntries is how many entries the follower has yet to apply.
 	LagEntries uint64
+	// LagAtLastContact is the lag when the latest successful poll began. It does not grow between polls.
+	LagAtLastContact uint64
 }
 
 // peerHealth holds the results of the leader's status polls. Each term starts with a new
@@ -65,6 +67,7 @@ type peerState struct {
 	respondingSince time.Time // when the current streak of successful polls began; zero after a failure
 	missedPolls     int       // consecutive failed polls
 	lastReport      StatusReport
+	lag             uint64
 }
 
 func newPeerHealth() *peerHealth {
@@ -95,7 +98,7 @@ func (h *peerHealth) followers(applied uint64) []Follower {
 }
 
 func (s *peerState) toFollower(applied uint64) Follower {
-	f := Follower{Server: s.Server, LastReport: s.lastReport, LastContact: s.lastContact, FirstPolledAt: s.firstPolledAt, Alive: s.alive()}
+	f := Follower{Server: s.Server, LastReport: s.lastReport, LastContact: s.lastContact, FirstPolledAt: s.firstPolledAt, Alive: s.alive(), LagAtLastContact: s.lag}
 	if applied > s.lastReport.AppliedIndex {
 		f.LagEntries = applied - s.lastReport.AppliedIndex
 	}
@@ -242,7 +245,8 @@ func (h *peerHealth) recordReport(id string, rep StatusReport, ok bool) {
 		s.missedPolls++
 		return
 	}
-	now := time.Now()
+	now, applied := time.Now(), h.leaderAppliedHistory[appliedHistoryLen-1]
+	s.lag = applied - min(applied, rep.AppliedIndex)
 	if s.respondingSince.IsZero() {
 		s.respondingSince = now
 	}

@@ -117,9 +117,6 @@ func (p *Proposer) Shutdown(err error) { p.queue.shutdown(err) }
 // QueuedItemCount returns the number of commands in the queue.
 func (p *Proposer) QueuedItemCount() int { return p.queue.queuedItems() }
 
-// QueueStats returns the total number of commands ever queued and the number still in the queue.
-func (p *Proposer) QueueStats() (total, queued uint64) { return p.queue.stats() }
-
 // InFlightEntryCount returns the number of proposed entries that have no result yet.
 func (p *Proposer) InFlightEntryCount() int {
 	p.mu.Lock()

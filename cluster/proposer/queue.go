@@ -6,6 +6,7 @@ import (
 	"sort"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -25,6 +26,7 @@ type proposeCall struct {
 	items             []command.Item
 	encodedBytesBound int
 	spans             []itemSpan // the items, divided into consecutive ranges
+	queuedAt          time.Time
 	state             atomic.Uint32
 	done              chan struct{} // capacity 1; signaled once by the goroutine that sets callFinished
 
@@ -97,7 +99,6 @@ type callQueue struct {
 	calls                        []*proposeCall
 	firstWaitingIndex            int // calls[firstWaitingIndex] is the head of the queue
 	queuedItemCount, queuedBytes int
-	totalItemsEverQueued         uint64
 	inflightEntryCount           int // proposed entries that have no result yet
 	closeErr                     error
 	stopped                      bool
@@ -146,7 +147,7 @@ func (q *callQueue) push(ctx context.Context, c *proposeCall) error {
 	}
 	q.calls = append(q.calls, c)
 	q.queuedItemCount += len(c.items)
-	q.totalItemsEverQueued += uint64(len(c.items))
+	c.queuedAt = time.Now()
 	q.queuedBytes += c.encodedBytesBound
 	wake := q.proposerHasWork()
 	q.mu.Unlock()
@@ -398,9 +399,13 @@ func (q *callQueue) queuedItems() int {
 	return q.queuedItemCount
 }
 
-// stats returns the total number of items ever queued and the number still in the queue.
-func (q *callQueue) stats() (total, queued uint64) {
+// QueueDelay returns how long the oldest queued call has waited.
+func (p *Proposer) QueueDelay() time.Duration {
+	q := p.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.totalItemsEverQueued, uint64(q.queuedItemCount) //nolint:gosec // not negative
+	if len(q.calls) == 0 {
+		return 0
+	}
+	return time.Since(q.calls[q.firstWaitingIndex].queuedAt)
 }
