@@ -79,7 +79,7 @@ func runWithWrappedMachine(t *testing.T, cfg Config, wrap func(stateMachine) sta
 func (h *harness) checkAgentCounters() {
 	synctest.Wait()
 	t := h.scheduler.loadedTerm()
-	if t == nil {
+	if t == nil || len(h.logMu) > 0 { // a dispatch that is being committed has a reservation
 		return
 	}
 	t.mu.Lock()

@@ -50,9 +50,7 @@ func newHostileValue(name string) any {
 	case "null":
 		return (*agent.Error)(nil)
 	case "throwing":
-		var t trap
-		t = func() { panic(t) }
-		return t
+		return trap(func() { panic("a planned panic") })
 	case "exiting", "interrupting":
 		return trap(runtime.Goexit)
 	case "cancelling":

@@ -23,8 +23,8 @@ import (
 // handlerStopTimeout is how long handlers have to return after shutdown cancels their contexts.
 const handlerStopTimeout = 10 * time.Second
 
-// goodbyeTimeout limits the time spent sending the last results and the bye message after all
-// handlers have stopped.
+// goodbyeTimeout limits each of the two waits after all handlers have stopped: for the acknowledgment
+// of the last results, and for sending the bye message.
 const goodbyeTimeout = 2 * time.Second
 
 // Agent is a worker that executes jobs for a cluster. Create an Agent with [New], register handlers
@@ -34,7 +34,7 @@ type Agent struct {
 	log          *slog.Logger
 	executor     *executor
 	callRegistry callRegistry
-	messageInbox messageInbox
+	inbox        callbackQueue
 	twin         twinState
 	nodeAddrs    *nodeList
 	logQueue     *logqueue.Queue
@@ -53,6 +53,8 @@ type Agent struct {
 	dial           func(ctx context.Context, addr string) (frameConn, error)
 	isLeaderless   func(ctx context.Context) bool
 	currentSession atomic.Pointer[session]
+	// runCtx is cancelled when Run returns.
+	runCtx context.Context //nolint:containedctx // queued messages outlive their session
 	// byeSent is set after the bye message has been sent.
 	byeSent atomic.Bool
 	// tickRequested makes runHeartbeats run its next tick immediately. Its capacity is 1.
@@ -73,6 +75,7 @@ type Agent struct {
 	setupFinished bool
 	handlers      map[string]HandlerFunc
 	middleware    []Middleware
+	onMessage     func(ctx context.Context, m Message)
 	capabilities  []job.Capability
 }
 
@@ -101,8 +104,9 @@ func New(cfg Config) (*Agent, error) {
 	a.dial, a.isLeaderless = a.dialWebSocket, a.probeLeaderless
 	a.executor = &executor{
 		slotCount: cfg.Slots, sendQueue: newSendQueue(), now: newLeaseClock(totalSuspendedTime).now, triggerTick: a.triggerTick, log: a.log,
-		hooks: cfg.Hooks, hookQueue: hookQueue{log: a.log}, newestAttemptByJob: make(map[job.ID]*attempt),
+		hooks: cfg.Hooks, hookQueue: callbackQueue{log: a.log, name: "Hooks", maxBytes: maxHookQueueBytes}, newestAttemptByJob: make(map[job.ID]*attempt),
 	}
+	a.inbox = callbackQueue{log: a.log, name: "OnMessage", maxBytes: maxInboxBytes}
 	a.callRegistry.executor = a.executor
 	a.twin.reportSlot, a.twin.resendNeeded = make(chan struct{}, 1), make(chan struct{}, 1)
 	a.twin.sendQueue, a.twin.desiredChanged, a.twin.reconnected = a.executor.sendQueue, make(chan struct{}, 1), make(chan struct{}, 1)
@@ -128,12 +132,17 @@ func (a *Agent) Addrs() []string { return slices.Clone(a.cfg.Addrs) }
 // Use adds middleware that wraps every handler. The first middleware added is the outermost. Use
 // panics if it is called after Run or Close.
 func (a *Agent) Use(mw ...Middleware) {
+	a.setUp("Use", func() { a.middleware = append(a.middleware, mw...) })
+}
+
+// setUp applies a change on behalf of the named function. It panics if Run or Close has been called.
+func (a *Agent) setUp(function string, change func()) {
 	a.setupMu.Lock()
 	defer a.setupMu.Unlock()
 	if a.setupFinished {
-		panic("agent: Use called after Run or Close")
+		panic("agent: " + function + " called after Run or Close")
 	}
-	a.middleware = append(a.middleware, mw...)
+	change()
 }
 
 // Run connects to the cluster and executes jobs until ctx is done or a node asks the agent to stop.
@@ -173,6 +182,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	// Give the connection and the background tasks a context that outlives ctx. Cancelling ctx
 	// starts a drain, and the agent must keep working until the drain is complete.
 	runCtx, end := context.WithCancel(context.WithoutCancel(ctx))
+	a.runCtx = runCtx
 	var running, diskWriters sync.WaitGroup
 	defer a.flushSpool(&diskWriters)
 	defer running.Wait()
@@ -276,8 +286,7 @@ func (a *Agent) finalizeHandlers(ctx context.Context) error {
 //   - A node rejects the agent.
 func (a *Agent) drain(rejected <-chan error) error {
 	a.executor.startDraining("the agent is stopping")
-	timeout := time.NewTimer(a.cfg.DrainTimeout) // fires immediately if DrainTimeout is negative
-	defer timeout.Stop()
+	timeout := time.After(a.cfg.DrainTimeout) // fires immediately if DrainTimeout is negative
 	awaited := append(a.callRegistry.handlerDoneChannels(), a.executor.whenNoAttempts())
 	if a.localSchedules != nil {
 		go a.localSchedules.Drain() // may block on disk I/O
@@ -286,7 +295,7 @@ func (a *Agent) drain(rejected <-chan error) error {
 	for _, done := range awaited {
 		select {
 		case <-done:
-		case <-timeout.C:
+		case <-timeout:
 			return nil
 		case <-a.closeRequested:
 			return nil
@@ -302,8 +311,7 @@ func (a *Agent) stopHandlers() {
 	a.executor.startDraining("the agent is stopping")
 	a.executor.cancelAll()
 	a.callRegistry.cancelAll()
-	grace := time.NewTimer(handlerStopTimeout)
-	defer grace.Stop()
+	grace := time.After(handlerStopTimeout)
 	awaited := append(a.callRegistry.handlerDoneChannels(), a.executor.whenNoHandlersRun())
 	if a.localSchedules != nil {
 		go a.localSchedules.Abort(&stopCause{sentinel: ErrStopped}) // may block on disk I/O
@@ -312,7 +320,7 @@ func (a *Agent) stopHandlers() {
 	for _, idle := range awaited {
 		select {
 		case <-idle:
-		case <-grace.C:
+		case <-grace:
 			runs, _ := a.executor.countRunningAndUnacked()
 			a.log.Warn("abandoning handlers that did not return after cancellation", "count", runs+len(a.callRegistry.handlerDoneChannels()))
 			return
@@ -330,11 +338,9 @@ func (a *Agent) shutdown(graceful bool) {
 	// Wait briefly for the cluster to acknowledge the last results, and then send a final
 	// heartbeat. The heartbeat shows the leader which attempts have stopped, so the leader can
 	// dispatch their jobs to other agents.
-	last := time.NewTimer(goodbyeTimeout)
-	defer last.Stop()
 	select {
 	case <-a.executor.whenResultsAcked():
-	case <-last.C:
+	case <-time.After(goodbyeTimeout):
 	}
 	s := a.currentSession.Load()
 	if s == nil {
@@ -346,7 +352,7 @@ func (a *Agent) shutdown(graceful bool) {
 	case <-a.executor.sendQueue.whenFlushed():
 		a.byeSent.Store(true)
 		s.conn.closeGracefully()
-	case <-last.C:
+	case <-time.After(goodbyeTimeout):
 	}
 	if _, results := a.executor.countRunningAndUnacked(); results > 0 {
 		a.log.Warn("results were not acknowledged", "count", results)
@@ -361,10 +367,7 @@ func (a *Agent) shutdown(graceful bool) {
 func (a *Agent) Close() error {
 	a.closeOnce.Do(func() {
 		close(a.closeRequested)
-		a.setupMu.Lock()
-		defer a.setupMu.Unlock()
-		if !a.setupFinished {
-			a.setupFinished = true
+		if a.finishSetup() == nil { // Run was never called
 			close(a.runReturned)
 		}
 	})

@@ -152,7 +152,7 @@ func buildResult(out any, err, cause error) *wire.Result {
 		// Report success even if the handler was cancelled in the meantime. The cluster uses the
 		// fencing token to decide whether the result still counts.
 		r.Outcome = "completed"
-		if err = encodeResultWithRecover(r, out); err == nil {
+		if err = encodeResult(r, out); err == nil {
 			return r
 		}
 		r.Outcome = "failed"
@@ -163,15 +163,4 @@ func buildResult(out any, err, cause error) *wire.Result {
 		return nil
 	}
 	return r
-}
-
-// encodeResultWithRecover calls encodeResult and converts a panic in a user's marshaler to an
-// error.
-func encodeResultWithRecover(r *wire.Result, out any) (err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			err = errorFromPanic("encoding the result: " + formatValue(v))
-		}
-	}()
-	return encodeResult(r, out)
 }

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -123,26 +122,4 @@ func TestOperationsFailAfterTimeout(t *testing.T) {
 			})
 		})
 	}
-}
-
-type textMarshalerFunc func() ([]byte, error)
-
-func (f textMarshalerFunc) MarshalText() ([]byte, error) { return f() }
-
-// lastTextSink records the text that is passed to the log.
-type lastTextSink struct {
-	handlerSink
-	text string
-}
-
-func (s *lastTextSink) writeLogLines(_ time.Time, _, text string) { s.text = text }
-
-func TestLogUsesMarshalText(t *testing.T) {
-	sink := new(lastTextSink)
-	(&RawJob{sink: sink}).Log().Info("m",
-		"ok", textMarshalerFunc(func() ([]byte, error) { return []byte("text"), nil }),
-		"error", textMarshalerFunc(func() ([]byte, error) { return nil, errors.New("bad") }),
-		"nil", (*time.Time)(nil),
-		"panic", textMarshalerFunc(nil))
-	expectEqual(t, "the line", sink.text, `m ok=text error=!ERROR:bad nil=<nil> panic="(a value of type agent.textMarshalerFunc that panics when it is formatted)"`)
 }

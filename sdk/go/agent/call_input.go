@@ -26,7 +26,7 @@ type callInput struct {
 	call       *activeCall
 	chunkAdded chan struct{} // signals a new chunk; capacity 1
 
-	// readMu serializes Read and WriteTo.
+	// readMu serializes calls to Read.
 	readMu      sync.Mutex
 	unread      []byte // remainder of the current chunk
 	atLastChunk bool   // set once the final chunk has been moved from the queue to the "unread" buffer
@@ -56,27 +56,6 @@ func (in *callInput) Read(p []byte) (int, error) {
 	n := copy(p, in.unread)
 	in.unread = in.unread[n:]
 	return n, nil
-}
-
-// WriteTo implements io.WriterTo, so that io.Copy needs no extra buffer.
-func (in *callInput) WriteTo(w io.Writer) (n int64, err error) {
-	in.readMu.Lock()
-	defer in.readMu.Unlock()
-	for {
-		if len(in.unread) > 0 {
-			m, err := w.Write(in.unread)
-			n += int64(m)
-			if in.unread = in.unread[m:]; err != nil {
-				return n, err
-			}
-		}
-		if in.atLastChunk {
-			return n, nil
-		}
-		if err := in.waitForChunk(); err != nil {
-			return n, err
-		}
-	}
 }
 
 // waitForChunk waits for the next chunk of input. If the handler has read at least half of the flow

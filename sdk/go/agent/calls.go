@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -174,19 +173,8 @@ func (c *activeCall) sendChunk(m *wire.Chunk) error {
 // cancellationCause implements handlerSink.
 func (c *activeCall) cancellationCause() error { return context.Cause(c.ctx) }
 
-// writeLogLines implements handlerSink.
-func (c *activeCall) writeLogLines(now time.Time, level, text string) {
-	for one := range splitLines(text) {
-		c.writeLogFragment(now, level, one, false)
-	}
-}
-
-// writeLogFragment implements handlerSink.
-func (c *activeCall) writeLogFragment(now time.Time, level, text string, more bool) {
-	for fragment, rest := range splitLongLine(text) {
-		_ = c.sendChunk(&wire.Chunk{LogLine: &wire.LogLine{UnixMillis: int64(job.TimeOf(now)), Level: level, Text: fragment, Continued: rest || more}})
-	}
-}
+// appendLogLine implements handlerSink.
+func (c *activeCall) appendLogLine(l wire.LogLine) { _ = c.sendChunk(&wire.Chunk{LogLine: &l}) }
 
 // reportProgress implements handlerSink. If the call has no flow control credit, reportProgress
 // drops the report instead of waiting. This is acceptable, because the next report supersedes the
@@ -266,7 +254,7 @@ func (j *RawJob) Send(part any) error {
 		return err
 	}
 	var r wire.Result
-	if err := encodeResultWithRecover(&r, part); err != nil {
+	if err := encodeResult(&r, part); err != nil {
 		return err
 	}
 	if len(r.Result)+len(r.ResultBytes) == 0 {

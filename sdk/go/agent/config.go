@@ -210,7 +210,7 @@ func (c Config) validateWithDefaults() (Config, error) {
 		bad("Format %d is unknown; use FormatMsgpack or FormatJSON", c.Format)
 	}
 	c.DrainTimeout = cmp.Or(c.DrainTimeout, defaultDrainTimeout)
-	if c.Token+c.TokenFile != "" && !c.Insecure {
+	if c.protectsToken() {
 		for _, addr := range c.Addrs {
 			if err := trust.RejectRemotePlaintext(addr); err != nil {
 				bad("%w", err)
@@ -228,6 +228,9 @@ func (c Config) validateWithDefaults() (Config, error) {
 	}
 	return c, errors.Join(errs...)
 }
+
+// protectsToken reports whether the agent has a token that it must not send to other machines in plain text.
+func (c *Config) protectsToken() bool { return c.Token+c.TokenFile != "" && !c.Insecure }
 
 // buildHTTPClient returns the client for connecting to nodes. The client does not follow redirects,
 // because a redirect could leak the token to another server.
@@ -274,7 +277,7 @@ func (c *Config) trustsAdvertisedAddr(advertised, via string) bool {
 	if isTLS(via) || slices.ContainsFunc(c.Addrs, isTLS) {
 		return isTLS(advertised) && isTLS(via)
 	}
-	return isTLS(advertised) || c.Token+c.TokenFile == "" || c.Insecure || trust.RejectRemotePlaintext(advertised) == nil
+	return isTLS(advertised) || !c.protectsToken() || trust.RejectRemotePlaintext(advertised) == nil
 }
 
 // normalizeAddr converts a configured or advertised address to the base URL of a node.

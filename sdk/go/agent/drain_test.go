@@ -229,3 +229,19 @@ func TestDrain(t *testing.T) {
 		}
 	})
 }
+
+func TestShutdownEndsOnAStalledConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startAgent(t, Config{DrainTimeout: -1}, func(a *Agent) {
+			Handle(a, "noop", func(context.Context, *Job[any]) (int, error) { return 0, nil })
+		})
+		c := n.acceptAndWelcome()
+		c.send(dispatchMessage(1, 10, "noop"))
+		c.takeOnlyResult()
+		c.thawed.Store(new(make(chan struct{})))
+		start := time.Now()
+		n.requestDrain()
+		expectEqual(t, "Run", n.waitForAgentExit(), nil)
+		expectEqual(t, "duration", time.Since(start), 2*goodbyeTimeout)
+	})
+}

@@ -12,10 +12,10 @@ import (
 	"io/fs"
 	"net/http"
 	"os"
-	"path/filepath"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/internal/trust"
 )
@@ -80,26 +80,12 @@ func loadOrCreateKey(path string) (string, error) {
 	}
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return key, writeKeyFile(path, key)
+		return key, atomicfs.WriteFile(path, []byte(key+"\n"))
 	}
 	if key = string(bytes.TrimSpace(text)); err == nil && !token.HasKind(key, token.KindAgent) {
 		err = fmt.Errorf("%s does not contain an agent's key; use a path that does not exist yet", path)
 	}
 	return key, err
-}
-
-// writeKeyFile creates the file atomically, with mode 600.
-func writeKeyFile(path, key string) error {
-	f, err := os.CreateTemp(filepath.Dir(path), ".orrery-key-*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.WriteString(key + "\n")
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
 }
 
 // enroll enrolls the agent's key at the node at addr. It returns an error while approval is pending.

@@ -30,7 +30,7 @@ type executor struct {
 	triggerTick func()
 	// All hooks except Stuck must be called through hookQueue.
 	hooks     Hooks
-	hookQueue hookQueue
+	hookQueue callbackQueue
 	log       *slog.Logger
 
 	// spoolMu serializes the spool's disk I/O. It also guards spooledClusterID, the cluster ID
@@ -69,10 +69,9 @@ type executor struct {
 	// connected is true from the time a node sends its welcome message until the connection is
 	// lost.
 	connected bool
-	// While draining is true, the executor rejects new dispatches. While startsDisabled is true,
-	// the executor does not start any handlers.
-	draining, startsDisabled bool
-	conditionWaiters         []conditionWaiter
+	// While draining is true, the executor has no queued attempts and rejects new dispatches.
+	draining         bool
+	conditionWaiters []conditionWaiter
 }
 
 // handleDispatch queues or starts a dispatched attempt. A duplicate dispatch is acknowledged again
@@ -84,12 +83,12 @@ func (e *executor) handleDispatch(d *wire.Dispatch) {
 	ack := wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}
 	newest := e.newestAttemptByJob[d.Job]
 	switch {
-	case e.findAttempt(d.Job, d.Fence) != nil, e.recentlyRemoved.has(d.Job, d.Fence):
+	case e.findAttempt(d.Job, d.Fence) != nil, e.recentlyRemoved.has(*ack.Ack):
 		e.sendQueue.queueControl(ack)
 		return
 	case newest != nil && newest.fence() > d.Fence:
 		return // superseded by a newer attempt
-	case e.draining || e.startsDisabled:
+	case e.draining:
 		e.sendReject(d.Job, d.Fence, "the agent is draining")
 		return
 	case e.handlers[d.Type] == nil:
@@ -126,7 +125,7 @@ func (e *executor) handleDispatch(d *wire.Dispatch) {
 		stillRunning.blockedSuccessor = at
 		return
 	}
-	e.startQueue.push(at)
+	e.startQueue = append(e.startQueue, at)
 	e.startQueuedAttempts()
 }
 
@@ -137,7 +136,7 @@ func (e *executor) startQueuedAttempts() {
 		if at == nil {
 			return
 		}
-		e.claimed.push(at)
+		e.claimed = append(e.claimed, at)
 		e.ensureSpareWorker()
 	}
 }
@@ -148,7 +147,7 @@ func (e *executor) startQueuedAttempts() {
 // An attempt cannot start if its lease may have expired, for example after a process pause or a
 // disconnect. Such an attempt stays queued until a heartbeat acknowledgement renews the lease.
 func (e *executor) claimNextAttempt() *attempt {
-	if e.startsDisabled || e.startQueue.empty() || e.outbox.full() {
+	if len(e.startQueue) == 0 || e.outbox.full() {
 		return nil
 	}
 	now := e.now()
@@ -156,7 +155,7 @@ func (e *executor) claimNextAttempt() *attempt {
 	// Take the first attempt that has a valid lease. While the agent is disconnected, skip attempts
 	// that have missed their start deadline. The agent must reject those attempts, and it needs a
 	// connection to do so.
-	at := e.startQueue.takeFirstStartable(func(at *attempt) bool { return e.lease.validAt(at.leaseDuration, now) && (e.connected || !late(at)) })
+	at := e.startQueue.takeFirst(func(at *attempt) bool { return e.lease.validAt(at.leaseDuration, now) && (e.connected || !late(at)) })
 	if at == nil {
 		e.requestHeartbeat()
 		return nil
@@ -184,7 +183,7 @@ func (e *executor) claimNextAttempt() *attempt {
 // goroutine starts the next one before it calls a handler. A burst of quick jobs therefore needs only
 // a few goroutines, and no attempt waits for another's handler. The caller holds e.mu.
 func (e *executor) ensureSpareWorker() {
-	if !e.hasSpareWorker && !e.claimed.empty() {
+	if !e.hasSpareWorker && len(e.claimed) > 0 {
 		e.hasSpareWorker = true
 		go e.runWorker()
 	}
@@ -199,10 +198,10 @@ func (e *executor) takeAttempt(isSpare bool) *attempt {
 	}
 	if e.runningHandlerCount < e.slotCount {
 		if at := e.claimNextAttempt(); at != nil {
-			e.claimed.push(at)
+			e.claimed = append(e.claimed, at)
 		}
 	}
-	at := e.claimed.takeFirstStartable(func(*attempt) bool { return true })
+	at := e.claimed.takeFirst(func(*attempt) bool { return true })
 	e.ensureSpareWorker()
 	return at
 }
@@ -246,7 +245,7 @@ func (e *executor) finishAttempt(at *attempt, result *wire.Result) {
 	at.blockedSuccessor = nil
 	e.addResultToOutbox(at, result)
 	if next != nil {
-		e.startQueue.pushFront(next)
+		e.startQueue = slices.Insert(e.startQueue, 0, next)
 		e.startQueuedAttempts()
 	}
 }
@@ -262,27 +261,19 @@ func (e *executor) handleLogAck(ack *wire.LogAck) {
 		return
 	}
 	at.ackLogLines(ack.AckedThroughSeq, ack.Resend)
-	if ack.Resend && e.connected && at.phase == phaseFinished && at.result != nil {
+	if ack.Resend && e.connected && at.result != nil {
 		at.resultSentAt = e.now()
 		e.sendQueue.queueResult(at)
 	}
 }
 
-func (e *executor) handleCheckpointAck(ack *wire.CheckpointAck) {
+// withAttempt calls f, without holding e.mu, if the agent holds the given attempt.
+func (e *executor) withAttempt(id job.ID, fence job.Fence, f func(*attempt)) {
 	e.mu.Lock()
-	at := e.findAttempt(ack.Job, ack.Fence)
+	at := e.findAttempt(id, fence)
 	e.mu.Unlock()
 	if at != nil {
-		at.checkpoints.handleAck(ack)
-	}
-}
-
-func (e *executor) handleStepAck(ack *wire.StepAck) {
-	e.mu.Lock()
-	at := e.findAttempt(ack.Job, ack.Fence)
-	e.mu.Unlock()
-	if at != nil {
-		at.steps.handleAck(ack)
+		f(at)
 	}
 }
 
@@ -355,7 +346,7 @@ func (e *executor) revoke(at *attempt) {
 // for a slot (in startQueue), or waiting for an older attempt of the same job to stop (as that
 // attempt's blockedSuccessor).
 func (e *executor) removeFromQueue(at *attempt) {
-	e.startQueue.remove(at)
+	e.startQueue.takeFirst(func(queued *attempt) bool { return queued == at })
 	for old := at.olderAttempt; old != nil; old = old.olderAttempt {
 		if old.blockedSuccessor == at {
 			old.blockedSuccessor = nil
@@ -373,7 +364,7 @@ func (e *executor) removeAttempt(at *attempt) {
 	}
 	at.phase = phaseFinished
 	at.closeLogOnRemoval(false)
-	e.recentlyRemoved.add(at.id(), at.fence())
+	e.recentlyRemoved.add(at.dispatchAck)
 	newest := e.newestAttemptByJob[at.id()]
 	if newest == at {
 		if at.olderAttempt == nil {
@@ -442,7 +433,7 @@ func (e *executor) sendReject(id job.ID, fence job.Fence, reason string) {
 func (e *executor) isDraining() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.draining || e.startsDisabled
+	return e.draining
 }
 
 // whenNoHandlersRun returns a channel that is closed once no handler is running.
@@ -480,9 +471,6 @@ func (e *executor) notifyWhen(condition func() bool) <-chan struct{} {
 
 // notifyWaiters wakes the waiters whose conditions are now true. The caller holds e.mu.
 func (e *executor) notifyWaiters() {
-	if len(e.conditionWaiters) == 0 {
-		return
-	}
 	e.conditionWaiters = slices.DeleteFunc(e.conditionWaiters, func(w conditionWaiter) bool {
 		if !w.condition() {
 			return false

@@ -73,15 +73,12 @@ func (a *Agent) registerHandler(typ string, h HandlerFunc) {
 	if detail := job.ValidateName(typ); detail != "" {
 		panic(fmt.Sprintf("agent: the job type %q %s", typ, detail))
 	}
-	a.setupMu.Lock()
-	defer a.setupMu.Unlock()
-	if a.setupFinished {
-		panic("agent: Handle called after Run or Close")
-	}
-	if _, ok := a.handlers[typ]; ok {
-		panic("agent: job type " + typ + " already has a handler")
-	}
-	a.handlers[typ] = h
+	a.setUp("Handle", func() {
+		if _, ok := a.handlers[typ]; ok {
+			panic("agent: job type " + typ + " already has a handler")
+		}
+		a.handlers[typ] = h
+	})
 }
 
 // decodePayload decodes the job's payload into args, which must be a pointer.

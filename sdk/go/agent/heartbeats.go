@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -142,12 +143,12 @@ func (e *executor) runPeriodicChecks() heartbeatActions {
 		case phaseQueued:
 		}
 	})
-	if e.connected && !e.startQueue.empty() {
+	if e.connected && len(e.startQueue) > 0 {
 		e.startQueuedAttempts()
 		if stuck := e.startBlockedReason(); stuck != "" && e.lease.validAt(0, now) {
 			all := now.Sub(e.lastHandlerStartAt) >= maxSlotWait
 			e.rejectQueued(stuck, func(at *attempt) bool {
-				return (all || now.Sub(at.receivedAt) >= maxSlotWait) && e.startQueue.has(at)
+				return (all || now.Sub(at.receivedAt) >= maxSlotWait) && slices.Contains(e.startQueue, at)
 			})
 		}
 	}
@@ -181,14 +182,15 @@ func (e *executor) checkRunningAttempt(at *attempt, now time.Time) {
 		e.log.With(at.rawJob.traceAttr()).Warn("lease expired; cancelling the attempt", "job_id", int64(at.id()), "fence", uint64(at.fence()))
 	}
 	e.checkStuckHandler(at, now)
-	if ran := now.Sub(at.startedAt); e.connected && !at.startSent && ran >= startReportDelay && !at.revoked.Load() {
+	at.queuePendingProgress()
+	if !e.connected {
+		return
+	}
+	if ran := now.Sub(at.startedAt); !at.startSent && ran >= startReportDelay && !at.revoked.Load() {
 		at.startSent = true
 		e.sendQueue.queueControl(wire.Message{Start: &wire.AttemptStarted{Job: at.id(), Fence: at.fence(), ElapsedMillis: ran.Milliseconds()}})
 	}
-	at.queuePendingProgress()
-	if e.connected {
-		at.resendLogLines(max(2*e.lease.heartbeatInterval, logResendInterval))
-	}
+	at.resendLogLines(max(2*e.lease.heartbeatInterval, logResendInterval))
 }
 
 // planNextTick decides whether a heartbeat is due and when to tick next.
@@ -198,7 +200,8 @@ func (e *executor) planNextTick(now time.Time) heartbeatActions {
 		interval := e.lease.heartbeatInterval
 		t.nextTickIn = interval
 		since := now.Sub(e.lease.lastHeartbeatAt)
-		t.heartbeatDue = since >= interval || e.heartbeatState.earlySendRequested && since >= minHeartbeatInterval || e.heartbeatState.immediateSendRequested
+		dueEarly := e.heartbeatState.earlySendRequested && since >= minHeartbeatInterval
+		t.heartbeatDue = since >= interval || dueEarly || e.heartbeatState.immediateSendRequested
 		if !t.heartbeatDue {
 			t.nextTickIn = interval - since
 		}
@@ -357,11 +360,10 @@ func (e *executor) rejectQueued(reason string, which func(*attempt) bool) {
 	}
 }
 
-// cancelAll cancels every running handler and prevents new handlers from starting.
+// cancelAll cancels every running handler. Call startDraining first, so that no new handler starts.
 func (e *executor) cancelAll() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.startsDisabled = true
 	e.forEachAttempt(func(at *attempt) {
 		if at.phase == phaseRunning {
 			at.cancelHandler(&stopCause{sentinel: ErrStopped})

@@ -97,7 +97,7 @@ func TestFaultyCallbacksDoNotStopAgent(t *testing.T) {
 
 func TestFullHookQueueDropsOldestCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := hookQueue{log: slog.New(slog.DiscardHandler)}
+		q := callbackQueue{maxBytes: maxHookQueueBytes, log: slog.New(slog.DiscardHandler)}
 		q.push(0, func() { time.Sleep(hookFlushTimeout / 2) })
 		synctest.Wait()
 		var calls []int

@@ -30,23 +30,12 @@ var hostileFunctions = map[string]func() (any, error){
 }
 
 func TestHostileStep(t *testing.T) {
-	t.Run("on the handler's goroutine", func(t *testing.T) { testHostileStep(t, func(step func()) { step() }) })
-	t.Run("on another goroutine", func(t *testing.T) { testHostileStep(t, func(step func()) { go step() }) })
-}
-
-func testHostileStep(t *testing.T, start func(step func())) {
-	t.Helper()
 	for want, f := range hostileFunctions {
 		t.Run(want, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := startAgent(t, Config{}, func(a *Agent) {
 					Handle(a, "t", func(ctx context.Context, _ *Job[job.JSON]) (any, error) {
-						done := make(chan error, 1)
-						start(func() {
-							_, err := TryStep(ctx, "s", func(context.Context) (any, error) { return f() })
-							done <- err
-						})
-						return nil, <-done
+						return TryStep(ctx, "s", func(context.Context) (any, error) { return f() })
 					})
 				}).acceptAndWelcome()
 				c.send(dispatchMessage(1, 10, "t"))

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"maps"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -80,12 +81,7 @@ type RawJob struct {
 // handlerSink receives a handler's logs, progress and output. For a job, it forwards them to the
 // cluster. For a call, it forwards them to the caller.
 type handlerSink interface {
-	// writeLogLines splits text into lines and logs them.
-	//
-	// writeLogFragment logs a single line or part of a line. Pass more=true if the next fragment
-	// continues the same line.
-	writeLogLines(now time.Time, level, text string)
-	writeLogFragment(now time.Time, level, text string, more bool)
+	appendLogLine(l wire.LogLine)
 	reportProgress(p wire.Progress)
 	// sendChunk sends one part of the output, waiting for credit if necessary.
 	sendChunk(m *wire.Chunk) error
@@ -131,14 +127,9 @@ func (j *RawJob) hasAttempt() bool { return j != nil && j.attempt != nil }
 func (j *RawJob) hasSink() bool { return j != nil && j.sink != nil }
 
 // Log returns a logger that writes to the job's log. Each record is formatted as its message
-// followed by key=value attributes. All levels from slog.LevelDebug up are enabled.
-//
-// A value that implements encoding.TextMarshaler is formatted with MarshalText.
+// followed by key=value attributes, as in [slog.TextHandler]. All levels from slog.LevelDebug up are enabled.
 func (j *RawJob) Log() *slog.Logger {
-	if !j.hasSink() {
-		return slog.New(slog.DiscardHandler)
-	}
-	return slog.New(&jobLogHandler{sink: j.sink})
+	return slog.New(slog.NewTextHandler(recordWriter{j}, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
 // Logf formats a line like fmt.Sprintf and adds it to the job's log at level "info".
@@ -147,16 +138,30 @@ func (j *RawJob) Logf(format string, args ...any) { j.LogLine("info", fmt.Sprint
 // LogLine adds text to the job's log. The level is "debug", "info", "warn" or "error". For the
 // output of a process, use the level "stdout" or "stderr". Any other level becomes "info". Text is
 // split at newlines. A line longer than 32 KiB is split into parts, and all but the last part are
-// marked as continued. If the text exceeds 1 MiB or 16,384 lines, only its start and end are logged.
+// marked as continued.
 //
 // LogLine blocks if the handler logs faster than the connection can send. For each attempt, the
 // agent buffers up to 512 KiB of unsent lines and 512 KiB of unacknowledged lines. If the buffer
 // overflows, for example during a disconnect, the agent drops lines from the middle. The log
 // records how many lines were dropped.
 func (j *RawJob) LogLine(level, text string) {
-	if j.hasSink() {
-		j.sink.writeLogLines(time.Now(), knownLevel(level), text)
+	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
+		j.logFragment(level, strings.TrimSuffix(line, "\r"), false)
 	}
+}
+
+// logFragment logs a line in parts of at most maxLogLineBytes. Set more if the next fragment continues the line.
+func (j *RawJob) logFragment(level, text string, more bool) {
+	if !j.hasSink() {
+		return
+	}
+	l := wire.LogLine{UnixMillis: time.Now().UnixMilli(), Level: knownLevel(level), Continued: true}
+	for text = strings.ToValidUTF8(text, "\uFFFD"); len(text) > maxLogLineBytes; text = text[len(l.Text):] {
+		l.Text = text[:completeRunesLen(text, maxLogLineBytes)]
+		j.sink.appendLogLine(l)
+	}
+	l.Text, l.Continued = text, more
+	j.sink.appendLogLine(l)
 }
 
 // knownLevel returns level if the protocol defines it, and "info" otherwise.

@@ -18,15 +18,11 @@ const partialLineTimeout = time.Second
 //
 // A line is logged in parts if it exceeds 32 KiB, or if it is still incomplete after one second.
 // The parts are split at character boundaries. All but the last part have job.LogLine.Continued
-// set. If a single write exceeds 1 MiB, only its start and end are logged.
+// set.
 //
 // Close logs any remaining text. The writer is safe for concurrent use and never returns an error.
 func (j *RawJob) LogWriter(level string) io.WriteCloser {
-	return &lineWriter{emitLine: func(text string, more bool) {
-		if j.hasSink() {
-			j.sink.writeLogFragment(time.Now(), knownLevel(level), text, more)
-		}
-	}}
+	return &lineWriter{emitLine: func(text string, more bool) { j.logFragment(level, text, more) }}
 }
 
 // lineWriter splits written text into lines.
@@ -47,20 +43,12 @@ type lineWriter struct {
 func (w *lineWriter) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	rest := p
-	if len(p) > maxTextBytes {
-		rest = []byte(abridge(p))
-	}
-	for len(rest) > 0 {
-		i := bytes.IndexByte(rest, '\n')
-		if i < 0 {
-			w.partialLine = append(w.partialLine, rest...)
-			break
+	for line := range bytes.Lines(p) {
+		text, complete := bytes.CutSuffix(line, []byte("\n"))
+		if w.partialLine = append(w.partialLine, text...); complete {
+			w.emitLine(strings.TrimSuffix(string(w.partialLine), "\r"), false)
+			w.partialLine = w.partialLine[:0]
 		}
-		w.partialLine = append(w.partialLine, rest[:i]...)
-		rest = rest[i+1:]
-		w.emitLine(strings.TrimSuffix(string(w.partialLine), "\r"), false)
-		w.partialLine = w.partialLine[:0]
 	}
 	for len(w.partialLine) > maxLogLineBytes {
 		w.emitPartial(maxLogLineBytes)

@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"io"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -89,24 +88,4 @@ func TestOutput(t *testing.T) {
 			expectEqual(t, "joined", joined.String() == long, true)
 		})
 	})
-}
-
-func TestHugeTextIsAbridged(t *testing.T) {
-	check := func(name string, lines []string) {
-		t.Helper()
-		if len(lines) > 2*keptTextLines+1 || lines[0] != "first" || lines[len(lines)-1] != "last" {
-			t.Fatalf("%s: got %d lines from %q to %q", name, len(lines), lines[0], lines[len(lines)-1])
-		}
-		if note := lines[keptTextLines]; !strings.Contains(note, "the middle of this text was dropped") {
-			t.Errorf("%s: the line in the middle is %q, want a note", name, note)
-		}
-	}
-	text := func(newlines int) string { return "first" + strings.Repeat("\n", newlines) + "last\n" }
-	check("splitLines", slices.Collect(splitLines(text(maxTextLines))))
-
-	var written []string
-	w := &lineWriter{emitLine: func(text string, _ bool) { written = append(written, text) }}
-	n, _ := io.WriteString(w, text(maxTextBytes))
-	expectEqual(t, "bytes written", n, len(text(maxTextBytes)))
-	check("Write", written)
 }

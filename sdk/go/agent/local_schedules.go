@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/atomicfs"
@@ -92,27 +91,17 @@ func (a *Agent) executeLocal(ctx context.Context, of *local.Attempt) {
 	}, func(r *wire.Result) { of.Finish(r, at.logBuffer.unackedLines()) })
 }
 
-// writeLogLines implements handlerSink.
-func (at *localAttempt) writeLogLines(now time.Time, level, text string) {
-	for one := range splitLines(text) {
-		at.writeLogFragment(now, level, one, false)
-	}
-}
-
-// writeLogFragment implements handlerSink. If the log grows beyond maxLocalLogBytes, it drops lines
+// appendLogLine implements handlerSink. If the log grows beyond maxLocalLogBytes, it drops lines
 // from the middle and keeps the oldest and newest lines.
-func (at *localAttempt) writeLogFragment(now time.Time, level, text string, more bool) {
+func (at *localAttempt) appendLogLine(l wire.LogLine) {
 	b := &at.logBuffer
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for fragment, rest := range splitLongLine(text) {
-		b.lastLineSeq++
-		l := wire.LogLine{Seq: b.lastLineSeq, UnixMillis: int64(job.TimeOf(now)), Level: level, Text: fragment, Continued: rest || more}
-		b.retainedLines = append(b.retainedLines, l)
-		if b.totalBytes += logLineSize(&l); b.totalBytes > maxLocalLogBytes {
-			_, freed := b.dropMiddleLines(0, len(b.retainedLines), b.totalBytes-maxLocalLogBytes/4*3)
-			b.totalBytes -= freed
-		}
+	b.lastLineSeq++
+	l.Seq = b.lastLineSeq
+	b.retainedLines = append(b.retainedLines, l)
+	if b.totalBytes += logLineSize(&l); b.totalBytes > maxLocalLogBytes {
+		b.dropMiddleLines(0, len(b.retainedLines), b.totalBytes-maxLocalLogBytes/4*3)
 	}
 }
 

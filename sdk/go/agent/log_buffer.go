@@ -1,15 +1,10 @@
 package agent
 
 import (
-	"fmt"
-	"iter"
 	"slices"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -20,21 +15,10 @@ const (
 	// plus logLineOverhead.
 	//
 	// Each attempt may buffer maxUnsentLogBytes of unsent lines, plus maxUnackedLogBytes of lines
-	// that were sent but not yet acknowledged. If the total for all attempts exceeds
-	// maxTotalLogBytes, both per-attempt limits drop to minAttemptLogBytes.
+	// that were sent but not yet acknowledged.
 	maxUnackedLogBytes = 512 << 10
 	maxUnsentLogBytes  = 512 << 10
-	maxTotalLogBytes   = 32 << 20
-	minAttemptLogBytes = 8 << 10
 	logLineOverhead    = 64
-	// splitLines shortens text that exceeds maxTextBytes or maxTextLines, which is more than a node
-	// stores by default. It keeps at most keptTextBytes and keptTextLines of each end.
-	maxTextBytes  = 1 << 20
-	maxTextLines  = 16 << 10
-	keptTextBytes = 60 << 10
-	keptTextLines = 1000
-	// droppedMiddleFormat is the note that replaces the middle of a large text.
-	droppedMiddleFormat = "… (the middle of this text was dropped; %d bytes total)"
 	// progressInterval is the minimum interval between progress messages of an attempt.
 	progressInterval        = 100 * time.Millisecond
 	maxProgressMessageBytes = 1 << 10
@@ -73,59 +57,7 @@ type logBuffer struct {
 	spaceFreed chan struct{}
 }
 
-// writeLogLines implements handlerSink.
-func (at *attempt) writeLogLines(now time.Time, level, text string) {
-	for one := range splitLines(text) {
-		at.writeLogFragment(now, level, one, false)
-	}
-}
-
-// abridge returns the start and end of a large text, with a note in place of the middle.
-func abridge[T string | []byte](text T) string {
-	n := min(keptTextBytes, len(text)/2)
-	head := strings.Split(string(text[:n]), "\n")
-	tail := strings.Split(string(text[len(text)-n:]), "\n")
-	note := fmt.Sprintf(droppedMiddleFormat, len(text))
-	return strings.Join(slices.Concat(head[:min(len(head), keptTextLines)], []string{note}, tail[max(0, len(tail)-keptTextLines):]), "\n")
-}
-
-// splitLines yields the lines of text without their line endings. It abridges a large text.
-func splitLines(text string) iter.Seq[string] {
-	if len(text) > maxTextBytes || strings.Count(text, "\n") > maxTextLines {
-		text = abridge(text)
-	}
-	return func(yield func(string) bool) {
-		for one := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
-			if !yield(strings.TrimSuffix(one, "\r")) {
-				return
-			}
-		}
-	}
-}
-
-// splitLongLine splits text into parts of at most maxLogLineBytes. The boolean is true for every
-// part but the last.
-func splitLongLine(text string) iter.Seq2[string, bool] {
-	return func(yield func(string, bool) bool) {
-		text = strings.ToValidUTF8(text, "\uFFFD")
-		for len(text) > maxLogLineBytes {
-			n := completeRunesLen(text, maxLogLineBytes)
-			if !yield(text[:n], true) {
-				return
-			}
-			text = text[n:]
-		}
-		yield(text, false)
-	}
-}
-
-// writeLogFragment implements handlerSink.
-func (at *attempt) writeLogFragment(now time.Time, level, text string, more bool) {
-	for fragment, rest := range splitLongLine(text) {
-		at.appendLogLine(wire.LogLine{UnixMillis: int64(job.TimeOf(now)), Level: level, Text: fragment, Continued: rest || more})
-	}
-}
-
+// appendLogLine implements handlerSink.
 func (at *attempt) appendLogLine(l wire.LogLine) {
 	b, cost := &at.logBuffer, logLineSize(&l)
 	b.mu.Lock()
@@ -143,11 +75,17 @@ func (at *attempt) appendLogLine(l wire.LogLine) {
 	b.retainedLines = append(b.retainedLines, l)
 	b.totalBytes += cost
 	b.unsentBytes += cost
-	freed := b.enforceLimits(at.sendQueue.bufferedLogBytes.Load()+int64(cost) > maxTotalLogBytes)
-	needsQueue := !b.inSendQueue
-	b.inSendQueue = true
+	b.enforceLimits()
+	at.unlockLog(true)
+}
+
+// unlockLog releases the log buffer's lock. If send is true, it then adds the attempt to the send queue,
+// unless it is already there.
+func (at *attempt) unlockLog(send bool) {
+	b := &at.logBuffer
+	needsQueue := send && !b.inSendQueue
+	b.inSendQueue = b.inSendQueue || send
 	b.mu.Unlock()
-	at.sendQueue.bufferedLogBytes.Add(int64(cost - freed))
 	if needsQueue {
 		at.sendQueue.queueLogs(at)
 	}
@@ -180,26 +118,17 @@ func (at *attempt) waitForLogSpace() bool {
 	}
 }
 
-// enforceLimits drops lines if the buffer exceeds its limit for sent or for unsent lines. If
-// overTotalLimit is true, both limits are lowered to minAttemptLogBytes. It returns the number of
-// bytes freed. The caller holds b.mu.
-func (b *logBuffer) enforceLimits(overTotalLimit bool) (freed int) {
-	sent, unsent := maxUnackedLogBytes, maxUnsentLogBytes
-	if overTotalLimit {
-		sent, unsent = minAttemptLogBytes, minAttemptLogBytes
-	}
-	if b.totalBytes-b.unsentBytes > sent {
-		n, bytes := b.dropMiddleLines(0, b.sentLineCount, b.totalBytes-b.unsentBytes-sent/4*3)
+// enforceLimits drops lines if the buffer exceeds its limit for sent or for unsent lines. The caller
+// holds b.mu.
+func (b *logBuffer) enforceLimits() {
+	if sent := b.totalBytes - b.unsentBytes; sent > maxUnackedLogBytes {
+		n, _ := b.dropMiddleLines(0, b.sentLineCount, sent-maxUnackedLogBytes/4*3)
 		b.sentLineCount -= n
-		freed += bytes
 	}
-	if b.unsentBytes > unsent {
-		_, bytes := b.dropMiddleLines(b.sentLineCount, len(b.retainedLines), b.unsentBytes-unsent/4*3)
-		b.unsentBytes -= bytes
-		freed += bytes
+	if b.unsentBytes > maxUnsentLogBytes {
+		_, freed := b.dropMiddleLines(b.sentLineCount, len(b.retainedLines), b.unsentBytes-maxUnsentLogBytes/4*3)
+		b.unsentBytes -= freed
 	}
-	b.totalBytes -= freed
-	return freed
 }
 
 // dropMiddleLines removes about the given number of bytes from the middle of
@@ -229,6 +158,7 @@ func (b *logBuffer) dropMiddleLines(from, to, bytes int) (n, freed int) {
 		b.retainedLines[next].DroppedBytesBefore += text
 		b.retainedLines = slices.Delete(b.retainedLines, first, next)
 	}
+	b.totalBytes -= freed
 	return n, freed
 }
 
@@ -243,12 +173,7 @@ func (at *attempt) reportProgress(p wire.Progress) {
 		return
 	}
 	b.pendingProgress = &p
-	needsQueue := !b.inSendQueue && time.Since(b.progressSentAt) >= progressInterval
-	b.inSendQueue = b.inSendQueue || needsQueue
-	b.mu.Unlock()
-	if needsQueue {
-		at.sendQueue.queueLogs(at)
-	}
+	at.unlockLog(time.Since(b.progressSentAt) >= progressInterval)
 }
 
 // queuePendingProgress queues the attempt's unsent progress report, if there is one. A report is
@@ -256,12 +181,7 @@ func (at *attempt) reportProgress(p wire.Progress) {
 func (at *attempt) queuePendingProgress() {
 	b := &at.logBuffer
 	b.mu.Lock()
-	needsQueue := b.pendingProgress != nil && !b.inSendQueue
-	b.inSendQueue = b.inSendQueue || needsQueue
-	b.mu.Unlock()
-	if needsQueue {
-		at.sendQueue.queueLogs(at)
-	}
+	at.unlockLog(b.pendingProgress != nil)
 }
 
 // close makes the buffer discard further lines and wakes blocked writers.
@@ -285,31 +205,21 @@ func (at *attempt) closeLogOnRemoval(resend bool) {
 	if resend {
 		b.markAllUnsent()
 	}
-	freed := b.removeSentLines(b.sentLineCount)
-	needsQueue := !b.inSendQueue && len(b.retainedLines) > 0
-	b.inSendQueue = b.inSendQueue || needsQueue
+	b.removeSentLines(b.sentLineCount)
 	b.signalSpace()
-	b.mu.Unlock()
-	if freed > 0 {
-		at.sendQueue.bufferedLogBytes.Add(int64(-freed))
-	}
-	if needsQueue {
-		at.sendQueue.queueLogs(at)
-	}
+	at.unlockLog(len(b.retainedLines) > 0)
 }
 
-// removeSentLines removes the first n lines, which must have been sent, and returns their size.
-func (b *logBuffer) removeSentLines(n int) (freed int) {
+// removeSentLines removes the first n lines, which must have been sent.
+func (b *logBuffer) removeSentLines(n int) {
 	for i := range n {
-		freed += logLineSize(&b.retainedLines[i])
+		b.totalBytes -= logLineSize(&b.retainedLines[i])
 	}
 	clear(b.retainedLines[:n])
 	if b.retainedLines = b.retainedLines[n:]; len(b.retainedLines) == 0 {
 		b.retainedLines = nil
 	}
 	b.sentLineCount -= n
-	b.totalBytes -= freed
-	return freed
 }
 
 func (b *logBuffer) markAllUnsent() { b.sentLineCount, b.unsentBytes = 0, b.totalBytes }
@@ -323,12 +233,11 @@ func (at *attempt) ackLogLines(seq int64, resend bool) {
 	for n < b.sentLineCount && b.retainedLines[n].Seq <= seq {
 		n++
 	}
-	freed := b.removeSentLines(n)
+	b.removeSentLines(n)
 	if n > 0 {
 		b.unackedSince = time.Now()
 	}
 	b.mu.Unlock()
-	at.sendQueue.bufferedLogBytes.Add(int64(-freed))
 	if resend {
 		at.resendLogLines(0)
 	}
@@ -339,16 +248,11 @@ func (at *attempt) ackLogLines(seq int64, resend bool) {
 func (at *attempt) resendLogLines(after time.Duration) {
 	b := &at.logBuffer
 	b.mu.Lock()
-	needsQueue := false
-	if b.sentLineCount > 0 && time.Since(b.unackedSince) >= after {
+	overdue := b.sentLineCount > 0 && time.Since(b.unackedSince) >= after
+	if overdue {
 		b.markAllUnsent()
-		needsQueue = !b.inSendQueue
-		b.inSendQueue = true
 	}
-	b.mu.Unlock()
-	if needsQueue {
-		at.sendQueue.queueLogs(at)
-	}
+	at.unlockLog(overdue)
 }
 
 func (b *logBuffer) signalSpace() {
@@ -363,7 +267,7 @@ func (b *logBuffer) signalSpace() {
 //
 // It also returns the pending progress report, or nil. The last result is true if unsent lines
 // remain.
-func (b *logBuffer) takeUnsent(budget int, logged *atomic.Int64) (lines []wire.LogLine, report *wire.Progress, more bool) {
+func (b *logBuffer) takeUnsent(budget int) (lines []wire.LogLine, report *wire.Progress, more bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	n, size := b.sentLineCount, 0
@@ -381,7 +285,7 @@ func (b *logBuffer) takeUnsent(budget int, logged *atomic.Int64) (lines []wire.L
 		b.unsentBytes -= size
 		b.signalSpace()
 		if b.discardAfterSend {
-			logged.Add(int64(-b.removeSentLines(n)))
+			b.removeSentLines(n)
 		}
 	}
 	if report = b.pendingProgress; report != nil {
@@ -399,7 +303,7 @@ func (b *logBuffer) unackedLines() []wire.LogLine {
 }
 
 // loadSpooledLines restores the unacknowledged lines of an attempt that was loaded from disk.
-func (b *logBuffer) loadSpooledLines(lines []wire.LogLine, out *sendQueue) {
+func (b *logBuffer) loadSpooledLines(lines []wire.LogLine) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.retainedLines = lines
@@ -409,5 +313,4 @@ func (b *logBuffer) loadSpooledLines(lines []wire.LogLine, out *sendQueue) {
 		b.lastLineSeq = lines[i].Seq
 	}
 	b.unsentBytes = b.totalBytes
-	out.bufferedLogBytes.Add(int64(b.totalBytes))
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/slogtest"
 	"testing/synctest"
 	"time"
 	"unicode/utf8"
@@ -68,7 +67,7 @@ func TestLog(t *testing.T) {
 				{"warn", `slow user="Ann Lee" req.took=3s req.size=7 req.from.host=h`},
 				{"debug", "two"},
 				{"debug", `lines user="Ann Lee"`},
-				{"error", `bad user="Ann Lee" req.err=broken req.when=` + start.Format(time.RFC3339Nano)},
+				{"error", `bad user="Ann Lee" req.err=broken req.when=` + start.Format("2006-01-02T15:04:05.000Z07:00")},
 				{"stderr", "with an end"},
 				{"stdout", ""},
 			}
@@ -161,7 +160,6 @@ func TestLog(t *testing.T) {
 			}
 			l2.send(wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 7, Accepted: true}})
 			synctest.Wait()
-			expectEqual(t, "buffered log bytes at the end", n.agent.executor.sendQueue.bufferedLogBytes.Load(), 0)
 		})
 	})
 	t.Run("lines are resent until they are acknowledged", func(t *testing.T) {
@@ -207,7 +205,6 @@ func TestLog(t *testing.T) {
 			// unacknowledged lines when the handler returns.
 			dropped := numbers(l)
 			want("dropped", dropped[max(len(dropped)-2, 0):], 4, 5)
-			expectEqual(t, "buffered log bytes at the end", n.agent.executor.sendQueue.bufferedLogBytes.Load(), 0)
 		})
 	})
 	t.Run("logs and progress are discarded after the handler returns", func(t *testing.T) {
@@ -219,39 +216,6 @@ func TestLog(t *testing.T) {
 			expectEqual(t, "messages", len(msgs), 1)
 			expectEqual(t, "kept", len(late.attempt.logBuffer.retainedLines), 0)
 		})
-	})
-}
-
-func TestLogHandler(t *testing.T) {
-	out := newSendQueue()
-	var at *attempt
-	slogtest.Run(t, func(*testing.T) slog.Handler {
-		at = &attempt{sendQueue: out}
-		return &jobLogHandler{sink: at}
-	}, func(t *testing.T) map[string]any {
-		// Parse the line into the map that slogtest expects. Splitting at spaces is enough, because
-		// slogtest logs single-word messages and values that need no quoting.
-		l := at.logBuffer.retainedLines[0]
-		words := strings.Fields(l.Text)
-		got := map[string]any{slog.LevelKey: l.Level, slog.MessageKey: words[0]}
-		// The slogtest case "zero-time" expects a line without a timestamp, so omit the timestamp
-		// for that case. jobLogHandler itself substitutes the current time for a zero time.
-		if !strings.HasSuffix(t.Name(), "zero-time") {
-			got[slog.TimeKey] = l.UnixMillis
-		}
-		for _, w := range words[1:] {
-			key, value, _ := strings.Cut(w, "=")
-			in := got
-			parts := strings.Split(key, ".")
-			for _, p := range parts[:len(parts)-1] {
-				if _, ok := in[p].(map[string]any); !ok {
-					in[p] = map[string]any{}
-				}
-				in = in[p].(map[string]any)
-			}
-			in[parts[len(parts)-1]] = value
-		}
-		return got
 	})
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -34,18 +33,13 @@ type Message struct {
 // message at a time, in order. Its context is cancelled when Run returns.
 //
 // Delivery is best effort, and the sender receives no response. Use a job for work that must be
-// done, or a call if you need a reply. If more than 4 MiB of messages are queued, new messages are
+// done, or a call if you need a reply. If more than 4 MiB of messages are queued, the oldest are
 // dropped and a warning is logged. If the callback panics, the agent logs the panic and continues
 // with the next message.
 //
 // OnMessage panics if it is called after Run or Close.
 func (a *Agent) OnMessage(do func(ctx context.Context, m Message)) {
-	a.setupMu.Lock()
-	defer a.setupMu.Unlock()
-	if a.setupFinished {
-		panic("agent: OnMessage called after Run or Close")
-	}
-	a.messageInbox.handler = do
+	a.setUp("OnMessage", func() { a.onMessage = do })
 }
 
 // Publish sends a one-way message to the clients that are currently listening to the agent. The
@@ -60,7 +54,7 @@ func (a *Agent) OnMessage(do func(ctx context.Context, m Message)) {
 // [ErrQueueFull]. It also returns an error if the topic is invalid or the body cannot be encoded.
 func (a *Agent) Publish(topic string, part any) error {
 	var r wire.Result
-	if err := encodeResultWithRecover(&r, part); err != nil {
+	if err := encodeResult(&r, part); err != nil {
 		return err
 	}
 	if detail := job.ValidateName(topic); topic != "" && detail != "" {
@@ -69,64 +63,13 @@ func (a *Agent) Publish(topic string, part any) error {
 	return a.executor.sendQueue.queuePublished(wire.Message{AgentMessage: &wire.AgentMessage{Topic: topic, Data: r.Result, Bytes: bytes.Clone(r.ResultBytes)}})
 }
 
-// messageInbox queues messages for the OnMessage callback. A single goroutine delivers the
-// messages. That goroutine exits when the queue is empty.
-type messageInbox struct {
-	handler func(ctx context.Context, m Message)
-
-	mu                  sync.Mutex
-	messages            []*wire.AgentMessage
-	queuedBytes         int
-	deliveryLoopRunning bool
-}
-
-func (a *Agent) handleUserMessage(p *wire.AgentMessage) {
-	i := &a.messageInbox
-	if i.handler == nil {
-		return
-	}
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	size := len(p.Data) + len(p.Bytes) + wire.ChunkOverheadBytes
-	if i.queuedBytes > 0 && i.queuedBytes+size > maxInboxBytes {
-		a.log.Warn("dropping a message because the inbox is full", "topic", p.Topic)
-		return
-	}
-	i.messages, i.queuedBytes = append(i.messages, p), i.queuedBytes+size
-	if !i.deliveryLoopRunning {
-		i.deliveryLoopRunning = true
-		go a.deliverMessages()
-	}
-}
-
-func (a *Agent) deliverMessages() {
-	i := &a.messageInbox
-	ctx, cancel := context.WithCancel(a.executor.baseCtx)
-	defer cancel()
-	go func() {
-		select {
-		case <-a.runReturned:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
-	for {
-		i.mu.Lock()
-		if len(i.messages) == 0 || ctx.Err() != nil {
-			i.messages, i.queuedBytes, i.deliveryLoopRunning = nil, 0, false
-			i.mu.Unlock()
-			return
-		}
-		p := i.messages[0]
-		i.messages = i.messages[1:]
-		i.queuedBytes -= len(p.Data) + len(p.Bytes) + wire.ChunkOverheadBytes
-		i.mu.Unlock()
-		err := isolate(func() error {
-			i.handler(ctx, Message{Topic: p.Topic, Data: p.Data, Bytes: p.Bytes})
-			return nil
+// handleUserMessage queues a message for the OnMessage callback.
+func (a *Agent) handleUserMessage(m *wire.AgentMessage) {
+	if a.onMessage != nil {
+		a.inbox.push(len(m.Data)+len(m.Bytes), func() {
+			if a.runCtx.Err() == nil {
+				a.onMessage(a.runCtx, Message{Topic: m.Topic, Data: m.Data, Bytes: m.Bytes})
+			}
 		})
-		if err != nil {
-			a.log.Error("the message callback panicked", "topic", p.Topic, "error", err, "stack", toWireFailure(err).Stack)
-		}
 	}
 }

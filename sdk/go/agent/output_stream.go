@@ -74,18 +74,11 @@ func (at *attempt) sendChunk(m *wire.Chunk) error {
 // cancellationCause implements handlerSink.
 func (at *attempt) cancellationCause() error { return context.Cause(at.ctx) }
 
-// handleOutputCredit adds flow control credit to an attempt's output stream.
-func (e *executor) handleOutputCredit(m *wire.Credit) {
-	e.mu.Lock()
-	at := e.findAttempt(m.Job, m.Fence)
-	e.mu.Unlock()
-	if at == nil {
-		return
-	}
-	at.outputStream.mu.Lock()
-	defer at.outputStream.mu.Unlock()
-	at.outputStream.creditBytes += m.Bytes
-	chanutil.Notify(at.outputStream.creditAdded)
+func (s *outputStream) addCredit(bytes int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.creditBytes += bytes
+	chanutil.Notify(s.creditAdded)
 }
 
 // close makes further sends fail.

@@ -67,7 +67,8 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 		//
 		// Otherwise, a node has rejected the handshake of an agent that was accepted before. That
 		// node is probably being reinstalled, so keep retrying and let the running jobs continue.
-		if rejected, ok := errors.AsType[*RejectedError](err); ok && (!known || welcomed || rejected.Code == "enrollment_revoked") {
+		mayBeTemporary := known && !welcomed
+		if rejected, ok := errors.AsType[*RejectedError](err); ok && (!mayBeTemporary || rejected.Code == "enrollment_revoked") {
 			return rejected
 		}
 		if time.Since(start) >= duplicateIDResetAfter {
@@ -96,7 +97,9 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 		// Try the next node without waiting if the session was stable, or if this node redirected
 		// the agent. If all nodes have redirected the agent one after another, back off instead, to
 		// avoid a busy loop.
-		if others := a.nodeAddrs.count() - 1; others > 0 && (stable || redirected && rejections <= others) {
+		others := a.nodeAddrs.count() - 1
+		untriedNodeLeft := redirected && rejections <= others
+		if others > 0 && (stable || untriedNodeLeft) {
 			a.log.Info("connecting to another node", "addr", addr, "error", err)
 			continue
 		}

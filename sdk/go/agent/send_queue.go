@@ -35,8 +35,6 @@ const (
 type sendQueue struct {
 	// writerWake wakes the writer. Its capacity is 1.
 	writerWake chan struct{}
-	// bufferedLogBytes is the total size of the log lines that all attempts hold.
-	bufferedLogBytes atomic.Int64
 	// clusterEpoch is incremented each time the agent moves to an unrelated cluster. The agent
 	// sends no messages about attempts from an earlier epoch.
 	clusterEpoch atomic.Uint64
@@ -205,7 +203,7 @@ func (f *frameBuilder) addLogLines(at *attempt) (more bool) {
 	if f.wouldOverflow(1) {
 		return true
 	}
-	lines, report, more := at.logBuffer.takeUnsent(wire.TargetFrameSize-f.sizeBytes, &at.sendQueue.bufferedLogBytes)
+	lines, report, more := at.logBuffer.takeUnsent(wire.TargetFrameSize - f.sizeBytes)
 	if at.fromPreviousCluster() {
 		return more
 	}
@@ -232,7 +230,7 @@ func (q *sendQueue) fillNextFrame(f *frameBuilder) bool {
 	n := 0
 	for ; n < len(q.controlMessages); n++ {
 		m, size := &q.controlMessages[n], 32
-		if isResentUntilAcked(m) || m.Heartbeat != nil || m.Chunk != nil || m.Reply != nil || m.AgentMessage != nil || m.Ticks != nil {
+		if m.Ack == nil { // most control messages are acknowledgments, which are not worth measuring
 			size = m.Msgsize()
 		}
 		if f.wouldOverflow(size) {

@@ -151,9 +151,9 @@ func (s *session) handleMessage(m *wire.Message) {
 	case m.LogAck != nil:
 		e.handleLogAck(m.LogAck)
 	case m.CheckpointAck != nil:
-		e.handleCheckpointAck(m.CheckpointAck)
+		e.withAttempt(m.CheckpointAck.Job, m.CheckpointAck.Fence, func(at *attempt) { at.checkpoints.handleAck(m.CheckpointAck) })
 	case m.StepAck != nil:
-		e.handleStepAck(m.StepAck)
+		e.withAttempt(m.StepAck.Job, m.StepAck.Fence, func(at *attempt) { at.steps.handleAck(m.StepAck) })
 	case m.Twin != nil:
 		s.agent.twin.handleDesired(m.Twin)
 	case m.TwinAck != nil:
@@ -165,7 +165,7 @@ func (s *session) handleMessage(m *wire.Message) {
 	case m.Chunk != nil:
 		s.agent.callRegistry.handleChunk(m.Chunk)
 	case m.Credit != nil && m.Credit.Job != 0:
-		e.handleOutputCredit(m.Credit)
+		e.withAttempt(m.Credit.Job, m.Credit.Fence, func(at *attempt) { at.outputStream.addCredit(m.Credit.Bytes) })
 	case m.Credit != nil:
 		s.agent.callRegistry.handleCredit(m.Credit)
 	case m.CancelCall != nil:
@@ -253,7 +253,7 @@ func (s *session) writeLoop() {
 				buf = nil
 			}
 			var err error
-			if buf, err = s.encodeFrame(buf[:0], f.msgs); err == nil {
+			if buf, err = wire.AppendFrame(buf[:0], s.conn.format(), f.msgs); err == nil {
 				err = s.conn.write(buf)
 			}
 			if err != nil {
@@ -264,30 +264,11 @@ func (s *session) writeLoop() {
 	}
 }
 
-// encodeFrame appends the encoded messages to b. Encoding can fail only because of a bug in this
-// package. If a message cannot be encoded, encodeFrame drops it, so that it does not block the
-// other messages forever.
-func (s *session) encodeFrame(b []byte, msgs []wire.Message) ([]byte, error) {
-	format := s.conn.format()
-	b, err := wire.AppendFrame(b, format, msgs)
-	if err == nil {
-		return b, nil
-	}
-	s.agent.log.Error("dropping a message that cannot be encoded", "error", err)
-	good := make([]wire.Message, 0, len(msgs))
-	for i := range msgs {
-		if _, err := wire.AppendFrame(nil, format, msgs[i:i+1]); err == nil {
-			good = append(good, msgs[i])
-		}
-	}
-	return wire.AppendFrame(b, format, good)
-}
-
 // buildHello returns a hello message with the agent's configuration and current attempts.
 func (a *Agent) buildHello() *wire.Hello {
 	h := &wire.Hello{
 		ProtocolVersion: wire.ProtocolVersion, ID: a.cfg.ID, Name: a.cfg.Name, Group: a.cfg.Group, Labels: a.cfg.Labels,
-		Capabilities: a.capabilities, Queues: a.cfg.Queues, Slots: a.cfg.Slots, AgentVersion: a.cfg.Version, SDKVersion: sdkName, AcceptsMessages: a.messageInbox.handler != nil,
+		Capabilities: a.capabilities, Queues: a.cfg.Queues, Slots: a.cfg.Slots, AgentVersion: a.cfg.Version, SDKVersion: sdkName, AcceptsMessages: a.onMessage != nil,
 		TwinVersion: a.twin.twinVersionForHello(),
 	}
 	a.executor.mu.Lock()

@@ -86,7 +86,7 @@ func (s resultSpool) read(name string, e *executor) (*attempt, error) {
 		at.result.Outcome, at.result.Error = "failed", toWireFailure(err)
 	}
 	if len(msgs) > 2 && msgs[2].Log != nil {
-		at.logBuffer.loadSpooledLines(msgs[2].Log.Lines, e.sendQueue)
+		at.logBuffer.loadSpooledLines(msgs[2].Log.Lines)
 	}
 	at.logBuffer.close()
 	return at, nil
@@ -207,7 +207,7 @@ func (e *executor) spoolResults() bool {
 	clusterID := e.clusterID
 	var unspooled []*attempt
 	e.forEachAttempt(func(at *attempt) {
-		if at.phase == phaseFinished && at.result != nil && !at.spooled && !at.revoked.Load() {
+		if at.result != nil && !at.spooled && !at.revoked.Load() {
 			at.spooled = true
 			unspooled = append(unspooled, at)
 		}

@@ -335,23 +335,6 @@ func (s *stepState) handleAck(ack *wire.StepAck) {
 	acks.latest <- ack
 }
 
-// callCodec calls f, which runs the application's JSON methods, and converts a panic to an error. It
-// avoids the cost of isolate on the handler's own goroutine, where runHandler handles runtime.Goexit.
-func (s *stepState) callCodec(f func() error) (err error) {
-	s.mu.Lock()
-	isConcurrent := s.isConcurrent
-	s.mu.Unlock()
-	if isConcurrent {
-		return isolate(f)
-	}
-	defer func() {
-		if v := recover(); v != nil {
-			err = errorFromPanic(v)
-		}
-	}()
-	return usableError(f())
-}
-
 // onHandlerGoroutine reports whether the caller runs on the goroutine that called the handler.
 func onHandlerGoroutine() bool {
 	execute := runtime.FuncForPC(reflect.ValueOf((*attempt).execute).Pointer()).Entry()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )
@@ -159,7 +160,7 @@ func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFa
 	m := wire.Step{Name: name}
 	switch err = usableError(err); {
 	case err == nil:
-		if m.Result, err = encodeStepResult(&at.steps, out); err != nil {
+		if m.Result, err = encodeStepResult(out); err != nil {
 			return zero, at.steps.failJob("the result of step %q %w", name, err)
 		}
 	case at.cancellingFailure(ctx) != nil:
@@ -184,7 +185,8 @@ func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFa
 		return zero, outErr
 	}
 	_, err = at.sendStep(ctx, m)
-	if err != nil && at.ctx.Err() == nil && (recordsFailure || at.cancellingFailure(ctx) != nil) {
+	interrupted := err != nil && at.ctx.Err() == nil // only the step's own context has ended
+	if interrupted && (recordsFailure || at.cancellingFailure(ctx) != nil) {
 		_, err = at.sendStepLate(ctx, m)
 	}
 	if err != nil {
@@ -230,11 +232,8 @@ func (at *attempt) recordCancellation(ctx context.Context, name string, cause *S
 
 // encodeStepResult encodes a result and checks the limits that a node enforces. The error's text
 // continues the phrase "the result of the step".
-func encodeStepResult(s *stepState, v any) (result job.JSON, err error) {
-	err = s.callCodec(func() (err error) {
-		result, err = jsonvalue.Encode(v)
-		return err
-	})
+func encodeStepResult(v any) (result job.JSON, err error) {
+	result, err = jsonvalue.Encode(v)
 	switch {
 	case len(result) > job.MaxStepsSize:
 		return nil, fmt.Errorf("is too large: the limit is %d bytes; store it elsewhere and return a reference", job.MaxStepsSize)
@@ -252,7 +251,7 @@ func decodeOutcome[T any](s *stepState, name string, result job.JSON, failure *w
 	if failure != nil {
 		return zero, newStepError(name, failure)
 	}
-	if err := s.callCodec(func() error { return jsonvalue.Decode(orJSONNull(result), &out) }); err != nil {
+	if err := jsonvalue.Decode(orJSONNull(result), &out); err != nil {
 		return zero, s.failJob("the result of step %q cannot be decoded into the step's return type: %w", name, err)
 	}
 	return out, nil
@@ -287,12 +286,10 @@ func orJSONNull(v job.JSON) job.JSON {
 func Sleep(ctx context.Context, name string, d time.Duration) error {
 	at := attemptFromContext(ctx)
 	if at == nil {
-		select {
-		case <-time.After(d):
+		if ctxutil.Sleep(ctx, d) {
 			return nil
-		case <-ctx.Done():
-			return context.Cause(ctx)
 		}
+		return context.Cause(ctx)
 	}
 	_, err := at.wait(ctx, name, wire.StepWait{TimeoutMillis: ceilMillis(d)})
 	return err

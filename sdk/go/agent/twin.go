@@ -81,23 +81,22 @@ type twinState struct {
 //   - A twin handler is already registered.
 //   - Run or Close has been called.
 func HandleTwin[Desired, Reported any](a *Agent, fn func(ctx context.Context, desired Desired) (Reported, error)) {
-	a.setupMu.Lock()
-	defer a.setupMu.Unlock()
-	switch {
-	case fn == nil:
+	if fn == nil {
 		panic("agent: HandleTwin called with a nil function")
-	case a.setupFinished:
-		panic("agent: HandleTwin called after Run or Close")
-	case a.twin.handler != nil:
-		panic("agent: HandleTwin called twice")
 	}
-	a.twin.handler = func(ctx context.Context, state job.JSON) (any, error) {
+	handler := func(ctx context.Context, state job.JSON) (any, error) {
 		var desired Desired
 		if err := jsonvalue.Decode(state, &desired); err != nil {
 			return nil, fmt.Errorf("the desired state %w", describeJSONError(err))
 		}
 		return fn(ctx, desired)
 	}
+	a.setUp("HandleTwin", func() {
+		if a.twin.handler != nil {
+			panic("agent: HandleTwin called twice")
+		}
+		a.twin.handler = handler
+	})
 }
 
 // Report updates the reported state of the agent's twin. The "fields" argument must encode to a
@@ -174,11 +173,7 @@ func withoutFields(state, fields job.JSON) job.JSON {
 }
 
 func encodeReportedState(fields any) (job.JSON, error) {
-	var state job.JSON
-	err := isolate(func() (err error) {
-		state, err = jsonvalue.Encode(fields)
-		return err
-	})
+	state, err := jsonvalue.Encode(fields)
 	if err != nil {
 		return nil, fmt.Errorf("agent: encode the twin's reported state: %w", err)
 	}
@@ -213,7 +208,8 @@ func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, 
 		if m.ReplaceReported || m.Reported != nil && t.replacedEpoch != epoch {
 			report.Reported, report.ReplaceReported = t.reported, true
 		}
-		obsolete := m.DesiredVersion != 0 && t.applyingDiscarded || m.ReplaceReported && t.reported == nil
+		desiredDiscarded := m.DesiredVersion != 0 && t.applyingDiscarded
+		obsolete := desiredDiscarded || m.ReplaceReported && t.reported == nil
 		if !obsolete {
 			t.sendQueue.queueControl(wire.Message{Twin: &report})
 		}

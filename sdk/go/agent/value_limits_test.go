@@ -44,7 +44,7 @@ func TestOversizedValueIsRejected(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			v := map[string]any{"b": tc.value}
 			expectEqual(t, "error kind", buildResult(v, nil, nil).Error.Kind, tc.kind)
-			if _, err := encodeStepResult(new(stepState), v); err == nil {
+			if _, err := encodeStepResult(v); err == nil {
 				t.Error("the step result was accepted")
 			}
 			if _, err := encodeReportedState(v); err == nil {

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -47,7 +48,7 @@ type webSocketConn struct {
 	ws         *websocket.Conn
 	coalescer  *coalesce.Transport
 	wireFormat wire.Format
-	readBuf    []byte
+	readBuf    bytes.Buffer
 }
 
 // dialWebSocket connects to the node at addr. If the node rejects this agent, the returned error
@@ -173,11 +174,12 @@ func (c *webSocketConn) read() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cap(c.readBuf) > 4*wire.TargetFrameSize {
-		c.readBuf = nil // release the memory used by a large frame
+	if c.readBuf.Cap() > 4*wire.TargetFrameSize {
+		c.readBuf = bytes.Buffer{} // release the memory used by a large frame
 	}
-	c.readBuf, err = readAllInto(c.readBuf[:0], r)
-	return c.readBuf, err
+	c.readBuf.Reset()
+	_, err = c.readBuf.ReadFrom(r)
+	return c.readBuf.Bytes(), err
 }
 
 func (c *webSocketConn) write(frame []byte) error {
@@ -195,20 +197,3 @@ func (c *webSocketConn) closeGracefully() {
 }
 
 func (c *webSocketConn) closeNow() { _ = c.ws.CloseNow() }
-
-// readAllInto is like io.ReadAll, but appends to b.
-func readAllInto(b []byte, r io.Reader) ([]byte, error) {
-	for {
-		if len(b) == cap(b) {
-			b = append(b, 0)[:len(b)]
-		}
-		n, err := r.Read(b[len(b):cap(b)])
-		b = b[:len(b)+n]
-		if err == io.EOF { //nolint:errorlint // an io.Reader returns io.EOF itself
-			return b, nil
-		}
-		if err != nil {
-			return b, err
-		}
-	}
-}

@@ -15,7 +15,7 @@ func TestCancelledOutputFailsAttempt(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(agent.ErrCancelled)
 
-	p := &execProcess{job: &agent.Job[job.JSON]{RawJob: &agent.RawJob{}}, stdout: newOutputCapture(100, new(closeRecorder)), stderr: newOutputCapture(100, new(closeRecorder))}
+	p := &execProcess{job: &agent.RawJob{}, stdout: newOutputCapture(100, new(closeRecorder)), stderr: newOutputCapture(100, new(closeRecorder))}
 	if _, err := new(execHandler).buildResult(ctx, &payloads.Exec{Raw: true}, p); !errors.Is(err, agent.ErrCancelled) {
 		t.Errorf("exec: got the error %v, want ErrCancelled", err)
 	}

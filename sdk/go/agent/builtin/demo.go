@@ -14,8 +14,8 @@ import (
 // docs/reference/builtin-handlers.md for their payloads.
 func Register(a *agent.Agent) {
 	agent.Handle(a, "echo", handleEcho)
-	agent.Handle(a, "sleep", handleSleep)
-	agent.Handle(a, "fail", handleFail)
+	handle(a, "sleep", handleSleep)
+	handle(a, "fail", handleFail)
 }
 
 // handleEcho returns the payload unchanged, whether it is JSON or binary.
@@ -30,15 +30,13 @@ type sleepResult struct {
 	Slept job.Duration `json:"slept"`
 }
 
+type sleepPayload struct {
+	For *job.Duration `json:"for"`
+}
+
 // handleSleep sleeps for the duration in the payload, such as {"for":"2s"}, and reports its
 // progress. It returns immediately when it is cancelled.
-func handleSleep(ctx context.Context, j *agent.Job[job.JSON]) (sleepResult, error) {
-	var p struct {
-		For *job.Duration `json:"for"`
-	}
-	if err := decodePayload(j, &p, `{"for":"2s"}`); err != nil {
-		return sleepResult{}, err
-	}
+func handleSleep(ctx context.Context, j *agent.RawJob, p *sleepPayload) (sleepResult, error) {
 	if p.For == nil {
 		return sleepResult{}, badPayloadError("must specify a duration, such as {\"for\":\"2s\"}")
 	}
@@ -67,19 +65,17 @@ type failHandlerResult struct {
 	Attempt int `json:"attempt"`
 }
 
+type failPayload struct {
+	Message   string        `json:"message"`
+	Kind      string        `json:"kind"`
+	Permanent bool          `json:"permanent"`
+	Snooze    *job.Duration `json:"snooze"`
+	Times     *int          `json:"times"`
+}
+
 // handleFail returns the error that the payload describes. If "times" is set, only that many
 // attempts fail. Otherwise every attempt fails.
-func handleFail(_ context.Context, j *agent.Job[job.JSON]) (failHandlerResult, error) {
-	var p struct {
-		Message   string        `json:"message"`
-		Kind      string        `json:"kind"`
-		Permanent bool          `json:"permanent"`
-		Snooze    *job.Duration `json:"snooze"`
-		Times     *int          `json:"times"`
-	}
-	if err := decodePayload(j, &p, `{"message":"no disk"}`); err != nil {
-		return failHandlerResult{}, err
-	}
+func handleFail(_ context.Context, j *agent.RawJob, p *failPayload) (failHandlerResult, error) {
 	if p.Times != nil && *p.Times < 0 {
 		return failHandlerResult{}, badPayloadError("sets \"times\" to %d; it must not be negative", *p.Times)
 	}

@@ -145,7 +145,7 @@ func RegisterExec(a *agent.Agent, cfg ExecConfig) {
 		h.cfg.Log.Warn("cannot hide the agent's memory and environment from exec programs", "error", err)
 	}
 	waitForPreviousAgent(a, &h.supervisorPool, cfg.Log)
-	agent.Handle(a, "exec", h.run)
+	handle(a, "exec", h.run)
 }
 
 // waitForPreviousAgent waits for the programs of an earlier agent with the same ID to exit.
@@ -195,11 +195,7 @@ func clusterEnv(a *agent.Agent) []string {
 
 var errPayloadTimeout = errors.New("the program took longer than the payload's timeout")
 
-func (h *execHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (job.JSON, error) {
-	var payload payloads.Exec
-	if err := decodePayload(j, &payload, `{"argv":["ls","-l"]}`); err != nil {
-		return nil, err
-	}
+func (h *execHandler) run(ctx context.Context, j *agent.RawJob, payload *payloads.Exec) (job.JSON, error) {
 	if payload.Timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, payload.Timeout.Duration(), errPayloadTimeout)
@@ -207,25 +203,25 @@ func (h *execHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (job.JSON
 	}
 	p := execProcess{job: j, stdout: newOutputCapture(h.cfg.MaxOutput, j.LogWriter("stdout")), stderr: newOutputCapture(h.cfg.MaxOutput, j.LogWriter("stderr"))}
 	defer p.cleanup()
-	if err := h.prepareProcess(&payload, &p); err != nil {
+	if err := h.prepareProcess(payload, &p); err != nil {
 		return nil, err
 	}
 	if err := h.artifacts.copyInputs(ctx, payload.Inputs, p.workdir); err != nil {
 		return nil, err
 	}
-	err := h.runSupervised(ctx, &payload, &p)
+	err := h.runSupervised(ctx, payload, &p)
 	if p.exitStatus.DeadlineExceeded {
 		return nil, fmt.Errorf("the program was stopped: %w", agent.ErrLeaseLost)
 	}
 	if err != nil {
-		return nil, &agent.Error{Kind: "not_started", Message: describeStartError(&payload, err), Err: err}
+		return nil, &agent.Error{Kind: "not_started", Message: describeStartError(payload, err), Err: err}
 	}
-	return h.buildResult(ctx, &payload, &p)
+	return h.buildResult(ctx, payload, &p)
 }
 
 // execProcess holds the state of one program run by exec.
 type execProcess struct {
-	job            *agent.Job[job.JSON]
+	job            *agent.RawJob
 	runAsUser      *processUser // nil means the agent's user
 	workdir        *workdir     // nil if the program has no temporary directory
 	cgroupPath     string       // empty if the program has no cgroup
@@ -274,7 +270,7 @@ func (h *execHandler) runSupervised(ctx context.Context, payload *payloads.Exec,
 	}
 	stdout := io.Writer(p.stdout)
 	if payload.Raw {
-		stdout = rawOutputWriter{p.job.RawJob}
+		stdout = rawOutputWriter{p.job}
 	}
 	pipes, err := connectStdio(cmd, stdin, stdout, p.stderr)
 	if err != nil {
@@ -332,7 +328,8 @@ func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p
 	//
 	// For a cancelled call or raw output, return an error even if the program had already exited
 	// normally. The client may not have received all of the output.
-	if cause := context.Cause(ctx); p.exitStatus.Stopped || cause != nil && (p.job.IsCall() || payload.Raw) {
+	streamsOutput := p.job.IsCall() || payload.Raw
+	if cause := context.Cause(ctx); p.exitStatus.Stopped || cause != nil && streamsOutput {
 		switch {
 		case errors.Is(cause, errPayloadTimeout):
 			return nil, &agent.Error{Kind: "timeout", Message: p.failureMessage(errPayloadTimeout.Error())}

@@ -111,7 +111,12 @@ func (s *artifactStore) copyInputs(ctx context.Context, inputs map[string]payloa
 	for name, in := range inputs {
 		src, err := s.open(ctx, in)
 		if err == nil {
-			err = errors.Join(s.copyOrEvict(src, func() error { return w.copyFile(name, src) }), src.Close())
+			err = errors.Join(w.copyFile(name, src), src.Close())
+		}
+		if errors.Is(err, syscall.ENOSPC) {
+			if dir, err := s.cacheDir(); err == nil {
+				evictOldest(dir, 0) // make room for the next attempt
+			}
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -122,18 +127,6 @@ func (s *artifactStore) copyInputs(ctx context.Context, inputs map[string]payloa
 		}
 	}
 	return nil
-}
-
-// copyOrEvict calls copyFile, which reads src. If the disk is full, it empties the cache and tries again.
-func (s *artifactStore) copyOrEvict(src io.Seeker, copyFile func() error) error {
-	err := copyFile()
-	if dir, dirErr := s.cacheDir(); dirErr == nil && errors.Is(err, syscall.ENOSPC) {
-		evictOldest(dir, 0)
-		if _, err = src.Seek(0, io.SeekStart); err == nil {
-			err = copyFile()
-		}
-	}
-	return err
 }
 
 // open opens the cached copy of an input, and downloads the input first if necessary.
@@ -177,9 +170,6 @@ func (s *artifactStore) open(ctx context.Context, in payloads.Input) (*os.File, 
 	if err := s.download(ctx, in, downloadPath); err != nil {
 		if errors.Is(err, errTooLarge) || errors.Is(err, syscall.ENOSPC) {
 			_ = os.Remove(downloadPath + download.PartialSuffix)
-		}
-		if errors.Is(err, syscall.ENOSPC) {
-			evictOldest(dir, 0)
 		}
 		return nil, err
 	}
@@ -277,7 +267,7 @@ func (s *artifactStore) uploadOutput(ctx context.Context, name string, w *workdi
 	}
 	defer f.Close()
 	info, err := f.Stat()
-	if err != nil || !info.Mode().IsRegular() || w.owner != nil && !isOwnedBy(info, w.owner.UID) {
+	if err != nil || !info.Mode().IsRegular() || !w.owns(info) {
 		return nil, newHandlerError("output_file_missing", "the output file %s is not a regular file that the program's user owns", name)
 	}
 	var artifact *api.Artifact
@@ -295,7 +285,6 @@ func (s *artifactStore) uploadOutput(ctx context.Context, name string, w *workdi
 
 // copyFile is like writeFile, but reads the content from src.
 func (w *workdir) copyFile(name string, src io.Reader) error {
-	_ = w.root.Remove(name) // an earlier try may have left part of the file
 	if err := w.writeFile(name, nil); err != nil {
 		return err
 	}

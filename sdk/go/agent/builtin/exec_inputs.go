@@ -50,7 +50,7 @@ func downloadURL(ctx context.Context, client *http.Client, in payloads.Input, pa
 		},
 		Retryable: func(err error) bool {
 			e, ok := errors.AsType[*agent.Error](err)
-			return ok && (e.Kind == "unreachable" || e.HTTPStatus >= 500 || e.HTTPStatus == http.StatusTooManyRequests)
+			return ok && (e.Kind == "unreachable" || isRetryableStatus(e.HTTPStatus))
 		},
 	})
 }

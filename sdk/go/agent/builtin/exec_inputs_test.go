@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -242,22 +241,4 @@ func TestSuspendedAgentDoesNotBlockADownload(t *testing.T) {
 			t.Errorf("got %v after %s, want the file after waiting for the lock's holder", err, time.Since(start))
 		}
 	})
-}
-
-func TestCacheIsEmptiedIfACopyDoesNotFit(t *testing.T) {
-	cached := filepath.Join(t.TempDir(), "unused")
-	if err := os.WriteFile(cached, []byte("x"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	src, copied := strings.NewReader("data"), []byte(nil)
-	err := newTestStore(filepath.Dir(cached)).copyOrEvict(src, func() error {
-		copied, _ = io.ReadAll(src)
-		if _, err := os.Stat(cached); err == nil {
-			return syscall.ENOSPC
-		}
-		return nil
-	})
-	if err != nil || string(copied) != "data" {
-		t.Errorf("got the copy %q and the error %v, want the whole input", copied, err)
-	}
 }

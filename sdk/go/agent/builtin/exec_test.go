@@ -18,7 +18,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/internal/supervise"
 	"github.com/orrery-io/orrery/internal/testenv"
@@ -396,7 +395,7 @@ func TestExecReportsUnkillableProcesses(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
 	h := &execHandler{cfg: ExecConfig{MaxOutput: 100, Log: slog.New(slog.NewTextHandler(&log, nil))}}
-	p := &execProcess{job: &agent.Job[job.JSON]{RawJob: &agent.RawJob{ID: 7}}, stdout: newOutputCapture(100, new(closeRecorder)), stderr: newOutputCapture(100, new(closeRecorder)), exitStatus: supervise.Exit{UnkillableProcesses: []string{"12 (su)", "15 (sleep)"}}}
+	p := &execProcess{job: &agent.RawJob{ID: 7}, stdout: newOutputCapture(100, new(closeRecorder)), stderr: newOutputCapture(100, new(closeRecorder)), exitStatus: supervise.Exit{UnkillableProcesses: []string{"12 (su)", "15 (sleep)"}}}
 	if _, err := h.buildResult(t.Context(), &payloads.Exec{}, p); err != nil || !strings.Contains(log.String(), "still running") || !strings.Contains(log.String(), "12 (su), 15 (sleep)") {
 		t.Errorf("want no error and a log entry about the processes, got error %v and log %s", err, &log)
 	}

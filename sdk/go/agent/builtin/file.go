@@ -47,12 +47,12 @@ func RegisterFile(a *agent.Agent, cfg FileConfig) error {
 		return err
 	}
 	f := &fileHandler{rootDir: root, syncDir: filetree.SyncDir}
-	agent.Handle(a, "file.info", f.handleInfo)
-	agent.Handle(a, "file.list", f.handleList)
-	agent.Handle(a, "file.get", f.handleGet)
+	handle(a, "file.info", f.handleInfo)
+	handle(a, "file.list", f.handleList)
+	handle(a, "file.get", f.handleGet)
 	if !cfg.ReadOnly {
-		agent.Handle(a, "file.put", f.handlePut)
-		agent.Handle(a, "file.delete", f.handleDelete)
+		handle(a, "file.put", f.handlePut)
+		handle(a, "file.delete", f.handleDelete)
 	}
 	return nil
 }
@@ -131,11 +131,7 @@ func (f *fileHandler) stat(ctx context.Context, name string, sum, follow bool) (
 	return i, nil
 }
 
-func (f *fileHandler) handleInfo(ctx context.Context, j *agent.Job[job.JSON]) (*FileInfo, error) {
-	var p payloads.FileInfo
-	if err := decodePayload(j, &p, `{"path":"logs/today.txt"}`); err != nil {
-		return nil, err
-	}
+func (f *fileHandler) handleInfo(ctx context.Context, _ *agent.RawJob, p *payloads.FileInfo) (*FileInfo, error) {
 	name := p.Path.Name()
 	i, err := f.stat(ctx, name, p.Checksum, p.Follow)
 	if err != nil {
@@ -159,11 +155,7 @@ const (
 	maxListBytes   = job.MaxPayloadBytes / 4
 )
 
-func (f *fileHandler) handleList(ctx context.Context, j *agent.Job[job.JSON]) (*FileList, error) {
-	var p payloads.FileList
-	if err := decodePayload(j, &p, `{"path":"logs"}`); err != nil {
-		return nil, err
-	}
+func (f *fileHandler) handleList(ctx context.Context, _ *agent.RawJob, p *payloads.FileList) (*FileList, error) {
 	top := p.Path.Name()
 	after, _ := filetree.DecodeName(p.After)
 	l, bytes := &FileList{Files: []*FileInfo{}}, 0
@@ -240,11 +232,7 @@ const downloadChunkSize = 256 << 10
 // handleGet reads a file, starting at the payload's offset. For a job, the data is returned as the
 // result and must fit the result size limit. For a call, the data is streamed to the caller and can
 // be any size.
-func (f *fileHandler) handleGet(ctx context.Context, j *agent.Job[job.JSON]) ([]byte, error) {
-	var p payloads.FileGet
-	if err := decodePayload(j, &p, `{"path":"logs/today.txt"}`); err != nil {
-		return nil, err
-	}
+func (f *fileHandler) handleGet(ctx context.Context, j *agent.RawJob, p *payloads.FileGet) ([]byte, error) {
 	name := p.Path.Name()
 	file, err := filetree.OpenRegular(f.rootDir.OpenFile, name)
 	if err != nil {
@@ -261,7 +249,7 @@ func (f *fileHandler) handleGet(ctx context.Context, j *agent.Job[job.JSON]) ([]
 	}
 	var data []byte
 	if from := io.NewSectionReader(file, p.Offset, left); j.IsCall() {
-		err = sendAll(j.RawJob, ctxutil.NewReader(ctx, from))
+		err = sendAll(j, ctxutil.NewReader(ctx, from))
 	} else {
 		data, err = io.ReadAll(io.LimitReader(from, job.MaxPayloadBytes+1))
 	}
@@ -302,11 +290,7 @@ func sendAll(j *agent.RawJob, r io.Reader) error {
 	}
 }
 
-func (f *fileHandler) handleDelete(_ context.Context, j *agent.Job[job.JSON]) (any, error) {
-	var p payloads.FileDelete
-	if err := decodePayload(j, &p, `{"path":"logs/today.txt"}`); err != nil {
-		return nil, err
-	}
+func (f *fileHandler) handleDelete(_ context.Context, _ *agent.RawJob, p *payloads.FileDelete) (any, error) {
 	name := p.Path.Name()
 	var err error
 	if p.Recursive {

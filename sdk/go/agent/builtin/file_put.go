@@ -9,7 +9,6 @@ import (
 	"path"
 	"strings"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/filetree"
 	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -27,18 +26,14 @@ type FilePutResult struct {
 
 func splitPath(name string) []string { return strings.Split(name, "/") }
 
-func (f *fileHandler) handlePut(ctx context.Context, j *agent.Job[job.JSON]) (*FilePutResult, error) {
-	var p payloads.FilePut
-	if err := decodePayload(j, &p, `{"path":"hello.txt","data":"hello"}`); err != nil {
-		return nil, err
-	}
-	mode, err := normalizeAndParseMode(&p)
+func (f *fileHandler) handlePut(ctx context.Context, j *agent.RawJob, p *payloads.FilePut) (*FilePutResult, error) {
+	mode, err := normalizeAndParseMode(p)
 	if err != nil {
 		return nil, err
 	}
 	f.putMu.Lock()
 	defer f.putMu.Unlock()
-	r, err := f.writePartAndMaybeCommit(ctx, &p, mode)
+	r, err := f.writePartAndMaybeCommit(ctx, p, mode)
 	if err != nil {
 		return nil, handlerErrorFromFSError(p.Path.Name(), err)
 	}

@@ -39,12 +39,6 @@ const (
 	// maxEncodedBodyBytes limits the size of a body as a JSON string, and leaves room in the result for
 	// the escaped headers. A body that exceeds it is returned as base64, which always fits.
 	maxEncodedBodyBytes = job.MaxPayloadBytes - 3*maxResponseHeaderBytes
-	// These constants limit the memory used for reading large response bodies. A body counts as
-	// large once it reaches smallResponseBytes. The handler reads at most
-	// maxConcurrentLargeResponses large bodies at a time, for a total of 32 MiB. Other large bodies
-	// wait their turn.
-	smallResponseBytes          = 16 << 10
-	maxConcurrentLargeResponses = 64
 	// maxRetryAfter caps the delay that a Retry-After header can request.
 	maxRetryAfter = 24 * time.Hour
 )
@@ -60,9 +54,8 @@ func RegisterHTTP(a *agent.Agent, cfg HTTPConfig) error {
 	if err != nil {
 		return err
 	}
-	h := &httpHandler{largeBodySem: make(chan struct{}, maxConcurrentLargeResponses), transport: newHTTPTransport(dial)}
-	h.transport.HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10} // the default would buffer 4 MiB for each unread response
-	agent.Handle(a, "http", h.run)
+	h := &httpHandler{transport: newHTTPTransport(dial)}
+	handle(a, "http", h.run)
 	return nil
 }
 
@@ -77,8 +70,6 @@ func newHTTPTransport(dial *net.Dialer) *http.Transport {
 
 type httpHandler struct {
 	transport *http.Transport
-	// largeBodySem limits the number of large bodies that are read concurrently.
-	largeBodySem chan struct{}
 }
 
 type httpResult struct {
@@ -88,25 +79,21 @@ type httpResult struct {
 	Body    json.RawMessage   `json:"body,omitempty"` // an encoded payloads.Content
 }
 
-func (h *httpHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*httpResult, error) {
-	var p payloads.HTTP
-	if err := decodePayload(j, &p, `{"url":"https://example.org/"}`); err != nil {
-		return nil, err
-	}
+func (h *httpHandler) run(ctx context.Context, j *agent.RawJob, p *payloads.HTTP) (*httpResult, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, cmp.Or(p.Timeout.Duration(), defaultHTTPTimeout), errRequestTimeout)
 	defer cancel()
-	req, err := buildRequest(ctx, &p, j)
+	req, err := buildRequest(ctx, p, j)
 	if err != nil {
 		return nil, err
 	}
-	client := &http.Client{Transport: h.transport, CheckRedirect: (*redirectPolicy)(&p).checkRedirect}
+	client := &http.Client{Transport: h.transport, CheckRedirect: (*redirectPolicy)(p).checkRedirect}
 	resp, err := client.Do(req)
 	if err != nil {
 		return nil, transportError(ctx, req, err)
 	}
 	defer resp.Body.Close()
 	maxBytes := cmp.Or(p.MaxBody, payloads.MaxResponseBodyBytes)
-	body, err := h.readBody(ctx, io.LimitReader(resp.Body, int64(maxBytes)+1))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, int64(maxBytes)+1))
 	if err != nil {
 		return nil, transportError(ctx, req, err)
 	}
@@ -119,23 +106,7 @@ func (h *httpHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*httpRes
 	return newHTTPResult(resp, body)
 }
 
-// readBody reads a response body. It acquires largeBodySem before reading more than
-// smallResponseBytes.
-func (h *httpHandler) readBody(ctx context.Context, body io.Reader) ([]byte, error) {
-	head, err := io.ReadAll(io.LimitReader(body, smallResponseBytes))
-	if err != nil || len(head) < smallResponseBytes {
-		return head, err
-	}
-	select {
-	case h.largeBodySem <- struct{}{}:
-		defer func() { <-h.largeBodySem }()
-		return io.ReadAll(io.MultiReader(bytes.NewReader(head), body))
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-}
-
-func buildRequest(ctx context.Context, p *payloads.HTTP, j *agent.Job[job.JSON]) (*http.Request, error) {
+func buildRequest(ctx context.Context, p *payloads.HTTP, j *agent.RawJob) (*http.Request, error) {
 	body, method := []byte(p.Body), http.MethodGet
 	if p.JSON != nil {
 		body = p.JSON
@@ -244,14 +215,21 @@ func unexpectedStatusError(resp *http.Response, body []byte) error {
 		message += ": " + text
 	}
 	err := error(&agent.Error{Kind: "status", Message: message, HTTPStatus: resp.StatusCode})
-	code := resp.StatusCode
-	if code < 500 && code != http.StatusRequestTimeout && code != http.StatusTooEarly && code != http.StatusTooManyRequests || code == http.StatusNotImplemented {
+	if !isRetryableStatus(resp.StatusCode) {
 		return agent.Permanent(err)
 	}
 	if wait, ok := parseRetryAfter(resp.Header.Get("Retry-After")); ok {
 		return agent.RetryAfter(err, min(wait, maxRetryAfter))
 	}
 	return err
+}
+
+func isRetryableStatus(code int) bool {
+	switch code {
+	case http.StatusRequestTimeout, http.StatusTooEarly, http.StatusTooManyRequests:
+		return true
+	}
+	return code >= 500 && code != http.StatusNotImplemented
 }
 
 // parseRetryAfter parses a Retry-After header, which is a number of seconds or an HTTP date.

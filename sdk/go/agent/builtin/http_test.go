@@ -9,7 +9,6 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/payloads"
@@ -193,26 +192,4 @@ func TestHTTPRedirectDropsCredentials(t *testing.T) {
 			t.Errorf("unexpected headers after a redirect to %s: %v", next, r.Header)
 		}
 	}
-}
-
-func TestLargeResponsesAreLimited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		h := &httpHandler{largeBodySem: make(chan struct{}, 1)}
-		h.largeBodySem <- struct{}{}
-		read := make(chan int, 2)
-		for _, size := range []int{payloads.MaxResponseBodyBytes, 10} {
-			go func() {
-				body, _ := h.readBody(t.Context(), strings.NewReader(strings.Repeat("x", size)))
-				read <- len(body)
-			}()
-		}
-		synctest.Wait()
-		if len(read) != 1 || <-read != 10 {
-			t.Fatal("want only the small body to be read while the semaphore is full")
-		}
-		<-h.largeBodySem
-		if n := <-read; n != payloads.MaxResponseBodyBytes || len(h.largeBodySem) != 0 {
-			t.Errorf("read %d bytes with %d semaphore slots still held, want the whole body and no slots", n, len(h.largeBodySem))
-		}
-	})
 }

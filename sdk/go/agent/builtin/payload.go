@@ -1,6 +1,7 @@
 package builtin
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -8,16 +9,15 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// decodePayload decodes the job's JSON payload into v and validates it. If the payload is raw
-// bytes, the error message includes the given example of a valid payload.
-func decodePayload(j *agent.Job[job.JSON], v any, example string) error {
-	if len(j.PayloadBytes) > 0 {
-		return badPayloadError("is raw bytes; it must be an object such as %s", example)
-	}
-	if e := payloads.Decode(j.Args, v); e != nil {
-		return agent.Permanent(newHandlerError("bad_payload", "payload%s %s", e.Pointer, e.Detail))
-	}
-	return nil
+// handle registers a handler whose payload is decoded strictly into a P, and validated.
+func handle[P, R any](a *agent.Agent, jobType string, run func(context.Context, *agent.RawJob, *P) (R, error)) {
+	agent.Handle(a, jobType, func(ctx context.Context, j *agent.Job[job.JSON]) (any, error) {
+		var p P
+		if e := payloads.Decode(j.Args, &p); e != nil {
+			return nil, agent.Permanent(newHandlerError("bad_payload", "payload%s %s", e.Pointer, e.Detail))
+		}
+		return run(ctx, j.RawJob, &p)
+	})
 }
 
 // newHandlerError returns a retryable error of the given kind.

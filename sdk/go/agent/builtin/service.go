@@ -12,7 +12,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/dbus"
 	godbus "github.com/godbus/dbus/v5"
-	"github.com/orrery-io/orrery/api/job"
+
 	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -51,12 +51,12 @@ func RegisterService(a *agent.Agent, cfg ServiceConfig) error {
 		}
 		s.allowedUnits = append(s.allowedUnits, normalizeUnitName(pattern))
 	}
-	agent.Handle(a, "service.status", func(ctx context.Context, j *agent.Job[job.JSON]) (*ServiceStatus, error) {
-		return s.run(ctx, j, "")
+	handle(a, "service.status", func(ctx context.Context, _ *agent.RawJob, p *payloads.Service) (*ServiceStatus, error) {
+		return s.run(ctx, p, "")
 	})
 	for action := range dbusMethodsByAction {
-		agent.Handle(a, "service."+action, func(ctx context.Context, j *agent.Job[job.JSON]) (*ServiceStatus, error) {
-			return s.run(ctx, j, action)
+		handle(a, "service."+action, func(ctx context.Context, _ *agent.RawJob, p *payloads.Service) (*ServiceStatus, error) {
+			return s.run(ctx, p, action)
 		})
 	}
 	return nil
@@ -92,11 +92,7 @@ type ServiceStatus struct {
 
 // run performs an action, such as "restart", on the unit named in the payload, and returns the
 // unit's new status. If the action is empty, run only reads the status.
-func (s *serviceHandler) run(ctx context.Context, j *agent.Job[job.JSON], action string) (*ServiceStatus, error) {
-	var p payloads.Service
-	if err := decodePayload(j, &p, `{"unit":"nginx"}`); err != nil {
-		return nil, err
-	}
+func (s *serviceHandler) run(ctx context.Context, p *payloads.Service, action string) (*ServiceStatus, error) {
 	unit := normalizeUnitName(p.Unit)
 	if !slices.ContainsFunc(s.allowedUnits, func(pattern string) bool { ok, _ := path.Match(pattern, unit); return ok }) {
 		return nil, notAllowedError("this agent allows only the units %s, not %s", strings.Join(s.allowedUnits, ", "), unit)

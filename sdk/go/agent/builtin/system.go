@@ -11,22 +11,22 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/ctxutil"
-	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/shirou/gopsutil/v4/cpu"
 	"github.com/shirou/gopsutil/v4/disk"
 	"github.com/shirou/gopsutil/v4/host"
 	"github.com/shirou/gopsutil/v4/load"
 	"github.com/shirou/gopsutil/v4/mem"
+
+	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
 // RegisterSystem adds the handlers system.info, system.metrics and system.ping to the agent. The
 // handlers take no payload and return information about the agent's machine.
 func RegisterSystem(a *agent.Agent) {
-	agent.Handle(a, "system.info", handleSystemInfo)
-	agent.Handle(a, "system.metrics", handleSystemMetrics)
-	agent.Handle(a, "system.ping", handlePing)
+	handle(a, "system.info", handleSystemInfo)
+	handle(a, "system.metrics", handleSystemMetrics)
+	handle(a, "system.ping", handlePing)
 }
 
 // SystemInfo describes a machine. It is the result of system.info. Sizes are in bytes, and values
@@ -59,12 +59,7 @@ type Disk struct {
 	Free   uint64 `json:"free"`
 }
 
-func requireEmptyPayload(j *agent.Job[job.JSON]) error { return decodePayload(j, new(struct{}), "{}") }
-
-func handleSystemInfo(ctx context.Context, j *agent.Job[job.JSON]) (*SystemInfo, error) {
-	if err := requireEmptyPayload(j); err != nil {
-		return nil, err
-	}
+func handleSystemInfo(ctx context.Context, _ *agent.RawJob, _ *struct{}) (*SystemInfo, error) {
 	i := &SystemInfo{OS: runtime.GOOS, Arch: runtime.GOARCH, CPUs: runtime.NumCPU(), Addresses: interfaceAddresses()}
 	i.Hostname, _ = os.Hostname()
 	if h, err := host.InfoWithContext(ctx); err == nil {
@@ -139,10 +134,7 @@ type SystemMetrics struct {
 // cpuSampleDuration is the period over which system.metrics measures CPU utilization.
 const cpuSampleDuration = 250 * time.Millisecond
 
-func handleSystemMetrics(ctx context.Context, j *agent.Job[job.JSON]) (*SystemMetrics, error) {
-	if err := requireEmptyPayload(j); err != nil {
-		return nil, err
-	}
+func handleSystemMetrics(ctx context.Context, _ *agent.RawJob, _ *struct{}) (*SystemMetrics, error) {
 	var busy cpuSampler
 	busy.sampleBusyFraction()
 	if !ctxutil.Sleep(ctx, cpuSampleDuration) {
@@ -169,9 +161,9 @@ type pingResult struct {
 	Time     time.Time `json:"time"`
 }
 
-func handlePing(_ context.Context, j *agent.Job[job.JSON]) (pingResult, error) {
+func handlePing(_ context.Context, _ *agent.RawJob, _ *struct{}) (pingResult, error) {
 	name, _ := os.Hostname()
-	return pingResult{name, time.Now().UTC()}, requireEmptyPayload(j)
+	return pingResult{name, time.Now().UTC()}, nil
 }
 
 // cpuSampler measures CPU utilization between consecutive samples.

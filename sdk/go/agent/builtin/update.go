@@ -16,7 +16,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/filetree"
 	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/internal/updater"
@@ -102,7 +101,7 @@ func RegisterUpdate(a *agent.Agent, cfg UpdateConfig) error {
 	u := &updateHandler{cfg: cfg, client: newURLClient(dial)}
 	u.runningSum = fileChecksum(context.Background(), cfg.Path)
 	u.uninstalledSum = fileChecksum(context.Background(), updater.NextVersionPath(cfg.Path))
-	agent.Handle(a, "agent.update", u.run)
+	handle(a, "agent.update", u.run)
 	return nil
 }
 
@@ -113,11 +112,7 @@ type updateResult struct {
 	Running bool `json:"running"`
 }
 
-func (u *updateHandler) run(ctx context.Context, j *agent.Job[job.JSON]) (*updateResult, error) {
-	var p payloads.Update
-	if err := decodePayload(j, &p, `{"url":"https://example.org/orrery"}`); err != nil {
-		return nil, err
-	}
+func (u *updateHandler) run(ctx context.Context, j *agent.RawJob, p *payloads.Update) (*updateResult, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	program, err := u.download(ctx, p.URL, maxBinaryBytes)

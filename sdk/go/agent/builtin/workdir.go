@@ -48,6 +48,9 @@ func newWorkdir(files map[string]payloads.Content, owner *processUser) (w *workd
 	return w, nil
 }
 
+// owns reports whether the program's user owns a file. It is always true for the agent's own user.
+func (w *workdir) owns(info fs.FileInfo) bool { return w.owner == nil || isOwnedBy(info, w.owner.UID) }
+
 // chown makes the program's user the owner of a file.
 func (w *workdir) chown(name string) error {
 	if w.owner == nil {
@@ -125,7 +128,7 @@ func (w *workdir) readFile(name string, maxBytes int64) ([]byte, error) {
 	if err != nil || !info.Mode().IsRegular() {
 		return nil, err
 	}
-	if w.owner != nil && !isOwnedBy(info, w.owner.UID) {
+	if !w.owns(info) {
 		return nil, newHandlerError("output_file_missing", "the output file %s is not owned by %s", name, w.owner.name)
 	}
 	data, err := io.ReadAll(io.LimitReader(f, maxBytes+1))

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -80,9 +81,7 @@ func RegisterWorker(a *agent.Agent, cfg WorkerConfig) (w *Worker, err error) {
 	cfg.Log = cmp.Or(cfg.Log, slog.Default()).With("worker", filepath.Base(cfg.Argv[0]))
 	w = &Worker{cfg: cfg, clusterEnv: clusterEnv(a), busyProcessSem: make(chan struct{}, cfg.Processes)}
 	waitForPreviousAgent(a, &w.supervisorPool, cfg.Log)
-	ctx, cancel := context.WithTimeoutCause(context.Background(), workerHelloTimeout, errNoHello)
-	defer cancel()
-	p, err := w.startProcess(ctx)
+	p, err := w.startProcess(context.Background())
 	if err != nil {
 		return nil, err
 	}
@@ -151,8 +150,6 @@ func (w *Worker) acquireProcess(ctx context.Context) (*workerProcess, error) {
 			return nil, context.Cause(ctx)
 		}
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, workerHelloTimeout, errNoHello)
-	defer cancel()
 	p, err := w.startProcess(ctx)
 	if err != nil {
 		w.recordCrashAndBackoff(true)
@@ -183,14 +180,8 @@ func (w *Worker) releaseProcess(p *workerProcess) {
 // handleIdleExit schedules the start of a new process.
 func (w *Worker) handleIdleExit(p *workerProcess) {
 	w.mu.Lock()
-	last := false
-	for i, x := range w.idleProcesses {
-		if x == p {
-			w.idleProcesses = append(w.idleProcesses[:i], w.idleProcesses[i+1:]...)
-			last = len(w.idleProcesses) == 0
-			break
-		}
-	}
+	last := len(w.idleProcesses) == 1 && w.idleProcesses[0] == p
+	w.idleProcesses = slices.DeleteFunc(w.idleProcesses, func(idle *workerProcess) bool { return idle == p })
 	closed := w.closed
 	w.mu.Unlock()
 	if closed || !last {
@@ -215,9 +206,7 @@ func (w *Worker) ensureIdleProcess() {
 	if skip {
 		return
 	}
-	ctx, cancel := context.WithTimeoutCause(context.Background(), workerHelloTimeout, errNoHello)
-	defer cancel()
-	p, err := w.startProcess(ctx)
+	p, err := w.startProcess(context.Background())
 	if err != nil {
 		wait := w.recordCrashAndBackoff(true)
 		w.cfg.Log.Error("cannot start the worker", "error", err, "wait", wait)

@@ -104,6 +104,9 @@ func (w *Worker) startProcess(ctx context.Context) (*workerProcess, error) {
 			return nil, fmt.Errorf("cannot start %s: %w", w.cfg.Argv[0], err)
 		}
 		return nil, fmt.Errorf("%s exited before announcing its job types: %s", w.cfg.Argv[0], strings.TrimSpace(p.stderrCapture.lastLines()+"\n"+describeExit(p.exitStatus)))
+	case <-time.After(workerHelloTimeout):
+		p.terminate()
+		return nil, errNoHello
 	case <-ctx.Done():
 		p.terminate()
 		return nil, context.Cause(ctx)

@@ -1,6 +1,7 @@
 package builtin
 
 import (
+	"bytes"
 	"encoding/json"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -60,12 +61,17 @@ type workerMessage struct {
 // becomes a log line with the level "stdout".
 func parseWorkerMessage(line []byte) workerMessage {
 	var w workerMessage
-	if len(line) > 0 && line[0] == '{' && json.Unmarshal(line, &w) == nil &&
-		(w.isFinal() || w.Types != nil || w.Log != nil || w.Progress != nil || w.Part != nil) {
+	if bytes.HasPrefix(line, []byte("{")) && json.Unmarshal(line, &w) == nil && w.hasKind() {
 		return w
 	}
 	text := string(line)
 	return workerMessage{Log: &text, Level: "stdout"}
+}
+
+// hasKind reports whether the message has a field that determines its kind.
+func (w *workerMessage) hasKind() bool {
+	isReport := w.Log != nil || w.Progress != nil || w.Part != nil
+	return isReport || w.isFinal() || w.Types != nil
 }
 
 // isFinal reports whether the message is a job's result or error.
