@@ -2,9 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"context"
-	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -34,12 +31,10 @@ type entryApplier struct {
 	batches     batchEditor
 	dedup       dedupKeyStore
 	attemptLogs attemptLogStore
-	loadedRuns  loadedRuns
 
 	pendingSideEffects
 	schedulesReadyToFire []model.Key // schedules that can fire a queued tick now that their jobs have finished
 
-	deferredReadErr    error  // a row could not be read, so the node must stop
 	accessChanged      bool   // the entry changed an identity or revoked a token
 	validCredential    string // the last command.Item.Credential that passed its check in this entry
 	verifyRequested    bool   // the entry contains a VerifyState command
@@ -58,67 +53,47 @@ func newEntryApplier(s *state, index uint64, leaderClock job.Time, eventBuf []mo
 	}
 }
 
-// rejectionError is an error that is returned to the caller as the result of a command. It means that a
-// precondition failed and nothing was stored. Any other kind of error from a command handler stops
-// the process.
-type rejectionError struct{ cause *job.Error }
-
-// Error implements error.
-func (r rejectionError) Error() string { return r.cause.Message }
-
-func reject(cause *job.Error) error { return rejectionError{cause} }
-
 // applyItems applies all items, in order.
-func (a *entryApplier) applyItems(items []command.Item) ([]command.Result, error) {
+func (a *entryApplier) applyItems(items []command.Item) (_ []command.Result, err error) {
+	defer catchAbort(&err)
 	results := make([]command.Result, len(items))
 	for i := range items {
 		if _, idle := items[i].Command.(*command.RecordUptime); !idle {
 			a.lastChangeIndex = a.index
 		}
-		if err := a.applyItem(&items[i], &results[i]); err != nil {
-			return nil, fmt.Errorf("apply entry %d, item %d: %w", a.index, i, err)
-		}
+		a.applyItem(&items[i], &results[i])
 	}
 	a.batches.storeEditedBatch()
 	a.tables.StoredBytes.StorePending()
 	if a.auditGrew {
-		if err := a.pruneAudit(job.MaxAuditEntries); err != nil {
-			return nil, fmt.Errorf("apply entry %d: prune the audit log: %w", a.index, err)
-		}
+		a.pruneAudit(job.MaxAuditEntries)
 	}
 	return results, nil
 }
 
 // applyItem applies one command. If the item repeats an earlier request ID, it replays the stored
 // result instead.
-func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
+func (a *entryApplier) applyItem(it *command.Item, r *command.Result) {
 	if it.Credential != "" && (it.Credential != a.validCredential || a.accessChanged) {
 		if err := access.CheckCredential(a.tables, it.Credential); err != nil {
 			*r = command.Result{Index: a.index, Err: err}
-			return nil //nolint:nilerr // the rejection is the command's result
+			return
 		}
 		a.validCredential = it.Credential
 	}
 	if it.Request != nil {
-		if known, err := a.requestLog.ReplayOrReject(it, r, a.index, a.now); known || err != nil {
-			return err
+		if must(a.requestLog.ReplayOrReject(it, r, a.index, a.now)) {
+			return
 		}
 	}
 	r.Index = a.index
 	a.actor, a.namespace, a.auditClient = it.Actor, it.Namespace, it.Audit
 	firstEvent := len(a.events.events)
 	subject := a.auditSubject(it) // before the command can delete it
-	err := a.applyCommand(it, r)
-	if sideEffectErr := a.applyCommandSideEffects(); sideEffectErr != nil {
-		return sideEffectErr
+	if err := a.applyCommand(it, r); err != nil {
+		*r = command.Result{Index: a.index, Err: err}
 	}
-	if err != nil {
-		no, ok := errors.AsType[rejectionError](err)
-		if !ok {
-			return err
-		}
-		*r = command.Result{Index: a.index, Err: no.cause}
-	}
+	a.applyCommandSideEffects()
 	a.setEventInitiators(it.Command, a.events.events[firstEvent:])
 	a.auditItem(it, subject, r)
 	// Do not store an "overloaded" rejection. The client will retry with the same request ID, and
@@ -126,44 +101,39 @@ func (a *entryApplier) applyItem(it *command.Item, r *command.Result) error {
 	if it.Request != nil && (r.Err == nil || r.Err.Kind != job.Overloaded) {
 		a.requestLog.Add(it, r, a.now)
 	}
-	return nil
 }
 
 // applyCommandSideEffects applies the consequences of jobs that finished during a command. In
 // order, it updates related jobs, fires queued schedule ticks and ends finished batches.
-func (a *entryApplier) applyCommandSideEffects() error {
-	if err := a.drainRelationUpdates(); err != nil {
-		return err
-	}
-	if err := a.fireQueuedTicks(); err != nil {
-		return err
-	}
-	return a.endFinishedBatches()
+func (a *entryApplier) applyCommandSideEffects() {
+	a.drainRelationUpdates()
+	a.fireQueuedTicks()
+	a.endFinishedBatches()
 }
 
 // namespacedKey returns the key for name in the current command's namespace.
 func (a *entryApplier) namespacedKey(name string) model.Key { return model.KeyOf(a.namespace, name) }
 
 // requireJob returns a job, or a rejection if it does not exist.
-func (a *entryApplier) requireJob(id job.ID) (*model.Job, error) {
-	j, err := a.findJob(id)
-	if err == nil && j == nil {
-		err = reject(job.ErrJobNotFound)
+func (a *entryApplier) requireJob(id job.ID) (*model.Job, *job.Error) {
+	j := a.findJob(id)
+	if j == nil {
+		return nil, job.ErrJobNotFound
 	}
-	return j, err
+	return j, nil
 }
 
 // findJob returns a job, or nil if it does not exist.
-func (a *entryApplier) findJob(id job.ID) (*model.Job, error) {
-	return a.tables.Jobs.Get(context.Background(), id)
+func (a *entryApplier) findJob(id job.ID) *model.Job {
+	return load(a.tables.Jobs.Get, id)
 }
 
 // requireAttempt returns the job with the given ID. It rejects the command if the job has no active
 // attempt with the given fencing token.
-func (a *entryApplier) requireAttempt(id job.ID, fence job.Fence) (*model.Job, error) {
+func (a *entryApplier) requireAttempt(id job.ID, fence job.Fence) (*model.Job, *job.Error) {
 	j, err := a.requireJob(id)
 	if err == nil && (j.Fence != fence || !j.State.Active()) {
-		err = reject(job.ErrStaleFence)
+		err = job.ErrStaleFence
 	}
 	return j, err
 }

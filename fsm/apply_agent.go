@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"reflect"
 
@@ -14,16 +13,13 @@ import (
 )
 
 // setAgent creates or updates an agent's row, preserving the settings made by operators.
-func (a *entryApplier) setAgent(c *command.SetAgent) error {
+func (a *entryApplier) setAgent(c *command.SetAgent) *job.Error {
 	if !a.tables.HasNamespace(c.Agent.Namespace) {
-		return reject(ErrNoNamespace(c.Agent.Namespace)) // the namespace was deleted while the agent was connecting
+		return ErrNoNamespace(c.Agent.Namespace) // the namespace was deleted while the agent was connecting
 	}
-	old, err := a.tables.Agents.Get(context.Background(), c.Agent.Key())
-	if err != nil {
-		return err
-	}
+	old := a.tables.Agents.Row(c.Agent.Key())
 	if err := access.CheckAgentID(c.Agent.Identity, c.Agent.Key(), old, a.tables.Enrollment(c.Agent.Key())); err != nil {
-		return reject(err)
+		return err
 	}
 	if err := a.checkAgentQuota(old, &c.Agent); err != nil {
 		return err
@@ -91,11 +87,8 @@ var disconnectReasons = map[job.AgentStatus]string{
 }
 
 // recordAgentSessionEnd marks an agent as offline, unless it has since started a newer session.
-func (a *entryApplier) recordAgentSessionEnd(c *command.EndAgentSession) error {
-	old, err := a.tables.Agents.Get(context.Background(), model.Key(c.AgentKey))
-	if err != nil {
-		return err
-	}
+func (a *entryApplier) recordAgentSessionEnd(c *command.EndAgentSession) *job.Error {
+	old := a.tables.Agents.Row(model.Key(c.AgentKey))
 	if old == nil || old.Session != c.Session || old.Status == c.Status {
 		return nil
 	}
@@ -114,13 +107,10 @@ func (a *entryApplier) recordAgentSessionEnd(c *command.EndAgentSession) error {
 }
 
 // deleteAgents deletes the listed agents, skipping those that are still connected.
-func (a *entryApplier) deleteAgents(c *command.PruneAgents, r *command.Result) error {
+func (a *entryApplier) deleteAgents(c *command.PruneAgents, r *command.Result) *job.Error {
 	for _, id := range c.IDs {
 		key := model.Key(id)
-		old, err := a.tables.Agents.Get(context.Background(), key)
-		if err != nil {
-			return err
-		}
+		old := a.tables.Agents.Row(key)
 		if old == nil || !old.Status.Offline() {
 			continue
 		}

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"strings"
 
@@ -16,12 +15,9 @@ import (
 // edits a copy of the agent's row. It returns a description of the edit and reports whether it
 // changed anything. For each changed agent, updateAgents stores the row, adds the description to
 // the agent's history, and emits an event of type e.
-func (a *entryApplier) updateAgents(ids []string, r *command.Result, e job.EventType, change func(next *model.Agent) (detail string, changed bool)) error {
+func (a *entryApplier) updateAgents(ids []string, r *command.Result, e job.EventType, change func(next *model.Agent) (detail string, changed bool)) {
 	for _, id := range ids {
-		old, err := a.tables.Agents.Get(context.Background(), model.Key(id))
-		if err != nil {
-			return err
-		}
+		old := a.tables.Agents.Row(model.Key(id))
 		if old == nil {
 			continue
 		}
@@ -35,7 +31,6 @@ func (a *entryApplier) updateAgents(ids []string, r *command.Result, e job.Event
 		r.AffectedCount++
 		a.events.emit(e, next.Key(), detail)
 	}
-	return nil
 }
 
 // agentHistoryVerbs maps the event type of an operator action to its name in the agent's history.
@@ -45,7 +40,7 @@ var agentHistoryVerbs = map[job.EventType]string{
 
 // labelAgents sets and removes operator-assigned labels. If any agent would exceed job.MaxLabels,
 // no agent is changed.
-func (a *entryApplier) labelAgents(c *command.LabelAgents, r *command.Result) error {
+func (a *entryApplier) labelAgents(c *command.LabelAgents, r *command.Result) *job.Error {
 	labels := func(of *model.Agent) job.Labels {
 		m := of.ServerLabels.Map()
 		if m == nil {
@@ -60,12 +55,9 @@ func (a *entryApplier) labelAgents(c *command.LabelAgents, r *command.Result) er
 		return job.LabelsOf(m)
 	}
 	for _, id := range c.IDs {
-		old, err := a.tables.Agents.Get(context.Background(), model.Key(id))
-		if err != nil {
-			return err
-		}
+		old := a.tables.Agents.Row(model.Key(id))
 		if old != nil && len(labels(old)) > job.MaxLabels {
-			return reject(job.Errorf(job.Invalid, "too_many_labels", "agent %s would have more than %d server-assigned labels", old.ID, job.MaxLabels))
+			return job.Errorf(job.Invalid, "too_many_labels", "agent %s would have more than %d server-assigned labels", old.ID, job.MaxLabels)
 		}
 	}
 	var changes []string
@@ -76,17 +68,18 @@ func (a *entryApplier) labelAgents(c *command.LabelAgents, r *command.Result) er
 		changes = append(changes, "!"+key)
 	}
 	detail := record.TruncateEventDetail("labels " + strings.Join(changes, ", "))
-	return a.updateAgents(c.IDs, r, job.AgentChanged, func(next *model.Agent) (string, bool) {
+	a.updateAgents(c.IDs, r, job.AgentChanged, func(next *model.Agent) (string, bool) {
 		was := next.ServerLabels
 		next.ServerLabels = labels(next)
 		return detail, !slices.Equal(was, next.ServerLabels)
 	})
+	return nil
 }
 
 // cordonOrUncordonAgents stops or resumes the dispatch of new jobs to agents.
-func (a *entryApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *command.Result) error {
+func (a *entryApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *command.Result) *job.Error {
 	if !c.Cordoned {
-		return a.updateAgents(c.IDs, r, job.AgentUncordoned, func(next *model.Agent) (string, bool) {
+		a.updateAgents(c.IDs, r, job.AgentUncordoned, func(next *model.Agent) (string, bool) {
 			if c.Until != 0 && (next.Cordoned == nil || next.Cordoned.Until != c.Until) {
 				return "", false // the cordon that expired has since been removed or given a different end time
 			}
@@ -96,8 +89,9 @@ func (a *entryApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 			}
 			return "", changed
 		})
+		return nil
 	}
-	return a.updateAgents(c.IDs, r, job.AgentCordoned, func(next *model.Agent) (string, bool) {
+	a.updateAgents(c.IDs, r, job.AgentCordoned, func(next *model.Agent) (string, bool) {
 		p := &job.Pause{At: a.now, By: a.actor, Reason: c.Reason, Until: c.Until}
 		if was := next.Cordoned; was != nil {
 			if p.At = was.At; *p == *was {
@@ -107,15 +101,16 @@ func (a *entryApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 		next.Cordoned = p
 		return record.TruncateEventDetail(c.Reason), true
 	})
+	return nil
 }
 
 // setOrClearAgentOrders sets or clears the pending stop request of each listed agent. If c.Action
 // is nonzero, it requests a drain, shutdown or restart. If c.Action is zero, the agent has
 // completed a request, and the function clears it. c.CompletedOrderIndex identifies the completed
 // request.
-func (a *entryApplier) setOrClearAgentOrders(c *command.RequestAgentAction, r *command.Result) error {
+func (a *entryApplier) setOrClearAgentOrders(c *command.RequestAgentAction, r *command.Result) *job.Error {
 	if c.Action == 0 {
-		return a.updateAgents(c.IDs, r, job.AgentChanged, func(next *model.Agent) (string, bool) {
+		a.updateAgents(c.IDs, r, job.AgentChanged, func(next *model.Agent) (string, bool) {
 			if next.PendingStop == nil || next.PendingStop.LogIndex != c.CompletedOrderIndex {
 				return "", false
 			}
@@ -123,13 +118,14 @@ func (a *entryApplier) setOrClearAgentOrders(c *command.RequestAgentAction, r *c
 			next.PendingStop = nil
 			return detail, true
 		})
+		return nil
 	}
 	detail := c.Action.String()
 	if c.Reason != "" {
 		detail += ": " + c.Reason
 	}
 	detail = record.TruncateEventDetail(detail)
-	return a.updateAgents(c.IDs, r, job.AgentStopRequested, func(next *model.Agent) (string, bool) {
+	a.updateAgents(c.IDs, r, job.AgentStopRequested, func(next *model.Agent) (string, bool) {
 		changed := c.Action == job.StopDrain && next.Cordoned == nil
 		if changed {
 			next.Cordoned = &job.Pause{At: a.now, By: a.actor, Reason: cmp.Or(c.Reason, "drained")}
@@ -140,4 +136,5 @@ func (a *entryApplier) setOrClearAgentOrders(c *command.RequestAgentAction, r *c
 		next.PendingStop = &model.PendingStop{Action: c.Action, Immediate: c.Immediate, Deadline: c.Deadline, At: a.now, By: a.actor, Reason: c.Reason, LogIndex: a.index}
 		return detail, true
 	})
+	return nil
 }

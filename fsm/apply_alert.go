@@ -20,23 +20,23 @@ func ErrNoAlert(name string) *job.Error {
 	return job.Errorf(job.NotFound, "alert_not_found", "alert %q not found", name)
 }
 
-func (a *entryApplier) setAlert(c *command.SetAlert, r *command.Result) error {
+func (a *entryApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Error {
 	next := &model.Alert{
 		Namespace: a.namespace, Name: c.Name, AlertSpec: c.Spec, UpdatedAt: a.now, UpdatedBy: a.actor, Version: a.index,
 		AuthorViewsCluster: a.principalNamed(a.actor).Can(access.View, access.Cluster()) && a.principalNamed(c.Spec.RunAs).Can(access.View, access.Cluster()),
 	}
-	old, _ := a.tables.Alerts.Peek(next.Key())
+	old := a.tables.Alerts.Row(next.Key())
 	if err := a.checkMayChangeAlerts(old, next); err != nil {
 		return err
 	}
 	if err := a.checkAlertReferences(&c.Spec); err != nil {
-		return reject(err)
+		return err
 	}
 	if r.Existing = old != nil; r.Existing {
 		next.State, next.Version = old.State, max(old.Version+1, a.index)
 	} else if n := len(a.alertNames(func(*model.Alert) bool { return true })); n >= job.MaxAlertsPerNamespace {
-		return reject(job.Errorf(job.Conflict, "too_many_alerts", "the namespace already has %d alerts, which is the limit", n).
-			WithHint("delete an alert that you no longer need; one alert without filters covers all schedules and queues"))
+		return job.Errorf(job.Conflict, "too_many_alerts", "the namespace already has %d alerts, which is the limit", n).
+			WithHint("delete an alert that you no longer need; one alert without filters covers all schedules and queues")
 	}
 	if old == nil || !old.WatchesEvents() {
 		next.State.Cursor = a.index
@@ -51,11 +51,11 @@ func (a *entryApplier) setAlert(c *command.SetAlert, r *command.Result) error {
 
 // checkMayChangeAlerts keeps the operators of one namespace from creating, redirecting or deleting an
 // alert that covers all namespaces. It ignores nil alerts.
-func (a *entryApplier) checkMayChangeAlerts(alerts ...*model.Alert) error {
+func (a *entryApplier) checkMayChangeAlerts(alerts ...*model.Alert) *job.Error {
 	if !slices.ContainsFunc(alerts, func(x *model.Alert) bool { return x != nil && x.AllNamespaces }) {
 		return nil
 	}
-	return rejectIfDenied(a.principalNamed(a.actor).Check(access.Operate, access.Cluster()))
+	return a.principalNamed(a.actor).Check(access.Operate, access.Cluster())
 }
 
 // checkAlertReferences rejects a channel, schedule or workflow that does not exist. Queues and job
@@ -65,14 +65,14 @@ func (a *entryApplier) checkAlertReferences(s *model.AlertSpec) *job.Error {
 		return job.Errorf(job.Invalid, "unknown_"+noun, "the alert names the %s %q, which does not exist", noun, name).
 			WithHint("check the spelling with `orrery %s ls`", noun)
 	}
-	if row, _ := a.tables.Channels.Peek(model.KeyOf(a.namespace, s.Channel)); row == nil {
+	if row := a.tables.Channels.Row(model.KeyOf(a.namespace, s.Channel)); row == nil {
 		return unknown("channel", s.Channel)
 	}
-	schedule, _ := a.tables.Schedules.Peek(model.KeyOf(a.namespace, s.Schedule))
+	schedule := a.tables.Schedules.Row(model.KeyOf(a.namespace, s.Schedule))
 	if schedule == nil && s.Schedule != "" {
 		return unknown("schedule", s.Schedule)
 	}
-	if row, _ := a.tables.Workflows.Peek(model.KeyOf(a.namespace, s.Workflow)); row == nil && s.Workflow != "" {
+	if row := a.tables.Workflows.Row(model.KeyOf(a.namespace, s.Workflow)); row == nil && s.Workflow != "" {
 		return unknown("workflow", s.Workflow)
 	}
 	if schedule != nil {
@@ -108,19 +108,19 @@ func (a *entryApplier) alertNames(matches func(*model.Alert) bool) (names []stri
 }
 
 // checkChannelUnused rejects the deletion of a channel that an alert sends to.
-func (a *entryApplier) checkChannelUnused(channel string) error {
+func (a *entryApplier) checkChannelUnused(channel string) *job.Error {
 	names := a.alertNames(func(x *model.Alert) bool { return x.Channel == channel })
 	if len(names) == 0 {
 		return nil
 	}
-	return reject(job.Errorf(job.Conflict, "channel_in_use", "channel %q is used by these alerts: %s", channel, textutil.ListNames(names)).
-		WithHint("give the alerts another channel, or delete them with `orrery alert rm` if you no longer need them"))
+	return job.Errorf(job.Conflict, "channel_in_use", "channel %q is used by these alerts: %s", channel, textutil.ListNames(names)).
+		WithHint("give the alerts another channel, or delete them with `orrery alert rm` if you no longer need them")
 }
 
-func (a *entryApplier) deleteAlert(c *command.DeleteAlert) error {
-	old, _ := a.tables.Alerts.Peek(model.KeyOf(a.namespace, c.Name))
+func (a *entryApplier) deleteAlert(c *command.DeleteAlert) *job.Error {
+	old := a.tables.Alerts.Row(model.KeyOf(a.namespace, c.Name))
 	if old == nil {
-		return reject(ErrNoAlert(c.Name))
+		return ErrNoAlert(c.Name)
 	}
 	if err := a.checkMayChangeAlerts(old); err != nil {
 		return err
@@ -131,10 +131,10 @@ func (a *entryApplier) deleteAlert(c *command.DeleteAlert) error {
 }
 
 // advanceAlert emits no event, so an alert's own activity cannot trigger an alert.
-func (a *entryApplier) advanceAlert(c *command.AdvanceAlert) error {
-	old, _ := a.tables.Alerts.Peek(model.KeyOf(a.namespace, c.Name))
+func (a *entryApplier) advanceAlert(c *command.AdvanceAlert) *job.Error {
+	old := a.tables.Alerts.Row(model.KeyOf(a.namespace, c.Name))
 	if old == nil || old.Version != c.ExpectedVersion {
-		return reject(job.Errorf(job.Conflict, "alert_changed", "alert %q has changed since its state was computed", c.Name))
+		return job.Errorf(job.Conflict, "alert_changed", "alert %q has changed since its state was computed", c.Name)
 	}
 	next := new(*old)
 	next.State, next.Version = c.State, max(old.Version+1, a.index)

@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"context"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -16,41 +14,39 @@ const uploadIdleTimeout = 3 * job.Minute
 var errInvalidUpload = job.Errorf(job.Invalid, "invalid_value", "the upload has an invalid ID, digest or size")
 
 // findArtifact returns the row for a digest or an upload ID, or nil if there is none.
-func (a *entryApplier) findArtifact(name string) (*model.Artifact, error) {
-	return a.tables.Artifacts.Get(context.Background(), a.namespacedKey(name))
+func (a *entryApplier) findArtifact(name string) *model.Artifact {
+	return load(a.tables.Artifacts.Get, a.namespacedKey(name))
 }
 
 // maxArtifacts limits the number of a namespace's artifacts, because even an empty one needs a row.
 func maxArtifacts(quotaBytes int64) int64 { return max(100, quotaBytes>>10) }
 
-func (a *entryApplier) startUpload(c *command.StartUpload, r *command.Result) error {
+func (a *entryApplier) startUpload(c *command.StartUpload, r *command.Result) *job.Error {
 	if c.Upload == "" || c.Digest == "" || c.Upload == c.Digest || c.Size < 0 {
-		return reject(errInvalidUpload)
+		return errInvalidUpload
 	}
-	if repeated, err := a.findArtifact(c.Upload); err != nil || repeated != nil {
-		return err
+	if a.findArtifact(c.Upload) != nil {
+		return nil
 	}
-	existing, err := a.findArtifact(c.Digest)
+	existing := a.findArtifact(c.Digest)
 	sizeLimit := a.activeSettings.RetentionBytes
 	switch used := a.tables.ArtifactUsageOf(a.namespace).Bytes; {
-	case err != nil:
-		return err
 	case existing != nil && existing.Size != c.Size:
-		return reject(job.Errorf(job.Invalid, "checksum_mismatch", "the upload has %d bytes, but the content with digest %s has %d", c.Size, c.Digest, existing.Size))
+		return job.Errorf(job.Invalid, "checksum_mismatch", "the upload has %d bytes, but the content with digest %s has %d", c.Size, c.Digest, existing.Size)
 	case existing != nil:
 		a.renewArtifact(existing, a.now.Add(c.Retention))
 		r.Existing = true
 		return nil
 	case c.Size > c.QuotaBytes-used:
-		return reject(job.Errorf(job.Conflict, "artifact_quota_exceeded", "cannot store another %d bytes: the namespace's artifacts and unfinished uploads use %d of its %d bytes",
+		return job.Errorf(job.Conflict, "artifact_quota_exceeded", "cannot store another %d bytes: the namespace's artifacts and unfinished uploads use %d of its %d bytes",
 			c.Size, used, c.QuotaBytes).
-			WithHint("delete artifacts with `orrery artifact rm`, or raise the artifact_quota setting"))
+			WithHint("delete artifacts with `orrery artifact rm`, or raise the artifact_quota setting")
 	case a.tables.ArtifactUsageOf(a.namespace).Count >= maxArtifacts(c.QuotaBytes):
-		return reject(job.Errorf(job.Conflict, "artifact_quota_exceeded", "the namespace has reached its limit of %d artifacts", maxArtifacts(c.QuotaBytes)).
-			WithHint("delete artifacts with `orrery artifact rm`, or raise the artifact_quota setting, which allows one artifact per KiB"))
+		return job.Errorf(job.Conflict, "artifact_quota_exceeded", "the namespace has reached its limit of %d artifacts", maxArtifacts(c.QuotaBytes)).
+			WithHint("delete artifacts with `orrery artifact rm`, or raise the artifact_quota setting, which allows one artifact per KiB")
 	case sizeLimit != model.SettingOff && c.Size > sizeLimit/2-a.tables.ArtifactBytes():
-		return reject(job.Errorf(job.Conflict, "artifact_quota_exceeded", "cannot store another %d bytes: the artifacts of all namespaces may use %d bytes, which is half of retention_size", c.Size, sizeLimit/2).
-			WithHint("delete artifacts with `orrery artifact rm`, or raise the retention_size setting"))
+		return job.Errorf(job.Conflict, "artifact_quota_exceeded", "cannot store another %d bytes: the artifacts of all namespaces may use %d bytes, which is half of retention_size", c.Size, sizeLimit/2).
+			WithHint("delete artifacts with `orrery artifact rm`, or raise the retention_size setting")
 	}
 	row := &model.Artifact{
 		Namespace: a.namespace, Digest: c.Digest, Name: c.Name, Upload: c.Upload, Size: c.Size, Retention: c.Retention,
@@ -61,23 +57,18 @@ func (a *entryApplier) startUpload(c *command.StartUpload, r *command.Result) er
 	return nil
 }
 
-func (a *entryApplier) appendUpload(c *command.AppendUpload) error {
-	upload, err := a.findArtifact(c.Upload)
-	if err != nil {
-		return err
-	}
-	existing, err := a.findArtifact(c.Digest)
+func (a *entryApplier) appendUpload(c *command.AppendUpload) *job.Error {
+	upload := a.findArtifact(c.Upload)
+	existing := a.findArtifact(c.Digest)
 	switch {
-	case err != nil:
-		return err
 	case upload == nil && existing != nil && c.Offset+int64(len(c.Data)) == existing.Size:
 		return nil // the last chunk was repeated
 	case upload == nil || c.Offset > upload.Received:
-		return reject(job.Errorf(job.Unavailable, "upload_interrupted", "the upload has expired, or a restore has discarded it").WithHint("upload the file again"))
+		return job.Errorf(job.Unavailable, "upload_interrupted", "the upload has expired, or a restore has discarded it").WithHint("upload the file again")
 	case c.Offset < upload.Received:
 		return nil // an earlier chunk was repeated
 	case upload.Complete || c.Digest != upload.Digest || int64(len(c.Data)) != min(model.ArtifactChunkBytes, upload.Size-c.Offset):
-		return reject(errInvalidUpload)
+		return errInvalidUpload
 	}
 	next := *upload
 	next.Received += int64(len(c.Data))
@@ -98,28 +89,25 @@ func (a *entryApplier) appendUpload(c *command.AppendUpload) error {
 	return nil
 }
 
-func (a *entryApplier) deleteArtifact(c *command.DeleteArtifact) error {
-	row, err := a.findArtifact(c.Name)
-	if err != nil {
-		return err
-	}
+func (a *entryApplier) deleteArtifact(c *command.DeleteArtifact) *job.Error {
+	row := a.findArtifact(c.Name)
 	if row == nil {
-		return reject(job.Errorf(job.NotFound, "artifact_not_found", "artifact %s not found", c.Name))
+		return job.Errorf(job.NotFound, "artifact_not_found", "artifact %s not found", c.Name)
 	}
 	a.removeArtifact(row)
 	return nil
 }
 
-func (a *entryApplier) expireArtifact(c *command.ExpireArtifact) error {
-	row, err := a.findArtifact(c.Name)
+func (a *entryApplier) expireArtifact(c *command.ExpireArtifact) *job.Error {
+	row := a.findArtifact(c.Name)
 	switch {
-	case err != nil || row == nil || row.ExpiresAt != c.ExpiresAt:
+	case row == nil || row.ExpiresAt != c.ExpiresAt:
 	case c.KeepUntil != 0:
 		a.renewArtifact(row, c.KeepUntil)
 	default:
 		a.removeArtifact(row)
 	}
-	return err
+	return nil
 }
 
 // renewArtifact postpones the expiry of an artifact. It never moves the expiry to an earlier time.

@@ -11,27 +11,25 @@ import (
 )
 
 // dispatchJob assigns a pending job to an agent and starts a new attempt.
-func (a *entryApplier) dispatchJob(c *command.Dispatch, r *command.Result) error {
+func (a *entryApplier) dispatchJob(c *command.Dispatch, r *command.Result) *job.Error {
 	old, err := a.requireJob(c.Job)
 	if err != nil {
 		return err
 	}
 	if !model.TransitionAllowed(old.State, model.ActDispatch, job.Dispatched) {
-		return reject(model.WrongStateError(c.Job, old.State, model.ActDispatch))
+		return model.WrongStateError(c.Job, old.State, model.ActDispatch)
 	}
 	if cause := a.checkNotPaused(old); cause != nil {
-		return reject(cause)
+		return cause
 	}
 	if movedToOtherQueue(old, c) {
-		return reject(job.Errorf(job.Conflict, "job_moved", "job %d has been moved to queue %s", old.ID, old.Queue))
+		return job.Errorf(job.Conflict, "job_moved", "job %d has been moved to queue %s", old.ID, old.Queue)
 	}
 	if err := a.checkRunNotStopping(old); err != nil {
 		return err
 	}
 	if len(old.Attempts) >= job.MaxAttemptsKept {
-		if err := a.attemptLogs.deleteChunks(old, 0); err != nil {
-			return err
-		}
+		a.attemptLogs.deleteChunks(old, 0)
 	}
 	j := new(*old)
 	a.openAttempt(j, &c.Assign)
@@ -98,13 +96,13 @@ func (a *entryApplier) openAttempt(j *model.Job, to *command.Assignment) {
 }
 
 // markAttemptRunning moves a dispatched job to the running state.
-func (a *entryApplier) markAttemptRunning(c *command.StartAttempt, r *command.Result) error {
+func (a *entryApplier) markAttemptRunning(c *command.StartAttempt, r *command.Result) *job.Error {
 	old, err := a.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
 	}
 	if !model.TransitionAllowed(old.State, model.ActStart, job.Running) {
-		return reject(model.WrongStateError(c.Job, old.State, model.ActStart))
+		return model.WrongStateError(c.Job, old.State, model.ActStart)
 	}
 	j := new(*old)
 	j.State, j.Attempts = job.Running, slices.Clone(old.Attempts)
@@ -126,13 +124,13 @@ func (a *entryApplier) recordStart(j *model.Job, elapsed job.Duration) {
 	}
 }
 
-func (a *entryApplier) recordProgress(c *command.SetProgress, r *command.Result) error {
+func (a *entryApplier) recordProgress(c *command.SetProgress, r *command.Result) *job.Error {
 	old, err := a.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
 	}
 	if !model.TransitionAllowed(old.State, model.ActReport, old.State) {
-		return reject(model.WrongStateError(c.Job, old.State, model.ActReport))
+		return model.WrongStateError(c.Job, old.State, model.ActReport)
 	}
 	j := new(*old)
 	p := c.Progress
@@ -148,7 +146,7 @@ func (a *entryApplier) recordProgress(c *command.SetProgress, r *command.Result)
 
 // saveCheckpoint stores data that lets the next attempt resume the job. It does not emit an event
 // or change the job's revision, because clients do not watch checkpoints.
-func (a *entryApplier) saveCheckpoint(c *command.SaveCheckpoint) error {
+func (a *entryApplier) saveCheckpoint(c *command.SaveCheckpoint) *job.Error {
 	old, err := a.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
@@ -176,13 +174,13 @@ var actionByOutcome = [...]model.JobAction{
 
 // finishAttempt records the outcome of an attempt and moves the job to the state that the leader
 // chose.
-func (a *entryApplier) finishAttempt(c *command.FinishAttempt, r *command.Result) error {
+func (a *entryApplier) finishAttempt(c *command.FinishAttempt, r *command.Result) *job.Error {
 	old, err := a.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
 	}
 	if c.Outcome == 0 || int(c.Outcome) >= len(actionByOutcome) {
-		return reject(job.Errorf(job.Invalid, "invalid_outcome", "invalid attempt outcome %d", c.Outcome))
+		return job.Errorf(job.Invalid, "invalid_outcome", "invalid attempt outcome %d", c.Outcome)
 	}
 	action, next := actionByOutcome[c.Outcome], c.NextState
 	if old.CancelRequested && next.Waiting() {
@@ -191,15 +189,13 @@ func (a *entryApplier) finishAttempt(c *command.FinishAttempt, r *command.Result
 		action, next = model.ActConfirmCancel, job.Cancelled
 	}
 	if !model.TransitionAllowed(old.State, action, next) {
-		return reject(model.WrongStateError(c.Job, old.State, action))
+		return model.WrongStateError(c.Job, old.State, action)
 	}
 	j := new(*old)
 	j.Attempts = slices.Clone(old.Attempts)
 	a.closeAttempt(j, c)
 	if c.LastLogLineSeq > 0 {
-		if err := a.attemptLogs.markMissingTail(j, c.LastLogLineSeq, a.now); err != nil {
-			return err
-		}
+		a.attemptLogs.markMissingTail(j, c.LastLogLineSeq, a.now)
 	}
 	for _, m := range c.RateRefunds {
 		a.refundRate(m, old.DispatchedAt())

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -35,7 +34,7 @@ func (a *entryApplier) appendAudit(e model.AuditEntry) {
 		owner = e.RequestedBy[0] // so that a workflow's users cannot evict each other's entries
 	}
 	name, stream := model.Key(e.Category+"/"+owner), model.AuditStream{FirstTime: a.now}
-	if old, _ := a.tables.AuditStreams.Peek(name); old != nil {
+	if old := a.tables.AuditStreams.Row(name); old != nil {
 		stream = *old
 	}
 	a.tables.Audit.Put(auditKey(name, stream.First+stream.Count), &e)
@@ -48,7 +47,7 @@ func auditKey(stream model.Key, seq int64) model.Key {
 	return model.Key(fmt.Sprintf("%s/%012x", stream, seq))
 }
 
-func (a *entryApplier) recordAudit(c *command.RecordAudit) error {
+func (a *entryApplier) recordAudit(c *command.RecordAudit) *job.Error {
 	a.appendAudit(c.Entry)
 	return nil
 }
@@ -130,10 +129,8 @@ func (a *entryApplier) auditJob(action string, j *model.Job, e model.AuditEntry)
 // pruneAudit deletes expired entries. While more than limit entries remain, it then deletes the oldest
 // entries of the largest stream. A stream holds one identity's entries in one category, so a client
 // that floods the log evicts its own entries.
-func (a *entryApplier) pruneAudit(limit int64) error {
-	if err := a.expireAudit(); err != nil {
-		return err
-	}
+func (a *entryApplier) pruneAudit(limit int64) {
+	a.expireAudit()
 	for a.tables.AccessState().AuditEntries > limit {
 		var largest model.Key
 		var count int64
@@ -149,17 +146,14 @@ func (a *entryApplier) pruneAudit(limit int64) error {
 		state.AuditEvictions += n
 		a.tables.SetAccessState(state)
 		for range n {
-			if _, err := a.deleteOldestAudit(largest); err != nil {
-				return err
-			}
+			a.deleteOldestAudit(largest)
 		}
 	}
-	return nil
 }
 
-func (a *entryApplier) expireAudit() error {
+func (a *entryApplier) expireAudit() {
 	if last := a.tables.AccessState().AuditExpiredAt; last <= a.now && a.now < last.Add(auditExpiryInterval) {
-		return nil
+		return
 	}
 	cutoff := a.now.Add(-job.AuditRetention)
 	var names []model.Key
@@ -171,12 +165,9 @@ func (a *entryApplier) expireAudit() error {
 	slices.Sort(names)
 	for budget := maxAuditDeletions; len(names) > 0; budget-- {
 		if budget == 0 {
-			return nil // continue after the next audit entry
+			return // continue after the next audit entry
 		}
-		rest, err := a.deleteOldestAudit(names[0])
-		if err != nil {
-			return err
-		}
+		rest := a.deleteOldestAudit(names[0])
 		if rest.Count == 0 || rest.FirstTime >= cutoff {
 			names = names[1:]
 		}
@@ -184,12 +175,11 @@ func (a *entryApplier) expireAudit() error {
 	state := a.tables.AccessState()
 	state.AuditExpiredAt = a.now
 	a.tables.SetAccessState(state)
-	return nil
 }
 
 // deleteOldestAudit deletes the oldest entry of an existing stream, and returns the rest of the stream.
-func (a *entryApplier) deleteOldestAudit(name model.Key) (*model.AuditStream, error) {
-	old, _ := a.tables.AuditStreams.Peek(name)
+func (a *entryApplier) deleteOldestAudit(name model.Key) *model.AuditStream {
+	old := a.tables.AuditStreams.Row(name)
 	a.tables.Audit.Remove(auditKey(name, old.First))
 	state := a.tables.AccessState()
 	state.AuditEntries--
@@ -198,12 +188,12 @@ func (a *entryApplier) deleteOldestAudit(name model.Key) (*model.AuditStream, er
 	rest := &model.AuditStream{First: old.First + 1, Count: old.Count - 1}
 	if rest.Count <= 0 {
 		a.tables.AuditStreams.Remove(name)
-		return new(model.AuditStream), nil
+		return new(model.AuditStream)
 	}
-	first, err := a.tables.Audit.Get(context.Background(), auditKey(name, rest.First))
+	first := load(a.tables.Audit.Get, auditKey(name, rest.First))
 	if first != nil {
 		rest.FirstTime = first.Time
 	}
 	a.tables.AuditStreams.Put(name, rest)
-	return rest, err
+	return rest
 }

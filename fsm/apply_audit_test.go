@@ -41,11 +41,8 @@ func TestFullAuditLogEvictsFromLargestStream(t *testing.T) {
 	h.mustApply(auditCommand("mallory", "last"))
 	h.machine.liveStore.ApplyMu.Lock()
 	a := newEntryApplier(h.machine.state, h.lastIndex, h.now, nil)
-	err := a.pruneAudit(3)
+	a.pruneAudit(3)
 	h.machine.liveStore.ApplyMu.Unlock()
-	if err != nil {
-		t.Fatal(err)
-	}
 	if n := h.machine.AuditEvictions(); n != 29 {
 		t.Errorf("got %d evictions, want 29", n)
 	}

@@ -55,7 +55,7 @@ func (a *entryApplier) describeWork(c command.Command) string {
 	case *command.StartOperation:
 		return c.Action.String() + " " + c.Filter
 	case *command.StopOperation:
-		if o, _ := a.tables.Operations.Peek(model.BulkOperationKey(a.namespace, c.Operation)); o != nil {
+		if o := a.tables.Operations.Row(model.BulkOperationKey(a.namespace, c.Operation)); o != nil {
 			return o.Action.String() + " " + o.Filter + clause(", created by ", o.CreatedBy)
 		}
 	}
@@ -70,7 +70,7 @@ func (a *entryApplier) describeResource(c command.Command) string {
 	case *command.SetSchedule:
 		return describeSchedule(&c.Spec, cmp.Or(c.Spec.RunAs, a.actor))
 	case *command.TriggerSchedule:
-		if s, _ := a.tables.Schedules.Peek(a.namespacedKey(c.Schedule)); s != nil {
+		if s := a.tables.Schedules.Row(a.namespacedKey(c.Schedule)); s != nil {
 			return describeSchedule(&s.ScheduleSpec, s.ResponsibleIdentity())
 		}
 	case *command.RevokeToken:
@@ -115,10 +115,7 @@ func (a *entryApplier) describeBatches(ids ...job.ID) string {
 func describeRows[T any](a *entryApplier, ids []job.ID, get func(context.Context, job.ID) (*T, error), describe func(*T) (namespace, text string)) string {
 	var texts []string
 	for _, id := range ids[:min(len(ids), maxDescribedRows)] {
-		row, err := get(context.Background(), id)
-		if err != nil {
-			a.deferredReadErr = err
-		}
+		row := load(get, id)
 		if row == nil || a.predatesNamespace(a.namespace, id) {
 			continue
 		}

@@ -28,57 +28,50 @@ func (a *entryApplier) typeDefaults(namespace, jobType string) *job.Defaults {
 	return nil
 }
 
-func rejectIfDenied(err *job.Error) error {
-	if err == nil {
-		return nil
-	}
-	return reject(err)
-}
-
 // errKeyHeldByOther returns the error for a key that is held by a job or run that p may not act on. The
 // error does not identify the holder, because p might lack the permission to view it.
-func errKeyHeldByOther(p access.Principal, key string) error {
-	return reject(job.Errorf(job.Forbidden, access.CodeDenied, "%s lacks the %q permission for the job or run that has the same %s", p.Name, access.Operate, key).
-		WithHint("use a key that other identities do not use, for example by starting it with your name"))
+func errKeyHeldByOther(p access.Principal, key string) *job.Error {
+	return job.Errorf(job.Forbidden, access.CodeDenied, "%s lacks the %q permission for the job or run that has the same %s", p.Name, access.Operate, key).
+		WithHint("use a key that other identities do not use, for example by starting it with your name")
 }
 
 // checkMayShareKey rejects a submission that matches the job with the given ID, unless the submitter
 // may act on that job. The argument key names the kind of key that matched.
-func (a *entryApplier) checkMayShareKey(s *model.Spec, id job.ID, key string) error {
+func (a *entryApplier) checkMayShareKey(s *model.Spec, id job.ID, key string) *job.Error {
 	p := a.principalNamed(s.CreatedBy)
 	if a.operatesNamespace(p) {
 		return nil
 	}
-	j, err := a.findJob(id)
-	if err == nil && j != nil && p.CheckOwned(access.JobTarget(j.Namespace, j.Spec), j.CreatedBy) != nil {
-		err = errKeyHeldByOther(p, key)
+	j := a.findJob(id)
+	if j != nil && p.CheckOwned(access.JobTarget(j.Namespace, j.Spec), j.CreatedBy) != nil {
+		return errKeyHeldByOther(p, key)
 	}
-	return err
+	return nil
 }
 
 // checkMayShareRunKey is like checkMayShareKey, for the idempotency key of a run. The keys of triggers
 // are exempt, so that deduplication still works after a workflow's identity changes. This is safe
 // because clients cannot use those keys.
-func (a *entryApplier) checkMayShareRunKey(key string, id job.ID) error {
+func (a *entryApplier) checkMayShareRunKey(key string, id job.ID) *job.Error {
 	p := a.principalNamed(a.actor)
 	if a.operatesNamespace(p) || model.IsTriggerIdempotencyKey(key) {
 		return nil
 	}
-	r, err := a.findRun(id)
-	if err == nil && r != nil && p.CheckOwned(access.Target{Namespace: r.Namespace, Workflow: r.Workflow}, r.CreatedBy) != nil {
-		err = errKeyHeldByOther(p, "idempotency key")
+	r := a.findRun(id)
+	if r != nil && p.CheckOwned(access.Target{Namespace: r.Namespace, Workflow: r.Workflow}, r.CreatedBy) != nil {
+		return errKeyHeldByOther(p, "idempotency key")
 	}
-	return err
+	return nil
 }
 
 // checkMayResubmit authorizes an edit, retry or redrive. The actor must be allowed both to act on the
 // existing job (old) and to submit the resulting spec (next).
-func (a *entryApplier) checkMayResubmit(old *model.Job, next *model.Spec) error {
+func (a *entryApplier) checkMayResubmit(old *model.Job, next *model.Spec) *job.Error {
 	p := a.principalNamed(a.actor)
 	if err := p.CheckOwned(access.JobTarget(old.Namespace, old.Spec), old.CreatedBy); err != nil {
-		return reject(err)
+		return err
 	}
-	return rejectIfDenied(p.CheckJobOfType(old.Namespace, next, "", a.typeDefaults(old.Namespace, next.Type)))
+	return p.CheckJobOfType(old.Namespace, next, "", a.typeDefaults(old.Namespace, next.Type))
 }
 
 // assignResponsibility makes the actor the creator of the edited or retried job j, if the actor
@@ -97,7 +90,7 @@ func (a *entryApplier) assignResponsibility(j *model.Job, changedInput bool) {
 //
 // A fencing token does not prove that a request comes from a job, because every viewer can read it. The
 // identity must also be allowed to execute the job as an agent, or to act on it.
-func (a *entryApplier) checkMayAddToBatch(name string, b *model.Batch, from *command.AttemptRef) error {
+func (a *entryApplier) checkMayAddToBatch(name string, b *model.Batch, from *command.AttemptRef) *job.Error {
 	p := a.principalNamed(name)
 	if name == b.CreatedBy || a.operatesNamespace(p) {
 		return nil
@@ -111,8 +104,8 @@ func (a *entryApplier) checkMayAddToBatch(name string, b *model.Batch, from *com
 			return nil
 		}
 	}
-	return reject(p.Denied(access.Operate, access.Target{Namespace: a.namespace}).
-		WithHint("another identity created batch %d; a running job of the batch can add to it by passing from_job and fence, with a token that has the agent and submitter roles", b.ID))
+	return p.Denied(access.Operate, access.Target{Namespace: a.namespace}).
+		WithHint("another identity created batch %d; a running job of the batch can add to it by passing from_job and fence, with a token that has the agent and submitter roles", b.ID)
 }
 
 // checkScheduleIdentity returns an error unless the identity that s runs as may start its job or run.

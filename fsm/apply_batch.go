@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"context"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -11,7 +10,7 @@ import (
 )
 
 // createBatch creates a batch and its initial jobs.
-func (a *entryApplier) createBatch(c *command.CreateBatch, r *command.Result) error {
+func (a *entryApplier) createBatch(c *command.CreateBatch, r *command.Result) *job.Error {
 	depth := 1
 	if c.Spec.Parent != 0 {
 		parent, err := a.requireAcceptingBatch(a.actor, c.Spec.Parent, c.CallerAttempt)
@@ -19,8 +18,8 @@ func (a *entryApplier) createBatch(c *command.CreateBatch, r *command.Result) er
 			return err
 		}
 		if depth = parent.Depth + 1; depth > job.MaxBatchDepth {
-			return reject(job.Errorf(job.Conflict, "batch_too_deep", "batch %d is already at the maximum nesting depth of %d", parent.ID, parent.Depth).
-				WithHint("create the batch without a parent, or choose a parent that is less deeply nested"))
+			return job.Errorf(job.Conflict, "batch_too_deep", "batch %d is already at the maximum nesting depth of %d", parent.ID, parent.Depth).
+				WithHint("create the batch without a parent, or choose a parent that is less deeply nested")
 		}
 	}
 	b := &model.Batch{
@@ -38,16 +37,12 @@ func (a *entryApplier) createBatch(c *command.CreateBatch, r *command.Result) er
 		return err
 	}
 	a.lastIssuedID++
-	if err = a.insertBatch(b); err != nil {
-		return err
-	}
+	a.insertBatch(b)
 	r.Jobs = make([]job.ID, len(c.Jobs))
 	for i := range c.Jobs {
 		s := &c.Jobs[i]
 		resolveItemDependencies(s, r.Jobs)
-		if r.Jobs[i], _, err = a.insertJob(s, 0, nil); err != nil {
-			return err
-		}
+		r.Jobs[i], _ = a.insertJob(s, 0, nil)
 	}
 	r.Job, r.AffectedCount = b.ID, len(r.Jobs)
 	return nil
@@ -58,7 +53,7 @@ func (a *entryApplier) createBatch(c *command.CreateBatch, r *command.Result) er
 // It rejects a job whose idempotency key is already in use. Such a submission would return the
 // existing job instead of adding a job to the batch. The batch could then finish without waiting
 // for that job.
-func (a *entryApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) error {
+func (a *entryApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) *job.Error {
 	seen := make(map[string]bool)   // idempotency keys of earlier items; used only for lookups
 	var dedupIndexes map[string]int // deduplication key to item index; used only for lookups
 	for i := range jobs {
@@ -78,7 +73,7 @@ func (a *entryApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) error
 			return wrapBatchItemError(i, err)
 		}
 		if seen[s.Spec.IdempotencyKey] {
-			return wrapBatchItemError(i, reject(errIdempotencyKeyReused(s.Spec.IdempotencyKey)))
+			return wrapBatchItemError(i, errIdempotencyKeyReused(s.Spec.IdempotencyKey))
 		}
 		seen[s.Spec.IdempotencyKey] = true
 	}
@@ -87,7 +82,7 @@ func (a *entryApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) error
 
 // insertBatch adds a new batch. If the batch has a parent, it increments the parent's count of
 // unfinished children.
-func (a *entryApplier) insertBatch(b *model.Batch) error {
+func (a *entryApplier) insertBatch(b *model.Batch) {
 	a.batches.storeEditedBatch()
 	a.batches.unstoredBatch = b
 	a.tables.Batches.AddToTotals(b, 1)
@@ -95,13 +90,12 @@ func (a *entryApplier) insertBatch(b *model.Batch) error {
 	a.events.emitBatch(job.BatchSubmitted, b, b.Description)
 	a.batches.queueEndCheck(b)
 	if b.Parent == 0 {
-		return nil
+		return
 	}
-	parent, err := a.batches.edit(b.Parent)
+	parent := a.batches.edit(b.Parent)
 	if parent != nil {
 		parent.Batches.Unfinished++
 	}
-	return err
 }
 
 // requireAcceptingBatch returns the batch with the given ID if the caller may add jobs to it.
@@ -110,7 +104,7 @@ func (a *entryApplier) insertBatch(b *model.Batch) error {
 //
 // Any authorized caller may add to an open batch. Only the batch's own running jobs may add to a closed batch.
 // This is safe because a batch cannot end while one of its jobs is active.
-func (a *entryApplier) requireAcceptingBatch(caller string, id job.ID, from *command.AttemptRef) (*model.Batch, error) {
+func (a *entryApplier) requireAcceptingBatch(caller string, id job.ID, from *command.AttemptRef) (*model.Batch, *job.Error) {
 	b, err := a.requireBatch(id)
 	if err == nil {
 		err = a.checkMayAddToBatch(caller, b, from)
@@ -121,16 +115,16 @@ func (a *entryApplier) requireAcceptingBatch(caller string, id job.ID, from *com
 	case b.State == job.BatchOpen:
 		return b, nil
 	case b.State == job.BatchCancelling, b.State == job.BatchCancelled:
-		return nil, reject(job.Errorf(job.Conflict, "batch_cancelled", "cannot add to batch %d because it was cancelled", id))
+		return nil, job.Errorf(job.Conflict, "batch_cancelled", "cannot add to batch %d because it was cancelled", id)
 	case from == nil:
-		return nil, reject(job.Errorf(job.Conflict, "batch_closed", "batch %d is closed", id).
+		return nil, job.Errorf(job.Conflict, "batch_closed", "batch %d is closed", id).
 			WithHint("add jobs before closing the batch; after it is closed, only a running job in the batch can add jobs, " +
-				"and that job must pass its own ID as from_job"))
+				"and that job must pass its own ID as from_job")
 	}
 	j, err := a.requireCallerAttempt(from)
 	if err == nil && j.Batch != id {
-		err = reject(job.Errorf(job.Conflict, "batch_closed", "batch %d is closed, and job %d cannot add to it because the job is not in the batch", id, j.ID).
-			WithHint("set from_job to a running job in the batch"))
+		err = job.Errorf(job.Conflict, "batch_closed", "batch %d is closed, and job %d cannot add to it because the job is not in the batch", id, j.ID).
+			WithHint("set from_job to a running job in the batch")
 	}
 	return b, err
 }
@@ -138,10 +132,10 @@ func (a *entryApplier) requireAcceptingBatch(caller string, id job.ID, from *com
 // requireCallerAttempt returns the running job that issued a command. It rejects the command if the
 // given attempt is not the job's active attempt. If at.Fence is zero, any active attempt of the job
 // is accepted.
-func (a *entryApplier) requireCallerAttempt(at *command.AttemptRef) (*model.Job, error) {
+func (a *entryApplier) requireCallerAttempt(at *command.AttemptRef) (*model.Job, *job.Error) {
 	j, err := a.requireJob(at.Job)
 	if err == nil && (j.Namespace != a.namespace || !j.State.Active() || at.Fence != 0 && at.Fence != j.Fence) {
-		err = reject(job.ErrStaleFence)
+		err = job.ErrStaleFence
 	}
 	return j, err
 }
@@ -153,7 +147,7 @@ func errNoBatch(id job.ID) *job.Error {
 }
 
 // checkBatchAccepts rejects a submission to a batch that does not accept new jobs.
-func (a *entryApplier) checkBatchAccepts(c *command.Submit) error {
+func (a *entryApplier) checkBatchAccepts(c *command.Submit) *job.Error {
 	if c.Spec.Batch == 0 {
 		return nil
 	}
@@ -165,37 +159,34 @@ func (a *entryApplier) checkBatchAccepts(c *command.Submit) error {
 // existing job with the given ID. It returns a rejection if that job is not in the batch. Without
 // this check, the client would receive the job's ID and wrongly assume that the batch includes the
 // job.
-func (a *entryApplier) checkExistingJobInBatch(c *command.Submit, id job.ID) error {
+func (a *entryApplier) checkExistingJobInBatch(c *command.Submit, id job.ID) *job.Error {
 	if c.Spec.Batch == 0 {
 		return nil
 	}
-	j, err := a.findJob(id)
-	if err != nil || j != nil && j.Batch == c.Spec.Batch {
-		return err
+	j := a.findJob(id)
+	if j != nil && j.Batch == c.Spec.Batch {
+		return nil
 	}
-	return reject(job.Errorf(job.IdempotencyMismatch, "idempotency_key_reused", "idempotency key %q belongs to job %d, which is not in the batch", c.Spec.IdempotencyKey, id).
-		WithHint("use a new key for a new job"))
+	return job.Errorf(job.IdempotencyMismatch, "idempotency_key_reused", "idempotency key %q belongs to job %d, which is not in the batch", c.Spec.IdempotencyKey, id).
+		WithHint("use a new key for a new job")
 }
 
 // requireBatch returns a batch in the command's namespace, or a rejection if there is none.
-func (a *entryApplier) requireBatch(id job.ID) (*model.Batch, error) {
-	b, err := a.batches.find(id)
-	if err == nil && (b == nil || b.Namespace != a.namespace || a.tables.InDeletedNamespace(b.Namespace, id)) {
-		err = reject(errNoBatch(id))
+func (a *entryApplier) requireBatch(id job.ID) (*model.Batch, *job.Error) {
+	b := a.batches.find(id)
+	if b == nil || b.Namespace != a.namespace || a.tables.InDeletedNamespace(b.Namespace, id) {
+		return nil, errNoBatch(id)
 	}
-	return b, err
+	return b, nil
 }
 
 // closeBatch closes an open batch, so that it ends when its last job finishes.
-func (a *entryApplier) closeBatch(c *command.CloseBatch) error {
+func (a *entryApplier) closeBatch(c *command.CloseBatch) *job.Error {
 	old, err := a.requireBatch(c.Batch)
 	if err != nil || old.State != job.BatchOpen {
 		return err
 	}
-	b, err := a.batches.edit(c.Batch)
-	if err != nil {
-		return err
-	}
+	b := a.batches.edit(c.Batch)
 	b.ClosedAt = a.now
 	a.batches.setState(b, job.BatchRunning)
 	a.events.emitBatch(job.BatchClosed, b, "")
@@ -205,7 +196,7 @@ func (a *entryApplier) closeBatch(c *command.CloseBatch) error {
 
 // cancelBatch closes a batch permanently and marks it as cancelling. The leader then cancels its
 // jobs.
-func (a *entryApplier) cancelBatch(c *command.CancelBatch) error {
+func (a *entryApplier) cancelBatch(c *command.CancelBatch) *job.Error {
 	old, err := a.requireBatch(c.Batch)
 	switch {
 	case err != nil:
@@ -213,12 +204,9 @@ func (a *entryApplier) cancelBatch(c *command.CancelBatch) error {
 	case old.State == job.BatchCancelling:
 		return nil // already requested
 	case old.State.Ended():
-		return reject(job.Errorf(job.Conflict, "batch_ended", "batch %d has already ended (state: %s)", c.Batch, old.State))
+		return job.Errorf(job.Conflict, "batch_ended", "batch %d has already ended (state: %s)", c.Batch, old.State)
 	}
-	b, err := a.batches.edit(c.Batch)
-	if err != nil {
-		return err
-	}
+	b := a.batches.edit(c.Batch)
 	if b.ClosedAt == 0 {
 		b.ClosedAt = a.now
 	}
@@ -231,13 +219,10 @@ func (a *entryApplier) cancelBatch(c *command.CancelBatch) error {
 
 // deleteBatches deletes the listed batches that have ended. With c.AllNamespaces, it also deletes
 // unfinished batches whose namespace no longer exists.
-func (a *entryApplier) deleteBatches(c *command.DeleteBatches, r *command.Result) error {
+func (a *entryApplier) deleteBatches(c *command.DeleteBatches, r *command.Result) *job.Error {
 	a.batches.storeEditedBatch()
 	for _, id := range c.Batches {
-		b, err := a.tables.Batches.Get(context.Background(), id)
-		if err != nil {
-			return err
-		}
+		b := load(a.tables.Batches.Get, id)
 		if b == nil || !c.AllNamespaces && b.Namespace != a.namespace {
 			continue
 		}

@@ -15,10 +15,7 @@ import (
 // countJobInBatch updates a batch's per-state job counts when a job changes from old to next. For a
 // new job, old is nil. If the batch has ended and been deleted, countJobInBatch does nothing.
 func (a *entryApplier) countJobInBatch(old, next *model.Job) {
-	b, err := a.batches.edit(next.Batch)
-	if err != nil {
-		a.deferredReadErr = err
-	}
+	b := a.batches.edit(next.Batch)
 	if b == nil {
 		return
 	}
@@ -33,39 +30,35 @@ func (a *entryApplier) countJobInBatch(old, next *model.Job) {
 
 // endFinishedBatches ends the batches whose last job or child batch finished during the current
 // command. Ending a batch may in turn end its parent, up to job.MaxBatchDepth levels.
-func (a *entryApplier) endFinishedBatches() error {
-	for i := 0; i < len(a.batches.endCheckQueue) && a.deferredReadErr == nil; i++ {
-		a.deferredReadErr = a.endBatchIfFinished(a.batches.endCheckQueue[i])
+func (a *entryApplier) endFinishedBatches() {
+	for i := 0; i < len(a.batches.endCheckQueue); i++ {
+		a.endBatchIfFinished(a.batches.endCheckQueue[i])
 	}
 	a.batches.endCheckQueue = a.batches.endCheckQueue[:0]
-	return a.deferredReadErr
 }
 
 // endBatchIfFinished ends a closed batch if all its jobs and child batches have finished. It also
 // handles a batch that has already failed: if all the failed jobs have since been retried
 // successfully, the batch ends again, this time as succeeded.
-func (a *entryApplier) endBatchIfFinished(id job.ID) error {
-	old, err := a.batches.find(id)
-	if err != nil || old == nil || old.State == job.BatchOpen || old.Unfinished() > 0 {
-		return err
+func (a *entryApplier) endBatchIfFinished(id job.ID) {
+	old := a.batches.find(id)
+	if old == nil || old.State == job.BatchOpen || old.Unfinished() > 0 {
+		return
 	}
 	next := job.BatchFailed
 	switch {
 	case old.State == job.BatchCancelling:
 		next = job.BatchCancelled
 	case old.State == job.BatchSucceeded || old.State == job.BatchCancelled:
-		return nil
+		return
 	case old.NoFailures():
 		next = job.BatchSucceeded
 	}
 	if next == old.State {
-		return nil
+		return
 	}
 	first := !old.State.Ended()
-	b, err := a.batches.edit(id)
-	if err != nil {
-		return err
-	}
+	b := a.batches.edit(id)
 	a.batches.setState(b, next)
 	if first {
 		b.FinishedAt = a.now
@@ -75,7 +68,7 @@ func (a *entryApplier) endBatchIfFinished(id job.ID) error {
 	for _, t := range callbacks {
 		a.createCallback(b, t)
 	}
-	return a.batches.countEndInParent(b, first)
+	a.batches.countEndInParent(b, first)
 }
 
 // reserveCallbackJobIDs selects the callbacks to run now that batch b has ended, and returns their

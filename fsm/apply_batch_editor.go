@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"context"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -20,27 +18,27 @@ type batchEditor struct {
 }
 
 // find returns a batch for reading, or nil if it does not exist.
-func (e *batchEditor) find(id job.ID) (*model.Batch, error) {
+func (e *batchEditor) find(id job.ID) *model.Batch {
 	if e.unstoredBatch != nil && e.unstoredBatch.ID == id {
-		return e.unstoredBatch, nil
+		return e.unstoredBatch
 	}
-	return e.table.Get(context.Background(), id)
+	return load(e.table.Get, id)
 }
 
 // edit returns a mutable copy of a batch, or nil if it does not exist. The copy is valid until edit
 // is called for another batch.
-func (e *batchEditor) edit(id job.ID) (*model.Batch, error) {
+func (e *batchEditor) edit(id job.ID) *model.Batch {
 	if e.unstoredBatch != nil && e.unstoredBatch.ID == id {
-		return e.unstoredBatch, nil
+		return e.unstoredBatch
 	}
-	old, err := e.table.Get(context.Background(), id)
-	if err != nil || old == nil {
-		return nil, err
+	old := load(e.table.Get, id)
+	if old == nil {
+		return nil
 	}
 	e.storeEditedBatch()
 	e.unstoredBatch = new(*old)
 	e.notifyCost += 2 * record.BatchSize(old) / bytesPerNotifyCost // count the size twice: once for the batch's row and once for its callbacks
-	return e.unstoredBatch, nil
+	return e.unstoredBatch
 }
 
 // storeEditedBatch writes the batch being edited, if any, to the table.
@@ -73,13 +71,13 @@ func (e *batchEditor) queueEndCheck(b *model.Batch) {
 // A batch can end twice: it fails, and later succeeds after its failed jobs are retried. For the
 // second end, pass false as the last argument. The batch is then subtracted from the parent's count
 // of failed children.
-func (e *batchEditor) countEndInParent(b *model.Batch, first bool) error {
+func (e *batchEditor) countEndInParent(b *model.Batch, first bool) {
 	if b.Parent == 0 {
-		return nil
+		return
 	}
-	p, err := e.edit(b.Parent)
-	if err != nil || p == nil {
-		return err
+	p := e.edit(b.Parent)
+	if p == nil {
+		return
 	}
 	if first {
 		p.Batches.Unfinished--
@@ -92,5 +90,4 @@ func (e *batchEditor) countEndInParent(b *model.Batch, first bool) error {
 		p.Batches.Failed++
 	}
 	e.queueEndCheck(p)
-	return nil
 }

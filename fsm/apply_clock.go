@@ -30,7 +30,7 @@ func (a *entryApplier) setClockBack() {
 
 	nowMicros := int64(a.now) * 1000
 	for _, key := range keysWhere(a.tables.RateLimitStates.Each, func(r *record.RateLimiterRow) bool { return r.LastStartMicros > nowMicros }) {
-		old, _ := a.tables.RateLimitStates.Peek(key)
+		old := a.tables.RateLimitStates.Row(key)
 		wait := max(0, old.NextStartMicros-old.LastStartMicros)
 		a.tables.RateLimitStates.Put(key, &record.RateLimiterRow{NextStartMicros: nowMicros + wait, LastStartMicros: nowMicros, LastUnits: old.LastUnits})
 	}
@@ -42,7 +42,7 @@ func (a *entryApplier) setClockBack() {
 // rewindSchedule reopens the ticks that a schedule missed when the clock jumped over them. The ticks
 // that it processed after the jump do not fire again.
 func (a *entryApplier) rewindSchedule(key model.Key) {
-	old, _ := a.tables.Schedules.Peek(key)
+	old := a.tables.Schedules.Row(key)
 	s := new(*old)
 	if s.TickCursor > s.MissedTime.Through {
 		s.ProcessedEarly = slices.DeleteFunc(slices.Clone(s.ProcessedEarly), func(r model.TimeRange) bool { return r.Through <= s.MissedTime.From })

@@ -10,9 +10,9 @@ import (
 )
 
 // initCluster sets the ID of a cluster that is new or has just been recovered.
-func (a *entryApplier) initCluster(c *command.InitCluster) error {
+func (a *entryApplier) initCluster(c *command.InitCluster) *job.Error {
 	if a.clusterID != c.PreviousClusterID {
-		return reject(job.Errorf(job.Conflict, "already_initialized", "the cluster is already initialized with ID %s", a.clusterID))
+		return job.Errorf(job.Conflict, "already_initialized", "the cluster is already initialized with ID %s", a.clusterID)
 	}
 	a.clusterID = c.ClusterID
 	if c.DefaultRetentionBytes != 0 {
@@ -29,12 +29,12 @@ func (a *entryApplier) initCluster(c *command.InitCluster) error {
 // migrateSchema raises the schema version. The migration is written to SQLite together with the
 // rows of this entry. If the schema already has the requested version or a later one, the command
 // is ignored. If this binary does not support the requested version, the node stops.
-func (a *entryApplier) migrateSchema(c *command.Migrate) error {
+func (a *entryApplier) migrateSchema(c *command.Migrate) *job.Error {
 	if c.ToVersion <= a.schemaVersion {
 		return nil
 	}
 	if c.ToVersion > a.maxSchemaVersion {
-		return schema.NewSchemaTooNewError(c.ToVersion, a.maxSchemaVersion)
+		abort(schema.NewSchemaTooNewError(c.ToVersion, a.maxSchemaVersion))
 	}
 	a.schemaVersion, a.pendingSchemaVersion = c.ToVersion, c.ToVersion
 	return nil
@@ -42,13 +42,13 @@ func (a *entryApplier) migrateSchema(c *command.Migrate) error {
 
 // trimFeed marks stored events for deletion, up to and including the log index c.ThroughIndex. The
 // current entry's events are always kept.
-func (a *entryApplier) trimFeed(c *command.TrimFeed) error {
+func (a *entryApplier) trimFeed(c *command.TrimFeed) *job.Error {
 	a.feedTrimmedIndex = max(a.feedTrimmedIndex, min(c.ThroughIndex, a.index-1))
 	return nil
 }
 
 // requestVerification arranges for the state to be hashed after the current entry has been applied.
-func (a *entryApplier) requestVerification(*command.VerifyState) error {
+func (a *entryApplier) requestVerification(*command.VerifyState) *job.Error {
 	a.verifyRequested = true
 	return nil
 }

@@ -3,12 +3,13 @@ package fsm
 import (
 	"fmt"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // commandHandler applies one kind of command. A handler is atomic: if it returns a rejection, it
 // must not have changed any state.
-type commandHandler func(*entryApplier, command.Command, *command.Result) error
+type commandHandler func(*entryApplier, command.Command, *command.Result) *job.Error
 
 // commandHandlers maps each command kind to its handler.
 var commandHandlers = [...]commandHandler{
@@ -112,34 +113,34 @@ var commandHandlers = [...]commandHandler{
 }
 
 // handlerWithResult adapts a function that fills in the result to a commandHandler.
-func handlerWithResult[C command.Command](f func(*entryApplier, C, *command.Result) error) commandHandler {
-	return func(a *entryApplier, c command.Command, r *command.Result) error {
+func handlerWithResult[C command.Command](f func(*entryApplier, C, *command.Result) *job.Error) commandHandler {
+	return func(a *entryApplier, c command.Command, r *command.Result) *job.Error {
 		own, ok := c.(C)
 		if !ok {
-			return errUnknownCommand(c)
+			abort(errUnknownCommand(c))
 		}
 		return f(a, own, r)
 	}
 }
 
 // handlerWithoutResult adapts a function that returns only an error to a commandHandler.
-func handlerWithoutResult[C command.Command](f func(*entryApplier, C) error) commandHandler {
-	return handlerWithResult(func(a *entryApplier, c C, _ *command.Result) error { return f(a, c) })
+func handlerWithoutResult[C command.Command](f func(*entryApplier, C) *job.Error) commandHandler {
+	return handlerWithResult(func(a *entryApplier, c C, _ *command.Result) *job.Error { return f(a, c) })
 }
 
 // applyCommand checks an item's namespace and required schema version, then calls the command's
 // handler.
-func (a *entryApplier) applyCommand(it *command.Item, r *command.Result) error {
+func (a *entryApplier) applyCommand(it *command.Item, r *command.Result) *job.Error {
 	if !a.tables.HasNamespace(it.Namespace) {
-		return reject(ErrNoNamespace(it.Namespace))
+		return ErrNoNamespace(it.Namespace)
 	}
 	c := it.Command
 	k := c.Kind()
 	if int(k) >= len(commandHandlers) || commandHandlers[k] == nil {
-		return errUnknownCommand(c)
+		abort(errUnknownCommand(c))
 	}
 	if a.schemaVersion < a.maxSchemaVersion && a.schemaVersion < command.MinSchemaVersion(c) {
-		return reject(command.ErrTooNew(k))
+		return command.ErrTooNew(k)
 	}
 	return commandHandlers[k](a, c, r)
 }

@@ -40,7 +40,7 @@ func TestCommandsRequireTheirSchema(t *testing.T) {
 	h := newHarness(t, Config{migrations: futureMigrations()})
 	a := newEntryApplier(h.machine.state, 1, h.now, nil)
 	err := a.applyCommand(&command.Item{Command: new(gatedCommand)}, new(command.Result))
-	if want := reject(command.ErrTooNew(command.KindVerifyState)); err == nil || err.Error() != want.Error() {
+	if want := command.ErrTooNew(command.KindVerifyState); err == nil || err.Error() != want.Error() {
 		t.Errorf("got %v, want %v", err, want)
 	}
 	for _, k := range command.Kinds() {

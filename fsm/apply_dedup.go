@@ -10,19 +10,16 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func errNotUnique(id job.ID, format string, args ...any) error {
+func errNotUnique(id job.ID, format string, args ...any) *job.Error {
 	e := job.Errorf(job.Conflict, "not_unique", "job %d has the same unique key and %s", id, fmt.Sprintf(format, args...)).
 		WithHint("see the existing job with GET /v1/jobs/%d; set unique.on_conflict to choose how duplicates are handled", id)
 	e.Job = id
-	return reject(e)
+	return e
 }
 
 // errUniqueKeyHeld is like errNotUnique, but identifies the holder only if the actor may view it.
-func (a *entryApplier) errUniqueKeyHeld(holder job.ID, effect string) error {
-	j, err := a.findJob(holder)
-	if err != nil {
-		return err
-	}
+func (a *entryApplier) errUniqueKeyHeld(holder job.ID, effect string) *job.Error {
+	j := a.findJob(holder)
 	if p := a.principalNamed(a.actor); j != nil && !p.Can(access.View, access.JobTarget(j.Namespace, j.Spec)) {
 		return errKeyHeldByOther(p, "unique key")
 	}
@@ -31,21 +28,24 @@ func (a *entryApplier) errUniqueKeyHeld(holder job.ID, effect string) error {
 
 // checkUniqueConflict rejects a submission that duplicates a unique job and cannot be merged into
 // it. It also rejects any duplicate of a job that the submitter may not act on.
-func (a *entryApplier) checkUniqueConflict(s *model.Spec) error {
-	id, err := a.dedup.jobHoldingKey(a.namespace, s)
-	if err == nil && id != 0 {
-		err = a.checkMayShareKey(s, id, "unique, debounce or collect key")
+func (a *entryApplier) checkUniqueConflict(s *model.Spec) *job.Error {
+	id := a.dedup.jobHoldingKey(a.namespace, s)
+	if id == 0 {
+		return nil
 	}
-	if err != nil || id == 0 || s.Unique == nil || s.Unique.OnConflict == job.ConflictReturn {
+	if err := a.checkMayShareKey(s, id, "unique, debounce or collect key"); err != nil {
 		return err
+	}
+	if s.Unique == nil || s.Unique.OnConflict == job.ConflictReturn {
+		return nil
 	}
 	if s.Unique.OnConflict == job.ConflictReject {
 		return errNotUnique(id, "blocks this submission")
 	}
-	j, err := a.findJob(id)
+	j := a.findJob(id)
 	switch {
-	case err != nil || j == nil:
-		return err
+	case j == nil:
+		return nil
 	case j.State.Terminal():
 		return errNotUnique(id, "cannot be replaced because it has already finished (state: %s)", j.State)
 	case j.State == job.Pending && !j.HasSavedProgress() && model.ConstraintKeyOf(j.Spec) != model.ConstraintKeyOf(s):
@@ -68,26 +68,26 @@ type duplicateMatch struct {
 
 // findDuplicate determines how an accepted submission is deduplicated. It does not modify any
 // state.
-func (a *entryApplier) findDuplicate(s *model.Spec) (m duplicateMatch, err error) {
-	id, err := a.dedup.jobHoldingKey(a.namespace, s)
-	if err != nil || id == 0 {
-		return m, err
+func (a *entryApplier) findDuplicate(s *model.Spec) (m duplicateMatch) {
+	id := a.dedup.jobHoldingKey(a.namespace, s)
+	if id == 0 {
+		return m
 	}
 	if u := s.Unique; u != nil && u.OnConflict != job.ConflictReplace {
-		return duplicateMatch{existingID: id, outcome: job.DedupReturned}, nil
+		return duplicateMatch{existingID: id, outcome: job.DedupReturned}
 	}
-	old, err := a.findJob(id)
+	old := a.findJob(id)
 	switch {
-	case err != nil || old == nil || s.Collect != nil && old.Collected == nil:
-		return m, err
+	case old == nil || s.Collect != nil && old.Collected == nil:
+		return m
 	case s.Collect != nil:
-		return duplicateMatch{id, job.DedupCollected, old}, nil
+		return duplicateMatch{id, job.DedupCollected, old}
 	case !model.ActionAllowed(old.State, model.ActReplace) || old.HasSavedProgress():
-		return duplicateMatch{existingID: id, existingJob: old}, nil
+		return duplicateMatch{existingID: id, existingJob: old}
 	case s.Debounce != nil:
-		return duplicateMatch{id, job.DedupDebounced, old}, nil
+		return duplicateMatch{id, job.DedupDebounced, old}
 	}
-	return duplicateMatch{id, job.DedupReplaced, old}, nil
+	return duplicateMatch{id, job.DedupReplaced, old}
 }
 
 // mergeIntoDuplicate tries to merge an accepted submission into an existing job with the same
@@ -96,16 +96,16 @@ func (a *entryApplier) findDuplicate(s *model.Spec) (m duplicateMatch, err error
 //
 // In some cases the new job must wait for the existing job to finish. mergeIntoDuplicate then
 // returns the existing job's ID as the predecessor.
-func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) (predecessor job.ID, err error) {
-	m, err := a.findDuplicate(&c.Spec)
-	if err != nil || m.existingID == 0 {
-		return 0, err
+func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) (predecessor job.ID) {
+	m := a.findDuplicate(&c.Spec)
+	if m.existingID == 0 {
+		return 0
 	}
 	switch m.outcome {
 	case job.DedupReturned:
 	case job.DedupCollected:
 		if !a.collectPayload(m.existingJob, c.Spec.Payload) {
-			return 0, nil
+			return 0
 		}
 		a.auditChangedJob(m.existingJob, c.Spec.CreatedBy)
 	case job.DedupReplaced, job.DedupDebounced:
@@ -114,10 +114,10 @@ func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) 
 		j := new(*m.existingJob)
 		a.dedup.release(j) // the new job takes over the key
 		a.putJobRow(m.existingJob, j)
-		return j.ID, nil
+		return j.ID
 	}
 	r.Job, r.Existing, r.DedupOutcome = m.existingID, true, m.outcome
-	return 0, nil
+	return 0
 }
 
 // replaceJob replaces the spec of a waiting job with the spec of a newer submission and resets the

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"context"
 	"encoding/binary"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -40,37 +39,36 @@ func (d dedupKeyStore) release(j *model.Job) {
 
 // releaseForDeletedJob frees the deduplication key of the deleted job j. The key may have expired
 // and been acquired by another job. In that case, the other job keeps the key.
-func (d dedupKeyStore) releaseForDeletedJob(j *model.Job) error {
+func (d dedupKeyStore) releaseForDeletedJob(j *model.Job) {
 	if !hasDedupKey(j) {
-		return nil
+		return
 	}
 	key := model.KeyOf(j.Namespace, j.Relations.DedupKey)
-	owner, err := d.table.Get(context.Background(), key)
-	if err == nil && owner.ID == j.ID {
+	owner := load(d.table.Get, key)
+	if owner.ID == j.ID {
 		d.table.Remove(key)
 	}
-	return err
 }
 
 // jobHoldingKey returns the job that holds the key of a submission, or 0.
-func (d dedupKeyStore) jobHoldingKey(namespace string, s *model.Spec) (job.ID, error) {
+func (d dedupKeyStore) jobHoldingKey(namespace string, s *model.Spec) job.ID {
 	dedupKey := record.DedupKey(s)
 	if dedupKey == "" {
-		return 0, nil
+		return 0
 	}
-	owner, err := d.table.Get(context.Background(), model.KeyOf(namespace, dedupKey))
-	if err != nil || owner.ExpiresAt() != 0 && owner.ExpiresAt() <= d.now {
-		return 0, err
+	owner := load(d.table.Get, model.KeyOf(namespace, dedupKey))
+	if owner.ExpiresAt() != 0 && owner.ExpiresAt() <= d.now {
+		return 0
 	}
-	return owner.ID, nil
+	return owner.ID
 }
 
 // jobBlockingRetry checks whether the finished unique job j can be retried. If another job now
 // holds j's deduplication key, the retry would create a duplicate. jobBlockingRetry returns the ID
 // of that other job, or 0 if there is none.
-func (d dedupKeyStore) jobBlockingRetry(j *model.Job) (job.ID, error) {
+func (d dedupKeyStore) jobBlockingRetry(j *model.Job) job.ID {
 	if j.Unique == nil || j.Unique.Period > 0 || hasDedupKey(j) || !j.State.Terminal() {
-		return 0, nil
+		return 0
 	}
 	return d.jobHoldingKey(j.Namespace, j.Spec)
 }

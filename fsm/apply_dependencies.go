@@ -92,38 +92,34 @@ func (a *entryApplier) updateRelations(old, next *model.Job) {
 }
 
 // drainRelationUpdates processes the queues in pendingSideEffects until they are empty.
-func (a *entryApplier) drainRelationUpdates() (err error) {
-	for err == nil {
+func (a *entryApplier) drainRelationUpdates() {
+	for {
 		switch {
 		case len(a.pendingUnlinks) > 0:
 			u := a.pendingUnlinks[0]
 			a.pendingUnlinks = a.pendingUnlinks[1:]
-			err = a.unlinkDependent(u)
+			a.unlinkDependent(u)
 		case len(a.dedupReacquireQueue) > 0:
 			id := a.dedupReacquireQueue[0]
 			a.dedupReacquireQueue = a.dedupReacquireQueue[1:]
-			err = a.reacquireDedupKey(id)
+			a.reacquireDedupKey(id)
 		case len(a.finishedWithDependents) > 0:
 			id := a.finishedWithDependents[0]
 			a.finishedWithDependents = a.finishedWithDependents[1:]
-			err = a.notifyDependents(id)
+			a.notifyDependents(id)
 		default:
-			return nil
+			return
 		}
 	}
-	return err
 }
 
 // unlinkDependent removes a job from the list of dependents of each job that it depended on.
-func (a *entryApplier) unlinkDependent(u pendingDependencyCleanup) error {
+func (a *entryApplier) unlinkDependent(u pendingDependencyCleanup) {
 	for _, id := range u.dependencies {
 		if id == u.skipDependencyID {
 			continue
 		}
-		old, err := a.findJob(id)
-		if err != nil {
-			return err
-		}
+		old := a.findJob(id)
 		if old == nil || !old.HasDependents() {
 			continue
 		}
@@ -134,7 +130,6 @@ func (a *entryApplier) unlinkDependent(u pendingDependencyCleanup) error {
 			a.dedupReacquireQueue = append(a.dedupReacquireQueue, id) // the dependent may have taken this job's deduplication key, so this job may need to reacquire it
 		}
 	}
-	return nil
 }
 
 // storeRelations stores a new version of a job in which only Relations has changed.
@@ -146,18 +141,17 @@ func (a *entryApplier) storeRelations(old *model.Job, relations model.Relations)
 
 // reacquireDedupKey gives a unique job its deduplication key back. It does nothing if another job
 // now holds the key.
-func (a *entryApplier) reacquireDedupKey(id job.ID) error {
-	old, err := a.findJob(id)
-	if err != nil || old == nil || hasDedupKey(old) || !retainsDedupKey(old) {
-		return err
+func (a *entryApplier) reacquireDedupKey(id job.ID) {
+	old := a.findJob(id)
+	if old == nil || hasDedupKey(old) || !retainsDedupKey(old) {
+		return
 	}
-	if other, err := a.dedup.jobHoldingKey(old.Namespace, old.Spec); err != nil || other != 0 {
-		return err
+	if other := a.dedup.jobHoldingKey(old.Namespace, old.Spec); other != 0 {
+		return
 	}
 	j := new(*old)
 	a.dedup.acquire(j)
 	a.putJobRow(old, j)
-	return nil
 }
 
 // notifyDependents updates the jobs that depend on a finished job.
@@ -165,23 +159,18 @@ func (a *entryApplier) reacquireDedupKey(id job.ID) error {
 // One log entry may do only a limited amount of this work (see maxNotifyCostPerEntry). If the limit
 // is reached, notifyDependents stops and emits an event. The leader then proposes command.NotifyDependents
 // to notify the remaining dependents.
-func (a *entryApplier) notifyDependents(id job.ID) error {
-	done, err := a.findJob(id)
-	if err != nil || done == nil || !done.NotifyingDependents() {
-		return err
+func (a *entryApplier) notifyDependents(id job.ID) {
+	done := a.findJob(id)
+	if done == nil || !done.NotifyingDependents() {
+		return
 	}
 	relations := model.CopyRelations(done)
 	a.notifyingDependencyID = id
 	for len(relations.Dependents) > 0 && a.notifyCostInEntry+a.batches.notifyCost < maxNotifyCostPerEntry && a.unlinkedDependencyBytes <= maxUnlinkedBytes {
 		next := relations.Dependents[0]
 		relations.Dependents = relations.Dependents[1:]
-		waits, err := a.notifyDependent(next, done)
-		if err == nil {
-			err = a.endFinishedBatches() // end batches inside the loop, so that their cost counts toward maxNotifyCostPerEntry
-		}
-		if err != nil {
-			return err
-		}
+		waits := a.notifyDependent(next, done)
+		a.endFinishedBatches() // inside the loop, so that their cost counts toward maxNotifyCostPerEntry
 		if waits {
 			relations.DependentsAwaitingRetry = append(relations.DependentsAwaitingRetry, next)
 		}
@@ -194,16 +183,15 @@ func (a *entryApplier) notifyDependents(id job.ID) error {
 		a.events.emitJob(job.JobReleasingDependents, j).Detail = fmt.Sprintf("%d dependent jobs remain to be notified", rest)
 	}
 	a.putJobRow(done, j)
-	return nil
 }
 
 // notifyDependent updates the job with the given ID after one of its dependencies has finished. The
 // "done" argument is that dependency. notifyDependent returns true if the job must keep waiting,
 // because the dependency did not succeed and has to be retried first.
-func (a *entryApplier) notifyDependent(id job.ID, done *model.Job) (waits bool, err error) {
-	old, err := a.findJob(id)
-	if err != nil || old == nil || !model.TransitionAllowed(old.State, model.ActMakeReady, job.Pending) || !slices.Contains(old.WaitingFor, done.ID) {
-		return false, err
+func (a *entryApplier) notifyDependent(id job.ID, done *model.Job) (waits bool) {
+	old := a.findJob(id)
+	if old == nil || !model.TransitionAllowed(old.State, model.ActMakeReady, job.Pending) || !slices.Contains(old.WaitingFor, done.ID) {
+		return false
 	}
 	a.notifyCostInEntry += 1 + record.JobSize(old)/bytesPerNotifyCost
 	j := new(*old)
@@ -216,9 +204,7 @@ func (a *entryApplier) notifyDependent(id job.ID, done *model.Job) (waits bool, 
 	case dependencyFailed:
 		a.failByDependency(j, done)
 		event = job.JobFailed
-		if err := a.countUnlinkedBytes(old, done.ID); err != nil {
-			return false, err
-		}
+		a.countUnlinkedBytes(old, done.ID)
 	case dependencySatisfied:
 		if j.WaitingFor = withoutID(old.WaitingFor, done.ID); len(j.WaitingFor) > 0 {
 			break
@@ -233,14 +219,14 @@ func (a *entryApplier) notifyDependent(id job.ID, done *model.Job) (waits bool, 
 	}
 	a.storeJob(old, j)
 	a.events.emitJob(event, j).Detail = text
-	return waits, nil
+	return waits
 }
 
 // countUnlinkedBytes records the cost of unlinking the failed job j from its dependencies. Each
 // dependency's row lists j and must be rewritten, so the row's size is added to
 // unlinkedDependencyBytes. A row is counted at most once per log entry. The dependency with the ID
 // "except" is skipped.
-func (a *entryApplier) countUnlinkedBytes(j *model.Job, except job.ID) error {
+func (a *entryApplier) countUnlinkedBytes(j *model.Job, except job.ID) {
 	for _, id := range j.WaitingFor {
 		if id == except || a.countedDependencyIDs[id] {
 			continue
@@ -249,15 +235,11 @@ func (a *entryApplier) countUnlinkedBytes(j *model.Job, except job.ID) error {
 			a.countedDependencyIDs = map[job.ID]bool{}
 		}
 		a.countedDependencyIDs[id] = true
-		other, err := a.findJob(id)
-		if err != nil {
-			return err
-		}
+		other := a.findJob(id)
 		if other != nil {
 			a.unlinkedDependencyBytes += record.JobSize(other)
 		}
 	}
-	return nil
 }
 
 // dependencyStatus describes how a dependency's state affects its dependent.
@@ -301,16 +283,16 @@ func (a *entryApplier) failByDependency(j, on *model.Job) {
 // loadDependency is like findJob, but also keeps the loaded rows in dependencyCache until the end
 // of the entry. The jobs of a batch may share more dependencies than fit in the row cache. Without
 // dependencyCache, those dependencies would be loaded again for every job in the batch.
-func (a *entryApplier) loadDependency(id job.ID) (*model.Job, error) {
+func (a *entryApplier) loadDependency(id job.ID) *model.Job {
 	// Check the row cache before dependencyCache. If this log entry has changed or deleted the job,
 	// only the row cache reflects that change.
 	if j, ok := a.tables.Jobs.Peek(id); ok {
-		return j, nil
+		return j
 	}
 	if j := a.dependencyCache[id]; j != nil {
-		return j, nil
+		return j
 	}
-	j, err := a.findJob(id)
+	j := a.findJob(id)
 	if j != nil && a.dependencyCacheBytes <= maxUnlinkedBytes {
 		if a.dependencyCache == nil {
 			a.dependencyCache = map[job.ID]*model.Job{}
@@ -318,17 +300,14 @@ func (a *entryApplier) loadDependency(id job.ID) (*model.Job, error) {
 		a.dependencyCache[id] = j
 		a.dependencyCacheBytes += record.JobSize(j)
 	}
-	return j, err
+	return j
 }
 
 // pendingDependencies returns the listed dependencies that are not yet satisfied. Its second result
 // is the first dependency whose outcome must make the dependent job fail, or nil if there is none.
-func (a *entryApplier) pendingDependencies(s *model.Spec, on []job.ID) (waits []*model.Job, failed *model.Job, err error) {
+func (a *entryApplier) pendingDependencies(s *model.Spec, on []job.ID) (waits []*model.Job, failed *model.Job) {
 	for _, id := range on {
-		j, err := a.loadDependency(id)
-		if err != nil {
-			return nil, nil, err
-		}
+		j := a.loadDependency(id)
 		switch statusOfDependency(j, s) {
 		case dependencySatisfied:
 			continue
@@ -338,18 +317,15 @@ func (a *entryApplier) pendingDependencies(s *model.Spec, on []job.ID) (waits []
 		}
 		waits = append(waits, j)
 	}
-	return waits, failed, nil
+	return waits, failed
 }
 
 // linkDependencies makes j wait for the listed jobs. Call it before j is stored.
 //
 // The last argument is true if j is being retried. In that case, j does not fail because of a
 // failed dependency. It waits instead, because the dependency may be retried too.
-func (a *entryApplier) linkDependencies(j *model.Job, on []job.ID, again bool) error {
-	waits, failed, err := a.pendingDependencies(j.Spec, on)
-	if err != nil {
-		return err
-	}
+func (a *entryApplier) linkDependencies(j *model.Job, on []job.ID, again bool) {
+	waits, failed := a.pendingDependencies(j.Spec, on)
 	if again {
 		failed = nil
 	}
@@ -357,9 +333,9 @@ func (a *entryApplier) linkDependencies(j *model.Job, on []job.ID, again bool) e
 	switch {
 	case failed != nil:
 		a.failByDependency(j, failed)
-		return nil
+		return
 	case len(waits) == 0:
-		return nil
+		return
 	}
 	for _, x := range waits {
 		relations := model.CopyRelations(x)
@@ -371,7 +347,6 @@ func (a *entryApplier) linkDependencies(j *model.Job, on []job.ID, again bool) e
 		a.storeRelations(x, relations)
 	}
 	j.State, j.ReadyAt = job.Scheduled, 0
-	return nil
 }
 
 func jobIDs(jobs []*model.Job) (ids []job.ID) {
@@ -388,15 +363,12 @@ func jobIDs(jobs []*model.Job) (ids []job.ID) {
 //   - If predecessor is nonzero, it makes j wait for that job too.
 //   - If j uses debouncing or collecting, it starts the waiting period.
 //   - If j is deduplicated, it acquires j's deduplication key.
-func (a *entryApplier) linkNewJob(j *model.Job, predecessor job.ID, done []job.ID) error {
-	if err := a.linkDependencies(j, record.JobsToWaitFor(j.Spec, predecessor, done), false); err != nil {
-		return err
-	}
+func (a *entryApplier) linkNewJob(j *model.Job, predecessor job.ID, done []job.ID) {
+	a.linkDependencies(j, record.JobsToWaitFor(j.Spec, predecessor, done), false)
 	a.startDebounceOrCollect(j)
 	if j.Deduplicates() && retainsDedupKey(j) {
 		a.dedup.acquire(j)
 	}
-	return nil
 }
 
 // startDebounceOrCollect schedules a new debounced or collecting job to wait for more submissions.
@@ -415,14 +387,14 @@ func (a *entryApplier) startDebounceOrCollect(j *model.Job) {
 //
 // A submission may also depend on earlier items of the same request. itemIndex is the submission's
 // own position in that request.
-func (a *entryApplier) checkDependencies(c *command.Submit, itemIndex int) error {
+func (a *entryApplier) checkDependencies(c *command.Submit, itemIndex int) *job.Error {
 	d := c.Spec.DependsOn
 	if d == nil {
 		return nil
 	}
 	for _, i := range d.Items {
 		if i < 0 || i >= itemIndex {
-			return reject(job.Errorf(job.Invalid, "unknown_dependency", "depends_on.items contains index %d, which does not refer to an earlier job in the same atomic batch", i))
+			return job.Errorf(job.Invalid, "unknown_dependency", "depends_on.items contains index %d, which does not refer to an earlier job in the same atomic batch", i)
 		}
 	}
 	by := a.principalNamed(c.Spec.CreatedBy)
@@ -430,17 +402,15 @@ func (a *entryApplier) checkDependencies(c *command.Submit, itemIndex int) error
 		if slices.Contains(c.CompletedDeps, id) {
 			continue
 		}
-		j, err := a.loadDependency(id)
+		j := a.loadDependency(id)
 		switch {
-		case err != nil:
-			return err
 		case j == nil || j.Namespace != a.namespace || !by.Can(access.View, access.JobTarget(j.Namespace, j.Spec)):
-			return reject(job.Errorf(job.Invalid, "unknown_dependency", "job %d in depends_on does not exist", id).
+			return job.Errorf(job.Invalid, "unknown_dependency", "job %d in depends_on does not exist", id).
 				WithHint("submit dependencies first, or submit all the jobs in one atomic batch; " +
-					"finished jobs are deleted after their retention period"))
+					"finished jobs are deleted after their retention period")
 		case j.Relations != nil && len(j.Relations.Dependents)+len(j.Relations.DependentsAwaitingRetry) >= job.MaxDependents:
-			return reject(job.Errorf(job.Overloaded, "too_many_dependents", "the limit of %d dependents has been reached for job %d", job.MaxDependents, id).
-				WithHint("add one intermediate job that depends on that job, and make the other jobs depend on the intermediate job"))
+			return job.Errorf(job.Overloaded, "too_many_dependents", "the limit of %d dependents has been reached for job %d", job.MaxDependents, id).
+				WithHint("add one intermediate job that depends on that job, and make the other jobs depend on the intermediate job")
 		}
 	}
 	return nil
@@ -448,7 +418,7 @@ func (a *entryApplier) checkDependencies(c *command.Submit, itemIndex int) error
 
 // resumeNotifyingDependents continues to notify the dependents of a finished job after an earlier
 // log entry stopped at maxNotifyCostPerEntry.
-func (a *entryApplier) resumeNotifyingDependents(c *command.NotifyDependents) error {
+func (a *entryApplier) resumeNotifyingDependents(c *command.NotifyDependents) *job.Error {
 	a.finishedWithDependents = append(a.finishedWithDependents, c.Job)
 	return nil
 }

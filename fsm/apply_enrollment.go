@@ -28,12 +28,12 @@ func ErrNoEnrollment(agent string) *job.Error {
 	return job.Errorf(job.NotFound, "enrollment_not_found", "agent %q is not enrolled", agent)
 }
 
-func (a *entryApplier) createJoinToken(c *command.CreateJoinToken) error {
+func (a *entryApplier) createJoinToken(c *command.CreateJoinToken) *job.Error {
 	switch {
 	case a.tables.JoinToken(c.Token.ID) != nil:
 		return nil
 	case !a.tables.HasNamespace(a.namespace):
-		return reject(ErrNoNamespace(a.namespace))
+		return ErrNoNamespace(a.namespace)
 	}
 	count := 0
 	a.tables.JoinTokens.Each(func(_ model.Key, t *model.JoinToken) {
@@ -42,8 +42,8 @@ func (a *entryApplier) createJoinToken(c *command.CreateJoinToken) error {
 		}
 	})
 	if count >= maxJoinTokensPerNamespace {
-		return reject(job.Errorf(job.Conflict, "too_many_tokens", "the namespace already has %d join tokens, which is the limit", count).
-			WithHint("revoke a join token that you no longer need"))
+		return job.Errorf(job.Conflict, "too_many_tokens", "the namespace already has %d join tokens, which is the limit", count).
+			WithHint("revoke a join token that you no longer need")
 	}
 	tables.RemoveWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool { return t.ExpiresAt <= a.now })
 	next := new(c.Token)
@@ -52,9 +52,9 @@ func (a *entryApplier) createJoinToken(c *command.CreateJoinToken) error {
 	return nil
 }
 
-func (a *entryApplier) revokeJoinToken(c *command.RevokeJoinToken) error {
+func (a *entryApplier) revokeJoinToken(c *command.RevokeJoinToken) *job.Error {
 	if t := a.tables.JoinToken(c.ID); t == nil || t.Namespace != a.namespace {
-		return reject(ErrNoToken(c.ID))
+		return ErrNoToken(c.ID)
 	}
 	a.tables.JoinTokens.Remove(model.Key(c.ID))
 	return nil
@@ -77,8 +77,8 @@ func checkEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, no
 		return job.Errorf(job.Unauthorized, CodeInvalidJoinToken, format, args...).
 			WithHint("ask an administrator to run `orrery agents join-token create`")
 	}
-	row, _ := s.Agents.Peek(key)
-	revokedKey, _ := s.RevokedKeys.Peek(model.Key(model.TokenID(c.KeyHash)))
+	row := s.Agents.Row(key)
+	revokedKey := s.RevokedKeys.Row(model.Key(model.TokenID(c.KeyHash)))
 	switch t := s.JoinToken(model.TokenID(c.JoinTokenHash)); {
 	case t == nil || t.Namespace != namespace || subtle.ConstantTimeCompare(t.Hash, c.JoinTokenHash) != 1:
 		return nil, invalid("the join token has expired or was revoked, or this cluster did not issue it")
@@ -112,9 +112,9 @@ func errEnrollmentRevoked(agent string) *job.Error {
 		WithHint("to enroll it again, delete its key file if it has one, and ask an administrator to run `orrery agents enrollment rm`")
 }
 
-func (a *entryApplier) enrollAgent(c *command.EnrollAgent) error {
+func (a *entryApplier) enrollAgent(c *command.EnrollAgent) *job.Error {
 	if old, err := checkEnrollment(a.tables, a.namespace, c, a.now); err != nil {
-		return reject(err)
+		return err
 	} else if old != nil {
 		return nil
 	}
@@ -130,11 +130,12 @@ func (a *entryApplier) enrollAgent(c *command.EnrollAgent) error {
 	}
 	a.tables.Enrollments.Put(next.Key(), next)
 	// An operator assigned any existing labels to the previous holder of this ID.
-	return a.updateAgents([]string{string(next.Key())}, new(command.Result), job.AgentChanged, func(row *model.Agent) (string, bool) {
+	a.updateAgents([]string{string(next.Key())}, new(command.Result), job.AgentChanged, func(row *model.Agent) (string, bool) {
 		hadLabels := len(row.ServerLabels) > 0
 		row.ServerLabels = nil
 		return "labels removed, because a new key enrolled", hadLabels
 	})
+	return nil
 }
 
 // createAgentIdentity marks e as approved, and stores its identity and key.
@@ -158,18 +159,18 @@ func (a *entryApplier) deleteAgentIdentity(e *model.Enrollment) {
 	a.accessChanged = true
 }
 
-func (a *entryApplier) approveEnrollment(c *command.ApproveEnrollment) error {
+func (a *entryApplier) approveEnrollment(c *command.ApproveEnrollment) *job.Error {
 	old := a.tables.Enrollment(model.KeyOf(a.namespace, c.Agent))
 	switch {
 	case old == nil:
-		return reject(ErrNoEnrollment(c.Agent))
+		return ErrNoEnrollment(c.Agent)
 	case old.State == job.EnrollmentApproved:
 		return nil
 	case old.State == job.EnrollmentRevoked:
-		return reject(job.Errorf(job.Conflict, "enrollment_revoked", "the enrollment of agent %q was revoked, so it cannot be approved", c.Agent).
-			WithHint("run `orrery agents enrollment rm`, and enroll the agent again"))
+		return job.Errorf(job.Conflict, "enrollment_revoked", "the enrollment of agent %q was revoked, so it cannot be approved", c.Agent).
+			WithHint("run `orrery agents enrollment rm`, and enroll the agent again")
 	case a.tables.Token(old.KeyID) != nil:
-		return reject(errKeyInUse)
+		return errKeyInUse
 	}
 	next := new(*old)
 	next.DecidedBy = a.actor
@@ -178,10 +179,10 @@ func (a *entryApplier) approveEnrollment(c *command.ApproveEnrollment) error {
 	return nil
 }
 
-func (a *entryApplier) revokeEnrollment(c *command.RevokeEnrollment) error {
+func (a *entryApplier) revokeEnrollment(c *command.RevokeEnrollment) *job.Error {
 	old := a.tables.Enrollment(model.KeyOf(a.namespace, c.Agent))
 	if old == nil {
-		return reject(ErrNoEnrollment(c.Agent))
+		return ErrNoEnrollment(c.Agent)
 	}
 	next := new(*old)
 	next.State, next.DecidedBy = job.EnrollmentRevoked, a.actor
@@ -191,14 +192,14 @@ func (a *entryApplier) revokeEnrollment(c *command.RevokeEnrollment) error {
 	return nil
 }
 
-func (a *entryApplier) deleteEnrollment(c *command.DeleteEnrollment) error {
+func (a *entryApplier) deleteEnrollment(c *command.DeleteEnrollment) *job.Error {
 	old := a.tables.Enrollment(model.KeyOf(a.namespace, c.Agent))
 	switch {
 	case old == nil:
-		return reject(ErrNoEnrollment(c.Agent))
+		return ErrNoEnrollment(c.Agent)
 	case old.State != job.EnrollmentRevoked:
-		return reject(job.Errorf(job.Conflict, "enrollment_active", "the enrollment of agent %q is %s, and only a revoked enrollment can be deleted", c.Agent, old.State).
-			WithHint("run `orrery agents enrollment revoke` first"))
+		return job.Errorf(job.Conflict, "enrollment_active", "the enrollment of agent %q is %s, and only a revoked enrollment can be deleted", c.Agent, old.State).
+			WithHint("run `orrery agents enrollment revoke` first")
 	}
 	a.removeEnrollment(old)
 	return nil
@@ -212,11 +213,11 @@ func (a *entryApplier) removeEnrollment(e *model.Enrollment) {
 // isAbandoned reports whether e can be pruned: the agent kept its key only in memory, and has no row in
 // the agents table. Revoked enrollments are kept, so that their IDs cannot enroll again.
 func isAbandoned(s *tables.Set, e *model.Enrollment) bool {
-	row, _ := s.Agents.Peek(e.Key())
+	row := s.Agents.Row(e.Key())
 	return e.Ephemeral && e.State != job.EnrollmentRevoked && row == nil
 }
 
-func (a *entryApplier) pruneEnrollments(c *command.PruneEnrollments) error {
+func (a *entryApplier) pruneEnrollments(c *command.PruneEnrollments) *job.Error {
 	for _, id := range c.IDs {
 		if e := a.tables.Enrollment(model.Key(id)); e != nil && isAbandoned(a.tables, e) {
 			a.removeEnrollment(e)

@@ -124,9 +124,9 @@ func eventSubject(t job.EventType, key model.Key) model.Subject {
 
 // emitCustomEvent adds a client's custom event to the feed. It rejects built-in types, because the
 // leader's services rely on built-in events to describe real changes.
-func (a *entryApplier) emitCustomEvent(c *command.EmitEvent, r *command.Result) error {
+func (a *entryApplier) emitCustomEvent(c *command.EmitEvent, r *command.Result) *job.Error {
 	if t := job.EventType(c.Event.Type); !t.IsCustom() {
-		return reject(job.Errorf(job.Invalid, "invalid_value", "%s is a built-in event type, which only Orrery can emit", t))
+		return job.Errorf(job.Invalid, "invalid_value", "%s is a built-in event type, which only Orrery can emit", t)
 	}
 	r.EventPosition = a.events.nextID().N
 	a.events.emitCustom(a.namespace, &c.Event, 0)
@@ -136,12 +136,9 @@ func (a *entryApplier) emitCustomEvent(c *command.EmitEvent, r *command.Result) 
 // emitStepEvents adds the events of a run's "emit" steps to the feed. If r is a child run that
 // executes a loop iteration, the events carry the ID of the enclosing workflow run instead of r's
 // ID. This matches the value of run.id in expressions.
-func (a *entryApplier) emitStepEvents(r *model.Run, events []model.CustomEvent) error {
+func (a *entryApplier) emitStepEvents(r *model.Run, events []model.CustomEvent) {
 	for len(events) > 0 && r.LoopStep != "" && r.Parent != nil {
-		parent, err := a.findRun(r.Parent.Run)
-		if err != nil {
-			return err
-		}
+		parent := a.findRun(r.Parent.Run)
 		if parent == nil {
 			break
 		}
@@ -150,5 +147,4 @@ func (a *entryApplier) emitStepEvents(r *model.Run, events []model.CustomEvent) 
 	for i := range events {
 		a.events.emitCustom(r.Namespace, &events[i], r.ID).Initiator = r.CreatedBy
 	}
-	return nil
 }

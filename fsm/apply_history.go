@@ -14,7 +14,7 @@ func (a *entryApplier) advanceHistory() {
 }
 
 // recordUptime has nothing to do, because advanceHistory runs for every entry.
-func (*entryApplier) recordUptime(*command.RecordUptime) error { return nil }
+func (*entryApplier) recordUptime(*command.RecordUptime) *job.Error { return nil }
 
 // jobHistory returns the statistics to which an event of j must be added.
 func (a *entryApplier) jobHistory(j *model.Job) *record.HistoryStats {

@@ -24,18 +24,18 @@ func ErrNoToken(id string) *job.Error {
 	return job.Errorf(job.NotFound, "token_not_found", "token %q not found", id)
 }
 
-func (a *entryApplier) setIdentity(c *command.SetIdentity, r *command.Result) error {
+func (a *entryApplier) setIdentity(c *command.SetIdentity, r *command.Result) *job.Error {
 	next := &model.Identity{Name: c.Name, CreatedAt: a.now, CreatedBy: a.actor}
 	if old := a.tables.Identity(c.Name); old != nil {
 		*next, r.Existing = *old, true
 	}
 	if !c.Precondition.Holds(next.Rev) {
-		return reject(job.Errorf(job.Conflict, "revision_conflict", "identity %s has been created, modified or deleted since you read it", c.Name).
-			WithHint("fetch the identity again and reapply your change"))
+		return job.Errorf(job.Conflict, "revision_conflict", "identity %s has been created, modified or deleted since you read it", c.Name).
+			WithHint("fetch the identity again and reapply your change")
 	}
 	for i := range c.Roles {
 		if ns := c.Roles[i].Namespace; ns != access.AllNamespaces && ns != job.DefaultNamespace && !a.tables.HasNamespace(ns) {
-			return reject(ErrNoNamespace(ns))
+			return ErrNoNamespace(ns)
 		}
 	}
 	next.Description, next.Roles = c.Description, c.Roles
@@ -53,9 +53,9 @@ func (a *entryApplier) storeIdentity(next *model.Identity) {
 	}
 }
 
-func (a *entryApplier) deleteIdentity(c *command.DeleteIdentity) error {
+func (a *entryApplier) deleteIdentity(c *command.DeleteIdentity) *job.Error {
 	if a.tables.Identity(c.Name) == nil {
-		return reject(ErrNoIdentity(c.Name))
+		return ErrNoIdentity(c.Name)
 	}
 	a.tables.Identities.Remove(model.Key(c.Name))
 	a.removeOwner("identity", "", c.Name)
@@ -86,7 +86,7 @@ func (a *entryApplier) removeRolesInNamespace(namespace string) {
 	}
 }
 
-func (a *entryApplier) createToken(c *command.CreateToken) error {
+func (a *entryApplier) createToken(c *command.CreateToken) *job.Error {
 	next := new(c.Token)
 	switch {
 	case a.tables.Token(next.ID) != nil:
@@ -94,7 +94,7 @@ func (a *entryApplier) createToken(c *command.CreateToken) error {
 	case next.Kind == model.TokenKindSession:
 		return a.createSession(c)
 	case a.tables.Identity(next.Identity) == nil:
-		return reject(ErrNoIdentity(next.Identity))
+		return ErrNoIdentity(next.Identity)
 	}
 	count := 0
 	a.tables.Tokens.Each(func(_ model.Key, t *model.Token) {
@@ -103,8 +103,8 @@ func (a *entryApplier) createToken(c *command.CreateToken) error {
 		}
 	})
 	if count >= maxTokensPerIdentity {
-		return reject(job.Errorf(job.Conflict, "too_many_tokens", "identity %s already has %d tokens, which is the limit", next.Identity, count).
-			WithHint("revoke a token that you no longer need"))
+		return job.Errorf(job.Conflict, "too_many_tokens", "identity %s already has %d tokens, which is the limit", next.Identity, count).
+			WithHint("revoke a token that you no longer need")
 	}
 	tables.RemoveWhere(a.tables.Tokens, func(t *model.Token) bool { return t.ExpiredAt(a.now) })
 	next.CreatedAt, next.CreatedBy = a.now, a.actor
@@ -115,10 +115,10 @@ func (a *entryApplier) createToken(c *command.CreateToken) error {
 	return nil
 }
 
-func (a *entryApplier) revokeToken(c *command.RevokeToken) error {
+func (a *entryApplier) revokeToken(c *command.RevokeToken) *job.Error {
 	switch old := a.tables.Token(c.ID); {
 	case old == nil:
-		return reject(ErrNoToken(c.ID))
+		return ErrNoToken(c.ID)
 	case old.Kind == model.AgentKeyKind:
 		a.recordRevokedKey(c.ID, old.Identity)
 	}

@@ -41,14 +41,13 @@ func (a *entryApplier) inheritInitiators(r, origin *model.Run) {
 }
 
 // addStartInitiators sets the initiators of the new run that c starts.
-func (a *entryApplier) addStartInitiators(r *model.Run, c *command.StartRun) error {
+func (a *entryApplier) addStartInitiators(r *model.Run, c *command.StartRun) {
 	a.addInitiators(r, a.actor, c.Initiator)
 	if c.TriggeringRunID == 0 {
-		return nil
+		return
 	}
-	origin, err := a.findRun(c.TriggeringRunID)
+	origin := a.findRun(c.TriggeringRunID)
 	if origin != nil {
 		a.inheritInitiators(r, origin)
 	}
-	return err
 }

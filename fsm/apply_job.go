@@ -8,12 +8,9 @@ import (
 )
 
 // markJobsReady moves the listed scheduled jobs to pending if they are due.
-func (a *entryApplier) markJobsReady(c *command.MarkPending, r *command.Result) error {
+func (a *entryApplier) markJobsReady(c *command.MarkPending, r *command.Result) *job.Error {
 	for _, id := range c.Jobs {
-		old, err := a.findJob(id)
-		if err != nil {
-			return err
-		}
+		old := a.findJob(id)
 		// Check again that the job is due. It may have been rescheduled for a later time after the
 		// leader proposed this command.
 		if old == nil || !model.TransitionAllowed(old.State, model.ActMakeReady, job.Pending) || record.IndexedReadyAt(old) > a.now {
@@ -35,20 +32,20 @@ func (a *entryApplier) markJobsReady(c *command.MarkPending, r *command.Result) 
 
 // requireJobAtRev returns a job in the command's namespace, or a rejection if the job does not
 // exist. If rev is nonzero, it also returns a rejection unless the job has that revision.
-func (a *entryApplier) requireJobAtRev(id job.ID, rev uint64) (*model.Job, error) {
+func (a *entryApplier) requireJobAtRev(id job.ID, rev uint64) (*model.Job, *job.Error) {
 	j, err := a.requireJob(id)
 	if err == nil && j.Namespace != a.namespace {
-		return nil, reject(job.ErrJobNotFound)
+		return nil, job.ErrJobNotFound
 	}
 	if err == nil && rev != 0 && rev != j.Rev {
-		err = reject(job.Errorf(job.Conflict, "revision_conflict", "job %d has been modified and is now at revision %d", id, j.Rev).
-			WithHint("fetch the job again and retry with its current revision"))
+		err = job.Errorf(job.Conflict, "revision_conflict", "job %d has been modified and is now at revision %d", id, j.Rev).
+			WithHint("fetch the job again and retry with its current revision")
 	}
 	return j, err
 }
 
 // cancelJob cancels a waiting job immediately, or requests the cancellation of an active job.
-func (a *entryApplier) cancelJob(c *command.Cancel, r *command.Result) error {
+func (a *entryApplier) cancelJob(c *command.Cancel, r *command.Result) *job.Error {
 	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
@@ -72,22 +69,22 @@ func (a *entryApplier) cancelJob(c *command.Cancel, r *command.Result) error {
 		a.storeJob(old, j)
 		a.events.emitAttempt(job.JobCancelRequested, j).Detail = record.TruncateEventDetail(c.Reason)
 	default:
-		return reject(model.WrongStateError(c.Job, old.State, model.ActCancel))
+		return model.WrongStateError(c.Job, old.State, model.ActCancel)
 	}
 	return nil
 }
 
 // expireJob expires a job that did not start before its deadline.
-func (a *entryApplier) expireJob(c *command.Expire, r *command.Result) error {
+func (a *entryApplier) expireJob(c *command.Expire, r *command.Result) *job.Error {
 	old, err := a.requireJob(c.Job)
 	if err != nil {
 		return err
 	}
 	if !model.TransitionAllowed(old.State, model.ActExpire, job.Expired) {
-		return reject(model.WrongStateError(c.Job, old.State, model.ActExpire))
+		return model.WrongStateError(c.Job, old.State, model.ActExpire)
 	}
 	if d := record.StartDeadline(old); d == 0 || d > a.now {
-		return reject(job.Errorf(job.Conflict, "not_expired", "job %d has no start deadline, or the deadline has not passed", c.Job))
+		return job.Errorf(job.Conflict, "not_expired", "job %d has no start deadline, or the deadline has not passed", c.Job)
 	}
 	j := new(*old)
 	j.State, j.FinishedAt = job.Expired, a.now
@@ -98,7 +95,7 @@ func (a *entryApplier) expireJob(c *command.Expire, r *command.Result) error {
 }
 
 // retryJob reruns a finished job, or skips the backoff of a job that is between attempts.
-func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) error {
+func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) *job.Error {
 	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
@@ -107,7 +104,7 @@ func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) error {
 		return err
 	}
 	if !model.TransitionAllowed(old.State, model.ActRetry, job.Pending) {
-		return reject(model.WrongStateError(c.Job, old.State, model.ActRetry))
+		return model.WrongStateError(c.Job, old.State, model.ActRetry)
 	}
 	if err := rejectIfPaused(old); err != nil {
 		return err
@@ -118,17 +115,10 @@ func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) error {
 	if old.UnvalidatedInput {
 		return errCannotRetryUnvalidatedJob(old)
 	}
-	other, err := a.dedup.jobBlockingRetry(old)
-	if err == nil && other != 0 {
-		err = a.errUniqueKeyHeld(other, "prevents job "+old.ID.String()+" from being retried")
+	if other := a.dedup.jobBlockingRetry(old); other != 0 {
+		return a.errUniqueKeyHeld(other, "prevents job "+old.ID.String()+" from being retried")
 	}
-	if err != nil {
-		return err
-	}
-	j, err := a.resetForRetry(old)
-	if err != nil {
-		return err
-	}
+	j := a.resetForRetry(old)
 	a.assignResponsibility(j, false)
 	a.storeJob(old, j)
 	a.auditRetriedJob(j)
@@ -140,11 +130,11 @@ func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) error {
 // resetForRetry returns a copy of a job, prepared to run again. If the job had finished, the copy
 // has its attempt counters reset but keeps the attempt history. If the job finished while it was
 // waiting for dependencies, the copy waits for those dependencies again.
-func (a *entryApplier) resetForRetry(old *model.Job) (*model.Job, error) {
+func (a *entryApplier) resetForRetry(old *model.Job) *model.Job {
 	j := new(*old)
 	j.State, j.ReadyAt = job.Pending, a.now
 	if !old.State.Terminal() {
-		return j, nil
+		return j
 	}
 	j.FinishedAt = 0
 	j.Failures, j.Lost, j.Snoozed = 0, 0, 0
@@ -152,20 +142,18 @@ func (a *entryApplier) resetForRetry(old *model.Job) (*model.Job, error) {
 	if j.ExpiresAt != 0 && j.ExpiresAt <= a.leaderClock {
 		j.MutableSpec().ExpiresAt = 0 // otherwise the job would expire immediately
 	}
-	if len(old.WaitingFor) == 0 {
-		return j, nil
-	}
-	return j, a.linkDependencies(j, old.WaitingFor, true)
+	a.linkDependencies(j, old.WaitingFor, true)
+	return j
 }
 
 // promoteJob makes a scheduled job pending immediately. It ends the sleeps and waits of a suspended job.
-func (a *entryApplier) promoteJob(c *command.Promote, r *command.Result) error {
+func (a *entryApplier) promoteJob(c *command.Promote, r *command.Result) *job.Error {
 	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
 	if !model.TransitionAllowed(old.State, model.ActPromote, job.Pending) {
-		return reject(model.WrongStateError(c.Job, old.State, model.ActPromote))
+		return model.WrongStateError(c.Job, old.State, model.ActPromote)
 	}
 	if err := rejectIfPaused(old); err != nil {
 		return err
@@ -185,43 +173,29 @@ func (a *entryApplier) promoteJob(c *command.Promote, r *command.Result) error {
 //   - Unique jobs whose key is now held by another job.
 //
 // If checkRedrive rejects any job, no job is redriven.
-func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) error {
+func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) *job.Error {
 	if err := a.checkRedrive(c); err != nil {
 		return err
 	}
 	if len(c.NewPayload) > 0 {
 		if exceeded := a.checkStoredBytesAfter(a.namespace, storageNewInput, (len(c.Jobs)-1)*len(c.NewPayload)); exceeded != nil {
-			return reject(exceeded)
+			return exceeded
 		}
 	}
 	r.Jobs = c.Jobs // returned again if the request is replayed
 	for _, id := range c.Jobs {
-		old, err := a.findJob(id)
-		if err != nil {
-			return err
-		}
-		if !a.canRedrive(old) {
+		old := a.findJob(id)
+		if !a.canRedrive(old) || a.dedup.jobBlockingRetry(old) != 0 {
 			continue
 		}
-		if other, err := a.dedup.jobBlockingRetry(old); err != nil || other != 0 {
-			if err != nil {
-				return err
-			}
-			continue
-		}
-		j, err := a.resetForRetry(old)
-		if err != nil {
-			return err
-		}
+		j := a.resetForRetry(old)
 		applyRedriveChanges(j, c)
 		a.assignResponsibility(j, len(c.NewPayload) > 0 || j.Queue != old.Queue)
 		a.storeJob(old, j)
 		a.auditRetriedJob(j)
 		a.events.emitJob(job.JobRedriven, j)
 		r.AffectedCount++
-		if err := a.drainRelationUpdates(); err != nil { // give j its unique key back now, so that a later duplicate of j in c.Jobs is detected and skipped
-			return err
-		}
+		a.drainRelationUpdates() // give j its unique key back now, so that a later duplicate of j in c.Jobs is detected and skipped
 	}
 	return nil
 }
@@ -244,12 +218,9 @@ func applyRedriveChanges(j *model.Job, c *command.Redrive) {
 
 // checkRedrive rejects a redrive that would change the payload of a job that has saved progress, or
 // that would result in a job that the actor may not submit.
-func (a *entryApplier) checkRedrive(c *command.Redrive) error {
+func (a *entryApplier) checkRedrive(c *command.Redrive) *job.Error {
 	for _, id := range c.Jobs {
-		j, err := a.findJob(id)
-		if err != nil {
-			return err
-		}
+		j := a.findJob(id)
 		if !a.canRedrive(j) {
 			continue
 		}
@@ -259,7 +230,7 @@ func (a *entryApplier) checkRedrive(c *command.Redrive) error {
 			return err
 		}
 		if cause := j.CheckPayloadChange(); cause != nil && len(c.NewPayload) > 0 {
-			return reject(cause)
+			return cause
 		}
 	}
 	return nil
@@ -267,13 +238,10 @@ func (a *entryApplier) checkRedrive(c *command.Redrive) error {
 
 // deleteJobs deletes finished jobs, along with their logs and their idempotency and deduplication
 // keys.
-func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) error {
+func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) *job.Error {
 	r.Jobs = c.Jobs // record the IDs, so that a retry of the request gets them too
 	for _, id := range c.Jobs {
-		old, err := a.findJob(id)
-		if err != nil {
-			return err
-		}
+		old := a.findJob(id)
 		if old == nil || !model.TransitionAllowed(old.State, model.ActDelete, 0) || c.OnlyDeadLetters && (old.Namespace != a.namespace || !old.State.DeadLetter()) {
 			continue
 		}
@@ -283,27 +251,21 @@ func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) error {
 		if c.FinishedBy != 0 && old.FinishedAt > c.FinishedBy || c.Trim && (old.State != job.Completed || old.Trimmed) {
 			continue
 		}
-		if err := a.deleteOrTrimJob(old, c.Trim); err != nil {
-			return err
-		}
+		a.deleteOrTrimJob(old, c.Trim)
 		r.AffectedCount++
 	}
 	return nil
 }
 
-func (a *entryApplier) deleteOrTrimJob(old *model.Job, trim bool) error {
+func (a *entryApplier) deleteOrTrimJob(old *model.Job, trim bool) {
 	for i := range old.Attempts {
-		if err := a.attemptLogs.deleteChunks(old, i); err != nil {
-			return err
-		}
+		a.attemptLogs.deleteChunks(old, i)
 	}
 	if trim {
 		a.trimJob(old)
-		return nil
+		return
 	}
-	if err := a.dedup.releaseForDeletedJob(old); err != nil {
-		return err
-	}
+	a.dedup.releaseForDeletedJob(old)
 	if old.IdempotencyKey != "" {
 		a.tables.IdempotencyAndDedupKeys.Remove(model.KeyOf(old.Namespace, old.IdempotencyKey))
 	}
@@ -311,7 +273,6 @@ func (a *entryApplier) deleteOrTrimJob(old *model.Job, trim bool) error {
 	a.putJobRow(old, nil)
 	e := a.events.emitJob(job.JobDeleted, old)
 	e.State, e.Row = 0, nil
-	return nil
 }
 
 // trimJob removes the content of a completed job whose log chunks have been deleted. It emits no

@@ -13,24 +13,24 @@ import (
 
 // editWaitingJob changes a scheduled or pending job. It leaves r.AffectedCount at 0 if nothing
 // changed.
-func (a *entryApplier) editWaitingJob(c *command.EditJob, r *command.Result) error {
+func (a *entryApplier) editWaitingJob(c *command.EditJob, r *command.Result) *job.Error {
 	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
 	if !model.ActionAllowed(old.State, model.ActChange) {
-		return reject(model.WrongStateError(c.Job, old.State, model.ActChange).WithHint("only scheduled or pending jobs can be edited; cancel the job or wait for it to finish"))
+		return model.WrongStateError(c.Job, old.State, model.ActChange).WithHint("only scheduled or pending jobs can be edited; cancel the job or wait for it to finish")
 	}
 	if err := checkStepJobEdit(old, &c.Change); err != nil {
 		return err
 	}
 	if old.Collected != nil && c.Change.SetsPayload() {
-		return reject(job.Errorf(job.Conflict, "job_collecting", "cannot change the payload of job %d while it is collecting payloads", c.Job).
-			WithHint("promote the job first to stop collecting and finalize its payload"))
+		return job.Errorf(job.Conflict, "job_collecting", "cannot change the payload of job %d while it is collecting payloads", c.Job).
+			WithHint("promote the job first to stop collecting and finalize its payload")
 	}
 	if c.Change.SetsPayload() {
 		if cause := old.CheckPayloadChange(); cause != nil {
-			return reject(cause)
+			return cause
 		}
 	}
 	r.Job = old.ID
@@ -41,14 +41,14 @@ func (a *entryApplier) editWaitingJob(c *command.EditJob, r *command.Result) err
 	}
 	if len(j.Payload)+len(j.PayloadBytes) > len(old.Payload)+len(old.PayloadBytes) {
 		if exceeded := a.checkStoredBytes(j.Namespace, storageNewInput); exceeded != nil {
-			return reject(exceeded)
+			return exceeded
 		}
 	}
 	changedInput := c.Change.SetsPayload() || j.Queue != old.Queue
 	a.assignResponsibility(j, changedInput)
 	if d := record.StartDeadline(j); d != 0 && j.ReadyAt >= d {
-		return reject(job.Errorf(job.Conflict, "expires_before", "job %d would expire at %s, before its new run time", j.ID, d).
-			WithHint("choose an earlier run time, or submit a new job"))
+		return job.Errorf(job.Conflict, "expires_before", "job %d would expire at %s, before its new run time", j.ID, d).
+			WithHint("choose an earlier run time, or submit a new job")
 	}
 	a.storeJob(old, j)
 	if changedInput {
@@ -65,7 +65,7 @@ func (a *entryApplier) editWaitingJob(c *command.EditJob, r *command.Result) err
 
 // checkStepJobEdit rejects a change to the payload or queue of a job that executes a workflow step.
 // Otherwise the job could execute something other than what the run computed and an approver saw.
-func checkStepJobEdit(j *model.Job, c *job.JobChange) error {
+func checkStepJobEdit(j *model.Job, c *job.JobChange) *job.Error {
 	if j.RunStep == nil {
 		return nil
 	}
@@ -76,8 +76,8 @@ func checkStepJobEdit(j *model.Job, c *job.JobChange) error {
 		}
 		field = "queue"
 	}
-	return reject(job.Errorf(job.Conflict, "job_owned_by_run", "cannot change the %s of job %d because it executes %s of run %d", field, j.ID, model.DescribeStep(j.RunStep.Step), j.RunStep.Run).
-		WithHint("you can change only the priority and start time of a job that executes a step; for other changes, cancel the run and start a new run"))
+	return job.Errorf(job.Conflict, "job_owned_by_run", "cannot change the %s of job %d because it executes %s of run %d", field, j.ID, model.DescribeStep(j.RunStep.Step), j.RunStep.Run).
+		WithHint("you can change only the priority and start time of a job that executes a step; for other changes, cancel the run and start a new run")
 }
 
 // applyJobChange applies c to j, which must be a copy of a waiting job. It returns a description of

@@ -17,7 +17,7 @@ const maxDeclaredLimits = 10_000
 func (a *entryApplier) chargeRate(m command.RateLimitUpdate) {
 	now := int64(a.now) * 1000
 	next := now + m.DelayMicros
-	if old, _ := a.tables.RateLimitStates.Peek(m.Key); old != nil {
+	if old := a.tables.RateLimitStates.Row(m.Key); old != nil {
 		next = max(next, old.NextStartMicros) // concurrent dispatches can be committed out of order
 	}
 	a.tables.RateLimitStates.Put(m.Key, &record.RateLimiterRow{NextStartMicros: next, LastStartMicros: now, LastUnits: m.Units})
@@ -26,7 +26,7 @@ func (a *entryApplier) chargeRate(m command.RateLimitUpdate) {
 // refundRate reverses the charge of an attempt that was dispatched at the given time, unless a later
 // dispatch has used the key.
 func (a *entryApplier) refundRate(m command.RateRefund, dispatchedAt job.Time) {
-	if old, _ := a.tables.RateLimitStates.Peek(m.Key); old != nil && old.LastStartMicros == int64(dispatchedAt)*1000 {
+	if old := a.tables.RateLimitStates.Row(m.Key); old != nil && old.LastStartMicros == int64(dispatchedAt)*1000 {
 		row := *old
 		row.NextStartMicros = max(0, row.NextStartMicros-m.Micros)
 		a.tables.RateLimitStates.Put(m.Key, &row)
@@ -34,19 +34,19 @@ func (a *entryApplier) refundRate(m command.RateRefund, dispatchedAt job.Time) {
 }
 
 // pruneRates deletes rate limit state that no longer delays any job.
-func (a *entryApplier) pruneRates(c *command.PruneRateLimiters) error {
+func (a *entryApplier) pruneRates(c *command.PruneRateLimiters) *job.Error {
 	tables.RemoveWhere(a.tables.RateLimitStates, func(r *record.RateLimiterRow) bool { return r.NextStartMicros < c.BeforeMicros })
 	return nil
 }
 
 // setLimit creates or updates a declared limit, preserving any pause.
-func (a *entryApplier) setLimit(c *command.SetLimit, r *command.Result) error {
+func (a *entryApplier) setLimit(c *command.SetLimit, r *command.Result) *job.Error {
 	next := c.Limit
 	next.Namespace = a.namespace
 	if fieldErrs := model.ValidateLimit(&next); len(fieldErrs) > 0 {
-		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", fieldErrs[0].Error()))
+		return job.Errorf(job.Invalid, "invalid_limit", "%s", fieldErrs[0].Error())
 	}
-	old, _ := a.tables.Limits.Peek(next.ID())
+	old := a.tables.Limits.Row(next.ID())
 	if err := checkLimitRevision(old, c.ExpectedRev, next.Key); err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (a *entryApplier) setLimit(c *command.SetLimit, r *command.Result) error {
 
 // checkLimitCount rejects a new limit beyond the namespace's share of maxDeclaredLimits. old is nil
 // for a new limit. An update to an existing limit always passes.
-func (a *entryApplier) checkLimitCount(old *model.Limit) error {
+func (a *entryApplier) checkLimitCount(old *model.Limit) *job.Error {
 	if old != nil {
 		return nil
 	}
@@ -86,12 +86,12 @@ func (a *entryApplier) storeOrRemoveLimit(l *model.Limit) {
 }
 
 // pauseOrResumeLimit stops or resumes the dispatch of jobs that use a limit key.
-func (a *entryApplier) pauseOrResumeLimit(c *command.PauseLimit) error {
+func (a *entryApplier) pauseOrResumeLimit(c *command.PauseLimit) *job.Error {
 	probe := model.Limit{Namespace: a.namespace, Key: c.Key}
 	if fieldErrs := model.ValidateLimit(&probe); len(fieldErrs) > 0 {
-		return reject(job.Errorf(job.Invalid, "invalid_limit", "%s", fieldErrs[0].Error()))
+		return job.Errorf(job.Invalid, "invalid_limit", "%s", fieldErrs[0].Error())
 	}
-	old, _ := a.tables.Limits.Peek(probe.ID())
+	old := a.tables.Limits.Row(probe.ID())
 	if err := checkLimitRevision(old, c.ExpectedRev, c.Key); err != nil {
 		return err
 	}
@@ -134,11 +134,11 @@ func (a *entryApplier) pausedLimitFor(j *model.Job) *model.Limit {
 
 // deleteLimit deletes the declared limit for a key. Afterward, the limits that individual jobs
 // specify for the key take effect again. If the key is paused, it stays paused.
-func (a *entryApplier) deleteLimit(c *command.DeleteLimit) error {
+func (a *entryApplier) deleteLimit(c *command.DeleteLimit) *job.Error {
 	id := a.namespacedKey(c.Key)
-	old, _ := a.tables.Limits.Peek(id)
+	old := a.tables.Limits.Row(id)
 	if old == nil || !old.Declared() {
-		return reject(ErrNoLimit(c.Key).WithHint("GET /v1/limits lists the limits; only a declared limit can be deleted"))
+		return ErrNoLimit(c.Key).WithHint("GET /v1/limits lists the limits; only a declared limit can be deleted")
 	}
 	if err := checkLimitRevision(old, c.ExpectedRev, c.Key); err != nil {
 		return err
@@ -151,15 +151,15 @@ func (a *entryApplier) deleteLimit(c *command.DeleteLimit) error {
 
 // checkLimitRevision returns a rejection unless the limit exists and has revision rev. A zero rev
 // disables the check.
-func checkLimitRevision(old *model.Limit, rev uint64, key string) error {
+func checkLimitRevision(old *model.Limit, rev uint64, key string) *job.Error {
 	switch {
 	case rev == 0:
 		return nil
 	case old == nil:
-		return reject(ErrNoLimit(key))
+		return ErrNoLimit(key)
 	case old.Rev != rev:
-		return reject(job.Errorf(job.Conflict, "revision_conflict", "limit %s has been modified and is now at revision %d", key, old.Rev).
-			WithHint("fetch the limit again and retry with its current revision"))
+		return job.Errorf(job.Conflict, "revision_conflict", "limit %s has been modified and is now at revision %d", key, old.Rev).
+			WithHint("fetch the limit again and retry with its current revision")
 	}
 	return nil
 }

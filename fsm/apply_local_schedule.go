@@ -14,10 +14,10 @@ import (
 // checkLocalSchedule rejects a definition that would move an existing schedule to a different
 // agent. It also rejects a new schedule if its agent already has the maximum number of local
 // schedules. For a new schedule, old is nil.
-func (a *entryApplier) checkLocalSchedule(old *model.Schedule, c *command.SetSchedule) error {
+func (a *entryApplier) checkLocalSchedule(old *model.Schedule, c *command.SetSchedule) *job.Error {
 	if old != nil && old.Agent != c.Spec.Agent {
-		return reject(job.Errorf(job.Conflict, "schedule_agent_immutable", "cannot change the agent of schedule %s, because the same tick could then run twice", c.Name).
-			WithHint("create a new schedule and delete this one"))
+		return job.Errorf(job.Conflict, "schedule_agent_immutable", "cannot change the agent of schedule %s, because the same tick could then run twice", c.Name).
+			WithHint("create a new schedule and delete this one")
 	}
 	if old != nil || c.Spec.Agent == "" {
 		return nil
@@ -29,7 +29,7 @@ func (a *entryApplier) checkLocalSchedule(old *model.Schedule, c *command.SetSch
 		}
 	})
 	if n >= job.MaxLocalSchedules {
-		return reject(job.Errorf(job.Conflict, "too_many_schedules", "agent %s already has the maximum of %d local schedules", c.Spec.Agent, n))
+		return job.Errorf(job.Conflict, "too_many_schedules", "agent %s already has the maximum of %d local schedules", c.Spec.Agent, n)
 	}
 	return nil
 }
@@ -69,17 +69,17 @@ func (a *entryApplier) editLocalTimes(s *model.Schedule, c *command.SetSchedule)
 
 // reportTicks records the ticks that an agent has processed for a local schedule. Ticks at or
 // before the schedule's cursor are duplicates and are ignored.
-func (a *entryApplier) reportTicks(c *command.ReportTicks) error {
+func (a *entryApplier) reportTicks(c *command.ReportTicks) *job.Error {
 	old, err := a.requireSchedule(c.Schedule, 0)
 	if err != nil {
 		return err
 	}
 	if old.ID != c.ScheduleID || old.Agent != c.Agent {
-		return reject(job.ErrScheduleNotFound)
+		return job.ErrScheduleNotFound
 	}
 	if slices.ContainsFunc(c.Ticks, func(t command.LocalTick) bool { return len(t.Attempts) > 0 && t.Tick.Planned > old.TickCursor }) {
 		if exceeded := a.checkStoredBytes(a.namespace, storageNewInput); exceeded != nil {
-			return reject(exceeded) // the agent keeps the report and resends it
+			return exceeded // the agent keeps the report and resends it
 		}
 	}
 	s := new(*old)
@@ -88,9 +88,7 @@ func (a *entryApplier) reportTicks(c *command.ReportTicks) error {
 		s.UnconfirmedTick = 0
 	}
 	for i := range c.Ticks {
-		if err := a.recordLocalTick(s, &c.Ticks[i]); err != nil {
-			return err
-		}
+		a.recordLocalTick(s, &c.Ticks[i])
 	}
 	if c.AgentRev == s.Rev && (c.NextTickAt == 0 || c.NextTickAt > s.TickCursor) {
 		s.Next = c.NextTickAt
@@ -99,10 +97,10 @@ func (a *entryApplier) reportTicks(c *command.ReportTicks) error {
 	return nil
 }
 
-func (a *entryApplier) recordLocalTick(s *model.Schedule, c *command.LocalTick) error {
+func (a *entryApplier) recordLocalTick(s *model.Schedule, c *command.LocalTick) {
 	t := c.Tick
 	if t.Planned <= s.TickCursor {
-		return nil
+		return
 	}
 	if c.PreviousCursor > s.TickCursor {
 		a.recordUnfiredTicks(s, model.Tick{
@@ -116,12 +114,9 @@ func (a *entryApplier) recordLocalTick(s *model.Schedule, c *command.LocalTick) 
 	}
 	if len(c.Attempts) == 0 {
 		a.recordUnfiredTicks(s, t)
-		return nil
+		return
 	}
-	j, err := a.insertLocalJob(s, c)
-	if err != nil {
-		return err
-	}
+	j := a.insertLocalJob(s, c)
 	t.Job = j.ID
 	s.Ticks.Fired++
 	s.LastTick = t.Planned
@@ -140,11 +135,10 @@ func (a *entryApplier) recordLocalTick(s *model.Schedule, c *command.LocalTick) 
 	if j.Error != nil {
 		e.Detail = record.TruncateEventDetail(j.Error.Message)
 	}
-	return nil
 }
 
 // insertLocalJob stores the finished job that an agent ran for a tick of a local schedule.
-func (a *entryApplier) insertLocalJob(s *model.Schedule, c *command.LocalTick) (*model.Job, error) {
+func (a *entryApplier) insertLocalJob(s *model.Schedule, c *command.LocalTick) *model.Job {
 	created := a.newScheduledJob(s, c.Tick.Planned, "")
 	created.UnvalidatedInput = c.Type != created.Type || !samePayload(c.Payload, created.Payload) || !bytes.Equal(c.PayloadBytes, created.PayloadBytes)
 	if slices.Contains(s.FormerTypes, c.Type) { // an agent must not forge the events of other job types, which can start workflows
@@ -171,13 +165,11 @@ func (a *entryApplier) insertLocalJob(s *model.Schedule, c *command.LocalTick) (
 	last := &j.Attempts[len(j.Attempts)-1]
 	j.Result, j.ResultBytes, j.Error = c.Result, c.ResultBytes, last.Error
 	last.HasLog = false
-	if _, _, err := a.attemptLogs.append(j, len(j.Attempts)-1, c.LogLines); err != nil {
-		return nil, err
-	}
+	a.attemptLogs.append(j, len(j.Attempts)-1, c.LogLines)
 	a.assignErrorGroup(j, c.ErrorPattern)
 	a.updateJobCounters(created, j)
 	a.putJobRow(nil, j)
-	return j, nil
+	return j
 }
 
 // samePayload reports whether two payloads are equal apart from whitespace. Whitespace is ignored
@@ -188,7 +180,7 @@ func samePayload(a, b job.JSON) bool {
 }
 
 // errCannotRetryUnvalidatedJob rejects a retry of a job whose input came from an agent. See job.Job.UnvalidatedInput.
-func errCannotRetryUnvalidatedJob(j *model.Job) error {
-	return reject(job.Errorf(job.Conflict, "schedule_mismatch", "job %d cannot be retried: the job type or payload that its agent reported does not match schedule %s", j.ID, j.Schedule).
-		WithHint("run the current definition with `orrery schedule run %s`, or submit a new job", j.Schedule))
+func errCannotRetryUnvalidatedJob(j *model.Job) *job.Error {
+	return job.Errorf(job.Conflict, "schedule_mismatch", "job %d cannot be retried: the job type or payload that its agent reported does not match schedule %s", j.ID, j.Schedule).
+		WithHint("run the current definition with `orrery schedule run %s`, or submit a new job", j.Schedule)
 }

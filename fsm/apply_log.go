@@ -13,16 +13,13 @@ const lateLogGraceMillis = 60_000
 // appendLog stores lines of an attempt's log. Half of the log's size limit is reserved for the
 // earliest lines, which are never evicted. The other half holds the latest lines. When the log
 // exceeds the limit, lines in the middle are evicted and counted as dropped.
-func (a *entryApplier) appendLog(c *command.AppendLog, r *command.Result) error {
+func (a *entryApplier) appendLog(c *command.AppendLog, r *command.Result) *job.Error {
 	old, i, err := a.requireLogAttempt(c)
 	if err != nil {
 		return err
 	}
 	j := old.Clone()
-	lastSeq, jobChanged, err := a.attemptLogs.append(j, i, c.Lines)
-	if err != nil {
-		return err
-	}
+	lastSeq, jobChanged := a.attemptLogs.append(j, i, c.Lines)
 	r.Job, r.LastLogLineSeq = c.Job, lastSeq
 	if jobChanged {
 		a.putJobRow(old, j) // log lines do not need an event or a new revision
@@ -35,14 +32,14 @@ func (a *entryApplier) appendLog(c *command.AppendLog, r *command.Result) error 
 //
 // Late lines are accepted for lateLogGraceMillis after the attempt finishes, provided that c.Agent
 // names the agent that ran the attempt.
-func (a *entryApplier) requireLogAttempt(c *command.AppendLog) (*model.Job, int, error) {
+func (a *entryApplier) requireLogAttempt(c *command.AppendLog) (*model.Job, int, *job.Error) {
 	if c.Agent == "" {
 		j, err := a.requireAttempt(c.Job, c.Fence)
 		if err != nil {
 			return nil, 0, err
 		}
 		if !model.TransitionAllowed(j.State, model.ActReport, j.State) {
-			return nil, 0, reject(model.WrongStateError(c.Job, j.State, model.ActReport))
+			return nil, 0, model.WrongStateError(c.Job, j.State, model.ActReport)
 		}
 		return j, len(j.Attempts) - 1, nil
 	}
@@ -56,5 +53,5 @@ func (a *entryApplier) requireLogAttempt(c *command.AppendLog) (*model.Job, int,
 			return j, i, nil
 		}
 	}
-	return nil, 0, reject(job.ErrStaleFence)
+	return nil, 0, job.ErrStaleFence
 }

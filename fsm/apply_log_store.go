@@ -26,19 +26,12 @@ type attemptLogStore struct{ state *state }
 
 // append adds lines to a log. It returns the log's last sequence number and whether it modified j.
 // j and j.Attempts must be copies that have not been stored yet.
-func (l attemptLogStore) append(j *model.Job, i int, lines []job.LogLine) (lastSeq int64, jobChanged bool, err error) {
+func (l attemptLogStore) append(j *model.Job, i int, lines []job.LogLine) (lastSeq int64, jobChanged bool) {
 	at := &j.Attempts[i]
 	if at.HasLog && !record.HasInlineLog(j, i) {
-		head, err := l.copyOfHead(j.ID, at)
-		if err == nil {
-			lastSeq, err = l.appendToChunks(j, at, head, lines)
-		}
-		return lastSeq, false, err
+		return l.appendToChunks(j, at, l.copyOfHead(j.ID, at), lines), false
 	}
-	all, err := record.InlineLog(j, i)
-	if err != nil {
-		return 0, false, fmt.Errorf("job %d: %w", j.ID, err)
-	}
+	all := must(record.InlineLog(j, i))
 	stored := len(all)
 	if stored > 0 {
 		lastSeq = all[stored-1].Seq
@@ -50,16 +43,15 @@ func (l attemptLogStore) append(j *model.Job, i int, lines []job.LogLine) (lastS
 		}
 	}
 	if len(all) == stored {
-		return lastSeq, false, nil
+		return lastSeq, false
 	}
 	at.HasLog = true
 	record.SetInlineLog(j, i, nil)
 	if l.fitsInline(j, all) {
 		record.SetInlineLog(j, i, all)
-		return lastSeq, true, nil
+		return lastSeq, true
 	}
-	lastSeq, err = l.appendToChunks(j, at, new(record.LogManifest), all)
-	return lastSeq, true, err
+	return l.appendToChunks(j, at, new(record.LogManifest), all), true
 }
 
 func (l attemptLogStore) fitsInline(j *model.Job, lines []job.LogLine) bool {
@@ -71,15 +63,13 @@ func (l attemptLogStore) fitsInline(j *model.Job, lines []job.LogLine) bool {
 		size+record.StoredJobSize(j) <= maxJobBytesWithInlineLogs
 }
 
-func (l attemptLogStore) appendToChunks(j *model.Job, at *job.Attempt, head *record.LogManifest, lines []job.LogLine) (lastSeq int64, err error) {
+func (l attemptLogStore) appendToChunks(j *model.Job, at *job.Attempt, head *record.LogManifest, lines []job.LogLine) (lastSeq int64) {
 	w := attemptLogWriter{state: l.state, head: head, attemptFence: at.Fence}
 	for _, line := range lines {
-		if err := w.addLine(line); err != nil {
-			return 0, err
-		}
+		w.addLine(line)
 	}
 	w.save(j)
-	return head.LastSeq, nil
+	return head.LastSeq
 }
 
 // acceptLogLine reports whether a line may follow the given sequence number, and adjusts the line's
@@ -100,50 +90,45 @@ func acceptLogLine(line *job.LogLine, lastSeq int64) bool {
 }
 
 // copyOfHead returns a mutable copy of the record that lists the chunks of a log.
-func (l attemptLogStore) copyOfHead(id job.ID, at *job.Attempt) (*record.LogManifest, error) {
-	h, err := l.state.tables.LogHeads.Get(context.Background(), record.AttemptKey{Job: id, Fence: at.Fence})
-	if err != nil {
-		return nil, err
-	}
+func (l attemptLogStore) copyOfHead(id job.ID, at *job.Attempt) *record.LogManifest {
+	h := load(l.state.tables.LogHeads.Get, record.AttemptKey{Job: id, Fence: at.Fence})
 	if h == nil {
-		return nil, fmt.Errorf("job %d: the log of attempt %d is missing", id, at.Number)
+		abort(fmt.Errorf("job %d: the log of attempt %d is missing", id, at.Number))
 	}
 	head := *h
 	head.Chunks = slices.Clone(h.Chunks)
-	return &head, nil
+	return &head
 }
 
 // deleteChunks removes the rows of a log, if it has any. It does not modify j. To remove an inline
 // log from a job that is kept, call record.SetInlineLog afterward.
-func (l attemptLogStore) deleteChunks(j *model.Job, i int) error {
+func (l attemptLogStore) deleteChunks(j *model.Job, i int) {
 	if !j.Attempts[i].HasLog || record.HasInlineLog(j, i) {
-		return nil
+		return
 	}
 	key := record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence}
-	h, err := l.state.tables.LogHeads.Get(context.Background(), key)
-	if err != nil || h == nil {
-		return err
+	h := load(l.state.tables.LogHeads.Get, key)
+	if h == nil {
+		return
 	}
 	for _, c := range h.Chunks {
 		l.state.tables.LogChunks.Remove(c.ID)
 	}
 	l.state.tables.LogHeads.Remove(key)
 	l.state.tables.StoredBytes.Add(h.Namespace, -record.StoredLogSize(h), false)
-	return nil
 }
 
 // markMissingTail appends a warning to the latest attempt's log if the log's final lines never
 // arrived. The caller passes the sequence number of the last line that the attempt wrote.
 //
 // markMissingTail modifies j and j.Attempts. Both must be copies that have not been stored yet.
-func (l attemptLogStore) markMissingTail(j *model.Job, last int64, now job.Time) error {
+func (l attemptLogStore) markMissingTail(j *model.Job, last int64, now job.Time) {
 	i := len(j.Attempts) - 1
-	stored, err := l.state.tables.LastLogLineSeq(context.Background(), j, i)
-	if err != nil || stored >= last {
-		return err
+	stored := must(l.state.tables.LastLogLineSeq(context.Background(), j, i))
+	if stored >= last {
+		return
 	}
-	_, _, err = l.append(j, i, []job.LogLine{{
+	l.append(j, i, []job.LogLine{{
 		Seq: last + 1, Time: now, Level: "warn", Text: "[the last log lines were not received]", DroppedLines: last - stored,
 	}})
-	return err
 }

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
@@ -38,10 +37,10 @@ func (w *attemptLogWriter) save(j *model.Job) {
 }
 
 // addLine appends a line to the log if acceptLogLine accepts it.
-func (w *attemptLogWriter) addLine(line job.LogLine) error {
+func (w *attemptLogWriter) addLine(line job.LogLine) {
 	h := w.head
 	if !acceptLogLine(&line, h.LastSeq) {
-		return nil
+		return
 	}
 	h.LastSeq = line.Seq
 	w.linesAdded++
@@ -52,9 +51,7 @@ func (w *attemptLogWriter) addLine(line job.LogLine) error {
 		h.HeadIsFull = true
 		w.storeCurrentChunk()
 	}
-	if err := w.ensureChunk(int(size)); err != nil {
-		return err
-	}
+	w.ensureChunk(int(size))
 	w.currentChunk.Lines = append(w.currentChunk.Lines, line)
 	w.currentChunkRef.LineCount++
 	w.currentChunkRef.Bytes += int(size)
@@ -62,35 +59,31 @@ func (w *attemptLogWriter) addLine(line job.LogLine) error {
 	w.currentChunkRef.DroppedBytes += line.DroppedBytes
 	if !h.HeadIsFull {
 		h.HeadBytes += size
-		return nil
+		return
 	}
 	h.TailBytes += size
 	for h.TailBytes > half && len(h.Chunks) > h.HeadChunkCount+1 {
 		w.dropOldestTailChunk()
 	}
-	return nil
 }
 
 // ensureChunk loads or creates a current chunk with capacity for size more bytes.
-func (w *attemptLogWriter) ensureChunk(size int) error {
+func (w *attemptLogWriter) ensureChunk(size int) {
 	if w.currentChunk != nil {
 		if w.currentChunkRef.Bytes+size <= maxLogChunkBytes {
-			return nil
+			return
 		}
 		w.storeCurrentChunk()
 	}
 	h := w.head
 	if n := len(h.Chunks); n > 0 && n > w.frozenChunkCount() && h.Chunks[n-1].Bytes+size <= maxLogChunkBytes {
-		old, err := w.state.tables.LogChunks.Get(context.Background(), h.Chunks[n-1].ID)
-		if err != nil {
-			return err
-		}
+		old := load(w.state.tables.LogChunks.Get, h.Chunks[n-1].ID)
 		if old == nil {
-			return fmt.Errorf("log chunk %d is missing", h.Chunks[n-1].ID)
+			abort(fmt.Errorf("log chunk %d is missing", h.Chunks[n-1].ID))
 		}
 		w.currentChunk = &model.LogChunk{Fence: w.attemptFence, Lines: slices.Clone(old.Lines)}
 		w.currentChunkRef = &h.Chunks[n-1]
-		return nil
+		return
 	}
 	w.state.lastLogChunkID++
 	h.Chunks = append(h.Chunks, record.LogChunkRef{ID: w.state.lastLogChunkID})
@@ -99,7 +92,6 @@ func (w *attemptLogWriter) ensureChunk(size int) error {
 	}
 	w.currentChunk = &model.LogChunk{Fence: w.attemptFence}
 	w.currentChunkRef = &h.Chunks[len(h.Chunks)-1]
-	return nil
 }
 
 // frozenChunkCount returns the number of chunks at the start of the log that are closed to new

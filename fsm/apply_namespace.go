@@ -62,13 +62,13 @@ func countNamespaceResources(s *tables.Set, list []NamespaceInfo) {
 }
 
 // setNamespace creates a namespace or updates its description.
-func (a *entryApplier) setNamespace(c *command.SetNamespace, r *command.Result) error {
+func (a *entryApplier) setNamespace(c *command.SetNamespace, r *command.Result) *job.Error {
 	key := model.Key(c.Name)
-	old, _ := a.tables.Namespaces.Peek(key)
+	old := a.tables.Namespaces.Row(key)
 	next := &model.Namespace{Name: c.Name, Description: c.Description, CreatedAt: a.now, CreatedBy: a.actor}
 	switch r.Existing = old != nil; {
 	case c.Name == job.DefaultNamespace:
-		return reject(job.Errorf(job.Conflict, "default_namespace", "namespace %s is built in and cannot be created or modified", c.Name))
+		return job.Errorf(job.Conflict, "default_namespace", "namespace %s is built in and cannot be created or modified", c.Name)
 	case old != nil && old.Description == c.Description:
 		return nil
 	case old != nil:
@@ -79,8 +79,8 @@ func (a *entryApplier) setNamespace(c *command.SetNamespace, r *command.Result) 
 		n := 0
 		a.tables.Namespaces.Each(func(model.Key, *model.Namespace) { n++ })
 		if n >= maxNamespaces {
-			return reject(job.Errorf(job.Overloaded, "too_many_namespaces", "cannot create another namespace: the maximum of %d has been reached", n).
-				WithHint("delete a namespace that you no longer need"))
+			return job.Errorf(job.Overloaded, "too_many_namespaces", "cannot create another namespace: the maximum of %d has been reached", n).
+				WithHint("delete a namespace that you no longer need")
 		}
 	}
 	a.tables.Namespaces.Put(key, next)
@@ -97,19 +97,19 @@ func (a *entryApplier) predatesNamespace(namespace string, id job.ID) bool {
 // deleteNamespace deletes an empty namespace, along with its empty queues, offline agents, limits,
 // twins, secrets, operations and role bindings. Its runs and batches become inaccessible, and the
 // retention service deletes them later.
-func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) error {
+func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) *job.Error {
 	key := model.Key(c.Name)
-	row, _ := a.tables.Namespaces.Peek(key)
+	row := a.tables.Namespaces.Row(key)
 	switch {
 	case c.Name == job.DefaultNamespace:
-		return reject(job.Errorf(job.Conflict, "default_namespace", "namespace %s cannot be deleted", c.Name))
+		return job.Errorf(job.Conflict, "default_namespace", "namespace %s cannot be deleted", c.Name)
 	case row == nil:
-		return reject(ErrNoNamespace(c.Name))
+		return ErrNoNamespace(c.Name)
 	}
 	has := []NamespaceInfo{{Namespace: *row}}
 	countNamespaceResources(a.tables, has)
 	if err := a.checkNamespaceEmpty(&has[0]); err != nil {
-		return reject(err)
+		return err
 	}
 	for _, q := range a.tables.Queues.All() {
 		if q.Namespace == c.Name {

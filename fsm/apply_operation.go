@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -15,9 +14,9 @@ import (
 )
 
 // startOperation creates a bulk operation. Jobs are processed later, by advanceOperation.
-func (a *entryApplier) startOperation(c *command.StartOperation, r *command.Result) error {
+func (a *entryApplier) startOperation(c *command.StartOperation, r *command.Result) *job.Error {
 	if c.Action < job.BulkCancel || c.Action > job.BulkSet {
-		return reject(job.Errorf(job.Invalid, "unknown_action", "unknown bulk operation action %d", c.Action))
+		return job.Errorf(job.Invalid, "unknown_action", "unknown bulk operation action %d", c.Action)
 	}
 	var running tables.RowCount
 	a.tables.Operations.Each(func(_ model.Key, o *model.Operation) {
@@ -43,13 +42,13 @@ func (a *entryApplier) startOperation(c *command.StartOperation, r *command.Resu
 }
 
 // requireRunningOperation returns a running operation in the command's namespace, or a rejection.
-func (a *entryApplier) requireRunningOperation(id job.ID) (*model.Operation, error) {
-	o, _ := a.tables.Operations.Peek(model.BulkOperationKey(a.namespace, id))
+func (a *entryApplier) requireRunningOperation(id job.ID) (*model.Operation, *job.Error) {
+	o := a.tables.Operations.Row(model.BulkOperationKey(a.namespace, id))
 	switch {
 	case o == nil:
-		return nil, reject(job.ErrOperationNotFound)
+		return nil, job.ErrOperationNotFound
 	case o.State != job.OperationRunning:
-		return nil, reject(job.Errorf(job.Conflict, "operation_ended", "operation %d is no longer running (state: %s)", id, o.State))
+		return nil, job.Errorf(job.Conflict, "operation_ended", "operation %d is no longer running (state: %s)", id, o.State)
 	}
 	return o, nil
 }
@@ -58,13 +57,13 @@ func (a *entryApplier) requireRunningOperation(id job.ID) (*model.Operation, err
 // position. If a job changed after the leader selected it, the job is left alone and added to
 // JobsToRevisit. The operation acts with its creator's current roles, and fails if the creator no
 // longer operates the namespace.
-func (a *entryApplier) advanceOperation(c *command.AdvanceOperation, r *command.Result) error {
+func (a *entryApplier) advanceOperation(c *command.AdvanceOperation, r *command.Result) *job.Error {
 	old, err := a.requireRunningOperation(c.Operation)
 	if err != nil {
 		return err
 	}
 	if old.Rev != c.ExpectedRev || len(c.Jobs) != len(c.JobRevs) || len(c.Jobs) > model.MaxAcceptedOperationJobs {
-		return reject(job.Errorf(job.Conflict, "revision_conflict", "operation %d has advanced to revision %d", old.ID, old.Rev))
+		return job.Errorf(job.Conflict, "revision_conflict", "operation %d has advanced to revision %d", old.ID, old.Rev)
 	}
 	o := new(*old)
 	o.Rev = a.nextRev(o.ID, o.Rev)
@@ -72,7 +71,7 @@ func (a *entryApplier) advanceOperation(c *command.AdvanceOperation, r *command.
 		o.Error, r.Job = record.TruncateEventDetail(denied.Message), o.ID
 		a.markOperationEnded(o, job.OperationFailed)
 		a.tables.Operations.Put(o.Key(), o)
-		return nil //nolint:nilerr // the operation fails, but the command succeeds
+		return nil // the operation fails, but the command succeeds
 	}
 	a.actor = o.CreatedBy
 	o.Position, o.JobsToRevisit = min(max(old.Position, c.ScannedThroughID), old.MaxJobID), nil
@@ -80,20 +79,13 @@ func (a *entryApplier) advanceOperation(c *command.AdvanceOperation, r *command.
 		recordOperationFailure(o, e.Job, e.Message)
 	}
 	for i, id := range c.Jobs {
-		j, err := a.findJob(id)
-		if err != nil {
-			return err
-		}
+		j := a.findJob(id)
 		if j != nil && j.Rev != c.JobRevs[i] {
 			o.JobsToRevisit = append(o.JobsToRevisit, id)
 			continue
 		}
-		if err := a.applyOperationToJob(o, id); err != nil {
-			return err
-		}
-		if err := a.drainRelationUpdates(); err != nil { // apply this job's effects on related jobs now, because the next job in c.Jobs may be its duplicate or its dependent
-			return err
-		}
+		a.applyOperationToJob(o, id)
+		a.drainRelationUpdates() // apply this job's effects on related jobs now, because the next job in c.Jobs may be its duplicate or its dependent
 	}
 	r.Job, r.AffectedCount = o.ID, int(o.Done-old.Done)
 	if c.IsLastStep && len(o.JobsToRevisit) == 0 {
@@ -105,9 +97,9 @@ func (a *entryApplier) advanceOperation(c *command.AdvanceOperation, r *command.
 
 // applyOperationToJob applies the operation's action to one job, using the handler for the
 // equivalent single-job command. It counts the job as done, skipped or failed.
-func (a *entryApplier) applyOperationToJob(o *model.Operation, id job.ID) error {
+func (a *entryApplier) applyOperationToJob(o *model.Operation, id job.ID) {
 	r := command.Result{AffectedCount: 1} // assume one affected job, because some handlers do not set the count
-	var err error
+	var err *job.Error
 	switch o.Action {
 	case job.BulkCancel:
 		before := len(a.events.events)
@@ -125,18 +117,14 @@ func (a *entryApplier) applyOperationToJob(o *model.Operation, id job.ID) error 
 		r.AffectedCount = 0
 		err = a.editWaitingJob(&command.EditJob{Job: id, Change: o.Set}, &r)
 	}
-	no, rejected := errors.AsType[rejectionError](err)
 	switch {
-	case err != nil && !rejected:
-		return err
-	case rejected && (no.cause.Code == "wrong_state" || no.cause.Kind == job.NotFound), !rejected && r.AffectedCount == 0:
-		o.Skipped++
-	case rejected:
-		recordOperationFailure(o, id, no.cause.Message)
-	default:
+	case err == nil && r.AffectedCount > 0:
 		o.Done++
+	case err == nil, err.Code == "wrong_state", err.Kind == job.NotFound:
+		o.Skipped++
+	default:
+		recordOperationFailure(o, id, err.Message)
 	}
-	return nil
 }
 
 // recordOperationFailure records that an operation could not change a job.
@@ -198,7 +186,7 @@ func (a *entryApplier) evictEndedOperations(newest *model.Operation) {
 }
 
 // cancelOrFailOperation cancels an operation, or marks it as failed if c has an error.
-func (a *entryApplier) cancelOrFailOperation(c *command.StopOperation, r *command.Result) error {
+func (a *entryApplier) cancelOrFailOperation(c *command.StopOperation, r *command.Result) *job.Error {
 	old, err := a.requireRunningOperation(c.Operation)
 	if err != nil {
 		return err
@@ -216,9 +204,9 @@ func (a *entryApplier) cancelOrFailOperation(c *command.StopOperation, r *comman
 }
 
 // deleteOperations deletes the listed operations, skipping those that are still running.
-func (a *entryApplier) deleteOperations(c *command.PruneOperations, r *command.Result) error {
+func (a *entryApplier) deleteOperations(c *command.PruneOperations, r *command.Result) *job.Error {
 	for _, key := range c.Keys {
-		if o, _ := a.tables.Operations.Peek(model.Key(key)); o != nil && o.State != job.OperationRunning {
+		if o := a.tables.Operations.Row(model.Key(key)); o != nil && o.State != job.OperationRunning {
 			a.tables.Operations.Remove(model.Key(key))
 			r.AffectedCount++
 		}

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
@@ -8,7 +9,7 @@ import (
 
 func ownerKey(kind, namespace, name string) model.Key { return model.KeyOf(namespace, kind+"/"+name) }
 
-func (a *entryApplier) setResourceOwner(c *command.SetResourceOwner) error {
+func (a *entryApplier) setResourceOwner(c *command.SetResourceOwner) *job.Error {
 	if c.Set == "" {
 		a.removeOwner(c.ResourceKind, a.namespace, c.Name)
 		return nil

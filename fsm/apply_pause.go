@@ -12,7 +12,7 @@ import (
 // original position in the queue.
 
 // pauseOrResumeJob pauses or resumes a waiting job.
-func (a *entryApplier) pauseOrResumeJob(c *command.PauseJob, r *command.Result) error {
+func (a *entryApplier) pauseOrResumeJob(c *command.PauseJob, r *command.Result) *job.Error {
 	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
@@ -30,7 +30,7 @@ func (a *entryApplier) pauseOrResumeJob(c *command.PauseJob, r *command.Result) 
 		if old.State.Active() {
 			cause = cause.WithHint("cancel the job, or pause its queue or type to hold back its next attempt")
 		}
-		return reject(cause)
+		return cause
 	}
 	if !c.Paused {
 		a.resumeJob(old, "")
@@ -72,10 +72,10 @@ func (a *entryApplier) makeReadyUnlessPaused(j *model.Job) {
 // rejectIfPaused returns a rejection if j is paused. It is called for requests to run a job
 // immediately. Such a request must not override a pause, because the client may not know that the
 // job is paused.
-func rejectIfPaused(j *model.Job) error {
+func rejectIfPaused(j *model.Job) *job.Error {
 	if j.Paused == nil {
 		return nil
 	}
-	return reject(job.Errorf(job.Conflict, "job_paused", "job %d is paused", j.ID).
-		WithHint("resume it first: POST /v1/jobs/%d/resume", j.ID))
+	return job.Errorf(job.Conflict, "job_paused", "job %d is paused", j.ID).
+		WithHint("resume it first: POST /v1/jobs/%d/resume", j.ID)
 }

@@ -11,11 +11,11 @@ import (
 )
 
 // pauseOrResumeQueue pauses or resumes a queue.
-func (a *entryApplier) pauseOrResumeQueue(c *command.PauseQueue) error {
+func (a *entryApplier) pauseOrResumeQueue(c *command.PauseQueue) *job.Error {
 	key := a.namespacedKey(c.Queue)
 	if !c.Paused {
 		if _, ok := a.tables.Queues.Get(key); !ok {
-			return reject(errNoQueue(c.Queue))
+			return errNoQueue(c.Queue)
 		}
 	}
 	old := a.tables.Queues.EnsureQueue(key)
@@ -43,14 +43,14 @@ func (a *entryApplier) pauseOrResumeQueue(c *command.PauseQueue) error {
 }
 
 // deleteQueue deletes an empty queue.
-func (a *entryApplier) deleteQueue(c *command.DeleteQueue) error {
+func (a *entryApplier) deleteQueue(c *command.DeleteQueue) *job.Error {
 	key := a.namespacedKey(c.Queue)
 	info, ok := a.tables.Queues.Get(key)
 	if !ok {
-		return reject(errNoQueue(c.Queue))
+		return errNoQueue(c.Queue)
 	}
 	if err := checkQueueEmpty(&info); err != nil {
-		return reject(err)
+		return err
 	}
 	a.tables.Queues.Remove(key)
 	a.removeOwner("queue", a.namespace, c.Queue)

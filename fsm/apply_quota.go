@@ -19,7 +19,7 @@ import (
 // httpapi/internal/rest/stream_quota.go.
 
 // setQuotas replaces the quotas of the command's namespace.
-func (a *entryApplier) setQuotas(c *command.SetQuotas) error {
+func (a *entryApplier) setQuotas(c *command.SetQuotas) *job.Error {
 	next := &model.Quota{Limits: c.Limits}
 	if old := a.tables.Quota(a.namespace); old != nil && old.Limits.SubmissionsPerMinute == c.Limits.SubmissionsPerMinute {
 		next.RateLevel, next.RateLevelAt = old.RateLevel, old.RateLevelAt
@@ -68,19 +68,19 @@ func (a *entryApplier) checkQuotas(namespace string, jobs, runs int) *job.Error 
 
 // admitRunMessage rejects a client's message that exceeds a quota. A retry counts as a new run,
 // unless it finishes a rollback. It must be the command's last check.
-func (a *entryApplier) admitRunMessage(r *model.Run, m *model.RunMessage) error {
+func (a *entryApplier) admitRunMessage(r *model.Run, m *model.RunMessage) *job.Error {
 	switch m.Kind {
 	case model.RunRetry:
 		if r.HasFailedCompensation() {
 			return nil // its steps are still subject to storageCleanup
 		}
 		if exceeded := a.checkQuotas(a.namespace, 0, 1); exceeded != nil {
-			return reject(exceeded)
+			return exceeded
 		}
 		a.countSubmissions(a.namespace, 1)
 	case model.RunSignal, model.RunVote:
 		if exceeded := a.checkSignalStorage(a.namespace, m.Payload); exceeded != nil {
-			return reject(exceeded)
+			return exceeded
 		}
 	default:
 	}
@@ -110,16 +110,13 @@ func (a *entryApplier) isWithinCleanup(r *model.Run, step string) bool {
 	if r.Parent == nil {
 		return false
 	}
-	parent, err := a.findRun(r.Parent.Run)
-	if err != nil {
-		a.deferredReadErr = err
-	}
+	parent := a.findRun(r.Parent.Run)
 	return parent != nil && a.isWithinCleanup(parent, r.Parent.Step)
 }
 
 // checkRowShare rejects an action that adds a row, if the command's namespace has used its share of
 // a cluster-wide limit.
-func (a *entryApplier) checkRowShare(count *tables.RowCount, clusterLimit int, code, action, hint string) error {
+func (a *entryApplier) checkRowShare(count *tables.RowCount, clusterLimit int, code, action, hint string) *job.Error {
 	used, allowed := a.tables.RowShare(count, a.namespace, clusterLimit)
 	if used < allowed {
 		return nil
@@ -128,7 +125,7 @@ func (a *entryApplier) checkRowShare(count *tables.RowCount, clusterLimit int, c
 	if count.Total < clusterLimit {
 		reason = fmt.Sprintf("namespace %s has reached its share, which is %d of the cluster's %d", cmp.Or(a.namespace, job.DefaultNamespace), allowed, clusterLimit)
 	}
-	return reject(job.Errorf(job.Overloaded, code, "cannot %s: %s", action, reason).WithHint("%s", hint))
+	return job.Errorf(job.Overloaded, code, "cannot %s: %s", action, reason).WithHint("%s", hint)
 }
 
 // countSubmissions charges n new jobs or runs to the namespace's submission rate.
@@ -141,7 +138,7 @@ func (a *entryApplier) countSubmissions(namespace string, n int) {
 // admitSubmissions rejects valid submissions that exceed a quota, and otherwise counts them. It must
 // be the command's last check. It ignores submission i if existing[i] is set, and any submission that
 // is certain to be merged into an existing job without enlarging it.
-func (a *entryApplier) admitSubmissions(existing []job.ID, jobs ...command.Submit) error {
+func (a *entryApplier) admitSubmissions(existing []job.ID, jobs ...command.Submit) *job.Error {
 	if a.tables.Quota(a.namespace) == nil {
 		return nil
 	}
@@ -151,13 +148,10 @@ func (a *entryApplier) admitSubmissions(existing []job.ID, jobs ...command.Submi
 			continue
 		}
 		if s := &jobs[i].Spec; s.Deduplicates() && s.Collect == nil { // a collected payload that does not fit becomes a new job
-			m, err := a.findDuplicate(s)
-			if err != nil {
-				return err
-			}
+			m := a.findDuplicate(s)
 			if m.existingJob != nil && model.SpecSize(s) > model.SpecSize(m.existingJob.Spec) {
 				if exceeded := a.checkStoredBytes(a.namespace, storageNewInput); exceeded != nil {
-					return reject(exceeded)
+					return exceeded
 				}
 			}
 			if m.outcome != 0 {
@@ -167,7 +161,7 @@ func (a *entryApplier) admitSubmissions(existing []job.ID, jobs ...command.Submi
 		n++
 	}
 	if err := a.checkQuotas(a.namespace, n, 0); err != nil {
-		return reject(err)
+		return err
 	}
 	a.countSubmissions(a.namespace, n)
 	return nil
@@ -175,11 +169,11 @@ func (a *entryApplier) admitSubmissions(existing []job.ID, jobs ...command.Submi
 
 // admitBatch is admitSubmissions for a new batch. Callbacks are never rejected when they fire, so they
 // are counted now, and their queues are created now. An empty batch counts as one submission.
-func (a *entryApplier) admitBatch(c *command.CreateBatch) error {
+func (a *entryApplier) admitBatch(c *command.CreateBatch) *job.Error {
 	queues := c.CallbackQueues()
 	n := max(len(c.Jobs)+len(queues), 1)
 	if err := a.checkQuotas(a.namespace, n, 0); err != nil {
-		return reject(err)
+		return err
 	}
 	a.countSubmissions(a.namespace, n)
 	for _, queue := range queues {
@@ -200,13 +194,13 @@ func (a *entryApplier) checkTickQuotas(s *model.Schedule, run *model.RunSpec, n 
 
 // checkAgentQuota rejects a change to an agent's row that would exceed the agents quota. old is nil
 // for a new agent.
-func (a *entryApplier) checkAgentQuota(old, next *model.Agent) error {
+func (a *entryApplier) checkAgentQuota(old, next *model.Agent) *job.Error {
 	q := a.tables.Quota(next.Namespace)
 	if q == nil || q.Limits.Agents == 0 || tables.CountsTowardAgentQuota(old) || !tables.CountsTowardAgentQuota(next) {
 		return nil
 	}
 	if used := a.tables.Usage(next.Namespace).Agents.Load(); used >= q.Limits.Agents {
-		return reject(model.ErrQuotaExceeded(next.Namespace, job.QuotaAgents, used, q.Limits.Agents, "stop another agent"))
+		return model.ErrQuotaExceeded(next.Namespace, job.QuotaAgents, used, q.Limits.Agents, "stop another agent")
 	}
 	return nil
 }

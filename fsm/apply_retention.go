@@ -9,14 +9,14 @@ import (
 )
 
 // setRetention sets how long the finished jobs of a queue or namespace are kept.
-func (a *entryApplier) setRetention(c *command.SetRetention) error {
+func (a *entryApplier) setRetention(c *command.SetRetention) *job.Error {
 	keep := c.Retention.OrNil()
 	if c.Queue == "" {
 		return a.setNamespaceRetention(keep)
 	}
 	key := a.namespacedKey(c.Queue)
 	if _, ok := a.tables.Queues.Get(key); !ok && keep == nil {
-		return reject(errNoQueue(c.Queue))
+		return errNoQueue(c.Queue)
 	}
 	next := new(*a.tables.Queues.EnsureQueue(key))
 	next.Retention = keep
@@ -25,11 +25,11 @@ func (a *entryApplier) setRetention(c *command.SetRetention) error {
 	return nil
 }
 
-func (a *entryApplier) setNamespaceRetention(keep *job.Retention) error {
-	old, _ := a.tables.Namespaces.Peek(model.Key(a.namespace))
+func (a *entryApplier) setNamespaceRetention(keep *job.Retention) *job.Error {
+	old := a.tables.Namespaces.Row(model.Key(a.namespace))
 	if old == nil {
-		return reject(job.Errorf(job.Conflict, "default_namespace", "retention for namespace %s is controlled by the cluster settings", job.DefaultNamespace).
-			WithHint("change retention_completed and the other retention settings with PATCH /v1/settings"))
+		return job.Errorf(job.Conflict, "default_namespace", "retention for namespace %s is controlled by the cluster settings", job.DefaultNamespace).
+			WithHint("change retention_completed and the other retention settings with PATCH /v1/settings")
 	}
 	next := new(*old)
 	next.Retention = keep

@@ -3,7 +3,6 @@ package fsm
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -55,39 +54,44 @@ func ErrNoRun(id job.ID) *job.Error {
 	return job.Errorf(job.NotFound, "run_not_found", "run %d not found", id)
 }
 
+// findRun returns a run, or nil if it does not exist.
+func (a *entryApplier) findRun(id job.ID) *model.Run { return must(a.readRun(id)) }
+
+// readRun is findRun for the functions that also run outside apply, and therefore return read errors.
+func (a *entryApplier) readRun(id job.ID) (*model.Run, error) {
+	return a.tables.Runs.Get(context.Background(), id)
+}
+
 // requireRun returns a run in the command's namespace, or a rejection if there is none.
-func (a *entryApplier) requireRun(id job.ID) (*model.Run, error) {
-	r, err := a.findRun(id)
-	if err == nil && (r == nil || r.Namespace != a.namespace || a.tables.InDeletedNamespace(r.Namespace, id)) {
-		err = reject(ErrNoRun(id))
+func (a *entryApplier) requireRun(id job.ID) (*model.Run, *job.Error) {
+	r := a.findRun(id)
+	if r == nil || r.Namespace != a.namespace || a.tables.InDeletedNamespace(r.Namespace, id) {
+		return nil, ErrNoRun(id)
 	}
-	return r, err
+	return r, nil
 }
 
 // startRun creates a workflow run, or returns the existing run for a repeated idempotency key.
-func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
+func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) *job.Error {
 	key := record.RunIdempotencyKey(a.namespace, c.IdempotencyKey)
 	if c.IdempotencyKey != "" {
-		owner, err := a.tables.IdempotencyAndDedupKeys.Get(context.Background(), key)
-		if err != nil {
-			return err
-		}
+		owner := load(a.tables.IdempotencyAndDedupKeys.Get, key)
 		if owner.ID != 0 && !a.tables.InDeletedNamespace(a.namespace, owner.ID) {
 			if err := a.checkMayShareRunKey(c.IdempotencyKey, owner.ID); err != nil {
 				return err
 			}
 			if !owner.MatchesBody(c.BodyHash) {
-				return reject(errIdempotencyKeyReused(c.IdempotencyKey))
+				return errIdempotencyKeyReused(c.IdempotencyKey)
 			}
 			r.Job, r.Existing = owner.ID, true
 			return nil
 		}
 	}
 	if missing := a.checkWorkflowExists(a.namespace, &c.Spec); missing != nil {
-		return reject(missing)
+		return missing
 	}
 	if exceeded := a.checkQuotas(a.namespace, 0, 1); exceeded != nil {
-		return reject(exceeded)
+		return exceeded
 	}
 	link, err := a.admitRunToChain(c)
 	if err != nil {
@@ -96,9 +100,8 @@ func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
 	a.countSubmissions(a.namespace, 1)
 	run := a.newRun(&c.Spec, c.IdempotencyKey)
 	run.Chain, run.CreatedBy = link, cmp.Or(c.CreatedBy, a.actor)
-	if err := cmp.Or(a.addStartInitiators(run, c), a.claimRunKey(run, c.BodyHash)); err != nil {
-		return err
-	}
+	a.addStartInitiators(run, c)
+	a.claimRunKey(run, c.BodyHash)
 	a.storeRun(nil, run)
 	a.events.emitRun(job.RunSubmitted, run, run.Workflow)
 	r.Job = run.ID
@@ -107,38 +110,31 @@ func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) error {
 
 // claimRunKey stores the idempotency key of a new run, if it has one. A run of a deleted namespace may
 // still hold the key. That run loses it, so that deleting the old run does not delete the new run's key.
-func (a *entryApplier) claimRunKey(r *model.Run, bodyHash []byte) error {
+func (a *entryApplier) claimRunKey(r *model.Run, bodyHash []byte) {
 	if r.IdempotencyKey == "" {
-		return nil
+		return
 	}
 	key := record.RunIdempotencyKey(r.Namespace, r.IdempotencyKey)
-	owner, err := a.tables.IdempotencyAndDedupKeys.Get(context.Background(), key)
-	var old *model.Run
-	if owner.ID != 0 {
-		old, err = a.findRun(owner.ID)
-	}
-	if err != nil {
-		return err
-	}
-	if old != nil {
-		next := new(*old)
-		next.IdempotencyKey = ""
-		a.storeRun(old, next)
+	if owner := load(a.tables.IdempotencyAndDedupKeys.Get, key); owner.ID != 0 {
+		if old := a.findRun(owner.ID); old != nil {
+			next := new(*old)
+			next.IdempotencyKey = ""
+			a.storeRun(old, next)
+		}
 	}
 	a.tables.IdempotencyAndDedupKeys.Put(key, r.ID, bodyHash)
-	return nil
 }
 
 // applyInlineTransition applies a transition that the leader computed in advance and attached to
 // the current command. An outdated transition is skipped. A transition is outdated if the workflow
 // run advanced or received other messages after the leader computed it.
-func (a *entryApplier) applyInlineTransition(c *command.AdvanceRun, id job.ID, r *command.Result) error {
+func (a *entryApplier) applyInlineTransition(c *command.AdvanceRun, id job.ID, r *command.Result) *job.Error {
 	if c == nil {
 		return nil
 	}
-	run, err := a.findRun(id)
-	if err != nil || run == nil || run.TransitionCount != c.ExpectedTransitionCount || len(run.Inbox) != c.Transition.ConsumedMessageCount || a.reopensRunWithoutWorkflow(run, c) {
-		return err
+	run := a.findRun(id)
+	if run == nil || run.TransitionCount != c.ExpectedTransitionCount || len(run.Inbox) != c.Transition.ConsumedMessageCount || a.reopensRunWithoutWorkflow(run, c) {
+		return nil
 	}
 	c.Run = id
 	for i := range c.Transition.ChangedItems {
@@ -217,7 +213,7 @@ func (a *entryApplier) storeRun(old, next *model.Run) {
 
 // workflowOf returns the workflow that r belongs to, or nil if the workflow was deleted.
 func (a *entryApplier) workflowOf(r *model.Run) *model.Workflow {
-	if w, _ := a.tables.Workflows.Peek(model.KeyOf(r.Namespace, r.Workflow)); w != nil && w.OwnsRun(r) {
+	if w := a.tables.Workflows.Row(model.KeyOf(r.Namespace, r.Workflow)); w != nil && w.OwnsRun(r) {
 		return w
 	}
 	return nil
@@ -231,13 +227,10 @@ func (a *entryApplier) reopensRunWithoutWorkflow(r *model.Run, c *command.Advanc
 
 // checkParentNotPaused returns a rejection if the parent of the run r is paused. If the parent's
 // own ancestors are paused too, the rejection names the topmost run in that chain of paused runs.
-func (a *entryApplier) checkParentNotPaused(r *model.Run) error {
+func (a *entryApplier) checkParentNotPaused(r *model.Run) *job.Error {
 	origin := r
 	for origin.Parent != nil {
-		parent, err := a.findRun(origin.Parent.Run)
-		if err != nil {
-			return err
-		}
+		parent := a.findRun(origin.Parent.Run)
 		if parent == nil || parent.PausedAt == 0 {
 			break
 		}
@@ -246,27 +239,27 @@ func (a *entryApplier) checkParentNotPaused(r *model.Run) error {
 	if origin == r {
 		return nil
 	}
-	return reject(job.Errorf(job.Conflict, "parent_paused", "run %d cannot be resumed, because it is part of run %d, which is paused", r.ID, origin.ID).
-		WithHint("resume run %d instead", origin.ID))
+	return job.Errorf(job.Conflict, "parent_paused", "run %d cannot be resumed, because it is part of run %d, which is paused", r.ID, origin.ID).
+		WithHint("resume run %d instead", origin.ID)
 }
 
 // checkWorkflowExists returns an error if spec refers to a workflow or workflow version that does
 // not exist.
 func (a *entryApplier) checkWorkflowExists(namespace string, spec *model.RunSpec) *job.Error {
-	if w, _ := a.tables.Workflows.Peek(model.KeyOf(namespace, spec.Workflow)); w == nil || spec.Version != 0 && !w.HasVersion(spec.Version) {
+	if w := a.tables.Workflows.Row(model.KeyOf(namespace, spec.Workflow)); w == nil || spec.Version != 0 && !w.HasVersion(spec.Version) {
 		return ErrNoWorkflow(spec.Workflow)
 	}
 	return nil
 }
 
 // claimRequest records that the request of a call or notify step may be sent from now on, or reverses that.
-func (a *entryApplier) claimRequest(c *command.ClaimRequest) error {
+func (a *entryApplier) claimRequest(c *command.ClaimRequest) *job.Error {
 	old, err := a.requireRun(c.Run)
 	if err != nil {
 		return err
 	}
 	if s := old.Step(c.Step); s == nil || s.AttemptID != c.AttemptID || s.Unsent == c.Release {
-		return reject(job.Errorf(job.Conflict, "wrong_state", "step %s of run %d has no unsent request for attempt %d", c.Step, c.Run, c.AttemptID))
+		return job.Errorf(job.Conflict, "wrong_state", "step %s of run %d has no unsent request for attempt %d", c.Step, c.Run, c.AttemptID)
 	}
 	next := new(*old)
 	next.Steps = slices.Clone(old.Steps)
@@ -277,16 +270,16 @@ func (a *entryApplier) claimRequest(c *command.ClaimRequest) error {
 
 // advanceRun applies a transition to a workflow run. It also starts and cancels the jobs and child
 // runs that the transition specifies.
-func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) error {
+func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) *job.Error {
 	old, err := a.requireRun(c.Run)
 	if err != nil {
 		return err
 	}
 	if old.TransitionCount != c.ExpectedTransitionCount {
-		return reject(job.Errorf(job.Conflict, "run_advanced", "run %d has advanced since this transition was computed", old.ID))
+		return job.Errorf(job.Conflict, "run_advanced", "run %d has advanced since this transition was computed", old.ID)
 	}
 	if a.reopensRunWithoutWorkflow(old, c) {
-		return reject(ErrNoWorkflow(old.Workflow))
+		return ErrNoWorkflow(old.Workflow)
 	}
 	if err := a.copyOutputsFromInbox(old, c); err != nil {
 		return err
@@ -309,22 +302,14 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 			a.putRunItem(next, it.StepRef, it)
 		}
 	}
-	if err := a.emitStepEvents(next, c.Events); err != nil {
-		return err
-	}
+	a.emitStepEvents(next, c.Events)
 	r.Job, r.Dispatched = next.ID, len(c.JobsToSubmit) > 0
 	find := next.StepFinder(len(c.JobsToSubmit) + len(c.RunsToStart) + len(c.MessagesToRuns) + len(c.StepEndedMessages))
-	rejected, err := a.insertStepJobs(next, find, c, r)
-	if err != nil {
-		return err
-	}
+	rejected := a.insertStepJobs(next, find, c, r)
 	for i := range c.MessagesToRuns {
 		a.linkStepToJobOrRun(next, find, c.MessagesToRuns[i].NewParentStep, 0, c.MessagesToRuns[i].Run)
 	}
-	chain, children, ended, err := a.newChildRuns(next, c)
-	if err != nil {
-		return err
-	}
+	chain, children, ended := a.newChildRuns(next, c)
 	ended = slices.Concat(ended, rejected)
 	for _, child := range children {
 		a.linkStepToJobOrRun(next, find, child.Parent, 0, child.ID)
@@ -341,13 +326,9 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	}
 	a.saveChainTotals(chain)
 	for i := range ended {
-		if err := a.appendToInbox(next.ID, &ended[i], stepEventDetail(&ended[i])); err != nil {
-			return err
-		}
+		a.appendToInbox(next.ID, &ended[i], stepEventDetail(&ended[i]))
 	}
-	if err := a.cancelJobsAndMessageRuns(next, c); err != nil {
-		return err
-	}
+	a.cancelJobsAndMessageRuns(next, c)
 	if !c.Transition.RunEnded {
 		a.events.emitRun(job.RunAdvanced, next, transitionEventDetail(c.Transition.ChangedSteps, next))
 		return nil
@@ -358,15 +339,14 @@ func (a *entryApplier) advanceRun(c *command.AdvanceRun, r *command.Result) erro
 	}
 	a.events.emitRun(job.RunEnded, next, text)
 	a.removeLockUse(next)
-	if err := a.retainWorkflowForRollback(next); err != nil {
-		return err
-	}
-	return a.notifyParentRun(next)
+	a.retainWorkflowForRollback(next)
+	a.notifyParentRun(next)
+	return nil
 }
 
 // insertStepJobs creates the jobs of a transition. It returns a failed step result for each job that
 // the namespace has no room for.
-func (a *entryApplier) insertStepJobs(run *model.Run, find func(string) *model.RunStep, c *command.AdvanceRun, r *command.Result) (rejected []model.RunMessage, err error) {
+func (a *entryApplier) insertStepJobs(run *model.Run, find func(string) *model.RunStep, c *command.AdvanceRun, r *command.Result) (rejected []model.RunMessage) {
 	for i := range c.JobsToSubmit {
 		s := &c.JobsToSubmit[i]
 		if s.RunStep != nil {
@@ -376,19 +356,16 @@ func (a *entryApplier) insertStepJobs(run *model.Run, find func(string) *model.R
 				continue
 			}
 		}
-		id, dispatched, err := a.insertJob(s, 0, run)
-		if err != nil {
-			return nil, err
-		}
+		id, dispatched := a.insertJob(s, 0, run)
 		r.Dispatched = r.Dispatched && dispatched == (s.Assign != nil)
 		a.linkStepToJobOrRun(run, find, s.RunStep, id, 0)
 	}
-	return rejected, nil
+	return rejected
 }
 
 // copyOutputsFromInbox fills in step and item outputs in c.Transition. Each entry of c.OutputRefs
 // names an output and the inbox message whose payload becomes that output.
-func (a *entryApplier) copyOutputsFromInbox(run *model.Run, c *command.AdvanceRun) error {
+func (a *entryApplier) copyOutputsFromInbox(run *model.Run, c *command.AdvanceRun) *job.Error {
 	for _, ref := range c.OutputRefs {
 		var output *job.JSON
 		switch {
@@ -399,14 +376,11 @@ func (a *entryApplier) copyOutputsFromInbox(run *model.Run, c *command.AdvanceRu
 			output = &c.Transition.ChangedSteps[ref.TargetIndex].Output
 		}
 		if output == nil || ref.InboxIndex < 0 || ref.InboxIndex >= len(run.Inbox) {
-			return reject(job.Errorf(job.Invalid, "invalid_transition", "a transition of run %d has an invalid output reference: %+v", run.ID, ref))
+			return job.Errorf(job.Invalid, "invalid_transition", "a transition of run %d has an invalid output reference: %+v", run.ID, ref)
 		}
 		m := &run.Inbox[ref.InboxIndex]
 		if *output = m.Payload; m.SpilledPayloadRow != 0 {
-			row, err := a.tables.RunItems.Get(context.Background(), model.SpilledPayloadItemRef(run.ID, m.SpilledPayloadRow))
-			if err != nil {
-				return err
-			}
+			row := load(a.tables.RunItems.Get, model.SpilledPayloadItemRef(run.ID, m.SpilledPayloadRow))
 			if row != nil {
 				*output = row.Output
 			}
@@ -434,10 +408,7 @@ func (a *entryApplier) linkStepToJobOrRun(run *model.Run, find func(string) *mod
 // putRunItem stores an item of a run, or deletes it if item is nil. It updates run.ItemBytes, so run
 // must be a new version that has not been stored yet.
 func (a *entryApplier) putRunItem(run *model.Run, ref job.StepRef, item *model.RunItem) {
-	old, err := a.tables.RunItems.Get(context.Background(), ref)
-	if err != nil {
-		a.deferredReadErr = err
-	}
+	old := load(a.tables.RunItems.Get, ref)
 	run.ItemBytes += record.StoredItemSize(item) - record.StoredItemSize(old)
 	if item == nil {
 		a.tables.RunItems.Remove(ref)
@@ -449,48 +420,39 @@ func (a *entryApplier) putRunItem(run *model.Run, ref job.StepRef, item *model.R
 // cancelJobsAndMessageRuns cancels the jobs in c.JobsToCancel and delivers c.MessagesToRuns.
 // It skips a job that has already finished, because the workflow run has already
 // been sent that job's result.
-func (a *entryApplier) cancelJobsAndMessageRuns(run *model.Run, c *command.AdvanceRun) error {
+func (a *entryApplier) cancelJobsAndMessageRuns(run *model.Run, c *command.AdvanceRun) {
 	for _, id := range c.JobsToCancel {
-		err := a.cancelJob(&command.Cancel{Job: id, Reason: fmt.Sprintf("cancelled by run %d", c.Run)}, new(command.Result))
-		if _, rejected := errors.AsType[rejectionError](err); err != nil && !rejected {
-			return err
-		}
+		_ = a.cancelJob(&command.Cancel{Job: id, Reason: fmt.Sprintf("cancelled by run %d", c.Run)}, new(command.Result))
 	}
 	for i := range c.MessagesToRuns {
 		x := &c.MessagesToRuns[i]
-		if err := a.reparentRun(run, x); err != nil {
-			return err
-		}
-		if err := a.appendToInbox(x.Run, new(x.Message), x.Message.Kind.String()); err != nil {
-			return err
-		}
+		a.reparentRun(run, x)
+		a.appendToInbox(x.Run, new(x.Message), x.Message.Kind.String())
 	}
-	return nil
 }
 
 // reparentRun attaches a finished child run to a new parent step, so that the child can be
 // compensated or retried.
-func (a *entryApplier) reparentRun(parent *model.Run, x *command.MessageToRun) error {
+func (a *entryApplier) reparentRun(parent *model.Run, x *command.MessageToRun) {
 	if x.NewParentStep == nil {
-		return nil
+		return
 	}
-	old, err := a.findRun(x.Run)
-	if err != nil || old == nil {
-		return err
+	old := a.findRun(x.Run)
+	if old == nil {
+		return
 	}
 	next := new(*old)
 	next.Parent, next.ReopenedBy = x.NewParentStep, parent.ReopenedBy
 	a.storeRun(old, next)
-	return nil
 }
 
 // notifyParentRun sends the outcome of a finished child run to its parent's inbox.
-func (a *entryApplier) notifyParentRun(r *model.Run) error {
+func (a *entryApplier) notifyParentRun(r *model.Run) {
 	if r.Parent == nil {
-		return nil
+		return
 	}
 	m := model.ResultMessage(r)
-	return a.appendToInbox(r.Parent.Run, m, stepEventDetail(m))
+	a.appendToInbox(r.Parent.Run, m, stepEventDetail(m))
 }
 
 // transitionEventDetail lists the steps that a transition changed, with their new states.
@@ -516,12 +478,9 @@ func transitionEventDetail(steps []model.RunStep, r *model.Run) string {
 // deleteRuns deletes the listed workflow runs that have finished. It keeps a child run whose parent
 // still exists, unless the child is superseded. It also keeps the root of a chain while any run in
 // the chain is unfinished, and a run that has an unprocessed retry.
-func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) error {
+func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) *job.Error {
 	for _, id := range c.Runs {
-		run, err := a.findRun(id)
-		if err != nil {
-			return err
-		}
+		run := a.findRun(id)
 		if run == nil || !c.AllNamespaces && run.Namespace != a.namespace {
 			continue
 		}
@@ -529,10 +488,7 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) erro
 			continue
 		}
 		if run.Parent != nil {
-			parent, err := a.findRun(run.Parent.Run)
-			if err != nil {
-				return err
-			}
+			parent := a.findRun(run.Parent.Run)
 			if parent != nil && !run.IsSuperseded(parent) {
 				continue // the parent may still read, compensate or retry this run
 			}

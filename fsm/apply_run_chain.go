@@ -128,11 +128,8 @@ func (a *entryApplier) countInChain(old, next *model.Run) {
 // updateChainTotals calls change to modify the totals stored in a chain's root run. It does nothing
 // if the root run was deleted.
 func (a *entryApplier) updateChainTotals(root job.ID, change func(*model.ChainTotals)) {
-	old, err := a.findRun(root)
-	if err != nil {
-		a.deferredReadErr = err
-	}
-	if err != nil || old == nil {
+	old := a.findRun(root)
+	if old == nil {
 		return
 	}
 	next := new(*old)
@@ -149,12 +146,10 @@ func (a *entryApplier) updateChainTotals(root job.ID, change func(*model.ChainTo
 //
 // If there is no triggering run, the result is normally nil. The exception is a command with
 // AfterTriggerError set. The result is then a RunChain in which only that flag is set.
-func (a *entryApplier) admitRunToChain(c *command.StartRun) (link *model.RunChain, err error) {
+func (a *entryApplier) admitRunToChain(c *command.StartRun) (link *model.RunChain, err *job.Error) {
 	var origin *model.Run
 	if c.TriggeringRunID != 0 {
-		if origin, err = a.findRun(c.TriggeringRunID); err != nil {
-			return nil, err
-		}
+		origin = a.findRun(c.TriggeringRunID)
 	}
 	if origin == nil {
 		if c.AfterTriggerError {
@@ -162,13 +157,10 @@ func (a *entryApplier) admitRunToChain(c *command.StartRun) (link *model.RunChai
 		}
 		return link, nil
 	}
-	chain, err := newRunChainLimiter(origin, a.findRun)
-	if err != nil {
-		return nil, err
-	}
+	chain := must(newRunChainLimiter(origin, a.readRun))
 	link, limit := chain.admit(&c.Spec, a.leaderClock)
 	if limit != nil {
-		return nil, reject(limit)
+		return nil, limit
 	}
 	a.saveChainTotals(chain)
 	return link, nil
@@ -202,13 +194,11 @@ func (m *Machine) ChainIsFull(ctx context.Context, origin job.ID, spec *model.Ru
 //   - It is detached, and the namespace has too many unfinished runs.
 //   - The namespace is too far above its stored_bytes quota.
 //   - Its workflow was deleted after the leader computed c.
-func (a *entryApplier) newChildRuns(parent *model.Run, c *command.AdvanceRun) (ch *runChainLimiter, children []*model.Run, ended []model.RunMessage, err error) {
+func (a *entryApplier) newChildRuns(parent *model.Run, c *command.AdvanceRun) (ch *runChainLimiter, children []*model.Run, ended []model.RunMessage) {
 	if len(c.RunsToStart) == 0 {
-		return nil, nil, c.StepEndedMessages, nil
+		return nil, nil, c.StepEndedMessages
 	}
-	if ch, err = newRunChainLimiter(parent, a.findRun); err != nil {
-		return nil, nil, nil, err
-	}
+	ch = must(newRunChainLimiter(parent, a.readRun))
 	ended = slices.Clone(c.StepEndedMessages)
 	detached := int64(0)
 	for i := range c.RunsToStart {
@@ -240,7 +230,7 @@ func (a *entryApplier) newChildRuns(parent *model.Run, c *command.AdvanceRun) (c
 		children = append(children, child)
 		a.events.emitRun(job.RunSubmitted, child, child.Workflow)
 	}
-	return ch, children, ended, nil
+	return ch, children, ended
 }
 
 // appendStartFailure records that the workflow run described by spec could not start. It appends a

@@ -11,10 +11,10 @@ import (
 )
 
 // appendToInbox appends a message to the inbox of a run. It does nothing if the run was deleted.
-func (a *entryApplier) appendToInbox(id job.ID, m *model.RunMessage, text string) error {
-	old, err := a.findRun(id)
-	if err != nil || old == nil || isRedundantMessage(old.Inbox, m) {
-		return err
+func (a *entryApplier) appendToInbox(id job.ID, m *model.RunMessage, text string) {
+	old := a.findRun(id)
+	if old == nil || isRedundantMessage(old.Inbox, m) {
+		return
 	}
 	next := new(*old)
 	if m.Force {
@@ -34,7 +34,6 @@ func (a *entryApplier) appendToInbox(id job.ID, m *model.RunMessage, text string
 	next.NoteInboxMessage(m)
 	a.tables.Runs.PutGrown(id, next, record.InboxMessageSize(m)) // Put would scan the whole inbox for each message
 	a.events.emitRun(job.RunNotified, next, text)
-	return nil
 }
 
 // trimRunMessage returns a copy of m with a truncated error message and without the summary of the
@@ -106,7 +105,7 @@ func (a *entryApplier) spillOutput(run *model.Run, m model.RunMessage) *model.Ru
 }
 
 // sendRunMessage appends a client message, such as a signal or cancellation, to a run's inbox.
-func (a *entryApplier) sendRunMessage(c *command.SendRunMessage, r *command.Result) error {
+func (a *entryApplier) sendRunMessage(c *command.SendRunMessage, r *command.Result) *job.Error {
 	old, err := a.requireRun(c.Run)
 	if err != nil {
 		return err
@@ -117,12 +116,12 @@ func (a *entryApplier) sendRunMessage(c *command.SendRunMessage, r *command.Resu
 		}
 	}
 	if isStaleVote(old, &c.Message) {
-		return reject(job.Errorf(job.Conflict, "no_pending_approval", "the request of step %s was decided or replaced before the vote arrived", c.Message.Step).
-			WithHint("review the run again with `orrery run show %d`", old.ID))
+		return job.Errorf(job.Conflict, "no_pending_approval", "the request of step %s was decided or replaced before the vote arrived", c.Message.Step).
+			WithHint("review the run again with `orrery run show %d`", old.ID)
 	}
 	if countsTowardInboxLimit(c.Message.Kind) && inboxFull(old.Inbox, len(c.Message.Payload)) {
-		return reject(job.Errorf(job.Overloaded, "run_busy", "run %d has too many unprocessed messages", old.ID).
-			WithHint("try again shortly"))
+		return job.Errorf(job.Overloaded, "run_busy", "run %d has too many unprocessed messages", old.ID).
+			WithHint("try again shortly")
 	}
 	if err := a.admitRunMessage(old, &c.Message); err != nil {
 		return err
@@ -130,12 +129,11 @@ func (a *entryApplier) sendRunMessage(c *command.SendRunMessage, r *command.Resu
 	m := c.Message
 	m.By, m.At = a.actor, a.now
 	if m.Kind == model.RunAdmit && old.HasRolloutLock() {
-		if err := a.takeRolloutLock(old, &m); err != nil {
-			return err
-		}
+		a.takeRolloutLock(old, &m)
 	}
 	r.Job = old.ID
-	return a.appendToInbox(old.ID, &m, m.Kind.String())
+	a.appendToInbox(old.ID, &m, m.Kind.String())
+	return nil
 }
 
 // isStaleVote reports whether m is a vote for an attempt that is no longer waiting.

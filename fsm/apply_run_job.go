@@ -19,37 +19,32 @@ const CodeRunStopping = "run_stopping"
 //
 // It does not cancel j. The step's run has not received the cancellation yet, and would treat a
 // cancelled job as a failure of the step.
-func (a *entryApplier) checkRunNotStopping(j *model.Job) error {
+func (a *entryApplier) checkRunNotStopping(j *model.Job) *job.Error {
 	if j.RunStep == nil {
 		return nil
 	}
-	run, err := a.findRun(j.RunStep.Run)
-	if err != nil {
-		return err
-	}
-	blocker, err := a.findStoppingRun(run, j)
+	run := a.findRun(j.RunStep.Run)
+	blocker := a.findStoppingRun(run, j)
 	if blocker == nil {
-		return err
+		return nil
 	}
-	return reject(job.Errorf(job.Conflict, CodeRunStopping, "job %d cannot start because run %d is cancelling it", j.ID, blocker.ID))
+	return job.Errorf(job.Conflict, CodeRunStopping, "job %d cannot start because run %d is cancelling it", j.ID, blocker.ID)
 }
 
 // findStoppingRun returns the run that is about to cancel j, or nil. The run argument is the run
 // that contains j's step, or nil if there is none. Pauses do not affect submitted jobs.
-func (a *entryApplier) findStoppingRun(run *model.Run, j *model.Job) (*model.Run, error) {
+func (a *entryApplier) findStoppingRun(run *model.Run, j *model.Job) *model.Run {
 	if j.RunStep == nil {
-		return nil, nil //nolint:nilnil // the job is not part of a run
+		return nil
 	}
-	return model.FindBlockingRun(run, j.RunStep.Step, false, a.findRun)
+	return must(model.FindBlockingRun(run, j.RunStep.Step, false, a.readRun))
 }
 
 // notifyStepEnded reports the outcome of j, a finished job that executed a workflow step, to the
 // step's workflow run.
 func (a *entryApplier) notifyStepEnded(j *model.Job) {
 	m := StepEndedMessage(j)
-	if err := a.appendToInbox(j.RunStep.Run, m, stepEventDetail(m)); err != nil {
-		a.deferredReadErr = err
-	}
+	a.appendToInbox(j.RunStep.Run, m, stepEventDetail(m))
 }
 
 // StepEndedMessage returns the inbox message that reports a finished job's outcome to its run. j
@@ -112,7 +107,7 @@ func stepEventDetail(m *model.RunMessage) string {
 //   - The run would ignore the new result.
 //   - The run could not compensate for the retried work.
 //   - A later retry of the run would execute the step yet again.
-func errCannotRetryStepJob(j *model.Job) error {
-	return reject(job.Errorf(job.Conflict, "job_owned_by_run", "job %d cannot be retried on its own because it executed %s of run %d", j.ID, model.DescribeStep(j.RunStep.Step), j.RunStep.Run).
-		WithHint("retry the step with `orrery run retry %d`; if that run was terminated, start a new run instead", j.RunStep.Run))
+func errCannotRetryStepJob(j *model.Job) *job.Error {
+	return job.Errorf(job.Conflict, "job_owned_by_run", "job %d cannot be retried on its own because it executed %s of run %d", j.ID, model.DescribeStep(j.RunStep.Step), j.RunStep.Run).
+		WithHint("retry the step with `orrery run retry %d`; if that run was terminated, start a new run instead", j.RunStep.Run)
 }

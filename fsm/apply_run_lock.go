@@ -21,7 +21,7 @@ const maxLockUses = 8
 // lockUses returns the key of the lock of a target's run, and a copy of the lock's uses.
 func (a *entryApplier) lockUses(target *model.Run) (model.Key, []record.LockUse) {
 	key := model.KeyOf(target.Namespace, target.ConcurrencyKey)
-	if row, _ := a.tables.RolloutLocks.Peek(key); row != nil {
+	if row := a.tables.RolloutLocks.Row(key); row != nil {
 		return key, slices.Clone(row.Uses)
 	}
 	return key, nil
@@ -29,11 +29,8 @@ func (a *entryApplier) lockUses(target *model.Run) (model.Key, []record.LockUse)
 
 // takeRolloutLock records the admission of a target's run to its lock. If a newer rollout has taken the
 // lock, it sets admission.Error instead.
-func (a *entryApplier) takeRolloutLock(target *model.Run, admission *model.RunMessage) error {
-	root, err := target.Root(a.findRun)
-	if err != nil {
-		return err
-	}
+func (a *entryApplier) takeRolloutLock(target *model.Run, admission *model.RunMessage) {
+	root := must(target.Root(a.readRun))
 	use := record.LockUse{Rollout: root.ID, Target: target.ID, StartedAt: a.stepStartTime(target.Parent)}
 	key, uses := a.lockUses(target)
 	if i := indexOfUse(uses, target); i >= 0 && target.CompensationRequested {
@@ -49,7 +46,6 @@ func (a *entryApplier) takeRolloutLock(target *model.Run, admission *model.RunMe
 		}
 		a.tables.RolloutLocks.Put(key, &record.LockRow{Uses: append(uses, use)})
 	}
-	return nil
 }
 
 func indexOfUse(uses []record.LockUse, target *model.Run) int {
@@ -67,12 +63,12 @@ func (a *entryApplier) mayUndo(target, root *model.Run, newer record.LockUse) bo
 	}
 	origin := target // the run in which the rollback began
 	for origin != nil && origin.CompensationRequested && origin.Parent != nil {
-		origin = a.runOrNil(origin.Parent.Run)
+		origin = a.findRun(origin.Parent.Run)
 	}
 	if origin == nil || origin.ID == root.ID {
 		return newer.Rollout <= max(root.ID, root.MayUndoThrough)
 	}
-	for r := a.runOrNil(newer.Target); r != nil && r.Parent != nil; r = a.runOrNil(r.Parent.Run) {
+	for r := a.findRun(newer.Target); r != nil && r.Parent != nil; r = a.findRun(r.Parent.Run) {
 		if r.Parent.Run == origin.ID {
 			return true
 		}
@@ -80,19 +76,12 @@ func (a *entryApplier) mayUndo(target, root *model.Run, newer record.LockUse) bo
 	return newer.Rollout <= root.MayUndoThrough
 }
 
-// runOrNil is like findRun, but defers a read error.
-func (a *entryApplier) runOrNil(id job.ID) *model.Run {
-	r, err := a.findRun(id)
-	a.deferredReadErr = cmp.Or(a.deferredReadErr, err)
-	return r
-}
-
 // stepStartTime returns when a step started, or zero if it does not exist.
 func (a *entryApplier) stepStartTime(ref *job.StepRef) job.Time {
 	if ref == nil {
 		return 0
 	}
-	if r := a.runOrNil(ref.Run); r != nil && r.Step(ref.Step) != nil {
+	if r := a.findRun(ref.Run); r != nil && r.Step(ref.Step) != nil {
 		return r.Step(ref.Step).StartedAt
 	}
 	return 0

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -25,25 +24,6 @@ func startLargeRuns(t *testing.T, n int) (h *harness, ids []job.ID) {
 	}
 	h.flush()
 	return h, ids
-}
-
-func TestRejectedStartsLoadTheirChainOnce(t *testing.T) {
-	t.Parallel()
-	h, ids := startLargeRuns(t, 1)
-	start := &command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1, StepCount: job.MaxChainOpenSteps + 1}, TriggeringRunID: ids[0]}
-	loads := 0
-	runs := h.machine.state.tables.Runs
-	get := runs.Get
-	runs.Get = func(ctx context.Context, id job.ID) (*model.Run, error) {
-		loads++
-		return get(ctx, id)
-	}
-	for _, r := range h.applyItems(slices.Repeat([]command.Item{{Command: start}}, 50)...) {
-		wantCode(t, r.Error(), job.CodeChainLimit)
-	}
-	if loads != 1 {
-		t.Errorf("the root run was loaded %d times, want 1", loads)
-	}
 }
 
 func TestEntrySeesItsOwnChangesToLoadedRun(t *testing.T) {

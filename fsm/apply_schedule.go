@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"context"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -11,15 +9,13 @@ import (
 
 // requireSchedule returns a schedule, or a rejection if the schedule does not exist. If rev is
 // nonzero, it also returns a rejection unless the schedule has that revision.
-func (a *entryApplier) requireSchedule(name string, rev uint64) (*model.Schedule, error) {
-	s, err := a.tables.Schedules.Get(context.Background(), a.namespacedKey(name))
+func (a *entryApplier) requireSchedule(name string, rev uint64) (*model.Schedule, *job.Error) {
+	s := a.tables.Schedules.Row(a.namespacedKey(name))
 	switch {
-	case err != nil:
-		return nil, err
 	case s == nil:
-		return nil, reject(job.ErrScheduleNotFound)
+		return nil, job.ErrScheduleNotFound
 	case rev != 0 && rev != s.Rev:
-		return nil, reject(errScheduleRevision(s))
+		return nil, errScheduleRevision(s)
 	}
 	return s, nil
 }
@@ -30,29 +26,26 @@ func errScheduleRevision(s *model.Schedule) *job.Error {
 }
 
 // setSchedule creates a schedule or replaces its definition.
-func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) error {
-	old, err := a.tables.Schedules.Get(context.Background(), a.namespacedKey(c.Name))
-	if err != nil {
-		return err
-	}
+func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Error {
+	old := a.tables.Schedules.Row(a.namespacedKey(c.Name))
 	if err := a.checkLocalSchedule(old, c); err != nil {
 		return err
 	}
 	var next *model.Schedule
 	if old == nil {
 		if c.ExpectedRev != 0 {
-			return reject(job.ErrScheduleNotFound)
+			return job.ErrScheduleNotFound
 		}
 		a.lastIssuedID++
 		next = &model.Schedule{ID: a.lastIssuedID, Namespace: a.namespace, Name: c.Name, CreatedAt: a.now, IntervalAnchor: c.IntervalAnchor}
 	} else {
 		if c.ExpectedRev != old.Rev {
-			return reject(errScheduleRevision(old))
+			return errScheduleRevision(old)
 		}
 		if c.TickCursor != 0 && c.TickCursor < old.TickCursor {
 			// The schedule recorded another tick after this command was built, so c.NextTickAt is
 			// out of date. Storing it could skip ticks without reporting them as missed.
-			return reject(errScheduleRevision(old))
+			return errScheduleRevision(old)
 		}
 		if c.TickCursor == 0 && model.ScheduleSpecsEqual(&old.ScheduleSpec, &c.Spec) {
 			r.Existing = true
@@ -104,7 +97,7 @@ func (a *entryApplier) recordSupersededTicks(old, next *model.Schedule) {
 }
 
 // pauseOrResumeSchedule pauses or resumes a schedule. Pausing discards a queued tick.
-func (a *entryApplier) pauseOrResumeSchedule(c *command.PauseSchedule) error {
+func (a *entryApplier) pauseOrResumeSchedule(c *command.PauseSchedule) *job.Error {
 	old, err := a.requireSchedule(c.Name, c.ExpectedRev)
 	if err != nil {
 		return err
@@ -143,7 +136,7 @@ func (a *entryApplier) pauseOrResumeSchedule(c *command.PauseSchedule) error {
 }
 
 // deleteSchedule deletes a schedule and its tick history.
-func (a *entryApplier) deleteSchedule(c *command.DeleteSchedule) error {
+func (a *entryApplier) deleteSchedule(c *command.DeleteSchedule) *job.Error {
 	old, err := a.requireSchedule(c.Name, c.ExpectedRev)
 	if err != nil {
 		return err
@@ -184,7 +177,7 @@ func (a *entryApplier) trackScheduleOpenJob(old, next *model.Job) {
 // If the schedule has a queued tick, that tick becomes ready to fire when no unfinished job or run
 // remains.
 func (a *entryApplier) updateScheduleOpenJobs(key model.Key, id job.ID, ended bool, recordResult func(*model.Schedule)) {
-	row, _ := a.tables.Schedules.Peek(key)
+	row := a.tables.Schedules.Row(key)
 	if row == nil || id < row.ID {
 		return // the schedule was deleted, and possibly recreated, after it created this job
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func (a *entryApplier) setSecret(c *command.SetSecret, r *command.Result) error {
+func (a *entryApplier) setSecret(c *command.SetSecret, r *command.Result) *job.Error {
 	next := &model.Secret{Namespace: a.namespace, Name: c.Name, KeyID: c.KeyID, Ciphertext: c.Ciphertext, UpdatedAt: a.now, UpdatedBy: a.actor}
-	old, _ := a.tables.Secrets.Peek(next.Key())
+	old := a.tables.Secrets.Row(next.Key())
 	if r.Existing = old != nil; !r.Existing {
 		count := 0
 		a.tables.Secrets.Each(func(_ model.Key, x *model.Secret) {
@@ -19,8 +19,8 @@ func (a *entryApplier) setSecret(c *command.SetSecret, r *command.Result) error 
 			}
 		})
 		if count >= job.MaxSecretsPerNamespace {
-			return reject(job.Errorf(job.Conflict, "too_many_secrets", "the namespace already has %d secrets, which is the limit", count).
-				WithHint("delete a secret that you no longer need"))
+			return job.Errorf(job.Conflict, "too_many_secrets", "the namespace already has %d secrets, which is the limit", count).
+				WithHint("delete a secret that you no longer need")
 		}
 	} else if bytes.Equal(old.Ciphertext, c.Ciphertext) {
 		return nil // a new UpdatedAt would make nodes withhold the output of running attempts
@@ -29,17 +29,17 @@ func (a *entryApplier) setSecret(c *command.SetSecret, r *command.Result) error 
 	return nil
 }
 
-func (a *entryApplier) deleteSecret(c *command.DeleteSecret) error {
+func (a *entryApplier) deleteSecret(c *command.DeleteSecret) *job.Error {
 	key := model.KeyOf(a.namespace, c.Name)
-	if old, _ := a.tables.Secrets.Peek(key); old == nil {
-		return reject(job.Errorf(job.NotFound, "secret_not_found", "secret %q not found", c.Name))
+	if old := a.tables.Secrets.Row(key); old == nil {
+		return job.Errorf(job.NotFound, "secret_not_found", "secret %q not found", c.Name)
 	}
 	a.tables.Secrets.Remove(key)
 	return nil
 }
 
-func (a *entryApplier) reencryptSecret(c *command.ReencryptSecret) error {
-	if old, _ := a.tables.Secrets.Peek(model.KeyOf(c.Namespace, c.Name)); old != nil && bytes.Equal(old.Ciphertext, c.OldCiphertext) {
+func (a *entryApplier) reencryptSecret(c *command.ReencryptSecret) *job.Error {
+	if old := a.tables.Secrets.Row(model.KeyOf(c.Namespace, c.Name)); old != nil && bytes.Equal(old.Ciphertext, c.OldCiphertext) {
 		next := new(*old)
 		next.KeyID, next.Ciphertext = c.KeyID, c.Ciphertext
 		a.tables.Secrets.Put(next.Key(), next)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/access"
@@ -13,7 +14,7 @@ import (
 
 // createSession stores a session. A session belongs to an issued token, to a token from a token file,
 // or to a single sign-on.
-func (a *entryApplier) createSession(c *command.CreateToken) error {
+func (a *entryApplier) createSession(c *command.CreateToken) *job.Error {
 	next := new(c.Token)
 	next.CreatedAt, next.CreatedBy, next.ExpiresAt = a.now, a.actor, a.now.Add(c.ExpiresIn)
 	switch {
@@ -24,7 +25,7 @@ func (a *entryApplier) createSession(c *command.CreateToken) error {
 	default:
 		parent := a.tables.Token(next.Parent)
 		if parent == nil || parent.ExpiredAt(a.now) || parent.Identity != next.Identity {
-			return reject(ErrNoToken(next.Parent))
+			return ErrNoToken(next.Parent)
 		}
 		if parent.ExpiresAt != 0 {
 			next.ExpiresAt = min(next.ExpiresAt, parent.ExpiresAt)

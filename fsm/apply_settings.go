@@ -12,11 +12,11 @@ import (
 
 // setSettings changes the cluster settings. If nothing changes, it emits no event and keeps the
 // revision.
-func (a *entryApplier) setSettings(c *command.SetSettings) error {
+func (a *entryApplier) setSettings(c *command.SetSettings) *job.Error {
 	old := a.tables.SettingsRow()
 	if c.CheckRev && c.ExpectedRev != old.Rev {
-		return reject(job.Errorf(job.Conflict, "revision_conflict", "the settings have been modified and are now at revision %d", old.Rev).
-			WithHint("fetch the settings again and reapply your change"))
+		return job.Errorf(job.Conflict, "revision_conflict", "the settings have been modified and are now at revision %d", old.Rev).
+			WithHint("fetch the settings again and reapply your change")
 	}
 	next := new(*old)
 	next.Rev, next.UpdatedAt, next.UpdatedBy, next.Overrides = a.index, a.now, a.actor, slices.Clone(old.Overrides)
@@ -47,7 +47,7 @@ func (a *entryApplier) putSettings(next *model.SettingsRow) {
 //
 // After an operator shortens the lease setting, agents may still hold longer leases for a while.
 // The leader proposes ConfirmShorterLease once none of those leases remain.
-func (a *entryApplier) confirmShorterLease(c *command.ConfirmShorterLease) error {
+func (a *entryApplier) confirmShorterLease(c *command.ConfirmShorterLease) *job.Error {
 	old := a.tables.SettingsRow()
 	if old.Rev != c.SettingsRev || a.activeSettings.LongestLease == a.activeSettings.Lease {
 		return nil

@@ -15,7 +15,7 @@ import (
 
 // saveDurableStep stores the outcome of a durable step, or starts or ends a wait. Like
 // saveCheckpoint, it emits no event and keeps the job's revision.
-func (a *entryApplier) saveDurableStep(c *command.SaveStep) error {
+func (a *entryApplier) saveDurableStep(c *command.SaveStep) *job.Error {
 	old, err := a.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
@@ -81,36 +81,36 @@ func (a *entryApplier) endWait(steps *job.Steps, w job.StepWait) {
 	steps.Done = append(steps.Done, done)
 }
 
-func checkDurableStepLimits(s *job.Steps) error {
+func checkDurableStepLimits(s *job.Steps) *job.Error {
 	switch size := model.DurableStepsSize(s); {
 	case model.DurableStepCount(s) > job.MaxSteps:
-		return reject(job.Errorf(job.TooLarge, "too_many_steps", "a job can have at most %d steps, including sleeps and waits", job.MaxSteps))
+		return job.Errorf(job.TooLarge, "too_many_steps", "a job can have at most %d steps, including sleeps and waits", job.MaxSteps)
 	case size > job.MaxStepsSize:
-		return reject(job.Errorf(job.TooLarge, "steps_too_large", "the job's step results and stored signals would total %d bytes, but the limit is %d", size, job.MaxStepsSize))
+		return job.Errorf(job.TooLarge, "steps_too_large", "the job's step results and stored signals would total %d bytes, but the limit is %d", size, job.MaxStepsSize)
 	}
 	return nil
 }
 
 // signalJob stores a signal. If the job is suspended and waits for that signal, the job becomes due.
-func (a *entryApplier) signalJob(c *command.SignalJob, r *command.Result) error {
+func (a *entryApplier) signalJob(c *command.SignalJob, r *command.Result) *job.Error {
 	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
 	if old.State.Terminal() {
-		return reject(job.Errorf(job.Conflict, "wrong_state", "job %d has finished (state: %s) and cannot receive signals", old.ID, old.State))
+		return job.Errorf(job.Conflict, "wrong_state", "job %d has finished (state: %s) and cannot receive signals", old.ID, old.State)
 	}
 	j := new(*old)
 	j.Steps = model.CopyDurableSteps(old)
 	if unclaimedSignalCount(j.Steps, c.Name) > job.MaxSignals {
-		return reject(job.Errorf(job.TooLarge, "too_many_signals", "job %d already has %d signals that it is not waiting for, which is the limit", old.ID, job.MaxSignals))
+		return job.Errorf(job.TooLarge, "too_many_signals", "job %d already has %d signals that it is not waiting for, which is the limit", old.ID, job.MaxSignals)
 	}
 	j.Steps.Signals = append(j.Steps.Signals, job.Signal{Name: c.Name, Payload: c.Payload, At: a.now, By: a.actor})
 	if err := checkDurableStepLimits(j.Steps); err != nil {
 		return err
 	}
 	if exceeded := a.checkSignalStorage(j.Namespace, c.Payload); exceeded != nil {
-		return reject(exceeded)
+		return exceeded
 	}
 	isAwaited := slices.ContainsFunc(j.Steps.Waits, func(w job.StepWait) bool { return w.Signal == c.Name })
 	if isAwaited && j.Steps.Suspended && j.State == job.Scheduled && (j.ReadyAt == 0 || j.ReadyAt > a.leaderClock) {

@@ -22,13 +22,13 @@ func (a *entryApplier) recordStickyAgent(j *model.Job) {
 		return
 	}
 	key := model.KeyOf(j.Namespace, p.Argument)
-	if old, _ := a.tables.StickyKeys.Peek(key); old == nil || old.Agent != j.Agent || a.now.Sub(old.UsedAt) >= stickyRefreshInterval {
+	if old := a.tables.StickyKeys.Row(key); old == nil || old.Agent != j.Agent || a.now.Sub(old.UsedAt) >= stickyRefreshInterval {
 		a.tables.StickyKeys.Put(key, &record.StickyRow{Agent: j.Agent, UsedAt: a.now})
 	}
 }
 
 // pruneStickyKeys deletes the sticky keys that have not been used since c.UnusedSince.
-func (a *entryApplier) pruneStickyKeys(c *command.PruneStickyKeys) error {
+func (a *entryApplier) pruneStickyKeys(c *command.PruneStickyKeys) *job.Error {
 	tables.RemoveWhere(a.tables.StickyKeys, func(r *record.StickyRow) bool { return r.UsedAt < c.UnusedSince })
 	return nil
 }

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"slices"
 
@@ -13,7 +12,7 @@ import (
 )
 
 // submitJob creates a job, or returns the existing job for a repeated idempotency key.
-func (a *entryApplier) submitJob(c *command.Submit, r *command.Result) error {
+func (a *entryApplier) submitJob(c *command.Submit, r *command.Result) *job.Error {
 	first, err := a.checkSubmission(c)
 	if err != nil {
 		return err
@@ -25,12 +24,13 @@ func (a *entryApplier) submitJob(c *command.Submit, r *command.Result) error {
 	if err := a.admitSubmissions(nil, *c); err != nil {
 		return err
 	}
-	return a.recordSubmission(c, r)
+	a.recordSubmission(c, r)
+	return nil
 }
 
 // checkSubmission validates a submission against the current state. It returns the ID of the job
 // that already has the submission's idempotency key, or zero.
-func (a *entryApplier) checkSubmission(c *command.Submit) (first job.ID, err error) {
+func (a *entryApplier) checkSubmission(c *command.Submit) (first job.ID, err *job.Error) {
 	if first, err = a.findByIdempotencyKey(c); err != nil || first != 0 {
 		return first, err
 	}
@@ -42,13 +42,13 @@ func (a *entryApplier) checkSubmission(c *command.Submit) (first job.ID, err err
 
 // checkDedupAndDependencies rejects a submission that conflicts with a unique job or has invalid
 // dependencies. itemIndex is its position in the request.
-func (a *entryApplier) checkDedupAndDependencies(c *command.Submit, itemIndex int) error {
+func (a *entryApplier) checkDedupAndDependencies(c *command.Submit, itemIndex int) *job.Error {
 	if !c.Spec.Deduplicates() && !c.Spec.WaitsBeforeDispatch() {
 		return nil
 	}
 	if s := &c.Spec; s.Batch != 0 && s.Deduplicates() && (s.Unique == nil || s.Unique.OnConflict != job.ConflictReject) {
-		return reject(job.Errorf(job.Invalid, "deduplication_in_batch", "a job in a batch cannot be merged into an existing job, because the batch would not wait for that job").
-			WithHint("remove the debounce and collect fields; if you use the unique field, set unique.on_conflict to reject"))
+		return job.Errorf(job.Invalid, "deduplication_in_batch", "a job in a batch cannot be merged into an existing job, because the batch would not wait for that job").
+			WithHint("remove the debounce and collect fields; if you use the unique field, set unique.on_conflict to reject")
 	}
 	if err := a.checkUniqueConflict(&c.Spec); err != nil {
 		return err
@@ -58,19 +58,18 @@ func (a *entryApplier) checkDedupAndDependencies(c *command.Submit, itemIndex in
 
 // recordSubmission creates a job for a validated submission. If the submission duplicates an
 // existing job, it may be merged into that job instead.
-func (a *entryApplier) recordSubmission(c *command.Submit, r *command.Result) (err error) {
+func (a *entryApplier) recordSubmission(c *command.Submit, r *command.Result) {
 	var predecessor job.ID
 	if c.Spec.Deduplicates() {
-		if predecessor, err = a.mergeIntoDuplicate(c, r); err != nil || r.Existing {
-			return err
+		if predecessor = a.mergeIntoDuplicate(c, r); r.Existing {
+			return
 		}
 	}
-	r.Job, r.Dispatched, err = a.insertJob(c, predecessor, nil)
-	return err
+	r.Job, r.Dispatched = a.insertJob(c, predecessor, nil)
 }
 
 // submitAll submits jobs atomically. If any submission is rejected, no job is created.
-func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error {
+func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) *job.Error {
 	if len(c.Jobs) == 0 {
 		return nil // leave r.Jobs nil rather than empty, so that the result is the same after it is reloaded from disk
 	}
@@ -102,7 +101,7 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error 
 		if !again {
 			keys[s.Spec.IdempotencyKey] = i
 		} else if !bytes.Equal(c.Jobs[k].BodyHash, s.BodyHash) || c.Jobs[k].Spec.Batch != s.Spec.Batch {
-			return wrapBatchItemError(i, reject(errIdempotencyKeyReused(s.Spec.IdempotencyKey)))
+			return wrapBatchItemError(i, errIdempotencyKeyReused(s.Spec.IdempotencyKey))
 		}
 	}
 	if err := a.admitSubmissions(ids, c.Jobs...); err != nil {
@@ -120,9 +119,7 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error 
 		}
 		resolveItemDependencies(s, ids)
 		one = command.Result{}
-		if err := a.recordSubmission(s, &one); err != nil {
-			return err
-		}
+		a.recordSubmission(s, &one)
 		ids[i] = one.Job
 		if one.Existing {
 			r.Duplicates = append(r.Duplicates, command.Duplicate{Item: i, Outcome: one.DedupOutcome})
@@ -137,7 +134,7 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) error 
 //
 // dedupIndexes maps each key seen so far to the first item that used the key. The function adds a
 // new key to this map and returns the map.
-func checkDedupKeyWithinRequest(dedupIndexes map[string]int, i int, s *model.Spec) (map[string]int, error) {
+func checkDedupKeyWithinRequest(dedupIndexes map[string]int, i int, s *model.Spec) (map[string]int, *job.Error) {
 	dedupKey := record.DedupKey(s)
 	if dedupKey == "" {
 		return dedupIndexes, nil
@@ -145,7 +142,7 @@ func checkDedupKeyWithinRequest(dedupIndexes map[string]int, i int, s *model.Spe
 	k, again := dedupIndexes[dedupKey]
 	switch {
 	case again && s.Unique != nil && s.Unique.OnConflict == job.ConflictReject:
-		return dedupIndexes, reject(job.Errorf(job.Conflict, "not_unique", "it has the same unique key as the job at index %d", k))
+		return dedupIndexes, job.Errorf(job.Conflict, "not_unique", "it has the same unique key as the job at index %d", k)
 	case again:
 		return dedupIndexes, nil
 	case dedupIndexes == nil:
@@ -171,34 +168,29 @@ func resolveItemDependencies(c *command.Submit, ids []job.ID) {
 	c.Spec.DependsOn = &d
 }
 
-// wrapBatchItemError adds the index of the rejected job to a rejection. Other errors are returned
-// unchanged.
-func wrapBatchItemError(i int, err error) error {
-	no, ok := err.(rejectionError) //nolint:errorlint // rejections are never wrapped
-	if !ok {
-		return err
-	}
-	cause := *no.cause
+// wrapBatchItemError adds the index of the rejected job to a rejection.
+func wrapBatchItemError(i int, err *job.Error) *job.Error {
+	cause := *err
 	cause.Message = fmt.Sprintf("job at index %d of the batch: %s", i, cause.Message)
-	return reject(&cause)
+	return &cause
 }
 
 // findByIdempotencyKey returns the job that already has the submission's idempotency key, or 0. It
 // rejects a reuse of the key with a different body.
-func (a *entryApplier) findByIdempotencyKey(c *command.Submit) (job.ID, error) {
+func (a *entryApplier) findByIdempotencyKey(c *command.Submit) (job.ID, *job.Error) {
 	key := c.Spec.IdempotencyKey
 	if key == "" {
 		return 0, nil
 	}
-	owner, err := a.tables.IdempotencyAndDedupKeys.Get(context.Background(), a.namespacedKey(key))
-	if err != nil || owner.ID == 0 {
-		return 0, err
+	owner := load(a.tables.IdempotencyAndDedupKeys.Get, a.namespacedKey(key))
+	if owner.ID == 0 {
+		return 0, nil
 	}
 	if err := a.checkMayShareKey(&c.Spec, owner.ID, "idempotency key"); err != nil {
 		return 0, err
 	}
 	if !owner.MatchesBody(c.BodyHash) {
-		return 0, reject(errIdempotencyKeyReused(key))
+		return 0, errIdempotencyKeyReused(key)
 	}
 	return owner.ID, a.checkExistingJobInBatch(c, owner.ID)
 }
@@ -221,13 +213,11 @@ func (a *entryApplier) resolveDelays(c *command.Submit) {
 // If c assigns the job to an agent, insertJob also dispatches the job. The assignment is ignored if
 // the job is not ready. It is also ignored if the job's queue, type or limit is paused, or if a
 // workflow run is about to cancel the job.
-func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID, run *model.Run) (id job.ID, dispatched bool, err error) {
+func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID, run *model.Run) (id job.ID, dispatched bool) {
 	a.resolveDelays(c)
 	j := a.newJob(a.namespace, &c.Spec)
 	if c.Spec.Deduplicates() || c.Spec.WaitsBeforeDispatch() {
-		if err := a.linkNewJob(j, predecessor, c.CompletedDeps); err != nil {
-			return 0, false, err
-		}
+		a.linkNewJob(j, predecessor, c.CompletedDeps)
 	}
 	j.RunStep = c.RunStep
 	if run != nil {
@@ -239,10 +229,7 @@ func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID, run *mod
 	a.auditNewJob(j, run)
 	a.events.emitJob(job.JobSubmitted, j)
 	if c.Assign != nil && j.State == job.Pending && a.checkNotPaused(j) == nil {
-		blocker, err := a.findStoppingRun(run, j)
-		if err != nil {
-			return 0, false, err
-		}
+		blocker := a.findStoppingRun(run, j)
 		if dispatched = blocker == nil; dispatched {
 			a.openAttempt(j, c.Assign)
 			j.Rev++
@@ -260,7 +247,7 @@ func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID, run *mod
 	case j.State == job.Failed:
 		a.events.emitJob(job.JobFailed, j).Detail = j.Error.Message
 	}
-	return j.ID, dispatched, nil
+	return j.ID, dispatched
 }
 
 // newJob allocates an ID and returns a new job with a copy of spec, without storing it.

@@ -12,16 +12,16 @@ import (
 
 // recordTick records the outcome of one tick, or of a range of consecutive ticks. The schedule's
 // cursor only moves forward and leaves no gaps, so each tick is processed exactly once.
-func (a *entryApplier) recordTick(c *command.RecordTick, r *command.Result) error {
+func (a *entryApplier) recordTick(c *command.RecordTick, r *command.Result) *job.Error {
 	old, err := a.requireSchedule(c.Schedule, c.ScheduleRev)
 	if err != nil {
 		return err
 	}
 	if c.Planned <= old.TickCursor {
-		return reject(job.Errorf(job.Conflict, "tick_decided", "schedule %s has already processed its ticks up to %s", c.Schedule, old.TickCursor))
+		return job.Errorf(job.Conflict, "tick_decided", "schedule %s has already processed its ticks up to %s", c.Schedule, old.TickCursor)
 	}
 	if c.RequiredCursor > old.TickCursor {
-		return reject(job.Errorf(job.Conflict, "tick_out_of_order", "schedule %s has unprocessed ticks before %s", c.Schedule, c.Planned))
+		return job.Errorf(job.Conflict, "tick_out_of_order", "schedule %s has unprocessed ticks before %s", c.Schedule, c.Planned)
 	}
 	if wasProcessedEarly(old, c.Planned) && (c.Action.Fires() || c.Action == job.TickQueued) {
 		c = new(*c)
@@ -29,13 +29,10 @@ func (a *entryApplier) recordTick(c *command.RecordTick, r *command.Result) erro
 	}
 	fires := c.Action.Fires()
 	if fires && old.Overlap != job.OverlapAllow && old.Open > 0 {
-		return reject(job.Errorf(job.Conflict, "jobs_open", "schedule %s has %d unfinished jobs", c.Schedule, old.Open))
+		return job.Errorf(job.Conflict, "jobs_open", "schedule %s has %d unfinished jobs", c.Schedule, old.Open)
 	}
 	if fires {
-		reason, rejected, err := a.tickSkipReason(old, c.RunSpec)
-		if err != nil {
-			return err
-		}
+		reason, rejected := a.tickSkipReason(old, c.RunSpec)
 		if reason != "" {
 			c = new(*c)
 			c.Action, c.Reason, c.Rejected = job.TickSkipped, reason, rejected
@@ -69,7 +66,7 @@ func (a *entryApplier) recordTick(c *command.RecordTick, r *command.Result) erro
 	case job.TickSkipped, job.TickMissed, job.TickPaused:
 		a.recordUnfiredTicks(s, t)
 	default:
-		return reject(job.Errorf(job.Invalid, "unknown_action", "invalid tick action %s", c.Action))
+		return job.Errorf(job.Invalid, "unknown_action", "invalid tick action %s", c.Action)
 	}
 	a.tables.Schedules.Put(s.Key(), s)
 	return nil
@@ -101,26 +98,26 @@ func (a *entryApplier) recordUnfiredTicks(s *model.Schedule, t model.Tick) {
 //
 // The check is needed because the state can change after the leader decides to fire a tick,
 // especially while the tick is queued. For example, the workflow may have been deleted.
-func (a *entryApplier) tickSkipReason(s *model.Schedule, run *model.RunSpec) (reason string, rejected bool, err error) {
+func (a *entryApplier) tickSkipReason(s *model.Schedule, run *model.RunSpec) (reason string, rejected bool) {
 	if !matchesScheduleTarget(s, run) {
-		return "the schedule's target changed while the tick was queued", false, nil
+		return "the schedule's target changed while the tick was queued", false
 	}
 	if denied := a.checkScheduleIdentity(s); denied != nil {
-		return denied.Message, true, nil //nolint:nilerr // the command succeeds and skips the tick
+		return denied.Message, true
 	}
 	if run != nil {
 		if missing := a.checkWorkflowExists(s.Namespace, run); missing != nil {
-			return missing.Message, true, nil //nolint:nilerr // the command succeeds and skips the tick
+			return missing.Message, true
 		}
 	}
 	if exceeded := a.checkTickQuotas(s, run, 1); exceeded != nil {
-		return exceeded.Message, true, nil //nolint:nilerr // the command succeeds and skips the tick
+		return exceeded.Message, true
 	}
-	other, err := a.dedup.jobHoldingKey(s.Namespace, &s.Template.Spec)
-	if err != nil || other == 0 {
-		return "", false, err
+	other := a.dedup.jobHoldingKey(s.Namespace, &s.Template.Spec)
+	if other == 0 {
+		return "", false
 	}
-	return duplicateTickReason(other), false, nil
+	return duplicateTickReason(other), false
 }
 
 func duplicateTickReason(holder job.ID) string {
@@ -146,16 +143,13 @@ func (a *entryApplier) queueTick(s *model.Schedule, planned job.Time) {
 // fireQueuedTicks runs at the end of a command. It fires the queued tick of each schedule whose
 // jobs have now all finished. No separate command is needed, because the leader decided that the
 // tick should fire when it queued the tick.
-func (a *entryApplier) fireQueuedTicks() error {
+func (a *entryApplier) fireQueuedTicks() {
 	for _, key := range a.schedulesReadyToFire {
-		old, _ := a.tables.Schedules.Peek(key)
+		old := a.tables.Schedules.Row(key)
 		if old == nil || old.Queued == 0 || old.Open > 0 || old.Paused {
 			continue
 		}
-		reason, rejected, err := a.tickSkipReason(old, old.QueuedRun)
-		if err != nil {
-			return err
-		}
+		reason, rejected := a.tickSkipReason(old, old.QueuedRun)
 		s := new(*old)
 		t := model.Tick{Planned: s.Queued, Count: 1, Action: job.TickFired, Reason: "the previous jobs have finished"}
 		run := s.QueuedRun
@@ -175,7 +169,6 @@ func (a *entryApplier) fireQueuedTicks() error {
 		a.tables.Schedules.Put(s.Key(), s)
 	}
 	a.schedulesReadyToFire = a.schedulesReadyToFire[:0]
-	return nil
 }
 
 // matchesScheduleTarget reports whether a tick still agrees with its schedule about what to start.
@@ -262,35 +255,32 @@ func (a *entryApplier) newJobFromTemplate(namespace string, t *model.Template, c
 }
 
 // triggerScheduleManually creates one job or run immediately, or one for each backfill time.
-func (a *entryApplier) triggerScheduleManually(c *command.TriggerSchedule, r *command.Result) error {
+func (a *entryApplier) triggerScheduleManually(c *command.TriggerSchedule, r *command.Result) *job.Error {
 	old, err := a.requireSchedule(c.Schedule, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
 	if !matchesScheduleTarget(old, c.RunSpec) {
-		return reject(errScheduleRevision(old))
+		return errScheduleRevision(old)
 	}
 	if denied := a.checkScheduleIdentity(old); denied != nil {
-		return reject(denied.WithHint("the schedule runs as that identity; restore its role, or set the schedule's run_as field to another identity"))
+		return denied.WithHint("the schedule runs as that identity; restore its role, or set the schedule's run_as field to another identity")
 	}
 	if c.RunSpec != nil {
 		if missing := a.checkWorkflowExists(old.Namespace, c.RunSpec); missing != nil {
-			return reject(missing)
+			return missing
 		}
 	}
-	if other, err := a.dedup.jobHoldingKey(old.Namespace, &old.Template.Spec); err != nil || other != 0 {
-		if err == nil {
-			err = a.errUniqueKeyHeld(other, "blocks this submission")
-		}
-		return err
+	if other := a.dedup.jobHoldingKey(old.Namespace, &old.Template.Spec); other != 0 {
+		return a.errUniqueKeyHeld(other, "blocks this submission")
 	}
 	if len(c.BackfillTimes) > 1 && old.Template.Unique != nil {
-		return reject(job.Errorf(job.Conflict, "not_unique", "schedule %s creates unique jobs, so only one tick can be backfilled at a time", c.Schedule).
-			WithHint("backfill the ticks one by one, or remove unique from the job template"))
+		return job.Errorf(job.Conflict, "not_unique", "schedule %s creates unique jobs, so only one tick can be backfilled at a time", c.Schedule).
+			WithHint("backfill the ticks one by one, or remove unique from the job template")
 	}
 	ticks := max(len(c.BackfillTimes), 1)
 	if exceeded := a.checkTickQuotas(old, c.RunSpec, ticks); exceeded != nil {
-		return reject(exceeded)
+		return exceeded
 	}
 	a.countSubmissions(old.Namespace, ticks)
 	s := new(*old)

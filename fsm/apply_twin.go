@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -12,9 +11,9 @@ import (
 
 // changeTwin patches the desired or reported state of several twins atomically. All changes are
 // computed before any is stored.
-func (a *entryApplier) changeTwin(c *command.ChangeTwin, r *command.Result) error {
+func (a *entryApplier) changeTwin(c *command.ChangeTwin, r *command.Result) *job.Error {
 	if problem := model.ValidateTwinState(c.Patch); problem != "" {
-		return reject(job.Errorf(job.Invalid, "invalid_twin", "twin state %s", problem))
+		return job.Errorf(job.Invalid, "invalid_twin", "twin state %s", problem)
 	}
 	changed := make([]*model.Twin, 0, len(c.Agents))
 	for _, key := range c.Agents {
@@ -47,7 +46,7 @@ func (a *entryApplier) putTwin(t *model.Twin, side model.TwinSide) {
 // requireTwinConfirmation marks the twin of an agent that has opened a new session as unconfirmed.
 // The session may belong to a new process, on a device that has lost its state.
 func (a *entryApplier) requireTwinConfirmation(key model.Key) {
-	if old, _ := a.tables.Twins.Peek(key); old != nil {
+	if old := a.tables.Twins.Row(key); old != nil {
 		if next := *old; next.RequireConfirmation() {
 			a.putTwin(&next, model.TwinReported)
 		}
@@ -55,31 +54,28 @@ func (a *entryApplier) requireTwinConfirmation(key model.Key) {
 }
 
 // patchedTwin returns the twin that results from applying c, or nil if c leaves the twin unchanged.
-func (a *entryApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model.Twin, error) {
+func (a *entryApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model.Twin, *job.Error) {
 	namespace, id := key.Split()
 	if !a.tables.HasNamespace(namespace) {
-		return nil, reject(ErrNoNamespace(namespace))
+		return nil, ErrNoNamespace(namespace)
 	}
 	if c.Session != "" {
-		agent, err := a.tables.Agents.Get(context.Background(), key)
-		if err != nil {
-			return nil, err
-		}
+		agent := a.tables.Agents.Row(key)
 		if agent == nil || agent.Session != c.Session {
-			return nil, reject(job.Errorf(job.Unavailable, "unavailable", "the report is not from the latest session of agent %s", id))
+			return nil, job.Errorf(job.Unavailable, "unavailable", "the report is not from the latest session of agent %s", id)
 		}
 	}
 	next := &model.Twin{Namespace: namespace, Agent: id}
-	if old, _ := a.tables.Twins.Peek(key); old != nil {
+	if old := a.tables.Twins.Row(key); old != nil {
 		*next = *old
 	}
 	side := next.Side(c.Side)
 	if !c.Precondition.Holds(side.Version) {
 		if side.Version == 0 {
-			return nil, reject(ErrNoTwin(id))
+			return nil, ErrNoTwin(id)
 		}
-		return nil, reject(job.Errorf(job.Conflict, "revision_conflict", "the %s state of agent %s has been modified and is now at version %d", c.Side, id, side.Version).
-			WithHint("fetch the twin again and reapply your change"))
+		return nil, job.Errorf(job.Conflict, "revision_conflict", "the %s state of agent %s has been modified and is now at version %d", c.Side, id, side.Version).
+			WithHint("fetch the twin again and reapply your change")
 	}
 	before := side.State
 	if c.Replace {
@@ -87,7 +83,7 @@ func (a *entryApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model
 	}
 	state := before.MergePatch(c.Patch)
 	if len(state) > job.MaxTwinStateBytes {
-		return nil, reject(job.Errorf(job.TooLarge, "twin_too_large", "the %s state of agent %s would have %d bytes; the limit is %d", c.Side, id, len(state), job.MaxTwinStateBytes))
+		return nil, job.Errorf(job.TooLarge, "twin_too_large", "the %s state of agent %s would have %d bytes; the limit is %d", c.Side, id, len(state), job.MaxTwinStateBytes)
 	}
 	same := side.Version != 0 && bytes.Equal(side.State, state) || side.Version == 0 && !c.Replace && len(state) == len("{}")
 	if !same {
@@ -129,11 +125,11 @@ func (a *entryApplier) confirmsReportedState(c *command.ChangeTwin, t *model.Twi
 	return c.Replace || t.Desired.Version != 0 && c.Patch.Difference(t.Desired.State) == nil
 }
 
-func (a *entryApplier) deleteTwin(c *command.DeleteTwin) error {
-	old, _ := a.tables.Twins.Peek(c.Agent)
+func (a *entryApplier) deleteTwin(c *command.DeleteTwin) *job.Error {
+	old := a.tables.Twins.Row(c.Agent)
 	if old == nil {
 		_, id := c.Agent.Split()
-		return reject(ErrNoTwin(id))
+		return ErrNoTwin(id)
 	}
 	a.tables.Twins.Remove(c.Agent)
 	a.events.emit(job.TwinDeleted, c.Agent, "")
@@ -142,7 +138,7 @@ func (a *entryApplier) deleteTwin(c *command.DeleteTwin) error {
 
 // deleteTwinUnlessDesired deletes the twin of a deleted agent, unless the twin has a desired state.
 func (a *entryApplier) deleteTwinUnlessDesired(key model.Key) {
-	if old, _ := a.tables.Twins.Peek(key); old != nil && old.Desired.Version == 0 {
+	if old := a.tables.Twins.Row(key); old != nil && old.Desired.Version == 0 {
 		a.tables.Twins.Remove(key)
 	}
 }

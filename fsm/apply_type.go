@@ -10,7 +10,7 @@ import (
 
 // typeIfMatch returns the job type with the given name, or nil if the type is not defined. It
 // returns a rejection if the precondition cond is not met.
-func (a *entryApplier) typeIfMatch(name string, cond command.Precondition) (*model.Type, error) {
+func (a *entryApplier) typeIfMatch(name string, cond command.Precondition) (*model.Type, *job.Error) {
 	t := a.tables.JobTypeByKey(a.namespacedKey(name))
 	rev := uint64(0)
 	if t != nil {
@@ -20,10 +20,10 @@ func (a *entryApplier) typeIfMatch(name string, cond command.Precondition) (*mod
 	case cond.Holds(rev):
 		return t, nil
 	case t == nil:
-		return nil, reject(ErrNoType(name))
+		return nil, ErrNoType(name)
 	default:
-		return nil, reject(job.Errorf(job.Conflict, "revision_conflict", "job type %s has been modified and is now at revision %d", name, rev).
-			WithHint("fetch the job type again and reapply your change"))
+		return nil, job.Errorf(job.Conflict, "revision_conflict", "job type %s has been modified and is now at revision %d", name, rev).
+			WithHint("fetch the job type again and reapply your change")
 	}
 }
 
@@ -35,13 +35,13 @@ func ErrNoType(name string) *job.Error {
 }
 
 // setType creates or replaces the definition of a job type.
-func (a *entryApplier) setType(c *command.SetJobType, r *command.Result) error {
+func (a *entryApplier) setType(c *command.SetJobType, r *command.Result) *job.Error {
 	old, err := a.typeIfMatch(c.Name, c.Precondition)
 	if err != nil {
 		return err
 	}
 	if denied := a.principalNamed(a.actor).CheckTypeDefaults(a.namespace, c.Name, a.typeDefaults(a.namespace, c.Name), c.Spec.Defaults); denied != nil {
-		return reject(denied)
+		return denied
 	}
 	next, detail := a.newTypeRevision(c.Name, old), "changed"
 	r.Existing = old != nil
@@ -67,7 +67,7 @@ func (a *entryApplier) newTypeRevision(name string, old *model.Type) *model.Type
 	return next
 }
 
-func (a *entryApplier) deleteType(c *command.DeleteJobType) error {
+func (a *entryApplier) deleteType(c *command.DeleteJobType) *job.Error {
 	cond := c.Precondition
 	cond.MustExist = true
 	old, err := a.typeIfMatch(c.Name, cond)
@@ -75,7 +75,7 @@ func (a *entryApplier) deleteType(c *command.DeleteJobType) error {
 		return err
 	}
 	if denied := a.principalNamed(a.actor).CheckTypeDefaults(a.namespace, c.Name, old.Defaults, nil); denied != nil {
-		return reject(denied)
+		return denied
 	}
 	a.tables.Types.Remove(old.Key())
 	a.removeOwner("type", a.namespace, c.Name)
@@ -84,7 +84,7 @@ func (a *entryApplier) deleteType(c *command.DeleteJobType) error {
 }
 
 // pauseOrResumeType pauses or resumes a job type. Pausing an undefined type creates it.
-func (a *entryApplier) pauseOrResumeType(c *command.PauseJobType) error {
+func (a *entryApplier) pauseOrResumeType(c *command.PauseJobType) *job.Error {
 	cond := c.Precondition
 	cond.MustExist = cond.MustExist || !c.Paused
 	old, err := a.typeIfMatch(c.Name, cond)

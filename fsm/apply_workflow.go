@@ -3,7 +3,6 @@ package fsm
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 
@@ -28,8 +27,8 @@ func ErrNoWorkflowVersion(w *model.Workflow, version int) *job.Error {
 
 // workflowIfMatch returns the workflow with the given name, or nil if there is none. It returns a
 // rejection if the precondition cond is not met.
-func (a *entryApplier) workflowIfMatch(name string, cond command.Precondition) (*model.Workflow, error) {
-	w, _ := a.tables.Workflows.Peek(a.namespacedKey(name))
+func (a *entryApplier) workflowIfMatch(name string, cond command.Precondition) (*model.Workflow, *job.Error) {
+	w := a.tables.Workflows.Row(a.namespacedKey(name))
 	rev := uint64(0)
 	if w != nil {
 		rev = w.Rev
@@ -38,26 +37,23 @@ func (a *entryApplier) workflowIfMatch(name string, cond command.Precondition) (
 	case cond.Holds(rev):
 		return w, nil
 	case w == nil:
-		return nil, reject(ErrNoWorkflow(name))
+		return nil, ErrNoWorkflow(name)
 	default:
-		return nil, reject(job.Errorf(job.Conflict, "revision_conflict", "workflow %s has been modified and is now at revision %d", name, rev).
-			WithHint("fetch the workflow again and reapply your change"))
+		return nil, job.Errorf(job.Conflict, "revision_conflict", "workflow %s has been modified and is now at revision %d", name, rev).
+			WithHint("fetch the workflow again and reapply your change")
 	}
 }
 
 // setWorkflow creates a new version of a workflow, unless the latest version has the same source
 // and runs as the same identity.
-func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) error {
+func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) *job.Error {
 	old, err := a.workflowIfMatch(c.Name, c.Precondition)
 	if err != nil {
 		return err
 	}
 	next := &model.Workflow{Namespace: a.namespace, Name: c.Name, CreatedAt: a.now, CreatedAfterID: a.lastIssuedID}
 	if r.Existing = old != nil; old != nil {
-		newest, err := a.tables.WorkflowVersions.Get(context.Background(), model.WorkflowVersionKey(old.Key(), old.Version))
-		if err != nil {
-			return err
-		}
+		newest := load(a.tables.WorkflowVersions.Get, model.WorkflowVersionKey(old.Key(), old.Version))
 		if newest != nil && bytes.Equal(newest.Source, c.Source) && newest.RunAs == c.RunAs {
 			return nil
 		}
@@ -85,21 +81,21 @@ func (a *entryApplier) setWorkflow(c *command.SetWorkflow, r *command.Result) er
 }
 
 // chargeWorkflowVersion counts a new version of w toward its namespace's limits.
-func (a *entryApplier) chargeWorkflowVersion(w *model.Workflow, size int64) error {
+func (a *entryApplier) chargeWorkflowVersion(w *model.Workflow, size int64) *job.Error {
 	if w.Version == 0 {
 		if err := a.checkWorkflowCount(); err != nil {
 			return err
 		}
 	}
 	if exceeded := a.checkStoredBytes(a.namespace, storageNewInput); exceeded != nil {
-		return reject(exceeded)
+		return exceeded
 	}
 	w.VersionBytes += size
 	a.tables.StoredBytes.Add(a.namespace, size, true)
 	return nil
 }
 
-func (a *entryApplier) checkWorkflowCount() error {
+func (a *entryApplier) checkWorkflowCount() *job.Error {
 	var count tables.RowCount
 	a.tables.Workflows.Each(func(_ model.Key, w *model.Workflow) {
 		if !model.IsGeneratedWorkflow(w.Name) {
@@ -111,7 +107,7 @@ func (a *entryApplier) checkWorkflowCount() error {
 
 // deleteWorkflow deletes a workflow and all its versions. It rejects the command if the workflow
 // has unfinished runs. It also rejects the command if a rollback may still need the definition.
-func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
+func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) *job.Error {
 	cond := c.Precondition
 	cond.MustExist = true
 	old, err := a.workflowIfMatch(c.Name, cond)
@@ -119,12 +115,12 @@ func (a *entryApplier) deleteWorkflow(c *command.DeleteWorkflow) error {
 		return err
 	}
 	if n := old.Runs.Open() + old.OpenChildRunCount; n > 0 {
-		return reject(job.Errorf(job.Conflict, "workflow_has_active_runs", "workflow %s has %s", c.Name, textutil.FormatCount(n, "unfinished run")).
-			WithHint("cancel each unfinished run or wait until it finishes; the count includes runs that were started as children of other runs; terminate a run whose compensations or finally steps do not finish"))
+		return job.Errorf(job.Conflict, "workflow_has_active_runs", "workflow %s has %s", c.Name, textutil.FormatCount(n, "unfinished run")).
+			WithHint("cancel each unfinished run or wait until it finishes; the count includes runs that were started as children of other runs; terminate a run whose compensations or finally steps do not finish")
 	}
 	if n := old.RetainingRunCount; n > 0 {
-		return reject(job.Errorf(job.Conflict, "workflow_has_active_runs", "%s may still need the definition of workflow %s for a rollback", textutil.FormatCount(n, "run"), c.Name).
-			WithHint("retry or delete the runs of this workflow and its parent workflows whose rollback is incomplete, such as those that failed with compensation_failed; wait for the other runs of its parent workflows to finish, or cancel them"))
+		return job.Errorf(job.Conflict, "workflow_has_active_runs", "%s may still need the definition of workflow %s for a rollback", textutil.FormatCount(n, "run"), c.Name).
+			WithHint("retry or delete the runs of this workflow and its parent workflows whose rollback is incomplete, such as those that failed with compensation_failed; wait for the other runs of its parent workflows to finish, or cancel them")
 	}
 	a.removeWorkflow(old)
 	a.removeOwner("workflow", a.namespace, c.Name)
@@ -155,28 +151,27 @@ func (a *entryApplier) generatedWorkflows(namespace string) (list []*model.Workf
 // r is a run that has finished. Its workflow is added to the RetainedWorkflows of the top-level run
 // in two cases: r is a child run with uncompensated work at any depth, or r is the top-level run and
 // a compensation failed. Loop iterations are skipped, because they use their parent's workflow.
-func (a *entryApplier) retainWorkflowForRollback(r *model.Run) error {
+func (a *entryApplier) retainWorkflowForRollback(r *model.Run) {
 	needed := r.HasFailedCompensation()
 	if r.Parent != nil {
 		needed = r.LoopStep == "" && r.Flags.Has(model.HasUncompensatedWork|model.RollbackIncomplete)
 	}
 	if !needed {
-		return nil
+		return
 	}
-	root, err := a.findRun(r.ID) // the stored row may have changed since r was stored
-	for err == nil && root != nil && root.Parent != nil {
-		root, err = a.findRun(root.Parent.Run)
+	root := a.findRun(r.ID) // the stored row may have changed since r was stored
+	for root != nil && root.Parent != nil {
+		root = a.findRun(root.Parent.Run)
 	}
-	if err != nil || root == nil {
-		return err
+	if root == nil {
+		return
 	}
 	if w := a.workflowOf(r); w == nil || slices.ContainsFunc(root.RetainedWorkflows, w.Matches) {
-		return nil
+		return
 	}
 	next := new(*root)
 	next.RetainedWorkflows = append(slices.Clip(root.RetainedWorkflows), model.RetainedWorkflow{Name: r.Workflow, Run: r.ID})
 	a.storeRun(root, next)
-	return nil
 }
 
 // countRetainingRun updates the RetainingRunCount of workflows after a run has changed. That field
@@ -188,7 +183,7 @@ func (a *entryApplier) countRetainingRun(old, next *model.Run) {
 	unchanged := min(len(before), len(after)) // the list is append-only, so the shorter slice is a prefix of the longer one
 	adjust := func(list []model.RetainedWorkflow, n int64) {
 		for _, x := range list {
-			if w, _ := a.tables.Workflows.Peek(model.KeyOf(cmp.Or(next, old).Namespace, x.Name)); w != nil && w.Matches(x) {
+			if w := a.tables.Workflows.Row(model.KeyOf(cmp.Or(next, old).Namespace, x.Name)); w != nil && w.Matches(x) {
 				w = new(*w)
 				w.RetainingRunCount += n
 				a.tables.Workflows.Put(w.Key(), w)
@@ -201,7 +196,7 @@ func (a *entryApplier) countRetainingRun(old, next *model.Run) {
 
 // advanceTriggerCursors records how far workflow triggers have processed the event feed, and which
 // triggers failed to start a run.
-func (a *entryApplier) advanceTriggerCursors(c *command.AdvanceTriggerCursor) error {
+func (a *entryApplier) advanceTriggerCursors(c *command.AdvanceTriggerCursor) *job.Error {
 	var behind []*model.Workflow
 	a.tables.Workflows.Each(func(_ model.Key, w *model.Workflow) {
 		if w.HasTriggers && w.TriggerCursor < c.ThroughIndex {
@@ -214,7 +209,7 @@ func (a *entryApplier) advanceTriggerCursors(c *command.AdvanceTriggerCursor) er
 		a.tables.Workflows.Put(next.Key(), next)
 	}
 	for _, x := range c.Errors {
-		w, _ := a.tables.Workflows.Peek(x.Workflow)
+		w := a.tables.Workflows.Row(x.Workflow)
 		if w == nil {
 			continue
 		}

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"context"
-	"errors"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -35,9 +34,6 @@ func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, c *command
 	a.namespace = namespace
 	own := *c
 	r, err := a.dryRunSubmit(&own)
-	if no, ok := errors.AsType[rejectionError](err); ok {
-		return nil, no.cause
-	}
 	if err != nil {
 		return nil, m.liveStore.HandleReadError(err)
 	}
@@ -45,16 +41,17 @@ func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, c *command
 }
 
 // dryRunSubmit is like submitJob, but stores nothing.
-func (a *entryApplier) dryRunSubmit(c *command.Submit) (*DryRunResult, error) {
-	first, err := a.checkSubmission(c)
-	if err != nil || first != 0 {
-		return &DryRunResult{ExistingJob: first}, err
+func (a *entryApplier) dryRunSubmit(c *command.Submit) (_ *DryRunResult, err error) {
+	defer catchAbort(&err)
+	switch first, rejection := a.checkSubmission(c); {
+	case rejection != nil:
+		return nil, rejection
+	case first != 0:
+		return &DryRunResult{ExistingJob: first}, nil
 	}
 	predecessor := job.ID(0)
 	if c.Spec.Deduplicates() {
-		switch m, err := a.findDuplicate(&c.Spec); {
-		case err != nil:
-			return nil, err
+		switch m := a.findDuplicate(&c.Spec); {
 		case m.outcome == job.DedupCollected:
 			if _, fits := collectedPayloadSize(m.existingJob, c.Spec.Payload); fits {
 				return &DryRunResult{ExistingJob: m.existingID, DedupOutcome: m.outcome}, nil
@@ -67,10 +64,7 @@ func (a *entryApplier) dryRunSubmit(c *command.Submit) (*DryRunResult, error) {
 	}
 	a.resolveDelays(c)
 	j := a.newJobWithoutID(a.namespace, &c.Spec)
-	waits, failed, err := a.pendingDependencies(j.Spec, record.JobsToWaitFor(j.Spec, predecessor, c.CompletedDeps))
-	if err != nil {
-		return nil, err
-	}
+	waits, failed := a.pendingDependencies(j.Spec, record.JobsToWaitFor(j.Spec, predecessor, c.CompletedDeps))
 	switch j.WaitingFor = jobIDs(waits); {
 	case failed != nil:
 		a.failByDependency(j, failed)

@@ -92,7 +92,7 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 	a.advanceHistory()
 	results, err := a.applyItems(items)
 	if err != nil {
-		return nil, nil, 0, err
+		return nil, nil, 0, fmt.Errorf("apply entry %d: %w", e.Index, err)
 	}
 	if err := m.state.requestLog.FinishEntry(e.Index, a.now); err != nil {
 		return nil, nil, 0, err

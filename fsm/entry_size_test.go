@@ -121,11 +121,7 @@ func TestEntryLoadsDependencyOnce(t *testing.T) {
 	a := newEntryApplier(h.machine.state, 0, 0, nil)
 	loaded := map[*model.Job]bool{}
 	for _, id := range slices.Repeat(ids, 3) {
-		j, err := a.loadDependency(id)
-		if err != nil {
-			t.Fatal(err)
-		}
-		loaded[j] = true
+		loaded[a.loadDependency(id)] = true
 	}
 	if len(loaded) != len(ids) {
 		t.Errorf("loaded %d rows for %d dependencies", len(loaded), len(ids))

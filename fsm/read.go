@@ -82,7 +82,7 @@ func (m *Machine) Job(ctx context.Context, id job.ID) (*model.Job, error) {
 func (m *Machine) JobInMemory(id job.ID) *model.Job {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	j, _ := m.liveStore.Tables.Jobs.Peek(id)
+	j := m.liveStore.Tables.Jobs.Row(id)
 	return j
 }
 
@@ -151,7 +151,7 @@ func (m *Machine) Agent(key model.Key) (*model.Agent, error) {
 func (m *Machine) Twin(agent model.Key) *model.Twin {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	t, _ := m.liveStore.Tables.Twins.Peek(agent)
+	t := m.liveStore.Tables.Twins.Row(agent)
 	return t
 }
 
@@ -170,7 +170,7 @@ func (m *Machine) Twins() []*model.Twin {
 func (m *Machine) StickyAgent(key model.Key) string {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	if r, _ := m.liveStore.Tables.StickyKeys.Peek(key); r != nil {
+	if r := m.liveStore.Tables.StickyKeys.Row(key); r != nil {
 		return r.Agent
 	}
 	return ""
@@ -214,7 +214,7 @@ func (m *Machine) Limits() []*model.Limit {
 func (m *Machine) Limit(id model.Key) (*model.Limit, bool) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	l, _ := m.liveStore.Tables.Limits.Peek(id)
+	l := m.liveStore.Tables.Limits.Row(id)
 	return l, l != nil
 }
 
@@ -223,7 +223,7 @@ func (m *Machine) Limit(id model.Key) (*model.Limit, bool) {
 func (m *Machine) RateLimiter(key model.Key) record.RateLimiterRow {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	if r, _ := m.liveStore.Tables.RateLimitStates.Peek(key); r != nil {
+	if r := m.liveStore.Tables.RateLimitStates.Row(key); r != nil {
 		return *r
 	}
 	return record.RateLimiterRow{}
@@ -307,7 +307,7 @@ func (m *Machine) Operations() []*model.Operation {
 func (m *Machine) Operation(key model.Key) (*model.Operation, error) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	o, _ := m.liveStore.Tables.Operations.Peek(key)
+	o := m.liveStore.Tables.Operations.Row(key)
 	if o == nil {
 		return nil, job.ErrOperationNotFound
 	}
@@ -353,7 +353,7 @@ func (m *Machine) Schedule(key model.Key) (*model.Schedule, error) {
 func (m *Machine) Workflow(key model.Key) *model.Workflow {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	w, _ := m.liveStore.Tables.Workflows.Peek(key)
+	w := m.liveStore.Tables.Workflows.Row(key)
 	return w
 }
 
@@ -380,7 +380,7 @@ func (m *Machine) WorkflowVersion(ctx context.Context, workflow model.Key, versi
 func (m *Machine) WorkflowVersionInMemory(workflow model.Key, version int) *model.WorkflowVersion {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	v, _ := m.liveStore.Tables.WorkflowVersions.Peek(model.WorkflowVersionKey(workflow, version))
+	v := m.liveStore.Tables.WorkflowVersions.Row(model.WorkflowVersionKey(workflow, version))
 	return v
 }
 
@@ -403,7 +403,7 @@ func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*model.Run, error
 func (m *Machine) RunInMemory(id job.ID) *model.Run {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	r, _ := m.liveStore.Tables.Runs.Peek(id)
+	r := m.liveStore.Tables.Runs.Row(id)
 	return r
 }
 

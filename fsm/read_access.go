@@ -49,7 +49,7 @@ func (m *Machine) AccessChanged() <-chan struct{} { return m.accessSignal.WaitCh
 func (m *Machine) NamespaceCreatedAt(name string) (at job.Time, index uint64) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	if row, _ := m.liveStore.Tables.Namespaces.Peek(model.Key(name)); row != nil {
+	if row := m.liveStore.Tables.Namespaces.Row(model.Key(name)); row != nil {
 		return row.CreatedAt, row.CreatedIndex
 	}
 	return 0, 0

@@ -11,7 +11,7 @@ import (
 func (m *Machine) Alert(key model.Key) *model.Alert {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	row, _ := m.liveStore.Tables.Alerts.Peek(key)
+	row := m.liveStore.Tables.Alerts.Row(key)
 	return row
 }
 

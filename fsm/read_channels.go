@@ -11,7 +11,7 @@ import (
 func (m *Machine) Channel(key model.Key) *model.Channel {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	row, _ := m.liveStore.Tables.Channels.Peek(key)
+	row := m.liveStore.Tables.Channels.Row(key)
 	return row
 }
 

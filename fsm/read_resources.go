@@ -10,7 +10,7 @@ import (
 func (m *Machine) ResourceOwner(kind, namespace, name string) string {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	if row, _ := m.liveStore.Tables.ResourceOwners.Peek(ownerKey(kind, namespace, name)); row != nil {
+	if row := m.liveStore.Tables.ResourceOwners.Row(ownerKey(kind, namespace, name)); row != nil {
 		return row.Set
 	}
 	return ""
@@ -63,6 +63,6 @@ func (m *Machine) DeletedWithNamespace(name string) (list []string) {
 func (m *Machine) Namespace(name string) *model.Namespace {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	row, _ := m.liveStore.Tables.Namespaces.Peek(model.Key(name))
+	row := m.liveStore.Tables.Namespaces.Row(model.Key(name))
 	return row
 }

@@ -10,7 +10,7 @@ import (
 func (m *Machine) Secret(key model.Key) *model.Secret {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	row, _ := m.liveStore.Tables.Secrets.Peek(key)
+	row := m.liveStore.Tables.Secrets.Row(key)
 	return row
 }
 

@@ -75,10 +75,10 @@ func growsResidentRows(t *tables.Set, it *command.Item) (grows bool) {
 	case *command.SetJobType, *command.ChangeTwin, *command.CreateJoinToken, *command.EnrollAgent:
 		return true
 	case *command.SetAgent:
-		old, _ := t.Agents.Peek(c.Agent.Key())
+		old := t.Agents.Row(c.Agent.Key())
 		return old == nil || declaredAgentBytes(&c.Agent) > declaredAgentBytes(old)
 	case *command.SetSchedule:
-		old, _ := t.Schedules.Peek(key(c.Name))
+		old := t.Schedules.Row(key(c.Name))
 		return old == nil || declaredScheduleBytes(&c.Spec) > declaredScheduleBytes(&old.ScheduleSpec) ||
 			c.Spec.Template.Queue != old.Template.Queue
 	case *command.LabelAgents:
@@ -119,7 +119,7 @@ func growsResidentRows(t *tables.Set, it *command.Item) (grows bool) {
 }
 
 func isNewRow[V any](t *rowcache.Table[model.Key, V], key model.Key) bool {
-	row, _ := t.Peek(key)
+	row := t.Row(key)
 	return row == nil
 }
 

@@ -43,7 +43,8 @@ func (m *Machine) NewSandbox() *Sandbox {
 
 // Apply applies commands that change declarative resources, as one log entry with the given time. It
 // ignores the items' credentials, request IDs and audit entries.
-func (s *Sandbox) Apply(ctx context.Context, now job.Time, items ...command.Item) ([]command.Result, error) {
+func (s *Sandbox) Apply(ctx context.Context, now job.Time, items ...command.Item) (_ []command.Result, err error) {
+	defer catchAbort(&err)
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -52,9 +53,7 @@ func (s *Sandbox) Apply(ctx context.Context, now job.Time, items ...command.Item
 	results := make([]command.Result, len(items))
 	for i := range items {
 		item := command.Item{Command: items[i].Command, Namespace: items[i].Namespace, Actor: items[i].Actor}
-		if err := a.applyItem(&item, &results[i]); err != nil {
-			return nil, err
-		}
+		a.applyItem(&item, &results[i])
 	}
 	m.setAppliedPosition(a.index, m.state.appliedTerm)
 	return results, nil

@@ -40,6 +40,9 @@ type Table[K comparable, V any] struct {
 	// Peek returns a row if it is in memory. It does not load the row from SQLite. If the row was
 	// deleted but the deletion has not been flushed yet, Peek returns nil and true.
 	Peek func(K) (row *V, ok bool)
+	// Row is like Peek, but returns only the row. For a table that is entirely in memory, nil means
+	// that the row does not exist.
+	Row func(K) *V
 	// Each calls a function for every row in memory, in unspecified order. The function must
 	// not use the table.
 	Each func(func(K, *V))
@@ -111,6 +114,10 @@ func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
 	t.Peek = func(key K) (*V, bool) {
 		row, ok := c.peek(key).(*V)
 		return row, ok
+	}
+	t.Row = func(key K) *V {
+		row, _ := t.Peek(key)
+		return row
 	}
 	t.Get = func(ctx context.Context, key K) (*V, error) {
 		if row, ok := c.peek(key).(*V); ok || cfg.Load == nil {
