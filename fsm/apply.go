@@ -114,6 +114,19 @@ func (a *entryApplier) applyCommandSideEffects() {
 // namespacedKey returns the key for name in the current command's namespace.
 func (a *entryApplier) namespacedKey(name string) model.Key { return model.KeyOf(a.namespace, name) }
 
+// newPause returns a pause by the actor. If it replaces another pause, it keeps that pause's start time.
+func (a *entryApplier) newPause(old *job.Pause, reason string, until job.Time) *job.Pause {
+	p := &job.Pause{At: a.now, By: a.actor, Reason: reason, Until: until}
+	if old != nil {
+		p.At = old.At
+	}
+	return p
+}
+
+// isStaleResume reports whether a command was meant to end the timed pause that expires at "until",
+// but that pause has since been replaced or removed. For an operator's command, until is zero.
+func isStaleResume(until, pausedUntil job.Time) bool { return until != 0 && until != pausedUntil }
+
 // requireJob returns a job, or a rejection if it does not exist.
 func (a *entryApplier) requireJob(id job.ID) (*model.Job, *job.Error) {
 	j := a.findJob(id)
@@ -121,6 +134,14 @@ func (a *entryApplier) requireJob(id job.ID) (*model.Job, *job.Error) {
 		return nil, job.ErrJobNotFound
 	}
 	return j, nil
+}
+
+// checkAction rejects an action that j's state does not allow.
+func checkAction(j *model.Job, action model.JobAction) *job.Error {
+	if !model.ActionAllowed(j.State, action) {
+		return model.WrongStateError(j.ID, j.State, action)
+	}
+	return nil
 }
 
 // findJob returns a job, or nil if it does not exist.
@@ -167,6 +188,13 @@ func (a *entryApplier) storeJob(old, next *model.Job) {
 		a.updateRelations(old, next)
 	}
 	a.putJobRow(old, next)
+}
+
+// insertJobRow stores and counts a new job.
+func (a *entryApplier) insertJobRow(j *model.Job) {
+	a.assignErrorGroup(j, "")
+	a.updateJobCounters(nil, j)
+	a.putJobRow(nil, j)
 }
 
 // putJobRow replaces a job's row and updates its namespace's stored bytes. Every change to a job

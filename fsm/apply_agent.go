@@ -26,14 +26,13 @@ func (a *entryApplier) setAgent(c *command.SetAgent) *job.Error {
 	}
 	next := c.Agent
 	next.SessionLogIndex = a.index
-	model.CopyAgentOperatorSettings(&next, new(model.Agent)) // discard any operator settings in the command
+	model.CopyAgentOperatorSettings(&next, copyOrZero(old)) // discard any operator settings in the command
 	t := job.AgentConnected
 	if old != nil {
 		if old.Session == next.Session {
 			next.SessionLogIndex = old.SessionLogIndex
 		}
 		next.FirstSeenAt = old.FirstSeenAt
-		model.CopyAgentOperatorSettings(&next, old)
 		next.History = old.History
 		if old.Session == next.Session && !old.Status.Offline() {
 			t = job.AgentChanged

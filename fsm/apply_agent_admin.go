@@ -60,10 +60,7 @@ func (a *entryApplier) labelAgents(c *command.LabelAgents, r *command.Result) *j
 			return job.Errorf(job.Invalid, "too_many_labels", "agent %s would have more than %d server-assigned labels", old.ID, job.MaxLabels)
 		}
 	}
-	var changes []string
-	for _, l := range c.Set {
-		changes = append(changes, l.Key+"="+l.Value)
-	}
+	changes := labelPairs(c.Set)
 	for _, key := range c.RemoveKeys {
 		changes = append(changes, "!"+key)
 	}
@@ -80,8 +77,8 @@ func (a *entryApplier) labelAgents(c *command.LabelAgents, r *command.Result) *j
 func (a *entryApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *command.Result) *job.Error {
 	if !c.Cordoned {
 		a.updateAgents(c.IDs, r, job.AgentUncordoned, func(next *model.Agent) (string, bool) {
-			if c.Until != 0 && (next.Cordoned == nil || next.Cordoned.Until != c.Until) {
-				return "", false // the cordon that expired has since been removed or given a different end time
+			if isStaleResume(c.Until, copyOrZero(next.Cordoned).Until) {
+				return "", false
 			}
 			changed := next.Cordoned != nil || c.Until == 0 && next.PendingStop != nil
 			if next.Cordoned = nil; c.Until == 0 {
@@ -92,11 +89,9 @@ func (a *entryApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 		return nil
 	}
 	a.updateAgents(c.IDs, r, job.AgentCordoned, func(next *model.Agent) (string, bool) {
-		p := &job.Pause{At: a.now, By: a.actor, Reason: c.Reason, Until: c.Until}
-		if was := next.Cordoned; was != nil {
-			if p.At = was.At; *p == *was {
-				return "", false
-			}
+		p := a.newPause(next.Cordoned, c.Reason, c.Until)
+		if next.Cordoned != nil && *p == *next.Cordoned {
+			return "", false
 		}
 		next.Cordoned = p
 		return record.TruncateEventDetail(c.Reason), true

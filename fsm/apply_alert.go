@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -26,16 +27,13 @@ func (a *entryApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Err
 		AuthorViewsCluster: a.principalNamed(a.actor).Can(access.View, access.Cluster()) && a.principalNamed(c.Spec.RunAs).Can(access.View, access.Cluster()),
 	}
 	old := a.tables.Alerts.Row(next.Key())
-	if err := a.checkMayChangeAlerts(old, next); err != nil {
-		return err
-	}
-	if err := a.checkAlertReferences(&c.Spec); err != nil {
+	if err := cmp.Or(a.checkMayChangeAlerts(old, next), a.checkAlertReferences(&c.Spec)); err != nil {
 		return err
 	}
 	if r.Existing = old != nil; r.Existing {
 		next.State, next.Version = old.State, max(old.Version+1, a.index)
-	} else if n := len(a.alertNames(func(*model.Alert) bool { return true })); n >= job.MaxAlertsPerNamespace {
-		return job.Errorf(job.Conflict, "too_many_alerts", "the namespace already has %d alerts, which is the limit", n).
+	} else if countInNamespace(a.tables.Alerts, a.namespace) >= job.MaxAlertsPerNamespace {
+		return errTooMany("alert", job.MaxAlertsPerNamespace).
 			WithHint("delete an alert that you no longer need; one alert without filters covers all schedules and queues")
 	}
 	if old == nil || !old.WatchesEvents() {
@@ -65,14 +63,14 @@ func (a *entryApplier) checkAlertReferences(s *model.AlertSpec) *job.Error {
 		return job.Errorf(job.Invalid, "unknown_"+noun, "the alert names the %s %q, which does not exist", noun, name).
 			WithHint("check the spelling with `orrery %s ls`", noun)
 	}
-	if row := a.tables.Channels.Row(model.KeyOf(a.namespace, s.Channel)); row == nil {
+	if a.tables.Channels.Row(a.namespacedKey(s.Channel)) == nil {
 		return unknown("channel", s.Channel)
 	}
-	schedule := a.tables.Schedules.Row(model.KeyOf(a.namespace, s.Schedule))
+	schedule := a.tables.Schedules.Row(a.namespacedKey(s.Schedule))
 	if schedule == nil && s.Schedule != "" {
 		return unknown("schedule", s.Schedule)
 	}
-	if row := a.tables.Workflows.Row(model.KeyOf(a.namespace, s.Workflow)); row == nil && s.Workflow != "" {
+	if a.tables.Workflows.Row(a.namespacedKey(s.Workflow)) == nil && s.Workflow != "" {
 		return unknown("workflow", s.Workflow)
 	}
 	if schedule != nil {
@@ -96,20 +94,12 @@ func checkAlertMatchesSchedule(s *model.AlertSpec, schedule *model.Schedule) *jo
 		WithHint("filter only by the schedule, and report its conditions or %s.failed events", starts)
 }
 
-// alertNames returns the sorted names of the matching alerts in the command's namespace.
-func (a *entryApplier) alertNames(matches func(*model.Alert) bool) (names []string) {
-	a.tables.Alerts.Each(func(_ model.Key, x *model.Alert) {
-		if x.Namespace == a.namespace && matches(x) {
-			names = append(names, x.Name)
-		}
-	})
-	slices.Sort(names)
-	return names
-}
-
 // checkChannelUnused rejects the deletion of a channel that an alert sends to.
 func (a *entryApplier) checkChannelUnused(channel string) *job.Error {
-	names := a.alertNames(func(x *model.Alert) bool { return x.Channel == channel })
+	var names []string
+	for _, x := range rowsWhere(a.tables.Alerts, func(x *model.Alert) bool { return x.Namespace == a.namespace && x.Channel == channel }) {
+		names = append(names, x.Name)
+	}
 	if len(names) == 0 {
 		return nil
 	}
@@ -118,7 +108,7 @@ func (a *entryApplier) checkChannelUnused(channel string) *job.Error {
 }
 
 func (a *entryApplier) deleteAlert(c *command.DeleteAlert) *job.Error {
-	old := a.tables.Alerts.Row(model.KeyOf(a.namespace, c.Name))
+	old := a.tables.Alerts.Row(a.namespacedKey(c.Name))
 	if old == nil {
 		return ErrNoAlert(c.Name)
 	}
@@ -132,7 +122,7 @@ func (a *entryApplier) deleteAlert(c *command.DeleteAlert) *job.Error {
 
 // advanceAlert emits no event, so an alert's own activity cannot trigger an alert.
 func (a *entryApplier) advanceAlert(c *command.AdvanceAlert) *job.Error {
-	old := a.tables.Alerts.Row(model.KeyOf(a.namespace, c.Name))
+	old := a.tables.Alerts.Row(a.namespacedKey(c.Name))
 	if old == nil || old.Version != c.ExpectedVersion {
 		return job.Errorf(job.Conflict, "alert_changed", "alert %q has changed since its state was computed", c.Name)
 	}

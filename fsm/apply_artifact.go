@@ -22,7 +22,7 @@ func (a *entryApplier) findArtifact(name string) *model.Artifact {
 func maxArtifacts(quotaBytes int64) int64 { return max(100, quotaBytes>>10) }
 
 func (a *entryApplier) startUpload(c *command.StartUpload, r *command.Result) *job.Error {
-	if c.Upload == "" || c.Digest == "" || c.Upload == c.Digest || c.Size < 0 {
+	if hasNames := c.Upload != "" && c.Digest != "" && c.Upload != c.Digest; !hasNames || c.Size < 0 {
 		return errInvalidUpload
 	}
 	if a.findArtifact(c.Upload) != nil {

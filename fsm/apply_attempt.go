@@ -16,11 +16,8 @@ func (a *entryApplier) dispatchJob(c *command.Dispatch, r *command.Result) *job.
 	if err != nil {
 		return err
 	}
-	if !model.TransitionAllowed(old.State, model.ActDispatch, job.Dispatched) {
-		return model.WrongStateError(c.Job, old.State, model.ActDispatch)
-	}
-	if cause := a.checkNotPaused(old); cause != nil {
-		return cause
+	if err := cmp.Or(checkAction(old, model.ActDispatch), a.checkNotPaused(old)); err != nil {
+		return err
 	}
 	if movedToOtherQueue(old, c) {
 		return job.Errorf(job.Conflict, "job_moved", "job %d has been moved to queue %s", old.ID, old.Queue)
@@ -37,6 +34,11 @@ func (a *entryApplier) dispatchJob(c *command.Dispatch, r *command.Result) *job.
 	a.events.emitAttempt(job.JobDispatched, j)
 	r.Job, r.Dispatched = j.ID, true
 	return nil
+}
+
+// canDispatchNewJob reports whether j may be dispatched by the command that creates it.
+func (a *entryApplier) canDispatchNewJob(j *model.Job, run *model.Run) bool {
+	return j.State == job.Pending && a.checkNotPaused(j) == nil && a.findStoppingRun(run, j) == nil
 }
 
 // CodeDispatchPaused is the error code for a dispatch that is rejected because the job's queue,
@@ -101,8 +103,8 @@ func (a *entryApplier) markAttemptRunning(c *command.StartAttempt, r *command.Re
 	if err != nil {
 		return err
 	}
-	if !model.TransitionAllowed(old.State, model.ActStart, job.Running) {
-		return model.WrongStateError(c.Job, old.State, model.ActStart)
+	if err := checkAction(old, model.ActStart); err != nil {
+		return err
 	}
 	j := new(*old)
 	j.State, j.Attempts = job.Running, slices.Clone(old.Attempts)
@@ -129,14 +131,9 @@ func (a *entryApplier) recordProgress(c *command.SetProgress, r *command.Result)
 	if err != nil {
 		return err
 	}
-	if !model.TransitionAllowed(old.State, model.ActReport, old.State) {
-		return model.WrongStateError(c.Job, old.State, model.ActReport)
-	}
 	j := new(*old)
 	p := c.Progress
-	if p.At == 0 {
-		p.At = a.now
-	}
+	p.At = cmp.Or(p.At, a.now)
 	j.Progress = &p
 	a.storeJob(old, j)
 	a.events.emitAttempt(job.JobProgressed, j).Detail = record.TruncateEventDetail(p.Message)

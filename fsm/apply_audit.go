@@ -3,7 +3,6 @@ package fsm
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -156,13 +155,7 @@ func (a *entryApplier) expireAudit() {
 		return
 	}
 	cutoff := a.now.Add(-job.AuditRetention)
-	var names []model.Key
-	a.tables.AuditStreams.Each(func(name model.Key, s *model.AuditStream) {
-		if s.FirstTime < cutoff {
-			names = append(names, name)
-		}
-	})
-	slices.Sort(names)
+	names := keysWhere(a.tables.AuditStreams, func(s *model.AuditStream) bool { return s.FirstTime < cutoff })
 	for budget := maxAuditDeletions; len(names) > 0; budget-- {
 		if budget == 0 {
 			return // continue after the next audit entry

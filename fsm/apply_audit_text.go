@@ -194,12 +194,13 @@ func auditDetail(c command.Command, r *command.Result) string {
 	return text
 }
 
-func labelsText(labels job.Labels) string {
-	var parts []string
+func labelsText(labels job.Labels) string { return strings.Join(labelPairs(labels), " ") }
+
+func labelPairs(labels job.Labels) (pairs []string) {
 	for _, l := range labels {
-		parts = append(parts, l.Key+"="+l.Value)
+		pairs = append(pairs, l.Key+"="+l.Value)
 	}
-	return strings.Join(parts, " ")
+	return pairs
 }
 
 func settingsText(values []model.SettingValue) string {

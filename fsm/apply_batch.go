@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -54,16 +55,12 @@ func (a *entryApplier) createBatch(c *command.CreateBatch, r *command.Result) *j
 // existing job instead of adding a job to the batch. The batch could then finish without waiting
 // for that job.
 func (a *entryApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) *job.Error {
-	seen := make(map[string]bool)   // idempotency keys of earlier items; used only for lookups
-	var dedupIndexes map[string]int // deduplication key to item index; used only for lookups
+	seen := make(map[string]bool)    // idempotency keys of earlier items; used only for lookups
+	dedupIndexes := map[string]int{} // deduplication key to item index; used only for lookups
 	for i := range jobs {
 		s := &jobs[i]
 		s.Spec.Batch = batch
-		err := a.checkDedupAndDependencies(s, i)
-		if err == nil {
-			dedupIndexes, err = checkDedupKeyWithinRequest(dedupIndexes, i, &s.Spec)
-		}
-		if err != nil {
+		if err := cmp.Or(a.checkDedupAndDependencies(s, i), checkDedupKeyWithinRequest(dedupIndexes, i, &s.Spec)); err != nil {
 			return wrapBatchItemError(i, err)
 		}
 		if s.Spec.IdempotencyKey == "" {
@@ -134,10 +131,13 @@ func (a *entryApplier) requireAcceptingBatch(caller string, id job.ID, from *com
 // is accepted.
 func (a *entryApplier) requireCallerAttempt(at *command.AttemptRef) (*model.Job, *job.Error) {
 	j, err := a.requireJob(at.Job)
-	if err == nil && (j.Namespace != a.namespace || !j.State.Active() || at.Fence != 0 && at.Fence != j.Fence) {
-		err = job.ErrStaleFence
+	if err != nil {
+		return nil, err
 	}
-	return j, err
+	if j.Namespace != a.namespace {
+		return nil, job.ErrStaleFence
+	}
+	return a.requireAttempt(j.ID, cmp.Or(at.Fence, j.Fence))
 }
 
 func errNoBatch(id job.ID) *job.Error {

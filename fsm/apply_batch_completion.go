@@ -15,6 +15,9 @@ import (
 // countJobInBatch updates a batch's per-state job counts when a job changes from old to next. For a
 // new job, old is nil. If the batch has ended and been deleted, countJobInBatch does nothing.
 func (a *entryApplier) countJobInBatch(old, next *model.Job) {
+	if next.Batch == 0 {
+		return
+	}
 	b := a.batches.edit(next.Batch)
 	if b == nil {
 		return
@@ -110,13 +113,9 @@ func (a *entryApplier) createCallback(b *model.Batch, t *model.Template) {
 	denied := a.principalNamed(t.CreatedBy).CheckTemplate(b.Namespace, t, a.typeDefaults(b.Namespace, t.Type))
 	if denied != nil {
 		j.State, j.FinishedAt, j.Error = job.Failed, a.now, &job.Failure{Kind: denied.Code, Message: denied.Message}
-		a.assignErrorGroup(j, "")
 	}
-	a.updateJobCounters(nil, j)
-	if j.Batch != 0 {
-		a.countJobInBatch(nil, j)
-	}
-	a.putJobRow(nil, j)
+	a.countJobInBatch(nil, j)
+	a.insertJobRow(j)
 	a.events.emitJob(job.JobSubmitted, j)
 	a.auditNewJob(j, nil)
 	if denied != nil {

@@ -11,26 +11,17 @@ func (a *entryApplier) setChannel(c *command.SetChannel, r *command.Result) *job
 	if len(next.To) == 0 {
 		next.To = nil
 	}
-	old := a.tables.Channels.Row(next.Key())
-	if r.Existing = old != nil; !r.Existing {
-		count := 0
-		a.tables.Channels.Each(func(_ model.Key, x *model.Channel) {
-			if x.Namespace == a.namespace {
-				count++
-			}
-		})
-		if count >= job.MaxChannelsPerNamespace {
-			return job.Errorf(job.Conflict, "too_many_channels", "the namespace already has %d channels, which is the limit", count).
-				WithHint("delete a channel that you no longer need")
-		}
+	r.Existing = a.tables.Channels.Row(next.Key()) != nil
+	if !r.Existing && countInNamespace(a.tables.Channels, a.namespace) >= job.MaxChannelsPerNamespace {
+		return errTooMany("channel", job.MaxChannelsPerNamespace)
 	}
 	a.tables.Channels.Put(next.Key(), next)
 	return nil
 }
 
 func (a *entryApplier) deleteChannel(c *command.DeleteChannel) *job.Error {
-	key := model.KeyOf(a.namespace, c.Name)
-	if old := a.tables.Channels.Row(key); old == nil {
+	key := a.namespacedKey(c.Name)
+	if a.tables.Channels.Row(key) == nil {
 		return model.ErrNoChannel(c.Name)
 	}
 	if err := a.checkChannelUnused(c.Name); err != nil {

@@ -29,12 +29,12 @@ func (a *entryApplier) setClockBack() {
 	a.tables.Settings.Put(record.SettingsKey, settings)
 
 	nowMicros := int64(a.now) * 1000
-	for _, key := range keysWhere(a.tables.RateLimitStates.Each, func(r *record.RateLimiterRow) bool { return r.LastStartMicros > nowMicros }) {
+	for _, key := range keysWhere(a.tables.RateLimitStates, func(r *record.RateLimiterRow) bool { return r.LastStartMicros > nowMicros }) {
 		old := a.tables.RateLimitStates.Row(key)
 		wait := max(0, old.NextStartMicros-old.LastStartMicros)
 		a.tables.RateLimitStates.Put(key, &record.RateLimiterRow{NextStartMicros: nowMicros + wait, LastStartMicros: nowMicros, LastUnits: old.LastUnits})
 	}
-	for _, key := range keysWhere(a.tables.Schedules.Each, func(s *model.Schedule) bool { return s.MissedTime.Contains(a.now) }) {
+	for _, key := range keysWhere(a.tables.Schedules.Table, func(s *model.Schedule) bool { return s.MissedTime.Contains(a.now) }) {
 		a.rewindSchedule(key)
 	}
 }
@@ -78,15 +78,4 @@ func clampOutcomes(o *job.ScheduleOutcomes, now job.Time) {
 	for _, t := range []*job.Time{&o.FailingSince, &o.MissedSince, &o.OverrunSince, &o.LastOverrun, &o.OpenSince} {
 		*t = min(*t, now)
 	}
-}
-
-// keysWhere returns the sorted keys of the rows that match.
-func keysWhere[R any](each func(func(model.Key, *R)), matches func(*R) bool) (keys []model.Key) {
-	each(func(key model.Key, row *R) {
-		if matches(row) {
-			keys = append(keys, key)
-		}
-	})
-	slices.Sort(keys)
-	return keys
 }

@@ -21,7 +21,9 @@ func (a *entryApplier) updateJobCounters(old, next *model.Job) {
 	if next != nil {
 		a.recordJobHistory(old, next)
 	}
-	if old != nil && old.ErrorGroup != "" || next != nil && next.ErrorGroup != "" {
+	if hasErrorGroup(old) || hasErrorGroup(next) {
 		a.tables.ErrorGroups.UpdateForJobChange(old, next, a.now)
 	}
 }
+
+func hasErrorGroup(j *model.Job) bool { return j != nil && j.ErrorGroup != "" }

@@ -67,7 +67,7 @@ func (d dedupKeyStore) jobHoldingKey(namespace string, s *model.Spec) job.ID {
 // holds j's deduplication key, the retry would create a duplicate. jobBlockingRetry returns the ID
 // of that other job, or 0 if there is none.
 func (d dedupKeyStore) jobBlockingRetry(j *model.Job) job.ID {
-	if j.Unique == nil || j.Unique.Period > 0 || hasDedupKey(j) || !j.State.Terminal() {
+	if !hasReleasedUniqueKey(j) || !j.State.Terminal() {
 		return 0
 	}
 	return d.jobHoldingKey(j.Namespace, j.Spec)
@@ -87,3 +87,8 @@ func retainsDedupKey(j *model.Job) bool {
 }
 
 func hasDedupKey(j *model.Job) bool { return j.Relations != nil && j.Relations.DedupKey != "" }
+
+// hasReleasedUniqueKey reports whether j is unique in certain states, and does not hold its key now.
+func hasReleasedUniqueKey(j *model.Job) bool {
+	return j.Unique != nil && j.Unique.Period == 0 && !hasDedupKey(j)
+}

@@ -26,14 +26,8 @@ const (
 	bytesPerNotifyCost    = 16 << 10
 )
 
-// maxUnlinkedBytes limits how many bytes of dependency rows one log entry rewrites. If job A waits
-// for job B, then B's row lists A as a dependent. When A fails, B's row is rewritten to remove A.
-// The running total is kept in unlinkedDependencyBytes.
-//
-// The limit is deliberately higher than MaxRelatedBytes, which caps the size of one request's
-// dependencies. Jobs that share the same dependencies can therefore all fail in one entry without
-// reaching the limit.
-const maxUnlinkedBytes = MaxRelatedBytes + 1<<20
+// maxDependencyCacheBytes limits the size of the dependencies that one log entry keeps loaded.
+const maxDependencyCacheBytes = MaxRelatedBytes + 1<<20
 
 // pendingSideEffects tracks the updates to related jobs that remain to be applied after a command.
 type pendingSideEffects struct {
@@ -43,11 +37,6 @@ type pendingSideEffects struct {
 	notifyCostInEntry      int      // cost incurred by this entry so far; see maxNotifyCostPerEntry
 	notifyingDependencyID  job.ID   // the finished job whose dependents are being notified
 
-	// When a dependent job fails, this entry unlinks it from its dependencies, which rewrites their
-	// rows. countedDependencyIDs holds the IDs of those dependencies, and unlinkedDependencyBytes
-	// is the total size of their rows.
-	countedDependencyIDs    map[job.ID]bool
-	unlinkedDependencyBytes int
 	// dependencyCache holds the dependencies that this entry has loaded, and dependencyCacheBytes is their size.
 	dependencyCache      map[job.ID]*model.Job
 	dependencyCacheBytes int
@@ -71,7 +60,7 @@ func (a *entryApplier) updateRelations(old, next *model.Job) {
 	switch {
 	case hasDedupKey(next) && !retainsDedupKey(next):
 		a.dedup.release(next)
-	case next.Unique != nil && next.Unique.Period == 0 && !hasDedupKey(next) && retainsDedupKey(next):
+	case hasReleasedUniqueKey(next) && retainsDedupKey(next):
 		a.dedupReacquireQueue = append(a.dedupReacquireQueue, next.ID)
 	}
 	if len(old.WaitingFor) > 0 && old.State == job.Scheduled && next.State != job.Scheduled {
@@ -166,7 +155,7 @@ func (a *entryApplier) notifyDependents(id job.ID) {
 	}
 	relations := model.CopyRelations(done)
 	a.notifyingDependencyID = id
-	for len(relations.Dependents) > 0 && a.notifyCostInEntry+a.batches.notifyCost < maxNotifyCostPerEntry && a.unlinkedDependencyBytes <= maxUnlinkedBytes {
+	for len(relations.Dependents) > 0 && a.notifyCostInEntry+a.batches.notifyCost < maxNotifyCostPerEntry {
 		next := relations.Dependents[0]
 		relations.Dependents = relations.Dependents[1:]
 		waits := a.notifyDependent(next, done)
@@ -204,7 +193,11 @@ func (a *entryApplier) notifyDependent(id job.ID, done *model.Job) (waits bool) 
 	case dependencyFailed:
 		a.failByDependency(j, done)
 		event = job.JobFailed
-		a.countUnlinkedBytes(old, done.ID)
+		for _, id := range withoutID(old.WaitingFor, done.ID) { // unlinking j will rewrite these rows
+			if other := a.loadDependency(id); other != nil {
+				a.notifyCostInEntry += record.JobSize(other) / bytesPerNotifyCost
+			}
+		}
 	case dependencySatisfied:
 		if j.WaitingFor = withoutID(old.WaitingFor, done.ID); len(j.WaitingFor) > 0 {
 			break
@@ -220,26 +213,6 @@ func (a *entryApplier) notifyDependent(id job.ID, done *model.Job) (waits bool) 
 	a.storeJob(old, j)
 	a.events.emitJob(event, j).Detail = text
 	return waits
-}
-
-// countUnlinkedBytes records the cost of unlinking the failed job j from its dependencies. Each
-// dependency's row lists j and must be rewritten, so the row's size is added to
-// unlinkedDependencyBytes. A row is counted at most once per log entry. The dependency with the ID
-// "except" is skipped.
-func (a *entryApplier) countUnlinkedBytes(j *model.Job, except job.ID) {
-	for _, id := range j.WaitingFor {
-		if id == except || a.countedDependencyIDs[id] {
-			continue
-		}
-		if a.countedDependencyIDs == nil {
-			a.countedDependencyIDs = map[job.ID]bool{}
-		}
-		a.countedDependencyIDs[id] = true
-		other := a.findJob(id)
-		if other != nil {
-			a.unlinkedDependencyBytes += record.JobSize(other)
-		}
-	}
 }
 
 // dependencyStatus describes how a dependency's state affects its dependent.
@@ -293,7 +266,7 @@ func (a *entryApplier) loadDependency(id job.ID) *model.Job {
 		return j
 	}
 	j := a.findJob(id)
-	if j != nil && a.dependencyCacheBytes <= maxUnlinkedBytes {
+	if j != nil && a.dependencyCacheBytes <= maxDependencyCacheBytes {
 		if a.dependencyCache == nil {
 			a.dependencyCache = map[job.ID]*model.Job{}
 		}

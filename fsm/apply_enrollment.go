@@ -29,18 +29,10 @@ func ErrNoEnrollment(agent string) *job.Error {
 }
 
 func (a *entryApplier) createJoinToken(c *command.CreateJoinToken) *job.Error {
-	switch {
-	case a.tables.JoinToken(c.Token.ID) != nil:
+	if a.tables.JoinToken(c.Token.ID) != nil {
 		return nil
-	case !a.tables.HasNamespace(a.namespace):
-		return ErrNoNamespace(a.namespace)
 	}
-	count := 0
-	a.tables.JoinTokens.Each(func(_ model.Key, t *model.JoinToken) {
-		if t.Namespace == a.namespace && t.ExpiresAt > a.now {
-			count++
-		}
-	})
+	count := countWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool { return t.Namespace == a.namespace && t.ExpiresAt > a.now })
 	if count >= maxJoinTokensPerNamespace {
 		return job.Errorf(job.Conflict, "too_many_tokens", "the namespace already has %d join tokens, which is the limit", count).
 			WithHint("revoke a join token that you no longer need")
@@ -160,7 +152,7 @@ func (a *entryApplier) deleteAgentIdentity(e *model.Enrollment) {
 }
 
 func (a *entryApplier) approveEnrollment(c *command.ApproveEnrollment) *job.Error {
-	old := a.tables.Enrollment(model.KeyOf(a.namespace, c.Agent))
+	old := a.tables.Enrollment(a.namespacedKey(c.Agent))
 	switch {
 	case old == nil:
 		return ErrNoEnrollment(c.Agent)
@@ -180,7 +172,7 @@ func (a *entryApplier) approveEnrollment(c *command.ApproveEnrollment) *job.Erro
 }
 
 func (a *entryApplier) revokeEnrollment(c *command.RevokeEnrollment) *job.Error {
-	old := a.tables.Enrollment(model.KeyOf(a.namespace, c.Agent))
+	old := a.tables.Enrollment(a.namespacedKey(c.Agent))
 	if old == nil {
 		return ErrNoEnrollment(c.Agent)
 	}
@@ -193,7 +185,7 @@ func (a *entryApplier) revokeEnrollment(c *command.RevokeEnrollment) *job.Error 
 }
 
 func (a *entryApplier) deleteEnrollment(c *command.DeleteEnrollment) *job.Error {
-	old := a.tables.Enrollment(model.KeyOf(a.namespace, c.Agent))
+	old := a.tables.Enrollment(a.namespacedKey(c.Agent))
 	switch {
 	case old == nil:
 		return ErrNoEnrollment(c.Agent)
@@ -229,12 +221,7 @@ func (a *entryApplier) pruneEnrollments(c *command.PruneEnrollments) *job.Error 
 // removeEnrollmentsInNamespace deletes a namespace's join tokens, enrollments and agent identities.
 func (a *entryApplier) removeEnrollmentsInNamespace(namespace string) {
 	tables.RemoveWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool { return t.Namespace == namespace })
-	var all []*model.Enrollment
-	a.tables.Enrollments.Each(func(_ model.Key, e *model.Enrollment) {
-		if e.Namespace == namespace {
-			all = append(all, e)
-		}
-	})
+	all := rowsWhere(a.tables.Enrollments, func(e *model.Enrollment) bool { return e.Namespace == namespace })
 	for _, e := range all {
 		a.removeEnrollment(e)
 	}

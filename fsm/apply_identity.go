@@ -74,13 +74,8 @@ func (a *entryApplier) deleteIdentity(c *command.DeleteIdentity) *job.Error {
 // to a later namespace with the same name.
 func (a *entryApplier) removeRolesInNamespace(namespace string) {
 	matches := func(b model.RoleBinding) bool { return b.Namespace == namespace }
-	var changed []*model.Identity
-	a.tables.Identities.Each(func(_ model.Key, old *model.Identity) {
-		if slices.ContainsFunc(old.Roles, matches) {
-			changed = append(changed, new(*old))
-		}
-	})
-	for _, next := range changed {
+	for _, old := range rowsWhere(a.tables.Identities, func(x *model.Identity) bool { return slices.ContainsFunc(x.Roles, matches) }) {
+		next := new(*old)
 		next.Roles = slices.DeleteFunc(slices.Clone(next.Roles), matches)
 		a.storeIdentity(next)
 	}
@@ -96,11 +91,8 @@ func (a *entryApplier) createToken(c *command.CreateToken) *job.Error {
 	case a.tables.Identity(next.Identity) == nil:
 		return ErrNoIdentity(next.Identity)
 	}
-	count := 0
-	a.tables.Tokens.Each(func(_ model.Key, t *model.Token) {
-		if t.Identity == next.Identity && t.Kind == next.Kind && !t.ExpiredAt(a.now) {
-			count++
-		}
+	count := countWhere(a.tables.Tokens, func(t *model.Token) bool {
+		return t.Identity == next.Identity && t.Kind == next.Kind && !t.ExpiredAt(a.now)
 	})
 	if count >= maxTokensPerIdentity {
 		return job.Errorf(job.Conflict, "too_many_tokens", "identity %s already has %d tokens, which is the limit", next.Identity, count).

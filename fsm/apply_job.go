@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"cmp"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -80,8 +82,8 @@ func (a *entryApplier) expireJob(c *command.Expire, r *command.Result) *job.Erro
 	if err != nil {
 		return err
 	}
-	if !model.TransitionAllowed(old.State, model.ActExpire, job.Expired) {
-		return model.WrongStateError(c.Job, old.State, model.ActExpire)
+	if err := checkAction(old, model.ActExpire); err != nil {
+		return err
 	}
 	if d := record.StartDeadline(old); d == 0 || d > a.now {
 		return job.Errorf(job.Conflict, "not_expired", "job %d has no start deadline, or the deadline has not passed", c.Job)
@@ -100,13 +102,7 @@ func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) *job.Error 
 	if err != nil {
 		return err
 	}
-	if err := a.checkMayResubmit(old, old.Spec); err != nil {
-		return err
-	}
-	if !model.TransitionAllowed(old.State, model.ActRetry, job.Pending) {
-		return model.WrongStateError(c.Job, old.State, model.ActRetry)
-	}
-	if err := rejectIfPaused(old); err != nil {
+	if err := cmp.Or(a.checkMayResubmit(old, old.Spec), checkAction(old, model.ActRetry), rejectIfPaused(old)); err != nil {
 		return err
 	}
 	if old.RunStep != nil && old.State.Terminal() {
@@ -152,10 +148,7 @@ func (a *entryApplier) promoteJob(c *command.Promote, r *command.Result) *job.Er
 	if err != nil {
 		return err
 	}
-	if !model.TransitionAllowed(old.State, model.ActPromote, job.Pending) {
-		return model.WrongStateError(c.Job, old.State, model.ActPromote)
-	}
-	if err := rejectIfPaused(old); err != nil {
+	if err := cmp.Or(checkAction(old, model.ActPromote), rejectIfPaused(old)); err != nil {
 		return err
 	}
 	j := new(*old)
@@ -202,7 +195,10 @@ func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) *job.E
 
 // canRedrive reports whether j, which may be nil, is a dead letter that this command may redrive.
 func (a *entryApplier) canRedrive(j *model.Job) bool {
-	return j != nil && j.Namespace == a.namespace && j.RunStep == nil && !j.UnvalidatedInput && model.TransitionAllowed(j.State, model.ActRedrive, job.Pending)
+	if j == nil || j.Namespace != a.namespace {
+		return false
+	}
+	return j.RunStep == nil && !j.UnvalidatedInput && model.TransitionAllowed(j.State, model.ActRedrive, job.Pending)
 }
 
 // applyRedriveChanges sets the new payload and queue of a redrive in j, which must be a copy.
@@ -241,20 +237,26 @@ func (a *entryApplier) checkRedrive(c *command.Redrive) *job.Error {
 func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) *job.Error {
 	r.Jobs = c.Jobs // record the IDs, so that a retry of the request gets them too
 	for _, id := range c.Jobs {
-		old := a.findJob(id)
-		if old == nil || !model.TransitionAllowed(old.State, model.ActDelete, 0) || c.OnlyDeadLetters && (old.Namespace != a.namespace || !old.State.DeadLetter()) {
-			continue
+		if old := a.findJob(id); old != nil && a.canDelete(old, c) {
+			a.deleteOrTrimJob(old, c.Trim)
+			r.AffectedCount++
 		}
-		if old.HasDependents() {
-			continue // keep the job, because a job that depends on it has not been notified yet or is waiting for it to be retried
-		}
-		if c.FinishedBy != 0 && old.FinishedAt > c.FinishedBy || c.Trim && (old.State != job.Completed || old.Trimmed) {
-			continue
-		}
-		a.deleteOrTrimJob(old, c.Trim)
-		r.AffectedCount++
 	}
 	return nil
+}
+
+func (a *entryApplier) canDelete(j *model.Job, c *command.Delete) bool {
+	switch {
+	case j.HasDependents():
+		return false // a dependent has not been notified yet, or is waiting for j to be retried
+	case c.OnlyDeadLetters && (j.Namespace != a.namespace || !j.State.DeadLetter()):
+		return false
+	case c.FinishedBy != 0 && j.FinishedAt > c.FinishedBy:
+		return false
+	case c.Trim:
+		return j.State == job.Completed && !j.Trimmed
+	}
+	return model.ActionAllowed(j.State, model.ActDelete)
 }
 
 func (a *entryApplier) deleteOrTrimJob(old *model.Job, trim bool) {

@@ -108,10 +108,12 @@ func (a *entryApplier) applyJobChange(j *model.Job, c *job.JobChange) (changes [
 			addChange("runs no earlier than %s", at)
 			j.MutableSpec().RunAt = at
 		}
-	case at > a.leaderClock && at != j.ReadyAt:
-		addChange("runs at %s", at)
-		j.State, j.MutableSpec().RunAt, j.ReadyAt = job.Scheduled, at, at
-	case at <= a.leaderClock && j.State == job.Scheduled && (j.Paused == nil || j.ReadyAt > a.now):
+	case at > a.leaderClock:
+		if at != j.ReadyAt {
+			addChange("runs at %s", at)
+			j.State, j.MutableSpec().RunAt, j.ReadyAt = job.Scheduled, at, at
+		}
+	case j.State == job.Scheduled && (j.Paused == nil || j.ReadyAt > a.now):
 		addChange("runs now")
 		j.MutableSpec().RunAt = at
 		a.makeReadyUnlessPaused(j)

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"cmp"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
@@ -47,16 +49,10 @@ func (a *entryApplier) setLimit(c *command.SetLimit, r *command.Result) *job.Err
 		return job.Errorf(job.Invalid, "invalid_limit", "%s", fieldErrs[0].Error())
 	}
 	old := a.tables.Limits.Row(next.ID())
-	if err := checkLimitRevision(old, c.ExpectedRev, next.Key); err != nil {
+	if err := cmp.Or(checkLimitRevision(old, c.ExpectedRev, next.Key), a.checkLimitCount(old)); err != nil {
 		return err
 	}
-	if err := a.checkLimitCount(old); err != nil {
-		return err
-	}
-	next.Paused = nil
-	if old != nil {
-		next.Paused = old.Paused
-	}
+	next.Paused = copyOrZero(old).Paused
 	next.Rev, next.UpdatedAt, next.UpdatedBy = a.index, a.now, a.actor
 	a.storeOrRemoveLimit(&next)
 	a.events.emit(job.LimitSet, next.ID(), next.Summary())
@@ -95,29 +91,22 @@ func (a *entryApplier) pauseOrResumeLimit(c *command.PauseLimit) *job.Error {
 	if err := checkLimitRevision(old, c.ExpectedRev, c.Key); err != nil {
 		return err
 	}
-	if !c.Paused && (old == nil || old.Paused == nil || c.Until != 0 && c.Until != old.Paused.Until) {
+	next := new(*cmp.Or(old, &probe))
+	if !c.Paused && (next.Paused == nil || isStaleResume(c.Until, next.Paused.Until)) {
 		return nil
 	}
 	if err := a.checkLimitCount(old); err != nil {
 		return err
 	}
-	next := &probe
-	if old != nil {
-		*next = *old
-	}
 	next.Rev = a.index
-	if !c.Paused {
+	if c.Paused {
+		next.Paused = a.newPause(next.Paused, c.Reason, c.Until)
+		a.events.emit(job.LimitPaused, next.ID(), c.Reason)
+	} else {
 		next.Paused = nil
-		a.storeOrRemoveLimit(next)
 		a.events.emit(job.LimitResumed, next.ID(), "")
-		return nil
-	}
-	next.Paused = &job.Pause{At: a.now, By: a.actor, Reason: c.Reason, Until: c.Until}
-	if old != nil && old.Paused != nil {
-		next.Paused.At = old.Paused.At
 	}
 	a.storeOrRemoveLimit(next)
-	a.events.emit(job.LimitPaused, next.ID(), c.Reason)
 	return nil
 }
 
@@ -158,8 +147,7 @@ func checkLimitRevision(old *model.Limit, rev uint64, key string) *job.Error {
 	case old == nil:
 		return ErrNoLimit(key)
 	case old.Rev != rev:
-		return job.Errorf(job.Conflict, "revision_conflict", "limit %s has been modified and is now at revision %d", key, old.Rev).
-			WithHint("fetch the limit again and retry with its current revision")
+		return errRevisionConflict("limit", key, old.Rev)
 	}
 	return nil
 }

@@ -22,12 +22,7 @@ func (a *entryApplier) checkLocalSchedule(old *model.Schedule, c *command.SetSch
 	if old != nil || c.Spec.Agent == "" {
 		return nil
 	}
-	n := 0
-	a.tables.Schedules.Each(func(_ model.Key, s *model.Schedule) {
-		if s.Agent == c.Spec.Agent && s.Namespace == a.namespace {
-			n++
-		}
-	})
+	n := countWhere(a.tables.Schedules.Table, func(s *model.Schedule) bool { return s.Agent == c.Spec.Agent && s.Namespace == a.namespace })
 	if n >= job.MaxLocalSchedules {
 		return job.Errorf(job.Conflict, "too_many_schedules", "agent %s already has the maximum of %d local schedules", c.Spec.Agent, n)
 	}
@@ -46,8 +41,7 @@ func formerTypes(old *model.Schedule, next *model.ScheduleSpec) []string {
 	case old.Template.Type == next.Template.Type:
 		return old.FormerTypes
 	}
-	list := append(slices.Clone(old.FormerTypes), old.Template.Type)
-	return list[max(0, len(list)-maxFormerTypes):]
+	return appendKeepingLast(old.FormerTypes, old.Template.Type, maxFormerTypes)
 }
 
 // editLocalTimes records that a local schedule's tick times changed. It leaves TickCursor unchanged,
@@ -175,8 +169,11 @@ func (a *entryApplier) insertLocalJob(s *model.Schedule, c *command.LocalTick) *
 // samePayload reports whether two payloads are equal apart from whitespace. Whitespace is ignored
 // because it is removed from the payload when a schedule is sent to its agent.
 func samePayload(a, b job.JSON) bool {
+	if bytes.Equal(a, b) {
+		return true
+	}
 	var x, y bytes.Buffer
-	return bytes.Equal(a, b) || json.Compact(&x, a) == nil && json.Compact(&y, b) == nil && bytes.Equal(x.Bytes(), y.Bytes())
+	return json.Compact(&x, a) == nil && json.Compact(&y, b) == nil && bytes.Equal(x.Bytes(), y.Bytes())
 }
 
 // errCannotRetryUnvalidatedJob rejects a retry of a job whose input came from an agent. See job.Job.UnvalidatedInput.

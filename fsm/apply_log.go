@@ -33,23 +33,18 @@ func (a *entryApplier) appendLog(c *command.AppendLog, r *command.Result) *job.E
 // Late lines are accepted for lateLogGraceMillis after the attempt finishes, provided that c.Agent
 // names the agent that ran the attempt.
 func (a *entryApplier) requireLogAttempt(c *command.AppendLog) (*model.Job, int, *job.Error) {
-	if c.Agent == "" {
-		j, err := a.requireAttempt(c.Job, c.Fence)
-		if err != nil {
-			return nil, 0, err
-		}
-		if !model.TransitionAllowed(j.State, model.ActReport, j.State) {
-			return nil, 0, model.WrongStateError(c.Job, j.State, model.ActReport)
-		}
-		return j, len(j.Attempts) - 1, nil
-	}
 	j, err := a.requireJob(c.Job)
 	if err != nil {
 		return nil, 0, err
 	}
+	if c.Agent == "" && j.Fence == c.Fence && j.State.Active() {
+		return j, len(j.Attempts) - 1, nil
+	}
 	for i := range j.Attempts {
 		at := &j.Attempts[i]
-		if !j.Trimmed && at.Fence == c.Fence && at.Agent == c.Agent && (at.FinishedAt == 0 || a.now-at.FinishedAt <= lateLogGraceMillis) {
+		isOpen := !j.Trimmed && (at.FinishedAt == 0 || a.now-at.FinishedAt <= lateLogGraceMillis)
+		isWriter := c.Agent != "" && at.Agent == c.Agent && at.Fence == c.Fence
+		if isOpen && isWriter {
 			return j, i, nil
 		}
 	}

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -27,36 +28,24 @@ func countNamespaceResources(s *tables.Set, list []NamespaceInfo) {
 		byName[list[i].Name] = &list[i]
 	}
 	byName[""] = byName[job.DefaultNamespace]
+	unlisted := new(NamespaceInfo)
+	of := func(namespace string) *NamespaceInfo { return cmp.Or(byName[namespace], unlisted) }
 	for _, q := range s.Queues.All() {
-		if n := byName[q.Namespace]; n != nil {
-			for state, count := range q.CountsByState {
-				n.Jobs[state] += count
-			}
+		for state, count := range q.CountsByState {
+			of(q.Namespace).Jobs[state] += count
 		}
 	}
-	s.Schedules.Each(func(_ model.Key, x *model.Schedule) {
-		if n := byName[x.Namespace]; n != nil {
-			n.Schedules++
-		}
-	})
+	s.Schedules.Each(func(_ model.Key, x *model.Schedule) { of(x.Namespace).Schedules++ })
+	s.Types.Each(func(_ model.Key, x *model.Type) { of(x.Namespace).Types++ })
+	s.ArtifactUsage.Each(func(namespace model.Key, u *model.ArtifactUsage) { of(string(namespace)).Artifacts = u.Count })
 	s.Workflows.Each(func(_ model.Key, x *model.Workflow) {
-		if n := byName[x.Namespace]; n != nil && !model.IsGeneratedWorkflow(x.Name) {
-			n.Workflows++
-		}
-	})
-	s.Types.Each(func(_ model.Key, x *model.Type) {
-		if n := byName[x.Namespace]; n != nil {
-			n.Types++
-		}
-	})
-	s.ArtifactUsage.Each(func(namespace model.Key, u *model.ArtifactUsage) {
-		if n := byName[string(namespace)]; n != nil {
-			n.Artifacts = u.Count
+		if !model.IsGeneratedWorkflow(x.Name) {
+			of(x.Namespace).Workflows++
 		}
 	})
 	s.Agents.Each(func(_ model.Key, x *model.Agent) {
-		if n := byName[x.Namespace]; n != nil && !x.Status.Offline() {
-			n.Agents++
+		if !x.Status.Offline() {
+			of(x.Namespace).Agents++
 		}
 	})
 }
@@ -76,9 +65,7 @@ func (a *entryApplier) setNamespace(c *command.SetNamespace, r *command.Result) 
 		next.Description = c.Description
 	default:
 		next.CreatedAfterID, next.CreatedIndex = a.lastIssuedID, a.index
-		n := 0
-		a.tables.Namespaces.Each(func(model.Key, *model.Namespace) { n++ })
-		if n >= maxNamespaces {
+		if n := countWhere(a.tables.Namespaces, func(*model.Namespace) bool { return true }); n >= maxNamespaces {
 			return job.Errorf(job.Overloaded, "too_many_namespaces", "cannot create another namespace: the maximum of %d has been reached", n).
 				WithHint("delete a namespace that you no longer need")
 		}
@@ -119,11 +106,11 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) *job.Error {
 	for _, w := range a.generatedWorkflows(c.Name) {
 		a.removeWorkflow(w)
 	}
-	tables.RemoveWhere(a.tables.Agents.Table, func(x *model.Agent) bool { return x.Namespace == c.Name })
-	tables.RemoveWhere(a.tables.Operations, func(x *model.Operation) bool { return x.Namespace == c.Name })
-	tables.RemoveWhere(a.tables.Limits, func(x *model.Limit) bool { return x.Namespace == c.Name })
-	tables.RemoveWhere(a.tables.Twins, func(x *model.Twin) bool { return x.Namespace == c.Name })
-	tables.RemoveWhere(a.tables.Secrets, func(x *model.Secret) bool { return x.Namespace == c.Name })
+	tables.RemoveInNamespace(a.tables.Agents.Table, c.Name)
+	tables.RemoveInNamespace(a.tables.Operations, c.Name)
+	tables.RemoveInNamespace(a.tables.Limits, c.Name)
+	tables.RemoveInNamespace(a.tables.Twins, c.Name)
+	tables.RemoveInNamespace(a.tables.Secrets, c.Name)
 	tables.RemoveInNamespace(a.tables.StickyKeys, c.Name)
 	tables.RemoveInNamespace(a.tables.RolloutLocks, c.Name)
 	tables.RemoveInNamespace(a.tables.RateLimitStates, c.Name)
@@ -157,8 +144,8 @@ func (a *entryApplier) checkNamespaceEmpty(n *NamespaceInfo) *job.Error {
 	}
 	addCount(rollouts, "unfinished rollout")
 	addCount(int64(n.Types), "type")
-	addCount(countInNamespace(a.tables.Alerts.Each, n.Name), "alert")
-	addCount(countInNamespace(a.tables.Channels.Each, n.Name), "channel")
+	addCount(countInNamespace(a.tables.Alerts, n.Name), "alert")
+	addCount(countInNamespace(a.tables.Channels, n.Name), "channel")
 	addCount(n.Artifacts, "artifact")
 	addCount(int64(n.Agents), "connected agent")
 	for _, s := range job.States {
@@ -170,14 +157,4 @@ func (a *entryApplier) checkNamespaceEmpty(n *NamespaceInfo) *job.Error {
 	return job.Errorf(job.Conflict, "namespace_not_empty", "namespace %q is not empty: it contains %s", n.Name, strings.Join(has, ", ")).
 		WithHint("delete its schedules, workflows, types, alerts, channels and artifacts, stop its agents, cancel its waiting jobs and purge its " +
 			"dead-letter queue; other finished jobs are deleted when their retention period ends")
-}
-
-// countInNamespace counts a namespace's rows, given the Each method of a table.
-func countInNamespace[T any](each func(func(model.Key, T)), namespace string) (n int64) {
-	each(func(key model.Key, _ T) {
-		if owner, _ := key.Split(); owner == namespace {
-			n++
-		}
-	})
-	return n
 }

@@ -98,27 +98,23 @@ func (a *entryApplier) advanceOperation(c *command.AdvanceOperation, r *command.
 // applyOperationToJob applies the operation's action to one job, using the handler for the
 // equivalent single-job command. It counts the job as done, skipped or failed.
 func (a *entryApplier) applyOperationToJob(o *model.Operation, id job.ID) {
-	r := command.Result{AffectedCount: 1} // assume one affected job, because some handlers do not set the count
+	var r command.Result
 	var err *job.Error
+	eventCount := len(a.events.events)
 	switch o.Action {
 	case job.BulkCancel:
-		before := len(a.events.events)
 		err = a.cancelJob(&command.Cancel{Job: id, Reason: model.TruncateReason(o.Reason)}, &r)
-		r.AffectedCount = len(a.events.events) - before // count the job only if cancelJob emitted an event; it emits none for a repeated cancellation
 	case job.BulkRetry:
 		err = a.retryJob(&command.Retry{Job: id}, &r)
 	case job.BulkRedrive:
-		r.AffectedCount = 0
 		err = a.redriveJobs(&command.Redrive{Jobs: []job.ID{id}, NewPayload: o.Set.Payload, NewQueue: o.Set.Queue}, &r)
 	case job.BulkDelete:
-		r.AffectedCount = 0
 		err = a.deleteJobs(&command.Delete{Jobs: []job.ID{id}}, &r)
 	case job.BulkSet:
-		r.AffectedCount = 0
 		err = a.editWaitingJob(&command.EditJob{Job: id, Change: o.Set}, &r)
 	}
 	switch {
-	case err == nil && r.AffectedCount > 0:
+	case err == nil && len(a.events.events) > eventCount: // every action emits an event if it changes the job
 		o.Done++
 	case err == nil, err.Code == "wrong_state", err.Kind == job.NotFound:
 		o.Skipped++

@@ -38,10 +38,7 @@ func (a *entryApplier) pauseOrResumeJob(c *command.PauseJob, r *command.Result) 
 	}
 	j := new(*old)
 	j.State = job.Scheduled
-	j.Paused = &job.Pause{At: a.now, By: a.actor, Reason: c.Reason, Until: c.Until}
-	if old.Paused != nil {
-		j.Paused.At = old.Paused.At
-	}
+	j.Paused = a.newPause(old.Paused, c.Reason, c.Until)
 	a.storeJob(old, j)
 	a.events.emitJob(job.JobPaused, j).Detail = record.TruncateEventDetail(c.Reason)
 	return nil

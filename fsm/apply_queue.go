@@ -13,14 +13,12 @@ import (
 // pauseOrResumeQueue pauses or resumes a queue.
 func (a *entryApplier) pauseOrResumeQueue(c *command.PauseQueue) *job.Error {
 	key := a.namespacedKey(c.Queue)
-	if !c.Paused {
-		if _, ok := a.tables.Queues.Get(key); !ok {
-			return errNoQueue(c.Queue)
-		}
+	if _, ok := a.tables.Queues.Get(key); !ok && !c.Paused {
+		return errNoQueue(c.Queue)
 	}
 	old := a.tables.Queues.EnsureQueue(key)
-	if !c.Paused && c.Until != 0 && c.Until != old.PausedUntil {
-		return nil // this command is meant to end a timed pause, but that pause was replaced or removed
+	if !c.Paused && isStaleResume(c.Until, old.PausedUntil) {
+		return nil
 	}
 	next := tables.EmptyQueue(key)
 	next.Paused, next.Retention = c.Paused, old.Retention

@@ -178,7 +178,7 @@ func (a *entryApplier) admitBatch(c *command.CreateBatch) *job.Error {
 	a.countSubmissions(a.namespace, n)
 	for _, queue := range queues {
 		if queue != "" {
-			a.tables.Queues.EnsureQueue(model.KeyOf(a.namespace, queue))
+			a.tables.Queues.EnsureQueue(a.namespacedKey(queue))
 		}
 	}
 	return nil
@@ -196,7 +196,8 @@ func (a *entryApplier) checkTickQuotas(s *model.Schedule, run *model.RunSpec, n 
 // for a new agent.
 func (a *entryApplier) checkAgentQuota(old, next *model.Agent) *job.Error {
 	q := a.tables.Quota(next.Namespace)
-	if q == nil || q.Limits.Agents == 0 || tables.CountsTowardAgentQuota(old) || !tables.CountsTowardAgentQuota(next) {
+	joins := !tables.CountsTowardAgentQuota(old) && tables.CountsTowardAgentQuota(next)
+	if q == nil || q.Limits.Agents == 0 || !joins {
 		return nil
 	}
 	if used := a.tables.Usage(next.Namespace).Agents.Load(); used >= q.Limits.Agents {

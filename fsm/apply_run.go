@@ -39,7 +39,13 @@ const (
 )
 
 func shouldSpillOutput(output, messages int) bool {
-	return output > maxInboxOutputBytes || output > maxInlineOutputBytes && messages >= minInboxLengthToSpill || output > maxBacklogOutputBytes && messages >= backlogInboxLength
+	switch {
+	case messages >= backlogInboxLength:
+		return output > maxBacklogOutputBytes
+	case messages >= minInboxLengthToSpill:
+		return output > maxInlineOutputBytes
+	}
+	return output > maxInboxOutputBytes
 }
 
 // minInboxLengthToShorten keeps the inbox of a workflow run from growing too large. Once the inbox
@@ -87,11 +93,8 @@ func (a *entryApplier) startRun(c *command.StartRun, r *command.Result) *job.Err
 			return nil
 		}
 	}
-	if missing := a.checkWorkflowExists(a.namespace, &c.Spec); missing != nil {
-		return missing
-	}
-	if exceeded := a.checkQuotas(a.namespace, 0, 1); exceeded != nil {
-		return exceeded
+	if err := cmp.Or(a.checkWorkflowExists(a.namespace, &c.Spec), a.checkQuotas(a.namespace, 0, 1)); err != nil {
+		return err
 	}
 	link, err := a.admitRunToChain(c)
 	if err != nil {
@@ -133,7 +136,8 @@ func (a *entryApplier) applyInlineTransition(c *command.AdvanceRun, id job.ID, r
 		return nil
 	}
 	run := a.findRun(id)
-	if run == nil || run.TransitionCount != c.ExpectedTransitionCount || len(run.Inbox) != c.Transition.ConsumedMessageCount || a.reopensRunWithoutWorkflow(run, c) {
+	isCurrent := run != nil && run.TransitionCount == c.ExpectedTransitionCount && len(run.Inbox) == c.Transition.ConsumedMessageCount
+	if !isCurrent || a.reopensRunWithoutWorkflow(run, c) {
 		return nil
 	}
 	c.Run = id
@@ -199,8 +203,8 @@ func (a *entryApplier) storeRun(old, next *model.Run) {
 	a.countInChain(old, next)
 	a.countRetainingRun(old, next)
 	a.recordRunHistory(old, next)
-	a.tables.StoredBytes.Add(run.Namespace, -record.StoredRunSize(old), old != nil && !old.State.Ended())
-	a.tables.StoredBytes.Add(run.Namespace, record.StoredRunSize(next), next != nil && !next.State.Ended())
+	a.tables.StoredBytes.Add(run.Namespace, -record.StoredRunSize(old), isOpenRun(old))
+	a.tables.StoredBytes.Add(run.Namespace, record.StoredRunSize(next), isOpenRun(next))
 	switch {
 	case next == nil:
 		a.tables.Runs.Remove(old.ID)
@@ -210,6 +214,8 @@ func (a *entryApplier) storeRun(old, next *model.Run) {
 		a.tables.Runs.Put(next.ID, next)
 	}
 }
+
+func isOpenRun(r *model.Run) bool { return r != nil && !r.State.Ended() }
 
 // workflowOf returns the workflow that r belongs to, or nil if the workflow was deleted.
 func (a *entryApplier) workflowOf(r *model.Run) *model.Workflow {
@@ -244,8 +250,11 @@ func (a *entryApplier) checkParentNotPaused(r *model.Run) *job.Error {
 }
 
 // checkWorkflowExists returns an error if spec refers to a workflow or workflow version that does
-// not exist.
+// not exist. A nil spec refers to none.
 func (a *entryApplier) checkWorkflowExists(namespace string, spec *model.RunSpec) *job.Error {
+	if spec == nil {
+		return nil
+	}
 	if w := a.tables.Workflows.Row(model.KeyOf(namespace, spec.Workflow)); w == nil || spec.Version != 0 && !w.HasVersion(spec.Version) {
 		return ErrNoWorkflow(spec.Workflow)
 	}
@@ -484,7 +493,7 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) *job
 		if run == nil || !c.AllNamespaces && run.Namespace != a.namespace {
 			continue
 		}
-		if orphan := c.AllNamespaces && a.tables.InDeletedNamespace(run.Namespace, id); !orphan && (!run.State.Ended() || run.HasUnprocessedRetry() || run.ChainTotals != nil && run.ChainTotals.OpenRuns > 0) {
+		if orphan := c.AllNamespaces && a.tables.InDeletedNamespace(run.Namespace, id); !orphan && mayContinue(run) {
 			continue
 		}
 		if run.Parent != nil {
@@ -515,4 +524,9 @@ func (a *entryApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) *job
 	}
 	r.Jobs = c.Runs // record the IDs, so that a retry of the request gets them too
 	return nil
+}
+
+// mayContinue reports whether r, or the chain that it is the root of, has work left.
+func mayContinue(r *model.Run) bool {
+	return !r.State.Ended() || r.HasUnprocessedRetry() || copyOrZero(r.ChainTotals).OpenRuns > 0
 }

@@ -24,10 +24,7 @@ type runChainLimiter struct {
 // starts with the totals stored in the chain's root run. If the root run has been deleted, origin
 // becomes the new root. findRun must return nil for a run that does not exist.
 func newRunChainLimiter(origin *model.Run, findRun func(job.ID) (*model.Run, error)) (*runChainLimiter, error) {
-	root, link := origin, new(model.RunChain)
-	if origin.Chain != nil {
-		*link = *origin.Chain
-	}
+	root, link := origin, copyOrZero(origin.Chain)
 	if link.Root != 0 {
 		r, err := findRun(link.Root)
 		if err != nil {
@@ -41,11 +38,7 @@ func newRunChainLimiter(origin *model.Run, findRun func(job.ID) (*model.Run, err
 	if !slices.Contains(link.AncestorWorkflows, origin.Workflow) {
 		link.AncestorWorkflows = append(slices.Clip(link.AncestorWorkflows), origin.Workflow)
 	}
-	c := &runChainLimiter{causingRun: origin, childPosition: link}
-	if root.ChainTotals != nil {
-		c.totals = *root.ChainTotals
-	}
-	return c, nil
+	return &runChainLimiter{causingRun: origin, childPosition: link, totals: *copyOrZero(root.ChainTotals)}, nil
 }
 
 // runChainLimitHint is appended to the error for a chain that is too deep or too recursive.
@@ -91,8 +84,8 @@ func (c *runChainLimiter) admit(spec *model.RunSpec, now job.Time) (*model.RunCh
 //   - The root run started at least job.ChainRestartAfter ago.
 //   - The chain has no earlier recursive run or restart.
 func (c *runChainLimiter) startsNewChain(spec *model.RunSpec, now job.Time) bool {
-	return c.childPosition.Depth == 1 && c.totals.RecursiveRuns == 0 && spec.Cause.Kind == causeKindDetachedRun && spec.Workflow == c.causingRun.Workflow &&
-		now.Sub(c.causingRun.StartedAt) >= job.ChainRestartAfter
+	restartsRoot := c.childPosition.Depth == 1 && spec.Cause.Kind == causeKindDetachedRun && spec.Workflow == c.causingRun.Workflow
+	return restartsRoot && c.totals.RecursiveRuns == 0 && now.Sub(c.causingRun.StartedAt) >= job.ChainRestartAfter
 }
 
 // causeKindDetachedRun is the Cause.Kind of a detached workflow run. A step starts such a run but
@@ -111,18 +104,21 @@ func (a *entryApplier) saveChainTotals(c *runChainLimiter) {
 // The previous version is nil for a new run, and the new version is nil for a deleted run. It does
 // not increment ChainTotals.Runs for a new run, because the admit method has already done so.
 func (a *entryApplier) countInChain(old, next *model.Run) {
-	if next == nil && old.Chain != nil && old.Chain.Root != 0 {
-		a.updateChainTotals(old.Chain.Root, func(t *model.ChainTotals) { t.Runs-- })
+	r := cmp.Or(next, old)
+	if r.Chain == nil || r.Chain.Root == 0 {
+		return
 	}
-	open := func(r *model.Run) bool {
-		return r != nil && r.Chain != nil && r.Chain.Root != 0 && !r.State.Ended()
+	if next == nil {
+		a.updateChainTotals(r.Chain.Root, func(t *model.ChainTotals) { t.Runs-- })
 	}
-	switch was, is := open(old), open(next); {
-	case is && !was:
-		a.updateChainTotals(next.Chain.Root, func(t *model.ChainTotals) { t.OpenRuns, t.OpenSteps = t.OpenRuns+1, t.OpenSteps+next.StepCount })
-	case was && !is:
-		a.updateChainTotals(old.Chain.Root, func(t *model.ChainTotals) { t.OpenRuns, t.OpenSteps = t.OpenRuns-1, t.OpenSteps-old.StepCount })
+	if isOpenRun(old) == isOpenRun(next) {
+		return
 	}
+	n := int64(1)
+	if isOpenRun(old) {
+		n = -1
+	}
+	a.updateChainTotals(r.Chain.Root, func(t *model.ChainTotals) { t.OpenRuns, t.OpenSteps = t.OpenRuns+n, t.OpenSteps+n*r.StepCount })
 }
 
 // updateChainTotals calls change to modify the totals stored in a chain's root run. It does nothing
@@ -133,10 +129,7 @@ func (a *entryApplier) updateChainTotals(root job.ID, change func(*model.ChainTo
 		return
 	}
 	next := new(*old)
-	next.ChainTotals = new(model.ChainTotals)
-	if old.ChainTotals != nil {
-		*next.ChainTotals = *old.ChainTotals
-	}
+	next.ChainTotals = copyOrZero(old.ChainTotals)
 	change(next.ChainTotals)
 	a.tables.Runs.PutGrown(root, next, 0) // Put would scan the root's inbox for each run in the chain
 }

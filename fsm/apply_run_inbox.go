@@ -59,10 +59,11 @@ func isRedundantMessage(inbox []model.RunMessage, m *model.RunMessage) bool {
 	for i := range slices.Backward(inbox) {
 		switch inbox[i].Kind {
 		case m.Kind:
-			if m.Terminate && !inbox[i].Terminate || m.Kind == model.RunPause && m.Run != inbox[i].Run {
-				continue // a termination does more than a cancellation, and a user's pause outlasts the parent's
+			escalates := m.Terminate && !inbox[i].Terminate
+			otherSender := m.Kind == model.RunPause && m.Run != inbox[i].Run // a user's pause outlasts the parent's
+			if !escalates && !otherSender {
+				return true
 			}
-			return true
 		case model.RunResume, model.RunRetry, model.RunCompensate, model.RunRecover, model.RunAdmit:
 			return false
 		default:
@@ -77,7 +78,12 @@ func isRedundantMessage(inbox []model.RunMessage, m *model.RunMessage) bool {
 //   - A workflow run is admitted only once.
 //   - Redundant cancellations and pauses are dropped.
 func countsTowardInboxLimit(kind model.RunMessageKind) bool {
-	return kind == model.RunSignal || kind == model.RunVote || kind == model.RunResume || kind == model.RunRetry || kind == model.RunCompensate || kind == model.RunRecover
+	switch kind {
+	case model.RunSignal, model.RunVote, model.RunResume, model.RunRetry, model.RunCompensate, model.RunRecover:
+		return true
+	default:
+		return false
+	}
 }
 
 // inboxFull reports whether another client message with a payload of size bytes would exceed the

@@ -21,10 +21,7 @@ const maxLockUses = 8
 // lockUses returns the key of the lock of a target's run, and a copy of the lock's uses.
 func (a *entryApplier) lockUses(target *model.Run) (model.Key, []record.LockUse) {
 	key := model.KeyOf(target.Namespace, target.ConcurrencyKey)
-	if row := a.tables.RolloutLocks.Row(key); row != nil {
-		return key, slices.Clone(row.Uses)
-	}
-	return key, nil
+	return key, slices.Clone(copyOrZero(a.tables.RolloutLocks.Row(key)).Uses)
 }
 
 // takeRolloutLock records the admission of a target's run to its lock. If a newer rollout has taken the

@@ -21,8 +21,7 @@ func (a *entryApplier) requireSchedule(name string, rev uint64) (*model.Schedule
 }
 
 func errScheduleRevision(s *model.Schedule) *job.Error {
-	return job.Errorf(job.Conflict, "revision_conflict", "schedule %s has been modified and is now at revision %d", s.Name, s.Rev).
-		WithHint("fetch the schedule again and reapply your change")
+	return errRevisionConflict("schedule", s.Name, s.Rev)
 }
 
 // setSchedule creates a schedule or replaces its definition.
@@ -90,10 +89,8 @@ func (a *entryApplier) recordSupersededTicks(old, next *model.Schedule) {
 	t := model.Tick{Planned: old.Next, Count: 1, CountIsLowerBound: true, Action: job.TickChanged, Reason: "the schedule's timing changed before the tick fired"}
 	if old.Paused || old.Next <= old.LastResumedAt {
 		t.Action, t.Reason = job.TickPaused, "the schedule's timing changed while the tick was blocked by a pause"
-		next.Ticks.Paused++
 	}
-	a.events.emitUnfiredTicks(job.ScheduleSkipped, next, &t)
-	a.appendTickHistory(next, t)
+	a.recordUnfiredTicks(next, t)
 }
 
 // pauseOrResumeSchedule pauses or resumes a schedule. Pausing discards a queued tick.
@@ -115,11 +112,8 @@ func (a *entryApplier) pauseOrResumeSchedule(c *command.PauseSchedule) *job.Erro
 			next.PausedAt = a.now
 		}
 		if next.Queued != 0 {
-			gone := model.Tick{Planned: next.Queued, Count: 1, Action: job.TickPaused, Reason: "the schedule was paused while the tick was queued"}
-			a.events.emitUnfiredTicks(job.ScheduleSkipped, next, &gone)
-			a.appendTickHistory(next, gone)
+			a.recordUnfiredTicks(next, model.Tick{Planned: next.Queued, Count: 1, Action: job.TickPaused, Reason: "the schedule was paused while the tick was queued"})
 			next.Queued, next.QueuedRun = 0, nil
-			next.Ticks.Paused++
 		}
 	} else {
 		next.PausedAt, next.PauseReason, next.PausedUntil, next.PausedBy = 0, "", 0, ""
@@ -202,20 +196,5 @@ func (a *entryApplier) addOpenJobToSchedule(s *model.Schedule, id job.ID) {
 		editOutcomes(s).OpenSince = a.leaderClock
 	}
 	s.Open++
-	keep := s.OpenJobs
-	if len(keep) >= job.MaxOpenJobs {
-		keep = keep[len(keep)-job.MaxOpenJobs+1:]
-	}
-	s.OpenJobs = append(append(make([]job.ID, 0, len(keep)+1), keep...), id)
-}
-
-// withoutID returns a copy of ids with id removed.
-func withoutID(ids []job.ID, id job.ID) []job.ID {
-	var rest []job.ID
-	for _, x := range ids {
-		if x != id {
-			rest = append(rest, x)
-		}
-	}
-	return rest
+	s.OpenJobs = appendKeepingLast(s.OpenJobs, id, job.MaxOpenJobs)
 }

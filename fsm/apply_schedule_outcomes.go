@@ -173,7 +173,8 @@ func (a *entryApplier) recordMissedTicks(s *model.Schedule, t *model.Tick) {
 // schedule's own jobs covers it. That job is either unfinished, or holds the unique key for a fixed period.
 func (a *entryApplier) recordBlockedTick(s *model.Schedule, t *model.Tick) {
 	u := s.Template.Unique
-	if covered := s.Open > 0 || u != nil && u.Period > 0 && t.Reason == duplicateTickReason(s.LastJob); !covered {
+	heldByOwnJob := u != nil && u.Period > 0 && t.Reason == duplicateTickReason(s.LastJob)
+	if s.Open == 0 && !heldByOwnJob {
 		a.recordMissedTicks(s, t)
 	}
 }

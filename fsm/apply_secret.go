@@ -11,18 +11,11 @@ import (
 func (a *entryApplier) setSecret(c *command.SetSecret, r *command.Result) *job.Error {
 	next := &model.Secret{Namespace: a.namespace, Name: c.Name, KeyID: c.KeyID, Ciphertext: c.Ciphertext, UpdatedAt: a.now, UpdatedBy: a.actor}
 	old := a.tables.Secrets.Row(next.Key())
-	if r.Existing = old != nil; !r.Existing {
-		count := 0
-		a.tables.Secrets.Each(func(_ model.Key, x *model.Secret) {
-			if x.Namespace == a.namespace {
-				count++
-			}
-		})
-		if count >= job.MaxSecretsPerNamespace {
-			return job.Errorf(job.Conflict, "too_many_secrets", "the namespace already has %d secrets, which is the limit", count).
-				WithHint("delete a secret that you no longer need")
-		}
-	} else if bytes.Equal(old.Ciphertext, c.Ciphertext) {
+	r.Existing = old != nil
+	if old == nil && countInNamespace(a.tables.Secrets, a.namespace) >= job.MaxSecretsPerNamespace {
+		return errTooMany("secret", job.MaxSecretsPerNamespace)
+	}
+	if old != nil && bytes.Equal(old.Ciphertext, c.Ciphertext) {
 		return nil // a new UpdatedAt would make nodes withhold the output of running attempts
 	}
 	a.tables.Secrets.Put(next.Key(), next)
@@ -30,8 +23,8 @@ func (a *entryApplier) setSecret(c *command.SetSecret, r *command.Result) *job.E
 }
 
 func (a *entryApplier) deleteSecret(c *command.DeleteSecret) *job.Error {
-	key := model.KeyOf(a.namespace, c.Name)
-	if old := a.tables.Secrets.Row(key); old == nil {
+	key := a.namespacedKey(c.Name)
+	if a.tables.Secrets.Row(key) == nil {
 		return job.Errorf(job.NotFound, "secret_not_found", "secret %q not found", c.Name)
 	}
 	a.tables.Secrets.Remove(key)

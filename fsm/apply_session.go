@@ -52,12 +52,7 @@ func (a *entryApplier) setGroups(name string, groups []string) {
 
 // evictOldestSession makes room for a new session if the identity is at its limit.
 func (a *entryApplier) evictOldestSession(identity string) {
-	var sessions []*model.Token
-	a.tables.Tokens.Each(func(_ model.Key, t *model.Token) {
-		if t.Identity == identity && t.Kind == model.TokenKindSession {
-			sessions = append(sessions, t)
-		}
-	})
+	sessions := rowsWhere(a.tables.Tokens, func(t *model.Token) bool { return t.Identity == identity && t.Kind == model.TokenKindSession })
 	if len(sessions) < maxTokensPerIdentity {
 		return
 	}

@@ -113,7 +113,8 @@ func (a *entryApplier) signalJob(c *command.SignalJob, r *command.Result) *job.E
 		return exceeded
 	}
 	isAwaited := slices.ContainsFunc(j.Steps.Waits, func(w job.StepWait) bool { return w.Signal == c.Name })
-	if isAwaited && j.Steps.Suspended && j.State == job.Scheduled && (j.ReadyAt == 0 || j.ReadyAt > a.leaderClock) {
+	isAsleep := j.State == job.Scheduled && (j.ReadyAt == 0 || j.ReadyAt > a.leaderClock)
+	if isAwaited && j.Steps.Suspended && isAsleep {
 		j.ReadyAt = a.leaderClock
 	}
 	a.storeJob(old, j)

@@ -13,7 +13,7 @@ import (
 
 // submitJob creates a job, or returns the existing job for a repeated idempotency key.
 func (a *entryApplier) submitJob(c *command.Submit, r *command.Result) *job.Error {
-	first, err := a.checkSubmission(c)
+	first, err := a.checkSubmission(c, 0)
 	if err != nil {
 		return err
 	}
@@ -30,14 +30,14 @@ func (a *entryApplier) submitJob(c *command.Submit, r *command.Result) *job.Erro
 
 // checkSubmission validates a submission against the current state. It returns the ID of the job
 // that already has the submission's idempotency key, or zero.
-func (a *entryApplier) checkSubmission(c *command.Submit) (first job.ID, err *job.Error) {
+func (a *entryApplier) checkSubmission(c *command.Submit, itemIndex int) (first job.ID, err *job.Error) {
 	if first, err = a.findByIdempotencyKey(c); err != nil || first != 0 {
 		return first, err
 	}
 	if err := a.checkBatchAccepts(c); err != nil {
 		return 0, err
 	}
-	return 0, a.checkDedupAndDependencies(c, 0)
+	return 0, a.checkDedupAndDependencies(c, itemIndex)
 }
 
 // checkDedupAndDependencies rejects a submission that conflicts with a unique job or has invalid
@@ -46,7 +46,7 @@ func (a *entryApplier) checkDedupAndDependencies(c *command.Submit, itemIndex in
 	if !c.Spec.Deduplicates() && !c.Spec.WaitsBeforeDispatch() {
 		return nil
 	}
-	if s := &c.Spec; s.Batch != 0 && s.Deduplicates() && (s.Unique == nil || s.Unique.OnConflict != job.ConflictReject) {
+	if c.Spec.Batch != 0 && mayMerge(&c.Spec) {
 		return job.Errorf(job.Invalid, "deduplication_in_batch", "a job in a batch cannot be merged into an existing job, because the batch would not wait for that job").
 			WithHint("remove the debounce and collect fields; if you use the unique field, set unique.on_conflict to reject")
 	}
@@ -54,6 +54,11 @@ func (a *entryApplier) checkDedupAndDependencies(c *command.Submit, itemIndex in
 		return err
 	}
 	return a.checkDependencies(c, itemIndex)
+}
+
+// mayMerge reports whether a submission can result in an existing job because of its deduplication key.
+func mayMerge(s *model.Spec) bool {
+	return s.Deduplicates() && (s.Unique == nil || s.Unique.OnConflict != job.ConflictReject)
 }
 
 // recordSubmission creates a job for a validated submission. If the submission duplicates an
@@ -74,18 +79,13 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) *job.E
 		return nil // leave r.Jobs nil rather than empty, so that the result is the same after it is reloaded from disk
 	}
 	ids := make([]job.ID, len(c.Jobs))
-	var keys map[string]int         // maps an idempotency key to the index of the first job with that key; never iterated
-	var dedupIndexes map[string]int // maps a deduplication key to the index of the first job with that key; never iterated
+	var keys map[string]int // the index of the first job with each idempotency key
+	dedupKeys := map[string]int{}
 	for i := range c.Jobs {
 		s := &c.Jobs[i]
-		first, err := a.findByIdempotencyKey(s)
+		first, err := a.checkSubmission(s, i)
 		if err == nil && first == 0 {
-			if err = a.checkBatchAccepts(s); err == nil {
-				err = a.checkDedupAndDependencies(s, i)
-			}
-			if err == nil {
-				dedupIndexes, err = checkDedupKeyWithinRequest(dedupIndexes, i, &s.Spec)
-			}
+			err = checkDedupKeyWithinRequest(dedupKeys, i, &s.Spec)
 		}
 		if err != nil {
 			return wrapBatchItemError(i, err)
@@ -107,10 +107,9 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) *job.E
 	if err := a.admitSubmissions(ids, c.Jobs...); err != nil {
 		return err
 	}
-	var one command.Result
 	for i := range c.Jobs {
 		s := &c.Jobs[i]
-		if k, again := keys[s.Spec.IdempotencyKey]; again && k < i && s.Spec.IdempotencyKey != "" {
+		if k, again := keys[s.Spec.IdempotencyKey]; again && k < i {
 			ids[i] = ids[k]
 		}
 		if ids[i] != 0 {
@@ -118,7 +117,7 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) *job.E
 			continue
 		}
 		resolveItemDependencies(s, ids)
-		one = command.Result{}
+		var one command.Result
 		a.recordSubmission(s, &one)
 		ids[i] = one.Job
 		if one.Existing {
@@ -133,23 +132,17 @@ func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) *job.E
 // earlier item. If so, and item i uses job.ConflictReject, it returns a rejection.
 //
 // dedupIndexes maps each key seen so far to the first item that used the key. The function adds a
-// new key to this map and returns the map.
-func checkDedupKeyWithinRequest(dedupIndexes map[string]int, i int, s *model.Spec) (map[string]int, *job.Error) {
-	dedupKey := record.DedupKey(s)
-	if dedupKey == "" {
-		return dedupIndexes, nil
+// new key to this map.
+func checkDedupKeyWithinRequest(dedupIndexes map[string]int, i int, s *model.Spec) *job.Error {
+	key := record.DedupKey(s)
+	switch k, again := dedupIndexes[key]; {
+	case key == "":
+	case !again:
+		dedupIndexes[key] = i
+	case !mayMerge(s):
+		return job.Errorf(job.Conflict, "not_unique", "it has the same unique key as the job at index %d", k)
 	}
-	k, again := dedupIndexes[dedupKey]
-	switch {
-	case again && s.Unique != nil && s.Unique.OnConflict == job.ConflictReject:
-		return dedupIndexes, job.Errorf(job.Conflict, "not_unique", "it has the same unique key as the job at index %d", k)
-	case again:
-		return dedupIndexes, nil
-	case dedupIndexes == nil:
-		dedupIndexes = make(map[string]int)
-	}
-	dedupIndexes[dedupKey] = i
-	return dedupIndexes, nil
+	return nil
 }
 
 // resolveItemDependencies replaces the indexes in DependsOn.Items with the IDs of the corresponding
@@ -228,19 +221,12 @@ func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID, run *mod
 	}
 	a.auditNewJob(j, run)
 	a.events.emitJob(job.JobSubmitted, j)
-	if c.Assign != nil && j.State == job.Pending && a.checkNotPaused(j) == nil {
-		blocker := a.findStoppingRun(run, j)
-		if dispatched = blocker == nil; dispatched {
-			a.openAttempt(j, c.Assign)
-			j.Rev++
-		}
+	if dispatched = c.Assign != nil && a.canDispatchNewJob(j, run); dispatched {
+		a.openAttempt(j, c.Assign)
+		j.Rev++
 	}
-	a.assignErrorGroup(j, "")
-	a.updateJobCounters(nil, j)
-	if j.Batch != 0 {
-		a.countJobInBatch(nil, j)
-	}
-	a.putJobRow(nil, j)
+	a.countJobInBatch(nil, j)
+	a.insertJobRow(j)
 	switch {
 	case dispatched:
 		a.events.emitAttempt(job.JobDispatched, j)

@@ -57,7 +57,6 @@ func (a *entryApplier) recordTick(c *command.RecordTick, r *command.Result) *job
 	case job.TickFired, job.TickCaughtUp:
 		a.createTickJobOrRun(s, &t, c.RunSpec, c.Traceparent)
 		r.Job, r.Run = t.Job, t.Run
-		a.appendTickHistory(s, t)
 	case job.TickQueued:
 		a.queueTick(s, c.Planned)
 		s.QueuedRun, s.QueuedTraceparent = c.RunSpec, c.Traceparent
@@ -102,16 +101,8 @@ func (a *entryApplier) tickSkipReason(s *model.Schedule, run *model.RunSpec) (re
 	if !matchesScheduleTarget(s, run) {
 		return "the schedule's target changed while the tick was queued", false
 	}
-	if denied := a.checkScheduleIdentity(s); denied != nil {
-		return denied.Message, true
-	}
-	if run != nil {
-		if missing := a.checkWorkflowExists(s.Namespace, run); missing != nil {
-			return missing.Message, true
-		}
-	}
-	if exceeded := a.checkTickQuotas(s, run, 1); exceeded != nil {
-		return exceeded.Message, true
+	if err := cmp.Or(a.checkScheduleIdentity(s), a.checkWorkflowExists(s.Namespace, run), a.checkTickQuotas(s, run, 1)); err != nil {
+		return err.Message, true
 	}
 	other := a.dedup.jobHoldingKey(s.Namespace, &s.Template.Spec)
 	if other == 0 {
@@ -129,10 +120,7 @@ func duplicateTickReason(holder job.ID) string {
 // the current command.
 func (a *entryApplier) queueTick(s *model.Schedule, planned job.Time) {
 	if s.Queued != 0 {
-		gone := model.Tick{Planned: s.Queued, Count: 1, Action: job.TickSkipped, Reason: "replaced by a newer tick while queued"}
-		a.events.emitUnfiredTicks(job.ScheduleSkipped, s, &gone)
-		a.appendTickHistory(s, gone)
-		s.Ticks.Skipped++
+		a.recordUnfiredTicks(s, model.Tick{Planned: s.Queued, Count: 1, Action: job.TickSkipped, Reason: "replaced by a newer tick while queued"})
 	}
 	s.Queued = planned
 	if s.Open == 0 {
@@ -146,7 +134,7 @@ func (a *entryApplier) queueTick(s *model.Schedule, planned job.Time) {
 func (a *entryApplier) fireQueuedTicks() {
 	for _, key := range a.schedulesReadyToFire {
 		old := a.tables.Schedules.Row(key)
-		if old == nil || old.Queued == 0 || old.Open > 0 || old.Paused {
+		if old == nil || !canFireQueuedTick(old) {
 			continue
 		}
 		reason, rejected := a.tickSkipReason(old, old.QueuedRun)
@@ -164,12 +152,13 @@ func (a *entryApplier) fireQueuedTicks() {
 			a.recordUnfiredTicks(s, t)
 		} else {
 			a.createTickJobOrRun(s, &t, run, old.QueuedTraceparent)
-			a.appendTickHistory(s, t)
 		}
 		a.tables.Schedules.Put(s.Key(), s)
 	}
 	a.schedulesReadyToFire = a.schedulesReadyToFire[:0]
 }
+
+func canFireQueuedTick(s *model.Schedule) bool { return s.Queued != 0 && s.Open == 0 && !s.Paused }
 
 // matchesScheduleTarget reports whether a tick still agrees with its schedule about what to start.
 // If run is nil, the tick creates a job, so the schedule must also create jobs. Otherwise, the tick
@@ -187,11 +176,23 @@ func (a *entryApplier) createTickJobOrRun(s *model.Schedule, t *model.Tick, run 
 	a.countSubmissions(s.Namespace, 1)
 	s.Ticks.Fired++
 	s.LastTick = max(s.LastTick, t.Planned)
+	a.startScheduledWork(s, t, t.Planned, run, "", traceparent)
+	a.appendTickHistory(s, *t)
+}
+
+// startScheduledWork starts a run of s, or creates a job if run is nil. The history entry t refers to
+// the first job or run that is created for it.
+func (a *entryApplier) startScheduledWork(s *model.Schedule, t *model.Tick, planned job.Time, run *model.RunSpec, requestedBy, traceparent string) (id job.ID) {
 	if run != nil {
-		t.Run = a.startScheduledRun(s, t.Planned, run, "", traceparent)
-		return
+		id = a.startScheduledRun(s, planned, run, requestedBy, traceparent)
+		t.Run = cmp.Or(t.Run, id)
+	} else {
+		id = a.insertScheduledJob(s, planned, requestedBy, traceparent)
+		t.Job = cmp.Or(t.Job, id)
 	}
-	t.Job = a.insertScheduledJob(s, t.Planned, "", traceparent)
+	a.addOpenJobToSchedule(s, id)
+	a.recordScheduleStart(s, id, planned)
+	return id
 }
 
 // startScheduledRun starts a run of s. The argument requestedBy is the identity that ran or backfilled
@@ -203,17 +204,12 @@ func (a *entryApplier) startScheduledRun(s *model.Schedule, planned job.Time, sp
 	if planned != 0 {
 		own.Cause.ID = planned.String()
 	}
-	namespace, actor := a.namespace, a.actor
-	a.namespace = s.Namespace
-	a.actor = s.ResponsibleIdentity()
 	run := a.newRun(&own, "")
-	a.namespace, a.actor = namespace, actor
+	run.Namespace, run.CreatedBy = s.Namespace, s.ResponsibleIdentity()
 	a.addInitiators(run, requestedBy, s.UpdatedBy)
 	a.storeRun(nil, run)
 	a.events.emitRun(job.RunSubmitted, run, run.Workflow)
 	a.events.emit(job.ScheduleFired, s.Key(), planned.String()).Initiator = run.CreatedBy
-	a.addOpenJobToSchedule(s, run.ID)
-	a.recordScheduleStart(s, run.ID, planned)
 	return run.ID
 }
 
@@ -223,12 +219,9 @@ func (a *entryApplier) insertScheduledJob(s *model.Schedule, planned job.Time, r
 	if j.Unique != nil {
 		a.dedup.acquire(j)
 	}
-	a.updateJobCounters(nil, j)
-	a.putJobRow(nil, j)
+	a.insertJobRow(j)
 	a.events.emitJob(job.JobSubmitted, j)
 	a.events.emitScheduleFired(s, j)
-	a.addOpenJobToSchedule(s, j.ID)
-	a.recordScheduleStart(s, j.ID, planned)
 	return j.ID
 }
 
@@ -266,10 +259,8 @@ func (a *entryApplier) triggerScheduleManually(c *command.TriggerSchedule, r *co
 	if denied := a.checkScheduleIdentity(old); denied != nil {
 		return denied.WithHint("the schedule runs as that identity; restore its role, or set the schedule's run_as field to another identity")
 	}
-	if c.RunSpec != nil {
-		if missing := a.checkWorkflowExists(old.Namespace, c.RunSpec); missing != nil {
-			return missing
-		}
+	if err := a.checkWorkflowExists(old.Namespace, c.RunSpec); err != nil {
+		return err
 	}
 	if other := a.dedup.jobHoldingKey(old.Namespace, &old.Template.Spec); other != 0 {
 		return a.errUniqueKeyHeld(other, "blocks this submission")
@@ -285,38 +276,22 @@ func (a *entryApplier) triggerScheduleManually(c *command.TriggerSchedule, r *co
 	a.countSubmissions(old.Namespace, ticks)
 	s := new(*old)
 	c.TemplateKeys.StoreIn(&s.Template)
-	make := func(planned job.Time) job.ID {
-		if c.RunSpec != nil {
-			return a.startScheduledRun(s, planned, c.RunSpec, a.actor, c.Traceparent)
-		}
-		return a.insertScheduledJob(s, planned, a.actor, c.Traceparent)
+	// A backfill is one history entry, because thousands of entries would evict the rest of the history.
+	t, times := model.Tick{Planned: a.now, Count: ticks, Action: job.TickManual, Reason: c.Reason}, []job.Time{0}
+	if len(c.BackfillTimes) > 0 {
+		t.Planned, t.Action, times = c.BackfillTimes[0], job.TickBackfilled, c.BackfillTimes
 	}
-	addHistory := func(t model.Tick, created job.ID) {
-		if c.RunSpec != nil {
-			t.Run = created
-		} else {
-			t.Job = created
-		}
-		a.appendTickHistory(s, t)
+	if ticks > 1 {
+		t.Through = times[ticks-1]
 	}
-	if len(c.BackfillTimes) == 0 {
-		r.Job = make(0)
-		addHistory(model.Tick{Planned: a.now, Count: 1, Action: job.TickManual, Reason: c.Reason}, r.Job)
-		r.Jobs, r.AffectedCount = []job.ID{r.Job}, 1
+	for _, planned := range times {
+		r.Jobs = append(r.Jobs, a.startScheduledWork(s, &t, planned, c.RunSpec, a.actor, c.Traceparent))
 	}
-	for _, planned := range c.BackfillTimes {
-		r.Jobs = append(r.Jobs, make(planned))
-		r.AffectedCount++
+	r.AffectedCount = ticks
+	if t.Action == job.TickManual {
+		r.Job = r.Jobs[0]
 	}
-	if n := len(c.BackfillTimes); n > 0 {
-		// Record the whole backfill as one history entry, because thousands of separate entries
-		// would evict the rest of the history.
-		t := model.Tick{Planned: c.BackfillTimes[0], Count: n, Action: job.TickBackfilled, Reason: c.Reason}
-		if n > 1 {
-			t.Through = c.BackfillTimes[n-1]
-		}
-		addHistory(t, r.Jobs[0])
-	}
+	a.appendTickHistory(s, t)
 	a.tables.Schedules.Put(s.Key(), s)
 	return nil
 }

@@ -85,7 +85,10 @@ func (a *entryApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model
 	if len(state) > job.MaxTwinStateBytes {
 		return nil, job.Errorf(job.TooLarge, "twin_too_large", "the %s state of agent %s would have %d bytes; the limit is %d", c.Side, id, len(state), job.MaxTwinStateBytes)
 	}
-	same := side.Version != 0 && bytes.Equal(side.State, state) || side.Version == 0 && !c.Replace && len(state) == len("{}")
+	same := bytes.Equal(side.State, state)
+	if side.Version == 0 {
+		same = !c.Replace && len(state) == len("{}")
+	}
 	if !same {
 		*side = job.TwinState{Version: a.index, State: state, UpdatedAt: a.now, UpdatedBy: a.actor}
 	}

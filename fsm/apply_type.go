@@ -12,18 +12,14 @@ import (
 // returns a rejection if the precondition cond is not met.
 func (a *entryApplier) typeIfMatch(name string, cond command.Precondition) (*model.Type, *job.Error) {
 	t := a.tables.JobTypeByKey(a.namespacedKey(name))
-	rev := uint64(0)
-	if t != nil {
-		rev = t.Rev
-	}
+	rev := copyOrZero(t).Rev
 	switch {
 	case cond.Holds(rev):
 		return t, nil
 	case t == nil:
 		return nil, ErrNoType(name)
 	default:
-		return nil, job.Errorf(job.Conflict, "revision_conflict", "job type %s has been modified and is now at revision %d", name, rev).
-			WithHint("fetch the job type again and reapply your change")
+		return nil, errRevisionConflict("job type", name, rev)
 	}
 }
 
@@ -91,7 +87,7 @@ func (a *entryApplier) pauseOrResumeType(c *command.PauseJobType) *job.Error {
 	if err != nil {
 		return err
 	}
-	if !c.Paused && (!old.Paused || c.Until != 0 && c.Until != old.PausedUntil) {
+	if !c.Paused && (!old.Paused || isStaleResume(c.Until, old.PausedUntil)) {
 		return nil
 	}
 	next, event := a.newTypeRevision(c.Name, old), job.TypeResumed

@@ -29,18 +29,14 @@ func ErrNoWorkflowVersion(w *model.Workflow, version int) *job.Error {
 // rejection if the precondition cond is not met.
 func (a *entryApplier) workflowIfMatch(name string, cond command.Precondition) (*model.Workflow, *job.Error) {
 	w := a.tables.Workflows.Row(a.namespacedKey(name))
-	rev := uint64(0)
-	if w != nil {
-		rev = w.Rev
-	}
+	rev := copyOrZero(w).Rev
 	switch {
 	case cond.Holds(rev):
 		return w, nil
 	case w == nil:
 		return nil, ErrNoWorkflow(name)
 	default:
-		return nil, job.Errorf(job.Conflict, "revision_conflict", "workflow %s has been modified and is now at revision %d", name, rev).
-			WithHint("fetch the workflow again and reapply your change")
+		return nil, errRevisionConflict("workflow", name, rev)
 	}
 }
 
@@ -137,14 +133,8 @@ func (a *entryApplier) removeWorkflow(w *model.Workflow) {
 }
 
 // generatedWorkflows returns the workflows that were generated for a namespace's rollouts, sorted by name.
-func (a *entryApplier) generatedWorkflows(namespace string) (list []*model.Workflow) {
-	a.tables.Workflows.Each(func(_ model.Key, w *model.Workflow) {
-		if w.Namespace == namespace && model.IsGeneratedWorkflow(w.Name) {
-			list = append(list, w)
-		}
-	})
-	slices.SortFunc(list, func(x, y *model.Workflow) int { return cmp.Compare(x.Name, y.Name) })
-	return list
+func (a *entryApplier) generatedWorkflows(namespace string) []*model.Workflow {
+	return rowsWhere(a.tables.Workflows, func(w *model.Workflow) bool { return w.Namespace == namespace && model.IsGeneratedWorkflow(w.Name) })
 }
 
 // retainWorkflowForRollback keeps a workflow from being deleted while a rollback may still need it.
@@ -197,12 +187,7 @@ func (a *entryApplier) countRetainingRun(old, next *model.Run) {
 // advanceTriggerCursors records how far workflow triggers have processed the event feed, and which
 // triggers failed to start a run.
 func (a *entryApplier) advanceTriggerCursors(c *command.AdvanceTriggerCursor) *job.Error {
-	var behind []*model.Workflow
-	a.tables.Workflows.Each(func(_ model.Key, w *model.Workflow) {
-		if w.HasTriggers && w.TriggerCursor < c.ThroughIndex {
-			behind = append(behind, w)
-		}
-	})
+	behind := rowsWhere(a.tables.Workflows, func(w *model.Workflow) bool { return w.HasTriggers && w.TriggerCursor < c.ThroughIndex })
 	for _, w := range behind {
 		next := new(*w)
 		next.TriggerCursor = c.ThroughIndex

@@ -24,23 +24,17 @@ func (m *Machine) DiskUsage(ctx context.Context) (disk.DatabaseUsage, error) {
 
 // HistoryBytes returns the uncompressed size of the finished work in all namespaces.
 func (m *Machine) HistoryBytes() int64 {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	return m.liveStore.Tables.StoredBytes.HistoryBytes()
+	return m.memory().StoredBytes.HistoryBytes()
 }
 
 // ArtifactBytes estimates the space that all artifacts and uploads take once they are flushed.
 func (m *Machine) ArtifactBytes() int64 {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	return m.liveStore.Tables.ArtifactBytes()
+	return m.memory().ArtifactBytes()
 }
 
 // AuditEvictions returns the number of audit entries that have been deleted because the log was full.
 func (m *Machine) AuditEvictions() int64 {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	return m.liveStore.Tables.AccessState().AuditEvictions
+	return m.memory().AccessState().AuditEvictions
 }
 
 // ShrinkDatabase returns disk space to the file system by truncating the write-ahead log and

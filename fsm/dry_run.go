@@ -43,7 +43,7 @@ func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, c *command
 // dryRunSubmit is like submitJob, but stores nothing.
 func (a *entryApplier) dryRunSubmit(c *command.Submit) (_ *DryRunResult, err error) {
 	defer catchAbort(&err)
-	switch first, rejection := a.checkSubmission(c); {
+	switch first, rejection := a.checkSubmission(c, 0); {
 	case rejection != nil:
 		return nil, rejection
 	case first != 0:

@@ -89,23 +89,21 @@ func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)
 	h := newHarness(t, Config{})
-	const size, sharing = 1_000_000, 3
-	const perEntry = maxUnlinkedBytes / size // the number of large dependencies that fit within one log entry's memory limit
+	const size = 1_000_000
+	const perEntry = 1 + maxNotifyCostPerEntry/(1+size/bytesPerNotifyCost) // the number of large dependencies that fit within one log entry's memory limit
 	root := h.mustApply(submitCommand(nil)).Job
 	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
 	for range perEntry + 1 {
 		large := h.mustApply(submitCommand(func(s *model.Spec) { s.Payload = payload })).Job
-		for range sharing {
-			h.mustApply(submitCommand(func(s *model.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{root, large}} }))
-		}
+		h.mustApply(submitCommand(func(s *model.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{root, large}} }))
 	}
 	h.mustApply(&command.Cancel{Job: root})
 	j, err := h.machine.Job(t.Context(), root)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if left := len(model.CopyRelations(j).Dependents); left != sharing-1 {
-		t.Errorf("%d dependents are left for later entries, want %d", left, sharing-1)
+	if left := len(model.CopyRelations(j).Dependents); left != 1 {
+		t.Errorf("%d dependents are left for later entries, want 1", left)
 	}
 }
 

@@ -48,13 +48,22 @@ func (m *Machine) FeedTrimIndex(waitCursor uint64) (through uint64, ok bool) {
 // MinTriggerCursor returns how far the slowest workflow's triggers have read the event feed, as a
 // log index. If no workflow has triggers, it returns math.MaxUint64.
 func (m *Machine) MinTriggerCursor() uint64 {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
 	seen := uint64(math.MaxUint64)
-	m.liveStore.Tables.Workflows.Each(func(_ model.Key, w *model.Workflow) {
+	m.memory().Workflows.Each(func(_ model.Key, w *model.Workflow) {
 		if w.HasTriggers {
 			seen = min(seen, w.TriggerCursor)
 		}
 	})
 	return seen
+}
+
+// minAlertCursor is like MinTriggerCursor, for the alerts that watch events.
+func (m *Machine) minAlertCursor() uint64 {
+	cursor := uint64(math.MaxUint64)
+	for _, a := range m.Alerts() {
+		if a.WatchesEvents() {
+			cursor = min(cursor, a.State.Cursor)
+		}
+	}
+	return cursor
 }

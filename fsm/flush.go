@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/internal/notify"
@@ -19,18 +18,10 @@ import (
 // flushBatch holds the data for one flush transaction, which covers all changes since the previous
 // flush. It always reflects the state between two log entries.
 type flushBatch struct {
-	appliedIndex, appliedTerm uint64
-	lastEntryTime             job.Time
-	lastID                    job.ID
-	lastChunkID               int64
-	clusterID                 string
-	feedTrimmedIndex          uint64
-	restoreIndex              uint64
-	digest                    Digest
-	terms                     TermHistory
-	raftConfig                raftConfiguration
-	snapshotMarker            *SnapshotMarker
-	migrateToVersion          int
+	metaRow
+	restoreIndex     uint64
+	snapshotMarker   *SnapshotMarker
+	migrateToVersion int
 
 	rowCount    int // number of rows to write
 	feedEntries []*feed.Entry
@@ -203,9 +194,7 @@ func (m *Machine) collectDirty(f *flushBatch, opts flushOptions) bool {
 	case <-m.flusher.urgentWakeCh: // this flush satisfies any pending urgent request
 	default:
 	}
-	f.appliedIndex, f.appliedTerm, f.lastEntryTime = s.appliedIndex, s.appliedTerm, s.lastEntryTime
-	f.lastID, f.lastChunkID, f.clusterID, f.feedTrimmedIndex = s.lastIssuedID, s.lastLogChunkID, s.clusterID, s.feedTrimmedIndex
-	f.raftConfig, f.digest, f.restoreIndex = s.raftConfig, s.digest, s.activeSettings.RestoreIndex
+	f.metaRow, f.restoreIndex = s.metaRow, s.tables.SettingsRow().RestoreIndex
 	f.terms = slices.Clone(s.terms)
 	f.snapshotMarker, f.migrateToVersion = opts.snapshotMarker, s.pendingSchemaVersion
 	s.pendingSchemaVersion = 0

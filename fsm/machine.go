@@ -59,7 +59,6 @@ type Machine struct {
 
 	stoppedCh chan struct{} // closed by stopWithError
 	fatalErr  atomic.Pointer[error]
-	failMu    sync.Mutex
 	closeOnce sync.Once
 }
 
@@ -169,10 +168,7 @@ func (m *Machine) Close() error {
 // stopWithError stops the machine and makes Apply and Run return err. Only the first call has an
 // effect.
 func (m *Machine) stopWithError(err error) {
-	m.failMu.Lock()
-	defer m.failMu.Unlock()
-	if m.fatalErr.Load() == nil {
-		m.fatalErr.Store(&err)
+	if m.fatalErr.CompareAndSwap(nil, &err) {
 		close(m.stoppedCh)
 		m.appliedSignal.Broadcast()
 		m.feed.WakeSubscribers()

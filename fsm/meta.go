@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
@@ -22,7 +21,8 @@ const (
 
 // loadState reads the meta row, the resident tables and the request log from the database.
 func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, marker SnapshotMarker, feedBytes int64, err error) {
-	s = &state{schemaVersion: db.SchemaVersion(), maxSchemaVersion: schema.LastVersionOf(cfg.migrations)}
+	s = new(state)
+	s.schemaVersion, s.maxSchemaVersion = db.SchemaVersion(), schema.LastVersionOf(cfg.migrations)
 	if marker, feedBytes, err = s.loadMeta(ctx, db); err != nil {
 		return nil, marker, 0, fmt.Errorf("load state: %w", database.ExplainError(db.Path, err))
 	}
@@ -50,16 +50,13 @@ func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, mar
 }
 
 func (s *state) loadMeta(ctx context.Context, db *database.DB) (marker SnapshotMarker, feedBytes int64, err error) {
-	var index, term, id, trimmed, conf, markerIndex, markerTerm, markerConf int64
 	err = db.LookupRow(ctx, sqlReadMeta, nil,
-		&index, &term, &s.lastEntryTime, &id, &s.lastLogChunkID, &s.clusterID, &trimmed, &feedBytes, &conf, &s.raftConfig.encoded,
-		&markerIndex, &markerTerm, &markerConf, &marker.Configuration,
+		&s.appliedIndex, &s.appliedTerm, &s.lastEntryTime, &s.lastIssuedID, &s.lastLogChunkID, &s.clusterID, &s.feedTrimmedIndex, &feedBytes,
+		&s.raftConfig.logIndex, &s.raftConfig.encoded, &marker.Index, &marker.Term, &marker.ConfigurationIndex, &marker.Configuration,
 	)
 	if err != nil {
 		return marker, 0, err
 	}
-	s.appliedIndex, s.appliedTerm, s.lastIssuedID, s.feedTrimmedIndex, s.raftConfig.logIndex = uint64(index), uint64(term), job.ID(id), uint64(trimmed), uint64(conf) //nolint:gosec // log indexes
-	marker.Index, marker.Term, marker.ConfigurationIndex = uint64(markerIndex), uint64(markerTerm), uint64(markerConf)                                                //nolint:gosec // log indexes
 	if s.raftConfig.encoded, err = record.VerifyChecksum(s.raftConfig.encoded); err == nil {
 		marker.Configuration, err = record.VerifyChecksum(marker.Configuration)
 	}
@@ -77,7 +74,7 @@ func (f *flushBatch) writeMeta(tx *database.Tx, feedBytes int64) error {
 	if err := writeDigest(tx, f.digest, f.terms); err != nil {
 		return err
 	}
-	return tx.Exec(sqlPutMeta, int64(f.appliedIndex), int64(f.appliedTerm), int64(f.lastEntryTime), int64(f.lastID), f.lastChunkID, f.clusterID, //nolint:gosec // log indexes
+	return tx.Exec(sqlPutMeta, int64(f.appliedIndex), int64(f.appliedTerm), int64(f.lastEntryTime), int64(f.lastIssuedID), f.lastLogChunkID, f.clusterID, //nolint:gosec // log indexes
 		int64(f.feedTrimmedIndex), feedBytes, int64(f.raftConfig.logIndex), record.CopyWithChecksum(f.raftConfig.encoded)) //nolint:gosec // log indexes
 }
 

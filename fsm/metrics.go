@@ -85,9 +85,7 @@ func (m *Machine) usedDatabaseBytes() float64 {
 }
 
 func (m *Machine) keyReads() int64 {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	return m.liveStore.Tables.IdempotencyAndDedupKeys.DatabaseReads()
+	return m.memory().IdempotencyAndDedupKeys.DatabaseReads()
 }
 
 func (m *metrics) observeFlush(rows int, elapsed time.Duration) {

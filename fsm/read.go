@@ -4,12 +4,20 @@ import (
 	"context"
 	"iter"
 	"slices"
-	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
+
+// memory returns the current tables, for reading rows that are in memory. A snapshot may replace the
+// tables and close their database at any time, so a read that can reach SQLite must hold SwapMu.
+func (m *Machine) memory() *tables.Set {
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return m.liveStore.Tables
+}
 
 // Queues returns all queues with their job counts, sorted by key.
 func (m *Machine) Queues() []record.QueueInfo {
@@ -19,16 +27,12 @@ func (m *Machine) Queues() []record.QueueInfo {
 // QueuesIncludingRemoved is like Queues, but also returns deleted queues whose finished jobs have
 // not been deleted yet.
 func (m *Machine) QueuesIncludingRemoved() []record.QueueInfo {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	return m.liveStore.Tables.Queues.All()
+	return m.memory().Queues.All()
 }
 
 // Queue returns one queue, or job.ErrQueueNotFound.
 func (m *Machine) Queue(key model.Key) (record.QueueInfo, error) {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	q, ok := m.liveStore.Tables.Queues.Get(key)
+	q, ok := m.memory().Queues.Get(key)
 	if !ok {
 		return record.QueueInfo{}, job.ErrQueueNotFound
 	}
@@ -38,17 +42,13 @@ func (m *Machine) Queue(key model.Key) (record.QueueInfo, error) {
 // JobCountsByQueueAndType returns a namespace's job counts for each combination of queue and job
 // type.
 func (m *Machine) JobCountsByQueueAndType(namespace string) []record.JobTypeCounts {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	return m.liveStore.Tables.TypeCounts.InNamespace(namespace)
+	return m.memory().TypeCounts.InNamespace(namespace)
 }
 
 // JobCountsByType returns the job counts for each job type, summed over all queues and namespaces.
 // Each result is a QueueInfo whose name is the job type.
 func (m *Machine) JobCountsByType() []record.QueueInfo {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	return m.liveStore.Tables.TypeCounts.TotalsByType()
+	return m.memory().TypeCounts.TotalsByType()
 }
 
 // LastChangeIndex returns a log index at or after the last change to the database. Entries that only
@@ -80,10 +80,7 @@ func (m *Machine) Job(ctx context.Context, id job.ID) (*model.Job, error) {
 
 // JobInMemory is like Job, but never reads from disk. It returns nil if the job is not in memory.
 func (m *Machine) JobInMemory(id job.ID) *model.Job {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	j := m.liveStore.Tables.Jobs.Row(id)
-	return j
+	return m.memory().Jobs.Row(id)
 }
 
 // HasIdempotencyKey reports whether an idempotency key is in use, according to this node's state.
@@ -118,9 +115,7 @@ func (m *Machine) LastLogLineSeq(ctx context.Context, id job.ID, fence job.Fence
 // Settings returns the stored cluster settings. The row's EffectiveSettings method adds the
 // defaults.
 func (m *Machine) Settings() *model.SettingsRow {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	return m.liveStore.Tables.SettingsRow()
+	return m.memory().SettingsRow()
 }
 
 // HasArtifact reports whether a namespace has the artifact. It returns false if the row cannot be read.
@@ -131,17 +126,13 @@ func (m *Machine) HasArtifact(namespace, digest string) bool {
 
 // Agents returns all known agents, including offline agents, sorted by key.
 func (m *Machine) Agents() []*model.Agent {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	return slices.Collect(m.liveStore.Tables.Agents.RowsFrom(""))
+	return slices.Collect(m.memory().Agents.RowsFrom(""))
 }
 
 // Agent returns one agent, or job.ErrAgentNotFound.
 func (m *Machine) Agent(key model.Key) (*model.Agent, error) {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	a, ok := m.liveStore.Tables.Agents.Peek(key)
-	if !ok || a == nil {
+	a := m.memory().Agents.Row(key)
+	if a == nil {
 		return nil, job.ErrAgentNotFound
 	}
 	return a, nil
@@ -149,101 +140,66 @@ func (m *Machine) Agent(key model.Key) (*model.Agent, error) {
 
 // Twin returns an agent's twin, or nil if it has none.
 func (m *Machine) Twin(agent model.Key) *model.Twin {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	t := m.liveStore.Tables.Twins.Row(agent)
-	return t
+	return m.memory().Twins.Row(agent)
 }
 
 // Twins returns all twins, sorted by namespace and agent ID.
 func (m *Machine) Twins() []*model.Twin {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	var list []*model.Twin
-	m.liveStore.Tables.Twins.Each(func(_ model.Key, t *model.Twin) { list = append(list, t) })
-	slices.SortFunc(list, func(a, b *model.Twin) int { return a.Key().Compare(b.Key()) })
-	return list
+	return allRows(m.memory().Twins)
 }
 
 // StickyAgent returns the agent that most recently received a job with the given sticky placement
 // key, or "" if there is none.
 func (m *Machine) StickyAgent(key model.Key) string {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	if r := m.liveStore.Tables.StickyKeys.Row(key); r != nil {
-		return r.Agent
-	}
-	return ""
+	return copyOrZero(m.memory().StickyKeys.Row(key)).Agent
 }
 
 // HasPrunableStickyKeys reports whether any sticky placement key was last used before the given
 // time. If so, command.PruneStickyKeys has something to delete.
 func (m *Machine) HasPrunableStickyKeys(at job.Time) (found bool) {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	m.liveStore.Tables.StickyKeys.Each(func(_ model.Key, r *record.StickyRow) { found = found || r.UsedAt < at })
+	m.memory().StickyKeys.Each(func(_ model.Key, r *record.StickyRow) { found = found || r.UsedAt < at })
 	return found
 }
 
 // Type returns the definition of a job type, or nil if it has none.
 func (m *Machine) Type(key model.Key) *model.Type {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	return m.liveStore.Tables.JobTypeByKey(key)
+	return m.memory().JobTypeByKey(key)
 }
 
 // Types returns all job type definitions, sorted by key.
 func (m *Machine) Types() []*model.Type {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	var list []*model.Type
-	m.liveStore.Tables.Types.Each(func(_ model.Key, t *model.Type) { list = append(list, t) })
-	slices.SortFunc(list, func(a, b *model.Type) int { return a.Key().Compare(b.Key()) })
-	return list
+	return allRows(m.memory().Types)
 }
 
 // Limits returns all declared or paused limits, sorted by namespace and key.
 func (m *Machine) Limits() []*model.Limit {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	return m.liveStore.Tables.AllLimits()
+	return m.memory().AllLimits()
 }
 
 // Limit returns the limit that was declared or paused with exactly the given key. It does no
 // pattern matching, so it does not return a limit whose pattern merely matches the key.
 func (m *Machine) Limit(id model.Key) (*model.Limit, bool) {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	l := m.liveStore.Tables.Limits.Row(id)
+	l := m.memory().Limits.Row(id)
 	return l, l != nil
 }
 
 // RateLimiter returns the stored state of a rate limit key. The zero value means that a job may
 // start at any time.
 func (m *Machine) RateLimiter(key model.Key) record.RateLimiterRow {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	if r := m.liveStore.Tables.RateLimitStates.Row(key); r != nil {
-		return *r
-	}
-	return record.RateLimiterRow{}
+	return *copyOrZero(m.memory().RateLimitStates.Row(key))
 }
 
 // HasPrunableRates reports whether command.PruneRateLimiters would delete anything. That is the case if
 // some rate limit key has a next allowed start time before the given time, which is in Unix
 // microseconds.
 func (m *Machine) HasPrunableRates(next int64) (found bool) {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	m.liveStore.Tables.RateLimitStates.Each(func(_ model.Key, r *record.RateLimiterRow) { found = found || r.NextStartMicros < next })
+	m.memory().RateLimitStates.Each(func(_ model.Key, r *record.RateLimiterRow) { found = found || r.NextStartMicros < next })
 	return found
 }
 
 // HasNamespace reports whether a namespace exists, according to this node's state.
 func (m *Machine) HasNamespace(name string) bool {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	return m.liveStore.Tables.HasNamespace(name)
+	return m.memory().HasNamespace(name)
 }
 
 // NamespaceInfo is a namespace with the counts of its resources.
@@ -260,12 +216,12 @@ type NamespaceInfo struct {
 // Namespaces returns all namespaces with their resource counts. The default namespace comes first,
 // and the rest are sorted by name.
 func (m *Machine) Namespaces() []NamespaceInfo {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
+	t := m.memory()
 	list := []NamespaceInfo{{Namespace: model.Namespace{Name: job.DefaultNamespace}}}
-	m.liveStore.Tables.Namespaces.Each(func(_ model.Key, row *model.Namespace) { list = append(list, NamespaceInfo{Namespace: *row}) })
-	slices.SortFunc(list[1:], func(a, b NamespaceInfo) int { return strings.Compare(a.Name, b.Name) })
-	countNamespaceResources(m.liveStore.Tables, list)
+	for _, row := range allRows(t.Namespaces) {
+		list = append(list, NamespaceInfo{Namespace: *row})
+	}
+	countNamespaceResources(t, list)
 	return list
 }
 
@@ -285,29 +241,22 @@ func (m *Machine) Batch(ctx context.Context, id job.ID) (*model.Batch, error) {
 
 // CountBatches returns the number of batches in each state, across all namespaces.
 func (m *Machine) CountBatches() (n [job.BatchCancelled + 1]int64) {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
 	for i := range n {
-		n[i] = m.liveStore.Tables.Batches.CountsByState[i].Load()
+		n[i] = m.memory().Batches.CountsByState[i].Load()
 	}
 	return n
 }
 
 // Operations returns all bulk operations, newest first.
 func (m *Machine) Operations() []*model.Operation {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	var list []*model.Operation
-	m.liveStore.Tables.Operations.Each(func(_ model.Key, o *model.Operation) { list = append(list, o) })
+	list := allRows(m.memory().Operations)
 	slices.SortFunc(list, func(a, b *model.Operation) int { return int(b.ID - a.ID) })
 	return list
 }
 
 // Operation returns one operation, or job.ErrOperationNotFound.
 func (m *Machine) Operation(key model.Key) (*model.Operation, error) {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	o := m.liveStore.Tables.Operations.Row(key)
+	o := m.memory().Operations.Row(key)
 	if o == nil {
 		return nil, job.ErrOperationNotFound
 	}
@@ -319,31 +268,19 @@ func (m *Machine) Schedules() []*model.Schedule { return slices.Collect(m.Schedu
 
 // SchedulesFrom iterates over the schedules in order of namespace and name, starting at key.
 func (m *Machine) SchedulesFrom(key model.Key) iter.Seq[*model.Schedule] {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	return m.liveStore.Tables.Schedules.RowsFrom(key)
+	return m.memory().Schedules.RowsFrom(key)
 }
 
 // LocalSchedules returns all local schedules, in unspecified order. A local schedule is one that is
 // assigned to a specific agent and fires on that agent.
 func (m *Machine) LocalSchedules() []*model.Schedule {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	var list []*model.Schedule
-	m.liveStore.Tables.Schedules.Each(func(_ model.Key, s *model.Schedule) {
-		if s.Agent != "" {
-			list = append(list, s)
-		}
-	})
-	return list
+	return rowsWhere(m.memory().Schedules.Table, func(x *model.Schedule) bool { return x.Agent != "" })
 }
 
 // Schedule returns the newest version of a schedule, or job.ErrScheduleNotFound.
 func (m *Machine) Schedule(key model.Key) (*model.Schedule, error) {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	s, ok := m.liveStore.Tables.Schedules.Peek(key)
-	if !ok || s == nil {
+	s := m.memory().Schedules.Row(key)
+	if s == nil {
 		return nil, job.ErrScheduleNotFound
 	}
 	return s, nil
@@ -351,20 +288,12 @@ func (m *Machine) Schedule(key model.Key) (*model.Schedule, error) {
 
 // Workflow returns a workflow, or nil if it does not exist.
 func (m *Machine) Workflow(key model.Key) *model.Workflow {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	w := m.liveStore.Tables.Workflows.Row(key)
-	return w
+	return m.memory().Workflows.Row(key)
 }
 
 // Workflows returns all workflows, sorted by namespace and name.
 func (m *Machine) Workflows() []*model.Workflow {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	var list []*model.Workflow
-	m.liveStore.Tables.Workflows.Each(func(_ model.Key, w *model.Workflow) { list = append(list, w) })
-	slices.SortFunc(list, func(a, b *model.Workflow) int { return a.Key().Compare(b.Key()) })
-	return list
+	return allRows(m.memory().Workflows)
 }
 
 // WorkflowVersion returns one version of a workflow, or nil if it does not exist.
@@ -378,10 +307,7 @@ func (m *Machine) WorkflowVersion(ctx context.Context, workflow model.Key, versi
 // WorkflowVersionInMemory is like WorkflowVersion but never reads from disk. It returns nil if the version
 // is not in memory.
 func (m *Machine) WorkflowVersionInMemory(workflow model.Key, version int) *model.WorkflowVersion {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	v := m.liveStore.Tables.WorkflowVersions.Row(model.WorkflowVersionKey(workflow, version))
-	return v
+	return m.memory().WorkflowVersions.Row(model.WorkflowVersionKey(workflow, version))
 }
 
 // WorkflowRun returns the newest version of a run, or an error of kind job.NotFound.
@@ -401,10 +327,7 @@ func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*model.Run, error
 // RunInMemory is like WorkflowRun, but never reads from disk. It returns nil if the run is not in
 // memory.
 func (m *Machine) RunInMemory(id job.ID) *model.Run {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	r := m.liveStore.Tables.Runs.Row(id)
-	return r
+	return m.memory().Runs.Row(id)
 }
 
 // RunItem returns one item of a loop step, or nil if the item has not started.

@@ -8,61 +8,69 @@ import (
 
 // ResourceOwner returns the set that manages a resource, or "" if there is none.
 func (m *Machine) ResourceOwner(kind, namespace, name string) string {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	if row := m.liveStore.Tables.ResourceOwners.Row(ownerKey(kind, namespace, name)); row != nil {
-		return row.Set
-	}
-	return ""
+	return copyOrZero(m.memory().ResourceOwners.Row(ownerKey(kind, namespace, name))).Set
 }
 
 // ResourcesInSet returns the resources that a set manages, in no particular order.
-func (m *Machine) ResourcesInSet(set string) (list []*record.ResourceOwner) {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	m.liveStore.Tables.ResourceOwners.Each(func(_ model.Key, row *record.ResourceOwner) {
-		if row.Set == set {
-			list = append(list, row)
-		}
-	})
-	return list
+func (m *Machine) ResourcesInSet(set string) []*record.ResourceOwner {
+	return rowsWhere(m.memory().ResourceOwners, func(x *record.ResourceOwner) bool { return x.Set == set })
 }
 
 // DeletedWithNamespace describes the configuration that deleting a namespace would also delete, as in
 // ["2 secrets", "1 limit"].
 func (m *Machine) DeletedWithNamespace(name string) (list []string) {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
 	add := func(count int64, noun string) {
 		if count > 0 {
 			list = append(list, textutil.FormatCount(count, noun))
 		}
 	}
-	t := m.liveStore.Tables
-	var queues, joinTokens int64
+	t := m.memory()
+	var queues int64
 	for _, q := range t.Queues.All() {
 		if q.Namespace == name && q.Retention != nil {
 			queues++
 		}
 	}
-	t.JoinTokens.Each(func(_ model.Key, x *model.JoinToken) {
-		if x.Namespace == name {
-			joinTokens++
-		}
-	})
-	add(countInNamespace(t.Secrets.Each, name), "secret")
-	add(countInNamespace(t.Limits.Each, name), "limit")
-	add(countInNamespace(t.Twins.Each, name), "twin")
-	add(countInNamespace(t.Enrollments.Each, name), "enrolled agent")
+	add(countInNamespace(t.Secrets, name), "secret")
+	add(countInNamespace(t.Limits, name), "limit")
+	add(countInNamespace(t.Twins, name), "twin")
+	add(countInNamespace(t.Enrollments, name), "enrolled agent")
 	add(queues, "configured queue")
-	add(joinTokens, "join token")
+	add(countWhere(t.JoinTokens, func(x *model.JoinToken) bool { return x.Namespace == name }), "join token")
 	return list
 }
 
 // Namespace returns a namespace's row. It returns nil for an unknown namespace and for the default one.
 func (m *Machine) Namespace(name string) *model.Namespace {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	row := m.liveStore.Tables.Namespaces.Row(model.Key(name))
-	return row
+	return m.memory().Namespaces.Row(model.Key(name))
+}
+
+// Secret returns an encrypted secret, or nil if there is none with the given key.
+func (m *Machine) Secret(key model.Key) *model.Secret {
+	return m.memory().Secrets.Row(key)
+}
+
+// Secrets returns the encrypted secrets of all namespaces, sorted by namespace and name.
+func (m *Machine) Secrets() []*model.Secret {
+	return allRows(m.memory().Secrets)
+}
+
+// Channel returns a channel, or nil if there is none with the given key.
+func (m *Machine) Channel(key model.Key) *model.Channel {
+	return m.memory().Channels.Row(key)
+}
+
+// Channels returns the channels of a namespace, sorted by name.
+func (m *Machine) Channels(namespace string) []*model.Channel {
+	return rowsWhere(m.memory().Channels, func(x *model.Channel) bool { return x.Namespace == namespace })
+}
+
+// Alert returns an alert, or nil if there is none with the given key.
+func (m *Machine) Alert(key model.Key) *model.Alert {
+	return m.memory().Alerts.Row(key)
+}
+
+// Alerts returns the alerts of all namespaces, sorted by namespace and name.
+func (m *Machine) Alerts() []*model.Alert {
+	return allRows(m.memory().Alerts)
 }

@@ -19,17 +19,13 @@ var errResidentMemoryFull = job.Errorf(job.TooLarge, "resident_memory_full", "sc
 
 // ResidentMemoryFull reports whether the resident rows have reached Config.MaxResidentBytes.
 func (m *Machine) ResidentMemoryFull() bool {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	return m.liveStore.Tables.ResidentBytes() >= int64(m.cfg.MaxResidentBytes)
+	return m.memory().ResidentBytes() >= int64(m.cfg.MaxResidentBytes)
 }
 
 // CheckResidentMemory rejects a command that adds to the resident rows after they have reached the
 // node's limit or the namespace's resident_bytes quota.
 func (m *Machine) CheckResidentMemory(it *command.Item) *job.Error {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	t, limit := m.liveStore.Tables, int64(m.cfg.MaxResidentBytes)
+	t, limit := m.memory(), int64(m.cfg.MaxResidentBytes)
 	namespace, grows := it.Namespace, growsResidentRows(t, it)
 	subjectToQuota := grows
 	switch c := it.Command.(type) {

@@ -32,10 +32,7 @@ func (m *Machine) NewSandbox() *Sandbox {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
 	s := m.state
-	c.state = &state{
-		tables: set, activeSettings: s.activeSettings, lastEntryTime: s.lastEntryTime, lastIssuedID: s.lastIssuedID,
-		schemaVersion: s.schemaVersion, maxSchemaVersion: s.maxSchemaVersion,
-	}
+	c.state = &state{metaRow: s.metaRow, schemaVersions: s.schemaVersions, tables: set, activeSettings: s.activeSettings}
 	c.liveStore.CurrentSchemaVersion.Store(int64(s.schemaVersion))
 	c.setAppliedPosition(s.appliedIndex, s.appliedTerm)
 	return &Sandbox{Machine: c}

@@ -149,10 +149,10 @@ func (m *Machine) switchGeneration(ctx context.Context, next database.Generation
 // checkSnapshotFile checks that a received database is intact, is a snapshot, and is not older than
 // this node's state. It returns the file's marker.
 func (m *Machine) checkSnapshotFile(ctx context.Context, path string) (marker SnapshotMarker, err error) {
-	var applied, index, term, confIndex int64
+	var applied uint64
 	err = database.CheckReceivedFile(ctx, path, m.cfg.migrations, m.log, func(q database.Queryer) error {
 		err := q.QueryRowContext(ctx, "SELECT applied_index, marker_index, marker_term, marker_conf_index, marker_conf FROM meta").
-			Scan(&applied, &index, &term, &confIndex, &marker.Configuration)
+			Scan(&applied, &marker.Index, &marker.Term, &marker.ConfigurationIndex, &marker.Configuration)
 		if err == nil {
 			marker.Configuration, err = record.VerifyChecksum(marker.Configuration)
 		}
@@ -161,13 +161,12 @@ func (m *Machine) checkSnapshotFile(ctx context.Context, path string) (marker Sn
 	if err != nil {
 		return marker, err
 	}
-	marker.Index, marker.Term, marker.ConfigurationIndex = uint64(index), uint64(term), uint64(confIndex) //nolint:gosec // log indexes
-	switch have := m.appliedIndex.Load(); {
+	switch index, have := marker.Index, m.appliedIndex.Load(); {
 	case index == 0:
 		return marker, job.Errorf(job.Invalid, "snapshot_unmarked", "%s is not a snapshot: the database has no snapshot marker", path)
 	case applied < index:
 		return marker, job.Errorf(job.Invalid, "snapshot_behind", "%s contains rows up to log index %d, but its snapshot marker is at index %d", path, applied, index)
-	case uint64(applied) < have: //nolint:gosec // a log index
+	case applied < have:
 		return marker, job.Errorf(job.Invalid, "snapshot_older", "%s ends at log index %d, but this node has already applied index %d", path, applied, have)
 	}
 	return marker, nil

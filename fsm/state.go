@@ -23,19 +23,8 @@ type SnapshotMarker struct {
 type state struct {
 	lastChangeIndex uint64 // local to this node; see Machine.LastChangeIndex
 
-	appliedIndex, appliedTerm uint64   // position of the last applied entry
-	lastEntryTime             job.Time // timestamp of the last applied entry
-	lastIssuedID              job.ID
-	lastLogChunkID            int64
-	clusterID                 string
-	feedTrimmedIndex          uint64 // the events up to this log index have been trimmed
-	digest                    Digest // checksum of the results of all applied entries
-	terms                     TermHistory
-	raftConfig                raftConfiguration
-
-	schemaVersion        int // the schema version in effect
-	pendingSchemaVersion int // the version that the next flush migrates to, or 0
-	maxSchemaVersion     int // the highest version that this build supports
+	metaRow
+	schemaVersions
 
 	tables     *tables.Set
 	requestLog *requestlog.Log
@@ -45,6 +34,26 @@ type state struct {
 
 	unflushedFeedEntries []*feed.Entry // not collected by a flush yet
 	unflushedFeedBytes   int           // memory that unflushedFeedEntries uses
+}
+
+// metaRow is the part of the state that the meta table stores.
+type metaRow struct {
+	appliedIndex, appliedTerm uint64   // position of the last applied entry
+	lastEntryTime             job.Time // timestamp of the last applied entry
+	lastIssuedID              job.ID
+	lastLogChunkID            int64
+	clusterID                 string
+	feedTrimmedIndex          uint64 // the events up to this log index have been trimmed
+	digest                    Digest // checksum of the results of all applied entries
+	terms                     TermHistory
+	raftConfig                raftConfiguration
+}
+
+// schemaVersions holds the versions on which changes to apply are gated.
+type schemaVersions struct {
+	schemaVersion        int // the schema version in effect
+	pendingSchemaVersion int // the version that the next flush migrates to, or 0
+	maxSchemaVersion     int // the highest version that this build supports
 }
 
 // raftConfiguration is the encoded Raft membership and the index of the log entry that set it.

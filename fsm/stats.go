@@ -45,9 +45,7 @@ func (m *Machine) Stats() Stats {
 }
 
 func (m *Machine) jobCacheLookups() (hits, misses int64) {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	return m.liveStore.Tables.Jobs.Stats.HitsAndMisses()
+	return m.memory().Jobs.Stats.HitsAndMisses()
 }
 
 // databaseAndWALSizes returns the sizes of the database file and of its write-ahead log.
