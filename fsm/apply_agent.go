@@ -7,21 +7,32 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// agentApplier owns the rows of agents: their sessions, history and operator settings.
+type agentApplier struct {
+	*entryContext
+	rows           rowcache.SortedTable[model.Key, model.Agent]
+	findEnrollment func(agent model.Key) *model.Enrollment
+
+	quotas *quotaApplier
+	twins  *twinApplier
+}
+
 // setAgent creates or updates an agent's row, preserving the settings made by operators.
-func (a *entryApplier) setAgent(c *command.SetAgent) *job.Error {
-	if !a.tables.HasNamespace(c.Agent.Namespace) {
+func (a *agentApplier) setAgent(c *command.SetAgent) *job.Error {
+	if !a.catalog.HasNamespace(c.Agent.Namespace) {
 		return ErrNoNamespace(c.Agent.Namespace) // the namespace was deleted while the agent was connecting
 	}
-	old := a.tables.Agents.Row(c.Agent.Key())
-	if err := access.CheckAgentID(c.Agent.Identity, c.Agent.Key(), old, a.tables.Enrollment(c.Agent.Key())); err != nil {
+	old := a.rows.Row(c.Agent.Key())
+	if err := access.CheckAgentID(c.Agent.Identity, c.Agent.Key(), old, a.findEnrollment(c.Agent.Key())); err != nil {
 		return err
 	}
-	if err := a.checkAgentQuota(old, &c.Agent); err != nil {
+	if err := a.quotas.checkAgent(old, &c.Agent); err != nil {
 		return err
 	}
 	next := c.Agent
@@ -45,17 +56,17 @@ func (a *entryApplier) setAgent(c *command.SetAgent) *job.Error {
 		next.FirstSeenAt = a.now
 	}
 	a.recordConnectionHistory(old, &next)
-	a.tables.Agents.Put(next.Key(), &next)
+	a.rows.Put(next.Key(), &next)
 	a.events.emit(t, next.Key(), next.Status.String())
 	if old == nil || old.Session != next.Session {
-		a.requireTwinConfirmation(next.Key())
+		a.twins.requireTwinConfirmation(next.Key())
 	}
 	return nil
 }
 
 // recordConnectionHistory adds history entries for an agent that has connected or reported a new
 // status. old is nil for a new agent.
-func (a *entryApplier) recordConnectionHistory(old, next *model.Agent) {
+func (a *agentApplier) recordConnectionHistory(old, next *model.Agent) {
 	if old != nil && old.Version != next.Version {
 		a.appendAgentHistory(next, "upgraded", fmt.Sprintf("from version %s to %s", cmp.Or(old.Version, "unknown"), cmp.Or(next.Version, "unknown")))
 	}
@@ -74,7 +85,7 @@ func (a *entryApplier) recordConnectionHistory(old, next *model.Agent) {
 }
 
 // appendAgentHistory adds an entry to an agent's history.
-func (a *entryApplier) appendAgentHistory(next *model.Agent, event, detail string) {
+func (a *agentApplier) appendAgentHistory(next *model.Agent, event, detail string) {
 	next.History = model.AppendAgentHistory(next.History, job.AgentChange{At: a.now, Event: event, Detail: record.TruncateEventDetail(detail), Node: next.Node, By: a.actor})
 }
 
@@ -86,8 +97,8 @@ var disconnectReasons = map[job.AgentStatus]string{
 }
 
 // recordAgentSessionEnd marks an agent as offline, unless it has since started a newer session.
-func (a *entryApplier) recordAgentSessionEnd(c *command.EndAgentSession) *job.Error {
-	old := a.tables.Agents.Row(model.Key(c.AgentKey))
+func (a *agentApplier) recordAgentSessionEnd(c *command.EndAgentSession) *job.Error {
+	old := a.rows.Row(model.Key(c.AgentKey))
 	if old == nil || old.Session != c.Session || old.Status == c.Status {
 		return nil
 	}
@@ -100,21 +111,21 @@ func (a *entryApplier) recordAgentSessionEnd(c *command.EndAgentSession) *job.Er
 		next.DisconnectedAt = a.now
 	}
 	a.appendAgentHistory(&next, next.Status.String(), disconnectReasons[next.Status])
-	a.tables.Agents.Put(next.Key(), &next)
+	a.rows.Put(next.Key(), &next)
 	a.events.emit(job.AgentOffline, next.Key(), next.Status.String())
 	return nil
 }
 
 // deleteAgents deletes the listed agents, skipping those that are still connected.
-func (a *entryApplier) deleteAgents(c *command.PruneAgents, r *command.Result) *job.Error {
+func (a *agentApplier) deleteAgents(c *command.PruneAgents, r *command.Result) *job.Error {
 	for _, id := range c.IDs {
 		key := model.Key(id)
-		old := a.tables.Agents.Row(key)
+		old := a.rows.Row(key)
 		if old == nil || !old.Status.Offline() {
 			continue
 		}
-		a.tables.Agents.Remove(key)
-		a.deleteTwinUnlessDesired(key)
+		a.rows.Remove(key)
+		a.twins.deleteTwinUnlessDesired(key)
 		r.AffectedCount++
 	}
 	return nil

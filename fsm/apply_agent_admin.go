@@ -15,9 +15,9 @@ import (
 // edits a copy of the agent's row. It returns a description of the edit and reports whether it
 // changed anything. For each changed agent, updateAgents stores the row, adds the description to
 // the agent's history, and emits an event of type e.
-func (a *entryApplier) updateAgents(ids []string, r *command.Result, e job.EventType, change func(next *model.Agent) (detail string, changed bool)) {
+func (a *agentApplier) updateAgents(ids []string, r *command.Result, e job.EventType, change func(next *model.Agent) (detail string, changed bool)) {
 	for _, id := range ids {
-		old := a.tables.Agents.Row(model.Key(id))
+		old := a.rows.Row(model.Key(id))
 		if old == nil {
 			continue
 		}
@@ -27,7 +27,7 @@ func (a *entryApplier) updateAgents(ids []string, r *command.Result, e job.Event
 			continue
 		}
 		a.appendAgentHistory(&next, agentHistoryVerbs[e], detail)
-		a.tables.Agents.Put(next.Key(), &next)
+		a.rows.Put(next.Key(), &next)
 		r.AffectedCount++
 		a.events.emit(e, next.Key(), detail)
 	}
@@ -40,7 +40,7 @@ var agentHistoryVerbs = map[job.EventType]string{
 
 // labelAgents sets and removes operator-assigned labels. If any agent would exceed job.MaxLabels,
 // no agent is changed.
-func (a *entryApplier) labelAgents(c *command.LabelAgents, r *command.Result) *job.Error {
+func (a *agentApplier) labelAgents(c *command.LabelAgents, r *command.Result) *job.Error {
 	labels := func(of *model.Agent) job.Labels {
 		m := of.ServerLabels.Map()
 		if m == nil {
@@ -55,7 +55,7 @@ func (a *entryApplier) labelAgents(c *command.LabelAgents, r *command.Result) *j
 		return job.LabelsOf(m)
 	}
 	for _, id := range c.IDs {
-		old := a.tables.Agents.Row(model.Key(id))
+		old := a.rows.Row(model.Key(id))
 		if old != nil && len(labels(old)) > job.MaxLabels {
 			return job.Errorf(job.Invalid, "too_many_labels", "agent %s would have more than %d server-assigned labels", old.ID, job.MaxLabels)
 		}
@@ -73,8 +73,17 @@ func (a *entryApplier) labelAgents(c *command.LabelAgents, r *command.Result) *j
 	return nil
 }
 
+// clearServerLabels removes the labels that an operator assigned to the previous holder of an agent ID.
+func (a *agentApplier) clearServerLabels(key model.Key) {
+	a.updateAgents([]string{string(key)}, new(command.Result), job.AgentChanged, func(row *model.Agent) (string, bool) {
+		hadLabels := len(row.ServerLabels) > 0
+		row.ServerLabels = nil
+		return "labels removed, because a new key enrolled", hadLabels
+	})
+}
+
 // cordonOrUncordonAgents stops or resumes the dispatch of new jobs to agents.
-func (a *entryApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *command.Result) *job.Error {
+func (a *agentApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *command.Result) *job.Error {
 	if !c.Cordoned {
 		a.updateAgents(c.IDs, r, job.AgentUncordoned, func(next *model.Agent) (string, bool) {
 			if isStaleResume(c.Until, copyOrZero(next.Cordoned).Until) {
@@ -103,7 +112,7 @@ func (a *entryApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 // is nonzero, it requests a drain, shutdown or restart. If c.Action is zero, the agent has
 // completed a request, and the function clears it. c.CompletedOrderIndex identifies the completed
 // request.
-func (a *entryApplier) setOrClearAgentOrders(c *command.RequestAgentAction, r *command.Result) *job.Error {
+func (a *agentApplier) setOrClearAgentOrders(c *command.RequestAgentAction, r *command.Result) *job.Error {
 	if c.Action == 0 {
 		a.updateAgents(c.IDs, r, job.AgentChanged, func(next *model.Agent) (string, bool) {
 			if next.PendingStop == nil || next.PendingStop.LogIndex != c.CompletedOrderIndex {

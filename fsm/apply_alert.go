@@ -12,6 +12,17 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
+// alertApplier owns the definitions and states of alerts.
+type alertApplier struct {
+	*entryContext
+	rows         table[model.Alert]
+	findChannel  lookup[model.Channel]
+	findSchedule lookup[model.Schedule]
+	findWorkflow lookup[model.Workflow]
+
+	owners *ownerApplier
+}
+
 // alertEditLookback limits the age of the past schedule failures that an edited alert reports. Wider
 // filters must not bring up old failures, but the leader may not have seen the latest ones yet.
 const alertEditLookback = 10 * job.Second
@@ -21,18 +32,18 @@ func ErrNoAlert(name string) *job.Error {
 	return job.Errorf(job.NotFound, "alert_not_found", "alert %q not found", name)
 }
 
-func (a *entryApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Error {
+func (a *alertApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Error {
 	next := &model.Alert{
 		Namespace: a.namespace, Name: c.Name, AlertSpec: c.Spec, UpdatedAt: a.now, UpdatedBy: a.actor, Version: a.index,
 		AuthorViewsCluster: a.principalNamed(a.actor).Can(access.View, access.Cluster()) && a.principalNamed(c.Spec.RunAs).Can(access.View, access.Cluster()),
 	}
-	old := a.tables.Alerts.Row(next.Key())
+	old := a.rows.Row(next.Key())
 	if err := cmp.Or(a.checkMayChangeAlerts(old, next), a.checkAlertReferences(&c.Spec)); err != nil {
 		return err
 	}
 	if r.Existing = old != nil; r.Existing {
 		next.State, next.Version = old.State, max(old.Version+1, a.index)
-	} else if countInNamespace(a.tables.Alerts, a.namespace) >= job.MaxAlertsPerNamespace {
+	} else if countInNamespace(a.rows, a.namespace) >= job.MaxAlertsPerNamespace {
 		return errTooMany("alert", job.MaxAlertsPerNamespace).
 			WithHint("delete an alert that you no longer need; one alert without filters covers all schedules and queues")
 	}
@@ -43,13 +54,13 @@ func (a *entryApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Err
 	if old == nil {
 		next.State.FailuresThrough = a.leaderClock
 	}
-	a.tables.Alerts.Put(next.Key(), next)
+	a.rows.Put(next.Key(), next)
 	return nil
 }
 
 // checkMayChangeAlerts keeps the operators of one namespace from creating, redirecting or deleting an
 // alert that covers all namespaces. It ignores nil alerts.
-func (a *entryApplier) checkMayChangeAlerts(alerts ...*model.Alert) *job.Error {
+func (a *alertApplier) checkMayChangeAlerts(alerts ...*model.Alert) *job.Error {
 	if !slices.ContainsFunc(alerts, func(x *model.Alert) bool { return x != nil && x.AllNamespaces }) {
 		return nil
 	}
@@ -58,19 +69,19 @@ func (a *entryApplier) checkMayChangeAlerts(alerts ...*model.Alert) *job.Error {
 
 // checkAlertReferences rejects a channel, schedule or workflow that does not exist. Queues and job
 // types are not checked, because they exist only after their first use.
-func (a *entryApplier) checkAlertReferences(s *model.AlertSpec) *job.Error {
+func (a *alertApplier) checkAlertReferences(s *model.AlertSpec) *job.Error {
 	unknown := func(noun, name string) *job.Error {
 		return job.Errorf(job.Invalid, "unknown_"+noun, "the alert names the %s %q, which does not exist", noun, name).
 			WithHint("check the spelling with `orrery %s ls`", noun)
 	}
-	if a.tables.Channels.Row(a.namespacedKey(s.Channel)) == nil {
+	if a.findChannel(a.namespacedKey(s.Channel)) == nil {
 		return unknown("channel", s.Channel)
 	}
-	schedule := a.tables.Schedules.Row(a.namespacedKey(s.Schedule))
+	schedule := a.findSchedule(a.namespacedKey(s.Schedule))
 	if schedule == nil && s.Schedule != "" {
 		return unknown("schedule", s.Schedule)
 	}
-	if a.tables.Workflows.Row(a.namespacedKey(s.Workflow)) == nil && s.Workflow != "" {
+	if a.findWorkflow(a.namespacedKey(s.Workflow)) == nil && s.Workflow != "" {
 		return unknown("workflow", s.Workflow)
 	}
 	if schedule != nil {
@@ -95,9 +106,9 @@ func checkAlertMatchesSchedule(s *model.AlertSpec, schedule *model.Schedule) *jo
 }
 
 // checkChannelUnused rejects the deletion of a channel that an alert sends to.
-func (a *entryApplier) checkChannelUnused(channel string) *job.Error {
+func (a *alertApplier) checkChannelUnused(channel string) *job.Error {
 	var names []string
-	for _, x := range rowsWhere(a.tables.Alerts, func(x *model.Alert) bool { return x.Namespace == a.namespace && x.Channel == channel }) {
+	for _, x := range rowsWhere(a.rows, func(x *model.Alert) bool { return x.Namespace == a.namespace && x.Channel == channel }) {
 		names = append(names, x.Name)
 	}
 	if len(names) == 0 {
@@ -107,27 +118,27 @@ func (a *entryApplier) checkChannelUnused(channel string) *job.Error {
 		WithHint("give the alerts another channel, or delete them with `orrery alert rm` if you no longer need them")
 }
 
-func (a *entryApplier) deleteAlert(c *command.DeleteAlert) *job.Error {
-	old := a.tables.Alerts.Row(a.namespacedKey(c.Name))
+func (a *alertApplier) deleteAlert(c *command.DeleteAlert) *job.Error {
+	old := a.rows.Row(a.namespacedKey(c.Name))
 	if old == nil {
 		return ErrNoAlert(c.Name)
 	}
 	if err := a.checkMayChangeAlerts(old); err != nil {
 		return err
 	}
-	a.tables.Alerts.Remove(old.Key())
-	a.removeOwner("alert", a.namespace, c.Name)
+	a.rows.Remove(old.Key())
+	a.owners.remove("alert", a.namespace, c.Name)
 	return nil
 }
 
 // advanceAlert emits no event, so an alert's own activity cannot trigger an alert.
-func (a *entryApplier) advanceAlert(c *command.AdvanceAlert) *job.Error {
-	old := a.tables.Alerts.Row(a.namespacedKey(c.Name))
+func (a *alertApplier) advanceAlert(c *command.AdvanceAlert) *job.Error {
+	old := a.rows.Row(a.namespacedKey(c.Name))
 	if old == nil || old.Version != c.ExpectedVersion {
 		return job.Errorf(job.Conflict, "alert_changed", "alert %q has changed since its state was computed", c.Name)
 	}
 	next := new(*old)
 	next.State, next.Version = c.State, max(old.Version+1, a.index)
-	a.tables.Alerts.Put(next.Key(), next)
+	a.rows.Put(next.Key(), next)
 	return nil
 }

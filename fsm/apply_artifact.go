@@ -3,9 +3,20 @@ package fsm
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
+
+// artifactApplier owns artifacts and their uploads.
+type artifactApplier struct {
+	*entryContext
+	rows          table[model.Artifact]
+	chunks        *rowcache.Table[record.ChunkKey, model.ArtifactChunk]
+	usage         table[model.ArtifactUsage]
+	artifactBytes func() (bytes int64)
+	usageOf       func(namespace string) model.ArtifactUsage
+}
 
 // uploadIdleTimeout is how long after its latest chunk an upload expires. It applies when the
 // receiving node could not delete a failed upload itself, for example because it crashed.
@@ -14,14 +25,14 @@ const uploadIdleTimeout = 3 * job.Minute
 var errInvalidUpload = job.Errorf(job.Invalid, "invalid_value", "the upload has an invalid ID, digest or size")
 
 // findArtifact returns the row for a digest or an upload ID, or nil if there is none.
-func (a *entryApplier) findArtifact(name string) *model.Artifact {
-	return load(a.tables.Artifacts.Get, a.namespacedKey(name))
+func (a *artifactApplier) findArtifact(name string) *model.Artifact {
+	return load(a.rows.Get, a.namespacedKey(name))
 }
 
 // maxArtifacts limits the number of a namespace's artifacts, because even an empty one needs a row.
 func maxArtifacts(quotaBytes int64) int64 { return max(100, quotaBytes>>10) }
 
-func (a *entryApplier) startUpload(c *command.StartUpload, r *command.Result) *job.Error {
+func (a *artifactApplier) startUpload(c *command.StartUpload, r *command.Result) *job.Error {
 	if hasNames := c.Upload != "" && c.Digest != "" && c.Upload != c.Digest; !hasNames || c.Size < 0 {
 		return errInvalidUpload
 	}
@@ -29,8 +40,8 @@ func (a *entryApplier) startUpload(c *command.StartUpload, r *command.Result) *j
 		return nil
 	}
 	existing := a.findArtifact(c.Digest)
-	sizeLimit := a.activeSettings.RetentionBytes
-	switch used := a.tables.ArtifactUsageOf(a.namespace).Bytes; {
+	sizeLimit := a.settings.RetentionBytes
+	switch used := a.usageOf(a.namespace).Bytes; {
 	case existing != nil && existing.Size != c.Size:
 		return job.Errorf(job.Invalid, "checksum_mismatch", "the upload has %d bytes, but the content with digest %s has %d", c.Size, c.Digest, existing.Size)
 	case existing != nil:
@@ -41,10 +52,10 @@ func (a *entryApplier) startUpload(c *command.StartUpload, r *command.Result) *j
 		return job.Errorf(job.Conflict, "artifact_quota_exceeded", "cannot store another %d bytes: the namespace's artifacts and unfinished uploads use %d of its %d bytes",
 			c.Size, used, c.QuotaBytes).
 			WithHint("delete artifacts with `orrery artifact rm`, or raise the artifact_quota setting")
-	case a.tables.ArtifactUsageOf(a.namespace).Count >= maxArtifacts(c.QuotaBytes):
+	case a.usageOf(a.namespace).Count >= maxArtifacts(c.QuotaBytes):
 		return job.Errorf(job.Conflict, "artifact_quota_exceeded", "the namespace has reached its limit of %d artifacts", maxArtifacts(c.QuotaBytes)).
 			WithHint("delete artifacts with `orrery artifact rm`, or raise the artifact_quota setting, which allows one artifact per KiB")
-	case sizeLimit != model.SettingOff && c.Size > sizeLimit/2-a.tables.ArtifactBytes():
+	case sizeLimit != model.SettingOff && c.Size > sizeLimit/2-a.artifactBytes():
 		return job.Errorf(job.Conflict, "artifact_quota_exceeded", "cannot store another %d bytes: the artifacts of all namespaces may use %d bytes, which is half of retention_size", c.Size, sizeLimit/2).
 			WithHint("delete artifacts with `orrery artifact rm`, or raise the retention_size setting")
 	}
@@ -52,12 +63,12 @@ func (a *entryApplier) startUpload(c *command.StartUpload, r *command.Result) *j
 		Namespace: a.namespace, Digest: c.Digest, Name: c.Name, Upload: c.Upload, Size: c.Size, Retention: c.Retention,
 		CreatedAt: a.now, CreatedBy: a.actor, ExpiresAt: a.now.Add(uploadIdleTimeout),
 	}
-	a.tables.Artifacts.Put(row.Key(), row)
+	a.rows.Put(row.Key(), row)
 	a.addArtifactUsage(1, c.Size)
 	return nil
 }
 
-func (a *entryApplier) appendUpload(c *command.AppendUpload) *job.Error {
+func (a *artifactApplier) appendUpload(c *command.AppendUpload) *job.Error {
 	upload := a.findArtifact(c.Upload)
 	existing := a.findArtifact(c.Digest)
 	switch {
@@ -80,16 +91,16 @@ func (a *entryApplier) appendUpload(c *command.AppendUpload) *job.Error {
 			a.renewArtifact(existing, next.ExpiresAt)
 			return nil
 		}
-		a.tables.Artifacts.Remove(upload.Key())
+		a.rows.Remove(upload.Key())
 	}
 	if len(c.Data) > 0 {
-		a.tables.ArtifactChunks.Put(record.ChunkKey{Upload: c.Upload, Seq: upload.ChunkCount()}, &model.ArtifactChunk{Data: c.Data})
+		a.chunks.Put(record.ChunkKey{Upload: c.Upload, Seq: upload.ChunkCount()}, &model.ArtifactChunk{Data: c.Data})
 	}
-	a.tables.Artifacts.Put(next.Key(), &next)
+	a.rows.Put(next.Key(), &next)
 	return nil
 }
 
-func (a *entryApplier) deleteArtifact(c *command.DeleteArtifact) *job.Error {
+func (a *artifactApplier) deleteArtifact(c *command.DeleteArtifact) *job.Error {
 	row := a.findArtifact(c.Name)
 	if row == nil {
 		return job.Errorf(job.NotFound, "artifact_not_found", "artifact %s not found", c.Name)
@@ -98,7 +109,7 @@ func (a *entryApplier) deleteArtifact(c *command.DeleteArtifact) *job.Error {
 	return nil
 }
 
-func (a *entryApplier) expireArtifact(c *command.ExpireArtifact) *job.Error {
+func (a *artifactApplier) expireArtifact(c *command.ExpireArtifact) *job.Error {
 	row := a.findArtifact(c.Name)
 	switch {
 	case row == nil || row.ExpiresAt != c.ExpiresAt:
@@ -111,29 +122,29 @@ func (a *entryApplier) expireArtifact(c *command.ExpireArtifact) *job.Error {
 }
 
 // renewArtifact postpones the expiry of an artifact. It never moves the expiry to an earlier time.
-func (a *entryApplier) renewArtifact(row *model.Artifact, until job.Time) {
+func (a *artifactApplier) renewArtifact(row *model.Artifact, until job.Time) {
 	if until > row.ExpiresAt {
 		next := *row
 		next.ExpiresAt = until
-		a.tables.Artifacts.Put(next.Key(), &next)
+		a.rows.Put(next.Key(), &next)
 	}
 }
 
 // removeArtifact deletes an artifact or an upload with all of its chunks.
-func (a *entryApplier) removeArtifact(row *model.Artifact) {
+func (a *artifactApplier) removeArtifact(row *model.Artifact) {
 	for seq := range row.ChunkCount() {
-		a.tables.ArtifactChunks.Remove(record.ChunkKey{Upload: row.Upload, Seq: seq})
+		a.chunks.Remove(record.ChunkKey{Upload: row.Upload, Seq: seq})
 	}
-	a.tables.Artifacts.Remove(row.Key())
+	a.rows.Remove(row.Key())
 	a.addArtifactUsage(-1, -row.Size)
 }
 
-func (a *entryApplier) addArtifactUsage(count, bytes int64) {
-	u := a.tables.ArtifactUsageOf(a.namespace)
+func (a *artifactApplier) addArtifactUsage(count, bytes int64) {
+	u := a.usageOf(a.namespace)
 	u.Count, u.Bytes = u.Count+count, u.Bytes+bytes
 	if u.Count == 0 {
-		a.tables.ArtifactUsage.Remove(model.Key(a.namespace))
+		a.usage.Remove(model.Key(a.namespace))
 	} else {
-		a.tables.ArtifactUsage.Put(model.Key(a.namespace), &u)
+		a.usage.Put(model.Key(a.namespace), &u)
 	}
 }

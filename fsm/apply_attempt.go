@@ -10,96 +10,20 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// dispatchJob assigns a pending job to an agent and starts a new attempt.
-func (a *entryApplier) dispatchJob(c *command.Dispatch, r *command.Result) *job.Error {
-	old, err := a.requireJob(c.Job)
-	if err != nil {
-		return err
-	}
-	if err := cmp.Or(checkAction(old, model.ActDispatch), a.checkNotPaused(old)); err != nil {
-		return err
-	}
-	if movedToOtherQueue(old, c) {
-		return job.Errorf(job.Conflict, "job_moved", "job %d has been moved to queue %s", old.ID, old.Queue)
-	}
-	if err := a.checkRunNotStopping(old); err != nil {
-		return err
-	}
-	if len(old.Attempts) >= job.MaxAttemptsKept {
-		a.attemptLogs.deleteChunks(old, 0)
-	}
-	j := new(*old)
-	a.openAttempt(j, &c.Assign)
-	a.storeJob(old, j)
-	a.events.emitAttempt(job.JobDispatched, j)
-	r.Job, r.Dispatched = j.ID, true
-	return nil
-}
-
-// canDispatchNewJob reports whether j may be dispatched by the command that creates it.
-func (a *entryApplier) canDispatchNewJob(j *model.Job, run *model.Run) bool {
-	return j.State == job.Pending && a.checkNotPaused(j) == nil && a.findStoppingRun(run, j) == nil
-}
-
-// CodeDispatchPaused is the error code for a dispatch that is rejected because the job's queue,
-// type or limit is paused. The job remains pending.
-const CodeDispatchPaused = "held"
-
-// checkNotPaused returns an error that names the paused queue, type or limit blocking j, or nil if
-// there is none.
-func (a *entryApplier) checkNotPaused(j *model.Job) *job.Error {
-	resource := ""
-	if l := a.pausedLimitFor(j); l != nil {
-		resource = "limit " + l.Key
-	}
-	if a.tables.TypePaused(j) {
-		resource = "type " + j.Type
-	}
-	if a.tables.Queues.IsPaused(j.QueueKey()) {
-		resource = "queue " + j.Queue
-	}
-	if resource == "" {
-		return nil
-	}
-	return job.Errorf(job.Conflict, CodeDispatchPaused, "%s is paused", resource)
-}
-
-// openAttempt adds an attempt to j, which must be a copy that has not been stored yet. The entry's
-// log index becomes the attempt's fencing token.
-func (a *entryApplier) openAttempt(j *model.Job, to *command.Assignment) {
-	number := j.LatestAttemptNumber() + 1
-	kept := j.Attempts
-	if len(kept) >= job.MaxAttemptsKept {
-		j.DroppedRunTime = j.RunTimeBefore(1)
-		record.SetInlineLog(j, 0, nil)
-		kept = kept[1:]
-		j.AttemptsDropped++
-	}
-	attempts := make([]job.Attempt, len(kept), len(kept)+1)
-	copy(attempts, kept)
-	j.Attempts = append(attempts, job.Attempt{
-		Number:       number,
-		Fence:        job.Fence(a.index),
-		Agent:        to.Agent,
-		Node:         to.Node,
-		DispatchedAt: a.now,
-	})
-	j.State = job.Dispatched
-	j.Fence = job.Fence(a.index)
-	j.Agent = to.Agent
-	j.StartedAt = 0
-	j.Progress = nil
-	endSuspension(j)
-	for _, m := range to.RateCharges {
-		a.chargeRate(m)
-	}
-	a.recordStickyAgent(j)
-	j.QueueChanged = false
+// attemptApplier records the start, progress and outcome of attempts.
+type attemptApplier struct {
+	*entryContext
+	history     *historyRecorder
+	jobs        *jobStore
+	limits      *limitApplier
+	logs        *logApplier
+	steps       *durableStepApplier
+	transitions *transitionApplier
 }
 
 // markAttemptRunning moves a dispatched job to the running state.
-func (a *entryApplier) markAttemptRunning(c *command.StartAttempt, r *command.Result) *job.Error {
-	old, err := a.requireAttempt(c.Job, c.Fence)
+func (a *attemptApplier) markAttemptRunning(c *command.StartAttempt, r *command.Result) *job.Error {
+	old, err := a.jobs.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
 	}
@@ -109,7 +33,7 @@ func (a *entryApplier) markAttemptRunning(c *command.StartAttempt, r *command.Re
 	j := new(*old)
 	j.State, j.Attempts = job.Running, slices.Clone(old.Attempts)
 	a.recordStart(j, c.Elapsed)
-	a.storeJob(old, j)
+	a.jobs.store(old, j)
 	a.events.emitAttempt(job.JobStarted, j)
 	r.Job = j.ID
 	return nil
@@ -117,17 +41,17 @@ func (a *entryApplier) markAttemptRunning(c *command.StartAttempt, r *command.Re
 
 // recordStart records that the handler of j's current attempt started the given time ago. Reports can
 // be delayed, so the earliest time wins. The caller must own j.Attempts.
-func (a *entryApplier) recordStart(j *model.Job, elapsed job.Duration) {
+func (a *attemptApplier) recordStart(j *model.Job, elapsed job.Duration) {
 	at, isFirstReport := &j.Attempts[len(j.Attempts)-1], j.StartedAt == 0
 	j.StartedAt = min(cmp.Or(j.StartedAt, a.now), max(at.DispatchedAt, a.now.Add(-elapsed)))
 	at.StartedAt, at.Wait = j.StartedAt, max(0, j.StartedAt.Sub(max(j.WaitingSince(), j.CreatedAt)))
 	if isFirstReport {
-		a.jobHistory(j).Wait.Add(at.Wait)
+		a.history.statsOf(j).Wait.Add(at.Wait)
 	}
 }
 
-func (a *entryApplier) recordProgress(c *command.SetProgress, r *command.Result) *job.Error {
-	old, err := a.requireAttempt(c.Job, c.Fence)
+func (a *attemptApplier) recordProgress(c *command.SetProgress, r *command.Result) *job.Error {
+	old, err := a.jobs.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
 	}
@@ -135,7 +59,7 @@ func (a *entryApplier) recordProgress(c *command.SetProgress, r *command.Result)
 	p := c.Progress
 	p.At = cmp.Or(p.At, a.now)
 	j.Progress = &p
-	a.storeJob(old, j)
+	a.jobs.store(old, j)
 	a.events.emitAttempt(job.JobProgressed, j).Detail = record.TruncateEventDetail(p.Message)
 	r.Job = j.ID
 	return nil
@@ -143,8 +67,8 @@ func (a *entryApplier) recordProgress(c *command.SetProgress, r *command.Result)
 
 // saveCheckpoint stores data that lets the next attempt resume the job. It does not emit an event
 // or change the job's revision, because clients do not watch checkpoints.
-func (a *entryApplier) saveCheckpoint(c *command.SaveCheckpoint) *job.Error {
-	old, err := a.requireAttempt(c.Job, c.Fence)
+func (a *attemptApplier) saveCheckpoint(c *command.SaveCheckpoint) *job.Error {
+	old, err := a.jobs.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
 	}
@@ -153,7 +77,7 @@ func (a *entryApplier) saveCheckpoint(c *command.SaveCheckpoint) *job.Error {
 	}
 	j := new(*old)
 	j.Checkpoint = &model.Checkpoint{Fence: c.Fence, Seq: c.Seq, At: a.now, Bytes: len(c.Data), Data: c.Data}
-	a.putJobRow(old, j)
+	a.jobs.put(old, j)
 	return nil
 }
 
@@ -171,8 +95,8 @@ var actionByOutcome = [...]model.JobAction{
 
 // finishAttempt records the outcome of an attempt and moves the job to the state that the leader
 // chose.
-func (a *entryApplier) finishAttempt(c *command.FinishAttempt, r *command.Result) *job.Error {
-	old, err := a.requireAttempt(c.Job, c.Fence)
+func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Result) *job.Error {
+	old, err := a.jobs.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
 	}
@@ -192,10 +116,10 @@ func (a *entryApplier) finishAttempt(c *command.FinishAttempt, r *command.Result
 	j.Attempts = slices.Clone(old.Attempts)
 	a.closeAttempt(j, c)
 	if c.LastLogLineSeq > 0 {
-		a.attemptLogs.markMissingTail(j, c.LastLogLineSeq, a.now)
+		a.logs.markMissingTail(j, c.LastLogLineSeq)
 	}
 	for _, m := range c.RateRefunds {
-		a.refundRate(m, old.DispatchedAt())
+		a.limits.refundRate(m, old.DispatchedAt())
 	}
 	j.State = next
 	switch {
@@ -207,9 +131,9 @@ func (a *entryApplier) finishAttempt(c *command.FinishAttempt, r *command.Result
 			j.Checkpoint, j.Steps = nil, model.StepsWithoutResults(j.Steps)
 		}
 	}
-	a.setResultOrError(j, c)
-	a.assignErrorGroup(j, c.ErrorPattern)
-	a.storeJob(old, j)
+	setResultOrError(j, c)
+	a.jobs.assignErrorGroup(j, c.ErrorPattern)
+	a.jobs.store(old, j)
 	e := a.events.emitAttempt(finishEventType(c.Outcome, next), j)
 	if c.Error != nil {
 		e.Detail = record.TruncateEventDetail(c.Error.Message)
@@ -218,10 +142,10 @@ func (a *entryApplier) finishAttempt(c *command.FinishAttempt, r *command.Result
 	if j.RunStep == nil {
 		return nil
 	}
-	return a.applyInlineTransition(c.NextTransition, j.RunStep.Run, r)
+	return a.transitions.applyInline(c.NextTransition, j.RunStep.Run, r)
 }
 
-func (a *entryApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
+func (a *attemptApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
 	last := &j.Attempts[len(j.Attempts)-1]
 	switch {
 	case c.RunMicros > 0:
@@ -234,7 +158,7 @@ func (a *entryApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
 	last.Outcome = c.Outcome
 	last.Error = c.Error
 	last.OutputBytes = c.OutputBytes
-	a.recordAttemptHistory(j, len(j.Attempts)-1)
+	a.history.recordAttempt(j, len(j.Attempts)-1)
 	shortenOldErrors(j.Attempts)
 	if suspended := c.Outcome == job.OutcomeSnoozed && len(c.Waits) > 0; !suspended && !c.Prefetched {
 		incrementOutcomeCounter(j, c.Outcome)
@@ -284,10 +208,10 @@ func incrementOutcomeCounter(j *model.Job, o job.Outcome) {
 //   - If the attempt was revoked or lost, the job was not at fault. It keeps its ready time, and
 //     therefore its position in the queue.
 //   - Otherwise the job is ready now.
-func (a *entryApplier) setNextReadyTime(j *model.Job, c *command.FinishAttempt) {
+func (a *attemptApplier) setNextReadyTime(j *model.Job, c *command.FinishAttempt) {
 	switch {
 	case len(c.Waits) > 0:
-		a.suspendJob(j, c.Waits)
+		a.steps.suspendJob(j, c.Waits)
 	case c.RunAt != 0:
 		j.ReadyAt = c.RunAt
 	case c.Outcome == job.OutcomeRevoked || c.Outcome == job.OutcomeLost:
@@ -298,7 +222,7 @@ func (a *entryApplier) setNextReadyTime(j *model.Job, c *command.FinishAttempt) 
 
 // setResultOrError copies the attempt's result or error to the job and clears any cancellation
 // request.
-func (a *entryApplier) setResultOrError(j *model.Job, c *command.FinishAttempt) {
+func setResultOrError(j *model.Job, c *command.FinishAttempt) {
 	if c.Outcome == job.OutcomeCompleted {
 		j.Result, j.ResultBytes, j.Error = c.Result, c.ResultBytes, nil
 	} else if c.Error != nil {

@@ -12,6 +12,17 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
+// auditLog appends to the audit log and keeps it within its limits.
+type auditLog struct {
+	*entryContext
+	rows           table[model.AuditEntry]
+	streams        table[model.AuditStream]
+	accessState    func() model.AccessState
+	setAccessState func(row model.AccessState)
+
+	auditGrew bool // the current log entry added to the audit log
+}
+
 const (
 	// auditExpiryInterval is the minimum time between two searches for expired audit entries.
 	auditExpiryInterval = job.Hour
@@ -19,12 +30,12 @@ const (
 	maxAuditDeletions = 128
 )
 
-// appendAudit adds an entry to the audit log.
-func (a *entryApplier) appendAudit(e model.AuditEntry) {
-	state := a.tables.AccessState()
+// append adds an entry to the audit log.
+func (a *auditLog) append(e model.AuditEntry) {
+	state := a.accessState()
 	state.LastAuditID++
 	state.AuditEntries++
-	a.tables.SetAccessState(state)
+	a.setAccessState(state)
 
 	e.ID, e.Time, e.Detail = state.LastAuditID, a.now, textutil.Truncate(e.Detail, job.MaxAuditTextBytes)
 	e.Subject = textutil.Truncate(e.Subject, job.MaxAuditTextBytes)
@@ -33,26 +44,34 @@ func (a *entryApplier) appendAudit(e model.AuditEntry) {
 		owner = e.RequestedBy[0] // so that a workflow's users cannot evict each other's entries
 	}
 	name, stream := model.Key(e.Category+"/"+owner), model.AuditStream{FirstTime: a.now}
-	if old := a.tables.AuditStreams.Row(name); old != nil {
+	if old := a.streams.Row(name); old != nil {
 		stream = *old
 	}
-	a.tables.Audit.Put(auditKey(name, stream.First+stream.Count), &e)
+	a.rows.Put(auditKey(name, stream.First+stream.Count), &e)
 	stream.Count++
-	a.tables.AuditStreams.Put(name, &stream)
+	a.streams.Put(name, &stream)
 	a.auditGrew = true
+}
+
+// finishEntry prunes the audit log if the current log entry added to it.
+func (a *auditLog) finishEntry() {
+	if a.auditGrew {
+		a.auditGrew = false
+		a.prune(job.MaxAuditEntries)
+	}
 }
 
 func auditKey(stream model.Key, seq int64) model.Key {
 	return model.Key(fmt.Sprintf("%s/%012x", stream, seq))
 }
 
-func (a *entryApplier) recordAudit(c *command.RecordAudit) *job.Error {
-	a.appendAudit(c.Entry)
+func (a *auditLog) recordAudit(c *command.RecordAudit) *job.Error {
+	a.append(c.Entry)
 	return nil
 }
 
-// auditItem records an item's audit entry, if it has one, with the result of its command.
-func (a *entryApplier) auditItem(it *command.Item, subject string, r *command.Result) {
+// recordItem records an item's audit entry, if it has one, with the result of its command.
+func (a *auditLog) recordItem(it *command.Item, subject string, r *command.Result) {
 	if it.Audit == nil || it.Audit.Action == "" {
 		return
 	}
@@ -67,11 +86,11 @@ func (a *entryApplier) auditItem(it *command.Item, subject string, r *command.Re
 	if _, isToken := it.Command.(*command.CreateToken); isToken {
 		e.Category = job.AuditAdmin
 	}
-	a.appendAudit(e)
+	a.append(e)
 }
 
-// auditNewJob records a new job. If the job executes a workflow step, run is the step's run.
-func (a *entryApplier) auditNewJob(j *model.Job, run *model.Run) {
+// recordNewJob records a new job. If the job executes a workflow step, run is the step's run.
+func (a *auditLog) recordNewJob(j *model.Job, run *model.Run) {
 	if !access.IsAuditedJob(j.Spec) {
 		return
 	}
@@ -79,30 +98,30 @@ func (a *entryApplier) auditNewJob(j *model.Job, run *model.Run) {
 	if run != nil && j.RunStep != nil {
 		e = run.StepAuditEntry(j.RunStep.Step)
 	}
-	a.auditJob("createPrivilegedJob", j, e)
+	a.recordJob("createPrivilegedJob", j, e)
 }
 
-// auditScheduledJob records a new job of s. See startScheduledRun for requestedBy.
-func (a *entryApplier) auditScheduledJob(j *model.Job, s *model.Schedule, requestedBy string) {
+// recordScheduledJob records a new job of s. See startScheduledRun for requestedBy.
+func (a *auditLog) recordScheduledJob(j *model.Job, s *model.Schedule, requestedBy string) {
 	e := model.AuditEntry{Identity: j.CreatedBy, Subject: "schedule " + s.Name}
 	e.AddRequesters(requestedBy, s.UpdatedBy)
-	a.auditJob("createPrivilegedJob", j, e)
+	a.recordJob("createPrivilegedJob", j, e)
 }
 
-// auditChangedJob records that an identity changed j's payload or queue.
-func (a *entryApplier) auditChangedJob(j *model.Job, identity string) {
-	a.auditJob("changePrivilegedJob", j, model.AuditEntry{Identity: identity})
+// recordChangedJob records that an identity changed j's payload or queue.
+func (a *auditLog) recordChangedJob(j *model.Job, identity string) {
+	a.recordJob("changePrivilegedJob", j, model.AuditEntry{Identity: identity})
 }
 
-// auditRetriedJob records that the actor retried or redrove j.
-func (a *entryApplier) auditRetriedJob(j *model.Job) {
-	a.auditJob("retryPrivilegedJob", j, model.AuditEntry{Identity: a.actor})
+// recordRetriedJob records that the actor retried or redrove j.
+func (a *auditLog) recordRetriedJob(j *model.Job) {
+	a.recordJob("retryPrivilegedJob", j, model.AuditEntry{Identity: a.actor})
 }
 
-// auditJob appends one entry if j uses secrets, and one with the given action if j has a privileged type.
+// recordJob appends one entry if j uses secrets, and one with the given action if j has a privileged type.
 // The entries take their identities from e, whose Subject is the job's origin, if any. The result is
 // "denied" if j is a callback that failed its permission check.
-func (a *entryApplier) auditJob(action string, j *model.Job, e model.AuditEntry) {
+func (a *auditLog) recordJob(action string, j *model.Job, e model.AuditEntry) {
 	if !access.IsAuditedJob(j.Spec) {
 		return
 	}
@@ -117,23 +136,23 @@ func (a *entryApplier) auditJob(action string, j *model.Job, e model.AuditEntry)
 	}
 	if len(j.Secrets) > 0 {
 		e.Action, e.Detail = "useSecrets", strings.Join(j.Secrets, " ")
-		a.appendAudit(e)
+		a.append(e)
 	}
 	if access.IsAuditedType(j.Type) {
 		e.Action, e.Detail = action, j.AuditSubject()
-		a.appendAudit(e)
+		a.append(e)
 	}
 }
 
-// pruneAudit deletes expired entries. While more than limit entries remain, it then deletes the oldest
+// prune deletes expired entries. While more than limit entries remain, it then deletes the oldest
 // entries of the largest stream. A stream holds one identity's entries in one category, so a client
 // that floods the log evicts its own entries.
-func (a *entryApplier) pruneAudit(limit int64) {
-	a.expireAudit()
-	for a.tables.AccessState().AuditEntries > limit {
+func (a *auditLog) prune(limit int64) {
+	a.expire()
+	for a.accessState().AuditEntries > limit {
 		var largest model.Key
 		var count int64
-		a.tables.AuditStreams.Each(func(name model.Key, s *model.AuditStream) {
+		a.streams.Each(func(name model.Key, s *model.AuditStream) {
 			if s.Count > count || s.Count == count && name < largest {
 				largest, count = name, s.Count
 			}
@@ -141,52 +160,52 @@ func (a *entryApplier) pruneAudit(limit int64) {
 		if count == 0 {
 			break
 		}
-		state, n := a.tables.AccessState(), min(1+count/16, maxAuditDeletions)
+		state, n := a.accessState(), min(1+count/16, maxAuditDeletions)
 		state.AuditEvictions += n
-		a.tables.SetAccessState(state)
+		a.setAccessState(state)
 		for range n {
-			a.deleteOldestAudit(largest)
+			a.deleteOldest(largest)
 		}
 	}
 }
 
-func (a *entryApplier) expireAudit() {
-	if last := a.tables.AccessState().AuditExpiredAt; last <= a.now && a.now < last.Add(auditExpiryInterval) {
+func (a *auditLog) expire() {
+	if last := a.accessState().AuditExpiredAt; last <= a.now && a.now < last.Add(auditExpiryInterval) {
 		return
 	}
 	cutoff := a.now.Add(-job.AuditRetention)
-	names := keysWhere(a.tables.AuditStreams, func(s *model.AuditStream) bool { return s.FirstTime < cutoff })
+	names := keysWhere(a.streams, func(s *model.AuditStream) bool { return s.FirstTime < cutoff })
 	for budget := maxAuditDeletions; len(names) > 0; budget-- {
 		if budget == 0 {
 			return // continue after the next audit entry
 		}
-		rest := a.deleteOldestAudit(names[0])
+		rest := a.deleteOldest(names[0])
 		if rest.Count == 0 || rest.FirstTime >= cutoff {
 			names = names[1:]
 		}
 	}
-	state := a.tables.AccessState()
+	state := a.accessState()
 	state.AuditExpiredAt = a.now
-	a.tables.SetAccessState(state)
+	a.setAccessState(state)
 }
 
-// deleteOldestAudit deletes the oldest entry of an existing stream, and returns the rest of the stream.
-func (a *entryApplier) deleteOldestAudit(name model.Key) *model.AuditStream {
-	old := a.tables.AuditStreams.Row(name)
-	a.tables.Audit.Remove(auditKey(name, old.First))
-	state := a.tables.AccessState()
+// deleteOldest deletes the oldest entry of an existing stream, and returns the rest of the stream.
+func (a *auditLog) deleteOldest(name model.Key) *model.AuditStream {
+	old := a.streams.Row(name)
+	a.rows.Remove(auditKey(name, old.First))
+	state := a.accessState()
 	state.AuditEntries--
-	a.tables.SetAccessState(state)
+	a.setAccessState(state)
 
 	rest := &model.AuditStream{First: old.First + 1, Count: old.Count - 1}
 	if rest.Count <= 0 {
-		a.tables.AuditStreams.Remove(name)
+		a.streams.Remove(name)
 		return new(model.AuditStream)
 	}
-	first := load(a.tables.Audit.Get, auditKey(name, rest.First))
+	first := load(a.rows.Get, auditKey(name, rest.First))
 	if first != nil {
 		rest.FirstTime = first.Time
 	}
-	a.tables.AuditStreams.Put(name, rest)
+	a.streams.Put(name, rest)
 	return rest
 }

@@ -40,8 +40,9 @@ func TestFullAuditLogEvictsFromLargestStream(t *testing.T) {
 	h.reopen()
 	h.mustApply(auditCommand("mallory", "last"))
 	h.machine.liveStore.ApplyMu.Lock()
-	a := newEntryApplier(h.machine.state, h.lastIndex, h.now, nil)
-	a.pruneAudit(3)
+	a := newEntryApplier(h.machine.state)
+	a.begin(h.lastIndex, h.now)
+	a.audit.prune(3)
 	h.machine.liveStore.ApplyMu.Unlock()
 	if n := h.machine.AuditEvictions(); n != 29 {
 		t.Errorf("got %d evictions, want 29", n)

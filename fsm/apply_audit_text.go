@@ -9,16 +9,23 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
+// auditDescriber describes the rows that a command acts on. It reads many tables and changes none.
+type auditDescriber struct {
+	*entryContext
+	tables *tables.Set
+}
+
 // maxDescribedRows limits the rows that are read for the subject of one audit entry.
 const maxDescribedRows = 10
 
-// auditSubject returns the Subject field for an item's audit entry. It describes the rows that the
+// describe returns the Subject field for an item's audit entry. It describes the rows that the
 // request identifies only by an ID or a selector, but never those of another namespace.
-func (a *entryApplier) auditSubject(it *command.Item) string {
+func (a *auditDescriber) describe(it *command.Item) string {
 	if it.Audit == nil || it.Audit.Action == "" {
 		return ""
 	}
@@ -26,7 +33,7 @@ func (a *entryApplier) auditSubject(it *command.Item) string {
 }
 
 // describeWork describes the jobs, runs or batches that a command acts on.
-func (a *entryApplier) describeWork(c command.Command) string {
+func (a *auditDescriber) describeWork(c command.Command) string {
 	switch c := c.(type) {
 	case *command.Cancel:
 		return a.describeJobs(c.Job)
@@ -63,7 +70,7 @@ func (a *entryApplier) describeWork(c command.Command) string {
 }
 
 // describeResource describes the definition, credential or agents that a command acts on.
-func (a *entryApplier) describeResource(c command.Command) string {
+func (a *auditDescriber) describeResource(c command.Command) string {
 	switch c := c.(type) {
 	case *command.SetWorkflow:
 		return "workflow " + c.Name + clause(", run as ", c.RunAs)
@@ -74,7 +81,7 @@ func (a *entryApplier) describeResource(c command.Command) string {
 			return describeSchedule(&s.ScheduleSpec, s.ResponsibleIdentity())
 		}
 	case *command.RevokeToken:
-		if t := a.tables.Token(c.ID); t != nil {
+		if t := a.catalog.Token(c.ID); t != nil {
 			return t.Kind + " token of " + t.Identity
 		}
 	case *command.RevokeJoinToken:
@@ -93,26 +100,26 @@ func (a *entryApplier) describeResource(c command.Command) string {
 	return ""
 }
 
-func (a *entryApplier) describeJobs(ids ...job.ID) string {
+func (a *auditDescriber) describeJobs(ids ...job.ID) string {
 	return describeRows(a, ids, a.tables.Jobs.Get, func(j *model.Job) (string, string) {
 		return j.Namespace, j.AuditSubject() + clause(", created by ", j.CreatedBy)
 	})
 }
 
-func (a *entryApplier) describeRuns(ids ...job.ID) string {
+func (a *auditDescriber) describeRuns(ids ...job.ID) string {
 	return describeRows(a, ids, a.tables.Runs.Get, func(r *model.Run) (string, string) {
 		return r.Namespace, r.AuditSubject() + clause(", created by ", r.CreatedBy)
 	})
 }
 
-func (a *entryApplier) describeBatches(ids ...job.ID) string {
+func (a *auditDescriber) describeBatches(ids ...job.ID) string {
 	return describeRows(a, ids, a.tables.Batches.Get, func(b *model.Batch) (string, string) {
 		return b.Namespace, "batch" + clause(" ", b.Description) + clause(", created by ", b.CreatedBy)
 	})
 }
 
 // describeRows joins the distinct descriptions of the first rows that are in the command's namespace.
-func describeRows[T any](a *entryApplier, ids []job.ID, get func(context.Context, job.ID) (*T, error), describe func(*T) (namespace, text string)) string {
+func describeRows[T any](a *auditDescriber, ids []job.ID, get func(context.Context, job.ID) (*T, error), describe func(*T) (namespace, text string)) string {
 	var texts []string
 	for _, id := range ids[:min(len(ids), maxDescribedRows)] {
 		row := load(get, id)
@@ -129,7 +136,7 @@ func describeRows[T any](a *entryApplier, ids []job.ID, get func(context.Context
 	return strings.Join(texts, "; ")
 }
 
-func (a *entryApplier) describeJoinToken(id string) string {
+func (a *auditDescriber) describeJoinToken(id string) string {
 	if t := a.tables.JoinToken(id); t != nil && t.Namespace == a.namespace {
 		return "join token" + clause(" created by ", t.CreatedBy)
 	}

@@ -1,95 +1,45 @@
 package fsm
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// createBatch creates a batch and its initial jobs.
-func (a *entryApplier) createBatch(c *command.CreateBatch, r *command.Result) *job.Error {
-	depth := 1
-	if c.Spec.Parent != 0 {
-		parent, err := a.requireAcceptingBatch(a.actor, c.Spec.Parent, c.CallerAttempt)
-		if err != nil {
-			return err
-		}
-		if depth = parent.Depth + 1; depth > job.MaxBatchDepth {
-			return job.Errorf(job.Conflict, "batch_too_deep", "batch %d is already at the maximum nesting depth of %d", parent.ID, parent.Depth).
-				WithHint("create the batch without a parent, or choose a parent that is less deeply nested")
-		}
-	}
-	b := &model.Batch{
-		ID: a.lastIssuedID + 1, Namespace: a.namespace, BatchSpec: c.Spec, State: job.BatchOpen,
-		CreatedAt: a.now, CreatedBy: a.actor, Depth: depth,
-	}
-	if !c.KeepOpen {
-		b.State, b.ClosedAt = job.BatchRunning, a.now
-	}
-	err := a.checkBatchJobs(b.ID, c.Jobs)
-	if err != nil {
-		return err
-	}
-	if err = a.admitBatch(c); err != nil {
-		return err
-	}
-	a.lastIssuedID++
-	a.insertBatch(b)
-	r.Jobs = make([]job.ID, len(c.Jobs))
-	for i := range c.Jobs {
-		s := &c.Jobs[i]
-		resolveItemDependencies(s, r.Jobs)
-		r.Jobs[i], _ = a.insertJob(s, 0, nil)
-	}
-	r.Job, r.AffectedCount = b.ID, len(r.Jobs)
-	return nil
+// batchApplier owns batches: it counts their jobs, ends them and creates their callbacks.
+type batchApplier struct {
+	*entryContext
+	rows        *tables.BatchTable
+	storedBytes *tables.StoredBytesTable
+
+	audit *auditLog
+	jobs  *jobStore
+
+	// unstoredBatch is a mutable copy of the batch being edited, or nil. Consecutive commands usually
+	// affect the same batch, so the copy is stored once instead of after every command.
+	unstoredBatch *model.Batch
+	endCheckQueue []job.ID // batches that the current command may have caused to finish
+	notifyCost    int      // the cost of the batches that this entry has edited (see maxNotifyCostPerEntry)
 }
 
-// checkBatchJobs validates the initial jobs of a new batch and sets their batch ID.
-//
-// It rejects a job whose idempotency key is already in use. Such a submission would return the
-// existing job instead of adding a job to the batch. The batch could then finish without waiting
-// for that job.
-func (a *entryApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) *job.Error {
-	seen := make(map[string]bool)    // idempotency keys of earlier items; used only for lookups
-	dedupIndexes := map[string]int{} // deduplication key to item index; used only for lookups
-	for i := range jobs {
-		s := &jobs[i]
-		s.Spec.Batch = batch
-		if err := cmp.Or(a.checkDedupAndDependencies(s, i), checkDedupKeyWithinRequest(dedupIndexes, i, &s.Spec)); err != nil {
-			return wrapBatchItemError(i, err)
-		}
-		if s.Spec.IdempotencyKey == "" {
-			continue
-		}
-		if _, err := a.findByIdempotencyKey(s); err != nil {
-			return wrapBatchItemError(i, err)
-		}
-		if seen[s.Spec.IdempotencyKey] {
-			return wrapBatchItemError(i, errIdempotencyKeyReused(s.Spec.IdempotencyKey))
-		}
-		seen[s.Spec.IdempotencyKey] = true
-	}
-	return nil
-}
-
-// insertBatch adds a new batch. If the batch has a parent, it increments the parent's count of
+// insert adds a new batch. If the batch has a parent, it increments the parent's count of
 // unfinished children.
-func (a *entryApplier) insertBatch(b *model.Batch) {
-	a.batches.storeEditedBatch()
-	a.batches.unstoredBatch = b
-	a.tables.Batches.AddToTotals(b, 1)
-	a.tables.StoredBytes.Add(b.Namespace, record.StoredBatchSize(b), false)
+func (a *batchApplier) insert(b *model.Batch) {
+	a.storeEditedBatch()
+	a.unstoredBatch = b
+	a.rows.AddToTotals(b, 1)
+	a.storedBytes.Add(b.Namespace, record.StoredBatchSize(b), false)
 	a.events.emitBatch(job.BatchSubmitted, b, b.Description)
-	a.batches.queueEndCheck(b)
+	a.queueEndCheck(b)
 	if b.Parent == 0 {
 		return
 	}
-	parent := a.batches.edit(b.Parent)
+	parent := a.edit(b.Parent)
 	if parent != nil {
 		parent.Batches.Unfinished++
 	}
@@ -101,7 +51,7 @@ func (a *entryApplier) insertBatch(b *model.Batch) {
 //
 // Any authorized caller may add to an open batch. Only the batch's own running jobs may add to a closed batch.
 // This is safe because a batch cannot end while one of its jobs is active.
-func (a *entryApplier) requireAcceptingBatch(caller string, id job.ID, from *command.AttemptRef) (*model.Batch, *job.Error) {
+func (a *batchApplier) requireAcceptingBatch(caller string, id job.ID, from *command.AttemptRef) (*model.Batch, *job.Error) {
 	b, err := a.requireBatch(id)
 	if err == nil {
 		err = a.checkMayAddToBatch(caller, b, from)
@@ -118,26 +68,12 @@ func (a *entryApplier) requireAcceptingBatch(caller string, id job.ID, from *com
 			WithHint("add jobs before closing the batch; after it is closed, only a running job in the batch can add jobs, " +
 				"and that job must pass its own ID as from_job")
 	}
-	j, err := a.requireCallerAttempt(from)
+	j, err := a.jobs.requireCallerAttempt(from)
 	if err == nil && j.Batch != id {
 		err = job.Errorf(job.Conflict, "batch_closed", "batch %d is closed, and job %d cannot add to it because the job is not in the batch", id, j.ID).
 			WithHint("set from_job to a running job in the batch")
 	}
 	return b, err
-}
-
-// requireCallerAttempt returns the running job that issued a command. It rejects the command if the
-// given attempt is not the job's active attempt. If at.Fence is zero, any active attempt of the job
-// is accepted.
-func (a *entryApplier) requireCallerAttempt(at *command.AttemptRef) (*model.Job, *job.Error) {
-	j, err := a.requireJob(at.Job)
-	if err != nil {
-		return nil, err
-	}
-	if j.Namespace != a.namespace {
-		return nil, job.ErrStaleFence
-	}
-	return a.requireAttempt(j.ID, cmp.Or(at.Fence, j.Fence))
 }
 
 func errNoBatch(id job.ID) *job.Error {
@@ -146,8 +82,8 @@ func errNoBatch(id job.ID) *job.Error {
 	return &e
 }
 
-// checkBatchAccepts rejects a submission to a batch that does not accept new jobs.
-func (a *entryApplier) checkBatchAccepts(c *command.Submit) *job.Error {
+// checkAccepts rejects a submission to a batch that does not accept new jobs.
+func (a *batchApplier) checkAccepts(c *command.Submit) *job.Error {
 	if c.Spec.Batch == 0 {
 		return nil
 	}
@@ -159,11 +95,11 @@ func (a *entryApplier) checkBatchAccepts(c *command.Submit) *job.Error {
 // existing job with the given ID. It returns a rejection if that job is not in the batch. Without
 // this check, the client would receive the job's ID and wrongly assume that the batch includes the
 // job.
-func (a *entryApplier) checkExistingJobInBatch(c *command.Submit, id job.ID) *job.Error {
+func (a *batchApplier) checkExistingJobInBatch(c *command.Submit, id job.ID) *job.Error {
 	if c.Spec.Batch == 0 {
 		return nil
 	}
-	j := a.findJob(id)
+	j := a.jobs.find(id)
 	if j != nil && j.Batch == c.Spec.Batch {
 		return nil
 	}
@@ -172,31 +108,31 @@ func (a *entryApplier) checkExistingJobInBatch(c *command.Submit, id job.ID) *jo
 }
 
 // requireBatch returns a batch in the command's namespace, or a rejection if there is none.
-func (a *entryApplier) requireBatch(id job.ID) (*model.Batch, *job.Error) {
-	b := a.batches.find(id)
-	if b == nil || b.Namespace != a.namespace || a.tables.InDeletedNamespace(b.Namespace, id) {
+func (a *batchApplier) requireBatch(id job.ID) (*model.Batch, *job.Error) {
+	b := a.find(id)
+	if b == nil || b.Namespace != a.namespace || a.catalog.InDeletedNamespace(b.Namespace, id) {
 		return nil, errNoBatch(id)
 	}
 	return b, nil
 }
 
 // closeBatch closes an open batch, so that it ends when its last job finishes.
-func (a *entryApplier) closeBatch(c *command.CloseBatch) *job.Error {
+func (a *batchApplier) closeBatch(c *command.CloseBatch) *job.Error {
 	old, err := a.requireBatch(c.Batch)
 	if err != nil || old.State != job.BatchOpen {
 		return err
 	}
-	b := a.batches.edit(c.Batch)
+	b := a.edit(c.Batch)
 	b.ClosedAt = a.now
-	a.batches.setState(b, job.BatchRunning)
+	a.setState(b, job.BatchRunning)
 	a.events.emitBatch(job.BatchClosed, b, "")
-	a.batches.queueEndCheck(b)
+	a.queueEndCheck(b)
 	return nil
 }
 
 // cancelBatch closes a batch permanently and marks it as cancelling. The leader then cancels its
 // jobs.
-func (a *entryApplier) cancelBatch(c *command.CancelBatch) *job.Error {
+func (a *batchApplier) cancelBatch(c *command.CancelBatch) *job.Error {
 	old, err := a.requireBatch(c.Batch)
 	switch {
 	case err != nil:
@@ -206,32 +142,32 @@ func (a *entryApplier) cancelBatch(c *command.CancelBatch) *job.Error {
 	case old.State.Ended():
 		return job.Errorf(job.Conflict, "batch_ended", "batch %d has already ended (state: %s)", c.Batch, old.State)
 	}
-	b := a.batches.edit(c.Batch)
+	b := a.edit(c.Batch)
 	if b.ClosedAt == 0 {
 		b.ClosedAt = a.now
 	}
 	b.CancelReason = c.Reason
-	a.batches.setState(b, job.BatchCancelling)
+	a.setState(b, job.BatchCancelling)
 	a.events.emitBatch(job.BatchCancelRequested, b, c.Reason)
-	a.batches.queueEndCheck(b)
+	a.queueEndCheck(b)
 	return nil
 }
 
 // deleteBatches deletes the listed batches that have ended. With c.AllNamespaces, it also deletes
 // unfinished batches whose namespace no longer exists.
-func (a *entryApplier) deleteBatches(c *command.DeleteBatches, r *command.Result) *job.Error {
-	a.batches.storeEditedBatch()
+func (a *batchApplier) deleteBatches(c *command.DeleteBatches, r *command.Result) *job.Error {
+	a.storeEditedBatch()
 	for _, id := range c.Batches {
-		b := load(a.tables.Batches.Get, id)
+		b := load(a.rows.Get, id)
 		if b == nil || !c.AllNamespaces && b.Namespace != a.namespace {
 			continue
 		}
-		if orphan := c.AllNamespaces && a.tables.InDeletedNamespace(b.Namespace, id); !orphan && (!b.State.Ended() || b.Unfinished() > 0) {
+		if orphan := c.AllNamespaces && a.catalog.InDeletedNamespace(b.Namespace, id); !orphan && (!b.State.Ended() || b.Unfinished() > 0) {
 			continue
 		}
-		a.tables.Batches.Remove(id)
-		a.tables.StoredBytes.Add(b.Namespace, -record.StoredBatchSize(b), false)
-		a.tables.Batches.AddToTotals(b, -1)
+		a.rows.Remove(id)
+		a.storedBytes.Add(b.Namespace, -record.StoredBatchSize(b), false)
+		a.rows.AddToTotals(b, -1)
 		if !a.predatesNamespace(b.Namespace, id) {
 			a.events.emitBatch(job.BatchDeleted, b, "")
 		}
@@ -239,4 +175,27 @@ func (a *entryApplier) deleteBatches(c *command.DeleteBatches, r *command.Result
 	}
 	r.Jobs = slices.Clone(c.Batches) // record the IDs in the result, so that a retry of the request gets the same list
 	return nil
+}
+
+// checkMayAddToBatch returns an error unless the named identity may add to b. The identity must be the
+// batch's creator, have Operate for the whole namespace, or act for a running job in the batch.
+//
+// A fencing token does not prove that a request comes from a job, because every viewer can read it. The
+// identity must also be allowed to execute the job as an agent, or to act on it.
+func (a *batchApplier) checkMayAddToBatch(name string, b *model.Batch, from *command.AttemptRef) *job.Error {
+	p := a.principalNamed(name)
+	if name == b.CreatedBy || a.operatesNamespace(p) {
+		return nil
+	}
+	if from != nil && from.Fence != 0 {
+		j, err := a.jobs.requireCallerAttempt(from)
+		if err != nil {
+			return err
+		}
+		if t := access.JobTarget(j.Namespace, j.Spec); j.Batch == b.ID && (p.Can(access.ConnectAgent, t) || p.CheckOwned(t, j.CreatedBy) == nil) {
+			return nil
+		}
+	}
+	return p.Denied(access.Operate, access.Target{Namespace: a.namespace}).
+		WithHint("another identity created batch %d; a running job of the batch can add to it by passing from_job and fence, with a token that has the agent and submitter roles", b.ID)
 }

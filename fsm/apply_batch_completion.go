@@ -10,15 +10,15 @@ import (
 
 // The log entry that finishes the last job of a batch also ends the batch and creates its callback
 // jobs. Callbacks are therefore created exactly once, without polling. To detect the last job,
-// countJobInBatch is called for every state change of a job in a batch.
+// countJob is called for every state change of a job in a batch.
 
-// countJobInBatch updates a batch's per-state job counts when a job changes from old to next. For a
-// new job, old is nil. If the batch has ended and been deleted, countJobInBatch does nothing.
-func (a *entryApplier) countJobInBatch(old, next *model.Job) {
+// countJob updates a batch's per-state job counts when a job changes from old to next. For a
+// new job, old is nil. If the batch has ended and been deleted, countJob does nothing.
+func (a *batchApplier) countJob(old, next *model.Job) {
 	if next.Batch == 0 {
 		return
 	}
-	b := a.batches.edit(next.Batch)
+	b := a.edit(next.Batch)
 	if b == nil {
 		return
 	}
@@ -27,24 +27,24 @@ func (a *entryApplier) countJobInBatch(old, next *model.Job) {
 	}
 	b.Jobs[next.State]++
 	if next.State.Terminal() {
-		a.batches.queueEndCheck(b)
+		a.queueEndCheck(b)
 	}
 }
 
-// endFinishedBatches ends the batches whose last job or child batch finished during the current
+// endFinished ends the batches whose last job or child batch finished during the current
 // command. Ending a batch may in turn end its parent, up to job.MaxBatchDepth levels.
-func (a *entryApplier) endFinishedBatches() {
-	for i := 0; i < len(a.batches.endCheckQueue); i++ {
-		a.endBatchIfFinished(a.batches.endCheckQueue[i])
+func (a *batchApplier) endFinished() {
+	for i := 0; i < len(a.endCheckQueue); i++ {
+		a.endBatchIfFinished(a.endCheckQueue[i])
 	}
-	a.batches.endCheckQueue = a.batches.endCheckQueue[:0]
+	a.endCheckQueue = a.endCheckQueue[:0]
 }
 
 // endBatchIfFinished ends a closed batch if all its jobs and child batches have finished. It also
 // handles a batch that has already failed: if all the failed jobs have since been retried
 // successfully, the batch ends again, this time as succeeded.
-func (a *entryApplier) endBatchIfFinished(id job.ID) {
-	old := a.batches.find(id)
+func (a *batchApplier) endBatchIfFinished(id job.ID) {
+	old := a.find(id)
 	if old == nil || old.State == job.BatchOpen || old.Unfinished() > 0 {
 		return
 	}
@@ -61,8 +61,8 @@ func (a *entryApplier) endBatchIfFinished(id job.ID) {
 		return
 	}
 	first := !old.State.Ended()
-	b := a.batches.edit(id)
-	a.batches.setState(b, next)
+	b := a.edit(id)
+	a.setState(b, next)
 	if first {
 		b.FinishedAt = a.now
 	}
@@ -71,7 +71,7 @@ func (a *entryApplier) endBatchIfFinished(id job.ID) {
 	for _, t := range callbacks {
 		a.createCallback(b, t)
 	}
-	a.batches.countEndInParent(b, first)
+	a.countEndInParent(b, first)
 }
 
 // reserveCallbackJobIDs selects the callbacks to run now that batch b has ended, and returns their
@@ -83,7 +83,7 @@ func (a *entryApplier) endBatchIfFinished(id job.ID) {
 //
 // The parameter "first" is false if b failed earlier and has now succeeded after retries. In that
 // case, only the OnSuccess callback runs.
-func (a *entryApplier) reserveCallbackJobIDs(b *model.Batch, first bool) (list []*model.Template) {
+func (a *batchApplier) reserveCallbackJobIDs(b *model.Batch, first bool) (list []*model.Template) {
 	succeeded := b.State == job.BatchSucceeded
 	for _, x := range [...]struct {
 		now      bool
@@ -96,7 +96,7 @@ func (a *entryApplier) reserveCallbackJobIDs(b *model.Batch, first bool) (list [
 	} {
 		if x.now && x.template != nil {
 			list = append(list, x.template)
-			*x.id = a.lastIssuedID + job.ID(len(list))
+			*x.id = *a.lastID + job.ID(len(list))
 		}
 	}
 	return list
@@ -107,17 +107,17 @@ func (a *entryApplier) reserveCallbackJobIDs(b *model.Batch, first bool) (list [
 // the parent.
 //
 // If the batch's creator may no longer submit the callback, the job is created in the failed state.
-func (a *entryApplier) createCallback(b *model.Batch, t *model.Template) {
-	j := a.newJobFromTemplate(b.Namespace, t, t.CreatedBy)
+func (a *batchApplier) createCallback(b *model.Batch, t *model.Template) {
+	j := a.jobs.newFromTemplate(b.Namespace, t, t.CreatedBy)
 	j.CallbackOf, j.MutableSpec().Batch = b.ID, b.Parent
 	denied := a.principalNamed(t.CreatedBy).CheckTemplate(b.Namespace, t, a.typeDefaults(b.Namespace, t.Type))
 	if denied != nil {
 		j.State, j.FinishedAt, j.Error = job.Failed, a.now, &job.Failure{Kind: denied.Code, Message: denied.Message}
 	}
-	a.countJobInBatch(nil, j)
-	a.insertJobRow(j)
+	a.countJob(nil, j)
+	a.jobs.insert(j)
 	a.events.emitJob(job.JobSubmitted, j)
-	a.auditNewJob(j, nil)
+	a.audit.recordNewJob(j, nil)
 	if denied != nil {
 		a.events.emitJob(job.JobFailed, j).Detail = record.TruncateEventDetail(denied.Message)
 	}

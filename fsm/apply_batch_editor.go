@@ -2,66 +2,55 @@ package fsm
 
 import (
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// batchEditor modifies batches during one log entry. Consecutive commands usually affect the same
-// batch. The editor therefore keeps a mutable copy of one batch and stores the copy once, instead
-// of after every command.
-type batchEditor struct {
-	table         *tables.BatchTable
-	unstoredBatch *model.Batch // the batch being edited, or nil
-	endCheckQueue []job.ID     // batches that the current command may have caused to finish
-	notifyCost    int          // memory cost of the batches that this entry has edited; see maxNotifyCostPerEntry
-}
-
 // find returns a batch for reading, or nil if it does not exist.
-func (e *batchEditor) find(id job.ID) *model.Batch {
-	if e.unstoredBatch != nil && e.unstoredBatch.ID == id {
-		return e.unstoredBatch
+func (a *batchApplier) find(id job.ID) *model.Batch {
+	if a.unstoredBatch != nil && a.unstoredBatch.ID == id {
+		return a.unstoredBatch
 	}
-	return load(e.table.Get, id)
+	return load(a.rows.Get, id)
 }
 
 // edit returns a mutable copy of a batch, or nil if it does not exist. The copy is valid until edit
 // is called for another batch.
-func (e *batchEditor) edit(id job.ID) *model.Batch {
-	if e.unstoredBatch != nil && e.unstoredBatch.ID == id {
-		return e.unstoredBatch
+func (a *batchApplier) edit(id job.ID) *model.Batch {
+	if a.unstoredBatch != nil && a.unstoredBatch.ID == id {
+		return a.unstoredBatch
 	}
-	old := load(e.table.Get, id)
+	old := load(a.rows.Get, id)
 	if old == nil {
 		return nil
 	}
-	e.storeEditedBatch()
-	e.unstoredBatch = new(*old)
-	e.notifyCost += 2 * record.BatchSize(old) / bytesPerNotifyCost // count the size twice: once for the batch's row and once for its callbacks
-	return e.unstoredBatch
+	a.storeEditedBatch()
+	a.unstoredBatch = new(*old)
+	a.notifyCost += 2 * record.BatchSize(old) / bytesPerNotifyCost // count the size twice: once for the batch's row and once for its callbacks
+	return a.unstoredBatch
 }
 
 // storeEditedBatch writes the batch being edited, if any, to the table.
-func (e *batchEditor) storeEditedBatch() {
-	if e.unstoredBatch != nil {
-		e.table.Put(e.unstoredBatch.ID, e.unstoredBatch)
-		e.unstoredBatch = nil
+func (a *batchApplier) storeEditedBatch() {
+	if a.unstoredBatch != nil {
+		a.rows.Put(a.unstoredBatch.ID, a.unstoredBatch)
+		a.unstoredBatch = nil
 	}
 }
 
 // setState changes the state of b and updates the table's totals. b must be a copy returned by
-// e.edit.
-func (e *batchEditor) setState(b *model.Batch, next job.BatchState) {
-	e.table.AddToTotals(b, -1)
+// a.edit.
+func (a *batchApplier) setState(b *model.Batch, next job.BatchState) {
+	a.rows.AddToTotals(b, -1)
 	b.State = next
-	e.table.AddToTotals(b, 1)
+	a.rows.AddToTotals(b, 1)
 }
 
 // queueEndCheck queues a batch so that, after the current command, the state machine checks whether
 // the batch has ended.
-func (e *batchEditor) queueEndCheck(b *model.Batch) {
+func (a *batchApplier) queueEndCheck(b *model.Batch) {
 	if b.State != job.BatchOpen && b.Unfinished() == 0 {
-		e.endCheckQueue = append(e.endCheckQueue, b.ID)
+		a.endCheckQueue = append(a.endCheckQueue, b.ID)
 	}
 }
 
@@ -71,11 +60,11 @@ func (e *batchEditor) queueEndCheck(b *model.Batch) {
 // A batch can end twice: it fails, and later succeeds after its failed jobs are retried. For the
 // second end, pass false as the last argument. The batch is then subtracted from the parent's count
 // of failed children.
-func (e *batchEditor) countEndInParent(b *model.Batch, first bool) {
+func (a *batchApplier) countEndInParent(b *model.Batch, first bool) {
 	if b.Parent == 0 {
 		return
 	}
-	p := e.edit(b.Parent)
+	p := a.edit(b.Parent)
 	if p == nil {
 		return
 	}
@@ -89,5 +78,5 @@ func (e *batchEditor) countEndInParent(b *model.Batch, first bool) {
 	} else {
 		p.Batches.Failed++
 	}
-	e.queueEndCheck(p)
+	a.queueEndCheck(p)
 }

@@ -6,28 +6,37 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func (a *entryApplier) setChannel(c *command.SetChannel, r *command.Result) *job.Error {
+// channelApplier owns notification channels.
+type channelApplier struct {
+	*entryContext
+	rows table[model.Channel]
+
+	owners *ownerApplier
+	alerts *alertApplier
+}
+
+func (a *channelApplier) setChannel(c *command.SetChannel, r *command.Result) *job.Error {
 	next := &model.Channel{Namespace: a.namespace, Name: c.Name, ChannelSpec: c.Spec, UpdatedAt: a.now, UpdatedBy: a.actor}
 	if len(next.To) == 0 {
 		next.To = nil
 	}
-	r.Existing = a.tables.Channels.Row(next.Key()) != nil
-	if !r.Existing && countInNamespace(a.tables.Channels, a.namespace) >= job.MaxChannelsPerNamespace {
+	r.Existing = a.rows.Row(next.Key()) != nil
+	if !r.Existing && countInNamespace(a.rows, a.namespace) >= job.MaxChannelsPerNamespace {
 		return errTooMany("channel", job.MaxChannelsPerNamespace)
 	}
-	a.tables.Channels.Put(next.Key(), next)
+	a.rows.Put(next.Key(), next)
 	return nil
 }
 
-func (a *entryApplier) deleteChannel(c *command.DeleteChannel) *job.Error {
+func (a *channelApplier) deleteChannel(c *command.DeleteChannel) *job.Error {
 	key := a.namespacedKey(c.Name)
-	if a.tables.Channels.Row(key) == nil {
+	if a.rows.Row(key) == nil {
 		return model.ErrNoChannel(c.Name)
 	}
-	if err := a.checkChannelUnused(c.Name); err != nil {
+	if err := a.alerts.checkChannelUnused(c.Name); err != nil {
 		return err
 	}
-	a.tables.Channels.Remove(key)
-	a.removeOwner("channel", a.namespace, c.Name)
+	a.rows.Remove(key)
+	a.owners.remove("channel", a.namespace, c.Name)
 	return nil
 }

@@ -5,10 +5,24 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
+
+// deduplicator matches a submission to an existing unique, debounced or collecting job. Its keys are
+// stored in the same table as idempotency keys. A key exists only while a job holds it, and the job
+// records the key in Relations.DedupKey.
+type deduplicator struct {
+	*entryContext
+	keys *tables.KeyTable
+
+	audit *auditLog
+	jobs  *jobStore
+
+	reacquireQueue []job.ID // unique jobs that may get their keys back after the current command
+}
 
 func errNotUnique(id job.ID, format string, args ...any) *job.Error {
 	e := job.Errorf(job.Conflict, "not_unique", "job %d has the same unique key and %s", id, fmt.Sprintf(format, args...)).
@@ -18,8 +32,8 @@ func errNotUnique(id job.ID, format string, args ...any) *job.Error {
 }
 
 // errUniqueKeyHeld is like errNotUnique, but identifies the holder only if the actor may view it.
-func (a *entryApplier) errUniqueKeyHeld(holder job.ID, effect string) *job.Error {
-	j := a.findJob(holder)
+func (a *deduplicator) errUniqueKeyHeld(holder job.ID, effect string) *job.Error {
+	j := a.jobs.find(holder)
 	if p := a.principalNamed(a.actor); j != nil && !p.Can(access.View, access.JobTarget(j.Namespace, j.Spec)) {
 		return errKeyHeldByOther(p, "unique key")
 	}
@@ -28,8 +42,8 @@ func (a *entryApplier) errUniqueKeyHeld(holder job.ID, effect string) *job.Error
 
 // checkUniqueConflict rejects a submission that duplicates a unique job and cannot be merged into
 // it. It also rejects any duplicate of a job that the submitter may not act on.
-func (a *entryApplier) checkUniqueConflict(s *model.Spec) *job.Error {
-	id := a.dedup.jobHoldingKey(a.namespace, s)
+func (a *deduplicator) checkUniqueConflict(s *model.Spec) *job.Error {
+	id := a.jobHoldingKey(a.namespace, s)
 	if id == 0 {
 		return nil
 	}
@@ -42,7 +56,7 @@ func (a *entryApplier) checkUniqueConflict(s *model.Spec) *job.Error {
 	if s.Unique.OnConflict == job.ConflictReject {
 		return errNotUnique(id, "blocks this submission")
 	}
-	j := a.findJob(id)
+	j := a.jobs.find(id)
 	switch {
 	case j == nil:
 		return nil
@@ -68,15 +82,15 @@ type duplicateMatch struct {
 
 // findDuplicate determines how an accepted submission is deduplicated. It does not modify any
 // state.
-func (a *entryApplier) findDuplicate(s *model.Spec) (m duplicateMatch) {
-	id := a.dedup.jobHoldingKey(a.namespace, s)
+func (a *deduplicator) findDuplicate(s *model.Spec) (m duplicateMatch) {
+	id := a.jobHoldingKey(a.namespace, s)
 	if id == 0 {
 		return m
 	}
 	if u := s.Unique; u != nil && u.OnConflict != job.ConflictReplace {
 		return duplicateMatch{existingID: id, outcome: job.DedupReturned}
 	}
-	old := a.findJob(id)
+	old := a.jobs.find(id)
 	switch {
 	case old == nil || s.Collect != nil && old.Collected == nil:
 		return m
@@ -96,7 +110,7 @@ func (a *entryApplier) findDuplicate(s *model.Spec) (m duplicateMatch) {
 //
 // In some cases the new job must wait for the existing job to finish. mergeIntoDuplicate then
 // returns the existing job's ID as the predecessor.
-func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) (predecessor job.ID) {
+func (a *deduplicator) mergeIntoDuplicate(c *command.Submit, r *command.Result) (predecessor job.ID) {
 	m := a.findDuplicate(&c.Spec)
 	if m.existingID == 0 {
 		return 0
@@ -107,13 +121,13 @@ func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) 
 		if !a.collectPayload(m.existingJob, c.Spec.Payload) {
 			return 0
 		}
-		a.auditChangedJob(m.existingJob, c.Spec.CreatedBy)
+		a.audit.recordChangedJob(m.existingJob, c.Spec.CreatedBy)
 	case job.DedupReplaced, job.DedupDebounced:
 		a.replaceJob(m.existingJob, c)
 	default:
 		j := new(*m.existingJob)
-		a.dedup.release(j) // the new job takes over the key
-		a.putJobRow(m.existingJob, j)
+		a.release(j) // the new job takes over the key
+		a.jobs.put(m.existingJob, j)
 		return j.ID
 	}
 	r.Job, r.Existing, r.DedupOutcome = m.existingID, true, m.outcome
@@ -125,8 +139,8 @@ func (a *entryApplier) mergeIntoDuplicate(c *command.Submit, r *command.Result) 
 // paused job stays paused. A unique job also keeps its original Unique.States and Unique.Period.
 //
 // The job must not have saved progress. It keeps its stored signals, which were sent to its ID.
-func (a *entryApplier) replaceJob(old *model.Job, c *command.Submit) {
-	a.resolveDelays(c)
+func (a *deduplicator) replaceJob(old *model.Job, c *command.Submit) {
+	a.jobs.resolveDelays(c)
 	j := new(*old)
 	spec := c.Spec
 	spec.IdempotencyKey, spec.DependsOn, spec.Batch = old.IdempotencyKey, old.DependsOn, old.Batch
@@ -146,10 +160,10 @@ func (a *entryApplier) replaceJob(old *model.Job, c *command.Submit) {
 	case j.RunAt > a.leaderClock:
 		j.State, j.ReadyAt = job.Scheduled, j.RunAt
 	case old.State != job.Pending || old.Priority != j.Priority:
-		a.makeReadyUnlessPaused(j)
+		a.jobs.makeReadyUnlessPaused(j)
 	}
-	a.storeJob(old, j)
-	a.auditChangedJob(j, j.CreatedBy)
+	a.jobs.store(old, j)
+	a.audit.recordChangedJob(j, j.CreatedBy)
 	e := a.events.emitJob(job.JobMerged, j)
 	e.Detail = "replaced by a newer submission"
 	if j.Queue != old.Queue {
@@ -162,7 +176,7 @@ func (a *entryApplier) replaceJob(old *model.Job, c *command.Submit) {
 //
 // collectPayload returns false if the payload would make the job exceed the size limit. The job
 // then becomes ready with the payloads that it already has.
-func (a *entryApplier) collectPayload(old *model.Job, payload job.JSON) bool {
+func (a *deduplicator) collectPayload(old *model.Job, payload job.JSON) bool {
 	j := new(*old)
 	got := *old.Collected
 	size, fits := collectedPayloadSize(old, payload)
@@ -173,12 +187,12 @@ func (a *entryApplier) collectPayload(old *model.Job, payload job.JSON) bool {
 	n := len(got.Payloads)
 	full := !fits || old.Collect == nil || n >= old.Collect.Max
 	if full {
-		if a.makeReadyUnlessPaused(j); j.Paused != nil { // the job is full, so it must stop collecting payloads even if a pause keeps it scheduled
-			a.dedup.release(j)
+		if a.jobs.makeReadyUnlessPaused(j); j.Paused != nil { // the job is full, so it must stop collecting payloads even if a pause keeps it scheduled
+			a.release(j)
 			j.MutableSpec().Payload, j.Collected = record.CollectedPayload(j.Collected), nil
 		}
 	}
-	a.storeJob(old, j)
+	a.jobs.store(old, j)
 	if fits {
 		e := a.events.emitJob(job.JobMerged, j)
 		e.Detail = fmt.Sprintf("collected %d payloads", n)
@@ -199,9 +213,20 @@ func collectedPayloadSize(j *model.Job, payload job.JSON) (size int, fits bool) 
 
 // startCollecting schedules the new job j to wait for more payloads. The job's own payload becomes
 // the first one collected.
-func (a *entryApplier) startCollecting(j *model.Job) {
+func (a *deduplicator) startCollecting(j *model.Job) {
 	first := record.JSONOrNull(j.Payload)
 	j.Collected = &model.Collected{Payloads: []job.JSON{first}, Bytes: len(first) + 2}
 	j.MutableSpec().Payload = nil
 	j.State, j.ReadyAt = job.Scheduled, a.leaderClock.Add(j.Collect.Wait)
+}
+
+// startDebounceOrCollect schedules a new debounced or collecting job to wait for more submissions.
+// j must not have been stored yet.
+func (a *deduplicator) startDebounceOrCollect(j *model.Job) {
+	switch {
+	case j.Collect != nil:
+		a.startCollecting(j)
+	case j.Debounce != nil:
+		j.State, j.ReadyAt = job.Scheduled, a.leaderClock.Add(j.Debounce.Wait)
+	}
 }

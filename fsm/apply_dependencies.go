@@ -12,6 +12,16 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// dependencyApplier links jobs to their dependencies, and releases or fails them when those finish.
+type dependencyApplier struct {
+	*entryContext
+	jobs    *jobStore
+	dedup   *deduplicator
+	batches *batchApplier
+
+	dependencyWork
+}
+
 // A job with dependencies stays in the scheduled state, without a start time, until every
 // dependency is satisfied. The link is stored in both directions. The waiting job lists its
 // dependencies in WaitingFor, and each dependency lists the waiting job in Relations.Dependents.
@@ -29,13 +39,12 @@ const (
 // maxDependencyCacheBytes limits the size of the dependencies that one log entry keeps loaded.
 const maxDependencyCacheBytes = MaxRelatedBytes + 1<<20
 
-// pendingSideEffects tracks the updates to related jobs that remain to be applied after a command.
-type pendingSideEffects struct {
+// dependencyWork is the state of dependencyApplier during one log entry.
+type dependencyWork struct {
 	finishedWithDependents []job.ID // finished jobs whose dependents must be notified
 	pendingUnlinks         []pendingDependencyCleanup
-	dedupReacquireQueue    []job.ID // unique jobs that may reacquire their deduplication keys
-	notifyCostInEntry      int      // cost incurred by this entry so far; see maxNotifyCostPerEntry
-	notifyingDependencyID  job.ID   // the finished job whose dependents are being notified
+	notifyCostInEntry      int    // cost incurred by this entry so far; see maxNotifyCostPerEntry
+	notifyingDependencyID  job.ID // the finished job whose dependents are being notified
 
 	// dependencyCache holds the dependencies that this entry has loaded, and dependencyCacheBytes is their size.
 	dependencyCache      map[job.ID]*model.Job
@@ -51,18 +60,9 @@ type pendingDependencyCleanup struct {
 	skipDependencyID job.ID
 }
 
-// updateRelations updates a job's collected payloads, deduplication key and dependency links when
-// its state changes. next must not have been stored yet.
-func (a *entryApplier) updateRelations(old, next *model.Job) {
-	if next.Collected != nil && next.State != job.Scheduled {
-		next.MutableSpec().Payload, next.Collected = record.CollectedPayload(next.Collected), nil
-	}
-	switch {
-	case hasDedupKey(next) && !retainsDedupKey(next):
-		a.dedup.release(next)
-	case hasReleasedUniqueKey(next) && retainsDedupKey(next):
-		a.dedupReacquireQueue = append(a.dedupReacquireQueue, next.ID)
-	}
+// trackJob updates a job's dependency links when its state changes. next must not have been
+// stored yet.
+func (a *dependencyApplier) trackJob(old, next *model.Job) {
 	if len(old.WaitingFor) > 0 && old.State == job.Scheduled && next.State != job.Scheduled {
 		a.pendingUnlinks = append(a.pendingUnlinks, pendingDependencyCleanup{next.ID, old.WaitingFor, a.notifyingDependencyID})
 		if !next.State.Terminal() {
@@ -80,35 +80,30 @@ func (a *entryApplier) updateRelations(old, next *model.Job) {
 	}
 }
 
-// drainRelationUpdates processes the queues in pendingSideEffects until they are empty.
-func (a *entryApplier) drainRelationUpdates() {
+// drainRelationUpdates applies the queued updates to related jobs, and the updates that those cause.
+func (a *dependencyApplier) drainRelationUpdates() {
 	for {
-		switch {
-		case len(a.pendingUnlinks) > 0:
-			u := a.pendingUnlinks[0]
-			a.pendingUnlinks = a.pendingUnlinks[1:]
+		for _, u := range a.pendingUnlinks {
 			a.unlinkDependent(u)
-		case len(a.dedupReacquireQueue) > 0:
-			id := a.dedupReacquireQueue[0]
-			a.dedupReacquireQueue = a.dedupReacquireQueue[1:]
-			a.reacquireDedupKey(id)
-		case len(a.finishedWithDependents) > 0:
-			id := a.finishedWithDependents[0]
-			a.finishedWithDependents = a.finishedWithDependents[1:]
-			a.notifyDependents(id)
-		default:
+		}
+		a.pendingUnlinks = nil
+		a.dedup.reacquireQueuedKeys()
+		if len(a.finishedWithDependents) == 0 {
 			return
 		}
+		id := a.finishedWithDependents[0]
+		a.finishedWithDependents = a.finishedWithDependents[1:]
+		a.notifyDependents(id)
 	}
 }
 
 // unlinkDependent removes a job from the list of dependents of each job that it depended on.
-func (a *entryApplier) unlinkDependent(u pendingDependencyCleanup) {
+func (a *dependencyApplier) unlinkDependent(u pendingDependencyCleanup) {
 	for _, id := range u.dependencies {
 		if id == u.skipDependencyID {
 			continue
 		}
-		old := a.findJob(id)
+		old := a.jobs.find(id)
 		if old == nil || !old.HasDependents() {
 			continue
 		}
@@ -116,31 +111,16 @@ func (a *entryApplier) unlinkDependent(u pendingDependencyCleanup) {
 		relations.Dependents, relations.DependentsAwaitingRetry = withoutID(relations.Dependents, u.dependentID), withoutID(relations.DependentsAwaitingRetry, u.dependentID)
 		a.storeRelations(old, relations)
 		if old.Unique != nil {
-			a.dedupReacquireQueue = append(a.dedupReacquireQueue, id) // the dependent may have taken this job's deduplication key, so this job may need to reacquire it
+			a.dedup.queueReacquire(id) // the dependent may have taken this job's deduplication key, so this job may need to reacquire it
 		}
 	}
 }
 
 // storeRelations stores a new version of a job in which only Relations has changed.
-func (a *entryApplier) storeRelations(old *model.Job, relations model.Relations) {
+func (a *dependencyApplier) storeRelations(old *model.Job, relations model.Relations) {
 	j := new(*old)
 	model.SetRelations(j, relations)
-	a.putJobRow(old, j)
-}
-
-// reacquireDedupKey gives a unique job its deduplication key back. It does nothing if another job
-// now holds the key.
-func (a *entryApplier) reacquireDedupKey(id job.ID) {
-	old := a.findJob(id)
-	if old == nil || hasDedupKey(old) || !retainsDedupKey(old) {
-		return
-	}
-	if other := a.dedup.jobHoldingKey(old.Namespace, old.Spec); other != 0 {
-		return
-	}
-	j := new(*old)
-	a.dedup.acquire(j)
-	a.putJobRow(old, j)
+	a.jobs.put(old, j)
 }
 
 // notifyDependents updates the jobs that depend on a finished job.
@@ -148,8 +128,8 @@ func (a *entryApplier) reacquireDedupKey(id job.ID) {
 // One log entry may do only a limited amount of this work (see maxNotifyCostPerEntry). If the limit
 // is reached, notifyDependents stops and emits an event. The leader then proposes command.NotifyDependents
 // to notify the remaining dependents.
-func (a *entryApplier) notifyDependents(id job.ID) {
-	done := a.findJob(id)
+func (a *dependencyApplier) notifyDependents(id job.ID) {
+	done := a.jobs.find(id)
 	if done == nil || !done.NotifyingDependents() {
 		return
 	}
@@ -159,7 +139,7 @@ func (a *entryApplier) notifyDependents(id job.ID) {
 		next := relations.Dependents[0]
 		relations.Dependents = relations.Dependents[1:]
 		waits := a.notifyDependent(next, done)
-		a.endFinishedBatches() // inside the loop, so that their cost counts toward maxNotifyCostPerEntry
+		a.batches.endFinished() // inside the loop, so that their cost counts toward maxNotifyCostPerEntry
 		if waits {
 			relations.DependentsAwaitingRetry = append(relations.DependentsAwaitingRetry, next)
 		}
@@ -171,14 +151,14 @@ func (a *entryApplier) notifyDependents(id job.ID) {
 		j.EventIndexes = appendEventIndex(j.EventIndexes, a.index)
 		a.events.emitJob(job.JobReleasingDependents, j).Detail = fmt.Sprintf("%d dependent jobs remain to be notified", rest)
 	}
-	a.putJobRow(done, j)
+	a.jobs.put(done, j)
 }
 
 // notifyDependent updates the job with the given ID after one of its dependencies has finished. The
 // "done" argument is that dependency. notifyDependent returns true if the job must keep waiting,
 // because the dependency did not succeed and has to be retried first.
-func (a *entryApplier) notifyDependent(id job.ID, done *model.Job) (waits bool) {
-	old := a.findJob(id)
+func (a *dependencyApplier) notifyDependent(id job.ID, done *model.Job) (waits bool) {
+	old := a.jobs.find(id)
 	if old == nil || !model.TransitionAllowed(old.State, model.ActMakeReady, job.Pending) || !slices.Contains(old.WaitingFor, done.ID) {
 		return false
 	}
@@ -206,11 +186,11 @@ func (a *entryApplier) notifyDependent(id job.ID, done *model.Job) (waits bool) 
 			j.ReadyAt = j.RunAt
 			break
 		}
-		if a.makeReadyUnlessPaused(j); j.State == job.Pending {
+		if a.jobs.makeReadyUnlessPaused(j); j.State == job.Pending {
 			event = job.JobReady
 		}
 	}
-	a.storeJob(old, j)
+	a.jobs.store(old, j)
 	a.events.emitJob(event, j).Detail = text
 	return waits
 }
@@ -248,24 +228,24 @@ func statusOfDependency(on *model.Job, s *model.Spec) dependencyStatus {
 
 // failByDependency marks j as failed because a dependency finished unsuccessfully. j must not have
 // been stored yet.
-func (a *entryApplier) failByDependency(j, on *model.Job) {
+func (a *dependencyApplier) failByDependency(j, on *model.Job) {
 	j.State, j.FinishedAt = job.Failed, a.now
 	j.Error = &job.Failure{Kind: "dependency", Message: fmt.Sprintf("dependency job %d did not complete (state: %s)", on.ID, on.State)}
 }
 
-// loadDependency is like findJob, but also keeps the loaded rows in dependencyCache until the end
+// loadDependency is like jobStore.find, but also keeps the loaded rows in dependencyCache until the end
 // of the entry. The jobs of a batch may share more dependencies than fit in the row cache. Without
 // dependencyCache, those dependencies would be loaded again for every job in the batch.
-func (a *entryApplier) loadDependency(id job.ID) *model.Job {
+func (a *dependencyApplier) loadDependency(id job.ID) *model.Job {
 	// Check the row cache before dependencyCache. If this log entry has changed or deleted the job,
 	// only the row cache reflects that change.
-	if j, ok := a.tables.Jobs.Peek(id); ok {
+	if j, ok := a.jobs.peek(id); ok {
 		return j
 	}
 	if j := a.dependencyCache[id]; j != nil {
 		return j
 	}
-	j := a.findJob(id)
+	j := a.jobs.find(id)
 	if j != nil && a.dependencyCacheBytes <= maxDependencyCacheBytes {
 		if a.dependencyCache == nil {
 			a.dependencyCache = map[job.ID]*model.Job{}
@@ -276,9 +256,9 @@ func (a *entryApplier) loadDependency(id job.ID) *model.Job {
 	return j
 }
 
-// pendingDependencies returns the listed dependencies that are not yet satisfied. Its second result
+// pending returns the listed dependencies that are not yet satisfied. Its second result
 // is the first dependency whose outcome must make the dependent job fail, or nil if there is none.
-func (a *entryApplier) pendingDependencies(s *model.Spec, on []job.ID) (waits []*model.Job, failed *model.Job) {
+func (a *dependencyApplier) pending(s *model.Spec, on []job.ID) (waits []*model.Job, failed *model.Job) {
 	for _, id := range on {
 		j := a.loadDependency(id)
 		switch statusOfDependency(j, s) {
@@ -293,12 +273,12 @@ func (a *entryApplier) pendingDependencies(s *model.Spec, on []job.ID) (waits []
 	return waits, failed
 }
 
-// linkDependencies makes j wait for the listed jobs. Call it before j is stored.
+// link makes j wait for the listed jobs. Call it before j is stored.
 //
 // The last argument is true if j is being retried. In that case, j does not fail because of a
 // failed dependency. It waits instead, because the dependency may be retried too.
-func (a *entryApplier) linkDependencies(j *model.Job, on []job.ID, again bool) {
-	waits, failed := a.pendingDependencies(j.Spec, on)
+func (a *dependencyApplier) link(j *model.Job, on []job.ID, again bool) {
+	waits, failed := a.pending(j.Spec, on)
 	if again {
 		failed = nil
 	}
@@ -329,38 +309,12 @@ func jobIDs(jobs []*model.Job) (ids []job.ID) {
 	return ids
 }
 
-// linkNewJob sets up the dependencies and deduplication of the new job j, which must not have been
-// stored yet:
-//   - It makes j wait for its dependencies. The parameter "done" lists the dependencies that are
-//     known to have completed, which are skipped.
-//   - If predecessor is nonzero, it makes j wait for that job too.
-//   - If j uses debouncing or collecting, it starts the waiting period.
-//   - If j is deduplicated, it acquires j's deduplication key.
-func (a *entryApplier) linkNewJob(j *model.Job, predecessor job.ID, done []job.ID) {
-	a.linkDependencies(j, record.JobsToWaitFor(j.Spec, predecessor, done), false)
-	a.startDebounceOrCollect(j)
-	if j.Deduplicates() && retainsDedupKey(j) {
-		a.dedup.acquire(j)
-	}
-}
-
-// startDebounceOrCollect schedules a new debounced or collecting job to wait for more submissions.
-// j must not have been stored yet.
-func (a *entryApplier) startDebounceOrCollect(j *model.Job) {
-	switch {
-	case j.Collect != nil:
-		a.startCollecting(j)
-	case j.Debounce != nil:
-		j.State, j.ReadyAt = job.Scheduled, a.leaderClock.Add(j.Debounce.Wait)
-	}
-}
-
-// checkDependencies rejects a submission that depends on an unknown job, or on a job that has too
+// check rejects a submission that depends on an unknown job, or on a job that has too
 // many dependents.
 //
 // A submission may also depend on earlier items of the same request. itemIndex is the submission's
 // own position in that request.
-func (a *entryApplier) checkDependencies(c *command.Submit, itemIndex int) *job.Error {
+func (a *dependencyApplier) check(c *command.Submit, itemIndex int) *job.Error {
 	d := c.Spec.DependsOn
 	if d == nil {
 		return nil
@@ -391,7 +345,7 @@ func (a *entryApplier) checkDependencies(c *command.Submit, itemIndex int) *job.
 
 // resumeNotifyingDependents continues to notify the dependents of a finished job after an earlier
 // log entry stopped at maxNotifyCostPerEntry.
-func (a *entryApplier) resumeNotifyingDependents(c *command.NotifyDependents) *job.Error {
+func (a *dependencyApplier) resumeNotifyingDependents(c *command.NotifyDependents) *job.Error {
 	a.finishedWithDependents = append(a.finishedWithDependents, c.Job)
 	return nil
 }

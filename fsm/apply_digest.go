@@ -22,8 +22,8 @@ type Digest struct {
 //
 // Nodes that run different builds compare their digests, so every build must compute the same sum.
 // Any change to this function therefore requires a new cluster version.
-func (a *entryApplier) extendDigest(e *Entry, results []command.Result) {
-	sum := digestHasher(a.digest.Sum).mix(a.index).mix(uint64(a.lastIssuedID)).mix(uint64(a.lastLogChunkID))
+func (m *metaRow) extendDigest(e *Entry, results []command.Result, events []model.Event) {
+	sum := digestHasher(m.digest.Sum).mix(e.Index).mix(uint64(m.lastIssuedID)).mix(uint64(m.lastLogChunkID))
 	for i := range results {
 		r := &results[i]
 		sum = sum.mix(r.Index).mix(uint64(r.Job)).mix(uint64(r.Run)).mix(uint64(r.AffectedCount)).mix(uint64(r.LastLogLineSeq))
@@ -37,15 +37,15 @@ func (a *entryApplier) extendDigest(e *Entry, results []command.Result) {
 			}
 		}
 	}
-	for i := range a.events.events {
-		e := &a.events.events[i]
+	for i := range events {
+		e := &events[i]
 		sum = sum.mix(uint64(model.EventTypeCode(e.Type))<<8 | uint64(e.State)).mix(uint64(e.Subject.ID)).mix(uint64(e.Fence))
 		if e.Row != nil {
 			sum = sum.mix(e.Row.Rev)
 		}
 	}
-	a.terms = a.terms.Extend(e)
-	a.digest = Digest{Index: a.index, Term: e.Term, Sum: uint64(sum), Origin: a.terms[len(a.terms)-1].Origin}
+	m.terms = m.terms.Extend(e)
+	m.digest = Digest{Index: e.Index, Term: e.Term, Sum: uint64(sum), Origin: m.terms[len(m.terms)-1].Origin}
 }
 
 // digestHasher is a non-cryptographic hash of a sequence of integers.

@@ -72,13 +72,13 @@ func TestDigestHistory(t *testing.T) {
 // BenchmarkDigest measures the digest computation alone, for comparison with BenchmarkApply. Like
 // that benchmark, it processes three results and three events per job.
 func BenchmarkDigest(b *testing.B) {
-	a := entryApplier{state: new(state), events: eventBuffer{events: make([]model.Event, 3*jobsPerEntry)}}
-	for i := range a.events.events {
-		a.events.events[i].Row = new(model.Job)
+	meta, events := new(metaRow), make([]model.Event, 3*jobsPerEntry)
+	for i := range events {
+		events[i].Row = new(model.Job)
 	}
-	results := make([]command.Result, len(a.events.events))
+	results := make([]command.Result, len(events))
 	for b.Loop() {
-		a.extendDigest(&Entry{Term: 1}, results)
+		meta.extendDigest(&Entry{Term: 1}, results, events)
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*jobsPerEntry), "ns/job")
 }

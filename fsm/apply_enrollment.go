@@ -11,6 +11,16 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// enrollmentApplier owns join tokens and enrollments. It has all tables because it shares its checks
+// with Machine.CheckEnrollment.
+type enrollmentApplier struct {
+	*entryContext
+	tables *tables.Set
+
+	agents     *agentApplier
+	identities *identityApplier
+}
+
 // maxJoinTokensPerNamespace limits the unexpired join tokens, because they stay in memory.
 const maxJoinTokensPerNamespace = 1000
 
@@ -28,7 +38,7 @@ func ErrNoEnrollment(agent string) *job.Error {
 	return job.Errorf(job.NotFound, "enrollment_not_found", "agent %q is not enrolled", agent)
 }
 
-func (a *entryApplier) createJoinToken(c *command.CreateJoinToken) *job.Error {
+func (a *enrollmentApplier) createJoinToken(c *command.CreateJoinToken) *job.Error {
 	if a.tables.JoinToken(c.Token.ID) != nil {
 		return nil
 	}
@@ -44,7 +54,7 @@ func (a *entryApplier) createJoinToken(c *command.CreateJoinToken) *job.Error {
 	return nil
 }
 
-func (a *entryApplier) revokeJoinToken(c *command.RevokeJoinToken) *job.Error {
+func (a *enrollmentApplier) revokeJoinToken(c *command.RevokeJoinToken) *job.Error {
 	if t := a.tables.JoinToken(c.ID); t == nil || t.Namespace != a.namespace {
 		return ErrNoToken(c.ID)
 	}
@@ -104,7 +114,7 @@ func errEnrollmentRevoked(agent string) *job.Error {
 		WithHint("to enroll it again, delete its key file if it has one, and ask an administrator to run `orrery agents enrollment rm`")
 }
 
-func (a *entryApplier) enrollAgent(c *command.EnrollAgent) *job.Error {
+func (a *enrollmentApplier) enrollAgent(c *command.EnrollAgent) *job.Error {
 	if old, err := checkEnrollment(a.tables, a.namespace, c, a.now); err != nil {
 		return err
 	} else if old != nil {
@@ -118,40 +128,14 @@ func (a *entryApplier) enrollAgent(c *command.EnrollAgent) *job.Error {
 		JoinToken: t.ID, Grant: t.Grant, Ephemeral: c.Ephemeral, Address: c.Address, CreatedAt: a.now,
 	}
 	if !t.RequireApproval {
-		a.createAgentIdentity(next)
+		a.identities.createAgentIdentity(next)
 	}
 	a.tables.Enrollments.Put(next.Key(), next)
-	// An operator assigned any existing labels to the previous holder of this ID.
-	a.updateAgents([]string{string(next.Key())}, new(command.Result), job.AgentChanged, func(row *model.Agent) (string, bool) {
-		hadLabels := len(row.ServerLabels) > 0
-		row.ServerLabels = nil
-		return "labels removed, because a new key enrolled", hadLabels
-	})
+	a.agents.clearServerLabels(next.Key())
 	return nil
 }
 
-// createAgentIdentity marks e as approved, and stores its identity and key.
-func (a *entryApplier) createAgentIdentity(e *model.Enrollment) {
-	e.State = job.EnrollmentApproved
-	name := access.AgentIdentity(e.Namespace, e.Agent)
-	a.storeIdentity(&model.Identity{Name: name, Roles: []model.RoleBinding{access.AgentBinding(e.Namespace, &e.Grant)}, CreatedAt: a.now, CreatedBy: a.actor})
-	a.tables.Tokens.Put(model.Key(e.KeyID), &model.Token{ID: e.KeyID, Kind: model.AgentKeyKind, Identity: name, Hash: e.KeyHash, CreatedAt: a.now, CreatedBy: a.actor})
-}
-
-// deleteAgentIdentity deletes the identity and key of an enrollment, if they exist.
-func (a *entryApplier) deleteAgentIdentity(e *model.Enrollment) {
-	name := access.AgentIdentity(e.Namespace, e.Agent)
-	if a.tables.Identity(name) != nil {
-		a.tables.Identities.Remove(model.Key(name))
-	}
-	// The agent chose KeyID, so the token with that ID may belong to someone else.
-	if t := a.tables.Token(e.KeyID); t != nil && t.Identity == name {
-		a.tables.Tokens.Remove(model.Key(e.KeyID))
-	}
-	a.accessChanged = true
-}
-
-func (a *entryApplier) approveEnrollment(c *command.ApproveEnrollment) *job.Error {
+func (a *enrollmentApplier) approveEnrollment(c *command.ApproveEnrollment) *job.Error {
 	old := a.tables.Enrollment(a.namespacedKey(c.Agent))
 	switch {
 	case old == nil:
@@ -161,30 +145,30 @@ func (a *entryApplier) approveEnrollment(c *command.ApproveEnrollment) *job.Erro
 	case old.State == job.EnrollmentRevoked:
 		return job.Errorf(job.Conflict, "enrollment_revoked", "the enrollment of agent %q was revoked, so it cannot be approved", c.Agent).
 			WithHint("run `orrery agents enrollment rm`, and enroll the agent again")
-	case a.tables.Token(old.KeyID) != nil:
+	case a.catalog.Token(old.KeyID) != nil:
 		return errKeyInUse
 	}
 	next := new(*old)
 	next.DecidedBy = a.actor
-	a.createAgentIdentity(next)
+	a.identities.createAgentIdentity(next)
 	a.tables.Enrollments.Put(next.Key(), next)
 	return nil
 }
 
-func (a *entryApplier) revokeEnrollment(c *command.RevokeEnrollment) *job.Error {
+func (a *enrollmentApplier) revokeEnrollment(c *command.RevokeEnrollment) *job.Error {
 	old := a.tables.Enrollment(a.namespacedKey(c.Agent))
 	if old == nil {
 		return ErrNoEnrollment(c.Agent)
 	}
 	next := new(*old)
 	next.State, next.DecidedBy = job.EnrollmentRevoked, a.actor
-	a.deleteAgentIdentity(next)
-	a.recordRevokedKey(next.KeyID, access.AgentIdentity(a.namespace, c.Agent))
+	a.identities.deleteAgentIdentity(next)
+	a.identities.recordRevokedKey(next.KeyID, access.AgentIdentity(a.namespace, c.Agent))
 	a.tables.Enrollments.Put(next.Key(), next)
 	return nil
 }
 
-func (a *entryApplier) deleteEnrollment(c *command.DeleteEnrollment) *job.Error {
+func (a *enrollmentApplier) deleteEnrollment(c *command.DeleteEnrollment) *job.Error {
 	old := a.tables.Enrollment(a.namespacedKey(c.Agent))
 	switch {
 	case old == nil:
@@ -197,8 +181,8 @@ func (a *entryApplier) deleteEnrollment(c *command.DeleteEnrollment) *job.Error 
 	return nil
 }
 
-func (a *entryApplier) removeEnrollment(e *model.Enrollment) {
-	a.deleteAgentIdentity(e)
+func (a *enrollmentApplier) removeEnrollment(e *model.Enrollment) {
+	a.identities.deleteAgentIdentity(e)
 	a.tables.Enrollments.Remove(e.Key())
 }
 
@@ -209,7 +193,7 @@ func isAbandoned(s *tables.Set, e *model.Enrollment) bool {
 	return e.Ephemeral && e.State != job.EnrollmentRevoked && row == nil
 }
 
-func (a *entryApplier) pruneEnrollments(c *command.PruneEnrollments) *job.Error {
+func (a *enrollmentApplier) pruneEnrollments(c *command.PruneEnrollments) *job.Error {
 	for _, id := range c.IDs {
 		if e := a.tables.Enrollment(model.Key(id)); e != nil && isAbandoned(a.tables, e) {
 			a.removeEnrollment(e)
@@ -218,8 +202,8 @@ func (a *entryApplier) pruneEnrollments(c *command.PruneEnrollments) *job.Error 
 	return nil
 }
 
-// removeEnrollmentsInNamespace deletes a namespace's join tokens, enrollments and agent identities.
-func (a *entryApplier) removeEnrollmentsInNamespace(namespace string) {
+// removeNamespace deletes a namespace's join tokens, enrollments and agent identities.
+func (a *enrollmentApplier) removeNamespace(namespace string) {
 	tables.RemoveWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool { return t.Namespace == namespace })
 	all := rowsWhere(a.tables.Enrollments, func(e *model.Enrollment) bool { return e.Namespace == namespace })
 	for _, e := range all {

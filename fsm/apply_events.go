@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -15,6 +14,8 @@ type eventBuffer struct {
 	logIndex uint64   // the entry's log index
 	now      job.Time // the entry's timestamp
 	events   []model.Event
+	// replacedSpecBytes is the size of the job specs that the entry replaced, but that its events still reference.
+	replacedSpecBytes int
 }
 
 // emit appends an event about a named resource, with a short description.
@@ -120,31 +121,4 @@ func (buf *eventBuffer) nextID() job.EventID {
 func eventSubject(t job.EventType, key model.Key) model.Subject {
 	namespace, name := key.Split()
 	return model.Subject{Kind: t.Kind(), Namespace: cmp.Or(namespace, job.DefaultNamespace), Name: name}
-}
-
-// emitCustomEvent adds a client's custom event to the feed. It rejects built-in types, because the
-// leader's services rely on built-in events to describe real changes.
-func (a *entryApplier) emitCustomEvent(c *command.EmitEvent, r *command.Result) *job.Error {
-	if t := job.EventType(c.Event.Type); !t.IsCustom() {
-		return job.Errorf(job.Invalid, "invalid_value", "%s is a built-in event type, which only Orrery can emit", t)
-	}
-	r.EventPosition = a.events.nextID().N
-	a.events.emitCustom(a.namespace, &c.Event, 0)
-	return nil
-}
-
-// emitStepEvents adds the events of a run's "emit" steps to the feed. If r is a child run that
-// executes a loop iteration, the events carry the ID of the enclosing workflow run instead of r's
-// ID. This matches the value of run.id in expressions.
-func (a *entryApplier) emitStepEvents(r *model.Run, events []model.CustomEvent) {
-	for len(events) > 0 && r.LoopStep != "" && r.Parent != nil {
-		parent := a.findRun(r.Parent.Run)
-		if parent == nil {
-			break
-		}
-		r = parent
-	}
-	for i := range events {
-		a.events.emitCustom(r.Namespace, &events[i], r.ID).Initiator = r.CreatedBy
-	}
 }

@@ -3,76 +3,84 @@ package fsm
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// advanceHistory moves the history to the time of this entry.
-func (a *entryApplier) advanceHistory() {
-	a.tables.History.Advance(a.leaderClock)
-	a.tables.HistoryPeriods.RecordUptime(a.leaderClock, a.term, a.activeSettings.RestoreIndex)
+// historyRecorder adds jobs, attempts and runs to the statistics over time.
+type historyRecorder struct {
+	*entryContext
+	rows    *tables.HistoryTable
+	periods *tables.HistoryPeriodTable
 }
 
-// recordUptime has nothing to do, because advanceHistory runs for every entry.
-func (*entryApplier) recordUptime(*command.RecordUptime) *job.Error { return nil }
+// advance moves the history to the time of this entry.
+func (a *historyRecorder) advance(term uint64) {
+	a.rows.Advance(a.leaderClock)
+	a.periods.RecordUptime(a.leaderClock, term, a.settings.RestoreIndex)
+}
 
-// jobHistory returns the statistics to which an event of j must be added.
-func (a *entryApplier) jobHistory(j *model.Job) *record.HistoryStats {
+// recordUptime has nothing to do, because advance runs for every entry.
+func (a *historyRecorder) recordUptime(*command.RecordUptime) *job.Error { return nil }
+
+// statsOf returns the statistics to which an event of j must be added.
+func (a *historyRecorder) statsOf(j *model.Job) *record.HistoryStats {
 	key := record.SeriesKey{Namespace: j.Namespace, Type: j.Type, Queue: j.Queue}
 	if j.RunStep == nil { // the history of a workflow's schedule counts runs instead of their jobs
 		key.Schedule = j.Schedule
 	}
-	return a.tables.History.Edit(key)
+	return a.rows.Edit(key)
 }
 
-// recordJobHistory counts a job's change of state. old is nil for a new job.
-func (a *entryApplier) recordJobHistory(old, next *model.Job) {
+// recordJob counts a job's change of state. old is nil for a new job.
+func (a *historyRecorder) recordJob(old, next *model.Job) {
 	if old != nil && old.State == next.State {
 		return
 	}
 	if old == nil {
-		a.jobHistory(next).Submitted++
+		a.statsOf(next).Submitted++
 	}
 	switch {
 	case next.State == job.Completed:
-		a.jobHistory(next).Completed++
+		a.statsOf(next).Completed++
 	case next.State.DeadLetter(), next.State == job.Expired:
-		a.jobHistory(next).Failed++
+		a.statsOf(next).Failed++
 	}
 }
 
-// recordAttemptHistory counts the finished attempt j.Attempts[i].
-func (a *entryApplier) recordAttemptHistory(j *model.Job, i int) {
+// recordAttempt counts the finished attempt j.Attempts[i].
+func (a *historyRecorder) recordAttempt(j *model.Job, i int) {
 	at := &j.Attempts[i]
 	failed := at.Outcome == job.OutcomeFailed || at.Outcome == job.OutcomeTimedOut
 	if !failed && at.Outcome != job.OutcomeCompleted {
 		return
 	}
 	if failed {
-		a.jobHistory(j).FailedAttempts++
+		a.statsOf(j).FailedAttempts++
 	}
-	a.jobHistory(j).Run.Add(j.RunTime(i))
+	a.statsOf(j).Run.Add(j.RunTime(i))
 }
 
-// recordRunHistory counts a change to a run that a schedule started. old is nil for a new run, and
+// recordRun counts a change to a run that a schedule started. old is nil for a new run, and
 // next is nil for a deleted run.
-func (a *entryApplier) recordRunHistory(old, next *model.Run) {
-	if next == nil || next.Cause.Kind != record.RunCauseSchedule || a.tables.InDeletedNamespace(next.Namespace, next.ID) {
+func (a *historyRecorder) recordRun(old, next *model.Run) {
+	if next == nil || next.Cause.Kind != record.RunCauseSchedule || a.catalog.InDeletedNamespace(next.Namespace, next.ID) {
 		return
 	}
 	key := record.SeriesKey{Namespace: next.Namespace, Schedule: next.Cause.Name}
 	if old == nil {
-		a.tables.History.Edit(key).Submitted++
+		a.rows.Edit(key).Submitted++
 		old = new(model.Run)
 	}
 	timed := hasMeasurableDuration(next)
 	if timed && old.StartedAt == 0 {
-		a.tables.History.Edit(key).Wait.Add(job.Duration(next.StartedAt - next.CreatedAt))
+		a.rows.Edit(key).Wait.Add(job.Duration(next.StartedAt - next.CreatedAt))
 	}
 	if old.State.Ended() || !next.State.Ended() || next.State == job.RunCancelled {
 		return
 	}
-	stats := a.tables.History.Edit(key)
+	stats := a.rows.Edit(key)
 	if next.State == job.RunCompleted {
 		stats.Completed++
 	} else {

@@ -22,7 +22,7 @@ func (a *entryApplier) setEventInitiators(c command.Command, events []model.Even
 }
 
 // addInitiators adds identities to r, which must not have been stored yet.
-func (a *entryApplier) addInitiators(r *model.Run, names ...string) {
+func addInitiators(r *model.Run, names ...string) {
 	for _, name := range names {
 		if name != "" && name != r.CreatedBy && !slices.Contains(r.Initiators, name) {
 			r.Initiators = append(slices.Clip(r.Initiators), name)
@@ -32,22 +32,10 @@ func (a *entryApplier) addInitiators(r *model.Run, names ...string) {
 
 // inheritInitiators adds the identities that caused origin to r, a new run that origin started or
 // triggered. If origin runs as another identity, that identity chose r's input and is added too.
-func (a *entryApplier) inheritInitiators(r, origin *model.Run) {
-	a.addInitiators(r, origin.CreatedBy)
-	a.addInitiators(r, origin.Initiators...)
+func inheritInitiators(r, origin *model.Run) {
+	addInitiators(r, origin.CreatedBy)
+	addInitiators(r, origin.Initiators...)
 	if origin.RunAs != r.RunAs {
-		a.addInitiators(r, origin.RunAs)
-	}
-}
-
-// addStartInitiators sets the initiators of the new run that c starts.
-func (a *entryApplier) addStartInitiators(r *model.Run, c *command.StartRun) {
-	a.addInitiators(r, a.actor, c.Initiator)
-	if c.TriggeringRunID == 0 {
-		return
-	}
-	origin := a.findRun(c.TriggeringRunID)
-	if origin != nil {
-		a.inheritInitiators(r, origin)
+		addInitiators(r, origin.RunAs)
 	}
 }

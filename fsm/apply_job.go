@@ -5,14 +5,30 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// jobController changes existing jobs on behalf of clients and timers: it cancels, retries, pauses,
+// edits and deletes them.
+type jobController struct {
+	*entryContext
+	keys *tables.KeyTable
+
+	audit        *auditLog
+	jobs         *jobStore
+	quotas       *quotaApplier
+	logs         *logApplier
+	dedup        *deduplicator
+	dependencies *dependencyApplier
+	steps        *durableStepApplier
+}
+
 // markJobsReady moves the listed scheduled jobs to pending if they are due.
-func (a *entryApplier) markJobsReady(c *command.MarkPending, r *command.Result) *job.Error {
+func (a *jobController) markJobsReady(c *command.MarkPending, r *command.Result) *job.Error {
 	for _, id := range c.Jobs {
-		old := a.findJob(id)
+		old := a.jobs.find(id)
 		// Check again that the job is due. It may have been rescheduled for a later time after the
 		// leader proposed this command.
 		if old == nil || !model.TransitionAllowed(old.State, model.ActMakeReady, job.Pending) || record.IndexedReadyAt(old) > a.now {
@@ -25,30 +41,16 @@ func (a *entryApplier) markJobsReady(c *command.MarkPending, r *command.Result) 
 		}
 		j := new(*old)
 		j.State = job.Pending
-		a.storeJob(old, j)
+		a.jobs.store(old, j)
 		a.events.emitJob(job.JobReady, j)
 		r.AffectedCount++
 	}
 	return nil
 }
 
-// requireJobAtRev returns a job in the command's namespace, or a rejection if the job does not
-// exist. If rev is nonzero, it also returns a rejection unless the job has that revision.
-func (a *entryApplier) requireJobAtRev(id job.ID, rev uint64) (*model.Job, *job.Error) {
-	j, err := a.requireJob(id)
-	if err == nil && j.Namespace != a.namespace {
-		return nil, job.ErrJobNotFound
-	}
-	if err == nil && rev != 0 && rev != j.Rev {
-		err = job.Errorf(job.Conflict, "revision_conflict", "job %d has been modified and is now at revision %d", id, j.Rev).
-			WithHint("fetch the job again and retry with its current revision")
-	}
-	return j, err
-}
-
 // cancelJob cancels a waiting job immediately, or requests the cancellation of an active job.
-func (a *entryApplier) cancelJob(c *command.Cancel, r *command.Result) *job.Error {
-	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
+func (a *jobController) cancelJob(c *command.Cancel, r *command.Result) *job.Error {
+	old, err := a.jobs.requireAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
@@ -61,14 +63,14 @@ func (a *entryApplier) cancelJob(c *command.Cancel, r *command.Result) *job.Erro
 		if c.AgentUnreachable {
 			j.Error = &job.Failure{Kind: model.AgentUnreachableErrorKind, Message: c.Reason}
 		}
-		a.storeJob(old, j)
+		a.jobs.store(old, j)
 		a.events.emitJob(job.JobCancelled, j).Detail = record.TruncateEventDetail(c.Reason)
 	case model.TransitionAllowed(old.State, model.ActCancel, old.State):
 		if old.CancelRequested {
 			return nil // already requested
 		}
 		j.CancelRequested = true
-		a.storeJob(old, j)
+		a.jobs.store(old, j)
 		a.events.emitAttempt(job.JobCancelRequested, j).Detail = record.TruncateEventDetail(c.Reason)
 	default:
 		return model.WrongStateError(c.Job, old.State, model.ActCancel)
@@ -77,8 +79,8 @@ func (a *entryApplier) cancelJob(c *command.Cancel, r *command.Result) *job.Erro
 }
 
 // expireJob expires a job that did not start before its deadline.
-func (a *entryApplier) expireJob(c *command.Expire, r *command.Result) *job.Error {
-	old, err := a.requireJob(c.Job)
+func (a *jobController) expireJob(c *command.Expire, r *command.Result) *job.Error {
+	old, err := a.jobs.require(c.Job)
 	if err != nil {
 		return err
 	}
@@ -90,15 +92,15 @@ func (a *entryApplier) expireJob(c *command.Expire, r *command.Result) *job.Erro
 	}
 	j := new(*old)
 	j.State, j.FinishedAt = job.Expired, a.now
-	a.storeJob(old, j)
+	a.jobs.store(old, j)
 	a.events.emitJob(job.JobExpired, j)
 	r.Job = j.ID
 	return nil
 }
 
 // retryJob reruns a finished job, or skips the backoff of a job that is between attempts.
-func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) *job.Error {
-	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
+func (a *jobController) retryJob(c *command.Retry, r *command.Result) *job.Error {
+	old, err := a.jobs.requireAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
@@ -112,12 +114,12 @@ func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) *job.Error 
 		return errCannotRetryUnvalidatedJob(old)
 	}
 	if other := a.dedup.jobBlockingRetry(old); other != 0 {
-		return a.errUniqueKeyHeld(other, "prevents job "+old.ID.String()+" from being retried")
+		return a.dedup.errUniqueKeyHeld(other, "prevents job "+old.ID.String()+" from being retried")
 	}
 	j := a.resetForRetry(old)
 	a.assignResponsibility(j, false)
-	a.storeJob(old, j)
-	a.auditRetriedJob(j)
+	a.jobs.store(old, j)
+	a.audit.recordRetriedJob(j)
 	a.events.emitJob(job.JobRetried, j)
 	r.Job = j.ID
 	return nil
@@ -126,7 +128,7 @@ func (a *entryApplier) retryJob(c *command.Retry, r *command.Result) *job.Error 
 // resetForRetry returns a copy of a job, prepared to run again. If the job had finished, the copy
 // has its attempt counters reset but keeps the attempt history. If the job finished while it was
 // waiting for dependencies, the copy waits for those dependencies again.
-func (a *entryApplier) resetForRetry(old *model.Job) *model.Job {
+func (a *jobController) resetForRetry(old *model.Job) *model.Job {
 	j := new(*old)
 	j.State, j.ReadyAt = job.Pending, a.now
 	if !old.State.Terminal() {
@@ -138,13 +140,13 @@ func (a *entryApplier) resetForRetry(old *model.Job) *model.Job {
 	if j.ExpiresAt != 0 && j.ExpiresAt <= a.leaderClock {
 		j.MutableSpec().ExpiresAt = 0 // otherwise the job would expire immediately
 	}
-	a.linkDependencies(j, old.WaitingFor, true)
+	a.dependencies.link(j, old.WaitingFor, true)
 	return j
 }
 
 // promoteJob makes a scheduled job pending immediately. It ends the sleeps and waits of a suspended job.
-func (a *entryApplier) promoteJob(c *command.Promote, r *command.Result) *job.Error {
-	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
+func (a *jobController) promoteJob(c *command.Promote, r *command.Result) *job.Error {
+	old, err := a.jobs.requireAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
@@ -153,8 +155,8 @@ func (a *entryApplier) promoteJob(c *command.Promote, r *command.Result) *job.Er
 	}
 	j := new(*old)
 	j.State, j.ReadyAt = job.Pending, a.now
-	a.endWaitsEarly(j)
-	a.storeJob(old, j)
+	a.steps.endWaitsEarly(j)
+	a.jobs.store(old, j)
 	a.events.emitJob(job.JobPromoted, j)
 	r.Job = j.ID
 	return nil
@@ -166,35 +168,35 @@ func (a *entryApplier) promoteJob(c *command.Promote, r *command.Result) *job.Er
 //   - Unique jobs whose key is now held by another job.
 //
 // If checkRedrive rejects any job, no job is redriven.
-func (a *entryApplier) redriveJobs(c *command.Redrive, r *command.Result) *job.Error {
+func (a *jobController) redriveJobs(c *command.Redrive, r *command.Result) *job.Error {
 	if err := a.checkRedrive(c); err != nil {
 		return err
 	}
 	if len(c.NewPayload) > 0 {
-		if exceeded := a.checkStoredBytesAfter(a.namespace, storageNewInput, (len(c.Jobs)-1)*len(c.NewPayload)); exceeded != nil {
+		if exceeded := a.quotas.checkStoredBytesAfter(a.namespace, storageNewInput, (len(c.Jobs)-1)*len(c.NewPayload)); exceeded != nil {
 			return exceeded
 		}
 	}
 	r.Jobs = c.Jobs // returned again if the request is replayed
 	for _, id := range c.Jobs {
-		old := a.findJob(id)
+		old := a.jobs.find(id)
 		if !a.canRedrive(old) || a.dedup.jobBlockingRetry(old) != 0 {
 			continue
 		}
 		j := a.resetForRetry(old)
 		applyRedriveChanges(j, c)
 		a.assignResponsibility(j, len(c.NewPayload) > 0 || j.Queue != old.Queue)
-		a.storeJob(old, j)
-		a.auditRetriedJob(j)
+		a.jobs.store(old, j)
+		a.audit.recordRetriedJob(j)
 		a.events.emitJob(job.JobRedriven, j)
 		r.AffectedCount++
-		a.drainRelationUpdates() // give j its unique key back now, so that a later duplicate of j in c.Jobs is detected and skipped
+		a.dependencies.drainRelationUpdates() // give j its unique key back now, so that a later duplicate of j in c.Jobs is detected and skipped
 	}
 	return nil
 }
 
 // canRedrive reports whether j, which may be nil, is a dead letter that this command may redrive.
-func (a *entryApplier) canRedrive(j *model.Job) bool {
+func (a *jobController) canRedrive(j *model.Job) bool {
 	if j == nil || j.Namespace != a.namespace {
 		return false
 	}
@@ -214,9 +216,9 @@ func applyRedriveChanges(j *model.Job, c *command.Redrive) {
 
 // checkRedrive rejects a redrive that would change the payload of a job that has saved progress, or
 // that would result in a job that the actor may not submit.
-func (a *entryApplier) checkRedrive(c *command.Redrive) *job.Error {
+func (a *jobController) checkRedrive(c *command.Redrive) *job.Error {
 	for _, id := range c.Jobs {
-		j := a.findJob(id)
+		j := a.jobs.find(id)
 		if !a.canRedrive(j) {
 			continue
 		}
@@ -234,10 +236,10 @@ func (a *entryApplier) checkRedrive(c *command.Redrive) *job.Error {
 
 // deleteJobs deletes finished jobs, along with their logs and their idempotency and deduplication
 // keys.
-func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) *job.Error {
+func (a *jobController) deleteJobs(c *command.Delete, r *command.Result) *job.Error {
 	r.Jobs = c.Jobs // record the IDs, so that a retry of the request gets them too
 	for _, id := range c.Jobs {
-		if old := a.findJob(id); old != nil && a.canDelete(old, c) {
+		if old := a.jobs.find(id); old != nil && a.canDelete(old, c) {
 			a.deleteOrTrimJob(old, c.Trim)
 			r.AffectedCount++
 		}
@@ -245,7 +247,7 @@ func (a *entryApplier) deleteJobs(c *command.Delete, r *command.Result) *job.Err
 	return nil
 }
 
-func (a *entryApplier) canDelete(j *model.Job, c *command.Delete) bool {
+func (a *jobController) canDelete(j *model.Job, c *command.Delete) bool {
 	switch {
 	case j.HasDependents():
 		return false // a dependent has not been notified yet, or is waiting for j to be retried
@@ -259,9 +261,9 @@ func (a *entryApplier) canDelete(j *model.Job, c *command.Delete) bool {
 	return model.ActionAllowed(j.State, model.ActDelete)
 }
 
-func (a *entryApplier) deleteOrTrimJob(old *model.Job, trim bool) {
+func (a *jobController) deleteOrTrimJob(old *model.Job, trim bool) {
 	for i := range old.Attempts {
-		a.attemptLogs.deleteChunks(old, i)
+		a.logs.deleteChunks(old, i)
 	}
 	if trim {
 		a.trimJob(old)
@@ -269,17 +271,17 @@ func (a *entryApplier) deleteOrTrimJob(old *model.Job, trim bool) {
 	}
 	a.dedup.releaseForDeletedJob(old)
 	if old.IdempotencyKey != "" {
-		a.tables.IdempotencyAndDedupKeys.Remove(model.KeyOf(old.Namespace, old.IdempotencyKey))
+		a.keys.Remove(model.KeyOf(old.Namespace, old.IdempotencyKey))
 	}
-	a.updateJobCounters(old, nil)
-	a.putJobRow(old, nil)
+	a.jobs.updateCounters(old, nil)
+	a.jobs.put(old, nil)
 	e := a.events.emitJob(job.JobDeleted, old)
 	e.State, e.Row = 0, nil
 }
 
 // trimJob removes the content of a completed job whose log chunks have been deleted. It emits no
 // event, because events take up space too.
-func (a *entryApplier) trimJob(old *model.Job) {
+func (a *jobController) trimJob(old *model.Job) {
 	j := old.Clone()
 	j.Trimmed, j.Rev = true, a.nextRev(old.ID, old.Rev)
 	spec := j.MutableSpec()
@@ -288,5 +290,5 @@ func (a *entryApplier) trimJob(old *model.Job) {
 	for i := range j.Attempts {
 		j.Attempts[i].HasLog = false
 	}
-	a.putJobRow(old, j)
+	a.jobs.put(old, j)
 }

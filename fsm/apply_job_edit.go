@@ -1,20 +1,20 @@
 package fsm
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // editWaitingJob changes a scheduled or pending job. It leaves r.AffectedCount at 0 if nothing
 // changed.
-func (a *entryApplier) editWaitingJob(c *command.EditJob, r *command.Result) *job.Error {
-	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
+func (a *jobController) editWaitingJob(c *command.EditJob, r *command.Result) *job.Error {
+	old, err := a.jobs.requireAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func (a *entryApplier) editWaitingJob(c *command.EditJob, r *command.Result) *jo
 		return err
 	}
 	if len(j.Payload)+len(j.PayloadBytes) > len(old.Payload)+len(old.PayloadBytes) {
-		if exceeded := a.checkStoredBytes(j.Namespace, storageNewInput); exceeded != nil {
+		if exceeded := a.quotas.checkStoredBytes(j.Namespace, storageNewInput); exceeded != nil {
 			return exceeded
 		}
 	}
@@ -50,9 +50,9 @@ func (a *entryApplier) editWaitingJob(c *command.EditJob, r *command.Result) *jo
 		return job.Errorf(job.Conflict, "expires_before", "job %d would expire at %s, before its new run time", j.ID, d).
 			WithHint("choose an earlier run time, or submit a new job")
 	}
-	a.storeJob(old, j)
+	a.jobs.store(old, j)
 	if changedInput {
-		a.auditChangedJob(j, a.actor)
+		a.audit.recordChangedJob(j, a.actor)
 	}
 	e := a.events.emitJob(job.JobChanged, j)
 	e.Detail = record.TruncateEventDetail(strings.Join(changes, ", "))
@@ -82,7 +82,7 @@ func checkStepJobEdit(j *model.Job, c *job.JobChange) *job.Error {
 
 // applyJobChange applies c to j, which must be a copy of a waiting job. It returns a description of
 // each field that changed.
-func (a *entryApplier) applyJobChange(j *model.Job, c *job.JobChange) (changes []string) {
+func (a *jobController) applyJobChange(j *model.Job, c *job.JobChange) (changes []string) {
 	addChange := func(format string, args ...any) { changes = append(changes, fmt.Sprintf(format, args...)) }
 	if c.Priority != nil && *c.Priority != j.Priority {
 		addChange("priority %d (was %d)", *c.Priority, j.Priority)
@@ -116,13 +116,28 @@ func (a *entryApplier) applyJobChange(j *model.Job, c *job.JobChange) (changes [
 	case j.State == job.Scheduled && (j.Paused == nil || j.ReadyAt > a.now):
 		addChange("runs now")
 		j.MutableSpec().RunAt = at
-		a.makeReadyUnlessPaused(j)
+		a.jobs.makeReadyUnlessPaused(j)
 	}
 	return changes
 }
 
-// movedToOtherQueue reports whether a job was moved to another queue after the leader chose an
-// agent for it.
-func movedToOtherQueue(j *model.Job, c *command.Dispatch) bool {
-	return j.QueueChanged && j.Queue != cmp.Or(c.ExpectedQueue, job.DefaultQueue)
+// checkMayResubmit authorizes an edit, retry or redrive. The actor must be allowed both to act on the
+// existing job (old) and to submit the resulting spec (next).
+func (a *jobController) checkMayResubmit(old *model.Job, next *model.Spec) *job.Error {
+	p := a.principalNamed(a.actor)
+	if err := p.CheckOwned(access.JobTarget(old.Namespace, old.Spec), old.CreatedBy); err != nil {
+		return err
+	}
+	return p.CheckJobOfType(old.Namespace, next, "", a.typeDefaults(old.Namespace, next.Type))
+}
+
+// assignResponsibility makes the actor the creator of the edited or retried job j, if the actor
+// changed its payload or queue, or if its creator may no longer submit it.
+func (a *jobController) assignResponsibility(j *model.Job, changedInput bool) {
+	if j.CreatedBy == a.actor {
+		return
+	}
+	if changedInput || a.principalNamed(j.CreatedBy).CheckJobOfType(j.Namespace, j.Spec, "", a.typeDefaults(j.Namespace, j.Type)) != nil {
+		j.MutableSpec().CreatedBy = a.actor
+	}
 }

@@ -10,45 +10,57 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// limitApplier owns the declared limits and the state of rate limits.
+type limitApplier struct {
+	*entryContext
+	rows  table[model.Limit]
+	rates table[record.RateLimiterRow]
+
+	owners *ownerApplier
+	quotas *quotaApplier
+
+	pausedLimitKeys *model.PausedLimitIndex // computed on demand, and reset when a limit changes
+}
+
 // maxDeclaredLimits is the maximum number of declared limits. The number is capped because every
 // declared limit stays in memory, and resolving a new key scans them all.
 const maxDeclaredLimits = 10_000
 
 // chargeRate records the start of a rate-limited job. It advances the earliest start time of the
 // next job with the same key.
-func (a *entryApplier) chargeRate(m command.RateLimitUpdate) {
+func (a *limitApplier) chargeRate(m command.RateLimitUpdate) {
 	now := int64(a.now) * 1000
 	next := now + m.DelayMicros
-	if old := a.tables.RateLimitStates.Row(m.Key); old != nil {
+	if old := a.rates.Row(m.Key); old != nil {
 		next = max(next, old.NextStartMicros) // concurrent dispatches can be committed out of order
 	}
-	a.tables.RateLimitStates.Put(m.Key, &record.RateLimiterRow{NextStartMicros: next, LastStartMicros: now, LastUnits: m.Units})
+	a.rates.Put(m.Key, &record.RateLimiterRow{NextStartMicros: next, LastStartMicros: now, LastUnits: m.Units})
 }
 
 // refundRate reverses the charge of an attempt that was dispatched at the given time, unless a later
 // dispatch has used the key.
-func (a *entryApplier) refundRate(m command.RateRefund, dispatchedAt job.Time) {
-	if old := a.tables.RateLimitStates.Row(m.Key); old != nil && old.LastStartMicros == int64(dispatchedAt)*1000 {
+func (a *limitApplier) refundRate(m command.RateRefund, dispatchedAt job.Time) {
+	if old := a.rates.Row(m.Key); old != nil && old.LastStartMicros == int64(dispatchedAt)*1000 {
 		row := *old
 		row.NextStartMicros = max(0, row.NextStartMicros-m.Micros)
-		a.tables.RateLimitStates.Put(m.Key, &row)
+		a.rates.Put(m.Key, &row)
 	}
 }
 
 // pruneRates deletes rate limit state that no longer delays any job.
-func (a *entryApplier) pruneRates(c *command.PruneRateLimiters) *job.Error {
-	tables.RemoveWhere(a.tables.RateLimitStates, func(r *record.RateLimiterRow) bool { return r.NextStartMicros < c.BeforeMicros })
+func (a *limitApplier) pruneRates(c *command.PruneRateLimiters) *job.Error {
+	tables.RemoveWhere(a.rates, func(r *record.RateLimiterRow) bool { return r.NextStartMicros < c.BeforeMicros })
 	return nil
 }
 
 // setLimit creates or updates a declared limit, preserving any pause.
-func (a *entryApplier) setLimit(c *command.SetLimit, r *command.Result) *job.Error {
+func (a *limitApplier) setLimit(c *command.SetLimit, r *command.Result) *job.Error {
 	next := c.Limit
 	next.Namespace = a.namespace
 	if fieldErrs := model.ValidateLimit(&next); len(fieldErrs) > 0 {
 		return job.Errorf(job.Invalid, "invalid_limit", "%s", fieldErrs[0].Error())
 	}
-	old := a.tables.Limits.Row(next.ID())
+	old := a.rows.Row(next.ID())
 	if err := cmp.Or(checkLimitRevision(old, c.ExpectedRev, next.Key), a.checkLimitCount(old)); err != nil {
 		return err
 	}
@@ -62,32 +74,32 @@ func (a *entryApplier) setLimit(c *command.SetLimit, r *command.Result) *job.Err
 
 // checkLimitCount rejects a new limit beyond the namespace's share of maxDeclaredLimits. old is nil
 // for a new limit. An update to an existing limit always passes.
-func (a *entryApplier) checkLimitCount(old *model.Limit) *job.Error {
+func (a *limitApplier) checkLimitCount(old *model.Limit) *job.Error {
 	if old != nil {
 		return nil
 	}
 	var count tables.RowCount
-	a.tables.Limits.Each(func(_ model.Key, l *model.Limit) { count.Add(l.Namespace, 1) })
-	return a.checkRowShare(&count, maxDeclaredLimits, "too_many_limits", "declare another limit", "use a pattern such as tenant:* to cover many keys with one limit")
+	a.rows.Each(func(_ model.Key, l *model.Limit) { count.Add(l.Namespace, 1) })
+	return a.quotas.checkRowShare(&count, maxDeclaredLimits, "too_many_limits", "declare another limit", "use a pattern such as tenant:* to cover many keys with one limit")
 }
 
 // storeOrRemoveLimit stores a limit, or deletes its row if it is neither declared nor paused.
-func (a *entryApplier) storeOrRemoveLimit(l *model.Limit) {
+func (a *limitApplier) storeOrRemoveLimit(l *model.Limit) {
 	if l.Declared() || l.Paused != nil {
-		a.tables.Limits.Put(l.ID(), l)
+		a.rows.Put(l.ID(), l)
 	} else {
-		a.tables.Limits.Remove(l.ID())
+		a.rows.Remove(l.ID())
 	}
 	a.pausedLimitKeys = nil
 }
 
 // pauseOrResumeLimit stops or resumes the dispatch of jobs that use a limit key.
-func (a *entryApplier) pauseOrResumeLimit(c *command.PauseLimit) *job.Error {
+func (a *limitApplier) pauseOrResumeLimit(c *command.PauseLimit) *job.Error {
 	probe := model.Limit{Namespace: a.namespace, Key: c.Key}
 	if fieldErrs := model.ValidateLimit(&probe); len(fieldErrs) > 0 {
 		return job.Errorf(job.Invalid, "invalid_limit", "%s", fieldErrs[0].Error())
 	}
-	old := a.tables.Limits.Row(probe.ID())
+	old := a.rows.Row(probe.ID())
 	if err := checkLimitRevision(old, c.ExpectedRev, c.Key); err != nil {
 		return err
 	}
@@ -111,21 +123,21 @@ func (a *entryApplier) pauseOrResumeLimit(c *command.PauseLimit) *job.Error {
 }
 
 // pausedLimitFor returns the paused limit that blocks j's dispatch, or nil.
-func (a *entryApplier) pausedLimitFor(j *model.Job) *model.Limit {
+func (a *limitApplier) pausedLimitFor(j *model.Job) *model.Limit {
 	if len(j.Concurrency)+len(j.Rate) == 0 && j.FairnessKey == "" {
 		return nil
 	}
 	if a.pausedLimitKeys == nil {
-		a.pausedLimitKeys = new(model.NewPausedLimitIndex(a.tables.AllLimits()))
+		a.pausedLimitKeys = new(model.NewPausedLimitIndex(allRows(a.rows)))
 	}
 	return a.pausedLimitKeys.PausingLimitForSpec(j.Namespace, j.Spec)
 }
 
 // deleteLimit deletes the declared limit for a key. Afterward, the limits that individual jobs
 // specify for the key take effect again. If the key is paused, it stays paused.
-func (a *entryApplier) deleteLimit(c *command.DeleteLimit) *job.Error {
+func (a *limitApplier) deleteLimit(c *command.DeleteLimit) *job.Error {
 	id := a.namespacedKey(c.Key)
-	old := a.tables.Limits.Row(id)
+	old := a.rows.Row(id)
 	if old == nil || !old.Declared() {
 		return ErrNoLimit(c.Key).WithHint("GET /v1/limits lists the limits; only a declared limit can be deleted")
 	}
@@ -133,9 +145,15 @@ func (a *entryApplier) deleteLimit(c *command.DeleteLimit) *job.Error {
 		return err
 	}
 	a.storeOrRemoveLimit(&model.Limit{Namespace: a.namespace, Key: c.Key, Paused: old.Paused, Rev: a.index})
-	a.removeOwner("limit", a.namespace, c.Key)
+	a.owners.remove("limit", a.namespace, c.Key)
 	a.events.emit(job.LimitDeleted, id, "")
 	return nil
+}
+
+func (a *limitApplier) removeNamespace(name string) {
+	tables.RemoveInNamespace(a.rows, name)
+	tables.RemoveInNamespace(a.rates, name)
+	a.pausedLimitKeys = nil
 }
 
 // checkLimitRevision returns a rejection unless the limit exists and has revision rev. A zero rev
@@ -156,4 +174,14 @@ func checkLimitRevision(old *model.Limit, rev uint64, key string) *job.Error {
 func ErrNoLimit(key string) *job.Error {
 	return job.Errorf(job.NotFound, "limit_not_found", "no limit is declared for %q", key).
 		WithHint("declare it with PUT /v1/limits/KEY; limits specified on individual jobs do not need to be declared")
+}
+
+// rewindRates releases the rate limits that would wait for a clock that was set back to catch up.
+func (a *limitApplier) rewindRates() {
+	nowMicros := int64(a.now) * 1000
+	for _, key := range keysWhere(a.rates, func(r *record.RateLimiterRow) bool { return r.LastStartMicros > nowMicros }) {
+		old := a.rates.Row(key)
+		wait := max(0, old.NextStartMicros-old.LastStartMicros)
+		a.rates.Put(key, &record.RateLimiterRow{NextStartMicros: nowMicros + wait, LastStartMicros: nowMicros, LastUnits: old.LastUnits})
+	}
 }

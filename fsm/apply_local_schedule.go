@@ -7,26 +7,23 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// checkLocalSchedule rejects a definition that would move an existing schedule to a different
-// agent. It also rejects a new schedule if its agent already has the maximum number of local
-// schedules. For a new schedule, old is nil.
-func (a *entryApplier) checkLocalSchedule(old *model.Schedule, c *command.SetSchedule) *job.Error {
-	if old != nil && old.Agent != c.Spec.Agent {
-		return job.Errorf(job.Conflict, "schedule_agent_immutable", "cannot change the agent of schedule %s, because the same tick could then run twice", c.Name).
-			WithHint("create a new schedule and delete this one")
-	}
-	if old != nil || c.Spec.Agent == "" {
-		return nil
-	}
-	n := countWhere(a.tables.Schedules.Table, func(s *model.Schedule) bool { return s.Agent == c.Spec.Agent && s.Namespace == a.namespace })
-	if n >= job.MaxLocalSchedules {
-		return job.Errorf(job.Conflict, "too_many_schedules", "agent %s already has the maximum of %d local schedules", c.Spec.Agent, n)
-	}
-	return nil
+// localTickApplier records the ticks that agents have processed on their own.
+type localTickApplier struct {
+	*entryContext
+	scheduleRows rowcache.SortedTable[model.Key, model.Schedule]
+
+	history   *historyRecorder
+	jobs      *jobStore
+	quotas    *quotaApplier
+	logs      *logApplier
+	outcomes  *outcomeRecorder
+	schedules *scheduleApplier
+	ticks     *tickApplier
 }
 
 // maxFormerTypes limits the length of model.Schedule.FormerTypes.
@@ -44,27 +41,10 @@ func formerTypes(old *model.Schedule, next *model.ScheduleSpec) []string {
 	return appendKeepingLast(old.FormerTypes, old.Template.Type, maxFormerTypes)
 }
 
-// editLocalTimes records that a local schedule's tick times changed. It leaves TickCursor unchanged,
-// because the agent may still report ticks of the old definition.
-func (a *entryApplier) editLocalTimes(s *model.Schedule, c *command.SetSchedule) {
-	unconfirmed := s.UnconfirmedTick
-	if s.AgentRev < a.activeSettings.RestoreIndex { // the agent has not confirmed the restored times
-		unconfirmed = s.Next
-	}
-	s.Next = c.NextTickAt
-	if unconfirmed != 0 && unconfirmed <= c.TickCursor { // the agent will never receive those times, so it cannot report their ticks
-		a.recordUnfiredTicks(s, model.Tick{
-			Planned: unconfirmed, Count: 1, CountIsLowerBound: true, Action: job.TickChanged,
-			Reason: "these times were replaced before the agent confirmed them; any tick that the agent did run has its own entry",
-		})
-	}
-	s.TimesEditedAt, s.UnconfirmedTick = c.TickCursor, c.NextTickAt
-}
-
 // reportTicks records the ticks that an agent has processed for a local schedule. Ticks at or
 // before the schedule's cursor are duplicates and are ignored.
-func (a *entryApplier) reportTicks(c *command.ReportTicks) *job.Error {
-	old, err := a.requireSchedule(c.Schedule, 0)
+func (a *localTickApplier) reportTicks(c *command.ReportTicks) *job.Error {
+	old, err := a.schedules.require(c.Schedule, 0)
 	if err != nil {
 		return err
 	}
@@ -72,7 +52,7 @@ func (a *entryApplier) reportTicks(c *command.ReportTicks) *job.Error {
 		return job.ErrScheduleNotFound
 	}
 	if slices.ContainsFunc(c.Ticks, func(t command.LocalTick) bool { return len(t.Attempts) > 0 && t.Tick.Planned > old.TickCursor }) {
-		if exceeded := a.checkStoredBytes(a.namespace, storageNewInput); exceeded != nil {
+		if exceeded := a.quotas.checkStoredBytes(a.namespace, storageNewInput); exceeded != nil {
 			return exceeded // the agent keeps the report and resends it
 		}
 	}
@@ -87,39 +67,39 @@ func (a *entryApplier) reportTicks(c *command.ReportTicks) *job.Error {
 	if c.AgentRev == s.Rev && (c.NextTickAt == 0 || c.NextTickAt > s.TickCursor) {
 		s.Next = c.NextTickAt
 	}
-	a.tables.Schedules.Put(s.Key(), s)
+	a.scheduleRows.Put(s.Key(), s)
 	return nil
 }
 
-func (a *entryApplier) recordLocalTick(s *model.Schedule, c *command.LocalTick) {
+func (a *localTickApplier) recordLocalTick(s *model.Schedule, c *command.LocalTick) {
 	t := c.Tick
 	if t.Planned <= s.TickCursor {
 		return
 	}
 	if c.PreviousCursor > s.TickCursor {
-		a.recordUnfiredTicks(s, model.Tick{
+		a.outcomes.recordUnfiredTicks(s, model.Tick{
 			Planned: c.PreviousCursor, Count: 1, CountIsLowerBound: true, Action: job.TickUnknown,
 			Reason: "the agent processed ticks up to this time, but its reports were lost",
 		})
 	}
 	s.TickCursor = max(t.Planned, t.Through)
 	if t.Action == job.TickSkipped { // agents skip ticks only because of the overlap policy
-		a.recordOverrun(s, &t)
+		a.outcomes.recordOverrun(s, &t)
 	}
 	if len(c.Attempts) == 0 {
-		a.recordUnfiredTicks(s, t)
+		a.outcomes.recordUnfiredTicks(s, t)
 		return
 	}
 	j := a.insertLocalJob(s, c)
 	t.Job = j.ID
 	s.Ticks.Fired++
 	s.LastTick = t.Planned
-	a.recordScheduleStart(s, j.ID, t.Planned)
-	a.recordJobResult(s, j)
+	a.outcomes.recordScheduleStart(s, j.ID, t.Planned)
+	a.outcomes.recordJobResult(s, j)
 	if j.State == job.Cancelled && s.Overlap == job.OverlapCancelRunning { // the next tick replaced the job
-		a.recordOverrun(s, &t)
+		a.outcomes.recordOverrun(s, &t)
 	}
-	a.appendTickHistory(s, t)
+	a.outcomes.appendTickHistory(s, t)
 
 	// The agent has already run this job, so every event must show the job as finished. If an event
 	// showed it as pending or dispatched, the scheduler would assign the job to an agent.
@@ -132,14 +112,14 @@ func (a *entryApplier) recordLocalTick(s *model.Schedule, c *command.LocalTick) 
 }
 
 // insertLocalJob stores the finished job that an agent ran for a tick of a local schedule.
-func (a *entryApplier) insertLocalJob(s *model.Schedule, c *command.LocalTick) *model.Job {
-	created := a.newScheduledJob(s, c.Tick.Planned, "")
+func (a *localTickApplier) insertLocalJob(s *model.Schedule, c *command.LocalTick) *model.Job {
+	created := a.ticks.newScheduledJob(s, c.Tick.Planned, "")
 	created.UnvalidatedInput = c.Type != created.Type || !samePayload(c.Payload, created.Payload) || !bytes.Equal(c.PayloadBytes, created.PayloadBytes)
 	if slices.Contains(s.FormerTypes, c.Type) { // an agent must not forge the events of other job types, which can start workflows
 		created.Type = c.Type
 	}
 	created.Payload, created.PayloadBytes, created.MaxAttempts = c.Payload, c.PayloadBytes, c.MaxAttempts
-	a.updateJobCounters(nil, created)
+	a.jobs.updateCounters(nil, created)
 
 	j := new(*created)
 	j.Attempts, j.AttemptsDropped = slices.Clone(c.Attempts), c.Attempts[len(c.Attempts)-1].Number-len(c.Attempts)
@@ -153,16 +133,16 @@ func (a *entryApplier) insertLocalJob(s *model.Schedule, c *command.LocalTick) *
 		at.Agent, at.Fence, at.StartedAt = s.Agent, fence, at.DispatchedAt
 		fence = max(fence-1, 1)
 		incrementOutcomeCounter(j, at.Outcome)
-		a.recordAttemptHistory(j, i)
+		a.history.recordAttempt(j, i)
 	}
 	shortenOldErrors(j.Attempts)
 	last := &j.Attempts[len(j.Attempts)-1]
 	j.Result, j.ResultBytes, j.Error = c.Result, c.ResultBytes, last.Error
 	last.HasLog = false
-	a.attemptLogs.append(j, len(j.Attempts)-1, c.LogLines)
-	a.assignErrorGroup(j, c.ErrorPattern)
-	a.updateJobCounters(created, j)
-	a.putJobRow(nil, j)
+	a.logs.append(j, len(j.Attempts)-1, c.LogLines)
+	a.jobs.assignErrorGroup(j, c.ErrorPattern)
+	a.jobs.updateCounters(created, j)
+	a.jobs.put(nil, j)
 	return j
 }
 

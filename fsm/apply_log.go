@@ -1,10 +1,29 @@
 package fsm
 
 import (
+	"context"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
+
+// logApplier owns the logs of attempts. A log starts in its job's row, and moves to chunks permanently
+// when it grows too long. The methods identify an attempt by its index in j.Attempts.
+type logApplier struct {
+	*entryContext
+	chunks         *rowcache.Table[int64, model.LogChunk]
+	heads          *rowcache.Table[record.AttemptKey, record.LogManifest]
+	storedBytes    *tables.StoredBytesTable
+	lastLogLineSeq func(ctx context.Context, j *model.Job, i int) (int64, error)
+
+	jobs *jobStore
+
+	lastChunkID *int64
+}
 
 // lateLogGraceMillis is how long after the end of an attempt its log lines are still accepted. The
 // time is measured with the timestamps of Raft log entries.
@@ -13,16 +32,16 @@ const lateLogGraceMillis = 60_000
 // appendLog stores lines of an attempt's log. Half of the log's size limit is reserved for the
 // earliest lines, which are never evicted. The other half holds the latest lines. When the log
 // exceeds the limit, lines in the middle are evicted and counted as dropped.
-func (a *entryApplier) appendLog(c *command.AppendLog, r *command.Result) *job.Error {
+func (a *logApplier) appendLog(c *command.AppendLog, r *command.Result) *job.Error {
 	old, i, err := a.requireLogAttempt(c)
 	if err != nil {
 		return err
 	}
 	j := old.Clone()
-	lastSeq, jobChanged := a.attemptLogs.append(j, i, c.Lines)
+	lastSeq, jobChanged := a.append(j, i, c.Lines)
 	r.Job, r.LastLogLineSeq = c.Job, lastSeq
 	if jobChanged {
-		a.putJobRow(old, j) // log lines do not need an event or a new revision
+		a.jobs.put(old, j) // log lines do not need an event or a new revision
 	}
 	return nil
 }
@@ -32,8 +51,8 @@ func (a *entryApplier) appendLog(c *command.AppendLog, r *command.Result) *job.E
 //
 // Late lines are accepted for lateLogGraceMillis after the attempt finishes, provided that c.Agent
 // names the agent that ran the attempt.
-func (a *entryApplier) requireLogAttempt(c *command.AppendLog) (*model.Job, int, *job.Error) {
-	j, err := a.requireJob(c.Job)
+func (a *logApplier) requireLogAttempt(c *command.AppendLog) (*model.Job, int, *job.Error) {
+	j, err := a.jobs.require(c.Job)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -18,18 +18,12 @@ const (
 	maxJobBytesWithInlineLogs = 32 << 10
 )
 
-// attemptLogStore stores the logs of attempts. A log starts in its job's row, and moves to chunks
-// permanently when it grows too long.
-//
-// The methods identify an attempt by its index in j.Attempts.
-type attemptLogStore struct{ state *state }
-
 // append adds lines to a log. It returns the log's last sequence number and whether it modified j.
 // j and j.Attempts must be copies that have not been stored yet.
-func (l attemptLogStore) append(j *model.Job, i int, lines []job.LogLine) (lastSeq int64, jobChanged bool) {
+func (a *logApplier) append(j *model.Job, i int, lines []job.LogLine) (lastSeq int64, jobChanged bool) {
 	at := &j.Attempts[i]
 	if at.HasLog && !record.HasInlineLog(j, i) {
-		return l.appendToChunks(j, at, l.copyOfHead(j.ID, at), lines), false
+		return a.appendToChunks(j, at, a.copyOfHead(j.ID, at), lines), false
 	}
 	all := must(record.InlineLog(j, i))
 	stored := len(all)
@@ -47,24 +41,24 @@ func (l attemptLogStore) append(j *model.Job, i int, lines []job.LogLine) (lastS
 	}
 	at.HasLog = true
 	record.SetInlineLog(j, i, nil)
-	if l.fitsInline(j, all) {
+	if a.fitsInline(j, all) {
 		record.SetInlineLog(j, i, all)
 		return lastSeq, true
 	}
-	return l.appendToChunks(j, at, new(record.LogManifest), all), true
+	return a.appendToChunks(j, at, new(record.LogManifest), all), true
 }
 
-func (l attemptLogStore) fitsInline(j *model.Job, lines []job.LogLine) bool {
+func (a *logApplier) fitsInline(j *model.Job, lines []job.LogLine) bool {
 	var size int64
 	for i := range lines {
 		size += int64(len(lines[i].Text)+len(lines[i].Level)) + record.LogLineOverhead
 	}
-	return size <= min(maxInlineLogBytes, l.state.activeSettings.AttemptLogBytes/2) &&
+	return size <= min(maxInlineLogBytes, a.settings.AttemptLogBytes/2) &&
 		size+record.StoredJobSize(j) <= maxJobBytesWithInlineLogs
 }
 
-func (l attemptLogStore) appendToChunks(j *model.Job, at *job.Attempt, head *record.LogManifest, lines []job.LogLine) (lastSeq int64) {
-	w := attemptLogWriter{state: l.state, head: head, attemptFence: at.Fence}
+func (a *logApplier) appendToChunks(j *model.Job, at *job.Attempt, head *record.LogManifest, lines []job.LogLine) (lastSeq int64) {
+	w := attemptLogWriter{logs: a, head: head, attemptFence: at.Fence}
 	for _, line := range lines {
 		w.addLine(line)
 	}
@@ -90,8 +84,8 @@ func acceptLogLine(line *job.LogLine, lastSeq int64) bool {
 }
 
 // copyOfHead returns a mutable copy of the record that lists the chunks of a log.
-func (l attemptLogStore) copyOfHead(id job.ID, at *job.Attempt) *record.LogManifest {
-	h := load(l.state.tables.LogHeads.Get, record.AttemptKey{Job: id, Fence: at.Fence})
+func (a *logApplier) copyOfHead(id job.ID, at *job.Attempt) *record.LogManifest {
+	h := load(a.heads.Get, record.AttemptKey{Job: id, Fence: at.Fence})
 	if h == nil {
 		abort(fmt.Errorf("job %d: the log of attempt %d is missing", id, at.Number))
 	}
@@ -102,33 +96,33 @@ func (l attemptLogStore) copyOfHead(id job.ID, at *job.Attempt) *record.LogManif
 
 // deleteChunks removes the rows of a log, if it has any. It does not modify j. To remove an inline
 // log from a job that is kept, call record.SetInlineLog afterward.
-func (l attemptLogStore) deleteChunks(j *model.Job, i int) {
+func (a *logApplier) deleteChunks(j *model.Job, i int) {
 	if !j.Attempts[i].HasLog || record.HasInlineLog(j, i) {
 		return
 	}
 	key := record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence}
-	h := load(l.state.tables.LogHeads.Get, key)
+	h := load(a.heads.Get, key)
 	if h == nil {
 		return
 	}
 	for _, c := range h.Chunks {
-		l.state.tables.LogChunks.Remove(c.ID)
+		a.chunks.Remove(c.ID)
 	}
-	l.state.tables.LogHeads.Remove(key)
-	l.state.tables.StoredBytes.Add(h.Namespace, -record.StoredLogSize(h), false)
+	a.heads.Remove(key)
+	a.storedBytes.Add(h.Namespace, -record.StoredLogSize(h), false)
 }
 
 // markMissingTail appends a warning to the latest attempt's log if the log's final lines never
 // arrived. The caller passes the sequence number of the last line that the attempt wrote.
 //
 // markMissingTail modifies j and j.Attempts. Both must be copies that have not been stored yet.
-func (l attemptLogStore) markMissingTail(j *model.Job, last int64, now job.Time) {
+func (a *logApplier) markMissingTail(j *model.Job, last int64) {
 	i := len(j.Attempts) - 1
-	stored := must(l.state.tables.LastLogLineSeq(context.Background(), j, i))
+	stored := must(a.lastLogLineSeq(context.Background(), j, i))
 	if stored >= last {
 		return
 	}
-	l.append(j, i, []job.LogLine{{
-		Seq: last + 1, Time: now, Level: "warn", Text: "[the last log lines were not received]", DroppedLines: last - stored,
+	a.append(j, i, []job.LogLine{{
+		Seq: last + 1, Time: a.now, Level: "warn", Text: "[the last log lines were not received]", DroppedLines: last - stored,
 	}})
 }

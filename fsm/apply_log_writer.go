@@ -15,7 +15,7 @@ const maxLogChunkBytes = 16 << 10
 
 // attemptLogWriter appends lines to a log that is stored in chunks.
 type attemptLogWriter struct {
-	state        *state
+	logs         *logApplier
 	head         *record.LogManifest
 	attemptFence job.Fence
 	linesAdded   int
@@ -32,8 +32,8 @@ func (w *attemptLogWriter) save(j *model.Job) {
 		return
 	}
 	w.head.Namespace = j.Namespace
-	w.state.tables.StoredBytes.Add(j.Namespace, w.bytesAdded, false)
-	w.state.tables.LogHeads.Put(record.AttemptKey{Job: j.ID, Fence: w.attemptFence}, w.head)
+	w.logs.storedBytes.Add(j.Namespace, w.bytesAdded, false)
+	w.logs.heads.Put(record.AttemptKey{Job: j.ID, Fence: w.attemptFence}, w.head)
 }
 
 // addLine appends a line to the log if acceptLogLine accepts it.
@@ -46,7 +46,7 @@ func (w *attemptLogWriter) addLine(line job.LogLine) {
 	w.linesAdded++
 	size := int64(len(line.Text)) + record.LogLineOverhead
 	w.bytesAdded += size
-	half := w.state.activeSettings.AttemptLogBytes / 2
+	half := w.logs.settings.AttemptLogBytes / 2
 	if !h.HeadIsFull && h.HeadBytes+size > half {
 		h.HeadIsFull = true
 		w.storeCurrentChunk()
@@ -77,7 +77,7 @@ func (w *attemptLogWriter) ensureChunk(size int) {
 	}
 	h := w.head
 	if n := len(h.Chunks); n > 0 && n > w.frozenChunkCount() && h.Chunks[n-1].Bytes+size <= maxLogChunkBytes {
-		old := load(w.state.tables.LogChunks.Get, h.Chunks[n-1].ID)
+		old := load(w.logs.chunks.Get, h.Chunks[n-1].ID)
 		if old == nil {
 			abort(fmt.Errorf("log chunk %d is missing", h.Chunks[n-1].ID))
 		}
@@ -85,8 +85,8 @@ func (w *attemptLogWriter) ensureChunk(size int) {
 		w.currentChunkRef = &h.Chunks[n-1]
 		return
 	}
-	w.state.lastLogChunkID++
-	h.Chunks = append(h.Chunks, record.LogChunkRef{ID: w.state.lastLogChunkID})
+	*w.logs.lastChunkID++
+	h.Chunks = append(h.Chunks, record.LogChunkRef{ID: *w.logs.lastChunkID})
 	if !h.HeadIsFull {
 		h.HeadChunkCount++
 	}
@@ -107,7 +107,7 @@ func (w *attemptLogWriter) frozenChunkCount() int {
 // storeCurrentChunk stores the chunk being written.
 func (w *attemptLogWriter) storeCurrentChunk() {
 	if w.currentChunk != nil {
-		w.state.tables.LogChunks.Put(w.currentChunkRef.ID, w.currentChunk)
+		w.logs.chunks.Put(w.currentChunkRef.ID, w.currentChunk)
 		w.currentChunk, w.currentChunkRef = nil, nil
 	}
 }
@@ -121,7 +121,7 @@ func (w *attemptLogWriter) dropOldestTailChunk() {
 	h.TailBytes -= int64(old.Bytes)
 	w.bytesAdded -= int64(old.Bytes)
 	h.Chunks = slices.Delete(h.Chunks, h.HeadChunkCount, h.HeadChunkCount+1)
-	w.state.tables.LogChunks.Remove(old.ID)
+	w.logs.chunks.Remove(old.ID)
 	if w.currentChunkRef != nil {
 		w.currentChunkRef = &h.Chunks[len(h.Chunks)-1]
 	}

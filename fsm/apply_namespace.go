@@ -11,6 +11,20 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
+// namespaceApplier owns namespaces. It has all tables, because deleting a namespace inspects or
+// empties most of them.
+type namespaceApplier struct {
+	*entryContext
+	tables *tables.Set
+
+	owners      *ownerApplier
+	quotas      *quotaApplier
+	limits      *limitApplier
+	workflows   *workflowApplier
+	identities  *identityApplier
+	enrollments *enrollmentApplier
+}
+
 // maxNamespaces is the maximum number of namespaces. The number is capped because every namespace
 // row stays in memory.
 const maxNamespaces = 10_000
@@ -51,7 +65,7 @@ func countNamespaceResources(s *tables.Set, list []NamespaceInfo) {
 }
 
 // setNamespace creates a namespace or updates its description.
-func (a *entryApplier) setNamespace(c *command.SetNamespace, r *command.Result) *job.Error {
+func (a *namespaceApplier) setNamespace(c *command.SetNamespace, r *command.Result) *job.Error {
 	key := model.Key(c.Name)
 	old := a.tables.Namespaces.Row(key)
 	next := &model.Namespace{Name: c.Name, Description: c.Description, CreatedAt: a.now, CreatedBy: a.actor}
@@ -64,7 +78,7 @@ func (a *entryApplier) setNamespace(c *command.SetNamespace, r *command.Result) 
 		*next = *old
 		next.Description = c.Description
 	default:
-		next.CreatedAfterID, next.CreatedIndex = a.lastIssuedID, a.index
+		next.CreatedAfterID, next.CreatedIndex = *a.lastID, a.index
 		if n := countWhere(a.tables.Namespaces, func(*model.Namespace) bool { return true }); n >= maxNamespaces {
 			return job.Errorf(job.Overloaded, "too_many_namespaces", "cannot create another namespace: the maximum of %d has been reached", n).
 				WithHint("delete a namespace that you no longer need")
@@ -75,16 +89,10 @@ func (a *entryApplier) setNamespace(c *command.SetNamespace, r *command.Result) 
 	return nil
 }
 
-// predatesNamespace reports whether the namespace of a run or batch has been deleted and created again.
-// Such a row must emit no events, because the users of the new namespace would receive them.
-func (a *entryApplier) predatesNamespace(namespace string, id job.ID) bool {
-	return a.tables.HasNamespace(namespace) && a.tables.InDeletedNamespace(namespace, id)
-}
-
 // deleteNamespace deletes an empty namespace, along with its empty queues, offline agents, limits,
 // twins, secrets, operations and role bindings. Its runs and batches become inaccessible, and the
 // retention service deletes them later.
-func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) *job.Error {
+func (a *namespaceApplier) deleteNamespace(c *command.DeleteNamespace) *job.Error {
 	key := model.Key(c.Name)
 	row := a.tables.Namespaces.Row(key)
 	switch {
@@ -103,33 +111,31 @@ func (a *entryApplier) deleteNamespace(c *command.DeleteNamespace) *job.Error {
 			a.tables.Queues.Remove(q.Key())
 		}
 	}
-	for _, w := range a.generatedWorkflows(c.Name) {
-		a.removeWorkflow(w)
+	for _, w := range a.workflows.generatedWorkflows(c.Name) {
+		a.workflows.removeWorkflow(w)
 	}
 	tables.RemoveInNamespace(a.tables.Agents.Table, c.Name)
 	tables.RemoveInNamespace(a.tables.Operations, c.Name)
-	tables.RemoveInNamespace(a.tables.Limits, c.Name)
 	tables.RemoveInNamespace(a.tables.Twins, c.Name)
 	tables.RemoveInNamespace(a.tables.Secrets, c.Name)
 	tables.RemoveInNamespace(a.tables.StickyKeys, c.Name)
 	tables.RemoveInNamespace(a.tables.RolloutLocks, c.Name)
-	tables.RemoveInNamespace(a.tables.RateLimitStates, c.Name)
-	a.removeEnrollmentsInNamespace(c.Name)
-	a.removeRolesInNamespace(c.Name)
+	a.limits.removeNamespace(c.Name)
+	a.enrollments.removeNamespace(c.Name)
+	a.identities.removeRolesInNamespace(c.Name)
 	a.tables.History.RemoveNamespace(c.Name)
 	a.tables.ErrorGroups.RemoveNamespace(c.Name)
-	a.pausedLimitKeys = nil
-	a.removeQuotas(c.Name)
+	a.quotas.removeQuotas(c.Name)
 	tables.RemoveInNamespace(a.tables.ResourceOwners, c.Name)
 	a.tables.Namespaces.Remove(key)
-	a.removeOwner("namespace", "", c.Name)
+	a.owners.remove("namespace", "", c.Name)
 	a.events.emit(job.NamespaceDeleted, key, "").Subject.Namespace = ""
 	return nil
 }
 
 // checkNamespaceEmpty returns an error that lists the resources that prevent the namespace from being
 // deleted, or nil if there are none.
-func (a *entryApplier) checkNamespaceEmpty(n *NamespaceInfo) *job.Error {
+func (a *namespaceApplier) checkNamespaceEmpty(n *NamespaceInfo) *job.Error {
 	var has []string
 	addCount := func(count int64, noun string) {
 		if count > 0 {
@@ -139,7 +145,7 @@ func (a *entryApplier) checkNamespaceEmpty(n *NamespaceInfo) *job.Error {
 	addCount(int64(n.Schedules), "schedule")
 	addCount(int64(n.Workflows), "workflow")
 	var rollouts int64
-	for _, w := range a.generatedWorkflows(n.Name) {
+	for _, w := range a.workflows.generatedWorkflows(n.Name) {
 		rollouts += max(w.Runs.Open(), min(1, w.OpenChildRunCount))
 	}
 	addCount(rollouts, "unfinished rollout")
@@ -157,4 +163,17 @@ func (a *entryApplier) checkNamespaceEmpty(n *NamespaceInfo) *job.Error {
 	return job.Errorf(job.Conflict, "namespace_not_empty", "namespace %q is not empty: it contains %s", n.Name, strings.Join(has, ", ")).
 		WithHint("delete its schedules, workflows, types, alerts, channels and artifacts, stop its agents, cancel its waiting jobs and purge its " +
 			"dead-letter queue; other finished jobs are deleted when their retention period ends")
+}
+
+func (a *namespaceApplier) setNamespaceRetention(keep *job.Retention) *job.Error {
+	old := a.tables.Namespaces.Row(model.Key(a.namespace))
+	if old == nil {
+		return job.Errorf(job.Conflict, "default_namespace", "retention for namespace %s is controlled by the cluster settings", job.DefaultNamespace).
+			WithHint("change retention_completed and the other retention settings with PATCH /v1/settings")
+	}
+	next := new(*old)
+	next.Retention = keep
+	a.tables.Namespaces.Put(model.Key(next.Name), next)
+	a.events.emit(job.NamespaceSet, model.Key(next.Name), describeRetention(keep)).Subject.Namespace = ""
+	return nil
 }

@@ -13,13 +13,24 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// operationApplier owns bulk operations.
+type operationApplier struct {
+	*entryContext
+	rows table[model.Operation]
+
+	jobs         *jobStore
+	quotas       *quotaApplier
+	dependencies *dependencyApplier
+	control      *jobController
+}
+
 // startOperation creates a bulk operation. Jobs are processed later, by advanceOperation.
-func (a *entryApplier) startOperation(c *command.StartOperation, r *command.Result) *job.Error {
+func (a *operationApplier) startOperation(c *command.StartOperation, r *command.Result) *job.Error {
 	if c.Action < job.BulkCancel || c.Action > job.BulkSet {
 		return job.Errorf(job.Invalid, "unknown_action", "unknown bulk operation action %d", c.Action)
 	}
 	var running tables.RowCount
-	a.tables.Operations.Each(func(_ model.Key, o *model.Operation) {
+	a.rows.Each(func(_ model.Key, o *model.Operation) {
 		// Bulk deletions have their own quota of running operations, and all other actions share a
 		// second quota. If a full disk stalls the other operations, an operator can still start a
 		// deletion to free space.
@@ -27,23 +38,23 @@ func (a *entryApplier) startOperation(c *command.StartOperation, r *command.Resu
 			running.Add(o.Namespace, 1)
 		}
 	})
-	if err := a.checkRowShare(&running, job.MaxRunningOperations, "too_many_operations", "start another operation", "wait for an operation to finish, or cancel one"); err != nil {
+	if err := a.quotas.checkRowShare(&running, job.MaxRunningOperations, "too_many_operations", "start another operation", "wait for an operation to finish, or cancel one"); err != nil {
 		return err
 	}
-	a.lastIssuedID++
+	id := a.issueID()
 	o := &model.Operation{
-		ID: a.lastIssuedID, Namespace: a.namespace, Action: c.Action, Filter: c.Filter, Set: c.JobChange, Reason: c.Reason, PerSecond: c.MaxJobsPerSecond,
-		State: job.OperationRunning, Rev: 1, CreatedAt: a.now, CreatedBy: a.actor, MaxJobID: a.lastIssuedID - 1, Total: c.MatchedJobCount, TotalIsLowerBound: c.TotalIsLowerBound,
+		ID: id, Namespace: a.namespace, Action: c.Action, Filter: c.Filter, Set: c.JobChange, Reason: c.Reason, PerSecond: c.MaxJobsPerSecond,
+		State: job.OperationRunning, Rev: 1, CreatedAt: a.now, CreatedBy: a.actor, MaxJobID: id - 1, Total: c.MatchedJobCount, TotalIsLowerBound: c.TotalIsLowerBound,
 	}
-	a.tables.Operations.Put(o.Key(), o)
+	a.rows.Put(o.Key(), o)
 	a.events.emitOperation(job.OperationStarted, o, fmt.Sprintf("%s %s", o.Action, o.Filter))
 	r.Job = o.ID
 	return nil
 }
 
 // requireRunningOperation returns a running operation in the command's namespace, or a rejection.
-func (a *entryApplier) requireRunningOperation(id job.ID) (*model.Operation, *job.Error) {
-	o := a.tables.Operations.Row(model.BulkOperationKey(a.namespace, id))
+func (a *operationApplier) requireRunningOperation(id job.ID) (*model.Operation, *job.Error) {
+	o := a.rows.Row(model.BulkOperationKey(a.namespace, id))
 	switch {
 	case o == nil:
 		return nil, job.ErrOperationNotFound
@@ -57,7 +68,7 @@ func (a *entryApplier) requireRunningOperation(id job.ID) (*model.Operation, *jo
 // position. If a job changed after the leader selected it, the job is left alone and added to
 // JobsToRevisit. The operation acts with its creator's current roles, and fails if the creator no
 // longer operates the namespace.
-func (a *entryApplier) advanceOperation(c *command.AdvanceOperation, r *command.Result) *job.Error {
+func (a *operationApplier) advanceOperation(c *command.AdvanceOperation, r *command.Result) *job.Error {
 	old, err := a.requireRunningOperation(c.Operation)
 	if err != nil {
 		return err
@@ -70,7 +81,7 @@ func (a *entryApplier) advanceOperation(c *command.AdvanceOperation, r *command.
 	if denied := a.principalNamed(o.CreatedBy).Check(access.Operate, access.Target{Namespace: o.Namespace}); denied != nil {
 		o.Error, r.Job = record.TruncateEventDetail(denied.Message), o.ID
 		a.markOperationEnded(o, job.OperationFailed)
-		a.tables.Operations.Put(o.Key(), o)
+		a.rows.Put(o.Key(), o)
 		return nil // the operation fails, but the command succeeds
 	}
 	a.actor = o.CreatedBy
@@ -79,39 +90,39 @@ func (a *entryApplier) advanceOperation(c *command.AdvanceOperation, r *command.
 		recordOperationFailure(o, e.Job, e.Message)
 	}
 	for i, id := range c.Jobs {
-		j := a.findJob(id)
+		j := a.jobs.find(id)
 		if j != nil && j.Rev != c.JobRevs[i] {
 			o.JobsToRevisit = append(o.JobsToRevisit, id)
 			continue
 		}
 		a.applyOperationToJob(o, id)
-		a.drainRelationUpdates() // apply this job's effects on related jobs now, because the next job in c.Jobs may be its duplicate or its dependent
+		a.dependencies.drainRelationUpdates() // apply this job's effects on related jobs now, because the next job in c.Jobs may be its duplicate or its dependent
 	}
 	r.Job, r.AffectedCount = o.ID, int(o.Done-old.Done)
 	if c.IsLastStep && len(o.JobsToRevisit) == 0 {
 		a.markOperationEnded(o, job.OperationCompleted)
 	}
-	a.tables.Operations.Put(o.Key(), o)
+	a.rows.Put(o.Key(), o)
 	return nil
 }
 
 // applyOperationToJob applies the operation's action to one job, using the handler for the
 // equivalent single-job command. It counts the job as done, skipped or failed.
-func (a *entryApplier) applyOperationToJob(o *model.Operation, id job.ID) {
+func (a *operationApplier) applyOperationToJob(o *model.Operation, id job.ID) {
 	var r command.Result
 	var err *job.Error
 	eventCount := len(a.events.events)
 	switch o.Action {
 	case job.BulkCancel:
-		err = a.cancelJob(&command.Cancel{Job: id, Reason: model.TruncateReason(o.Reason)}, &r)
+		err = a.control.cancelJob(&command.Cancel{Job: id, Reason: model.TruncateReason(o.Reason)}, &r)
 	case job.BulkRetry:
-		err = a.retryJob(&command.Retry{Job: id}, &r)
+		err = a.control.retryJob(&command.Retry{Job: id}, &r)
 	case job.BulkRedrive:
-		err = a.redriveJobs(&command.Redrive{Jobs: []job.ID{id}, NewPayload: o.Set.Payload, NewQueue: o.Set.Queue}, &r)
+		err = a.control.redriveJobs(&command.Redrive{Jobs: []job.ID{id}, NewPayload: o.Set.Payload, NewQueue: o.Set.Queue}, &r)
 	case job.BulkDelete:
-		err = a.deleteJobs(&command.Delete{Jobs: []job.ID{id}}, &r)
+		err = a.control.deleteJobs(&command.Delete{Jobs: []job.ID{id}}, &r)
 	case job.BulkSet:
-		err = a.editWaitingJob(&command.EditJob{Job: id, Change: o.Set}, &r)
+		err = a.control.editWaitingJob(&command.EditJob{Job: id, Change: o.Set}, &r)
 	}
 	switch {
 	case err == nil && len(a.events.events) > eventCount: // every action emits an event if it changes the job
@@ -136,7 +147,7 @@ const maxEndedOperationPayloadBytes = 1 << 10
 
 // markOperationEnded moves o to terminal state s. o must not have been stored yet. A large payload
 // is discarded, because an ended operation stays in memory for a week.
-func (a *entryApplier) markOperationEnded(o *model.Operation, s job.OperationState) {
+func (a *operationApplier) markOperationEnded(o *model.Operation, s job.OperationState) {
 	o.State, o.FinishedAt, o.JobsToRevisit = s, a.now, nil
 	if len(o.Set.Payload)+len(o.Set.PayloadBytes) > maxEndedOperationPayloadBytes {
 		o.Set.Payload, o.Set.PayloadBytes = nil, nil
@@ -159,13 +170,13 @@ const (
 
 // evictEndedOperations deletes the oldest ended operations of a namespace to make room for newest,
 // which is still stored as running. They may use at most a quarter of the resident_bytes quota.
-func (a *entryApplier) evictEndedOperations(newest *model.Operation) {
+func (a *operationApplier) evictEndedOperations(newest *model.Operation) {
 	room := int64(maxEndedOperationBytes)
-	if q := a.tables.Quota(newest.Namespace); q != nil && q.Limits.ResidentBytes > 0 {
+	if q := a.catalog.Quota(newest.Namespace); q != nil && q.Limits.ResidentBytes > 0 {
 		room = min(room, q.Limits.ResidentBytes/4)
 	}
 	ended := []*model.Operation{newest}
-	a.tables.Operations.Each(func(_ model.Key, o *model.Operation) {
+	a.rows.Each(func(_ model.Key, o *model.Operation) {
 		if o.Namespace == newest.Namespace && o.State != job.OperationRunning {
 			ended = append(ended, o)
 		}
@@ -176,13 +187,13 @@ func (a *entryApplier) evictEndedOperations(newest *model.Operation) {
 	for i, o := range ended {
 		room -= int64(tables.OperationSize(o))
 		if i >= maxEndedOperations || i >= minEndedOperations && room < 0 {
-			a.tables.Operations.Remove(o.Key())
+			a.rows.Remove(o.Key())
 		}
 	}
 }
 
 // cancelOrFailOperation cancels an operation, or marks it as failed if c has an error.
-func (a *entryApplier) cancelOrFailOperation(c *command.StopOperation, r *command.Result) *job.Error {
+func (a *operationApplier) cancelOrFailOperation(c *command.StopOperation, r *command.Result) *job.Error {
 	old, err := a.requireRunningOperation(c.Operation)
 	if err != nil {
 		return err
@@ -194,16 +205,16 @@ func (a *entryApplier) cancelOrFailOperation(c *command.StopOperation, r *comman
 		state, o.Error = job.OperationFailed, record.TruncateEventDetail(c.Error)
 	}
 	a.markOperationEnded(o, state)
-	a.tables.Operations.Put(o.Key(), o)
+	a.rows.Put(o.Key(), o)
 	r.Job = o.ID
 	return nil
 }
 
 // deleteOperations deletes the listed operations, skipping those that are still running.
-func (a *entryApplier) deleteOperations(c *command.PruneOperations, r *command.Result) *job.Error {
+func (a *operationApplier) deleteOperations(c *command.PruneOperations, r *command.Result) *job.Error {
 	for _, key := range c.Keys {
-		if o := a.tables.Operations.Row(model.Key(key)); o != nil && o.State != job.OperationRunning {
-			a.tables.Operations.Remove(model.Key(key))
+		if o := a.rows.Row(model.Key(key)); o != nil && o.State != job.OperationRunning {
+			a.rows.Remove(model.Key(key))
 			r.AffectedCount++
 		}
 	}

@@ -7,20 +7,26 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// ownerApplier records which set of declarative resources manages each resource.
+type ownerApplier struct {
+	*entryContext
+	rows table[record.ResourceOwner]
+}
+
 func ownerKey(kind, namespace, name string) model.Key { return model.KeyOf(namespace, kind+"/"+name) }
 
-func (a *entryApplier) setResourceOwner(c *command.SetResourceOwner) *job.Error {
+func (a *ownerApplier) setResourceOwner(c *command.SetResourceOwner) *job.Error {
 	if c.Set == "" {
-		a.removeOwner(c.ResourceKind, a.namespace, c.Name)
+		a.remove(c.ResourceKind, a.namespace, c.Name)
 		return nil
 	}
 	row := &record.ResourceOwner{Kind: c.ResourceKind, Namespace: a.namespace, Name: c.Name, Set: c.Set}
-	a.tables.ResourceOwners.Put(ownerKey(row.Kind, row.Namespace, row.Name), row)
+	a.rows.Put(ownerKey(row.Kind, row.Namespace, row.Name), row)
 	return nil
 }
 
-// removeOwner makes a resource unmanaged. Every deletion calls it, so that a resource that is later
+// remove makes a resource unmanaged. Every deletion calls it, so that a resource that is later
 // created by hand with the same name is not pruned.
-func (a *entryApplier) removeOwner(kind, namespace, name string) {
-	a.tables.ResourceOwners.Remove(ownerKey(kind, namespace, name))
+func (a *ownerApplier) remove(kind, namespace, name string) {
+	a.rows.Remove(ownerKey(kind, namespace, name))
 }

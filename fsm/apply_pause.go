@@ -12,8 +12,8 @@ import (
 // original position in the queue.
 
 // pauseOrResumeJob pauses or resumes a waiting job.
-func (a *entryApplier) pauseOrResumeJob(c *command.PauseJob, r *command.Result) *job.Error {
-	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
+func (a *jobController) pauseOrResumeJob(c *command.PauseJob, r *command.Result) *job.Error {
+	old, err := a.jobs.requireAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
@@ -39,31 +39,22 @@ func (a *entryApplier) pauseOrResumeJob(c *command.PauseJob, r *command.Result) 
 	j := new(*old)
 	j.State = job.Scheduled
 	j.Paused = a.newPause(old.Paused, c.Reason, c.Until)
-	a.storeJob(old, j)
+	a.jobs.store(old, j)
 	a.events.emitJob(job.JobPaused, j).Detail = record.TruncateEventDetail(c.Reason)
 	return nil
 }
 
 // resumeJob ends a job's pause. The job becomes pending, unless it is still waiting for its run
 // time or for dependencies.
-func (a *entryApplier) resumeJob(old *model.Job, detail string) {
+func (a *jobController) resumeJob(old *model.Job, detail string) {
 	j := new(*old)
 	j.Paused = nil
 	j.ResumedAt = a.now
 	if j.ReadyAt != 0 && j.ReadyAt <= a.now {
 		j.State = job.Pending
 	}
-	a.storeJob(old, j)
+	a.jobs.store(old, j)
 	a.events.emitJob(job.JobResumed, j).Detail = detail
-}
-
-// makeReadyUnlessPaused makes j, which has not been stored yet, ready to run now. A paused job
-// stays scheduled and becomes pending when it is resumed.
-func (a *entryApplier) makeReadyUnlessPaused(j *model.Job) {
-	j.ReadyAt = a.now
-	if j.Paused == nil {
-		j.State = job.Pending
-	}
 }
 
 // rejectIfPaused returns a rejection if j is paused. It is called for requests to run a job

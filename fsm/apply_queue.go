@@ -10,13 +10,22 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
+// queueApplier owns the pauses and retention policies of queues.
+type queueApplier struct {
+	*entryContext
+	rows *tables.QueueTable
+
+	owners     *ownerApplier
+	namespaces *namespaceApplier
+}
+
 // pauseOrResumeQueue pauses or resumes a queue.
-func (a *entryApplier) pauseOrResumeQueue(c *command.PauseQueue) *job.Error {
+func (a *queueApplier) pauseOrResumeQueue(c *command.PauseQueue) *job.Error {
 	key := a.namespacedKey(c.Queue)
-	if _, ok := a.tables.Queues.Get(key); !ok && !c.Paused {
+	if _, ok := a.rows.Get(key); !ok && !c.Paused {
 		return errNoQueue(c.Queue)
 	}
-	old := a.tables.Queues.EnsureQueue(key)
+	old := a.rows.EnsureQueue(key)
 	if !c.Paused && isStaleResume(c.Until, old.PausedUntil) {
 		return nil
 	}
@@ -28,7 +37,7 @@ func (a *entryApplier) pauseOrResumeQueue(c *command.PauseQueue) *job.Error {
 			next.PausedAt = old.PausedAt
 		}
 	}
-	a.tables.Queues.Put(key, &next)
+	a.rows.Put(key, &next)
 	if old.Paused == next.Paused && old.PausedUntil == next.PausedUntil {
 		return nil
 	}
@@ -41,17 +50,17 @@ func (a *entryApplier) pauseOrResumeQueue(c *command.PauseQueue) *job.Error {
 }
 
 // deleteQueue deletes an empty queue.
-func (a *entryApplier) deleteQueue(c *command.DeleteQueue) *job.Error {
+func (a *queueApplier) deleteQueue(c *command.DeleteQueue) *job.Error {
 	key := a.namespacedKey(c.Queue)
-	info, ok := a.tables.Queues.Get(key)
+	info, ok := a.rows.Get(key)
 	if !ok {
 		return errNoQueue(c.Queue)
 	}
 	if err := checkQueueEmpty(&info); err != nil {
 		return err
 	}
-	a.tables.Queues.Remove(key)
-	a.removeOwner("queue", a.namespace, c.Queue)
+	a.rows.Remove(key)
+	a.owners.remove("queue", a.namespace, c.Queue)
 	a.events.emit(job.QueueDeleted, key, "")
 	return nil
 }
@@ -85,4 +94,35 @@ func errNoQueue(name string) *job.Error {
 	e := *job.ErrQueueNotFound
 	e.Message = fmt.Sprintf("queue %q not found", name)
 	return &e
+}
+
+// setRetention sets how long the finished jobs of a queue or namespace are kept.
+func (a *queueApplier) setRetention(c *command.SetRetention) *job.Error {
+	keep := c.Retention.OrNil()
+	if c.Queue == "" {
+		return a.namespaces.setNamespaceRetention(keep)
+	}
+	key := a.namespacedKey(c.Queue)
+	if _, ok := a.rows.Get(key); !ok && keep == nil {
+		return errNoQueue(c.Queue)
+	}
+	next := new(*a.rows.EnsureQueue(key))
+	next.Retention = keep
+	a.rows.Put(key, next)
+	a.events.emit(job.QueueSet, key, describeRetention(keep))
+	return nil
+}
+
+// describeRetention returns the event detail for a change of retention policy.
+func describeRetention(r *job.Retention) string {
+	var parts []string
+	for _, s := range job.States {
+		if d := r.ForState(s); d != 0 {
+			parts = append(parts, s.String()+" jobs are kept for "+d.String())
+		}
+	}
+	if len(parts) == 0 {
+		return "retention policy removed"
+	}
+	return strings.Join(parts, ", ")
 }

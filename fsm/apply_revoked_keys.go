@@ -14,12 +14,12 @@ const maxRevokedKeys = 10_000
 // recordRevokedKey prevents the agent key with the given ID from enrolling again. An agent reuses the
 // key in its key file, so enrolling it again would also reactivate any stolen copy. If the list is
 // full, the namespace with the most entries loses its oldest one.
-func (a *entryApplier) recordRevokedKey(id, identity string) {
+func (a *identityApplier) recordRevokedKey(id, identity string) {
 	group, _, _ := strings.Cut(identity, "/") // "agent:NAMESPACE"
-	a.tables.RevokedKeys.Put(model.Key(id), &model.Token{ID: id, Identity: group, CreatedAt: a.now})
+	a.revokedKeys.Put(model.Key(id), &model.Token{ID: id, Identity: group, CreatedAt: a.now})
 	var all []*model.Token
 	counts := map[string]int{} // used only for lookups
-	a.tables.RevokedKeys.Each(func(_ model.Key, t *model.Token) {
+	a.revokedKeys.Each(func(_ model.Key, t *model.Token) {
 		all = append(all, t)
 		counts[t.Identity]++
 	})
@@ -27,6 +27,6 @@ func (a *entryApplier) recordRevokedKey(id, identity string) {
 		evicted := slices.MinFunc(all, func(x, y *model.Token) int {
 			return cmp.Or(cmp.Compare(counts[y.Identity], counts[x.Identity]), cmp.Compare(x.CreatedAt, y.CreatedAt), cmp.Compare(x.ID, y.ID))
 		})
-		a.tables.RevokedKeys.Remove(model.Key(evicted.ID))
+		a.revokedKeys.Remove(model.Key(evicted.ID))
 	}
 }

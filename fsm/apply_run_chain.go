@@ -10,6 +10,14 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// runChainer admits the runs that other runs start, and keeps the totals of their chains.
+type runChainer struct {
+	*entryContext
+	runs      *runStore
+	quotas    *quotaApplier
+	workflows *workflowApplier
+}
+
 // runChainLimiter enforces the limits of a chain. A chain consists of a root workflow run and all
 // the workflow runs that the root starts, directly or indirectly. The chain's totals are stored in
 // the root's row, so the totals survive leader changes and restores.
@@ -69,7 +77,7 @@ func (c *runChainLimiter) admit(spec *model.RunSpec, now job.Time) (*model.RunCh
 		return nil, exceeds(job.MaxChainOpenSteps, "steps in unfinished runs; lower the `limit` field of the workflow's loops, or use fewer steps in the loops")
 	}
 	c.totals.Runs++
-	c.totals.OpenRuns++ // this in-memory count is only for later calls to admit; storeRun updates the count in the root run's row
+	c.totals.OpenRuns++ // this in-memory count is only for later calls to admit; runStore.store updates the count in the root run's row
 	c.totals.OpenSteps += spec.StepCount
 	if recursive {
 		c.totals.RecursiveRuns++
@@ -94,16 +102,16 @@ const causeKindDetachedRun = "run"
 
 // saveChainTotals stores the chain's run counts, which c.admit has updated, in the row of the
 // chain's root run. It does nothing if c is nil.
-func (a *entryApplier) saveChainTotals(c *runChainLimiter) {
+func (a *runChainer) saveChainTotals(c *runChainLimiter) {
 	if c != nil {
 		a.updateChainTotals(c.childPosition.Root, func(t *model.ChainTotals) { t.Runs, t.RecursiveRuns = c.totals.Runs, c.totals.RecursiveRuns })
 	}
 }
 
-// countInChain updates the ChainTotals of a run's chain, given the run's previous and new versions.
+// countRun updates the ChainTotals of a run's chain, given the run's previous and new versions.
 // The previous version is nil for a new run, and the new version is nil for a deleted run. It does
 // not increment ChainTotals.Runs for a new run, because the admit method has already done so.
-func (a *entryApplier) countInChain(old, next *model.Run) {
+func (a *runChainer) countRun(old, next *model.Run) {
 	r := cmp.Or(next, old)
 	if r.Chain == nil || r.Chain.Root == 0 {
 		return
@@ -123,15 +131,15 @@ func (a *entryApplier) countInChain(old, next *model.Run) {
 
 // updateChainTotals calls change to modify the totals stored in a chain's root run. It does nothing
 // if the root run was deleted.
-func (a *entryApplier) updateChainTotals(root job.ID, change func(*model.ChainTotals)) {
-	old := a.findRun(root)
+func (a *runChainer) updateChainTotals(root job.ID, change func(*model.ChainTotals)) {
+	old := a.runs.find(root)
 	if old == nil {
 		return
 	}
 	next := new(*old)
 	next.ChainTotals = copyOrZero(old.ChainTotals)
 	change(next.ChainTotals)
-	a.tables.Runs.PutGrown(root, next, 0) // Put would scan the root's inbox for each run in the chain
+	a.runs.grow(next, 0)
 }
 
 // admitRunToChain adds a new workflow run to the chain of the run that triggered it. It returns the
@@ -139,10 +147,10 @@ func (a *entryApplier) updateChainTotals(root job.ID, change func(*model.ChainTo
 //
 // If there is no triggering run, the result is normally nil. The exception is a command with
 // AfterTriggerError set. The result is then a RunChain in which only that flag is set.
-func (a *entryApplier) admitRunToChain(c *command.StartRun) (link *model.RunChain, err *job.Error) {
+func (a *runChainer) admitRunToChain(c *command.StartRun) (link *model.RunChain, err *job.Error) {
 	var origin *model.Run
 	if c.TriggeringRunID != 0 {
-		origin = a.findRun(c.TriggeringRunID)
+		origin = a.runs.find(c.TriggeringRunID)
 	}
 	if origin == nil {
 		if c.AfterTriggerError {
@@ -150,7 +158,7 @@ func (a *entryApplier) admitRunToChain(c *command.StartRun) (link *model.RunChai
 		}
 		return link, nil
 	}
-	chain := must(newRunChainLimiter(origin, a.readRun))
+	chain := must(newRunChainLimiter(origin, a.runs.read))
 	link, limit := chain.admit(&c.Spec, a.leaderClock)
 	if limit != nil {
 		return nil, limit
@@ -187,16 +195,16 @@ func (m *Machine) ChainIsFull(ctx context.Context, origin job.ID, spec *model.Ru
 //   - It is detached, and the namespace has too many unfinished runs.
 //   - The namespace is too far above its stored_bytes quota.
 //   - Its workflow was deleted after the leader computed c.
-func (a *entryApplier) newChildRuns(parent *model.Run, c *command.AdvanceRun) (ch *runChainLimiter, children []*model.Run, ended []model.RunMessage) {
+func (a *runChainer) newChildRuns(parent *model.Run, c *command.AdvanceRun) (ch *runChainLimiter, children []*model.Run, ended []model.RunMessage) {
 	if len(c.RunsToStart) == 0 {
 		return nil, nil, c.StepEndedMessages
 	}
-	ch = must(newRunChainLimiter(parent, a.readRun))
+	ch = must(newRunChainLimiter(parent, a.runs.read))
 	ended = slices.Clone(c.StepEndedMessages)
 	detached := int64(0)
 	for i := range c.RunsToStart {
 		spec := &c.RunsToStart[i]
-		if missing := a.checkWorkflowExists(parent.Namespace, spec); missing != nil {
+		if missing := a.workflows.checkExists(parent.Namespace, spec); missing != nil {
 			ended = appendStartFailure(ended, spec, "run", missing.Message)
 			continue
 		}
@@ -204,7 +212,7 @@ func (a *entryApplier) newChildRuns(parent *model.Run, c *command.AdvanceRun) (c
 		if spec.Parent != nil {
 			step = spec.Parent.Step
 		}
-		if exceeded := cmp.Or(a.checkDetachedRunQuota(parent, spec, detached), a.checkStepStorage(parent, step)); exceeded != nil {
+		if exceeded := cmp.Or(a.quotas.checkDetachedRun(parent, spec, detached), a.quotas.checkStepStorage(parent, step)); exceeded != nil {
 			ended = appendStartFailure(ended, spec, exceeded.Code, exceeded.Message)
 			continue
 		}
@@ -216,10 +224,10 @@ func (a *entryApplier) newChildRuns(parent *model.Run, c *command.AdvanceRun) (c
 		if spec.Parent == nil {
 			detached++
 		}
-		child := a.newRun(spec, "")
+		child := a.runs.newRun(spec, "")
 		child.Chain, child.CreatedBy, child.ReopenedBy = link, parent.CreatedBy, parent.ReopenedBy
 		child.InheritSchedule(parent)
-		a.inheritInitiators(child, parent)
+		inheritInitiators(child, parent)
 		children = append(children, child)
 		a.events.emitRun(job.RunSubmitted, child, child.Workflow)
 	}

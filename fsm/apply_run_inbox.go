@@ -6,19 +6,72 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// appendToInbox appends a message to the inbox of a run. It does nothing if the run was deleted.
-func (a *entryApplier) appendToInbox(id job.ID, m *model.RunMessage, text string) {
-	old := a.findRun(id)
+// runInbox delivers messages from clients, jobs and other runs to workflow runs.
+type runInbox struct {
+	*entryContext
+	items *tables.RunItemTable
+
+	runs   *runStore
+	quotas *quotaApplier
+	locks  *rolloutLocker
+}
+
+// Each workflow run has an inbox. Appending a message to the inbox emits an event, which wakes the
+// leader. The leader processes the inbox and proposes a transition. If another transition of the
+// same run is applied first, the proposed transition is rejected.
+
+// maxInboxMessages is the maximum number of client messages that a workflow run can receive between
+// two transitions. Step results do not count toward the limit. They need no limit, because each
+// started step produces only one result.
+const maxInboxMessages = 1000
+
+// A large step output is "spilled": it is stored in a separate row instead of in the run's inbox
+// (see model.SpilledPayloadItemRef). The more messages the inbox holds, the smaller the outputs
+// that are spilled:
+//
+//	messages in the inbox             spill outputs larger than
+//	any number                        maxInboxOutputBytes
+//	at least minInboxLengthToSpill    maxInlineOutputBytes
+//	at least backlogInboxLength       maxBacklogOutputBytes
+const (
+	maxInboxOutputBytes   = 256 << 10
+	minInboxLengthToSpill = 8
+	maxInlineOutputBytes  = 1 << 10
+	backlogInboxLength    = 2048
+	maxBacklogOutputBytes = 128
+)
+
+func shouldSpillOutput(output, messages int) bool {
+	switch {
+	case messages >= backlogInboxLength:
+		return output > maxBacklogOutputBytes
+	case messages >= minInboxLengthToSpill:
+		return output > maxInlineOutputBytes
+	}
+	return output > maxInboxOutputBytes
+}
+
+// minInboxLengthToShorten keeps the inbox of a workflow run from growing too large. Once the inbox
+// holds this many messages, new step results are truncated.
+//
+// A run can have thousands of steps and loop items in flight. Each result can carry 4 KiB of error
+// text, plus a 4 KiB summary of the job's durable steps.
+const minInboxLengthToShorten = 256
+
+// append appends a message to the inbox of a run. It does nothing if the run was deleted.
+func (a *runInbox) append(id job.ID, m *model.RunMessage, text string) {
+	old := a.runs.find(id)
 	if old == nil || isRedundantMessage(old.Inbox, m) {
 		return
 	}
 	next := new(*old)
 	if m.Force {
-		next.MayUndoThrough = a.lastIssuedID
+		next.MayUndoThrough = *a.lastID
 	}
 	m.At = cmp.Or(m.At, a.now) // a signal forwarded from another run keeps its original timestamp
 	if m.Kind == model.RunStepEnded && shouldSpillOutput(len(m.Payload), len(old.Inbox)) {
@@ -32,7 +85,7 @@ func (a *entryApplier) appendToInbox(id job.ID, m *model.RunMessage, text string
 	}
 	next.Inbox = append(old.Inbox, *m) //nolint:gocritic // versions share the array, and none reads past its own length
 	next.NoteInboxMessage(m)
-	a.tables.Runs.PutGrown(id, next, record.InboxMessageSize(m)) // Put would scan the whole inbox for each message
+	a.runs.grow(next, record.InboxMessageSize(m))
 	a.events.emitRun(job.RunNotified, next, text)
 }
 
@@ -99,20 +152,28 @@ func inboxFull(inbox []model.RunMessage, size int) bool {
 }
 
 // spillOutput moves m's payload to a separate row and returns a message that refers to that row.
-func (a *entryApplier) spillOutput(run *model.Run, m model.RunMessage) *model.RunMessage {
+func (a *runInbox) spillOutput(run *model.Run, m model.RunMessage) *model.RunMessage {
 	m.SpilledPayloadRow = 1
 	for i := len(run.Inbox) - 1; i >= 0 && m.SpilledPayloadRow == 1; i-- {
 		m.SpilledPayloadRow = run.Inbox[i].SpilledPayloadRow + 1
 	}
 	ref := model.SpilledPayloadItemRef(run.ID, m.SpilledPayloadRow)
-	a.tables.RunItems.Put(ref, &model.RunItem{StepRef: ref, State: job.StepCompleted, Output: m.Payload})
+	a.items.Put(ref, &model.RunItem{StepRef: ref, State: job.StepCompleted, Output: m.Payload})
 	m.Payload = nil
 	return &m
 }
 
+func (a *runInbox) removeSpilledOutputs(run job.ID, messages []model.RunMessage) {
+	for i := range messages {
+		if n := messages[i].SpilledPayloadRow; n != 0 {
+			a.items.Remove(model.SpilledPayloadItemRef(run, n))
+		}
+	}
+}
+
 // sendRunMessage appends a client message, such as a signal or cancellation, to a run's inbox.
-func (a *entryApplier) sendRunMessage(c *command.SendRunMessage, r *command.Result) *job.Error {
-	old, err := a.requireRun(c.Run)
+func (a *runInbox) sendRunMessage(c *command.SendRunMessage, r *command.Result) *job.Error {
+	old, err := a.runs.require(c.Run)
 	if err != nil {
 		return err
 	}
@@ -129,16 +190,16 @@ func (a *entryApplier) sendRunMessage(c *command.SendRunMessage, r *command.Resu
 		return job.Errorf(job.Overloaded, "run_busy", "run %d has too many unprocessed messages", old.ID).
 			WithHint("try again shortly")
 	}
-	if err := a.admitRunMessage(old, &c.Message); err != nil {
+	if err := a.quotas.admitRunMessage(old, &c.Message); err != nil {
 		return err
 	}
 	m := c.Message
 	m.By, m.At = a.actor, a.now
 	if m.Kind == model.RunAdmit && old.HasRolloutLock() {
-		a.takeRolloutLock(old, &m)
+		a.locks.take(old, &m)
 	}
 	r.Job = old.ID
-	a.appendToInbox(old.ID, &m, m.Kind.String())
+	a.append(old.ID, &m, m.Kind.String())
 	return nil
 }
 
@@ -149,4 +210,48 @@ func isStaleVote(r *model.Run, m *model.RunMessage) bool {
 	}
 	st := r.Step(m.Step)
 	return st == nil || st.State != job.StepWaiting || st.AttemptID != m.AttemptID
+}
+
+// copyOutputs fills in step and item outputs in c.Transition. Each entry of c.OutputRefs
+// names an output and the inbox message whose payload becomes that output.
+func (a *runInbox) copyOutputs(run *model.Run, c *command.AdvanceRun) *job.Error {
+	for _, ref := range c.OutputRefs {
+		var output *job.JSON
+		switch {
+		case ref.TargetIndex < 0:
+		case ref.TargetIsItem && ref.TargetIndex < len(c.Transition.ChangedItems):
+			output = &c.Transition.ChangedItems[ref.TargetIndex].Output
+		case !ref.TargetIsItem && ref.TargetIndex < len(c.Transition.ChangedSteps):
+			output = &c.Transition.ChangedSteps[ref.TargetIndex].Output
+		}
+		if output == nil || ref.InboxIndex < 0 || ref.InboxIndex >= len(run.Inbox) {
+			return job.Errorf(job.Invalid, "invalid_transition", "a transition of run %d has an invalid output reference: %+v", run.ID, ref)
+		}
+		m := &run.Inbox[ref.InboxIndex]
+		if *output = m.Payload; m.SpilledPayloadRow != 0 {
+			row := load(a.items.Get, model.SpilledPayloadItemRef(run.ID, m.SpilledPayloadRow))
+			if row != nil {
+				*output = row.Output
+			}
+		}
+	}
+	return nil
+}
+
+// checkParentNotPaused returns a rejection if the parent of the run r is paused. If the parent's
+// own ancestors are paused too, the rejection names the topmost run in that chain of paused runs.
+func (a *runInbox) checkParentNotPaused(r *model.Run) *job.Error {
+	origin := r
+	for origin.Parent != nil {
+		parent := a.runs.find(origin.Parent.Run)
+		if parent == nil || parent.PausedAt == 0 {
+			break
+		}
+		origin = parent
+	}
+	if origin == r {
+		return nil
+	}
+	return job.Errorf(job.Conflict, "parent_paused", "run %d cannot be resumed, because it is part of run %d, which is paused", r.ID, origin.ID).
+		WithHint("resume run %d instead", origin.ID)
 }

@@ -10,41 +10,14 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// CodeRunStopping is the error code for a dispatch that is rejected because a workflow run is about
-// to cancel the job. The job remains pending until then.
-const CodeRunStopping = "run_stopping"
-
-// checkRunNotStopping returns a rejection if j executes a workflow step to which a recorded
-// cancellation, termination or timeout applies.
-//
-// It does not cancel j. The step's run has not received the cancellation yet, and would treat a
-// cancelled job as a failure of the step.
-func (a *entryApplier) checkRunNotStopping(j *model.Job) *job.Error {
-	if j.RunStep == nil {
-		return nil
+// notifyStepEnded reports the outcome of j to its run, if j executes a workflow step and has just
+// finished.
+func (a *runInbox) notifyStepEnded(old, j *model.Job) {
+	if j.RunStep == nil || !j.State.Terminal() || old.State.Terminal() {
+		return
 	}
-	run := a.findRun(j.RunStep.Run)
-	blocker := a.findStoppingRun(run, j)
-	if blocker == nil {
-		return nil
-	}
-	return job.Errorf(job.Conflict, CodeRunStopping, "job %d cannot start because run %d is cancelling it", j.ID, blocker.ID)
-}
-
-// findStoppingRun returns the run that is about to cancel j, or nil. The run argument is the run
-// that contains j's step, or nil if there is none. Pauses do not affect submitted jobs.
-func (a *entryApplier) findStoppingRun(run *model.Run, j *model.Job) *model.Run {
-	if j.RunStep == nil {
-		return nil
-	}
-	return must(model.FindBlockingRun(run, j.RunStep.Step, false, a.readRun))
-}
-
-// notifyStepEnded reports the outcome of j, a finished job that executed a workflow step, to the
-// step's workflow run.
-func (a *entryApplier) notifyStepEnded(j *model.Job) {
 	m := StepEndedMessage(j)
-	a.appendToInbox(j.RunStep.Run, m, stepEventDetail(m))
+	a.append(j.RunStep.Run, m, stepEventDetail(m))
 }
 
 // StepEndedMessage returns the inbox message that reports a finished job's outcome to its run. j

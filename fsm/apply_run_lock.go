@@ -11,6 +11,14 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// rolloutLocker orders the rollouts that use the same lock on an agent.
+type rolloutLocker struct {
+	*entryContext
+	rows table[record.LockRow]
+
+	runs *runStore
+}
+
 // The run of a rollout's target must be admitted to its lock before it starts, is retried or is rolled
 // back. One rule therefore orders all of that work: a rollout cannot take a lock on an agent after a newer
 // rollout has taken it. Rollouts are compared by the IDs of their top-level runs, and then by their start times.
@@ -19,15 +27,15 @@ import (
 const maxLockUses = 8
 
 // lockUses returns the key of the lock of a target's run, and a copy of the lock's uses.
-func (a *entryApplier) lockUses(target *model.Run) (model.Key, []record.LockUse) {
+func (a *rolloutLocker) lockUses(target *model.Run) (model.Key, []record.LockUse) {
 	key := model.KeyOf(target.Namespace, target.ConcurrencyKey)
-	return key, slices.Clone(copyOrZero(a.tables.RolloutLocks.Row(key)).Uses)
+	return key, slices.Clone(copyOrZero(a.rows.Row(key)).Uses)
 }
 
-// takeRolloutLock records the admission of a target's run to its lock. If a newer rollout has taken the
+// take records the admission of a target's run to its lock. If a newer rollout has taken the
 // lock, it sets admission.Error instead.
-func (a *entryApplier) takeRolloutLock(target *model.Run, admission *model.RunMessage) {
-	root := must(target.Root(a.readRun))
+func (a *rolloutLocker) take(target *model.Run, admission *model.RunMessage) {
+	root := must(target.Root(a.runs.read))
 	use := record.LockUse{Rollout: root.ID, Target: target.ID, StartedAt: a.stepStartTime(target.Parent)}
 	key, uses := a.lockUses(target)
 	if i := indexOfUse(uses, target); i >= 0 && target.CompensationRequested {
@@ -41,7 +49,7 @@ func (a *entryApplier) takeRolloutLock(target *model.Run, admission *model.RunMe
 			uses = uses[1:]
 			uses[0].Target = 0 // it now stands for the dropped uses too, so it must never be removed
 		}
-		a.tables.RolloutLocks.Put(key, &record.LockRow{Uses: append(uses, use)})
+		a.rows.Put(key, &record.LockRow{Uses: append(uses, use)})
 	}
 }
 
@@ -54,18 +62,18 @@ func isNewer(x, y record.LockUse) bool {
 }
 
 // mayUndo reports whether target is being rolled back, and that rollback was forced or includes the newer use.
-func (a *entryApplier) mayUndo(target, root *model.Run, newer record.LockUse) bool {
+func (a *rolloutLocker) mayUndo(target, root *model.Run, newer record.LockUse) bool {
 	if !target.CompensationRequested {
 		return false
 	}
 	origin := target // the run in which the rollback began
 	for origin != nil && origin.CompensationRequested && origin.Parent != nil {
-		origin = a.findRun(origin.Parent.Run)
+		origin = a.runs.find(origin.Parent.Run)
 	}
 	if origin == nil || origin.ID == root.ID {
 		return newer.Rollout <= max(root.ID, root.MayUndoThrough)
 	}
-	for r := a.findRun(newer.Target); r != nil && r.Parent != nil; r = a.findRun(r.Parent.Run) {
+	for r := a.runs.find(newer.Target); r != nil && r.Parent != nil; r = a.runs.find(r.Parent.Run) {
 		if r.Parent.Run == origin.ID {
 			return true
 		}
@@ -74,11 +82,11 @@ func (a *entryApplier) mayUndo(target, root *model.Run, newer record.LockUse) bo
 }
 
 // stepStartTime returns when a step started, or zero if it does not exist.
-func (a *entryApplier) stepStartTime(ref *job.StepRef) job.Time {
+func (a *rolloutLocker) stepStartTime(ref *job.StepRef) job.Time {
 	if ref == nil {
 		return 0
 	}
-	if r := a.findRun(ref.Run); r != nil && r.Step(ref.Step) != nil {
+	if r := a.runs.find(ref.Run); r != nil && r.Step(ref.Step) != nil {
 		return r.Step(ref.Step).StartedAt
 	}
 	return 0
@@ -96,7 +104,7 @@ func supersededError(target *model.Run, rollout, newer job.ID) *job.RunError {
 }
 
 // removeLockUse lets older rollouts take the lock of a finished run again, if the run left its agent unchanged.
-func (a *entryApplier) removeLockUse(r *model.Run) {
+func (a *rolloutLocker) removeLockUse(r *model.Run) {
 	if !r.HasRolloutLock() || !leftAgentUnchanged(r) {
 		return
 	}
@@ -104,9 +112,9 @@ func (a *entryApplier) removeLockUse(r *model.Run) {
 	switch i := indexOfUse(uses, r); {
 	case i < 0:
 	case len(uses) == 1:
-		a.tables.RolloutLocks.Remove(key)
+		a.rows.Remove(key)
 	default:
-		a.tables.RolloutLocks.Put(key, &record.LockRow{Uses: slices.Delete(uses, i, i+1)})
+		a.rows.Put(key, &record.LockRow{Uses: slices.Delete(uses, i, i+1)})
 	}
 }
 
@@ -119,7 +127,7 @@ func leftAgentUnchanged(r *model.Run) bool {
 	return unreachable && r.Retries == 0
 }
 
-// pruneRolloutLocks deletes the locks that can no longer stop a run, given a lower bound for the IDs of all runs.
-func (a *entryApplier) pruneRolloutLocks(oldestRun job.ID) {
-	tables.RemoveWhere(a.tables.RolloutLocks, func(l *record.LockRow) bool { return l.Uses[len(l.Uses)-1].Rollout < oldestRun })
+// prune deletes the locks that can no longer stop a run, given a lower bound for the IDs of all runs.
+func (a *rolloutLocker) prune(oldestRun job.ID) {
+	tables.RemoveWhere(a.rows, func(l *record.LockRow) bool { return l.Uses[len(l.Uses)-1].Rollout < oldestRun })
 }

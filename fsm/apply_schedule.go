@@ -1,16 +1,29 @@
 package fsm
 
 import (
+	"slices"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// requireSchedule returns a schedule, or a rejection if the schedule does not exist. If rev is
+// scheduleApplier owns the definitions of schedules.
+type scheduleApplier struct {
+	*entryContext
+	rows     rowcache.SortedTable[model.Key, model.Schedule]
+	tickRows *rowcache.Table[record.TickKey, model.Tick]
+
+	owners   *ownerApplier
+	outcomes *outcomeRecorder
+}
+
+// require returns a schedule, or a rejection if the schedule does not exist. If rev is
 // nonzero, it also returns a rejection unless the schedule has that revision.
-func (a *entryApplier) requireSchedule(name string, rev uint64) (*model.Schedule, *job.Error) {
-	s := a.tables.Schedules.Row(a.namespacedKey(name))
+func (a *scheduleApplier) require(name string, rev uint64) (*model.Schedule, *job.Error) {
+	s := a.rows.Row(a.namespacedKey(name))
 	switch {
 	case s == nil:
 		return nil, job.ErrScheduleNotFound
@@ -25,8 +38,8 @@ func errScheduleRevision(s *model.Schedule) *job.Error {
 }
 
 // setSchedule creates a schedule or replaces its definition.
-func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Error {
-	old := a.tables.Schedules.Row(a.namespacedKey(c.Name))
+func (a *scheduleApplier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Error {
+	old := a.rows.Row(a.namespacedKey(c.Name))
 	if err := a.checkLocalSchedule(old, c); err != nil {
 		return err
 	}
@@ -35,8 +48,7 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) *j
 		if c.ExpectedRev != 0 {
 			return job.ErrScheduleNotFound
 		}
-		a.lastIssuedID++
-		next = &model.Schedule{ID: a.lastIssuedID, Namespace: a.namespace, Name: c.Name, CreatedAt: a.now, IntervalAnchor: c.IntervalAnchor}
+		next = &model.Schedule{ID: a.issueID(), Namespace: a.namespace, Name: c.Name, CreatedAt: a.now, IntervalAnchor: c.IntervalAnchor}
 	} else {
 		if c.ExpectedRev != old.Rev {
 			return errScheduleRevision(old)
@@ -53,7 +65,7 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) *j
 		next = new(*old)
 	}
 	next.ScheduleSpec = c.Spec
-	a.adjustOutcomesForEdit(old, next)
+	a.outcomes.adjustOutcomesForEdit(old, next)
 	next.UpdatedBy, next.FormerTypes = a.actor, formerTypes(old, &c.Spec)
 	next.Rev, next.UpdatedAt = a.index, a.now
 	if next.Queued != 0 {
@@ -69,7 +81,7 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) *j
 		}
 		next.TickCursor, next.Next = max(next.TickCursor, c.TickCursor), c.NextTickAt
 	}
-	a.tables.Schedules.Put(next.Key(), next)
+	a.rows.Put(next.Key(), next)
 	detail := "changed"
 	if old == nil {
 		detail = "created"
@@ -85,17 +97,17 @@ func (a *entryApplier) setSchedule(c *command.SetSchedule, r *command.Result) *j
 //
 // The recorded count is only a lower bound. An exact count would require evaluating the old cron
 // expressions.
-func (a *entryApplier) recordSupersededTicks(old, next *model.Schedule) {
+func (a *scheduleApplier) recordSupersededTicks(old, next *model.Schedule) {
 	t := model.Tick{Planned: old.Next, Count: 1, CountIsLowerBound: true, Action: job.TickChanged, Reason: "the schedule's timing changed before the tick fired"}
 	if old.Paused || old.Next <= old.LastResumedAt {
 		t.Action, t.Reason = job.TickPaused, "the schedule's timing changed while the tick was blocked by a pause"
 	}
-	a.recordUnfiredTicks(next, t)
+	a.outcomes.recordUnfiredTicks(next, t)
 }
 
 // pauseOrResumeSchedule pauses or resumes a schedule. Pausing discards a queued tick.
-func (a *entryApplier) pauseOrResumeSchedule(c *command.PauseSchedule) *job.Error {
-	old, err := a.requireSchedule(c.Name, c.ExpectedRev)
+func (a *scheduleApplier) pauseOrResumeSchedule(c *command.PauseSchedule) *job.Error {
+	old, err := a.require(c.Name, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
@@ -112,7 +124,7 @@ func (a *entryApplier) pauseOrResumeSchedule(c *command.PauseSchedule) *job.Erro
 			next.PausedAt = a.now
 		}
 		if next.Queued != 0 {
-			a.recordUnfiredTicks(next, model.Tick{Planned: next.Queued, Count: 1, Action: job.TickPaused, Reason: "the schedule was paused while the tick was queued"})
+			a.outcomes.recordUnfiredTicks(next, model.Tick{Planned: next.Queued, Count: 1, Action: job.TickPaused, Reason: "the schedule was paused while the tick was queued"})
 			next.Queued, next.QueuedRun = 0, nil
 		}
 	} else {
@@ -124,77 +136,68 @@ func (a *entryApplier) pauseOrResumeSchedule(c *command.PauseSchedule) *job.Erro
 			next.LastResumedAt = min(a.leaderClock, max(old.PausedUntil, old.LastResumedAt))
 		}
 	}
-	a.tables.Schedules.Put(next.Key(), next)
+	a.rows.Put(next.Key(), next)
 	a.events.emit(t, next.Key(), c.Reason)
 	return nil
 }
 
 // deleteSchedule deletes a schedule and its tick history.
-func (a *entryApplier) deleteSchedule(c *command.DeleteSchedule) *job.Error {
-	old, err := a.requireSchedule(c.Name, c.ExpectedRev)
+func (a *scheduleApplier) deleteSchedule(c *command.DeleteSchedule) *job.Error {
+	old, err := a.require(c.Name, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
 	for seq := max(1, old.LastHistorySeq-job.MaxTicksKept+1); seq <= old.LastHistorySeq; seq++ {
-		a.tables.Ticks.Remove(record.TickKey{Schedule: old.Key(), Seq: seq})
+		a.tickRows.Remove(record.TickKey{Schedule: old.Key(), Seq: seq})
 	}
-	a.tables.Schedules.Remove(old.Key())
-	a.removeOwner("schedule", a.namespace, c.Name)
+	a.rows.Remove(old.Key())
+	a.owners.remove("schedule", a.namespace, c.Name)
 	a.events.emit(job.ScheduleDeleted, old.Key(), "")
 	return nil
 }
 
-// appendTickHistory adds a tick to a schedule's history, keeping the latest job.MaxTicksKept. It
-// modifies s, which the caller must store.
-func (a *entryApplier) appendTickHistory(s *model.Schedule, t model.Tick) {
-	s.LastHistorySeq++
-	t.Seq, t.At = s.LastHistorySeq, a.now
-	a.tables.Ticks.Put(record.TickKey{Schedule: s.Key(), Seq: s.LastHistorySeq}, &t)
-	if gone := s.LastHistorySeq - job.MaxTicksKept; gone > 0 {
-		a.tables.Ticks.Remove(record.TickKey{Schedule: s.Key(), Seq: gone})
+// checkLocalSchedule rejects a definition that would move an existing schedule to a different
+// agent. It also rejects a new schedule if its agent already has the maximum number of local
+// schedules. For a new schedule, old is nil.
+func (a *scheduleApplier) checkLocalSchedule(old *model.Schedule, c *command.SetSchedule) *job.Error {
+	if old != nil && old.Agent != c.Spec.Agent {
+		return job.Errorf(job.Conflict, "schedule_agent_immutable", "cannot change the agent of schedule %s, because the same tick could then run twice", c.Name).
+			WithHint("create a new schedule and delete this one")
 	}
+	if old != nil || c.Spec.Agent == "" {
+		return nil
+	}
+	n := countWhere(a.rows.Table, func(s *model.Schedule) bool { return s.Agent == c.Spec.Agent && s.Namespace == a.namespace })
+	if n >= job.MaxLocalSchedules {
+		return job.Errorf(job.Conflict, "too_many_schedules", "agent %s already has the maximum of %d local schedules", c.Spec.Agent, n)
+	}
+	return nil
 }
 
-// trackScheduleOpenJob is called when a job changes from old to next. If a schedule created the
-// job, it updates that schedule's record of open (unfinished) jobs.
-func (a *entryApplier) trackScheduleOpenJob(old, next *model.Job) {
-	if next.OwningSchedule() == "" || old.State.Terminal() == next.State.Terminal() {
-		return
+// editLocalTimes records that a local schedule's tick times changed. It leaves TickCursor unchanged,
+// because the agent may still report ticks of the old definition.
+func (a *scheduleApplier) editLocalTimes(s *model.Schedule, c *command.SetSchedule) {
+	unconfirmed := s.UnconfirmedTick
+	if s.AgentRev < a.settings.RestoreIndex { // the agent has not confirmed the restored times
+		unconfirmed = s.Next
 	}
-	a.updateScheduleOpenJobs(next.ScheduleKey(), next.ID, next.State.Terminal(), func(s *model.Schedule) { a.recordJobResult(s, next) })
+	s.Next = c.NextTickAt
+	if unconfirmed != 0 && unconfirmed <= c.TickCursor { // the agent will never receive those times, so it cannot report their ticks
+		a.outcomes.recordUnfiredTicks(s, model.Tick{
+			Planned: unconfirmed, Count: 1, CountIsLowerBound: true, Action: job.TickChanged,
+			Reason: "these times were replaced before the agent confirmed them; any tick that the agent did run has its own entry",
+		})
+	}
+	s.TimesEditedAt, s.UnconfirmedTick = c.TickCursor, c.NextTickAt
 }
 
-// updateScheduleOpenJobs updates a schedule's record of its unfinished jobs and workflow runs. If
-// ended is true, the given job or run has finished, and recordResult is called with the new row.
-// Otherwise, a retry has reopened the job or run.
-//
-// If the schedule has a queued tick, that tick becomes ready to fire when no unfinished job or run
-// remains.
-func (a *entryApplier) updateScheduleOpenJobs(key model.Key, id job.ID, ended bool, recordResult func(*model.Schedule)) {
-	row := a.tables.Schedules.Row(key)
-	if row == nil || id < row.ID {
-		return // the schedule was deleted, and possibly recreated, after it created this job
-	}
-	s := new(*row)
-	if ended {
-		s.Open--
-		s.OpenJobs = withoutID(s.OpenJobs, id)
-		recordResult(s)
-		if s.Open == 0 && s.Queued != 0 {
-			a.schedulesReadyToFire = append(a.schedulesReadyToFire, s.Key())
+// rebaseLocalSchedules is like rebaseTwins, for the revisions of local schedules.
+func (a *scheduleApplier) rebaseLocalSchedules() {
+	for _, old := range slices.Collect(a.rows.RowsFrom("")) {
+		if old.Agent != "" {
+			next := new(*old)
+			next.Rev = a.index
+			a.rows.Put(next.Key(), next)
 		}
-	} else { // retried or redriven
-		a.addOpenJobToSchedule(s, id)
 	}
-	a.tables.Schedules.Put(s.Key(), s)
-}
-
-// addOpenJobToSchedule records that a schedule has another unfinished job or workflow run. The
-// count in s.Open is exact, but s.OpenJobs keeps only the latest job.MaxOpenJobs IDs.
-func (a *entryApplier) addOpenJobToSchedule(s *model.Schedule, id job.ID) {
-	if s.Open == 0 {
-		editOutcomes(s).OpenSince = a.leaderClock
-	}
-	s.Open++
-	s.OpenJobs = appendKeepingLast(s.OpenJobs, id, job.MaxOpenJobs)
 }

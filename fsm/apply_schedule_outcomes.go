@@ -5,10 +5,17 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
+
+// outcomeRecorder keeps the tick history and the outcomes of schedules.
+type outcomeRecorder struct {
+	*entryContext
+	tickRows *rowcache.Table[record.TickKey, model.Tick]
+}
 
 // The functions in this file maintain model.Schedule.Outcomes. They modify a copy of the schedule's
 // row, which the caller must store.
@@ -20,7 +27,7 @@ func editOutcomes(s *model.Schedule) *job.ScheduleOutcomes {
 }
 
 // recordJobResult records the result of a finished job that s created.
-func (a *entryApplier) recordJobResult(s *model.Schedule, j *model.Job) {
+func (a *outcomeRecorder) recordJobResult(s *model.Schedule, j *model.Job) {
 	r := job.ScheduleResult{State: j.State.String(), PlannedAt: cmp.Or(j.Tick, j.CreatedAt), FinishedAt: a.leaderClock, Job: j.ID, Manual: j.Tick == 0}
 	if n := len(j.Attempts); n > 0 {
 		last := &j.Attempts[n-1]
@@ -37,7 +44,7 @@ func (a *entryApplier) recordJobResult(s *model.Schedule, j *model.Job) {
 }
 
 // recordRunResult records the result of a finished run that s started.
-func (a *entryApplier) recordRunResult(s *model.Schedule, run *model.Run) {
+func (a *outcomeRecorder) recordRunResult(s *model.Schedule, run *model.Run) {
 	r := job.ScheduleResult{State: run.State.String(), PlannedAt: cmp.Or(run.Tick, run.CreatedAt), FinishedAt: a.leaderClock, Run: run.ID, Manual: run.Tick == 0}
 	if hasMeasurableDuration(run) {
 		r.Duration = max(0, run.FinishedAt.Sub(run.StartedAt))
@@ -51,16 +58,16 @@ func (a *entryApplier) recordRunResult(s *model.Schedule, run *model.Run) {
 
 // scheduleTarget returns the target that a role must cover to view s. The schedule stores an error
 // message only if it comes from this target, because a narrowed role may not cover any other.
-func (a *entryApplier) scheduleTarget(s *model.Schedule) access.Target {
+func (a *outcomeRecorder) scheduleTarget(s *model.Schedule) access.Target {
 	return access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, a.typeDefaults(s.Namespace, s.Template.Type))
 }
 
 // recordRejectedTick records a tick that could not create its job or run as a failure.
-func (a *entryApplier) recordRejectedTick(s *model.Schedule, t *model.Tick) {
+func (a *outcomeRecorder) recordRejectedTick(s *model.Schedule, t *model.Tick) {
 	a.recordScheduleResult(s, job.ScheduleResult{State: job.ResultRejected, PlannedAt: t.Planned, FinishedAt: a.leaderClock}, t.Reason)
 }
 
-func (a *entryApplier) recordScheduleResult(s *model.Schedule, r job.ScheduleResult, message string) {
+func (a *outcomeRecorder) recordScheduleResult(s *model.Schedule, r job.ScheduleResult, message string) {
 	r.PlannedAt = min(r.PlannedAt, a.leaderClock) // a time from a clock that was ahead would hide all later results
 	o := editOutcomes(s)
 	addScheduleResult(o, r, record.TruncateEventDetail(message))
@@ -154,7 +161,7 @@ func overlapsByDelay(s *model.Schedule) bool {
 	return s.Overlap == job.OverlapAllow && s.Template.Delay != 0
 }
 
-func (a *entryApplier) recordOverrun(s *model.Schedule, t *model.Tick) {
+func (a *outcomeRecorder) recordOverrun(s *model.Schedule, t *model.Tick) {
 	o := editOutcomes(s)
 	o.OverrunTicks += int64(t.Count)
 	o.OverrunSince, o.LastOverrun = cmp.Or(o.OverrunSince, t.Planned), min(max(t.Planned, t.Through), a.leaderClock)
@@ -162,7 +169,7 @@ func (a *entryApplier) recordOverrun(s *model.Schedule, t *model.Tick) {
 
 func clearOverrun(o *job.ScheduleOutcomes) { o.OverrunTicks, o.OverrunSince, o.LastOverrun = 0, 0, 0 }
 
-func (a *entryApplier) recordMissedTicks(s *model.Schedule, t *model.Tick) {
+func (a *outcomeRecorder) recordMissedTicks(s *model.Schedule, t *model.Tick) {
 	o := editOutcomes(s)
 	o.MissedTicks += int64(t.Count)
 	o.MissedSince = cmp.Or(o.MissedSince, t.Planned)
@@ -171,7 +178,7 @@ func (a *entryApplier) recordMissedTicks(s *model.Schedule, t *model.Tick) {
 
 // recordBlockedTick counts a duplicate or obsolete tick as missed, unless the result of one of the
 // schedule's own jobs covers it. That job is either unfinished, or holds the unique key for a fixed period.
-func (a *entryApplier) recordBlockedTick(s *model.Schedule, t *model.Tick) {
+func (a *outcomeRecorder) recordBlockedTick(s *model.Schedule, t *model.Tick) {
 	u := s.Template.Unique
 	heldByOwnJob := u != nil && u.Period > 0 && t.Reason == duplicateTickReason(s.LastJob)
 	if s.Open == 0 && !heldByOwnJob {
@@ -181,7 +188,7 @@ func (a *entryApplier) recordBlockedTick(s *model.Schedule, t *model.Tick) {
 
 // recordScheduleStart records that s has created a job or run. That makes up for missed ticks, unless
 // it is for an earlier tick. For a manual run, planned is zero.
-func (a *entryApplier) recordScheduleStart(s *model.Schedule, id job.ID, planned job.Time) {
+func (a *outcomeRecorder) recordScheduleStart(s *model.Schedule, id job.ID, planned job.Time) {
 	s.LastJob = id
 	if o := editOutcomes(s); planned == 0 || planned >= min(o.MissedSince, s.TickCursor) {
 		o.MissedTicks, o.MissedSince = 0, 0
@@ -189,7 +196,7 @@ func (a *entryApplier) recordScheduleStart(s *model.Schedule, id job.ID, planned
 }
 
 // adjustOutcomesForEdit drops the parts of a schedule's outcomes that do not apply to its new definition.
-func (a *entryApplier) adjustOutcomesForEdit(old, next *model.Schedule) {
+func (a *outcomeRecorder) adjustOutcomesForEdit(old, next *model.Schedule) {
 	if old == nil || old.Outcomes == nil {
 		return
 	}
@@ -199,5 +206,36 @@ func (a *entryApplier) adjustOutcomesForEdit(old, next *model.Schedule) {
 	}
 	if a.scheduleTarget(old) != a.scheduleTarget(next) {
 		o.LastError = ""
+	}
+}
+
+// recordUnfiredTicks handles ticks that created no job: it adds them to the schedule's counters and
+// reports them. It modifies s, which the caller must store.
+func (a *outcomeRecorder) recordUnfiredTicks(s *model.Schedule, t model.Tick) {
+	switch n := int64(t.Count); t.Action {
+	case job.TickSkipped:
+		s.Ticks.Skipped += n
+	case job.TickMissed:
+		s.Ticks.Missed += n
+		a.recordMissedTicks(s, &t)
+	case job.TickPaused:
+		s.Ticks.Paused += n
+	case job.TickUnknown:
+		s.Ticks.Unknown += n
+		a.recordMissedTicks(s, &t)
+	default:
+	}
+	a.events.emitUnfiredTicks(job.ScheduleSkipped, s, &t)
+	a.appendTickHistory(s, t)
+}
+
+// appendTickHistory adds a tick to a schedule's history, keeping the latest job.MaxTicksKept. It
+// modifies s, which the caller must store.
+func (a *outcomeRecorder) appendTickHistory(s *model.Schedule, t model.Tick) {
+	s.LastHistorySeq++
+	t.Seq, t.At = s.LastHistorySeq, a.now
+	a.tickRows.Put(record.TickKey{Schedule: s.Key(), Seq: s.LastHistorySeq}, &t)
+	if gone := s.LastHistorySeq - job.MaxTicksKept; gone > 0 {
+		a.tickRows.Remove(record.TickKey{Schedule: s.Key(), Seq: gone})
 	}
 }

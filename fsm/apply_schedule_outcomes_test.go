@@ -154,7 +154,7 @@ func TestScheduleCountsOverrunsAndMissedTicks(t *testing.T) {
 
 func TestRetriedRunHasNoScheduleDuration(t *testing.T) {
 	t.Parallel()
-	a := &entryApplier{state: new(state)}
+	a := &outcomeRecorder{entryContext: new(entryContext)}
 	for retries, want := range []job.Duration{5, 0} {
 		var s model.Schedule
 		a.recordRunResult(&s, &model.Run{RunStatus: model.RunStatus{State: job.RunCompleted, StartedAt: 1, FinishedAt: 6, Retries: retries}})

@@ -8,34 +8,40 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func (a *entryApplier) setSecret(c *command.SetSecret, r *command.Result) *job.Error {
+// secretApplier owns the encrypted secrets.
+type secretApplier struct {
+	*entryContext
+	rows table[model.Secret]
+}
+
+func (a *secretApplier) setSecret(c *command.SetSecret, r *command.Result) *job.Error {
 	next := &model.Secret{Namespace: a.namespace, Name: c.Name, KeyID: c.KeyID, Ciphertext: c.Ciphertext, UpdatedAt: a.now, UpdatedBy: a.actor}
-	old := a.tables.Secrets.Row(next.Key())
+	old := a.rows.Row(next.Key())
 	r.Existing = old != nil
-	if old == nil && countInNamespace(a.tables.Secrets, a.namespace) >= job.MaxSecretsPerNamespace {
+	if old == nil && countInNamespace(a.rows, a.namespace) >= job.MaxSecretsPerNamespace {
 		return errTooMany("secret", job.MaxSecretsPerNamespace)
 	}
 	if old != nil && bytes.Equal(old.Ciphertext, c.Ciphertext) {
 		return nil // a new UpdatedAt would make nodes withhold the output of running attempts
 	}
-	a.tables.Secrets.Put(next.Key(), next)
+	a.rows.Put(next.Key(), next)
 	return nil
 }
 
-func (a *entryApplier) deleteSecret(c *command.DeleteSecret) *job.Error {
+func (a *secretApplier) deleteSecret(c *command.DeleteSecret) *job.Error {
 	key := a.namespacedKey(c.Name)
-	if a.tables.Secrets.Row(key) == nil {
+	if a.rows.Row(key) == nil {
 		return job.Errorf(job.NotFound, "secret_not_found", "secret %q not found", c.Name)
 	}
-	a.tables.Secrets.Remove(key)
+	a.rows.Remove(key)
 	return nil
 }
 
-func (a *entryApplier) reencryptSecret(c *command.ReencryptSecret) *job.Error {
-	if old := a.tables.Secrets.Row(model.KeyOf(c.Namespace, c.Name)); old != nil && bytes.Equal(old.Ciphertext, c.OldCiphertext) {
+func (a *secretApplier) reencryptSecret(c *command.ReencryptSecret) *job.Error {
+	if old := a.rows.Row(model.KeyOf(c.Namespace, c.Name)); old != nil && bytes.Equal(old.Ciphertext, c.OldCiphertext) {
 		next := new(*old)
 		next.KeyID, next.Ciphertext = c.KeyID, c.Ciphertext
-		a.tables.Secrets.Put(next.Key(), next)
+		a.rows.Put(next.Key(), next)
 	}
 	return nil
 }

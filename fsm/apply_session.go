@@ -14,7 +14,7 @@ import (
 
 // createSession stores a session. A session belongs to an issued token, to a token from a token file,
 // or to a single sign-on.
-func (a *entryApplier) createSession(c *command.CreateToken) *job.Error {
+func (a *identityApplier) createSession(c *command.CreateToken) *job.Error {
 	next := new(c.Token)
 	next.CreatedAt, next.CreatedBy, next.ExpiresAt = a.now, a.actor, a.now.Add(c.ExpiresIn)
 	switch {
@@ -23,7 +23,7 @@ func (a *entryApplier) createSession(c *command.CreateToken) *job.Error {
 	case strings.HasPrefix(next.Identity, access.OIDCPrefix):
 		a.setGroups(next.Identity, c.Groups)
 	default:
-		parent := a.tables.Token(next.Parent)
+		parent := a.catalog.Token(next.Parent)
 		if parent == nil || parent.ExpiredAt(a.now) || parent.Identity != next.Identity {
 			return ErrNoToken(next.Parent)
 		}
@@ -31,16 +31,16 @@ func (a *entryApplier) createSession(c *command.CreateToken) *job.Error {
 			next.ExpiresAt = min(next.ExpiresAt, parent.ExpiresAt)
 		}
 	}
-	tables.RemoveWhere(a.tables.Tokens, func(t *model.Token) bool { return t.ExpiredAt(a.now) })
+	tables.RemoveWhere(a.tokens, func(t *model.Token) bool { return t.ExpiredAt(a.now) })
 	a.evictOldestSession(next.Identity)
-	a.tables.Tokens.Put(model.Key(next.ID), next)
+	a.tokens.Put(model.Key(next.ID), next)
 	return nil
 }
 
 // setGroups replaces the groups of an identity, and creates the identity if it does not exist.
-func (a *entryApplier) setGroups(name string, groups []string) {
+func (a *identityApplier) setGroups(name string, groups []string) {
 	next := &model.Identity{Name: name, CreatedAt: a.now, CreatedBy: a.actor}
-	if old := a.tables.Identity(name); old != nil {
+	if old := a.catalog.Identity(name); old != nil {
 		if slices.Equal(old.Groups, groups) {
 			return
 		}
@@ -51,14 +51,14 @@ func (a *entryApplier) setGroups(name string, groups []string) {
 }
 
 // evictOldestSession makes room for a new session if the identity is at its limit.
-func (a *entryApplier) evictOldestSession(identity string) {
-	sessions := rowsWhere(a.tables.Tokens, func(t *model.Token) bool { return t.Identity == identity && t.Kind == model.TokenKindSession })
+func (a *identityApplier) evictOldestSession(identity string) {
+	sessions := rowsWhere(a.tokens, func(t *model.Token) bool { return t.Identity == identity && t.Kind == model.TokenKindSession })
 	if len(sessions) < maxTokensPerIdentity {
 		return
 	}
 	oldest := slices.MinFunc(sessions, func(x, y *model.Token) int {
 		return cmp.Or(cmp.Compare(x.CreatedAt, y.CreatedAt), cmp.Compare(x.ID, y.ID))
 	})
-	a.tables.Tokens.Remove(model.Key(oldest.ID))
+	a.tokens.Remove(model.Key(oldest.ID))
 	a.accessChanged = true
 }

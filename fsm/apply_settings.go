@@ -12,8 +12,8 @@ import (
 
 // setSettings changes the cluster settings. If nothing changes, it emits no event and keeps the
 // revision.
-func (a *entryApplier) setSettings(c *command.SetSettings) *job.Error {
-	old := a.tables.SettingsRow()
+func (a *clusterApplier) setSettings(c *command.SetSettings) *job.Error {
+	old := a.settingsRow()
 	if c.CheckRev && c.ExpectedRev != old.Rev {
 		return job.Errorf(job.Conflict, "revision_conflict", "the settings have been modified and are now at revision %d", old.Rev).
 			WithHint("fetch the settings again and reapply your change")
@@ -29,17 +29,17 @@ func (a *entryApplier) setSettings(c *command.SetSettings) *job.Error {
 	if slices.Equal(old.Overrides, next.Overrides) {
 		return nil
 	}
-	if next.EffectiveSettings().Lease != a.activeSettings.Lease {
-		next.LongestLease = max(a.activeSettings.LongestLease, next.EffectiveSettings().Lease)
+	if next.EffectiveSettings().Lease != a.settings.Lease {
+		next.LongestLease = max(a.settings.LongestLease, next.EffectiveSettings().Lease)
 	}
 	a.putSettings(next)
 	a.events.emit(job.SettingsChanged, "", describeSettingsChange(old, next)).Subject.Namespace = "" // settings belong to no namespace
 	return nil
 }
 
-func (a *entryApplier) putSettings(next *model.SettingsRow) {
-	a.tables.Settings.Put(record.SettingsKey, next)
-	a.activeSettings = next.EffectiveSettings()
+func (a *clusterApplier) putSettings(next *model.SettingsRow) {
+	a.settingsTable.Put(record.SettingsKey, next)
+	a.settings = next.EffectiveSettings()
 }
 
 // confirmShorterLease applies a ConfirmShorterLease command, which lowers LongestLease to the current lease
@@ -47,9 +47,9 @@ func (a *entryApplier) putSettings(next *model.SettingsRow) {
 //
 // After an operator shortens the lease setting, agents may still hold longer leases for a while.
 // The leader proposes ConfirmShorterLease once none of those leases remain.
-func (a *entryApplier) confirmShorterLease(c *command.ConfirmShorterLease) *job.Error {
-	old := a.tables.SettingsRow()
-	if old.Rev != c.SettingsRev || a.activeSettings.LongestLease == a.activeSettings.Lease {
+func (a *clusterApplier) confirmShorterLease(c *command.ConfirmShorterLease) *job.Error {
+	old := a.settingsRow()
+	if old.Rev != c.SettingsRev || a.settings.LongestLease == a.settings.Lease {
 		return nil
 	}
 	next := new(*old)
@@ -75,4 +75,12 @@ func formatSetting(row *model.SettingsRow, s *model.SettingDefinition) string {
 		return s.Format(row.Default(s)) + " (default)"
 	}
 	return s.Format(v)
+}
+
+// recordClockReset records that the clock was set back from the previous entry's time.
+func (a *clusterApplier) recordClockReset(previous job.Time) {
+	settings := new(*a.settingsRow())
+	settings.LastClockReset = model.TimeRange{From: a.now, Through: previous}
+	settings.RepeatedTime = settings.RepeatedTime.Union(settings.LastClockReset)
+	a.settingsTable.Put(record.SettingsKey, settings)
 }

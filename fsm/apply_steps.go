@@ -8,6 +8,13 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// durableStepApplier owns the durable steps, waits and signals of jobs.
+type durableStepApplier struct {
+	*entryContext
+	jobs   *jobStore
+	quotas *quotaApplier
+}
+
 // A sleep or wait ends only when a running attempt asks about it, or when the job is promoted. The
 // deadline is stored with the wait. A job can therefore be dispatched early, for example after a
 // retry or an edit, without shortening a sleep. A wait that the handler has abandoned consumes no
@@ -15,8 +22,8 @@ import (
 
 // saveDurableStep stores the outcome of a durable step, or starts or ends a wait. Like
 // saveCheckpoint, it emits no event and keeps the job's revision.
-func (a *entryApplier) saveDurableStep(c *command.SaveStep) *job.Error {
-	old, err := a.requireAttempt(c.Job, c.Fence)
+func (a *durableStepApplier) saveDurableStep(c *command.SaveStep) *job.Error {
+	old, err := a.jobs.requireAttempt(c.Job, c.Fence)
 	if err != nil {
 		return err
 	}
@@ -37,7 +44,7 @@ func (a *entryApplier) saveDurableStep(c *command.SaveStep) *job.Error {
 		}
 		// An attempt that started before a restore may already have received the stored signal at an
 		// earlier wait. Leave the wait pending, so that the job suspends and replays its waits in order.
-		mayRepeatSignal := uint64(c.Fence) < a.activeSettings.RestoreIndex && model.SignalForWait(steps, wait, a.leaderClock) >= 0
+		mayRepeatSignal := uint64(c.Fence) < a.settings.RestoreIndex && model.SignalForWait(steps, wait, a.leaderClock) >= 0
 		if model.IsWaitOver(steps, wait, a.leaderClock) && !mayRepeatSignal {
 			a.endWait(steps, wait)
 		} else {
@@ -53,7 +60,7 @@ func (a *entryApplier) saveDurableStep(c *command.SaveStep) *job.Error {
 	}
 	j := new(*old)
 	j.Steps = steps
-	a.putJobRow(old, j)
+	a.jobs.put(old, j)
 	return nil
 }
 
@@ -70,7 +77,7 @@ func withoutWait(waits []job.StepWait, name string) (rest []job.StepWait) {
 
 // endWait records the outcome of a wait, and consumes its signal if there is one. The caller removes
 // the wait from steps.Waits.
-func (a *entryApplier) endWait(steps *job.Steps, w job.StepWait) {
+func (a *durableStepApplier) endWait(steps *job.Steps, w job.StepWait) {
 	done := job.Step{Name: w.Step, At: a.now}
 	if i := model.SignalForWait(steps, w, a.leaderClock); i >= 0 {
 		done.Result = steps.Signals[i].Payload
@@ -92,8 +99,8 @@ func checkDurableStepLimits(s *job.Steps) *job.Error {
 }
 
 // signalJob stores a signal. If the job is suspended and waits for that signal, the job becomes due.
-func (a *entryApplier) signalJob(c *command.SignalJob, r *command.Result) *job.Error {
-	old, err := a.requireJobAtRev(c.Job, c.ExpectedRev)
+func (a *durableStepApplier) signalJob(c *command.SignalJob, r *command.Result) *job.Error {
+	old, err := a.jobs.requireAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
@@ -109,7 +116,7 @@ func (a *entryApplier) signalJob(c *command.SignalJob, r *command.Result) *job.E
 	if err := checkDurableStepLimits(j.Steps); err != nil {
 		return err
 	}
-	if exceeded := a.checkSignalStorage(j.Namespace, c.Payload); exceeded != nil {
+	if exceeded := a.quotas.checkSignalStorage(j.Namespace, c.Payload); exceeded != nil {
 		return exceeded
 	}
 	isAwaited := slices.ContainsFunc(j.Steps.Waits, func(w job.StepWait) bool { return w.Signal == c.Name })
@@ -117,7 +124,7 @@ func (a *entryApplier) signalJob(c *command.SignalJob, r *command.Result) *job.E
 	if isAwaited && j.Steps.Suspended && isAsleep {
 		j.ReadyAt = a.leaderClock
 	}
-	a.storeJob(old, j)
+	a.jobs.store(old, j)
 	a.events.emitJob(job.JobSignaled, j).Detail = c.Name
 	r.Job = j.ID
 	return nil
@@ -141,7 +148,7 @@ func unclaimedSignalCount(s *job.Steps, added string) int {
 
 // suspendJob makes j, which has not been stored yet, wait until the first of the named waits can end.
 // The job's other waits become abandoned.
-func (a *entryApplier) suspendJob(j *model.Job, names []string) {
+func (a *durableStepApplier) suspendJob(j *model.Job, names []string) {
 	steps, isNamed := model.CopyDurableSteps(j), make(map[string]bool, len(names))
 	for _, name := range names {
 		isNamed[name] = true
@@ -173,7 +180,7 @@ func endSuspension(j *model.Job) {
 }
 
 // endWaitsEarly ends all sleeps and waits of a suspended job, which has not been stored yet.
-func (a *entryApplier) endWaitsEarly(j *model.Job) {
+func (a *durableStepApplier) endWaitsEarly(j *model.Job) {
 	if !j.Steps.IsSuspended() {
 		return
 	}

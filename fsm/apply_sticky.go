@@ -13,7 +13,7 @@ import (
 const stickyRefreshInterval = job.Hour
 
 // recordStickyAgent records that j's sticky placement key, if any, is assigned to j's agent.
-func (a *entryApplier) recordStickyAgent(j *model.Job) {
+func (a *dispatchApplier) recordStickyAgent(j *model.Job) {
 	if j.Placement == "" {
 		return
 	}
@@ -22,13 +22,13 @@ func (a *entryApplier) recordStickyAgent(j *model.Job) {
 		return
 	}
 	key := model.KeyOf(j.Namespace, p.Argument)
-	if old := a.tables.StickyKeys.Row(key); old == nil || old.Agent != j.Agent || a.now.Sub(old.UsedAt) >= stickyRefreshInterval {
-		a.tables.StickyKeys.Put(key, &record.StickyRow{Agent: j.Agent, UsedAt: a.now})
+	if old := a.stickyKeys.Row(key); old == nil || old.Agent != j.Agent || a.now.Sub(old.UsedAt) >= stickyRefreshInterval {
+		a.stickyKeys.Put(key, &record.StickyRow{Agent: j.Agent, UsedAt: a.now})
 	}
 }
 
 // pruneStickyKeys deletes the sticky keys that have not been used since c.UnusedSince.
-func (a *entryApplier) pruneStickyKeys(c *command.PruneStickyKeys) *job.Error {
-	tables.RemoveWhere(a.tables.StickyKeys, func(r *record.StickyRow) bool { return r.UsedAt < c.UnusedSince })
+func (a *dispatchApplier) pruneStickyKeys(c *command.PruneStickyKeys) *job.Error {
+	tables.RemoveWhere(a.stickyKeys, func(r *record.StickyRow) bool { return r.UsedAt < c.UnusedSince })
 	return nil
 }

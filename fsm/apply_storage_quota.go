@@ -32,33 +32,33 @@ const (
 )
 
 // checkStoredBytes returns an error if the namespace has reached the ceiling of the given class.
-func (a *entryApplier) checkStoredBytes(namespace string, class storageClass) *job.Error {
+func (a *quotaApplier) checkStoredBytes(namespace string, class storageClass) *job.Error {
 	return a.checkStoredBytesAfter(namespace, class, 0)
 }
 
 // checkStoredBytesAfter is like checkStoredBytes, but assumes that more bytes are already stored.
-func (a *entryApplier) checkStoredBytesAfter(namespace string, class storageClass, more int) *job.Error {
-	if a.tables.Quota(namespace) == nil {
+func (a *quotaApplier) checkStoredBytesAfter(namespace string, class storageClass, more int) *job.Error {
+	q := a.catalog.Quota(namespace)
+	if q == nil {
 		return nil
 	}
-	a.tables.StoredBytes.StorePending()
-	return checkStorageCeiling(a.tables, namespace, class, more)
+	a.storedBytes.StorePending()
+	return checkStorageCeiling(q, a.storedBytes, namespace, class, more)
 }
 
-func checkStorageCeiling(s *tables.Set, namespace string, class storageClass, more int) *job.Error {
-	q := s.Quota(namespace)
+func checkStorageCeiling(q *model.Quota, stored *tables.StoredBytesTable, namespace string, class storageClass, more int) *job.Error {
 	if q == nil || q.Limits.StoredBytes == 0 {
 		return nil
 	}
 	headroom := [...]int64{storageAcceptedWork: storageHeadroomBytes, storageCleanup: cleanupHeadroomBytes}[class]
-	if used := s.StoredBytes.Total(namespace); used+int64(more) >= int64(class)*q.Limits.StoredBytes+headroom {
+	if used := stored.Total(namespace); used+int64(more) >= int64(class)*q.Limits.StoredBytes+headroom {
 		return model.ErrQuotaExceeded(namespace, job.QuotaStoredBytes, used, q.Limits.StoredBytes, "delete finished jobs and runs, or shorten their retention")
 	}
 	return nil
 }
 
 // checkSignalStorage returns an error if the namespace has no room for a signal or vote.
-func (a *entryApplier) checkSignalStorage(namespace string, payload job.JSON) *job.Error {
+func (a *quotaApplier) checkSignalStorage(namespace string, payload job.JSON) *job.Error {
 	if len(payload) > smallPayloadBytes {
 		return a.checkStoredBytes(namespace, storageNewInput)
 	}
@@ -66,9 +66,9 @@ func (a *entryApplier) checkSignalStorage(namespace string, payload job.JSON) *j
 }
 
 // checkStepStorage returns an error if the namespace has no room for the job or run of a step of r.
-func (a *entryApplier) checkStepStorage(r *model.Run, step string) *job.Error {
+func (a *quotaApplier) checkStepStorage(r *model.Run, step string) *job.Error {
 	exceeded := a.checkStoredBytes(r.Namespace, storageAcceptedWork)
-	if exceeded != nil && a.isWithinCleanup(r, step) {
+	if exceeded != nil && a.runs.isWithinCleanup(r, step) {
 		return a.checkStoredBytes(r.Namespace, storageCleanup)
 	}
 	return exceeded

@@ -7,12 +7,28 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// submissionApplier creates the jobs and batches that clients and workflow steps submit.
+type submissionApplier struct {
+	*entryContext
+	keys      *tables.KeyTable
+	queueRows *tables.QueueTable
+
+	audit        *auditLog
+	jobs         *jobStore
+	quotas       *quotaApplier
+	dedup        *deduplicator
+	batches      *batchApplier
+	dependencies *dependencyApplier
+	dispatcher   *dispatchApplier
+}
+
 // submitJob creates a job, or returns the existing job for a repeated idempotency key.
-func (a *entryApplier) submitJob(c *command.Submit, r *command.Result) *job.Error {
+func (a *submissionApplier) submitJob(c *command.Submit, r *command.Result) *job.Error {
 	first, err := a.checkSubmission(c, 0)
 	if err != nil {
 		return err
@@ -30,11 +46,11 @@ func (a *entryApplier) submitJob(c *command.Submit, r *command.Result) *job.Erro
 
 // checkSubmission validates a submission against the current state. It returns the ID of the job
 // that already has the submission's idempotency key, or zero.
-func (a *entryApplier) checkSubmission(c *command.Submit, itemIndex int) (first job.ID, err *job.Error) {
+func (a *submissionApplier) checkSubmission(c *command.Submit, itemIndex int) (first job.ID, err *job.Error) {
 	if first, err = a.findByIdempotencyKey(c); err != nil || first != 0 {
 		return first, err
 	}
-	if err := a.checkBatchAccepts(c); err != nil {
+	if err := a.batches.checkAccepts(c); err != nil {
 		return 0, err
 	}
 	return 0, a.checkDedupAndDependencies(c, itemIndex)
@@ -42,7 +58,7 @@ func (a *entryApplier) checkSubmission(c *command.Submit, itemIndex int) (first 
 
 // checkDedupAndDependencies rejects a submission that conflicts with a unique job or has invalid
 // dependencies. itemIndex is its position in the request.
-func (a *entryApplier) checkDedupAndDependencies(c *command.Submit, itemIndex int) *job.Error {
+func (a *submissionApplier) checkDedupAndDependencies(c *command.Submit, itemIndex int) *job.Error {
 	if !c.Spec.Deduplicates() && !c.Spec.WaitsBeforeDispatch() {
 		return nil
 	}
@@ -50,10 +66,10 @@ func (a *entryApplier) checkDedupAndDependencies(c *command.Submit, itemIndex in
 		return job.Errorf(job.Invalid, "deduplication_in_batch", "a job in a batch cannot be merged into an existing job, because the batch would not wait for that job").
 			WithHint("remove the debounce and collect fields; if you use the unique field, set unique.on_conflict to reject")
 	}
-	if err := a.checkUniqueConflict(&c.Spec); err != nil {
+	if err := a.dedup.checkUniqueConflict(&c.Spec); err != nil {
 		return err
 	}
-	return a.checkDependencies(c, itemIndex)
+	return a.dependencies.check(c, itemIndex)
 }
 
 // mayMerge reports whether a submission can result in an existing job because of its deduplication key.
@@ -63,10 +79,10 @@ func mayMerge(s *model.Spec) bool {
 
 // recordSubmission creates a job for a validated submission. If the submission duplicates an
 // existing job, it may be merged into that job instead.
-func (a *entryApplier) recordSubmission(c *command.Submit, r *command.Result) {
+func (a *submissionApplier) recordSubmission(c *command.Submit, r *command.Result) {
 	var predecessor job.ID
 	if c.Spec.Deduplicates() {
-		if predecessor = a.mergeIntoDuplicate(c, r); r.Existing {
+		if predecessor = a.dedup.mergeIntoDuplicate(c, r); r.Existing {
 			return
 		}
 	}
@@ -74,7 +90,7 @@ func (a *entryApplier) recordSubmission(c *command.Submit, r *command.Result) {
 }
 
 // submitAll submits jobs atomically. If any submission is rejected, no job is created.
-func (a *entryApplier) submitAll(c *command.SubmitAll, r *command.Result) *job.Error {
+func (a *submissionApplier) submitAll(c *command.SubmitAll, r *command.Result) *job.Error {
 	if len(c.Jobs) == 0 {
 		return nil // leave r.Jobs nil rather than empty, so that the result is the same after it is reloaded from disk
 	}
@@ -170,22 +186,22 @@ func wrapBatchItemError(i int, err *job.Error) *job.Error {
 
 // findByIdempotencyKey returns the job that already has the submission's idempotency key, or 0. It
 // rejects a reuse of the key with a different body.
-func (a *entryApplier) findByIdempotencyKey(c *command.Submit) (job.ID, *job.Error) {
+func (a *submissionApplier) findByIdempotencyKey(c *command.Submit) (job.ID, *job.Error) {
 	key := c.Spec.IdempotencyKey
 	if key == "" {
 		return 0, nil
 	}
-	owner := load(a.tables.IdempotencyAndDedupKeys.Get, a.namespacedKey(key))
+	owner := load(a.keys.Get, a.namespacedKey(key))
 	if owner.ID == 0 {
 		return 0, nil
 	}
-	if err := a.checkMayShareKey(&c.Spec, owner.ID, "idempotency key"); err != nil {
+	if err := a.dedup.checkMayShareKey(&c.Spec, owner.ID, "idempotency key"); err != nil {
 		return 0, err
 	}
 	if !owner.MatchesBody(c.BodyHash) {
 		return 0, errIdempotencyKeyReused(key)
 	}
-	return owner.ID, a.checkExistingJobInBatch(c, owner.ID)
+	return owner.ID, a.batches.checkExistingJobInBatch(c, owner.ID)
 }
 
 func errIdempotencyKeyReused(key string) *job.Error {
@@ -194,21 +210,15 @@ func errIdempotencyKeyReused(key string) *job.Error {
 		WithHint("use a new key for a new job, or resend exactly the same body")
 }
 
-// resolveDelays converts a submission's relative delay and expiry to timestamps, using the leader's
-// clock.
-func (a *entryApplier) resolveDelays(c *command.Submit) {
-	model.ResolveRelativeTimes(&c.Spec, a.leaderClock, c.Delay, c.ExpiresIn)
-}
-
 // insertJob stores a new job. If predecessor is nonzero, the new job must wait for the job with
 // that ID. If the job executes a workflow step, run is the step's run.
 //
 // If c assigns the job to an agent, insertJob also dispatches the job. The assignment is ignored if
 // the job is not ready. It is also ignored if the job's queue, type or limit is paused, or if a
 // workflow run is about to cancel the job.
-func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID, run *model.Run) (id job.ID, dispatched bool) {
-	a.resolveDelays(c)
-	j := a.newJob(a.namespace, &c.Spec)
+func (a *submissionApplier) insertJob(c *command.Submit, predecessor job.ID, run *model.Run) (id job.ID, dispatched bool) {
+	a.jobs.resolveDelays(c)
+	j := a.jobs.newJob(a.namespace, &c.Spec)
 	if c.Spec.Deduplicates() || c.Spec.WaitsBeforeDispatch() {
 		a.linkNewJob(j, predecessor, c.CompletedDeps)
 	}
@@ -217,16 +227,16 @@ func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID, run *mod
 		j.Schedule, j.Tick = run.Schedule, run.Tick
 	}
 	if j.IdempotencyKey != "" {
-		a.tables.IdempotencyAndDedupKeys.Put(a.namespacedKey(j.IdempotencyKey), j.ID, c.BodyHash)
+		a.keys.Put(a.namespacedKey(j.IdempotencyKey), j.ID, c.BodyHash)
 	}
-	a.auditNewJob(j, run)
+	a.audit.recordNewJob(j, run)
 	a.events.emitJob(job.JobSubmitted, j)
-	if dispatched = c.Assign != nil && a.canDispatchNewJob(j, run); dispatched {
-		a.openAttempt(j, c.Assign)
+	if dispatched = c.Assign != nil && a.dispatcher.canDispatchNewJob(j, run); dispatched {
+		a.dispatcher.openAttempt(j, c.Assign)
 		j.Rev++
 	}
-	a.countJobInBatch(nil, j)
-	a.insertJobRow(j)
+	a.batches.countJob(nil, j)
+	a.jobs.insert(j)
 	switch {
 	case dispatched:
 		a.events.emitAttempt(job.JobDispatched, j)
@@ -236,27 +246,49 @@ func (a *entryApplier) insertJob(c *command.Submit, predecessor job.ID, run *mod
 	return j.ID, dispatched
 }
 
-// newJob allocates an ID and returns a new job with a copy of spec, without storing it.
-func (a *entryApplier) newJob(namespace string, spec *model.Spec) *model.Job {
-	a.lastIssuedID++
-	j := a.newJobWithoutID(namespace, spec)
-	j.ID, j.EventIndexes = a.lastIssuedID, appendEventIndex(nil, a.index)
-	return j
+// linkNewJob sets up the dependencies and deduplication of the new job j, which must not have been
+// stored yet:
+//   - It makes j wait for its dependencies. The parameter "done" lists the dependencies that are
+//     known to have completed, which are skipped.
+//   - If predecessor is nonzero, it makes j wait for that job too.
+//   - If j uses debouncing or collecting, it starts the waiting period.
+//   - If j is deduplicated, it acquires j's deduplication key.
+func (a *submissionApplier) linkNewJob(j *model.Job, predecessor job.ID, done []job.ID) {
+	a.dependencies.link(j, record.JobsToWaitFor(j.Spec, predecessor, done), false)
+	a.dedup.startDebounceOrCollect(j)
+	if j.Deduplicates() && retainsDedupKey(j) {
+		a.dedup.acquire(j)
+	}
 }
 
-// newJobWithoutID returns a new job with a copy of spec. It does not allocate an ID or store the
-// job.
-func (a *entryApplier) newJobWithoutID(namespace string, spec *model.Spec) *model.Job {
-	j := &model.Job{
-		Namespace: namespace,
-		Spec:      new(*spec),
-		State:     job.Pending,
-		Rev:       1,
-		CreatedAt: a.now,
-		ReadyAt:   a.now,
+// admitSubmissions rejects valid submissions that exceed a quota, and otherwise counts them. It must
+// be the command's last check. It ignores submission i if existing[i] is set, and any submission that
+// is certain to be merged into an existing job without enlarging it.
+func (a *submissionApplier) admitSubmissions(existing []job.ID, jobs ...command.Submit) *job.Error {
+	if a.catalog.Quota(a.namespace) == nil {
+		return nil
 	}
-	if j.RunAt > a.leaderClock {
-		j.State, j.ReadyAt = job.Scheduled, j.RunAt
+	n := 0
+	for i := range jobs {
+		if existing != nil && existing[i] != 0 {
+			continue
+		}
+		if s := &jobs[i].Spec; s.Deduplicates() && s.Collect == nil { // a collected payload that does not fit becomes a new job
+			m := a.dedup.findDuplicate(s)
+			if m.existingJob != nil && model.SpecSize(s) > model.SpecSize(m.existingJob.Spec) {
+				if exceeded := a.quotas.checkStoredBytes(a.namespace, storageNewInput); exceeded != nil {
+					return exceeded
+				}
+			}
+			if m.outcome != 0 {
+				continue
+			}
+		}
+		n++
 	}
-	return j
+	if err := a.quotas.check(a.namespace, n, 0); err != nil {
+		return err
+	}
+	a.quotas.countSubmissions(a.namespace, n)
+	return nil
 }

@@ -6,14 +6,32 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// tickApplier fires the ticks of schedules, and tracks the jobs and runs that they create.
+type tickApplier struct {
+	*entryContext
+	scheduleRows rowcache.SortedTable[model.Key, model.Schedule]
+
+	audit     *auditLog
+	jobs      *jobStore
+	runs      *runStore
+	quotas    *quotaApplier
+	dedup     *deduplicator
+	workflows *workflowApplier
+	outcomes  *outcomeRecorder
+	schedules *scheduleApplier
+
+	schedulesReadyToFire []model.Key // schedules that can fire a queued tick after the current command
+}
+
 // recordTick records the outcome of one tick, or of a range of consecutive ticks. The schedule's
 // cursor only moves forward and leaves no gaps, so each tick is processed exactly once.
-func (a *entryApplier) recordTick(c *command.RecordTick, r *command.Result) *job.Error {
-	old, err := a.requireSchedule(c.Schedule, c.ScheduleRev)
+func (a *tickApplier) recordTick(c *command.RecordTick, r *command.Result) *job.Error {
+	old, err := a.schedules.require(c.Schedule, c.ScheduleRev)
 	if err != nil {
 		return err
 	}
@@ -47,11 +65,11 @@ func (a *entryApplier) recordTick(c *command.RecordTick, r *command.Result) *job
 	t := model.Tick{Planned: c.Planned, Through: c.LastPlanned, Count: max(1, c.Count), CountIsLowerBound: c.CountIsLowerBound, Action: c.Action, Reason: c.Reason}
 	switch {
 	case c.Rejected:
-		a.recordRejectedTick(s, &t)
+		a.outcomes.recordRejectedTick(s, &t)
 	case c.Action != job.TickPaused && c.Action != job.TickMissed && overruns(old, t.Planned):
-		a.recordOverrun(s, &t)
+		a.outcomes.recordOverrun(s, &t)
 	case fires && c.Action == job.TickSkipped:
-		a.recordBlockedTick(s, &t)
+		a.outcomes.recordBlockedTick(s, &t)
 	}
 	switch c.Action {
 	case job.TickFired, job.TickCaughtUp:
@@ -61,34 +79,14 @@ func (a *entryApplier) recordTick(c *command.RecordTick, r *command.Result) *job
 		a.queueTick(s, c.Planned)
 		s.QueuedRun, s.QueuedTraceparent = c.RunSpec, c.Traceparent
 		a.events.emitUnfiredTicks(job.ScheduleQueued, s, &t)
-		a.appendTickHistory(s, t)
+		a.outcomes.appendTickHistory(s, t)
 	case job.TickSkipped, job.TickMissed, job.TickPaused:
-		a.recordUnfiredTicks(s, t)
+		a.outcomes.recordUnfiredTicks(s, t)
 	default:
 		return job.Errorf(job.Invalid, "unknown_action", "invalid tick action %s", c.Action)
 	}
-	a.tables.Schedules.Put(s.Key(), s)
+	a.scheduleRows.Put(s.Key(), s)
 	return nil
-}
-
-// recordUnfiredTicks handles ticks that created no job: it adds them to the schedule's counters and
-// reports them. It modifies s, which the caller must store.
-func (a *entryApplier) recordUnfiredTicks(s *model.Schedule, t model.Tick) {
-	switch n := int64(t.Count); t.Action {
-	case job.TickSkipped:
-		s.Ticks.Skipped += n
-	case job.TickMissed:
-		s.Ticks.Missed += n
-		a.recordMissedTicks(s, &t)
-	case job.TickPaused:
-		s.Ticks.Paused += n
-	case job.TickUnknown:
-		s.Ticks.Unknown += n
-		a.recordMissedTicks(s, &t)
-	default:
-	}
-	a.events.emitUnfiredTicks(job.ScheduleSkipped, s, &t)
-	a.appendTickHistory(s, t)
 }
 
 // tickSkipReason checks whether a tick of s can still create its job or workflow run. It returns ""
@@ -97,11 +95,11 @@ func (a *entryApplier) recordUnfiredTicks(s *model.Schedule, t model.Tick) {
 //
 // The check is needed because the state can change after the leader decides to fire a tick,
 // especially while the tick is queued. For example, the workflow may have been deleted.
-func (a *entryApplier) tickSkipReason(s *model.Schedule, run *model.RunSpec) (reason string, rejected bool) {
+func (a *tickApplier) tickSkipReason(s *model.Schedule, run *model.RunSpec) (reason string, rejected bool) {
 	if !matchesScheduleTarget(s, run) {
 		return "the schedule's target changed while the tick was queued", false
 	}
-	if err := cmp.Or(a.checkScheduleIdentity(s), a.checkWorkflowExists(s.Namespace, run), a.checkTickQuotas(s, run, 1)); err != nil {
+	if err := cmp.Or(a.checkScheduleIdentity(s), a.workflows.checkExists(s.Namespace, run), a.quotas.checkTicks(s, run, 1)); err != nil {
 		return err.Message, true
 	}
 	other := a.dedup.jobHoldingKey(s.Namespace, &s.Template.Spec)
@@ -118,9 +116,9 @@ func duplicateTickReason(holder job.ID) string {
 // queueTick queues a tick until all of the schedule's jobs have finished. The new tick replaces any
 // tick that is already queued. If the schedule has no unfinished jobs, the tick fires at the end of
 // the current command.
-func (a *entryApplier) queueTick(s *model.Schedule, planned job.Time) {
+func (a *tickApplier) queueTick(s *model.Schedule, planned job.Time) {
 	if s.Queued != 0 {
-		a.recordUnfiredTicks(s, model.Tick{Planned: s.Queued, Count: 1, Action: job.TickSkipped, Reason: "replaced by a newer tick while queued"})
+		a.outcomes.recordUnfiredTicks(s, model.Tick{Planned: s.Queued, Count: 1, Action: job.TickSkipped, Reason: "replaced by a newer tick while queued"})
 	}
 	s.Queued = planned
 	if s.Open == 0 {
@@ -131,9 +129,9 @@ func (a *entryApplier) queueTick(s *model.Schedule, planned job.Time) {
 // fireQueuedTicks runs at the end of a command. It fires the queued tick of each schedule whose
 // jobs have now all finished. No separate command is needed, because the leader decided that the
 // tick should fire when it queued the tick.
-func (a *entryApplier) fireQueuedTicks() {
+func (a *tickApplier) fireQueuedTicks() {
 	for _, key := range a.schedulesReadyToFire {
-		old := a.tables.Schedules.Row(key)
+		old := a.scheduleRows.Row(key)
 		if old == nil || !canFireQueuedTick(old) {
 			continue
 		}
@@ -145,15 +143,15 @@ func (a *entryApplier) fireQueuedTicks() {
 		if reason != "" {
 			t.Action, t.Reason = job.TickSkipped, reason
 			if rejected {
-				a.recordRejectedTick(s, &t)
+				a.outcomes.recordRejectedTick(s, &t)
 			} else {
-				a.recordBlockedTick(s, &t)
+				a.outcomes.recordBlockedTick(s, &t)
 			}
-			a.recordUnfiredTicks(s, t)
+			a.outcomes.recordUnfiredTicks(s, t)
 		} else {
 			a.createTickJobOrRun(s, &t, run, old.QueuedTraceparent)
 		}
-		a.tables.Schedules.Put(s.Key(), s)
+		a.scheduleRows.Put(s.Key(), s)
 	}
 	a.schedulesReadyToFire = a.schedulesReadyToFire[:0]
 }
@@ -172,17 +170,17 @@ func matchesScheduleTarget(s *model.Schedule, run *model.RunSpec) bool {
 
 // createTickJobOrRun creates the job or starts the workflow run for a tick. It modifies s, which
 // the caller must store.
-func (a *entryApplier) createTickJobOrRun(s *model.Schedule, t *model.Tick, run *model.RunSpec, traceparent string) {
-	a.countSubmissions(s.Namespace, 1)
+func (a *tickApplier) createTickJobOrRun(s *model.Schedule, t *model.Tick, run *model.RunSpec, traceparent string) {
+	a.quotas.countSubmissions(s.Namespace, 1)
 	s.Ticks.Fired++
 	s.LastTick = max(s.LastTick, t.Planned)
 	a.startScheduledWork(s, t, t.Planned, run, "", traceparent)
-	a.appendTickHistory(s, *t)
+	a.outcomes.appendTickHistory(s, *t)
 }
 
 // startScheduledWork starts a run of s, or creates a job if run is nil. The history entry t refers to
 // the first job or run that is created for it.
-func (a *entryApplier) startScheduledWork(s *model.Schedule, t *model.Tick, planned job.Time, run *model.RunSpec, requestedBy, traceparent string) (id job.ID) {
+func (a *tickApplier) startScheduledWork(s *model.Schedule, t *model.Tick, planned job.Time, run *model.RunSpec, requestedBy, traceparent string) (id job.ID) {
 	if run != nil {
 		id = a.startScheduledRun(s, planned, run, requestedBy, traceparent)
 		t.Run = cmp.Or(t.Run, id)
@@ -191,35 +189,35 @@ func (a *entryApplier) startScheduledWork(s *model.Schedule, t *model.Tick, plan
 		t.Job = cmp.Or(t.Job, id)
 	}
 	a.addOpenJobToSchedule(s, id)
-	a.recordScheduleStart(s, id, planned)
+	a.outcomes.recordScheduleStart(s, id, planned)
 	return id
 }
 
 // startScheduledRun starts a run of s. The argument requestedBy is the identity that ran or backfilled
 // the schedule manually, or "" for a regular tick.
-func (a *entryApplier) startScheduledRun(s *model.Schedule, planned job.Time, spec *model.RunSpec, requestedBy, traceparent string) job.ID {
+func (a *tickApplier) startScheduledRun(s *model.Schedule, planned job.Time, spec *model.RunSpec, requestedBy, traceparent string) job.ID {
 	own := *spec
 	own.Schedule, own.Tick, own.Traceparent = s.Name, planned, traceparent
 	own.Cause = model.RunCause{Kind: record.RunCauseSchedule, Name: s.Name}
 	if planned != 0 {
 		own.Cause.ID = planned.String()
 	}
-	run := a.newRun(&own, "")
+	run := a.runs.newRun(&own, "")
 	run.Namespace, run.CreatedBy = s.Namespace, s.ResponsibleIdentity()
-	a.addInitiators(run, requestedBy, s.UpdatedBy)
-	a.storeRun(nil, run)
+	addInitiators(run, requestedBy, s.UpdatedBy)
+	a.runs.store(nil, run)
 	a.events.emitRun(job.RunSubmitted, run, run.Workflow)
 	a.events.emit(job.ScheduleFired, s.Key(), planned.String()).Initiator = run.CreatedBy
 	return run.ID
 }
 
-func (a *entryApplier) insertScheduledJob(s *model.Schedule, planned job.Time, requestedBy, traceparent string) job.ID {
+func (a *tickApplier) insertScheduledJob(s *model.Schedule, planned job.Time, requestedBy, traceparent string) job.ID {
 	j := a.newScheduledJob(s, planned, requestedBy)
 	j.Traceparent = cmp.Or(traceparent, j.Traceparent)
 	if j.Unique != nil {
 		a.dedup.acquire(j)
 	}
-	a.insertJobRow(j)
+	a.jobs.insert(j)
 	a.events.emitJob(job.JobSubmitted, j)
 	a.events.emitScheduleFired(s, j)
 	return j.ID
@@ -228,28 +226,19 @@ func (a *entryApplier) insertScheduledJob(s *model.Schedule, planned job.Time, r
 // newScheduledJob returns a new job for a schedule without storing it. If the schedule is local to
 // an agent, the job is pinned to that agent. The job then runs there even if it is triggered
 // manually or retried.
-func (a *entryApplier) newScheduledJob(s *model.Schedule, planned job.Time, requestedBy string) *model.Job {
-	j := a.newJobFromTemplate(s.Namespace, &s.Template, s.ResponsibleIdentity())
+func (a *tickApplier) newScheduledJob(s *model.Schedule, planned job.Time, requestedBy string) *model.Job {
+	j := a.jobs.newFromTemplate(s.Namespace, &s.Template, s.ResponsibleIdentity())
 	j.Schedule, j.Tick = s.Name, planned
 	if s.Agent != "" {
 		j.Requires = "id=" + s.Agent
 	}
-	a.auditScheduledJob(j, s, requestedBy)
+	a.audit.recordScheduledJob(j, s, requestedBy)
 	return j
 }
 
-// newJobFromTemplate returns a new job built from a template, using the job type's defaults for
-// unset fields. The argument creator is the identity that is responsible for the job.
-func (a *entryApplier) newJobFromTemplate(namespace string, t *model.Template, creator string) *model.Job {
-	defaults := a.typeDefaults(namespace, t.Type)
-	spec, unevaluated := model.InstantiateTemplate(t, a.leaderClock, defaults), model.TemplateSpecWithDefaults(t, defaults)
-	spec.CreatedBy, spec.DisplacementScope = creator, a.principalNamed(creator).DisplacementScope(namespace, &unevaluated, defaults)
-	return a.newJob(namespace, &spec)
-}
-
 // triggerScheduleManually creates one job or run immediately, or one for each backfill time.
-func (a *entryApplier) triggerScheduleManually(c *command.TriggerSchedule, r *command.Result) *job.Error {
-	old, err := a.requireSchedule(c.Schedule, c.ExpectedRev)
+func (a *tickApplier) triggerScheduleManually(c *command.TriggerSchedule, r *command.Result) *job.Error {
+	old, err := a.schedules.require(c.Schedule, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
@@ -259,21 +248,21 @@ func (a *entryApplier) triggerScheduleManually(c *command.TriggerSchedule, r *co
 	if denied := a.checkScheduleIdentity(old); denied != nil {
 		return denied.WithHint("the schedule runs as that identity; restore its role, or set the schedule's run_as field to another identity")
 	}
-	if err := a.checkWorkflowExists(old.Namespace, c.RunSpec); err != nil {
+	if err := a.workflows.checkExists(old.Namespace, c.RunSpec); err != nil {
 		return err
 	}
 	if other := a.dedup.jobHoldingKey(old.Namespace, &old.Template.Spec); other != 0 {
-		return a.errUniqueKeyHeld(other, "blocks this submission")
+		return a.dedup.errUniqueKeyHeld(other, "blocks this submission")
 	}
 	if len(c.BackfillTimes) > 1 && old.Template.Unique != nil {
 		return job.Errorf(job.Conflict, "not_unique", "schedule %s creates unique jobs, so only one tick can be backfilled at a time", c.Schedule).
 			WithHint("backfill the ticks one by one, or remove unique from the job template")
 	}
 	ticks := max(len(c.BackfillTimes), 1)
-	if exceeded := a.checkTickQuotas(old, c.RunSpec, ticks); exceeded != nil {
+	if exceeded := a.quotas.checkTicks(old, c.RunSpec, ticks); exceeded != nil {
 		return exceeded
 	}
-	a.countSubmissions(old.Namespace, ticks)
+	a.quotas.countSubmissions(old.Namespace, ticks)
 	s := new(*old)
 	c.TemplateKeys.StoreIn(&s.Template)
 	// A backfill is one history entry, because thousands of entries would evict the rest of the history.
@@ -291,7 +280,64 @@ func (a *entryApplier) triggerScheduleManually(c *command.TriggerSchedule, r *co
 	if t.Action == job.TickManual {
 		r.Job = r.Jobs[0]
 	}
-	a.appendTickHistory(s, t)
-	a.tables.Schedules.Put(s.Key(), s)
+	a.outcomes.appendTickHistory(s, t)
+	a.scheduleRows.Put(s.Key(), s)
 	return nil
+}
+
+// checkScheduleIdentity returns an error unless the identity that s runs as may start its job or run.
+func (a *tickApplier) checkScheduleIdentity(s *model.Schedule) *job.Error {
+	return a.principalNamed(s.ResponsibleIdentity()).CheckSchedule(s.Namespace, &s.ScheduleSpec, a.typeDefaults(s.Namespace, s.Template.Type))
+}
+
+// trackJob is called when a job changes from old to next. If a schedule created the
+// job, it updates that schedule's record of open (unfinished) jobs.
+func (a *tickApplier) trackJob(old, next *model.Job) {
+	if next.OwningSchedule() == "" || old.State.Terminal() == next.State.Terminal() {
+		return
+	}
+	a.updateScheduleOpenJobs(next.ScheduleKey(), next.ID, next.State.Terminal(), func(s *model.Schedule) { a.outcomes.recordJobResult(s, next) })
+}
+
+// trackRun is like trackJob, for a run.
+func (a *tickApplier) trackRun(old, next *model.Run) {
+	endedOrReopened := old != nil && next != nil && old.State.Ended() != next.State.Ended()
+	if endedOrReopened && next.Cause.Kind == record.RunCauseSchedule {
+		a.updateScheduleOpenJobs(model.KeyOf(next.Namespace, next.Cause.Name), next.ID, next.State.Ended(), func(s *model.Schedule) { a.outcomes.recordRunResult(s, next) })
+	}
+}
+
+// updateScheduleOpenJobs updates a schedule's record of its unfinished jobs and workflow runs. If
+// ended is true, the given job or run has finished, and recordResult is called with the new row.
+// Otherwise, a retry has reopened the job or run.
+//
+// If the schedule has a queued tick, that tick becomes ready to fire when no unfinished job or run
+// remains.
+func (a *tickApplier) updateScheduleOpenJobs(key model.Key, id job.ID, ended bool, recordResult func(*model.Schedule)) {
+	row := a.scheduleRows.Row(key)
+	if row == nil || id < row.ID {
+		return // the schedule was deleted, and possibly recreated, after it created this job
+	}
+	s := new(*row)
+	if ended {
+		s.Open--
+		s.OpenJobs = withoutID(s.OpenJobs, id)
+		recordResult(s)
+		if s.Open == 0 && s.Queued != 0 {
+			a.schedulesReadyToFire = append(a.schedulesReadyToFire, s.Key())
+		}
+	} else { // retried or redriven
+		a.addOpenJobToSchedule(s, id)
+	}
+	a.scheduleRows.Put(s.Key(), s)
+}
+
+// addOpenJobToSchedule records that a schedule has another unfinished job or workflow run. The
+// count in s.Open is exact, but s.OpenJobs keeps only the latest job.MaxOpenJobs IDs.
+func (a *tickApplier) addOpenJobToSchedule(s *model.Schedule, id job.ID) {
+	if s.Open == 0 {
+		editOutcomes(s).OpenSince = a.leaderClock
+	}
+	s.Open++
+	s.OpenJobs = appendKeepingLast(s.OpenJobs, id, job.MaxOpenJobs)
 }

@@ -9,9 +9,16 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// twinApplier owns the desired and reported state of agents.
+type twinApplier struct {
+	*entryContext
+	rows      table[model.Twin]
+	findAgent lookup[model.Agent]
+}
+
 // changeTwin patches the desired or reported state of several twins atomically. All changes are
 // computed before any is stored.
-func (a *entryApplier) changeTwin(c *command.ChangeTwin, r *command.Result) *job.Error {
+func (a *twinApplier) changeTwin(c *command.ChangeTwin, r *command.Result) *job.Error {
 	if problem := model.ValidateTwinState(c.Patch); problem != "" {
 		return job.Errorf(job.Invalid, "invalid_twin", "twin state %s", problem)
 	}
@@ -34,8 +41,8 @@ func (a *entryApplier) changeTwin(c *command.ChangeTwin, r *command.Result) *job
 
 // putTwin stores a twin and emits the event for the side that changed. The reported side includes
 // the observed version, the error and the Unconfirmed flag, because they affect convergence.
-func (a *entryApplier) putTwin(t *model.Twin, side model.TwinSide) {
-	a.tables.Twins.Put(t.Key(), t)
+func (a *twinApplier) putTwin(t *model.Twin, side model.TwinSide) {
+	a.rows.Put(t.Key(), t)
 	event := job.TwinDesiredSet
 	if side == model.TwinReported {
 		event = job.TwinReportedSet
@@ -45,8 +52,8 @@ func (a *entryApplier) putTwin(t *model.Twin, side model.TwinSide) {
 
 // requireTwinConfirmation marks the twin of an agent that has opened a new session as unconfirmed.
 // The session may belong to a new process, on a device that has lost its state.
-func (a *entryApplier) requireTwinConfirmation(key model.Key) {
-	if old := a.tables.Twins.Row(key); old != nil {
+func (a *twinApplier) requireTwinConfirmation(key model.Key) {
+	if old := a.rows.Row(key); old != nil {
 		if next := *old; next.RequireConfirmation() {
 			a.putTwin(&next, model.TwinReported)
 		}
@@ -54,19 +61,19 @@ func (a *entryApplier) requireTwinConfirmation(key model.Key) {
 }
 
 // patchedTwin returns the twin that results from applying c, or nil if c leaves the twin unchanged.
-func (a *entryApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model.Twin, *job.Error) {
+func (a *twinApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model.Twin, *job.Error) {
 	namespace, id := key.Split()
-	if !a.tables.HasNamespace(namespace) {
+	if !a.catalog.HasNamespace(namespace) {
 		return nil, ErrNoNamespace(namespace)
 	}
 	if c.Session != "" {
-		agent := a.tables.Agents.Row(key)
+		agent := a.findAgent(key)
 		if agent == nil || agent.Session != c.Session {
 			return nil, job.Errorf(job.Unavailable, "unavailable", "the report is not from the latest session of agent %s", id)
 		}
 	}
 	next := &model.Twin{Namespace: namespace, Agent: id}
-	if old := a.tables.Twins.Row(key); old != nil {
+	if old := a.rows.Row(key); old != nil {
 		*next = *old
 	}
 	side := next.Side(c.Side)
@@ -111,12 +118,12 @@ func (a *entryApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model
 
 // isValidTwinVersion reports whether the cluster can have issued a version since its last restore
 // or recovery. An earlier version may refer to a desired state that was lost.
-func (a *entryApplier) isValidTwinVersion(version uint64) bool {
-	return version != 0 && version >= a.activeSettings.RestoreIndex && version <= a.index
+func (a *twinApplier) isValidTwinVersion(version uint64) bool {
+	return version != 0 && version >= a.settings.RestoreIndex && version <= a.index
 }
 
 // confirmsReportedState reports whether c shows that t's reported state is current.
-func (a *entryApplier) confirmsReportedState(c *command.ChangeTwin, t *model.Twin) bool {
+func (a *twinApplier) confirmsReportedState(c *command.ChangeTwin, t *model.Twin) bool {
 	switch {
 	case c.Side != model.TwinReported || c.Error != "":
 		return false
@@ -128,21 +135,21 @@ func (a *entryApplier) confirmsReportedState(c *command.ChangeTwin, t *model.Twi
 	return c.Replace || t.Desired.Version != 0 && c.Patch.Difference(t.Desired.State) == nil
 }
 
-func (a *entryApplier) deleteTwin(c *command.DeleteTwin) *job.Error {
-	old := a.tables.Twins.Row(c.Agent)
+func (a *twinApplier) deleteTwin(c *command.DeleteTwin) *job.Error {
+	old := a.rows.Row(c.Agent)
 	if old == nil {
 		_, id := c.Agent.Split()
 		return ErrNoTwin(id)
 	}
-	a.tables.Twins.Remove(c.Agent)
+	a.rows.Remove(c.Agent)
 	a.events.emit(job.TwinDeleted, c.Agent, "")
 	return nil
 }
 
 // deleteTwinUnlessDesired deletes the twin of a deleted agent, unless the twin has a desired state.
-func (a *entryApplier) deleteTwinUnlessDesired(key model.Key) {
-	if old := a.tables.Twins.Row(key); old != nil && old.Desired.Version == 0 {
-		a.tables.Twins.Remove(key)
+func (a *twinApplier) deleteTwinUnlessDesired(key model.Key) {
+	if old := a.rows.Row(key); old != nil && old.Desired.Version == 0 {
+		a.rows.Remove(key)
 	}
 }
 
@@ -150,4 +157,15 @@ func (a *entryApplier) deleteTwinUnlessDesired(key model.Key) {
 func ErrNoTwin(agent string) *job.Error {
 	return job.Errorf(job.NotFound, "twin_not_found", "agent %s has no twin", agent).
 		WithHint("create one with PATCH /v1/agents/%s/twin/desired; the agent does not need to have connected yet", agent)
+}
+
+// rebaseTwins raises the versions of twins to this entry's log index.
+// Agents may hold later versions that were lost, so each agent must receive and confirm the
+// surviving ones again.
+func (a *twinApplier) rebaseTwins() {
+	for _, old := range allRows(a.rows) {
+		next := new(*old)
+		model.RebaseTwin(next, a.index)
+		a.rows.Put(next.Key(), next)
+	}
 }

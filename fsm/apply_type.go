@@ -8,10 +8,18 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// typeApplier owns the definitions of job types.
+type typeApplier struct {
+	*entryContext
+	rows table[model.Type]
+
+	owners *ownerApplier
+}
+
 // typeIfMatch returns the job type with the given name, or nil if the type is not defined. It
 // returns a rejection if the precondition cond is not met.
-func (a *entryApplier) typeIfMatch(name string, cond command.Precondition) (*model.Type, *job.Error) {
-	t := a.tables.JobTypeByKey(a.namespacedKey(name))
+func (a *typeApplier) typeIfMatch(name string, cond command.Precondition) (*model.Type, *job.Error) {
+	t := a.catalog.JobTypeByKey(a.namespacedKey(name))
 	rev := copyOrZero(t).Rev
 	switch {
 	case cond.Holds(rev):
@@ -31,7 +39,7 @@ func ErrNoType(name string) *job.Error {
 }
 
 // setType creates or replaces the definition of a job type.
-func (a *entryApplier) setType(c *command.SetJobType, r *command.Result) *job.Error {
+func (a *typeApplier) setType(c *command.SetJobType, r *command.Result) *job.Error {
 	old, err := a.typeIfMatch(c.Name, c.Precondition)
 	if err != nil {
 		return err
@@ -47,14 +55,14 @@ func (a *entryApplier) setType(c *command.SetJobType, r *command.Result) *job.Er
 		return nil
 	}
 	next.TypeSpec, next.UpdatedBy = c.Spec, a.actor
-	a.tables.Types.Put(next.Key(), next)
+	a.rows.Put(next.Key(), next)
 	a.events.emit(job.TypeSet, next.Key(), detail)
 	return nil
 }
 
 // newTypeRevision returns a copy of the old job type at a new revision, or a new job type if old is
 // nil. It does not store the result.
-func (a *entryApplier) newTypeRevision(name string, old *model.Type) *model.Type {
+func (a *typeApplier) newTypeRevision(name string, old *model.Type) *model.Type {
 	next := &model.Type{Namespace: a.namespace, Name: name, CreatedAt: a.now}
 	if old != nil {
 		*next = *old
@@ -63,7 +71,7 @@ func (a *entryApplier) newTypeRevision(name string, old *model.Type) *model.Type
 	return next
 }
 
-func (a *entryApplier) deleteType(c *command.DeleteJobType) *job.Error {
+func (a *typeApplier) deleteType(c *command.DeleteJobType) *job.Error {
 	cond := c.Precondition
 	cond.MustExist = true
 	old, err := a.typeIfMatch(c.Name, cond)
@@ -73,14 +81,14 @@ func (a *entryApplier) deleteType(c *command.DeleteJobType) *job.Error {
 	if denied := a.principalNamed(a.actor).CheckTypeDefaults(a.namespace, c.Name, old.Defaults, nil); denied != nil {
 		return denied
 	}
-	a.tables.Types.Remove(old.Key())
-	a.removeOwner("type", a.namespace, c.Name)
+	a.rows.Remove(old.Key())
+	a.owners.remove("type", a.namespace, c.Name)
 	a.events.emit(job.TypeDeleted, old.Key(), "")
 	return nil
 }
 
 // pauseOrResumeType pauses or resumes a job type. Pausing an undefined type creates it.
-func (a *entryApplier) pauseOrResumeType(c *command.PauseJobType) *job.Error {
+func (a *typeApplier) pauseOrResumeType(c *command.PauseJobType) *job.Error {
 	cond := c.Precondition
 	cond.MustExist = cond.MustExist || !c.Paused
 	old, err := a.typeIfMatch(c.Name, cond)
@@ -100,7 +108,7 @@ func (a *entryApplier) pauseOrResumeType(c *command.PauseJobType) *job.Error {
 	} else {
 		next.PausedAt, next.PauseReason, next.PausedUntil, next.PausedBy = 0, "", 0, ""
 	}
-	a.tables.Types.Put(next.Key(), next)
+	a.rows.Put(next.Key(), next)
 	a.events.emit(event, next.Key(), c.Reason)
 	return nil
 }

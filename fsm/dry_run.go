@@ -30,10 +30,11 @@ func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, c *command
 	if err := ctx.Err(); err != nil {
 		return nil, context.Cause(ctx)
 	}
-	a := newEntryApplier(m.state, 0, now, nil)
+	a := newEntryApplier(m.state) // Apply also uses its own applier without holding ApplyMu
+	a.begin(0, now)
 	a.namespace = namespace
 	own := *c
-	r, err := a.dryRunSubmit(&own)
+	r, err := a.submissions.dryRunSubmit(&own)
 	if err != nil {
 		return nil, m.liveStore.HandleReadError(err)
 	}
@@ -41,7 +42,7 @@ func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, c *command
 }
 
 // dryRunSubmit is like submitJob, but stores nothing.
-func (a *entryApplier) dryRunSubmit(c *command.Submit) (_ *DryRunResult, err error) {
+func (a *submissionApplier) dryRunSubmit(c *command.Submit) (_ *DryRunResult, err error) {
 	defer catchAbort(&err)
 	switch first, rejection := a.checkSubmission(c, 0); {
 	case rejection != nil:
@@ -51,7 +52,7 @@ func (a *entryApplier) dryRunSubmit(c *command.Submit) (_ *DryRunResult, err err
 	}
 	predecessor := job.ID(0)
 	if c.Spec.Deduplicates() {
-		switch m := a.findDuplicate(&c.Spec); {
+		switch m := a.dedup.findDuplicate(&c.Spec); {
 		case m.outcome == job.DedupCollected:
 			if _, fits := collectedPayloadSize(m.existingJob, c.Spec.Payload); fits {
 				return &DryRunResult{ExistingJob: m.existingID, DedupOutcome: m.outcome}, nil
@@ -62,15 +63,15 @@ func (a *entryApplier) dryRunSubmit(c *command.Submit) (_ *DryRunResult, err err
 			predecessor = m.existingID
 		}
 	}
-	a.resolveDelays(c)
-	j := a.newJobWithoutID(a.namespace, &c.Spec)
-	waits, failed := a.pendingDependencies(j.Spec, record.JobsToWaitFor(j.Spec, predecessor, c.CompletedDeps))
+	a.jobs.resolveDelays(c)
+	j := a.jobs.newJobWithoutID(a.namespace, &c.Spec)
+	waits, failed := a.dependencies.pending(j.Spec, record.JobsToWaitFor(j.Spec, predecessor, c.CompletedDeps))
 	switch j.WaitingFor = jobIDs(waits); {
 	case failed != nil:
-		a.failByDependency(j, failed)
+		a.dependencies.failByDependency(j, failed)
 	case len(waits) > 0:
 		j.State, j.ReadyAt = job.Scheduled, 0
 	}
-	a.startDebounceOrCollect(j)
+	a.dedup.startDebounceOrCollect(j)
 	return &DryRunResult{Job: j}, nil
 }

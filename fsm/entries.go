@@ -49,24 +49,24 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	if err := m.flushIfOverBudget(); err != nil {
 		return nil, err
 	}
-	a := newEntryApplier(m.state, e.Index, decoded.LeaderTime, m.eventBuf)
-	results, events, jobs, err := m.applyLocked(e, &a, decoded.Items)
+	a := m.state.applier
+	a.begin(e.Index, decoded.LeaderTime)
+	defer a.end()
+	results, events, jobs, err := m.applyLocked(e, a, decoded.Items)
 	if err != nil {
 		return nil, err
 	}
 	m.metrics.appliedCommands.Add(float64(len(decoded.Items)))
 	decoded.Release()
-	m.feed.Publish(events, a.feedTrimmedIndex, m.flusher.flushedIndex.Load())
+	m.feed.Publish(events, m.state.feedTrimmedIndex, m.flusher.flushedIndex.Load())
 	m.appliedSignal.Broadcast()
 	if a.accessChanged {
 		m.accessSignal.Broadcast()
 	}
-	clear(a.events.events)
-	m.eventBuf = a.events.events[:0]
 	m.metrics.appliedEntries.Inc()
 	m.wakeFlusher(jobs)
 	if a.verifyRequested || m.state.schemaVersion != int(m.liveStore.CurrentSchemaVersion.Load()) {
-		if err := m.flushAndVerify(&a); err != nil {
+		if err := m.flushAndVerify(a); err != nil {
 			return nil, err
 		}
 	}
@@ -85,11 +85,7 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 	if e.Term < m.state.appliedTerm {
 		return nil, nil, 0, fmt.Errorf("log entry %d has term %d, but term %d was already applied: the log does not belong to this database", e.Index, e.Term, m.state.appliedTerm)
 	}
-	a.term = e.Term
-	if a.now < a.lastEntryTime {
-		a.setClockBack()
-	}
-	a.advanceHistory()
+	a.advanceClock(e.Term)
 	results, err := a.applyItems(items)
 	if err != nil {
 		return nil, nil, 0, fmt.Errorf("apply entry %d: %w", e.Index, err)
@@ -98,14 +94,14 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 		return nil, nil, 0, err
 	}
 	m.state.lastEntryTime = a.now
-	a.extendDigest(e, results)
-	m.digests.add(a.digest, a.terms)
-	if id := a.clusterID; id != *m.clusterID.Load() {
+	m.state.extendDigest(e, results, a.events.events)
+	m.digests.add(m.state.digest, m.state.terms)
+	if id := m.state.clusterID; id != *m.clusterID.Load() {
 		m.clusterID.Store(&id)
 	}
 	m.setAppliedPosition(e.Index, e.Term)
 	if len(a.events.events) > 0 {
-		events = feed.NewEntry(a.index, a.now, a.events.events, a.eventOnlySpecBytes)
+		events = feed.NewEntry(a.index, a.now, a.events.events, a.events.replacedSpecBytes)
 		m.state.unflushedFeedEntries = append(m.state.unflushedFeedEntries, events)
 		m.state.unflushedFeedBytes += events.UnsharedMemoryBytes
 	}

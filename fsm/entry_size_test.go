@@ -116,10 +116,11 @@ func TestEntryLoadsDependencyOnce(t *testing.T) {
 		ids = append(ids, h.mustApply(submitCommand(func(s *model.Spec) { s.Payload = payload })).Job)
 	}
 	h.reopen()
-	a := newEntryApplier(h.machine.state, 0, 0, nil)
+	a := newEntryApplier(h.machine.state)
+	a.begin(0, 0)
 	loaded := map[*model.Job]bool{}
 	for _, id := range slices.Repeat(ids, 3) {
-		loaded[a.loadDependency(id)] = true
+		loaded[a.dependencies.loadDependency(id)] = true
 	}
 	if len(loaded) != len(ids) {
 		t.Errorf("loaded %d rows for %d dependencies", len(loaded), len(ids))

@@ -17,7 +17,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/query"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -46,8 +45,6 @@ type Machine struct {
 	digests        digestHistory
 	appliedSignal  notify.Broadcaster // signaled when appliedIndex advances
 	accessSignal   notify.Broadcaster // see AccessChanged
-
-	eventBuf []model.Event // reused by Apply for each entry
 
 	flusher     flushState
 	feed        *feed.Feed

@@ -42,7 +42,7 @@ func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, mar
 	if s.tables, err = tables.Load(ctx, db, limits); err != nil {
 		return nil, marker, 0, err
 	}
-	s.activeSettings = s.tables.SettingsRow().EffectiveSettings()
+	s.applier = newEntryApplier(s)
 	if s.requestLog, err = requestlog.Load(ctx, db, cfg.maxRequestLogBytes); err != nil {
 		return nil, marker, 0, err
 	}

@@ -69,7 +69,7 @@ func (m *Machine) UptimeRecordDue(now job.Time, term uint64) bool {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
 	p := m.liveStore.Tables.HistoryPeriods.Uptime()
-	current := p.Continues(now, term) && p.Term >= term && p.RestoreIndex == m.state.activeSettings.RestoreIndex
+	current := p.Continues(now, term) && p.Term >= term && p.RestoreIndex == m.state.applier.settings.RestoreIndex
 	return !current || m.state.lastEntryTime.Sub(now) > maxClockLag || now >= p.End.Add(record.UptimeInterval)
 }
 
@@ -173,7 +173,7 @@ func (m *Machine) Types() []*model.Type {
 
 // Limits returns all declared or paused limits, sorted by namespace and key.
 func (m *Machine) Limits() []*model.Limit {
-	return m.memory().AllLimits()
+	return allRows(m.memory().Limits)
 }
 
 // Limit returns the limit that was declared or paused with exactly the given key. It does no

@@ -29,5 +29,6 @@ func (m *Machine) QuotaUsage(namespace string, now job.Time) model.QuotaLimits {
 // CheckStorageCeiling returns an error if a namespace is so far above its stored_bytes quota that no
 // workflow step may start, not even for cleanup.
 func (m *Machine) CheckStorageCeiling(namespace string) *job.Error {
-	return checkStorageCeiling(m.memory(), namespace, storageCleanup, 0)
+	t := m.memory()
+	return checkStorageCeiling(t.Quota(namespace), t.StoredBytes, namespace, storageCleanup, 0)
 }

@@ -32,7 +32,8 @@ func (m *Machine) NewSandbox() *Sandbox {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
 	s := m.state
-	c.state = &state{metaRow: s.metaRow, schemaVersions: s.schemaVersions, tables: set, activeSettings: s.activeSettings}
+	c.state = &state{metaRow: s.metaRow, schemaVersions: s.schemaVersions, tables: set}
+	c.state.applier = newEntryApplier(c.state)
 	c.liveStore.CurrentSchemaVersion.Store(int64(s.schemaVersion))
 	c.setAppliedPosition(s.appliedIndex, s.appliedTerm)
 	return &Sandbox{Machine: c}
@@ -46,7 +47,9 @@ func (s *Sandbox) Apply(ctx context.Context, now job.Time, items ...command.Item
 		return nil, context.Cause(ctx)
 	}
 	m := s.Machine
-	a := newEntryApplier(m.state, m.state.appliedIndex+1, now, nil)
+	a := m.state.applier
+	a.begin(m.state.appliedIndex+1, now)
+	defer a.end()
 	results := make([]command.Result, len(items))
 	for i := range items {
 		item := command.Item{Command: items[i].Command, Namespace: items[i].Namespace, Actor: items[i].Actor}

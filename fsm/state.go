@@ -5,7 +5,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
-	"github.com/orrery-io/orrery/internal/model"
 )
 
 // SnapshotMarker identifies the Raft log position that the database represents as a snapshot.
@@ -29,8 +28,7 @@ type state struct {
 	tables     *tables.Set
 	requestLog *requestlog.Log
 
-	activeSettings  *model.Settings         // derived from the settings row
-	pausedLimitKeys *model.PausedLimitIndex // computed from the limits on demand; reset to nil when a limit changes
+	applier *entryApplier
 
 	unflushedFeedEntries []*feed.Entry // not collected by a flush yet
 	unflushedFeedBytes   int           // memory that unflushedFeedEntries uses

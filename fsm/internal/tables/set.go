@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"hash/maphash"
-	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
@@ -202,13 +201,6 @@ func (s *Set) JobTypeByKey(key model.Key) *model.Type {
 func (s *Set) TypePaused(j *model.Job) bool {
 	t := s.JobTypeByKey(model.KeyOf(j.Namespace, j.Type))
 	return t != nil && t.Paused
-}
-
-// AllLimits returns all limits in key order.
-func (s *Set) AllLimits() (list []*model.Limit) {
-	s.Limits.Each(func(_ model.Key, l *model.Limit) { list = append(list, l) })
-	slices.SortFunc(list, func(a, b *model.Limit) int { return a.ID().Compare(b.ID()) })
-	return list
 }
 
 // HasNamespace reports whether a namespace exists. "" is the default namespace.

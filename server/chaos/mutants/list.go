@@ -7,7 +7,7 @@ var mutants = []mutant{
 		name: "fence", removedSafeguard: "apply and the scheduler accept a result with a stale fence",
 		detectingInvariants: "3", chaosFaults: "agent-pause,agent-cut", chaosRunDuration: "40s",
 		sourceEdits: []sourceEdit{
-			{"fsm/apply.go", `(j.Fence != fence || !j.State.Active())`, `(!MUTATED && j.Fence != fence || !j.State.Active())`},
+			{"fsm/apply_job_store.go", `(j.Fence != fence || !j.State.Active())`, `(!MUTATED && j.Fence != fence || !j.State.Active())`},
 			{"scheduler/attempt_table.go", `if att == nil || att.fence != fence || att.agent != a {`, `if att == nil || !MUTATED && (att.fence != fence || att.agent != a) {`},
 		},
 	},
@@ -54,7 +54,7 @@ func (p *Proposer) encodeEntry(`},
 		detectingInvariants: "4", chaosFaults: "transfer", chaosRunDuration: "8s",
 		sourceEdits: []sourceEdit{
 			{"fsm/entries.go", "	\"fmt\"\n", "	\"fmt\"\n	\"time\"\n\n	\"github.com/orrery-io/orrery/api/job\"\n"},
-			{"fsm/entries.go", "	a := newEntryApplier(", "	if MUTATED { decoded.LeaderTime = job.TimeOf(time.Now()) }\n	a := newEntryApplier("},
+			{"fsm/entries.go", "	a.begin(", "	if MUTATED { decoded.LeaderTime = job.TimeOf(time.Now()) }\n	a.begin("},
 		},
 	},
 	{
@@ -76,14 +76,14 @@ func (p *Proposer) encodeEntry(`},
 		name: "cursor", removedSafeguard: "apply accepts a tick with a stale cursor or revision",
 		detectingInvariants: "8", chaosFaults: "kill-leader,transfer", chaosRunDuration: "30s",
 		sourceEdits: []sourceEdit{
-			{"fsm/apply_tick.go", "Tick, r *command.Result) error {\n\told, err := a.requireSchedule(c.Schedule, c.ScheduleRev)", "Tick, r *command.Result) error {\n\told, err := a.requireSchedule(c.Schedule, ifElse(MUTATED, 0, c.ScheduleRev))"},
+			{"fsm/apply_tick.go", "Tick, r *command.Result) *job.Error {\n\told, err := a.schedules.require(c.Schedule, c.ScheduleRev)", "Tick, r *command.Result) *job.Error {\n\told, err := a.schedules.require(c.Schedule, ifElse(MUTATED, 0, c.ScheduleRev))"},
 			{"fsm/apply_tick.go", `if c.Planned <= old.TickCursor {`, `if !MUTATED && c.Planned <= old.TickCursor {`},
 		},
 	},
 	{
 		name: "unique", removedSafeguard: "apply creates a job although its deduplication key is held",
 		detectingInvariants: "13", chaosFaults: "transfer", chaosRunDuration: "8s",
-		sourceEdits: []sourceEdit{{"fsm/apply_dedup_keys.go", "	return owner.ID, nil\n", "	if MUTATED { return 0, nil }\n	return owner.ID, nil\n"}},
+		sourceEdits: []sourceEdit{{"fsm/apply_dedup_keys.go", "	return owner.ID\n", "	if MUTATED { return 0 }\n	return owner.ID\n"}},
 	},
 	{
 		name: "limit", removedSafeguard: "running jobs do not count against a concurrency limit",
@@ -113,7 +113,7 @@ func (p *Proposer) encodeEntry(`},
 	{
 		name: "turn", removedSafeguard: "apply accepts a stale transition of a run",
 		testPackage: "./scheduler/runs", testNamePrefix: "TestOnlyOneConcurrentTransitionCommits",
-		sourceEdits: []sourceEdit{{"fsm/apply_run.go", `if old.TransitionCount != c.ExpectedTransitionCount {`, `if !MUTATED && old.TransitionCount != c.ExpectedTransitionCount {`}},
+		sourceEdits: []sourceEdit{{"fsm/apply_run_transition.go", `if old.TransitionCount != c.ExpectedTransitionCount {`, `if !MUTATED && old.TransitionCount != c.ExpectedTransitionCount {`}},
 	},
 	{
 		name: "lines", removedSafeguard: "log lines are acknowledged before they are committed",

@@ -1,0 +1,124 @@
+package fsm
+
+// newEntryApplier connects the components that apply commands to s. Each component gets the tables and
+// the other components that it uses, and nothing else.
+//
+// A component can use only those that are created before it. The two lists of observers are the only
+// calls in the other direction: through them, a change to a job or run reaches related resources.
+func newEntryApplier(s *state) *entryApplier {
+	t := s.tables
+	ctx := &entryContext{schemaVersions: &s.schemaVersions, settings: t.SettingsRow().EffectiveSettings(), catalog: t, lastID: &s.lastIssuedID}
+
+	// Storage and bookkeeping.
+	owners := &ownerApplier{ctx, t.ResourceOwners}
+	history := &historyRecorder{ctx, t.History, t.HistoryPeriods}
+	audit := &auditLog{entryContext: ctx, rows: t.Audit, streams: t.AuditStreams, accessState: t.AccessState, setAccessState: t.SetAccessState}
+	subjects := &auditDescriber{ctx, t}
+	jobs := &jobStore{
+		entryContext: ctx, rows: t.Jobs, errorGroups: t.ErrorGroups, queueRows: t.Queues, storedBytes: t.StoredBytes,
+		typeCounts: t.TypeCounts, history: history,
+	}
+	runs := &runStore{entryContext: ctx, rows: t.Runs, items: t.RunItems, storedBytes: t.StoredBytes}
+	quotas := &quotaApplier{ctx, t.Quotas, t.StoredBytes, t.RowShare, t.Usage, runs}
+
+	// Jobs.
+	limits := &limitApplier{entryContext: ctx, rows: t.Limits, rates: t.RateLimitStates, owners: owners, quotas: quotas}
+	types := &typeApplier{ctx, t.Types, owners}
+	logs := &logApplier{ctx, t.LogChunks, t.LogHeads, t.StoredBytes, t.LastLogLineSeq, jobs, &s.lastLogChunkID}
+	dedup := &deduplicator{entryContext: ctx, keys: t.IdempotencyAndDedupKeys, audit: audit, jobs: jobs}
+	batches := &batchApplier{entryContext: ctx, rows: t.Batches, storedBytes: t.StoredBytes, audit: audit, jobs: jobs}
+	dependencies := &dependencyApplier{entryContext: ctx, jobs: jobs, dedup: dedup, batches: batches}
+	steps := &durableStepApplier{ctx, jobs, quotas}
+	dispatcher := &dispatchApplier{ctx, t.Queues, t.StickyKeys, t.TypePaused, jobs, runs, limits, logs}
+	submissions := &submissionApplier{ctx, t.IdempotencyAndDedupKeys, t.Queues, audit, jobs, quotas, dedup, batches, dependencies, dispatcher}
+	control := &jobController{ctx, t.IdempotencyAndDedupKeys, audit, jobs, quotas, logs, dedup, dependencies, steps}
+	operations := &operationApplier{ctx, t.Operations, jobs, quotas, dependencies, control}
+
+	// Workflows. The end of an attempt can carry the next transition of its run.
+	workflows := &workflowApplier{ctx, t.Workflows, t.StoredBytes, t.WorkflowVersions, owners, runs, quotas}
+	locks := &rolloutLocker{ctx, t.RolloutLocks, runs}
+	chains := &runChainer{ctx, runs, quotas, workflows}
+	inbox := &runInbox{ctx, t.RunItems, runs, quotas, locks}
+	transitions := &transitionApplier{ctx, runs, quotas, submissions, control, workflows, locks, chains, inbox}
+	runCommands := &runApplier{ctx, t.RunItems, t.IdempotencyAndDedupKeys, runs, quotas, workflows, locks, chains, inbox, transitions}
+	attempts := &attemptApplier{ctx, history, jobs, limits, logs, steps, transitions}
+
+	// Schedules.
+	outcomes := &outcomeRecorder{ctx, t.Ticks}
+	schedules := &scheduleApplier{ctx, t.Schedules, t.Ticks, owners, outcomes}
+	ticks := &tickApplier{
+		entryContext: ctx, scheduleRows: t.Schedules, audit: audit, jobs: jobs, runs: runs, quotas: quotas, dedup: dedup,
+		workflows: workflows, outcomes: outcomes, schedules: schedules,
+	}
+	localTicks := &localTickApplier{ctx, t.Schedules, history, jobs, quotas, logs, outcomes, schedules, ticks}
+
+	// Agents and access.
+	twins := &twinApplier{ctx, t.Twins, t.Agents.Row}
+	agents := &agentApplier{ctx, t.Agents, t.Enrollment, quotas, twins}
+	identities := &identityApplier{ctx, t.Identities, t.JoinTokens, t.RevokedKeys, t.Tokens, t.AccessState, t.SetAccessState, owners}
+	enrollments := &enrollmentApplier{ctx, t, agents, identities}
+
+	// Other resources.
+	secrets := &secretApplier{ctx, t.Secrets}
+	artifacts := &artifactApplier{ctx, t.Artifacts, t.ArtifactChunks, t.ArtifactUsage, t.ArtifactBytes, t.ArtifactUsageOf}
+	alerts := &alertApplier{ctx, t.Alerts, t.Channels.Row, t.Schedules.Row, t.Workflows.Row, owners}
+	channels := &channelApplier{ctx, t.Channels, owners, alerts}
+	namespaces := &namespaceApplier{ctx, t, owners, quotas, limits, workflows, identities, enrollments}
+	queues := &queueApplier{ctx, t.Queues, owners, namespaces}
+	cluster := &clusterApplier{ctx, t.Settings, t.SettingsRow, schedules, twins, &s.metaRow}
+
+	jobs.observers = append(jobs.observers, ticks.trackJob, batches.countJob, inbox.notifyStepEnded, dedup.trackJob, dependencies.trackJob)
+	runs.observers = append(runs.observers, workflows.countRun, ticks.trackRun, chains.countRun, history.recordRun)
+
+	a := &entryApplier{
+		entryContext: ctx, history: history, audit: audit, subjects: subjects, limits: limits, batches: batches,
+		dependencies: dependencies, submissions: submissions, schedules: schedules, ticks: ticks, cluster: cluster, state: s,
+	}
+	a.handle(
+		withResult(ctx.emitCustomEvent),
+		noResult(owners.setResourceOwner),
+		noResult(history.recordUptime),
+		noResult(audit.recordAudit),
+		noResult(quotas.setQuotas),
+		withResult(limits.setLimit), noResult(limits.deleteLimit), noResult(limits.pruneRates), noResult(limits.pauseOrResumeLimit),
+		withResult(types.setType), noResult(types.deleteType), noResult(types.pauseOrResumeType),
+		withResult(logs.appendLog),
+		noResult(batches.closeBatch), noResult(batches.cancelBatch), withResult(batches.deleteBatches),
+		noResult(dependencies.resumeNotifyingDependents),
+		noResult(steps.saveDurableStep), withResult(steps.signalJob),
+		withResult(dispatcher.dispatchJob), noResult(dispatcher.pruneStickyKeys),
+		withResult(submissions.submitJob), withResult(submissions.submitAll), withResult(submissions.createBatch),
+		withResult(control.markJobsReady), withResult(control.cancelJob), withResult(control.expireJob), withResult(control.retryJob),
+		withResult(control.promoteJob), withResult(control.redriveJobs), withResult(control.deleteJobs),
+		withResult(control.pauseOrResumeJob), withResult(control.editWaitingJob),
+		withResult(operations.startOperation), withResult(operations.advanceOperation), withResult(operations.cancelOrFailOperation),
+		withResult(operations.deleteOperations),
+		withResult(workflows.setWorkflow), noResult(workflows.deleteWorkflow), noResult(workflows.advanceTriggerCursors),
+		withResult(inbox.sendRunMessage),
+		noResult(transitions.claimRequest), withResult(transitions.advanceRun),
+		withResult(runCommands.startRun), withResult(runCommands.deleteRuns),
+		withResult(attempts.markAttemptRunning), withResult(attempts.recordProgress), withResult(attempts.finishAttempt),
+		noResult(attempts.saveCheckpoint),
+		withResult(schedules.setSchedule), noResult(schedules.pauseOrResumeSchedule), noResult(schedules.deleteSchedule),
+		withResult(ticks.recordTick), withResult(ticks.triggerScheduleManually),
+		noResult(localTicks.reportTicks),
+		withResult(twins.changeTwin), noResult(twins.deleteTwin),
+		noResult(agents.setAgent), noResult(agents.recordAgentSessionEnd), withResult(agents.deleteAgents),
+		withResult(agents.labelAgents), withResult(agents.cordonOrUncordonAgents), withResult(agents.setOrClearAgentOrders),
+		withResult(identities.setIdentity), noResult(identities.deleteIdentity), noResult(identities.createToken),
+		noResult(identities.revokeToken),
+		noResult(enrollments.createJoinToken), noResult(enrollments.revokeJoinToken), noResult(enrollments.enrollAgent),
+		noResult(enrollments.approveEnrollment), noResult(enrollments.revokeEnrollment), noResult(enrollments.deleteEnrollment),
+		noResult(enrollments.pruneEnrollments),
+		withResult(secrets.setSecret), noResult(secrets.deleteSecret), noResult(secrets.reencryptSecret),
+		withResult(artifacts.startUpload), noResult(artifacts.appendUpload), noResult(artifacts.deleteArtifact),
+		noResult(artifacts.expireArtifact),
+		withResult(alerts.setAlert), noResult(alerts.deleteAlert), noResult(alerts.advanceAlert),
+		withResult(channels.setChannel), noResult(channels.deleteChannel),
+		withResult(namespaces.setNamespace), noResult(namespaces.deleteNamespace),
+		noResult(queues.pauseOrResumeQueue), noResult(queues.deleteQueue), noResult(queues.setRetention),
+		noResult(cluster.initCluster), noResult(cluster.migrateSchema), noResult(cluster.trimFeed), noResult(cluster.setSettings),
+		noResult(cluster.confirmShorterLease), noResult(cluster.requestVerification),
+	)
+	return a
+}
