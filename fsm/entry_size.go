@@ -27,7 +27,9 @@ const (
 // ItemsFittingInEntry returns how many of the first items fit into one log entry, and the size of the
 // rows that they refer to. The limit applies to the items' own rows. The first item always fits.
 func (m *Machine) ItemsFittingInEntry(items []command.Item, limit int) (n, bytes int) {
-	t := m.memory()
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	t := m.liveStore.Tables
 	hasLargeRows := max(t.Jobs.Stats.LargestRowBytes(), t.Runs.Stats.LargestRowBytes(), t.Batches.Stats.LargestRowBytes()) > largeRowBytes
 	r := rowTotals{tables: t}
 	return r.fit(len(items), limit, func(i int) {
@@ -41,7 +43,9 @@ func (m *Machine) ItemsFittingInEntry(items []command.Item, limit int) (n, bytes
 // JobsFittingInCommand is like ItemsFittingInEntry for the jobs of one bulk command, which adds
 // growth bytes to each job.
 func (m *Machine) JobsFittingInCommand(ids []job.ID, growth, limit int) int {
-	r := rowTotals{tables: m.memory()}
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	r := rowTotals{tables: m.liveStore.Tables}
 	n, _ := r.fit(len(ids), limit, func(i int) {
 		r.own += growth
 		r.addJob(ids[i])
@@ -52,7 +56,9 @@ func (m *Machine) JobsFittingInCommand(ids []job.ID, growth, limit int) int {
 // RelatedJobsFit reports whether the existing jobs that the submissions in items depend on, replace
 // or merge into are within MaxRelatedBytes.
 func (m *Machine) RelatedJobsFit(items ...command.Item) bool {
-	r := rowTotals{tables: m.memory()}
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	r := rowTotals{tables: m.liveStore.Tables}
 	for i := range items {
 		r.addSubmissions(&items[i])
 	}

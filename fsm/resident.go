@@ -6,7 +6,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -84,19 +83,19 @@ func growsResidentRows(t *tables.Set, it *command.Item) (grows bool) {
 	case *command.SetNamespace:
 		return !t.HasNamespace(c.Name)
 	case *command.SetWorkflow:
-		return isNewRow(t.Workflows, key(c.Name))
+		return t.Workflows.Row(key(c.Name)) == nil
 	case *command.PauseJobType:
-		return isNewRow(t.Types, key(c.Name))
+		return t.Types.Row(key(c.Name)) == nil
 	case *command.SetLimit:
-		return isNewRow(t.Limits, key(c.Limit.Key))
+		return t.Limits.Row(key(c.Limit.Key)) == nil
 	case *command.PauseLimit:
-		return isNewRow(t.Limits, key(c.Key))
+		return t.Limits.Row(key(c.Key)) == nil
 	case *command.SetSecret: // replacing a leaked value must always be possible
-		return isNewRow(t.Secrets, key(c.Name))
+		return t.Secrets.Row(key(c.Name)) == nil
 	case *command.SetAlert:
-		return isNewRow(t.Alerts, key(c.Name))
+		return t.Alerts.Row(key(c.Name)) == nil
 	case *command.SetChannel:
-		return isNewRow(t.Channels, key(c.Name))
+		return t.Channels.Row(key(c.Name)) == nil
 	case *command.StartOperation:
 		return c.JobChange.SetsPayload() || isNewQueue(c.JobChange.Queue)
 	case *command.Redrive:
@@ -112,11 +111,6 @@ func growsResidentRows(t *tables.Set, it *command.Item) (grows bool) {
 	}
 	command.EachSubmission(it.Command, func(s *command.Submit) { grows = grows || isNewQueue(s.Spec.Queue) })
 	return grows
-}
-
-func isNewRow[V any](t *rowcache.Table[model.Key, V], key model.Key) bool {
-	row := t.Row(key)
-	return row == nil
 }
 
 // declaredAgentBytes omits the fields that change whenever an agent reconnects.
