@@ -61,10 +61,7 @@ func withRunsMemoryLimits(b *memory.Budget, cfg runs.Config) runs.Config {
 	cfg.MaxTriggerBytes = triggerMemoryLimit(b)
 	cfg.ConditionCacheBytes = memoryShareBytes(b, 64, 2, 32)
 	cfg.LoopListCacheBytes = memoryShareBytes(b, 64, 2, 64)
-	cfg.MaxConcurrentActions = memoryShareBytes(b, 16, 8, 1024) / runs.BytesPerAction
 	cfg.MaxCalls = memoryShareBytes(b, 16, 8, 1024) / runs.BytesPerCall
-	cfg.IsMemoryFull = b.NearLimit
-	cfg.MaxActionPayloadBytes = memoryShareBytes(b, 32, 4, 128)
 	return cfg
 }
 

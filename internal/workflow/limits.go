@@ -2,7 +2,6 @@ package workflow
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"strings"
 
@@ -68,27 +67,17 @@ type InlineEnv interface {
 	Env
 	// InlineBudget returns the work budget that Advance uses for all expressions and schemas. If
 	// it returns nil, the usual limits apply. If the budget runs out, the caller must discard the
-	// transition.
+	// transition. Advance also exhausts the budget instead of waiting for another validation.
 	InlineBudget() *budget.Budget
-	// ValidationBudget is like InlineBudget, but applies only to validating outputs and forms. With
-	// either budget, Advance exhausts the budget instead of waiting for another validation.
-	ValidationBudget() *budget.Budget
 }
 
 // validate checks an output or a form against its schema.
 func (ev *evaluator) validate(s *schema.Schema, value []byte) []schema.FieldError {
-	var b *budget.Budget
-	if inline, ok := ev.env.(InlineEnv); ok {
-		b = cmp.Or(inline.InlineBudget(), inline.ValidationBudget())
-	}
+	b := inlineBudget(ev.env)
 	if b == nil {
 		return s.CheckWithin(value, ev.transitionBudget)
 	}
-	fieldErrs := s.CheckOrExhaustIfBusy(value, b)
-	if b.Err() != nil { // the transition will be discarded, so stop its other work too
-		ev.transitionBudget.Spend(ev.transitionBudget.Remaining() + 1)
-	}
-	return fieldErrs
+	return s.CheckOrExhaustIfBusy(value, b)
 }
 
 func inlineBudget(w Env) *budget.Budget {

@@ -80,9 +80,7 @@ func TestOversizedTransitionAbortsTheRun(t *testing.T) {
 		synctest.Wait()
 		r = new(*h.getRun(r.ID))
 		r.Inbox = []model.RunMessage{{Kind: model.RunSignal, Name: "s", Payload: make(job.JSON, maxTransitionBytes)}}
-		leader := h.service.activeTerm.Load()
-		_, err := leader.computeTransitionThatFits(h.t.Context(), r, &runEnv{term: leader, ctx: h.t.Context(), run: r, now: leader.wallNow()})
-		if !isPermanentTransitionError(err) || runErrorForAbort(err).Kind != "too_large" {
+		if err := h.mustPlan(r).runAfter.Error; err == nil || err.Kind != "too_large" {
 			h.t.Errorf("error = %v, want a permanent too_large error", err)
 		}
 	})
@@ -134,7 +132,7 @@ steps:
 		h.service.SelectAgents = func(string, string) (_, _ []string) { panic("bug") }
 		signal := &command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: "go"}}
 		h.MustApply(signal)
-		time.Sleep(maxConsecutivePanics * runRetryDelay)
+		time.Sleep(runRetryDelay)
 		h.executeJobsAndWant("[]")
 		h.executeJobsAndWantOutcome(id, job.RunFailed, "internal error")
 
@@ -176,7 +174,7 @@ func TestRunOfAnIncompatibleEngineIsAbortedAndCannotBeRetried(t *testing.T) {
 		if kind := h.getRun(id).Error.Kind; kind != codeIncompatibleRun {
 			h.t.Errorf("error kind = %s, want %s", kind, codeIncompatibleRun)
 		}
-		if _, err := h.definitions.RouteMessage(h.t.Context(), h.getRun(id), &model.RunMessage{Kind: model.RunRetry}); !isIncompatibleRunError(err) {
+		if _, err := h.definitions.RouteMessage(h.t.Context(), h.getRun(id), &model.RunMessage{Kind: model.RunRetry}); abortKind(err) != codeIncompatibleRun {
 			h.t.Errorf("retry: got %v, want %s", err, codeIncompatibleRun)
 		}
 		h.retryRun(id) // simulate a retry request that was accepted before the upgrade
@@ -190,7 +188,7 @@ func TestRunAbortedBeforeItsFirstTransitionCanBeRetried(t *testing.T) {
 		agents := h.service.SelectAgents
 		h.service.SelectAgents = func(string, string) (_, _ []string) { panic("bug") }
 		id := h.startRun("{}")
-		time.Sleep(maxConsecutivePanics * runRetryDelay)
+		time.Sleep(runRetryDelay)
 		h.executeJobsAndWantOutcome(id, job.RunFailed, "internal error")
 		h.service.SelectAgents = agents
 		h.retryRun(id)

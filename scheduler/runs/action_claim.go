@@ -1,114 +1,84 @@
 package runs
 
 import (
+	"cmp"
 	"context"
-	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
-// A new leader must know which requests its predecessor may have sent. Each attempt of a call or
-// notify step therefore starts with model.RunStep.Unsent set. The leader clears that flag in the log
-// before it sends the request, in one of two ways:
+// A new leader must know which requests its predecessor may have sent. Each attempt of a call or notify step
+// therefore starts with model.RunStep.Unsent set. The leader claims the request, by clearing that flag in the log,
+// before it sends the request.
 //
-//   - If a slot is likely to be free, the leader clears the flag in the transition that starts the
-//     step. This needs no additional commit.
-//   - Otherwise, the leader commits a command.ClaimRequest when the step leaves its queue.
+// A call or notify step is running from the moment that it is queued, long before its request may be
+// sent. A cancellation or pause travels down a tree of runs one level per transition, so the step's
+// own run may not have received it yet when the action gets a slot. The leader therefore checks
+// all enclosing runs before it sends a request. The state machine makes the same check before it
+// dispatches a job.
 //
-// Send permits decide between the two. A queue has as many permits as slots, and shares them by the
-// same rules. Unlike a slot, a permit is taken before the step is committed. A wrong prediction
-// never causes a request to be sent twice. It costs a commit, or one more unknown outcome.
+// The check only holds the action back. The step ends when the cancellation reaches its run.
 
-// permitReservation holds send permits for the steps that a transition starts, until those steps
-// are queued. Each element is a placeholder that is charged one permit.
-type permitReservation []*leaderAction
-
-// reservePermits clears the Unsent flag of each step that x starts and that gets a send permit. The
-// caller must pass the result to settlePermits once x has been proposed.
-func (s *leaderActionSet) reservePermits(x *transition) (reserved permitReservation) {
-	if len(x.leaderActions) == 0 {
-		return nil
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.handovers.Load() > 0 {
-		return nil
-	}
-	s.lastPlaceholderID--
-	permitted := make(map[int]bool)
-	for i := range x.leaderActions {
-		spec := &x.leaderActions[i]
-		if !spec.Unsent || spec.Attempt <= x.runBefore.LastSequence {
-			continue
+// findBlockingRun returns the innermost run whose committed state prevents sending the request of
+// a, or nil if the request may be sent.
+func (t *leaderTerm) findBlockingRun(ctx context.Context, a *leaderAction) (*model.Run, error) {
+	load := func(id job.ID) (*model.Run, error) {
+		r, err := t.Machine.WorkflowRun(ctx, id)
+		if err == nil && r.Deadline > 0 && r.Deadline <= t.wallNow() {
+			// The timeout may not have fired yet, for example after an outage. It stops the same steps
+			// as a cancellation.
+			r = new(*r)
+			r.CancelInInbox = true
 		}
-		a, q := newLeaderAction(x.runBefore, spec), s.queues[spec.Kind]
-		if a.chainRoot == 0 {
-			a.chainRoot = s.lastPlaceholderID
-		}
-		if q.hasRoom(a, sendPermits) && !q.hasBacklog(a.chainRoot) {
-			q.charge(a, sendPermits, 1)
-			spec.Unsent, permitted[spec.Attempt], reserved = false, true, append(reserved, a)
-		}
+		return r, ignoreNotFound(err) // an aborted run can be deleted while its children clean up
 	}
-	for i := range x.command.Transition.ChangedSteps {
-		if st := &x.command.Transition.ChangedSteps[i]; permitted[st.AttemptID] {
-			st.Unsent = false
-		}
+	r, err := load(a.run)
+	if err != nil {
+		return nil, err
 	}
-	return reserved
+	return model.FindBlockingRun(r, a.step, true, load)
 }
 
-// settlePermits keeps a reservation until the given run is reconciled next. If run is zero, because
-// the transition was not committed, it releases the reservation immediately.
-func (s *leaderActionSet) settlePermits(reserved permitReservation, run job.ID) {
-	if len(reserved) == 0 {
-		return
+// claimRequest records in the log that the request of a is about to be sent. If it returns false, the request must
+// not be sent, and the action has lost its slots.
+func (t *leaderTerm) claimRequest(ctx context.Context, a *leaderAction) bool {
+	if t.holdForHandover(a) || t.holdIfBlocked(ctx, a, false) {
+		return false
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if run == 0 {
-		s.releasePermits(reserved)
-	} else {
-		s.reserved[run] = slices.Concat(s.reserved[run], reserved)
-	}
-}
-
-// releasePermits releases a reservation. The caller must hold s.mu.
-func (s *leaderActionSet) releasePermits(reserved permitReservation) {
-	for _, a := range reserved {
-		s.queues[a.kind].charge(a, sendPermits, -1)
-	}
-}
-
-// hasBacklog reports whether a chain has waiting actions without a send permit. A new action would
-// have to wait behind them.
-func (q *actionQueue) hasBacklog(chainRoot job.ID) bool {
-	s := q.chains[chainRoot]
-	return s != nil && s.used[queueEntries]+s.used[actionSlots] > s.used[sendPermits]
-}
-
-// claimAndExecuteAction executes an action that has a slot, and frees the slot. If the log records
-// the request as unsent, it first claims the request.
-func (t *leaderTerm) claimAndExecuteAction(ctx context.Context, a *leaderAction, rendered *workflow.RenderedAction) {
-	if a.needsClaim && rendered.Error == nil {
-		results, err := t.Propose(ctx, command.Item{Namespace: a.namespace, Command: &command.ClaimRequest{Run: a.run, Step: a.step, AttemptID: a.attempt}})
-		if err != nil || results[0].Err != nil {
-			// A second claim could not distinguish this claim from that of another leader.
-			if ctx.Err() == nil {
-				t.proposeActionResults(ctx, a.unknownOutcomeCommand())
-			}
-			t.actions.release(a)
-			return
+	if results, err := t.Propose(ctx, a.claimCommand(false)); err != nil || results[0].Err != nil {
+		if ctx.Err() == nil { // a second claim could not distinguish this claim from that of another leader
+			t.proposeActionResults(ctx, a.unknownOutcomeCommand())
 		}
-		a.needsClaim = false
-		// A pause or cancellation may have been committed before the claim.
-		if blocker, err := t.findBlockingRun(ctx, a); blocker != nil || err != nil || ctx.Err() != nil {
-			t.actions.requeue(a, 0) // startAction checks the action again
-			return
-		}
+		t.actions.release(a)
+		return false
 	}
-	defer t.actions.release(a)
-	t.executeAction(ctx, a, rendered)
+	return !t.holdIfBlocked(ctx, a, true) // a pause or cancellation may have been committed before the claim
+}
+
+func (a *leaderAction) claimCommand(release bool) command.Item {
+	return command.Item{Namespace: a.namespace, Command: &command.ClaimRequest{Run: a.run, Step: a.step, AttemptID: a.attempt, Release: release}}
+}
+
+// holdIfBlocked frees the slots of a and returns true if its request must not be sent now. The action is queued
+// again after the next transition that leaves the blocking run unpaused.
+func (t *leaderTerm) holdIfBlocked(ctx context.Context, a *leaderAction, claimed bool) bool {
+	blocker, err := t.findBlockingRun(ctx, a)
+	if err = cmp.Or(err, ctx.Err()); blocker == nil && err == nil {
+		return false
+	}
+	if claimed { // if the release fails, so does the next claim, which handles the error
+		_, _ = t.Propose(ctx, a.claimCommand(true))
+	}
+	if err != nil {
+		t.retryAction(ctx, a, err)
+		return true
+	}
+	t.actions.hold(a, blocker.ID)
+	// That transition may have been committed since blocker was read. Holding the action has ended ctx.
+	if r, err := t.Machine.WorkflowRun(context.WithoutCancel(ctx), blocker.ID); err != nil || r.TransitionCount != blocker.TransitionCount && r.PausedAt == 0 {
+		t.actions.requeueHeld(blocker.ID)
+	}
+	return true
 }

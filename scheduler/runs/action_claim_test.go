@@ -39,12 +39,10 @@ func TestLeaderChangeFailsOnlySentRequests(t *testing.T) {
 		for shape, tc := range map[string]struct {
 			steps string
 			runs  int
-			// Concurrent transitions can give the permits and the slots to different steps.
-			maxLostUnsent int64
 		}{
-			"wide": {step + "," + step + "," + step + "," + step, steps / 4, 0},
-			"loop": {fmt.Sprintf(`{foreach: "${{ range(%d) }}", limit: 100, steps: [%s]}`, steps, step), 1, slots / 4},
-			"runs": {step, steps, 0},
+			"wide": {step + "," + step + "," + step + "," + step, steps / 4},
+			"loop": {fmt.Sprintf(`{foreach: "${{ range(%d) }}", limit: 100, steps: [%s]}`, steps, step), 1},
+			"runs": {step, steps},
 		} {
 			t.Run(kind+"/"+shape, func(t *testing.T) {
 				runTestInBothModes(t, "{workflow: w, steps: ["+tc.steps+"]}", func(h *harness) {
@@ -62,7 +60,7 @@ func TestLeaderChangeFailsOnlySentRequests(t *testing.T) {
 					close(third.reply)
 					time.Sleep(10 * time.Second)
 					sent, lost := first.requests.Load()+1, int64(len(h.executeAllJobs()))
-					if lost < sent || lost > sent+tc.maxLostUnsent {
+					if lost != sent {
 						h.t.Errorf("%d steps have an unknown outcome, but %d were sent", lost, sent)
 					}
 					h.wantRequests(third, steps-lost)
@@ -74,23 +72,6 @@ func TestLeaderChangeFailsOnlySentRequests(t *testing.T) {
 			})
 		}
 	}
-}
-
-// A call frees the only slot just after its result is committed. The delay keeps the next iteration
-// from starting in between, which would correctly need a claim.
-func TestUnqueuedRequestsNeedNoClaim(t *testing.T) {
-	runTestInBothModes(t, `{workflow: w, steps: [{call: t, with: fast}, {job: one}, {call: t, with: fast, repeat: {until: "${{ index == 4 }}", delay: 1ms}}]}`, func(h *harness) {
-		server := h.restartWithSlowServer(1, aroundClaims(func(c *command.ClaimRequest, propose func() error) error {
-			h.t.Errorf("step %s was claimed", c.Step)
-			return propose()
-		}))
-		id := h.startRun("{}")
-		h.executeAllJobs()
-		time.Sleep(time.Minute)
-		h.wantStateSoon(id, job.RunCompleted)
-		h.wantNoActions()
-		h.wantRequests(server, 6)
-	})
 }
 
 func TestRequestIsNotSentIfItsClaimIsInDoubt(t *testing.T) {
@@ -105,7 +86,7 @@ func TestRequestIsNotSentIfItsClaimIsInDoubt(t *testing.T) {
 				}))
 				close(server.reply)
 				h.executeJobsAndWantOutcome(h.startRun("{}"), job.RunFailed, "outcome is unknown")
-				h.wantRequests(server, 1)
+				h.wantRequests(server, 0)
 				h.wantNoActions()
 			})
 		})
@@ -121,12 +102,12 @@ func TestPauseDuringClaimHoldsRequest(t *testing.T) {
 		close(server.reply)
 		id := h.startRun("{}")
 		h.wantStateSoon(id, job.RunPaused)
-		h.wantRequests(server, 1)
+		h.wantRequests(server, 0)
 		server = h.restartWithSlowServer(1) // the next leader knows that the request was not sent
 		close(server.reply)
 		h.sendRunMessage(id, model.RunResume, "")
 		h.wantStateSoon(id, job.RunCompleted)
-		h.wantRequests(server, 1)
+		h.wantRequests(server, 2)
 		h.wantNoActions()
 	})
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 // wideWorkflow returns a workflow with n concurrent slow calls that have the given extra fields.
@@ -26,36 +25,18 @@ func (h *harness) startNamedRun(name string) job.ID {
 	return h.MustApply(&command.StartRun{Spec: *spec})[0].Job
 }
 
-func TestStepsThatOverflowTheQueueWait(t *testing.T) {
+func TestStepsWithoutASlotWait(t *testing.T) {
 	const steps = 100
 	runTestInBothModes(t, wideWorkflow(steps, ""), func(h *harness) {
 		server := h.restartWithSlowServer(1)
 		ids := []job.ID{h.startRun("{}"), h.startRun("{}"), h.startRun("{}")}
 		h.wantStateSoon(ids[2], job.RunRunning)
-		s := h.service.activeTerm.Load().actions
-		s.mu.Lock()
-		for _, q := range s.queues {
-			if n := q.total.used[queueEntries]; n > q.limits[queueEntries] {
-				h.t.Errorf("%d steps are queued, want at most %d", n, q.limits[queueEntries])
-			}
-		}
-		s.mu.Unlock()
 		close(server.reply)
 		for _, id := range ids {
 			h.wantStateSoon(id, job.RunCompleted)
 		}
 		h.wantRequests(server, 3*steps)
 		h.wantNoActions()
-	})
-}
-
-func TestOverflowingStepsUseFreeSlotsBeforeAnyReply(t *testing.T) {
-	runTestOnce(t, wideWorkflow(3, ""), false, func(h *harness) {
-		server := h.restartWithSlowServer(16)
-		q := h.service.activeTerm.Load().actions.queues[workflow.CallAction]
-		q.limits[queueEntries] = 1
-		h.wantStateSoon(h.startRun("{}"), job.RunRunning)
-		h.wantRequests(server, 3)
 	})
 }
 

@@ -1,7 +1,6 @@
 package runs
 
 import (
-	"sync/atomic"
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -24,20 +23,5 @@ func TestCallsInFlightAreLimited(t *testing.T) {
 		if n := server.requests.Load(); n != 4 {
 			h.t.Errorf("%d calls are in flight, want a quarter of 16", n)
 		}
-	})
-}
-
-func TestActionsSlowDownWhileMemoryIsFull(t *testing.T) {
-	runTestOnce(t, requestLoop(requestSteps["call"]), false, func(h *harness) {
-		var full atomic.Bool
-		full.Store(true)
-		server := h.restartWithSlowServer(1000, func(c *Config) { c.IsMemoryFull = full.Load })
-		id := h.startRun(`{"n":50,"text":"fast"}`)
-		h.wantStateSoon(id, job.RunRunning)
-		if n := server.requests.Load(); n == 0 || n > 20 {
-			h.t.Errorf("%d calls were sent in 10 seconds, want 1 to 20", n)
-		}
-		full.Store(false)
-		h.wantStateSoon(id, job.RunCompleted)
 	})
 }

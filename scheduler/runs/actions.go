@@ -2,8 +2,6 @@ package runs
 
 import (
 	"context"
-	"fmt"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -12,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/access"
-	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/secret"
@@ -26,90 +23,45 @@ import (
 //
 // A small expression can produce a large payload, and a loop can start thousands of steps. A
 // waiting action therefore holds no payload. The payload is rendered from the stored run when the
-// action gets a slot, and is kept only if it fits into the limit on payload bytes.
-
-// syncActionsAndEventWaits receives the actions and event waits that a workflow run currently
-// needs. It starts those that are not active yet, and cancels active ones that are no longer
-// needed.
-func (t *leaderTerm) syncActionsAndEventWaits(ctx context.Context, r *model.Run, want []workflow.LeaderAction) {
-	if slices.ContainsFunc(want, func(a workflow.LeaderAction) bool { return a.Event != nil }) {
-		row, err := t.Machine.WorkflowRun(ctx, r.ID)
-		if err != nil || row.TransitionCount != r.TransitionCount {
-			return // a later transition was applied, and will cause another call to this method
-		}
-		r = row // use the stored row, which has the log index at which each wait started
-	}
-	t.eventWaits.setRunWaits(r, want, false)
-	t.actions.reconcile(r, want)
-}
-
-// renderersPerQueue is the number of goroutines that render the payloads of one kind of action. It
-// bounds the memory of the payloads that have been rendered but not charged yet.
-const renderersPerQueue = 2
-
-// memoryFullDelay is how long a renderer waits before each action while memory is full. Actions do
-// not stop entirely, because finishing their runs may be the only way to free the memory.
-const memoryFullDelay = time.Second
+// action gets a slot.
 
 // actionLoop starts the queued actions and ends the steps of unsent actions, until ctx is done.
 func (t *leaderTerm) actionLoop(ctx context.Context, _ uint64) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for _, q := range t.actions.queues {
-		for range renderersPerQueue {
-			wg.Go(func() {
-				for a, actionCtx := t.actions.next(ctx, q); a != nil; a, actionCtx = t.actions.next(ctx, q) {
-					t.startAction(ctx, actionCtx, a, &wg)
+		wg.Go(func() {
+			for await(ctx, q.wakeup) {
+				if a, actionCtx := t.actions.start(ctx, q); a != nil { // taking a slot signals q.wakeup again
+					t.startAction(actionCtx, a, &wg)
 				}
-			})
-		}
+			}
+		})
 	}
-	for ctx.Err() == nil {
-		if results := t.actions.takeUnsent(); len(results) > 0 {
+	for await(ctx, t.actions.hasResults) {
+		for results := range slices.Chunk(t.actions.takeResults(), maxRunsPerBatch) {
 			t.proposeActionResults(ctx, results...)
-			continue
-		}
-		select {
-		case <-ctx.Done():
-		case <-t.actions.unsent.wakeup:
 		}
 	}
 	return nil
 }
 
-// startAction renders an action that has a slot, and executes it in a new goroutine. The action is
-// requeued if its payload exceeds the available memory, and held if findBlockingRun returns a run.
-// ctx ends with the term. actionCtx also ends when the action is cancelled or loses its slot.
-func (t *leaderTerm) startAction(ctx, actionCtx context.Context, a *leaderAction, wg *sync.WaitGroup) {
-	if t.holdForHandover(a) {
-		return
-	}
-	if t.IsMemoryFull() {
-		ctxutil.Sleep(actionCtx, memoryFullDelay)
-	}
-	rendered, err := t.renderAction(actionCtx, a)
-	var blocker *model.Run
-	if rendered != nil && a.kind != workflow.WatchAction {
-		blocker, err = t.findBlockingRun(actionCtx, a) // after rendering, which can be slow
-	}
+// startAction renders an action that has a slot, and executes it in a new goroutine.
+func (t *leaderTerm) startAction(ctx context.Context, a *leaderAction, wg *sync.WaitGroup) {
+	rendered, err := t.renderAction(ctx, a)
 	switch {
-	case actionCtx.Err() != nil || rendered == nil && err == nil: // the step no longer needs the action
-		t.actions.release(a)
 	case err != nil:
-		t.log.ErrorContext(ctx, "failed to read the run of a step; retrying", obs.RunID(a.run), obs.Err(err))
-		wg.Go(func() {
-			ctxutil.Sleep(actionCtx, time.Second)
-			t.actions.requeue(a, 0)
-		})
-	case blocker != nil:
-		t.holdAction(ctx, a, blocker)
-	case !t.actions.reservePayload(a, renderedBytes(rendered)):
-		t.actions.requeue(a, 0)
+		t.retryAction(ctx, a, err)
+	case rendered == nil: // the step no longer needs the action
+		t.actions.release(a)
 	default:
-		if t.actions.hasOverflow(a) {
-			t.requestActionSync(a.namespace, a.run)
-		}
-		wg.Go(func() { t.claimAndExecuteAction(actionCtx, a, rendered) })
+		t.actions.chargePayload(a, renderedBytes(rendered))
+		wg.Go(func() {
+			if a.kind == workflow.WatchAction || t.claimRequest(ctx, a) {
+				t.executeAction(ctx, a, rendered)
+				t.actions.release(a)
+			}
+		})
 	}
 }
 
@@ -117,41 +69,24 @@ func (t *leaderTerm) startAction(ctx, actionCtx context.Context, a *leaderAction
 // ended. A permanent error is returned in the RenderedAction, so that it fails the step.
 func (t *leaderTerm) renderAction(ctx context.Context, a *leaderAction) (rendered *workflow.RenderedAction, err error) {
 	defer func() {
-		p := recover()
-		if p != nil { // a panic must affect only this step
-			t.log.ErrorContext(ctx, "rendering the request of a step panicked", obs.RunID(a.run), obs.Err(fmt.Errorf("%v\n%s", p, debug.Stack())))
-			err = errTransitionPanicked
-		}
-		if p != nil || isPermanentTransitionError(err) {
+		if isPermanentTransitionError(err) {
 			rendered, err = &workflow.RenderedAction{Error: &job.RunError{Kind: "internal", Message: "the request was not sent: " + err.Error()}}, nil
 		}
 	}()
-	r, err := t.Machine.WorkflowRun(ctx, a.run)
+	defer t.recoverPanic(ctx, a.run, &err)
+	r, d, err := t.loadRun(ctx, a.run)
 	if err != nil {
 		return nil, err
 	}
-	d, err := t.Definitions.ForRun(ctx, r)
-	if err != nil {
-		return nil, err
+	e := t.newEnv(ctx, r)
+	switch rendered = d.RenderAction(r, e, a.step, a.attempt); {
+	case rendered == nil:
+	case rendered.Call != nil:
+		rendered.Call.Audit, rendered.Call.Traceparent = r.StepAuditEntry(a.step), t.Tracer.StepTraceparent(r, a.step)
+	case rendered.Notify != nil:
+		rendered.Notify.Audit, rendered.Notify.Traceparent = r.StepAuditEntry(a.step), t.Tracer.StepTraceparent(r, a.step)
 	}
-	e := &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()}
-	if rendered = d.RenderAction(r, e, a.step, a.attempt); e.firstErr != nil {
-		return nil, e.firstErr
-	}
-	t.setActionTraceparent(r, a.step, rendered)
-	setActionAudit(r, a.step, rendered)
-	return rendered, nil
-}
-
-// setActionAudit attributes a rendered call or notification to its run.
-func setActionAudit(r *model.Run, step string, a *workflow.RenderedAction) {
-	switch {
-	case a == nil:
-	case a.Call != nil:
-		a.Call.Audit = r.StepAuditEntry(step)
-	case a.Notify != nil:
-		a.Notify.Audit = r.StepAuditEntry(step)
-	}
+	return rendered, e.firstErr
 }
 
 // renderedBytes estimates the memory that an action's data needs while the action is in flight.
@@ -232,7 +167,7 @@ func (a *leaderAction) resultCommand(output job.JSON, failed *job.RunError) comm
 	} else if a.kind == workflow.CallAction && len(output) > workflow.MaxCallOutputBytes {
 		m.Payload, m.OutputOmitted = nil, true
 	}
-	return command.Item{Namespace: a.namespace, Command: &command.SendRunMessage{Run: a.run, Message: m}}
+	return messageTo(a.namespace, a.run, m)
 }
 
 // unknownOutcomeCommand returns the command that fails a step whose request another leader may have
@@ -241,13 +176,10 @@ func (a *leaderAction) unknownOutcomeCommand() command.Item {
 	return a.resultCommand(nil, &job.RunError{Kind: "unknown", Message: "the leader changed while the step was running, so its outcome is unknown"})
 }
 
-// unsentCommand returns the command that ends a step whose request this leader never sent.
-func (a *leaderAction) unsentCommand() command.Item {
-	if a.inherited {
-		return a.unknownOutcomeCommand()
-	}
+// cancelledCommand returns the command that ends a step that was stopped before its request was sent.
+func (a *leaderAction) cancelledCommand() command.Item {
 	m := model.RunMessage{Kind: model.RunStepEnded, Step: a.step, AttemptID: a.attempt, State: job.StepCancelled, Error: workflow.CancelledBeforeSendError(a.step)}
-	return command.Item{Namespace: a.namespace, Command: &command.SendRunMessage{Run: a.run, Message: m}}
+	return messageTo(a.namespace, a.run, m)
 }
 
 // proposeActionResults records the results of steps that the leader executed.
@@ -257,45 +189,11 @@ func (t *leaderTerm) proposeActionResults(ctx context.Context, results ...comman
 	}
 }
 
-// takeOverInheritedActions takes over the steps that the previous leader was executing:
-//
-//   - A step that waits for an event or watches agents is resumed.
-//   - A call or notify step is queued again if the log records its request as unsent. Otherwise, it
-//     is failed with an unknown outcome.
-//
-// If a run's definition is permanently unreadable, the run is aborted, because its steps could
-// never finish.
-func (t *leaderTerm) takeOverInheritedActions(ctx context.Context) error {
-	ids, err := t.Machine.Query().RunIDsWithLeaderActions(ctx)
-	if err != nil {
-		return err
+// retryAction frees the slots of an action whose run could not be read, and queues the action again later.
+func (t *leaderTerm) retryAction(ctx context.Context, a *leaderAction, err error) {
+	if ctx.Err() == nil {
+		t.log.ErrorContext(ctx, "failed to read the run of a step; retrying", obs.RunID(a.run), obs.Err(err))
 	}
-	for _, id := range ids {
-		r, err := t.Machine.WorkflowRun(ctx, id)
-		if err != nil {
-			if ignoreNotFound(err) == nil {
-				continue
-			}
-			return err
-		}
-		t.actions.reconcileAfterFailover(r) // even if the definition cannot be read now
-		d, err := t.Definitions.ForRun(ctx, r)
-		if isPermanentTransitionError(err) {
-			var x *transition
-			if x, err = t.buildAbortTransition(ctx, r, err); err == nil {
-				if !t.commitTransitions(ctx, t.shardOf(id), []*transition{x}) {
-					return fmt.Errorf("aborting run %d: the outcome is unknown", id)
-				}
-				continue
-			}
-		}
-		if err != nil {
-			t.log.ErrorContext(ctx, "failed to take over run from the previous leader", obs.RunID(r.ID), obs.Err(err))
-			continue
-		}
-		want := d.EngineActions(r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow()})
-		t.eventWaits.setRunWaits(r, want, true)
-		t.actions.reconcile(r, want)
-	}
-	return nil
+	t.actions.hold(a, a.run)
+	time.AfterFunc(time.Second, func() { t.actions.requeueHeld(a.run) })
 }

@@ -3,7 +3,6 @@ package runs
 import (
 	"context"
 	"fmt"
-	"maps"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -48,7 +47,7 @@ func (h *harness) restartWithSlowServer(slots int, options ...func(*Config)) *sl
 	}
 	h.stopTerm()
 	h.configure = func(c *Config) {
-		c.MaxConcurrentActions = slots
+		c.MaxCalls, c.MaxNotifyRequests = slots, slots
 		for _, option := range options {
 			option(c)
 		}
@@ -80,11 +79,9 @@ func (h *harness) wantNoActions() {
 	s := h.service.activeTerm.Load().actions
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	queues := maps.Clone(s.queues)
-	queues[0] = s.unsent
-	for kind, q := range queues {
-		if q.total.used != (actionUsage{}) || len(s.byRun)+len(s.held)+len(s.inherited)+len(s.reserved)+len(q.namespaces)+len(q.chains)+q.total.waiting.Len() > 0 {
-			h.t.Errorf("kind %d: usage is %v, with %d runs and %d chains; want none", kind, q.total.used, len(s.byRun), len(q.chains))
+	for kind, q := range s.queues {
+		if q.used != 0 || len(s.byRun)+len(s.held)+len(s.results)+len(q.usedByChain)+len(q.waiting)+len(q.turns) > 0 {
+			h.t.Errorf("kind %d: the queue is %+v, with %d runs; want none", kind, q, len(s.byRun))
 		}
 	}
 }
@@ -128,10 +125,10 @@ func TestSlowActionsLeaveSlotsForOthers(t *testing.T) {
 				h.wantStateSoon(slow[0], job.RunRunning)
 				h.wantStateSoon(h.startRun(`{"n":20,"text":"fast"}`), job.RunCompleted)
 
-				for range 20 {
+				for range 10 {
 					slow = append(slow, h.startRun(`{"n":1,"text":"slow"}`))
 				}
-				h.wantStateSoon(slow[20], job.RunRunning)
+				h.wantStateSoon(slow[10], job.RunRunning)
 				h.MustApply(&command.SetNamespace{Name: "other"})
 				h.proposeIn("other", &command.SetWorkflow{Name: "w", Source: []byte(requestLoop(step))})
 				spec, err := h.definitions.NewRunSpec(h.t.Context(), "other", "w", 0, job.JSON(`{"n":20,"text":"fast"}`))
@@ -179,7 +176,7 @@ func TestCancelledActionsAreNotSent(t *testing.T) {
 		server := h.restartWithSlowServer(1)
 		blocker := h.startRun(`{"n":1,"text":"slow"}`)
 		h.wantStateSoon(blocker, job.RunRunning)
-		for range 5 { // together, these runs would overflow the queue
+		for range 5 {
 			id := h.startRun(`{"n":10,"text":"slow"}`)
 			h.wantStateSoon(id, job.RunRunning)
 			h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/disk"
 )
 
 // setClockOffset waits until the leader is idle and then skews its wall clock by offset.
@@ -34,9 +33,9 @@ func TestImmediateTransitionIgnoresClock(t *testing.T) {
 		h.setClockOffset(time.Hour)
 		h.stopTerm()
 		h.executePendingJobs()
-		last, err := (&leaderTerm{Service: h.service}).loadRunAndPlanTransition(h.t.Context(), newShard(), id, disk.OK, nil)
-		if err != nil || last == nil || last.runAfter.State.Ended() {
-			h.t.Fatalf("transition = %+v, %v; want one that leaves the run unfinished", last, err)
+		last := h.mustPlan(h.getRun(id))
+		if last.runAfter.State.Ended() {
+			h.t.Fatal("the transition ends the run")
 		}
 		h.MustApply(last.command)
 		h.setClockOffset(0)
@@ -62,16 +61,16 @@ func TestWakeupAfterClockJumpsBack(t *testing.T) {
 		id := h.startRun("{}")
 		time.Sleep(wakeupLoadInterval - time.Millisecond)
 		term := h.service.activeTerm.Load()
-		runShard := term.shards[id%numShards]
-		runShard.mu.Lock()
-		runShard.splittingRuns[id] = struct{}{} // prevents transitions while the clock is skewed
-		runShard.mu.Unlock()
+		shard := term.shards[id%numShards]
+		shard.mu.Lock()
+		shard.queuedIDs[id] = struct{}{} // prevents transitions while the clock is skewed
+		shard.mu.Unlock()
 		h.setClockOffset(time.Hour)
 		time.Sleep(2 * time.Second)
 		h.setClockOffset(0)
-		runShard.mu.Lock()
-		delete(runShard.splittingRuns, id)
-		runShard.mu.Unlock()
+		shard.mu.Lock()
+		delete(shard.queuedIDs, id)
+		shard.mu.Unlock()
 		time.Sleep(wakeupLoadInterval)
 		h.wantCompleted(id)
 	})

@@ -103,14 +103,6 @@ func isReopenedAndPending(r *model.Run) bool {
 	return r.State == job.RunPending && (r.QueuedRetry != nil || r.CompensationRequested)
 }
 
-// recheckKeyOfReopenedRun schedules a recheck of r's concurrency key if a retry or a rollback of r
-// is waiting for it.
-func (t *leaderTerm) recheckKeyOfReopenedRun(r *model.Run) {
-	if isReopenedAndPending(r) {
-		t.concurrencyRechecks.add(concurrencyKeyOf(r), true)
-	}
-}
-
 // checkKeyNotHeldByAncestor prevents a deadlock when e.run is about to start a child run and wait
 // for it. It returns an error if the child needs a concurrency key that e.run or one of its
 // ancestors holds.
@@ -272,7 +264,7 @@ func (t *leaderTerm) admitRunsForKey(ctx context.Context, k runConcurrencyKey) e
 	}
 	var items []command.Item
 	send := func(r *model.Run, kind model.RunMessageKind, text string) {
-		items = append(items, command.Item{Namespace: r.Namespace, Command: &command.SendRunMessage{Run: r.ID, Message: model.RunMessage{Kind: kind, Text: text}}})
+		items = append(items, messageTo(r.Namespace, r.ID, model.RunMessage{Kind: kind, Text: text}))
 	}
 	running, queued := 0, false
 	var active job.ID // a run that holds a slot; open[0] may be a queued retry or rollback

@@ -147,18 +147,6 @@ func (d *DefinitionCache) peekCached(name model.Key, version int) *cachedDefinit
 	return nil
 }
 
-// isCached reports whether Get would return a version without parsing it.
-func (d *DefinitionCache) isCached(name model.Key, version int) bool {
-	return d.peekCached(name, version) != nil
-}
-
-// usesRunID reports whether the given version of a workflow may refer to its run's ID. If that
-// version is not cached, usesRunID cannot inspect it and returns true to be safe.
-func (d *DefinitionCache) usesRunID(name model.Key, version int) bool {
-	known := d.peekCached(name, version)
-	return known == nil || known.usesRunID
-}
-
 // ForRun returns the definition that r executes. If r is an iteration of a loop, ForRun returns the
 // loop's body. It returns an error if the engine cannot interpret the run's state.
 func (d *DefinitionCache) ForRun(ctx context.Context, r *model.Run) (*workflow.Definition, error) {

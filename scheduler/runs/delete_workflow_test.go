@@ -65,11 +65,7 @@ func TestChildStartAfterWorkflowDeletionFailsStep(t *testing.T) {
 		h.setWorkflow("other", "steps: [{job: one}]")
 		h.stopTerm()
 		r := h.getRun(h.startRun("{}"))
-		leader := &leaderTerm{Service: New(Config{Machine: h.Machine, Propose: h.Propose, Definitions: h.definitions})}
-		x, err := leader.computeTransitionThatFits(h.t.Context(), r, &runEnv{term: leader, ctx: h.t.Context(), run: r, now: r.CreatedAt})
-		if err != nil {
-			h.t.Fatal(err)
-		}
+		x := h.mustPlan(r)
 		h.MustApply(&command.DeleteWorkflow{Name: "other"}, x.command)
 		if child := h.getRun(r.ID).Step("a").Run; child != 0 {
 			h.t.Errorf("run %d of the deleted workflow was started", child)

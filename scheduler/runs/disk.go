@@ -2,7 +2,6 @@ package runs
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -18,50 +17,11 @@ const (
 	maxLowDiskTransitionBytes = 32 << 10
 )
 
-// mustWaitForDisk reports whether the transition t must wait for disk space. Waiting is necessary
-// because a single workflow run can write any amount of data. The result depends on the disk level:
-//   - At disk.Low, only large transitions wait.
-//   - At disk.Full, small transitions wait too.
-//
-// A transition that stops a run and stores no new data normally does not wait. It waits only if the
-// disk is full and the Raft log would reject its command.
-func mustWaitForDisk(t *transition, level disk.SpaceLevel) bool {
-	c := t.command
-	if level == disk.Full && !command.AllowedOnFullDisk(c) {
-		return true
-	}
-	if level == disk.OK || level == disk.Low && c.Msgsize() <= maxLowDiskTransitionBytes || t.isAbort || t.isMinimalStop {
-		return false
-	}
-	return !isStoppingOrCancelled(t.runBefore) || !command.AllowedOnFullDisk(c)
-}
-
 // isStoppingOrCancelled reports whether r is stopping or has a cancellation in its inbox. It
 // ignores the inbox while r is executing compensation or "finally" steps, because those steps
 // cannot be cancelled.
 func isStoppingOrCancelled(r *model.Run) bool {
 	return r.State == job.RunStopping || !r.Phase.IsCleanup() && r.HasMessage(model.RunCancel)
-}
-
-// minimalStopTransition returns a smaller transition for a run that is stopping. It is used when
-// the full transition is too large to propose while disk space is low.
-//
-// The smaller transition starts no new steps or loop items. It must still record the step results
-// that are in the inbox, because compensation and retries need those results. To save space, it
-// refers to the inbox messages instead of copying the results.
-func (t *leaderTerm) minimalStopTransition(ctx context.Context, d *workflow.Definition, e *runEnv, full *transition) (*transition, error) {
-	x, err := t.computeWithStartLimit(ctx, d, e, 0)
-	if _, ok := errors.AsType[*overBudgetError](err); ok {
-		return nil, errTransitionTooLarge
-	}
-	if err != nil {
-		return nil, err
-	}
-	if x == nil {
-		return full, nil
-	}
-	x.isMinimalStop = true
-	return x, nil
 }
 
 // replaceOutputsWithInboxRefs makes the command c smaller. An output in c may be identical to the
@@ -91,35 +51,44 @@ func replaceOutputsWithInboxRefs(c *command.AdvanceRun, inbox []model.RunMessage
 	}
 }
 
-// parkForDisk sets aside a workflow run that is waiting for disk space. The run is queued again
-// when it receives a message, or when the disk level improves on the given level.
+// resumeParkedLoop queues the runs that wait for disk space when the level improves, until ctx is done. Polling
+// the runs themselves would keep the shards too busy to process a cancellation.
 //
-// Parked runs are not polled. Polling many runs would keep the shard too busy to process a
-// cancellation.
-func (s *runShard) parkForDisk(r queuedRun, level disk.SpaceLevel) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.parkedRunsByDiskLevel[level] == nil {
-		s.parkedRunsByDiskLevel[level] = make(map[queuedRun]struct{})
-	}
-	s.parkedRunsByDiskLevel[level][r] = struct{}{}
-}
-
-// resumeParkedLoop queues the parked workflow runs again when disk space becomes available. It
-// returns when ctx is done.
+//nolint:forcetypeassert // see leaderTerm.parkedRuns
 func (t *leaderTerm) resumeParkedLoop(ctx context.Context, _ uint64) error {
 	for ctxutil.Sleep(ctx, time.Second) {
-		for level := t.DiskLevel() + 1; level <= disk.Full; level++ {
-			for _, s := range t.shards {
-				s.mu.Lock()
-				parked := s.parkedRunsByDiskLevel[level]
-				s.parkedRunsByDiskLevel[level] = nil
-				s.mu.Unlock()
-				for r := range parked {
-					s.enqueue(r.namespace, r.id)
-				}
+		level := t.DiskLevel()
+		for key, parkedAt := range t.parkedRuns.Range {
+			if run := key.(queuedRun); level < parkedAt.(disk.SpaceLevel) {
+				t.parkedRuns.Delete(run)
+				t.enqueue(run.namespace, run.id)
 			}
 		}
 	}
 	return nil
+}
+
+// fitsOnDisk reports whether x may be proposed at the given disk level. A single run can write any amount of data,
+// so large transitions wait at disk.Low, and all do at disk.Full. See planMinimalStop for the exception.
+func fitsOnDisk(x *transition, level disk.SpaceLevel) bool {
+	return level == disk.OK || level == disk.Low && x.command.Msgsize() <= maxLowDiskTransitionBytes
+}
+
+// logAccepts reports whether the Raft log would accept x at the given disk level.
+func logAccepts(x *transition, level disk.SpaceLevel) bool {
+	return level != disk.Full || command.AllowedOnFullDisk(x.command)
+}
+
+// planMinimalStop is called if a run's transition does not fit onto the disk. A run that is stopping still makes a
+// transition, which starts nothing. It records the results in the inbox, which a rollback or retry needs, but refers
+// to the messages instead of copying them.
+func (t *leaderTerm) planMinimalStop(e *runEnv, d *workflow.Definition, r *model.Run) *transition {
+	if isStoppingOrCancelled(e.run) && !e.isInline() {
+		if x := t.advance(e, d, r, 0); x.outcome == ready {
+			if replaceOutputsWithInboxRefs(x.command, r.Inbox); logAccepts(x, e.diskLevel) {
+				return x
+			}
+		}
+	}
+	return &transition{outcome: awaitsDisk}
 }

@@ -14,11 +14,19 @@
 // A new leader first processes the runs that have messages. A run that is only waiting uses no
 // memory, because its wake-up time is stored in its row.
 //
-//   - service.go, shard.go and wakeups.go queue the runs that have work.
-//   - transition.go computes and commits transitions. env.go provides the data for the computation.
-//   - prepare.go adds a transition to the log entry that causes the transition.
-//   - size.go, disk.go and abort.go limit transitions. They also fail a run that
-//     exceeds a limit.
+// Every transition takes the same path:
+//
+//  1. A message (service.go) or a timer (wakeups.go) puts the run into the queue of its shard (shard.go).
+//  2. plan (transition.go) runs the engine, which reads through env.go, and builds the command (command.go). Its
+//     outcome is either ready, or names what the run must wait for. A permanent error aborts the run (abort.go).
+//     size.go and disk.go hold the limits.
+//  3. commit (commit.go) proposes the command. watchRun then arranges what the run waits for next.
+//
+// To save a commit, PrepareEntry (prepare.go) calls plan early, for the log entry that causes the transition. If the
+// outcome is ready, the command joins that entry. Otherwise nothing happens until step 1.
+//
+// The other files serve particular features:
+//
 //   - concurrency.go admits runs that share a concurrency key.
 //   - actions.go executes call and notify steps. targets.go handles unreachable agents.
 //   - event_waits.go and event_matcher.go deliver events to waiting steps.

@@ -3,7 +3,6 @@ package runs
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -14,8 +13,8 @@ import (
 )
 
 // runEnv implements workflow.Env, which gives a transition access to data outside the run's row.
-// Its methods do not return read errors. Instead, they store the first error in firstErr. If
-// firstErr is set, the caller must discard the transition.
+// Its methods do not return errors. They record them and return nothing, so the caller must check
+// the outcome before it uses the engine's result.
 type runEnv struct {
 	term         *leaderTerm
 	ctx          context.Context //nolint:containedctx // a runEnv lasts for one transition
@@ -26,13 +25,10 @@ type runEnv struct {
 	storeFlushed bool
 	// diskLevel is the disk space level that the transition is computed for.
 	diskLevel disk.SpaceLevel
-	// If memoryOnly is set, the database must not be read. A method that needs the database sets
-	// firstErr to errNeedsStorage instead.
-	memoryOnly bool
-	// inlineBudget is the work budget for a transition that is computed in Service.PrepareEntry.
+	// inlineBudget is set if the transition is planned for Service.PrepareEntry, which must not block.
 	inlineBudget *budget.Budget
-	// validationBudget limits validation in a transition that a shard computes. See background.go.
-	validationBudget *budget.Budget
+	// obstacle is set if the engine has asked for something that is not available now.
+	obstacle outcome
 	// forwardErrorsTo, if set, is another runEnv to which this runEnv copies its errors. For
 	// example, the transition of a child run uses a second runEnv to read the parent run. A failed
 	// read of the parent must also discard the child's transition, so the second runEnv forwards
@@ -40,37 +36,46 @@ type runEnv struct {
 	forwardErrorsTo *runEnv
 }
 
+func (t *leaderTerm) newEnv(ctx context.Context, r *model.Run) *runEnv {
+	return &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), diskLevel: t.DiskLevel()}
+}
+
+// outcome returns ready if the engine has received everything that it asked for.
+func (e *runEnv) outcome() outcome {
+	switch {
+	case e.firstErr != nil:
+		return readFailed
+	case e.inlineBudget.Err() != nil:
+		return leftToShard
+	}
+	return e.obstacle
+}
+
+func (e *runEnv) isInline() bool { return e.inlineBudget != nil }
+
+// mayBlock reports whether slow work, such as a database read, is allowed. If not, it leaves the transition to the shard.
+func (e *runEnv) mayBlock() bool {
+	if e.isInline() {
+		e.obstacle = leftToShard
+	}
+	return !e.isInline()
+}
+
 // MayTimeOut implements workflow.AsyncEventEnv.
 func (e *runEnv) MayTimeOut(st *model.RunStep, deadline job.Time) bool {
-	if e.memoryOnly {
-		e.recordFirstErr(errNeedsStorage)
-		return false
-	}
-	ok, registered := e.term.eventWaits.mayTimeOut(e.run.ID, st, deadline)
-	if !registered {
-		e.term.requestActionSync(e.run.Namespace, e.run.ID)
-	}
-	return ok
+	return e.mayBlock() && e.term.eventWaits.mayTimeOut(e.run.ID, st, deadline)
 }
 
 // RunWithDefinition implements workflow.AsyncEventEnv.
 func (e *runEnv) RunWithDefinition(id job.ID) (*workflow.Definition, *model.Run, workflow.Env) {
-	if e.memoryOnly {
-		e.recordFirstErr(errNeedsStorage)
-		return nil, nil, nil
-	}
-	var d *workflow.Definition
-	r, err := e.term.Machine.WorkflowRun(e.ctx, id)
+	r, d, err := e.term.loadRun(e.ctx, id)
 	if err == nil {
-		d, err = e.term.Definitions.ForRun(e.ctx, r)
+		return d, r, e.envFor(r)
 	}
-	if err != nil {
-		if !isPermanentTransitionError(err) { // a run that cannot continue must not abort its relatives
-			e.recordFirstErr(ignoreNotFound(err))
-		}
-		return nil, nil, nil
+	if !isPermanentTransitionError(err) {
+		e.recordFirstErr(err)
 	}
-	return d, r, e.envFor(r)
+	return nil, nil, nil
 }
 
 // IsOfDeletedWorkflow implements workflow.DeletionEnv.
@@ -100,9 +105,6 @@ func (e *runEnv) Now() job.Time { return e.now }
 // InlineBudget implements workflow.InlineEnv.
 func (e *runEnv) InlineBudget() *budget.Budget { return e.inlineBudget }
 
-// ValidationBudget implements workflow.InlineEnv.
-func (e *runEnv) ValidationBudget() *budget.Budget { return e.validationBudget }
-
 // LoopCache implements workflow.Env.
 func (e *runEnv) LoopCache() *workflow.LoopCache { return e.loopCache }
 
@@ -114,8 +116,7 @@ func (e *runEnv) NewSeed() []byte { return []byte(rand.Text()) }
 
 // Run implements workflow.Env.
 func (e *runEnv) Run(id job.ID) (*model.Run, workflow.Env) {
-	if e.memoryOnly {
-		e.recordFirstErr(errNeedsStorage)
+	if !e.mayBlock() {
 		return nil, nil
 	}
 	r, err := e.term.Machine.WorkflowRun(e.ctx, id)
@@ -150,8 +151,7 @@ const itemPageSize = 1000
 
 // EachItem implements workflow.Env.
 func (e *runEnv) EachItem(step string, state job.RunStepState, f func(*model.RunItem) bool) {
-	if e.memoryOnly {
-		e.recordFirstErr(errNeedsStorage)
+	if !e.mayBlock() {
 		return
 	}
 	if !e.storeFlushed {
@@ -186,8 +186,7 @@ func (e *runEnv) runningItems(step string) (list []*model.RunItem) {
 
 // Item implements workflow.Env.
 func (e *runEnv) Item(step string, item int64) *model.RunItem {
-	if e.memoryOnly {
-		e.recordFirstErr(errNeedsStorage)
+	if !e.mayBlock() {
 		return nil
 	}
 	i, err := e.term.Machine.RunItem(e.ctx, job.StepRef{Run: e.run.ID, Step: step, Item: item})
@@ -207,8 +206,7 @@ func (e *runEnv) Agent(id string) *model.Agent {
 
 // MatchingAgentIDs implements workflow.Env.
 func (e *runEnv) MatchingAgentIDs(selector string) (ids, undecided []string) {
-	if e.memoryOnly {
-		e.recordFirstErr(errNeedsStorage) // evaluating the selector for every agent is too slow for Prepare
+	if !e.mayBlock() { // evaluating the selector for every agent is too slow for Prepare
 		return nil, nil
 	}
 	if e.term.SelectAgents == nil {
@@ -216,14 +214,10 @@ func (e *runEnv) MatchingAgentIDs(selector string) (ids, undecided []string) {
 	}
 	ids, undecided = e.term.SelectAgents(e.run.Namespace, selector)
 	if len(undecided) > 0 && !slices.ContainsFunc(undecided, e.isAgentGone) {
-		e.recordFirstErr(errGaugesPending)
+		e.obstacle = awaitsAgents // an agent that does not report is lost when its lease expires
 	}
 	return ids, undecided
 }
-
-// errGaugesPending postpones a transition until agents report to a new leader or through another node.
-// An agent that does not report is lost when its lease expires.
-var errGaugesPending = errors.New("the gauges of some agents are not known yet")
 
 func (e *runEnv) isAgentGone(id string) bool {
 	a := e.Agent(id)

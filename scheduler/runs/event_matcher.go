@@ -139,7 +139,7 @@ func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 				if !wait.wait.closed {
 					wait.wait.noMatchThroughTime = max(wait.wait.noMatchThroughTime, wait.deadline)
 				}
-				t.enqueueRunInNamespace(wait.wait.run.Namespace, wait.wait.run.ID)
+				t.enqueue(wait.wait.run.Namespace, wait.wait.run.ID)
 			}
 			due = nil
 		}
@@ -296,9 +296,7 @@ func (t *leaderTerm) resolveWait(m *eventMatcher, w *eventWait, e *model.Event, 
 		w.noMatchThroughTime, w.matchedAtStart = e.Time-1, e.ID.Index <= w.startLogIndex
 	}
 	m.pendingPayloadBytes += len(text)
-	m.pendingMessages = append(m.pendingMessages, command.Item{Namespace: w.run.Namespace, Command: &command.SendRunMessage{
-		Run: w.run.ID, Message: model.RunMessage{Kind: model.RunEvent, Step: w.stepID, AttemptID: w.stepAttempt, Payload: text, Error: failed},
-	}})
+	m.pendingMessages = append(m.pendingMessages, messageTo(w.run.Namespace, w.run.ID, model.RunMessage{Kind: model.RunEvent, Step: w.stepID, AttemptID: w.stepAttempt, Payload: text, Error: failed}))
 }
 
 // acquireMatchSlot blocks until m may run. It acquires the namespace's semaphore, and then the

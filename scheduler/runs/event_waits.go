@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/internal/model"
@@ -26,6 +27,8 @@ type eventWaitRegistry struct {
 	matchSemaphore chan struct{}
 	// runnableWakeup signals that runnableMatchers is not empty.
 	runnableWakeup chan struct{}
+	// termStartIndex is the last log index that was applied before this leader took over.
+	termStartIndex uint64
 	// conditionCache is guarded by matchSemaphore.
 	conditionCache *conditionCache
 
@@ -94,16 +97,16 @@ type eventWait struct {
 	matchedAtStart bool
 }
 
-func newWaitRegistry(at job.EventID) *eventWaitRegistry {
+func newWaitRegistry(m *fsm.Machine) *eventWaitRegistry {
+	applied, _ := m.AppliedPosition()
 	return &eventWaitRegistry{
-		matchSemaphore: make(chan struct{}, 1), runnableWakeup: make(chan struct{}, 1), feedPosition: at, conditionCache: newConditionCache(),
+		matchSemaphore: make(chan struct{}, 1), runnableWakeup: make(chan struct{}, 1), feedPosition: m.Feed().LastEvent(), termStartIndex: applied, conditionCache: newConditionCache(),
 		waitsByRun: make(map[job.ID][]*eventWait), matchersByWorkflow: make(map[model.Key]*eventMatcher), matchersByNamespace: make(map[string]*namespaceMatchers),
 	}
 }
 
-// setRunWaits replaces the event waits of the run r with the waits in the "want" list. Set
-// inherited to true when taking over the waits from an earlier leader.
-func (w *eventWaitRegistry) setRunWaits(r *model.Run, want []workflow.LeaderAction, inherited bool) {
+// setRunWaits replaces the event waits of the run r with the waits in the "want" list.
+func (w *eventWaitRegistry) setRunWaits(r *model.Run, want []workflow.LeaderAction) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	old := w.waitsByRun[r.ID]
@@ -116,7 +119,7 @@ func (w *eventWaitRegistry) setRunWaits(r *model.Run, want []workflow.LeaderActi
 		st := find(want[i].Step)
 		wait := w.find(r.ID, st)
 		if wait == nil {
-			wait = &eventWait{run: waitingRun{r.ID, r.Namespace, r.Workflow, r.Version, r.RunAs}, stepID: st.ID, stepAttempt: st.AttemptID, startLogIndex: st.WaitStartLogIndex, fromEarlierLeader: inherited}
+			wait = &eventWait{run: waitingRun{r.ID, r.Namespace, r.Workflow, r.Version, r.RunAs}, stepID: st.ID, stepAttempt: st.AttemptID, startLogIndex: st.WaitStartLogIndex, fromEarlierLeader: st.WaitStartLogIndex <= w.termStartIndex}
 			wait.lastComparedEvent = job.EventID{Index: st.WaitStartLogIndex, N: math.MaxUint32}
 			if st.EventCursor != nil {
 				wait.lastComparedEvent = job.EventID(*st.EventCursor)
@@ -213,23 +216,21 @@ func (w *eventWaitRegistry) wakeMatcher(m *eventMatcher) {
 //
 // Until then, mayTimeOut returns false and asks the matcher to catch up with the feed. If the
 // matcher finds a matching event, it delivers the event. Otherwise it wakes the step's run.
-//
-// The second result is false if the step's wait is not in the registry.
-func (w *eventWaitRegistry) mayTimeOut(run job.ID, st *model.RunStep, deadline job.Time) (ok, registered bool) {
+func (w *eventWaitRegistry) mayTimeOut(run job.ID, st *model.RunStep, deadline job.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	wait := w.find(run, st)
 	if wait == nil {
-		return false, false
+		return false
 	}
 	if !wait.closed && wait.lastReachedDeadline < deadline {
 		wait.lastReachedDeadline, wait.matcher.expiredWaits = deadline, append(wait.matcher.expiredWaits, expiredWait{wait, deadline})
 		w.wakeMatcher(wait.matcher)
 	}
 	if wait.matchedAtStart && st.Until > 0 && deadline >= st.Until {
-		return false, true
+		return false
 	}
-	return wait.noMatchThroughTime >= deadline, true
+	return wait.noMatchThroughTime >= deadline
 }
 
 // EventWaitIndex returns the log index up to which the leader has checked events against every

@@ -34,12 +34,12 @@ func (s *Service) Resume() {
 	}
 }
 
-// holdForHandover frees the slot of a and returns true if its request is left to the next leader.
+// holdForHandover frees the slots of a and returns true if its request is left to the next leader.
 func (t *leaderTerm) holdForHandover(a *leaderAction) bool {
-	if !a.needsClaim || t.handovers.Load() == 0 {
+	if t.handovers.Load() == 0 {
 		return false
 	}
-	t.actions.requeue(a, heldByHandover)
+	t.actions.hold(a, heldByHandover)
 	if t.handovers.Load() == 0 { // Resume was called in the meantime
 		t.actions.requeueHeld(heldByHandover)
 	}
@@ -50,5 +50,5 @@ func (t *leaderTerm) holdForHandover(a *leaderAction) bool {
 func (s *leaderActionSet) claimedRequests() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.queues[workflow.CallAction].total.used[sendPermits] + s.queues[workflow.NotifyAction].total.used[sendPermits]
+	return s.queues[workflow.CallAction].used + s.queues[workflow.NotifyAction].used
 }

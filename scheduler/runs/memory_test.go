@@ -158,15 +158,12 @@ func TestTriggersWorkOnLeaderWithLessMemory(t *testing.T) {
 }
 
 func TestStepPayloadsInFlightAreLimited(t *testing.T) {
-	large := `{"n":1,"text":"` + strings.Repeat("a", 2*exemptPayloadBytes) + `"}`
+	large := `{"n":1,"text":"` + strings.Repeat("a", BytesPerCall) + `"}`
 	runTestInBothModes(t, requestLoop(requestSteps["call"]), func(h *harness) {
-		server := h.restartWithSlowServer(100, func(c *Config) { c.MaxActionPayloadBytes = exemptPayloadBytes })
+		server := h.restartWithSlowServer(2)
 		first, second := h.startRun(large), h.startRun(large)
 		h.wantStateSoon(second, job.RunRunning)
-		if n := server.requests.Load(); n != 1 {
-			h.t.Errorf("%d calls are in flight, want 1", n)
-		}
-		h.wantStateSoon(h.startRun(`{"n":1,"text":"fast"}`), job.RunCompleted) // small payloads are exempt
+		h.wantRequests(server, 1)
 		close(server.reply)
 		h.wantStateSoon(first, job.RunCompleted)
 		h.wantStateSoon(second, job.RunCompleted)
@@ -193,7 +190,7 @@ func TestNumberOfStepsInFlightIsLimited(t *testing.T) {
 		h.stopTerm()
 		var calls atomic.Int32
 		h.configure = func(c *Config) {
-			c.MaxConcurrentActions = 1
+			c.MaxCalls = 1
 			c.CallAgent = func(context.Context, string, *workflow.Call) (job.JSON, *job.RunError) {
 				calls.Add(1)
 				<-reply

@@ -54,7 +54,7 @@ func TestUnrecordedTimeoutBlocksQueuedRequest(t *testing.T) {
 		h.stopTerm()
 		time.Sleep(2 * time.Minute)
 		for step, want := range map[string]bool{"send": true, "cleanup": false} {
-			blocker, err := (&leaderTerm{Service: h.service}).findBlockingRun(h.t.Context(), &leaderAction{run: id, stepAttempt: stepAttempt{step: step}})
+			blocker, err := (&leaderTerm{Service: h.service}).findBlockingRun(h.t.Context(), &leaderAction{run: id, step: step})
 			if blocked := blocker != nil; blocked != want || err != nil {
 				h.t.Errorf("step %s is blocked = %t with error %v, want %t", step, blocked, err, want)
 			}

@@ -77,7 +77,7 @@ func (t *leaderTerm) handOverStopRequest(x *transition) {
 	for i := range x.command.MessagesToRuns {
 		if m := &x.command.MessagesToRuns[i]; isStopRequest(m.Message.Kind) {
 			t.stops.add(m.Run)
-			t.enqueueRunInNamespace(x.runBefore.Namespace, m.Run)
+			t.enqueue(x.runBefore.Namespace, m.Run)
 		}
 	}
 	t.trackStopRequest(x.runAfter)
@@ -96,7 +96,7 @@ func (t *leaderTerm) trackStopRequest(r *model.Run) bool {
 // releaseDescendants enqueues the runs that were waiting for a run to process its stop request.
 func (t *leaderTerm) releaseDescendants(ancestor job.ID) {
 	for id, namespace := range t.stops.remove(ancestor) {
-		t.enqueueRunInNamespace(namespace, id)
+		t.enqueue(namespace, id)
 	}
 }
 

@@ -3,7 +3,6 @@ package runs
 import (
 	"cmp"
 	"context"
-	"errors"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
@@ -12,9 +11,6 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
-
-// errNeedsStorage means that a transition cannot be computed from in-memory state alone.
-var errNeedsStorage = errors.New("transition needs data that is not in memory")
 
 // These constants set the work budget of one call to Service.PrepareEntry: about 1 ms, plus 20 µs per
 // command. The budget is small because PrepareEntry blocks all other proposals.
@@ -30,7 +26,6 @@ const (
 type preparedTransition struct {
 	itemIndex  int
 	transition *transition
-	permits    permitReservation
 }
 
 // PrepareEntry is called by the proposer just before the proposer encodes a log entry. The proposer must
@@ -54,74 +49,61 @@ func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, erro
 	b := budget.WithLimit(prepareBaseCost + prepareCostPerItem*len(items))
 	size, maxSize := 0, maxPreparedTransitionBytes+preparedBytesPerItem*len(items)
 	for i := range items {
-		var x *transition
+		var r *model.Run
+		var attached **command.AdvanceRun
 		switch c := items[i].Command.(type) {
 		case *command.StartRun:
-			if c.FirstTransition = nil; size < maxSize {
-				x = t.firstTransition(items[i].Namespace, cmp.Or(c.CreatedBy, items[i].Actor), &c.Spec, b)
-			}
-			if x != nil {
-				c.FirstTransition = x.command
-			}
+			r, attached = t.runAfterStart(&items[i], c), &c.FirstTransition
 		case *command.FinishAttempt:
-			if c.NextTransition = nil; size < maxSize {
-				x = t.transitionAfterJob(c, preparedRuns, b)
-			}
-			if x != nil {
-				c.NextTransition, preparedRuns[x.runBefore.ID] = x.command, true
-				// A transition is applied in its item's namespace, which the scheduler leaves empty.
-				items[i].Namespace = x.runBefore.Namespace
-			}
+			r, attached = t.runAfterJob(c), &c.NextTransition
+		default:
+			continue
 		}
-		if x != nil {
-			prepared, size = append(prepared, preparedTransition{i, x, t.actions.reservePermits(x)}), size+x.command.Msgsize()
+		// A log entry holds at most one transition per run.
+		if *attached = nil; r == nil || preparedRuns[r.ID] || size >= maxSize {
+			continue
+		}
+		if x := t.planInline(r, b); x.outcome == ready {
+			// A transition is applied in its item's namespace, which the scheduler leaves empty.
+			*attached, items[i].Namespace, preparedRuns[r.ID] = x.command, r.Namespace, r.ID != 0
+			prepared, size = append(prepared, preparedTransition{i, x}), size+x.command.Msgsize()
 		}
 	}
 	return func(results []command.Result, err error) {
 		for _, p := range prepared {
 			if err != nil || p.itemIndex >= len(results) || !results[p.itemIndex].Transitioned {
-				t.actions.settlePermits(p.permits, 0)
 				continue
 			}
 			x, id := p.transition, results[p.itemIndex].Run
-			t.actions.settlePermits(p.permits, id)
 			t.Tracer.RecordTransition(x.runBefore, x.runAfter, t.wallNow())
-			if x.runAfter.WakeAt != 0 || len(x.leaderActions) > 0 || x.runBefore.NeedsLeader {
-				t.requestActionSync(x.runBefore.Namespace, id)
+			if x.runAfter.WakeAt != 0 || x.runAfter.NeedsLeader || x.runBefore.NeedsLeader {
+				t.enqueue(x.runBefore.Namespace, id) // for watchRun
 			}
 		}
 	}
 }
 
-// firstTransition computes the first transition of a new run in advance. It returns nil if that is
-// not possible. The run's shard then computes the transition later.
-func (t *leaderTerm) firstTransition(namespace, creator string, spec *model.RunSpec, b *budget.Budget) *transition {
-	if spec.ConcurrencyKey != "" {
+// runAfterStart predicts the run that c creates, which has no ID yet. It returns nil if the run cannot start
+// immediately, or if it is traced, because the IDs of its spans depend on its own.
+func (t *leaderTerm) runAfterStart(item *command.Item, c *command.StartRun) *model.Run {
+	if c.Spec.ConcurrencyKey != "" || t.Tracer.Records(c.Spec.Traceparent) {
 		return nil
 	}
-	if t.Tracer.Records(spec.Traceparent) {
-		return nil // the IDs of the run's spans depend on its ID
-	}
-	r := &model.Run{Namespace: namespace, CreatedBy: creator, RunSpec: *spec, RunStatus: model.RunStatus{State: job.RunRunning}}
-	if t.Definitions.usesRunID(model.KeyOf(namespace, spec.Workflow), spec.Version) {
-		return nil // the definition may need the run's ID, which is not assigned until the entry is applied
-	}
-	return t.transitionFromMemory(r, b)
+	return &model.Run{Namespace: item.Namespace, CreatedBy: cmp.Or(c.CreatedBy, item.Actor), RunSpec: c.Spec, RunStatus: model.RunStatus{State: job.RunRunning}}
 }
 
-// transitionAfterJob computes in advance the transition that a workflow run makes when the command
-// c finishes one of the run's jobs. It returns nil if c causes no transition. It also returns nil
-// if the transition cannot be computed from memory now. The run's shard then computes it later.
-func (t *leaderTerm) transitionAfterJob(c *command.FinishAttempt, preparedRuns map[job.ID]bool, b *budget.Budget) *transition {
+// runAfterJob predicts the run whose job c finishes, with the result in its inbox. It returns nil if there is no
+// such run, or if memory does not suffice for the prediction.
+func (t *leaderTerm) runAfterJob(c *command.FinishAttempt) *model.Run {
 	if !c.NextState.Terminal() {
 		return nil
 	}
 	j := t.Machine.JobInMemory(c.Job)
-	if j == nil || j.RunStep == nil || j.RunStep.Item > 0 /* items are not in memory */ || j.Fence != c.Fence || j.CancelRequested {
+	if j == nil || j.RunStep == nil || j.RunStep.Item > 0 { // items are not in memory
 		return nil
 	}
-	if preparedRuns[j.RunStep.Run] {
-		return nil // a log entry holds at most one transition per run
+	if j.Fence != c.Fence || j.CancelRequested {
+		return nil
 	}
 	row := t.Machine.RunInMemory(j.RunStep.Run)
 	if row == nil || len(row.Inbox) > 0 {
@@ -136,19 +118,20 @@ func (t *leaderTerm) transitionAfterJob(c *command.FinishAttempt, preparedRuns m
 	m := fsm.StepEndedMessage(ended)
 	m.At = t.wallNow()
 	r.Inbox = []model.RunMessage{*m}
-	return t.transitionFromMemory(r, b)
+	return r
 }
 
-// transitionFromMemory computes a transition without database reads and within the budget b. It
-// returns nil if that is not possible.
-func (t *leaderTerm) transitionFromMemory(r *model.Run, b *budget.Budget) *transition {
-	if b.Err() != nil || !t.Definitions.isCached(model.KeyOf(r.Namespace, r.Workflow), r.Version) {
-		return nil
+// planInline calls plan without database reads, and within the budget b.
+func (t *leaderTerm) planInline(r *model.Run, b *budget.Budget) *transition {
+	d := t.Definitions.peekCached(model.KeyOf(r.Namespace, r.Workflow), r.Version)
+	if usable := d != nil && (r.ID != 0 || !d.usesRunID); !usable || b.Err() != nil {
+		return &transition{outcome: leftToShard}
 	}
-	ctx := context.Background()
-	x, err := t.computeTransitionThatFits(ctx, r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), memoryOnly: true, inlineBudget: b})
-	if err != nil || b.Err() != nil || x == nil || mustWaitForDisk(x, t.DiskLevel()) || len(x.command.JobsToCancel)+len(x.command.MessagesToRuns) > maxCancelsPerEntry {
-		return nil
+	e := t.newEnv(context.Background(), r)
+	e.inlineBudget = b
+	x := t.plan(e)
+	if x.outcome == ready && (x.stopCount() > maxCancelsPerEntry || x.command.Msgsize() > maxPreparedTransitionBytes) {
+		x.outcome = leftToShard
 	}
 	return x
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -99,14 +98,14 @@ func TestRecreatedWorkflowInheritsNothing(t *testing.T) {
 	})
 }
 
-// If computing a run's transition fails, the run is queued again.
-func TestRunIsRequeuedAfterError(t *testing.T) {
+// If a transition needs gauges that are not known yet, the run is queued again.
+func TestRunIsRequeuedUntilAgentsReport(t *testing.T) {
 	runTestOnce(t, "workflow: w\nsteps: [{id: a, job: one, agents: {match: x=y}}]\n", false, func(h *harness) {
 		h.stopTerm()
 		asked := 0
 		s := New(Config{Machine: h.Machine, Propose: h.Propose, Definitions: h.definitions, SelectAgents: func(string, string) (_, _ []string) {
 			if asked++; asked == 1 {
-				panic("injected panic")
+				return nil, []string{"a"}
 			}
 			return []string{"a"}, nil
 		}})
@@ -144,15 +143,7 @@ func TestOnlyOneConcurrentTransitionCommits(t *testing.T) {
 		synctest.Wait()
 		h.stopTerm()
 		id := h.startRun("{}")
-		term := &leaderTerm{Service: New(Config{Machine: h.Machine, Propose: h.Propose, Definitions: h.definitions}), wakeups: newWakeupQueue()}
-		var transitions []*transition
-		for range 2 {
-			next, err := term.loadRunAndPlanTransition(h.t.Context(), newShard(), id, disk.OK, nil)
-			if err != nil || next == nil {
-				h.t.Fatal(next, err)
-			}
-			transitions = append(transitions, next)
-		}
+		transitions := []*transition{h.mustPlan(h.getRun(id)), h.mustPlan(h.getRun(id))}
 		for i, next := range transitions {
 			results, err := h.Propose(h.t.Context(), next.commandItem())
 			if err != nil || (results[0].Err != nil) != (i == 1) {

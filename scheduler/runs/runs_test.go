@@ -401,3 +401,14 @@ func TestWaitingSignalsAreLimitedBySize(t *testing.T) {
 		}
 	})
 }
+
+// mustPlan computes the next transition of r without committing it.
+func (h *harness) mustPlan(r *model.Run) *transition {
+	h.t.Helper()
+	term := &leaderTerm{Service: h.service}
+	x := term.plan(term.newEnv(h.t.Context(), r))
+	if x.outcome != ready {
+		h.t.Fatalf("transition = %+v, want one that is ready", x)
+	}
+	return x
+}

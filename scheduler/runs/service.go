@@ -12,6 +12,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/model"
@@ -55,20 +56,9 @@ type Config struct {
 	//   - ConditionCacheBytes is for the conditions of waiting steps.
 	//   - LoopListCacheBytes is for the item lists of loops.
 	MaxTriggerBytes, ConditionCacheBytes, LoopListCacheBytes int
-	// MaxActionPayloadBytes limits the total size of the payloads in flight. It applies separately
-	// to call steps, notify steps and the agent lists of steps that run on many agents. Further
-	// steps wait. The default is 32 MiB.
-	MaxActionPayloadBytes int
-	// MaxConcurrentActions limits the number of steps in flight, separately for the same three
-	// kinds. Further steps wait. The default is 16,384.
-	MaxConcurrentActions int
-	// MaxCalls and MaxNotifyRequests are additional limits on the number of call steps and notify
-	// steps in flight. A step is in flight until its result is committed, so these limits also
-	// bound the memory of replies. Each defaults to MaxConcurrentActions.
+	// MaxCalls and MaxNotifyRequests are the numbers of slots for call steps and notify steps. A step holds its
+	// slots until its result is committed; see BytesPerCall. Further steps wait. Each defaults to 16,384.
 	MaxCalls, MaxNotifyRequests int
-	// IsMemoryFull reports whether the node is low on memory. While it returns true, only a few
-	// steps are sent per second. If it is nil, memory is never full.
-	IsMemoryFull func() bool
 	// Tracer is nil if tracing is off.
 	Tracer *tracing.Tracer
 	// Log is the service's logger. If it is nil, nothing is logged.
@@ -98,13 +88,8 @@ func New(cfg Config) *Service {
 	cfg.MaxTriggerBytes = cmp.Or(cfg.MaxTriggerBytes, defaultCacheBytes)
 	cfg.ConditionCacheBytes = cmp.Or(cfg.ConditionCacheBytes, defaultCacheBytes)
 	cfg.LoopListCacheBytes = cmp.Or(cfg.LoopListCacheBytes, defaultCacheBytes)
-	cfg.MaxConcurrentActions = cmp.Or(cfg.MaxConcurrentActions, 1<<14)
-	cfg.MaxCalls = cmp.Or(cfg.MaxCalls, cfg.MaxConcurrentActions)
-	cfg.MaxNotifyRequests = cmp.Or(cfg.MaxNotifyRequests, cfg.MaxConcurrentActions)
-	cfg.MaxActionPayloadBytes = cmp.Or(cfg.MaxActionPayloadBytes, 32<<20)
-	if cfg.IsMemoryFull == nil {
-		cfg.IsMemoryFull = func() bool { return false }
-	}
+	cfg.MaxCalls = cmp.Or(cfg.MaxCalls, defaultActionSlots)
+	cfg.MaxNotifyRequests = cmp.Or(cfg.MaxNotifyRequests, defaultActionSlots)
 	if cfg.DiskLevel == nil {
 		cfg.DiskLevel = func() disk.SpaceLevel { return disk.OK }
 	}
@@ -116,7 +101,7 @@ func New(cfg Config) *Service {
 type leaderTerm struct {
 	*Service
 	log                 *slog.Logger
-	shards              [numShards]*runShard
+	shards              [numShards]*runQueue
 	wakeups             *wakeupQueue
 	concurrencyRechecks *concurrencyRecheckQueue
 	actions             *leaderActionSet
@@ -124,6 +109,8 @@ type leaderTerm struct {
 	loopListCache       loopListCache
 	lineages            lineageCache
 	stops               pendingStops
+	// parkedRuns maps each queuedRun that waits for disk space to the disk.SpaceLevel at which it was parked.
+	parkedRuns sync.Map
 	// targetWatches has a *targetWatch key for each rollout that is running and not paused.
 	targetWatches sync.Map
 	// lastChainLimitMessage is the last message that reportChainLimit logged.
@@ -138,13 +125,13 @@ const numShards = 4
 
 // Lead runs the service for one leadership term, until ctx is done.
 func (s *Service) Lead(ctx context.Context, number uint64) error {
-	t := &leaderTerm{Service: s, log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrencyRechecks: newConcurrencyRecheckQueue(), actions: newActionSet(&s.Config, &s.handovers), eventWaits: newWaitRegistry(s.Machine.Feed().LastEvent())}
+	t := &leaderTerm{Service: s, log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrencyRechecks: newConcurrencyRecheckQueue(), actions: newActionSet(&s.Config), eventWaits: newWaitRegistry(s.Machine)}
 	// Subscribe to the feed before reading any rows, so that no change is missed in between.
 	sub := s.Machine.Feed().SubscribeTypes(s.Machine.Feed().LastEvent(), job.RunSubmitted, job.RunNotified, job.RunEnded)
 	for i := range t.shards {
-		t.shards[i] = newShard()
+		t.shards[i] = newRunQueue()
 	}
-	if err := t.takeOverInheritedActions(ctx); err != nil {
+	if err := t.takeOverRuns(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the term is over
 		}
@@ -163,8 +150,7 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 	}
 	for i := range t.shards {
 		services = append(services,
-			leader.Service{Name: "transitions", Lead: func(ctx context.Context, _ uint64) error { return t.shardLoop(ctx, t.shards[i]) }},
-			leader.Service{Name: "background", Lead: func(ctx context.Context, _ uint64) error { return t.backgroundLoop(ctx, t.shards[i]) }})
+			leader.Service{Name: "transitions", Lead: func(ctx context.Context, _ uint64) error { return t.shardLoop(ctx, t.shards[i]) }})
 	}
 	s.activeTerm.Store(t)
 	defer s.activeTerm.CompareAndSwap(t, nil)
@@ -187,7 +173,7 @@ func (t *leaderTerm) followFeed(ctx context.Context, sub *feed.Subscription) err
 				t.stops.add(events[i].Subject.ID)
 			}
 			if events[i].Type != job.RunEnded {
-				t.enqueueRunInNamespace(events[i].Subject.Namespace, events[i].Subject.ID)
+				t.enqueue(events[i].Subject.Namespace, events[i].Subject.ID)
 			} else {
 				t.loopListCache.take(events[i].Subject.ID) // removes the finished run's loop item lists from the cache
 			}
@@ -198,11 +184,35 @@ func (t *leaderTerm) followFeed(ctx context.Context, sub *feed.Subscription) err
 	}
 }
 
-// enqueueRunInNamespace adds a run to its shard's queue, so that its next transition is computed.
-func (t *leaderTerm) enqueueRunInNamespace(namespace string, id job.ID) {
+// enqueue adds a run to its shard's queue, so that its next transition is computed.
+func (t *leaderTerm) enqueue(namespace string, id job.ID) {
 	t.shardOf(id).enqueue(namespace, id)
 }
 
-func (t *leaderTerm) shardOf(id job.ID) *runShard {
+func (t *leaderTerm) shardOf(id job.ID) *runQueue {
 	return t.shards[uint64(id)%numShards] //nolint:gosec // ids are positive
+}
+
+// await waits for a signal. It returns false if ctx has ended.
+func await(ctx context.Context, signal <-chan struct{}) bool {
+	select {
+	case <-ctx.Done():
+	case <-signal:
+	}
+	return ctx.Err() == nil
+}
+
+// loadRun returns a run and its definition. It returns the run even if the definition cannot be read.
+func (t *leaderTerm) loadRun(ctx context.Context, id job.ID) (*model.Run, *workflow.Definition, error) {
+	r, err := t.Machine.WorkflowRun(ctx, id)
+	if err != nil {
+		return nil, nil, err
+	}
+	d, err := t.Definitions.ForRun(ctx, r)
+	return r, d, err
+}
+
+// messageTo returns the command that adds m to the inbox of a run.
+func messageTo(namespace string, run job.ID, m model.RunMessage) command.Item {
+	return command.Item{Namespace: namespace, Command: &command.SendRunMessage{Run: run, Message: m}}
 }

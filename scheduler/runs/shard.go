@@ -1,171 +1,91 @@
 package runs
 
 import (
+	"cmp"
 	"context"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/chanutil"
-	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
-// maxRunsPerBatch is the maximum number of workflow runs in one proposal.
-const maxRunsPerBatch = 500
+// A shard is a goroutine with a runQueue. It plans and commits the transitions of a fixed subset of the runs.
 
-// maxBatchComputeTime limits how long a shard spends computing one batch of transitions before it
-// proposes the batch. Without this limit, a cheap transition could wait for hundreds of costly
-// transitions in the same batch.
-const maxBatchComputeTime = 20 * time.Millisecond
-
-// queuedRun is a run in the queue of a shard.
-type queuedRun struct {
-	namespace string
-	id        job.ID
-}
-
-// runQueue is a queue of runs in which namespaces take turns. It is safe for concurrent use.
-type runQueue struct {
-	mu        sync.Mutex
-	queuedIDs map[job.ID]struct{}
-	// queuesByNamespace holds the queued run IDs of each namespace, oldest first.
-	// namespaceRoundRobin lists the same namespaces, starting with the next one to be served.
-	queuesByNamespace   map[string][]job.ID
-	namespaceRoundRobin []string
-	wakeup              chan struct{}
-}
-
-func newRunQueue() *runQueue {
-	return &runQueue{queuedIDs: make(map[job.ID]struct{}), queuesByNamespace: make(map[string][]job.ID), wakeup: make(chan struct{}, 1)}
-}
-
-// runShard holds the queue for a subset of the runs. One goroutine computes the transitions of
-// those runs. The queue's mutex also guards the shard's sets of runs.
-type runShard struct {
-	*runQueue
-	background *backgroundWorker
-	// tookResult is set if the last run came from the background worker. Only the shard's goroutine
-	// uses it.
-	tookResult bool
-	// runsNeedingActionSync holds the runs whose last transition bypassed the shard, because
-	// Service.PrepareEntry added it directly to the log. After a normal transition, the shard registers
-	// the run's actions, event waits and wake-up time. For these runs, the shard still has to do
-	// so. The set also holds runs that have more steps to queue; see leaderAction.hasOverflow.
-	runsNeedingActionSync map[job.ID]struct{}
-	// splittingRuns holds the runs whose transition is being committed by one of splitWorkers. The
-	// shard skips them until then. See commitInBackground.
-	splittingRuns map[job.ID]struct{}
-	splitWorkers  sync.WaitGroup
-
-	// parkedRunsByDiskLevel holds the workflow runs that are waiting for disk space. The array is
-	// indexed by the disk level at which each run began to wait.
-	parkedRunsByDiskLevel [disk.Full + 1]map[queuedRun]struct{}
-	// panicCounts counts the consecutive panics of each run. Only the shard's goroutine uses it.
-	panicCounts map[job.ID]int
-}
-
-func newShard() *runShard {
-	return &runShard{
-		runQueue: newRunQueue(), background: newBackgroundWorker(), runsNeedingActionSync: make(map[job.ID]struct{}),
-		panicCounts:   make(map[job.ID]int),
-		splittingRuns: make(map[job.ID]struct{}),
-	}
-}
-
-// enqueue queues a run for a transition, unless the run is already queued.
-func (q *runQueue) enqueue(namespace string, id job.ID) {
-	q.mu.Lock()
-	_, queued := q.queuedIDs[id]
-	if !queued {
-		q.queuedIDs[id] = struct{}{}
-		if len(q.queuesByNamespace[namespace]) == 0 {
-			q.namespaceRoundRobin = append(q.namespaceRoundRobin, namespace)
-		}
-		q.queuesByNamespace[namespace] = append(q.queuesByNamespace[namespace], id)
-	}
-	q.mu.Unlock()
-	if !queued {
-		chanutil.Notify(q.wakeup)
-	}
-}
-
-// requestActionSync asks a run's shard to register the run's actions, event waits and wake-up time.
-func (t *leaderTerm) requestActionSync(namespace string, id job.ID) {
-	s := t.shards[uint64(id)%numShards] //nolint:gosec // ids are positive
-	s.mu.Lock()
-	s.runsNeedingActionSync[id] = struct{}{}
-	s.mu.Unlock()
-	t.enqueueRunInNamespace(namespace, id)
-}
-
-// takeActionSync removes a run from runsNeedingActionSync, and reports whether the run was in that
-// set.
-func (s *runShard) takeActionSync(id job.ID) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_, is := s.runsNeedingActionSync[id]
-	delete(s.runsNeedingActionSync, id)
-	return is
-}
-
-// waitForWork blocks until a run is queued or a background result is ready. It returns false when ctx has ended.
-func (s *runShard) waitForWork(ctx context.Context) bool {
+// shardLoop serves a shard's queue until ctx is done.
+func (t *leaderTerm) shardLoop(ctx context.Context, q *runQueue) error {
 	for ctx.Err() == nil {
-		s.mu.Lock()
-		queued := len(s.namespaceRoundRobin) > 0
-		s.mu.Unlock()
-		if results, _ := s.background.backlog(); queued || results > 0 {
-			return true
-		}
-		select {
-		case <-ctx.Done():
-		case <-s.wakeup:
+		switch batch, taken := t.planBatch(ctx, q); {
+		case len(taken) == 0:
+			await(ctx, q.wakeup)
+		case !t.commit(ctx, batch):
+			for _, run := range taken {
+				q.enqueue(run.namespace, run.id)
+			}
+			ctxutil.Sleep(ctx, time.Second)
 		}
 	}
-	return false
+	return nil
 }
 
-// next is like dequeue, but alternates between the queue and the results of the background worker.
-// The computation is nil for a run from the queue.
-func (s *runShard) next(taken []queuedRun) (queuedRun, *computation, bool) {
-	if results, _ := s.background.backlog(); s.tookResult || results == 0 {
-		if r, ok := s.dequeue(taken); ok {
-			s.tookResult = false
-			return r, nil, true
+// planBatch takes runs from q until their transitions fill one proposal.
+func (t *leaderTerm) planBatch(ctx context.Context, q *runQueue) (batch []*transition, taken []queuedRun) {
+	size, runBytes := 0, 0
+	for start := time.Now(); len(taken) < maxRunsPerBatch && time.Since(start) < maxBatchComputeTime; {
+		run, ok := q.dequeue(taken)
+		if !ok {
+			break
+		}
+		taken = append(taken, run)
+		if x := t.visit(ctx, run); x != nil {
+			batch, size, runBytes = append(batch, x), size+x.command.Msgsize(), runBytes+x.runBefore.Msgsize()
+		}
+		if size > maxBatchBytes || runBytes > maxBatchRunRowBytes {
+			break
 		}
 	}
-	c, skipped := s.background.take(taken)
-	if c == nil {
-		return queuedRun{}, nil, false
-	}
-	if s.tookResult = true; skipped {
-		s.enqueue(c.run.namespace, c.run.id)
-	}
-	return c.run, c, true
+	return batch, taken
 }
 
-// dequeue removes and returns the next run. Namespaces take turns, and each namespace yields its
-// oldest queued run. dequeue returns false if the queue is empty.
-//
-// The argument lists the runs that are already in the current batch. If the next run is among them,
-// dequeue also returns false, because a batch can hold only one transition per run.
-func (q *runQueue) dequeue(taken []queuedRun) (queuedRun, bool) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if len(q.namespaceRoundRobin) == 0 {
-		return queuedRun{}, false
+// visit returns the next transition of a run if it is ready. Otherwise, it arranges the next visit and returns nil.
+func (t *leaderTerm) visit(ctx context.Context, run queuedRun) *transition {
+	r, err := t.Machine.WorkflowRun(ctx, run.id)
+	switch {
+	case ignoreNotFound(err) != nil:
+		t.retryLater(ctx, run, err)
+		return nil
+	case err != nil: // the run was deleted
+		t.releaseDescendants(run.id)
+		t.watchRun(ctx, &model.Run{ID: run.id}, 0)
+		return nil
+	case t.holdForStopRequest(ctx, r):
+		return nil
 	}
-	namespace := q.namespaceRoundRobin[0]
-	ids := q.queuesByNamespace[namespace]
-	if slices.ContainsFunc(taken, func(r queuedRun) bool { return r.id == ids[0] }) {
-		return queuedRun{}, false
+	e := t.newEnv(ctx, r)
+	e.loopCache = t.loopListCache.take(r.ID)
+	x := t.plan(e)
+	if !cmp.Or(x.runAfter, r).State.Ended() {
+		t.loopListCache.put(r.ID, e.loopCache, t.LoopListCacheBytes)
 	}
-	delete(q.queuedIDs, ids[0])
-	if q.namespaceRoundRobin = q.namespaceRoundRobin[1:]; len(ids) == 1 {
-		delete(q.queuesByNamespace, namespace)
-	} else {
-		q.queuesByNamespace[namespace], q.namespaceRoundRobin = ids[1:], append(q.namespaceRoundRobin, namespace)
+	switch x.outcome {
+	case ready:
+		return x
+	case unchanged: // PrepareEntry may have made the latest transition
+		t.watchRun(ctx, r, nextWakeup(r.WakeAt, e.now))
+	case awaitsDisk:
+		t.parkedRuns.Store(run, e.diskLevel)
+	default:
+		t.retryLater(ctx, run, x.err)
 	}
-	return queuedRun{namespace, ids[0]}, true
+	return nil
+}
+
+// nextWakeup returns when to visit a run that did not change. One that is overdue is polled at whole seconds, so
+// that repeated calls lead to a single visit.
+func nextWakeup(wakeAt, now job.Time) job.Time {
+	const interval = job.Time(job.Second)
+	if wakeAt == 0 || wakeAt > now {
+		return wakeAt
+	}
+	return now - now%interval + interval
 }

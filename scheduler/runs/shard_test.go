@@ -11,7 +11,7 @@ import (
 )
 
 func TestShardAlternatesBetweenNamespaces(t *testing.T) {
-	s := newShard()
+	s := newRunQueue()
 	for id := range job.ID(3) {
 		s.enqueue("busy", id+1)
 	}

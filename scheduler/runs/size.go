@@ -1,16 +1,13 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
-	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/budget"
-	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
@@ -57,70 +54,6 @@ const inboxMessageOverheadBytes = 512
 // transition that needs more work is split.
 const maxAdmissionCost = 1_000_000
 
-// transitionBudget tracks the size of one transition.
-type transitionBudget struct {
-	maxCommandBytes     int // maximum encoded size of the whole command
-	remainingStartBytes int // bytes left for starting jobs and child runs
-	admittedStarts      int
-	// admissionWork measures the work of admitting the transition's jobs and child runs. The limit
-	// is maxAdmissionWork budget steps.
-	admissionWork    *budget.Budget
-	maxAdmissionWork int
-}
-
-func transitionBudgetFor(e *runEnv, starts int) transitionBudget {
-	limit := transitionBudget{maxCommandBytes: maxTransitionBytes, remainingStartBytes: maxStartBytesPerTransition, admissionWork: budget.Unlimited(), maxAdmissionWork: maxAdmissionCost}
-	switch {
-	case e.memoryOnly:
-		limit.maxCommandBytes, limit.remainingStartBytes = maxPreparedTransitionBytes, maxPreparedTransitionBytes
-	case starts <= 1: // the transition cannot be split further
-		limit.remainingStartBytes, limit.maxAdmissionWork = maxTransitionBytes, math.MaxInt
-	}
-	return limit
-}
-
-// chargeStart charges the budget for starting one job or child run of the given size. It returns an
-// error if the budget is exceeded.
-func (b *transitionBudget) chargeStart(size int) error {
-	if b.remainingStartBytes -= size; b.remainingStartBytes < 0 {
-		return &overBudgetError{admittedStarts: b.admittedStarts}
-	}
-	b.admittedStarts++
-	return nil
-}
-
-// checkAdmissionWork returns an error if admitting jobs and child runs has cost more than
-// maxAdmissionWork. n is the number admitted so far, which the error reports.
-func (b *transitionBudget) checkAdmissionWork(n int) error {
-	if b.admissionWork.Used() > b.maxAdmissionWork {
-		return &overBudgetError{admittedStarts: n}
-	}
-	return nil
-}
-
-// overBudgetError reports that a transition exceeded its budget. admittedStarts is the number of
-// jobs and child runs that were admitted before that happened.
-type overBudgetError struct{ admittedStarts int }
-
-// Error implements error.
-func (*overBudgetError) Error() string { return "the transition exceeds its size budget" }
-
-// maxStartsPerTransition returns how many jobs and child runs the next transition of r may start.
-//
-// The result is 1 if r's chain has reached its size limit. A chain is a root run plus all the runs
-// that the root caused. The state machine rejects new runs in a full chain, and one rejection is
-// enough to end a loop. If the loop tried to start a thousand items, it would only store a thousand
-// rejections.
-func (t *leaderTerm) maxStartsPerTransition(r *model.Run) int {
-	if r.Chain != nil && r.Chain.Root != 0 {
-		if root := t.Machine.RunInMemory(r.Chain.Root); root != nil && root.ChainTotals != nil &&
-			(root.ChainTotals.OpenRuns >= job.MaxChainOpenRuns || root.ChainTotals.OpenSteps+workflow.MaxSteps > job.MaxChainOpenSteps) {
-			return 1
-		}
-	}
-	return workflow.MaxStartsPerTransition
-}
-
 // withInboxPrefix returns r, or a copy of r, whose inbox holds only as many messages as fit into one
 // transition. It also loads any message payloads that are stored in separate rows.
 //
@@ -154,130 +87,74 @@ func (t *leaderTerm) withInboxPrefix(ctx context.Context, r *model.Run) (*model.
 	return &prefix, nil
 }
 
-// cancelsTooLargeForEntry reports whether x stops too many jobs and child runs for one log entry.
-// Stopping a job or run rewrites its row, so the check considers the total size of those rows as
-// well as their number.
-func (t *leaderTerm) cancelsTooLargeForEntry(ctx context.Context, x *transition) bool {
-	c := x.command
-	if len(c.JobsToCancel)+len(c.MessagesToRuns) <= maxCancelsPerEntry {
-		return false
+// proposeLargeStops handles a transition that stops too many jobs and child runs for one log entry. Stopping one
+// rewrites its row, so the size of the rows decides. proposeLargeStops removes the requests from the transition and
+// proposes them in small entries. It returns false if a proposal fails or the log is overloaded.
+//
+// The leader may change after the requests are committed but before the transition is. This is harmless. The cause
+// of the transition still precedes their results, so the new leader handles it first.
+func (t *leaderTerm) proposeLargeStops(ctx context.Context, x *transition) bool {
+	if x.stopCount() <= maxCancelsPerEntry {
+		return true
 	}
-	size := 0
-	for i := 0; i < len(c.JobsToCancel) && size <= maxCancelledBytesPerEntry; i++ {
-		size += t.jobRowBytes(ctx, c.JobsToCancel[i])
+	chunks, rowBytes := t.stopRequestChunks(ctx, x)
+	if rowBytes <= maxCancelledBytesPerEntry {
+		return true
 	}
-	for i := 0; i < len(c.MessagesToRuns) && size <= maxCancelledBytesPerEntry; i++ {
-		size += t.runRowBytes(ctx, c.MessagesToRuns[i].Run)
-	}
-	return size > maxCancelledBytesPerEntry
-}
-
-// jobRowBytes returns the size of a job's row, or zero if the job cannot be read.
-func (t *leaderTerm) jobRowBytes(ctx context.Context, id job.ID) int {
-	if j, err := t.Machine.Job(ctx, id); err == nil {
-		return j.Msgsize()
-	}
-	return 0
-}
-
-// runRowBytes returns the size of a run's row, or zero if the run cannot be read.
-func (t *leaderTerm) runRowBytes(ctx context.Context, id job.ID) int {
-	if r, err := t.Machine.WorkflowRun(ctx, id); err == nil {
-		return r.Msgsize()
-	}
-	return 0
-}
-
-// maxSplitsPerShard limits how many transitions of one shard are committed in the background, and
-// therefore the memory that they hold. Further such transitions are computed again after
-// splitRetryDelay, as are those that could not be committed.
-const (
-	maxSplitsPerShard = 2
-	splitRetryDelay   = time.Second
-)
-
-// commitInBackground commits a transition that stops too many jobs and child runs for one log entry.
-// That takes many proposals, so it happens in a new goroutine while the shard advances other runs.
-func (t *leaderTerm) commitInBackground(ctx context.Context, s *runShard, x *transition) {
-	namespace, id := x.runBefore.Namespace, x.runBefore.ID
-	if !s.startSplitting(id) {
-		time.AfterFunc(splitRetryDelay, func() { s.enqueue(namespace, id) })
-		return
-	}
-	s.splitWorkers.Go(func() {
-		if !t.proposeCancelsInChunks(ctx, x) || !t.commitTransitions(ctx, s, []*transition{x}) {
-			ctxutil.Sleep(ctx, splitRetryDelay)
+	x.command.JobsToCancel, x.command.MessagesToRuns = nil, slices.DeleteFunc(x.command.MessagesToRuns, isSafeToRepeat)
+	for _, chunk := range chunks {
+		// Any other rejection means that the job or child run has already ended.
+		if results, err := t.Propose(ctx, chunk...); err != nil || slices.ContainsFunc(results, isTransientRejection) {
+			return false
 		}
-		s.finishSplitting(id)
-		s.enqueue(namespace, id) // the shard has skipped any messages that arrived in the meantime
-	})
-}
-
-// startSplitting adds a run to splittingRuns. It returns false if that set is full.
-func (s *runShard) startSplitting(id job.ID) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.splittingRuns) >= maxSplitsPerShard {
-		return false
 	}
-	s.splittingRuns[id] = struct{}{}
 	return true
 }
 
-func (s *runShard) finishSplitting(id job.ID) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.splittingRuns, id)
+// stopCount returns an upper bound on the number of jobs and child runs that x stops.
+func (x *transition) stopCount() int {
+	return len(x.command.JobsToCancel) + len(x.command.MessagesToRuns)
 }
 
-func (s *runShard) isSplitting(id job.ID) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_, is := s.splittingRuns[id]
-	return is
+func isSafeToRepeat(m command.MessageToRun) bool {
+	return slices.Contains([]model.RunMessageKind{model.RunCancel, model.RunDrain, model.RunPause, model.RunResume}, m.Message.Kind)
 }
 
-// proposeCancelsInChunks splits a transition that stops too many jobs and child runs for one log
-// entry. It removes the cancellations from the transition and proposes them first, in small
-// entries. It returns false if a proposal fails or the log is overloaded.
-//
-// The leader may change after the cancellations are committed but before the transition is. This is
-// harmless. The message that caused the transition is still in the run's inbox, ahead of the
-// results of the cancellations. The new leader therefore processes that message first.
-func (t *leaderTerm) proposeCancelsInChunks(ctx context.Context, x *transition) bool {
-	c := x.command
-	var chunks [][]command.Item
+// stopRequestChunks returns the stop requests of x as separate commands, and the size of the rows that they rewrite.
+func (t *leaderTerm) stopRequestChunks(ctx context.Context, x *transition) (chunks [][]command.Item, totalBytes int) {
+	var chunk []command.Item
 	chunkBytes := 0
 	add := func(c command.Command, rowBytes int) {
-		if n := len(chunks); n == 0 || len(chunks[n-1]) >= maxCancelsPerEntry && chunkBytes+rowBytes > maxBatchBytes {
-			chunks, chunkBytes = append(chunks, nil), 0
+		if len(chunk) == maxRunsPerBatch || len(chunk) >= maxCancelsPerEntry && chunkBytes+rowBytes > maxBatchBytes {
+			chunks, chunk, chunkBytes = append(chunks, chunk), nil, 0
 		}
-		last := &chunks[len(chunks)-1]
-		*last = append(*last, command.Item{Namespace: x.runBefore.Namespace, Command: c})
-		chunkBytes += max(rowBytes, maxBatchBytes/maxRunsPerBatch) // the minimum limits the number of items
+		chunk = append(chunk, command.Item{Namespace: x.runBefore.Namespace, Command: c})
+		chunkBytes, totalBytes = chunkBytes+rowBytes, totalBytes+rowBytes
 	}
-	for _, id := range c.JobsToCancel {
-		add(&command.Cancel{Job: id, Reason: fmt.Sprintf("run %d is stopping", c.Run)}, t.jobRowBytes(ctx, id))
+	for _, id := range x.command.JobsToCancel {
+		j, _ := t.Machine.Job(ctx, id) // a row that cannot be read counts as empty
+		add(&command.Cancel{Job: id, Reason: fmt.Sprintf("run %d is stopping", x.command.Run)}, cmp.Or(j, new(model.Job)).Msgsize())
 	}
-	c.JobsToCancel = nil
-	c.MessagesToRuns = slices.DeleteFunc(c.MessagesToRuns, func(s command.MessageToRun) bool {
-		// Move a message out of the transition and propose it early only if it is safe to send
-		// twice. Messages of the other kinds stay in the transition.
-		repeatable := slices.Contains([]model.RunMessageKind{model.RunCancel, model.RunDrain, model.RunPause, model.RunResume}, s.Message.Kind)
-		if repeatable {
-			add(&command.SendRunMessage{Run: s.Run, Message: s.Message}, t.runRowBytes(ctx, s.Run))
-		}
-		return repeatable
-	})
-	for _, chunk := range chunks {
-		for part := range slices.Chunk(chunk, maxRunsPerBatch) {
-			results, err := t.Propose(ctx, part...)
-			// Give up only if the proposal failed or the log is overloaded. Ignore any other rejection,
-			// because it means that the job or child run has already ended.
-			if err != nil || slices.ContainsFunc(results, func(r command.Result) bool { return r.Err != nil && r.Err.Kind == job.Overloaded }) {
-				return false
-			}
+	for _, m := range x.command.MessagesToRuns {
+		if isSafeToRepeat(m) {
+			r, _ := t.Machine.WorkflowRun(ctx, m.Run)
+			add(&command.SendRunMessage{Run: m.Run, Message: m.Message}, cmp.Or(r, new(model.Run)).Msgsize())
 		}
 	}
-	return true
+	return append(chunks, chunk), totalBytes
+}
+
+// maxStarts returns how many jobs and child runs the next transition of r may start. That is one if r's chain is
+// full, because one rejection is enough to end a loop.
+func (t *leaderTerm) maxStarts(r *model.Run) int {
+	if r.Chain != nil {
+		if root := t.Machine.RunInMemory(r.Chain.Root); root != nil && isFull(root.ChainTotals) {
+			return 1
+		}
+	}
+	return workflow.MaxStartsPerTransition
+}
+
+func isFull(c *model.ChainTotals) bool {
+	return c != nil && (c.OpenRuns >= job.MaxChainOpenRuns || c.OpenSteps+workflow.MaxSteps > job.MaxChainOpenSteps)
 }

@@ -43,12 +43,12 @@ func TestSmallTransitionsOfLargeRunsAreSplit(t *testing.T) {
 		if err != nil {
 			h.t.Fatal(err)
 		}
-		shard := newShard()
+		shard := newRunQueue()
 		for range maxBatchRunRowBytes/size + 5 {
 			shard.enqueue("", h.MustApply(&command.StartRun{Spec: *spec})[0].Job)
 		}
 		leading := &leaderTerm{Service: h.service, log: h.service.Log}
-		if batch, _ := leading.nextTransitionBatch(h.t.Context(), shard, nil); len(batch) != maxBatchRunRowBytes/size+1 {
+		if batch, _ := leading.planBatch(h.t.Context(), shard); len(batch) != maxBatchRunRowBytes/size+1 {
 			h.t.Errorf("the batch has %d transitions, want %d", len(batch), maxBatchRunRowBytes/size+1)
 		}
 	})

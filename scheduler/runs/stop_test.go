@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -166,61 +165,6 @@ func TestDescendantsStartNothingAfterAnAncestorIsPaused(t *testing.T) {
 	}
 }
 
-func TestLargeCancellationDoesNotBlockItsShard(t *testing.T) {
-	source := `{workflow: w, steps: [{foreach: "${{ range(90) }}", limit: 90, job: a, with: "` + strings.Repeat("x", 100<<10) + `"}]}`
-	runTestOnce(t, source, false, func(h *harness) {
-		h.restartWith(func(c *Config) {
-			c.Propose = func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-				if items[0].Command.Kind() == command.KindCancel {
-					time.Sleep(time.Minute)
-				}
-				return h.Propose(ctx, items...)
-			}
-		})
-		h.setWorkflow("other", "steps: [{log: a}]")
-		id := h.startRun("{}")
-		synctest.Wait()
-		h.sendRunMessage(id, model.RunCancel, "")
-		for range numShards { // consecutive IDs cover all shards
-			h.wantStateSoon(h.startRunOfWorkflow("other"), job.RunCompleted)
-		}
-		if n := h.dispatchPendingJobs(); n != 0 {
-			h.t.Errorf("%d jobs were dispatched during the cancellation, want 0", n)
-		}
-		time.Sleep(10 * time.Minute)
-		h.wantStateSoon(id, job.RunCancelled)
-	})
-}
-
-func TestLargeAbortDoesNotBlockItsShard(t *testing.T) {
-	source := `{workflow: w, steps: [{foreach: "${{ range(90) }}", limit: 90, job: a, with: "` + strings.Repeat("x", 100<<10) + `"}]}`
-	runTestOnce(t, source, false, func(h *harness) {
-		h.setWorkflow("other", "steps: [{log: a}]")
-		id := h.startRun("{}")
-		synctest.Wait()
-		h.restartWith(func(c *Config) {
-			c.Propose = func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
-				switch x := items[0].Command.(type) {
-				case *command.Cancel:
-					time.Sleep(time.Minute)
-				case *command.AdvanceRun:
-					if x.Run == id && !x.Transition.RunEnded {
-						return []command.Result{{Err: errTransitionTooLarge}}, nil
-					}
-				}
-				return h.Propose(ctx, items...)
-			}
-		})
-		h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunSignal, Name: "s"}})
-		synctest.Wait()
-		for range numShards { // consecutive IDs cover all shards
-			h.wantStateSoon(h.startRunOfWorkflow("other"), job.RunCompleted)
-		}
-		time.Sleep(10 * time.Minute)
-		h.wantStateSoon(id, job.RunFailed)
-	})
-}
-
 func TestNoJobStartsWhileALargeLoopIsCancelled(t *testing.T) {
 	testenv.RequireLong(t, "starts 5,000 iterations")
 	const source = `{workflow: w, steps: [{foreach: "${{ range(5000) }}", limit: 5000, steps: [{job: a}, {job: b}]}], finally: [{job: cleanup}]}`
@@ -250,10 +194,15 @@ func TestNoJobStartsWhileALargeLoopIsCancelled(t *testing.T) {
 
 // delayTransitions makes the shard skip a run for d.
 func (h *harness) delayTransitions(id job.ID, d time.Duration) {
-	s := h.service.activeTerm.Load().shardOf(id)
-	s.startSplitting(id)
+	q := h.service.activeTerm.Load().shardOf(id)
+	synctest.Wait()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.queuedIDs[id] = struct{}{} // the run appears to be queued already
 	time.AfterFunc(d, func() {
-		s.finishSplitting(id)
-		s.enqueue("", id)
+		q.mu.Lock()
+		delete(q.queuedIDs, id)
+		q.mu.Unlock()
+		q.enqueue("", id)
 	})
 }

@@ -152,7 +152,7 @@ func (w *targetWatch) releaseWaiting(e *runEnv, r *model.Rollout) (items []comma
 	for _, target := range connected {
 		if !deferred[w.agentOf(target)] {
 			m := model.RunMessage{Kind: model.RunTargetOnline, Step: a.step, Item: target.Item, AttemptID: a.attempt}
-			items = append(items, command.Item{Namespace: a.namespace, Command: &command.SendRunMessage{Run: a.run, Message: m}})
+			items = append(items, messageTo(a.namespace, a.run, m))
 		}
 	}
 	return items

@@ -38,17 +38,6 @@ func (t *leaderTerm) triggeredRunTraceparent(ctx context.Context, e *model.Event
 	return t.Tracer.Sample(traceparent.Sanitize(parent), workflowName)
 }
 
-// setActionTraceparent makes the request of a call or notify step a child of the step's span.
-func (t *leaderTerm) setActionTraceparent(r *model.Run, step string, a *workflow.RenderedAction) {
-	switch {
-	case a == nil:
-	case a.Call != nil:
-		a.Call.Traceparent = t.Tracer.StepTraceparent(r, step)
-	case a.Notify != nil:
-		a.Notify.Traceparent = t.Tracer.StepTraceparent(r, step)
-	}
-}
-
 // sendTracedNotification calls sendNotification in a span. The span omits the URL, which is often a secret.
 func (t *leaderTerm) sendTracedNotification(ctx context.Context, a *leaderAction, n *workflow.NotifyRequest) (job.JSON, *job.RunError) {
 	parent, endSpan := t.Tracer.StartRequest(n.Traceparent, "notify", a.namespace)

@@ -194,12 +194,8 @@ func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 // proposeIdempotent proposes idempotent items repeatedly, until each is applied or rejected with a
 // non-transient error. It returns false if ctx is done first.
 func (t *leaderTerm) proposeIdempotent(ctx context.Context, items ...command.Item) ([]command.Result, bool) {
-	transient := func(r command.Result) bool {
-		// Waiting for one namespace's quota would hold up the triggers of all namespaces.
-		return r.Err != nil && r.Err.Code != job.CodeQuotaExceeded && (r.Err.Kind == job.Overloaded || r.Err.Kind == job.Unavailable)
-	}
 	for len(items) > 0 {
-		if results, err := t.Propose(ctx, items...); err == nil && !slices.ContainsFunc(results, transient) {
+		if results, err := t.Propose(ctx, items...); err == nil && !slices.ContainsFunc(results, isTransientRejection) {
 			return results, true
 		}
 		if !ctxutil.Sleep(ctx, triggerRetryDelay) {
@@ -368,4 +364,13 @@ func (d *DefinitionCache) TriggeredRunSpec(ctx context.Context, namespace, name 
 	}
 	spec.ExternalInput = spec.RunAs != "" && (of.Event != nil || of.Webhook.SecretName != "")
 	return spec, nil
+}
+
+// isTransientRejection reports whether a command should be proposed again. Waiting for one namespace's quota would
+// hold up all namespaces.
+func isTransientRejection(r command.Result) bool {
+	if r.Err == nil || r.Err.Code == job.CodeQuotaExceeded {
+		return false
+	}
+	return r.Err.Kind == job.Overloaded || r.Err.Kind == job.Unavailable
 }

@@ -86,25 +86,12 @@ func (q *wakeupQueue) popDue(now job.Time) (due query.DueRun, wait time.Duration
 	return heap.Pop(&q.heap).(query.DueRun), 0 //nolint:forcetypeassert // the heap holds only DueRun values
 }
 
-// enqueueRunAfterDelay enqueues a run after runRetryDelay. It uses a monotonic timer, so changes to
-// the wall clock do not affect the delay.
-func (t *leaderTerm) enqueueRunAfterDelay(namespace string, id job.ID) {
-	time.AfterFunc(runRetryDelay, func() { t.enqueueRunInNamespace(namespace, id) })
-}
-
-// pollHeldRun schedules another look at a run that is due but cannot advance. The wake-up time is a whole
-// second, so that repeated calls lead to a single poll.
-func (t *leaderTerm) pollHeldRun(r *model.Run, now job.Time) {
-	const interval = job.Time(job.Second)
-	t.wakeups.schedule(now-now%interval+interval, now, r.Namespace, r.ID)
-}
-
 // wakeupLoop enqueues each run when its wake-up time arrives.
 func (t *leaderTerm) wakeupLoop(ctx context.Context, _ uint64) error {
 	for {
 		due, wait := t.wakeups.popDue(t.wallNow())
 		if due.ID != 0 {
-			t.enqueueRunInNamespace(due.Namespace, due.ID)
+			t.enqueue(due.Namespace, due.ID)
 			continue
 		}
 		timer := time.NewTimer(wait)
@@ -157,7 +144,7 @@ func (t *leaderTerm) loadWakeups(ctx context.Context, after *query.DueRun, horiz
 		now := t.wallNow()
 		for _, r := range list {
 			if r.WakeAt <= now {
-				t.enqueueRunInNamespace(r.Namespace, r.ID)
+				t.enqueue(r.Namespace, r.ID)
 			} else {
 				t.wakeups.schedule(r.WakeAt, now, r.Namespace, r.ID)
 			}

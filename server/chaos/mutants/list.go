@@ -108,7 +108,7 @@ func (p *Proposer) encodeEntry(`},
 	{
 		name: "step", removedSafeguard: "the third transition of a run submits its jobs twice",
 		detectingInvariants: "21", chaosFaults: "agent-kill", chaosRunDuration: "8s",
-		sourceEdits: []sourceEdit{{"scheduler/runs/transition.go", `for i := range change.RunsToStart {`, `if MUTATED && r.TransitionCount == 2 { c.JobsToSubmit = append(c.JobsToSubmit, c.JobsToSubmit...) }; for i := range change.RunsToStart {`}},
+		sourceEdits: []sourceEdit{{"scheduler/runs/command.go", `for i := range change.RunsToStart {`, `if MUTATED && e.run.TransitionCount == 2 { c.JobsToSubmit = append(c.JobsToSubmit, c.JobsToSubmit...) }; for i := range change.RunsToStart {`}},
 	},
 	{
 		name: "turn", removedSafeguard: "apply accepts a stale transition of a run",

@@ -1,0 +1,183 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/admission"
+)
+
+// buildTransition turns the engine's result into the command that commits it.
+func (t *leaderTerm) buildTransition(e *runEnv, change *workflow.Transition) *transition {
+	r := e.run
+	c := &command.AdvanceRun{Run: r.ID, ExpectedTransitionCount: r.TransitionCount, Transition: change.RunTransition, Events: change.Events}
+	x := &transition{runBefore: r, runAfter: model.ApplyTransition(r, &c.Transition), command: c}
+	fits := t.addStarts(e, x, change)
+	for _, reopen := range change.RunsToReopen {
+		of := &job.StepRef{Run: r.ID, Step: reopen.Step, Item: reopen.Item}
+		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: reopen.Run, Message: t.reopenMessage(x.runAfter, reopen.Step, reopen.MessageKind), NewParentStep: of})
+	}
+	for i := range change.Messages {
+		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: change.Messages[i].Run, Message: change.Messages[i].Message})
+	}
+	t.addControlMessages(c, change, e)
+	if x.outcome = e.outcome(); x.outcome == ready && (!fits || c.Msgsize() > maxTransitionBytes) {
+		x.outcome = oversized
+	}
+	return x
+}
+
+// addStarts admits the jobs and child runs of a change, and adds them to x. One that is rejected fails its step.
+// addStarts stops and returns false if there are several and they are too large or too costly for one transition.
+func (t *leaderTerm) addStarts(e *runEnv, x *transition, change *workflow.Transition) bool {
+	c, size, work := x.command, 0, budget.Unlimited()
+	endStep := func(step string, item int64, failure *job.RunError) {
+		m := model.RunMessage{Kind: model.RunStepEnded, Step: step, Item: item, State: job.StepCompleted}
+		if failure != nil {
+			failure.Step, failure.Item = step, item
+			m.State, m.Error = job.StepFailed, workflow.TruncateError(failure)
+		}
+		c.StepEndedMessages = append(c.StepEndedMessages, m)
+	}
+	isOverBudget := func() bool {
+		return len(change.JobsToSubmit)+len(change.RunsToStart) > 1 && (size > maxStartBytesPerTransition || work.Used() > maxAdmissionCost)
+	}
+	for _, j := range change.JobsToSubmit {
+		if submit, failure := t.admitStepJob(e, j, work); submit == nil {
+			endStep(j.Step, j.Item, failure)
+		} else {
+			submit.RunStep = &job.StepRef{Run: c.Run, Step: j.Step, Item: j.Item}
+			submit.Spec.RestoresAgent, submit.Spec.Traceparent = j.RestoresAgent, t.stepJobTraceparent(x.runAfter, j.Step, &submit.Spec)
+			c.JobsToSubmit, size = append(c.JobsToSubmit, *submit), size+submit.Msgsize()
+		}
+		if isOverBudget() {
+			return false
+		}
+	}
+	for i := range change.RunsToStart {
+		child := &change.RunsToStart[i]
+		if child.LoopBodyStepID == "" && !e.mayBlock() { // the child's definition must be parsed, and its input validated
+			return false
+		}
+		spec, failure := t.childRunSpec(e.ctx, e.run, child, work)
+		if failure == nil {
+			failure = cmp.Or(checkKeyNotHeldByAncestor(e, spec), checkStaysWithinLock(e, spec))
+		}
+		if failure == nil {
+			spec.Traceparent = t.Tracer.StepTraceparent(x.runAfter, child.Step)
+			c.RunsToStart, size = append(c.RunsToStart, *spec), size+spec.Msgsize()
+		}
+		if failure != nil || child.Detached {
+			endStep(child.Step, child.Item, failure)
+		}
+		if isOverBudget() {
+			return false
+		}
+	}
+	return true
+}
+
+// startCount returns the number of jobs and child runs that x starts.
+func (x *transition) startCount() int {
+	return len(x.command.JobsToSubmit) + len(x.command.RunsToStart)
+}
+
+// admitStepJob returns the command that submits a step's job, or the error that fails the step. PrepareEntry
+// cannot evaluate schemas, expressions or selectors, so it leaves a job that needs them to the shard.
+func (t *leaderTerm) admitStepJob(e *runEnv, j workflow.StepJob, work *budget.Budget) (c *command.Submit, failure *job.RunError) {
+	r := e.run
+	by := access.Resolve(t.Machine, r.RunAs)
+	if e.isInline() {
+		if c = t.Admitter.AdmitSimpleJob(by, r.Namespace, j.Template, e.now); c == nil || t.Machine.CheckResidentMemory(&command.Item{Namespace: r.Namespace, Command: c}) != nil {
+			e.obstacle = leftToShard
+			return nil, new(job.RunError)
+		}
+	} else {
+		var rejection *admission.Rejection
+		if c, rejection = t.Admitter.WithoutBuiltinPayloads().WithBudget(work).AdmitJob(by, r.Namespace, j.Template, e.now); rejection != nil {
+			return nil, cmp.Or(deniedRunError(explainDenial(rejection.Denied, stepDeniedMessage)), &job.RunError{Kind: "invalid", Message: rejection.Error()})
+		}
+	}
+	if j.Computed {
+		if denied := t.checkInputAuthors(r, func(p access.Principal) *job.Error { return t.checkComputedJob(p, r.Namespace, &c.Spec) }); denied != nil {
+			return nil, deniedRunError(denied)
+		}
+	}
+	return c, nil
+}
+
+// childRunSpec returns the spec of the child run that c describes. The parent run is r.
+func (t *leaderTerm) childRunSpec(ctx context.Context, r *model.Run, c *workflow.ChildRun, work *budget.Budget) (*model.RunSpec, *job.RunError) {
+	spec := &model.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: c.LoopBodyStepID, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Retention: r.Retention, Agent: c.Agent, Fanout: c.Fanout}
+	spec.InCompensation = r.InCompensation || strings.HasPrefix(c.Step, job.CompensationPrefix)
+	if c.Detached {
+		spec.Depth, spec.Cause = 1, model.RunCause{Kind: "run", Name: c.Step, ID: r.ID.String()}
+	} else {
+		spec.Parent = &job.StepRef{Run: r.ID, Step: c.Step, Item: c.Item}
+	}
+	if c.LoopBodyStepID != "" {
+		spec.Depth, spec.StepCount, spec.LoopIndex, spec.EventCursor = r.Depth, c.BodyStepCount, c.LoopIndex, c.EventCursor
+		spec.ConcurrencyKey, spec.RunAs = c.Lock, r.RunAs
+		inheritInputAuthors(spec, r)
+		return spec, nil
+	}
+	resolved, err := t.Definitions.NewRunSpecWithin(ctx, r.Namespace, c.Workflow, c.Version, c.Input, work)
+	if err != nil {
+		return nil, &job.RunError{Kind: "run", Message: err.Error()}
+	}
+	spec.Workflow, spec.Version, spec.Input, spec.ConcurrencyKey, spec.Retention = resolved.Workflow, resolved.Version, resolved.Input, resolved.ConcurrencyKey, resolved.Retention
+	spec.StepCount, spec.RunAs = resolved.StepCount, resolved.RunAs
+	inheritInputAuthors(spec, r)
+	if slices.Contains(resolved.Tags, api.RolloutTag) && !slices.Contains(spec.Tags, api.RolloutTag) {
+		spec.Tags = append(slices.Clip(spec.Tags), api.RolloutTag)
+	}
+	return spec, nil
+}
+
+// addControlMessages adds the transition's cancellations to c, and its pause or resume message for
+// child runs.
+func (t *leaderTerm) addControlMessages(c *command.AdvanceRun, change *workflow.Transition, env *runEnv) {
+	for i := range change.Cancellations {
+		t.addCancellation(c, &change.Cancellations[i], env)
+	}
+	if change.MessageForChildRuns == 0 {
+		return
+	}
+	reason := "" // do not pass on the user's reason, because every descendant would store a copy
+	if change.MessageForChildRuns == model.RunPause {
+		reason = fmt.Sprintf("run %d was paused", c.Run)
+	}
+	for _, id := range env.runningChildRunIDs() {
+		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: id, Message: model.RunMessage{Kind: change.MessageForChildRuns, Run: c.Run, Text: reason}})
+	}
+}
+
+// addCancellation adds the cancellation of a step's job or child run to c. For a loop, it cancels
+// all running items.
+func (t *leaderTerm) addCancellation(c *command.AdvanceRun, x *workflow.Cancellation, e *runEnv) {
+	add := func(id, run job.ID) {
+		if id != 0 {
+			c.JobsToCancel = append(c.JobsToCancel, id)
+		}
+		if run != 0 {
+			c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: run, Message: model.RunMessage{Kind: x.MessageKind, Run: c.Run, Text: x.Reason, Terminate: x.Terminate}})
+		}
+	}
+	if x.Job != 0 || x.Run != 0 {
+		add(x.Job, x.Run)
+		return
+	}
+	for _, item := range e.runningItems(x.Step) {
+		add(item.Job, item.Child)
+	}
+}

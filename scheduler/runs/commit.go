@@ -1,0 +1,151 @@
+package runs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/leader"
+)
+
+// commit proposes transitions, and handles the result of each. It returns false if a proposal fails.
+func (t *leaderTerm) commit(ctx context.Context, batch []*transition) bool {
+	if len(batch) == 0 {
+		return true
+	}
+	items := make([]command.Item, len(batch))
+	for i, x := range batch {
+		if items[i] = x.commandItem(); !t.proposeLargeStops(ctx, x) {
+			return false
+		}
+	}
+	results, err := t.Propose(ctx, items...)
+	if err != nil {
+		return false
+	}
+	var aborts []*transition
+	for i, x := range batch {
+		switch e, r := results[i].Err, x.runBefore; {
+		case e == nil:
+			t.afterCommit(ctx, x)
+		case e.Code == "run_advanced", e.Code == "run_not_found", e.Code == "workflow_not_found":
+			t.enqueue(r.Namespace, r.ID) // the transition was stale, so compute it again
+		case leader.IsPermanent(e) && x.abortCause == nil:
+			if abort := t.planAbort(ctx, r, e); abort.outcome == ready {
+				aborts = append(aborts, abort)
+				break
+			}
+			fallthrough
+		default:
+			t.retryLater(ctx, queuedRun{r.Namespace, r.ID}, e)
+		}
+	}
+	return t.commit(ctx, aborts)
+}
+
+// afterCommit follows up on a transition that a shard has committed.
+func (t *leaderTerm) afterCommit(ctx context.Context, x *transition) {
+	if hasStopRequest(x.runBefore) { // otherwise, keep the record of a request that has just arrived
+		t.handOverStopRequest(x)
+	}
+	t.metrics.transitions.Inc()
+	t.Tracer.RecordTransition(x.runBefore, x.runAfter, t.wallNow())
+	t.reportTransitionFailures(ctx, x)
+	r := x.runAfter
+	if t.watchRun(ctx, r, r.WakeAt); len(r.Inbox) > 0 {
+		t.enqueue(r.Namespace, r.ID)
+	}
+}
+
+// watchRun arranges everything that a run waits for: its wake-up, admission, actions and events. It is idempotent.
+// Only the run's shard may call it, so that an older state never replaces a newer one.
+func (t *leaderTerm) watchRun(ctx context.Context, r *model.Run, wakeAt job.Time) {
+	if wakeAt != 0 {
+		t.wakeups.schedule(wakeAt, t.wallNow(), r.Namespace, r.ID)
+	}
+	if isReopenedAndPending(r) {
+		t.concurrencyRechecks.add(concurrencyKeyOf(r), true)
+	}
+	var want []workflow.LeaderAction
+	if r.NeedsLeader {
+		stored, d, err := t.loadRun(ctx, r.ID) // only the stored row has the log index at which each wait started
+		if err != nil {
+			t.retryLater(ctx, queuedRun{r.Namespace, r.ID}, ignoreNotFound(err))
+			return
+		}
+		r, want = stored, d.EngineActions(stored, t.newEnv(ctx, stored))
+	}
+	t.eventWaits.setRunWaits(r, want)
+	t.actions.reconcile(r, want)
+	if r.PausedAt == 0 {
+		t.actions.requeueHeld(r.ID)
+	}
+}
+
+// takeOverRuns watches the runs whose actions and event waits the previous leader was serving. Call it before the
+// shards start.
+func (t *leaderTerm) takeOverRuns(ctx context.Context) error {
+	ids, err := t.Machine.Query().RunIDsWithLeaderActions(ctx)
+	for _, id := range ids {
+		switch r, _, err := t.loadRun(ctx, id); {
+		case err == nil:
+			t.watchRun(ctx, r, 0)
+		case r != nil:
+			t.enqueue(r.Namespace, id) // the shard reads the definition again, or aborts the run
+		case ignoreNotFound(err) != nil:
+			return err
+		}
+	}
+	return err
+}
+
+// retryLater logs err, unless it is nil, and plans the run again after runRetryDelay.
+func (t *leaderTerm) retryLater(ctx context.Context, run queuedRun, err error) {
+	time.AfterFunc(runRetryDelay, func() { t.enqueue(run.namespace, run.id) })
+	switch e, _ := errors.AsType[*job.Error](err); {
+	case err == nil || ctx.Err() != nil:
+	case e == nil || e.Code != job.CodeQuotaExceeded:
+		t.log.ErrorContext(ctx, "failed to advance a run; retrying", obs.RunID(run.id), obs.Err(err))
+	default: // a quota can block any number of runs, so log only one per minute
+		if minute := time.Now().Unix() / 60; t.quotaLogMinute.Swap(minute) != minute {
+			t.log.WarnContext(ctx, "runs are waiting for a quota", obs.RunID(run.id), obs.Err(err))
+		}
+	}
+}
+
+// reportTransitionFailures looks in a committed transition for failures that matter to operators.
+// It logs them and counts them in metrics.
+func (t *leaderTerm) reportTransitionFailures(ctx context.Context, x *transition) {
+	if x.abortCause != nil && x.command.Transition.RunEnded {
+		t.metrics.abortedRuns.Inc()
+		level := slog.LevelError
+		if x.runBefore.State.Ended() && x.runAfter.Error.Kind == "definition" {
+			level = slog.LevelWarn // only a warning: a user may have retried or compensated a finished run whose workflow was deleted
+		}
+		t.log.Log(ctx, level, "run aborted", obs.RunID(x.runBefore.ID), obs.Workflow(x.runBefore.Workflow), obs.Reason(x.runAfter.Error.Message))
+	}
+	for i := range x.runBefore.Inbox[:x.command.Transition.ConsumedMessageCount] {
+		// Report a chain limit error only for the run that hit the limit. Skip messages from child
+		// runs, because each child has already reported its own error.
+		if m := &x.runBefore.Inbox[i]; cmp.Or(m.Run, m.Job) == 0 && m.Error != nil && m.Error.Kind == job.CodeChainLimit {
+			t.reportChainLimit(ctx, m.Error.Message)
+		}
+	}
+}
+
+// reportChainLimit logs that a workflow run was not started because of a chain limit, and
+// increments a metric. One chain can reach its limit thousands of times. To avoid flooding the log,
+// a message is logged only if it differs from the previous message.
+func (t *leaderTerm) reportChainLimit(ctx context.Context, message string) {
+	t.metrics.chainLimitRejections.Inc()
+	if last := t.lastChainLimitMessage.Swap(&message); last == nil || *last != message {
+		t.log.WarnContext(ctx, "run chain reached its limit", obs.Reason(message))
+	}
+}
