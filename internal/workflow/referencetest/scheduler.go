@@ -49,6 +49,8 @@ type timer struct {
 	// isUntil is set for the timer of an "until" step. If that timer runs out during a pause, it is
 	// overdue until the pause has ended and no task is ready.
 	isUntil, isInRace, overdue bool
+	// frame is the run or iteration of an "until" step.
+	frame *frame
 }
 
 func always() bool { return true }
@@ -94,10 +96,16 @@ func (s *scheduler) yield() {
 
 // yieldToTimers is like yield, but in some orders it also lets overdue timers fire first.
 func (s *scheduler) yieldToTimers() {
+	s.yield()
+	s.mayAwaitOverdueTimers(nil)
+}
+
+// mayAwaitOverdueTimers waits, in some orders, until the overdue timers outside the given frame have fired.
+func (s *scheduler) mayAwaitOverdueTimers(outside *frame) {
 	settled := func() bool {
-		return s.paused || !slices.ContainsFunc(s.timers, func(t *timer) bool { return t.overdue })
+		return s.paused || !slices.ContainsFunc(s.timers, func(t *timer) bool { return t.overdue && t.frame != outside })
 	}
-	if s.yield(); !settled() && s.inSomeOrders() {
+	if !settled() && s.inSomeOrders() {
 		s.await(settled)
 	}
 }

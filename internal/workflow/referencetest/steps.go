@@ -197,6 +197,7 @@ func (at execContext) runSteps(steps []*Step) result {
 		}
 		tasks = append(tasks, at.spawnWhen(ready, func() {
 			defer func() { finished[s.ID] = true }()
+			at.mayAwaitOverdueTimers(at.frame) // a pause ends in one run or iteration at a time
 			at := at
 			for _, id := range needs {
 				at.cursor = max(at.cursor, at.frame.find(id).cursor)
@@ -361,7 +362,7 @@ func (at execContext) runByKind(s *Step, rec *stepRecord, x *execution) result {
 			x.body = cmp.Or(x.body, &frame{parent: at.frame})
 			at.frame = x.body
 			at.yield()
-			defer at.yield()
+			defer at.yieldToTimers()
 		}
 		r := at.withChildScope().runSteps(s.Lists[rec.branch])
 		x.cursor = at.maxStepFeedPosition(s.Lists[rec.branch])
@@ -385,7 +386,7 @@ func (at execContext) runByKind(s *Step, rec *stepRecord, x *execution) result {
 			return stoppedResult
 		}
 	case "until":
-		t := &timer{left: s.Delay, isUntil: true, isInRace: at.current.raceDepth > 0}
+		t := &timer{left: s.Delay, isUntil: true, isInRace: at.current.raceDepth > 0, frame: at.frame}
 		due := at.startTimer(t)
 		// Outside a race, an overdue timer competes with nothing. It fires in any order when the pause ends.
 		at.await(func() bool { return !at.paused && (due() || t.overdue && !t.isInRace) || at.scope.stopped() })
