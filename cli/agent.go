@@ -144,6 +144,5 @@ func newAgentCmd(a *app) *cobra.Command {
 	flags.Var(flagtypes.ByteSize(&cfg.OutboxSize, 4<<10), "outbox-size", "maximum `size` of the local schedule ticks that the agent keeps in --outbox until it can report them (default 64MiB)")
 	flags.StringVar(&cfg.Outbox, "outbox", "", "`directory` in which the agent saves its local schedules and undelivered results, so that they survive a restart; requires --id")
 	logs.register(cmd, "info")
-	cmd.AddCommand(newAgentConformanceCmd(a))
 	return cmd
 }

@@ -14,7 +14,7 @@
 //
 // The packages in cli/internal provide formatting (output), exit codes (exit), flag values
 // (flagtypes) and server configuration (config), and implement the
-// larger commands (bench, conformance, demo, filecopy, top).
+// larger commands (bench, demo, filecopy, top).
 //
 // Script tests are in testdata/cli at the root of the repository. They run in virtual time, except
 // for those in the subdirectories process and long.

@@ -34,11 +34,11 @@ connection_cases=(
 )
 
 # conformance HANDLERS [FLAG...] runs the conformance suite with "functions" or "modules".
-conformance() { "$ORRERY_BINARY" agent conformance "${@:2}" -- node test/dist/conformance-agent.js "$1"; }
+conformance() { "$tmp/conformance" "${@:2}" -- node test/dist/conformance-agent.js "$1"; }
 
 check_conformance() {
 	local name flags=()
-	for name in $("$ORRERY_BINARY" agent conformance --list | grep '^[a-z]'); do
+	for name in $("$tmp/conformance" --list | grep '^[a-z]'); do
 		if [[ -n ${ORRERY_TEST_LONG-} || " ${connection_cases[*]} " != *" $name "* ]]; then flags+=(--case "$name"); fi
 	done
 	if ! { conformance functions && conformance modules "${flags[@]}"; } >"$tmp/cases"; then
@@ -54,6 +54,7 @@ check_conformance() {
 
 export ORRERY_TEST_CLUSTER_PLAN=$tmp/cluster-plan
 CGO_ENABLED=0 go build -trimpath -o "$ORRERY_TEST_CLUSTER_PLAN" scripts/cluster-plan.go
+CGO_ENABLED=0 go build -trimpath -o "$tmp/conformance" ./internal/cmd/conformance
 
 cd sdk/node
 npm ci --ignore-scripts --prefer-offline --no-audit --no-fund

@@ -23,6 +23,8 @@ if [[ -z ${ORRERY_BINARY:-} ]]; then
 fi
 export ORRERY_TEST_CLUSTER_PLAN=$tmp/cluster-plan
 CGO_ENABLED=0 go build -trimpath -o "$ORRERY_TEST_CLUSTER_PLAN" scripts/cluster-plan.go
+export ORRERY_TEST_CONFORMANCE=$tmp/conformance
+CGO_ENABLED=0 go build -trimpath -o "$ORRERY_TEST_CONFORMANCE" ./internal/cmd/conformance
 
 cd sdk/python
 # The tests start hundreds of interpreters. Without cached bytecode, each one compiles the SDK.

@@ -1,4 +1,4 @@
-// An agent for the conformance tests. To test it, run `orrery agent conformance -- node
+// An agent for the conformance tests. To test it, run `conformance -- node
 // test/dist/conformance-agent.js`. With the argument "modules", its handlers run in worker processes.
 import { Agent } from "orrery";
 

@@ -1,4 +1,4 @@
-"""An agent with the handlers that `orrery agent conformance` requires."""
+"""An agent with the handlers that the conformance suite requires."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Runs `orrery agent conformance`, which simulates a node and checks the agent's messages."""
+"""Runs the conformance suite, which simulates a node and checks the agent's messages."""
 
 from __future__ import annotations
 
@@ -8,7 +8,10 @@ import subprocess
 import sys
 import unittest
 
-from nodes import LONG, SDK, binary
+from nodes import LONG, ROOT, SDK
+
+_BUILT = os.environ.get("ORRERY_TEST_CONFORMANCE")
+_SUITE = [_BUILT] if _BUILT else ["go", "-C", str(ROOT), "run", "./internal/cmd/conformance"]
 
 # Conformance cases for features that the example agent does not implement.
 _UNSUPPORTED_CASES = {
@@ -28,7 +31,7 @@ _EXAMPLE_CASES = ["cancel", "connection-lost", "job", "lease-without-answers", "
 
 class ConformanceTest(unittest.TestCase):
     def check(self, program: str, *cases: str, **env: str) -> None:
-        command = [binary(), "agent", "conformance", "--json", "--verbose", *(f"--case={case}" for case in cases)]
+        command = [*_SUITE, "--json", "--verbose", *(f"--case={case}" for case in cases)]
         command += ["--", sys.executable, str(SDK / "tests" / program)]
         environment = {**os.environ, **env, "PYTHONPATH": f"{SDK}:{SDK / 'tests'}"}
         process = subprocess.run(command, env=environment, capture_output=True, text=True)
@@ -48,8 +51,8 @@ class ConformanceTest(unittest.TestCase):
         self.check("conformance_agent.py", *([] if LONG else _IN_PROCESS_CASES), ORRERY_TEST_ISOLATE="0")
 
     def test_example_agent_conforms_to_protocol(self) -> None:
-        listed = subprocess.run([binary(), "agent", "conformance", "--list", "--json"], capture_output=True, text=True)
-        names = [json.loads(line)["case"] for line in listed.stdout.splitlines()]
+        listed = subprocess.run([*_SUITE, "--list"], capture_output=True, text=True)
+        names = [line for line in listed.stdout.splitlines() if not line.startswith(" ")]
         supported = [name for name in names if name not in _UNSUPPORTED_CASES]
         self.check("conformance_example.py", *(supported if LONG else _EXAMPLE_CASES))
 

@@ -1,6 +1,6 @@
 //go:build long
 
-package conformance
+package main
 
 import (
 	"context"

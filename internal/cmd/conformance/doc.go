@@ -1,4 +1,4 @@
-// Package conformance implements `orrery agent conformance`, which tests an agent in any language
+// Conformance tests an agent in any language
 // against docs/reference/agent-protocol.md. It starts the agent's program and simulates two nodes
 // over real WebSockets.
 //
@@ -25,4 +25,4 @@
 //
 // The Python and Node.js SDKs must pass every case too; see scripts/sdk-python.sh and
 // scripts/sdk-node.sh.
-package conformance
+package main

@@ -1,4 +1,4 @@
-package conformance
+package main
 
 import (
 	"cmp"
@@ -39,8 +39,6 @@ type Result struct {
 	Passed     bool   `json:"passed"`
 	SkipReason string `json:"skipped,omitempty"`
 	*Violation
-	Elapsed time.Duration `json:"-"`
-	// ElapsedMillis is the Elapsed field converted to milliseconds, for the JSON output.
 	ElapsedMillis int64 `json:"duration_ms"`
 	// Transcript lists the messages and events of the case, with their times.
 	Transcript []string `json:"transcript,omitempty"`
@@ -134,8 +132,7 @@ func (cfg *Config) runCase(ctx context.Context, c *Case) (Result, error) {
 	for _, n := range run.nodes {
 		n.close()
 	}
-	r.Elapsed = time.Since(start)
-	r.ElapsedMillis, r.Transcript = r.Elapsed.Milliseconds(), run.transcript
+	r.ElapsedMillis, r.Transcript = time.Since(start).Milliseconds(), run.transcript
 	if skip, ok := errors.AsType[skipError](err); ok {
 		r.Passed, r.SkipReason = true, string(skip)
 		return r, nil
