@@ -38,11 +38,7 @@ test-long:
 test-mutants:
 	scripts/mutants.sh
 
-# Measure performance and update docs/internals/performance.md (about an hour).
-# Then print the cost of access control and tracing, and compare Orrery with other systems,
-# which needs micromamba and root.
-bench:
-	scripts/bench.sh
-	scripts/bench.sh --access 3
-	scripts/bench.sh --tracing 1
+# Measure the standard workloads. Then compare Orrery with other systems, which needs micromamba and root.
+bench: build
+	scripts/bench.sh ./orrery
 	scripts/peers.sh

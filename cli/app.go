@@ -74,21 +74,7 @@ func (a *app) newClient() (*client.Client, error) {
 }
 
 func (a *app) newClientWithToken(token string) (*client.Client, error) {
-	var reported atomic.Bool
-	c, err := client.New(client.Config{
-		Addrs: a.nodeAddrs(), Token: token, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure(), Namespace: a.activeNamespace(), UserAgent: "orrery/" + version(),
-		Dial: a.dial, Tracer: inheritedTrace(a.getenv("TRACEPARENT")),
-		OnStale: func(addr string) {
-			if a.staleReads.Add(1) == 1 {
-				a.out.StderrPrintf("warning: %s cannot catch up with a leader, so its data may be stale\n", addr)
-			}
-		},
-		OnThrottled: func(e *client.Error) {
-			if (e.Code == job.CodeQuotaExceeded || e.Code == "disk_low") && !a.out.JSONMode && !reported.Swap(true) {
-				a.out.StderrPrintf("%s; retrying\n", output.Sanitize(e.Detail))
-			}
-		},
-	})
+	c, err := client.New(a.clientConfig(token))
 	if err != nil {
 		return nil, exit.Usagef("%s", err)
 	}
@@ -213,4 +199,23 @@ func (a *app) lockConfigDir() (unlock func(), _ error) {
 		return nil, exit.Failuref("", "lock the configuration directory: %s", err)
 	}
 	return unlock, nil
+}
+
+func (a *app) clientConfig(token string) client.Config {
+	var reported atomic.Bool
+	return client.Config{
+		Addrs: a.nodeAddrs(), Token: token, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure(), Namespace: a.activeNamespace(), UserAgent: "orrery/" + version(),
+		Dial: a.dial, Tracer: inheritedTrace(a.getenv("TRACEPARENT")),
+		OnStale: func(addr string) {
+			if a.staleReads.Add(1) == 1 {
+				a.out.StderrPrintf("warning: %s cannot catch up with a leader, so its data may be stale\n", addr)
+			}
+		},
+		OnThrottled: func(e *client.Error) {
+			needsOperator := e.Code == job.CodeQuotaExceeded || e.Code == "disk_low"
+			if needsOperator && !a.out.JSONMode && !reported.Swap(true) {
+				a.out.StderrPrintf("%s; retrying\n", output.Sanitize(e.Detail))
+			}
+		},
+	}
 }

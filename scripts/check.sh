@@ -231,15 +231,11 @@ step_long_tracing() { use_binary && scripts/tracing.sh; }
 step_long_prometheus() { use_binary && scripts/prometheus.sh; }
 
 step_bench_tools() {
-	go vet -modfile=tools.mod scripts/perf/*.go
-	go test -modfile=tools.mod scripts/perf/*.go
 	go -C scripts/peers mod tidy -diff || fail "to fix: cd scripts/peers && go mod tidy"
 	go -C scripts/peers vet ./...
 	go -C scripts/peers test ./...
-	timeout --foreground -k 10 300 scripts/bench.sh --quick
-	timeout --foreground -k 10 300 scripts/bench.sh --quick --access 1
-	timeout --foreground -k 10 300 scripts/bench.sh --quick --tracing 1
-	timeout --foreground -k 10 300 scripts/bench.sh --quick --workloads --only noop,realistic
+	use_binary
+	ROUNDS=1 timeout --foreground -k 10 300 scripts/bench.sh "$ORRERY_BINARY" -- e2e --realistic --duration=1s
 }
 
 # steps_under HEADING prints the names in one of the lists at the top of this file.

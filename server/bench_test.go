@@ -187,3 +187,24 @@ func BenchmarkLogLines(b *testing.B) {
 	b.ReportMetric(float64(n)/time.Since(start).Seconds(), "lines/s")
 	b.ReportMetric(0, "ns/op")
 }
+
+// BenchmarkWorkflowRuns measures runs of three sequential no-op jobs, with 64 callers per CPU.
+func BenchmarkWorkflowRuns(b *testing.B) {
+	c, ctx := startBenchNodeAndAgent(b, 500, func(*agent.RawJob) {}), b.Context()
+	if _, err := c.PutWorkflow(ctx, "w", []byte("workflow: w\nsteps: [{job: noop}, {job: noop}, {job: noop}]"), client.Precondition{}); err != nil {
+		b.Fatal(err)
+	}
+	b.SetParallelism(64)
+	b.ResetTimer()
+	b.RunParallel(func(pb *testing.PB) {
+		for pb.Next() {
+			r, err := c.StartRun(ctx, "w", nil, client.RunOptions{})
+			if err == nil {
+				_, err = c.WaitRun(ctx, r.ID)
+			}
+			if err != nil {
+				b.Error(err)
+			}
+		}
+	})
+}

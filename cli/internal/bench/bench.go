@@ -1,319 +1,219 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
-	"crypto/tls"
-	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/trust"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// benchmark holds the state of one benchmark run.
+const (
+	jobType = "bench.noop"
+	// stallTimeout is how long the benchmark waits for an agent to connect or a job to finish.
+	stallTimeout = 30 * time.Second
+	pollInterval = 20 * time.Millisecond
+)
+
+// Config describes a benchmark. Run does not validate it.
+type Config struct {
+	Client client.Config
+
+	// Connections is the number of concurrent submitters. Without any, the agents are idle.
+	Connections int
+	// Batch is the number of jobs in each request. It must be at least 1.
+	Batch int
+	// Rate is the number of jobs per second in an open loop, or 0 for a closed loop.
+	Rate float64
+	// InFlight limits the unfinished jobs in a closed loop. Zero means no limit.
+	InFlight int
+	// Without Agents, only submission is measured.
+	Agents, Slots int
+
+	// The measured interval follows Warmup and lasts for Duration. If Jobs is set, it lasts from the
+	// first job to the last instead.
+	Warmup, Duration time.Duration
+	Jobs             int64
+
+	// These fields describe each job. Work is how long its handler sleeps.
+	PayloadBytes, ResultBytes int64
+	Keys, Progress            bool
+	LogLines                  int
+	Work                      time.Duration
+
+	// Keep leaves pending jobs in the queue, and gives finished jobs the cluster's default retention.
+	Keep bool
+}
+
+// retention returns how long the cluster keeps the finished jobs, or 0 for its default.
+func (c *Config) retention() time.Duration {
+	switch {
+	case c.Keep:
+		return 0
+	case c.Jobs > 0:
+		return 10 * time.Minute
+	}
+	return 2*(c.Warmup+c.Duration) + time.Minute
+}
+
 type benchmark struct {
-	cfg         Config
-	client      *client.Client
-	targetNodes []targetNode
-	// queueName is the queue that is created for the benchmark's jobs.
-	queueName string
-	startTime time.Time
+	Config
+	client *client.Client
+	http   *http.Client // for agents and metrics
+	queue  string
+	// epoch is the origin of the times in payloads.
+	epoch time.Time
 
-	counters         *counters
-	measuredInterval timeRange
-	inflightLimiter  *inflightLimiter
-	// All three latencies are measured from the time at which a job was scheduled to be submitted.
-	// They end at different points:
-	//   - ackLatency ends when the submission is acknowledged.
-	//   - handlerStartLatency ends when the handler starts.
-	//   - resultLatency ends when the result is recorded.
-	ackLatency, handlerStartLatency, resultLatency *latencyHistogram
+	// inFlight holds an element for each batch of unfinished jobs. It is nil if there is no limit.
+	inFlight chan struct{}
+	// claimed counts the jobs that submitters have taken on, and busy the nanoseconds that handlers have slept.
+	claimed, acknowledged, recorded, busy atomic.Int64
+	throttled, lostConnections            atomic.Int64
+	// stopped is set when the measured interval has ended.
+	stopped atomic.Bool
 
-	sampler *metricsSampler
-	// Tests replace the dial and sleep functions with fakes.
-	dial      func(context.Context, targetNode) (net.Conn, error)
-	sleep     func(time.Duration)
-	tlsConfig *tls.Config
-	// agents is nil until the agents are connected.
-	agents *agentPool
-	// These fields hold the CPU time that this process had used at the start and at the end of the
-	// measured interval.
-	ownCPUTimeAtStart, ownCPUTimeAtEnd time.Duration
-	idleAgentCost                      *IdleAgentCost
-	initialClusterState                clusterCountsSnapshot
-	currentStage                       atomic.Pointer[progressStage]
+	ackLatency, startLatency, resultLatency *histogram
+
+	agents sync.WaitGroup
 }
 
-// progressStage describes the current stage of a benchmark for progress reports.
-type progressStage struct {
-	name            string
-	startOffset     time.Duration
-	plannedDuration time.Duration
-	// completedCount returns the number of jobs or agents that the stage has processed.
-	completedCount func() int64
-}
-
-// ErrCountMismatch means that the cluster's job counts differ from the benchmark's own counts, so
-// the results are invalid.
-var ErrCountMismatch = errors.New("the cluster's job counts do not match the benchmark's")
-
-// verifyAndCleanupTimeout limits the total time for verification and cleanup, which run even after Ctrl-C.
-// Cleanup fails earlier if it makes no progress for jobStallTimeout.
-const verifyAndCleanupTimeout = 10 * time.Minute
-
-// Run runs a benchmark and returns its report. The report is nil if nothing was measured.
-//
-// If ctx is cancelled, Run still verifies the counts and cleans up. It then returns the context's
-// cause, together with a report that covers the time before the cancellation.
-//
-// If Run returns a report together with any other error, the numbers in the report are unreliable.
+// Run runs a benchmark. If ctx is cancelled during the measurement, Run still cleans up, and returns
+// the report so far together with the context's cause.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
 	b, err := newBenchmark(cfg)
 	if err != nil {
 		return nil, err
 	}
-	return b.run(ctx)
-}
-
-func (b *benchmark) run(ctx context.Context) (_ *Report, err error) {
-	if b.initialClusterState, err = b.fetchClusterState(ctx); err != nil {
+	defer b.http.CloseIdleConnections()
+	if _, err := b.client.Cluster(ctx); err != nil { // the client explains a wrong address or token
 		return nil, err
 	}
-	if err := b.checkConnectionLimits(); err != nil {
+	initial := b.sample(ctx)
+	if initial.err != nil {
+		return nil, initial.err
+	}
+	lifetime, stopAgents := context.WithCancel(context.WithoutCancel(ctx))
+	defer b.agents.Wait()
+	defer stopAgents()
+	if err := b.connectAgents(ctx, lifetime, b.Agents, b.Slots); err != nil {
 		return nil, err
 	}
-	backgroundCtx, end := context.WithCancel(context.WithoutCancel(ctx))
-	var background sync.WaitGroup
-	defer background.Wait()
-	defer end()
-	background.Go(func() { b.reportProgress(backgroundCtx) })
-	background.Go(func() { b.sampler.run(backgroundCtx, b.sampleInterval(), b.elapsed) })
-	return b.measureAndVerify(ctx)
+	first, last, err := b.measure(ctx)
+	if err := cmp.Or(err, b.finish(lifetime)); err != nil {
+		return nil, err
+	}
+	return b.report(initial, first, last), cmp.Or(context.Cause(ctx), first.err, last.err)
 }
 
 func newBenchmark(cfg Config) (*benchmark, error) {
-	cfg, err := cfg.validateWithDefaults()
-	if err != nil {
-		return nil, err
-	}
-	tlsConfig, err := trust.Config{CAFile: cfg.CAFile, Pins: cfg.TLSPins}.TLS()
+	tlsConfig, err := trust.Config{CAFile: cfg.Client.CAFile, Pins: cfg.Client.Pins}.TLS()
 	if err != nil {
 		return nil, err
 	}
 	b := &benchmark{
-		cfg: cfg, startTime: time.Now(), queueName: "bench-" + strings.ToLower(rand.Text()[:8]),
-		dial: cfg.newDialFunc(tlsConfig), sleep: sleepExactly,
-		tlsConfig: tlsConfig, counters: newCounters(), inflightLimiter: newInflightLimiter(cfg.MaxJobsInFlight),
-		ackLatency: newLatencyHistogram("request"), handlerStartLatency: newLatencyHistogram("start"), resultLatency: newLatencyHistogram("recorded"),
+		Config: cfg, queue: "bench-" + strings.ToLower(rand.Text()[:8]), epoch: time.Now(),
+		http:       trust.WithoutRedirects(&http.Client{Transport: &http.Transport{DialContext: cfg.Client.Dial, TLSClientConfig: tlsConfig}}),
+		ackLatency: newHistogram("request"), startLatency: newHistogram("start"), resultLatency: newHistogram("recorded"),
 	}
-	if b.client, err = client.New(client.Config{Addrs: cfg.Addrs, Dial: cfg.Dial, Token: cfg.Token, CAFile: cfg.CAFile, Pins: cfg.TLSPins, Insecure: cfg.Insecure, UserAgent: "orrery-bench"}); err != nil {
-		return nil, err
+	if cfg.InFlight > 0 && cfg.Rate == 0 {
+		b.inFlight = make(chan struct{}, max(1, cfg.InFlight/cfg.Batch))
 	}
-	for _, addr := range b.client.Addrs() {
-		t, err := newTargetNode(addr)
-		if err != nil {
-			return nil, err
+	b.Client.OnThrottled = func(*client.Error) { b.throttled.Add(1) }
+	b.client, err = client.New(b.Client)
+	return b, err
+}
+
+// measure applies the load, and returns a sample from each end of the measured interval.
+func (b *benchmark) measure(ctx context.Context) (first, last sample, err error) {
+	defer b.stopped.Store(true)
+	if b.Jobs > 0 {
+		first = b.sample(ctx)
+		if err = b.submit(ctx); err == nil && b.Agents > 0 {
+			b.awaitResults(ctx)
 		}
-		b.targetNodes = append(b.targetNodes, t)
+		return first, b.sample(ctx), err
 	}
-	b.sampler = newMetricsSampler(b.targetNodes, cfg.Token)
-	// This transport adds HTTP/2 to its TLS configuration, which the agents' transport cannot use.
-	b.sampler.httpClient.Transport = &http.Transport{DialContext: cfg.Dial, TLSClientConfig: tlsConfig.Clone(), ForceAttemptHTTP2: true}
-	return b, nil
+	ctx, stop := context.WithCancel(ctx)
+	var load sync.WaitGroup
+	load.Go(func() {
+		if err = b.submit(ctx); err != nil {
+			stop()
+		}
+	})
+	ctxutil.Sleep(ctx, b.Warmup)
+	first = b.sample(ctx)
+	for _, h := range b.histograms() {
+		h.reset()
+	}
+	ctxutil.Sleep(ctx, b.Duration-time.Since(first.at))
+	last = b.sample(ctx)
+	stop()
+	load.Wait()
+	return first, last, err
 }
 
-// elapsed returns the monotonic time since the benchmark started. All offsets in this package use
-// this clock.
-func (b *benchmark) elapsed() time.Duration { return time.Since(b.startTime) }
-
-// sampleInterval returns the time between metrics samples. The interval grows with the benchmark's
-// duration, so that a long benchmark takes only about 300 samples. That is few enough to plot.
-func (b *benchmark) sampleInterval() time.Duration {
-	// Sample less often in these two modes, because the cost of sampling would distort their
-	// results:
-	//   - ModeIdleAgents: on a node with thousands of sockets, one sample costs as much as 100
-	//     heartbeats.
-	//   - ModeLatency: sampling three nodes keeps two cores busy for 20 ms. One sample per second
-	//     would therefore dominate the p99 latency of an idle cluster.
-	if b.cfg.Mode == ModeIdleAgents || b.cfg.Mode == ModeLatency {
-		return max(10*time.Second, b.cfg.Duration/300)
+// awaitResults waits until every acknowledged job has a result, or the results stop arriving.
+func (b *benchmark) awaitResults(ctx context.Context) {
+	recorded, advanced := int64(0), time.Now()
+	for recorded < b.acknowledged.Load() && time.Since(advanced) < stallTimeout+b.Work && ctxutil.Sleep(ctx, pollInterval) {
+		if n := b.recorded.Load(); n > recorded {
+			recorded, advanced = n, time.Now()
+		}
 	}
-	return max(time.Second, b.cfg.Duration/300)
 }
 
-// measureAndVerify runs the measurement for the configured mode, verifies the counts and cleans up.
-func (b *benchmark) measureAndVerify(ctx context.Context) (*Report, error) {
-	var err error
-	switch b.cfg.Mode {
-	case ModeSubmit:
-		err = b.measureSubmit(ctx)
-	case ModeProcess:
-		err = b.measureBacklogProcessing(ctx)
-	case ModeEndToEnd, ModeLatency:
-		err = b.measureEndToEnd(ctx)
-	case ModeCalls:
-		err = b.measureCalls(ctx)
-	case ModeIdleAgents:
-		err = b.measureIdleAgents(ctx)
+// finish executes the remaining jobs, which is the fastest way to clear a large queue, and checks that
+// the cluster has every job that it acknowledged.
+func (b *benchmark) finish(ctx context.Context) error {
+	switch {
+	case b.acknowledged.Load() == 0:
+		return nil
+	case b.Agents == 0 && b.Keep:
+		return b.checkCount(ctx, job.Pending)
+	case b.Agents == 0:
+		if err := b.connectAgents(ctx, ctx, 4, 1000); err != nil {
+			return err
+		}
 	}
-	measured := err == nil || b.measuredInterval.length() > 0 && b.measuredInterval.length() < unboundedDuration || b.idleAgentCost != nil
-	rep := b.buildReport()
-	rep.Interrupted = ctx.Err() != nil
-	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), verifyAndCleanupTimeout)
+	b.awaitResults(ctx)
+	if !b.Keep && time.Since(b.epoch) > b.retention() {
+		return nil // the cluster has started to delete the jobs
+	}
+	return b.checkCount(ctx, job.Completed)
+}
+
+func (b *benchmark) checkCount(ctx context.Context, state job.State) error {
+	q, err := b.client.Queue(ctx, b.queue, true)
+	if want := b.acknowledged.Load(); err == nil && q.Counts[state] != want {
+		return fmt.Errorf("the cluster acknowledged %d jobs, but queue %s has %d that are %s", want, b.queue, q.Counts[state], state)
+	}
+	return err
+}
+
+// concurrently calls f(0) to f(n-1) on their own goroutines. It returns the first error, which also
+// cancels the other calls.
+func concurrently(ctx context.Context, n int, f func(ctx context.Context, i int) error) (first error) {
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	verifyErr := b.verifyCounts(cleanupCtx, rep, err == nil)
-	after, fetchErr := b.fetchClusterState(cleanupCtx)
-	cleanupErr := b.drainQueueAndDisconnect(cleanupCtx)
-	if fetchErr == nil {
-		rep.Caveats = append(rep.Caveats, b.initialClusterState.interferenceNotes(after, b.queueName)...)
+	var calls sync.WaitGroup
+	var once sync.Once
+	for i := range n {
+		calls.Go(func() {
+			if err := f(ctx, i); err != nil {
+				once.Do(func() { first = err })
+				cancel()
+			}
+		})
 	}
-	if ctx.Err() != nil {
-		// Errors caused by the interruption are expected, so report only the interruption.
-		err = context.Cause(ctx)
-	}
-	if err = errors.Join(err, verifyErr, cleanupErr); !measured {
-		return nil, err
-	}
-	return rep, err
-}
-
-// measureSubmit measures submission throughput without executing the jobs.
-func (b *benchmark) measureSubmit(ctx context.Context) error {
-	b.setStage("submitting", b.loadDuration(), b.counters.ackedJobs.Load)
-	return b.generateLoad(ctx)
-}
-
-// measureBacklogProcessing fills a paused queue and then measures how fast agents drain it.
-func (b *benchmark) measureBacklogProcessing(ctx context.Context) error {
-	if err := b.client.PauseQueue(ctx, b.queueName, "paused while orrery bench fills it"); err != nil {
-		return err
-	}
-	b.setStage("filling the queue", 0, b.counters.ackedJobs.Load)
-	err := b.generateLoad(ctx)
-	b.measuredInterval.set(0, 0) // filling the queue is not measured
-	if err != nil {
-		return err
-	}
-	if err := b.connectConfiguredAgents(ctx); err != nil {
-		return err
-	}
-	b.setStage("executing", 0, b.finishedJobCount)
-	b.counters.measuredRecordedResults.Store(0)
-	start := b.elapsed()
-	b.measuredInterval.set(start, start+unboundedDuration)
-	b.sampleAtIntervalBoundary(ctx, true)
-	if err := b.client.ResumeQueue(ctx, b.queueName); err != nil {
-		return err
-	}
-	err = b.waitForResults(ctx)
-	b.endMeasurement(ctx, max(b.lastResultOffset(), start))
-	return err
-}
-
-// measureEndToEnd submits and executes jobs concurrently. It implements both ModeEndToEnd and
-// ModeLatency. By default, ModeLatency keeps only one job in flight.
-func (b *benchmark) measureEndToEnd(ctx context.Context) error {
-	if err := b.connectConfiguredAgents(ctx); err != nil {
-		return err
-	}
-	b.setStage("submitting and executing", b.loadDuration(), b.finishedJobCount)
-	if err := b.generateLoad(ctx); err != nil {
-		return err
-	}
-	b.setStage("executing the remaining jobs", 0, b.finishedJobCount)
-	err := b.waitForResults(ctx)
-	if b.measuresUntilLastResult() {
-		b.endMeasurement(ctx, b.lastResultOffset())
-	}
-	return err
-}
-
-// lastResultOffset returns the time at which the latest result was recorded.
-func (b *benchmark) lastResultOffset() time.Duration {
-	return time.Duration(b.counters.lastResultOffsetNanos.Load())
-}
-
-func (b *benchmark) connectConfiguredAgents(ctx context.Context) (err error) {
-	b.setStage("connecting agents", 0, func() int64 { return 0 })
-	b.agents, err = b.connectAgents(ctx, agentPoolConfig{agentCount: b.cfg.AgentCount, slotsPerAgent: b.cfg.SlotsPerAgent, queue: b.queueName, idPrefix: b.queueName, connectConcurrency: 16})
-	return err
-}
-
-// loadDuration returns how long the benchmark generates load. It returns zero if the benchmark
-// submits a fixed number of jobs, because the duration is then unknown.
-func (b *benchmark) loadDuration() time.Duration {
-	if b.cfg.TotalJobs > 0 {
-		return 0
-	}
-	return b.cfg.Warmup + b.cfg.Duration
-}
-
-// sampleAtIntervalBoundary records the nodes' metrics and this process's CPU time at the start or
-// end of the measured interval.
-func (b *benchmark) sampleAtIntervalBoundary(ctx context.Context, isStart bool) {
-	samples := b.sampler.sampleAll(context.WithoutCancel(ctx), b.elapsed)
-	for i, n := range b.sampler.nodes {
-		n.setBoundarySample(samples[i], isStart)
-	}
-	if isStart {
-		b.ownCPUTimeAtStart = cpuTime()
-	} else {
-		b.ownCPUTimeAtEnd = cpuTime()
-	}
-}
-
-// setStage sets the stage that progress reports show.
-func (b *benchmark) setStage(name string, of time.Duration, done func() int64) {
-	b.currentStage.Store(&progressStage{name: name, startOffset: b.elapsed(), plannedDuration: of, completedCount: done})
-}
-
-// reportProgress calls Config.OnProgress once per second until ctx is done.
-func (b *benchmark) reportProgress(ctx context.Context) {
-	if b.cfg.OnProgress == nil {
-		return
-	}
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	var last *progressStage
-	var done int64
-	var at time.Duration
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		s := b.currentStage.Load()
-		if s == nil {
-			continue
-		}
-		if s != last {
-			last, done, at = s, 0, s.startOffset
-		}
-		now, n := b.elapsed(), s.completedCount()
-		p := Progress{Stage: s.name, StageElapsed: now - s.startOffset, StageDuration: s.plannedDuration, CompletedCount: n}
-		p.CompletedPerSecond = float64(n-done) / max(now-at, time.Millisecond).Seconds()
-		done, at = n, now
-		_, p.ErrorCount = b.counters.errorCounts()
-		main := b.ackLatency
-		if b.cfg.executesJobs() {
-			main = b.handlerStartLatency
-			p.OutstandingJobs = b.counters.ackedJobs.Load() - b.finishedJobCount()
-		}
-		p.P99Millis = main.summary().P99Millis
-		b.cfg.OnProgress(p)
-	}
-}
-
-// unlistedNodesNote returns a note for the benchmark report. The note warns that the resource usage
-// is incomplete, because the user did not give the address of every node.
-func unlistedNodesNote(named, servers int) string {
-	return fmt.Sprintf("the cluster has %d nodes, but addresses were given for only %d; the resource usage of the others is not included", servers, named)
+	calls.Wait()
+	return first
 }

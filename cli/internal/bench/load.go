@@ -2,142 +2,188 @@ package bench
 
 import (
 	"context"
+	"fmt"
+	"log/slog"
 	"math/rand/v2"
+	"slices"
+	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/workload"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// generateLoad sends requests until one of the following happens:
-//   - The measured interval ends.
-//   - cfg.TotalJobs jobs have been submitted.
-//   - ctx is done.
-//
-// It then waits for the requests in flight. It returns an error if ctx is done, or if the cluster
-// permanently rejects a request.
-func (b *benchmark) generateLoad(ctx context.Context) error {
-	inner, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
-	start := b.elapsed()
-	end := start + b.cfg.Warmup + b.cfg.Duration
-	b.measuredInterval.set(start+b.cfg.Warmup, end)
-	if b.cfg.TotalJobs > 0 && b.cfg.OpenLoopJobsPerSecond == 0 {
-		end = start + unboundedDuration
-		b.measuredInterval.set(start, end)
-	}
-	// Close the in-flight limiter when the measured interval ends. Workers block on the limiter
-	// until the results of earlier jobs are recorded. If the cluster stopped recording results, an
-	// open limiter would block the workers forever.
-	limited, cancel := context.WithTimeout(inner, end-start)
-	defer cancel()
-	defer b.inflightLimiter.closeWhenDone(limited)()
-	next := b.newClosedLoopTicketFunc(inner, end)
-	var pacerWG sync.WaitGroup
-	if b.cfg.OpenLoopJobsPerSecond > 0 {
-		p := newPacer(b.cfg.OpenLoopJobsPerSecond, b.cfg.BatchSize, b.elapsed, b.sleep)
-		pacerWG.Go(func() { p.run(inner, start, end) })
-		next = b.newOpenLoopTicketFunc(p, end)
-	}
-	var all, samplerWG sync.WaitGroup
-	samplerWG.Go(func() {
-		if ctxutil.Sleep(inner, time.Duration(b.measuredInterval.startNanos.Load())-b.elapsed()) {
-			b.sampleAtIntervalBoundary(inner, true)
-		}
-	})
-	for i := range b.cfg.Connections {
-		w := &loadWorker{bench: b, connIndex: i, seed: rand.Uint64(), targetNodeIndex: i % len(b.targetNodes), conn: rawHTTPConn{dial: b.dial}}
-		all.Go(func() {
-			defer w.conn.close()
-			for inner.Err() == nil {
-				t, ok := next()
-				if !ok {
-					return
-				}
-				if err := w.sendWithRetries(inner, t); err != nil {
-					fail(err)
-				}
+const (
+	// A payload is a JSON string that starts with its due time, in nanoseconds since the epoch.
+	timestampDigits = 16
+	// MinPayloadBytes is the size of a payload that holds only its due time.
+	MinPayloadBytes = timestampDigits + 2
+	// concurrentConnects is the number of agents that connect at the same time.
+	concurrentConnects = 64
+)
+
+// submit sends jobs until ctx is done or Config.Jobs have been sent. It finishes the requests in
+// flight, so that every job is counted.
+func (b *benchmark) submit(ctx context.Context) error {
+	start := time.Now()
+	return concurrently(ctx, b.Connections, func(ctx context.Context, i int) error {
+		cfg := b.Client
+		cfg.Addrs = b.addrsFor(i)
+		c, err := client.New(cfg) // a shared client would combine the submitters' requests
+		for err == nil {
+			n, due := b.nextRequest(ctx, start)
+			if n <= 0 || ctx.Err() != nil {
+				break
 			}
-		})
+			if err = b.send(context.WithoutCancel(ctx), c, n, due); err == nil {
+				b.acknowledged.Add(n)
+				b.ackLatency.add(time.Since(due))
+			}
+		}
+		return err
+	})
+}
+
+// addrsFor returns the nodes' addresses in the order in which submitter or agent i tries them.
+func (b *benchmark) addrsFor(i int) []string {
+	addrs := b.client.Addrs()
+	i %= len(addrs)
+	return slices.Concat(addrs[i:], addrs[:i])
+}
+
+// nextRequest waits until the next request may be sent. It returns the number of jobs to send, if any
+// remain, and the time from which their latency is measured.
+func (b *benchmark) nextRequest(ctx context.Context, start time.Time) (n int64, due time.Time) {
+	n = int64(b.Batch)
+	earlier := b.claimed.Add(n) - n
+	if b.Jobs > 0 {
+		n = min(n, b.Jobs-earlier)
 	}
-	all.Wait()
-	err := context.Cause(inner)
-	fail(nil)
-	pacerWG.Wait()
-	samplerWG.Wait()
-	if !b.measuresUntilLastResult() || err != nil {
-		b.endMeasurement(ctx, b.elapsed())
+	switch {
+	case n <= 0:
+	case b.Rate > 0:
+		due = start.Add(time.Duration(float64(earlier) / b.Rate * float64(time.Second)))
+		if time.Now().After(due) {
+			return n, due
+		}
+		ctxutil.Sleep(ctx, time.Until(due)) // the timer's error is not the cluster's latency
+	case b.inFlight != nil:
+		select {
+		case b.inFlight <- struct{}{}:
+		case <-ctx.Done():
+		}
 	}
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
+	return n, time.Now()
+}
+
+func (b *benchmark) send(ctx context.Context, c *client.Client, n int64, due time.Time) error {
+	content, timestamp := workload.New(rand.Uint64()), fmt.Sprintf("%0*d", timestampDigits, due.Sub(b.epoch))
+	jobs := make([]api.Submission, n)
+	for i := range jobs {
+		payload := job.JSON(content.JSON(int(b.PayloadBytes)))
+		copy(payload[1:], timestamp)
+		jobs[i] = api.Submission{Type: jobType, Queue: b.queue, Payload: payload, Retention: b.retention()}
+		if b.Keys {
+			jobs[i].IdempotencyKey = content.Key()
+		}
+	}
+	if b.Batch == 1 {
+		_, err := c.Submit(ctx, jobs[0])
+		return err
+	}
+	result, err := c.SubmitBatch(ctx, jobs, client.BatchOptions{})
+	if err == nil && result.Rejected > 0 {
+		return fmt.Errorf("the cluster rejected %d of %d jobs in a batch; use --batch 1 to see why", result.Rejected, n)
 	}
 	return err
 }
 
-// measuresUntilLastResult reports whether the measured interval lasts until the last result is
-// recorded.
-func (b *benchmark) measuresUntilLastResult() bool {
-	return b.cfg.executesJobs() && b.cfg.TotalJobs > 0 && b.cfg.OpenLoopJobsPerSecond == 0
-}
-
-// endMeasurement ends the measured interval at t, unless it has already ended, and takes the final
-// samples.
-func (b *benchmark) endMeasurement(ctx context.Context, t time.Duration) {
-	b.measuredInterval.endNoLaterThan(t)
-	b.sampleAtIntervalBoundary(ctx, false)
-}
-
-// unboundedDuration is longer than any benchmark. It is the length of an interval whose end is not
-// known yet.
-const unboundedDuration = 10000 * time.Hour
-
-// newClosedLoopTicketFunc returns a function that issues requestTickets. A worker calls the
-// function before each request. The function blocks while too many jobs are in flight, and returns
-// false when the worker should stop.
-func (b *benchmark) newClosedLoopTicketFunc(ctx context.Context, end time.Duration) func() (requestTicket, bool) {
-	var remaining atomic.Int64
-	remaining.Store(unboundedDuration.Nanoseconds())
-	if b.cfg.TotalJobs > 0 {
-		remaining.Store(b.cfg.TotalJobs)
-	}
-	batch := int64(b.cfg.BatchSize)
-	return func() (requestTicket, bool) {
-		n := int(min(batch, remaining.Add(-batch)+batch))
-		if n <= 0 || !b.inflightLimiter.acquire(n) || ctx.Err() != nil {
-			return requestTicket{}, false
+// connectAgents starts agents and waits until they are connected. They run until lifetime is done.
+func (b *benchmark) connectAgents(ctx, lifetime context.Context, count, slots int) error {
+	return concurrently(ctx, concurrentConnects, func(ctx context.Context, i int) (err error) {
+		for ; i < count && err == nil; i += concurrentConnects {
+			err = b.connectAgent(ctx, lifetime, i, slots)
 		}
-		now := b.elapsed()
-		return requestTicket{now, n}, now < end
+		return err
+	})
+}
+
+func (b *benchmark) connectAgent(ctx, lifetime context.Context, i, slots int) error {
+	id, outcome := fmt.Sprintf("%s-%05d", b.queue, i+1), make(chan error, 2)
+	connected := sync.OnceFunc(func() { outcome <- nil })
+	a, err := agent.New(agent.Config{
+		Addrs: b.addrsFor(i)[:1], Token: b.Client.Token, Insecure: b.Client.Insecure, HTTP: b.http, Namespace: b.Client.Namespace,
+		ID: id, Name: id, Group: b.queue, Queues: []string{b.queue}, Slots: slots,
+		DrainTimeout: 5 * time.Second, Log: slog.New(slog.DiscardHandler),
+		Hooks: agent.Hooks{
+			Connected:    func(string) { connected() },
+			Disconnected: func(string, error) { b.lostConnections.Add(1) },
+			Dropped:      b.countResult, // usually recorded before a reconnect
+			Recorded: func(j *agent.RawJob, accepted bool) {
+				if accepted {
+					b.countResult(j)
+				}
+			},
+		},
+	})
+	if err != nil {
+		return err
+	}
+	agent.Handle(a, jobType, b.handle)
+	b.agents.Go(func() { outcome <- a.Run(lifetime) })
+	select {
+	case err := <-outcome:
+		return err
+	case <-time.After(stallTimeout):
+		return fmt.Errorf("agent %d did not connect within %s; check the node's log, and the limits on open files and ports", i+1, stallTimeout)
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }
 
-// newOpenLoopTicketFunc returns a function that gets the next requestTicket from the pacer. A
-// worker calls it before each request.
-//
-// Once the measured interval is over, requests that are overdue by more than lateRequestThreshold
-// are skipped. The time that a skipped request has waited is still recorded as its latency.
-// Otherwise, an overloaded cluster would look faster than it is.
-func (b *benchmark) newOpenLoopTicketFunc(p *openLoopPacer, end time.Duration) func() (requestTicket, bool) {
-	var sent atomic.Int64
-	c := b.counters
-	return func() (requestTicket, bool) {
-		for t := range p.tickets {
-			if b.cfg.TotalJobs > 0 && sent.Add(int64(t.jobCount)) > b.cfg.TotalJobs {
-				return t, false
-			}
-			now := b.elapsed()
-			if now-t.dueOffset > lateRequestThreshold && b.measuredInterval.contains(t.dueOffset) {
-				c.lateRequests.Add(1)
-			}
-			if now < end || now-t.dueOffset <= lateRequestThreshold {
-				return t, true
-			}
-			if b.measuredInterval.contains(t.dueOffset) {
-				c.unsentRequests.Add(1)
-				b.ackLatency.add(0, now-t.dueOffset)
-			}
-		}
-		return requestTicket{}, false
+func (b *benchmark) handle(ctx context.Context, j *agent.Job[job.JSON]) (result job.JSON, _ error) {
+	b.startLatency.add(b.age(j.RawJob))
+	content := workload.New(rand.Uint64())
+	for range b.LogLines {
+		j.LogLine("info", content.LogLine())
 	}
+	if b.Progress {
+		j.Progress(50, "processing")
+	}
+	if b.Work > 0 && !b.stopped.Load() { // the remaining jobs do not sleep, so that they drain quickly
+		start := time.Now()
+		ctxutil.Sleep(ctx, b.Work)
+		b.busy.Add(int64(time.Since(start)))
+	}
+	if b.ResultBytes > 0 {
+		result = content.JSON(int(b.ResultBytes))
+	}
+	return result, nil
+}
+
+func (b *benchmark) countResult(j *agent.RawJob) {
+	b.resultLatency.add(b.age(j))
+	if b.recorded.Add(1)%int64(b.Batch) == 0 {
+		select {
+		case <-b.inFlight:
+		default:
+		}
+	}
+}
+
+// age returns the time since a job was due, or 0 if the benchmark did not submit it.
+func (b *benchmark) age(j *agent.RawJob) time.Duration {
+	if len(j.Payload) < MinPayloadBytes {
+		return 0
+	}
+	due, err := strconv.ParseInt(string(j.Payload[1:1+timestampDigits]), 10, 64)
+	if err != nil {
+		return 0
+	}
+	return time.Since(b.epoch) - time.Duration(due)
 }

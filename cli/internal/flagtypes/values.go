@@ -247,8 +247,11 @@ func (f byteSizeFlag) Set(s string) error {
 
 func (f byteSizeFlag) Type() string { return "size" }
 
-// formatBinarySize formats n in MiB if it is a whole number of MiB, and in KiB otherwise.
+// formatBinarySize formats n in bytes, KiB or whole MiB.
 func formatBinarySize(n int64) string {
+	if n < 1<<10 {
+		return fmt.Sprintf("%dB", n)
+	}
 	if n%(1<<20) == 0 {
 		return fmt.Sprintf("%dMiB", n>>20)
 	}

@@ -1,0 +1,124 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/HdrHistogram/hdrhistogram-go"
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+)
+
+// sample holds the benchmark's totals and the nodes' metrics at one time.
+type sample struct {
+	at         time.Time
+	jobs, busy int64
+	latency    []Latency
+	nodes      []nodeSample
+	// err is set if the metrics of a node are missing.
+	err error
+}
+
+type nodeSample struct {
+	at time.Time
+	// metrics holds the sum of each metric's series.
+	metrics map[string]float64
+}
+
+// rateSince returns how much a counter has grown per second.
+func (s nodeSample) rateSince(earlier nodeSample, metric string) float64 {
+	return ratio(max(0, s.metrics[metric]-earlier.metrics[metric]), s.at.Sub(earlier.at).Seconds())
+}
+
+// ratio returns a/b, or 0 if b is 0.
+func ratio(a, b float64) float64 {
+	if b == 0 {
+		return 0
+	}
+	return a / b
+}
+
+// sample takes a sample, even if ctx is done.
+func (b *benchmark) sample(ctx context.Context) sample {
+	s := sample{at: time.Now(), jobs: b.recorded.Load(), busy: b.busy.Load()}
+	if b.Agents == 0 {
+		s.jobs = b.acknowledged.Load()
+	}
+	for _, h := range b.histograms() {
+		if l := h.summary(); l.Count > 0 {
+			s.latency = append(s.latency, l)
+		}
+	}
+	for _, addr := range b.client.Addrs() {
+		metrics, err := b.scrape(context.WithoutCancel(ctx), addr+"/metrics")
+		s.nodes, s.err = append(s.nodes, nodeSample{time.Now(), metrics}), errors.Join(s.err, err)
+	}
+	return s
+}
+
+func (b *benchmark) scrape(ctx context.Context, url string) (map[string]float64, error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	if b.Client.Token != "" {
+		req.Header.Set("Authorization", "Bearer "+b.Client.Token)
+	}
+	resp, err := b.http.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s returned %s", url, resp.Status)
+	}
+	parser := expfmt.NewTextParser(model.UTF8Validation)
+	families, err := parser.TextToMetricFamilies(resp.Body)
+	sums := map[string]float64{}
+	for name, family := range families {
+		for _, m := range family.GetMetric() {
+			sums[name] += m.GetCounter().GetValue() + m.GetGauge().GetValue()
+		}
+	}
+	return sums, err
+}
+
+// histogram records one kind of latency. It is safe for concurrent use.
+type histogram struct {
+	name   string
+	mu     sync.Mutex
+	micros *hdrhistogram.Histogram
+}
+
+func newHistogram(name string) *histogram {
+	return &histogram{name: name, micros: hdrhistogram.New(1, time.Hour.Microseconds(), 3)}
+}
+
+func (b *benchmark) histograms() []*histogram {
+	return []*histogram{b.ackLatency, b.startLatency, b.resultLatency}
+}
+
+func (h *histogram) add(d time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	_ = h.micros.RecordValue(min(d, time.Hour).Microseconds()) // the value is in range
+}
+
+func (h *histogram) reset() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.micros.Reset()
+}
+
+func (h *histogram) summary() Latency {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	millis := func(percentile float64) float64 { return float64(h.micros.ValueAtQuantile(percentile)) / 1000 }
+	return Latency{h.name, h.micros.TotalCount(), millis(50), millis(90), millis(99), millis(99.9), millis(100)}
+}
