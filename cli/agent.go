@@ -70,7 +70,7 @@ func newAgentCmd(a *app) *cobra.Command {
     --exec --queues build,default --group builders --label os=linux
   orrery agent --config /etc/orrery/agent.yaml`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			err := noArgs()(cmd, args)
+			err := noArgs(cmd, args)
 			if e, ok := errors.AsType[*exit.Error](err); ok {
 				e.Hint = "`orrery agent` runs an agent; use `orrery agents` to list and manage agents"
 			}

@@ -53,7 +53,7 @@ backoff, run "orrery agents show".`,
 		}
 		return err
 	}
-	list := &cobra.Command{Use: "ls", Aliases: []string{"list"}, Short: "List agents", Args: noArgs(), RunE: ls}
+	list := &cobra.Command{Use: "ls", Aliases: []string{"list"}, Short: "List agents", Args: noArgs, RunE: ls}
 	cmd.Flags().StringVar(&selector, "selector", "", selectorFlagHelp)
 	list.Flags().AddFlagSet(cmd.Flags())
 	cmd.AddCommand(list, newAgentsShowCmd(a), newAgentsLabelCmd(a), newAgentsCordonCmd(a), newAgentsUncordonCmd(a),
@@ -129,7 +129,7 @@ func newAgentsShowCmd(a *app) *cobra.Command {
 		Use:     "show ID",
 		Short:   "Show an agent's status, load and labels",
 		Example: `  orrery agents show web-1`,
-		Args:    requireArgCount(1, 1, "an agent ID"),
+		Args:    oneArg("an agent ID"),
 		RunE:    runEShowByName(a, (*client.Client).Agent, a.showAgent),
 	}
 }

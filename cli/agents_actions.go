@@ -4,7 +4,8 @@ import (
 	"context"
 	"errors"
 	"strings"
-	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -13,7 +14,6 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 // agentActionCmdSpec describes a command that acts on agents, which are given by ID or by
@@ -111,7 +111,6 @@ func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgent
 
 func newAgentsCordonCmd(a *app) *cobra.Command {
 	var f pauseFlags
-	until := func() (time.Time, error) { return f.resumeTime() }
 	return newAgentActionCmd(a, agentActionCmdSpec{
 		use: "cordon [ID...]", shortHelp: "Stop dispatching jobs to agents",
 		longHelp: `Stop dispatching jobs to agents. Jobs that are already running continue. The cordon
@@ -120,18 +119,10 @@ lasts until you run "orrery agents uncordon", or until the time set by --for or 
   orrery agents cordon --selector 'version<2.1'`,
 		addFlags: func(cmd *cobra.Command) { f.register(cmd, "agent") },
 		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {
-			end, err := until()
-			if err != nil {
-				return nil, err
-			}
-			return c.CordonAgent(ctx, id, f.reason, end)
+			return c.CordonAgent(ctx, id, f.reason, f.until)
 		},
 		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error) {
-			end, err := until()
-			if err != nil {
-				return nil, err
-			}
-			return s.Cordon(ctx, f.reason, end)
+			return s.Cordon(ctx, f.reason, f.until)
 		},
 		resultText: func(ag *api.Agent) string {
 			text := "is cordoned"
@@ -250,14 +241,11 @@ func newAgentsRmCmd(a *app) *cobra.Command {
 An offline agent is deleted automatically unless an operator has configured it. The
 agent_retention setting controls how long the agent is kept.`,
 		Example: `  orrery agents rm web-1 web-2`,
-		Args:    requireArgCount(1, -1, "one or more agent IDs"),
+		Args:    oneOrMore("agent IDs"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			return a.forEachAgent(args, func(id string) error {
 				err := c.DeleteAgent(ctx, id)
-				if err == nil {
-					a.out.PrintfUnlessJSON("agent %s deleted\n", id)
-				}
-				return err
+				return a.confirmUnless(err, "agent %s deleted\n", id)
 			})
 		}),
 	}

@@ -122,7 +122,7 @@ func newAgentsHistoryCmd(a *app) *cobra.Command {
 		Use:     "history ID",
 		Short:   "Show the history of an agent",
 		Example: `  orrery agents history web-1`,
-		Args:    requireArgCount(1, 1, "an agent ID"),
+		Args:    oneArg("an agent ID"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			return output.ListFormat[job.AgentChange]{
 				Header: []string{"TIME", "EVENT", "DETAIL", "NODE", "BY"},

@@ -21,31 +21,22 @@ import (
 )
 
 func newJoinTokenCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:   "join-token",
 		Short: "Manage the tokens with which agents enroll",
 		Long: `Manage join tokens. An agent that starts with a join token enrolls, and then uses its
 own key. See /docs/operations/agent-enrollment.`,
-	})
-	cmd.AddCommand(newJoinTokenCreateCmd(a), &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List unexpired join tokens",
-		Args:    noArgs(),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			return output.ListFormat[*job.JoinToken]{
-				Header: []string{"ID", "USES", "EXPIRES", "GRANT", "CREATED BY", "DESCRIPTION"},
-				RowCells: func(t *job.JoinToken) []any {
-					return []any{t.ID, fmt.Sprintf("%d/%d", t.Uses, t.MaxUses), t.ExpiresAt.String(), grantText(&t.Grant), t.CreatedBy, t.Description}
-				},
-				EmptyMessage: "no join tokens; create one with `orrery agents join-token create`",
-			}.Print(a.out, c.JoinTokens(ctx))
-		}),
-	}, &cobra.Command{
+	}, newJoinTokenCreateCmd(a), newListCmd(a, "List unexpired join tokens", (*client.Client).JoinTokens, output.ListFormat[*job.JoinToken]{
+		Header: []string{"ID", "USES", "EXPIRES", "GRANT", "CREATED BY", "DESCRIPTION"},
+		RowCells: func(t *job.JoinToken) []any {
+			return []any{t.ID, fmt.Sprintf("%d/%d", t.Uses, t.MaxUses), t.ExpiresAt.String(), grantText(&t.Grant), t.CreatedBy, t.Description}
+		},
+		EmptyMessage: "no join tokens; create one with `orrery agents join-token create`",
+	}), &cobra.Command{
 		Use:   "revoke ID...",
 		Short: "Revoke join tokens",
 		Long:  "Revoke join tokens, given their IDs or the tokens themselves. Enrolled agents stay enrolled.",
-		Args:  requireArgCount(1, -1, "one or more join token IDs"),
+		Args:  oneOrMore("join token IDs"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for i, arg := range args {
 				if token.IsIssued(arg) {
@@ -58,7 +49,6 @@ own key. See /docs/operations/agent-enrollment.`,
 			return a.runEForEachName("join token %s revoked\n", (*client.Client).RevokeJoinToken)(cmd, args)
 		},
 	})
-	return cmd
 }
 
 func newJoinTokenCreateCmd(a *app) *cobra.Command {
@@ -72,7 +62,7 @@ func newJoinTokenCreateCmd(a *app) *cobra.Command {
 standard error. You cannot read the token again.`,
 		Example: `  orrery agents join-token create --label env=prod
   orrery agents join-token create --queues build --uses 1000 --expires-in 30d`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			if req.MaxUses < 1 || expiresIn < time.Second {
 				return exit.Usagef("--uses must be at least 1, and --expires-in at least 1s; a join token cannot be unlimited")
@@ -137,27 +127,18 @@ func grantText(g *job.AgentGrant) string {
 }
 
 func newEnrollmentCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	ids := oneOrMore("agent IDs")
+	return asCommandGroup(&cobra.Command{
 		Use:     "enrollment",
 		Aliases: []string{"enrollments"},
 		Short:   "Approve and revoke enrolled agents",
-	})
-	ids := requireArgCount(1, -1, "one or more agent IDs")
-	cmd.AddCommand(&cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List enrollments",
-		Args:    noArgs(),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			return output.ListFormat[*job.Enrollment]{
-				Header: []string{"AGENT", "STATE", "KEY", "ADDRESS", "JOIN TOKEN", "GRANT", "AGE"},
-				RowCells: func(e *job.Enrollment) []any {
-					return []any{e.Agent, e.State, e.KeyID, e.Address, e.JoinToken, grantText(&e.Grant), output.FormatAge(e.CreatedAt, time.Now())}
-				},
-				EmptyMessage: "no agents have enrolled; start with `orrery agents join-token create`",
-			}.Print(a.out, c.Enrollments(ctx))
-		}),
-	}, &cobra.Command{
+	}, newListCmd(a, "List enrollments", (*client.Client).Enrollments, output.ListFormat[*job.Enrollment]{
+		Header: []string{"AGENT", "STATE", "KEY", "ADDRESS", "JOIN TOKEN", "GRANT", "AGE"},
+		RowCells: func(e *job.Enrollment) []any {
+			return []any{e.Agent, e.State, e.KeyID, e.Address, e.JoinToken, grantText(&e.Grant), output.FormatAge(e.CreatedAt, time.Now())}
+		},
+		EmptyMessage: "no agents have enrolled; start with `orrery agents join-token create`",
+	}), &cobra.Command{
 		Use:   "approve ID...",
 		Short: "Approve pending agents",
 		Long:  `Approve pending agents. First compare the key in "orrery agents enrollment ls" with the key in the agent's log.`,
@@ -176,5 +157,4 @@ a usable join token can enroll under another ID, so also revoke that token.`,
 		Args:  ids,
 		RunE:  a.runEForEachName("enrollment of agent %s deleted\n", (*client.Client).DeleteEnrollment),
 	})
-	return cmd
 }

@@ -24,7 +24,7 @@ The message is not stored, and the agent does not reply. Use "orrery call" if yo
 reply, or submit a job if the work must survive failures.`,
 		Example: `  orrery agents send worker-7 '{"config":7}' --topic reload`,
 		Args:    requireArgCount(2, 2, "an agent ID and a message"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			b, err := a.readLiteralFileOrStdin(args[1], job.MaxPayloadBytes)
 			if err != nil {
 				return err
@@ -32,12 +32,8 @@ reply, or submit a job if the work must survive failures.`,
 			if err := checkJSON(b); err != nil {
 				return exit.Usagef("the message is not valid JSON: %s", err)
 			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			return c.SendMessage(cmd.Context(), args[0], topic, json.RawMessage(b))
-		},
+			return c.SendMessage(ctx, args[0], topic, json.RawMessage(b))
+		}),
 	}
 	cmd.Flags().StringVar(&topic, "topic", "", "`topic` of the message")
 	return cmd
@@ -48,7 +44,7 @@ func newAgentsListenCmd(a *app) *cobra.Command {
 		Use:     "listen ID",
 		Short:   "Stream the messages that an agent sends",
 		Example: `  orrery agents listen worker-7`,
-		Args:    requireArgCount(1, 1, "an agent ID"),
+		Args:    oneArg("an agent ID"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			for m, err := range c.Messages(ctx, args[0]) {
 				if err != nil {

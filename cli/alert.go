@@ -20,22 +20,26 @@ import (
 )
 
 func newAlertCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:     "alert",
 		Aliases: []string{"alerts"},
 		Short:   "Send a message when something goes wrong",
 		Long: `Send a message to a channel when a health condition or an event occurs, and another one
 when the problem is resolved. Create the channel first, with "orrery channel set".`,
-	})
-	cmd.AddCommand(newAlertSetCmd(a), newAlertLsCmd(a), newAlertShowCmd(a), newAlertDeliveriesCmd(a), &cobra.Command{
-		Use:     "rm NAME...",
-		Aliases: []string{"delete"},
-		Short:   "Delete alerts",
-		Long:    "Delete alerts. Their undelivered messages are discarded.",
-		Args:    requireArgCount(1, -1, "one or more alert names"),
-		RunE:    a.runEForEachName("alert %s deleted\n", (*client.Client).DeleteAlert),
-	})
-	return cmd
+	}, newAlertSetCmd(a), newAlertLsCmd(a),
+		&cobra.Command{
+			Use:   "show NAME",
+			Short: "Show an alert and its unresolved problems",
+			Args:  oneArg("an alert name"),
+			RunE:  runEShowByName(a, (*client.Client).Alert, a.showAlert),
+		},
+		newAlertDeliveriesCmd(a), &cobra.Command{
+			Use:   "rm NAME...",
+			Short: "Delete alerts",
+			Long:  "Delete alerts. Their undelivered messages are discarded.",
+			Args:  oneOrMore("alert names"),
+			RunE:  a.runEForEachName("alert %s deleted\n", (*client.Client).DeleteAlert),
+		})
 }
 
 func newAlertSetCmd(a *app) *cobra.Command {
@@ -50,7 +54,7 @@ flags are reset to their defaults.`,
 		Example: `  orrery alert set health --channel ops
   orrery alert set nightly --channel ops --schedule backup --no-success-for 26h
   orrery alert set failures --channel ops --event job.failed,job.timed_out,run.failed`,
-		Args: requireArgCount(1, 1, "an alert name"),
+		Args: oneArg("an alert name"),
 	}
 	f := cmd.Flags()
 	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -149,42 +153,16 @@ func alertDeliveryText(alert *api.Alert) string {
 }
 
 func newAlertLsCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List alerts",
-		Args:    noArgs(),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			return output.ListFormat[*api.Alert]{
-				Header: []string{"ALERT", "STATUS", "CHANNEL", "LAST DELIVERY", "REPORTS"},
-				RowCells: func(x *api.Alert) []any {
-					return []any{x.Name, x.Status, x.Channel, alertDeliveryText(x), alertSelectionText(&x.AlertSpec)}
-				},
-				EmptyMessage: "no alerts yet; create one with `orrery alert set NAME --channel CHANNEL`",
-			}.Print(a.out, output.SliceSeq(c.Alerts(ctx)))
-		}),
-	}
+	return newListCmd(a, "List alerts", fromSlice((*client.Client).Alerts), output.ListFormat[*api.Alert]{
+		Header: []string{"ALERT", "STATUS", "CHANNEL", "LAST DELIVERY", "REPORTS"},
+		RowCells: func(x *api.Alert) []any {
+			return []any{x.Name, x.Status, x.Channel, alertDeliveryText(x), alertSelectionText(&x.AlertSpec)}
+		},
+		EmptyMessage: "no alerts yet; create one with `orrery alert set NAME --channel CHANNEL`",
+	})
 }
 
-func newAlertShowCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:   "show NAME",
-		Short: "Show an alert and its unresolved problems",
-		Args:  requireArgCount(1, 1, "an alert name"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			alert, err := c.Alert(ctx, args[0])
-			switch {
-			case err != nil:
-				return err
-			case a.out.JSONMode:
-				return a.out.PrintJSON(alert)
-			}
-			return a.showAlert(alert)
-		}),
-	}
-}
-
-func (a *app) showAlert(x *api.Alert) error {
+func (a *app) showAlert(x *api.Alert, now time.Time) error {
 	err := a.out.PrintFields(
 		"alert", x.Name,
 		"status", x.Status,
@@ -208,7 +186,7 @@ func (a *app) showAlert(x *api.Alert) error {
 		if p.Total > 0 {
 			count = p.Total
 		}
-		t.AddRow(p.Kind, p.Namespace, output.FormatAge(p.Since, time.Now()), count, p.Cause)
+		t.AddRow(p.Kind, p.Namespace, output.FormatAge(p.Since, now), count, p.Cause)
 	}
 	return t.Flush()
 }
@@ -217,7 +195,7 @@ func newAlertDeliveriesCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "deliveries NAME",
 		Short: "List an alert's latest messages and their delivery attempts",
-		Args:  requireArgCount(1, 1, "an alert name"),
+		Args:  oneArg("an alert name"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			return output.ListFormat[*job.AlertDelivery]{
 				Header: []string{"AGE", "STATE", "ATTEMPTS", "TITLE", "ERROR"},
@@ -228,8 +206,4 @@ func newAlertDeliveriesCmd(a *app) *cobra.Command {
 			}.Print(a.out, output.SliceSeq(c.AlertDeliveries(ctx, args[0])))
 		}),
 	}
-}
-
-func completeAlerts(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
-	return collectCompletions(output.SliceSeq(c.Alerts(ctx)), func(x *api.Alert) cobra.Completion { return x.Name })
 }

@@ -15,6 +15,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rogpeppe/go-internal/lockedfile"
+	"go.yaml.in/yaml/v3"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
@@ -23,7 +26,6 @@ import (
 	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
-	"github.com/rogpeppe/go-internal/lockedfile"
 )
 
 // app holds the state that all commands share: the standard streams, the environment and the global
@@ -186,21 +188,6 @@ func (a *app) configFilePath(name string) (string, error) {
 	return filepath.Join(dir, "orrery", name), nil
 }
 
-// lockConfigDir waits until no other command is changing the files in the user's configuration directory.
-func (a *app) lockConfigDir() (unlock func(), _ error) {
-	file, err := a.configFilePath("lock")
-	if err != nil {
-		return nil, err
-	}
-	if err = atomicfs.MkdirAll(filepath.Dir(file)); err == nil {
-		unlock, err = lockedfile.MutexAt(file).Lock()
-	}
-	if err != nil {
-		return nil, exit.Failuref("", "lock the configuration directory: %s", err)
-	}
-	return unlock, nil
-}
-
 func (a *app) clientConfig(token string) client.Config {
 	var reported atomic.Bool
 	return client.Config{
@@ -218,4 +205,33 @@ func (a *app) clientConfig(token string) client.Config {
 			}
 		},
 	}
+}
+
+// updateConfigFile loads, changes and replaces a YAML file in the user's configuration directory, while
+// other commands wait. Only the user can read the file.
+func updateConfigFile[T any](a *app, name string, load func() (T, error), change func(T) error) error {
+	file, err := a.configFilePath(name)
+	if err != nil {
+		return err
+	}
+	if err := atomicfs.MkdirAll(filepath.Dir(file)); err != nil {
+		return err
+	}
+	unlock, err := lockedfile.MutexAt(filepath.Join(filepath.Dir(file), "lock")).Lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	content, err := load()
+	if err != nil {
+		return err
+	}
+	if err := change(content); err != nil {
+		return err
+	}
+	text, err := yaml.Marshal(content)
+	if err != nil {
+		return err
+	}
+	return atomicfs.WriteFile(file, text)
 }

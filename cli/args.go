@@ -27,9 +27,6 @@ func requireArgCount(minArgs, maxArgs int, usage string) cobra.PositionalArgs {
 	}
 }
 
-// noArgs rejects any arguments.
-func noArgs() cobra.PositionalArgs { return requireArgCount(0, 0, "no arguments") }
-
 // noArgsExceptFileFlag rejects all positional arguments. It is for commands that take file names
 // only through the -f flag.
 func noArgsExceptFileFlag(cmd *cobra.Command, args []string) error {
@@ -61,4 +58,12 @@ func parseIDs(kind string, args []string) ([]job.ID, error) {
 		}
 	}
 	return ids, nil
+}
+
+var noArgs = requireArgCount(0, 0, "no arguments")
+
+func oneArg(usage string) cobra.PositionalArgs { return requireArgCount(1, 1, usage) }
+
+func oneOrMore(plural string) cobra.PositionalArgs {
+	return requireArgCount(1, -1, "one or more "+plural)
 }

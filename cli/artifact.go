@@ -17,15 +17,30 @@ import (
 )
 
 func newArtifactCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:     "artifact",
 		Aliases: []string{"artifacts"},
 		Short:   "Store files in the cluster",
 		Long: `Store files in the cluster, so that jobs on any agent can use them. An artifact is
 identified by its digest: sha256: followed by the SHA-256 hash of its content.`,
-	})
-	cmd.AddCommand(newArtifactUploadCmd(a), newArtifactDownloadCmd(a), newArtifactLsCmd(a), newArtifactShowCmd(a), newArtifactRmCmd(a))
-	return cmd
+	}, newArtifactUploadCmd(a), newArtifactDownloadCmd(a), newArtifactLsCmd(a),
+		&cobra.Command{
+			Use:   "show DIGEST",
+			Short: "Show an artifact's size and expiry time",
+			Args:  oneArg("a digest"),
+			RunE: runEShowByName(a, (*client.Client).Artifact, func(x *api.Artifact, now time.Time) error {
+				a.out.Printf("artifact %s\n", x.Digest)
+				return a.out.PrintFields("name", x.Name, "size", textutil.FormatBytes(x.Size),
+					"created", output.FormatTimestampWithAge(x.CreatedAt, now), "created by", x.CreatedBy, "expires", output.FormatTimeUntil(x.ExpiresAt, now))
+			}),
+		},
+		&cobra.Command{
+			Use:   "rm DIGEST...",
+			Short: "Delete artifacts, even if jobs refer to them",
+			Args:  oneOrMore("digests"),
+			RunE:  a.runEForEachName("artifact %s deleted\n", (*client.Client).DeleteArtifact),
+		},
+	)
 }
 
 func newArtifactUploadCmd(a *app) *cobra.Command {
@@ -36,7 +51,7 @@ func newArtifactUploadCmd(a *app) *cobra.Command {
 		Long: `Upload a file and print its digest. If the cluster already has the content, only its
 retention is renewed, and it keeps its name.`,
 		Example: `  orrery artifact upload firmware.bin --retention 90d`,
-		Args:    requireArgCount(1, 1, "a file name"),
+		Args:    oneArg("a file name"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			keep, err := job.ParseDuration(cmp.Or(retention, "0s"))
 			if err != nil || retention != "" && keep < job.Minute {
@@ -102,10 +117,9 @@ If the download is interrupted, run the command again to resume from FILE.partia
 
 func newArtifactLsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List artifacts",
-		Args:    noArgs(),
+		Use:   "ls",
+		Short: "List artifacts",
+		Args:  noArgs,
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			return output.ListFormat[api.Artifact]{
 				Header: []string{"DIGEST", "SIZE", "EXPIRES", "NAME"}, EmptyMessage: "no artifacts",
@@ -114,28 +128,5 @@ func newArtifactLsCmd(a *app) *cobra.Command {
 				},
 			}.Print(a.out, c.Artifacts(ctx, 0))
 		}),
-	}
-}
-
-func newArtifactShowCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:   "show DIGEST",
-		Short: "Show an artifact's size and expiry time",
-		Args:  requireArgCount(1, 1, "a digest"),
-		RunE: runEShowByName(a, (*client.Client).Artifact, func(x *api.Artifact, now time.Time) error {
-			a.out.Printf("artifact %s\n", x.Digest)
-			return a.out.PrintFields("name", x.Name, "size", textutil.FormatBytes(x.Size),
-				"created", output.FormatTimestampWithAge(x.CreatedAt, now), "created by", x.CreatedBy, "expires", output.FormatTimeUntil(x.ExpiresAt, now))
-		}),
-	}
-}
-
-func newArtifactRmCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:     "rm DIGEST...",
-		Aliases: []string{"delete"},
-		Short:   "Delete artifacts, even if jobs refer to them",
-		Args:    requireArgCount(1, -1, "one or more digests"),
-		RunE:    a.runEForEachName("artifact %s deleted\n", (*client.Client).DeleteArtifact),
 	}
 }

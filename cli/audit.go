@@ -24,7 +24,7 @@ namespaces that you read.`,
 		Example: `  orrery audit --identity ann --since 24h
   orrery audit --result denied --namespace billing
   orrery audit --limit 0 --json > audit.jsonl`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.checkLimitAndNewClient(limit)
 			if err != nil {

@@ -28,7 +28,7 @@ Nodes also write automatic backups to the backups directory inside their data di
 Keep some copies on another machine.`,
 		Example: `  orrery backup /backups/orrery-$(date +%F).db.zst
   orrery backup - | ssh vault 'cat > orrery.db.zst'`,
-		Args: requireArgCount(1, 1, "a file name, or - for stdout"),
+		Args: oneArg("a file name, or - for stdout"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			return a.downloadBackup(ctx, c, args[0])
 		}),
@@ -124,7 +124,7 @@ same ID would then name two different jobs. Use --allow-id-reuse to restore it a
 example to refresh a staging copy. Stop that cluster's clients first.`,
 		Example: `  orrery restore orrery-2027-01-31.db.zst
   orrery backup before.db.zst && orrery restore orrery-2027-01-31.db.zst --pause-schedules`,
-		Args: requireArgCount(1, 1, "the name of a backup file"),
+		Args: oneArg("the name of a backup file"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			return a.restoreBackup(ctx, c, args[0], yes, opts)
 		}),

@@ -18,7 +18,7 @@ import (
 )
 
 func newBatchCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:     "batch",
 		Aliases: []string{"batches"},
 		Short:   "Create and manage batches of jobs",
@@ -26,29 +26,26 @@ func newBatchCmd(a *app) *cobra.Command {
 
 A batch tracks the progress of a group of jobs. When all of them have finished, it can
 submit callback jobs. Each callback is submitted exactly once, even if nodes fail.`,
-	})
-	cmd.AddCommand(
+	},
 		newBatchCreateCmd(a), newBatchAddCmd(a), newBatchCloseCmd(a), newBatchLsCmd(a), newBatchShowCmd(a), newBatchWaitCmd(a), newBatchCancelCmd(a), newBatchRmCmd(a),
 	)
-	return cmd
 }
 
 func newBatchLsCmd(a *app) *cobra.Command {
 	opts := client.BatchListOptions{}
 	cmd := &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List batches, newest first",
+		Use:   "ls",
+		Short: "List batches, newest first",
 		Example: `  orrery batch ls --state open,running
   orrery job ls --batch 42 --state failed,timed_out`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.listBatches(cmd, opts)
 		},
 	}
 	flags := cmd.Flags()
 	flags.Var(flagtypes.States(&opts.States), "state", "filter by comma-separated `states`")
-	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(stateNames(job.BatchStates), cobra.ShellCompDirectiveNoFileComp))
+	flagtypes.CompleteChoices(cmd, "state", job.BatchStates...)
 	flags.Var(flagtypes.ID(&opts.Parent), "parent", "filter by parent batch `id`")
 	flags.StringSliceVar(&opts.Tags, "tag", nil, "filter by `tags`; a batch must have all of them")
 	flags.StringVar(&opts.Text, "text", "", "filter by `text` in the description")
@@ -78,7 +75,7 @@ func newBatchShowCmd(a *app) *cobra.Command {
 		Use:     "show ID",
 		Short:   "Show a batch's progress and what it is waiting for",
 		Example: `  orrery batch show 42`,
-		Args:    requireArgCount(1, 1, "a batch ID"),
+		Args:    oneArg("a batch ID"),
 		RunE: a.withID("batch", func(ctx context.Context, c *client.Client, id job.ID) error {
 			b, err := c.Batch(ctx, id)
 			if err != nil {
@@ -185,7 +182,7 @@ func newBatchWaitCmd(a *app) *cobra.Command {
 
 The exit code is 0 if the batch succeeded, and 3 if it failed or was cancelled.`,
 		Example: `  orrery batch wait 42 --timeout 30m`,
-		Args:    requireArgCount(1, 1, "a batch ID"),
+		Args:    oneArg("a batch ID"),
 		RunE: a.withID("batch", func(ctx context.Context, c *client.Client, id job.ID) error {
 			if timeout > 0 {
 				timeoutErr := exit.Failuref(fmt.Sprintf("run `orrery batch show %d` to see what it is waiting for", id), "batch %d did not finish within %s", id, job.DurationOf(timeout))

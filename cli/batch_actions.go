@@ -223,10 +223,8 @@ func newBatchCloseCmd(a *app) *cobra.Command {
 		Use:     "close ID...",
 		Short:   "Close open batches so that they finish when all their jobs have finished",
 		Example: `  orrery batch close 42`,
-		Args:    requireArgCount(1, -1, "one or more batch IDs"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.applyToEachBatch(cmd.Context(), args, (*client.Client).CloseBatch)
-		},
+		Args:    oneOrMore("batch IDs"),
+		RunE:    a.applyToEachBatch((*client.Client).CloseBatch),
 	}
 }
 
@@ -236,12 +234,10 @@ func newBatchCancelCmd(a *app) *cobra.Command {
 		Use:     "cancel ID...",
 		Short:   "Cancel batches and their unfinished jobs",
 		Example: `  orrery batch cancel 42 --reason "wrong file"`,
-		Args:    requireArgCount(1, -1, "one or more batch IDs"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.applyToEachBatch(cmd.Context(), args, func(c *client.Client, ctx context.Context, id job.ID) (*api.Batch, error) {
-				return c.CancelBatch(ctx, id, reason)
-			})
-		},
+		Args:    oneOrMore("batch IDs"),
+		RunE: a.applyToEachBatch(func(c *client.Client, ctx context.Context, id job.ID) (*api.Batch, error) {
+			return c.CancelBatch(ctx, id, reason)
+		}),
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record on the batch and its jobs")
 	return cmd
@@ -249,24 +245,17 @@ func newBatchCancelCmd(a *app) *cobra.Command {
 
 func newBatchRmCmd(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:     "rm ID...",
-		Aliases: []string{"delete"},
-		Short:   "Delete finished batches but keep their jobs",
-		Args:    requireArgCount(1, -1, "one or more batch IDs"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.deleteEachByID(cmd.Context(), "batch", args, (*client.Client).DeleteBatch)
-		},
+		Use:   "rm ID...",
+		Short: "Delete finished batches but keep their jobs",
+		Args:  oneOrMore("batch IDs"),
+		RunE:  a.deleteEachByID("batch", (*client.Client).DeleteBatch),
 	}
 }
 
-// applyToEachBatch runs the given action on each batch whose ID is in args, and prints each result.
+// applyToEachBatch returns a RunE that runs an action on each batch whose ID is in args, and prints each result.
 // It stops at the first error.
-func (a *app) applyToEachBatch(ctx context.Context, args []string, do func(*client.Client, context.Context, job.ID) (*api.Batch, error)) error {
-	ids, err := parseIDs("batch", args)
-	if err != nil {
-		return err
-	}
-	return forEachWithClient(ctx, a, ids, func(ctx context.Context, c *client.Client, id job.ID) error {
+func (a *app) applyToEachBatch(do func(*client.Client, context.Context, job.ID) (*api.Batch, error)) runFunc {
+	return a.withEachID("batch", func(ctx context.Context, c *client.Client, id job.ID) error {
 		b, err := do(c, ctx, id)
 		if err != nil {
 			return err

@@ -19,7 +19,7 @@ import (
 )
 
 func newBenchCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:   "bench",
 		Short: "Benchmark a running cluster",
 		Long: `Benchmark a running cluster and report throughput, latency and the nodes' resource usage.
@@ -44,8 +44,7 @@ compete for CPU.`,
   orrery bench e2e --rate 5000 --duration 1m
   orrery bench latency --addr 10.0.0.1:7700,10.0.0.2:7700,10.0.0.3:7700
   orrery bench idle-agents --agents 10000 --json`,
-	})
-	cmd.AddCommand(a.benchCommand(bench.Config{Connections: 64, Batch: 1}, &cobra.Command{
+	}, a.benchCommand(bench.Config{Connections: 64, Batch: 1}, &cobra.Command{
 		Use:   "submit",
 		Short: "Measure submission throughput",
 		Long: `Measure how many submitted jobs the cluster acknowledges per second. No jobs are executed
@@ -76,7 +75,6 @@ Memory is measured as the growth in resident memory, so use a freshly started no
 that has been under load reuses memory that it already allocated.`,
 		Example: `  orrery bench idle-agents --agents 10000 --duration 1m`,
 	}))
-	return cmd
 }
 
 // benchCommand makes cmd run a benchmark. cfg holds its defaults, which also determine its flags.
@@ -109,7 +107,7 @@ func (a *app) benchCommand(cfg bench.Config, cmd *cobra.Command) *cobra.Command 
 		flags.Var(flagtypes.Duration(&cfg.Work), "work", "how long each job's handler sleeps; also reports slot utilization")
 		flags.BoolVar(&realistic, "realistic", false, "report progress once in each job, and default to --keys --log-lines 10 --result 1000B")
 	}
-	cmd.Args = noArgs()
+	cmd.Args = noArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if realistic {
 			cfg.Progress, cfg.Keys = true, cfg.Keys || !flags.Changed("keys")

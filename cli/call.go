@@ -81,7 +81,7 @@ Matching agents that are offline are listed by name, and the exit code is then 1
 		Example: `  orrery call echo --payload '{"hello":"world"}'
   orrery call cache.clear --selector group=web --all
   orrery call metrics.read --on worker-7 --json | jq .reply.result`,
-		Args: requireArgCount(1, 1, "a job type"),
+		Args: oneArg("a job type"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			body, err := a.readPayload(cmd, payload)
 			if err != nil {

@@ -14,52 +14,41 @@ import (
 )
 
 func newChannelCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:     "channel",
 		Aliases: []string{"channels"},
 		Short:   "Manage webhook, Slack, Teams and email destinations",
 		Long: `Manage notification channels. A channel is a named destination for the messages of alerts
 and notify steps: a webhook, Slack, Microsoft Teams or email.`,
-	})
-	cmd.AddCommand(newChannelSetCmd(a), newChannelLsCmd(a), newChannelShowCmd(a), newChannelTestCmd(a), newChannelRmCmd(a))
-	return cmd
+	}, newChannelSetCmd(a), newChannelLsCmd(a),
+		&cobra.Command{
+			Use:   "show NAME",
+			Short: "Show a channel without its credentials",
+			Args:  oneArg("a channel name"),
+			RunE: runEShowByName(a, (*client.Client).Channel, func(ch *job.Channel, now time.Time) error {
+				return a.out.PrintFields("channel", ch.Name, "type", ch.Type, "url", ch.URL, "url secret", ch.URLSecret, "signing secret", ch.SigningSecret,
+					"mail server", ch.SMTP, "tls", ch.TLS, "username", ch.Username, "password secret", ch.PasswordSecret, "from", ch.From, "to", strings.Join(ch.To, ", "),
+					"updated", output.FormatTimestampWithAge(ch.UpdatedAt, now), "updated by", ch.UpdatedBy)
+			}),
+		},
+		newChannelTestCmd(a),
+		&cobra.Command{
+			Use:   "rm NAME...",
+			Short: "Delete channels",
+			Long:  "Delete channels. Later attempts to send to them fail. Their secrets are kept.",
+			Args:  oneOrMore("channel names"),
+			RunE:  a.runEForEachName("channel %s deleted\n", (*client.Client).DeleteChannel),
+		},
+	)
 }
 
 func newChannelLsCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List channels",
-		Args:    noArgs(),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			return output.ListFormat[*job.Channel]{
-				Header: []string{"CHANNEL", "TYPE", "DESTINATION"},
-				RowCells: func(ch *job.Channel) []any {
-					return []any{ch.Name, ch.Type, channelDestination(ch)}
-				},
-			}.Print(a.out, output.SliceSeq(c.Channels(ctx)))
-		}),
-	}
-}
-
-func newChannelShowCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:   "show NAME",
-		Short: "Show a channel without its credentials",
-		Args:  requireArgCount(1, 1, "a channel name"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			ch, err := c.Channel(ctx, args[0])
-			if err != nil {
-				return err
-			}
-			if a.out.JSONMode {
-				return a.out.PrintJSON(ch)
-			}
-			return a.out.PrintFields("channel", ch.Name, "type", ch.Type, "url", ch.URL, "url secret", ch.URLSecret, "signing secret", ch.SigningSecret,
-				"mail server", ch.SMTP, "tls", ch.TLS, "username", ch.Username, "password secret", ch.PasswordSecret, "from", ch.From, "to", strings.Join(ch.To, ", "),
-				"updated", output.FormatTimestampWithAge(ch.UpdatedAt, time.Now()), "updated by", ch.UpdatedBy)
-		}),
-	}
+	return newListCmd(a, "List channels", fromSlice((*client.Client).Channels), output.ListFormat[*job.Channel]{
+		Header: []string{"CHANNEL", "TYPE", "DESTINATION"},
+		RowCells: func(ch *job.Channel) []any {
+			return []any{ch.Name, ch.Type, channelDestination(ch)}
+		},
+	})
 }
 
 func newChannelTestCmd(a *app) *cobra.Command {
@@ -67,7 +56,7 @@ func newChannelTestCmd(a *app) *cobra.Command {
 		Use:   "test NAME",
 		Short: "Send a test message now",
 		Long:  "Send a test message now, without retries. If the delivery fails, the command prints the error.",
-		Args:  requireArgCount(1, 1, "a channel name"),
+		Args:  oneArg("a channel name"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			result, err := c.TestChannel(ctx, args[0])
 			if err != nil {
@@ -78,17 +67,6 @@ func newChannelTestCmd(a *app) *cobra.Command {
 			}
 			return a.out.PrintResult(result, "test message delivered to channel %s\n", args[0])
 		}),
-	}
-}
-
-func newChannelRmCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:     "rm NAME...",
-		Aliases: []string{"delete"},
-		Short:   "Delete channels",
-		Long:    "Delete channels. Later attempts to send to them fail. Their secrets are kept.",
-		Args:    requireArgCount(1, -1, "one or more channel names"),
-		RunE:    a.runEForEachName("channel %s deleted\n", (*client.Client).DeleteChannel),
 	}
 }
 

@@ -20,7 +20,7 @@ import (
 )
 
 func newClusterCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:   "cluster",
 		Short: "Inspect and manage the cluster's nodes",
 		Long: `Inspect and manage the cluster's nodes. You can send these commands to any node. Requests
@@ -29,12 +29,10 @@ that only the leader can handle are forwarded to it.`,
   orrery cluster drain n-k3xq7w2abc          # before maintenance
   orrery cluster drain n-k3xq7w2abc --off    # after maintenance
   orrery cluster remove n-k3xq7w2abc`,
-	})
-	cmd.AddCommand(
+	},
 		newClusterStatusCmd(a), newClusterMembersCmd(a), newClusterJoinCmd(a), newClusterRemoveCmd(a), newClusterTransferCmd(a),
 		newClusterDrainCmd(a), newClusterVerifyCmd(a), newClusterSnapshotCmd(a), newClusterKeyCmd(a), newClusterCACmd(a), newClusterRecoverCmd(a),
 	)
-	return cmd
 }
 
 func newClusterStatusCmd(a *app) *cobra.Command {
@@ -46,7 +44,7 @@ reported by the leader.
 
 If the cluster has no leader, this command shows the contacted node's own view and exits
 with code 1.`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			cl, err := c.Cluster(ctx)
 			if err != nil {
@@ -254,7 +252,7 @@ func newClusterMembersCmd(a *app) *cobra.Command {
 		Use:     "members",
 		Aliases: []string{"ls", "list"},
 		Short:   "List the nodes in the cluster",
-		Args:    noArgs(),
+		Args:    noArgs,
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			members, err := c.Members(ctx)
 			switch {
@@ -285,7 +283,7 @@ a voter when it has caught up. Two existing clusters are never merged.
 You can also start a new node with "orrery server --join".`,
 		Example: `  orrery cluster join 10.0.0.4:7701
   orrery --addr http://10.0.0.4:7700 cluster join 10.0.0.1:7701`,
-		Args: requireArgCount(1, 1, "the cluster address of another node"),
+		Args: oneArg("the cluster address of another node"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			cl, err := c.Join(ctx, args[0])
 			if err != nil {

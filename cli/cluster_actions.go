@@ -27,7 +27,7 @@ healthy, move its data directory aside and start it with --join.
 A lost node still counts toward the quorum size, so remove it before another node fails.`,
 		Example: `  orrery cluster remove n-k3xq7w2abc
   orrery cluster drain n-k3xq7w2abc && orrery cluster remove n-k3xq7w2abc --yes`,
-		Args: requireArgCount(1, 1, "a node ID"),
+		Args: oneArg("a node ID"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			m, err := a.resolveMember(ctx, c, args[0])
 			if err != nil {
@@ -106,7 +106,7 @@ reports that it is not ready. It remains a voting member of the cluster.
 The drain ends when you run this command with --off or restart the node.`,
 		Example: `  orrery cluster drain n-k3xq7w2abc
   orrery cluster drain n-k3xq7w2abc --off`,
-		Args: requireArgCount(1, 1, "a node ID"),
+		Args: oneArg("a node ID"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			m, err := a.resolveMember(ctx, c, args[0])
 			if err != nil {
@@ -143,7 +143,7 @@ fetches the state from the leader.
 This command also lists anomalies (intact rows that break a consistency rule) and how to
 repair them. Conflicts, such as a node that the leader does not list, are printed as
 warnings. Neither anomalies nor conflicts affect the exit code.`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			v, err := c.Verify(ctx)
 			if err != nil {
@@ -258,7 +258,7 @@ func newClusterSnapshotCmd(a *app) *cobra.Command {
 		Short: "Snapshot a node's database and compact its Raft log",
 		Long: `Sync the database of the node at --addr to disk and compact its Raft log. Nodes do this
 automatically, but a node starts faster if you run this command before you restart it.`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			index, err := c.Snapshot(ctx)
 			if err != nil {

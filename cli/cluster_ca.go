@@ -19,7 +19,7 @@ the file has several keys, it prints a certificate for each.
 
 The certificate is not secret. Give it to clients with --ca-file or ORRERY_CA_FILE.`,
 		Example: `  orrery cluster ca cluster.key > ca.pem`,
-		Args:    requireArgCount(1, 1, "the cluster key file"),
+		Args:    oneArg("the cluster key file"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			ring, err := keyring.Load(args[0])
 			if err != nil {

@@ -2,15 +2,12 @@ package cli
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
+
+	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cluster/keyring"
-	"github.com/orrery-io/orrery/internal/atomicfs"
-	"github.com/spf13/cobra"
 )
 
 func newClusterKeyCmd(a *app) *cobra.Command {
@@ -33,13 +30,15 @@ To rotate the key without downtime, finish each step on every node before you st
   3. Remove the old key.`,
 		Example: `  orrery cluster key --out cluster.key
   orrery cluster key >> cluster.key        # append a key, to start a rotation`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			key := keyring.GenerateKey()
 			if out == "" {
 				return a.out.PrintResult(map[string]string{"key": key}, "%s\n", key)
 			}
-			if err := createKeyFile(out, key+"\n"); err != nil {
+			if err := createFile(out, key+"\n", 0o600); errors.Is(err, fs.ErrExist) {
+				return exit.Failuref("the existing key may be in use; choose another file name, or append a key with `orrery cluster key >> "+out+"`", "%s already exists", out)
+			} else if err != nil {
 				return err
 			}
 			return a.out.PrintResult(map[string]string{"file": out}, "wrote a new cluster key to %s; copy it to every node and keep it secret\n", out)
@@ -47,22 +46,4 @@ To rotate the key without downtime, finish each step on every node before you st
 	}
 	cmd.Flags().StringVar(&out, "out", "", "write the key to this new `file`, readable only by its owner (default: print the key)")
 	return cmd
-}
-
-// createKeyFile writes text to a new file that only its owner can read. It never overwrites an
-// existing file.
-func createKeyFile(path, text string) error {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if errors.Is(err, fs.ErrExist) {
-		return exit.Failuref("the existing key may be in use; choose another file name, or append a key with `orrery cluster key >> "+path+"`", "%s already exists", path)
-	}
-	if err != nil {
-		return exit.Failuref("", "%s", err)
-	}
-	_, err = f.WriteString(text)
-	if err := errors.Join(err, f.Sync(), f.Close(), atomicfs.SyncDir(filepath.Dir(path))); err != nil {
-		_ = os.Remove(path)
-		return fmt.Errorf("write cluster key: %w", err)
-	}
-	return nil
 }

@@ -58,7 +58,7 @@ changes made after the backup are lost. Clients and agents can keep running.
 		Example: `  orrery cluster recover --data /var/lib/orrery --dry-run
   orrery cluster recover --data /var/lib/orrery
   orrery cluster recover --data /var/lib/orrery --from-backup orrery.db --pause-schedules`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cfg.Backup == "" && (cmd.Flags().Changed("from-backup") || cfg.PauseSchedules || cfg.AllowDiverged) {
 				return exit.Usagef("no backup was specified; pass one with --from-backup FILE, which --pause-schedules and --allow-diverged require")

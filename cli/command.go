@@ -7,16 +7,26 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // asCommandGroup makes cmd a container for subcommands. If the user gives no arguments, cmd prints
 // its help. If the user gives an unknown subcommand, cmd returns an error that suggests similar
 // subcommands.
-func asCommandGroup(cmd *cobra.Command) *cobra.Command {
+//
+// A subcommand named ls can also be called list, and one named rm can also be called delete.
+func asCommandGroup(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
+	for _, sub := range subcommands {
+		if alias, ok := map[string]string{"ls": "list", "rm": "delete"}[sub.Name()]; ok {
+			sub.Aliases = []string{alias}
+		}
+	}
+	cmd.AddCommand(subcommands...)
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
@@ -115,30 +125,15 @@ func runEShowByName[T any](a *app, get func(*client.Client, context.Context, str
 // runEForEachName returns a RunE that calls action for each argument, and stops at the first error.
 // After each successful call, the RunE prints doneFormat with %s replaced by the argument.
 func (a *app) runEForEachName(doneFormat string, action func(*client.Client, context.Context, string) error) runFunc {
-	return func(cmd *cobra.Command, args []string) error {
-		return forEachWithClient(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
-			if err := action(c, ctx, name); err != nil {
-				return err
-			}
-			a.out.PrintfUnlessJSON(doneFormat, name)
-			return nil
-		})
-	}
+	return a.withEachName(func(ctx context.Context, c *client.Client, name string) error {
+		return a.confirmUnless(action(c, ctx, name), doneFormat, name)
+	})
 }
 
-// deleteEachByID parses args as job or batch IDs and deletes each job or batch. It stops at the
-// first error.
-func (a *app) deleteEachByID(ctx context.Context, kind string, args []string, remove func(*client.Client, context.Context, job.ID) error) error {
-	ids, err := parseIDs(kind, args)
-	if err != nil {
-		return err
-	}
-	return forEachWithClient(ctx, a, ids, func(ctx context.Context, c *client.Client, id job.ID) error {
-		if err := remove(c, ctx, id); err != nil {
-			return err
-		}
-		a.out.PrintfUnlessJSON("%s %d deleted\n", kind, id)
-		return nil
+// deleteEachByID returns a RunE that deletes the jobs or batches whose IDs are its arguments.
+func (a *app) deleteEachByID(kind string, remove func(*client.Client, context.Context, job.ID) error) runFunc {
+	return a.withEachID(kind, func(ctx context.Context, c *client.Client, id job.ID) error {
+		return a.confirmUnless(remove(c, ctx, id), "%s %d deleted\n", kind, id)
 	})
 }
 
@@ -151,4 +146,46 @@ func collectItems[T any](seq iter.Seq2[T, error]) (items []T, err error) {
 		items = append(items, item)
 	}
 	return items, nil
+}
+
+// A lister fetches all resources of one kind.
+type lister[T any] = func(*client.Client, context.Context) iter.Seq2[T, error]
+
+// fromSlice converts a client method that returns a slice to a lister.
+func fromSlice[T any](list func(*client.Client, context.Context) ([]T, error)) lister[T] {
+	return func(c *client.Client, ctx context.Context) iter.Seq2[T, error] { return output.SliceSeq(list(c, ctx)) }
+}
+
+// newListCmd returns an ls command that prints all resources of one kind.
+func newListCmd[T any](a *app, short string, list lister[T], format output.ListFormat[T]) *cobra.Command {
+	return &cobra.Command{
+		Use: "ls", Short: short, Args: noArgs,
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			return format.Print(a.out, list(c, ctx))
+		}),
+	}
+}
+
+// withEachName returns a RunE that calls forEachWithClient with the command's arguments.
+func (a *app) withEachName(do func(context.Context, *client.Client, string) error) runFunc {
+	return func(cmd *cobra.Command, args []string) error { return forEachWithClient(cmd.Context(), a, args, do) }
+}
+
+// withEachID is like withEachName for IDs of the given kind. It parses all of them first.
+func (a *app) withEachID(kind string, do func(context.Context, *client.Client, job.ID) error) runFunc {
+	return func(cmd *cobra.Command, args []string) error {
+		ids, err := parseIDs(kind, args)
+		if err != nil {
+			return err
+		}
+		return forEachWithClient(cmd.Context(), a, ids, do)
+	}
+}
+
+// confirmUnless returns err, and prints a confirmation if err is nil. There is none in JSON mode.
+func (a *app) confirmUnless(err error, format string, args ...any) error {
+	if err == nil {
+		a.out.PrintfUnlessJSON(format, args...)
+	}
+	return err
 }

@@ -9,12 +9,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/yamldoc"
-	"github.com/spf13/cobra"
-	"go.yaml.in/yaml/v3"
 )
 
 const contextsFile = "contexts.yaml"
@@ -38,7 +37,8 @@ type savedContexts struct {
 
 // loadContexts returns the saved contexts. There are none if the file or the configuration directory
 // does not exist.
-func (a *app) loadContexts() (all savedContexts, _ error) {
+func (a *app) loadContexts() (*savedContexts, error) {
+	all := new(savedContexts)
 	file, err := a.configFilePath(contextsFile)
 	if err != nil {
 		return all, nil //nolint:nilerr // commands must work without a home directory
@@ -50,7 +50,7 @@ func (a *app) loadContexts() (all savedContexts, _ error) {
 	if err != nil {
 		return all, exit.Failuref("to ignore saved contexts, pass --addr", "%s", err)
 	}
-	if yamldoc.Unmarshal(text, &all) != nil { // omit the parser's error, which could quote a token
+	if yamldoc.Unmarshal(text, all) != nil { // omit the parser's error, which could quote a token
 		return all, exit.Failuref("fix the file, or delete it and run `orrery login` again", "%s is not a valid file of contexts", file)
 	}
 	return all, nil
@@ -58,33 +58,7 @@ func (a *app) loadContexts() (all savedContexts, _ error) {
 
 // updateContexts applies a change to the saved contexts. Only the user can read the file.
 func (a *app) updateContexts(change func(*savedContexts) error) error {
-	file, err := a.configFilePath(contextsFile)
-	if err != nil {
-		return err
-	}
-	unlock, err := a.lockConfigDir()
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	all, err := a.loadContexts()
-	if err != nil {
-		return err
-	}
-	if all.Contexts == nil {
-		all.Contexts = map[string]savedContext{}
-	}
-	if err := change(&all); err != nil {
-		return err
-	}
-	text, err := yaml.Marshal(all)
-	if err == nil {
-		err = atomicfs.WriteFile(file, text)
-	}
-	if err != nil {
-		return exit.Failuref("", "save %s: %s", file, err)
-	}
-	return nil
+	return updateConfigFile(a, contextsFile, a.loadContexts, change)
 }
 
 func errNoContext(name string) error {
@@ -143,7 +117,7 @@ func (a *app) useSettingsOf(saved *savedContext) {
 }
 
 func newContextCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	cmd := &cobra.Command{
 		Use:     "context",
 		Aliases: []string{"contexts"},
 		Short:   "Switch between saved clusters",
@@ -152,7 +126,7 @@ func newContextCmd(a *app) *cobra.Command {
 
 Client commands use the current context unless you set --addr or ORRERY_ADDR. Nodes, agents, the
 demo and benchmarks never use a context.`,
-	})
+	}
 	change := func(use, short, done string, args cobra.PositionalArgs, edit func(all *savedContexts, name string)) *cobra.Command {
 		return &cobra.Command{Use: use, Short: short, Args: args, RunE: func(_ *cobra.Command, args []string) error {
 			name := strings.Join(args, "")
@@ -163,22 +137,18 @@ demo and benchmarks never use a context.`,
 				edit(all, name)
 				return nil
 			})
-			if err == nil {
-				a.out.PrintfUnlessJSON("%s\n", strings.Replace(done, "NAME", name, 1))
-			}
-			return err
+			return a.confirmUnless(err, "%s\n", strings.Replace(done, "NAME", name, 1))
 		}}
 	}
-	oneName, setCurrent := requireArgCount(1, 1, "a context name"), func(all *savedContexts, name string) { all.Current = name }
-	cmd.AddCommand(newContextLsCmd(a),
+	oneName, setCurrent := oneArg("a context name"), func(all *savedContexts, name string) { all.Current = name }
+	return asCommandGroup(cmd, newContextLsCmd(a),
 		change("use NAME", "Make a context the current one", "using context NAME", oneName, setCurrent),
-		change("unset", "Stop using the current context", "no context is current", noArgs(), setCurrent),
+		change("unset", "Stop using the current context", "no context is current", noArgs, setCurrent),
 		change("rm NAME", "Delete a context, without revoking its token", "context NAME deleted", oneName, func(all *savedContexts, name string) {
 			if delete(all.Contexts, name); all.Current == name {
 				all.Current = ""
 			}
 		}))
-	return cmd
 }
 
 func newContextLsCmd(a *app) *cobra.Command {
@@ -190,7 +160,7 @@ func newContextLsCmd(a *app) *cobra.Command {
 		Namespace string   `json:"namespace,omitempty"`
 	}
 	return &cobra.Command{
-		Use: "ls", Aliases: []string{"list"}, Short: "List the saved contexts", Args: noArgs(),
+		Use: "ls", Short: "List the saved contexts", Args: noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			all, err := a.loadContexts()
 			var rows []row

@@ -15,14 +15,12 @@ import (
 )
 
 func newDeadCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:   "dead",
 		Short: "Inspect, redrive and purge the dead-letter queue",
 		Long: `Inspect, redrive and purge the dead-letter queue. It contains the jobs that failed or
 timed out and will not be retried automatically. These jobs are called dead letters.`,
-	})
-	cmd.AddCommand(newDeadLsCmd(a), newDeadRedriveCmd(a), newDeadPurgeCmd(a))
-	return cmd
+	}, newDeadLsCmd(a), newDeadRedriveCmd(a), newDeadPurgeCmd(a))
 }
 
 // defaultDeadLetterLimit is how many individual jobs are listed below the error groups.
@@ -32,13 +30,12 @@ func newDeadLsCmd(a *app) *cobra.Command {
 	var f client.Filter
 	limit := defaultDeadLetterLimit
 	cmd := &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List dead letters, grouped by job type and error",
+		Use:   "ls",
+		Short: "List dead letters, grouped by job type and error",
 		Example: `  orrery dead ls
   orrery dead ls --type email.send
   orrery job ls --state failed,timed_out --limit 0`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.newClient()
 			if err != nil {

@@ -2,11 +2,11 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"net/http"
-	"os"
 	"strings"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/cli/internal/bundle"
 	"github.com/orrery-io/orrery/cli/internal/exit"
@@ -14,13 +14,10 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/trust"
-	"github.com/spf13/cobra"
 )
 
 func newDebugCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{Use: "debug", Short: "Collect diagnostics for a bug report"})
-	cmd.AddCommand(newDebugBundleCmd(a))
-	return cmd
+	return asCommandGroup(&cobra.Command{Use: "debug", Short: "Collect diagnostics for a bug report"}, newDebugBundleCmd(a))
 }
 
 func newDebugBundleCmd(a *app) *cobra.Command {
@@ -40,7 +37,7 @@ cluster has no leader, list every node in --addr and use the nodes' token file.`
 		Example: `  orrery debug bundle debug.tar.gz
   journalctl -u orrery-server -o cat --since yesterday > node.log
   orrery debug bundle debug-with-log.tar.gz --log node.log`,
-		Args: requireArgCount(1, 1, "a file name, such as debug.tar.gz"),
+		Args: oneArg("a file name, such as debug.tar.gz"),
 	}
 	cmd.Flags().StringArrayVar(&logs, "log", nil, "log `file` of \"orrery server\" to filter and include; may be repeated")
 	cmd.Flags().Var(flagtypes.Duration(&timeout), "timeout", "maximum `duration` to wait for each node")
@@ -70,7 +67,11 @@ cluster has no leader, list every node in --addr and use the nodes' token file.`
 		if path == "-" {
 			return b.WriteArchive(a.out.Stdout)
 		}
-		if err := saveBundle(b, path); err != nil {
+		var archive strings.Builder
+		if err := b.WriteArchive(&archive); err != nil {
+			return err
+		}
+		if err := createFile(path, archive.String(), 0o600); err != nil {
 			return exit.Failuref("specify a new file in a writable directory", "save the bundle: %s", err)
 		}
 		return a.out.PrintResult(b, "wrote %s with %s and %s\n", path, textutil.FormatCount(len(b.Nodes), "node"), textutil.FormatCount(len(logs), "log"))
@@ -97,16 +98,4 @@ func (a *app) addNodesToBundle(ctx context.Context, b *bundle.Bundle, timeout ti
 		HTTP: trust.WithoutRedirects(&http.Client{Transport: transport, Timeout: timeout}),
 	})
 	return ctx.Err()
-}
-
-// saveBundle writes the archive to a new file. It never replaces an existing file.
-func saveBundle(b *bundle.Bundle, path string) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(b.WriteArchive(f), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(path))
-	}
-	return nil
 }

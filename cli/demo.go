@@ -27,7 +27,7 @@ The node then keeps running so that you can explore it, until you press Ctrl-C. 
 code is 0 only if all hashes match.`,
 		Example: `  orrery demo
   orrery demo --dir /usr/share/doc --exit`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return demo.Run(cmd.Context(), cfg, a.out)
 		},
@@ -53,7 +53,7 @@ func newDemoAgentCmd(a *app) *cobra.Command {
 		Use:    "demo-agent",
 		Short:  "Run the agent process for `orrery demo`",
 		Hidden: true,
-		Args:   noArgs(),
+		Args:   noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Addrs, cfg.Version = a.nodeAddrs(), version()
 			cfg.Log = slog.New(slog.NewTextHandler(a.out.Stderr, nil))

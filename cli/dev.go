@@ -38,7 +38,7 @@ The agent handles the job types echo, sleep and fail. With --exec it also handle
 which runs commands. See "orrery agent --help" for their payloads.`,
 		Example: `  orrery dev
   orrery dev --exec --data /tmp/try`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
 			var err error

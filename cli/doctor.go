@@ -32,7 +32,7 @@ Exit codes:
 		Example: `  orrery doctor
   orrery doctor --namespace billing
   orrery doctor --json | jq -r '.conditions[].cause'`,
-		Args: noArgs(),
+		Args: noArgs,
 	}
 	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		namespace := ""

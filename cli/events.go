@@ -7,13 +7,15 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 func newEventsCmd(a *app) *cobra.Command {
@@ -37,7 +39,7 @@ is behind the leader does not have the newest events yet.`,
   orrery events --after 1234.0 --follow --type job.failed,job.timed_out
   orrery events --kind schedule,queue --subject nightly
   orrery events --job 42 --json`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if opts.Types, err = parseEventTypes(names); err != nil {
 				return err
@@ -85,8 +87,8 @@ is behind the leader does not have the newest events yet.`,
 	flags.StringSliceVar(&opts.JobTypes, "job-type", nil, "filter by job `types`")
 	flags.StringSliceVar(&opts.Queues, "queue", nil, "filter by `queues`")
 	flags.StringSliceVar(&opts.Schedules, "schedule", nil, "filter by `schedules`")
-	_ = cmd.RegisterFlagCompletionFunc("kind", cobra.FixedCompletions(job.EventKinds(), cobra.ShellCompDirectiveNoFileComp))
-	_ = cmd.RegisterFlagCompletionFunc("type", cobra.FixedCompletions(job.EventTypes(), cobra.ShellCompDirectiveNoFileComp))
+	flagtypes.CompleteChoices(cmd, "kind", job.EventKinds()...)
+	flagtypes.CompleteChoices(cmd, "type", job.EventTypes()...)
 	cmd.AddCommand(newEventsEmitCmd(a))
 	return cmd
 }
@@ -102,8 +104,8 @@ can react to it.
 TYPE is two or more lowercase words separated by dots, such as order.paid. The prefixes of
 built-in types, such as "job.", are reserved.`,
 		Example: `  orrery events emit order.paid --subject 17 --data '{"total":42}'`,
-		Args:    requireArgCount(1, 1, "an event type"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		Args:    oneArg("an event type"),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			e := api.EventRequest{Type: args[0], Subject: subject}
 			if data != "" {
 				if !job.JSON(data).Valid() {
@@ -111,11 +113,7 @@ built-in types, such as "job.", are reserved.`,
 				}
 				e.Data = job.JSON(data)
 			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			id, err := c.EmitEvent(cmd.Context(), e)
+			id, err := c.EmitEvent(ctx, e)
 			if err != nil {
 				return err
 			}
@@ -124,7 +122,7 @@ built-in types, such as "job.", are reserved.`,
 			}
 			a.out.Printf("emitted event %s\n", id)
 			return nil
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&subject, "subject", "", "`name` or ID of the thing that the event is about")
 	cmd.Flags().StringVar(&data, "data", "", "`JSON` data of the event")

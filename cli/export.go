@@ -29,7 +29,7 @@ Exporting the whole cluster requires the admin role. If you select a namespace, 
 resources in that namespace are exported, and the viewer role is enough.`,
 		Example: `  orrery export -o config/
   orrery export --namespace billing > billing.yaml`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			files, err := c.Export(ctx, a.activeNamespace() == "")
 			if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusForbidden && a.activeNamespace() == "" {

@@ -2,16 +2,18 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 // maxShownGaps is the number of gaps that are listed below the table.
@@ -32,14 +34,10 @@ dead-letter queue, and ERRORS counts failed attempts, including those that were 
   orrery history --type report.build --since 7d
   orrery history --type report.build --since 14d --step 1d
   orrery history --by schedule --since 30d`,
-		Args: noArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
+		Args: noArgs,
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			applyHistoryDefaults(&opts)
-			h, err := c.History(cmd.Context(), opts)
+			h, err := c.History(ctx, opts)
 			switch {
 			case err != nil:
 				return err
@@ -52,7 +50,7 @@ dead-letter queue, and ERRORS counts failed attempts, including those that were 
 			}
 			a.showHistoryNotes(h)
 			return err
-		},
+		}),
 	}
 	flags := cmd.Flags()
 	flags.StringSliceVar(&opts.Types, "type", nil, "filter by comma-separated job `types`")

@@ -19,7 +19,7 @@ import (
 )
 
 func newIdentityCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:     "identity",
 		Aliases: []string{"identities"},
 		Short:   "Manage identities and their roles",
@@ -34,22 +34,20 @@ Roles:
   viewer      Read jobs, runs, definitions and events
   agent       Connect as an agent
   metrics     Read Prometheus metrics`,
-	})
-	cmd.AddCommand(newIdentityLsCmd(a), newIdentityGrantCmd(a), newIdentityRevokeCmd(a),
+	}, newIdentityLsCmd(a), newIdentityGrantCmd(a), newIdentityRevokeCmd(a),
 		&cobra.Command{
-			Use: "show NAME", Short: "Show an identity and its roles", Args: requireArgCount(1, 1, "an identity name"),
+			Use: "show NAME", Short: "Show an identity and its roles", Args: oneArg("an identity name"),
 			RunE: runEShowByName(a, (*client.Client).Identity, a.showIdentity),
 		},
 		&cobra.Command{
-			Use: "rm NAME...", Aliases: []string{"delete"}, Short: "Delete identities and revoke their tokens",
+			Use: "rm NAME...", Short: "Delete identities and revoke their tokens",
 			Long: `Delete identities. This revokes their tokens and sessions, and the join tokens that they created.
 
 Schedules and workflows that run as a deleted identity stop working, so save them under another
 identity first. See "When someone leaves" in /docs/operations/access-control.`,
-			Args: requireArgCount(1, -1, "one or more identity names"),
+			Args: oneOrMore("identity names"),
 			RunE: a.runEForEachName("identity %s deleted\n", (*client.Client).DeleteIdentity),
 		})
-	return cmd
 }
 
 // describeBinding returns text such as "submitter in billing (queues mail)".
@@ -88,21 +86,16 @@ func (a *app) showIdentity(identity *job.Identity, _ time.Time) error {
 }
 
 func newIdentityLsCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use: "ls", Aliases: []string{"list"}, Short: "List identities", Args: noArgs(),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			return output.ListFormat[*job.Identity]{
-				Header: []string{"IDENTITY", "ROLES", "DESCRIPTION"},
-				RowCells: func(identity *job.Identity) []any {
-					var roles []string
-					for i := range identity.Roles {
-						roles = append(roles, describeBinding(&identity.Roles[i]))
-					}
-					return []any{identity.Name, strings.Join(roles, ", "), identity.Description}
-				},
-			}.Print(a.out, c.Identities(ctx))
-		}),
-	}
+	return newListCmd(a, "List identities", (*client.Client).Identities, output.ListFormat[*job.Identity]{
+		Header: []string{"IDENTITY", "ROLES", "DESCRIPTION"},
+		RowCells: func(identity *job.Identity) []any {
+			var roles []string
+			for i := range identity.Roles {
+				roles = append(roles, describeBinding(&identity.Roles[i]))
+			}
+			return []any{identity.Name, strings.Join(roles, ", "), identity.Description}
+		},
+	})
 }
 
 // roleCommand returns a command that takes an identity and a role, and saves the edited identity. The

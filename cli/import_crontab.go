@@ -20,9 +20,7 @@ import (
 const maxCrontabBytes = 256 << 10
 
 func newImportCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{Use: "import", Short: "Convert another scheduler's configuration to resource files"})
-	cmd.AddCommand(newImportCrontabCmd(a))
-	return cmd
+	return asCommandGroup(&cobra.Command{Use: "import", Short: "Convert another scheduler's configuration to resource files"}, newImportCrontabCmd(a))
 }
 
 type importCrontabFlags struct {
@@ -48,7 +46,7 @@ command fails and prints no schedules.`,
 		Example: `  crontab -l | orrery import crontab - > cron.yaml
   orrery import crontab /etc/crontab /etc/cron.d --mailto root=ops > cron.yaml
   orrery import crontab db1.cron --host db1 --user postgres --timezone UTC --dialect cronie`,
-		Args:              requireArgCount(1, -1, "one or more files or directories, or - for stdin"),
+		Args:              oneOrMore("files or directories, or - for stdin"),
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
 		RunE: func(_ *cobra.Command, paths []string) error {
 			f.config.Namespace = a.namespaceFlag

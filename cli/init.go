@@ -31,7 +31,7 @@ The command never replaces a file. If you repeat it, it keeps the keys and print
 commands again. Do not use it to replace a lost setup.json, because the new keys would not
 match your cluster. See /docs/operations/install.`,
 		Example: `  orrery init --nodes 10.0.0.1,10.0.0.2,10.0.0.3`,
-		Args:    noArgs(),
+		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			if len(nodes) == 0 {
 				return exit.Usagef("--nodes is required").WithHint("list the machines, such as --nodes 10.0.0.1,10.0.0.2,10.0.0.3")

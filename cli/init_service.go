@@ -33,7 +33,7 @@ In /etc/orrery, only root and the group orrery can read the keys. The command ne
 a file, and does not start the node.`,
 		Example: `  sudo orrery init node 10.0.0.1 < orrery-cluster/setup.json
   sudo orrery init node 10.0.0.4 --add < orrery-cluster/setup.json`,
-		Args:              requireArgCount(1, 1, "this machine's address"),
+		Args:              oneArg("this machine's address"),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			target, err := install.NewTarget(dir, "orrery")
@@ -120,7 +120,7 @@ agent enrolls when it first starts. To set other options, edit agent.yaml.
 In /etc/orrery, only root and the group orrery-agent can read the token. The command never
 replaces a file, and does not start the agent.`,
 		Example: `  orrery agents join-token create | ssh web-1 sudo orrery init agent --addr https://10.0.0.1:7700`,
-		Args:    noArgs(),
+		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			target, err := install.NewTarget(dir, "orrery-agent")
 			if err != nil {

@@ -4,15 +4,20 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
+
+	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/spf13/cobra"
+	"github.com/orrery-io/orrery/internal/atomicfs"
 )
 
 // readLiteralFileOrStdin resolves the value of a flag such as --payload:
@@ -60,7 +65,8 @@ func (a *app) readPayload(cmd *cobra.Command, text string) (any, error) {
 		return nil, err
 	}
 	if err := checkJSON(b); err != nil {
-		return nil, exit.Usagef("the payload is not valid JSON: %s", err)
+		return nil, exit.Usagef("the payload is not valid JSON: %s", err).
+			WithHint(`quote the JSON for the shell: --payload '{"name":"Ada"}', or --payload '"text"' for a string`)
 	}
 	return json.RawMessage(b), nil
 }
@@ -102,4 +108,17 @@ func (a *app) requireConfirmation(ctx context.Context, question string) error {
 		}
 		return exit.Failuref("", "aborted; nothing was changed")
 	}
+}
+
+// createFile writes a new file and syncs it. It never replaces an existing file or leaves a partial one.
+func createFile(path, content string, mode fs.FileMode) error {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, mode)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(content)
+	if err := errors.Join(err, f.Sync(), f.Close(), atomicfs.SyncDir(filepath.Dir(path))); err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	return nil
 }

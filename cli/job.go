@@ -5,15 +5,13 @@ import (
 )
 
 func newJobCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:     "job",
 		Aliases: []string{"jobs"},
 		Short:   "Submit, inspect and manage jobs",
-	})
-	cmd.AddCommand(
+	},
 		newJobSubmitCmd(a), newJobLsCmd(a), newJobShowCmd(a), newJobExplainCmd(a), newJobLogsCmd(a), newJobWatchCmd(a), newJobResultCmd(a), newJobWaitCmd(a),
 		newJobCancelCmd(a), newJobRetryCmd(a), newJobPromoteCmd(a), newJobPauseCmd(a), newJobResumeCmd(a),
 		newJobSignalCmd(a), newJobSetCmd(a), newJobDeleteCmd(a), newJobSearchCmd(a),
 	)
-	return cmd
 }

@@ -31,7 +31,10 @@ cluster, which continues even if the command exits (see "orrery operation"). The
 @NAME for a saved search, or a query string for GET /v1/jobs, such as
 "state=pending&type=email.send&created_after=1h".`
 
-func (f *bulkFlags) register(a *app, cmd *cobra.Command) {
+// allowFilter adds --filter to a command that takes job IDs. With that flag, the command runs the bulk
+// operation b instead. done is the verb for messages, such as "cancelled".
+func (a *app) allowFilter(cmd *cobra.Command, b *client.Bulk, done string) *cobra.Command {
+	var f bulkFlags
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.filterExprs, "filter", nil, "select all jobs that match this `filter`; if repeated, jobs must match every filter")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "with --filter, count the matching jobs without changing them")
@@ -40,26 +43,25 @@ func (f *bulkFlags) register(a *app, cmd *cobra.Command) {
 	flags.IntVar(&f.jobsPerSecond, "per-second", 0, "with --filter, maximum number of jobs to process per second "+
 		"(default: as fast as possible without slowing other requests)")
 	_ = cmd.RegisterFlagCompletionFunc("filter", a.completeSearches)
-}
-
-// checkFilterOrIDs reports whether the command selects jobs by filter instead of by ID. It rejects
-// invalid combinations of arguments and flags.
-func (f *bulkFlags) checkFilterOrIDs(cmd *cobra.Command, args []string) (bool, error) {
-	switch {
-	case len(f.filterExprs) > 0 && len(args) > 0:
-		return false, exit.Usagef("specify job IDs or --filter, not both")
-	case len(f.filterExprs) > 0:
-		return true, nil
-	case len(args) == 0:
-		return false, exit.Usagef("`%s` takes one or more job IDs, or --filter", cmd.CommandPath()).
-			WithHint(fmt.Sprintf("run `%s --help` for usage", cmd.CommandPath()))
-	}
-	for _, name := range []string{"dry-run", "background", "per-second"} {
-		if cmd.Flags().Changed(name) {
-			return false, exit.Usagef("--%s requires --filter", name)
+	runByID := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case len(f.filterExprs) > 0 && len(args) > 0:
+			return exit.Usagef("specify job IDs or --filter, not both")
+		case len(f.filterExprs) > 0:
+			return a.runBulkOperation(cmd.Context(), &f, *b, done)
+		case len(args) == 0:
+			return exit.Usagef("`%s` takes one or more job IDs, or --filter", cmd.CommandPath()).
+				WithHint(fmt.Sprintf("run `%s --help` for usage", cmd.CommandPath()))
 		}
+		for _, name := range []string{"dry-run", "background", "per-second"} {
+			if cmd.Flags().Changed(name) {
+				return exit.Usagef("--%s requires --filter", name)
+			}
+		}
+		return runByID(cmd, args)
 	}
-	return false, nil
+	return cmd
 }
 
 // runBulkOperation counts the matching jobs, asks for confirmation, starts the bulk operation, and

@@ -17,7 +17,7 @@ func newJobExplainCmd(a *app) *cobra.Command {
 		Short: "Explain why a job is not running and suggest fixes",
 		Example: `  orrery job explain 42
   orrery job explain 42 --json | jq .reasons`,
-		Args: requireArgCount(1, 1, "a job ID"),
+		Args: oneArg("a job ID"),
 		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
 			e, err := c.Explain(ctx, id)
 			if err != nil {

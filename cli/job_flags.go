@@ -1,19 +1,19 @@
 package cli
 
 import (
-	"encoding/json"
 	"fmt"
 	"reflect"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 // jobFlags provides the flags for the fields in api.SubmissionFields. The `job submit` command and
@@ -135,7 +135,7 @@ func registerRetryFlags(cmd *cobra.Command, r *api.RetryPolicy) {
 	flags.Float64Var(&r.Multiplier, "retry-multiplier", 0, "growth `factor` of exponential backoff, from 1 to 100 (default 2)")
 	flags.Var(flagtypes.Durations(&r.Delays), "retry-delays", "with --retry-backoff list, comma-separated `durations` to wait before each retry")
 	flags.BoolVar(&r.NoJitter, "retry-no-jitter", false, "do not vary the delay between attempts randomly")
-	_ = cmd.RegisterFlagCompletionFunc("retry-backoff", cobra.FixedCompletions([]string{"exponential", "linear", "fixed", "list"}, cobra.ShellCompDirectiveNoFileComp))
+	flagtypes.CompleteChoices(cmd, "retry-backoff", "exponential", "linear", "fixed", "list")
 }
 
 // fillPayload sets s.Payload, either from the --payload flag or from the command line that follows
@@ -152,19 +152,9 @@ func (f *jobFlags) fillPayload(a *app, cmd *cobra.Command, s *api.Submission, ar
 		s.Payload = map[string][]string{"argv": args[dash:]}
 		return nil
 	}
-	if !cmd.Flags().Changed("payload") {
-		return nil
-	}
-	b, err := a.readLiteralFileOrStdin(f.payloadArg, job.MaxPayloadBytes)
-	if err != nil {
-		return err
-	}
-	if err := checkJSON(b); err != nil {
-		return exit.Usagef("the payload is not valid JSON: %s", err).
-			WithHint(`quote the JSON for the shell: --payload '{"name":"Ada"}', or --payload '"text"' for a string`)
-	}
-	s.Payload = json.RawMessage(b)
-	return nil
+	var err error
+	s.Payload, err = a.readPayload(cmd, f.payloadArg)
+	return err
 }
 
 // registerFilterFlags adds the job filter flags that the job and dead-letter commands share.

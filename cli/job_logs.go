@@ -23,7 +23,7 @@ any later attempts until the job finishes. The exit code is then 3 unless the jo
 		Example: `  orrery job logs 42 --tail 100
   orrery job logs 42 --follow
   orrery job logs 42 --attempt 1 --raw > output.txt`,
-		Args: requireArgCount(1, 1, "a job ID"),
+		Args: oneArg("a job ID"),
 		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
 			if opts.Attempt < 0 || opts.Tail < 0 {
 				return exit.Usagef("--attempt and --tail cannot be negative")

@@ -21,9 +21,8 @@ func newJobLsCmd(a *app) *cobra.Command {
 	var opts client.ListOptions
 	var filters []string
 	cmd := &cobra.Command{
-		Use:     "ls [@SEARCH...]",
-		Aliases: []string{"list"},
-		Short:   "List jobs, newest first",
+		Use:   "ls [@SEARCH...]",
+		Short: "List jobs, newest first",
 		Example: `  orrery job ls --state pending,running
   orrery job ls --type email.send --since 1h --limit 0
   orrery job ls --meta customer=17 --json | jq -r .id
@@ -47,7 +46,7 @@ func newJobLsCmd(a *app) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.Var(flagtypes.States(&opts.States), "state", "filter by comma-separated `states`")
-	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(stateNames(job.States[:]), cobra.ShellCompDirectiveNoFileComp))
+	flagtypes.CompleteChoices(cmd, "state", job.States[:]...)
 	registerFilterFlags(cmd, &opts.Filter)
 	flags.StringSliceVar(&opts.Schedules, "schedule", nil, "filter by the `schedules` that created the jobs")
 	flags.Var(flagtypes.IDs(&opts.Batches), "batch", "filter by comma-separated batch `ids`")

@@ -20,7 +20,7 @@ Use --payload or --checkpoint to write the payload or the checkpoint instead.`,
 		Example: `  orrery job result 42 | jq .
   orrery job result 42 > picture.png
   orrery job result 42 --payload`,
-		Args: requireArgCount(1, 1, "a job ID"),
+		Args: oneArg("a job ID"),
 		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
 			part := client.ResultPart
 			switch {

@@ -21,7 +21,7 @@ func newJobShowCmd(a *app) *cobra.Command {
 		Example: `  orrery job show 42
   orrery job show 42 --events
   orrery job show 42 --json | jq .attempts`,
-		Args: requireArgCount(1, 1, "a job ID"),
+		Args: oneArg("a job ID"),
 		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
 			if events {
 				return a.showJobEvents(ctx, c, id)

@@ -2,45 +2,46 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/spf13/cobra"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 func newJobSignalCmd(a *app) *cobra.Command {
-	payload := "null"
-	cmd := &cobra.Command{
+	return a.signalCommand("job", func(ctx context.Context, c *client.Client, id job.ID, name string, payload job.JSON) (any, error) {
+		return c.Signal(ctx, id, name, payload)
+	}, &cobra.Command{
 		Use:   "signal ID NAME",
 		Short: "Send a signal to a job",
 		Long: `Send a signal to a job. The first durable step that waits for a signal with this name
 receives it. If no step is waiting yet, the signal is stored until a step waits for it.`,
 		Example: `  orrery job signal 42 approved --payload '{"by":"ann"}'`,
-		Args:    requireArgCount(2, 2, "a job ID and a signal name"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			id, err := strconv.ParseInt(args[0], 10, 64)
-			if err != nil || id <= 0 {
-				return exit.Usagef("invalid job ID %q; IDs are positive integers", output.CollapseAndTruncate(args[0], 40))
-			}
-			if !job.JSON(payload).Valid() {
-				return exit.Usagef("the payload is not valid JSON; strings need quotes, as in '\"yes\"'")
-			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			j, err := c.Signal(cmd.Context(), job.ID(id), args[1], job.JSON(payload))
-			if err != nil {
-				return err
-			}
-			return a.out.PrintResult(j, "job %d received signal %s\n", id, args[1])
-		},
-	}
+	})
+}
+
+// signalCommand makes cmd send a signal to a job or run.
+func (a *app) signalCommand(kind string, send func(context.Context, *client.Client, job.ID, string, job.JSON) (any, error), cmd *cobra.Command) *cobra.Command {
+	payload := "null"
+	cmd.Args = requireArgCount(2, 2, "a "+kind+" ID and a signal name")
+	cmd.RunE = a.withID(kind, func(ctx context.Context, c *client.Client, id job.ID) error {
+		if !job.JSON(payload).Valid() {
+			return exit.Usagef("the payload is not valid JSON; strings need quotes, as in '\"yes\"'")
+		}
+		name := cmd.Flags().Arg(1)
+		result, err := send(ctx, c, id, name, job.JSON(payload))
+		if err != nil {
+			return err
+		}
+		return a.out.PrintResult(result, "%s %d received signal %s\n", kind, id, name)
+	})
 	cmd.Flags().StringVar(&payload, "payload", payload, "`JSON` payload of the signal")
 	return cmd
 }

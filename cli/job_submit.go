@@ -66,7 +66,7 @@ The following flags take comma-separated options. For details, see
 				return exit.Usagef("`%s` takes one job type; unexpected argument %q", cmd.CommandPath(), output.CollapseAndTruncate(args[1], 40)).
 					WithHint("pass the payload with --payload, as in --payload '{\"name\":\"Ada\"}' or --payload @FILE")
 			}
-			return requireArgCount(1, 1, "a job type (put any command to run after --)")(cmd, args)
+			return oneArg("a job type (put any command to run after --)")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s.Type = args[0]

@@ -24,7 +24,7 @@ The exit code is 0 if the job completed, and 3 if it failed, timed out, expired 
 cancelled.`,
 		Example: `  orrery job wait 42
   orrery job wait 42 --timeout 5m --json | jq .result`,
-		Args: requireArgCount(1, 1, "a job ID"),
+		Args: oneArg("a job ID"),
 		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
 			waitCtx := ctx
 			if timeout > 0 {

@@ -33,7 +33,7 @@ sent the output ends without completing (exit code 3).`,
 		Example: `  orrery job watch 42
   orrery job watch 42 --raw > dump.sql
   orrery job watch 42 --json | jq -c .progress`,
-		Args: requireArgCount(1, 1, "a job ID"),
+		Args: oneArg("a job ID"),
 		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
 			w := jobWatch{app: a, opts: opts, raw: raw, printed: map[int]bool{}}
 			return w.run(ctx, c, id)

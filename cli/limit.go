@@ -19,7 +19,7 @@ import (
 )
 
 func newLimitCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:     "limit",
 		Aliases: []string{"limits"},
 		Short:   "Manage concurrency limits, rate limits and tenant weights",
@@ -31,16 +31,37 @@ share a queue in proportion to their weights.
 
 A limit that you declare here overrides the limit that jobs were submitted with, and
 applies immediately to waiting jobs.`,
-	})
-	cmd.AddCommand(newLimitLsCmd(a), newLimitSetCmd(a), newLimitShowCmd(a), newLimitPauseCmd(a), newLimitResumeCmd(a), newLimitRmCmd(a))
-	return cmd
+	}, newLimitLsCmd(a), newLimitSetCmd(a),
+		&cobra.Command{
+			Use:     "show KEY",
+			Short:   "Show a limit and its current usage",
+			Example: `  orrery limit show stripe-api`,
+			Args:    oneArg("a limit key"),
+			RunE:    runEShowByName(a, (*client.Client).Limit, a.printLimitDetails),
+		},
+		newLimitPauseCmd(a),
+		&cobra.Command{
+			Use:   "resume KEY...",
+			Short: "Resume dispatching jobs with a limit key",
+			Args:  oneOrMore("limit keys"),
+			RunE: a.runEForEachName("limit %s resumed\n", func(c *client.Client, ctx context.Context, name string) error {
+				_, err := c.ResumeLimit(ctx, name)
+				return err
+			}),
+		},
+		&cobra.Command{
+			Use:   "rm KEY...",
+			Short: "Delete declared limits",
+			Args:  oneOrMore("limit keys"),
+			RunE:  a.runEForEachName("limit %s deleted\n", (*client.Client).DeleteLimit),
+		},
+	)
 }
 
 func newLimitLsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:     "ls [PREFIX]",
-		Aliases: []string{"list"},
-		Short:   "List declared limits and the keys with the most waiting jobs",
+		Use:   "ls [PREFIX]",
+		Short: "List declared limits and the keys with the most waiting jobs",
 		Example: `  orrery limit ls
   orrery limit ls tenant:`,
 		Args: requireArgCount(0, 1, "at most one key prefix"),
@@ -124,7 +145,7 @@ were submitted with applies.`,
   orrery limit set 'tenant:*' --concurrency 5
   orrery limit set tenant:acme --concurrency 20 --weight 3
   orrery limit set stripe-api --rate none`,
-		Args: requireArgCount(1, 1, "a limit key"),
+		Args: oneArg("a limit key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("description") {
 				change.Description = &description
@@ -152,16 +173,6 @@ were submitted with applies.`,
 	flags.Var(flagtypes.PositiveIntOrNone(&change.Weight, job.MaxFairnessWeight), "weight", "fair queue weight of the tenant with this key, or none to restore the default weight of 1")
 	flags.StringVar(&description, "description", "", "description of the limit")
 	return cmd
-}
-
-func newLimitShowCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:     "show KEY",
-		Short:   "Show a limit and its current usage",
-		Example: `  orrery limit show stripe-api`,
-		Args:    requireArgCount(1, 1, "a limit key"),
-		RunE:    runEShowByName(a, (*client.Client).Limit, a.printLimitDetails),
-	}
 }
 
 func (a *app) printLimitDetails(l *api.Limit, now time.Time) error {
@@ -198,7 +209,7 @@ func newLimitPauseCmd(a *app) *cobra.Command {
 		Use:     "pause KEY...",
 		Short:   "Stop dispatching jobs with a limit key; running jobs continue",
 		Example: `  orrery limit pause stripe-api --reason "provider outage"`,
-		Args:    requireArgCount(1, -1, "one or more limit keys"),
+		Args:    oneOrMore("limit keys"),
 		RunE: a.runEForEachName("limit %s is paused\n", func(c *client.Client, ctx context.Context, name string) error {
 			_, err := c.PauseLimit(ctx, name, reason, time.Time{})
 			return err
@@ -206,26 +217,4 @@ func newLimitPauseCmd(a *app) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "`reason` to record with the pause")
 	return cmd
-}
-
-func newLimitResumeCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:   "resume KEY...",
-		Short: "Resume dispatching jobs with a limit key",
-		Args:  requireArgCount(1, -1, "one or more limit keys"),
-		RunE: a.runEForEachName("limit %s resumed\n", func(c *client.Client, ctx context.Context, name string) error {
-			_, err := c.ResumeLimit(ctx, name)
-			return err
-		}),
-	}
-}
-
-func newLimitRmCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:     "rm KEY...",
-		Aliases: []string{"delete"},
-		Short:   "Delete declared limits",
-		Args:    requireArgCount(1, -1, "one or more limit keys"),
-		RunE:    a.runEForEachName("limit %s deleted\n", (*client.Client).DeleteLimit),
-	}
 }

@@ -33,7 +33,7 @@ The token comes from --token-file, ORRERY_TOKEN_FILE or ORRERY_TOKEN, or else fr
 With --sso, you sign in through a browser on this machine instead, and get a session for 12 hours.`,
 		Example: `  orrery login --context prod --addr https://orrery.example.com --namespace billing
   orrery login --sso --addr https://orrery.example.com`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			name, err := a.chooseLoginContext()
 			if err != nil {
@@ -125,6 +125,9 @@ func (a *app) saveLogin(ctx context.Context, name, secret string) error {
 		}
 	}
 	err = a.updateContexts(func(all *savedContexts) error {
+		if all.Contexts == nil {
+			all.Contexts = map[string]savedContext{}
+		}
 		all.Current, all.Contexts[name] = name, saved
 		return nil
 	})
@@ -153,7 +156,7 @@ func newLogoutCmd(a *app) *cobra.Command {
 		Short: "Remove your token from the current context",
 		Long: `Remove your token from the current context. This also revokes a session from "orrery login --sso".
 An API token stays valid until you revoke it with "orrery token revoke".`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if a.contextName == "" {
 				return exit.Failuref("name one with --context", "no context is in use")
@@ -167,10 +170,7 @@ An API token stays valid until you revoke it with "orrery token revoke".`,
 			if err == nil {
 				err = a.revokeSavedSession(cmd.Context())
 			}
-			if err == nil {
-				a.out.PrintfUnlessJSON("logged out of context %s\n", a.contextName)
-			}
-			return err
+			return a.confirmUnless(err, "logged out of context %s\n", a.contextName)
 		},
 	}
 }

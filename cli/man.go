@@ -16,7 +16,7 @@ func newManCmd() *cobra.Command {
 		Use:               "man DIR",
 		Short:             "Write a man page for each command to a directory",
 		Hidden:            true,
-		Args:              requireArgCount(1, 1, "a directory"),
+		Args:              oneArg("a directory"),
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := os.MkdirAll(args[0], 0o755); err != nil {

@@ -15,7 +15,7 @@ import (
 )
 
 func newNamespaceCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:     "namespace",
 		Aliases: []string{"namespaces"},
 		Short:   "Create and manage namespaces",
@@ -23,27 +23,27 @@ func newNamespaceCmd(a *app) *cobra.Command {
 from those of other namespaces.
 
 Other commands operate in the namespace set by --namespace or ORRERY_NAMESPACE.`,
-	})
-	cmd.AddCommand(newNamespaceLsCmd(a), newNamespaceCreateCmd(a), newNamespaceShowCmd(a), newNamespaceRetentionCmd(a), newNamespaceQuotaCmd(a), newNamespaceRmCmd(a))
-	return cmd
+	}, newNamespaceLsCmd(a), newNamespaceCreateCmd(a), newNamespaceShowCmd(a), newNamespaceRetentionCmd(a), newNamespaceQuotaCmd(a),
+		&cobra.Command{
+			Use:   "rm NAME...",
+			Short: "Delete empty namespaces",
+			Long: `Delete namespaces that contain no jobs, schedules, workflows, job types, artifacts or
+connected agents. Finished jobs also prevent deletion until their retention period ends.
+A namespace's secrets are deleted with it.`,
+			Args: oneOrMore("namespace names"),
+			RunE: a.runEForEachName("namespace %s deleted\n", (*client.Client).DeleteNamespace),
+		},
+	)
 }
 
 func newNamespaceLsCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List namespaces with their resource counts",
-		Args:    noArgs(),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			return output.ListFormat[api.Namespace]{
-				Header: []string{"NAMESPACE", "WAITING", "ACTIVE", "FINISHED", "SCHEDULES", "AGENTS", "DESCRIPTION"},
-				RowCells: func(n api.Namespace) []any {
-					waiting, active, ended := namespaceJobTotals(&n)
-					return []any{n.Name, waiting, active, ended, n.Schedules, n.Agents, n.Description}
-				},
-			}.Print(a.out, output.SliceSeq(c.Namespaces(ctx)))
-		}),
-	}
+	return newListCmd(a, "List namespaces with their resource counts", fromSlice((*client.Client).Namespaces), output.ListFormat[api.Namespace]{
+		Header: []string{"NAMESPACE", "WAITING", "ACTIVE", "FINISHED", "SCHEDULES", "AGENTS", "DESCRIPTION"},
+		RowCells: func(n api.Namespace) []any {
+			waiting, active, ended := namespaceJobTotals(&n)
+			return []any{n.Name, waiting, active, ended, n.Schedules, n.Agents, n.Description}
+		},
+	})
 }
 
 func namespaceJobTotals(n *api.Namespace) (waiting, active, ended int64) {
@@ -66,16 +66,12 @@ func newNamespaceCreateCmd(a *app) *cobra.Command {
 		Use:     "create NAME",
 		Short:   "Create a namespace or update its description",
 		Example: `  orrery namespace create team-a --description "Jobs of team A"`,
-		Args:    requireArgCount(1, 1, "a namespace name"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		Args:    oneArg("a namespace name"),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if problem := model.ValidateNamespace(args[0]); problem != "" {
 				return exit.Usagef("the namespace name %s", problem)
 			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			n, err := c.SetNamespace(cmd.Context(), args[0], description)
+			n, err := c.SetNamespace(ctx, args[0], description)
 			if err != nil {
 				return err
 			}
@@ -84,7 +80,7 @@ func newNamespaceCreateCmd(a *app) *cobra.Command {
 			}
 			a.out.PrintfUnlessJSON("namespace %s is ready; use it with --namespace %s\n", n.Name, n.Name)
 			return nil
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&description, "description", "", "description of the namespace")
 	return cmd
@@ -94,7 +90,7 @@ func newNamespaceShowCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show NAME",
 		Short: "Show a namespace and its resource counts",
-		Args:  requireArgCount(1, 1, "a namespace name"),
+		Args:  oneArg("a namespace name"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			n, err := c.Namespace(ctx, args[0])
 			if err != nil {
@@ -125,18 +121,5 @@ func newNamespaceShowCmd(a *app) *cobra.Command {
 			a.out.Printf("  %s\n  %s\n  %s\n", textutil.FormatCount(n.Schedules, "schedule"), textutil.FormatCount(n.Types, "type"), textutil.FormatCount(n.Agents, "connected agent"))
 			return nil
 		}),
-	}
-}
-
-func newNamespaceRmCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:     "rm NAME...",
-		Aliases: []string{"delete"},
-		Short:   "Delete empty namespaces",
-		Long: `Delete namespaces that contain no jobs, schedules, workflows, job types, artifacts or
-connected agents. Finished jobs also prevent deletion until their retention period ends.
-A namespace's secrets are deleted with it.`,
-		Args: requireArgCount(1, -1, "one or more namespace names"),
-		RunE: a.runEForEachName("namespace %s deleted\n", (*client.Client).DeleteNamespace),
 	}
 }

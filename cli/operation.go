@@ -5,17 +5,17 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 func newOperationCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:     "operation",
 		Aliases: []string{"operations", "op"},
 		Short:   "Inspect and cancel bulk operations",
@@ -24,27 +24,17 @@ match a filter, and runs in the background in the cluster.
 
 To start one, pass --filter to "orrery job cancel", "job retry", "job set", "job delete",
 "dead redrive" or "dead purge".`,
-	})
-	cmd.AddCommand(newOperationLsCmd(a), newOperationShowCmd(a), newOperationCancelCmd(a))
-	return cmd
+	}, newOperationLsCmd(a), newOperationShowCmd(a), newOperationCancelCmd(a))
 }
 
 func newOperationLsCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List bulk operations, newest first",
-		Args:    noArgs(),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			return output.ListFormat[api.Operation]{
-				Header: []string{"ID", "ACTION", "STATE", "DONE", "SKIPPED", "FAILED", "TOTAL", "AGE", "BY", "FILTER"},
-				RowCells: func(o api.Operation) []any {
-					return []any{o.ID, o.Action, operationStateText(&o), o.Done, o.Skipped, o.Failed, operationTotalText(&o), output.FormatAge(o.CreatedAt, time.Now()), o.CreatedBy, o.Filter}
-				},
-				EmptyMessage: "no operations",
-			}.Print(a.out, output.SliceSeq(c.Operations(ctx)))
-		}),
-	}
+	return newListCmd(a, "List bulk operations, newest first", fromSlice((*client.Client).Operations), output.ListFormat[api.Operation]{
+		Header: []string{"ID", "ACTION", "STATE", "DONE", "SKIPPED", "FAILED", "TOTAL", "AGE", "BY", "FILTER"},
+		RowCells: func(o api.Operation) []any {
+			return []any{o.ID, o.Action, operationStateText(&o), o.Done, o.Skipped, o.Failed, operationTotalText(&o), output.FormatAge(o.CreatedAt, time.Now()), o.CreatedBy, o.Filter}
+		},
+		EmptyMessage: "no operations",
+	})
 }
 
 // operationStateText returns the progress of a running operation, or the state of a finished one.
@@ -71,8 +61,8 @@ func newOperationShowCmd(a *app) *cobra.Command {
 		Short: "Show a bulk operation and its progress",
 		Example: `  orrery operation show 57
   orrery operation show 57 --wait`,
-		Args: requireArgCount(1, 1, "an operation ID"),
-		RunE: a.withOperationID(func(ctx context.Context, c *client.Client, id job.ID) error {
+		Args: oneArg("an operation ID"),
+		RunE: a.withID("operation", func(ctx context.Context, c *client.Client, id job.ID) error {
 			o, err := c.Operation(ctx, id, 0)
 			if err != nil {
 				return err
@@ -108,24 +98,13 @@ func newOperationCancelCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "cancel ID",
 		Short: "Cancel a bulk operation without reverting its changes",
-		Args:  requireArgCount(1, 1, "an operation ID"),
-		RunE: a.withOperationID(func(ctx context.Context, c *client.Client, id job.ID) error {
+		Args:  oneArg("an operation ID"),
+		RunE: a.withID("operation", func(ctx context.Context, c *client.Client, id job.ID) error {
 			o, err := c.CancelOperation(ctx, id)
 			if err != nil {
 				return err
 			}
 			return a.out.PrintResult(o, "operation %d cancelled after changing %s\n", o.ID, textutil.FormatCount(o.Done, "job"))
 		}),
-	}
-}
-
-// withOperationID is like withID, but for commands whose argument is an operation ID. If the ID is
-// invalid, the error refers the user to `orrery operation ls`.
-func (a *app) withOperationID(run func(ctx context.Context, c *client.Client, id job.ID) error) runFunc {
-	return func(cmd *cobra.Command, args []string) error {
-		if _, err := parseIDs("operation", args); err != nil {
-			return exit.Usagef("invalid operation ID %q; IDs are positive integers, as listed by `orrery operation ls`", output.CollapseAndTruncate(args[0], 40))
-		}
-		return a.withID("operation", run)(cmd, args)
 	}
 }

@@ -13,23 +13,22 @@ import (
 
 // pauseFlags are the flags of the pause and cordon commands.
 type pauseFlags struct {
-	reason                          string
-	untilTime, untilTimeFromForFlag time.Time
+	reason string
+	// until is when the pause ends, or the zero time if it is indefinite.
+	until time.Time
 }
 
 func (f *pauseFlags) register(cmd *cobra.Command, noun string) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.reason, "reason", "", "reason to display with the "+noun)
-	flags.Var(flagtypes.FutureTime(&f.untilTime), "until", "resume automatically at this `time`, in RFC 3339 format")
-	flags.Var(flagtypes.FutureTime(&f.untilTimeFromForFlag), "for", "resume automatically after this `duration`, such as 2h")
-}
-
-// resumeTime returns when the pause ends, or the zero time if it is indefinite.
-func (f *pauseFlags) resumeTime() (time.Time, error) {
-	if !f.untilTime.IsZero() && !f.untilTimeFromForFlag.IsZero() {
-		return time.Time{}, exit.Usagef("specify --until or --for, not both")
+	flags.Var(flagtypes.FutureTime(&f.until), "until", "resume automatically at this `time`, in RFC 3339 format")
+	flags.Var(flagtypes.FutureTime(&f.until), "for", "resume automatically after this `duration`, such as 2h")
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if flags.Changed("until") && flags.Changed("for") {
+			return exit.Usagef("specify --until or --for, not both")
+		}
+		return nil
 	}
-	return cmp.Or(f.untilTime, f.untilTimeFromForFlag), nil
 }
 
 // pauseText describes a pause: its age, who requested it, when it ends and why.

@@ -1,16 +1,15 @@
 package cli
 
 import (
-	"context"
 	"fmt"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
-	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 func newQueueShowCmd(a *app) *cobra.Command {
@@ -20,20 +19,8 @@ func newQueueShowCmd(a *app) *cobra.Command {
 		Long: `Show a queue with statistics for each job type. If its jobs have fairness keys, the tenants
 are listed in the order in which they will be served.`,
 		Example: `  orrery queue show email`,
-		Args:    requireArgCount(1, 1, "a queue name"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			if err := checkQueueExists(ctx, c, args[0]); err != nil {
-				return err
-			}
-			q, err := c.Queue(ctx, args[0], false)
-			switch {
-			case err != nil:
-				return err
-			case a.out.JSONMode:
-				return a.out.PrintJSON(q)
-			}
-			return a.showQueue(q, time.Now())
-		}),
+		Args:    oneArg("a queue name"),
+		RunE:    runEShowByName(a, findQueue, a.showQueue),
 	}
 }
 

@@ -1,14 +1,17 @@
 package cli
 
 import (
+	"context"
 	"strings"
+
+	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/spf13/cobra"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 const retentionHelp = `Set how long finished jobs are kept. KEEP is one of:
@@ -33,21 +36,17 @@ func newQueueRetentionCmd(a *app) *cobra.Command {
   orrery queue retention mail 7d
   orrery queue retention mail none`,
 		Args: requireArgCount(2, -1, "a queue name and a retention policy"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			retention, err := parseRetention(args[1:])
 			if err != nil {
 				return err
 			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			q, err := c.SetQueueRetention(cmd.Context(), args[0], retention)
+			q, err := c.SetQueueRetention(ctx, args[0], retention)
 			if err != nil {
 				return err
 			}
 			return a.out.PrintResult(q, "queue %s: %s\n", q.Name, retentionChangedText(q.Retention))
-		},
+		}),
 	}
 }
 
@@ -58,21 +57,17 @@ func newNamespaceRetentionCmd(a *app) *cobra.Command {
 		Long:    retentionHelp,
 		Example: `  orrery namespace retention team-a completed=1h failed=90d`,
 		Args:    requireArgCount(2, -1, "a namespace name and a retention policy"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			retention, err := parseRetention(args[1:])
 			if err != nil {
 				return err
 			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			n, err := c.SetNamespaceRetention(cmd.Context(), args[0], retention)
+			n, err := c.SetNamespaceRetention(ctx, args[0], retention)
 			if err != nil {
 				return err
 			}
 			return a.out.PrintResult(n, "namespace %s: %s\n", n.Name, retentionChangedText(n.Retention))
-		},
+		}),
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 )
 
 func newRolloutCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:     "rollout",
 		Aliases: []string{"rollouts"},
 		Short:   "Run a command or workflow on many agents, batch by batch",
@@ -26,24 +26,21 @@ func newRolloutCmd(a *app) *cobra.Command {
 
 A rollout is a run of a workflow that has an "agents" step. These commands work with any such
 run, and the "orrery run" commands work with any rollout.`,
-	})
-	cmd.AddCommand(
+	},
 		newRolloutStartCmd(a), newRolloutLsCmd(a), newRolloutWatchCmd(a),
 		a.newRunActionCmd("rollout", "pause ID...", "Pause rollouts so that they start no new targets", "is paused", pauseRun),
 		a.newRunActionCmd("rollout", "resume ID...", "Resume paused rollouts", "resumed", resumeRun),
 		newRolloutAbortCmd(a), newRolloutRollbackCmd(a), newRolloutRetryCmd(a),
 	)
-	return cmd
 }
 
 func newRolloutLsCmd(a *app) *cobra.Command {
 	var opts client.RunListOptions
 	cmd := &cobra.Command{
 		Use:     "ls",
-		Aliases: []string{"list"},
 		Short:   "List rollouts, newest first",
 		Example: `  orrery rollout ls --state running,paused`,
-		Args:    noArgs(),
+		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.checkLimitAndNewClient(opts.Limit)
 			if err != nil {
@@ -69,7 +66,7 @@ func newRolloutLsCmd(a *app) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.Var(flagtypes.States(&opts.States), "state", "filter by comma-separated `states`")
-	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(stateNames(job.RunStates), cobra.ShellCompDirectiveNoFileComp))
+	flagtypes.CompleteChoices(cmd, "state", job.RunStates...)
 	flags.StringSliceVar(&opts.Tags, "tag", nil, "filter by `tags`; a rollout must have all of them")
 	flags.IntVar(&opts.Limit, "limit", 20, "maximum number of rollouts to list, or 0 for all")
 	return cmd
@@ -102,7 +99,7 @@ succeed or could not be restored. Ctrl-C stops watching and does not affect the 
 The exit code is 0 if the rollout completed within its budgets, and 3 otherwise.`,
 		Example: `  orrery rollout watch 42
   orrery rollout watch 42 --json | jq '.steps[].targets[]'`,
-		Args: requireArgCount(1, 1, "a rollout ID"),
+		Args: oneArg("a rollout ID"),
 		RunE: a.withID("rollout", func(ctx context.Context, c *client.Client, id job.ID) error {
 			return a.watchRollout(ctx, c, id, rolloutOutcome)
 		}),
@@ -131,7 +128,7 @@ because the rollback could undo that work too.
 
 The exit code is 3 if a target could not be restored.`,
 		Example: `  orrery rollout rollback 42 --reason "error rate doubled"`,
-		Args:    requireArgCount(1, 1, "a rollout ID"),
+		Args:    oneArg("a rollout ID"),
 		RunE: a.withID("rollout", func(ctx context.Context, c *client.Client, id job.ID) (err error) {
 			confirmed, rollBack := yes, c.RollBackRun
 			if !confirmed {
@@ -215,7 +212,7 @@ func newRolloutRetryCmd(a *app) *cobra.Command {
 reached. Targets that succeeded are not touched. If a rollback could not restore some targets,
 the retry repeats only their rollback.`,
 		Example: `  orrery rollout retry 42`,
-		Args:    requireArgCount(1, 1, "a rollout ID"),
+		Args:    oneArg("a rollout ID"),
 		RunE: a.withID("rollout", func(ctx context.Context, c *client.Client, id job.ID) error {
 			before, err := c.GetRun(ctx, id)
 			if err != nil {

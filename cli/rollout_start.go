@@ -58,8 +58,6 @@ if the rollout completed within its budgets, and 3 otherwise.`,
 	}
 	f.register(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("batch", cobra.NoFileCompletions)
-	_ = cmd.RegisterFlagCompletionFunc("workflow", a.completionFunc(-1, completeWorkflows))
-	_ = cmd.RegisterFlagCompletionFunc("health-workflow", a.completionFunc(-1, completeWorkflows))
 	return cmd
 }
 

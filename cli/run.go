@@ -18,26 +18,22 @@ import (
 )
 
 func newRunCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:     "run",
 		Aliases: []string{"runs"},
 		Short:   "Inspect and control workflow runs",
 		Long: `Inspect and control workflow runs. A run is one execution of a workflow. To start one, use
 "orrery workflow run NAME".`,
-	})
-	cmd.AddCommand(newRunLsCmd(a), newRunShowCmd(a), newRunWatchCmd(a), newRunExplainCmd(a), newRunItemsCmd(a))
-	cmd.AddCommand(a.newRunActionCmds()...)
-	return cmd
+	}, a.newRunSubcommands()...)
 }
 
 func newRunLsCmd(a *app) *cobra.Command {
 	var opts client.RunListOptions
 	cmd := &cobra.Command{
 		Use:     "ls",
-		Aliases: []string{"list"},
 		Short:   "List runs, newest first",
 		Example: `  orrery run ls --workflow deploy-app --state running,paused`,
-		Args:    noArgs(),
+		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.listRuns(cmd, opts)
 		},
@@ -45,7 +41,7 @@ func newRunLsCmd(a *app) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&opts.Workflow, "workflow", "", "filter by `workflow` name")
 	flags.Var(flagtypes.States(&opts.States), "state", "filter by comma-separated `states`")
-	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(stateNames(job.RunStates), cobra.ShellCompDirectiveNoFileComp))
+	flagtypes.CompleteChoices(cmd, "state", job.RunStates...)
 	flags.Var(flagtypes.ID(&opts.Parent), "parent", "filter by parent run `id`")
 	flags.StringSliceVar(&opts.Tags, "tag", nil, "filter by `tags`; a run must have all of them")
 	flags.IntVar(&opts.Limit, "limit", 20, "maximum number of runs to list, or 0 for all")
@@ -87,7 +83,7 @@ func newRunShowCmd(a *app) *cobra.Command {
 		Short: "Show a run's steps and what it is waiting for",
 		Example: `  orrery run show 42
   orrery run show 42 --json | jq .output`,
-		Args: requireArgCount(1, 1, "a run ID"),
+		Args: oneArg("a run ID"),
 		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
 			r, err := c.GetRun(ctx, id)
 			switch {
@@ -285,7 +281,7 @@ func newRunExplainCmd(a *app) *cobra.Command {
 		Use:     "explain ID",
 		Short:   "Explain why a run has not finished and suggest fixes",
 		Example: `  orrery run explain 42`,
-		Args:    requireArgCount(1, 1, "a run ID"),
+		Args:    oneArg("a run ID"),
 		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
 			reasons, err := c.ExplainRun(ctx, id)
 			if err != nil {

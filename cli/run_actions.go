@@ -13,9 +13,10 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// newRunActionCmds returns the subcommands that change the state of a run.
-func (a *app) newRunActionCmds() []*cobra.Command {
+// newRunSubcommands returns the subcommands of `orrery run`.
+func (a *app) newRunSubcommands() []*cobra.Command {
 	return []*cobra.Command{
+		newRunLsCmd(a), newRunShowCmd(a), newRunWatchCmd(a), newRunExplainCmd(a), newRunItemsCmd(a),
 		a.newRunActionCmd("run", "pause ID...", "Pause runs so that they start no new steps", "is paused", pauseRun),
 		a.newRunActionCmd("run", "resume ID...", "Resume paused runs", "resumed", resumeRun),
 		a.newRunActionCmd("run", "cancel ID...", "Cancel runs and their active steps", "is being cancelled", cancelRun),
@@ -58,22 +59,12 @@ func cancelRun(ctx context.Context, c *client.Client, id job.ID, reason string) 
 func (a *app) newRunActionCmd(noun, use, short, done string, do func(ctx context.Context, c *client.Client, id job.ID, reason string) error) *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
-		Use: use, Short: short, Args: requireArgCount(1, -1, "one or more "+noun+" IDs"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			for _, arg := range args {
-				id, c, err := a.parseIDAndNewClient(noun, arg)
-				if err == nil {
-					err = do(cmd.Context(), c, id, reason)
-				}
-				if err != nil {
-					return err
-				}
-				a.out.PrintfUnlessJSON("%s %d %s\n", noun, id, done)
-			}
-			return nil
-		},
+		Use: use, Short: short, Args: oneOrMore("" + noun + " IDs"),
+		RunE: a.withEachID(noun, func(ctx context.Context, c *client.Client, id job.ID) error {
+			return a.confirmUnless(do(ctx, c, id, reason), "%s %d %s\n", noun, id, done)
+		}),
 	}
-	if name := cmd.Name(); name == "pause" || name == "cancel" || name == "abort" || name == "terminate" {
+	if cmd.Name() != "resume" && cmd.Name() != "rm" {
 		cmd.Flags().StringVar(&reason, "reason", "", "`reason` to record on the "+noun)
 	}
 	return cmd
@@ -90,7 +81,7 @@ and do not run again. With --from, the given step and the steps that follow it r
 even if they completed.`,
 		Example: `  orrery run retry 42 --watch
   orrery run retry 42 --from build`,
-		Args: requireArgCount(1, 1, "a run ID"),
+		Args: oneArg("a run ID"),
 		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
 			if _, err := retryRun(ctx, c, id, api.RetryRunRequest{From: from}); err != nil {
 				return err
@@ -117,32 +108,16 @@ func retryRun(ctx context.Context, c *client.Client, id job.ID, req api.RetryRun
 }
 
 func newRunSignalCmd(a *app) *cobra.Command {
-	payload := "null"
-	cmd := &cobra.Command{
+	return a.signalCommand("run", func(ctx context.Context, c *client.Client, id job.ID, name string, payload job.JSON) (any, error) {
+		return c.SignalRun(ctx, id, name, payload)
+	}, &cobra.Command{
 		Use:   "signal ID NAME",
 		Short: "Send a signal to a run",
 		Long: `Send a signal to a run. The step that has waited longest for a signal with this name receives
 it, even if the step is inside a loop. If no step is waiting yet, the signal is stored until
 a step waits for it.`,
 		Example: `  orrery run signal 42 ready --payload '{"by":"ann"}'`,
-		Args:    requireArgCount(2, 2, "a run ID and a signal name"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if !job.JSON(payload).Valid() {
-				return exit.Usagef("the payload is not valid JSON; strings need quotes, as in '\"yes\"'")
-			}
-			id, c, err := a.parseIDAndNewClient("run", args[0])
-			if err == nil {
-				_, err = c.SignalRun(cmd.Context(), id, args[1], job.JSON(payload))
-			}
-			if err != nil {
-				return err
-			}
-			a.out.PrintfUnlessJSON("run %d received signal %s\n", id, args[1])
-			return nil
-		},
-	}
-	cmd.Flags().StringVar(&payload, "payload", payload, "`JSON` payload of the signal")
-	return cmd
+	})
 }
 
 func newRunApprovalCmd(a *app, verb, short, done string, vote func(*client.Client, context.Context, job.ID, string, api.VoteRequest) (*api.Run, error)) *cobra.Command {
@@ -151,7 +126,7 @@ func newRunApprovalCmd(a *app, verb, short, done string, vote func(*client.Clien
 	cmd := &cobra.Command{
 		Use: verb + " ID", Short: short,
 		Example: `  orrery run ` + verb + ` 42 --reason "as discussed"`,
-		Args:    requireArgCount(1, 1, "a run ID"),
+		Args:    oneArg("a run ID"),
 		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
 			if form != "" {
 				if !job.JSON(form).Valid() {

@@ -24,10 +24,8 @@ Otherwise, one line is printed for each change.
 
 The exit code is 0 if the run completed, and 3 if it finished in any other state.`,
 		Example: `  orrery run watch 42`,
-		Args:    requireArgCount(1, 1, "a run ID"),
-		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
-			return a.watchRun(ctx, c, id)
-		}),
+		Args:    oneArg("a run ID"),
+		RunE:    a.withID("run", a.watchRun),
 	}
 }
 

@@ -10,29 +10,29 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/yamldoc"
-	"github.com/spf13/cobra"
-	"go.yaml.in/yaml/v3"
 )
 
 // A saved search is a named job filter, used by `orrery job ls @NAME` and --filter @NAME. Saved
 // searches are stored in the user's configuration directory, as a YAML mapping from name to filter.
+const searchesFile = "searches.yaml"
 
-// loadSearches returns the saved searches by name, or nil if the file does not exist.
+// loadSearches returns the saved searches by name. The map is never nil unless there is an error.
 func (a *app) loadSearches() (map[string]string, error) {
-	file, err := a.configFilePath("searches.yaml")
+	file, err := a.configFilePath(searchesFile)
 	if err != nil {
 		return nil, err
 	}
 	text, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+		return map[string]string{}, nil
 	}
 	if err != nil {
 		return nil, exit.Failuref("", "%s", err)
@@ -41,23 +41,10 @@ func (a *app) loadSearches() (map[string]string, error) {
 	if err := yamldoc.Unmarshal(text, &all); err != nil {
 		return nil, exit.Failuref("each line must have the form NAME: FILTER, such as stuck: state=pending&created_before=1h", "%s: %s", file, err)
 	}
+	if all == nil { // the document is null
+		all = map[string]string{}
+	}
 	return all, nil
-}
-
-// saveSearches atomically replaces the file of saved searches.
-func (a *app) saveSearches(all map[string]string) error {
-	file, err := a.configFilePath("searches.yaml")
-	if err != nil {
-		return err
-	}
-	text, err := yaml.Marshal(all) // sorts by name
-	if err == nil {
-		err = atomicfs.WriteFile(file, text)
-	}
-	if err != nil {
-		return exit.Failuref("", "save searches: %s", err)
-	}
-	return nil
 }
 
 // expandAndJoinFilters combines filters into one query string. Each part is either a query string
@@ -106,15 +93,13 @@ func (a *app) completeSearches(*cobra.Command, []string, string) ([]cobra.Comple
 }
 
 func newJobSearchCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:   "search",
 		Short: "Manage saved job searches",
 		Long: `Manage saved job searches. A saved search is a named filter that you can use with
 "orrery job ls @NAME" and --filter @NAME. Searches are stored on this machine, in
 orrery/searches.yaml under $XDG_CONFIG_HOME or ~/.config.`,
-	})
-	cmd.AddCommand(newSearchSaveCmd(a), newSearchLsCmd(a), newSearchRmCmd(a))
-	return cmd
+	}, newSearchSaveCmd(a), newSearchLsCmd(a), newSearchRmCmd(a))
 }
 
 func newSearchSaveCmd(a *app) *cobra.Command {
@@ -143,24 +128,11 @@ Relative times, such as 1h, are evaluated each time you use the search.`,
 				}
 				parts = append(parts, encodeFilterParam(key, value))
 			}
-			unlock, err := a.lockConfigDir()
-			if err != nil {
-				return err
-			}
-			defer unlock()
-			all, err := a.loadSearches()
-			if err != nil {
-				return err
-			}
-			if all == nil {
-				all = map[string]string{}
-			}
-			all[name] = strings.Join(parts, "&")
-			if err := a.saveSearches(all); err != nil {
-				return err
-			}
-			a.out.PrintfUnlessJSON("search saved; use it with `orrery job ls @%s`\n", name)
-			return nil
+			err := updateConfigFile(a, searchesFile, a.loadSearches, func(all map[string]string) error {
+				all[name] = strings.Join(parts, "&")
+				return nil
+			})
+			return a.confirmUnless(err, "search saved; use it with `orrery job ls @%s`\n", name)
 		},
 	}
 }
@@ -199,10 +171,9 @@ func encodeFilterParam(key, value string) string {
 
 func newSearchLsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List saved searches",
-		Args:    noArgs(),
+		Use:   "ls",
+		Short: "List saved searches",
+		Args:  noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			all, err := a.loadSearches()
 			switch {
@@ -225,30 +196,22 @@ func newSearchLsCmd(a *app) *cobra.Command {
 
 func newSearchRmCmd(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:     "rm NAME...",
-		Aliases: []string{"delete"},
-		Short:   "Delete saved searches",
-		Args:    requireArgCount(1, -1, "the names of one or more saved searches"),
+		Use:   "rm NAME...",
+		Short: "Delete saved searches",
+		Args:  requireArgCount(1, -1, "the names of one or more saved searches"),
 
 		ValidArgsFunction: a.completeSearches,
 		RunE: func(_ *cobra.Command, args []string) error {
-			unlock, err := a.lockConfigDir()
-			if err != nil {
-				return err
-			}
-			defer unlock()
-			all, err := a.loadSearches()
-			if err != nil {
-				return err
-			}
-			for _, arg := range args {
-				name := strings.TrimPrefix(arg, "@")
-				if _, ok := all[name]; !ok {
-					return exit.Failuref("run `orrery job search ls` to list the saved searches", "unknown saved search %q", output.CollapseAndTruncate(name, 40))
+			return updateConfigFile(a, searchesFile, a.loadSearches, func(all map[string]string) error {
+				for _, arg := range args {
+					name := strings.TrimPrefix(arg, "@")
+					if _, ok := all[name]; !ok {
+						return exit.Failuref("run `orrery job search ls` to list the saved searches", "unknown saved search %q", output.CollapseAndTruncate(name, 40))
+					}
+					delete(all, name)
 				}
-				delete(all, name)
-			}
-			return a.saveSearches(all)
+				return nil
+			})
 		},
 	}
 }

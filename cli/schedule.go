@@ -8,18 +8,16 @@ import (
 )
 
 func newScheduleCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:     "schedule",
 		Aliases: []string{"schedules"},
 		Short:   "Manage cron, interval and one-time schedules",
 		Long: `Manage schedules. A schedule submits a job or starts a workflow run by cron expression, at
 a fixed interval, or at one specific time. Each firing is called a tick.`,
-	})
-	cmd.AddCommand(
+	},
 		newScheduleCreateCmd(a), newScheduleEditCmd(a), newKindApplyCmd(a, "schedule"), newScheduleLsCmd(a), newScheduleShowCmd(a), newScheduleNextCmd(a),
 		newScheduleTicksCmd(a), newScheduleRunCmd(a), newSchedulePauseCmd(a), newScheduleResumeCmd(a), newScheduleBackfillCmd(a), newScheduleRmCmd(a),
 	)
-	return cmd
 }
 
 // isScheduleExistsError reports whether err means that the schedule already exists.

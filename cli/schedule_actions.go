@@ -22,7 +22,7 @@ func newScheduleRunCmd(a *app) *cobra.Command {
 		Short: "Run a schedule's job or workflow now; planned ticks still fire as usual",
 		Example: `  orrery schedule run nightly --follow
   orrery schedule run nightly --wait --reason 'the data arrived late'`,
-		Args: requireArgCount(1, 1, "a schedule name"),
+		Args: oneArg("a schedule name"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			started, err := c.RunSchedule(ctx, args[0], reason)
 			switch {
@@ -55,21 +55,15 @@ later. Use "orrery schedule backfill" to run them.`,
 		Example: `  orrery schedule pause nightly --reason 'warehouse migration'
   orrery schedule pause nightly --for 2h
   orrery schedule pause nightly --until 2027-02-01T00:00:00Z`,
-		Args: requireArgCount(1, -1, "one or more schedule names"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			until, err := f.resumeTime()
+		Args: oneOrMore("schedule names"),
+		RunE: a.withEachName(func(ctx context.Context, c *client.Client, name string) error {
+			s, err := c.PauseSchedule(ctx, name, f.reason, f.until)
 			if err != nil {
 				return err
 			}
-			return forEachWithClient(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
-				s, err := c.PauseSchedule(ctx, name, f.reason, until)
-				if err != nil {
-					return err
-				}
-				a.out.PrintfUnlessJSON("schedule %s is paused%s\n", name, untilSuffix(s.PausedUntil))
-				return nil
-			})
-		},
+			a.out.PrintfUnlessJSON("schedule %s is paused%s\n", name, untilSuffix(s.PausedUntil))
+			return nil
+		}),
 	}
 	f.register(cmd, "schedule")
 	return cmd
@@ -79,30 +73,27 @@ func newScheduleResumeCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "resume NAME...",
 		Short: "Resume paused schedules",
-		Args:  requireArgCount(1, -1, "one or more schedule names"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return forEachWithClient(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
-				s, err := c.ResumeSchedule(ctx, name)
-				if err != nil {
-					return err
-				}
-				next := "it has no upcoming ticks"
-				if s.NextAt != 0 {
-					next = "next tick " + output.FormatTimeUntil(s.NextAt, time.Now())
-				}
-				a.out.PrintfUnlessJSON("schedule %s resumed; %s\n", name, next)
-				return nil
-			})
-		},
+		Args:  oneOrMore("schedule names"),
+		RunE: a.withEachName(func(ctx context.Context, c *client.Client, name string) error {
+			s, err := c.ResumeSchedule(ctx, name)
+			if err != nil {
+				return err
+			}
+			next := "it has no upcoming ticks"
+			if s.NextAt != 0 {
+				next = "next tick " + output.FormatTimeUntil(s.NextAt, time.Now())
+			}
+			a.out.PrintfUnlessJSON("schedule %s resumed; %s\n", name, next)
+			return nil
+		}),
 	}
 }
 
 func newScheduleRmCmd(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:     "rm NAME...",
-		Aliases: []string{"delete"},
-		Short:   "Delete schedules and their history but keep their jobs and runs",
-		Args:    requireArgCount(1, -1, "one or more schedule names"),
+		Use:   "rm NAME...",
+		Short: "Delete schedules and their history but keep their jobs and runs",
+		Args:  oneOrMore("schedule names"),
 		RunE: a.runEForEachName("schedule %s deleted\n", func(c *client.Client, ctx context.Context, name string) error {
 			return c.DeleteSchedule(ctx, name, client.Precondition{})
 		}),
@@ -122,7 +113,7 @@ A schedule that starts a workflow gets one run for each tick instead.
 The command shows the number of jobs or runs and asks for confirmation.`,
 		Example: `  orrery schedule backfill nightly --from 2027-01-01T00:00:00Z --to 2027-01-08T00:00:00Z
   orrery schedule backfill hourly --from 24h --dry-run`,
-		Args: requireArgCount(1, 1, "a schedule name"),
+		Args: oneArg("a schedule name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if b.From.IsZero() {
 				return exit.Usagef("--from is required; specify the start of the range as a time or as an age such as 24h")

@@ -67,9 +67,8 @@ func (f *scheduleFlags) register(cmd *cobra.Command, d *api.ScheduleDefinition) 
 	flags.StringVar(&d.Workflow, "workflow", "", "start a run of this `workflow` on each tick, instead of submitting a job")
 	flags.StringVar(&f.input, "input", "", "`JSON` input for each run of the workflow")
 	f.jobFlags.register(cmd, (*api.Submission)(&d.Template), true)
-	for name, words := range map[string][]string{"catch-up": {"last", "none", "all"}, "overlap": {"allow", "skip", "queue_one", "cancel_running"}} {
-		_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
-	}
+	flagtypes.CompleteChoices(cmd, "catch-up", "last", "none", "all")
+	flagtypes.CompleteChoices(cmd, "overlap", "allow", "skip", "queue_one", "cancel_running")
 }
 
 // fillDefinition sets the expressions and the payload or input of d. args holds the schedule name,

@@ -4,22 +4,23 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 func newScheduleLsCmd(a *app) *cobra.Command {
 	var opts client.ScheduleOptions
 	cmd := &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List schedules with their next ticks and latest results",
+		Use:   "ls",
+		Short: "List schedules with their next ticks and latest results",
 		Example: `  orrery schedule ls
   orrery schedule ls --state paused
   orrery schedule ls --text report --json | jq -r .name`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.newClient()
 			if err != nil {
@@ -50,7 +51,7 @@ func newScheduleLsCmd(a *app) *cobra.Command {
 	flags.StringSliceVar(&opts.Types, "type", nil, "filter by comma-separated job `types`")
 	flags.StringSliceVar(&opts.Queues, "queue", nil, "filter by comma-separated job `queues`")
 	flags.StringSliceVar(&opts.Tags, "tag", nil, "filter by comma-separated job `tags`")
-	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions([]string{"active", "paused", "ended"}, cobra.ShellCompDirectiveNoFileComp))
+	flagtypes.CompleteChoices(cmd, "state", "active", "paused", "ended")
 	return cmd
 }
 

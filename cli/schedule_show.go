@@ -23,7 +23,7 @@ func newScheduleShowCmd(a *app) *cobra.Command {
 		Use:     "show NAME",
 		Short:   "Show a schedule with its results and ticks",
 		Example: `  orrery schedule show nightly`,
-		Args:    requireArgCount(1, 1, "a schedule name"),
+		Args:    oneArg("a schedule name"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			s, err := c.Schedule(ctx, args[0])
 			switch {

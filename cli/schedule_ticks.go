@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -11,7 +14,6 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 func newScheduleNextCmd(a *app) *cobra.Command {
@@ -22,16 +24,12 @@ func newScheduleNextCmd(a *app) *cobra.Command {
 		Short: "Show when a schedule fires next",
 		Example: `  orrery schedule next nightly
   orrery schedule next nightly -n 5 --from 2027-03-26T00:00:00Z`,
-		Args: requireArgCount(1, 1, "a schedule name"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		Args: oneArg("a schedule name"),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if n < 1 {
 				return exit.Usagef("-n is %d; it must be 1 or more", n)
 			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			next, err := c.NextTicks(cmd.Context(), args[0], n, from)
+			next, err := c.NextTicks(ctx, args[0], n, from)
 			switch {
 			case err != nil:
 				return err
@@ -50,7 +48,7 @@ func newScheduleNextCmd(a *app) *cobra.Command {
 				t.AddRow(plannedTimeText(p), output.FormatTimeUntil(p.FiresAt, now), p.FiresAt)
 			}
 			return t.Flush()
-		},
+		}),
 	}
 	cmd.Flags().IntVarP(&n, "count", "n", 10, "number of ticks to show")
 	cmd.Flags().Var(flagtypes.FutureTime(&from), "from", "show ticks from this `time`, in RFC 3339 format or as a duration from now (default now)")
@@ -65,7 +63,7 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
 		Short:   "Show a schedule's tick history, newest first",
 		Example: `  orrery schedule ticks nightly
   orrery schedule ticks nightly --limit 0 --json | jq 'select(.action=="missed")'`,
-		Args: requireArgCount(1, 1, "a schedule name"),
+		Args: oneArg("a schedule name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.checkLimitAndNewClient(opts.Limit)
 			if err != nil {

@@ -16,7 +16,7 @@ Editors can use it for completion and validation.
 
 Save it as a hidden file, so that "orrery apply" does not read it as a resource file.`,
 		Example: `  orrery schema > .orrery.schema.json`,
-		Args:    noArgs(),
+		Args:    noArgs,
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			schema, err := c.ResourceSchema(ctx)
 			if err != nil {

@@ -18,15 +18,21 @@ import (
 )
 
 func newSecretCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:     "secret",
 		Aliases: []string{"secrets"},
 		Short:   "Store credentials for jobs and workflows",
 		Long: `Store credentials for jobs and workflows. A job requests a secret with --secret NAME, and
 only the agent that executes the job receives the value. No command prints a value.`,
-	})
-	cmd.AddCommand(newSecretSetCmd(a), newSecretLsCmd(a), newSecretRmCmd(a), newSecretKeygenCmd(a), newSecretRotateCmd(a))
-	return cmd
+	}, newSecretSetCmd(a), newSecretLsCmd(a),
+		&cobra.Command{
+			Use:   "rm NAME...",
+			Short: "Delete secrets",
+			Long:  "Delete secrets. Later attempts of the jobs that request them fail.",
+			Args:  oneOrMore("secret names"),
+			RunE:  a.runEForEachName("secret %s deleted\n", (*client.Client).DeleteSecret),
+		},
+		newSecretKeygenCmd(a), newSecretRotateCmd(a))
 }
 
 func newSecretSetCmd(a *app) *cobra.Command {
@@ -53,11 +59,7 @@ one-line value is removed.`,
 			if problem := job.ValidateSecretValue(value); problem != "" {
 				return exit.Usagef("the value %s", problem)
 			}
-			if err := c.SetSecret(ctx, args[0], value); err != nil {
-				return err
-			}
-			a.out.PrintfUnlessJSON("secret %s set\n", args[0])
-			return nil
+			return a.confirmUnless(c.SetSecret(ctx, args[0], value), "secret %s set\n", args[0])
 		}),
 	}
 	cmd.Flags().StringVar(&file, "file", "", "`file` that contains the value (default: standard input)")
@@ -83,31 +85,12 @@ func (a *app) readSecretValue(path string) (string, error) {
 }
 
 func newSecretLsCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List secrets without their values",
-		Args:    noArgs(),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			return output.ListFormat[*job.Secret]{
-				Header: []string{"SECRET", "KEY", "AGE", "SET BY"},
-				RowCells: func(s *job.Secret) []any {
-					return []any{s.Name, s.KeyID, output.FormatAge(s.UpdatedAt, time.Now()), s.UpdatedBy}
-				},
-			}.Print(a.out, output.SliceSeq(c.Secrets(ctx)))
-		}),
-	}
-}
-
-func newSecretRmCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:     "rm NAME...",
-		Aliases: []string{"delete"},
-		Short:   "Delete secrets",
-		Long:    "Delete secrets. Later attempts of the jobs that request them fail.",
-		Args:    requireArgCount(1, -1, "one or more secret names"),
-		RunE:    a.runEForEachName("secret %s deleted\n", (*client.Client).DeleteSecret),
-	}
+	return newListCmd(a, "List secrets without their values", fromSlice((*client.Client).Secrets), output.ListFormat[*job.Secret]{
+		Header: []string{"SECRET", "KEY", "AGE", "SET BY"},
+		RowCells: func(s *job.Secret) []any {
+			return []any{s.Name, s.KeyID, output.FormatAge(s.UpdatedAt, time.Now()), s.UpdatedBy}
+		},
+	})
 }
 
 func newSecretKeygenCmd(a *app) *cobra.Command {
@@ -117,7 +100,7 @@ func newSecretKeygenCmd(a *app) *cobra.Command {
 		Long: `Print a new key for encrypting secrets. Put it in the file that you pass to every node with
 --secrets-key-file. Backups do not contain the key, so keep a copy in a safe place.`,
 		Example: `  (umask 077; orrery secret keygen > secrets.key)`,
-		Args:    noArgs(),
+		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			if a.out.JSONMode {
 				return a.out.PrintJSONLine(map[string]string{"key": secret.GenerateKey()})
@@ -134,7 +117,7 @@ func newSecretRotateCmd(a *app) *cobra.Command {
 		Short: "Re-encrypt all secrets with the first key in the key file",
 		Long: `Re-encrypt the secrets of all namespaces with the first key in the node's key file. Every
 node must already have that key. The values do not change.`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			r, err := c.RotateSecrets(ctx)
 			if err != nil {

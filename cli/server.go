@@ -62,7 +62,7 @@ override environment variables, which override the file.`,
     --tls-cert cert.pem --tls-key key.pem --cluster :7701 --cluster-key-file cluster.key \
     --bootstrap-expect 3 --join 10.0.0.1:7701,10.0.0.2:7701,10.0.0.3:7701
   orrery server --config /etc/orrery/server.yaml`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := a.loadServerConfig(cmd, file); err != nil {
 				return err

@@ -62,7 +62,7 @@ func newSettingsLimitsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "limits",
 		Short: "List the fixed system limits",
-		Args:  noArgs(),
+		Args:  noArgs,
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			return output.ListFormat[job.SystemLimit]{
 				Header: []string{"LIMIT", "VALUE", "DESCRIPTION"},
@@ -79,7 +79,7 @@ func newSettingsSetCmd(a *app) *cobra.Command {
 		Use:     "set NAME=VALUE...",
 		Short:   "Change one or more settings atomically",
 		Example: `  orrery settings set retention_completed=7d event_feed_size=256MiB`,
-		Args:    requireArgCount(1, -1, "one or more NAME=VALUE pairs, such as retention_completed=7d"),
+		Args:    oneOrMore("NAME=VALUE pairs, such as retention_completed=7d"),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			var names []string
 			for _, s := range model.AllSettings() {
@@ -109,7 +109,7 @@ func newSettingsResetCmd(a *app) *cobra.Command {
 		Use:     "reset NAME...",
 		Short:   "Reset settings to their defaults",
 		Example: `  orrery settings reset retention_completed`,
-		Args:    requireArgCount(1, -1, "one or more setting names"),
+		Args:    oneOrMore("setting names"),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			return model.SettingNames(), cobra.ShellCompDirectiveNoFileComp
 		},

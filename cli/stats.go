@@ -16,7 +16,7 @@ func newStatsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "stats",
 		Short: "Show backlog, wait times and throughput by job type",
-		Args:  noArgs(),
+		Args:  noArgs,
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			s, err := c.Stats(ctx)
 			switch {

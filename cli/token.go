@@ -17,9 +17,7 @@ import (
 )
 
 func newTokenCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{Use: "token", Aliases: []string{"tokens"}, Short: "Create, list and revoke tokens"})
-	cmd.AddCommand(newTokenCreateCmd(a), newTokenLsCmd(a), newTokenRevokeCmd(a))
-	return cmd
+	return asCommandGroup(&cobra.Command{Use: "token", Aliases: []string{"tokens"}, Short: "Create, list and revoke tokens"}, newTokenCreateCmd(a), newTokenLsCmd(a), newTokenRevokeCmd(a))
 }
 
 func newTokenCreateCmd(a *app) *cobra.Command {
@@ -31,7 +29,7 @@ func newTokenCreateCmd(a *app) *cobra.Command {
 		Long: `Create a token for an identity, and write it to standard output. The cluster stores only a hash, so
 you cannot read the token again. To create the identity, use "orrery identity grant".`,
 		Example: `  orrery token create shop --expires-in 90d > shop.token`,
-		Args:    requireArgCount(1, 1, "an identity name"),
+		Args:    oneArg("an identity name"),
 	}
 	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		if cmd.Flags().Changed("expires-in") && expiresIn < time.Second {
@@ -54,7 +52,7 @@ you cannot read the token again. To create the identity, use "orrery identity gr
 func newTokenLsCmd(a *app) *cobra.Command {
 	var identity string
 	cmd := &cobra.Command{
-		Use: "ls", Aliases: []string{"list"}, Short: "List your tokens, or all tokens if you are a cluster administrator", Args: noArgs(),
+		Use: "ls", Short: "List your tokens, or all tokens if you are a cluster administrator", Args: noArgs,
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			return output.ListFormat[*job.Token]{
 				Header: []string{"ID", "IDENTITY", "KIND", "AGE", "EXPIRES", "CREATED BY", "DESCRIPTION"},
@@ -75,7 +73,7 @@ func newTokenRevokeCmd(a *app) *cobra.Command {
 		Short: "Revoke tokens",
 		Long: `Revoke tokens by ID. To revoke a leaked token, you can also pass the token itself. Within a second,
 every connected node rejects the token and closes its streams and agent connections.`,
-		Args: requireArgCount(1, -1, "one or more token IDs"),
+		Args: oneOrMore("token IDs"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for i, arg := range args {
 				if token.HasKind(arg, token.KindJoin) {

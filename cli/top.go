@@ -22,7 +22,7 @@ Keys:
   s                           Change the sort column
   Up, Down, j, k, PgUp, PgDn  Scroll
   q                           Quit`,
-		Args: noArgs(),
+		Args: noArgs,
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			return top.Run(ctx, c, a.out, cmp.Or(a.activeNamespace(), job.DefaultNamespace))
 		}),

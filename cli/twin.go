@@ -34,7 +34,7 @@ func twinStatusNote(t *api.Twin) string {
 }
 
 func newTwinCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:     "twin",
 		Aliases: []string{"twins"},
 		Short:   "Manage the desired and reported state of agents",
@@ -43,35 +43,32 @@ func newTwinCmd(a *app) *cobra.Command {
 An agent's twin holds two JSON documents: the desired state that you set, and the state that
 the agent reports. A connected agent receives changes immediately, and an offline agent
 receives them when it reconnects.`,
-	})
-	cmd.AddCommand(newTwinLsCmd(a), newTwinShowCmd(a), newTwinSetCmd(a), newTwinDiffCmd(a), newTwinRmCmd(a))
-	return cmd
+	}, newTwinLsCmd(a),
+		&cobra.Command{
+			Use: "show AGENT", Short: "Show an agent's desired and reported state", Args: oneArg("an agent ID"),
+			RunE: runEShowByName(a, (*client.Client).Twin, a.showTwin),
+		},
+		newTwinSetCmd(a), newTwinDiffCmd(a),
+		&cobra.Command{
+			Use: "rm AGENT...", Short: "Delete the desired and reported state of agents",
+			Args: oneOrMore("agent IDs"),
+			RunE: a.runEForEachName("twin of agent %s deleted\n", (*client.Client).DeleteTwin),
+		},
+	)
 }
 
 func newTwinLsCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use: "ls", Aliases: []string{"list"}, Short: "List twins and whether they have converged", Args: noArgs(),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			return output.ListFormat[api.TwinSummary]{
-				Header: []string{"AGENT", "CONVERGED", "DESIRED", "REPORTED", "OBSERVED", "UPDATED", "ERROR"},
-				RowCells: func(s api.TwinSummary) []any {
-					as := "yes"
-					if s.Differs {
-						as = "no"
-					}
-					return []any{s.Agent, as, output.NumberOrEmpty(s.DesiredVersion), output.NumberOrEmpty(s.ReportedVersion), output.NumberOrEmpty(s.ObservedVersion), output.FormatAge(s.UpdatedAt, time.Now()), s.Error}
-				},
-				EmptyMessage: "no twins yet; create one with `orrery twin set AGENT FIELD=VALUE`",
-			}.Print(a.out, output.SliceSeq(c.Twins(ctx)))
-		}),
-	}
-}
-
-func newTwinShowCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use: "show AGENT", Short: "Show an agent's desired and reported state", Args: requireArgCount(1, 1, "an agent ID"),
-		RunE: runEShowByName(a, (*client.Client).Twin, a.showTwin),
-	}
+	return newListCmd(a, "List twins and whether they have converged", fromSlice((*client.Client).Twins), output.ListFormat[api.TwinSummary]{
+		Header: []string{"AGENT", "CONVERGED", "DESIRED", "REPORTED", "OBSERVED", "UPDATED", "ERROR"},
+		RowCells: func(s api.TwinSummary) []any {
+			as := "yes"
+			if s.Differs {
+				as = "no"
+			}
+			return []any{s.Agent, as, output.NumberOrEmpty(s.DesiredVersion), output.NumberOrEmpty(s.ReportedVersion), output.NumberOrEmpty(s.ObservedVersion), output.FormatAge(s.UpdatedAt, time.Now()), s.Error}
+		},
+		EmptyMessage: "no twins yet; create one with `orrery twin set AGENT FIELD=VALUE`",
+	})
 }
 
 func (a *app) showTwin(t *api.Twin, now time.Time) error {
@@ -121,12 +118,12 @@ object, or - to read one from stdin.`,
   orrery twin set pump-7 --replace '{"mode":"day"}'
   orrery twin set --selector group=pumps fan.speed=3`,
 		Args: requireArgCount(1, -1, "an agent ID and the fields to change"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if selector != "" {
 				if replace || when.Revision != 0 {
 					return exit.Usagef("--replace and --if-version cannot be combined with --selector")
 				}
-				return a.patchSelectedTwins(cmd.Context(), selector, dryRun, args)
+				return a.patchSelectedTwins(ctx, c, selector, dryRun, args)
 			}
 			if dryRun {
 				return exit.Usagef("--dry-run requires --selector")
@@ -138,20 +135,16 @@ object, or - to read one from stdin.`,
 			if err != nil {
 				return err
 			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
 			change := c.PatchDesired
 			if replace {
 				change = c.PutDesired
 			}
-			t, err := change(cmd.Context(), args[0], patch, when)
+			t, err := change(ctx, args[0], patch, when)
 			if err != nil {
 				return err
 			}
 			return a.out.PrintResult(t, "agent %s: desired state is now version %d\n", t.Agent, t.Desired.Version)
-		},
+		}),
 	}
 	cmd.Flags().BoolVar(&replace, "replace", false, "replace the whole desired state instead of merging into it")
 	cmd.Flags().Uint64Var(&when.Revision, "if-version", 0, "apply the change only if the desired state has this `version`")
@@ -161,12 +154,8 @@ object, or - to read one from stdin.`,
 }
 
 // patchSelectedTwins patches the desired state of all agents that match selector.
-func (a *app) patchSelectedTwins(ctx context.Context, selector string, dryRun bool, args []string) error {
+func (a *app) patchSelectedTwins(ctx context.Context, c *client.Client, selector string, dryRun bool, args []string) error {
 	patch, err := a.parseTwinPatch(args)
-	if err != nil {
-		return err
-	}
-	c, err := a.newClient()
 	if err != nil {
 		return err
 	}
@@ -237,7 +226,7 @@ func setNestedField(in map[string]any, path []string, value string) error {
 
 func newTwinDiffCmd(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "diff AGENT", Short: "Show how an agent's reported state differs from its desired state", Args: requireArgCount(1, 1, "an agent ID"),
+		Use: "diff AGENT", Short: "Show how an agent's reported state differs from its desired state", Args: oneArg("an agent ID"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			t, err := c.Twin(ctx, args[0])
 			switch {
@@ -272,13 +261,5 @@ func addTwinDiffRows(t *output.Table, at string, reported, desired job.JSON) {
 	_ = json.Unmarshal(reported, &got) // ignore the error: if the reported value is not an object, treat it as having no fields
 	for _, name := range slices.Sorted(maps.Keys(want)) {
 		addTwinDiffRows(t, strings.TrimPrefix(at+"."+name, "."), got[name], want[name])
-	}
-}
-
-func newTwinRmCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use: "rm AGENT...", Aliases: []string{"delete"}, Short: "Delete the desired and reported state of agents",
-		Args: requireArgCount(1, -1, "one or more agent IDs"),
-		RunE: a.runEForEachName("twin of agent %s deleted\n", (*client.Client).DeleteTwin),
 	}
 }

@@ -15,7 +15,7 @@ import (
 )
 
 func newTypeCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:     "type",
 		Aliases: []string{"types"},
 		Short:   "Define, pause and resume job types",
@@ -23,17 +23,40 @@ func newTypeCmd(a *app) *cobra.Command {
 values for its jobs, and error rules.
 
 Definitions are optional: you can submit jobs of any type without defining it.`,
-	})
-	cmd.AddCommand(newTypeLsCmd(a), newTypeShowCmd(a), newKindApplyCmd(a, "type"), newTypePauseCmd(a), newTypeResumeCmd(a), newTypeRmCmd(a))
-	return cmd
+	}, newTypeLsCmd(a),
+		&cobra.Command{
+			Use:     "show NAME",
+			Short:   "Show the definition of a job type",
+			Example: `  orrery type show email.send`,
+			Args:    oneArg("a job type"),
+			RunE:    runEShowByName(a, (*client.Client).Type, a.showType),
+		},
+		newKindApplyCmd(a, "type"), newTypePauseCmd(a),
+		&cobra.Command{
+			Use:   "resume NAME...",
+			Short: "Resume dispatching jobs of a type",
+			Args:  oneOrMore("job types"),
+			RunE: a.runEForEachName("type %s resumed\n", func(c *client.Client, ctx context.Context, name string) error {
+				_, err := c.ResumeType(ctx, name)
+				return err
+			}),
+		},
+		&cobra.Command{
+			Use:   "rm NAME...",
+			Short: "Delete job type definitions but keep their jobs",
+			Args:  oneOrMore("job types"),
+			RunE: a.runEForEachName("definition of type %s deleted\n", func(c *client.Client, ctx context.Context, name string) error {
+				return c.DeleteType(ctx, name, client.Precondition{})
+			}),
+		},
+	)
 }
 
 func newTypeLsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List defined job types",
-		Args:    noArgs(),
+		Use:   "ls",
+		Short: "List defined job types",
+		Args:  noArgs,
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			return output.ListFormat[*api.JobType]{
 				Header: []string{"TYPE", "AGENTS", "SCHEMA", "DEFAULTS", "ERROR RULES", "PAUSED", "DESCRIPTION"},
@@ -94,16 +117,6 @@ func typeDefaultsText(d *job.Defaults) string {
 	return strings.Join(parts, " ")
 }
 
-func newTypeShowCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:     "show NAME",
-		Short:   "Show the definition of a job type",
-		Example: `  orrery type show email.send`,
-		Args:    requireArgCount(1, 1, "a job type"),
-		RunE:    runEShowByName(a, (*client.Client).Type, a.showType),
-	}
-}
-
 func (a *app) showType(t *api.JobType, now time.Time) error {
 	err := a.out.PrintFields(
 		"type", t.Name,
@@ -138,49 +151,19 @@ func newTypePauseCmd(a *app) *cobra.Command {
 		Use:     "pause NAME...",
 		Short:   "Stop dispatching jobs of a type; running jobs continue",
 		Example: `  orrery type pause email.send --reason "wrong template" --for 2h`,
-		Args:    requireArgCount(1, -1, "one or more job types"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			until, err := f.resumeTime()
+		Args:    oneOrMore("job types"),
+		RunE: a.withEachName(func(ctx context.Context, c *client.Client, name string) error {
+			t, err := c.PauseType(ctx, name, f.reason, f.until)
 			if err != nil {
 				return err
 			}
-			return forEachWithClient(cmd.Context(), a, args, func(ctx context.Context, c *client.Client, name string) error {
-				t, err := c.PauseType(ctx, name, f.reason, until)
-				if err != nil {
-					return err
-				}
-				a.out.PrintfUnlessJSON("type %s is paused%s\n", name, untilSuffix(t.PausedUntil))
-				if t.Agents == 0 {
-					a.out.StderrPrintf("warning: no connected agent handles type %s; the pause still applies to its future jobs\n", name)
-				}
-				return nil
-			})
-		},
+			a.out.PrintfUnlessJSON("type %s is paused%s\n", name, untilSuffix(t.PausedUntil))
+			if t.Agents == 0 {
+				a.out.StderrPrintf("warning: no connected agent handles type %s; the pause still applies to its future jobs\n", name)
+			}
+			return nil
+		}),
 	}
 	f.register(cmd, "type")
 	return cmd
-}
-
-func newTypeResumeCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:   "resume NAME...",
-		Short: "Resume dispatching jobs of a type",
-		Args:  requireArgCount(1, -1, "one or more job types"),
-		RunE: a.runEForEachName("type %s resumed\n", func(c *client.Client, ctx context.Context, name string) error {
-			_, err := c.ResumeType(ctx, name)
-			return err
-		}),
-	}
-}
-
-func newTypeRmCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:     "rm NAME...",
-		Aliases: []string{"delete"},
-		Short:   "Delete job type definitions but keep their jobs",
-		Args:    requireArgCount(1, -1, "one or more job types"),
-		RunE: a.runEForEachName("definition of type %s deleted\n", func(c *client.Client, ctx context.Context, name string) error {
-			return c.DeleteType(ctx, name, client.Precondition{})
-		}),
-	}
 }

@@ -60,7 +60,7 @@ func newVersionCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
-		Args:  noArgs(),
+		Args:  noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			rev, modified := vcsRevision()
 			v := struct {

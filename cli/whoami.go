@@ -19,7 +19,7 @@ func newWhoAmICmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "whoami",
 		Short: "Show your identity and roles",
-		Args:  noArgs(),
+		Args:  noArgs,
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			me, err := c.WhoAmI(ctx)
 			if err != nil {
@@ -55,7 +55,7 @@ func newAuthCmd(a *app) *cobra.Command {
 download or upload. The exit code is 0 if you do, and 1 if you do not.`,
 		Example: `  orrery auth can-i submit --queue mail --type email.send
   orrery auth can-i admin --cluster`,
-		Args: requireArgCount(1, 1, "a permission"),
+		Args: oneArg("a permission"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			query.Permission = args[0]
 			result, err := c.CheckPermission(ctx, query)
@@ -75,7 +75,5 @@ download or upload. The exit code is 0 if you do, and 1 if you do not.`,
 	canI.Flags().StringVar(&query.Type, "type", "", "check the permission for this job `type`")
 	canI.Flags().StringVar(&query.Workflow, "workflow", "", "check the permission for this `workflow`")
 	canI.Flags().BoolVar(&query.Cluster, "cluster", false, "check the permission for all namespaces and the cluster itself")
-	cmd := asCommandGroup(&cobra.Command{Use: "auth", Short: "Check your permissions"})
-	cmd.AddCommand(canI)
-	return cmd
+	return asCommandGroup(&cobra.Command{Use: "auth", Short: "Check your permissions"}, canI)
 }

@@ -19,7 +19,7 @@ import (
 )
 
 func newWorkflowCmd(a *app) *cobra.Command {
-	cmd := asCommandGroup(&cobra.Command{
+	return asCommandGroup(&cobra.Command{
 		Use:     "workflow",
 		Aliases: []string{"workflows", "wf"},
 		Short:   "Define, validate, test and run workflows",
@@ -28,11 +28,17 @@ func newWorkflowCmd(a *app) *cobra.Command {
 A workflow is a versioned YAML or JSON definition of steps. Steps can run in sequence, in
 parallel or once per item, and support conditions, approvals and compensation (rollback).
 A run is one execution of a workflow; see "orrery run".`,
-	})
-	cmd.AddCommand(
-		newWorkflowInitCmd(a), newKindApplyCmd(a, "workflow"), newWorkflowLsCmd(a), newWorkflowShowCmd(a), newWorkflowValidateCmd(a), newWorkflowGraphCmd(a), newWorkflowRunCmd(a), newWorkflowTestCmd(a), newWorkflowVersionsCmd(a), newWorkflowDiffCmd(a), newWorkflowRmCmd(a),
+	},
+		newWorkflowInitCmd(a), newKindApplyCmd(a, "workflow"), newWorkflowLsCmd(a), newWorkflowShowCmd(a), newWorkflowValidateCmd(a), newWorkflowGraphCmd(a), newWorkflowRunCmd(a), newWorkflowTestCmd(a), newWorkflowVersionsCmd(a), newWorkflowDiffCmd(a),
+		&cobra.Command{
+			Use:   "rm NAME...",
+			Short: "Delete workflows and all of their versions",
+			Args:  oneOrMore("workflow names"),
+			RunE: a.runEForEachName("workflow %s deleted\n", func(c *client.Client, ctx context.Context, name string) error {
+				return c.DeleteWorkflow(ctx, name, client.Precondition{})
+			}),
+		},
 	)
-	return cmd
 }
 
 // workflowFile is a workflow definition that was read from a file or stdin.
@@ -90,18 +96,14 @@ Each file must hold one workflow definition. To validate resource files, which h
 field or several documents, use "orrery diff -f PATH".`,
 		Example: `  orrery workflow validate deploy.yaml
   orrery workflow validate workflows/`,
-		Args: requireArgCount(1, -1, "one or more definition files, or - for stdin"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		Args: oneOrMore("definition files, or - for stdin"),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			list, err := a.readWorkflows(args)
 			if err != nil {
 				return err
 			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
 			for i := range list {
-				check, err := a.validateWorkflowFile(cmd.Context(), c, &list[i])
+				check, err := a.validateWorkflowFile(ctx, c, &list[i])
 				if check != nil && a.out.JSONMode {
 					if err := a.out.PrintJSONLine(check); err != nil {
 						return err
@@ -113,26 +115,18 @@ field or several documents, use "orrery diff -f PATH".`,
 				a.out.PrintfUnlessJSON("%s is valid (%s)\n", list[i].path, textutil.FormatCount(len(check.Steps), "step"))
 			}
 			return nil
-		},
+		}),
 	}
 }
 
 func newWorkflowLsCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List workflows",
-		Args:    noArgs(),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			return output.ListFormat[*api.Workflow]{
-				Header: []string{"NAME", "VERSION", "ACTIVE", "COMPLETED", "FAILED", "UPDATED", "DESCRIPTION"},
-				RowCells: func(w *api.Workflow) []any {
-					return []any{w.Name, w.Version, w.Runs.Open(), w.Runs[job.RunCompleted], w.Runs[job.RunFailed] + w.Runs[job.RunTimedOut], output.FormatAge(w.UpdatedAt, time.Now()), w.Description}
-				},
-				EmptyMessage: "no workflows; create one with `orrery workflow apply -f FILE`",
-			}.Print(a.out, c.Workflows(ctx))
-		}),
-	}
+	return newListCmd(a, "List workflows", (*client.Client).Workflows, output.ListFormat[*api.Workflow]{
+		Header: []string{"NAME", "VERSION", "ACTIVE", "COMPLETED", "FAILED", "UPDATED", "DESCRIPTION"},
+		RowCells: func(w *api.Workflow) []any {
+			return []any{w.Name, w.Version, w.Runs.Open(), w.Runs[job.RunCompleted], w.Runs[job.RunFailed] + w.Runs[job.RunTimedOut], output.FormatAge(w.UpdatedAt, time.Now()), w.Description}
+		},
+		EmptyMessage: "no workflows; create one with `orrery workflow apply -f FILE`",
+	})
 }
 
 func registerWorkflowVersionFlag(cmd *cobra.Command) *int {
@@ -145,7 +139,7 @@ func newWorkflowShowCmd(a *app) *cobra.Command {
 		Short: "Show the definition of a workflow",
 		Example: `  orrery workflow show deploy-app
   orrery workflow show deploy-app --version 2`,
-		Args: requireArgCount(1, 1, "a workflow name"),
+		Args: oneArg("a workflow name"),
 	}
 	version := registerWorkflowVersionFlag(cmd)
 	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -168,7 +162,7 @@ func newWorkflowGraphCmd(a *app) *cobra.Command {
 		Short: "Draw the steps of a workflow",
 		Example: `  orrery workflow graph deploy-app
   orrery workflow graph deploy.yaml`,
-		Args: requireArgCount(1, 1, "a workflow name or a definition file"),
+		Args: oneArg("a workflow name or a definition file"),
 	}
 	version := registerWorkflowVersionFlag(cmd)
 	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -203,7 +197,7 @@ func newWorkflowVersionsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "versions NAME",
 		Short: "List the versions of a workflow",
-		Args:  requireArgCount(1, 1, "a workflow name"),
+		Args:  oneArg("a workflow name"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			list, err := c.WorkflowVersions(ctx, args[0])
 			switch {
@@ -222,18 +216,6 @@ func newWorkflowVersionsCmd(a *app) *cobra.Command {
 	}
 }
 
-func newWorkflowRmCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:     "rm NAME...",
-		Aliases: []string{"delete"},
-		Short:   "Delete workflows and all of their versions",
-		Args:    requireArgCount(1, -1, "one or more workflow names"),
-		RunE: a.runEForEachName("workflow %s deleted\n", func(c *client.Client, ctx context.Context, name string) error {
-			return c.DeleteWorkflow(ctx, name, client.Precondition{})
-		}),
-	}
-}
-
 func newWorkflowRunCmd(a *app) *cobra.Command {
 	var opts client.RunOptions
 	var input string
@@ -245,7 +227,7 @@ func newWorkflowRunCmd(a *app) *cobra.Command {
 		Short: "Start a workflow run",
 		Example: `  orrery workflow run deploy-app --set version=1.4.2 --watch
   orrery workflow run report --input '{"month":"2026-11"}' --wait`,
-		Args: requireArgCount(1, 1, "a workflow name"),
+		Args: oneArg("a workflow name"),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			runInput, err := a.buildRunInput(ctx, c, args[0], input, values)
 			if err != nil {

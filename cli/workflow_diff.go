@@ -25,40 +25,38 @@ With -f, show the changes that "orrery workflow apply" would make.`,
   orrery workflow diff deploy-app 2 5
   orrery workflow diff -f workflows/`,
 		Args: requireArgCount(0, 3, "a workflow name and up to two versions"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.newClient()
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			switch {
-			case err != nil:
-				return err
 			case len(files) > 0 && len(args) == 0:
-				_, err := a.applyFiles(cmd.Context(), &applyOptions{paths: files, request: api.ApplyRequest{DefaultKind: "workflow", DryRun: true}})
+				_, err := a.applyFiles(ctx, &applyOptions{paths: files, request: api.ApplyRequest{DefaultKind: "workflow", DryRun: true}})
 				return err
 			case len(files) > 0 || len(args) == 0:
 				return exit.Usagef("specify either a workflow name or files with -f")
 			}
+			var err error
 			versions := []int{0, 0}
 			for i, text := range args[1:] {
 				if versions[i], err = strconv.Atoi(text); err != nil || versions[i] < 1 {
 					return exit.Usagef("invalid version %q; list the versions with `orrery workflow versions %s`", text, args[0])
 				}
 			}
-			next, err := c.Workflow(cmd.Context(), args[0], versions[1])
+			next, err := c.Workflow(ctx, args[0], versions[1])
 			if err != nil {
 				return err
 			}
 			if versions[0] == 0 {
-				if versions[0], err = previousWorkflowVersion(cmd.Context(), c, next); err != nil {
+				if versions[0], err = previousWorkflowVersion(ctx, c, next); err != nil {
 					return err
 				}
 			}
-			old, err := c.Workflow(cmd.Context(), args[0], versions[0])
+			old, err := c.Workflow(ctx, args[0], versions[0])
 			if err != nil {
 				return err
 			}
 			name := func(w *api.Workflow) string { return fmt.Sprintf("%s, version %d", w.Name, w.Version) }
 			a.printDiff(name(old), old.Source, name(next), next.Source)
 			return nil
-		},
+		}),
 	}
 	registerFileFlag(cmd, &files, "definition `file` or directory")
 	return cmd

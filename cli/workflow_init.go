@@ -3,14 +3,14 @@ package cli
 import (
 	"errors"
 	"io/fs"
-	"os"
 	"strings"
+
+	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/cli/internal/templates"
 	"github.com/orrery-io/orrery/internal/textutil"
-	"github.com/spf13/cobra"
 )
 
 func newWorkflowInitCmd(a *app) *cobra.Command {
@@ -28,7 +28,10 @@ The command does not need a running node.`,
 		ValidArgsFunction: completeTemplateArgs,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return a.listTemplates()
+				return output.ListFormat[templates.Template]{
+					Header:   []string{"TEMPLATE", "DESCRIPTION"},
+					RowCells: func(t templates.Template) []any { return []any{t.Name, t.Description} },
+				}.Print(a.out, output.SliceSeq(templates.All(), nil))
 			}
 			t, err := findTemplate(args[0])
 			if err != nil {
@@ -54,17 +57,6 @@ func completeTemplateArgs(_ *cobra.Command, args []string, prefix string) (list 
 	return list, cobra.ShellCompDirectiveNoFileComp
 }
 
-func (a *app) listTemplates() error {
-	if a.out.JSONMode {
-		return output.PrintJSONLines(a.out, templates.All())
-	}
-	table := a.out.NewTable("TEMPLATE", "DESCRIPTION")
-	for _, t := range templates.All() {
-		table.AddRow(t.Name, t.Description)
-	}
-	return table.Flush()
-}
-
 func findTemplate(name string) (templates.Template, error) {
 	var names []string
 	for _, t := range templates.All() {
@@ -83,20 +75,12 @@ func (a *app) writeTemplate(t templates.Template, path string) error {
 		a.out.Printf("%s", t.Source)
 		return a.out.Err()
 	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	err := createFile(path, t.Source, 0o644)
 	if errors.Is(err, fs.ErrExist) {
 		return exit.Failuref("choose another name with `orrery workflow init "+t.Name+" FILE`", "%s already exists", path)
 	}
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteString(t.Source)
-	if err := errors.Join(err, f.Close()); err != nil {
-		return errors.Join(err, os.Remove(path))
-	}
-	if a.out.JSONMode {
-		return a.out.PrintJSON(map[string]string{"template": t.Name, "file": path})
-	}
-	a.out.Printf("created %s; edit it, and then run `orrery workflow apply -f %[1]s`\n", path)
-	return a.out.Err()
+	return a.out.PrintResult(map[string]string{"template": t.Name, "file": path}, "created %s; edit it, and then run `orrery workflow apply -f %[1]s`\n", path)
 }

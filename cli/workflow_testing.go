@@ -40,7 +40,7 @@ you pass a directory, all of its *.test.yaml files are run. See
 /docs/reference/workflow-syntax for the file format.`,
 		Example: `  orrery workflow test deploy.test.yaml
   orrery workflow test workflows/`,
-		Args:              requireArgCount(1, -1, "one or more test files or directories"),
+		Args:              oneOrMore("test files or directories"),
 		ValidArgsFunction: cobra.FixedCompletions([]cobra.Completion{"yaml"}, cobra.ShellCompDirectiveFilterFileExt),
 		RunE: func(_ *cobra.Command, args []string) error {
 			files, err := findWorkflowTestFiles(args)

@@ -25,7 +25,7 @@ func TestLimitFlags(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var got []job.Concurrency
-			err := concurrencyFlag{&got}.Set(tt.text)
+			err := Concurrency(&got).Set(tt.text)
 			switch {
 			case tt.wrong != "" && (err == nil || !strings.Contains(err.Error(), tt.wrong)):
 				t.Errorf("got %v, want %q", err, tt.wrong)
@@ -35,7 +35,7 @@ func TestLimitFlags(t *testing.T) {
 		})
 	}
 	var rates []job.Rate
-	if err := (rateFlag{&rates}).Set("api=100/m,burst=10"); err != nil || rates[0] != (job.Rate{Key: "api", N: 100, Per: job.Minute, Burst: 10}) {
+	if err := JobRates(&rates).Set("api=100/m,burst=10"); err != nil || rates[0] != (job.Rate{Key: "api", N: 100, Per: job.Minute, Burst: 10}) {
 		t.Errorf("got %+v, %v", rates, err)
 	}
 }
@@ -43,13 +43,13 @@ func TestLimitFlags(t *testing.T) {
 func TestSizeFlag(t *testing.T) {
 	for text, want := range map[string]int64{"1": 1, "64MiB": 64 << 20, "2 GiB": 2 << 30, "1G": 1 << 30, "64M": 64 << 20, "500MB": 500e6, "3kB": 3000, "7B": 7} {
 		var n int64
-		if err := (byteSizeFlag{n: &n}).Set(text); err != nil || n != want {
+		if err := ByteSize(&n, 0).Set(text); err != nil || n != want {
 			t.Errorf("Set(%q): got %d, %v; want the size in bytes", text, n, err)
 		}
 	}
 	var d time.Duration
 	for text, want := range map[string]time.Duration{"off": -1, "Never": -1, "12h": 12 * time.Hour, "2d": 48 * time.Hour} {
-		if err := (durationOrOffFlag{d: &d}).Set(text); err != nil || d != want {
+		if err := DurationOrOff(&d, 0).Set(text); err != nil || d != want {
 			t.Errorf("Set(%q): got %s, %v; want the duration, or -1 for off", text, d, err)
 		}
 	}

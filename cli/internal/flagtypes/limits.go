@@ -64,33 +64,28 @@ var bareLimitPattern = regexp.MustCompile(`^-?\d+(\.\d+)?(/([\d.]*(ms|s|m|h|d|se
 
 // Concurrency returns a flag value that appends one concurrency limit to *list each time the flag
 // is given. The syntax is KEY[=N][,units=N][,when_full=POLICY].
-func Concurrency(list *[]job.Concurrency) pflag.Value { return concurrencyFlag{list} }
-
-type concurrencyFlag struct{ list *[]job.Concurrency }
-
-func (f concurrencyFlag) String() string { return "" }
-func (f concurrencyFlag) Type() string   { return "KEY=N" }
-
-func (f concurrencyFlag) Set(s string) error {
-	var c job.Concurrency
-	s, err := cutTrailingOptions(s, map[string]any{"units": &c.Units, "when_full": &c.WhenFull})
-	if err != nil {
-		return err
-	}
-	n := ""
-	if c.Key, n, err = cutLimitKey(s); err != nil {
-		return err
-	}
-	if n == "" && bareLimitPattern.MatchString(c.Key) {
-		return fmt.Errorf("%q has no limit key; use KEY=N, such as api=5", output.CollapseAndTruncate(s, 60))
-	}
-	if n != "" {
-		if c.Limit, err = strconv.Atoi(n); err != nil || c.Limit < 1 {
-			return fmt.Errorf("invalid concurrency limit %q; use KEY=N with a positive integer, such as tenant:acme=10", output.CollapseAndTruncate(s, 60))
+func Concurrency(list *[]job.Concurrency) pflag.Value {
+	return repeatable{parser{"KEY=N", func(s string) error {
+		var c job.Concurrency
+		s, err := cutTrailingOptions(s, map[string]any{"units": &c.Units, "when_full": &c.WhenFull})
+		if err != nil {
+			return err
 		}
-	}
-	*f.list = append(*f.list, c)
-	return nil
+		n := ""
+		if c.Key, n, err = cutLimitKey(s); err != nil {
+			return err
+		}
+		if n == "" && bareLimitPattern.MatchString(c.Key) {
+			return fmt.Errorf("%q has no limit key; use KEY=N, such as api=5", output.CollapseAndTruncate(s, 60))
+		}
+		if n != "" {
+			if c.Limit, err = strconv.Atoi(n); err != nil || c.Limit < 1 {
+				return fmt.Errorf("invalid concurrency limit %q; use KEY=N with a positive integer, such as tenant:acme=10", output.CollapseAndTruncate(s, 60))
+			}
+		}
+		*list = append(*list, c)
+		return nil
+	}}}
 }
 
 // parseRate parses a rate of the form N/DURATION.
@@ -102,7 +97,7 @@ func parseRate(s string) (l job.RateLimit, err error) {
 		}
 		l.Per, err = job.ParseDuration(per)
 	}
-	if err != nil || !ok || l.N < 1 || l.Per < 1 {
+	if err != nil || l.N < 1 || l.Per < 1 {
 		return l, fmt.Errorf("invalid rate %q; use N/DURATION, such as 100/1m", output.CollapseAndTruncate(s, 40))
 	}
 	return l, nil
@@ -110,35 +105,30 @@ func parseRate(s string) (l job.RateLimit, err error) {
 
 // JobRates returns a flag value that appends one rate limit to *list each time the flag is given. The
 // syntax is KEY[=N/DURATION][,burst=N][,units=N][,when_full=POLICY].
-func JobRates(list *[]job.Rate) pflag.Value { return rateFlag{list} }
-
-type rateFlag struct{ list *[]job.Rate }
-
-func (f rateFlag) String() string { return "" }
-func (f rateFlag) Type() string   { return "KEY=N/DURATION" }
-
-func (f rateFlag) Set(s string) error {
-	var r job.Rate
-	s, err := cutTrailingOptions(s, map[string]any{"burst": &r.Burst, "units": &r.Units, "when_full": &r.WhenFull})
-	if err != nil {
-		return err
-	}
-	rateText := ""
-	if r.Key, rateText, err = cutLimitKey(s); err != nil {
-		return err
-	}
-	if rateText == "" && bareLimitPattern.MatchString(r.Key) {
-		return fmt.Errorf("%q has no limit key; use KEY=N/DURATION, such as api=100/1m", output.CollapseAndTruncate(s, 60))
-	}
-	if rateText != "" {
-		l, err := parseRate(rateText)
+func JobRates(list *[]job.Rate) pflag.Value {
+	return repeatable{parser{"KEY=N/DURATION", func(s string) error {
+		var r job.Rate
+		s, err := cutTrailingOptions(s, map[string]any{"burst": &r.Burst, "units": &r.Units, "when_full": &r.WhenFull})
 		if err != nil {
 			return err
 		}
-		r.N, r.Per = l.N, l.Per
-	}
-	*f.list = append(*f.list, r)
-	return nil
+		rateText := ""
+		if r.Key, rateText, err = cutLimitKey(s); err != nil {
+			return err
+		}
+		if rateText == "" && bareLimitPattern.MatchString(r.Key) {
+			return fmt.Errorf("%q has no limit key; use KEY=N/DURATION, such as api=100/1m", output.CollapseAndTruncate(s, 60))
+		}
+		if rateText != "" {
+			l, err := parseRate(rateText)
+			if err != nil {
+				return err
+			}
+			r.N, r.Per = l.N, l.Per
+		}
+		*list = append(*list, r)
+		return nil
+	}}}
 }
 
 // noLimitKeyword is the flag value that clears one field of a declared limit. For example, passing
@@ -148,50 +138,37 @@ const noLimitKeyword = "none"
 
 // DeclaredRate returns a flag value for the rate of a declared limit. It accepts N/DURATION[,burst=N]
 // or "none".
-func DeclaredRate(p **job.RateLimit) pflag.Value { return rateLimitFlag{p} }
-
-type rateLimitFlag struct{ p **job.RateLimit }
-
-func (f rateLimitFlag) String() string { return "" }
-func (f rateLimitFlag) Type() string   { return "N/DURATION" }
-
-func (f rateLimitFlag) Set(s string) error {
-	if s == noLimitKeyword {
-		*f.p = new(job.RateLimit)
-		return nil
-	}
-	var burst int
-	s, err := cutTrailingOptions(s, map[string]any{"burst": &burst})
-	if err != nil {
+func DeclaredRate(to **job.RateLimit) pflag.Value {
+	return parser{"N/DURATION", func(s string) error {
+		if s == noLimitKeyword {
+			*to = new(job.RateLimit)
+			return nil
+		}
+		var burst int
+		s, err := cutTrailingOptions(s, map[string]any{"burst": &burst})
+		if err != nil {
+			return err
+		}
+		l, err := parseRate(s)
+		l.Burst = burst
+		*to = &l
 		return err
-	}
-	l, err := parseRate(s)
-	l.Burst = burst
-	*f.p = &l
-	return err
+	}}
 }
 
 // PositiveIntOrNone returns a flag value that accepts an integer from 1 to maximum, or "none",
 // which is stored as 0.
-func PositiveIntOrNone(n **int, maximum int) pflag.Value { return positiveIntOrNoneFlag{n, maximum} }
-
-type positiveIntOrNoneFlag struct {
-	n       **int
-	maximum int
-}
-
-func (f positiveIntOrNoneFlag) String() string { return "" }
-func (f positiveIntOrNoneFlag) Type() string   { return "N" }
-
-func (f positiveIntOrNoneFlag) Set(s string) error {
-	if s == noLimitKeyword {
-		*f.n = new(int)
+func PositiveIntOrNone(to **int, maximum int) pflag.Value {
+	return parser{"N", func(s string) error {
+		if s == noLimitKeyword {
+			*to = new(int)
+			return nil
+		}
+		n, err := strconv.Atoi(s)
+		if err != nil || n < 1 || n > maximum {
+			return fmt.Errorf("invalid value %q; use an integer from 1 to %d, or none", output.CollapseAndTruncate(s, 40), maximum)
+		}
+		*to = &n
 		return nil
-	}
-	n, err := strconv.Atoi(s)
-	if err != nil || n < 1 || n > f.maximum {
-		return fmt.Errorf("invalid value %q; use an integer from 1 to %d, or none", output.CollapseAndTruncate(s, 40), f.maximum)
-	}
-	*f.n = &n
-	return nil
+	}}
 }

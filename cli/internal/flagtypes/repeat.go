@@ -8,17 +8,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// repeatable is a marker interface for flag values that may be given more than once. The list types
+// repeatable wraps a flag value that may be given more than once. The list types
 // of package pflag may also be repeated. Every other flag accepts only one value.
-type repeatable interface{ repeatable() }
-
-func (statesFlag[S, P]) repeatable() {}
-func (durationsFlag) repeatable()    {}
-func (idsFlag) repeatable()          {}
-func (keyValueFlag) repeatable()     {}
-func (StructFlag) repeatable()       {}
-func (concurrencyFlag) repeatable()  {}
-func (rateFlag) repeatable()         {}
+type repeatable struct{ parser }
 
 // singleValueFlag wraps a flag and returns an error if the user gives the flag twice with different
 // values. Without this check, the second value would silently replace the first.
@@ -47,7 +39,7 @@ func conflictingValuesError(first, second string) error {
 func RejectRepeatedFlags(cmd *cobra.Command) {
 	wrap := func(f *pflag.Flag) {
 		switch f.Value.(type) {
-		case pflag.SliceValue, repeatable, *singleValueFlag:
+		case pflag.SliceValue, repeatable, StructFlag, *singleValueFlag:
 			return
 		}
 		if f.DefValue == "0s" {
