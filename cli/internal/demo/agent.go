@@ -13,6 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -57,21 +58,17 @@ func RunAgent(ctx context.Context, cfg agent.Config, stdin io.Reader) error {
 func handleHash(ctx context.Context, j *agent.Job[hashArgs]) (hashResult, error) {
 	if j.Args.FirstAgentDelay > 0 {
 		j.Logf("waiting before hashing %s, so that the demo can kill this agent while the job is running", j.Args.Path)
-		t := time.NewTimer(j.Args.FirstAgentDelay.Duration())
-		defer t.Stop()
-		select {
-		case <-t.C:
-		case <-ctx.Done():
+		if !ctxutil.Sleep(ctx, j.Args.FirstAgentDelay.Duration()) {
 			return hashResult{}, context.Cause(ctx)
 		}
 	}
-	sum, size, err := hashFile(ctx, j.Args.Path)
-	if err != nil && ctx.Err() == nil {
+	sum, size, err := hashFile(j.Args.Path)
+	if err != nil {
 		// Retrying will not fix a missing or unreadable file.
 		return hashResult{}, agent.Permanent(err)
 	}
 	j.Logf("hashed %s, %d bytes", j.Args.Path, size)
-	return hashResult{sum, size}, err
+	return hashResult{sum, size}, nil
 }
 
 func agentID(number int) string { return "demo-agent-" + strconv.Itoa(number) }
@@ -136,11 +133,9 @@ func (p *agentProcess) stop() {
 		return
 	}
 	_ = p.stdin.Close()
-	t := time.NewTimer(3 * time.Second)
-	defer t.Stop()
 	select {
 	case <-p.exited:
-	case <-t.C:
+	case <-time.After(3 * time.Second):
 		_ = p.kill()
 	}
 }

@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
@@ -39,30 +41,24 @@ type Config struct {
 type demo struct {
 	cfg           Config
 	out           io.Writer // receives the narration: stdout, or stderr in JSON mode
-	isTerminal    bool
 	tempDir       string
 	nodeURL       string
 	client        *client.Client
-	tracker       *jobTracker
 	currentAgent  *agentProcess
 	agentsStarted int
 	inputFiles    []inputFile
-	// lastProgressQuarter is the progress that the demo last printed, in steps of 25%: 0 means 0%,
-	// and 4 means 100%. It is not used if the output is a terminal.
-	lastProgressQuarter int
 }
 
 // report holds the results of the demo. It is printed in JSON mode.
 type report struct {
-	FileCount         int            `json:"files"`
-	SkippedFileCount  int            `json:"skipped"`
-	MatchingHashCount int            `json:"matching"`
-	MismatchCount     int            `json:"mismatching"`
-	ChangedFileCount  int            `json:"changed"`
-	RescuedJobs       []retriedJob   `json:"retried"`
-	KilledAgentPID    int            `json:"killed_pid"`
-	ElapsedText       string         `json:"duration"`
-	Mismatches        []hashMismatch `json:"mismatches,omitempty"`
+	FileCount         int      `json:"files"`
+	SkippedFileCount  int      `json:"skipped"`
+	MatchingHashCount int      `json:"matching"`
+	MismatchCount     int      `json:"mismatching"`
+	ChangedFileCount  int      `json:"changed"`
+	RescuedJobs       []job.ID `json:"retried"`
+	KilledAgentPID    int      `json:"killed_pid"`
+	ElapsedText       string   `json:"duration"`
 }
 
 // succeeded reports whether every result was correct and at least one job was retried after the
@@ -72,9 +68,9 @@ func (r *report) succeeded() bool { return r.MismatchCount == 0 && len(r.Rescued
 // Run runs the demo. The demo succeeds if every hash matches and at least one job was retried after
 // its agent was killed. Otherwise, Run returns an error.
 func Run(ctx context.Context, cfg Config, out *output.Printer) (err error) {
-	d := &demo{cfg: cfg, out: out.Stdout, isTerminal: output.IsTerminal(out.Stdout)}
+	d := &demo{cfg: cfg, out: out.Stdout}
 	if out.JSONMode {
-		d.out, d.isTerminal = out.Stderr, output.IsTerminal(out.Stderr)
+		d.out = out.Stderr
 	}
 	found, err := listRegularFiles(cfg.InputDir, cfg.ExcludedDirName, cfg.MaxFiles)
 	if err != nil {
@@ -86,11 +82,7 @@ func Run(ctx context.Context, cfg Config, out *output.Printer) (err error) {
 	if d.tempDir, err = os.MkdirTemp("", "orrery-demo-"); err != nil {
 		return exit.Failuref("", "create a temporary directory: %s", err)
 	}
-	defer func() {
-		if rerr := os.RemoveAll(d.tempDir); rerr != nil && err == nil {
-			err = exit.Failuref("", "remove the temporary directory: %s", rerr)
-		}
-	}()
+	defer func() { err = cmp.Or(err, os.RemoveAll(d.tempDir)) }()
 	logFile, err := os.Create(filepath.Join(d.tempDir, "node.log"))
 	if err != nil {
 		return exit.Failuref("", "%s", err)
@@ -115,13 +107,11 @@ func (d *demo) run(ctx context.Context, out *output.Printer, found *fileScanResu
 	if _, err := d.client.PatchSettings(ctx, client.SettingsChange{Values: map[string]string{"lease": leaseDuration.String()}}); err != nil {
 		return err
 	}
-	d.tracker = startJobTracker(ctx, d.client)
-	defer d.tracker.stop()
 	defer func() { d.currentAgent.stop() }()
 	if err := d.startAgent(); err != nil {
 		return err
 	}
-	rep := &report{FileCount: len(d.inputFiles), SkippedFileCount: found.skippedCount()}
+	rep := &report{FileCount: len(d.inputFiles), SkippedFileCount: found.skipped}
 	if err := d.runAgentKillScenario(ctx, rep); err != nil {
 		return d.printLogTails(err)
 	}
@@ -153,30 +143,22 @@ func (d *demo) run(ctx context.Context, out *output.Printer, found *fileScanResu
 func (d *demo) runAgentKillScenario(ctx context.Context, rep *report) error {
 	// Make the first job slow on the first agent. This guarantees that a job is still running
 	// when the agent is killed.
-	slow, err := d.submitHashJobs(ctx, d.inputFiles[:1], slowJobDelay)
-	if err != nil {
-		return err
-	}
 	half := 1 + (len(d.inputFiles)-1)/2
-	early, err := d.submitHashJobs(ctx, d.inputFiles[1:half], noDelay)
-	if err != nil {
+	if err := cmp.Or(d.submitHashJobs(ctx, d.inputFiles[:1], slowJobDelay), d.submitHashJobs(ctx, d.inputFiles[1:half], noDelay)); err != nil {
 		return err
 	}
 	d.printf("jobs     submitted %s, one per file; each was written to disk before it was acknowledged\n", textutil.FormatCount(half, "job"))
-	err = d.waitUntil(ctx, "the first half of the jobs", func() bool { return d.tracker.allFinished(early) && d.tracker.isRunning(slow[0]) })
-	if err != nil {
+	if err := d.waitForJobs(ctx, half-1, 1); err != nil {
 		return err
 	}
-	late, err := d.submitHashJobs(ctx, d.inputFiles[half:], noDelay)
-	if err != nil {
+	if err := d.submitHashJobs(ctx, d.inputFiles[half:], noDelay); err != nil {
 		return err
 	}
-	d.setStatusLine("")
-	d.printf("jobs     submitted %s for the remaining files\n", textutil.FormatCount(len(late), "job"))
+	d.printf("jobs     submitted %s for the remaining files\n", textutil.FormatCount(len(d.inputFiles)-half, "job"))
 
 	killed := d.currentAgent
 	rep.KilledAgentPID = killed.pid()
-	d.printf("kill -9  killing %s (PID %d) to simulate a crash while it is running job %d\n", killed.id, rep.KilledAgentPID, slow[0])
+	d.printf("kill -9  killing %s (PID %d) to simulate a crash while it is running job %d\n", killed.id, rep.KilledAgentPID, slowJobID)
 	if err := killed.kill(); err != nil {
 		return err
 	}
@@ -184,16 +166,29 @@ func (d *demo) runAgentKillScenario(ctx context.Context, rep *report) error {
 	if err := d.startAgent(); err != nil {
 		return err
 	}
-	err = d.waitUntil(ctx, "the remaining jobs", func() bool {
-		return d.tracker.allFinished(slow) && d.tracker.allFinished(early) && d.tracker.allFinished(late)
-	})
-	if err != nil {
-		return err
+	return d.waitForJobs(ctx, len(d.inputFiles), 0)
+}
+
+// waitForJobs waits until the given numbers of jobs have finished and are running.
+func (d *demo) waitForJobs(ctx context.Context, finished, running int) error {
+	for {
+		q, err := d.client.Queue(ctx, job.DefaultQueue, true)
+		if err != nil {
+			return err
+		}
+		done := int(q.Counts[job.Completed] + q.Counts[job.Failed])
+		if done > finished || done == finished && int(q.Counts[job.Running]) == running {
+			d.printf("         %d of %d jobs done\n", done, len(d.inputFiles))
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-d.currentAgent.exited:
+			return fmt.Errorf("agent %s exited unexpectedly", d.currentAgent.id)
+		case <-time.After(50 * time.Millisecond):
+		}
 	}
-	d.setStatusLine("")
-	d.tracker.stop() // no more events are needed
-	rep.RescuedJobs = d.tracker.rescuedJobs()
-	return nil
 }
 
 // printLogTails prints the last lines of the node and agent logs to help diagnose a failure, and

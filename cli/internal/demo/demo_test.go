@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
@@ -47,7 +46,7 @@ func TestFindFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := names(found); got != "a/.hidden a/1 a/2 b.txt" || found.hitFileLimit || found.tooLargeCount != 1 || len(found.unreadableMessages) != 1 {
+	if got := names(found); got != "a/.hidden a/1 a/2 b.txt" || found.hitFileLimit || found.skipped != 2 {
 		t.Errorf("got files %s and scan result %+v, want 4 files, 1 too large and 1 unreadable", got, found)
 	}
 	found, err = listRegularFiles(dir, "orrery-data", 2)
@@ -89,61 +88,17 @@ func TestFindFilesRejectsEmptyInput(t *testing.T) {
 	}
 }
 
-func TestJobTracker(t *testing.T) {
-	tracker := &jobTracker{jobs: map[job.ID]*trackedJob{}}
-	for _, e := range []job.Event{
-		{Type: job.AgentConnected, Agent: "one"},
-		{Type: job.JobSubmitted, Job: 1, State: job.Pending},
-		{Type: job.JobSubmitted, Job: 2, State: job.Pending},
-		{Type: job.JobDispatched, Job: 1, State: job.Dispatched, Attempt: 1, Agent: "one"},
-		{Type: job.JobStarted, Job: 1, State: job.Running},
-		{Type: job.JobDispatched, Job: 2, State: job.Dispatched, Attempt: 1, Agent: "one"},
-		{Type: job.JobCompleted, Job: 2, State: job.Completed},
-	} {
-		tracker.recordEvent(e)
-	}
-	if !tracker.isRunning(1) || tracker.isRunning(2) || tracker.allFinished([]job.ID{1, 2}) || !tracker.allFinished([]job.ID{2}) || tracker.allFinished([]job.ID{3}) {
-		t.Errorf("jobs %+v %+v", tracker.jobs[1], tracker.jobs[2])
-	}
-	if len(tracker.rescuedJobs()) != 0 {
-		t.Errorf("rescues %+v", tracker.rescuedJobs())
-	}
-	for _, e := range []job.Event{
-		{Type: job.JobLost, Job: 1, State: job.Pending, Attempt: 1, Agent: "one"},
-		{Type: job.JobDispatched, Job: 1, State: job.Dispatched, Attempt: 2, Agent: "two"},
-		{Type: job.JobCompleted, Job: 1, State: job.Completed},
-	} {
-		tracker.recordEvent(e)
-	}
-	r := tracker.rescuedJobs()
-	if len(r) != 1 || r[0].FinalAttempt != 2 || r[0].FinalAgentID != "two" || r[0].LostAttempts[0] != (lostAttempt{1, "one", "lost"}) || tracker.finishedJobCount != 2 {
-		t.Errorf("got rescued jobs %+v and %d finished jobs, want job 1 rescued by agent two and 2 finished jobs", r, tracker.finishedJobCount)
-	}
-	want := []string{"lost     attempt 1 on one did not finish; requeued job 1", "retry    attempt 2 dispatched to two for job 1"}
-	for i, n := range tracker.unprintedNotices {
-		if got := noticeText([]recoveryNotice{n}); i >= len(want) || got != want[i] {
-			t.Errorf("unexpected notice %q", got)
-		}
-	}
-}
-
-func TestFormatIDRanges(t *testing.T) {
-	if got := formatIDRanges([]job.ID{9, 1, 5, 7, 6}); got != "1, 5-7, 9" {
-		t.Errorf("%q", got)
-	}
-}
-
 func TestHashFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f")
 	if err := os.WriteFile(path, []byte("abc"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	sum, size, err := hashFile(t.Context(), path)
+	sum, size, err := hashFile(path)
 	// The expected hash is the SHA-256 of "abc", a published test vector for FIPS 180-4.
 	if err != nil || size != 3 || sum != "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad" {
 		t.Errorf("hashFile() = %s, %d, %v; want the SHA-256 of \"abc\" and size 3", sum, size, err)
 	}
-	if _, _, err := hashFile(t.Context(), path+"x"); err == nil {
+	if _, _, err := hashFile(path + "x"); err == nil {
 		t.Error("hashFile succeeded for a missing file, want an error")
 	}
 }

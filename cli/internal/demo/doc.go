@@ -5,7 +5,6 @@
 // The files are:
 //   - demo.go: the scenario
 //   - agent.go: the agent and its process
-//   - tracker.go: tracking jobs through the event feed
 //   - files.go: finding the files to hash
 //   - report.go: submission, verification and output
 package demo

@@ -1,14 +1,13 @@
 package demo
 
 import (
-	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -32,13 +31,10 @@ type fileScanResult struct {
 	root  string
 	files []inputFile
 	// hitFileLimit is true if the scan stopped early because it reached the limit.
-	hitFileLimit  bool
-	tooLargeCount int
-	// unreadableMessages holds the name of each unreadable file or directory, with the reason.
-	unreadableMessages []string
+	hitFileLimit bool
+	// skipped counts the files that are too large or unreadable.
+	skipped int
 }
-
-func (f *fileScanResult) skippedCount() int { return f.tooLargeCount + len(f.unreadableMessages) }
 
 // listRegularFiles walks dir in lexical order and returns the regular files in it, stopping at the given
 // limit. It skips subdirectories named .git or excludeDir.
@@ -60,9 +56,9 @@ func listRegularFiles(dir, excludeDir string, limit int) (*fileScanResult, error
 		name, _ := filepath.Rel(root, path)
 		switch {
 		case err != nil:
-			found.unreadableMessages = append(found.unreadableMessages, name+": "+pathErrorText(err))
+			found.skipped++
 			return nil
-		case e.IsDir() && path != root && (e.Name() == ".git" || e.Name() == excludeDir):
+		case e.IsDir() && path != root && slices.Contains([]string{".git", excludeDir}, e.Name()):
 			return fs.SkipDir
 		case !e.Type().IsRegular():
 			return nil
@@ -70,27 +66,11 @@ func listRegularFiles(dir, excludeDir string, limit int) (*fileScanResult, error
 			found.hitFileLimit = true
 			return fs.SkipAll
 		}
-		info, err := e.Info()
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-			return nil // deleted during the scan
-		case err != nil:
-			found.unreadableMessages = append(found.unreadableMessages, name+": "+pathErrorText(err))
-			return nil
-		case info.Size() > maxHashedFileBytes:
-			found.tooLargeCount++
-			return nil
-		case !utf8.ValidString(path):
-			found.unreadableMessages = append(found.unreadableMessages, name+": the file name is not valid UTF-8")
-			return nil
+		if info, err := e.Info(); err == nil && canHash(path, info) {
+			found.files = append(found.files, inputFile{path, name, info.Size(), info.ModTime()})
+		} else {
+			found.skipped++
 		}
-		f, err := os.Open(path)
-		if err != nil {
-			found.unreadableMessages = append(found.unreadableMessages, name+": "+pathErrorText(err))
-			return nil
-		}
-		_ = f.Close()
-		found.files = append(found.files, inputFile{path, name, info.Size(), info.ModTime()})
 		return nil
 	})
 	if err != nil {
@@ -102,15 +82,6 @@ func listRegularFiles(dir, excludeDir string, limit int) (*fileScanResult, error
 	return found, nil
 }
 
-// pathErrorText returns the message of err without the operation and path that a *fs.PathError
-// adds.
-func pathErrorText(err error) string {
-	if p, ok := errors.AsType[*fs.PathError](err); ok {
-		return p.Err.Error()
-	}
-	return err.Error()
-}
-
 // changedSinceScan reports whether the file has been modified or deleted since listRegularFiles found it.
 func (f inputFile) changedSinceScan() bool {
 	info, err := os.Stat(f.path)
@@ -118,25 +89,23 @@ func (f inputFile) changedSinceScan() bool {
 }
 
 // hashFile returns the hex-encoded SHA-256 hash and the size of a file.
-func hashFile(ctx context.Context, path string) (sum string, size int64, err error) {
+func hashFile(path string) (sum string, size int64, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return "", 0, err
 	}
 	defer f.Close()
 	h := sha256.New()
-	buf := make([]byte, 256<<10)
-	for {
-		n, err := f.Read(buf)
-		_, _ = h.Write(buf[:n])
-		size += int64(n)
-		switch {
-		case errors.Is(err, io.EOF):
-			return hex.EncodeToString(h.Sum(nil)), size, nil
-		case err != nil:
-			return "", size, err
-		case ctx.Err() != nil:
-			return "", size, context.Cause(ctx)
-		}
+	size, err = io.Copy(h, f)
+	return hex.EncodeToString(h.Sum(nil)), size, err
+}
+
+// canHash reports whether a file is readable and small enough, and has a name that JSON can hold.
+func canHash(path string, info fs.FileInfo) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
 	}
+	_ = f.Close()
+	return info.Size() <= maxHashedFileBytes && utf8.ValidString(path)
 }

@@ -18,27 +18,18 @@ import (
 const (
 	noDelay         = job.Duration(0)
 	slowJobDelay    = job.Minute
+	slowJobID       = job.ID(1) // the first job of a new node
 	submitBatchSize = 500
 	// The final table lists some of the jobs that were retried after the agent was killed, and the
 	// most recent jobs. These constants limit the number of rows in each group.
 	rescuedJobsShown, recentJobsShown = 4, 8
 )
 
-// hashMismatch describes a wrong, duplicate or missing result.
-type hashMismatch struct {
-	Job  job.ID `json:"job"`
-	File string `json:"file"`
-	Got  string `json:"got"`
-	Want string `json:"want"`
-}
-
-// submitHashJobs submits one job per file. It returns the job IDs in the same order as the files.
-func (d *demo) submitHashJobs(ctx context.Context, files []inputFile, delay job.Duration) ([]job.ID, error) {
-	ids := make([]job.ID, 0, len(files))
-	for len(files) > 0 {
-		n := min(len(files), submitBatchSize)
-		batch := make([]api.Submission, n)
-		for i, f := range files[:n] {
+// submitHashJobs submits one job per file.
+func (d *demo) submitHashJobs(ctx context.Context, files []inputFile, delay job.Duration) error {
+	for chunk := range slices.Chunk(files, submitBatchSize) {
+		batch := make([]api.Submission, len(chunk))
+		for i, f := range chunk {
 			batch[i] = api.Submission{
 				Type: hashJobType, Payload: hashArgs{f.path, delay}, Tags: []string{"demo"},
 				Metadata: map[string]string{"file": textutil.ValidUTF8Prefix(f.relPath, job.MaxLabelValueBytes)},
@@ -46,17 +37,13 @@ func (d *demo) submitHashJobs(ctx context.Context, files []inputFile, delay job.
 		}
 		res, err := d.client.SubmitBatch(ctx, batch, client.BatchOptions{Atomic: true})
 		if err != nil {
-			return nil, fmt.Errorf("submit %d jobs: %w", n, err)
+			return err
 		}
-		for i, it := range res.Items {
-			if it.Problem != nil {
-				return nil, fmt.Errorf("submit the job for %s: %w", files[i].relPath, client.ProblemError(it.Problem))
-			}
-			ids = append(ids, it.ID)
+		if res.Rejected > 0 {
+			return fmt.Errorf("the node rejected %d jobs", res.Rejected)
 		}
-		files = files[n:]
 	}
-	return ids, nil
+	return nil
 }
 
 // verifyResults fetches every job and compares its result with a locally computed hash of the file.
@@ -69,24 +56,22 @@ func (d *demo) verifyResults(ctx context.Context, rep *report) error {
 		}
 		jobs = append(jobs, j)
 	}
-	files := make(map[string]inputFile, len(d.inputFiles))
-	for _, f := range d.inputFiles {
-		files[f.path] = f
+	if len(jobs) != len(d.inputFiles) {
+		return fmt.Errorf("the node has %d jobs for %d files", len(jobs), len(d.inputFiles))
 	}
-	seen := make(map[string]bool, len(d.inputFiles))
-	for _, j := range jobs {
-		var args hashArgs
-		var got hashResult
-		_ = json.Unmarshal(j.Payload, &args)
-		_ = json.Unmarshal(j.Result, &got)
-		f, known := files[args.Path]
-		if !known || seen[args.Path] {
-			rep.MismatchCount++
-			rep.Mismatches = append(rep.Mismatches, hashMismatch{j.ID, args.Path, "duplicate or unexpected job", ""})
-			continue
+	slices.Reverse(jobs) // into the order of submission
+	for i, j := range jobs {
+		if len(j.Attempts) > 1 {
+			rep.RescuedJobs = append(rep.RescuedJobs, j.ID)
+			if j.ID == slowJobID {
+				d.printf("lost     attempt 1 on %s did not finish; requeued job %d\n", j.Attempts[0].Agent, j.ID)
+				d.printf("retry    attempt %d dispatched to %s for job %d\n", j.LatestAttemptNumber(), j.Agent, j.ID)
+			}
 		}
-		seen[args.Path] = true
-		want, _, err := hashFile(ctx, f.path)
+		var got hashResult
+		_ = json.Unmarshal(j.Result, &got) // a missing result is a mismatch
+		f := d.inputFiles[i]
+		want, _, err := hashFile(f.path)
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
@@ -96,83 +81,10 @@ func (d *demo) verifyResults(ctx context.Context, rep *report) error {
 			rep.ChangedFileCount++
 		default:
 			rep.MismatchCount++
-			rep.Mismatches = append(rep.Mismatches, hashMismatch{j.ID, f.relPath, j.State.String() + " " + got.SHA256, want})
+			d.printf("mismatch: job %d for %q is %s with the hash %q, want %s\n", j.ID, f.relPath, j.State, got.SHA256, want)
 		}
-	}
-	if missing := len(d.inputFiles) - len(seen); missing > 0 {
-		rep.MismatchCount += missing
-		rep.Mismatches = append(rep.Mismatches, hashMismatch{0, fmt.Sprintf("%d files", missing), "no job", ""})
 	}
 	return d.showJobs(jobs, rep)
-}
-
-// printProgress prints any new notices about lost and retried attempts, and the number of finished
-// jobs.
-func (d *demo) printProgress() {
-	for notices := d.tracker.unprintedNotices; len(notices) > 0; {
-		n := 1
-		for n < len(notices) && notices[n].kind == notices[0].kind && notices[n].attempt == notices[0].attempt && notices[n].agentID == notices[0].agentID {
-			n++
-		}
-		d.setStatusLine("")
-		d.printf("%s\n", noticeText(notices[:n]))
-		notices = notices[n:]
-	}
-	d.tracker.unprintedNotices = d.tracker.unprintedNotices[:0]
-	total := len(d.inputFiles)
-	if d.isTerminal {
-		d.setStatusLine(fmt.Sprintf("         %d of %d jobs done", d.tracker.finishedJobCount, total))
-		return
-	}
-	// When the output is not a terminal, print a progress line only when another 25% of the jobs
-	// have finished.
-	if quarter := d.tracker.finishedJobCount * 4 / total; quarter > d.lastProgressQuarter {
-		d.lastProgressQuarter = quarter
-		d.printf("         %d of %d jobs done\n", d.tracker.finishedJobCount, total)
-	}
-}
-
-// noticeText formats a group of notices as one line. All the notices must have the same kind,
-// attempt number and agent.
-func noticeText(notices []recoveryNotice) string {
-	ids := make([]job.ID, len(notices))
-	for i, n := range notices {
-		ids[i] = n.jobID
-	}
-	jobs := "job " + formatIDRanges(ids)
-	if len(ids) > 1 {
-		jobs = "jobs " + formatIDRanges(ids)
-	}
-	first := notices[0]
-	if first.kind == "rescue" {
-		return fmt.Sprintf("retry    attempt %d dispatched to %s for %s", first.attempt, first.agentID, jobs)
-	}
-	return fmt.Sprintf("%-8s attempt %d on %s did not finish; requeued %s", first.kind, first.attempt, first.agentID, jobs)
-}
-
-// formatIDRanges formats IDs as sorted ranges, such as "1, 5-9".
-func formatIDRanges(ids []job.ID) string {
-	ids = slices.Sorted(slices.Values(ids))
-	var parts []string
-	for len(ids) > 0 {
-		n := 1
-		for n < len(ids) && ids[n] == ids[n-1]+1 {
-			n++
-		}
-		part := ids[0].String()
-		if n > 1 {
-			part += "-" + ids[n-1].String()
-		}
-		parts, ids = append(parts, part), ids[n:]
-	}
-	return strings.Join(parts, ", ")
-}
-
-// setStatusLine overwrites the status line. It does nothing if the output is not a terminal.
-func (d *demo) setStatusLine(text string) {
-	if d.isTerminal {
-		d.printf("\r\x1b[K%s", text)
-	}
 }
 
 func (d *demo) showFiles(f *fileScanResult) {
@@ -180,29 +92,19 @@ func (d *demo) showFiles(f *fileScanResult) {
 	if f.hitFileLimit {
 		d.printf("         stopped at %s; use --max-files to include more\n", textutil.FormatCount(d.cfg.MaxFiles, "file"))
 	}
-	if f.tooLargeCount > 0 {
-		d.printf("         skipped %s larger than %d MiB\n", textutil.FormatCount(f.tooLargeCount, "file"), maxHashedFileBytes>>20)
-	}
-	for i, u := range f.unreadableMessages {
-		if i == 5 {
-			d.printf("         and %d more\n", len(f.unreadableMessages)-i)
-			break
-		}
-		d.printf("         skipped, cannot read %s\n", output.Sanitize(u))
+	if f.skipped > 0 {
+		d.printf("         skipped %s (unreadable or larger than %d MiB)\n", textutil.FormatCount(f.skipped, "file"), maxHashedFileBytes>>20)
 	}
 }
 
 // showJobs prints a table of results for the most recent jobs and for the first few jobs that were
 // retried after the agent was killed.
-func (d *demo) showJobs(newestFirst []*job.Job, rep *report) error {
-	rescued := make(map[job.ID]bool, len(rep.RescuedJobs))
-	for _, r := range rep.RescuedJobs[:min(len(rep.RescuedJobs), rescuedJobsShown)] {
-		rescued[r.Job] = true
-	}
+func (d *demo) showJobs(jobs []*job.Job, rep *report) error {
+	rescued := rep.RescuedJobs[:min(len(rep.RescuedJobs), rescuedJobsShown)]
 	d.printf("\n")
 	t := output.NewTable(d.out, "JOB", "FILE", "BYTES", "SHA-256", "ATTEMPT", "AGENT")
-	for i, j := range slices.Backward(newestFirst) {
-		if !rescued[j.ID] && i >= recentJobsShown {
+	for i, j := range jobs {
+		if !slices.Contains(rescued, j.ID) && i < len(jobs)-recentJobsShown {
 			continue
 		}
 		var res hashResult
@@ -227,18 +129,7 @@ func (d *demo) showReport(rep *report) {
 	if rep.ChangedFileCount > 0 {
 		d.printf("%s changed during the demo and could not be verified\n", textutil.FormatCount(rep.ChangedFileCount, "file"))
 	}
-	lost := 0
-	for _, r := range rep.RescuedJobs {
-		lost += len(r.LostAttempts)
-	}
-	d.printf("%s lost in the crash; %s retried on another agent, with each result recorded exactly once\n", textutil.FormatCount(lost, "attempt"), textutil.FormatCount(len(rep.RescuedJobs), "job"))
-	for i, m := range rep.Mismatches {
-		if i == 10 {
-			d.printf("and %d more\n", len(rep.Mismatches)-i)
-			break
-		}
-		d.printf("mismatch: job %d, %s: got %s, want %s\n", m.Job, output.Sanitize(m.File), m.Got, m.Want)
-	}
+	d.printf("%s retried on another agent after the crash, with each result recorded exactly once\n", textutil.FormatCount(len(rep.RescuedJobs), "job"))
 }
 
 func (d *demo) showNextSteps() {
