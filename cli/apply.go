@@ -148,7 +148,8 @@ func (a *app) printApplyResult(r *api.ApplyResult, dryRun bool) error {
 		if c.Namespace != "" {
 			c.Name = c.Namespace + "/" + c.Name
 		}
-		implicit := c.Kind == "queue" || c.Kind == "settings" || c.Kind == "namespace" && c.Name == job.DefaultNamespace
+		isDefaultNamespace := c.Kind == "namespace" && c.Name == job.DefaultNamespace
+		implicit := c.Kind == "queue" || c.Kind == "settings" || isDefaultNamespace
 		if implicit && c.Action == api.ResourceDelete {
 			c.Action = "reset" // only its definition is deleted
 		} else if !dryRun {

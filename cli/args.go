@@ -20,7 +20,7 @@ func requireArgCount(minArgs, maxArgs int, usage string) cobra.PositionalArgs {
 		}
 		e := exit.Usagef("`%s` takes %s", cmd.CommandPath(), usage)
 		if len(args) > maxArgs && maxArgs >= 0 && len(args) > 0 {
-			e.Message += fmt.Sprintf("; unexpected argument %q", output.CollapseAndTruncate(args[maxArgs], 40))
+			e.Message += fmt.Sprintf("; unexpected argument %.40q", args[maxArgs])
 		}
 		e.Hint = fmt.Sprintf("run `%s --help` for usage", cmd.CommandPath())
 		return e

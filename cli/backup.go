@@ -140,7 +140,7 @@ func (a *app) restoreBackup(ctx context.Context, c *client.Client, path string, 
 	info, err := os.Stat(path)
 	switch {
 	case err != nil:
-		return exit.Failuref("", "%s", err)
+		return err
 	case !info.Mode().IsRegular():
 		return exit.Usagef("%s is not a regular file; if the backup is piped, save it as a file first", path)
 	case info.Size() == 0:

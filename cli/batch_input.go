@@ -11,13 +11,13 @@ import (
 	"os"
 	"slices"
 
+	"github.com/spf13/cobra"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
-	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 // batchInputFlags holds the flags that control how input lines are parsed into jobs. A running job
@@ -61,7 +61,7 @@ func (f *batchInputFlags) openSubmissionReader(a *app, args []string) (*submissi
 	default:
 		file, err := os.Open(args[0])
 		if err != nil {
-			return nil, exit.Failuref("", "%s", err)
+			return nil, err
 		}
 		r.file, r.reader = file, bufio.NewReader(file)
 	}
@@ -132,7 +132,7 @@ func parseSubmission(text []byte) (s api.Submission, err error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		if !slices.Contains(known, name) {
-			return s, fmt.Errorf("unknown job field %q%s", output.CollapseAndTruncate(name, 40), textutil.DidYouMean(name, known))
+			return s, fmt.Errorf("unknown job field %.40q%s", name, textutil.DidYouMean(name, known))
 		}
 	}
 	err = json.Unmarshal(text, &s)

@@ -154,7 +154,7 @@ func (a *app) callWithInput(ctx context.Context, typ string, payload any, f *cal
 	default:
 		file, err := os.Open(f.inputPath)
 		if err != nil {
-			return exit.Failuref("", "%s", err)
+			return err
 		}
 		defer file.Close()
 		opts.Input = file

@@ -111,11 +111,11 @@ func (a *app) setChannel(ctx context.Context, c *client.Client, name string, f *
 		a.out.PrintfUnlessJSON("signing key (shown only once): %s\n", result["signing_key"])
 	}
 	old, err := c.Channel(ctx, name)
-	dropsKey := err == nil && old.SigningSecret != "" && spec.SigningSecret == "" && spec.Type == job.ChannelWebhook
+	wasSigned := err == nil && old.SigningSecret != ""
 	if err := c.SetChannel(ctx, name, f.spec); err != nil {
 		return err
 	}
-	if dropsKey {
+	if wasSigned && spec.SigningSecret == "" && spec.Type == job.ChannelWebhook {
 		a.out.StderrPrintf("warning: the channel no longer signs its messages; to sign them, repeat the command with --signing-secret %s\n", old.SigningSecret)
 	}
 	return a.out.PrintResult(result, "channel %s set\n", name)
@@ -144,7 +144,8 @@ func (a *app) readChannelCredentials(channelName string, f *channelFlags) (_ map
 			return nil, err
 		}
 	}
-	if f.urlFile != "" || s.URL != "" && (s.Type == job.ChannelSlack || s.Type == job.ChannelTeams) {
+	urlIsCredential := s.Type == job.ChannelSlack || s.Type == job.ChannelTeams
+	if f.urlFile != "" || s.URL != "" && urlIsCredential {
 		url := strings.TrimSpace(s.URL)
 		if _, problem := channel.ParseURL(url); problem != "" {
 			return nil, exit.Usagef("the channel's address %s", problem)

@@ -314,7 +314,7 @@ func (a *app) resolveMember(ctx context.Context, c *client.Client, text string) 
 	case 1:
 		return found[0], nil
 	case 0:
-		return api.Member{}, exit.Failuref("run `orrery cluster members` to list the nodes", "no node ID matches %q", output.CollapseAndTruncate(text, 40))
+		return api.Member{}, exit.Failuref("run `orrery cluster members` to list the nodes", "no node ID matches %.40q", text)
 	}
-	return api.Member{}, exit.Failuref("use a longer prefix or the full ID", "node ID prefix %q is ambiguous: it matches %s and %s", output.CollapseAndTruncate(text, 40), found[0].ID, found[1].ID)
+	return api.Member{}, exit.Failuref("use a longer prefix or the full ID", "node ID prefix %.40q is ambiguous: it matches %s and %s", text, found[0].ID, found[1].ID)
 }

@@ -3,10 +3,10 @@ package cli
 import (
 	"encoding/pem"
 
-	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/spf13/cobra"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/cluster/keyring"
 )
 
 func newClusterCACmd(a *app) *cobra.Command {
@@ -23,7 +23,7 @@ The certificate is not secret. Give it to clients with --ca-file or ORRERY_CA_FI
 		RunE: func(_ *cobra.Command, args []string) error {
 			ring, err := keyring.Load(args[0])
 			if err != nil {
-				return exit.Failuref("", "%s", err)
+				return err
 			}
 			var cas api.CertificateAuthorities
 			for _, der := range ring.HTTPSCAs() {

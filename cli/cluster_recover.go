@@ -60,7 +60,7 @@ changes made after the backup are lost. Clients and agents can keep running.
   orrery cluster recover --data /var/lib/orrery --from-backup orrery.db --pause-schedules`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if cfg.Backup == "" && (cmd.Flags().Changed("from-backup") || cfg.PauseSchedules || cfg.AllowDiverged) {
+			if cfg.Backup == "" && (cfg.PauseSchedules || cfg.AllowDiverged) {
 				return exit.Usagef("no backup was specified; pass one with --from-backup FILE, which --pause-schedules and --allow-diverged require")
 			}
 			cfg.Log = logs.logger(a.out.Stderr)

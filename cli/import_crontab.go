@@ -136,7 +136,7 @@ func (a *app) readCrontabs(importer *crontab.Importer, f *importCrontabFlags, pa
 		}
 		files, ignored, err := crontab.Find(path, f.config.Dialect, owner)
 		if err != nil {
-			return exit.Failuref("", "%s", err)
+			return err
 		}
 		for _, path := range ignored {
 			a.out.StderrPrintf("warning: %s: skipped: cron ignores files with this name or type\n", path)

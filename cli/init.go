@@ -121,7 +121,7 @@ func (a *app) writeInitFiles(target install.Target, files []install.File, instru
 	if errors.Is(err, install.ErrConflict) {
 		return exit.Failuref("to change an existing installation, edit its files; if this file is not in use, move it aside and try again", "%s; nothing was written", err)
 	} else if err != nil {
-		return exit.Failuref("", "%s", err)
+		return err
 	}
 	for _, path := range created {
 		a.out.PrintfUnlessJSON("wrote %s\n", path)

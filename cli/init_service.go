@@ -38,7 +38,7 @@ a file, and does not start the node.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			target, err := install.NewTarget(dir, "orrery")
 			if err != nil {
-				return exit.Failuref("", "%s", err)
+				return err
 			}
 			setup, err := a.readSetup()
 			if err != nil {
@@ -124,7 +124,7 @@ replaces a file, and does not start the agent.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			target, err := install.NewTarget(dir, "orrery-agent")
 			if err != nil {
-				return exit.Failuref("", "%s", err)
+				return err
 			}
 			if cfg.ID == "" {
 				cfg.ID, _ = os.Hostname() // an empty ID is rejected below

@@ -34,7 +34,7 @@ func (a *app) readLiteralFileOrStdin(text string, maxBytes int64) ([]byte, error
 	case strings.HasPrefix(text, "@"):
 		f, err := os.Open(text[1:])
 		if err != nil {
-			return nil, exit.Failuref("", "%s", err)
+			return nil, err
 		}
 		defer f.Close()
 		from = f

@@ -49,14 +49,6 @@ any later attempts until the job finishes. The exit code is then 3 unless the jo
 	return cmd
 }
 
-// followLog streams a job's log until the job finishes.
-func (a *app) followLog(ctx context.Context, c *client.Client, id job.ID) error {
-	if a.out.JSONMode {
-		return nil // skip the log, because the output must be a single JSON document
-	}
-	return a.showLog(ctx, c, id, client.LogOptions{Follow: true}, false)
-}
-
 func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts client.LogOptions, raw bool) error {
 	var gapErr error
 	opts.OnGap = func(cut api.LogGap) {

@@ -31,7 +31,7 @@ func newJobLsCmd(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, arg := range args {
 				if !strings.HasPrefix(arg, "@") {
-					return exit.Usagef("unexpected argument %q; the name of a saved search must start with @", output.CollapseAndTruncate(arg, 40))
+					return exit.Usagef("unexpected argument %.40q; the name of a saved search must start with @", arg)
 				}
 			}
 			var err error
@@ -70,7 +70,7 @@ func rejectFilterOverlap(cmd *cobra.Command, query string) (err error) {
 			name = "created_after"
 		}
 		if _, duplicate := values[name]; duplicate && err == nil {
-			err = exit.Usagef("%s is already set in the filter %q; remove --%s or change the filter", name, output.CollapseAndTruncate(query, 60), f.Name)
+			err = exit.Usagef("%s is already set in the filter %.60q; remove --%s or change the filter", name, query, f.Name)
 		}
 	})
 	return err

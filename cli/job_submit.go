@@ -2,9 +2,12 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -12,7 +15,6 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 // submitFlags holds the flags of `job submit` that do not map directly to a field of
@@ -24,6 +26,8 @@ type submitFlags struct {
 	printOnlyID bool
 	explainOnly bool
 }
+
+func (f *submitFlags) waits() bool { return f.waitForEnd || f.followLog }
 
 func newJobSubmitCmd(a *app) *cobra.Command {
 	var s api.Submission
@@ -58,15 +62,15 @@ The following flags take comma-separated options. For details, see
 			if dash := cmd.ArgsLenAtDash(); dash >= 0 {
 				args = args[:dash]
 			}
-			if len(args) == 2 && s.Unique != nil && strings.Contains(args[1], "=") {
-				return exit.Usagef("`%s` takes one job type; unexpected argument %q", cmd.CommandPath(), output.CollapseAndTruncate(args[1], 40)).
-					WithHint("put an equals sign between --unique and its options: --unique=" + output.CollapseAndTruncate(args[1], 40))
+			err := oneArg("a job type (put any command to run after --)")(cmd, args)
+			if e, ok := errors.AsType[*exit.Error](err); ok && len(args) == 2 {
+				if s.Unique != nil && strings.Contains(args[1], "=") {
+					e.Hint = "put an equals sign between --unique and its options: --unique=" + output.CollapseAndTruncate(args[1], 40)
+				} else if strings.IndexAny(args[1], `{["@`) == 0 {
+					e.Hint = `pass the payload with --payload, as in --payload '{"name":"Ada"}' or --payload @FILE`
+				}
 			}
-			if len(args) == 2 && strings.IndexAny(args[1], `{["@`) == 0 {
-				return exit.Usagef("`%s` takes one job type; unexpected argument %q", cmd.CommandPath(), output.CollapseAndTruncate(args[1], 40)).
-					WithHint("pass the payload with --payload, as in --payload '{\"name\":\"Ada\"}' or --payload @FILE")
-			}
-			return oneArg("a job type (put any command to run after --)")(cmd, args)
+			return err
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s.Type = args[0]
@@ -79,7 +83,7 @@ The following flags take comma-separated options. For details, see
 			if err := f.fillPayload(a, cmd, &s, args); err != nil {
 				return err
 			}
-			if f.explainOnly && (f.waitForEnd || f.followLog || f.printOnlyID) {
+			if f.explainOnly && (f.waits() || f.printOnlyID) {
 				return exit.Usagef("--explain does not submit the job, so it cannot be combined with --wait, --follow or --quiet")
 			}
 			if f.explainOnly {
@@ -135,15 +139,15 @@ func (a *app) reportSubmittedJob(ctx context.Context, c *client.Client, j *job.J
 			return idNotPrintedError(j.ID, err)
 		}
 	}
-	if !a.out.JSONMode && !f.printOnlyID || f.waitForEnd || f.followLog {
+	if !a.out.JSONMode && !f.printOnlyID || f.waits() {
 		a.warnStuckJob(ctx, c, j) // with --json or --quiet, warn only if the command is about to wait, because it could wait forever
 	}
-	if f.followLog {
-		if err := a.followLog(ctx, c, j.ID); err != nil {
+	if f.followLog && !a.out.JSONMode { // JSON output must be a single document
+		if err := a.showLog(ctx, c, j.ID, client.LogOptions{Follow: true}, false); err != nil {
 			return waitInterruptedError(ctx, j.ID, err)
 		}
 	}
-	if (f.followLog || f.waitForEnd) && !j.State.Terminal() {
+	if f.waits() && !j.State.Terminal() {
 		id := j.ID
 		if j, err = c.Wait(ctx, id); err != nil {
 			return waitInterruptedError(ctx, id, fmt.Errorf("job %d was submitted, but waiting for it failed: %w", id, err))
@@ -160,7 +164,7 @@ func (a *app) reportSubmittedJob(ctx context.Context, c *client.Client, j *job.J
 			return idNotPrintedError(j.ID, err)
 		}
 	}
-	if f.waitForEnd || f.followLog {
+	if f.waits() {
 		return a.reportJobOutcome(j, !f.printOnlyID && !a.out.JSONMode)
 	}
 	return nil

@@ -82,7 +82,7 @@ func newLimitLsCmd(a *app) *cobra.Command {
 				},
 				EmptyMessage: "no limits yet; declare one with `orrery limit set KEY --concurrency N`, or set limits when you submit jobs",
 			}.Print(a.out, output.SliceSeq(limits, err))
-			if err == nil && !a.out.JSONMode && len(limits) > 0 && more > 0 {
+			if err == nil && !a.out.JSONMode && more > 0 {
 				a.out.StderrPrintf("%s in use but not shown; narrow the list with `orrery limit ls PREFIX`\n", textutil.FormatCount(more, "more key"))
 			}
 			return err

@@ -69,7 +69,8 @@ func (a *app) runWithRestartOnResync(ctx context.Context, run func() error) erro
 	for first := true; ; first = false {
 		start := time.Now()
 		err := run()
-		if !errors.Is(err, server.ErrRestartRequired) || ctx.Err() != nil || !first && time.Since(start) < minUptimeForRestart {
+		looping := !first && time.Since(start) < minUptimeForRestart
+		if !errors.Is(err, server.ErrRestartRequired) || ctx.Err() != nil || looping {
 			return err
 		}
 		a.out.StderrPrintf("%s; restarting now\n", err)

@@ -49,7 +49,7 @@ func (a *app) showQueue(q *api.Queue, now time.Time) error {
 	}
 	if len(q.Types) > 0 {
 		a.out.Printf("\n")
-		if err := a.showTypeStats(q.Types, q.OmittedTypeCount, nil, now); err != nil {
+		if err := a.showTypeStats(q.Types, q.OmittedTypeCount, now); err != nil {
 			return err
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -88,9 +87,9 @@ func parseRetention(args []string) (none api.RetentionPolicy, err error) {
 		case err != nil:
 			return none, exit.Usagef("%s", err)
 		case d == 0:
-			return none, exit.Usagef("retention %q must be greater than zero; use \"none\" to remove this policy so that a less specific policy applies", output.CollapseAndTruncate(text, 40))
+			return none, exit.Usagef("retention %.40q must be greater than zero; use \"none\" to remove this policy so that a less specific policy applies", text)
 		case !one && len(args) > 1:
-			return none, exit.Usagef("%q applies to all finished jobs and cannot be combined with other values; use STATE=DURATION to set a duration for each state", output.CollapseAndTruncate(arg, 40))
+			return none, exit.Usagef("%.40q applies to all finished jobs and cannot be combined with other values; use STATE=DURATION to set a duration for each state", arg)
 		case !one:
 			retention = job.Retention{Completed: d, Failed: d, TimedOut: d, Cancelled: d, Expired: d}
 			continue

@@ -271,7 +271,9 @@ func isRolledBack(r *api.Run) bool {
 		if s.State.Unsuccessful() {
 			return false
 		}
-		compensated = compensated || s.State == job.StepCompleted || s.Loop != nil && s.Loop.Completed > 0
+		if s.State == job.StepCompleted || s.Loop != nil && s.Loop.Completed > 0 {
+			compensated = true
+		}
 	}
 	return compensated
 }

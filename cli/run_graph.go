@@ -128,7 +128,9 @@ func startedLoopAround(steps []api.WorkflowStep, s *api.WorkflowStep, r *api.Run
 		if steps[i].ID != s.ParentStep {
 			continue
 		}
-		if st := r.Step(s.ParentStep); st != nil && st.Loop != nil && st.Loop.Total > 0 && s.Finally == steps[i].Finally && s.Branch == "" {
+		st := r.Step(s.ParentStep)
+		hasIterations := st != nil && st.Loop != nil && st.Loop.Total > 0
+		if hasIterations && s.Finally == steps[i].Finally && s.Branch == "" {
 			return st.ID
 		}
 		s = &steps[i]

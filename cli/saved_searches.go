@@ -14,7 +14,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/yamldoc"
@@ -35,7 +34,7 @@ func (a *app) loadSearches() (map[string]string, error) {
 		return map[string]string{}, nil
 	}
 	if err != nil {
-		return nil, exit.Failuref("", "%s", err)
+		return nil, err
 	}
 	all := map[string]string{}
 	if err := yamldoc.Unmarshal(text, &all); err != nil {
@@ -60,21 +59,21 @@ func (a *app) expandAndJoinFilters(parts []string) (string, error) {
 			}
 			text, ok := all[name]
 			if !ok {
-				return "", exit.Usagef("unknown saved search %q%s", output.CollapseAndTruncate(name, 40), textutil.DidYouMean(name, slices.Collect(maps.Keys(all)))).
+				return "", exit.Usagef("unknown saved search %.40q%s", name, textutil.DidYouMean(name, slices.Collect(maps.Keys(all)))).
 					WithHint("run `orrery job search ls` to list the saved searches")
 			}
 			texts[i] = text
 		}
 		query, err := url.ParseQuery(texts[i])
 		if err != nil {
-			return "", exit.Usagef("invalid filter %q (expected a query string such as \"state=failed&type=email.send\"): %s", output.CollapseAndTruncate(part, 40), err)
+			return "", exit.Usagef("invalid filter %.40q (expected a query string such as \"state=failed&type=email.send\"): %s", part, err)
 		}
 		// Reject a parameter that appears in two filters, such as queue=a and queue=b. The user
 		// would expect both conditions to apply, but the API would select the jobs that match
 		// either value.
 		for _, name := range slices.Sorted(maps.Keys(query)) {
 			if other, duplicate := from[name]; duplicate {
-				return "", exit.Usagef("%s is set in both %q and %q; set the parameter only once; to match any of several values, separate them with commas", name, output.CollapseAndTruncate(other, 40), output.CollapseAndTruncate(part, 40))
+				return "", exit.Usagef("%s is set in both %.40q and %.40q; set the parameter only once; to match any of several values, separate them with commas", name, other, part)
 			}
 			from[name] = part
 		}
@@ -121,7 +120,7 @@ Relative times, such as 1h, are evaluated each time you use the search.`,
 			for _, arg := range splitFilterParams(args[1:]) {
 				key, value, ok := strings.Cut(arg, "=")
 				if !ok {
-					return exit.Usagef("invalid argument %q; expected PARAMETER=VALUE", output.CollapseAndTruncate(arg, 40))
+					return exit.Usagef("invalid argument %.40q; expected PARAMETER=VALUE", arg)
 				}
 				if err := checkFilterParam(key); err != nil {
 					return err
@@ -159,7 +158,7 @@ func checkFilterParam(name string) error {
 	if slices.Contains(known, name) || strings.HasPrefix(name, model.MetadataParamPrefix) && name != model.MetadataParamPrefix {
 		return nil
 	}
-	return exit.Usagef("unknown filter parameter %q%s", output.CollapseAndTruncate(name, 40), textutil.DidYouMean(name, known)).
+	return exit.Usagef("unknown filter parameter %.40q%s", name, textutil.DidYouMean(name, known)).
 		WithHint(fmt.Sprintf("the valid parameters are %s and %sKEY", strings.Join(known, ", "), model.MetadataParamPrefix))
 }
 
@@ -206,7 +205,7 @@ func newSearchRmCmd(a *app) *cobra.Command {
 				for _, arg := range args {
 					name := strings.TrimPrefix(arg, "@")
 					if _, ok := all[name]; !ok {
-						return exit.Failuref("run `orrery job search ls` to list the saved searches", "unknown saved search %q", output.CollapseAndTruncate(name, 40))
+						return exit.Failuref("run `orrery job search ls` to list the saved searches", "unknown saved search %.40q", name)
 					}
 					delete(all, name)
 				}

@@ -5,13 +5,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/api"
+	"github.com/spf13/cobra"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 func newSettingsCmd(a *app) *cobra.Command {
@@ -27,35 +27,25 @@ immediately. To configure an individual node, use the flags of "orrery server".`
   orrery settings set retention_completed=7d cancel_grace=30s
   orrery settings reset cancel_grace`,
 	}
-	asCommandGroup(cmd)
-	unknown := cmd.RunE
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+	asCommandGroup(cmd, newSettingsSetCmd(a), newSettingsResetCmd(a), newSettingsLimitsCmd(a))
+	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		if len(args) > 0 {
-			return unknown(cmd, args)
+			return unknownCommandError(cmd, args[0])
 		}
-		c, err := a.newClient()
-		if err != nil {
+		s, err := c.Settings(ctx)
+		switch {
+		case err != nil:
 			return err
+		case a.out.JSONMode:
+			return a.out.PrintJSON(s)
 		}
-		s, err := c.Settings(cmd.Context())
-		if err != nil {
-			return err
+		t := a.out.NewTable("SETTING", "VALUE", "DEFAULT", "DESCRIPTION")
+		for _, setting := range s.Settings {
+			t.AddRow(setting.Name, setting.Value, setting.Default, setting.Description)
 		}
-		return showSettings(a, s)
-	}
-	cmd.AddCommand(newSettingsSetCmd(a), newSettingsResetCmd(a), newSettingsLimitsCmd(a))
+		return t.Flush()
+	})
 	return cmd
-}
-
-func showSettings(a *app, s *api.Settings) error {
-	if a.out.JSONMode {
-		return a.out.PrintJSON(s)
-	}
-	t := a.out.NewTable("SETTING", "VALUE", "DEFAULT", "DESCRIPTION")
-	for _, setting := range s.Settings {
-		t.AddRow(setting.Name, setting.Value, setting.Default, setting.Description)
-	}
-	return t.Flush()
 }
 
 func newSettingsLimitsCmd(a *app) *cobra.Command {
@@ -92,7 +82,7 @@ func newSettingsSetCmd(a *app) *cobra.Command {
 			for _, arg := range args {
 				name, value, ok := strings.Cut(arg, "=")
 				if !ok {
-					return exit.Usagef("invalid argument %q; expected NAME=VALUE", output.CollapseAndTruncate(arg, 40))
+					return exit.Usagef("invalid argument %.40q; expected NAME=VALUE", arg)
 				}
 				if _, duplicate := change.Values[name]; duplicate {
 					return exit.Usagef("setting %s is specified more than once", output.CollapseAndTruncate(name, 40))

@@ -182,7 +182,7 @@ func (a *app) parseTwinPatch(args []string) (job.JSON, error) {
 		for _, arg := range args {
 			name, value, ok := strings.Cut(arg, "=")
 			if !ok || name == "" {
-				return nil, exit.Usagef("invalid argument %q; expected FIELD=VALUE", output.CollapseAndTruncate(arg, 40))
+				return nil, exit.Usagef("invalid argument %.40q; expected FIELD=VALUE", arg)
 			}
 			if err := setNestedField(fields, strings.Split(name, "."), value); err != nil {
 				return nil, err

@@ -65,7 +65,7 @@ func findTemplate(name string) (templates.Template, error) {
 		}
 		names = append(names, t.Name)
 	}
-	return templates.Template{}, exit.Usagef("unknown template %q%s", output.CollapseAndTruncate(name, 40), textutil.DidYouMean(name, names)).
+	return templates.Template{}, exit.Usagef("unknown template %.40q%s", name, textutil.DidYouMean(name, names)).
 		WithHint("use " + textutil.FormatChoices(names))
 }
 

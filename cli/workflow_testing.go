@@ -51,7 +51,7 @@ you pass a directory, all of its *.test.yaml files are run. See
 			for _, path := range files {
 				results, err := workflowtest.RunFile(path, workflowtest.Options{Submission: httpapi.DecodeStepTemplate})
 				if err != nil {
-					return exit.Failuref("", "%s", err)
+					return err
 				}
 				for i := range results {
 					total++

@@ -114,5 +114,6 @@ func (a aliases) filterMetrics(body []byte) ([]byte, error) {
 }
 
 func isConstantLabel(metric, label string) bool {
-	return slices.Contains(metricLabels, label) || metric == "go_info" || label == "kind" && strings.HasPrefix(metric, "orrery_health_")
+	isConditionKind := label == "kind" && strings.HasPrefix(metric, "orrery_health_")
+	return slices.Contains(metricLabels, label) || metric == "go_info" || isConditionKind
 }

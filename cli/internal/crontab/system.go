@@ -44,8 +44,9 @@ func Find(path string, dialect Dialect, defaultUser string) (files []File, ignor
 		}
 		name := filepath.Base(path)
 		system, spool := systemPathPattern.MatchString(filepath.ToSlash(absolute)), spoolPathPattern.MatchString(filepath.ToSlash(absolute))
+		inCronDirectory := system || spool || info.IsDir()
 		switch {
-		case (system || spool || info.IsDir()) && backupNamePattern.MatchString(name),
+		case inCronDirectory && backupNamePattern.MatchString(name),
 			system && dialect == Debian && !debianNamePattern.MatchString(name):
 			ignored = append(ignored, path)
 		case system:

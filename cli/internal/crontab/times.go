@@ -100,7 +100,7 @@ func (s *fieldSpec) parseItem(item string, dialect Dialect, seed string) (values
 		low, high = s.first, s.last
 	case isRange:
 		low, high = s.parseValue(from), s.parseValue(to)
-		if dialect == Cronie && !stepped && low > 0 && high == 0 {
+		if wrapsToZero := low > 0 && high == 0; wrapsToZero && dialect == Cronie && !stepped {
 			high = 7 // as in fri-sun
 		}
 	case stepped: // a step requires a range
@@ -169,8 +169,9 @@ func (f field) String() string {
 			step = rest[n] - rest[n-1]
 			n++
 		}
+		evenlySpaced := n == len(f.values) && n > 1
 		switch {
-		case f.star && n == len(f.values) && n > 1 && rest[n-1]+step > f.spec.last:
+		case f.star && evenlySpaced && rest[n-1]+step > f.spec.last:
 			return fmt.Sprintf("*/%d", step)
 		case n < 3:
 			items, n = append(items, strconv.Itoa(rest[0])), 1

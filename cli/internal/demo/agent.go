@@ -92,7 +92,7 @@ func (d *demo) startAgent() error {
 	d.agentsStarted++
 	p := &agentProcess{id: agentID(d.agentsStarted), exited: make(chan struct{})}
 	if p.logFile, err = os.Create(filepath.Join(d.tempDir, fmt.Sprintf("agent-%d.log", d.agentsStarted))); err != nil {
-		return exit.Failuref("", "%s", err)
+		return err
 	}
 	// Use exec.Command so that the agent can shut down gracefully when its stdin is closed.
 	// exec.CommandContext would kill the agent instead.
@@ -100,7 +100,7 @@ func (d *demo) startAgent() error {
 	p.cmd.Stdout, p.cmd.Stderr = p.logFile, p.logFile
 	p.cmd.Env = append(os.Environ(), "ORRERY_ADDR=", "ORRERY_TOKEN=", "ORRERY_TOKEN_FILE=")
 	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
-		return exit.Failuref("", "%s", err)
+		return err
 	}
 	if err := p.cmd.Start(); err != nil {
 		return exit.Failuref("", "start an agent: %s", err)

@@ -85,7 +85,7 @@ func Run(ctx context.Context, cfg Config, out *output.Printer) (err error) {
 	defer func() { err = cmp.Or(err, os.RemoveAll(d.tempDir)) }()
 	logFile, err := os.Create(filepath.Join(d.tempDir, "node.log"))
 	if err != nil {
-		return exit.Failuref("", "%s", err)
+		return err
 	}
 	defer logFile.Close()
 

@@ -44,10 +44,10 @@ func listRegularFiles(dir, excludeDir string, limit int) (*fileScanResult, error
 	}
 	root, err := filepath.Abs(dir)
 	if err != nil {
-		return nil, exit.Failuref("", "%s", err)
+		return nil, err
 	}
 	if info, err := os.Stat(root); err != nil {
-		return nil, exit.Failuref("", "%s", err)
+		return nil, err
 	} else if !info.IsDir() {
 		return nil, exit.Failuref("", "%s is not a directory", root)
 	}
@@ -74,7 +74,7 @@ func listRegularFiles(dir, excludeDir string, limit int) (*fileScanResult, error
 		return nil
 	})
 	if err != nil {
-		return nil, exit.Failuref("", "%s", err)
+		return nil, err
 	}
 	if len(found.files) == 0 {
 		return nil, exit.Failuref("use --dir DIR to choose a directory that contains files", "found no files to hash in %s", root)

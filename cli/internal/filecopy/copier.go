@@ -179,7 +179,10 @@ func sleepBackoff(ctx context.Context, attempt int) error {
 // hasKind reports whether err is a handler's error of the given kind.
 func hasKind(err error, kind string) bool {
 	e, ok := errors.AsType[*client.CallError](err)
-	return ok && e.Reply != nil && e.Reply.Error != nil && e.Reply.Error.Kind == kind
+	if !ok {
+		return false
+	}
+	return e.Reply != nil && e.Reply.Error != nil && e.Reply.Error.Kind == kind
 }
 
 // baseName returns the name that source gets when it is copied into a directory.

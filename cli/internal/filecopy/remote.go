@@ -27,7 +27,8 @@ var (
 
 // remoteEntry validates and converts a description from the agent, which is not trusted.
 func remoteEntry(f *builtin.FileInfo) (*entry, error) {
-	if !kindPattern.MatchString(f.Type) || !modePattern.MatchString(f.Mode) || !checksumPattern.MatchString(f.SHA256) || f.Size < 0 {
+	wellFormed := kindPattern.MatchString(f.Type) && modePattern.MatchString(f.Mode) && checksumPattern.MatchString(f.SHA256)
+	if !wellFormed || f.Size < 0 {
 		return nil, fmt.Errorf("the agent returned an invalid type, mode, size or checksum for %q", f.Path)
 	}
 	e := &entry{kind: f.Type, size: f.Size, sha256: f.SHA256, readError: f.Error}
@@ -95,8 +96,7 @@ func (t remoteTree) list(ctx context.Context, top *entry) (listing, error) {
 			}
 			name, decoded := filetree.DecodeName(f.Path)
 			name, inside := strings.CutPrefix(name, prefix)
-			if !decoded || !inside || !filetree.IsLocal(name) || name != path.Clean(name) || filetree.IsPart(name) ||
-				all[name] != nil || !all[path.Dir(name)].isDir() {
+			if !decoded || !inside || !all.accepts(name) {
 				return nil, fmt.Errorf("the agent returned the file name %q, which is repeated or is not a valid name inside %q", f.Path, t.dir)
 			}
 			if all[name], err = remoteEntry(f); err != nil {
@@ -125,4 +125,10 @@ func (t remoteTree) remove(ctx context.Context, name string) error {
 	args := map[string]any{"path": filetree.EncodeName(path.Join(t.dir, name)), "recursive": true}
 	_, err := callWithRetry[any](ctx, t.copier, "file.delete", args, 0)
 	return err
+}
+
+// accepts reports whether name is safe to create, is new, and has a directory of l as its parent.
+func (l listing) accepts(name string) bool {
+	safe := filetree.IsLocal(name) && name == path.Clean(name) && !filetree.IsPart(name)
+	return safe && l[name] == nil && l[path.Dir(name)].isDir()
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
@@ -130,7 +131,8 @@ func (c *copier) uploadFile(ctx context.Context, f *os.File, target string, old 
 		if r.Received <= offset {
 			stalls++
 		}
-		if offset = r.Received; r.Done || offset < 0 || offset >= size || stalls > maxUploadStalls {
+		offset = r.Received
+		if inFile := offset >= 0 && offset < size; r.Done || !inFile || stalls > maxUploadStalls {
 			return fmt.Errorf("the agent did not store %q correctly: it reported %d of %d bytes", target, offset, size)
 		}
 		p.Update(offset, size)
@@ -150,5 +152,5 @@ func copiesInto(source, target string, sourceIsDir, targetIsDir bool) bool {
 		return targetIsDir || strings.HasSuffix(target, "/")
 	}
 	_, name := path.Split(source)
-	return strings.HasSuffix(target, "/") && name != "" && name != "." && name != ".."
+	return strings.HasSuffix(target, "/") && !slices.Contains([]string{"", ".", ".."}, name)
 }

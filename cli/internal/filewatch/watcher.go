@@ -57,7 +57,7 @@ type version struct {
 }
 
 func (v *version) matches(info fs.FileInfo) bool {
-	return v != nil && os.SameFile(v.info, info) && v.info.Size() == info.Size() && v.info.ModTime().Equal(info.ModTime())
+	return os.SameFile(v.info, info) && v.info.Size() == info.Size() && v.info.ModTime().Equal(info.ModTime())
 }
 
 // A Watcher reports the changed files in one directory tree. It keeps no queue of events. A file
@@ -130,7 +130,7 @@ func (w *Watcher) scan(ctx context.Context) error {
 			}
 		}
 		// After one event fails, leave the rest for the next scan. The cluster is probably unreachable.
-		if v != nil && !v.reported && emitErr == nil && time.Since(v.firstSeen) >= w.cfg.Settle {
+		if due := v != nil && !v.reported && time.Since(v.firstSeen) >= w.cfg.Settle; due && emitErr == nil {
 			emitErr = w.cfg.Emit(ctx, w.event(name, v))
 			v.reported = emitErr == nil
 		}
@@ -157,7 +157,7 @@ func (w *Watcher) observe(root *os.Root, name string) (*version, error) {
 	}
 	v := w.files[name]
 	switch {
-	case v.matches(info):
+	case v != nil && v.matches(info):
 	case v == nil && len(w.files) >= w.maxFiles:
 		return nil, fmt.Errorf("the directory has more than %d files; move processed files out of it", w.maxFiles)
 	case len(filetree.EncodeName(filepath.Join(w.cfg.Dir, name))) > maxPathBytes:

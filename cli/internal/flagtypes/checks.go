@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
 )
 
 // RestrictRange makes the named flag reject values outside [minimum, maximum]. The flag's default
@@ -19,7 +19,7 @@ func RestrictRange[T cmp.Ordered](cmd *cobra.Command, name string, to *T, minimu
 		if *to >= minimum && *to <= maximum {
 			return nil
 		}
-		return fmt.Errorf("%q is out of range; it must be between %s and %s", output.CollapseAndTruncate(s, 40), text(minimum), text(maximum))
+		return fmt.Errorf("%.40q is out of range; it must be between %s and %s", s, text(minimum), text(maximum))
 	}}
 }
 

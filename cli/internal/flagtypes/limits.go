@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/spf13/pflag"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // cutTrailingOptions parses the options at the end of s and returns the text before them. For
@@ -49,10 +49,10 @@ func cutLimitKey(s string) (key, rest string, err error) {
 		key, rest = s[:i], s[i+1:]
 	}
 	if first, more, _ := strings.Cut(key, ","); strings.Contains(first, "=") && more != "" {
-		return "", "", fmt.Errorf("%q contains more than one limit or an unknown option; repeat the flag for each limit", output.CollapseAndTruncate(s, 60))
+		return "", "", fmt.Errorf("%.60q contains more than one limit or an unknown option; repeat the flag for each limit", s)
 	}
 	if problem := model.ValidateLimitKey(key); problem != "" {
-		return "", "", fmt.Errorf("invalid limit %q: the key %s", output.CollapseAndTruncate(s, 60), problem)
+		return "", "", fmt.Errorf("invalid limit %.60q: the key %s", s, problem)
 	}
 	return key, rest, nil
 }
@@ -76,11 +76,11 @@ func Concurrency(list *[]job.Concurrency) pflag.Value {
 			return err
 		}
 		if n == "" && bareLimitPattern.MatchString(c.Key) {
-			return fmt.Errorf("%q has no limit key; use KEY=N, such as api=5", output.CollapseAndTruncate(s, 60))
+			return fmt.Errorf("%.60q has no limit key; use KEY=N, such as api=5", s)
 		}
 		if n != "" {
 			if c.Limit, err = strconv.Atoi(n); err != nil || c.Limit < 1 {
-				return fmt.Errorf("invalid concurrency limit %q; use KEY=N with a positive integer, such as tenant:acme=10", output.CollapseAndTruncate(s, 60))
+				return fmt.Errorf("invalid concurrency limit %.60q; use KEY=N with a positive integer, such as tenant:acme=10", s)
 			}
 		}
 		*list = append(*list, c)
@@ -98,7 +98,7 @@ func parseRate(s string) (l job.RateLimit, err error) {
 		l.Per, err = job.ParseDuration(per)
 	}
 	if err != nil || l.N < 1 || l.Per < 1 {
-		return l, fmt.Errorf("invalid rate %q; use N/DURATION, such as 100/1m", output.CollapseAndTruncate(s, 40))
+		return l, fmt.Errorf("invalid rate %.40q; use N/DURATION, such as 100/1m", s)
 	}
 	return l, nil
 }
@@ -117,7 +117,7 @@ func JobRates(list *[]job.Rate) pflag.Value {
 			return err
 		}
 		if rateText == "" && bareLimitPattern.MatchString(r.Key) {
-			return fmt.Errorf("%q has no limit key; use KEY=N/DURATION, such as api=100/1m", output.CollapseAndTruncate(s, 60))
+			return fmt.Errorf("%.60q has no limit key; use KEY=N/DURATION, such as api=100/1m", s)
 		}
 		if rateText != "" {
 			l, err := parseRate(rateText)
@@ -166,7 +166,7 @@ func PositiveIntOrNone(to **int, maximum int) pflag.Value {
 		}
 		n, err := strconv.Atoi(s)
 		if err != nil || n < 1 || n > maximum {
-			return fmt.Errorf("invalid value %q; use an integer from 1 to %d, or none", output.CollapseAndTruncate(s, 40), maximum)
+			return fmt.Errorf("invalid value %.40q; use an integer from 1 to %d, or none", s, maximum)
 		}
 		*to = &n
 		return nil

@@ -3,7 +3,6 @@ package flagtypes
 import (
 	"fmt"
 
-	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -31,7 +30,7 @@ func (f *singleValueFlag) Set(s string) error {
 }
 
 func conflictingValuesError(first, second string) error {
-	return fmt.Errorf("specified twice, as %q and %q; only one value is allowed", output.CollapseAndTruncate(first, 40), output.CollapseAndTruncate(second, 40))
+	return fmt.Errorf("specified twice, as %.40q and %.40q; only one value is allowed", first, second)
 }
 
 // RejectRepeatedFlags makes it an error to give a single-valued flag twice with different values.

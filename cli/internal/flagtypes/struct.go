@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/spf13/cobra"
+
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // StructFlag is a flag value that sets the fields of a struct from comma-separated name=value
@@ -107,7 +107,7 @@ func parseField(to reflect.Value, text string) error {
 	case reflect.Int, reflect.Int64:
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
-			return fmt.Errorf("%q is not an integer", output.CollapseAndTruncate(text, 40))
+			return fmt.Errorf("%.40q is not an integer", text)
 		}
 		to.SetInt(n)
 		return nil

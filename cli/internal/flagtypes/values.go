@@ -79,7 +79,7 @@ func OptionalInt(to **int) pflag.Value {
 	return parser{"int", func(s string) error {
 		n, err := strconv.Atoi(s)
 		if err != nil {
-			return fmt.Errorf("%q is not an integer", output.CollapseAndTruncate(s, 40))
+			return fmt.Errorf("%.40q is not an integer", s)
 		}
 		*to = &n
 		return nil
@@ -152,7 +152,7 @@ func KeyValues(m *map[string]string) pflag.Value {
 	return repeatable{parser{"key=value", func(s string) error {
 		key, value, ok := strings.Cut(s, "=")
 		if !ok || key == "" {
-			return fmt.Errorf("%q must have the form key=value", output.CollapseAndTruncate(s, 40))
+			return fmt.Errorf("%.40q must have the form key=value", s)
 		}
 		if *m == nil {
 			*m = map[string]string{}
@@ -175,7 +175,7 @@ func ByteSize(to *int64, minimum int64) pflag.Value {
 	return parser{"size", func(s string) error {
 		n, ok := model.ParseByteSize(s)
 		if !ok || n == 0 {
-			return fmt.Errorf("invalid size %q; %s", output.CollapseAndTruncate(s, 40), model.ByteSizeHint)
+			return fmt.Errorf("invalid size %.40q; %s", s, model.ByteSizeHint)
 		}
 		if n < minimum {
 			e := fmt.Sprintf("%q is %s, but the minimum is %s", s, textutil.FormatCount(n, "byte"), formatBinarySize(minimum))
@@ -214,10 +214,10 @@ func DurationOrOff(to *time.Duration, minimum time.Duration) pflag.Value {
 			return err
 		}
 		if d <= 0 {
-			return fmt.Errorf("%q is not a positive duration; use off to disable this setting", output.CollapseAndTruncate(s, 40))
+			return fmt.Errorf("%.40q is not a positive duration; use off to disable this setting", s)
 		}
 		if d.Duration() < minimum {
-			return fmt.Errorf("%q is too short; the minimum is %s", output.CollapseAndTruncate(s, 40), FormatDuration(minimum))
+			return fmt.Errorf("%.40q is too short; the minimum is %s", s, FormatDuration(minimum))
 		}
 		*to = d.Duration()
 		return nil
@@ -229,7 +229,7 @@ func ID(id *job.ID) pflag.Value {
 	return parser{"id", func(s string) error {
 		n, err := strconv.ParseInt(s, 10, 64)
 		if err != nil || n < 1 {
-			return fmt.Errorf("invalid ID %q; an ID is a positive integer", output.CollapseAndTruncate(s, 40))
+			return fmt.Errorf("invalid ID %.40q; an ID is a positive integer", s)
 		}
 		*id = job.ID(n)
 		return nil

@@ -70,7 +70,7 @@ func (s *Setup) validate() error {
 		}
 	}
 	if s.HeartbeatURL != "" {
-		if u, err := url.Parse(s.HeartbeatURL); err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" {
+		if u, err := url.Parse(s.HeartbeatURL); err != nil || u.Host == "" || !slices.Contains([]string{"https", "http"}, u.Scheme) {
 			return errors.New("the heartbeat URL must be a single https:// or http:// URL")
 		}
 	}
@@ -91,7 +91,8 @@ func containsHost(hosts []string, host string) bool {
 var dnsName = regexp.MustCompile(`^(\w[\w-]*\.)*(\w[\w-]*)?[A-Za-z][\w-]*$`)
 
 func checkHost(host string) error {
-	if ip, err := netip.ParseAddr(host); err == nil && !ip.IsUnspecified() && ip.Zone() == "" || dnsName.MatchString(host) {
+	ip, err := netip.ParseAddr(host)
+	if usableIP := err == nil && !ip.IsUnspecified() && ip.Zone() == ""; usableIP || dnsName.MatchString(host) {
 		return nil
 	}
 	if strings.HasPrefix(host, "[") {

@@ -16,7 +16,8 @@ import (
 // manipulate the terminal. Newlines and tabs are kept.
 func Sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
-		if r != '\n' && r != '\t' && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)) {
+		isControl := unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)
+		if isControl && r != '\n' && r != '\t' {
 			return '·'
 		}
 		return r

@@ -90,7 +90,8 @@ func checkValueLimits(m *agentMessage) *Violation {
 	case wire.KindCheckpoint:
 		raw, limit = w.Checkpoint.Data, job.MaxCheckpointBytes
 	}
-	if len(value)+len(raw) > limit || len(value) > 0 && !value.Valid() || value.Depth() > job.MaxJSONDepth {
+	malformed := len(value) > 0 && !value.Valid()
+	if len(value)+len(raw) > limit || malformed || value.Depth() > job.MaxJSONDepth {
 		return newViolation(fmt.Sprintf("a value of at most %d bytes, with JSON in valid UTF-8 and nested at most %d levels deep", limit, job.MaxJSONDepth), "%s", m)
 	}
 	return nil

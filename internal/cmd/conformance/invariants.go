@@ -210,7 +210,7 @@ func (i *invariantChecker) recordDisconnect() {
 // dispatchAckTimeout.
 func (i *invariantChecker) checkAckTimeouts(now time.Time) *Violation {
 	for id, at := range i.attempts {
-		if since := now.Sub(maxTime(at.dispatchedAt, i.processResumedAt)); !at.acked && !at.rejectedByAgent && !at.possiblyLost && at.ackOrRevokeMessageNumber == 0 && since > dispatchAckTimeout {
+		if since := now.Sub(maxTime(at.dispatchedAt, i.processResumedAt)); !at.acked && at.mustBeHeld() && since > dispatchAckTimeout {
 			return newViolation("an ack for "+describeAttempt(id)+" immediately, before its handler is called", "no ack within %s", dispatchAckTimeout)
 		}
 	}
@@ -320,11 +320,12 @@ func (i *invariantChecker) checkNoMissingOrStaleAttempts(m *agentMessage, listed
 		switch {
 		case listed[id]:
 			at.acked = at.acked || m.decoded.Hello != nil // the ack may have been lost with the old connection, so being listed in a hello also counts as an ack
-			if !at.ignoresCancellation && at.ackOrRevokeMessageNumber != 0 && at.ackOrRevokeMessageNumber <= seen && now.After(maxTime(at.revokedAt, i.processResumedAt).Add(i.leaseMargin)) {
+			released := at.ackOrRevokeMessageNumber != 0 && at.ackOrRevokeMessageNumber <= seen
+			if released && !at.ignoresCancellation && now.After(maxTime(at.revokedAt, i.processResumedAt).Add(i.leaseMargin)) {
 				return newViolation(describeAttempt(id)+" to be removed from held and outbox, because it was revoked or its result was acknowledged", "%s", m)
 			}
 		case now.After(i.leaseEnd(at).Add(-i.leaseMargin * 3 / 2)): // the lease is about to expire, so the agent may have dropped the attempt already
-		case at.dispatchMessageNumber <= seen && !at.rejectedByAgent && !at.possiblyLost && at.ackOrRevokeMessageNumber == 0:
+		case at.dispatchMessageNumber <= seen && at.mustBeHeld():
 			return newViolation(describeAttempt(id)+" in held or outbox, because last_dispatch_seq has reached its dispatch_seq of "+fmt.Sprint(at.dispatchMessageNumber), "%s", m)
 		}
 	}
@@ -435,4 +436,9 @@ func (i *invariantChecker) checkReply(m *agentMessage, w *wire.Reply) *Violation
 	}
 	c.replied = true
 	return nil
+}
+
+// mustBeHeld reports whether the agent is still responsible for the attempt.
+func (at *trackedAttempt) mustBeHeld() bool {
+	return !at.rejectedByAgent && !at.possiblyLost && at.ackOrRevokeMessageNumber == 0
 }

@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"math"
+	"slices"
 	"time"
 )
 
@@ -76,9 +76,9 @@ func allNearlyEqual(values []float64) bool {
 	if len(values) < 2 {
 		return false
 	}
-	low, high := math.Inf(1), math.Inf(-1)
-	for _, v := range values {
-		low, high = min(low, v), max(high, v)
+	low, high := slices.Min(values), slices.Max(values)
+	if high < 0 {
+		low, high = -high, -low
 	}
-	return low > 0 && high <= low*1.03 || low < 0 && high < 0 && low >= high*1.03
+	return low > 0 && high <= low*1.03
 }
