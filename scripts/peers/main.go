@@ -51,7 +51,6 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&cfg.Backlog, "backlog", 500_000, "number of jobs for the backlog shape")
 	flags.StringVar(&cfg.Dir, "dir", "/var/tmp", "data directory, which must be on a real disk")
 	rounds := flags.Int("rounds", 3, "trials of each row; 0 only renders the saved results")
-	limit := flags.Duration("time-limit", 0, "start no further table after this time")
 	out := flags.String("out", "docs/internals/comparison.md", "document to update or create; the results are saved next to it as JSON")
 	keep := flags.Bool("append", false, "add to the saved results instead of replacing them")
 	if err := flags.Parse(args); err != nil {
@@ -60,7 +59,8 @@ func run(ctx context.Context, args []string) error {
 	if flags.NArg() > 0 {
 		return fmt.Errorf("unknown argument %s; see --help", flags.Arg(0))
 	}
-	if *rounds < 0 || cfg.Duration <= 0 || cfg.Backlog <= 0 || cfg.Backlog%batchSize != 0 {
+	wholeBatches := cfg.Backlog > 0 && cfg.Backlog%batchSize == 0
+	if *rounds < 0 || cfg.Duration <= 0 || !wholeBatches {
 		return fmt.Errorf("--rounds must not be negative, --duration must be positive, and --backlog must be a positive multiple of %d", batchSize)
 	}
 	r := &results{}
@@ -84,18 +84,14 @@ func run(ctx context.Context, args []string) error {
 		return fmt.Errorf("cannot append to results from a different setup:\n%s\nThe current setup is:\n%s", r.Setup, setup)
 	}
 	r.Setup = setup
-	return runPlan(ctx, slices.Repeat(plan, *rounds), cfg, *limit, r, *out)
+	return runPlan(ctx, slices.Repeat(plan, *rounds), cfg, r, *out)
 }
 
 // runPlan measures the tables in order. A failed trial is recorded, and does not stop the others.
-func runPlan(ctx context.Context, plan [][]row, cfg trialConfig, limit time.Duration, r *results, out string) error {
+func runPlan(ctx context.Context, plan [][]row, cfg trialConfig, r *results, out string) error {
 	start := time.Now()
 	var failures error
 	for i, rows := range plan {
-		if limit > 0 && time.Since(start) > limit {
-			fmt.Printf("reached the time limit after %d of %d tables\n", i, len(plan))
-			break
-		}
 		for _, cfg.Row = range r.nextOrder(rows) {
 			began := time.Now()
 			t, err := spawnTrial(ctx, cfg)

@@ -145,7 +145,9 @@ func retryUntilReady(ctx context.Context, try func(context.Context) error) error
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	for {
-		err := callWithTimeout(ctx, attemptTimeout, try)
+		attempt, endAttempt := context.WithTimeout(ctx, attemptTimeout)
+		err := try(attempt)
+		endAttempt()
 		if err == nil {
 			return nil
 		}
@@ -155,12 +157,6 @@ func retryUntilReady(ctx context.Context, try func(context.Context) error) error
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
-}
-
-func callWithTimeout(ctx context.Context, d time.Duration, do func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, d)
-	defer cancel()
-	return do(ctx)
 }
 
 // cpu returns the total CPU time of the servers and their descendants.
@@ -217,24 +213,6 @@ func rejectRAMDisk(dir string) error {
 	}
 	if fs.Type == tmpfs || fs.Type == ramfs {
 		return fmt.Errorf("--dir %s is a RAM disk, where fsync does no I/O; choose a directory on a real disk", dir)
-	}
-	return nil
-}
-
-// raiseOpenFileLimit raises the open file limit, so that this process and the servers can open one
-// connection per slot.
-//
-// The Go runtime already raises this process's limit, but child processes get the original limit
-// back. After an explicit Setrlimit call, the servers inherit the higher limit.
-func raiseOpenFileLimit() error {
-	const wantLimit = 1 << 16
-	var l syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
-		return fmt.Errorf("read the open file limit: %w", err)
-	}
-	l.Cur = min(l.Max, wantLimit)
-	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
-		return fmt.Errorf("raise the open file limit to %d: %w", l.Cur, err)
 	}
 	return nil
 }

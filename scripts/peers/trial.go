@@ -57,7 +57,7 @@ func trialMain(ctx context.Context, config string) (err error) {
 		return err
 	}
 	sh, sys, err := cfg.Row.resolve()
-	if err := errors.Join(err, raiseOpenFileLimit()); err != nil {
+	if err != nil {
 		return err
 	}
 	ctx, fail := context.WithCancelCause(ctx)
