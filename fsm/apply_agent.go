@@ -86,7 +86,7 @@ func (a *agentApplier) recordConnectionHistory(old, next *model.Agent) {
 
 // appendAgentHistory adds an entry to an agent's history.
 func (a *agentApplier) appendAgentHistory(next *model.Agent, event, detail string) {
-	next.History = model.AppendAgentHistory(next.History, job.AgentChange{At: a.now, Event: event, Detail: record.TruncateEventDetail(detail), Node: next.Node, By: a.actor})
+	next.History = appendKeepingLast(next.History, job.AgentChange{At: a.now, Event: event, Detail: record.TruncateEventDetail(detail), Node: next.Node, By: a.actor}, job.MaxAgentHistory)
 }
 
 // disconnectReasons maps each offline status to the detail recorded in the agent's history.

@@ -124,7 +124,7 @@ func (a *limitApplier) pauseOrResumeLimit(c *command.PauseLimit) *job.Error {
 
 // pausedLimitFor returns the paused limit that blocks j's dispatch, or nil.
 func (a *limitApplier) pausedLimitFor(j *model.Job) *model.Limit {
-	if len(j.Concurrency)+len(j.Rate) == 0 && j.FairnessKey == "" {
+	if !j.HasLimitKeys() {
 		return nil
 	}
 	if a.pausedLimitKeys == nil {

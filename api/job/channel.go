@@ -2,7 +2,7 @@ package job
 
 import (
 	"fmt"
-	"strings"
+	"regexp"
 )
 
 // The types of channels.
@@ -30,9 +30,10 @@ const (
 
 // ValidateChannelName describes the problem with a channel's name, or returns "" if it is valid.
 func ValidateChannelName(name string) string {
-	isInvalid := func(c rune) bool { return c != '-' && (c < 'a' || c > 'z') && (c < '0' || c > '9') }
-	if name == "" || len(name) > MaxChannelNameBytes || name[0] == '-' || strings.ContainsFunc(name, isInvalid) {
+	if len(name) > MaxChannelNameBytes || !channelName.MatchString(name) {
 		return fmt.Sprintf("must be 1 to %d lowercase letters, digits and hyphens, and must not start with a hyphen", MaxChannelNameBytes)
 	}
 	return ""
 }
+
+var channelName = regexp.MustCompile(`^[a-z0-9][a-z0-9-]*$`)

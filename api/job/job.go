@@ -62,7 +62,9 @@ type Retry struct {
 
 // IsZero reports whether no field of r is set. The omitzero option of encoding/json uses it.
 func (r Retry) IsZero() bool {
-	return r.Backoff == 0 && r.Initial == 0 && r.Max == 0 && r.Multiplier == 0 && len(r.Delays) == 0 && !r.NoJitter && len(r.On)+len(r.Except) == 0
+	defaultBounds := r.Initial == 0 && r.Max == 0
+	defaultGrowth := r.Backoff == 0 && r.Multiplier == 0 && !r.NoJitter
+	return defaultBounds && defaultGrowth && len(r.Delays)+len(r.On)+len(r.Except) == 0
 }
 
 // Outcome is how an attempt ended.

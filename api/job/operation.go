@@ -63,7 +63,8 @@ type JobChange struct {
 
 // IsZero reports whether c changes nothing.
 func (c *JobChange) IsZero() bool {
-	return c.Priority == nil && c.Queue == "" && c.RunAt == 0 && c.Delay == 0 && !c.SetsPayload()
+	keepsOrder := c.Priority == nil && c.RunAt == 0 && c.Delay == 0
+	return keepsOrder && c.Queue == "" && !c.SetsPayload()
 }
 
 // SetsPayload reports whether the change replaces the job's payload.

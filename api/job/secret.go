@@ -2,6 +2,7 @@ package job
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 )
@@ -24,18 +25,18 @@ func ValidateSecretName(name string) string {
 	if name == "" || len(name) > MaxSecretNameBytes {
 		return fmt.Sprintf("must be 1 to %d bytes long", MaxSecretNameBytes)
 	}
-	for i, c := range name {
-		if c != '_' && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (i == 0 || c < '0' || c > '9') {
-			return "must contain only letters, digits and underscores, and must not start with a digit"
-		}
+	if !secretName.MatchString(name) {
+		return "must contain only letters, digits and underscores, and must not start with a digit"
 	}
 	return ""
 }
 
+var secretName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+
 // ValidateSecretValue describes the problem with a secret's value, or returns "" if it is valid. The
 // description never quotes the value.
 func ValidateSecretValue(value string) string {
-	isControl := func(c rune) bool { return c < ' ' && c != '\t' && c != '\n' && c != '\r' }
+	isControl := func(c rune) bool { return c < ' ' && !strings.ContainsRune("\t\n\r", c) }
 	switch {
 	case len(value) < MinSecretBytes || len(value) > MaxSecretBytes:
 		return fmt.Sprintf("must be %d to %d bytes long", MinSecretBytes, MaxSecretBytes)

@@ -67,9 +67,10 @@ func covers(b *model.RoleBinding, t Target) bool {
 		return true
 	case t.Workflow != "":
 		return Matches(b.Workflows, t.Workflow)
+	case len(b.Queues) == 0:
+		return Matches(b.Types, t.Type)
 	}
-	return len(b.Queues)+len(b.Types) > 0 &&
-		(len(b.Queues) == 0 || Matches(b.Queues, t.Queue)) && (len(b.Types) == 0 || Matches(b.Types, t.Type))
+	return Matches(b.Queues, t.Queue) && (len(b.Types) == 0 || Matches(b.Types, t.Type))
 }
 
 // Matches reports whether name matches any of the patterns. A pattern is a name, or a prefix that

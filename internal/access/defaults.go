@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -97,12 +98,7 @@ func (p Principal) DisplacementScope(namespace string, s *model.Spec, d *job.Def
 // defaults from old to next. Either may be nil. Changing the limits, the queue or the selector needs
 // the Operate permission for the whole namespace.
 func (p Principal) CheckTypeDefaults(namespace, jobType string, old, next *job.Defaults) *job.Error {
-	if next == nil {
-		next = new(job.Defaults)
-	}
-	if old == nil {
-		old = new(job.Defaults)
-	}
+	old, next = cmp.Or(old, new(job.Defaults)), cmp.Or(next, new(job.Defaults))
 	if err := p.Check(Operate, Target{Namespace: namespace, Type: jobType, Queue: next.Queue}); err != nil {
 		return err
 	}
@@ -113,9 +109,9 @@ func (p Principal) CheckTypeDefaults(namespace, jobType string, old, next *job.D
 	if old.Queue != next.Queue || old.Requires != next.Requires {
 		return p.Denied(Operate, whole).WithHint("the defaults for queue and requires determine which agents receive other identities' jobs and secrets, so a narrowed role cannot change or remove them")
 	}
-	sameLimits := slices.Equal(old.Concurrency, next.Concurrency) && slices.Equal(old.Rate, next.Rate) &&
-		old.FairnessKey == next.FairnessKey && old.FairnessKeyFrom == next.FairnessKeyFrom
-	if !sameLimits {
+	sameLimits := slices.Equal(old.Concurrency, next.Concurrency) && slices.Equal(old.Rate, next.Rate)
+	sameFairness := old.FairnessKey == next.FairnessKey && old.FairnessKeyFrom == next.FairnessKeyFrom
+	if !sameLimits || !sameFairness {
 		return p.Denied(Operate, whole).WithHint("jobs of other types can share limit keys, so a narrowed role cannot change the default concurrency, rate or fairness key")
 	}
 	return nil

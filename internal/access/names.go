@@ -37,12 +37,12 @@ func ValidateName(name string) string {
 	case len(name) > MaxNameBytes:
 		return fmt.Sprintf("is %d bytes long; the limit is %d", len(name), MaxNameBytes)
 	}
-	punctuation := "._-@"
+	allowed := "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-@"
 	if isGroup {
-		punctuation += " :/"
+		allowed += " :/"
 	}
 	for _, c := range rest {
-		if !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.ContainsRune(punctuation, c)) {
+		if !strings.ContainsRune(allowed, c) {
 			return fmt.Sprintf("contains the invalid character %q; use only letters, digits and . _ - @", c)
 		}
 	}

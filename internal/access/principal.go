@@ -69,8 +69,10 @@ func (p Principal) anyBinding(required Permission, condition func(*model.RoleBin
 
 // Can reports whether the principal has a permission for all of the target.
 func (p Principal) Can(required Permission, t Target) bool {
-	return required == Public || required == Authenticated && !p.IsAnonymous() ||
-		p.anyBinding(required, func(b *model.RoleBinding) bool { return covers(b, t) })
+	if required == Public || required == Authenticated && !p.IsAnonymous() {
+		return true
+	}
+	return p.anyBinding(required, func(b *model.RoleBinding) bool { return covers(b, t) })
 }
 
 // CanInPartOf reports whether the principal has a permission for at least some of a namespace's

@@ -1,6 +1,11 @@
 package model
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"cmp"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+)
 
 //go:generate go run ../../internal/msgpgen agent.go
 
@@ -98,18 +103,9 @@ func (a *Agent) AllLabels() job.Labels {
 	if len(a.ServerLabels) == 0 {
 		return a.Labels
 	}
-	all := make(job.Labels, 0, len(a.Labels)+len(a.ServerLabels))
-	own := a.Labels
-	for _, l := range a.ServerLabels {
-		for len(own) > 0 && own[0].Key < l.Key {
-			all, own = append(all, own[0]), own[1:]
-		}
-		if len(own) > 0 && own[0].Key == l.Key {
-			own = own[1:]
-		}
-		all = append(all, l)
-	}
-	return append(all, own...)
+	all := slices.Concat(a.ServerLabels, a.Labels) // of two equal keys, the first is kept
+	slices.SortStableFunc(all, func(x, y job.Label) int { return cmp.Compare(x.Key, y.Key) })
+	return slices.CompactFunc(all, func(x, y job.Label) bool { return x.Key == y.Key })
 }
 
 // Label returns the value for key in AllLabels and reports whether the key exists.

@@ -92,5 +92,5 @@ func (b *Batch) Unfinished() int64 { return b.Jobs.Unfinished() + b.Batches.Unfi
 
 // NoFailures reports whether all jobs and nested batches that have finished were successful.
 func (b *Batch) NoFailures() bool {
-	return b.Batches.Failed == 0 && b.Jobs[job.Failed] == 0 && b.Jobs[job.TimedOut] == 0 && b.Jobs[job.Cancelled] == 0 && b.Jobs[job.Expired] == 0
+	return b.Batches.Failed+b.Jobs[job.Failed]+b.Jobs[job.TimedOut]+b.Jobs[job.Cancelled]+b.Jobs[job.Expired] == 0
 }

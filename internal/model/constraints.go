@@ -34,13 +34,16 @@ type ConstraintKey string
 // ConstraintKeyOf returns the encoded scheduling constraints of a submission, or "" if it has none.
 // For a stored job, use Job.ConstraintKey.
 func ConstraintKeyOf(s *Spec) ConstraintKey {
-	if len(s.Concurrency) == 0 && len(s.Rate) == 0 && s.FairnessKey == "" && s.Requires == "" && s.Placement == "" {
+	if !s.HasLimitKeys() && s.Requires == "" && s.Placement == "" {
 		return ""
 	}
 	c := Constraints{s.Concurrency, s.Rate, s.FairnessKey, s.Requires, s.Placement, s.DisplacementScope, s.RestoresAgent}
 	b, _ := c.MarshalMsg(make([]byte, 0, 64)) // encoding Constraints cannot fail
 	return ConstraintKey(b)
 }
+
+// HasLimitKeys reports whether the job has a concurrency, rate or fairness key.
+func (s *Spec) HasLimitKeys() bool { return len(s.Concurrency)+len(s.Rate) > 0 || s.FairnessKey != "" }
 
 // ConstraintKey returns the encoded constraints under which the job is dispatched.
 //

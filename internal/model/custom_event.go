@@ -5,8 +5,6 @@ package model
 //msgp:replace job.JSON with:[]byte
 
 import (
-	"fmt"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
@@ -20,20 +18,18 @@ type CustomEvent struct {
 }
 
 // Validate returns an error for each invalid field. It assumes that Data is empty or valid JSON.
-func (e *CustomEvent) Validate() (errs []job.FieldError) {
-	bad := func(pointer, format string, args ...any) {
-		errs = append(errs, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
-	}
+func (e *CustomEvent) Validate() []job.FieldError {
+	var errs fieldErrors
 	if problem := job.ValidateCustomEventType(e.Type); problem != "" {
-		bad("/type", "%q %s", textutil.Excerpt(e.Type), problem)
+		errs.add("/type", "%q %s", textutil.Excerpt(e.Type), problem)
 	}
 	if problem := job.ValidateName(e.Subject); problem != "" && e.Subject != "" {
-		bad("/subject", "%q %s", textutil.Excerpt(e.Subject), problem)
+		errs.add("/subject", "%q %s", textutil.Excerpt(e.Subject), problem)
 	}
 	if len(e.Data) > job.MaxEventDataBytes {
-		bad("/data", "is %d bytes long; the limit is %d; store large values elsewhere and send a reference", len(e.Data), job.MaxEventDataBytes)
+		errs.add("/data", "is %d bytes long; the limit is %d; store large values elsewhere and send a reference", len(e.Data), job.MaxEventDataBytes)
 	} else if depth := e.Data.Depth(); depth >= job.MaxJSONDepth { // use >= because the enclosing event object adds one level of nesting
-		bad("/data", "is nested %d levels deep; the limit is %d", depth, job.MaxJSONDepth-1)
+		errs.add("/data", "is nested %d levels deep; the limit is %d", depth, job.MaxJSONDepth-1)
 	}
 	return errs
 }

@@ -30,8 +30,9 @@ func DurableStepCount(s *job.Steps) int {
 // SignalForWait returns the index of the stored signal that w would consume, or -1. A signal that
 // arrived after the wait's deadline remains for a later wait.
 func SignalForWait(s *job.Steps, w job.StepWait, now job.Time) int {
+	isOpen := w.Until == 0 || now < w.Until
 	return slices.IndexFunc(s.Signals, func(x job.Signal) bool {
-		return x.Name == w.Signal && (w.Until == 0 || now < w.Until || x.At <= w.Until)
+		return x.Name == w.Signal && (isOpen || x.At <= w.Until)
 	})
 }
 

@@ -74,12 +74,15 @@ func isStatusCode(before, word, after string) bool {
 		return false
 	}
 	before = before[max(0, len(before)-maxPrefixBytes):]
+	if exitCodePrefix.MatchString(before) {
+		return true
+	}
 	inHTTPRange := len(word) == 3 && word >= "100" && word < "600"
-	return exitCodePrefix.MatchString(before) || inHTTPRange && (httpStatusPrefix.MatchString(before) || httpReasonPhrase.MatchString(after))
+	return inHTTPRange && (httpStatusPrefix.MatchString(before) || httpReasonPhrase.MatchString(after))
 }
 
 func isWordRune(r rune) bool {
-	return unicode.IsLetter(r) || unicode.IsDigit(r) || r == '-' || r == '_'
+	return unicode.In(r, unicode.Letter, unicode.Digit) || r == '-' || r == '_'
 }
 
 // maskWord writes word to b. A word that contains an ID is replaced by #. In any other word, each

@@ -59,7 +59,8 @@ func containsID(word string) bool {
 
 func isHexID(s string) bool {
 	s, marked := strings.CutPrefix(s, "0x")
-	return strings.Trim(s, "0123456789abcdefABCDEF") == "" && (marked || len(s) >= 8 || len(s) >= 6 && countSwitches(s) > 0)
+	isLong := len(s) >= 8 || len(s) >= 6 && countSwitches(s) > 0
+	return strings.Trim(s, "0123456789abcdefABCDEF") == "" && (marked || isLong)
 }
 
 // isRandomID distinguishes random strings from identifiers such as "userProfileById", which have few
@@ -76,7 +77,9 @@ func isRandomID(s string, prefixed bool) bool {
 			lower++
 		}
 	}
-	if prefixed && len(s) >= 8 && upper > 0 && (digits > 0 || lower > 0 && 4*upper >= len(s)) {
+	mixedCase := lower > 0 && 4*upper >= len(s)
+	looksRandom := upper > 0 && (digits > 0 || mixedCase)
+	if prefixed && len(s) >= 8 && looksRandom {
 		return true
 	}
 	return len(s) >= 20 && digits > 0 && digits+upper > lower

@@ -101,17 +101,9 @@ func (f *JobFilter) String() string {
 		value := ""
 		switch at := field.fieldPointer.(type) {
 		case *[]job.State:
-			names := make([]string, len(*at))
-			for i, s := range *at {
-				names[i] = s.String()
-			}
-			value = strings.Join(names, ",")
+			value = joinStrings(*at)
 		case *[]job.ID:
-			ids := make([]string, len(*at))
-			for i, id := range *at {
-				ids[i] = id.String()
-			}
-			value = strings.Join(ids, ",")
+			value = joinStrings(*at)
 		case *[]string:
 			value = strings.Join(*at, ",")
 		case *string:
@@ -127,6 +119,10 @@ func (f *JobFilter) String() string {
 		put(MetadataParamPrefix+l.Key, l.Value)
 	}
 	return b.String()
+}
+
+func joinStrings[T fmt.Stringer](list []T) string {
+	return strings.Join(convertSlice(list, func(x *T) string { return (*x).String() }), ",")
 }
 
 // ParseJobFilter is the inverse of String. It rejects unknown parameters. Ignoring a parameter would
@@ -193,40 +189,44 @@ func (f *JobFilter) Matches(j *Job) bool {
 	if j.Error != nil {
 		kind = j.Error.Kind
 	}
-	return j.Namespace == f.Namespace && emptyOrContains(f.States, j.State) && emptyOrContains(f.Queues, j.Queue) && emptyOrContains(f.Types, j.Type) &&
-		emptyOrContains(f.Agents, j.Agent) && emptyOrContains(f.Schedules, j.OwningSchedule()) && emptyOrContains(f.Batches, j.Batch) &&
-		(len(f.ErrorKinds) == 0 || kind != "" && slices.Contains(f.ErrorKinds, kind)) &&
-		(f.ErrorGroup == "" || f.ErrorGroup == j.ErrorGroup) &&
-		(f.CorrelationID == "" || f.CorrelationID == j.CorrelationID) &&
-		inTimeRange(j.CreatedAt, f.CreatedAfter, f.CreatedBefore) && inTimeRange(j.FinishedAt, f.FinishedAfter, f.FinishedBefore) &&
-		!slices.ContainsFunc(f.Tags, func(t string) bool { return !slices.Contains(j.Tags, t) }) &&
-		f.matchesMetadata(j) && (f.Text == "" || jobContainsText(j, strings.ToLower(f.Text)))
+	switch {
+	case j.Namespace != f.Namespace, excludes(f.States, j.State), excludes(f.Queues, j.Queue), excludes(f.Types, j.Type):
+		return false
+	case excludes(f.Agents, j.Agent), excludes(f.Schedules, j.OwningSchedule()), excludes(f.Batches, j.Batch):
+		return false
+	case excludes(f.ErrorKinds, kind), len(f.ErrorKinds) > 0 && kind == "", f.ErrorGroup != "" && f.ErrorGroup != j.ErrorGroup:
+		return false
+	case !inTimeRange(j.CreatedAt, f.CreatedAfter, f.CreatedBefore), !inTimeRange(j.FinishedAt, f.FinishedAfter, f.FinishedBefore):
+		return false
+	case f.CorrelationID != "" && f.CorrelationID != j.CorrelationID, !containsAll(j.Tags, f.Tags), !containsAll(j.Metadata, f.Metadata):
+		return false
+	}
+	return f.Text == "" || jobContainsText(j, strings.ToLower(f.Text))
 }
 
-func emptyOrContains[T comparable](list []T, x T) bool {
-	return len(list) == 0 || slices.Contains(list, x)
+// excludes reports whether a list of accepted values rejects x. An empty list accepts everything.
+func excludes[T comparable](accepted []T, x T) bool {
+	return len(accepted) > 0 && !slices.Contains(accepted, x)
+}
+
+func containsAll[T comparable](list, wanted []T) bool {
+	return !slices.ContainsFunc(wanted, func(x T) bool { return !slices.Contains(list, x) })
 }
 
 // inTimeRange reports whether after <= t < before. A zero bound is ignored. A zero t, such as the
 // finish time of an unfinished job, is in range only if both bounds are zero.
 func inTimeRange(t, after, before job.Time) bool {
-	return after == 0 && before == 0 || t != 0 && t >= after && (before == 0 || t < before)
-}
-
-func (f *JobFilter) matchesMetadata(j *Job) bool {
-	for _, want := range f.Metadata {
-		if v, ok := j.Metadata.Get(want.Key); !ok || v != want.Value {
-			return false
-		}
+	if t == 0 {
+		return after == 0 && before == 0
 	}
-	return true
+	return t >= after && (before == 0 || t < before)
 }
 
 // jobContainsText reports whether a searchable field of j contains the given text, which must be
 // lowercase.
 func jobContainsText(j *Job, text string) bool {
 	in := func(s string) bool { return strings.Contains(strings.ToLower(s), text) }
-	if in(j.Type) || in(j.Queue) || in(j.CorrelationID) || slices.ContainsFunc(j.Tags, in) {
+	if slices.ContainsFunc([]string{j.Type, j.Queue, j.CorrelationID}, in) || slices.ContainsFunc(j.Tags, in) {
 		return true
 	}
 	if j.Error != nil && (in(j.Error.Message) || in(j.Error.Kind)) {

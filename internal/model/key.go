@@ -45,14 +45,7 @@ func (k Key) Compare(other Key) int {
 
 // KeysOf returns the keys of several names in one namespace.
 func KeysOf(namespace string, names []string) []Key {
-	if names == nil {
-		return nil
-	}
-	keys := make([]Key, len(names))
-	for i, name := range names {
-		keys[i] = KeyOf(namespace, name)
-	}
-	return keys
+	return convertSlice(names, func(name *string) Key { return KeyOf(namespace, *name) })
 }
 
 // QueueKey returns the key of the job's queue.

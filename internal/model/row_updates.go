@@ -17,12 +17,7 @@ func CopyRelations(j *Job) Relations {
 
 // SetRelations stores a job's relations in canonical form, in which empty values are nil.
 func SetRelations(j *Job, r Relations) {
-	if len(r.Dependents) == 0 {
-		r.Dependents = nil
-	}
-	if len(r.DependentsAwaitingRetry) == 0 {
-		r.DependentsAwaitingRetry = nil
-	}
+	r.Dependents, r.DependentsAwaitingRetry = nilIfEmpty(r.Dependents), nilIfEmpty(r.DependentsAwaitingRetry)
 	if j.Relations = nil; r.DedupKey != "" || r.Dependents != nil || r.DependentsAwaitingRetry != nil {
 		j.Relations = &r
 	}
@@ -32,13 +27,6 @@ func SetRelations(j *Job, r Relations) {
 // versions of the agent's row. The first argument is the destination, and the second is the source.
 func CopyAgentOperatorSettings(a *Agent, by *Agent) {
 	a.ServerLabels, a.Cordoned, a.PendingStop = by.ServerLabels, by.Cordoned, by.PendingStop
-}
-
-// AppendAgentHistory returns a copy of history with c appended. It drops the oldest entries beyond
-// job.MaxAgentHistory.
-func AppendAgentHistory(history []job.AgentChange, c job.AgentChange) []job.AgentChange {
-	kept := history[max(0, len(history)+1-job.MaxAgentHistory):]
-	return append(append(make([]job.AgentChange, 0, len(kept)+1), kept...), c)
 }
 
 // AdvanceWorkflowVersion sets w.Version to max(w.Version+1, base). If this skips any version

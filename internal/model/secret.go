@@ -33,12 +33,12 @@ type Secret struct {
 func (s *Secret) Key() Key { return KeyOf(s.Namespace, s.Name) }
 
 // validateSecrets returns the validation errors of a job's secrets field.
-func validateSecrets(s *Spec) (errs []job.FieldError) {
+func validateSecrets(s *Spec) (errs fieldErrors) {
 	switch {
 	case len(s.Secrets) > job.MaxSecretsPerJob:
-		return []job.FieldError{{Pointer: "/secrets", Detail: fmt.Sprintf("has %d entries; the limit is %d", len(s.Secrets), job.MaxSecretsPerJob)}}
+		return oneError("/secrets", "has %d entries; the limit is %d", len(s.Secrets), job.MaxSecretsPerJob)
 	case len(s.Secrets) > 0 && s.Collect != nil:
-		return []job.FieldError{{Pointer: "/secrets", Detail: "cannot be combined with collect, because other submitters can add payloads to the job"}}
+		return oneError("/secrets", "cannot be combined with collect, because other submitters can add payloads to the job")
 	}
 	for i, name := range s.Secrets {
 		problem := job.ValidateSecretName(name)
@@ -46,7 +46,7 @@ func validateSecrets(s *Spec) (errs []job.FieldError) {
 			problem = "is listed twice"
 		}
 		if problem != "" {
-			errs = append(errs, job.FieldError{Pointer: fmt.Sprintf("/secrets/%d", i), Detail: problem})
+			errs.add(fmt.Sprintf("/secrets/%d", i), "%s", problem)
 		}
 	}
 	return errs

@@ -75,11 +75,19 @@ type SettingDefinition struct {
 	fieldPointer func(*Settings) *int64
 }
 
+// The values of duration settings are in milliseconds.
+const (
+	second = int64(job.Second)
+	minute = 60 * second
+	hour   = 60 * minute
+	day    = 24 * hour
+)
+
 // settingDefinitions lists all settings, sorted by name. To add a setting, add an entry here and a
 // field to Settings.
 var settingDefinitions = [...]SettingDefinition{
 	{
-		Name: "agent_retention", Default: int64(job.Day), Min: int64(job.Minute), Max: int64(366 * job.Day),
+		Name: "agent_retention", Default: day, Min: minute, Max: 366 * day,
 		Description:  "How long an offline agent remains listed.",
 		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.AgentRetention) },
 	},
@@ -94,7 +102,7 @@ var settingDefinitions = [...]SettingDefinition{
 		fieldPointer: func(s *Settings) *int64 { return &s.ArtifactQuotaBytes },
 	},
 	{
-		Name: "artifact_retention", Default: int64(7 * job.Day), Min: int64(job.Minute), Max: int64(job.MaxDuration),
+		Name: "artifact_retention", Default: 7 * day, Min: minute, Max: int64(job.MaxDuration),
 		Description:  "How long a new artifact is kept, unless its upload specifies a retention. An artifact is kept longer while it is referenced.",
 		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.ArtifactRetention) },
 	},
@@ -104,7 +112,7 @@ var settingDefinitions = [...]SettingDefinition{
 		fieldPointer: func(s *Settings) *int64 { return &s.AttemptLogBytes },
 	},
 	{
-		Name: "cancel_grace", Default: int64(10 * job.Second), Min: int64(job.Second), Max: int64(job.Hour),
+		Name: "cancel_grace", Default: 10 * second, Min: second, Max: hour,
 		Description: "How long a handler has to stop after cancellation is requested. " +
 			"Also how long the cluster waits for the agent's report after an attempt times out.",
 		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.CancelGrace) },
@@ -115,34 +123,34 @@ var settingDefinitions = [...]SettingDefinition{
 		fieldPointer: func(s *Settings) *int64 { return &s.EventFeedBytes },
 	},
 	{
-		Name: "health_backlog_age", Default: int64(15 * job.Minute), Min: int64(job.Second), Max: int64(366 * job.Day), CanBeOff: true,
+		Name: "health_backlog_age", Default: 15 * minute, Min: second, Max: 366 * day, CanBeOff: true,
 		Description:  "How long a job may be pending before the health report shows an old backlog.",
 		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.HealthBacklogAge) },
 	},
 	{
-		Name: "health_certificate_notice", Default: int64(14 * job.Day), Min: int64(job.Minute), Max: int64(366 * job.Day),
+		Name: "health_certificate_notice", Default: 14 * day, Min: minute, Max: 366 * day,
 		Description:  "How long before a TLS certificate expires the health report starts to warn about it.",
 		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.HealthCertificateNotice) },
 	},
 	{
-		Name: "health_grace", Default: int64(30 * job.Second), Min: int64(job.Second), Max: int64(job.Day),
+		Name: "health_grace", Default: 30 * second, Min: second, Max: day,
 		Description:  "How long a node or agent may be unavailable, for example during a restart, before the health report shows a problem.",
 		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.HealthGrace) },
 	},
 	{
-		Name: "health_window", Default: int64(job.Hour), Min: int64(job.Second), Max: int64(366 * job.Day),
+		Name: "health_window", Default: hour, Min: second, Max: 366 * day,
 		Description:  "How long a new dead letter, an eviction or an offline agent stays in the health report.",
 		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.HealthWindow) },
 	},
 	{
-		Name: "idempotency_key_lifetime", Default: int64(job.Day), Min: int64(job.Second), Max: int64(366 * job.Day),
+		Name: "idempotency_key_lifetime", Default: day, Min: second, Max: 366 * day,
 		Description: "The minimum time that an idempotency key is kept after its job is submitted. " +
 			"A job with a key is kept at least this long, even if its retention is shorter. " +
 			"The key stays in effect for as long as the job is kept.",
 		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.IdempotencyKeyLifetime) },
 	},
 	{
-		Name: "lease", Default: int64(15 * job.Second), Min: int64(job.MinLease), Max: int64(10 * job.Minute),
+		Name: "lease", Default: 15 * second, Min: int64(job.MinLease), Max: 10 * minute,
 		Description: "How long an agent may go without a heartbeat before its jobs are reassigned. " +
 			"An agent keeps its current lease until it is granted a new one. Agents send three heartbeats per lease, " +
 			"and stop their jobs when only a fifth of the lease remains.",
@@ -160,7 +168,7 @@ var settingDefinitions = [...]SettingDefinition{
 		fieldPointer: func(s *Settings) *int64 { return &s.MaxSnoozes },
 	},
 	{
-		Name: "node_cleanup_after", Default: int64(3 * job.Day), Min: int64(job.Hour), Max: int64(366 * job.Day), CanBeOff: true,
+		Name: "node_cleanup_after", Default: 3 * day, Min: hour, Max: 366 * day, CanBeOff: true,
 		Description:  "How long a node may be unreachable before the leader removes it from the cluster.",
 		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.RemoveDeadNodeAfter) },
 	},
@@ -180,7 +188,7 @@ var settingDefinitions = [...]SettingDefinition{
 
 func retentionSetting(s job.State, def job.Duration) SettingDefinition {
 	return SettingDefinition{
-		Name: "retention_" + s.String(), Default: int64(def), Min: int64(job.Second), Max: int64(job.MaxDuration),
+		Name: "retention_" + s.String(), Default: int64(def), Min: second, Max: int64(job.MaxDuration),
 		Description:  "How long jobs are kept after they finish in the " + s.String() + " state, unless the job or its type, queue or namespace sets a `retention`.",
 		fieldPointer: func(settings *Settings) *int64 { return (*int64)(&settings.RetentionByState[s]) },
 	}
@@ -314,8 +322,8 @@ func (s *SettingDefinition) Format(v int64) string {
 			}
 		}
 	case s.Unit == job.UnitDuration:
-		if v >= int64(job.Day) && v%int64(job.Day) == 0 {
-			return strconv.FormatInt(v/int64(job.Day), 10) + "d"
+		if v >= day && v%day == 0 {
+			return strconv.FormatInt(v/day, 10) + "d"
 		}
 		return job.Duration(v).String()
 	}
@@ -340,7 +348,10 @@ func (s *SettingDefinition) Parse(text string) (int64, error) {
 
 // allows reports whether v is a valid value for the setting.
 func (s *SettingDefinition) allows(v int64) bool {
-	return v >= s.Min && v <= s.Max || s.CanBeOff && v == SettingOff
+	if v == SettingOff {
+		return s.CanBeOff
+	}
+	return v >= s.Min && v <= s.Max
 }
 
 // Validate describes the first problem in the row, or returns "" if the row is valid. The

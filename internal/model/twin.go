@@ -85,7 +85,8 @@ func (t *Twin) Difference() job.JSON {
 		return t.Desired.State
 	}
 	difference := t.Reported.State.Difference(t.Desired.State)
-	if difference == nil && (t.Error != "" || t.ObservedVersion != 0 && t.ObservedVersion != t.Desired.Version) {
+	isBehind := t.ObservedVersion != 0 && t.ObservedVersion != t.Desired.Version
+	if difference == nil && (t.Error != "" || isBehind) {
 		return t.Desired.State
 	}
 	return difference

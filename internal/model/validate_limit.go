@@ -2,6 +2,8 @@ package model
 
 import (
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -26,102 +28,71 @@ func ValidateLimitKey(s string) string {
 
 // ValidateLimit returns the validation errors of a declared limit.
 func ValidateLimit(l *Limit) []job.FieldError {
-	var errs []job.FieldError
-	bad := func(pointer, format string, args ...any) {
-		errs = append(errs, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
-	}
+	var errs fieldErrors
 	if prefix, pattern := l.PatternPrefix(); !pattern || prefix != "" {
-		if problem := ValidateLimitKey(prefix); problem != "" {
-			bad("/key", "%s", problem)
-		}
+		errs.report("/key", ValidateLimitKey(prefix))
 	}
-	if len(l.Description) > job.MaxDescriptionBytes {
-		bad("/description", "is %d bytes long; the limit is %d", len(l.Description), job.MaxDescriptionBytes)
-	}
-	if l.Concurrency < 0 || l.Concurrency > job.MaxLimitUnits {
-		bad("/concurrency", "is %d; it must be 1 to %d", l.Concurrency, job.MaxLimitUnits)
-	}
-	if l.Weight < 0 || l.Weight > job.MaxFairnessWeight {
-		bad("/weight", "is %d; it must be 1 to %d", l.Weight, job.MaxFairnessWeight)
-	}
+	errs.checkLength("/description", l.Description, job.MaxDescriptionBytes)
+	errs.checkOptional("/concurrency", l.Concurrency, job.MaxLimitUnits)
+	errs.checkOptional("/weight", l.Weight, job.MaxFairnessWeight)
 	if l.Rate != nil {
-		errs = append(errs, validateRateLimit(*l.Rate, "/rate")...)
+		errs.addAll("/rate", validateRateLimit(*l.Rate))
 	}
 	return errs
 }
 
-func validateRateLimit(l job.RateLimit, at string) (errs []job.FieldError) {
-	bad := func(field, format string, args ...any) {
-		errs = append(errs, job.FieldError{Pointer: at + field, Detail: fmt.Sprintf(format, args...)})
-	}
+func validateRateLimit(l job.RateLimit) (errs fieldErrors) {
 	switch {
 	case l.N < 1 || l.N > job.MaxLimitUnits:
-		bad("/n", "is %d; it must be 1 to %d", l.N, job.MaxLimitUnits)
+		errs.add("/n", "is %d; it must be 1 to %d", l.N, job.MaxLimitUnits)
 	case l.Per < job.Millisecond || l.Per > job.MaxDuration:
-		bad("/per", "must be a duration from 1ms to 100 years")
+		errs.add("/per", "must be a duration from 1ms to 100 years")
 	case int64(l.N) > int64(l.Per)*job.MaxRatePerSecond/int64(job.Second):
-		bad("/n", "is %d every %s; the limit is %d per second", l.N, l.Per, job.MaxRatePerSecond)
+		errs.add("/n", "is %d every %s; the limit is %d per second", l.N, l.Per, job.MaxRatePerSecond)
 	}
-	if l.Burst < 0 || l.Burst > job.MaxLimitUnits {
-		bad("/burst", "is %d; it must be 1 to %d", l.Burst, job.MaxLimitUnits)
-	}
+	errs.checkOptional("/burst", l.Burst, job.MaxLimitUnits)
 	return errs
 }
 
 // validateLimitKeys returns the validation errors of a job's concurrency, rate and fairness keys.
 func validateLimitKeys(s *Spec) []job.FieldError {
-	if len(s.Concurrency) == 0 && len(s.Rate) == 0 && s.FairnessKey == "" {
-		return nil
-	}
-	var errs []job.FieldError
-	bad := func(pointer, format string, args ...any) {
-		errs = append(errs, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
-	}
-	keys := func(field string, n int, key func(int) (key, from string, units int, full job.WhenFull), maxWhenFull job.WhenFull) {
-		if n > job.MaxLimitKeysPerJob {
-			bad("/"+field, "has %d entries; the limit is %d", n, job.MaxLimitKeysPerJob)
-			return
-		}
-		seen := make(map[string]bool, n)
-		for i := range n {
-			k, from, units, full := key(i)
-			at := fmt.Sprintf("/%s/%d", field, i)
-			if len(from) > job.MaxKeyExpressionBytes {
-				bad(at+"/key_from", "is %d bytes long; the limit is %d", len(from), job.MaxKeyExpressionBytes)
-			}
-			if problem := ValidateLimitKey(k); problem != "" && (k != "" || from == "") {
-				bad(at+"/key", "%s", problem)
-			}
-			if seen[k] {
-				bad(at+"/key", "is listed twice")
-			}
-			seen[k] = k != ""
-			if units < 0 || units > job.MaxLimitUnits {
-				bad(at+"/units", "is %d; it must be 1 to %d", units, job.MaxLimitUnits)
-			}
-			if full > maxWhenFull {
-				bad(at+"/when_full", "cannot be %s for this kind of limit", full)
-			}
+	var errs fieldErrors
+	if errs.checkEntries("/concurrency", len(s.Concurrency), job.MaxLimitKeysPerJob) {
+		for i, c := range s.Concurrency {
+			repeated := slices.ContainsFunc(s.Concurrency[:i], func(x job.Concurrency) bool { return x.Key == c.Key })
+			problems := validateKeyUse(c.Key, c.KeyFrom, repeated, c.Units, c.WhenFull, job.KeepNewest)
+			problems.checkOptional("/limit", c.Limit, job.MaxLimitUnits)
+			errs.addAll("/concurrency/"+strconv.Itoa(i), problems)
 		}
 	}
-	keys("concurrency", len(s.Concurrency), func(i int) (string, string, int, job.WhenFull) {
-		c := &s.Concurrency[i]
-		if c.Limit < 0 || c.Limit > job.MaxLimitUnits {
-			bad(fmt.Sprintf("/concurrency/%d/limit", i), "is %d; it must be 1 to %d", c.Limit, job.MaxLimitUnits)
+	if errs.checkEntries("/rate", len(s.Rate), job.MaxLimitKeysPerJob) {
+		for i, r := range s.Rate {
+			repeated := slices.ContainsFunc(s.Rate[:i], func(x job.Rate) bool { return x.Key == r.Key })
+			problems := validateKeyUse(r.Key, r.KeyFrom, repeated, r.Units, r.WhenFull, job.DropWhenFull)
+			if r.Limit() != (job.RateLimit{}) {
+				problems = append(validateRateLimit(r.Limit()), problems...)
+			}
+			errs.addAll("/rate/"+strconv.Itoa(i), problems)
 		}
-		return c.Key, c.KeyFrom, c.Units, c.WhenFull
-	}, job.KeepNewest)
-	keys("rate", len(s.Rate), func(i int) (string, string, int, job.WhenFull) {
-		r := &s.Rate[i]
-		if r.N != 0 || r.Per != 0 || r.Burst != 0 {
-			errs = append(errs, validateRateLimit(r.Limit(), fmt.Sprintf("/rate/%d", i))...)
-		}
-		return r.Key, r.KeyFrom, r.Units, r.WhenFull
-	}, job.DropWhenFull)
+	}
 	if s.FairnessKey != "" {
-		if problem := ValidateLimitKey(s.FairnessKey); problem != "" {
-			bad("/fairness_key", "%s", problem)
-		}
+		errs.report("/fairness_key", ValidateLimitKey(s.FairnessKey))
+	}
+	return errs
+}
+
+// validateKeyUse checks the fields that a job's concurrency and rate entries have in common.
+func validateKeyUse(key, from string, repeated bool, units int, whenFull, maxWhenFull job.WhenFull) (errs fieldErrors) {
+	errs.checkLength("/key_from", from, job.MaxKeyExpressionBytes)
+	if key != "" || from == "" {
+		errs.report("/key", ValidateLimitKey(key))
+	}
+	if repeated && key != "" {
+		errs.add("/key", "is listed twice")
+	}
+	errs.checkOptional("/units", units, job.MaxLimitUnits)
+	if whenFull > maxWhenFull {
+		errs.add("/when_full", "cannot be %s for this kind of limit", whenFull)
 	}
 	return errs
 }

@@ -3,102 +3,70 @@ package model
 import (
 	"bytes"
 	"fmt"
-	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 )
 
 // ValidateBatchSpec returns the validation errors of a batch definition, including its callbacks.
 func ValidateBatchSpec(s *BatchSpec) []job.FieldError {
-	var errs []job.FieldError
-	if n := len(s.Description); n > job.MaxDescriptionBytes {
-		errs = append(errs, job.FieldError{Pointer: "/description", Detail: fmt.Sprintf("is %d bytes long; the limit is %d", n, job.MaxDescriptionBytes)})
-	}
-	if !isPrintable(strings.ReplaceAll(s.Description, "\n", "")) {
-		errs = append(errs, job.FieldError{Pointer: "/description", Detail: "must not contain control characters other than newlines"})
-	}
+	var errs fieldErrors
+	errs.checkDescription("/description", s.Description)
 	errs = append(errs, ValidateTags(s.Tags)...)
 	errs = append(errs, ValidateLabels("/metadata", s.Metadata)...)
-	errs = append(errs, validateCallback(s.OnSuccess, "/on_success")...)
-	errs = append(errs, validateCallback(s.OnFailure, "/on_failure")...)
-	errs = append(errs, validateCallback(s.OnComplete, "/on_complete")...)
+	errs.addAll("/on_success", validateCallback(s.OnSuccess))
+	errs.addAll("/on_failure", validateCallback(s.OnFailure))
+	errs.addAll("/on_complete", validateCallback(s.OnComplete))
 	if n := s.Msgsize(); n > job.MaxBatchSpecBytes {
-		errs = append(errs, job.FieldError{Detail: fmt.Sprintf("has %d bytes, not counting its jobs; the limit is %d, so keep callback payloads small", n, job.MaxBatchSpecBytes)})
+		errs.add("", "has %d bytes, not counting its jobs; the limit is %d, so keep callback payloads small", n, job.MaxBatchSpecBytes)
 	}
 	return errs
 }
 
 // validateCallback returns the validation errors of a batch callback, which may be nil.
-func validateCallback(t *Template, pointer string) []job.FieldError {
+func validateCallback(t *Template) []job.FieldError {
 	if t == nil {
 		return nil
 	}
-	errs := ValidateSpec(&t.Spec)
-	for _, x := range []struct {
-		set             bool
-		pointer, detail string
-	}{
-		{t.RunAt != 0, "/run_at", "is not allowed in a callback, which is submitted when the batch finishes; use delay to run it later"},
-		{t.ExpiresAt != 0, "/expires_at", "is not allowed in a callback, because the batch's finish time is unknown; use expires_in"},
-		{t.IdempotencyKey != "", "/idempotency_key", "is not allowed in a callback, which is already submitted at most once"},
-		{t.Batch != 0, "/batch", "is not allowed in a callback, because a callback job automatically joins the parent batch, if there is one"},
-		{t.Unique != nil, "/unique", "is not allowed in a callback, which is submitted even if a duplicate exists"},
-		{t.Debounce != nil, "/debounce", "is not allowed in a callback, which is submitted only once"},
-		{t.Collect != nil, "/collect", "is not allowed in a callback, which is submitted only once"},
-		{t.DependsOn != nil, "/depends_on", "is not allowed in a callback; add the dependencies to the batch instead"},
-	} {
-		if x.set {
-			errs = append(errs, job.FieldError{Pointer: x.pointer, Detail: x.detail})
-		}
-	}
-	for i := range errs {
-		errs[i].Pointer = pointer + errs[i].Pointer
-	}
+	errs := fieldErrors(ValidateSpec(&t.Spec))
+	errs.forbid("/run_at", t.RunAt != 0, "is not allowed in a callback, which is submitted when the batch finishes; use delay to run it later")
+	errs.forbid("/expires_at", t.ExpiresAt != 0, "is not allowed in a callback, because the batch's finish time is unknown; use expires_in")
+	errs.forbid("/idempotency_key", t.IdempotencyKey != "", "is not allowed in a callback, which is already submitted at most once")
+	errs.forbid("/batch", t.Batch != 0, "is not allowed in a callback, because a callback job automatically joins the parent batch, if there is one")
+	errs.forbid("/unique", t.Unique != nil, "is not allowed in a callback, which is submitted even if a duplicate exists")
+	errs.forbid("/debounce", t.Debounce != nil, "is not allowed in a callback, which is submitted only once")
+	errs.forbid("/collect", t.Collect != nil, "is not allowed in a callback, which is submitted only once")
+	errs.forbid("/depends_on", t.DependsOn != nil, "is not allowed in a callback; add the dependencies to the batch instead")
 	return errs
 }
 
 // ValidateTypeSpec returns the validation errors of a job type. For the payload schema, it checks
 // only the size and nesting depth.
 func ValidateTypeSpec(s *job.TypeSpec) []job.FieldError {
-	var errs []job.FieldError
-	bad := func(pointer, format string, args ...any) {
-		errs = append(errs, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
-	}
-	if n := len(s.Description); n > job.MaxDescriptionBytes {
-		bad("/description", "is %d bytes long; the limit is %d", n, job.MaxDescriptionBytes)
-	}
-	if !isPrintable(strings.ReplaceAll(s.Description, "\n", "")) {
-		bad("/description", "must not contain control characters other than newlines")
-	}
+	var errs fieldErrors
+	errs.checkDescription("/description", s.Description)
 	if n := len(s.Schema); n > job.MaxSchemaBytes {
-		bad("/schema", "is %d bytes; the limit is %d", n, job.MaxSchemaBytes)
+		errs.add("/schema", "is %d bytes; the limit is %d", n, job.MaxSchemaBytes)
 	} else if d := s.Schema.Depth(); d > job.MaxJSONDepth {
-		bad("/schema", "is nested %d levels deep; the limit is %d", d, job.MaxJSONDepth)
+		errs.add("/schema", "is nested %d levels deep; the limit is %d", d, job.MaxJSONDepth)
 	}
 	probe := Spec{Type: "x"}
 	NormalizeSpec(&probe)
 	ApplyDefaults(s.Defaults, &probe, ^FieldSet(0))
-	for _, e := range ValidateSpec(&probe) {
-		errs = append(errs, job.FieldError{Pointer: "/defaults" + e.Pointer, Detail: e.Detail})
-	}
-	if n := len(s.ErrorRules); n > job.MaxErrorPolicies {
-		bad("/error_rules", "has %d entries; the limit is %d", n, job.MaxErrorPolicies)
-	}
+	errs.addAll("/defaults", ValidateSpec(&probe))
+	errs.checkEntries("/error_rules", len(s.ErrorRules), job.MaxErrorPolicies)
 	for i, p := range s.ErrorRules {
 		at := fmt.Sprintf("/error_rules/%d", i)
-		if p.Match == "" || len(p.Match) > job.MaxErrorMatchBytes || !isPrintable(p.Match) {
-			bad(at+"/match", "must be an error kind such as \"timeout\" or a pattern with *, and must be 1 to %d bytes of printable text", job.MaxErrorMatchBytes)
+		if !isText(p.Match, job.MaxErrorMatchBytes) {
+			errs.add(at+"/match", "must be an error kind such as \"timeout\" or a pattern with *, and must be 1 to %d bytes of printable text", job.MaxErrorMatchBytes)
 		} else if problem := job.ValidateErrorPattern(p.Match); problem != "" {
-			bad(at+"/match", "%s", problem)
+			errs.add(at+"/match", "%s", problem)
 		}
 		if p.Action < job.ErrorRetry || p.Action > job.ErrorSnooze {
-			bad(at+"/action", "must be retry, fail or snooze")
+			errs.add(at+"/action", "must be retry, fail or snooze")
 		}
-		if p.Delay < 0 || p.Delay > job.MaxDuration {
-			bad(at+"/delay", "must be between 0 and 100 years")
-		}
+		errs.checkDuration(at+"/delay", p.Delay)
 		if p.Action == job.ErrorFail && p.Delay != 0 {
-			bad(at+"/delay", "is allowed only with the actions retry and snooze")
+			errs.add(at+"/delay", "is allowed only with the actions retry and snooze")
 		}
 	}
 	return append(errs, ValidateRetention(s.Retention, "/retention")...)
@@ -113,11 +81,10 @@ func TypeSpecsEqual(s *job.TypeSpec, o *job.TypeSpec) bool {
 
 // ValidateRetention returns the validation errors of the retention policy r, which may be nil. The
 // last argument is the policy's JSON pointer, which is the prefix for each error's location.
-func ValidateRetention(r *job.Retention, pointer string) (errs []job.FieldError) {
+func ValidateRetention(r *job.Retention, pointer string) []job.FieldError {
+	var errs fieldErrors
 	for _, s := range job.States {
-		if d := r.ForState(s); d < 0 || d > job.MaxDuration {
-			errs = append(errs, job.FieldError{Pointer: pointer + "/" + s.String(), Detail: "must be between 0 and 100 years"})
-		}
+		errs.checkDuration(pointer+"/"+s.String(), r.ForState(s))
 	}
 	return errs
 }
