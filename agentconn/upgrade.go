@@ -69,7 +69,6 @@ func (h *Hub) accept(w http.ResponseWriter, r *http.Request, a Authorization) {
 	conn.SetReadLimit(-1) // readFrame enforces the limit, so that it can send the agent an error
 	s.conn, s.socket = conn, recorder.conn
 	s.wireFormat, _ = wire.FormatForSubprotocol(conn.Subprotocol())
-	enableTCPKeepAlive(s.socket.Conn)
 	_ = s.socket.SetReadDeadline(time.Now().Add(h.cfg.HelloTimeout))
 	h.metrics.connectionsOpened.Inc()
 	// Use a background context, because the session outlives the request. Timeouts are enforced
@@ -160,18 +159,4 @@ func (r *hijackRecorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 		rw = bufio.NewReadWriter(bufio.NewReaderSize(r.conn, socketBufferSize), bufio.NewWriterSize(conn, socketBufferSize))
 	}
 	return r.conn, rw, nil
-}
-
-// enableTCPKeepAlive lets the kernel detect a dead peer independently of the heartbeat timeout.
-func enableTCPKeepAlive(c net.Conn) {
-	for { // unwrap the TLS and connection-counting wrappers to reach the TCP connection
-		t, ok := c.(interface{ NetConn() net.Conn })
-		if !ok {
-			break
-		}
-		c = t.NetConn()
-	}
-	if t, ok := c.(*net.TCPConn); ok {
-		_ = t.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3})
-	}
 }

@@ -9,10 +9,6 @@ import (
 	"github.com/orrery-io/orrery/internal/connlimit"
 )
 
-// errTooManyAnonymousRequests rejects a request when unauthenticated requests have used up their shared budget.
-var errTooManyAnonymousRequests = job.Errorf(job.Overloaded, "memory_full", "this node has too many unauthenticated requests in flight").
-	WithHint("retry in a second, or send a token")
-
 // errTooManyConnections rejects a request whose connection was accepted while the node was already
 // at its connection limit.
 var errTooManyConnections = job.Errorf(job.Unavailable, "too_many_connections", "this node has reached its connection limit").
@@ -34,12 +30,10 @@ func (a *API) serveOverConnLimit(response *rest.Response, r *http.Request) {
 	}
 }
 
-// serveAnonymous serves a request that has no valid credentials. All such requests share one memory
-// budget. serveAnonymous also limits the time for reading the body and for writing the response, so
-// that a slow client cannot hold the budget indefinitely.
+// serveAnonymous serves a request that has no valid credentials. It limits the time for reading the
+// body and for writing the response, so that a slow client cannot hold memory indefinitely.
 func (a *API) serveAnonymous(response *rest.Response, r *http.Request, handler http.Handler) {
-	share, ok := connlimit.ReserveRequest(r)
-	defer share.Release()
+	connlimit.MarkAnonymous(r)
 	rc := http.NewResponseController(response.ResponseWriter)
 	if r.ProtoMajor == 1 {
 		_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
@@ -52,16 +46,9 @@ func (a *API) serveAnonymous(response *rest.Response, r *http.Request, handler h
 	if r.ContentLength != 0 || r.ProtoMajor > 1 {
 		_ = rc.SetReadDeadline(time.Now().Add(rest.AnonymousBodyTimeout))
 	}
-	if !ok {
-		response.BodyFullyRead = true // pretend that the body was read, because draining it would use memory that this request has not reserved
-		response.WriteError(r, errTooManyAnonymousRequests)
-		return
-	}
 	handler.ServeHTTP(response, r)
 	if r.ProtoMajor > 1 {
-		// Flush now, while the request still holds its share of the memory budget. An HTTP/2 client
-		// can use flow control to stall the response, and the stalled response must count against
-		// the budget.
+		// Flush while the time limit applies, because a client can use flow control to stall the response.
 		_ = rc.Flush()
 	}
 }

@@ -39,7 +39,7 @@ func serveAPIWithConnLimits(t *testing.T, budget MemoryBudget) (send func(input 
 	}
 	srv := &http.Server{Handler: api}
 	connlimit.ConfigureServer(srv)
-	go srv.Serve(connlimit.NewListener(l, connlimit.Config{MaxAuthenticatedConns: 10, MaxAnonymousConns: 10, MaxAnonymousBytes: 1 << 20}))
+	go srv.Serve(connlimit.NewListener(l, connlimit.Config{MaxAuthenticatedConns: 10, MaxAnonymousConns: 10}))
 	t.Cleanup(func() { srv.Close(); api.Close(); time.Sleep(time.Minute) })
 	return func(input string) net.Conn {
 		client, err := host.DialContext(t.Context(), "tcp", l.Addr().String())

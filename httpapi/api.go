@@ -129,7 +129,7 @@ type Config struct {
 
 // API is the HTTP handler of a node. It is safe for concurrent use.
 type API struct {
-	http2Requests atomic.Int64 // authenticated, and in flight
+	http2Requests atomic.Int64 // in flight
 
 	restServer    *rest.Server
 	backend       *backend.Backend

@@ -13,7 +13,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
-	"github.com/orrery-io/orrery/internal/connlimit"
 )
 
 // tokenCatchUpTimeout limits how long authentication waits for this node to catch up with the leader.
@@ -28,11 +27,9 @@ func (a *API) identify(response *rest.Response, r *http.Request) {
 	if !a.needsCurrentTokens(response, r) {
 		return
 	}
-	share, ok := connlimit.ReserveRequest(r)
-	defer share.Release()
 	ctx, cancel := context.WithTimeout(r.Context(), tokenCatchUpTimeout)
 	defer cancel()
-	if !ok || a.backend.CatchUpWithLeader(ctx) != nil {
+	if a.backend.CatchUpWithLeader(ctx) != nil {
 		response.Principal, response.TokenGrant, response.AuthError = access.Principal{}, nil, errTokenUnverifiable
 		return
 	}

@@ -67,19 +67,32 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		}
 	}()
 	response.Header().Set("X-Content-Type-Options", "nosniff")
-	if a.identify(response, r); response.AuthError != nil {
-		a.serveAnonymous(response, r, a.mux)
-		return
-	}
-	if !connlimit.MarkAuthenticated(r, !response.Principal.HasStoredIdentity()) {
-		a.serveOverConnLimit(response, r)
-		return
-	}
+	a.identify(response, r)
 	if r.ProtoMajor > 1 {
-		a.serveHTTP2(response, r)
-		return
+		a.http2Requests.Add(1)
+		defer a.http2Requests.Add(-1)
 	}
-	a.mux.ServeHTTP(response, r)
+	switch {
+	case r.ProtoMajor > 1 && a.hasTooManyHTTP2Requests(response):
+		// Send no body, because a client can use flow control to stall it.
+		response.Header().Set("Retry-After", "1")
+		response.WriteHeader(http.StatusTooManyRequests)
+	case response.AuthError != nil:
+		a.serveAnonymous(response, r, a.mux)
+	case !connlimit.MarkAuthenticated(r, !response.Principal.HasStoredIdentity()):
+		a.serveOverConnLimit(response, r)
+	default:
+		a.mux.ServeHTTP(response, r)
+	}
+}
+
+// hasTooManyHTTP2Requests applies MemoryBudget.MaxRequests. Unauthenticated requests leave a quarter of it.
+func (a *API) hasTooManyHTTP2Requests(response *rest.Response) bool {
+	limit := a.restServer.MemoryBudget.MaxRequests
+	if response.AuthError != nil {
+		limit -= limit / 4
+	}
+	return limit > 0 && a.http2Requests.Load() > limit
 }
 
 // handlePanic responds with status 500 after a handler has panicked. If the panic value is
@@ -94,17 +107,6 @@ func (a *API) handlePanic(response *rest.Response, r *http.Request, v any) {
 		// incomplete.
 		panic(http.ErrAbortHandler)
 	}
-}
-
-// serveHTTP2 serves an authenticated HTTP/2 request, unless too many are in flight.
-func (a *API) serveHTTP2(response *rest.Response, r *http.Request) {
-	open, limit := a.http2Requests.Add(1), a.restServer.MemoryBudget.MaxRequests
-	defer a.http2Requests.Add(-1)
-	if limit > 0 && open > limit {
-		response.WriteError(r, rest.ErrNoMemory)
-		return
-	}
-	a.mux.ServeHTTP(response, r)
 }
 
 // registerRoutes adds routes to the mux. It wraps each handler in these steps:

@@ -30,15 +30,13 @@ func memoryShareBytes(b *memory.Budget, parts, minMiB, maxMiB int64) int {
 	return int(b.ClampedShare(parts, minMiB*mib, maxMiB*mib))
 }
 
-// The functions below divide the node's memory among its components. The shares that can be in use
-// at the same time add up to about half of the budget; see the documentation of package memory.
-// With a budget of 256 MiB, the main shares in MiB are:
+// The functions below size the node's caches and queues; see package memory. With a budget of
+// 256 MiB, the semaphore has 64 MiB, and the main sizes in MiB are:
 //
 //   - State machine: job cache 16, resident rows 32, events 8, log lines 4, unflushed rows 8, and
 //     another 8 for the rows that are being flushed. The key index takes up to 16.
 //   - Raft: proposal queue 16, log cache 4, links between nodes 8.
-//   - API: request bodies 40, responses 16, streams 16.
-//   - Agents: outbound 8, inbound 16, log lines 4.
+//   - Agents: dispatches 8, large frames 16, job output 16, log lines 4.
 //   - Workflows: call steps 16, notify steps 16.
 
 // withFSMMemoryLimits sets the memory limits of the state machine.
@@ -116,10 +114,10 @@ func withAgentMemoryLimits(b *memory.Budget, cfg agentconn.Config) agentconn.Con
 }
 
 // httpConnLimitConfig returns the HTTP port's limits on connections and on unauthenticated traffic.
-func httpConnLimitConfig(b *memory.Budget, sockets fdbudget.Limits) connlimit.Config {
+func httpConnLimitConfig(sockets fdbudget.Limits) connlimit.Config {
 	return connlimit.Config{
 		MaxAuthenticatedConns: sockets.MaxClientConns, AdminConns: min(16, (sockets.MaxClientConns+30)/32),
-		ExtraAnonymousConns: sockets.SpareHTTPConns, MaxAnonymousConns: sockets.MaxAnonymousConns, MaxAnonymousBytes: b.ClampedShare(16, 12*mib, 128*mib),
+		MaxAnonymousConns: sockets.MaxAnonymousConns,
 	}
 }
 

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -18,7 +19,7 @@ import (
 	"github.com/orrery-io/orrery/internal/testenv"
 )
 
-// lowMemoryLimitBytes is the memory limit of the nodes under test.
+// lowMemoryLimitBytes is the default memory limit of the nodes under test.
 const lowMemoryLimitBytes = 256 << 20
 
 // largeJobCount scales the number of maximum-size jobs that the tests submit to a low-memory node.
@@ -29,6 +30,7 @@ var largeJobCount = testenv.NormalOrLong(96, 800)
 type lowMemoryNode struct {
 	*testNode
 	options             []option
+	limitBytes          int64
 	stopAndGetPeakBytes func() int64
 
 	mu                   sync.Mutex
@@ -54,8 +56,11 @@ func newLowMemoryNode(t *testing.T, options ...option) *lowMemoryNode {
 
 // spawnWithMemoryLimit starts the node without waiting for it to become ready.
 func (n *lowMemoryNode) spawnWithMemoryLimit() {
-	n.spawn(append(n.options, func(c *childConfig) { c.Memory, c.LogLevel = lowMemoryLimitBytes, slog.LevelError })...)
-	n.limitMemory(lowMemoryLimitBytes)
+	n.spawn(append(n.options, func(c *childConfig) {
+		c.Memory, c.LogLevel = cmp.Or(c.Memory, lowMemoryLimitBytes), slog.LevelError
+		n.limitBytes = c.Memory
+	})...)
+	n.limitMemory(n.limitBytes)
 	n.stopAndGetPeakBytes = n.trackPeakMemory()
 }
 
@@ -81,7 +86,7 @@ func (n *lowMemoryNode) checkWithinMemory(phase string) {
 	t := n.testCluster.t
 	t.Helper()
 	n.requireAlive(phase)
-	if peak := n.stopAndGetPeakBytes(); peak > lowMemoryLimitBytes {
+	if peak := n.stopAndGetPeakBytes(); peak > n.limitBytes {
 		t.Errorf("%s: the node's peak memory of %d MiB exceeds its limit", phase, peak>>20)
 	} else {
 		t.Logf("%s: peak memory %d MiB, %d jobs accepted, rejections %v", phase, peak>>20, len(n.ackedJobIDs), n.rejectionCountByCode)

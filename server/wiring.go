@@ -68,7 +68,7 @@ func (s *Server) openHTTPListeners(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	s.httpListener = httpserver.LimitConnections(s.httpListener, httpConnLimitConfig(s.memoryBudget, s.socketLimits), s.metricsRegistry)
+	s.httpListener = httpserver.LimitConnections(s.httpListener, httpConnLimitConfig(s.socketLimits), s.metricsRegistry)
 	return nil
 }
 

@@ -3,37 +3,23 @@ package connlimit
 import (
 	"net"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
 
-// withSocketFD calls f with the file descriptor of c and returns true. If c is not an open TCP
-// socket, it returns false without calling f.
-func withSocketFD(c net.Conn, f func(fd uintptr)) bool {
-	tcp, ok := c.(*net.TCPConn)
-	if !ok {
-		return false
+// withSocketFD calls f with the file descriptor of c, if c is an open TCP socket.
+func withSocketFD(c net.Conn, f func(fd uintptr)) {
+	if tcp, ok := c.(*net.TCPConn); ok {
+		if raw, err := tcp.SyscallConn(); err == nil {
+			_ = raw.Control(f)
+		}
 	}
-	raw, err := tcp.SyscallConn()
-	return err == nil && raw.Control(f) == nil
 }
 
 // limitUnsent makes writes to c block while at least n bytes are waiting to be sent. If n is zero,
-// it restores the system's default. It reports whether c is a socket that socketMemory can measure.
-func limitUnsent(c net.Conn, n int) bool {
-	return withSocketFD(c, func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, n) })
-}
-
-// socketMemory returns the bytes of kernel memory in c's buffers, or zeros if they are unknown.
-func socketMemory(c net.Conn) (receive, send int64) {
-	var info [unix.SK_MEMINFO_VARS]uint32
-	withSocketFD(c, func(fd uintptr) {
-		size := uint32(unsafe.Sizeof(info))
-		_, _, _ = unix.Syscall6(unix.SYS_GETSOCKOPT, fd, unix.SOL_SOCKET, unix.SO_MEMINFO,
-			uintptr(unsafe.Pointer(&info)), uintptr(unsafe.Pointer(&size)), 0) //nolint:gosec // x/sys has no wrapper for SO_MEMINFO
-	})
-	return int64(info[unix.SK_MEMINFO_RMEM_ALLOC]), int64(info[unix.SK_MEMINFO_WMEM_QUEUED])
+// it restores the system's default.
+func limitUnsent(c net.Conn, n int) {
+	withSocketFD(c, func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, n) })
 }
 
 // idleDuration returns the time since c last received data. If c has never received data, it

@@ -7,10 +7,9 @@ import (
 	"time"
 )
 
-// Socket buffers are limited and measured only on Linux.
+// These socket options exist only on Linux.
 
-func limitUnsent(net.Conn, int) bool { return false }
+func limitUnsent(net.Conn, int) {}
 
-func socketMemory(net.Conn) (receive, send int64) { return 0, 0 }
 
 func idleDuration(net.Conn) time.Duration { return 0 }

@@ -71,10 +71,10 @@ func (b *Budget) NearLimit() bool { return b.heapNearLimit.Load() }
 // Before the first collection, it returns the size of the whole heap.
 func (b *Budget) LiveHeap() int64 { return b.liveHeapBytes.Load() }
 
-// WatchHeap samples the live heap periodically to update Full and LiveHeap. It returns nil when ctx
+// WatchHeap samples the live heap periodically to update NearLimit and LiveHeap. It returns nil when ctx
 // is done.
 func (b *Budget) WatchHeap(ctx context.Context) error {
-	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}, {Name: "/memory/classes/heap/objects:bytes"}}
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}, {Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
 	tick := time.NewTicker(heapCheckInterval)
 	defer tick.Stop()
 	var cycles uint64
@@ -85,7 +85,8 @@ func (b *Budget) WatchHeap(ctx context.Context) error {
 		if live == 0 { // no garbage collection yet; on an idle node, the first may be minutes away
 			live = samples[2].Value.Uint64()
 		}
-		b.observeHeap(int64(live)) //nolint:gosec // the heap size is far below MaxInt64
+		live += samples[3].Value.Uint64() // goroutine stacks are much of a connection's memory
+		b.observeHeap(int64(live))        //nolint:gosec // the heap size is far below MaxInt64
 		if n := samples[1].Value.Uint64(); n != cycles {
 			cycles, since = n, time.Now()
 		} else if b.heapNearLimit.Load() && time.Since(since) > forceGCAfter {
@@ -102,7 +103,7 @@ func (b *Budget) WatchHeap(ctx context.Context) error {
 	}
 }
 
-// observeHeap records the size of the live heap and updates the result of Full. Full becomes true
+// observeHeap records the size of the live heap and updates the result of NearLimit. It becomes true
 // when the live heap exceeds 80% of HeapLimit. It becomes false again when the live heap drops
 // below 75%.
 func (b *Budget) observeHeap(live int64) {

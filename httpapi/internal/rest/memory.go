@@ -16,7 +16,7 @@ import (
 type MemoryBudget struct {
 	// InFlight is charged for bodies, responses and the unsent output of streams.
 	InFlight *memory.Semaphore
-	// MaxRequests limits the authenticated HTTP/2 requests in flight, as the connection limit does for HTTP/1.
+	// MaxRequests limits the HTTP/2 requests in flight, as the connection limit does for HTTP/1.
 	MaxRequests int64
 	// MaxStreams limits the open streams, calls and waiting requests.
 	MaxStreams int

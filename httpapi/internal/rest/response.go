@@ -137,9 +137,6 @@ func (c *revocableConn) Close() error {
 	return c.Conn.Close()
 }
 
-// NetConn returns the underlying connection, so that callers can set socket options.
-func (c *revocableConn) NetConn() net.Conn { return c.Conn }
-
 // SetIndexHeader sets the Orrery-Index header to i. The header promises that the response reflects
 // all log entries up to that index.
 func (re *Response) SetIndexHeader(i uint64) {

@@ -56,7 +56,7 @@ func (w *timingOutWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 func TestStreamStuckClient(t *testing.T) {
 	t.Parallel()
 	w := &timingOutWriter{ResponseRecorder: httptest.NewRecorder()}
-	s := NewStream(&Response{ResponseWriter: w}, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody), MediaSSE)
+	s := NewStream(&Response{server: new(Server), ResponseWriter: w}, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody), MediaSSE)
 	var err error
 	for n := 0; err == nil; n++ {
 		if err = s.WriteEvent("1.0", "x", strings.Repeat("x", 1000)); n > 1000 {

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"os"
 
-	"github.com/orrery-io/orrery/internal/connlimit"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/server/internal/notify"
 )
@@ -33,11 +32,9 @@ const (
 // Limits holds the maximum number of sockets of each kind that clients can make the node open.
 type Limits struct {
 	MaxClientConns       int // authenticated connections of clients and agents
-	SpareHTTPConns       int // extra HTTP connections, used to answer health checks and to send errors to rejected clients
+	MaxAnonymousConns    int // unauthenticated HTTP connections
 	MaxClusterHandshakes int // unauthenticated connections on the cluster port
 	MaxNotifyRequests    int // notify requests in flight
-	// MaxAnonymousConns is how many of the HTTP connections may be unauthenticated.
-	MaxAnonymousConns int
 }
 
 // maxReservedClientConns limits the connections that agents must leave for clients. The number of
@@ -62,13 +59,13 @@ func allocateDescriptors(b *memory.Budget, limit, inUse, clients int) (Limits, e
 		return Limits{}, fmt.Errorf("the limit on open files is %d, and a node needs at least %d; raise it with `ulimit -n %[3]d`, or with LimitNOFILE=%[3]d in a systemd unit",
 			limit, inUse+reservedDescriptors+minSharedDescriptors, recommendedDescriptors)
 	}
+	anonymous := int(b.ClampedShare(32, 8*mib, 64*mib)) / anonymousConnBytes
 	l := Limits{
-		MaxAnonymousConns:    maxAnonymousConnections(b),
-		SpareHTTPConns:       min(maxAnonymousConnections(b), shared/5),
-		MaxClusterHandshakes: min(maxAnonymousConnections(b), shared/8),
-		MaxNotifyRequests:    min(maxNotifyRequests(b), shared/8/descriptorsPerNotify),
+		MaxAnonymousConns:    min(anonymous, shared/5),
+		MaxClusterHandshakes: min(anonymous, shared/8),
+		MaxNotifyRequests:    min(int(b.ClampedShare(16, 8*mib, 2048*mib))/notify.BytesPerRequest, shared/8/descriptorsPerNotify),
 	}
-	l.MaxClientConns = min(clients, shared-l.SpareHTTPConns-l.MaxClusterHandshakes-l.MaxNotifyRequests*descriptorsPerNotify)
+	l.MaxClientConns = min(clients, shared-l.MaxAnonymousConns-l.MaxClusterHandshakes-l.MaxNotifyRequests*descriptorsPerNotify)
 	return l, nil
 }
 
@@ -84,7 +81,7 @@ func Compute(ctx context.Context, b *memory.Budget, requested int, log *slog.Log
 		return l, err
 	}
 	open, _ := os.ReadDir("/dev/fd") // count the descriptors that are already open, such as inherited ones or those of an embedding program
-	desired := cmp.Or(requested, maxConnectionsForMemory(b))
+	desired := cmp.Or(requested, int(min(max((b.Limit()-memory.MinBudgetBytes)/connBytes, 256), 1<<16)))
 	if l, err = allocateDescriptors(b, limit, len(open), desired); err != nil {
 		return l, err
 	}
@@ -101,20 +98,6 @@ func Compute(ctx context.Context, b *memory.Budget, requested int, log *slog.Log
 
 const mib = 1 << 20
 
-// idleConnectionBytes is the memory that an idle connection needs.
-const idleConnectionBytes = 32 << 10
-
-// maxConnectionsForMemory is the number of connections that fit the memory budget.
-func maxConnectionsForMemory(b *memory.Budget) int {
-	return int(min(max(b.Limit()/16/idleConnectionBytes, 256), 1<<16))
-}
-
-// maxAnonymousConnections is how many unauthenticated connections each port may have.
-func maxAnonymousConnections(b *memory.Budget) int {
-	return int(b.ClampedShare(32, 8*mib, 64*mib)) / connlimit.AnonymousConnBytes
-}
-
-// maxNotifyRequests returns how many requests of "notify" steps fit the memory budget.
-func maxNotifyRequests(b *memory.Budget) int {
-	return int(b.ClampedShare(16, 8*mib, 2048*mib)) / notify.BytesPerRequest
-}
+// The memory of an idle agent or stream, and of a connection during its handshake. Both include room
+// for the garbage collector.
+const connBytes, anonymousConnBytes = 56 << 10, 64 << 10

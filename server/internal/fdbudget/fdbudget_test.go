@@ -12,8 +12,8 @@ func TestSocketLimitsFitTheOpenFileLimit(t *testing.T) {
 		for _, limit := range []int{256, 1024, 4096, 65536, 1 << 20} {
 			const inUse = 10
 			l, err := allocateDescriptors(memory.New(bytes), limit, inUse, 1_000_000)
-			total := inUse + reservedDescriptors + l.MaxClientConns + l.SpareHTTPConns + l.MaxClusterHandshakes + l.MaxNotifyRequests*descriptorsPerNotify
-			if err != nil || total > limit || min(l.MaxClientConns, l.SpareHTTPConns, l.MaxClusterHandshakes, l.MaxNotifyRequests) < 4 {
+			total := inUse + reservedDescriptors + l.MaxClientConns + l.MaxAnonymousConns + l.MaxClusterHandshakes + l.MaxNotifyRequests*descriptorsPerNotify
+			if err != nil || total > limit || min(l.MaxClientConns, l.MaxAnonymousConns, l.MaxClusterHandshakes, l.MaxNotifyRequests) < 4 {
 				t.Errorf("limit %d, memory %d: %+v, %v", limit, bytes, l, err)
 			}
 		}

@@ -72,9 +72,6 @@ func LimitConnections(inner net.Listener, cfg connlimit.Config, r prometheus.Reg
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "orrery_server_unauthenticated_connections", Help: "Open connections that have not authenticated.",
 		}, func() float64 { return float64(l.Stats().AnonymousConns) }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "orrery_server_unauthenticated_bytes", Help: "Estimated memory held by unauthenticated input, requests and socket buffers.",
-		}, func() float64 { return float64(l.Stats().ChargedBytes) }),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "orrery_server_connections_evicted_total", Help: "Unauthenticated connections closed to make room for others.",
 		}, func() float64 { return float64(l.Stats().EvictedConns) }),

@@ -38,7 +38,7 @@ func ListenPprof(ctx context.Context, addr string) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--pprof-addr %s: %w", addr, err)
 	}
-	return connlimit.NewListener(l, connlimit.Config{MaxAuthenticatedConns: maxProfileConnections, MaxAnonymousConns: maxProfileConnections, MaxAnonymousBytes: 2 << 20}), nil
+	return connlimit.NewListener(l, connlimit.Config{MaxAnonymousConns: maxProfileConnections}), nil
 }
 
 // rejectForeignPages keeps web pages from using a local browser to reach next. The Host check prevents
