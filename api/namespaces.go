@@ -39,12 +39,11 @@ type QuotaLimits struct {
 	// finished ones.
 	StoredBytes int64 `json:"stored_bytes,omitempty"`
 	// ResidentBytes is the maximum size of the rows that stay in memory, such as schedules, job types and
-	// queues. It replaces the default share.
+	// queues.
 	ResidentBytes int64 `json:"resident_bytes,omitempty"`
 	// Agents is the maximum number of connected agents.
 	Agents int64 `json:"agents,omitempty"`
-	// Streams is the maximum number of open streams, calls and waiting requests on each node. It replaces the
-	// default share.
+	// Streams is the maximum number of open streams, calls and waiting requests on each node.
 	Streams int64 `json:"streams,omitempty"`
 }
 
@@ -65,9 +64,6 @@ type QuotaStatus struct {
 	Used int64 `json:"used"`
 	// Limit is the quota. Omitted if it is not set.
 	Limit int64 `json:"limit,omitempty"`
-	// DefaultShare is the limit that applies because the quota is not set and the cluster has several
-	// namespaces. For streams, it is the number of event streams that fit.
-	DefaultShare int64 `json:"default_share,omitempty"`
 }
 
 // NamespaceQuotas is the response to GET /v1/namespaces/{name}/quotas.

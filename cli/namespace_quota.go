@@ -83,8 +83,6 @@ func quotaCells(q api.QuotaStatus) []any {
 	limit := "none"
 	if q.Limit > 0 {
 		limit = format(q.Limit)
-	} else if q.DefaultShare > 0 {
-		limit = format(q.DefaultShare) + " (default share)"
 	}
 	return []any{q.Name, format(q.Used), limit}
 }

@@ -116,7 +116,7 @@ func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 	flags.Var(flagtypes.ByteSize(&cfg.DiskReserve, 8<<20), "disk-reserve", "disk space to reserve for finishing accepted work, as a `size` such as 2GB; new work is rejected when "+
 		"free space falls below this reserve plus the database size (default: 25% of the disk, at most 512MiB)")
 	flags.IntVar(&cfg.MaxConnections, "max-connections", 0, "maximum number of client and agent connections; the node lowers this number if the open file limit is too low "+
-		"(default: as many as fit in 1/16 of --memory, from 256 to 65536)")
+		"(default: as many as fit in --memory, from 256 to 65536)")
 	flags.IntVar(&cfg.MetricsLabelLimit, "metrics-label-limit", 100, "maximum number of queues that get their own series in /metrics; job types and schedules have separate limits of the same size; "+
 		"the remaining queues and types are summed under the label value _other; set 0 to sum them all")
 	flags.Var(flagtypes.ByteSize(&cfg.SnapshotThreshold, minSnapshotThreshold), "snapshot-threshold", "Raft log `size` at which the node takes a snapshot and compacts the log (default 64MiB)")

@@ -1,17 +1,26 @@
-// Package memory divides a process's memory limit among its users.
+// Package memory keeps a node within its memory limit. This comment describes the whole overload
+// model; docs/operations/memory.md describes it for operators.
 //
-// Everything that can grow with user input has a share of the [Budget] and a policy for when that
-// share is full:
+// An overloaded node rejects new work, finishes the work that it has accepted, and recovers by itself.
+// A request passes five kinds of limits:
 //
-//   - Caches and queues have a fixed limit, computed by [Budget.ClampedShare].
-//   - Requests, agents and streams acquire bytes from a [Pool] and release them when they finish. A
-//     full pool rejects the caller or makes it wait. An [Account] limits one tenant's part of a pool.
+//  1. Fixed caps bound one request: its body (httpapi/internal/rest), and its payloads and number of
+//     items (api/job). They also bound the number of connections (package connlimit) and streams, and
+//     each cache and queue. server/memory.go derives those from the [Budget]. A full cache evicts, and a
+//     full queue makes its producer wait.
+//  2. One [Semaphore], a quarter of the budget, bounds all requests together. Each holds a [Charge] for
+//     the bytes that it has in memory: its body as it arrives, and then its response until the client
+//     has read it. Calls to agents are charged in the same way. An idle stream or agent holds nothing. A
+//     [Priority] keeps new work from filling the semaphore, so accepted work can always finish.
+//  3. The heap watermark covers whatever the first two miss. [Budget.WatchHeap] measures the live heap.
+//     While [Budget.NearLimit] is true, the node rejects submissions and new streams, and a leader
+//     rejects commands that create work (cluster/admission.go).
+//  4. Two disk levels do the same for storage (package disk). At Low, the cluster rejects new work. At
+//     Full, it also stops dispatching jobs and storing large results.
+//  5. Quotas, which an administrator sets, bound one namespace (fsm/apply_quota.go). The other limits
+//     do not distinguish namespaces.
 //
-// The shares add up to about half of the budget. The rest is for short-lived copies, the garbage
-// collector and SQLite. Because the shares are estimates, [Budget.WatchHeap] also monitors the live
-// heap. Near the limit, [Budget.NearLimit] returns true, and the node rejects new work while existing
-// work drains.
+// Raft, heartbeats and job results never use the semaphore, so they never wait for a client.
 //
-// available.go reads the limit of the machine or cgroup. cache.go has a cache with a limit in
-// bytes.
+// available.go reads the limit of the machine or cgroup. cache.go has a cache with a limit in bytes.
 package memory

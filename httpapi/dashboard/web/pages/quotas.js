@@ -72,13 +72,13 @@ export default function Quotas() {
 function Usage({ quota: q }) {
   const title = titles[q.name] ?? q.name;
   const format = q.name.endsWith("_bytes") ? formatBytes : formatNumber;
-  const limit = q.limit ?? q.default_share;
+  const limit = q.limit;
   return html`<li>
     <b>${title}</b>
     ${limit && html`<progress max=${limit} value=${q.used} aria-label=${title}></progress>`}
     <span class=${limit && q.used >= limit ? "wrong" : ""}
       >${format(q.used) + (limit ? ` of ${format(limit)}` : "")}</span
     >
-    ${!q.limit && html`<small>${limit ? "default share" : "no quota"}</small>`}
+    ${!q.limit && html`<small>no quota</small>`}
   </li>`;
 }
