@@ -19,10 +19,10 @@ func newEntryApplier(s *state) *entryApplier {
 		typeCounts: t.TypeCounts, history: history,
 	}
 	runs := &runStore{entryContext: ctx, rows: t.Runs, items: t.RunItems, storedBytes: t.StoredBytes}
-	quotas := &quotaApplier{ctx, t.Quotas, t.StoredBytes, t.RowShare, t.Usage, runs}
+	quotas := &quotaApplier{ctx, t.Quotas, t.StoredBytes, t.Usage, runs}
 
 	// Jobs.
-	limits := &limitApplier{entryContext: ctx, rows: t.Limits, rates: t.RateLimitStates, owners: owners, quotas: quotas}
+	limits := &limitApplier{entryContext: ctx, rows: t.Limits, rates: t.RateLimitStates, owners: owners}
 	types := &typeApplier{ctx, t.Types, owners}
 	logs := &logApplier{ctx, t.LogChunks, t.LogHeads, t.StoredBytes, t.LastLogLineSeq, jobs, &s.lastLogChunkID}
 	dedup := &deduplicator{entryContext: ctx, keys: t.IdempotencyAndDedupKeys, audit: audit, jobs: jobs}
@@ -32,7 +32,7 @@ func newEntryApplier(s *state) *entryApplier {
 	dispatcher := &dispatchApplier{ctx, t.Queues, t.StickyKeys, t.TypePaused, jobs, runs, limits, logs}
 	submissions := &submissionApplier{ctx, t.IdempotencyAndDedupKeys, t.Queues, audit, jobs, quotas, dedup, batches, dependencies, dispatcher}
 	control := &jobController{ctx, t.IdempotencyAndDedupKeys, audit, jobs, quotas, logs, dedup, dependencies, steps}
-	operations := &operationApplier{ctx, t.Operations, jobs, quotas, dependencies, control}
+	operations := &operationApplier{ctx, t.Operations, jobs, dependencies, control}
 
 	// Workflows. The end of an attempt can carry the next transition of its run.
 	workflows := &workflowApplier{ctx, t.Workflows, t.StoredBytes, t.WorkflowVersions, owners, runs, quotas}

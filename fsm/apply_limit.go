@@ -17,7 +17,6 @@ type limitApplier struct {
 	rates table[record.RateLimiterRow]
 
 	owners *ownerApplier
-	quotas *quotaApplier
 
 	pausedLimitKeys *model.PausedLimitIndex // computed on demand, and reset when a limit changes
 }
@@ -72,15 +71,13 @@ func (a *limitApplier) setLimit(c *command.SetLimit, r *command.Result) *job.Err
 	return nil
 }
 
-// checkLimitCount rejects a new limit beyond the namespace's share of maxDeclaredLimits. old is nil
+// checkLimitCount rejects a new limit beyond maxDeclaredLimits. old is nil
 // for a new limit. An update to an existing limit always passes.
 func (a *limitApplier) checkLimitCount(old *model.Limit) *job.Error {
-	if old != nil {
+	if old != nil || countWhere(a.rows, everyRow) < maxDeclaredLimits {
 		return nil
 	}
-	var count tables.RowCount
-	a.rows.Each(func(_ model.Key, l *model.Limit) { count.Add(l.Namespace, 1) })
-	return a.quotas.checkRowShare(&count, maxDeclaredLimits, "too_many_limits", "declare another limit", "use a pattern such as tenant:* to cover many keys with one limit")
+	return errClusterLimit("limit", maxDeclaredLimits, "use a pattern such as tenant:* to cover many keys with one limit")
 }
 
 // storeOrRemoveLimit stores a limit, or deletes its row if it is neither declared nor paused.

@@ -79,9 +79,8 @@ func (a *namespaceApplier) setNamespace(c *command.SetNamespace, r *command.Resu
 		next.Description = c.Description
 	default:
 		next.CreatedAfterID, next.CreatedIndex = *a.lastID, a.index
-		if n := countWhere(a.tables.Namespaces, func(*model.Namespace) bool { return true }); n >= maxNamespaces {
-			return job.Errorf(job.Overloaded, "too_many_namespaces", "cannot create another namespace: the maximum of %d has been reached", n).
-				WithHint("delete a namespace that you no longer need")
+		if countWhere(a.tables.Namespaces, everyRow) >= maxNamespaces {
+			return errClusterLimit("namespace", maxNamespaces, "delete a namespace that you no longer need")
 		}
 	}
 	a.tables.Namespaces.Put(key, next)

@@ -19,7 +19,6 @@ type operationApplier struct {
 	rows table[model.Operation]
 
 	jobs         *jobStore
-	quotas       *quotaApplier
 	dependencies *dependencyApplier
 	control      *jobController
 }
@@ -29,17 +28,14 @@ func (a *operationApplier) startOperation(c *command.StartOperation, r *command.
 	if c.Action < job.BulkCancel || c.Action > job.BulkSet {
 		return job.Errorf(job.Invalid, "unknown_action", "unknown bulk operation action %d", c.Action)
 	}
-	var running tables.RowCount
-	a.rows.Each(func(_ model.Key, o *model.Operation) {
+	running := countWhere(a.rows, func(o *model.Operation) bool {
 		// Bulk deletions have their own quota of running operations, and all other actions share a
 		// second quota. If a full disk stalls the other operations, an operator can still start a
 		// deletion to free space.
-		if o.State == job.OperationRunning && (o.Action == job.BulkDelete) == (c.Action == job.BulkDelete) {
-			running.Add(o.Namespace, 1)
-		}
+		return o.State == job.OperationRunning && (o.Action == job.BulkDelete) == (c.Action == job.BulkDelete)
 	})
-	if err := a.quotas.checkRowShare(&running, job.MaxRunningOperations, "too_many_operations", "start another operation", "wait for an operation to finish, or cancel one"); err != nil {
-		return err
+	if running >= job.MaxRunningOperations {
+		return errClusterLimit("operation", job.MaxRunningOperations, "wait for an operation to finish, or cancel one")
 	}
 	id := a.issueID()
 	o := &model.Operation{

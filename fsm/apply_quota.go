@@ -15,7 +15,6 @@ type quotaApplier struct {
 	*entryContext
 	rows        table[model.Quota]
 	storedBytes *tables.StoredBytesTable
-	rowShare    func(c *tables.RowCount, namespace string, clusterLimit int) (used, allowed int)
 	usage       func(namespace string) *tables.Usage
 
 	runs *runStore
@@ -111,20 +110,6 @@ func (a *quotaApplier) checkDetachedRun(parent *model.Run, spec *model.RunSpec, 
 		return nil
 	}
 	return model.ErrQuotaExceeded(parent.Namespace, job.QuotaUnfinishedRuns, used, q.Limits.UnfinishedRuns, "wait for runs to finish, or cancel some")
-}
-
-// checkRowShare rejects an action that adds a row, if the command's namespace has used its share of
-// a cluster-wide limit.
-func (a *quotaApplier) checkRowShare(count *tables.RowCount, clusterLimit int, code, action, hint string) *job.Error {
-	used, allowed := a.rowShare(count, a.namespace, clusterLimit)
-	if used < allowed {
-		return nil
-	}
-	reason := fmt.Sprintf("the maximum of %d has been reached", clusterLimit)
-	if count.Total < clusterLimit {
-		reason = fmt.Sprintf("namespace %s has reached its share, which is %d of the cluster's %d", cmp.Or(a.namespace, job.DefaultNamespace), allowed, clusterLimit)
-	}
-	return job.Errorf(job.Overloaded, code, "cannot %s: %s", action, reason).WithHint("%s", hint)
 }
 
 // countSubmissions charges n new jobs or runs to the namespace's submission rate.

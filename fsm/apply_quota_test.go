@@ -104,7 +104,7 @@ func TestAgentsQuotaLetsAgentsReconnect(t *testing.T) {
 	h.mustExceedQuota(connect("a", "5"), job.QuotaAgents)
 }
 
-func TestNamespacesShareCountLimits(t *testing.T) {
+func TestClusterWideCountLimits(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		code  string
@@ -131,7 +131,7 @@ func TestNamespacesShareCountLimits(t *testing.T) {
 			t.Parallel()
 			h := newHarness(t, Config{})
 			h.mustApply(&command.SetNamespace{Name: "other"})
-			for i := range tt.limit/2 - 1 {
+			for i := range tt.limit - 1 {
 				if tt.store == nil {
 					h.mustApply(tt.add(fmt.Sprint("n", i)))
 					continue
@@ -142,9 +142,7 @@ func TestNamespacesShareCountLimits(t *testing.T) {
 			}
 			h.mustApply(tt.add("last"))
 			h.mustReject(tt.add("more"), tt.code)
-			if err := h.applyInNamespace("other", tt.add("more")).Err; err != nil {
-				t.Error(err)
-			}
+			wantCode(t, h.applyInNamespace("other", tt.add("more")).Error(), tt.code)
 		})
 	}
 }
@@ -154,13 +152,9 @@ func TestSharesEndAsSoonAsTheLastNamespaceIsDeleted(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
 	h.mustApply(&command.SetNamespace{Name: "other"})
-	start := &command.StartOperation{Action: job.BulkCancel}
-	for range job.MaxRunningOperations / 2 {
-		h.mustApply(start)
-	}
-	h.flush()
-	if err := h.apply(&command.DeleteNamespace{Name: "other"}, start)[1].Err; err != nil {
-		t.Error(err)
+	h.mustApply(&command.DeleteNamespace{Name: "other"})
+	if h.machine.memory().HasSeveralNamespaces() {
+		t.Error("the deleted namespace still counts")
 	}
 }
 

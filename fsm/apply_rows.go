@@ -35,7 +35,9 @@ func rowsWhere[V any](t table[V], matches func(*V) bool) (rows []*V) {
 	return rows
 }
 
-func allRows[V any](t table[V]) []*V { return rowsWhere(t, func(*V) bool { return true }) }
+func allRows[V any](t table[V]) []*V { return rowsWhere(t, everyRow) }
+
+func everyRow[V any](*V) bool { return true }
 
 func countWhere[V any](t table[V], matches func(*V) bool) (n int64) {
 	t.Each(func(_ model.Key, row *V) {
@@ -67,6 +69,11 @@ func copyOrZero[V any](row *V) *V {
 func errTooMany(noun string, limit int) *job.Error {
 	return job.Errorf(job.Conflict, "too_many_"+noun+"s", "the namespace already has %d %ss, which is the limit", limit, noun).
 		WithHint("delete a %s that you no longer need", noun)
+}
+
+// errClusterLimit rejects a new row of a kind whose number is limited across all namespaces.
+func errClusterLimit(noun string, limit int, hint string) *job.Error {
+	return job.Errorf(job.Overloaded, "too_many_"+noun+"s", "cannot create another %s: the maximum of %d has been reached", noun, limit).WithHint("%s", hint)
 }
 
 // errRevisionConflict rejects a change that expected another revision than rev.

@@ -90,10 +90,8 @@ func (a *workflowApplier) setWorkflow(c *command.SetWorkflow, r *command.Result)
 
 // chargeWorkflowVersion counts a new version of w toward its namespace's limits.
 func (a *workflowApplier) chargeWorkflowVersion(w *model.Workflow, size int64) *job.Error {
-	if w.Version == 0 {
-		if err := a.checkWorkflowCount(); err != nil {
-			return err
-		}
+	if w.Version == 0 && countWhere(a.rows, func(x *model.Workflow) bool { return !model.IsGeneratedWorkflow(x.Name) }) >= job.MaxWorkflows {
+		return errClusterLimit("workflow", job.MaxWorkflows, "delete a workflow that you no longer need")
 	}
 	if exceeded := a.quotas.checkStoredBytes(a.namespace, storageNewInput); exceeded != nil {
 		return exceeded
@@ -101,16 +99,6 @@ func (a *workflowApplier) chargeWorkflowVersion(w *model.Workflow, size int64) *
 	w.VersionBytes += size
 	a.storedBytes.Add(a.namespace, size, true)
 	return nil
-}
-
-func (a *workflowApplier) checkWorkflowCount() *job.Error {
-	var count tables.RowCount
-	a.rows.Each(func(_ model.Key, w *model.Workflow) {
-		if !model.IsGeneratedWorkflow(w.Name) {
-			count.Add(w.Namespace, 1)
-		}
-	})
-	return a.quotas.checkRowShare(&count, job.MaxWorkflows, "too_many_workflows", "create another workflow", "delete a workflow that you no longer need")
 }
 
 // deleteWorkflow deletes a workflow and all its versions. It rejects the command if the workflow
