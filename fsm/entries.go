@@ -79,9 +79,14 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 // The dirtyJobs result is normally the number of unflushed jobs. wakeFlusher uses it to decide
 // whether a flush is urgent. If the unflushed data exceeds half of MaxDirtyBytes, dirtyJobs is
 // MaxDirtyJobs instead, so that a few large rows also make a flush urgent.
-func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (_ []command.Result, events *feed.Entry, dirtyJobs int, _ error) {
+func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (_ []command.Result, events *feed.Entry, dirtyJobs int, err error) {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
+	defer func() {
+		if err != nil {
+			m.stopWithError(err) // before a flush can collect the partly applied entry
+		}
+	}()
 	if e.Term < m.state.appliedTerm {
 		return nil, nil, 0, fmt.Errorf("log entry %d has term %d, but term %d was already applied: the log does not belong to this database", e.Index, e.Term, m.state.appliedTerm)
 	}

@@ -132,8 +132,9 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 	}
 	start := time.Now()
 	f := &m.flusher.reusableBatch
-	if !m.collectDirty(f, opts) {
-		return nil
+	hasChanges := m.collectDirty(f, opts)
+	if err := m.fatalError(); err != nil || !hasChanges { // an entry may have aborted while this flush waited for it
+		return err
 	}
 	load := f.rowCount + rowsPerInlineLog*m.liveStore.Tables.Jobs.FlushingWithInlineLogs()
 	m.flusher.highLoad.Store(float64(load) > busyRowsPerSecond*start.Sub(m.flusher.lastFlushAt).Seconds())
