@@ -79,10 +79,8 @@ func (a *entryApplier) applyItem(it *command.Item, r *command.Result) {
 		}
 		a.validCredential = it.Credential
 	}
-	if it.Request != nil {
-		if must(a.state.requestLog.ReplayOrReject(it, r, a.index, a.now)) {
-			return
-		}
+	if it.Request != nil && must(a.state.requestLog.ReplayOrReject(it, r, a.index, a.now)) {
+		return
 	}
 	r.Index = a.index
 	a.actor, a.namespace, a.auditClient = it.Actor, it.Namespace, it.Audit

@@ -17,7 +17,7 @@ type commandHandler struct {
 // withResult makes f the handler of the commands of type C.
 func withResult[C command.Command](f func(C, *command.Result) *job.Error) commandHandler {
 	var none C
-	return commandHandler{none.Kind(), func(c command.Command, r *command.Result) *job.Error { return f(c.(C), r) }}
+	return commandHandler{none.Kind(), func(c command.Command, r *command.Result) *job.Error { return f(c.(C), r) }} //nolint:errcheck // the kind identifies the type
 }
 
 // noResult is like withResult, for a command that only succeeds or fails.

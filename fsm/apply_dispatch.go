@@ -117,22 +117,18 @@ func (a *dispatchApplier) findStoppingRun(run *model.Run, j *model.Job) *model.R
 // log index becomes the attempt's fencing token.
 func (a *dispatchApplier) openAttempt(j *model.Job, to *command.Assignment) {
 	number := j.LatestAttemptNumber() + 1
-	kept := j.Attempts
-	if len(kept) >= job.MaxAttemptsKept {
+	if len(j.Attempts) >= job.MaxAttemptsKept {
 		j.DroppedRunTime = j.RunTimeBefore(1)
 		record.SetInlineLog(j, 0, nil)
-		kept = kept[1:]
 		j.AttemptsDropped++
 	}
-	attempts := make([]job.Attempt, len(kept), len(kept)+1)
-	copy(attempts, kept)
-	j.Attempts = append(attempts, job.Attempt{
+	j.Attempts = appendKeepingLast(j.Attempts, job.Attempt{
 		Number:       number,
 		Fence:        job.Fence(a.index),
 		Agent:        to.Agent,
 		Node:         to.Node,
 		DispatchedAt: a.now,
-	})
+	}, job.MaxAttemptsKept)
 	j.State = job.Dispatched
 	j.Fence = job.Fence(a.index)
 	j.Agent = to.Agent

@@ -171,16 +171,13 @@ func (a *operationApplier) evictEndedOperations(newest *model.Operation) {
 	if q := a.catalog.Quota(newest.Namespace); q != nil && q.Limits.ResidentBytes > 0 {
 		room = min(room, q.Limits.ResidentBytes/4)
 	}
-	ended := []*model.Operation{newest}
-	a.rows.Each(func(_ model.Key, o *model.Operation) {
-		if o.Namespace == newest.Namespace && o.State != job.OperationRunning {
-			ended = append(ended, o)
-		}
+	ended := rowsWhere(a.rows, func(o *model.Operation) bool {
+		return o.Namespace == newest.Namespace && o.State != job.OperationRunning
 	})
-	slices.SortFunc(ended[1:], func(x, y *model.Operation) int {
+	slices.SortFunc(ended, func(x, y *model.Operation) int {
 		return cmp.Or(cmp.Compare(y.FinishedAt, x.FinishedAt), cmp.Compare(y.ID, x.ID))
 	})
-	for i, o := range ended {
+	for i, o := range slices.Insert(ended, 0, newest) {
 		room -= int64(tables.OperationSize(o))
 		if i >= maxEndedOperations || i >= minEndedOperations && room < 0 {
 			a.rows.Remove(o.Key())

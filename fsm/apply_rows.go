@@ -95,5 +95,6 @@ func withoutID(ids []job.ID, id job.ID) []job.ID {
 
 // appendKeepingLast returns a new slice with the last n elements of list and x.
 func appendKeepingLast[T any](list []T, x T, n int) []T {
-	return slices.Concat(list[max(0, len(list)+1-n):], []T{x})
+	kept := list[max(0, len(list)+1-n):]
+	return append(append(make([]T, 0, len(kept)+1), kept...), x)
 }

@@ -70,8 +70,7 @@ func (a *runStore) newRun(spec *model.RunSpec, key string) *model.Run {
 }
 
 // store stores next as the new version of the workflow run old. It calls the observers first.
-// For a new run, old is nil. For a deleted run, next is
-// nil.
+// For a new run, old is nil. For a deleted run, next is nil.
 func (a *runStore) store(old, next *model.Run) {
 	run := cmp.Or(next, old)
 	for _, observe := range a.observers {

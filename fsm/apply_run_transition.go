@@ -94,6 +94,19 @@ func (a *transitionApplier) advanceRun(c *command.AdvanceRun, r *command.Result)
 		}
 	}
 	a.emitStepEvents(next, c.Events)
+	a.startWorkAndStore(old, next, c, r)
+	a.cancelJobsAndMessageRuns(next, c)
+	if !c.Transition.RunEnded {
+		a.events.emitRun(job.RunAdvanced, next, transitionEventDetail(c.Transition.ChangedSteps, next))
+		return nil
+	}
+	a.finishRun(next)
+	return nil
+}
+
+// startWorkAndStore creates the jobs and child runs of a transition, links them to their steps in next,
+// and stores next. A step whose work cannot start gets a failure in the inbox.
+func (a *transitionApplier) startWorkAndStore(old, next *model.Run, c *command.AdvanceRun, r *command.Result) {
 	r.Job, r.Dispatched = next.ID, len(c.JobsToSubmit) > 0
 	find := next.StepFinder(len(c.JobsToSubmit) + len(c.RunsToStart) + len(c.MessagesToRuns) + len(c.StepEndedMessages))
 	rejected := a.insertStepJobs(next, find, c, r)
@@ -119,13 +132,6 @@ func (a *transitionApplier) advanceRun(c *command.AdvanceRun, r *command.Result)
 	for i := range ended {
 		a.inbox.append(next.ID, &ended[i], stepEventDetail(&ended[i]))
 	}
-	a.cancelJobsAndMessageRuns(next, c)
-	if !c.Transition.RunEnded {
-		a.events.emitRun(job.RunAdvanced, next, transitionEventDetail(c.Transition.ChangedSteps, next))
-		return nil
-	}
-	a.finishRun(next)
-	return nil
 }
 
 // finishRun reports the end of a stored run and releases what the run held.

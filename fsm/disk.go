@@ -55,8 +55,6 @@ func (m *Machine) ShrinkDatabase() error {
 
 // WALBytes returns the size of the database's write-ahead log file.
 func (m *Machine) WALBytes() int64 {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	_, wal := m.liveStore.DB.FileSizes()
+	_, wal := m.databaseAndWALSizes()
 	return wal
 }

@@ -158,7 +158,7 @@ func TestFeed(t *testing.T) {
 		if got := h.machine.Feed().OldestCursor(); got != lastEventIDOfEntry(h.lastIndex-1) {
 			t.Errorf("got oldest cursor %s, want the end of the entry before the TrimFeed command", got)
 		}
-		if n := h.machine.Stats().FeedBytes; n != 0 {
+		if n := h.machine.Feed().SizeOnDisk(); n != 0 {
 			t.Errorf("got feed size %d, want 0", n)
 		}
 	})
@@ -170,19 +170,19 @@ func TestFeed(t *testing.T) {
 		}
 		fill(h, 200)
 		h.flush()
-		size := h.machine.Stats().FeedBytes
+		size := h.machine.Feed().SizeOnDisk()
 		through, ok := h.machine.FeedTrimIndex(math.MaxUint64)
 		if !ok || through == 0 || through >= h.lastIndex {
 			t.Fatalf("FeedTrimIndex = %d, %v for a feed of %d bytes, want a partial trim", through, ok, size)
 		}
 		h.mustApply(&command.TrimFeed{ThroughIndex: through})
 		h.flush()
-		if n := h.machine.Stats().FeedBytes; n > 2000 || n < 1000 {
+		if n := h.machine.Feed().SizeOnDisk(); n > 2000 || n < 1000 {
 			t.Errorf("got feed size %d after trimming, want 1000 to 2000", n)
 		}
 		var sum int64
-		if err := h.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT sum(length(doc)) FROM feed").Scan(&sum); err != nil || sum != h.machine.Stats().FeedBytes {
-			t.Errorf("got tracked feed size %d, actual size %d, error %v", h.machine.Stats().FeedBytes, sum, err)
+		if err := h.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT sum(length(doc)) FROM feed").Scan(&sum); err != nil || sum != h.machine.Feed().SizeOnDisk() {
+			t.Errorf("got tracked feed size %d, actual size %d, error %v", h.machine.Feed().SizeOnDisk(), sum, err)
 		}
 		if _, ok := h.machine.FeedTrimIndex(math.MaxUint64); ok {
 			t.Error("FeedTrimIndex requested a second trim")

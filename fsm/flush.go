@@ -113,9 +113,6 @@ func (m *Machine) WaitFlushed(ctx context.Context) error {
 	}
 }
 
-// FlushedIndex returns the index of the last log entry whose changes are visible to queries.
-func (m *Machine) FlushedIndex() uint64 { return m.flusher.flushedIndex.Load() }
-
 // Flushing reports whether a flush is writing to SQLite. It never waits.
 func (m *Machine) Flushing() bool { return m.flusher.writeInProgress.Load() }
 

@@ -50,7 +50,7 @@ func newMetrics(m *Machine, r prometheus.Registerer) *metrics {
 		gauge("orrery_fsm_feed_bytes", "Size of the stored event feed.", func() float64 { return float64(m.feed.SizeOnDisk()) }),
 		gauge("orrery_fsm_database_bytes", "Size of the SQLite database, including its write-ahead log.", func() float64 { main, wal := m.databaseAndWALSizes(); return float64(main + wal) }),
 		gauge("orrery_fsm_database_used_bytes", "Size of the database pages that hold data. The retention_size setting limits this size.", m.usedDatabaseBytes),
-		gauge("orrery_fsm_wal_bytes", "Size of the SQLite write-ahead log.", func() float64 { _, wal := m.databaseAndWALSizes(); return float64(wal) }),
+		gauge("orrery_fsm_wal_bytes", "Size of the SQLite write-ahead log.", func() float64 { return float64(m.WALBytes()) }),
 		gauge("orrery_fsm_request_cache_entries", "Responses stored for deduplication by request ID. A batch counts as one response.", func() float64 { return float64(m.RequestStats().ResultCount) }),
 		gauge("orrery_fsm_request_cache_bytes", "Size of the stored responses in the database. New request IDs are rejected when it reaches 768 MiB.", func() float64 { return float64(m.RequestStats().Bytes) }),
 		gauge("orrery_fsm_request_cache_oldest_age_seconds", "Age of the oldest stored response, relative to the last applied log entry.", func() float64 { return m.RequestStats().OldestResultAge.Duration().Seconds() }),

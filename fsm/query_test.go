@@ -384,7 +384,7 @@ func TestQueueCountersMatchRows(t *testing.T) {
 		h.reopen()
 	}
 	s := h.machine.Stats()
-	if s.Queues != 2 || s.Jobs[job.Failed] != 4 || s.AppliedIndex != h.lastIndex || s.FlushedIndex != h.lastIndex || s.DatabaseBytes == 0 || s.SchemaVersion != 1 {
+	if s.Queues != 2 || s.Jobs[job.Failed] != 4 || s.AppliedIndex != h.lastIndex || s.FlushedIndex != h.lastIndex || s.DatabaseBytes == 0 {
 		t.Errorf("stats %+v", s)
 	}
 }

@@ -12,10 +12,8 @@ type Stats struct {
 	// DirtyJobs is the number of jobs that are waiting to be flushed. DirtyBytes is the size of all
 	// unflushed data, including rows other than jobs.
 	DirtyJobs, DirtyBytes int
-	// DatabaseBytes is the size of the database file plus its write-ahead log. FeedBytes is the
-	// size of the stored events.
-	DatabaseBytes, FeedBytes int64
-	SchemaVersion            int
+	// DatabaseBytes is the size of the database file plus its write-ahead log.
+	DatabaseBytes int64
 }
 
 // Stats returns the machine's current statistics.
@@ -27,8 +25,6 @@ func (m *Machine) Stats() Stats {
 		FlushedIndex:  m.flusher.flushedIndex.Load(), // read first, so that it cannot exceed AppliedIndex
 		AppliedIndex:  m.appliedIndex.Load(),
 		DatabaseBytes: main + wal,
-		FeedBytes:     m.feed.SizeOnDisk(),
-		SchemaVersion: m.SchemaVersion(),
 	}
 	for _, q := range m.liveStore.Tables.Queues.All() {
 		if !q.Removed {

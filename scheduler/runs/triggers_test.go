@@ -176,7 +176,7 @@ func TestTriggerBacklogSurvivesARestore(t *testing.T) {
 // matches.
 func (h *harness) growFeed(size int64) {
 	h.t.Helper()
-	for target, n := h.Machine.Stats().FeedBytes+size, 0; h.Machine.Stats().FeedBytes < target; {
+	for target, n := h.Machine.Feed().SizeOnDisk()+size, 0; h.Machine.Feed().SizeOnDisk() < target; {
 		commands := make([]command.Command, 500)
 		for i := range commands {
 			n++
@@ -198,7 +198,7 @@ func (h *harness) trimFeed(waitsSeen uint64) int64 {
 	if err := h.Machine.Flush(h.t.Context()); err != nil {
 		h.t.Fatal(err)
 	}
-	return h.Machine.Stats().FeedBytes
+	return h.Machine.Feed().SizeOnDisk()
 }
 
 func TestFeedIsKeptForLaggingTriggers(t *testing.T) {
