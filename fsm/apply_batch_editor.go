@@ -38,8 +38,7 @@ func (a *batchApplier) storeEditedBatch() {
 	}
 }
 
-// setState changes the state of b and updates the table's totals. b must be a copy returned by
-// a.edit.
+// setState changes the state of b and updates the table's totals. b must be a copy returned by edit.
 func (a *batchApplier) setState(b *model.Batch, next job.BatchState) {
 	a.rows.AddToTotals(b, -1)
 	b.State = next

@@ -152,6 +152,7 @@ func TestSharesEndAsSoonAsTheLastNamespaceIsDeleted(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
 	h.mustApply(&command.SetNamespace{Name: "other"})
+	h.flush()
 	h.mustApply(&command.DeleteNamespace{Name: "other"})
 	if h.machine.memory().HasSeveralNamespaces() {
 		t.Error("the deleted namespace still counts")

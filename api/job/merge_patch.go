@@ -131,7 +131,8 @@ func equalJSON(first, second *jsonNode) bool {
 		// Two different large integers can round to the same float64, so x == y is not enough for
 		// integers. Numbers with identical text returned true above. If both numbers are integers
 		// here, their text differs, so treat them as unequal.
-		return isNumber && x == y && !(a.isInteger() && b.isInteger())
+		bothIntegers := a.isInteger() && b.isInteger()
+		return isNumber && x == y && !bothIntegers
 	}
 	if a[0] != b[0] {
 		return false
@@ -207,7 +208,8 @@ func parseJSONTree(j JSON, lists bool) *jsonNode {
 	}
 	parse = func(depth int) *jsonNode {
 		kind := d.PeekKind()
-		if depth > maxMergeDepth || kind != '{' && (kind != '[' || !lists) {
+		hasChildren := kind == '{' || kind == '[' && lists
+		if depth > maxMergeDepth || !hasChildren {
 			return &jsonNode{raw: value()}
 		}
 		n := &jsonNode{isObject: kind == '{', isArray: kind == '['}
