@@ -45,3 +45,13 @@ func (reg *agentRegistry) countMatching(f func(*agent) bool) (n int) {
 	}
 	return n
 }
+
+// serving returns the connected agents that serve a job's queue and type.
+func (reg *agentRegistry) serving(row *model.Job) (agents []*agent) {
+	for _, a := range reg.byKey {
+		if a.connected && a.namespace == row.Namespace && servesQueueAndType(&a.registration, row.Spec) {
+			agents = append(agents, a)
+		}
+	}
+	return agents
+}

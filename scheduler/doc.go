@@ -21,7 +21,7 @@
 //   - readyGroups (ready_groups.go, group.go, agent_class.go) groups pending jobs by queue, type
 //     and constraints, and links the groups to the classes of agents that serve them. Each group
 //     keeps only its first jobs in memory, in a window (internal/window).
-//   - dispatchGates (gate*.go) blocks groups during pauses, after a restore and on a full disk.
+//   - dispatchGates (gate.go) blocks groups during pauses, after a restore and on a full disk.
 //   - limiters (limiters.go, limits.go) enforces concurrency and rate limits, keeps jobs with
 //     several limits from starving (hold.go), and measures each tenant's usage for
 //     the fair queues (tenant.go, fair_queue.go).

@@ -39,27 +39,30 @@ func (s *Scheduler) DryRun(ctx context.Context, namespace string, spec *model.Sp
 }
 
 func (ex *waitExplainer) dryRun(row *model.Job, matches selectorMatchResult) (r DryRunResult) {
-	k := groupKeyOf(row)
+	agentReasons, free := ex.findAgentOrReasons(row, matches)
+	if r.Reasons = append(ex.explainNewGroup(groupKeyOf(row)), agentReasons...); len(r.Reasons) == 0 && free != nil {
+		r.Agent, r.PlacementReason = free.id, ex.explainPlacement(row, free)
+	}
+	return r
+}
+
+// explainNewGroup returns the gates, limits and tenants that a job would wait for if it is not in memory.
+func (ex *waitExplainer) explainNewGroup(k groupKey) []WaitReason {
 	// Gates check groups, not jobs, so create a temporary empty group to stand in for the job. An
 	// empty group sorts after all pending jobs, which is where a new job would be.
 	g := &readyGroup{key: k, jobWindow: window.Window{HoldsAllJobs: true}, constraints: ex.limiters.retainConstraints(k)}
 	if g.constraints != nil {
 		defer ex.limiters.unrefConstraints(g.constraints)
 	}
-	r.Reasons = ex.explainGates(g)
+	reasons := ex.explainGates(g)
 	for _, c := range ex.readyGroups.classesByKey {
 		queueLink := c.fairQueueLinks[k.queue]
 		if queueLink == nil || !c.servesGroup(k) {
 			continue
 		}
 		if fairnessReasons := ex.readyGroups.explainFairness(g, queueLink.fairQueue); len(fairnessReasons) > 0 {
-			r.Reasons = append(r.Reasons, fairnessReasons...)
-			break
+			return append(reasons, fairnessReasons...)
 		}
 	}
-	agentReasons, free := ex.findAgentOrReasons(row, matches)
-	if r.Reasons = append(r.Reasons, agentReasons...); len(r.Reasons) == 0 && free != nil {
-		r.Agent, r.PlacementReason = free.id, ex.explainPlacement(row, free)
-	}
-	return r
+	return reasons
 }

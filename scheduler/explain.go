@@ -134,30 +134,16 @@ func (t *leaderTerm) explainActiveJob(id job.ID) []WaitReason {
 // waitExplainer describes why a job is waiting. It queries the same components that the matcher
 // uses. Callers must hold the term's mutex.
 type waitExplainer struct {
-	store          interface{ Agents() []*model.Agent }
-	clock          termClock
-	agents         *agentRegistry
-	attempts       *attemptTable
-	readyGroups    *readyGroups
-	limiters       *limiters
-	placement      *placement
-	credits        *creditTracker
-	rejectBackoffs *rejectBackoffs
+	*dispatchMatcher
+	store    stateMachine
+	agents   *agentRegistry
+	attempts *attemptTable
 }
 
 func (ex *waitExplainer) explainPendingJob(row *model.Job, matches selectorMatchResult) []WaitReason {
 	var reasons []WaitReason
 	k := groupKeyOf(row)
-	if ex.readyGroups.groups[k] == nil && ex.readyGroups.memoryBudget.mayBeSpilled(k) {
-		g := ex.readyGroups.getOrAddGroup(k) // the gates check groups, not single jobs, so create a temporary group for this job
-		reasons = ex.explainGates(g)
-		if k.constraintKey != "" {
-			reasons = append(reasons, WaitReason{Kind: FairnessWait, Text: "queue " + nameWithoutNamespace(k.queue) + " has more distinct selectors and keys than fit in the leader's memory, so its jobs are loaded and dispatched in rotation"})
-		}
-		if !g.refilling {
-			ex.readyGroups.removeGroup(g)
-		}
-	} else if g := ex.readyGroups.groups[k]; g != nil {
+	if g := ex.readyGroups.groups[k]; g != nil {
 		reasons = ex.explainGates(g)
 		for _, l := range g.classLinks {
 			if l.lane == nil {
@@ -168,30 +154,45 @@ func (ex *waitExplainer) explainPendingJob(row *model.Job, matches selectorMatch
 				break
 			}
 		}
+	} else if ex.readyGroups.memoryBudget.mayBeSpilled(k) {
+		reasons = ex.explainNewGroup(k)
+		if k.constraintKey != "" {
+			reasons = append(reasons, WaitReason{Kind: FairnessWait, Text: "queue " + row.Queue + " has more distinct selectors and keys than fit in the leader's memory, so its jobs are loaded and dispatched in rotation"})
+		}
 	}
 	agentReasons, _ := ex.findAgentOrReasons(row, matches)
 	return append(reasons, agentReasons...)
 }
 
-// explainGates returns a reason for each gate that blocks a group.
+// explainGates returns a reason for each gate that blocks a group, and for the first limit that does.
 func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
-	for _, x := range ex.readyGroups.gates {
-		if b := x.blockerFor(g); b != nil {
-			reasons = append(reasons, ex.explainBlocker(b))
+	addPause := func(kind WaitReasonKind, subject, key string, p *job.Pause) {
+		reasons = append(reasons, WaitReason{Kind: kind, Key: key, Text: subject + " has been paused" + describePause(p), Until: p.Until})
+	}
+	if ex.gates.diskCritical {
+		reasons = append(reasons, WaitReason{Kind: DiskCritical, Text: "no jobs are dispatched while the cluster is critically low on disk space; add space, cancel and delete runs, or delete jobs"})
+	}
+	if q, err := ex.store.Queue(g.key.queue); err == nil && q.Paused {
+		addPause(QueuePaused, "queue "+q.Name, "", &job.Pause{At: q.PausedAt, By: q.PausedBy, Until: q.PausedUntil, Reason: q.Reason})
+	}
+	if t := ex.store.Type(g.key.typeKey()); t != nil && t.Paused {
+		addPause(TypePaused, "type "+t.Name, "", &job.Pause{At: t.PausedAt, By: t.PausedBy, Until: t.PausedUntil, Reason: t.PauseReason})
+	}
+	if l := ex.gates.pausedLimit(g.constraints); l != nil {
+		addPause(KeyPaused, "limit "+l.Key, l.Key, l.Paused)
+	}
+	if until := ex.gates.restoreHoldEnd; until != 0 {
+		reasons = append(reasons, WaitReason{Kind: RestoreHold, Until: until, Text: "dispatch is on hold until " + until.String() + ", because agents may still be running attempts from before the restore or recovery"})
+	}
+	if b := ex.limiters.blockerFor(g); b != nil {
+		switch l := b.limiter.(type) {
+		case *semaphore:
+			reasons = append(reasons, ex.explainSemaphore(l))
+		case *rateLimiter:
+			reasons = append(reasons, ex.explainRateLimit(l))
 		}
 	}
 	return reasons
-}
-
-func (ex *waitExplainer) explainBlocker(b *dispatchBlocker) WaitReason {
-	switch l := b.limiter.(type) {
-	case *semaphore:
-		return ex.explainSemaphore(l)
-	case *rateLimiter:
-		return ex.explainRateLimit(l)
-	default:
-		return b.explain()
-	}
 }
 
 // explainSemaphore describes a concurrency limit that has been reached, and lists the jobs that
@@ -248,8 +249,7 @@ func (ex *waitExplainer) explainRateLimit(l *rateLimiter) WaitReason {
 		text += " (" + l.declaredRate.String() + ")"
 	}
 	if first := l.blockedGroups.nextLink(); first != nil {
-		in := time.Duration(max(0, l.claimOf(first.group.constraints).earliestStartFor(first.group)-ex.limiters.rateClockMicros())) * time.Microsecond
-		text += fmt.Sprintf("; the next job can start in %s", job.DurationOf(in))
+		text += fmt.Sprintf("; the next job can start in %s", job.DurationOf(l.waitFor(first.group)))
 	}
 	return WaitReason{Kind: RateLimited, Text: text, Key: name}
 }
@@ -316,12 +316,7 @@ func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatc
 	if matches.parseErr != nil {
 		return []WaitReason{{Kind: InvalidSelector, Text: "no agent can run the job because its selector (requires) " + matches.parseErr.Error()}}, nil
 	}
-	var candidates []*agent
-	for _, a := range ex.agents.byKey {
-		if a.connected && a.registration.Namespace == row.Namespace && servesQueueAndType(&a.registration, row.Spec) {
-			candidates = append(candidates, a)
-		}
-	}
+	candidates := ex.agents.serving(row)
 	holder := ex.placement.stickyAgentID(row)
 	if len(candidates) > 0 && row.Requires != "" {
 		if fits, evaluated := matches.matchedByAgentID[holder]; evaluated && !fits {
@@ -413,7 +408,10 @@ func describePause(p *job.Pause) string {
 	if p.By != "" {
 		text += " by " + p.By
 	}
-	return text + formatUntilSuffix(p.Until) + reasonSuffix(p.Reason)
+	if p.Until != 0 {
+		text += " until " + p.Until.String()
+	}
+	return text + reasonSuffix(p.Reason)
 }
 
 func reasonSuffix(text string) string {
@@ -482,10 +480,8 @@ func (t *leaderTerm) matchSelectorForExplain(ctx context.Context, row *model.Job
 	}
 	var candidates []selector.AgentAttributes
 	t.mu.Lock()
-	for _, a := range t.agents.byKey {
-		if a.connected && a.registration.Namespace == row.Namespace && servesQueueAndType(&a.registration, row.Spec) {
-			candidates = append(candidates, selector.AgentAttributes{Agent: new(a.registration), Gauges: a.gauges})
-		}
+	for _, a := range t.agents.serving(row) {
+		candidates = append(candidates, selector.AgentAttributes{Agent: new(a.registration), Gauges: a.gauges})
 	}
 	t.mu.Unlock()
 	selected, err := s.Select(ctx, candidates)

@@ -25,8 +25,6 @@ func (*fakeStore) Type(model.Key) *model.Type         { return nil }
 func (*fakeStore) Now() job.Time                      { return 0 }
 func (*fakeStore) LastEntryTime() job.Time            { return 0 }
 
-func (*fakeStore) Queue(model.Key) (record.QueueInfo, error) { return record.QueueInfo{}, nil }
-
 func (*fakeStore) Job(context.Context, job.ID) (*model.Job, error) { return nil, job.ErrJobNotFound }
 
 // testAttempt returns an attempt of job 1 on a new agent.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -68,7 +67,7 @@ func (li *limiters) collectKeyUsage(namespace, prefix string, prefetched map[*te
 			}
 			addWaitingJobsToUsage(u, &l.blockedGroups)
 			if first := l.blockedGroups.nextLink(); first != nil {
-				u.StartsIn = job.DurationOf(time.Duration(max(0, l.claimOf(first.group.constraints).earliestStartFor(first.group)-li.rateClockMicros())) * time.Microsecond)
+				u.StartsIn = job.DurationOf(l.waitFor(first.group))
 			}
 		}
 	}

@@ -113,27 +113,23 @@ func (c *rateClaim) burstSlackMicros() int64 {
 	return max(0, model.EffectiveBurst(c.effectiveRate())-c.unitsPerJob) * c.intervalMicros()
 }
 
+// claimOf returns the claim of c on this rate limiter, which must exist.
 func (l *rateLimiter) claimOf(c *dispatchConstraints) *rateClaim {
-	i := slices.IndexFunc(c.rateClaims, func(claim rateClaim) bool { return claim.rateLimiter == l })
-	if i < 0 {
-		return nil
-	}
-	return &c.rateClaims[i]
+	return &c.rateClaims[slices.IndexFunc(c.rateClaims, func(claim rateClaim) bool { return claim.rateLimiter == l })]
 }
 
-func (l *rateLimiter) hasCapacity(g *readyGroup) bool {
-	c := l.claimOf(g.constraints)
-	return c == nil || c.earliestStartFor(g) <= l.limiters.rateClockMicros()
+// waitFor returns the time until the rate allows g's next job to start.
+func (l *rateLimiter) waitFor(g *readyGroup) time.Duration {
+	return time.Duration(max(0, l.claimOf(g.constraints).earliestStartFor(g)-l.limiters.rateClockMicros())) * time.Microsecond
 }
+
+func (l *rateLimiter) hasCapacity(g *readyGroup) bool { return l.waitFor(g) == 0 }
 
 func (l *rateLimiter) armWakeup(g *readyGroup) {
-	if c := l.claimOf(g.constraints); c != nil {
-		in := time.Duration(max(0, c.earliestStartFor(g)-l.limiters.rateClockMicros())) * time.Microsecond
-		l.limiters.timers.Set(&l.wakeupTimer, l.limiters.clock.now()+in)
-	}
+	l.limiters.timers.Set(&l.wakeupTimer, l.waitFor(g)+l.limiters.clock.now())
 }
 
-// blockerFor implements dispatchGate. It checks the group's limits in order. A limit blocks the
+// blockerFor checks the group's limits in order. A limit blocks the
 // group if the limit is full, or if an earlier group is already waiting for that limit.
 func (li *limiters) blockerFor(g *readyGroup) *dispatchBlocker {
 	s := g.constraints

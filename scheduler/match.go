@@ -3,11 +3,13 @@ package scheduler
 import (
 	"log/slog"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // dispatchMatcher assigns ready jobs to agents. The matcher only makes the decisions and reserves
@@ -42,7 +44,6 @@ type matcherConfig struct {
 type matcherStore interface {
 	rateStore
 	stickyStore
-	pauseStore
 }
 
 // newMatcher creates a matcher and its components.
@@ -50,7 +51,8 @@ func newMatcher(cfg matcherConfig) *dispatchMatcher {
 	mt := &dispatchMatcher{clock: cfg.clock, dispatchWakeup: newWakeChannel()}
 	mt.limiters = newLimiters(&cfg, mt.dispatchWakeup)
 	mt.readyGroups = newReadyGroups(&cfg, mt.limiters, mt.dispatchWakeup)
-	mt.gates = newDispatchGates(mt.readyGroups, cfg.store)
+	mt.gates = &dispatchGates{pausedQueues: make(map[model.Key]bool), pausedTypes: make(map[model.Key]bool), readyGroups: mt.readyGroups}
+	mt.readyGroups.gates = mt.gates
 	mt.credits = &creditTracker{
 		avgJobDurations: make(avgDurationsByJobType), maxInflightBytes: cfg.maxInflightBytes, maxPrefetch: cfg.maxPrefetch,
 		clock: cfg.clock, timers: cfg.timers, readyGroups: mt.readyGroups, log: cfg.log, breakerTripCounters: cfg.breakerTripCounters, dispatchWakeup: mt.dispatchWakeup,

@@ -161,8 +161,8 @@ func TestMatchRemovesUnusedGroups(t *testing.T) {
 	m.placement.disableAgent(a)
 	m.gates.setQueuePaused("mail", true)
 	m.gates.setQueuePaused("mail", false)
-	if len(m.readyGroups.groups) != 0 || len(m.readyGroups.classesByKey) != 0 || len(m.gates.queuePauseGate) != 0 {
-		t.Errorf("%d groups, %d classes and %d pauses remain, want none", len(m.readyGroups.groups), len(m.readyGroups.classesByKey), len(m.gates.queuePauseGate))
+	if len(m.readyGroups.groups) != 0 || len(m.readyGroups.classesByKey) != 0 || len(m.gates.pausedQueues) != 0 {
+		t.Errorf("%d groups, %d classes and %d pauses remain, want none", len(m.readyGroups.groups), len(m.readyGroups.classesByKey), len(m.gates.pausedQueues))
 	}
 }
 

@@ -30,9 +30,8 @@ type readyGroups struct {
 	deferredRemovals []*readyGroup
 	windowUsage      *window.SharedUsage
 	memoryBudget     groupMemoryBudget
-	// gates are checked in order before each dispatch.
-	gates []dispatchGate
 
+	gates                        *dispatchGates
 	limiters                     *limiters
 	placement                    poolFinder
 	feedCursor                   *feedCursor
@@ -51,7 +50,7 @@ type poolFinder interface {
 func newReadyGroups(cfg *matcherConfig, lim *limiters, dispatchKick chan struct{}) *readyGroups {
 	return &readyGroups{
 		groups: make(map[groupKey]*readyGroup), byRequirement: make(map[agentRequirement][]*readyGroup), classesByKey: make(map[string]*agentClass),
-		windowUsage: new(window.SharedUsage), memoryBudget: newGroupBudget(cfg.maxGroupBytes), gates: []dispatchGate{lim},
+		windowUsage: new(window.SharedUsage), memoryBudget: newGroupBudget(cfg.maxGroupBytes),
 		limiters: lim, feedCursor: cfg.feedCursor, dispatchWakeup: dispatchKick, refillWakeup: newWakeChannel(),
 	}
 }

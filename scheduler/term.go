@@ -109,10 +109,7 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 		mu: &t.mu, store: store, clock: t.clock, log: t.log, refillCounter: s.metrics.windowRefills,
 		readyGroups: m.readyGroups, placement: m.placement, attempts: t.attempts,
 	}
-	t.waitExplainer = waitExplainer{
-		store: store, clock: t.clock, agents: t.agents, attempts: t.attempts,
-		readyGroups: m.readyGroups, limiters: m.limiters, placement: m.placement, credits: m.credits, rejectBackoffs: m.rejectBackoffs,
-	}
+	t.waitExplainer = waitExplainer{dispatchMatcher: m, store: store, agents: t.agents, attempts: t.attempts}
 	return t
 }
 
@@ -185,15 +182,12 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 	t.attempts.foreignRestoreIndex = m.Settings().ForeignRestoreIndex
 	t.reportProposer.restoreIndex = m.Settings().RestoreIndex
 	if t.scheduler.cfg.DiskCritical != nil {
-		t.gates.installDiskGate()
-		t.pollDiskSpace(t.clock.now())
+		t.pollDiskSpace()
 	}
 	t.limiters.initRateClock(max(m.LastEntryTime(), m.Now()))
 	t.loadLimits()
 	for _, q := range m.Queues() {
-		if q.Paused {
-			t.gates.setQueuePaused(q.Key(), true)
-		}
+		t.gates.setQueuePaused(q.Key(), q.Paused)
 	}
 	for _, row := range m.Types() {
 		t.gates.setTypePaused(row.Key(), row.Paused)

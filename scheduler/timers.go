@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 )
 
 // timerLoop handles the term's timers as they expire.
@@ -31,6 +33,11 @@ func (t *leaderTerm) timerLoop(ctx context.Context) error {
 	}
 }
 
+// after calls f with the mutex held, once d has passed.
+func (t *leaderTerm) after(d time.Duration, f func()) {
+	t.timers.Set(&timerq.Timer{Owner: f}, t.clock.now()+d)
+}
+
 // handleTimer handles an expired timer according to the type of its owner.
 func (t *leaderTerm) handleTimer(owner any, now time.Duration, fx *deferredEffects) {
 	switch o := owner.(type) {
@@ -46,10 +53,8 @@ func (t *leaderTerm) handleTimer(owner any, now time.Duration, fx *deferredEffec
 		t.limiters.queueRecheck(&o.dispatchBlocker)
 	case *rejectBackoff:
 		t.rejectBackoffs.handleTimer(o, now)
-	case *restoreGate:
-		t.gates.endRestoreHold()
-	case *diskGate:
-		t.pollDiskSpace(now)
+	case func():
+		o()
 	default:
 		panic(fmt.Sprintf("scheduler: unexpected timer owner of type %T", owner))
 	}

@@ -1,0 +1,62 @@
+package scheduler
+
+// dispatchBlocker holds the groups that wait for one limit, or for dispatchGates.
+type dispatchBlocker struct {
+	blockedGroups fairQueue
+	// limiter is set if the blocker is a concurrency or rate limit. When the limit has capacity
+	// again, the blocked groups are released one at a time.
+	//
+	// recheckQueued is true while the blocker is in the list limiters.limitsToRecheck.
+	limiter       limiter
+	recheckQueued bool
+	// holds lists the groups that have a hold on units of the limit, oldest first.
+	holds []*readyGroup
+}
+
+// passGatesOrBlock reports whether the group's next job may be dispatched. If a gate refuses, the
+// group is marked as blocked. The gates are not asked about the group again until it is unblocked.
+//
+// A group that is due for a hold passes while none of its agents is free. It then places the hold
+// only when its turn for a slot comes, and does not keep units idle until then.
+func (rg *readyGroups) passGatesOrBlock(g *readyGroup) bool {
+	b := g.blockedBy
+	if b == nil {
+		if b = rg.blockerFor(g); b == nil {
+			g.awaitsSlotWithHold = g.holdSeq != 0
+			return true
+		}
+		rg.limiters.releaseIfOvertaken(g, b)
+		if g.needsHold(b) {
+			if g.bestAgent() == nil {
+				return true
+			}
+			rg.limiters.placeHold(g)
+		}
+		if g.holdSeq != 0 && g.isOneOfSeveralRates(b) {
+			rg.limiters.planStart(g)
+		}
+		g.blockedBy = b
+	}
+	b.blockedGroups.push(&g.blockerWaitLink, g.tenantAt(b), g.firstJob(), rg.limiters.clock.now())
+	if b.limiter != nil {
+		b.limiter.armWakeup(b.blockedGroups.nextLink().group)
+		rg.limiters.queueWhenFullCheck(g)
+	}
+	if _, ok := b.limiter.(*semaphore); ok {
+		rg.limiters.queueRecheck(b) // the group may now be first in line, or be behind a stalled group
+	}
+	return false
+}
+
+// blockerFor returns the first reason why a gate or a limit blocks the group, or nil.
+func (rg *readyGroups) blockerFor(g *readyGroup) *dispatchBlocker {
+	if rg.gates.blocks(g) {
+		return &rg.gates.blocker
+	}
+	return rg.limiters.blockerFor(g)
+}
+
+// hasGroupBefore reports whether another group is ahead of g in the line for this limit.
+func (b *dispatchBlocker) hasGroupBefore(g *readyGroup) bool {
+	return len(b.blockedGroups.lanes) > 0 && b.blockedGroups.hasGroupBefore(g, g.tenantAt(b))
+}
