@@ -92,7 +92,7 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 		return n
 	})
 	if reg != nil {
-		reg.MustRegister(newQueueMetrics(s), newTypeDepthCollector(s))
+		reg.MustRegister(newQueueMetrics(s))
 	}
 	return m
 }

@@ -1,15 +1,18 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // These constants limit the cost of finding each queue's oldest pending job. The database is
@@ -21,18 +24,14 @@ const (
 	oldestJobAgeQueryTimeout    = 2 * time.Second
 )
 
-// queueMetrics collects two values for each queue: the number of unfinished jobs, and the age of
-// the oldest pending job. The queues with the most jobs have their own series, up to
-// MaxMetricLabels queues. The other queues are summed into one overflow series.
-//
-// A queue that has its own series loses it only to a queue with at least twice as many jobs. This
-// keeps queues of similar size from swapping places on every scrape.
+// queueMetrics collects the number of unfinished jobs by queue and by type, and the age of each queue's
+// oldest pending job.
 type queueMetrics struct {
-	scheduler                                            *Scheduler
-	jobCountDesc, oldestAgeDesc, unlabeledQueueCountDesc *prometheus.Desc
+	scheduler     *Scheduler
+	oldestAgeDesc *prometheus.Desc
 
-	mu            sync.Mutex
-	labeledQueues labeledKeySet
+	mu              sync.Mutex
+	byQueue, byType jobCountSeries
 	// oldestReadyAt records when each queue's oldest pending job became ready. It covers only the
 	// queues that have their own series. The times were read at agesRefreshedAt.
 	oldestReadyAt   map[model.Key]job.Time
@@ -42,19 +41,17 @@ type queueMetrics struct {
 func newQueueMetrics(s *Scheduler) *queueMetrics {
 	return &queueMetrics{
 		scheduler: s,
-		jobCountDesc: prometheus.NewDesc("orrery_scheduler_queue_jobs", "Number of unfinished jobs, by queue and state. The largest queues have their own series, "+
-			"up to --metrics-label-limit. The others are summed as _other.", []string{"queue", "state"}, nil),
+		byQueue:   newJobCountSeries("queue"), byType: newJobCountSeries("type"),
 		oldestAgeDesc: prometheus.NewDesc("orrery_scheduler_queue_oldest_waiting_seconds", "Wait time of the oldest pending job in each queue that has its own series, or 0 if no job is pending. "+
 			"Updated at most every 10 seconds. Only about the first 20 combinations of type and priority in a queue are examined.", []string{"queue"}, nil),
-		unlabeledQueueCountDesc: prometheus.NewDesc("orrery_scheduler_queues_aggregated", "Number of queues that are summed as _other instead of having their own series.", nil, nil),
 	}
 }
 
 // Describe implements prometheus.Collector.
 func (q *queueMetrics) Describe(c chan<- *prometheus.Desc) {
-	c <- q.jobCountDesc
-	c <- q.oldestAgeDesc
-	c <- q.unlabeledQueueCountDesc
+	for _, d := range []*prometheus.Desc{q.oldestAgeDesc, q.byQueue.jobs, q.byQueue.aggregated, q.byType.jobs, q.byType.aggregated} {
+		c <- d
+	}
 }
 
 // Collect implements prometheus.Collector.
@@ -64,36 +61,20 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	named, others := q.labeledQueues.selectBusiest(q.scheduler.machine.Queues(), q.scheduler.cfg.MaxMetricLabels)
+	machine, limit := q.scheduler.machine, q.scheduler.cfg.MaxMetricLabels
+	q.byType.collect(c, machine.JobCountsByType(), limit)
+	named := q.byQueue.collect(c, machine.Queues(), limit)
 	now := time.Now()
-	if q.agesRefreshedAt.IsZero() || now.Sub(q.agesRefreshedAt) >= oldestJobAgeRefreshInterval {
+	if now.Sub(q.agesRefreshedAt) >= oldestJobAgeRefreshInterval {
 		q.refreshOldestJobAges(named, now)
 	}
-	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
-		c <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
-	}
-	var rest record.QueueInfo
-	for i := range others {
-		for s := job.Scheduled; s <= job.Running; s++ {
-			rest.CountsByState[s] += others[i].CountsByState[s]
-		}
-	}
-	gauge(q.unlabeledQueueCountDesc, float64(len(others)))
-	rest.Name = overflowMetricLabel
-	if len(others) > 0 {
-		named = append(named, rest)
-	}
-	for i := range named {
-		info := &named[i]
-		for s := job.Scheduled; s <= job.Running; s++ {
-			gauge(q.jobCountDesc, float64(info.CountsByState[s]), string(info.Key()), s.String())
-		}
+	for _, info := range named {
 		if since, ok := q.oldestReadyAt[info.Key()]; ok {
 			age := 0.0
 			if since > 0 && info.CountsByState[job.Pending] > 0 {
-				age = max(0, q.scheduler.machine.Now().Sub(since).Duration().Seconds())
+				age = max(0, machine.Now().Sub(since).Duration().Seconds())
 			}
-			gauge(q.oldestAgeDesc, age, string(info.Key()))
+			c <- prometheus.MustNewConstMetric(q.oldestAgeDesc, prometheus.GaugeValue, age, string(info.Key()))
 		}
 	}
 }
@@ -116,4 +97,59 @@ func (q *queueMetrics) refreshOldestJobAges(named []record.QueueInfo, now time.T
 		}
 		q.oldestReadyAt[named[i].Key()] = since
 	}
+}
+
+// jobCountSeries reports the number of unfinished jobs of each queue, or of each job type. Those with
+// the most jobs have their own series, and the others are summed into one.
+type jobCountSeries struct {
+	jobs, aggregated *prometheus.Desc
+	// labeled holds the keys that had their own series in the previous scrape.
+	labeled map[model.Key]bool
+}
+
+func newJobCountSeries(label string) jobCountSeries {
+	return jobCountSeries{
+		jobs: prometheus.NewDesc("orrery_scheduler_"+label+"_jobs", "Number of unfinished jobs, by "+label+" and state. Those with the most jobs have their own series, "+
+			"up to --metrics-label-limit. The others are summed as _other.", []string{label, "state"}, nil),
+		aggregated: prometheus.NewDesc("orrery_scheduler_"+label+"s_aggregated", "Number of "+label+"s that are summed as _other instead of having their own series.", nil, nil),
+	}
+}
+
+// weight ranks an entry. It loses its series only to one with more than twice as many jobs, so that
+// entries of similar size do not swap places on every scrape.
+func (m *jobCountSeries) weight(x *record.QueueInfo) (n int64) {
+	for s := job.Scheduled; s <= job.Running; s++ {
+		n += 2 * x.CountsByState[s]
+	}
+	if m.labeled[x.Key()] {
+		return 2*n + 1
+	}
+	return n
+}
+
+// collect reports the entries, and returns those that have their own series.
+func (m *jobCountSeries) collect(c chan<- prometheus.Metric, all []record.QueueInfo, limit int) (named []record.QueueInfo) {
+	report := func(x *record.QueueInfo) {
+		for s := job.Scheduled; s <= job.Running; s++ {
+			c <- prometheus.MustNewConstMetric(m.jobs, prometheus.GaugeValue, float64(x.CountsByState[s]), string(x.Key()), s.String())
+		}
+	}
+	slices.SortFunc(all, func(a, b record.QueueInfo) int { return cmp.Compare(m.weight(&b), m.weight(&a)) })
+	m.labeled = make(map[model.Key]bool)
+	rest := record.QueueInfo{Queue: model.Queue{Name: overflowMetricLabel}}
+	for _, x := range all {
+		if len(named) < limit && x.Key() != overflowMetricLabel {
+			named, m.labeled[x.Key()] = append(named, x), true
+			report(&x)
+			continue
+		}
+		for s, n := range x.CountsByState {
+			rest.CountsByState[s] += n
+		}
+	}
+	if len(named) < len(all) {
+		report(&rest)
+	}
+	c <- prometheus.MustNewConstMetric(m.aggregated, prometheus.GaugeValue, float64(len(all)-len(named)))
+	return named
 }

@@ -177,18 +177,9 @@ func TestMetrics_types(t *testing.T) {
 		scrapeMetrics(t, reg).assertValues(t, metricValues{
 			"type_attempts_total completed a": 1, "type_attempts_total failed a": 20, "type_attempts_total failed b": 1, "type_attempts_total failed _other": 1,
 			"type_attempts_total failed c": -1, "type_failures_total disk b": 1, "type_failures_total disk _other": 1, "type_failures_total kind9 a": 1,
-			"type_failures_total kind10 a": -1, "type_failures_total _other a": 10, "types_labeled": 2,
+			"type_failures_total kind10 a": -1, "type_failures_total _other a": 10,
 			"attempt_duration_seconds a": 21, "attempt_duration_seconds _other": 1,
 		})
-		h.advanceClock(typeSeriesIdleTimeout / 2)
-		end("a", job.OutcomeCompleted, "")
-		scrapeMetrics(t, reg)
-		h.advanceClock(typeSeriesIdleTimeout / 2)
-		scrapeMetrics(t, reg) // this scrape evicts the idle series, but may still report them
-		scrapeMetrics(t, reg).assertValues(t, metricValues{"types_labeled": 1, "type_attempts_total failed b": -1, "type_failures_total disk b": -1, "attempt_duration_seconds b": -1})
-		end("c", job.OutcomeFailed, "disk")
-		h.advanceClock(typeSeriesIdleTimeout)
-		scrapeMetrics(t, reg).assertValues(t, metricValues{"types_labeled": 2, "type_attempts_total failed c": 1, "type_attempts_total completed a": 2})
 	})
 }
 
@@ -237,18 +228,5 @@ func BenchmarkObserveAttempt(b *testing.B) {
 				i++
 			}
 		})
-	}
-}
-
-func TestQueueSeriesAreSharedBetweenNamespaces(t *testing.T) {
-	t.Parallel()
-	all := make([]record.QueueInfo, 20)
-	for i := range all {
-		all[i].Namespace, all[i].Name, all[i].CountsByState[job.Pending] = "noisy", fmt.Sprint(i), int64(i+1)
-	}
-	all[0].Namespace = "quiet"
-	named, _ := new(labeledKeySet).selectBusiest(all, 3)
-	if len(named) != 3 || named[0].Name != "19" || named[1].Namespace != "quiet" || named[2].Name != "18" {
-		t.Errorf("got %+v", named)
 	}
 }

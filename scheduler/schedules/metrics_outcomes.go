@@ -2,10 +2,12 @@ package schedules
 
 import (
 	"cmp"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // defaultMaxMetricLabels is the default of Config.MaxMetricLabels.
@@ -45,11 +47,11 @@ func (c *outcomeCollector) Describe(out chan<- *prometheus.Desc) {
 func (c *outcomeCollector) Collect(out chan<- prometheus.Metric) {
 	var rows []*model.Schedule
 	if c.service.activeTerm.Load() != nil {
-		rows = c.service.machine.Schedules()
+		rows = slices.DeleteFunc(c.service.machine.Schedules(), func(s *model.Schedule) bool { return !s.Active() })
 	}
-	rows, omitted := selectLabeled(rows, c.limit)
-	out <- prometheus.MustNewConstMetric(c.omitted, prometheus.GaugeValue, float64(omitted))
-	for _, s := range rows {
+	labeled := min(len(rows), max(0, c.limit))
+	out <- prometheus.MustNewConstMetric(c.omitted, prometheus.GaugeValue, float64(len(rows)-labeled))
+	for _, s := range rows[:labeled] {
 		o, namespace := s.OutcomesOrZero(), cmp.Or(s.Namespace, job.DefaultNamespace)
 		var lastSuccess, duration float64
 		if o.LastSuccess != nil {
@@ -62,28 +64,4 @@ func (c *outcomeCollector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(c.lastSuccess, prometheus.GaugeValue, lastSuccess, namespace, s.Name)
 		out <- prometheus.MustNewConstMetric(c.duration, prometheus.GaugeValue, duration, namespace, s.Name)
 	}
-}
-
-// selectLabeled selects up to limit active schedules, and counts the other active ones. It takes one
-// schedule from each namespace in turn, so that no namespace can crowd out another.
-func selectLabeled(rows []*model.Schedule, limit int) (selected []*model.Schedule, omitted int) {
-	var rounds [][]*model.Schedule // rounds[i] holds the schedule at index i of each namespace
-	seen, active := make(map[string]int), 0
-	for _, s := range rows {
-		if !s.Active() {
-			continue
-		}
-		active++
-		if i := seen[s.Namespace]; i < limit {
-			if i == len(rounds) {
-				rounds = append(rounds, nil)
-			}
-			rounds[i] = append(rounds[i], s)
-			seen[s.Namespace]++
-		}
-	}
-	for _, round := range rounds {
-		selected = append(selected, round[:min(len(round), limit-len(selected))]...)
-	}
-	return selected, active - len(selected)
 }
