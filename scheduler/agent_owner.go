@@ -16,7 +16,8 @@ func (t *leaderTerm) checkAgentOwner(env *wire.Envelope) *wire.Error {
 		return nil // the session was checked when it was opened
 	}
 	row, _ := t.scheduler.machine.Agent(key)
-	if a != nil && a.registration.Session != "" && (a.connected || len(a.attempts) > 0) {
+	inUse := a != nil && (a.connected || len(a.attempts) > 0)
+	if inUse && a.registration.Session != "" {
 		row = &a.registration // it may not be committed yet
 	}
 	if err := access.CheckAgentID(env.Identity, key, row, t.scheduler.machine.Enrollment(key)); err != nil {
@@ -27,11 +28,7 @@ func (t *leaderTerm) checkAgentOwner(env *wire.Envelope) *wire.Error {
 
 // rejectEnvelope discards an envelope and closes its session.
 func (t *leaderTerm) rejectEnvelope(env *wire.Envelope, err *wire.Error, fx *deferredEffects) {
-	for i := range env.Messages {
-		if res := env.Messages[i].Result; res != nil {
-			t.resultBacklogBytes.Add(-wireResultBytes(res))
-		}
-	}
+	t.resultBacklogBytes.Add(-envelopeResultBytes(env))
 	if env.CloseSessionError == nil {
 		fx.closeSession(*env, err)
 	}

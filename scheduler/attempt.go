@@ -151,7 +151,8 @@ type attemptDeadlines struct {
 // hasStarted reports whether there is evidence that the handler has started, such as progress or
 // log lines.
 func (att *attempt) hasStarted() bool {
-	return att.phase == phaseRunning || att.startedAt != 0 || att.progressRecordedAt != 0 || att.pendingProgress != nil || att.acceptedLogSeq > 0
+	hasReported := att.progressRecordedAt != 0 || att.acceptedLogSeq > 0
+	return att.phase == phaseRunning || att.startedAt != 0 || hasReported
 }
 
 // removeAttempt removes an attempt whose outcome is committed. It is safe to call more than once.
@@ -250,8 +251,10 @@ func (t *leaderTerm) resendDispatch(att *attempt, fx *deferredEffects) {
 			return // try again when the acknowledgment deadline passes
 		}
 		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
-			a := att.agent
-			if att.phase == phaseLostInTransit && att.overdueReason == "" && a.welcomeSent && a.sessionID == session && row.Fence == att.fence && row.State.Active() {
+			stillLost := att.phase == phaseLostInTransit && att.overdueReason == ""
+			sameSession := att.agent.welcomeSent && att.agent.sessionID == session
+			stillCurrent := row.Fence == att.fence && row.State.Active()
+			if stillLost && sameSession && stillCurrent {
 				att.dispatchResent = true
 				t.sendDispatch(att, row, t.clock.now(), fx)
 			}
@@ -315,6 +318,8 @@ func (t *leaderTerm) sendDropOrder(att *attempt, reason string, fx *deferredEffe
 // proposeFinish proposes the attempt's outcome. If onDone is not nil, it is called once the state
 // machine has accepted or rejected the command. It is not called if the proposal itself fails.
 func (t *leaderTerm) proposeFinish(att *attempt, fin *command.FinishAttempt, fx *deferredEffects, onDone func(accepted bool, reason string, fx *deferredEffects)) {
+	fin.Job, fin.Fence = att.jobID, att.fence
+	att.applyCancelRequest(fin)
 	before := att.phase
 	att.advancePhase(onFinishProposed)
 	if fin.NextState.DeadLetter() && fin.Error != nil {
@@ -383,11 +388,8 @@ func (t *leaderTerm) revokeAttempt(att *attempt, reason string, fx *deferredEffe
 	}
 	t.sendDropOrder(att, reason, fx)
 	fin := &command.FinishAttempt{
-		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeRevoked, NextState: job.Pending,
+		Outcome: job.OutcomeRevoked, NextState: job.Pending,
 		Error: &job.Failure{Kind: "revoked", Message: reason},
-	}
-	if att.cancelRequested {
-		fin.NextState = job.Cancelled
 	}
 	t.proposeFinish(att, fin, fx, nil)
 }
@@ -401,13 +403,10 @@ func (t *leaderTerm) finishAsLost(att *attempt, reason string, fx *deferredEffec
 	}
 	t.sendDropOrder(att, reason, fx)
 	fin := &command.FinishAttempt{
-		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeLost, NextState: job.Pending,
+		Outcome: job.OutcomeLost, NextState: job.Pending,
 		Error: &job.Failure{Kind: "lost", Message: reason}, Prefetched: att.startsAfterReturns > 0 && att.awaitsSlot(),
 	}
-	switch {
-	case att.cancelRequested:
-		fin.NextState = job.Cancelled
-	case att.maxAttempts == 1, !fin.Prefetched && int64(att.lostAttemptCount) >= t.settings.MaxLostAttempts:
+	if att.maxAttempts == 1 || !fin.Prefetched && int64(att.lostAttemptCount) >= t.settings.MaxLostAttempts {
 		fin.NextState = job.Failed
 	}
 	t.proposeFinish(att, fin, fx, nil)

@@ -242,3 +242,11 @@ func (tb *attemptTable) semaphoreHolders(c *semaphoreClaim) (list []limitContend
 	}
 	return list
 }
+
+// findUnfinished is like findOwnedByAgent, but also returns nil once the attempt's outcome has been proposed.
+func (tb *attemptTable) findUnfinished(a *agent, id job.ID, fence job.Fence) *attempt {
+	if att := tb.findOwnedByAgent(a, id, fence); att != nil && !att.phase.finishingOrFinished() {
+		return att
+	}
+	return nil
+}

@@ -11,11 +11,7 @@ import (
 // handleCancelRequest asks the agent to stop a job that was cancelled. If the agent is
 // disconnected, the request is sent when the agent reconnects. If the agent's lease expires first,
 // the request is never sent.
-func (t *leaderTerm) handleCancelRequest(id job.ID, fence job.Fence, reason string, now time.Duration, fx *deferredEffects) {
-	att := t.attempts.byJobID[id]
-	if att == nil || att.fence != fence {
-		return
-	}
+func (t *leaderTerm) handleCancelRequest(att *attempt, reason string, now time.Duration, fx *deferredEffects) {
 	att.cancelRequested, att.cancelReason = true, reason
 	switch {
 	case att.phase.finishingOrFinished(): // the attempt is already ending; if its result cannot be stored, cancelRequested takes effect later
@@ -23,7 +19,7 @@ func (t *leaderTerm) handleCancelRequest(id job.ID, fence job.Fence, reason stri
 		t.cancelAndDiscardResult(att, fx)
 	case att.phase == phaseUnsent:
 		t.revokeAttempt(att, "the job was cancelled before it was sent to the agent", fx)
-	case att.agent.connected && att.agent.welcomeSent:
+	case att.agent.welcomeSent:
 		t.sendCancel(att, now, fx)
 	}
 }
@@ -60,12 +56,27 @@ func (t *leaderTerm) finishIfOverdue(att *attempt, fx *deferredEffects) bool {
 	case att.overdueReason == "":
 		return false
 	case att.cancelRequested:
-		t.proposeFinish(att, &command.FinishAttempt{
-			Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeCancelled, NextState: job.Cancelled,
-			Error: &job.Failure{Kind: "cancelled", Message: att.overdueReason},
-		}, fx, nil)
+		t.finishAsCancelled(att, att.overdueReason, fx)
 	default:
 		t.proposeFinish(att, t.outcomePolicy.finishAfterInterruption(att, job.OutcomeTimedOut, &job.Failure{Kind: "timeout", Message: att.overdueReason}, 0), fx, nil)
 	}
 	return true
+}
+
+// applyCancelRequest changes an outcome so that it cancels the job, if that was requested. An attempt that
+// has completed still completes its job.
+func (att *attempt) applyCancelRequest(fin *command.FinishAttempt) {
+	if !att.cancelRequested || fin.Outcome == job.OutcomeCompleted {
+		return
+	}
+	fin.NextState, fin.RunAt, fin.Waits = job.Cancelled, 0, nil
+	if fin.Outcome != job.OutcomeLost && fin.Outcome != job.OutcomeRevoked {
+		fin.Outcome = job.OutcomeCancelled
+	}
+}
+
+// finishAsCancelled ends a cancelled attempt without a result from its agent.
+func (t *leaderTerm) finishAsCancelled(att *attempt, reason string, fx *deferredEffects) {
+	fin := &command.FinishAttempt{Outcome: job.OutcomeCancelled, NextState: job.Cancelled, Error: &job.Failure{Kind: "cancelled", Message: reason}}
+	t.proposeFinish(att, fin, fx, nil)
 }

@@ -2,9 +2,6 @@ package scheduler
 
 import (
 	"time"
-
-	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/command"
 )
 
 // diskPollInterval is how often the scheduler calls Config.DiskCritical.
@@ -43,8 +40,5 @@ func (t *leaderTerm) deferResultForDiskSpace(att *attempt, fx *deferredEffects) 
 // cancelAndDiscardResult finishes a cancelled attempt whose result could not be stored. The result
 // is discarded. Once the attempt is finished, the job can be deleted.
 func (t *leaderTerm) cancelAndDiscardResult(att *attempt, fx *deferredEffects) {
-	t.proposeFinish(att, &command.FinishAttempt{
-		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeCancelled, NextState: job.Cancelled,
-		Error: &job.Failure{Kind: "cancelled", Message: "the job was cancelled while the cluster had no disk space to store its result"},
-	}, fx, nil)
+	t.finishAsCancelled(att, "the job was cancelled while the cluster had no disk space to store its result", fx)
 }

@@ -87,7 +87,7 @@ func (t *leaderTerm) flushOutbox() {
 // is disconnected.
 func (fx *deferredEffects) sendToAgent(a *agent, m wire.Message) {
 	if a.connected {
-		fx.sendToSession(wire.Envelope{Session: a.sessionID, Node: a.nodeID, Agent: string(a.key)}, m)
+		fx.sendToSession(a.newEnvelope(), m)
 	}
 }
 

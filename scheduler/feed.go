@@ -188,7 +188,7 @@ func (t *leaderTerm) handleActiveJobEvent(e *model.Event, now time.Duration, fx 
 	case job.JobDispatched:
 		t.readyGroups.removeJob(groupKeyOfEvent(e), e.Job)
 		a := t.agents.byKey[e.Subject.KeyFor(e.Agent)]
-		if a != nil && a.reservedDispatches > 0 {
+		if a != nil {
 			t.credits.decrementReservation(a)
 		}
 		if e.Row != nil && e.Row.Fence == e.Fence {
@@ -207,7 +207,7 @@ func (t *leaderTerm) handleActiveJobEvent(e *model.Event, now time.Duration, fx 
 			reason = e.Row.CancelReason
 		}
 		if att := t.attempts.byJobID[e.Job]; att != nil {
-			t.handleCancelRequest(e.Job, att.fence, reason, now, fx)
+			t.handleCancelRequest(att, reason, now, fx)
 		}
 	default:
 	}

@@ -22,8 +22,8 @@ func (t *leaderTerm) handleAck(a *agent, m *wire.Ack) {
 // handleStart handles an agent's report that a handler has started, and proposes the job's
 // transition to running.
 func (t *leaderTerm) handleStart(a *agent, m *wire.AttemptStarted, now time.Duration, fx *deferredEffects) {
-	att := t.attempts.findOwnedByAgent(a, m.Job, m.Fence)
-	if att == nil || att.phase.finishingOrFinished() {
+	att := t.attempts.findUnfinished(a, m.Job, m.Fence)
+	if att == nil {
 		return
 	}
 	t.attempts.markDispatchAcked(att)
@@ -43,8 +43,8 @@ func (t *leaderTerm) proposeStart(att *attempt, elapsed time.Duration, fx *defer
 // less than minProgressCommitInterval ago, the new proposal is delayed until that interval has
 // passed.
 func (t *leaderTerm) handleProgress(a *agent, m *wire.Progress, now time.Duration, fx *deferredEffects) {
-	att := t.attempts.findOwnedByAgent(a, m.Job, m.Fence)
-	if att == nil || att.phase.finishingOrFinished() {
+	att := t.attempts.findUnfinished(a, m.Job, m.Fence)
+	if att == nil {
 		return
 	}
 	att.pendingProgress = &job.Progress{

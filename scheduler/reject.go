@@ -18,8 +18,8 @@ import (
 // If the agent has already reported that the handler started, the rejection is ignored. Such an
 // attempt ends only with a result or when its lease expires.
 func (t *leaderTerm) handleReject(a *agent, m *wire.Reject, now time.Duration, fx *deferredEffects) {
-	att := t.attempts.findOwnedByAgent(a, m.Job, m.Fence)
-	if att == nil || att.phase.finishingOrFinished() {
+	att := t.attempts.findUnfinished(a, m.Job, m.Fence)
+	if att == nil {
 		return
 	}
 	if att.hasStarted() {
@@ -39,11 +39,8 @@ func (t *leaderTerm) handleReject(a *agent, m *wire.Reject, now time.Duration, f
 		reason = "the agent rejected the job"
 	}
 	fin := &command.FinishAttempt{
-		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeRevoked, NextState: job.Pending,
+		Outcome: job.OutcomeRevoked, NextState: job.Pending,
 		Error: &job.Failure{Kind: "rejected", Message: reason}, RateRefunds: t.limiters.refundRejected(att),
-	}
-	if att.cancelRequested {
-		fin.NextState = job.Cancelled
 	}
 	t.proposeFinish(att, fin, fx, nil)
 }

@@ -45,8 +45,8 @@ func (buf *reportProposer) predatesRestore(fence job.Fence) bool {
 // handleCheckpoint proposes a checkpoint and acknowledges it once it is committed. Each attempt has
 // at most one checkpoint in flight.
 func (buf *reportProposer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *deferredEffects) {
-	att, size := buf.attempts.findOwnedByAgent(a, m.Job, m.Fence), len(m.Data)
-	if att == nil || att.phase.finishingOrFinished() || att.savingCheckpoint || !buf.fits(size) {
+	att, size := buf.attempts.findUnfinished(a, m.Job, m.Fence), len(m.Data)
+	if att == nil || att.savingCheckpoint || !buf.fits(size) {
 		return
 	}
 	att.savingCheckpoint = true

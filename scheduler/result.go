@@ -27,7 +27,9 @@ const (
 // result.
 type duplicateResult struct {
 	senderEnvelope wire.Envelope
-	result         *wire.Result
+	jobID          job.ID
+	fence          job.Fence
+	outcome        string
 }
 
 // handleResult determines a job's next state from an agent's result and proposes the outcome. The
@@ -42,10 +44,10 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 	defer t.resultBacklogBytes.Add(-wireResultBytes(res)) // remove the result from the backlog; proposeFinish adds it back if it proposes the result
 	switch {
 	case att == nil:
-		t.ackResultFromStoredJob(duplicateResult{from, resultWithoutValue(res)}, fx)
+		t.ackResultFromStoredJob(duplicateResult{from, res.Job, res.Fence, res.Outcome}, fx)
 		return
 	case att.phase.finishingOrFinished():
-		att.duplicateResults = append(att.duplicateResults, duplicateResult{from, resultWithoutValue(res)})
+		att.duplicateResults = append(att.duplicateResults, duplicateResult{from, res.Job, res.Fence, res.Outcome})
 		return
 	case t.reportProposer.requestMissingLogLines(att, from, res, fx):
 		return // the agent will send the missing log lines and then resend the result
@@ -88,11 +90,11 @@ func (t *leaderTerm) ackResultFromStoredJob(duplicate duplicateResult, fx *defer
 	fx.afterUnlock = append(fx.afterUnlock, func(ctx context.Context) {
 		accepted, reason, err := t.resultMatchesStoredJob(ctx, duplicate)
 		if err != nil {
-			t.log.WarnContext(ctx, "cannot acknowledge result", obs.JobID(duplicate.result.Job), obs.Fence(duplicate.result.Fence), obs.Err(err))
+			t.log.WarnContext(ctx, "cannot acknowledge result", obs.JobID(duplicate.jobID), obs.Fence(duplicate.fence), obs.Err(err))
 			return
 		}
 		ack := wire.Message{ResultAck: &wire.ResultAck{
-			Job: duplicate.result.Job, Fence: duplicate.result.Fence, Accepted: accepted, Reason: reason,
+			Job: duplicate.jobID, Fence: duplicate.fence, Accepted: accepted, Reason: reason,
 		}}
 		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 			if accepted {
@@ -110,29 +112,25 @@ func (t *leaderTerm) ackResultFromStoredJob(duplicate duplicateResult, fx *defer
 	})
 }
 
-// errAttemptActive means that the attempt has no stored outcome yet, so its result cannot be
-// acknowledged.
-var errAttemptActive = errors.New("the attempt has not finished")
-
 func (t *leaderTerm) resultMatchesStoredJob(ctx context.Context, duplicate duplicateResult) (accepted bool, reason string, err error) {
-	if t.attempts.predatesForeignRestore(duplicate.result.Fence) {
+	if t.attempts.predatesForeignRestore(duplicate.fence) {
 		return false, job.ErrStaleFence.Message, nil
 	}
-	row, err := t.scheduler.machine.Job(ctx, duplicate.result.Job)
+	row, err := t.scheduler.machine.Job(ctx, duplicate.jobID)
 	switch {
 	case errors.Is(err, job.ErrJobNotFound):
 		return false, job.ErrJobNotFound.Message, nil
 	case err != nil:
 		return false, "", err
 	}
-	i := slices.IndexFunc(row.Attempts, func(a job.Attempt) bool { return a.Fence == duplicate.result.Fence })
+	i := slices.IndexFunc(row.Attempts, func(a job.Attempt) bool { return a.Fence == duplicate.fence })
 	if i < 0 || model.KeyOf(row.Namespace, row.Attempts[i].Agent) != model.Key(duplicate.senderEnvelope.Agent) {
 		return false, job.ErrStaleFence.Message, nil
 	}
-	reported := duplicate.result.Outcome
+	reported := duplicate.outcome
 	switch was := row.Attempts[i].Outcome; {
 	case was == 0:
-		return false, "", errAttemptActive
+		return false, "", errors.New("the attempt has not finished")
 	case was.String() == reported,
 		(was == job.OutcomeCancelled || was == job.OutcomeSnoozed) && reported != job.OutcomeCompleted.String(),
 		was == job.OutcomeFailed && (reported == job.OutcomeCancelled.String() || reported == job.OutcomeSnoozed.String()):

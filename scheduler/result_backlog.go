@@ -45,22 +45,3 @@ func envelopeResultBytes(env *wire.Envelope) (n int64) {
 	}
 	return n
 }
-
-// addToResultBacklog adds the results in envelopes to the backlog.
-func (t *leaderTerm) addToResultBacklog(envelopes []wire.Envelope) {
-	n := int64(0)
-	for i := range envelopes {
-		n += envelopeResultBytes(&envelopes[i])
-	}
-	if n > 0 {
-		t.resultBacklogBytes.Add(n)
-	}
-}
-
-// resultWithoutValue returns a copy of a result without its value. Use it to save memory when only
-// the outcome matters.
-func resultWithoutValue(res *wire.Result) *wire.Result {
-	c := *res
-	c.Result, c.ResultBytes = nil, nil
-	return &c
-}

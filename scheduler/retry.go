@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 
@@ -31,7 +32,7 @@ func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *comma
 	switch res.Outcome {
 	case job.OutcomeCompleted.String():
 		return &command.FinishAttempt{
-			Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeCompleted, NextState: job.Completed,
+			Outcome: job.OutcomeCompleted, NextState: job.Completed,
 			Result: res.Result, ResultBytes: res.ResultBytes,
 		}
 	case job.OutcomeTimedOut.String():
@@ -44,11 +45,12 @@ func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *comma
 			failure = &job.Failure{Kind: "cancelled", Message: "the attempt was cancelled"}
 		}
 		// The agent reports that the attempt was cancelled. If the job has a cancellation request,
-		// retryOrFail cancels the job. If not, the attempt counts as failed.
+		// applyCancelRequest cancels the job. If not, the attempt counts as failed.
 		return op.finishAfterInterruption(att, job.OutcomeFailed, failure, retryAfter)
 	case job.OutcomeSnoozed.String():
 		if len(res.Waits) > 0 {
-			return finishAsSuspended(att, res.Waits)
+			// The handler is sleeping or waiting for a signal, which does not count toward max_snoozes.
+			return &command.FinishAttempt{Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, Waits: res.Waits}
 		}
 		if failure == nil {
 			failure = &job.Failure{Kind: "snoozed", Message: "the handler snoozed the job"}
@@ -92,7 +94,8 @@ func (op *outcomePolicy) decideRetry(att *attempt, outcome job.Outcome, failure 
 	if !last && retryAfter <= 0 && !att.cancelRequested {
 		if p := op.errorPolicyFor(att, failure); p != nil {
 			if p.Action == job.ErrorSnooze {
-				return op.finishAsSnoozed(att, outcome, failure, op.errorPolicyDelay(p, att))
+				delay := cmp.Or(p.Delay, att.retryPolicy.Delay(att.failureCount+1))
+				return op.finishAsSnoozed(att, outcome, failure, jittered(delay, att.retryPolicy.NoJitter))
 			}
 			last, retryAfter = p.Action == job.ErrorFail, jittered(p.Delay, att.retryPolicy.NoJitter)
 		}
@@ -103,13 +106,8 @@ func (op *outcomePolicy) decideRetry(att *attempt, outcome job.Outcome, failure 
 // retryOrFail returns a FinishAttempt command that records the attempt as a failure. If the "last"
 // argument is true or the job has no attempts left, the job fails. Otherwise, the job is retried
 // after retryAfter. If retryAfter is zero, the job's own backoff is used.
-//
-// If cancellation was requested, the job is cancelled instead.
 func (op *outcomePolicy) retryOrFail(att *attempt, outcome job.Outcome, failure *job.Failure, last bool, retryAfter job.Duration) *command.FinishAttempt {
-	fin := &command.FinishAttempt{Job: att.jobID, Fence: att.fence, Outcome: outcome, Error: failure}
-	if att.cancelRequested {
-		return asCancelled(fin)
-	}
+	fin := &command.FinishAttempt{Outcome: outcome, Error: failure}
 	if last || att.failureCount+1 >= att.maxAttempts {
 		fin.NextState = job.Failed
 		if outcome == job.OutcomeTimedOut {
@@ -131,20 +129,10 @@ func (op *outcomePolicy) retryOrFail(att *attempt, outcome job.Outcome, failure 
 // errorPolicyFor returns the job type's error rule for a failure, or nil. It reads the current
 // definition of the type, so a changed rule also applies to jobs that already exist.
 func (op *outcomePolicy) errorPolicyFor(att *attempt, failure *job.Failure) *job.ErrorPolicy {
-	namespace, _ := att.agent.key.Split()
-	if row := op.store.Type(model.KeyOf(namespace, att.jobType)); row != nil {
+	if row := op.store.Type(model.KeyOf(att.agent.namespace, att.jobType)); row != nil {
 		return model.ErrorPolicyFor(&row.TypeSpec, failure)
 	}
 	return nil
-}
-
-// errorPolicyDelay returns the delay that p specifies, or the job's backoff if p specifies none.
-func (op *outcomePolicy) errorPolicyDelay(p *job.ErrorPolicy, att *attempt) job.Duration {
-	delay := p.Delay
-	if delay == 0 {
-		delay = att.retryPolicy.Delay(att.failureCount + 1)
-	}
-	return jittered(delay, att.retryPolicy.NoJitter)
 }
 
 // finishAsSnoozed returns a FinishAttempt command that delays the job and does not count as a failure.
@@ -157,26 +145,7 @@ func (op *outcomePolicy) finishAsSnoozed(att *attempt, outcome job.Outcome, fail
 		limitFailure.Message = textutil.ValidUTF8Prefix(fmt.Sprintf("the job was already snoozed %d times and max_snoozes is %d: %s", att.snoozeCount, op.maxSnoozes, failure.Message), maxFailureMessageBytes)
 		return op.retryOrFail(att, outcome, &limitFailure, false, wait)
 	}
-	fin := &command.FinishAttempt{
-		Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeSnoozed, Error: failure,
-		NextState: job.Scheduled, RunAt: op.store.Now().Add(wait),
-	}
-	if att.cancelRequested {
-		return asCancelled(fin)
-	}
-	return fin
-}
-
-// asCancelled returns a copy of fin that moves the job to the cancelled state.
-func asCancelled(fin *command.FinishAttempt) *command.FinishAttempt {
-	c := *fin
-	c.NextState, c.RunAt = job.Cancelled, 0
-	switch fin.Outcome {
-	case job.OutcomeLost, job.OutcomeRevoked:
-	default:
-		c.Outcome = job.OutcomeCancelled
-	}
-	return &c
+	return &command.FinishAttempt{Outcome: job.OutcomeSnoozed, Error: failure, NextState: job.Scheduled, RunAt: op.store.Now().Add(wait)}
 }
 
 // jittered varies d by up to 25%, so that jobs that failed together are not retried together. If

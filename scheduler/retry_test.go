@@ -33,7 +33,8 @@ func TestOutcomePolicy(t *testing.T) {
 	} {
 		op, att := outcomePolicy{store: new(fakeStore), maxSnoozes: 3}, testAttempt()
 		att.attemptRetryState, att.cancelRequested = tt.policy, tt.cancelled
-		if fin := op.finishFromResult(att, &tt.result); fin.Outcome != tt.outcome || fin.NextState != tt.next {
+		fin := op.finishFromResult(att, &tt.result)
+		if att.applyCancelRequest(fin); fin.Outcome != tt.outcome || fin.NextState != tt.next {
 			t.Errorf("%s: got %s and %s, want %s and %s", tt.name, fin.Outcome, fin.NextState, tt.outcome, tt.next)
 		}
 	}

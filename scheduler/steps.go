@@ -12,8 +12,8 @@ import (
 // handleStep proposes the outcome of a durable step, or the start or end of a wait, and acknowledges
 // it. A duplicate has no effect.
 func (buf *reportProposer) handleStep(a *agent, m *wire.Step, fx *deferredEffects) {
-	att := buf.attempts.findOwnedByAgent(a, m.Job, m.Fence)
-	if att == nil || att.phase.finishingOrFinished() {
+	att := buf.attempts.findUnfinished(a, m.Job, m.Fence)
+	if att == nil {
 		return
 	}
 	if m.Wait == nil && buf.predatesRestore(m.Fence) {
@@ -111,15 +111,4 @@ func pendingWaitNames(row *model.Job) (names []string) {
 		}
 	}
 	return names
-}
-
-// finishAsSuspended returns the FinishAttempt command for an attempt that ended because its handler is
-// sleeping or waiting for a signal. The attempt counts neither as a failure nor toward max_snoozes.
-func finishAsSuspended(att *attempt, waits []string) *command.FinishAttempt {
-	fin := &command.FinishAttempt{Job: att.jobID, Fence: att.fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled}
-	if att.cancelRequested {
-		return asCancelled(fin)
-	}
-	fin.Waits = waits
-	return fin
 }

@@ -237,6 +237,8 @@ func (t *leaderTerm) adoptAttempt(ctx context.Context, row *model.Job) (err erro
 // pushToInbox queues envelopes for inboxLoop. The inbox has no size limit. It is bounded
 // indirectly, because each agent's credit limits how many messages the agent can have outstanding.
 func (t *leaderTerm) pushToInbox(envelopes []wire.Envelope) {
-	t.addToResultBacklog(envelopes)
+	for i := range envelopes {
+		t.resultBacklogBytes.Add(envelopeResultBytes(&envelopes[i]))
+	}
 	t.agentInbox.push(envelopes)
 }
