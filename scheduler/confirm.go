@@ -47,21 +47,16 @@ const leaderConfirmInterval = 10 * time.Millisecond
 // confirmLeadershipLoop confirms this node's leadership for the callbacks that are waiting in
 // leaderConfirmQueue. One confirmation serves all the callbacks that were queued before it was
 // requested.
-func (t *leaderTerm) confirmLeadershipLoop(ctx context.Context) error {
+func (t *leaderTerm) confirmLeadershipLoop(ctx context.Context) {
 	refused := false
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-t.leaderConfirmQueue.wakeup:
-		}
+	for chanutil.Wait(ctx, t.leaderConfirmQueue.wakeup) {
 		t.mu.Lock()
 		waiting := t.leaderConfirmQueue.takeCallbacks()
 		t.mu.Unlock()
 		for len(waiting) > 0 && t.scheduler.cfg.ConfirmLeadership != nil {
 			err := t.scheduler.cfg.ConfirmLeadership(ctx, t.raftTerm)
 			if ctx.Err() != nil {
-				return nil //nolint:nilerr // the term is over
+				return
 			}
 			if err == nil {
 				break
@@ -71,7 +66,7 @@ func (t *leaderTerm) confirmLeadershipLoop(ctx context.Context) error {
 				t.log.WarnContext(ctx, "cannot confirm leadership with a quorum; withholding responses to agents", obs.Count(len(waiting)), obs.Err(err))
 			}
 			if !ctxutil.Sleep(ctx, transientErrorRetryDelay) {
-				return nil
+				return
 			}
 		}
 		refused = false
@@ -82,7 +77,7 @@ func (t *leaderTerm) confirmLeadershipLoop(ctx context.Context) error {
 			}
 		})
 		if t.scheduler.cfg.ConfirmLeadership != nil && !ctxutil.Sleep(ctx, leaderConfirmInterval) {
-			return nil
+			return
 		}
 	}
 }

@@ -50,7 +50,7 @@ func (t *leaderTerm) loadCordonAndLabels(a *agent) {
 // meant only for the process that was running when the operator made the request.
 func (t *leaderTerm) loadCordonAndLabelsOnConnect(a *agent, env *wire.Envelope, fx *deferredEffects) {
 	t.loadCordonAndLabels(a)
-	if o := a.registration.PendingStop; o != nil && !env.Reannounced && env.OpenSessionHello.HighestDispatchSeq == 0 {
+	if o := a.registration.PendingStop; o != nil && isNewProcess(env) {
 		a.registration.PendingStop = nil
 		fx.queueProposal(&command.RequestAgentAction{IDs: []string{string(a.key)}, CompletedOrderIndex: o.LogIndex}, nil)
 	}

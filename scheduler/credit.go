@@ -35,8 +35,7 @@ type creditTracker struct {
 	// lostAttemptsFail is set while the cluster setting max_lost is zero.
 	lostAttemptsFail bool
 
-	// maxInflightBytes and maxPrefetch are copies of the Config fields with the same names.
-	maxInflightBytes, maxPrefetch int
+	maxInflightBytes int // see Config
 
 	clock               termClock
 	timers              *timerq.Queue
@@ -61,9 +60,9 @@ func (cr *creditTracker) availableCredit(a *agent) int {
 	case !a.takesJobs() || !cr.breakerAllows(a):
 		return 0
 	case a.breaker.maxUnstartedJobs > 0:
-		return min(a.startedAttempts+a.breaker.maxUnstartedJobs, a.maxInflightJobs(cr.maxPrefetch)) - a.inflightJobs()
+		return min(a.startedAttempts+a.breaker.maxUnstartedJobs, a.maxInflightJobs()) - a.inflightJobs()
 	}
-	return max(0, a.maxInflightJobs(cr.maxPrefetch)-a.inflightJobs())
+	return max(0, a.maxInflightJobs()-a.inflightJobs())
 }
 
 // mayDispatchNow reports whether an agent that has credit may receive a job with the given type and
@@ -80,7 +79,7 @@ func (cr *creditTracker) updateAvailability(a *agent) {
 	if c == nil {
 		return
 	}
-	if a.inflightJobs() >= a.maxInflightJobs(cr.maxPrefetch) || !cr.breakerAllows(a) || cr.agentInflightBytesFull(a) {
+	if a.inflightJobs() >= a.maxInflightJobs() || !cr.breakerAllows(a) || cr.agentInflightBytesFull(a) {
 		c.availableAgents.remove(&a.classHeapEntry)
 		for _, e := range a.poolHeapEntries {
 			e.class.markUnavailable(e)

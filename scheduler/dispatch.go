@@ -18,7 +18,7 @@ const maxDispatchesPerProposal = 1000
 // dispatchLoop repeatedly matches jobs to agents and proposes the dispatches as one batch. Two
 // goroutines run this loop. While one goroutine waits for its log entry to commit, the second can
 // prepare the next entry.
-func (t *leaderTerm) dispatchLoop(ctx context.Context) error {
+func (t *leaderTerm) dispatchLoop(ctx context.Context) {
 	var (
 		decisions []dispatchDecision
 		items     = make([]command.Item, 0, maxDispatchesPerProposal)
@@ -37,7 +37,7 @@ func (t *leaderTerm) dispatchLoop(ctx context.Context) error {
 		if len(items) == 0 {
 			select {
 			case <-ctx.Done():
-				return nil
+				return
 			case <-t.matcher.dispatchWakeup:
 				continue
 			}
@@ -45,13 +45,13 @@ func (t *leaderTerm) dispatchLoop(ctx context.Context) error {
 		proposedAt := t.clock.now()
 		results, err := t.scheduler.cfg.Propose(ctx, items...)
 		if ctx.Err() != nil {
-			return nil //nolint:nilerr // the term is over
+			return
 		}
 		t.settleDispatches(ctx, decisions, proposedAt, results, err)
 		if err != nil {
 			t.log.WarnContext(ctx, "cannot commit dispatches", obs.Count(len(items)), obs.Err(err))
 			if !ctxutil.Sleep(ctx, transientErrorRetryDelay) {
-				return nil
+				return
 			}
 		}
 	}

@@ -49,19 +49,34 @@ func (a *wallClockAlarm) wakeNoLaterThan(at job.Time) {
 	}
 }
 
-// takeWakeTime returns the wake-up time and clears it.
-func (a *wallClockAlarm) takeWakeTime() job.Time {
+// wait blocks until the alarm's time has come, and clears the alarm. It returns false if ctx is done.
+func (a *wallClockAlarm) wait(ctx context.Context, now func() job.Time) bool {
+	for ctx.Err() == nil {
+		left := a.clearIfDue(now())
+		if left <= 0 {
+			return true
+		}
+		select {
+		case <-ctx.Done():
+		case <-a.wakeup:
+		case <-time.After(min(left, maxDueLoopSleep)):
+		}
+	}
+	return false
+}
+
+// clearIfDue returns the time until the alarm is due, and clears the alarm if no time is left.
+func (a *wallClockAlarm) clearIfDue(now job.Time) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	at := a.earliestWakeAt
-	a.earliestWakeAt = 0
-	return at
-}
-
-func (a *wallClockAlarm) peekWakeTime() job.Time {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.earliestWakeAt
+	if at == 0 {
+		return maxDueLoopSleep
+	}
+	if at <= now {
+		a.earliestWakeAt = 0
+	}
+	return at.Sub(now).Duration()
 }
 
 // dueJobProcessor makes delayed jobs ready, and expires jobs that did not start in time. The
@@ -76,144 +91,78 @@ type dueJobProcessor struct {
 }
 
 // dueLoop makes delayed jobs ready when they are due.
-func (p *dueJobProcessor) dueLoop(ctx context.Context) error {
-	return p.runWhenDue(ctx, &p.dueAlarm, p.markDueJobsReady)
+func (p *dueJobProcessor) dueLoop(ctx context.Context) {
+	p.runWhenDue(ctx, &p.dueAlarm, p.findDueJobs)
 }
 
 // expiryLoop expires jobs that have not started by their deadline.
-func (p *dueJobProcessor) expiryLoop(ctx context.Context) error {
-	return p.runWhenDue(ctx, &p.expiryAlarm, p.expireAndReleaseDependents)
+func (p *dueJobProcessor) expiryLoop(ctx context.Context) {
+	p.runWhenDue(ctx, &p.expiryAlarm, p.findExpiredJobs)
 }
 
 // watchExpiry schedules a wake-up at the job's start deadline. It does nothing if the job has no
 // deadline or has already started once.
 func (p *dueJobProcessor) watchExpiry(row *model.Job) {
-	if row.ExpiresAt != 0 && !row.EverStarted() {
+	if hasStartDeadline(row) {
 		p.expiryAlarm.wakeNoLaterThan(row.ExpiresAt)
 	}
 }
 
-// runWhenDue calls the given callback immediately, and again whenever work is due. The callback
-// returns the next time at which it has work, or zero if it has none. runWhenDue sleeps until that
-// time, or wakes earlier if the alarm is set to an earlier time.
-func (p *dueJobProcessor) runWhenDue(ctx context.Context, a *wallClockAlarm, act func(context.Context) (next job.Time, err error)) error {
-	tm := time.NewTimer(0)
-	defer tm.Stop()
-	<-tm.C
-	for {
-		// Clear the alarm. No wakeup is lost, because the query below sees the jobs that set the
-		// alarm: each job enters the state machine before it sets the alarm, and flushStoreAndRun
-		// flushes the state machine to the database before the query runs.
-		a.takeWakeTime()
-		next, err := p.flushStoreAndRun(ctx, act)
-		if ctx.Err() != nil {
-			return nil //nolint:nilerr // the term is over
-		}
-		if err != nil {
+// dueWorkFinder returns the commands for one page of the work that is due, and the time at which more is
+// due, or zero.
+type dueWorkFinder func(ctx context.Context, now job.Time) (items []command.Item, next job.Time, err error)
+
+// runWhenDue proposes the work that is due now, and again whenever the alarm's time has come.
+func (p *dueJobProcessor) runWhenDue(ctx context.Context, a *wallClockAlarm, find dueWorkFinder) {
+	for due := true; due; due = a.wait(ctx, p.machine.Now) {
+		next, err := p.proposeDueWork(ctx, find)
+		if err != nil && ctx.Err() == nil {
 			p.log.ErrorContext(ctx, "cannot process due jobs", obs.Err(err))
 			next = p.machine.Now().Add(job.Second)
 		}
-		for waiting := true; waiting; {
-			wait := maxDueLoopSleep
-			if at := a.peekWakeTime(); at != 0 && (next == 0 || at < next) {
-				next = at
-			}
-			if next != 0 {
-				wait = min(wait, next.Sub(p.machine.Now()).Duration())
-			}
-			tm.Reset(max(0, wait))
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-tm.C:
-				waiting = next == 0 || next > p.machine.Now()
-			case <-a.wakeup:
-			}
-		}
+		a.wakeNoLaterThan(next)
 	}
 }
 
-func (p *dueJobProcessor) flushStoreAndRun(ctx context.Context, act func(context.Context) (job.Time, error)) (job.Time, error) {
+// proposeDueWork proposes one page of work. It flushes the store first, so that the query sees the previous
+// page's effects and every job that set the alarm before it was cleared.
+func (p *dueJobProcessor) proposeDueWork(ctx context.Context, find dueWorkFinder) (job.Time, error) {
 	if err := p.machine.Flush(ctx); err != nil {
 		return 0, err
 	}
-	return act(ctx)
+	items, next, err := find(ctx, p.machine.Now())
+	if err == nil && len(items) > 0 {
+		_, err = p.propose(ctx, items...)
+	}
+	return next, err
 }
 
-// markDueJobsReady proposes MarkPending commands for all due jobs. It returns the time at which the next
-// job is due.
-func (p *dueJobProcessor) markDueJobsReady(ctx context.Context) (job.Time, error) {
-	for {
-		ids, next, err := p.machine.DueJobIDs(ctx, p.machine.Now(), dueJobsPageSize)
-		if err != nil || len(ids) == 0 {
-			return next, err
-		}
-		items := make([]command.Item, 0, len(ids)/maxJobsPerReadyCommand+1)
-		for rest := ids; len(rest) > 0; {
-			n := p.nextReadyCommandJobCount(rest)
-			items = append(items, command.Item{Command: &command.MarkPending{Jobs: rest[:n:n]}})
-			rest = rest[n:]
-		}
-		if err := p.proposeAndFlush(ctx, items); err != nil {
-			return 0, err
-		}
-		if len(ids) < dueJobsPageSize {
-			return next, nil
+// findDueJobs returns the MarkPending commands for delayed jobs that are due.
+func (p *dueJobProcessor) findDueJobs(ctx context.Context, now job.Time) (items []command.Item, next job.Time, err error) {
+	ids, next, err := p.machine.DueJobIDs(ctx, now, dueJobsPageSize)
+	for len(ids) > 0 {
+		n := p.machine.JobsFittingInCommand(ids[:min(len(ids), maxJobsPerReadyCommand)], 0, maxBytesPerReadyCommand)
+		items, ids = append(items, command.Item{Command: &command.MarkPending{Jobs: ids[:n:n]}}), ids[n:]
+	}
+	return items, next, err
+}
+
+// findExpiredJobs returns the commands that expire jobs whose start deadline has passed, and that release
+// the remaining dependents of finished jobs.
+func (p *dueJobProcessor) findExpiredJobs(ctx context.Context, now job.Time) (items []command.Item, next job.Time, err error) {
+	ids, next, err := p.machine.JobIDsDueForCheck(ctx, now, maxProposalItems)
+	for _, id := range ids {
+		switch row, err := p.machine.Job(ctx, id); {
+		case err != nil:
+			p.log.WarnContext(ctx, "cannot read job to check its expiry", obs.JobID(id), obs.Err(err))
+		case row.NotifyingDependents():
+			items = append(items, command.Item{Command: &command.NotifyDependents{Job: id}})
+		case row.State.Waiting() && hasStartDeadline(row) && row.ExpiresAt <= now:
+			items = append(items, command.Item{Command: &command.Expire{Job: id}})
 		}
 	}
+	return items, next, err
 }
 
-// nextReadyCommandJobCount returns how many jobs from the start of ids fit in one MarkPending command.
-func (p *dueJobProcessor) nextReadyCommandJobCount(ids []job.ID) int {
-	return p.machine.JobsFittingInCommand(ids[:min(len(ids), maxJobsPerReadyCommand)], 0, maxBytesPerReadyCommand)
-}
-
-// expireAndReleaseDependents expires the jobs whose start deadline has passed. It also proposes a
-// NotifyDependents command for each finished job that still has dependents to release. It returns the time
-// of the next check.
-func (p *dueJobProcessor) expireAndReleaseDependents(ctx context.Context) (job.Time, error) {
-	for {
-		now := p.machine.Now()
-		ids, next, err := p.machine.JobIDsDueForCheck(ctx, now, dueJobsPageSize)
-		if err != nil || len(ids) == 0 {
-			return next, err
-		}
-		items := make([]command.Item, 0, len(ids))
-		for _, id := range ids {
-			row, err := p.machine.Job(ctx, id)
-			if err != nil {
-				p.log.WarnContext(ctx, "cannot read job to check its expiry", obs.JobID(id), obs.Err(err))
-				continue
-			}
-			if row.NotifyingDependents() {
-				items = append(items, command.Item{Command: &command.NotifyDependents{Job: id}})
-			}
-			// The deadline applies only to the first attempt, not to retries.
-			if row.State.Waiting() && !row.EverStarted() && row.ExpiresAt != 0 && row.ExpiresAt <= now {
-				items = append(items, command.Item{Command: &command.Expire{Job: id}})
-			}
-		}
-		if len(items) == 0 {
-			return next, nil
-		}
-		if err := p.proposeAndFlush(ctx, items); err != nil {
-			return 0, err
-		}
-		if len(ids) < dueJobsPageSize {
-			return next, nil
-		}
-	}
-}
-
-// proposeAndFlush proposes the items and flushes the store, so that the next query sees their
-// effects.
-func (p *dueJobProcessor) proposeAndFlush(ctx context.Context, items []command.Item) error {
-	for rest := items; len(rest) > 0; {
-		n := min(len(rest), maxProposalItems)
-		if _, err := p.propose(ctx, rest[:n]...); err != nil {
-			return err
-		}
-		rest = rest[n:]
-	}
-	return p.machine.Flush(ctx)
-}
+// hasStartDeadline reports whether the job can still expire. The deadline does not apply to retries.
+func hasStartDeadline(row *model.Job) bool { return row.ExpiresAt != 0 && !row.EverStarted() }

@@ -16,9 +16,6 @@ type deferredEffects struct {
 	// session are appended to the envelope at that index.
 	envelopeIndexBySession map[string]int
 	proposals              []pendingProposal
-	// localScheduleBytes is the total size of the agents' local schedules that were encoded for
-	// these effects. It is limited by maxScheduleBytesPerRound.
-	localScheduleBytes int
 	// afterUnlock holds functions that must run without the mutex, such as database reads.
 	afterUnlock []func(ctx context.Context)
 }

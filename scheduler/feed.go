@@ -20,14 +20,14 @@ const feedBatchSize = 512
 func (t *leaderTerm) feedLoop(ctx context.Context, sub feedSubscription) error {
 	for {
 		events, err := sub.Next(ctx)
+		if err == nil {
+			events, err = t.loadMissingJobRows(ctx, events)
+		}
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the term is over
 		}
 		if err != nil {
 			return fmt.Errorf("read event feed: %w", err)
-		}
-		if events, err = t.loadMissingJobRows(ctx, events); err != nil {
-			return err
 		}
 		for rest := events; len(rest) > 0; {
 			chunk := rest[:min(len(rest), feedBatchSize)]

@@ -138,6 +138,9 @@ func (g *readyGroup) removeReadyLinks() {
 	}
 }
 
+// expectsJobs reports whether a database read or an uncommitted log entry may add jobs to the group.
+func (g *readyGroup) expectsJobs() bool { return g.refilling || g.unassignedProposals > 0 }
+
 // hasAgents reports whether a connected agent serves the group.
 func (g *readyGroup) hasAgents() bool { return len(g.classLinks) > 0 }
 
@@ -147,7 +150,9 @@ func (g *readyGroup) hasAgents() bool { return len(g.classLinks) > 0 }
 //   - The window holds more than maxUnservedWindowJobs jobs.
 //   - The windows of all groups together exceed their memory budget.
 func (g *readyGroup) clearLargeWindowIfUnserved() {
-	if !g.hasAgents() && (g.jobWindow.Len() > maxUnservedWindowJobs || g.jobWindow.Len() > 0 && g.jobWindow.SharedUsageOverBudget()) {
+	n := g.jobWindow.Len()
+	tooLarge := n > maxUnservedWindowJobs || n > 0 && g.jobWindow.SharedUsageOverBudget()
+	if tooLarge && !g.hasAgents() {
 		g.jobWindow.Clear()
 	}
 }

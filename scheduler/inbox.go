@@ -2,9 +2,11 @@ package scheduler
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -13,21 +15,11 @@ import (
 const inboxBatchSize = 256
 
 // inboxLoop handles envelopes from agents in the order of their arrival.
-func (t *leaderTerm) inboxLoop(ctx context.Context) error {
+func (t *leaderTerm) inboxLoop(ctx context.Context) {
 	var taken []wire.Envelope
-	for {
+	for chanutil.Wait(ctx, t.agentInbox.wakeup) {
 		taken = t.agentInbox.takeAll(taken)
-		if len(taken) == 0 {
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-t.agentInbox.wakeup:
-				continue
-			}
-		}
-		for rest := taken; len(rest) > 0 && ctx.Err() == nil; {
-			chunk := rest[:min(len(rest), inboxBatchSize)]
-			rest = rest[len(chunk):]
+		for chunk := range slices.Chunk(taken, inboxBatchSize) {
 			t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 				now := t.clock.now()
 				for i := range chunk {
@@ -35,6 +27,7 @@ func (t *leaderTerm) inboxLoop(ctx context.Context) error {
 				}
 			})
 		}
+		clear(taken)
 	}
 }
 

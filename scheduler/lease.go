@@ -180,7 +180,7 @@ const leaseCheckInterval = 10 * time.Second
 
 // lowerLongestLeaseLoop lowers Settings.LongestLease to the current lease duration, once no agent can
 // still be using a longer lease.
-func (t *leaderTerm) lowerLongestLeaseLoop(ctx context.Context) error {
+func (t *leaderTerm) lowerLongestLeaseLoop(ctx context.Context) {
 	for ctxutil.Sleep(ctx, leaseCheckInterval) {
 		if rev, ok := t.canLowerLongestLease(); ok {
 			t.proposalQueue.push([]pendingProposal{{
@@ -189,7 +189,6 @@ func (t *leaderTerm) lowerLongestLeaseLoop(ctx context.Context) error {
 			}})
 		}
 	}
-	return nil
 }
 
 // canLowerLongestLease reports whether Settings.LongestLease can be lowered, and returns the

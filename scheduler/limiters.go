@@ -46,7 +46,7 @@ type limiters struct {
 	whenFullGroups []*readyGroup
 
 	store                          rateStore
-	placement                      stickyAndSpreadRefs
+	placement                      *placement
 	clock                          termClock
 	feedCursor                     *feedCursor
 	timers                         *timerq.Queue
@@ -58,13 +58,6 @@ type rateStore interface {
 	RateLimiter(key model.Key) record.RateLimiterRow
 	LastEntryTime() job.Time
 	Now() job.Time
-}
-
-// stickyAndSpreadRefs manages the sticky keys and spread zones that dispatchConstraints refer to.
-// They are retained and released together with the constraints.
-type stickyAndSpreadRefs interface {
-	retainStickyOrSpread(s *dispatchConstraints, d groupKey, p model.Placement)
-	unrefStickyOrSpread(s *dispatchConstraints)
 }
 
 func newLimiters(cfg *matcherConfig, dispatchKick chan struct{}) *limiters {

@@ -38,7 +38,7 @@ const pruneRatesInterval = 10 * time.Second
 
 // pruneRatesLoop periodically deletes expired rate limiter state from memory and from the state
 // machine.
-func (t *leaderTerm) pruneRatesLoop(ctx context.Context) error {
+func (t *leaderTerm) pruneRatesLoop(ctx context.Context) {
 	for ctxutil.Sleep(ctx, pruneRatesInterval) {
 		t.mu.Lock()
 		before := t.limiters.pruneIdleRates() - pruneRatesInterval.Microseconds()
@@ -50,7 +50,6 @@ func (t *leaderTerm) pruneRatesLoop(ctx context.Context) error {
 			t.log.WarnContext(ctx, "cannot prune expired rate limiter state", obs.Err(err))
 		}
 	}
-	return nil
 }
 
 // effectiveLimit returns the limit that an operator declared, or else the job's own limit. Zero

@@ -459,7 +459,8 @@ func TestFairQueuing(t *testing.T) {
 	t.Parallel()
 	tenant := func(name string) model.Spec { return model.Spec{FairnessKey: name} }
 	t.Run("a tenant with many jobs does not starve another tenant", func(t *testing.T) {
-		runWithHarness(t, Config{MaxPrefetch: -1}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
+			b.setSetting("max_lost", 0) // disables prefetching
 			a := b.connectAgent("a", 2)
 			var many []job.ID
 			for range 100 {
@@ -478,7 +479,8 @@ func TestFairQueuing(t *testing.T) {
 		})
 	})
 	t.Run("tenants are served by weight, which can change while jobs wait", func(t *testing.T) {
-		runWithHarness(t, Config{MaxPrefetch: -1}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
+			b.setSetting("max_lost", 0) // disables prefetching
 			a := b.connectAgent("a", 8)
 			b.mustApply(&command.SetLimit{Limit: model.Limit{Key: "x", Weight: 3}})
 			own := map[string][]job.ID{}
@@ -505,7 +507,8 @@ func TestFairQueuing(t *testing.T) {
 		})
 	})
 	t.Run("another tenant's long jobs do not delay short jobs", func(t *testing.T) {
-		runWithHarness(t, Config{MaxPrefetch: -1}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
+			b.setSetting("max_lost", 0) // disables prefetching
 			a := b.connectAgent("a", 2)
 			slow, fast := []job.ID{b.submitJob(tenant("slow"))}, []job.ID{b.submitJob(tenant("fast"))}
 			for range 10 {
@@ -569,7 +572,8 @@ func TestFairQueuing(t *testing.T) {
 		}
 	})
 	t.Run("priority applies within a tenant", func(t *testing.T) {
-		runWithHarness(t, Config{MaxPrefetch: -1}, func(b *harness) {
+		runWithHarness(t, Config{}, func(b *harness) {
+			b.setSetting("max_lost", 0) // disables prefetching
 			a := b.connectAgent("a", 1)
 			urgent := tenant("x")
 			urgent.Priority = 9

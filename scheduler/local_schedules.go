@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -24,20 +25,10 @@ type localSchedules struct {
 	keysByAgent     map[model.Key][]model.Key // sorted
 	agentBySchedule map[model.Key]model.Key
 
-	store              scheduleStore
+	store              stateMachine
 	agents             *agentRegistry
 	leaderConfirmQueue *leaderConfirmQueue
 	log                *slog.Logger
-}
-
-// scheduleStore is the part of the state machine that localSchedules reads.
-type scheduleStore interface {
-	access.IdentityStore
-	AccessChanged() <-chan struct{}
-	Schedule(key model.Key) (*model.Schedule, error)
-	Settings() *model.SettingsRow
-	Type(key model.Key) *model.Type
-	Now() job.Time
 }
 
 func (l *localSchedules) add(row *model.Schedule) {
@@ -68,8 +59,7 @@ func (l *localSchedules) remove(key model.Key) {
 // It detects this by comparing the schedule's creation time with that of the stored schedule of the
 // same name. Comparing IDs is not enough, because another cluster may use the same ID.
 func (l *localSchedules) rejectForeignTicks(a *agent, m *wire.TickReport, fx *deferredEffects) bool {
-	namespace, _ := a.key.Split()
-	row, err := l.store.Schedule(model.KeyOf(namespace, m.ScheduleName))
+	row, err := l.store.Schedule(model.KeyOf(a.namespace, m.ScheduleName))
 	if err != nil || m.ScheduleCreatedMillis == 0 || job.Time(m.ScheduleCreatedMillis) == row.CreatedAt {
 		return false
 	}
@@ -103,7 +93,7 @@ func (l *localSchedules) reload(key model.Key) {
 
 // recheckLocalSchedulesLoop resends local schedules after roles have changed, so that a schedule is
 // paused on its agent while its identity may not run it.
-func (t *leaderTerm) recheckLocalSchedulesLoop(ctx context.Context) error {
+func (t *leaderTerm) recheckLocalSchedulesLoop(ctx context.Context) {
 	for {
 		changed := t.localSchedules.store.AccessChanged()
 		t.withLockThenRunEffects(ctx, func(*deferredEffects) {
@@ -111,18 +101,11 @@ func (t *leaderTerm) recheckLocalSchedulesLoop(ctx context.Context) error {
 				t.localSchedules.sendToAgentIfChanged(t.agents.byKey[key])
 			}
 		})
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-changed:
+		if !chanutil.Wait(ctx, changed) {
+			return
 		}
 	}
 }
-
-// maxScheduleBytesPerRound limits how many bytes of schedules the leader encodes each time a quorum
-// confirms its leadership. The limit bounds memory use: all agents may request their schedules at
-// once, and each schedule includes a copy of its job type's defaults.
-const maxScheduleBytesPerRound = 4 << 20
 
 // sendToAgentIfChanged sends an agent its local schedules, unless the agent already has them.
 //
@@ -136,17 +119,10 @@ func (l *localSchedules) sendToAgentIfChanged(a *agent) {
 	a.scheduleSync.sendPending = true
 	l.leaderConfirmQueue.afterConfirmation(func(_ time.Duration, fx *deferredEffects) {
 		a.scheduleSync.sendPending = false
-		if fx.localScheduleBytes >= maxScheduleBytesPerRound {
-			l.sendToAgentIfChanged(a) // retry after the next confirmation
-			return
-		}
 		m, err := l.encodeForAgent(a)
 		if err != nil {
 			l.log.Error("cannot encode local schedules", obs.Agent(a.id), obs.Err(err))
 			return
-		}
-		for i := range m.LocalSchedules {
-			fx.localScheduleBytes += len(m.LocalSchedules[i].ScheduleJSON)
 		}
 		if a.scheduleSync.subscribed && m.ListVersion != a.scheduleSync.listVersion {
 			a.scheduleSync.listVersion = m.ListVersion
@@ -206,8 +182,7 @@ func (buf *reportProposer) handleTicks(a *agent, m *wire.TickReport, fx *deferre
 		return
 	}
 	c := &command.ReportTicks{Schedule: m.ScheduleName, ScheduleID: m.ScheduleID, Agent: a.id, AgentRev: m.ScheduleRevision, NextTickAt: job.Time(m.NextPlannedMillis)}
-	namespace, _ := a.key.Split()
-	item := command.Item{Namespace: namespace, Command: c}
+	item := command.Item{Namespace: a.namespace, Command: c}
 	for i := range m.Ticks {
 		c.Ticks = append(c.Ticks, localTickFromWire(&m.Ticks[i]))
 	}

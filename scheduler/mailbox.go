@@ -27,10 +27,9 @@ func (m *mailbox[T]) push(items []T) {
 	chanutil.Notify(m.wakeup)
 }
 
-// takeAll removes and returns all items. Pass in the slice that the previous call returned, so that
+// takeAll removes and returns all items. Pass in the cleared slice of the previous call, so that
 // the mailbox can reuse its memory.
 func (m *mailbox[T]) takeAll(spare []T) []T {
-	clear(spare)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	taken := m.items

@@ -37,7 +37,7 @@ type matcherConfig struct {
 	log                 *slog.Logger
 	breakerTripCounters map[deliveryFailure]prometheus.Counter
 	// These limits are copies of the corresponding Config fields.
-	maxGroupBytes, maxInflightBytes, maxPrefetch int
+	maxGroupBytes, maxInflightBytes int
 }
 
 // matcherStore is the part of the state machine that the matcher's components read.
@@ -54,7 +54,7 @@ func newMatcher(cfg matcherConfig) *dispatchMatcher {
 	mt.gates = &dispatchGates{pausedQueues: make(map[model.Key]bool), pausedTypes: make(map[model.Key]bool), readyGroups: mt.readyGroups}
 	mt.readyGroups.gates = mt.gates
 	mt.credits = &creditTracker{
-		avgJobDurations: make(avgDurationsByJobType), maxInflightBytes: cfg.maxInflightBytes, maxPrefetch: cfg.maxPrefetch,
+		avgJobDurations: make(avgDurationsByJobType), maxInflightBytes: cfg.maxInflightBytes,
 		clock: cfg.clock, timers: cfg.timers, readyGroups: mt.readyGroups, log: cfg.log, breakerTripCounters: cfg.breakerTripCounters, dispatchWakeup: mt.dispatchWakeup,
 	}
 	mt.rejectBackoffs = &rejectBackoffs{byJob: make(map[job.ID]*rejectBackoff), clock: cfg.clock, timers: cfg.timers, readyGroups: mt.readyGroups}
@@ -78,7 +78,10 @@ type dispatchDecision struct {
 // matchJobsToAgents appends dispatch decisions to the slice. It stops when the slice has limit
 // elements, or when no more jobs can be dispatched.
 func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit int, now job.Time) []dispatchDecision {
-	for len(decisions) < limit && !mt.credits.inflightBytesFull() && (len(mt.readyGroups.classesToMatch) > 0 || mt.readyGroups.unblockLimitWaiters()) {
+	for len(decisions) < limit && !mt.credits.inflightBytesFull() {
+		if len(mt.readyGroups.classesToMatch) == 0 && !mt.readyGroups.unblockLimitWaiters() {
+			break
+		}
 		c := mt.readyGroups.classesToMatch[len(mt.readyGroups.classesToMatch)-1]
 		g := mt.readyGroups.nextDispatchableGroup(c)
 		if g != nil && len(c.availableAgents.entries) > 0 {

@@ -215,21 +215,10 @@ func TestPrefetch(t *testing.T) {
 			for _, us := range tt.took {
 				a.observeJobDuration(time.Duration(us)*time.Microsecond, 1)
 			}
-			if got := a.maxInflightJobs(0); got != tt.want {
+			if got := a.maxInflightJobs(); got != tt.want {
 				t.Errorf("got %d, want %d", got, tt.want)
 			}
 		})
-	}
-}
-
-func TestPrefetchCanBeLimitedOrDisabled(t *testing.T) {
-	t.Parallel()
-	a := &agent{registration: model.Agent{Slots: 10}, agentWorkload: agentWorkload{avgJobDuration: time.Microsecond}}
-	if got := a.maxInflightJobs(5); got != 15 {
-		t.Errorf("maxInflightJobs(5) = %d, want 15", got)
-	}
-	if got := a.maxInflightJobs(-1); got != 10 {
-		t.Errorf("maxInflightJobs(-1) = %d, want 10", got)
 	}
 }
 

@@ -30,9 +30,9 @@ type placement struct {
 	// fetch selectors from this cache instead of keeping their own copies. You can use the cache
 	// without holding the term's mutex.
 	selectorCache selector.Cache
-	// poolsAwaitingSelection holds, by namespace, the pools that are waiting for selectionLoop to
+	// poolsAwaitingSelection holds the pools that are waiting for selectionLoop to
 	// determine their members.
-	poolsAwaitingSelection map[string][]*agentClass
+	poolsAwaitingSelection []*agentClass
 	selectionWakeup        chan struct{}
 	// idlePoolSweepThreshold keeps closeIdlePools from scanning too often. No scan happens while
 	// there are fewer pools than this number. A negative value forces a scan.
@@ -49,7 +49,7 @@ func newPlacement(cfg *matcherConfig, ready *readyGroups, credits *creditTracker
 	return &placement{
 		pools: make(map[agentRequirement]*agentClass), gaugeDependentPools: make(map[*agentClass]struct{}),
 		poolsByIndexKey: make(map[selector.IndexKey]map[*agentClass]struct{}), agentsByIndexKey: make(map[selector.IndexKey]map[*agent]struct{}),
-		poolsAwaitingSelection: make(map[string][]*agentClass), selectionWakeup: newWakeChannel(), stickyKeys: make(map[model.Key]*stickyKeyState),
+		selectionWakeup: newWakeChannel(), stickyKeys: make(map[model.Key]*stickyKeyState),
 		store: cfg.store, agents: cfg.agents, readyGroups: ready, credits: credits,
 	}
 }

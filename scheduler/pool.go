@@ -41,11 +41,6 @@ func requirementOf(k groupKey) agentRequirement {
 	return r
 }
 
-// findPool returns the pool for a requirement, or nil.
-func (pl *placement) findPool(r agentRequirement) *agentClass { return pl.pools[r] }
-
-func (pl *placement) poolCount() int { return len(pl.pools) }
-
 func addToSet[K, V comparable](to map[K]map[V]struct{}, key K, v V) {
 	if to[key] == nil {
 		to[key] = make(map[V]struct{})

@@ -43,7 +43,7 @@ func shortJobThreshold(commitLatency time.Duration) time.Duration {
 
 // maxInflightJobs returns the maximum number of jobs that the agent may hold, including prefetched
 // jobs.
-func (a *agent) maxInflightJobs(maxPrefetch int) int {
+func (a *agent) maxInflightJobs() int {
 	took := a.avgJobDuration
 	if a.prefetchSuspended || took <= 0 || took >= shortJobThreshold(a.commitLatency) {
 		return a.registration.Slots
@@ -54,10 +54,7 @@ func (a *agent) maxInflightJobs(maxPrefetch int) int {
 	if took < veryShortJobThreshold {
 		extra = max(extra, int64(slots)*max(1, int64(prefetchWorkTarget/took)))
 	}
-	if maxPrefetch == 0 {
-		maxPrefetch = max(64, 4*slots)
-	}
-	return slots + int(max(0, min(int64(maxPrefetch), extra)))
+	return slots + min(int(extra), max(64, 4*slots))
 }
 
 // mayPrefetch reports whether a job may be sent to an agent that has no free slot. A job with a rate or

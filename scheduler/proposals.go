@@ -2,9 +2,11 @@ package scheduler
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
@@ -30,35 +32,26 @@ const transientErrorRetryDelay = 50 * time.Millisecond
 
 // proposeLoop proposes all queued commands as a batch, as soon as the previous proposal has
 // returned.
-func (t *leaderTerm) proposeLoop(ctx context.Context) error {
+func (t *leaderTerm) proposeLoop(ctx context.Context) {
 	var batch []pendingProposal
 	// Do not retry a proposal that failed because the disk is full. Retrying would hold up the
 	// commands behind it, including small results and agent registrations.
 	propose := leader.WithRetryExceptDiskFull(t.scheduler.cfg.Propose, t.scheduler.cfg.Log)
 	items := make([]command.Item, 0, maxProposalItems)
-	for {
+	for chanutil.Wait(ctx, t.proposalQueue.wakeup) {
 		batch = t.proposalQueue.takeAll(batch)
-		if len(batch) == 0 {
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-t.proposalQueue.wakeup:
-				continue
-			}
-		}
-		for rest := batch; len(rest) > 0; {
-			part := rest[:min(len(rest), maxProposalItems)]
-			rest = rest[len(part):]
+		for part := range slices.Chunk(batch, maxProposalItems) {
 			items = items[:0]
 			for i := range part {
 				items = append(items, part[i].item)
 			}
 			results, err := propose(ctx, items...)
 			if ctx.Err() != nil {
-				return nil //nolint:nilerr // the term is over; agents report again to the next leader
+				return
 			}
 			t.runProposalCallbacks(ctx, part, results, err)
 		}
+		clear(batch)
 	}
 }
 

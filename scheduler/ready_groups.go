@@ -33,18 +33,9 @@ type readyGroups struct {
 
 	gates                        *dispatchGates
 	limiters                     *limiters
-	placement                    poolFinder
+	placement                    *placement
 	feedCursor                   *feedCursor
 	dispatchWakeup, refillWakeup chan struct{}
-}
-
-// poolFinder is the part of placement that readyGroups uses. It is needed for groups whose jobs may
-// run only on certain agents.
-type poolFinder interface {
-	requirementFor(g *readyGroup) agentRequirement
-	findPool(o agentRequirement) *agentClass
-	getOrAddPool(o agentRequirement) *agentClass
-	poolCount() int
 }
 
 func newReadyGroups(cfg *matcherConfig, lim *limiters, dispatchKick chan struct{}) *readyGroups {
@@ -150,7 +141,7 @@ func (rg *readyGroups) indexAndLinkGroup(g *readyGroup, r agentRequirement) {
 	g.agentRequirement, g.indexInRequirementList = r, len(rg.byRequirement[r])
 	rg.byRequirement[r] = append(rg.byRequirement[r], g)
 	if r.needsPool() {
-		if c := rg.placement.findPool(r); c == nil {
+		if c := rg.placement.pools[r]; c == nil {
 			rg.placement.getOrAddPool(r) // the group is linked once the new pool has members
 		} else if c.enabledAgentCount > 0 {
 			rg.linkGroupToClass(g, c)
@@ -186,8 +177,11 @@ func (rg *readyGroups) linkGroupToClass(g *readyGroup, c *agentClass) {
 // exhaust memory. As an exception, it keeps an empty group that has no constraints, as long as an
 // agent serves the group.
 func (rg *readyGroups) removeIfUnused(g *readyGroup) {
-	served := len(g.classLinks) > 0
-	if served && g.key.constraintKey == "" || g.jobWindow.Len() > 0 || g.refilling || g.unassignedProposals > 0 || rg.groups[g.key] != g {
+	served := g.hasAgents()
+	if served && g.key.constraintKey == "" {
+		return
+	}
+	if g.jobWindow.Len() > 0 || g.expectsJobs() || rg.groups[g.key] != g {
 		return
 	}
 	if !g.jobWindow.HoldsAllJobs {
@@ -197,11 +191,9 @@ func (rg *readyGroups) removeIfUnused(g *readyGroup) {
 		}
 		return
 	}
-	if served {
-		if g.awaitedFeedIndex > rg.feedCursor.logIndex {
-			rg.deferredRemovals = append(rg.deferredRemovals, g)
-			return
-		}
+	if served && g.awaitedFeedIndex > rg.feedCursor.logIndex {
+		rg.deferredRemovals = append(rg.deferredRemovals, g)
+		return
 	}
 	rg.removeGroup(g)
 }
@@ -223,7 +215,7 @@ func (rg *readyGroups) removeGroup(g *readyGroup) {
 	delete(rg.groups, g.key)
 	delete(rg.memoryBudget.possiblyEmptyGroups, g)
 	rg.memoryBudget.charge(g.budgetAccount(), -g.chargedBytes)
-	if rg.placement.poolCount() >= maxIdlePools {
+	if len(rg.placement.pools) >= maxIdlePools {
 		chanutil.Notify(rg.memoryBudget.spillWakeup) // the group's pool may be idle now, so wake the loop that closes idle pools
 	}
 	rg.unindexGroup(g)

@@ -3,15 +3,15 @@ package scheduler
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // groupLoader reads pending jobs from the database into readyGroups. It refills windows (this
@@ -28,6 +28,7 @@ type groupLoader struct {
 	log           *slog.Logger
 	refillCounter prometheus.Counter
 	readyGroups   *readyGroups
+	budget        *groupMemoryBudget // belongs to readyGroups
 	placement     *placement
 	attempts      *attemptTable
 }
@@ -35,7 +36,8 @@ type groupLoader struct {
 // requestRefill queues a group for groupLoader.refillLoop. A blocked group is skipped until it has
 // missed a turn. From then on, its first job is needed to decide on a hold.
 func (rg *readyGroups) requestRefill(g *readyGroup) {
-	if g.refilling || !g.hasAgents() || g.blockedBy != nil && g.missedTurns == 0 && !g.needsWhenFullPolicy() {
+	needsJobs := g.blockedBy == nil || g.missedTurns > 0 || g.needsWhenFullPolicy()
+	if g.refilling || !g.hasAgents() || !needsJobs {
 		return
 	}
 	g.refilling = true
@@ -44,19 +46,14 @@ func (rg *readyGroups) requestRefill(g *readyGroup) {
 }
 
 // refillLoop refills the windows that run low, one at a time.
-func (gl *groupLoader) refillLoop(ctx context.Context) error {
-	for {
+func (gl *groupLoader) refillLoop(ctx context.Context) {
+	for chanutil.Wait(ctx, gl.readyGroups.refillWakeup) {
 		gl.mu.Lock()
 		groups := gl.readyGroups.refillQueue
 		gl.readyGroups.refillQueue = nil
 		gl.mu.Unlock()
 		if len(groups) == 0 {
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-gl.readyGroups.refillWakeup:
-				continue
-			}
+			continue
 		}
 		// Flush once for all groups. There may be thousands of groups with only a few jobs each, so
 		// one flush per group would be too slow.
@@ -64,12 +61,12 @@ func (gl *groupLoader) refillLoop(ctx context.Context) error {
 		for _, g := range groups {
 			if err := gl.fillWindow(ctx, g, flushed); err != nil {
 				if ctx.Err() != nil {
-					return nil //nolint:nilerr // the term is over
+					return
 				}
 				// Do not end the term, because other groups can still be dispatched.
 				gl.log.ErrorContext(ctx, "cannot load pending jobs from the database", obs.Queue(string(g.key.queue)), obs.JobType(g.key.jobType), obs.Err(err))
 				if !ctxutil.Sleep(ctx, transientErrorRetryDelay) {
-					return nil
+					return
 				}
 			}
 		}
@@ -93,14 +90,10 @@ func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed er
 	after, limit := g.jobWindow.CoveredThrough, min(refillPageSize, max(1, g.jobWindow.Capacity()-g.jobWindow.Len()))
 	gl.mu.Unlock()
 
-	var (
-		entries []window.Job
-		reached window.Job
-		all     bool
-	)
+	var rows []query.ReadyJob
 	err := flushed
 	if err == nil {
-		entries, reached, all, err = gl.readPendingJobs(ctx, g.key, after, limit)
+		rows, err = gl.readPendingJobs(ctx, g.key, after, limit)
 	}
 	gl.refillCounter.Inc()
 
@@ -119,8 +112,13 @@ func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed er
 		gl.readyGroups.offerGroupToClasses(g)
 		return nil
 	}
-	entries = slices.DeleteFunc(entries, func(j window.Job) bool { return gl.attempts.byJobID[j.ID] != nil })
-	g.jobWindow.Fill(entries, reached, all)
+	entries, reached := make([]window.Job, 0, len(rows)), after
+	for _, row := range rows {
+		if reached = windowJobOf(row); gl.attempts.byJobID[row.ID] == nil {
+			entries = append(entries, reached)
+		}
+	}
+	g.jobWindow.Fill(entries, reached, len(rows) < limit)
 	for _, j := range late {
 		g.jobWindow.Add(j)
 	}
@@ -129,25 +127,11 @@ func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed er
 	return nil
 }
 
-func (k groupKey) toQueryGroup() query.ReadyGroup {
-	return query.ReadyGroup{Queue: k.queue, Type: k.jobType, ConstraintKey: k.constraintKey}
-}
-
 // readPendingJobs reads a group's pending jobs that sort after the given position, up to the given
-// limit. The "reached" result is the position of the last job read. The "all" result is true if the
-// group has no further jobs.
-func (gl *groupLoader) readPendingJobs(ctx context.Context, k groupKey, after window.Job, limit int) (entries []window.Job, reached window.Job, all bool, err error) {
-	pos := query.ReadyCursor{Priority: int(after.Priority), ReadyAt: after.ReadyAt, ID: after.ID}
-	rows, err := gl.store.ReadyJobs(ctx, k.toQueryGroup(), pos, limit)
-	if err != nil {
-		return nil, window.Job{}, false, err
-	}
-	entries = make([]window.Job, len(rows))
-	for i, row := range rows {
-		entries[i] = windowJobOf(row)
-		reached = entries[i]
-	}
-	return entries, reached, len(rows) < limit, nil
+// limit.
+func (gl *groupLoader) readPendingJobs(ctx context.Context, k groupKey, after window.Job, limit int) ([]query.ReadyJob, error) {
+	group := query.ReadyGroup{Queue: k.queue, Type: k.jobType, ConstraintKey: k.constraintKey}
+	return gl.store.ReadyJobs(ctx, group, query.ReadyCursor{Priority: int(after.Priority), ReadyAt: after.ReadyAt, ID: after.ID}, limit)
 }
 
 // refillPageSize is the maximum number of jobs in one refill. It is small so that dispatching can

@@ -58,10 +58,6 @@ type Config struct {
 	// remaining queues are added together. Job types are limited in the same way, with their own
 	// count. Zero means 100. With a negative value, no queue or job type has its own series.
 	MaxMetricLabels int
-	// MaxPrefetch is the maximum number of short jobs that an agent may be sent while all of its
-	// slots are occupied. Zero means 64 or four times the agent's slots, whichever is greater. A
-	// negative value disables prefetching.
-	MaxPrefetch int
 }
 
 func (cfg *Config) setDefaults() {

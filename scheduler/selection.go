@@ -18,14 +18,9 @@ import (
 // does not hold the mutex. If a pool depends on selectionLoop, its members are updated after a
 // short delay.
 
-const (
-	// inlineSelectorCostLimit is the cost budget for evaluating selectors while the mutex is held.
-	// Such evaluations happen when a pool is created, an agent is enabled or a heartbeat arrives.
-	inlineSelectorCostLimit = 2000
-	// selectorCostPerSlice is the amount of work that selectionLoop does for one namespace before
-	// it moves to the next.
-	selectorCostPerSlice = 50_000
-)
+// inlineSelectorCostLimit is the cost budget for evaluating selectors while the mutex is held.
+// Such evaluations happen when a pool is created, an agent is enabled or a heartbeat arrives.
+const inlineSelectorCostLimit = 2000
 
 // poolMembership holds a pool's members and the state of evaluating its selector.
 type poolMembership struct {
@@ -92,15 +87,14 @@ func (pl *placement) queueSelectorEvaluation(c *agentClass) {
 		return
 	}
 	c.evaluationQueued = true
-	namespace, _ := c.poolRequirement.queue.Split()
-	pl.poolsAwaitingSelection[namespace] = append(pl.poolsAwaitingSelection[namespace], c)
+	pl.poolsAwaitingSelection = append(pl.poolsAwaitingSelection, c)
 	chanutil.Notify(pl.selectionWakeup)
 }
 
-// selectorEvalBatch is one unit of work for selectionLoop. A round either compiles a pool's selector,
+// selectionRound is one unit of work for selectionLoop. A round either compiles a pool's selector,
 // or evaluates the selector for a set of agents. All results of a round take effect together, so an
 // agent is never chosen from a new pool that is only partly filled.
-type selectorEvalBatch struct {
+type selectionRound struct {
 	pool        *agentClass
 	compileOnly bool
 	selector    *selector.Selector
@@ -111,57 +105,33 @@ type selectorEvalBatch struct {
 	matchResults   []bool
 }
 
-// selectionLoop evaluates selectors in the background. Each namespace has at most one round in
-// progress. The loop does a small slice of work for each namespace in turn, so an expensive
-// selector delays only its own namespace. mu is the mutex that guards pl.
-func (pl *placement) selectionLoop(ctx context.Context, mu *sync.Mutex) error {
-	rounds := make(map[string]*selectorEvalBatch)
-	for ctx.Err() == nil {
+// selectionLoop evaluates selectors in the background, one round at a time. mu is the mutex that guards pl.
+func (pl *placement) selectionLoop(ctx context.Context, mu *sync.Mutex) {
+	for chanutil.Wait(ctx, pl.selectionWakeup) {
 		mu.Lock()
-		pl.startSelectionRounds(rounds)
+		for len(pl.poolsAwaitingSelection) > 0 && ctx.Err() == nil {
+			r := pl.nextSelectionRound()
+			mu.Unlock()
+			r.evaluate(ctx, &pl.selectorCache)
+			mu.Lock()
+			pl.finishSelectionRound(r)
+		}
 		mu.Unlock()
-		if len(rounds) == 0 {
-			select {
-			case <-ctx.Done():
-			case <-pl.selectionWakeup:
-			}
-		}
-		for namespace, r := range rounds {
-			if r.evaluateSlice(&pl.selectorCache) {
-				delete(rounds, namespace)
-				mu.Lock()
-				pl.finishSelectionRound(r)
-				mu.Unlock()
-			}
-		}
-	}
-	return nil
-}
-
-// startSelectionRounds starts a round for each namespace that has a waiting pool and no round.
-func (pl *placement) startSelectionRounds(rounds map[string]*selectorEvalBatch) {
-	for namespace, queue := range pl.poolsAwaitingSelection {
-		for len(queue) > 0 && rounds[namespace] == nil {
-			if !queue[0].closed {
-				rounds[namespace] = pl.newSelectionRound(queue[0])
-			}
-			queue[0], queue = nil, queue[1:]
-		}
-		if pl.poolsAwaitingSelection[namespace] = queue; len(queue) == 0 {
-			delete(pl.poolsAwaitingSelection, namespace)
-		}
 	}
 }
 
-func (pl *placement) newSelectionRound(c *agentClass) *selectorEvalBatch {
-	r := &selectorEvalBatch{pool: c, compileOnly: !c.selectorCompiled}
+// nextSelectionRound takes the first waiting pool and the agents to evaluate for it.
+func (pl *placement) nextSelectionRound() *selectionRound {
+	c := pl.poolsAwaitingSelection[0]
+	pl.poolsAwaitingSelection[0], pl.poolsAwaitingSelection = nil, pl.poolsAwaitingSelection[1:]
+	r := &selectionRound{pool: c, compileOnly: !c.selectorCompiled}
 	candidates := c.agentsToEvaluate
 	if c.evaluateAllAgents {
 		candidates = pl.agentsByIndexKey[c.selectorIndexKey]
 	}
 	c.agentsToEvaluate, c.evaluateAllAgents = nil, false
 	for a := range candidates {
-		if a.class != nil && c.isPoolCandidate(a) {
+		if !c.closed && a.class != nil && c.isPoolCandidate(a) {
 			r.agents = append(r.agents, a)
 			r.agentSnapshots = append(r.agentSnapshots, selector.AgentAttributes{Agent: a.registrationSnapshot, Gauges: a.gauges})
 		}
@@ -169,27 +139,16 @@ func (pl *placement) newSelectionRound(c *agentClass) *selectorEvalBatch {
 	return r
 }
 
-// evaluateSlice continues a selection round until the round is complete or has cost
-// selectorCostPerSlice. It reports whether the round is complete. It runs without the mutex.
-func (r *selectorEvalBatch) evaluateSlice(cache *selector.Cache) bool {
-	if r.selector == nil && (r.compileOnly || len(r.agents) > 0) {
-		r.selector, r.compileErr = cache.Parse(r.pool.poolRequirement.selectorText)
+// evaluate does the work of a round. It runs without the mutex. Once ctx is done, no further agent matches.
+func (r *selectionRound) evaluate(ctx context.Context, cache *selector.Cache) {
+	r.selector, r.compileErr = cache.Parse(r.pool.poolRequirement.selectorText)
+	for _, a := range r.agentSnapshots {
+		r.matchResults = append(r.matchResults, r.compileErr == nil && ctx.Err() == nil && r.selector.MatchesWithin(a, budget.Unlimited()))
 	}
-	if r.compileOnly {
-		return true
-	}
-	// The loop below starts no new evaluation once it has spent selectorCostPerSlice. Set the
-	// budget to twice that amount, so that the last evaluation can finish. That is enough, because
-	// a single evaluation is limited to much less than selectorCostPerSlice.
-	b := budget.WithLimit(2 * selectorCostPerSlice)
-	for len(r.matchResults) < len(r.agents) && b.Used() < selectorCostPerSlice {
-		r.matchResults = append(r.matchResults, r.compileErr == nil && r.selector.MatchesWithin(r.agentSnapshots[len(r.matchResults)], b))
-	}
-	return len(r.matchResults) == len(r.agents)
 }
 
 // finishSelectionRound applies the results of a round.
-func (pl *placement) finishSelectionRound(r *selectorEvalBatch) {
+func (pl *placement) finishSelectionRound(r *selectionRound) {
 	c := r.pool
 	if c.evaluationQueued = false; c.closed {
 		return

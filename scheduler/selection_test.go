@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -13,14 +14,10 @@ import (
 
 // runSelectionRounds runs selection rounds, as selectionLoop would, until no rounds remain.
 func (t *dispatchMatcher) runSelectionRounds() {
-	rounds := make(map[string]*selectorEvalBatch)
-	for t.placement.startSelectionRounds(rounds); len(rounds) > 0; t.placement.startSelectionRounds(rounds) {
-		for namespace, r := range rounds {
-			if r.evaluateSlice(&t.placement.selectorCache) {
-				delete(rounds, namespace)
-				t.placement.finishSelectionRound(r)
-			}
-		}
+	for len(t.placement.poolsAwaitingSelection) > 0 {
+		r := t.placement.nextSelectionRound()
+		r.evaluate(context.Background(), &t.placement.selectorCache)
+		t.placement.finishSelectionRound(r)
 	}
 }
 
@@ -68,16 +65,13 @@ func TestResultForAnOutdatedAgentIsDiscarded(t *testing.T) {
 	m.runSelectionRounds()
 	a := m.placement.agents.byKey["agent-0"]
 	m.placement.enableAgent(a)
-	rounds := make(map[string]*selectorEvalBatch)
-	m.placement.startSelectionRounds(rounds)
+	r := m.placement.nextSelectionRound()
 	a.registration.Labels = job.LabelsOf(map[string]string{"env": "dev"})
 	m.placement.enableAgent(a)
-	for _, r := range rounds {
-		r.evaluateSlice(&m.placement.selectorCache)
-		m.placement.finishSelectionRound(r)
-	}
-	if len(rounds) != 1 || c.enabledAgentCount != 0 {
-		t.Errorf("got %d rounds and %d pool members, want 1 round and no members", len(rounds), c.enabledAgentCount)
+	r.evaluate(t.Context(), &m.placement.selectorCache)
+	m.placement.finishSelectionRound(r)
+	if c.enabledAgentCount != 0 {
+		t.Errorf("got %d pool members, want none", c.enabledAgentCount)
 	}
 }
 

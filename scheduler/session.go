@@ -47,6 +47,11 @@ func (t *leaderTerm) isNewAgent(key model.Key) bool {
 	return errors.Is(err, job.ErrAgentNotFound)
 }
 
+// isNewProcess reports whether env opens the first session of an agent's process.
+func isNewProcess(env *wire.Envelope) bool {
+	return !env.Reannounced && env.OpenSessionHello.HighestDispatchSeq == 0
+}
+
 // openSession handles a session that is new to this leader. Either the agent has just connected, or
 // the agent's node is announcing an existing session. The agent is welcomed once its registration
 // is committed.
@@ -58,7 +63,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 	row := agentRowFromHello(env)
 	_, alreadyKnown := t.agents.byKey[model.Key(env.Agent)]
 	a := t.getOrAddAgent(model.Key(env.Agent))
-	if !alreadyKnown && !env.Reannounced && env.OpenSessionHello.HighestDispatchSeq == 0 && t.isNewAgent(a.key) {
+	if !alreadyKnown && isNewProcess(&env) && t.isNewAgent(a.key) {
 		a.lease.resetForNewAgent(t.settings.Lease.Duration(), now)
 	}
 	if env.Reannounced && a.sessionID != "" && a.sessionID != env.Session {
@@ -76,8 +81,11 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 		t.replaceSession(a, &env, now, fx)
 	}
 	t.placement.disableAgent(a)
-	known := a.welcomeSent && !a.registrationRejected && a.sessionID == env.Session
-	was := a.registration
+	stored := t.agents.unannouncedRows[a.key]
+	delete(t.agents.unannouncedRows, a.key)
+	if a.welcomeSent && !a.registrationRejected {
+		stored = new(a.registration)
+	}
 	if a.sessionID != env.Session {
 		a.connectedAt = time.Now()
 	}
@@ -99,10 +107,9 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 
 	drop := t.rebindAttemptsToSession(a, env, now, fx)
 	session := env.Session
-	if stored := t.agents.unannouncedRows[a.key]; known && sameRegistration(&was, &a.registration) || stored != nil && sameRegistration(stored, &a.registration) {
+	if stored != nil && sameRegistration(stored, &a.registration) {
 		// The registration is unchanged, so nothing needs to be written. The session was only
 		// announced again because the leader changed or a link between nodes was lost.
-		delete(t.agents.unannouncedRows, a.key)
 		t.leaderConfirmQueue.afterConfirmation(func(_ time.Duration, fx *deferredEffects) {
 			if a.connected && a.sessionID == session {
 				t.sendWelcome(a, env.Reannounced, drop, fx)
@@ -110,7 +117,6 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 		})
 		return
 	}
-	delete(t.agents.unannouncedRows, a.key)
 	t.proposeAgentRegistration(a, fx, func(err error, fx *deferredEffects) {
 		if err == nil || leader.IsDiskFull(err) && len(a.attempts) > 0 {
 			// If the disk is full, the registration was not written. Welcome the agent anyway if it
@@ -251,12 +257,10 @@ func agentRowFromHello(env wire.Envelope) model.Agent {
 	}
 }
 
-// sameRegistration reports whether a and b are equal in all fields that come from the hello and the
-// session.
+// sameRegistration reports whether a and b describe the same session with the same status. The other
+// fields come from the hello, which an agent sends once per session.
 func sameRegistration(a, b *model.Agent) bool {
-	return a.Session == b.Session && a.Node == b.Node && a.Status == b.Status && a.Name == b.Name && a.Group == b.Group &&
-		a.Slots == b.Slots && a.Version == b.Version && slices.Equal(a.Labels, b.Labels) &&
-		slices.Equal(a.Queues, b.Queues) && slices.Equal(a.Capabilities, b.Capabilities)
+	return a.Session == b.Session && a.Node == b.Node && a.Status == b.Status
 }
 
 // sendWelcome confirms the agent's registration and sends the messages that were waiting for the

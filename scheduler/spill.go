@@ -208,7 +208,9 @@ func (rg *readyGroups) getGroupOrMarkSpilled(k groupKey) *readyGroup {
 	// Spill the group if it does not fit in the memory budget. A group with a when_full policy may
 	// exceed its queue's share, as long as the total budget has space. The policy must be applied
 	// immediately, and that requires the group to be in memory.
-	if b := &rg.memoryBudget; !b.hasRoomForGroup(k) && !rg.exemptFromBudget(k) && (b.usedBytes >= b.maxBytes || !hasWhenFullPolicy(k)) {
+	b := &rg.memoryBudget
+	fits := b.hasRoomForGroup(k) || b.usedBytes < b.maxBytes && hasWhenFullPolicy(k)
+	if !fits && !rg.exemptFromBudget(k) {
 		b.markGroupSpilled(k)
 		return nil
 	}
@@ -231,22 +233,17 @@ func (gl *groupLoader) loadGroups(ctx context.Context) error {
 		if found, err := gl.store.NextReadyGroup(ctx, &at); err != nil || !found {
 			return err
 		}
-		if k := (groupKey{at.Queue, at.Type, at.ConstraintKey}); gl.readyGroups.memoryBudget.hasRoomForGroup(k) || gl.readyGroups.exemptFromBudget(k) {
+		if k := (groupKey{at.Queue, at.Type, at.ConstraintKey}); gl.budget.hasRoomForGroup(k) || gl.readyGroups.exemptFromBudget(k) {
 			gl.readyGroups.addGroup(&readyGroup{key: k, jobWindow: window.Window{CoveredThrough: window.BeforeFirst}})
 		} else {
-			gl.readyGroups.memoryBudget.markGroupSpilled(k)
+			gl.budget.markGroupSpilled(k)
 		}
 	}
 }
 
 // spillLoop loads spilled groups, and releases groups and pools that have no jobs.
-func (gl *groupLoader) spillLoop(ctx context.Context) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-gl.readyGroups.memoryBudget.spillWakeup:
-		}
+func (gl *groupLoader) spillLoop(ctx context.Context) {
+	for chanutil.Wait(ctx, gl.budget.spillWakeup) {
 		var err error
 		for until := gl.clock.now() + groupCleanupInterval; gl.clock.now() < until; {
 			more := false
@@ -254,7 +251,7 @@ func (gl *groupLoader) spillLoop(ctx context.Context) error {
 				more, err = gl.scanSpilledQueues(ctx)
 			}
 			if !more && !ctxutil.Sleep(ctx, spillScanInterval) {
-				return nil
+				return
 			}
 		}
 		if err == nil {
@@ -265,12 +262,12 @@ func (gl *groupLoader) spillLoop(ctx context.Context) error {
 		}
 		gl.mu.Lock()
 		gl.evictGroups()
-		if gl.placement.idlePoolSweepThreshold = 0; len(gl.readyGroups.memoryBudget.spilledQueues) > 0 {
+		if gl.placement.idlePoolSweepThreshold = 0; len(gl.budget.spilledQueues) > 0 {
 			gl.placement.idlePoolSweepThreshold = -1 // force idle pools to close, so that evicted job groups have memory to be reloaded into
 		}
 		gl.placement.closeIdlePools()
-		if len(gl.readyGroups.memoryBudget.spilledQueues)+len(gl.readyGroups.memoryBudget.possiblyEmptyGroups) > 0 {
-			chanutil.Notify(gl.readyGroups.memoryBudget.spillWakeup)
+		if len(gl.budget.spilledQueues)+len(gl.budget.possiblyEmptyGroups) > 0 {
+			chanutil.Notify(gl.budget.spillWakeup)
 		}
 		gl.mu.Unlock()
 	}
@@ -281,11 +278,11 @@ func (gl *groupLoader) spillLoop(ctx context.Context) error {
 func (gl *groupLoader) scanSpilledQueues(ctx context.Context) (more bool, err error) {
 	due, flush := make(map[model.Key]*spilledQueueReload), false
 	gl.mu.Lock()
-	for queue, s := range gl.readyGroups.memoryBudget.spilledQueues {
+	for queue, s := range gl.budget.spilledQueues {
 		if s.nextReloadPassAt > gl.clock.now() {
 			continue
 		}
-		if s.waitingForMemory = !gl.readyGroups.memoryBudget.queueUsageBelowFreeFraction(queue, 1); s.waitingForMemory {
+		if s.waitingForMemory = !gl.budget.queueUsageBelowFreeFraction(queue, 1); s.waitingForMemory {
 			continue
 		}
 		if due[queue] = s; s.cursor.Queue == "" {
@@ -341,7 +338,7 @@ func (gl *groupLoader) loadSpilledGroup(k groupKey) bool {
 	if gl.readyGroups.groups[k] != nil || k.constraintKey == "" && !gl.readyGroups.exemptFromBudget(k) {
 		return true
 	}
-	if k.constraintKey != "" && !gl.readyGroups.memoryBudget.queueUsageBelowFreeFraction(k.queue, 1) {
+	if k.constraintKey != "" && !gl.budget.queueUsageBelowFreeFraction(k.queue, 1) {
 		return false
 	}
 	gl.readyGroups.removeIfUnused(gl.readyGroups.getOrAddGroup(k)) // create the group, then drop it if its jobs were cancelled after the scan read them
@@ -355,7 +352,7 @@ func (gl *groupLoader) finishSpillScan(queue model.Key, s *spilledQueueReload) {
 	gl.mu.Lock()
 	defer gl.mu.Unlock()
 	if !s.needsRescan {
-		delete(gl.readyGroups.memoryBudget.spilledQueues, queue)
+		delete(gl.budget.spilledQueues, queue)
 		return
 	}
 	if s.waitingForMemorySince != 0 {
@@ -372,26 +369,30 @@ func (gl *groupLoader) finishSpillScan(queue model.Key, s *spilledQueueReload) {
 // While the budget is exceeded, there is no grace period.
 func (gl *groupLoader) evictGroups() {
 	stalled := false
-	for _, s := range gl.readyGroups.memoryBudget.spilledQueues {
+	for _, s := range gl.budget.spilledQueues {
 		if stalled = stalled || s.waitingForMemory; s.waitingForMemory && s.waitingForMemorySince == 0 {
 			s.waitingForMemorySince = gl.clock.now()
 		}
 	}
 	// The budget can be exceeded even though each group fit when it was created, because a group's
 	// pool grows when more agents connect.
-	excess := gl.readyGroups.memoryBudget.usedBytes - gl.readyGroups.memoryBudget.maxBytes
+	excess := gl.budget.usedBytes - gl.budget.maxBytes
 	if !stalled && excess <= 0 {
 		return
 	}
 	var victims []*readyGroup
 	for _, g := range gl.readyGroups.groups {
-		if g.key.constraintKey == "" || gl.readyGroups.memoryBudget.queueUsageBelowFreeFraction(g.key.queue, 2) || g.refilling || g.unassignedProposals > 0 {
+		if g.key.constraintKey == "" || gl.budget.queueUsageBelowFreeFraction(g.key.queue, 2) || g.expectsJobs() {
 			continue
 		}
 		if c := gl.placement.pools[g.agentRequirement]; c != nil && c.evaluationQueued && !c.selectorEvaluated {
 			continue // the pool's members are not known yet
 		}
-		if g.evictionsSurvived++; excess > 0 || g.evictionsSurvived > runnableGroupGraceRounds || g.evictionsSurvived > blockedGroupGraceRounds && g.isBlocked() {
+		grace := runnableGroupGraceRounds
+		if g.isBlocked() {
+			grace = blockedGroupGraceRounds
+		}
+		if g.evictionsSurvived++; excess > 0 || g.evictionsSurvived > grace {
 			victims, excess = append(victims, g), excess-g.chargedBytes
 			if c := gl.placement.pools[g.agentRequirement]; c != nil && len(gl.readyGroups.byRequirement[g.agentRequirement]) == 1 {
 				excess -= c.chargedBytes
@@ -401,7 +402,7 @@ func (gl *groupLoader) evictGroups() {
 	for _, g := range victims {
 		g.jobWindow.Clear()
 		gl.readyGroups.removeGroup(g)
-		gl.readyGroups.memoryBudget.markQueueSpilled(g.key.queue)
+		gl.budget.markQueueSpilled(g.key.queue)
 	}
 }
 
@@ -414,7 +415,7 @@ func (g *readyGroup) isBlocked() bool { return !g.hasAgents() || g.blockedBy != 
 func (gl *groupLoader) removeEmptyGroups(ctx context.Context) error {
 	arrivals := make(map[*readyGroup]uint64)
 	gl.mu.Lock()
-	for g := range gl.readyGroups.memoryBudget.possiblyEmptyGroups {
+	for g := range gl.budget.possiblyEmptyGroups {
 		arrivals[g] = g.arrivalCount
 	}
 	gl.mu.Unlock()
@@ -430,9 +431,9 @@ func (gl *groupLoader) removeEmptyGroups(ctx context.Context) error {
 			gl.mu.Unlock()
 			continue // a new job has arrived, possibly after the flush, so check the group again next time
 		}
-		delete(gl.readyGroups.memoryBudget.possiblyEmptyGroups, g)
+		delete(gl.budget.possiblyEmptyGroups, g)
 		gl.mu.Unlock()
-		entries, _, _, err := gl.readPendingJobs(ctx, g.key, window.BeforeFirst, 1)
+		entries, err := gl.readPendingJobs(ctx, g.key, window.BeforeFirst, 1)
 		if err != nil {
 			return err
 		}

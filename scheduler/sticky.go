@@ -44,12 +44,18 @@ func (pl *placement) retainStickyKey(key model.Key) *stickyKeyState {
 	return s
 }
 
+// isGoneOrLeaving reports whether the agent gives up its sticky keys. A brief disconnection does not count.
+func (a *agent) isGoneOrLeaving() bool {
+	gone := a.leaseExpired || a.byeReceived
+	return gone || !a.registration.AcceptsJobs() || a.registration.Status == job.AgentDraining
+}
+
 // stickyAgentEligible reports whether the agent that is assigned to a sticky key may run jobs with
 // the given requirement.
 func (pl *placement) stickyAgentEligible(s *stickyKeyState, r agentRequirement) bool {
 	namespace, _ := s.key.Split()
 	a := pl.agents.byKey[model.KeyOf(namespace, s.agentID)]
-	if s.agentID == "" || a == nil || a.leaseExpired || a.byeReceived || !a.registration.AcceptsJobs() || a.registration.Status == job.AgentDraining {
+	if a == nil || a.isGoneOrLeaving() {
 		return false
 	}
 	_, queue := r.queue.Split()

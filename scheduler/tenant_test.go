@@ -23,7 +23,8 @@ func (f *fakeAgent) runOneAtATime(n int) map[string]int {
 
 func TestBlockedTenantEarnsNoCredit(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{MaxPrefetch: -1}, func(h *harness) {
+	runWithHarness(t, Config{}, func(h *harness) {
+		h.setSetting("max_lost", 0) // disables prefetching
 		for range 30 {
 			h.submitJob(model.Spec{FairnessKey: "x"})
 			h.submitJob(model.Spec{FairnessKey: "y"})
@@ -41,7 +42,8 @@ func TestBlockedTenantEarnsNoCredit(t *testing.T) {
 
 func TestTenantsShareRateLimitByWeight(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{MaxPrefetch: -1}, func(h *harness) {
+	runWithHarness(t, Config{}, func(h *harness) {
+		h.setSetting("max_lost", 0) // disables prefetching
 		h.mustApply(&command.SetLimit{Limit: model.Limit{Key: "x", Weight: 3}})
 		h.connectAgent("a", 100)
 		ids := map[string][]job.ID{}
@@ -59,7 +61,8 @@ func TestTenantsShareRateLimitByWeight(t *testing.T) {
 
 func TestTenantsWithOneJobDoNotStarveOthers(t *testing.T) {
 	t.Parallel()
-	runWithHarness(t, Config{MaxPrefetch: -1}, func(h *harness) {
+	runWithHarness(t, Config{}, func(h *harness) {
+		h.setSetting("max_lost", 0) // disables prefetching
 		a := h.connectAgent("a", 1)
 		var steady []job.ID
 		for range 3 {

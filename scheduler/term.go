@@ -94,7 +94,7 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 
 	m := newMatcher(matcherConfig{
 		store: store, clock: t.clock, feedCursor: t.feedCursor, timers: t.timers, agents: t.agents, log: t.log, breakerTripCounters: s.metrics.breakerTrips,
-		maxGroupBytes: cfg.MaxGroupBytes, maxInflightBytes: cfg.MaxInflightBytes, maxPrefetch: cfg.MaxPrefetch,
+		maxGroupBytes: cfg.MaxGroupBytes, maxInflightBytes: cfg.MaxInflightBytes,
 	})
 	t.matcher, t.readyGroups, t.gates, t.limiters = m, m.readyGroups, m.gates, m.limiters
 	t.placement, t.credits, t.rejectBackoffs = m.placement, m.credits, m.rejectBackoffs
@@ -107,7 +107,7 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 	t.whenFullEnforcer = whenFullEnforcer{attempts: t.attempts, log: t.log}
 	t.groupLoader = &groupLoader{
 		mu: &t.mu, store: store, clock: t.clock, log: t.log, refillCounter: s.metrics.windowRefills,
-		readyGroups: m.readyGroups, placement: m.placement, attempts: t.attempts,
+		readyGroups: m.readyGroups, budget: &m.readyGroups.memoryBudget, placement: m.placement, attempts: t.attempts,
 	}
 	t.waitExplainer = waitExplainer{dispatchMatcher: m, store: store, agents: t.agents, attempts: t.attempts}
 	return t
@@ -120,8 +120,8 @@ func (t *leaderTerm) setSettings(row *model.SettingsRow) {
 	t.credits.lostAttemptsFail = t.settings.MaxLostAttempts == 0
 }
 
-// run loads the term's state and then runs the term's loops. It returns when ctx is done or a loop
-// fails.
+// run loads the term's state and then runs the term's loops. It returns when ctx is done or the event
+// feed cannot be read.
 func (t *leaderTerm) run(ctx context.Context) error {
 	start := time.Now()
 	sub, err := t.loadState(ctx)
@@ -134,33 +134,23 @@ func (t *leaderTerm) run(ctx context.Context) error {
 	t.log.InfoContext(ctx, "scheduler started", obs.Count(len(t.attempts.byJobID)), obs.Elapsed(time.Since(start)))
 	defer t.log.InfoContext(ctx, "scheduler stopped")
 
-	parent := ctx
-	ctx, cancel := context.WithCancelCause(parent)
-	defer cancel(nil)
-	var wg sync.WaitGroup
-	for _, loop := range []func(context.Context) error{
-		func(ctx context.Context) error { return t.feedLoop(ctx, sub) },
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for _, loop := range []func(context.Context){
 		t.inboxLoop, t.confirmLeadershipLoop, t.proposeLoop,
 		// Run two dispatch loops, so that new dispatches need not wait for the previous entry to
 		// commit.
 		t.dispatchLoop, t.dispatchLoop,
 		t.timerLoop, t.groupLoader.refillLoop, t.whenFullLoop, t.pruneRatesLoop, t.dueJobProcessor.dueLoop, t.dueJobProcessor.expiryLoop, t.lowerLongestLeaseLoop,
 		t.recheckLocalSchedulesLoop,
-		func(ctx context.Context) error { return t.placement.selectionLoop(ctx, &t.mu) },
+		func(ctx context.Context) { t.placement.selectionLoop(ctx, &t.mu) },
 		t.groupLoader.spillLoop,
 	} {
-		wg.Go(func() {
-			if err := loop(ctx); err != nil {
-				cancel(err)
-			}
-		})
+		loops.Go(func() { loop(ctx) })
 	}
-	<-ctx.Done()
-	wg.Wait()
-	if parent.Err() != nil {
-		return nil //nolint:nilerr // the term is over
-	}
-	return context.Cause(ctx)
+	return t.feedLoop(ctx, sub)
 }
 
 // loadState loads the settings, limits, pauses, agents, active attempts and groups of pending jobs.

@@ -9,13 +9,13 @@ import (
 )
 
 // timerLoop handles the term's timers as they expire.
-func (t *leaderTerm) timerLoop(ctx context.Context) error {
+func (t *leaderTerm) timerLoop(ctx context.Context) {
 	alarm := time.NewTimer(0)
 	defer alarm.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			return nil
+			return
 		case <-t.timers.WakeupChan():
 		case <-alarm.C:
 		}

@@ -38,13 +38,8 @@ func (g *readyGroup) needsWhenFullPolicy() bool {
 
 // whenFullLoop applies when_full policies. Depending on the policy, it cancels a job because its
 // limit is full or because a newer job displaces it.
-func (t *leaderTerm) whenFullLoop(ctx context.Context) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-t.limiters.whenFullWakeup:
-		}
+func (t *leaderTerm) whenFullLoop(ctx context.Context) {
+	for chanutil.Wait(ctx, t.limiters.whenFullWakeup) {
 		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 			groups := t.limiters.whenFullGroups
 			t.limiters.whenFullGroups = nil
