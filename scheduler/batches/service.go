@@ -3,21 +3,19 @@ package batches
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/query"
-	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/scheduler/leader"
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
 // Config holds the dependencies of a Service.
@@ -51,61 +49,27 @@ func New(cfg Config) *Service {
 	}
 }
 
-// Lead runs the service for one leadership term, until ctx is done.
-func (s *Service) Lead(ctx context.Context, term uint64) error {
-	changes := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.BatchCancelRequested)
-	return leader.Run(ctx, term, []leader.Service{
-		{Name: "requests", Lead: func(ctx context.Context, _ uint64) error { return s.followCancelRequests(ctx, changes) }},
-		{Name: "rescan", Lead: s.rescanLoop},
-	})
-}
-
-// followCancelRequests processes each batch cancellation as it appears in the event feed.
-func (s *Service) followCancelRequests(ctx context.Context, changes *feed.Subscription) error {
-	for {
-		events, err := changes.Next(ctx)
-		if feed.IsTrimmed(err) {
-			// Some events were trimmed from the feed before this loop read them. This can happen
-			// while the loop is busy cancelling a large batch. Subscribe again from the newest
-			// event. rescanLoop will find any cancellation requests that were missed.
-			changes = s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.BatchCancelRequested)
-			continue
-		}
-		if err != nil {
-			return fmt.Errorf("reading the event feed: %w", err)
-		}
-		for i := range events {
-			s.cancelBatchOrLogError(ctx, events[i].Subject.ID)
-		}
-	}
-}
-
-// rescanInterval is how often the leader scans for batches that are still cancelling.
-const rescanInterval = 10 * time.Second
-
-// rescanLoop periodically resumes every unfinished batch cancellation. It picks up cancellations
-// that failed, whose event was missed, or that a previous leader started.
-func (s *Service) rescanLoop(ctx context.Context, _ uint64) error {
-	for {
+// Lead runs the service for one leadership term, until ctx is done. Each pass resumes every unfinished
+// cancellation, including those that failed or that a previous leader started.
+func (s *Service) Lead(ctx context.Context, _ uint64) error {
+	for ctx.Err() == nil {
+		awaitRequest := leader.Watch(ctx, s.machine.Feed(), job.BatchCancelRequested)
 		ids, err := s.machine.Query().CancellingBatchIDs(ctx)
 		if err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "failed to list cancelling batches", obs.Err(err))
 		}
 		for _, id := range ids {
-			s.cancelBatchOrLogError(ctx, id)
+			if err := s.cancelBatch(ctx, id); err != nil && ctx.Err() == nil {
+				s.log.ErrorContext(ctx, "failed to cancel batch", obs.BatchID(id), obs.Err(err))
+			}
 		}
-		if !ctxutil.Sleep(ctx, rescanInterval) {
-			return nil
-		}
+		awaitRequest(rescanInterval)
 	}
+	return nil
 }
 
-// cancelBatchOrLogError calls cancelBatch and logs any error. rescanLoop retries the batch later.
-func (s *Service) cancelBatchOrLogError(ctx context.Context, id job.ID) {
-	if err := s.cancelBatch(ctx, id); err != nil && ctx.Err() == nil {
-		s.log.ErrorContext(ctx, "failed to cancel batch", obs.BatchID(id), obs.Err(err))
-	}
-}
+// rescanInterval is how often the leader scans for batches that are still cancelling.
+const rescanInterval = 10 * time.Second
 
 // cancelPageSize is the maximum number of rows in one query, and the maximum number of commands in
 // one proposal.
@@ -118,15 +82,11 @@ const maxBatchRowBytesPerEntry = 4 << 20
 // cancelBatch cancels the unfinished jobs and nested batches of a batch that is being cancelled. It
 // does not cancel the callback jobs of nested batches, because callbacks perform cleanup.
 //
-// It first flushes the state machine to the database. The batch accepts no new jobs, so after the
-// flush a database query finds all of the batch's jobs.
+// The batch accepts no new jobs, and its state has been flushed, so a database query finds all of its jobs.
 func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 	b, err := s.machine.Batch(ctx, id)
 	if job.KindOf(err) == job.NotFound || err == nil && b.State != job.BatchCancelling {
 		return nil // the batch has already finished
-	}
-	if err == nil {
-		err = s.machine.Flush(ctx)
 	}
 	if err == nil {
 		err = s.cancelNestedBatches(ctx, b)

@@ -12,5 +12,5 @@
 //   - An error from Lead stops all services, but not the node. Lead may then be called again, even
 //     for the same term.
 //
-// leader.go contains [Run] and the retrying wrappers for [ProposeFunc].
+// leader.go contains [Run], [Watch] and the retrying wrappers for [ProposeFunc].
 package leader

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 )
@@ -136,34 +137,23 @@ func (r retryingProposer) propose(ctx context.Context, items ...command.Item) ([
 		if err == nil || ctx.Err() != nil {
 			return results, err
 		}
-		if rejection, ok := errors.AsType[*job.Error](err); ok && IsDiskFull(rejection) {
-			if len(items) > 1 && exceedsEncodedSize(items, minDiskFullSplitBytes) {
-				return r.proposeInHalves(ctx, items) // half of the items may fit in the remaining disk space
-			}
-			return slices.Repeat([]command.Result{{Err: rejection}}, len(items)), nil
+		rejection, _ := errors.AsType[*job.Error](err)
+		switch kind := job.KindOf(err); {
+		case rejection != nil && concernsItems(rejection):
+			return r.isolate(ctx, items, rejection)
+		case kind != job.Unavailable && kind != job.Overloaded:
+			r.log.ErrorContext(ctx, "proposal failed", obs.Count(len(items)), obs.Err(err))
+			return nil, err
+		case !ctxutil.Sleep(ctx, retryDelay):
+			return nil, err
 		}
-		// Waiting for one namespace's quota would hold up the caller's work for all namespaces.
-		if rejection, ok := errors.AsType[*job.Error](err); ok && rejection.Code == job.CodeQuotaExceeded {
-			if len(items) > 1 {
-				return r.proposeInHalves(ctx, items)
-			}
-			return []command.Result{{Err: rejection}}, nil
-		}
-		if kind := job.KindOf(err); kind == job.Unavailable || kind == job.Overloaded {
-			if !ctxutil.Sleep(ctx, retryDelay) {
-				return nil, err
-			}
-			continue
-		}
-		if IsPermanent(err) && len(items) > 1 {
-			return r.proposeInHalves(ctx, items)
-		}
-		r.log.ErrorContext(ctx, "proposal failed", obs.Count(len(items)), obs.Err(err))
-		if rejection, ok := errors.AsType[*job.Error](err); ok && IsPermanent(err) {
-			return []command.Result{{Err: rejection}}, nil
-		}
-		return nil, err
 	}
+}
+
+// concernsItems reports whether a rejection may be due to only some items of a proposal. Retrying it
+// would hold up the others.
+func concernsItems(rejection *job.Error) bool {
+	return IsDiskFull(rejection) || IsPermanent(rejection) || rejection.Code == job.CodeQuotaExceeded
 }
 
 // minDiskFullSplitBytes applies to a proposal that is rejected for lack of disk space. If the
@@ -181,8 +171,14 @@ func exceedsEncodedSize(items []command.Item, limit int) bool {
 	return false
 }
 
-// proposeInHalves proposes the two halves of items in order.
-func (r retryingProposer) proposeInHalves(ctx context.Context, items []command.Item) ([]command.Result, error) {
+// isolate finds the items that caused a rejection, by proposing the two halves of items in order.
+func (r retryingProposer) isolate(ctx context.Context, items []command.Item, rejection *job.Error) ([]command.Result, error) {
+	if len(items) <= 1 || IsDiskFull(rejection) && !exceedsEncodedSize(items, minDiskFullSplitBytes) {
+		if IsPermanent(rejection) {
+			r.log.ErrorContext(ctx, "proposal failed", obs.Count(len(items)), obs.Err(rejection))
+		}
+		return slices.Repeat([]command.Result{{Err: rejection}}, len(items)), nil
+	}
 	half := len(items) / 2
 	first, err := r.propose(ctx, items[:half]...)
 	if err != nil {
@@ -193,4 +189,16 @@ func (r retryingProposer) proposeInHalves(ctx context.Context, items []command.I
 		return nil, err
 	}
 	return slices.Concat(first, second), nil
+}
+
+// Watch returns a function that waits for an event of one of the given types, counting from the call to
+// Watch. Call Watch before reading the state, so that no change is missed. The function also returns when
+// the timeout has passed, when ctx is done, or if events were trimmed from the feed.
+func Watch(ctx context.Context, f *feed.Feed, types ...job.EventType) func(timeout time.Duration) {
+	sub := f.SubscribeTypes(f.LastEvent(), types...)
+	return func(timeout time.Duration) {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		_, _ = sub.Next(ctx)
+	}
 }

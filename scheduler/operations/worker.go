@@ -32,9 +32,8 @@ const (
 	// minStepDelay.
 	pauseToWorkRatio = 3
 	minStepDelay     = time.Millisecond
-	// maxStepDelay is the longest time that runOperationsLoop sleeps while operations are running.
-	// It is also the delay after an error.
-	maxStepDelay = time.Second
+	// stepRetryDelay is the delay after an error, and while an operation waits for disk space.
+	stepRetryDelay = time.Second
 	// checkpointInterval is how often the cursor is committed while the scan finds no matching
 	// jobs.
 	checkpointInterval = 5 * time.Second
@@ -72,17 +71,17 @@ func (w *operationWorker) runStepIfDue(ctx context.Context) time.Duration {
 	minDuration, err := w.step(ctx)
 	took := time.Since(start)
 	switch {
-	case errors.Is(err, errOperationEnded), ctx.Err() != nil:
+	case ctx.Err() != nil:
 		return 0
 	case leader.IsDiskFull(err):
 		if !w.diskWarningLogged {
 			w.service.log.WarnContext(ctx, "operation paused until disk space is available", operationLogAttr(w.operationKey))
 		}
-		w.diskWarningLogged, minDuration = true, maxStepDelay
+		w.diskWarningLogged, minDuration = true, stepRetryDelay
 	case err != nil:
 		w.service.log.ErrorContext(ctx, "operation step failed; retrying", operationLogAttr(w.operationKey), obs.Err(err))
 		w.discardSelection()
-		minDuration = maxStepDelay
+		minDuration = stepRetryDelay
 	}
 	wait := max(minStepDelay, pauseToWorkRatio*took, minDuration-took)
 	w.nextStepAt = time.Now().Add(wait)
@@ -101,10 +100,11 @@ func (w *operationWorker) discardSelection() { w.selectedJobs, w.operationRev = 
 func (w *operationWorker) step(ctx context.Context) (minDuration time.Duration, err error) {
 	o, err := w.service.machine.Operation(w.operationKey)
 	if err != nil || o.State != job.OperationRunning {
-		return 0, errOperationEnded
+		return 0, nil //nolint:nilerr // the operation has finished or was deleted
 	}
-	if (o.Set.SetsPayload() || len(o.Set.Queue) > maxQueueNameBytesOnLowDisk) && w.service.diskLow != nil && w.service.diskLow() {
-		return maxStepDelay, nil // wait for disk space, because the change would make every job's row larger
+	growsRows := o.Set.SetsPayload() || len(o.Set.Queue) > maxQueueNameBytesOnLowDisk
+	if growsRows && w.service.diskLow != nil && w.service.diskLow() {
+		return stepRetryDelay, nil // wait for disk space, because the change would make every job's row larger
 	}
 	if w.jobFilter == nil {
 		f, err := model.ParseJobFilter(o.Filter)

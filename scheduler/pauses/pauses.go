@@ -3,22 +3,20 @@ package pauses
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
-// maxResumeLoopSleep is the longest that resumeLoop sleeps while it waits for a pause to end.
+// maxSleep is the longest that Lead sleeps while it waits for a pause to end.
 // Pauses end by the wall clock, which may be adjusted during a sleep, so the loop must check the
 // time regularly.
-const maxResumeLoopSleep = 10 * time.Second
+const maxSleep = 10 * time.Second
 
 // Config holds the dependencies of a Service.
 type Config struct {
@@ -44,26 +42,9 @@ func New(cfg Config) *Service {
 }
 
 // Lead runs the service for one leadership term, until ctx is done.
-func (s *Service) Lead(ctx context.Context, term uint64) error {
-	changes := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.QueuePaused, job.TypePaused, job.LimitPaused, job.AgentCordoned)
-	kick := make(chan struct{}, 1)
-	return leader.Run(ctx, term, []leader.Service{
-		{Name: "changes", Lead: func(ctx context.Context, _ uint64) error {
-			for {
-				if _, err := changes.Next(ctx); err != nil {
-					return fmt.Errorf("reading the event feed: %w", err)
-				}
-				chanutil.Notify(kick)
-			}
-		}},
-		{Name: "resume", Lead: func(ctx context.Context, _ uint64) error { return s.resumeLoop(ctx, kick) }},
-	})
-}
-
-// resumeLoop ends expired pauses, and then sleeps until the next pause expires. A signal on the
-// kick channel means that there is a new pause, and wakes the loop early.
-func (s *Service) resumeLoop(ctx context.Context, kick <-chan struct{}) error {
-	for {
+func (s *Service) Lead(ctx context.Context, _ uint64) error {
+	for ctx.Err() == nil {
+		awaitPause := leader.Watch(ctx, s.machine.Feed(), job.QueuePaused, job.TypePaused, job.LimitPaused, job.AgentCordoned)
 		now := s.machine.Now()
 		items, next := s.dueResumeCommands(now)
 		if len(items) > 0 {
@@ -72,17 +53,13 @@ func (s *Service) resumeLoop(ctx context.Context, kick <-chan struct{}) error {
 				next = now.Add(job.Second)
 			}
 		}
-		var timer <-chan time.Time
-		if next != 0 {
-			timer = time.After(min(next.Sub(now).Duration(), maxResumeLoopSleep))
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-kick:
-		case <-timer:
+		if next == 0 {
+			awaitPause(time.Hour)
+		} else {
+			awaitPause(min(next.Sub(now).Duration(), maxSleep))
 		}
 	}
+	return nil
 }
 
 // dueResumeCommands returns the commands that end the pauses and cordons that have expired by now.

@@ -62,7 +62,7 @@ func (e *eviction) collect(ctx context.Context, scan *evictionScan, minAge job.D
 			e.rowsRead++
 			e.addJob(ctx, j)
 		}
-		if r := f.Run; r != nil && !e.keyIsLive(r.IdempotencyKey, r.CreatedAt) && !e.runInUse(ctx, r.ID) && !e.service.isRunNeeded(ctx, r, e.now) {
+		if r := f.Run; r != nil && e.mayEvictRun(ctx, r) {
 			e.runs, e.bytes = append(e.runs, r.ID), e.bytes+f.Bytes
 		}
 		if b := f.Batch; b != nil && !e.batchInUse(ctx, b.ID) {
@@ -81,6 +81,10 @@ func (e *eviction) keyIsLive(key string, createdAt job.Time) bool {
 	return key != "" && e.now < createdAt.Add(e.keyLifetime)
 }
 
+func (e *eviction) mayEvictRun(ctx context.Context, r *model.Run) bool {
+	return !e.keyIsLive(r.IdempotencyKey, r.CreatedAt) && !e.runInUse(ctx, r.ID) && !e.service.isRunNeeded(ctx, r, e.now)
+}
+
 func (e *eviction) addJob(ctx context.Context, j query.FinishedJob) {
 	switch {
 	case j.RunStep != nil && e.runInUse(ctx, j.RunStep.Run), j.Batch != 0 && e.batchInUse(ctx, j.Batch):
@@ -94,8 +98,11 @@ func (e *eviction) addJob(ctx context.Context, j query.FinishedJob) {
 // runInUse reports whether a run, one of its ancestors or a run of its chain is unfinished.
 func (e *eviction) runInUse(ctx context.Context, id job.ID) bool {
 	return cachedInUse(ctx, e, id, e.service.machine.WorkflowRun, func(r *model.Run) bool {
-		return !r.State.Ended() || r.HasUnprocessedRetry() || r.ChainTotals != nil && r.ChainTotals.OpenRuns > 0 ||
-			r.Parent != nil && e.runInUse(ctx, r.Parent.Run)
+		chainIsOpen := r.ChainTotals != nil && r.ChainTotals.OpenRuns > 0
+		if !r.State.Ended() || r.HasUnprocessedRetry() || chainIsOpen {
+			return true
+		}
+		return r.Parent != nil && e.runInUse(ctx, r.Parent.Run)
 	})
 }
 
@@ -106,8 +113,11 @@ func (e *eviction) batchInUse(ctx context.Context, id job.ID) bool {
 		return id != 0 && cachedInUse(ctx, e, id, e.service.machine.Job, func(j *model.Job) bool { return !j.State.Terminal() })
 	}
 	return cachedInUse(ctx, e, id, e.service.machine.Batch, func(b *model.Batch) bool {
-		return !b.State.Ended() || b.Unfinished() > 0 || unfinished(b.Callbacks.Success) || unfinished(b.Callbacks.Failure) || unfinished(b.Callbacks.Complete) ||
-			b.Parent != 0 && e.batchInUse(ctx, b.Parent)
+		callbacks := []job.ID{b.Callbacks.Success, b.Callbacks.Failure, b.Callbacks.Complete}
+		if !b.State.Ended() || b.Unfinished() > 0 || slices.ContainsFunc(callbacks, unfinished) {
+			return true
+		}
+		return b.Parent != 0 && e.batchInUse(ctx, b.Parent)
 	})
 }
 
@@ -115,7 +125,7 @@ func (e *eviction) batchInUse(ctx context.Context, id job.ID) bool {
 func cachedInUse[T any](ctx context.Context, e *eviction, id job.ID, read func(context.Context, job.ID) (*T, error), check func(*T) bool) bool {
 	if _, ok := e.inUse[id]; !ok {
 		row, err := read(ctx, id)
-		e.inUse[id] = err == nil && check(row) || err != nil && job.KindOf(err) != job.NotFound
+		e.inUse[id] = job.KindOf(err) != job.NotFound && (err != nil || check(row))
 	}
 	return e.inUse[id]
 }
@@ -131,7 +141,7 @@ func (e *eviction) apply(ctx context.Context) error {
 		newCommand func([]job.ID) command.Command
 	}{
 		{e.runs, deleteRunsCommand},
-		{e.batches, func(ids []job.ID) command.Command { return &command.DeleteBatches{Batches: ids, AllNamespaces: true} }},
+		{e.batches, deleteBatchesCommand},
 		{e.deletedJobs, func(ids []job.ID) command.Command { return &command.Delete{Jobs: ids, FinishedBy: by} }},
 		{e.trimmedJobs, func(ids []job.ID) command.Command { return &command.Delete{Jobs: ids, Trim: true} }},
 	} {

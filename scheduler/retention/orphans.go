@@ -6,13 +6,14 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // deleteOrphanRunsLoop deletes the descendants of deleted workflow runs. The database lists the deleted
 // runs that still have children, so deletion resumes after a restart or a restore.
 func (s *Service) deleteOrphanRunsLoop(ctx context.Context, _ uint64) error {
 	for {
-		deletions := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.RunDeleted)
+		awaitDeletion := leader.Watch(ctx, s.machine.Feed(), job.RunDeleted)
 		deleted, err := s.deleteOrphanRuns(ctx)
 		pause := pauseBetweenSweepPages
 		if err != nil && ctx.Err() == nil {
@@ -20,9 +21,7 @@ func (s *Service) deleteOrphanRunsLoop(ctx context.Context, _ uint64) error {
 			pause = sweepInterval
 		} else if deleted == 0 {
 			// The timeout covers orphans that were unfinished, and deleted namespaces, which have no events.
-			wait, cancel := context.WithTimeout(ctx, sweepInterval)
-			_, _ = deletions.Next(wait)
-			cancel()
+			awaitDeletion(sweepInterval)
 		}
 		if !ctxutil.Sleep(ctx, pause) {
 			return nil

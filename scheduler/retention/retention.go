@@ -2,6 +2,8 @@ package retention
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -30,35 +32,17 @@ const (
 // sweepLoop periodically deletes expired data. The work is not urgent, so it is paced to limit the
 // load.
 func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
-	wait := sweepInterval
-	for {
-		if !ctxutil.Sleep(ctx, wait) {
-			return nil
-		}
-		wait = sweepInterval
+	for wait := sweepInterval; ctxutil.Sleep(ctx, wait); {
 		removed, err := s.sweepJobs(ctx)
-		if err != nil && ctx.Err() == nil {
-			s.log.ErrorContext(ctx, "failed to delete expired jobs", obs.Err(err))
-		}
-		if removed >= sweepPageSize {
+		if wait = sweepInterval; removed >= sweepPageSize {
 			wait /= backlogSweepSpeedup
 		}
-		if err := s.pruneAgents(ctx); err != nil && ctx.Err() == nil {
-			s.log.ErrorContext(ctx, "failed to prune offline agents", obs.Err(err))
-		}
-		if err := s.pruneEnrollments(ctx); err != nil && ctx.Err() == nil {
-			s.log.ErrorContext(ctx, "failed to prune the enrollments of departed agents", obs.Err(err))
-		}
-		if err := s.sweepRuns(ctx); err != nil && ctx.Err() == nil {
-			s.log.ErrorContext(ctx, "failed to delete expired runs", obs.Err(err))
-		}
-		if err := s.pruneStickyKeys(ctx); err != nil && ctx.Err() == nil {
-			s.log.ErrorContext(ctx, "failed to prune unused sticky keys", obs.Err(err))
-		}
-		if err := s.sweepBatches(ctx); err != nil && ctx.Err() == nil {
-			s.log.ErrorContext(ctx, "failed to delete expired batches", obs.Err(err))
+		err = errors.Join(err, s.pruneAgents(ctx), s.pruneEnrollments(ctx), s.sweepRuns(ctx), s.pruneStickyKeys(ctx), s.sweepBatches(ctx))
+		if err != nil && ctx.Err() == nil {
+			s.log.ErrorContext(ctx, "failed to delete expired data", obs.Err(err))
 		}
 	}
+	return nil
 }
 
 // sweepJobs deletes the expired jobs and returns their number.
@@ -83,15 +67,13 @@ func (s *Service) sweepJobs(ctx context.Context) (removed int, err error) {
 
 // deleteExpiredJobs deletes the given jobs and returns the number deleted.
 func (s *Service) deleteExpiredJobs(ctx context.Context, ids []job.ID) (removed int, err error) {
-	for len(ids) > 0 {
-		n := min(len(ids), maxDeletesPerCommand)
-		results, err := s.propose(ctx, command.Item{Command: &command.Delete{Jobs: ids[:n:n]}})
+	for chunk := range slices.Chunk(ids, maxDeletesPerCommand) {
+		results, err := s.propose(ctx, command.Item{Command: &command.Delete{Jobs: chunk}})
 		if err != nil {
 			return removed, err
 		}
 		s.deletedJobsCounter.Add(float64(results[0].AffectedCount))
 		removed += results[0].AffectedCount
-		ids = ids[n:]
 	}
 	return removed, nil
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/internal/model"
@@ -153,16 +152,12 @@ func TestAgentIsPrunedAfterADay(t *testing.T) {
 	})
 }
 
-// largeFeedMachine is a state machine whose feed is always too large.
-type largeFeedMachine struct{ *fsm.Machine }
-
-func (largeFeedMachine) FeedTrimIndex(uint64) (uint64, bool) { return 1000, true }
-
 func TestFeedIsNotTrimmedPastTheLeader(t *testing.T) {
 	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+		l.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: 1}}})
 		last := l.MustApply(submitCommand(model.Spec{}))[0].Index
 		var feedIndex atomic.Uint64
-		defer l.StartLeaderService(New(Config{Machine: largeFeedMachine{l.Machine}, Propose: l.Propose, SchedulerFeedIndex: feedIndex.Load}).Lead)()
+		defer l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose, SchedulerFeedIndex: feedIndex.Load}).Lead)()
 		advanceClock(20 * time.Second)
 		if first := l.Machine.Feed().OldestCursor(); first.Index != 0 {
 			t.Errorf("the feed was trimmed through %s before the scheduler processed any events", first)

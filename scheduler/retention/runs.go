@@ -53,7 +53,8 @@ const minChainedRunRetention = 10 * job.Minute
 // minChainedRunRetention.
 func (s *Service) isRunNeeded(ctx context.Context, run *model.Run, now job.Time) bool {
 	recent := now < run.FinishedAt.Add(minChainedRunRetention)
-	if run.HasUnprocessedRetry() || recent && (run.Cause.Kind == "event" || run.Cause.Kind == "run") {
+	chained := run.Cause.Kind == "event" || run.Cause.Kind == "run"
+	if run.HasUnprocessedRetry() || recent && chained {
 		return true
 	}
 	if run.Parent == nil {

@@ -7,46 +7,16 @@ import (
 	"math"
 	"sync/atomic"
 
-	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/fsm/feed"
-	"github.com/orrery-io/orrery/fsm/query"
-	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/internal/disk"
-	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
-)
 
-// Machine is the part of the state machine that a Service uses. *fsm.Machine implements it.
-type Machine interface {
-	Job(ctx context.Context, id job.ID) (*model.Job, error)
-	Batch(ctx context.Context, id job.ID) (*model.Batch, error)
-	DiskUsage(ctx context.Context) (disk.DatabaseUsage, error)
-	HistoryBytes() int64
-	ArtifactBytes() int64
-	AuditEvictions() int64
-	WorkflowRun(ctx context.Context, id job.ID) (*model.Run, error)
-	Flush(ctx context.Context) error
-	Agents() []*model.Agent
-	AbandonedEnrollments(before job.Time) []string
-	Settings() *model.SettingsRow
-	Types() []*model.Type
-	Queues() []record.QueueInfo
-	Namespaces() []fsm.NamespaceInfo
-	FeedTrimIndex(waitsSeen uint64) (through uint64, ok bool)
-	HasPrunableStickyKeys(at job.Time) bool
-	UptimeRecordDue(now job.Time, term uint64) bool
-	Query() *query.Reader
-	Feed() *feed.Feed
-	ResidentMemoryFull() bool
-	Now() job.Time
-}
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/scheduler/leader"
+)
 
 // Config holds the dependencies of a Service.
 type Config struct {
-	Machine Machine
+	Machine *fsm.Machine
 	// Propose submits commands to the Raft log.
 	Propose leader.ProposeFunc
 	// SchedulerFeedIndex returns the log index up to which the scheduler has processed the event
@@ -64,7 +34,7 @@ type Config struct {
 
 // Service deletes data whose retention period has expired.
 type Service struct {
-	machine            Machine
+	machine            *fsm.Machine
 	propose            leader.ProposeFunc
 	schedulerFeedIndex func() uint64
 	eventWaitIndex     func() uint64

@@ -49,7 +49,10 @@ func (t *leaderTerm) cancelUnlistedJobsLoop(ctx context.Context, queued *feed.Su
 // the cancellation again.
 func (t *leaderTerm) cancelUnlistedOpenJobs(ctx context.Context, key model.Key) {
 	row, err := t.machine.Schedule(key)
-	if err != nil || row.Overlap != job.OverlapCancelRunning || row.Queued == 0 || row.Open <= int64(len(row.OpenJobs)) {
+	if err != nil || row.Overlap != job.OverlapCancelRunning {
+		return
+	}
+	if row.Queued == 0 || row.Open <= int64(len(row.OpenJobs)) {
 		return
 	}
 	err = t.machine.Flush(ctx)

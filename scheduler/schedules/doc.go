@@ -10,8 +10,7 @@
 // The row also stores the time of the next tick, so a new leader starts without parsing any cron
 // expressions.
 //
-//   - queue.go orders the schedules by due time. Schedules that wait for disk space have a
-//     separate queue, so they do not delay schedules with smaller jobs.
+//   - queue.go orders the schedules by due time.
 //   - decide.go applies the catch-up and overlap policies.
 //   - loop.go admits and proposes ticks in batches of a few megabytes.
 //   - cancel.go completes the cancel_running policy for large backlogs.

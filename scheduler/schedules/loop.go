@@ -2,12 +2,12 @@ package schedules
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/internal/cron"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/due"
@@ -41,15 +41,14 @@ const (
 	// proposeRetryDelay is the delay after a failed proposal.
 	proposeRetryDelay = 50 * time.Millisecond
 	// diskFullRetryDelay is how long schedules wait after a rejection for lack of disk space.
-	diskFullRetryDelay = time.Second
+	diskFullRetryDelay = job.Second
 )
 
 // loadSchedules adds all schedules to the queue. Their cron rules are compiled on demand.
 func (t *leaderTerm) loadSchedules() {
 	for _, row := range t.machine.Schedules() {
-		t.queue.addUnsorted(row)
+		t.queue.add(row)
 	}
-	t.queue.heapify()
 }
 
 // tickLoop decides ticks as they come due, one batch at a time.
@@ -109,7 +108,7 @@ func (t *leaderTerm) nextTickBatch(ctx context.Context, now job.Time) (*tickBatc
 
 // commitBatch proposes a batch, waits until it is applied, and requeues its schedules.
 func (t *leaderTerm) commitBatch(ctx context.Context, b *tickBatch) {
-	t.queue.wake() // wake the second tickLoop goroutine, so that it handles due schedules while this goroutine waits
+	chanutil.Notify(t.queue.wakeup) // wake the second tickLoop goroutine, so that it handles due schedules while this goroutine waits
 	if len(b.items) > 0 {
 		results, err := t.propose(ctx, b.items...)
 		switch {
@@ -127,7 +126,7 @@ func (t *leaderTerm) commitBatch(ctx context.Context, b *tickBatch) {
 	for _, e := range b.entries {
 		t.updateDueTime(e)
 	}
-	t.queue.requeue(b.entries)
+	t.queue.requeue(b.entries, t.machine.Now())
 }
 
 // addScheduleCommands adds as many of a schedule's due commands to b as fit.
@@ -236,13 +235,10 @@ func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *model.Schedule, now
 		}
 		a.templateKeys = command.TemplateKeysIfChanged(&row.Template, &template)
 	default:
-		err := errWorkflowsUnsupported
-		if t.newRunSpec != nil {
-			a.runSpec, err = t.newRunSpec(ctx, row.Namespace, row.Workflow, row.Input)
-		}
-		if err != nil {
+		var err error
+		if a.runSpec, err = t.newRunSpec(ctx, row.Namespace, row.Workflow, row.Input); err != nil {
 			a.rejectReason = "workflow " + row.Workflow + " cannot be started: " + err.Error()
-		} else if queued && row.QueuedRun == nil && len(a.runSpec.Input) > maxQueuedRunInputBytes && t.machine.ResidentMemoryFull() {
+		} else if growsRow := queued && row.QueuedRun == nil; growsRow && len(a.runSpec.Input) > maxQueuedRunInputBytes && t.machine.ResidentMemoryFull() {
 			a.rejectReason = "there is no memory left to queue the run's input; use a smaller input or raise --memory"
 		}
 	}
@@ -251,8 +247,6 @@ func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *model.Schedule, now
 	}
 	return a
 }
-
-var errWorkflowsUnsupported = errors.New("this node does not support workflows")
 
 // recordTickOutcomes processes the results of a batch. It reports whether a tick was rejected because the
 // cluster is overloaded.

@@ -1,7 +1,6 @@
 package schedules
 
 import (
-	"container/heap"
 	"sync"
 	"time"
 
@@ -10,17 +9,19 @@ import (
 	"github.com/orrery-io/orrery/internal/cron"
 	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/internal/minheap"
 )
 
 // scheduleEntry tracks when a schedule must be processed next. The schedule's definition is in its
 // row.
 type scheduleEntry struct {
+	minheap.Position // the entry is outside the heap while it is being processed
+
 	key model.Key
 	// dueAt is a wall-clock time. Zero means immediately, and maxTime means never.
 	dueAt job.Time
-	// heapIndex is the entry's index in the heap, plus 1. It is zero while the entry is outside the
-	// heap, either in a due list or being processed.
-	heapIndex int
+	// seq orders entries with the same dueAt.
+	seq uint64
 	// changedWhileDequeued is set if the schedule changed while the entry was out of the heap. The
 	// requeue method then makes the entry due immediately.
 	changedWhileDequeued bool
@@ -44,44 +45,36 @@ const (
 // scheduleQueue orders the schedules by due time. It uses the wall clock instead of monotonic
 // timers, because ticks are planned in wall-clock time.
 type scheduleQueue struct {
-	mu     sync.Mutex
-	byKey  map[model.Key]*scheduleEntry
-	heap   entryHeap
-	wakeup chan struct{} // capacity 1
+	mu      sync.Mutex
+	byKey   map[model.Key]*scheduleEntry
+	heap    []*scheduleEntry
+	lastSeq uint64
+	wakeup  chan struct{} // capacity 1
 
-	// dueEntries holds the due entries in round-robin order. If an entry is still due after it is
-	// processed, it goes to the end of the list. This way, a schedule with many ticks to catch up
-	// on does not starve other schedules.
-	dueEntries []*scheduleEntry
-	// diskBlockedEntries holds the entries that are waiting for disk space. popDue ignores these
-	// entries until diskRetryAt. After that time, it alternates between this list and dueEntries.
-	// diskRetryAt moves later whenever a proposal is rejected for lack of disk space.
-	diskBlockedEntries    []*scheduleEntry
-	diskRetryAt           time.Time
-	preferDiskBlockedNext bool
 }
 
 func newScheduleQueue() scheduleQueue {
 	return scheduleQueue{byKey: make(map[model.Key]*scheduleEntry), wakeup: make(chan struct{}, 1)}
 }
 
-// wake signals a tickLoop to check for due schedules.
-func (q *scheduleQueue) wake() {
-	chanutil.Notify(q.wakeup)
-}
-
-// addUnsorted adds a schedule to the queue at the start of a term. The caller must call heapify
-// afterward. addUnsorted reads the due time from the row, which is cheaper than compiling the cron
-// rule.
-func (q *scheduleQueue) addUnsorted(row *model.Schedule) {
-	e := &scheduleEntry{key: row.Key(), dueAt: nextDueTime(row)}
+// add adds a schedule at the start of a term. It reads the due time from the row, which is cheaper than
+// compiling the cron rule.
+func (q *scheduleQueue) add(row *model.Schedule) {
+	e := &scheduleEntry{key: row.Key()}
 	q.byKey[e.key] = e
-	q.heap = append(q.heap, e)
-	e.heapIndex = len(q.heap)
+	q.put(e, nextDueTime(row))
 }
 
-// heapify restores the heap order after calls to addUnsorted.
-func (q *scheduleQueue) heapify() { heap.Init(&q.heap) }
+// put inserts or moves e, behind the entries with the same due time.
+func (q *scheduleQueue) put(e *scheduleEntry, dueAt job.Time) {
+	q.lastSeq++
+	e.dueAt, e.seq = dueAt, q.lastSeq
+	minheap.Put(&q.heap, e, dueBefore)
+}
+
+func dueBefore(a, b *scheduleEntry) bool {
+	return a.dueAt < b.dueAt || a.dueAt == b.dueAt && a.seq < b.seq
+}
 
 // nextDueTime returns when a schedule must be processed next, using only the fields of its row.
 func nextDueTime(row *model.Schedule) job.Time {
@@ -111,63 +104,46 @@ func (q *scheduleQueue) markChanged(key model.Key) {
 	case e == nil:
 		e = &scheduleEntry{key: key}
 		q.byKey[key] = e
-		heap.Push(&q.heap, e)
-	case e.heapIndex == 0:
+		q.put(e, 0)
+	case !e.InHeap():
 		e.changedWhileDequeued = true
 	default:
-		e.dueAt = 0
-		heap.Fix(&q.heap, e.heapIndex-1)
+		q.put(e, 0)
 	}
-	q.wake()
+	chanutil.Notify(q.wakeup)
 }
 
 // popDue returns the next due entry. If none is due, it returns nil and how long to wait.
 func (q *scheduleQueue) popDue(now job.Time) (e *scheduleEntry, wait time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for len(q.heap) > 0 && q.heap[0].dueAt <= now {
-		q.dueEntries = append(q.dueEntries, heap.Pop(&q.heap).(*scheduleEntry))
+	if len(q.heap) == 0 || q.heap[0].dueAt == maxTime {
+		return nil, maxDuration
 	}
-	wait = maxDuration
-	if len(q.diskBlockedEntries) > 0 {
-		wait = time.Until(q.diskRetryAt)
+	if e = q.heap[0]; e.dueAt > now {
+		return nil, e.dueAt.Sub(now).Duration()
 	}
-	queue := &q.dueEntries
-	if q.preferDiskBlockedNext = !q.preferDiskBlockedNext; wait <= 0 && (q.preferDiskBlockedNext || len(q.dueEntries) == 0) {
-		queue = &q.diskBlockedEntries
-	}
-	if len(*queue) > 0 {
-		e, (*queue)[0] = (*queue)[0], nil
-		*queue = (*queue)[1:]
-		return e, 0
-	}
-	if len(q.heap) > 0 && q.heap[0].dueAt != maxTime {
-		wait = min(wait, q.heap[0].dueAt.Sub(now).Duration())
-	}
-	return nil, wait
+	minheap.Remove(&q.heap, e, dueBefore)
+	return e, 0
 }
 
-// requeue returns entries to the queue after they were processed.
-func (q *scheduleQueue) requeue(entries []*scheduleEntry) {
+// requeue returns entries to the queue after they were processed. An entry that is still due goes behind
+// the other due entries, so that a schedule with many ticks to catch up on does not starve them.
+func (q *scheduleQueue) requeue(entries []*scheduleEntry, now job.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, e := range entries {
-		noSpace := e.rejectedForDiskFull
-		e.rejectedForDiskFull = false
 		switch {
 		case e.changedWhileDequeued:
-			e.changedWhileDequeued, e.deleted, e.dueAt = false, false, 0
+			q.put(e, 0)
 		case e.deleted:
 			delete(q.byKey, e.key)
-			continue
-		case noSpace:
-			q.diskBlockedEntries = append(q.diskBlockedEntries, e)
-			if now := time.Now(); !q.diskRetryAt.After(now) {
-				q.diskRetryAt = now.Add(diskFullRetryDelay)
-			}
-			continue
+		case e.rejectedForDiskFull:
+			q.put(e, now.Add(diskFullRetryDelay))
+		default:
+			q.put(e, max(e.dueAt, now))
 		}
-		heap.Push(&q.heap, e)
+		e.changedWhileDequeued, e.deleted, e.rejectedForDiskFull = false, false, false
 	}
 }
 
@@ -175,32 +151,4 @@ func (q *scheduleQueue) count() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.byKey)
-}
-
-// entryHeap implements heap.Interface.
-type entryHeap []*scheduleEntry
-
-func (h entryHeap) Len() int           { return len(h) }
-func (h entryHeap) Less(i, j int) bool { return h[i].dueAt < h[j].dueAt }
-
-func (h entryHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].heapIndex, h[j].heapIndex = i+1, j+1
-}
-
-// Push implements heap.Interface.
-func (h *entryHeap) Push(x any) {
-	e := x.(*scheduleEntry)
-	*h = append(*h, e)
-	e.heapIndex = len(*h)
-}
-
-// Pop implements heap.Interface.
-func (h *entryHeap) Pop() any {
-	s := *h
-	e := s[len(s)-1]
-	s[len(s)-1] = nil
-	*h = s[:len(s)-1]
-	e.heapIndex = 0
-	return e
 }

@@ -27,8 +27,7 @@ type Config struct {
 	Admitter *admission.Admitter
 	// Propose submits commands to the Raft log.
 	Propose leader.ProposeFunc
-	// NewRunSpec validates the input and returns the spec for a new run of a workflow. If it is
-	// nil, ticks that would start a run are skipped.
+	// NewRunSpec validates the input and returns the spec for a new run of a workflow.
 	NewRunSpec func(ctx context.Context, namespace, workflow string, input job.JSON) (*model.RunSpec, error)
 	// Tracer is nil if tracing is off.
 	Tracer *tracing.Tracer
