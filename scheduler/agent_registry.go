@@ -49,7 +49,7 @@ func (reg *agentRegistry) countMatching(f func(*agent) bool) (n int) {
 // serving returns the connected agents that serve a job's queue and type.
 func (reg *agentRegistry) serving(row *model.Job) (agents []*agent) {
 	for _, a := range reg.byKey {
-		if a.connected && a.namespace == row.Namespace && servesQueueAndType(&a.registration, row.Spec) {
+		if a.connected && a.namespace == row.Namespace && a.registration.Serves(row.Queue, row.Type) {
 			agents = append(agents, a)
 		}
 	}

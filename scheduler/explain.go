@@ -421,11 +421,6 @@ func reasonSuffix(text string) string {
 	return ": " + text
 }
 
-// servesQueueAndType reports whether an agent handles a job's type and serves its queue.
-func servesQueueAndType(a *model.Agent, s *model.Spec) bool {
-	return slices.Contains(a.Queues, s.Queue) && slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool { return c.Type == s.Type })
-}
-
 // ExplainMissingHandler returns a message for a job that cannot run because no connected agent
 // serves both its type and its queue. If an agent handles a type with a similar name, the message
 // suggests that type.
@@ -439,7 +434,7 @@ func ExplainMissingHandler(agents []*model.Agent, namespace string, s *model.Spe
 		if a.Namespace != namespace || a.Status != job.AgentReady && a.Status != job.AgentDraining {
 			continue
 		}
-		if servesQueueAndType(a, s) {
+		if a.Serves(s.Queue, s.Type) {
 			return ""
 		}
 		connected++

@@ -163,7 +163,7 @@ func (c *agentClass) isPoolCandidate(a *agent) bool {
 	}
 	if r.restoredAgentID == a.id { // the class of a cordoned agent serves nothing
 		namespace, queue := r.queue.Split()
-		return namespace == a.namespace && servesQueueAndType(&a.registration, &model.Spec{Type: r.jobType, Queue: queue})
+		return namespace == a.namespace && a.registration.Serves(queue, r.jobType)
 	}
 	return a.class.servesGroup(groupKey{queue: r.queue, jobType: r.jobType})
 }

@@ -59,7 +59,7 @@ func (pl *placement) stickyAgentEligible(s *stickyKeyState, r agentRequirement) 
 		return false
 	}
 	_, queue := r.queue.Split()
-	if !servesQueueAndType(&a.registration, &model.Spec{Type: r.jobType, Queue: queue}) {
+	if !a.registration.Serves(queue, r.jobType) {
 		return false
 	}
 	if selector.IsSimple(r.selectorText) {

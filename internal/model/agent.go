@@ -137,3 +137,13 @@ type PendingStop struct {
 	// request from others.
 	LogIndex uint64 `json:"-" msg:"i"`
 }
+
+// Serves reports whether the agent takes jobs from a queue and has a handler for a job type.
+func (a *Agent) Serves(queue, jobType string) bool {
+	return slices.Contains(a.Queues, queue) && slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool { return c.Type == jobType })
+}
+
+// Unreachable reports whether the agent has disconnected without shutting down.
+func (a *Agent) Unreachable() bool {
+	return a.Status == job.AgentDisconnected || a.Status == job.AgentLost
+}

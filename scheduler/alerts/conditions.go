@@ -185,12 +185,14 @@ func (k *tracker) updateConditions(ctx context.Context, current []*model.AlertPr
 	for i := range k.state.Problems {
 		e := &k.state.Problems[i]
 		recovery.observe(ctx, e, members[e.ID] > 0)
-		switch n := members[e.ID]; {
-		case n == 0 && !isResolved(*e) && !recovery.isHidden(e, k.row.AllNamespaces) && !recovery.awaitsRedrive(ctx, e):
+		n := members[e.ID]
+		disappeared, announcedOverflow := n == 0 && !isResolved(*e), e.Overflow && e.Announced
+		switch {
+		case disappeared && !recovery.isHidden(e, k.row.AllNamespaces) && !recovery.awaitsRedrive(ctx, e):
 			e.ResolvedAt, e.EndReason, k.mustSave = recovery.now, recovery.endReason(ctx, e), true
 		case e.Overflow && n > e.Total:
 			e.Total, e.Announced, k.mustSave = n, false, true
-		case e.Overflow && n > 0 && e.Announced && !recovery.isHidden(e, k.row.AllNamespaces):
+		case announcedOverflow && n > 0 && !recovery.isHidden(e, k.row.AllNamespaces):
 			e.Total = n
 		}
 	}

@@ -125,7 +125,8 @@ func (t *term) finishAttempt(ctx context.Context, a *attempt) {
 // recordAttempt applies lastAttempt to the pending delivery, unless it has already been applied.
 func (k *tracker) recordAttempt() {
 	a, d := k.lastAttempt, k.state.PendingDelivery()
-	if a == nil || d == nil || d.ID != a.deliveryID || d.Attempts >= a.number {
+	sameDelivery := a != nil && d != nil && d.ID == a.deliveryID
+	if !sameDelivery || d.Attempts >= a.number {
 		return
 	}
 	d.Attempts, d.LastAttemptAt, k.mustSave = a.number, a.started, true

@@ -121,7 +121,10 @@ func (r *recoveryCheck) awaitsRedrive(ctx context.Context, p *model.AlertProblem
 	}
 	return slices.ContainsFunc(r.followedJobs(p), func(id job.ID) bool {
 		j, err := r.machine.Job(ctx, id)
-		return err == nil && (!j.State.Terminal() || j.State.DeadLetter() && j.FinishedAt >= r.report.CheckedAt.Add(-job.Second))
+		if err != nil {
+			return false
+		}
+		return !j.State.Terminal() || j.State.DeadLetter() && j.FinishedAt >= r.report.CheckedAt.Add(-job.Second)
 	})
 }
 
@@ -201,8 +204,8 @@ func (r *recoveryCheck) waitingJobsEndReason(ctx context.Context, p *model.Alert
 
 // serves reports whether an agent accepts jobs of p's queue and type. Unlike the health check, it has no grace period.
 func serves(a *model.Agent, p *model.AlertProblem) bool {
-	return a.Namespace == storedNamespace(p) && a.Status == job.AgentReady && a.Cordoned == nil && slices.Contains(a.Queues, p.Queue) &&
-		slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool { return c.Type == p.Type })
+	available := a.Status == job.AgentReady && a.Cordoned == nil
+	return available && a.Namespace == storedNamespace(p) && a.Serves(p.Queue, p.Type)
 }
 
 func anyMatches(agents []*model.Agent, requires string, work *budget.Budget) bool {

@@ -73,7 +73,10 @@ func (r *recoveryCheck) isHidden(p *model.AlertProblem, allNamespaces bool) bool
 
 // pauses reports whether c is a pause that may cover the jobs of p.
 func pauses(c, p *model.AlertProblem) bool {
-	return c.Kind == api.ConditionQueuePaused && (p.Overflow || c.Queue == p.Queue) || c.Kind == api.ConditionTypePaused && (p.Overflow || c.Type == p.Type)
+	if c.Kind == api.ConditionQueuePaused {
+		return p.Overflow || c.Queue == p.Queue
+	}
+	return c.Kind == api.ConditionTypePaused && (p.Overflow || c.Type == p.Type)
 }
 
 func succeededSince(s *model.Schedule, t job.Time) bool {
@@ -140,7 +143,10 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 
 func (r *recoveryCheck) workflowWasRestored(p *model.AlertProblem) bool {
 	s := r.schedule(p)
-	return s != nil && p.DeletedWorkflow != "" && p.DeletedWorkflow == s.Workflow && r.machine.Workflow(model.KeyOf(s.Namespace, s.Workflow)) != nil
+	if s == nil || p.DeletedWorkflow == "" {
+		return false
+	}
+	return p.DeletedWorkflow == s.Workflow && r.machine.Workflow(model.KeyOf(s.Namespace, s.Workflow)) != nil
 }
 
 // wasDecided reports whether a run's approvals have ended with a decision after the given time.
@@ -246,27 +252,30 @@ func (r *recoveryCheck) agentsEndReason(p *model.AlertProblem) string {
 
 func (r *recoveryCheck) hasOfflineAgent(p *model.AlertProblem) bool {
 	return slices.ContainsFunc(r.machine.Agents(), func(a *model.Agent) bool {
-		return a.Namespace == storedNamespace(p) && (a.Status == job.AgentDisconnected || a.Status == job.AgentLost) && a.DisconnectedAt >= p.Since
+		return a.Namespace == storedNamespace(p) && a.Unreachable() && a.DisconnectedAt >= p.Since
 	})
 }
 
 func scheduleEndReason(s *model.Schedule, p *model.AlertProblem) string {
-	missed := p.Kind == api.ConditionScheduleMissed && p.ID != noSuccessID
-	switch {
-	case s == nil:
+	if s == nil {
 		return "the schedule was deleted"
-	case missed && s.OutcomesOrZero().MissedTicks > 0 && !s.Active() && !s.Paused:
+	}
+	o, ended := s.OutcomesOrZero(), !s.Active() && !s.Paused
+	missed := p.Kind == api.ConditionScheduleMissed && p.ID != noSuccessID
+	firingAgain := s.Open > 0 || p.Since <= s.LastMissAt && o.MissedTicks == 0
+	tickFailed := p.Kind == api.ConditionScheduleFailing && p.Job+p.Run != 0
+	switch {
+	case missed && o.MissedTicks > 0 && ended:
 		return "the schedule has ended"
 	case p.Kind == api.ConditionScheduleOverrunning && succeededSince(s, p.Since):
 		return reasonUnless(succeededSince(s, s.UpdatedAt) && s.Outcomes.OverrunTicks == 0, "the schedule was changed or has ended")
 	case succeededSince(s, p.Since):
 		return ""
-	case missed && (s.Open > 0 || p.Since <= s.LastMissAt && s.OutcomesOrZero().MissedTicks == 0):
-		return "" // the schedule is firing again
-	case !s.Active() && !s.Paused:
+	case missed && firingAgain:
+		return ""
+	case ended:
 		return "the schedule has ended"
-	}
-	if o := s.OutcomesOrZero(); p.Kind == api.ConditionScheduleFailing && p.Job+p.Run != 0 && o.LastSuccess != nil && o.ConsecutiveFailures == 0 {
+	case tickFailed && o.LastSuccess != nil && o.ConsecutiveFailures == 0:
 		return "a newer tick had already succeeded"
 	}
 	return "the schedule has yet to succeed"

@@ -73,7 +73,10 @@ func (k *tracker) announceAfterRestore(restoreIndex uint64) {
 
 func (k *tracker) needsSave() bool {
 	saved := &k.row.State
-	return k.mustSave || time.Since(k.loadedAt) >= saveInterval &&
+	if k.mustSave {
+		return true
+	}
+	return time.Since(k.loadedAt) >= saveInterval &&
 		(k.state.Cursor != saved.Cursor || !slices.EqualFunc(k.state.Problems, saved.Problems, isEquivalent))
 }
 
@@ -104,7 +107,8 @@ func (k *tracker) sources() []string {
 // outOfScope reports whether p belongs to a namespace, or to the cluster, that the alert does not cover.
 // An alert for all namespaces covers everything, and access.CheckAlert decides whether it may send.
 func (k *tracker) outOfScope(p model.AlertProblem) bool {
-	return !k.row.AllNamespaces && p.Namespace != k.namespace() && (p.Namespace != "" || !k.viewsCluster)
+	visibleClusterProblem := p.Namespace == "" && k.viewsCluster
+	return !k.row.AllNamespaces && p.Namespace != k.namespace() && !visibleClusterProblem
 }
 
 // excludes reports whether the alert's scope, kinds or filters rule out p. It ignores the severity, so

@@ -129,7 +129,8 @@ func (c *Checker) awaitNamespaces(ctx context.Context) *findings {
 // currentCluster returns the latest results of the cluster checks, unless they are outdated.
 func (c *Checker) currentCluster() *clusterFindings {
 	f := c.latestCluster.Load()
-	if f == nil || time.Since(f.startedAt) > maxClusterAge || f.caughtUp && c.cfg.Cluster.Leader() == "" {
+	recent := f != nil && time.Since(f.startedAt) <= maxClusterAge
+	if !recent || f.caughtUp && c.cfg.Cluster.Leader() == "" {
 		f = &clusterFindings{findings: findings{now: c.cfg.Machine.Now()}}
 		f.skip(ClusterKinds()...)
 	}

@@ -150,7 +150,8 @@ func (c *Checker) checkOfflineAgents(_ context.Context, n *namespace) error {
 	since := n.now
 	for _, a := range n.agents {
 		overdue := n.now.Sub(a.DisconnectedAt) - n.settings.HealthGrace
-		if (a.Status == job.AgentDisconnected || a.Status == job.AgentLost) && a.Cordoned == nil && overdue >= 0 && overdue < n.settings.HealthWindow {
+		inWindow := overdue >= 0 && overdue < n.settings.HealthWindow
+		if a.Unreachable() && a.Cordoned == nil && inWindow {
 			ids, since = append(ids, a.ID), min(since, a.DisconnectedAt)
 		}
 	}

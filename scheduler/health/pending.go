@@ -116,8 +116,7 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog) err
 // serves reports whether an agent handles a backlog's queue and type. An agent that has only just
 // disconnected still counts, because it may be restarting.
 func (n *namespace) serves(a *model.Agent, b backlog) bool {
-	return (a.Status == job.AgentReady || a.Status == job.AgentDraining || n.now.Sub(a.DisconnectedAt) < n.settings.HealthGrace) &&
-		slices.Contains(a.Queues, b.queue) && slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool { return c.Type == b.jobType })
+	return (!a.Status.Offline() || n.now.Sub(a.DisconnectedAt) < n.settings.HealthGrace) && a.Serves(b.queue, b.jobType)
 }
 
 // explainNoAgent returns the reason why no agent can take a group's jobs, and the fix. Both are "" if an

@@ -69,7 +69,8 @@ func isReportable(s *model.Schedule, at, now job.Time, window job.Duration) bool
 // isOverrunning reports whether s has an overrun. The window applies only if all its work has finished.
 func isOverrunning(s *model.Schedule, now job.Time, window job.Duration) bool {
 	o := s.OutcomesOrZero()
-	return o.OverrunTicks > 0 && (s.Open > 0 && o.OpenSince <= o.LastOverrun || isReportable(s, o.LastOverrun, now, window))
+	stillRunning := s.Open > 0 && o.OpenSince <= o.LastOverrun
+	return o.OverrunTicks > 0 && (stillRunning || isReportable(s, o.LastOverrun, now, window))
 }
 
 // IsFailing reports whether s has failed since its last success. If s has ended, the failure counts
