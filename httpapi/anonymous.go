@@ -17,25 +17,25 @@ var errTooManyConnections = job.Errorf(job.Unavailable, "too_many_connections", 
 // serveOverConnLimit handles an authenticated request on a connection that exceeds the connection
 // limit. It serves health checks and metrics, rejects all other requests, and closes the
 // connection.
-func (a *API) serveOverConnLimit(response *rest.Response, r *http.Request) {
-	response.Header().Set("Connection", "close")
-	switch r.URL.Path {
+func (a *API) serveOverConnLimit(x *rest.Exchange) {
+	x.Header().Set("Connection", "close")
+	switch x.Request.URL.Path {
 	case "/healthz", "/readyz", "/metrics":
-		a.serveAnonymous(response, r, a.mux)
+		a.serveAnonymous(x, a.mux)
 	default:
-		connlimit.CountRejection(r)
-		a.serveAnonymous(response, r, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-			response.WriteError(r, errTooManyConnections)
+		connlimit.CountRejection(x.Request)
+		a.serveAnonymous(x, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+			x.WriteError(errTooManyConnections)
 		}))
 	}
 }
 
 // serveAnonymous serves a request that has no valid credentials. It limits the time for reading the
 // body and for writing the response, so that a slow client cannot hold memory indefinitely.
-func (a *API) serveAnonymous(response *rest.Response, r *http.Request, handler http.Handler) {
-	connlimit.MarkAnonymous(r)
-	rc := http.NewResponseController(response.ResponseWriter)
-	if r.ProtoMajor == 1 {
+func (a *API) serveAnonymous(x *rest.Exchange, handler http.Handler) {
+	connlimit.MarkAnonymous(x.Request)
+	rc := http.NewResponseController(x.ResponseWriter)
+	if x.Request.ProtoMajor == 1 {
 		_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
 	} else {
 		defer limitHTTP2WriteTime(rc)()
@@ -43,11 +43,11 @@ func (a *API) serveAnonymous(response *rest.Response, r *http.Request, handler h
 	// Do not set a read deadline on an HTTP/1 request that has no body. For such a request, the
 	// server is already reading from the connection to detect a disconnect. A deadline would make
 	// that read fail, and the server would then cancel the request.
-	if r.ContentLength != 0 || r.ProtoMajor > 1 {
+	if x.Request.ContentLength != 0 || x.Request.ProtoMajor > 1 {
 		_ = rc.SetReadDeadline(time.Now().Add(rest.AnonymousBodyTimeout))
 	}
-	handler.ServeHTTP(response, r)
-	if r.ProtoMajor > 1 {
+	handler.ServeHTTP(x, x.Request)
+	if x.Request.ProtoMajor > 1 {
 		// Flush while the time limit applies, because a client can use flow control to stall the response.
 		_ = rc.Flush()
 	}

@@ -25,10 +25,9 @@ const socketBufferBytes = 1024
 func serveAPIWithConnLimits(t *testing.T, budget MemoryBudget) (send func(input string) net.Conn) {
 	t.Helper()
 	api := New(Config{Tokens: token.NewSet(), MemoryBudget: budget})
-	api.mux.HandleFunc("POST /webhook", func(rw http.ResponseWriter, r *http.Request) {
-		if _, err := unwrapResponseWriter(rw).ReadBody(r, rest.MaxSubmissionBodyBytes); err != nil {
-			unwrapResponseWriter(rw).WriteError(r, err)
-		}
+	api.handle("POST /webhook", func(x *rest.Exchange) error {
+		_, err := x.ReadBody(rest.MaxSubmissionBodyBytes)
+		return err
 	})
 	network := nettest.New(0)
 	network.SetBufferSize(socketBufferBytes)

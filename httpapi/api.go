@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"net/http"
 	"sync"
 	"sync/atomic"
 
@@ -16,7 +15,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
 	"github.com/orrery-io/orrery/httpapi/internal/auth"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
-	"github.com/orrery-io/orrery/httpapi/internal/batchapi"
 	"github.com/orrery-io/orrery/httpapi/internal/callapi"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/limitapi"
@@ -25,7 +23,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/outputapi"
 	"github.com/orrery-io/orrery/httpapi/internal/queueapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/httpapi/internal/runapi"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
 	"github.com/orrery-io/orrery/internal/model"
@@ -55,7 +52,7 @@ type Hub interface {
 	outputapi.Hub
 }
 
-// Config configures an API. Machine, Node, Scheduler and Hub are required.
+// Config configures an API. Machine, Node, Cluster, Scheduler and Hub are required.
 type Config struct {
 	Machine   *fsm.Machine
 	Node      Node
@@ -69,8 +66,7 @@ type Config struct {
 	WorkflowDefinitions *runs.DefinitionCache
 	// Caller sends calls to agents. If it is nil, calls are rejected.
 	Caller Caller
-	// Cluster administers the cluster. If Cluster is nil, the cluster administration routes fail
-	// with ErrStandalone.
+	// Cluster administers the cluster.
 	Cluster Cluster
 	// Draining reports whether the node is moving its agents to other nodes. If it is nil, the node
 	// is never draining.
@@ -149,8 +145,6 @@ type API struct {
 	nodeHandler  *nodeapi.Handler
 	agentHandler *agentapi.Handler
 	callHandler  *callapi.Handler
-	runHandler   *runapi.Handler
-	batchHandler *batchapi.Handler
 	caughtUp     <-chan struct{}
 }
 
@@ -173,15 +167,12 @@ func New(cfg Config) *API {
 	a.openAPIDocument = sync.OnceValues(func() ([]byte, error) { return openapi.Build(cfg.Version, resources) })
 	resources = a.newHandlersAndResources(&cfg)
 	for _, r := range resources {
-		addNamespaceParams(&r)
+		r.Complete()
 		a.routes, a.apiTags = append(a.routes, r.Routes...), append(a.apiTags, r.Tag)
 	}
 	a.registerRoutes(a.routes)
 	a.registerDashboard(&auth.SessionHandler{Auth: a.authenticator, Backend: a.backend, CheckWritable: cfg.CheckWritable, SSO: cfg.SSO, NodeVersion: cfg.Version})
-	a.mux.HandleFunc("/", func(rw http.ResponseWriter, r *http.Request) {
-		response := unwrapResponseWriter(rw)
-		response.WriteError(r, a.unmatchedRouteError(response, r))
-	})
+	a.handle("/", a.unmatchedRouteError)
 	return a
 }
 

@@ -238,7 +238,7 @@ func newTestAPIWithMachine(t testing.TB, conf fsm.Config, change ...func(*Config
 		fakeExplainer
 		*fakeKeyAndTenantUsage
 	}{a.agentLoads, a.explainer, a.keyUsage}
-	cfg := Config{Machine: m, Node: a.node, Scheduler: sched, Hub: localHub{a.hub}, Version: testVersion, MetricsGatherer: a.metricsRegistry, MetricsRegisterer: a.metricsRegistry}
+	cfg := Config{Machine: m, Node: a.node, Cluster: new(fakeCluster), Scheduler: sched, Hub: localHub{a.hub}, Version: testVersion, MetricsGatherer: a.metricsRegistry, MetricsRegisterer: a.metricsRegistry}
 	cfg.SecretKeys = newTestKeyring(t)
 	cfg.SendNotification = func(context.Context, *workflow.NotifyRequest) (job.JSON, *job.RunError) { return nil, nil }
 	for _, c := range change {

@@ -23,7 +23,7 @@ import (
 
 // applyTarget returns a target that uses a's handlers, and records denials in the audit log of cluster.
 func (a *API) applyTarget(cfg *Config, cluster *API) *applyapi.Target {
-	send := func(ctx context.Context, caller *rest.Response, in applyapi.Request) ([]byte, error) {
+	send := func(ctx context.Context, caller *rest.Exchange, in applyapi.Request) ([]byte, error) {
 		return a.sendAs(ctx, caller, in, cluster)
 	}
 	return &applyapi.Target{Machine: a.machine, Definitions: cfg.WorkflowDefinitions, Send: send, Propose: a.proposeAs}
@@ -38,7 +38,7 @@ func (a *API) newSandbox(cfg Config) *applyapi.Target {
 	cfg.setDefaults()
 	s := &API{restServer: a.restServer, backend: backend.New(cfg.Machine, cfg.Node, nil, a.log), machine: cfg.Machine, log: a.log, mux: new(router)}
 	for _, r := range s.newHandlersAndResources(&cfg) {
-		addNamespaceParams(&r)
+		r.Complete()
 		s.routes = append(s.routes, r.Routes...)
 	}
 	return s.applyTarget(&cfg, a)
@@ -67,9 +67,9 @@ func (*responseBuffer) WriteHeader(int)     {}
 
 // responseAs starts an internal request with the caller's current roles, which an earlier internal
 // request may have changed. The state machine checks the token and the roles again for each command.
-func (a *API) responseAs(ctx context.Context, caller *rest.Response, w http.ResponseWriter) *rest.Response {
+func (a *API) responseAs(ctx context.Context, caller *rest.Exchange, w http.ResponseWriter) *rest.Exchange {
 	// The caller has reserved the memory.
-	r := rest.NewServer(rest.MemoryBudget{NodeMemoryExhausted: caller.MemoryExhausted}, a.log).NewResponse(w)
+	r := rest.NewServer(rest.MemoryBudget{NodeMemoryExhausted: caller.MemoryExhausted}, a.log).NewExchange(w, caller.Request)
 	r.Principal, r.TokenGrant, r.Audit = caller.Principal, caller.TokenGrant, caller.Audit
 	if g := caller.TokenGrant; g != nil && g.Credential != "" {
 		r.Principal = access.Resolve(a.machine, caller.Principal.Name)
@@ -79,7 +79,7 @@ func (a *API) responseAs(ctx context.Context, caller *rest.Response, w http.Resp
 }
 
 // sendAs implements applyapi.Target.Send. The request is authorized and audited like an external one.
-func (a *API) sendAs(ctx context.Context, caller *rest.Response, in applyapi.Request, cluster *API) ([]byte, error) {
+func (a *API) sendAs(ctx context.Context, caller *rest.Exchange, in applyapi.Request, cluster *API) ([]byte, error) {
 	if token.AppearsIn("/"+in.Name) || in.Name == "." || in.Name == ".." {
 		return nil, rest.InvalidField("invalid_name", "/name", `must not be ".", ".." or a token`)
 	}
@@ -92,34 +92,30 @@ func (a *API) sendAs(ctx context.Context, caller *rest.Response, in applyapi.Req
 		r.SetPathValue(param, in.Name)
 		r.URL.Path = strings.Replace(rt.Path, "{"+param+"}", in.Name, 1)
 	}
-	r.RemoteAddr = caller.Audit.Request.RemoteAddr
+	r.RemoteAddr = caller.Request.RemoteAddr
 	r.Header.Set("Content-Type", rest.MediaJSON)
 	r.Header.Set(job.NamespaceHeader, cmp.Or(in.Namespace, job.DefaultNamespace))
 
 	var body responseBuffer
-	response := a.responseAs(ctx, caller, &body)
-	response.Audit = rest.AuditState{Request: r, Route: rt}
-	q, err := rest.ParseQuery("", rt.QueryParamNames())
-	if err == nil {
-		err = cmp.Or(ctx.Err(), a.authorize(response, r, q, rt, a.targetCheckFor(rt)))
-	}
-	if err == nil {
-		err = rt.Handle(response, r, q)
+	x := a.responseAs(ctx, caller, &body)
+	x.Request, x.Route, x.Audit = r, rt, rest.AuditState{}
+	if err = cmp.Or(ctx.Err(), a.authorize(x, a.targetCheckFor(rt))); err == nil {
+		err = rt.Serve(x)
 	}
 	if p, ok := rest.ProblemFromError(err); ok && p.Status == http.StatusForbidden {
-		cluster.backend.RecordDenial(ctx, cluster.denialEntry(response, r), p.Code)
+		cluster.backend.RecordDenial(ctx, cluster.denialEntry(x), p.Code)
 	}
-	return body.Bytes(), err
+	return body.Bytes(), x.NameMissingResource(err)
 }
 
 // proposeAs implements applyapi.Target.Propose.
-func (a *API) proposeAs(ctx context.Context, caller *rest.Response, scope access.Target, c command.Command) error {
-	response := a.responseAs(ctx, caller, new(responseBuffer))
-	route := *caller.Audit.Route
+func (a *API) proposeAs(ctx context.Context, caller *rest.Exchange, scope access.Target, c command.Command) error {
+	x := a.responseAs(ctx, caller, new(responseBuffer))
+	route := *caller.Route
 	if route.Namespaced = scope != access.Cluster(); route.Namespaced {
-		response.Namespace = scope.Namespace
+		x.Namespace = scope.Namespace
 	}
-	response.Audit.Route = &route
-	_, err := a.backend.ProposeItemAndAwaitApply(ctx, response, command.Item{Command: c})
+	x.Route = &route
+	_, err := a.backend.ProposeItem(ctx, x, command.Item{Command: c})
 	return err
 }

@@ -18,21 +18,21 @@ var unauditedRejections = []string{"missing_token", "cross_origin", "host_not_al
 
 // auditRequest runs after a request has finished. It records denials, and administrative actions that
 // propose no command, such as backups. A command's audit entry is committed with the command instead.
-func (a *API) auditRequest(response *rest.Response, r *http.Request) {
-	status, state := response.Status, &response.Audit
+func (a *API) auditRequest(x *rest.Exchange) {
+	status, state := x.Status, &x.Audit
 	if status == http.StatusUnauthorized || status == http.StatusForbidden {
 		if !slices.Contains(unauditedRejections, state.ErrorCode) {
-			a.backend.RecordDenial(r.Context(), a.denialEntry(response, r), state.ErrorCode)
+			a.backend.RecordDenial(x.Context(), a.denialEntry(x), state.ErrorCode)
 		}
 		return
 	}
-	if state.Recorded || response.Committed || r.Method == http.MethodGet || r.Method == http.MethodHead {
+	if state.Recorded || x.Committed || x.Request.Method == http.MethodGet || x.Request.Method == http.MethodHead {
 		return
 	}
-	if state.Route == nil || state.Route.Permission != access.Admin {
+	if x.Route == nil || x.Route.Permission != access.Admin {
 		return
 	}
-	e := response.NewAuditEntry()
+	e := x.NewAuditEntry()
 	switch {
 	case status >= http.StatusOK && status < http.StatusBadRequest:
 		e.Result = job.AuditOK
@@ -41,22 +41,22 @@ func (a *API) auditRequest(response *rest.Response, r *http.Request) {
 	default:
 		return // the request had no effect
 	}
-	a.backend.RecordAudit(r.Context(), e)
+	a.backend.RecordAudit(x.Context(), e)
 }
 
 // denialEntry describes a denied request. The entry's namespace decides who can read it, and a request
 // with an invalid token is denied before its namespace has been resolved.
-func (a *API) denialEntry(response *rest.Response, r *http.Request) *model.AuditEntry {
-	e := response.NewAuditEntry()
-	e.Subject = cmp.Or(e.Subject, rest.AuditText(response.Audit.Denial))
-	if rt := response.Audit.Route; rt != nil && rt.Namespaced {
-		e.Namespace = cmp.Or(r.URL.Query().Get("namespace"), r.Header.Get(job.NamespaceHeader), job.DefaultNamespace)
+func (a *API) denialEntry(x *rest.Exchange) *model.AuditEntry {
+	e := x.NewAuditEntry()
+	e.Subject = cmp.Or(e.Subject, rest.AuditText(x.Audit.Denial))
+	if rt := x.Route; rt != nil && rt.Namespaced {
+		e.Namespace = cmp.Or(x.Request.URL.Query().Get("namespace"), x.Request.Header.Get(job.NamespaceHeader), job.DefaultNamespace)
 		if e.Namespace != job.DefaultNamespace && !a.machine.HasNamespace(e.Namespace) {
 			e.Namespace = ""
 		}
 	}
-	if id := response.Audit.EnrollingAgent; id != "" {
-		e.Namespace, e.Target = cmp.Or(response.Namespace, job.DefaultNamespace), rest.AuditText(e.Target+"/"+id)
+	if id := x.Audit.EnrollingAgent; id != "" {
+		e.Namespace, e.Target = cmp.Or(x.Namespace, job.DefaultNamespace), rest.AuditText(e.Target+"/"+id)
 	}
 	return e
 }

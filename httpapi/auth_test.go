@@ -79,7 +79,7 @@ func TestCommandsRecordTokenName(t *testing.T) {
 
 func TestRouteWithoutPermissionDeniesEveryRequest(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
-		a.registerRoutes([]rest.Route{{Method: "GET", Path: "/forgotten", Handle: func(*rest.Response, *http.Request, *rest.Query) error { return nil }}})
+		a.registerRoutes([]rest.Route{{Pattern: "GET /forgotten", Handler: rest.Raw(func(*rest.Exchange) error { return nil })}})
 		a.get("/forgotten").wantProblem(403, "permission_denied")
 	})
 }
@@ -185,7 +185,7 @@ func TestPanicReturns500(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var log strings.Builder
 		a := newTestAPI(t, func(c *Config) { c.Log = newTextLogger(&log) })
-		a.registerRoutes([]rest.Route{{Method: "GET", Path: "/boom", Permission: access.Public, Handle: func(*rest.Response, *http.Request, *rest.Query) error { panic("secret") }}})
+		a.registerRoutes([]rest.Route{{Pattern: "GET /boom", Permission: access.Public, Handler: rest.Raw(func(*rest.Exchange) error { panic("secret") })}})
 		r := a.get("/boom")
 		r.wantProblem(500, "internal")
 		if strings.Contains(string(r.body), "secret") || !strings.Contains(log.String(), "secret") {
@@ -193,10 +193,10 @@ func TestPanicReturns500(t *testing.T) {
 		}
 		// If a handler panics after it has started to write its response, the server aborts the
 		// connection. Otherwise, the client could mistake the partial response for a complete one.
-		a.registerRoutes([]rest.Route{{Method: "GET", Path: "/half", Permission: access.Public, Handle: func(response *rest.Response, _ *http.Request, _ *rest.Query) error {
+		a.registerRoutes([]rest.Route{{Pattern: "GET /half", Permission: access.Public, Handler: rest.Raw(func(response *rest.Exchange) error {
 			_, _ = response.Write([]byte("{"))
 			panic("later")
-		}}})
+		})}})
 		defer func() {
 			if v := recover(); v != http.ErrAbortHandler { //nolint:errorlint // a panic's value
 				t.Errorf("got panic %v, want http.ErrAbortHandler", v)

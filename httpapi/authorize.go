@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -10,7 +11,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/auth"
-	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 )
@@ -22,62 +22,64 @@ var errTokenUnverifiable = job.Errorf(job.Unavailable, "token_unverifiable", "th
 	WithHint("try again, or use another node; a token from the node's token file works without a leader")
 
 // identify authenticates a request. It accepts a token that was just created through another node.
-func (a *API) identify(response *rest.Response, r *http.Request) {
-	a.authenticator.Identify(response, r)
-	if !a.needsCurrentTokens(response, r) {
+func (a *API) identify(x *rest.Exchange) {
+	a.authenticator.Identify(x)
+	if !a.needsCurrentTokens(x) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), tokenCatchUpTimeout)
+	ctx, cancel := context.WithTimeout(x.Context(), tokenCatchUpTimeout)
 	defer cancel()
 	if a.backend.CatchUpWithLeader(ctx) != nil {
-		response.Principal, response.TokenGrant, response.AuthError = access.Principal{}, nil, errTokenUnverifiable
+		x.Principal, x.TokenGrant, x.AuthError = access.Principal{}, nil, errTokenUnverifiable
 		return
 	}
-	a.authenticator.Identify(response, r)
+	a.authenticator.Identify(x)
 }
 
 // needsCurrentTokens reports whether the node must catch up with the leader, and then authenticate the
 // request again.
-func (a *API) needsCurrentTokens(response *rest.Response, r *http.Request) bool {
+func (a *API) needsCurrentTokens(x *rest.Exchange) bool {
 	switch {
-	case ignoresCredentials(r):
+	case ignoresCredentials(x.Request):
 		return false
-	case response.TokenGrant == nil || response.TokenGrant.Credential == "":
-		return response.AuthError == auth.ErrUnknownToken //nolint:errorlint // errors.Is would match every error with the same code
-	case r.Method != http.MethodGet && strings.HasPrefix(r.URL.Path, "/v1/cluster/"):
+	case x.TokenGrant == nil || x.TokenGrant.Credential == "":
+		return x.AuthError == auth.ErrUnknownToken //nolint:errorlint // errors.Is would match every error with the same code
+	case x.Request.Method != http.MethodGet && strings.HasPrefix(x.Request.URL.Path, "/v1/cluster/"):
 		return true // these actions have no command with which the state machine could check the token
 	}
 	select {
 	case <-a.caughtUp:
 		return false
 	default: // the token may have been revoked while this node was down, but monitoring must work without a leader
-		return a.caughtUp != nil && strings.HasPrefix(r.URL.Path, "/v1/")
+		return a.caughtUp != nil && strings.HasPrefix(x.Request.URL.Path, "/v1/")
 	}
 }
 
 // authenticate rejects a cross-origin request, and an anonymous request for a route that is not public.
-func (a *API) authenticate(response *rest.Response, r *http.Request, rt *rest.Route) error {
+func (a *API) authenticate(x *rest.Exchange, rt *rest.Route) error {
 	if rt.Permission == access.Public {
-		return a.authenticator.Authorize(response, r, access.Public)
+		return a.authenticator.Authorize(x, access.Public)
 	}
-	return a.authenticator.Authorize(response, r, access.Authenticated)
+	return a.authenticator.Authorize(x, access.Authenticated)
 }
 
-// authorize resolves the request's namespace and checks the route's permission. A client without the
+// authorize resolves the request's namespace, parses its path and checks the route's permission.
+// A client without the
 // permission cannot find out whether the namespace exists.
-func (a *API) authorize(response *rest.Response, r *http.Request, q *rest.Query, rt *rest.Route, checkTarget targetCheck) (err error) {
+func (a *API) authorize(x *rest.Exchange, checkTarget targetCheck) (err error) {
+	rt := x.Route
 	if !rt.Namespaced {
-		return response.Require(rt.Permission, access.Cluster())
+		return cmp.Or(x.Require(rt.Permission, access.Cluster()), parsePath(x))
 	}
-	if response.Namespace, err = requestNamespace(r, q); err != nil {
+	if x.Namespace, err = requestNamespace(x.Request, x.Query); err != nil {
 		return err
 	}
-	q.Namespace = response.Namespace
-	p, whole := response.Principal, access.Target{Namespace: response.Namespace}
+	x.Query.Namespace = x.Namespace
+	p, whole := x.Principal, access.Target{Namespace: x.Namespace}
 	allowed := p.Can(rt.Permission, whole)
-	if !allowed && (checkTarget == nil || !p.CanInPartOf(rt.Permission, response.Namespace)) {
+	if !allowed && (checkTarget == nil || !p.CanInPartOf(rt.Permission, x.Namespace)) {
 		denied := p.Denied(rt.Permission, whole)
-		if rt.Tag == "dead-letters" && p.CanInPartOf(rt.Permission, response.Namespace) {
+		if rt.Tag == "dead-letters" && p.CanInPartOf(rt.Permission, x.Namespace) {
 			return denied.WithHint("your role is narrowed, so use `orrery job ls`, `orrery job retry ID` or `orrery job delete ID` instead")
 		}
 		if rt.OperationID == "applyResources" {
@@ -85,10 +87,10 @@ func (a *API) authorize(response *rest.Response, r *http.Request, q *rest.Query,
 		}
 		return denied
 	}
-	if rt.OperationID == "receiveWebhook" && !p.CanInPartOf(access.Submit, response.Namespace) {
-		return nil // the handler treats an unknown namespace like an unknown webhook
+	if rt.OperationID == "receiveWebhook" && !p.CanInPartOf(access.Submit, x.Namespace) {
+		return parsePath(x) // the handler treats an unknown namespace like an unknown webhook
 	}
-	if err := a.checkNamespaceExists(r.Context(), response); err != nil {
+	if err := cmp.Or(a.checkNamespaceExists(x), parsePath(x)); err != nil {
 		return err
 	}
 	// A permission for the whole namespace needs no further check, except for Submit. A client that has
@@ -96,11 +98,11 @@ func (a *API) authorize(response *rest.Response, r *http.Request, q *rest.Query,
 	if checkTarget == nil || allowed && (rt.Permission != access.Submit || p.Can(access.Operate, whole)) {
 		return nil
 	}
-	return checkTarget(response, r, q, rt.Permission)
+	return checkTarget(x, rt.Permission)
 }
 
 // targetCheck checks a permission for the resource that a request names.
-type targetCheck func(response *rest.Response, r *http.Request, q *rest.Query, required access.Permission) error
+type targetCheck func(response *rest.Exchange, required access.Permission) error
 
 // checkedByHandler lists the routes that accept a narrowed role without a check of the URL. Each
 // handler either authorizes the job or call itself, or accesses no stored jobs or runs.
@@ -116,7 +118,7 @@ func (a *API) targetCheckFor(rt *rest.Route) targetCheck {
 	under := func(prefix string) bool { return strings.HasPrefix(rt.Path, prefix) }
 	switch {
 	case slices.Contains(checkedByHandler, rt.OperationID):
-		return func(*rest.Response, *http.Request, *rest.Query, access.Permission) error { return nil }
+		return func(*rest.Exchange, access.Permission) error { return nil }
 	case rt.OperationID == "listJobs":
 		return checkJobFilter
 	case rt.OperationID == "getHistory":
@@ -142,20 +144,20 @@ func (a *API) targetCheckFor(rt *rest.Route) targetCheck {
 }
 
 func checkNamed(target func(name string) access.Target) targetCheck {
-	return func(response *rest.Response, r *http.Request, _ *rest.Query, required access.Permission) error {
-		t := target(r.PathValue("name"))
-		t.Namespace = response.Namespace
-		return response.Require(required, t)
+	return func(x *rest.Exchange, required access.Permission) error {
+		t := target(x.Name)
+		t.Namespace = x.Namespace
+		return x.Require(required, t)
 	}
 }
 
 // checkCreated checks a permission for an existing job, run or batch. If the route requires Submit and
 // the client is not the creator, the client needs Operate instead.
-func checkCreated(response *rest.Response, required access.Permission, t access.Target, creator string) error {
+func checkCreated(x *rest.Exchange, required access.Permission, t access.Target, creator string) error {
 	if required != access.Submit {
-		return response.Require(required, t)
+		return x.Require(required, t)
 	}
-	if err := response.Principal.CheckOwned(t, creator); err != nil {
+	if err := x.Principal.CheckOwned(t, creator); err != nil {
 		return err
 	}
 	return nil
@@ -163,73 +165,61 @@ func checkCreated(response *rest.Response, required access.Permission, t access.
 
 // concealTarget takes the result of a permission check for a stored resource. If the client may not view
 // the resource, its type, queue or workflow goes only to the audit log, and the error has only its name.
-func concealTarget(response *rest.Response, denied error, required access.Permission, t access.Target, name string) error {
+func concealTarget(x *rest.Exchange, denied error, required access.Permission, t access.Target, name string) error {
 	if denied == nil {
 		return nil
 	}
-	response.Audit.Subject = t.String()
-	if response.Principal.Can(access.View, t) {
+	x.Audit.Subject = t.String()
+	if x.Principal.Can(access.View, t) {
 		return denied
 	}
-	return response.Principal.DeniedFor(required, name)
+	return x.Principal.DeniedFor(required, name)
 }
 
-func (a *API) checkJob(response *rest.Response, r *http.Request, _ *rest.Query, required access.Permission) error {
-	id, err := rest.PathJobID(r)
+func (a *API) checkJob(x *rest.Exchange, required access.Permission) error {
+	j, err := a.backend.FindJob(x, x.ID)
 	if err != nil {
 		return err
 	}
-	j, err := a.backend.FindJobWithCatchUp(r.Context(), response, id)
-	if err != nil {
-		return backend.WrapJobNotFound(id, err)
-	}
 	t := access.JobTarget(j.Namespace, j.Spec)
-	err = checkCreated(response, required, t, j.CreatedBy)
+	err = checkCreated(x, required, t, j.CreatedBy)
 	if err != nil && required == access.View && j.RunStep != nil { // a client that may view a run may view its jobs
-		run, runErr := a.machine.WorkflowRun(r.Context(), j.RunStep.Run)
-		if runErr == nil && response.Principal.Can(access.View, access.Target{Namespace: run.Namespace, Workflow: run.Workflow}) {
+		run, runErr := a.machine.WorkflowRun(x.Context(), j.RunStep.Run)
+		if runErr == nil && x.Principal.Can(access.View, access.Target{Namespace: run.Namespace, Workflow: run.Workflow}) {
 			return nil
 		}
 	}
-	return concealTarget(response, err, required, t, "job "+id.String())
+	return concealTarget(x, err, required, t, "job "+x.ID.String())
 }
 
-func (a *API) checkRun(response *rest.Response, r *http.Request, _ *rest.Query, required access.Permission) error {
-	id, err := rest.ParsePathID(r, "a run ID")
-	if err != nil {
-		return err
-	}
-	run, err := a.runHandler.FindRun(r.Context(), response, id)
+func (a *API) checkRun(x *rest.Exchange, required access.Permission) error {
+	run, err := a.backend.FindRun(x, x.ID)
 	if err != nil {
 		return err
 	}
 	t := access.Target{Namespace: run.Namespace, Workflow: run.Workflow}
-	return concealTarget(response, checkCreated(response, required, t, run.CreatedBy), required, t, "run "+id.String())
+	return concealTarget(x, checkCreated(x, required, t, run.CreatedBy), required, t, "run "+x.ID.String())
 }
 
 // checkBatch allows a batch's creator to use it. A batch can hold jobs of any queue and type, so
 // anyone else needs a permission for the whole namespace.
-func (a *API) checkBatch(response *rest.Response, r *http.Request, _ *rest.Query, required access.Permission) error {
-	if r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/jobs") && r.URL.Query().Has("from_job") {
+func (a *API) checkBatch(x *rest.Exchange, required access.Permission) error {
+	if x.Request.Method == http.MethodPost && strings.HasSuffix(x.Request.URL.Path, "/jobs") && x.Request.URL.Query().Has("from_job") {
 		return nil // the state machine checks that the request comes from a running job of the batch
 	}
-	id, err := rest.ParsePathID(r, "a batch ID")
-	if err != nil {
+	b, err := a.backend.FindBatch(x, x.ID)
+	if err != nil || b.CreatedBy == x.Principal.Name && required != access.Operate {
 		return err
 	}
-	b, err := a.batchHandler.FindBatch(r.Context(), response, id)
-	if err != nil || b.CreatedBy == response.Principal.Name && required != access.Operate {
-		return err
-	}
-	return checkCreated(response, required, access.Target{Namespace: b.Namespace}, b.CreatedBy)
+	return checkCreated(x, required, access.Target{Namespace: b.Namespace}, b.CreatedBy)
 }
 
 // checkSchedule returns a check of the client's permission for a stored schedule's job or workflow. If
 // mayCreate is set, the check passes for a schedule that does not exist yet. The handler authorizes the
 // new definition separately.
 func (a *API) checkSchedule(mayCreate bool) targetCheck {
-	return func(response *rest.Response, r *http.Request, _ *rest.Query, required access.Permission) error {
-		err := a.checkScheduleNamed(response, r, r.PathValue("name"), required)
+	return func(x *rest.Exchange, required access.Permission) error {
+		err := a.checkScheduleNamed(x, x.Name, required)
 		if mayCreate && errors.Is(err, job.ErrScheduleNotFound) {
 			return nil
 		}
@@ -237,32 +227,32 @@ func (a *API) checkSchedule(mayCreate bool) targetCheck {
 	}
 }
 
-func (a *API) checkScheduleNamed(response *rest.Response, r *http.Request, name string, required access.Permission) error {
-	if err := a.backend.CatchUpOnce(r.Context(), response); err != nil {
+func (a *API) checkScheduleNamed(x *rest.Exchange, name string, required access.Permission) error {
+	if err := a.backend.CatchUpOnce(x); err != nil {
 		return err
 	}
-	s, err := a.machine.Schedule(response.NamespacedKey(name))
+	s, err := a.machine.Schedule(x.NamespacedKey(name))
 	if err != nil {
 		return err
 	}
 	var defaults *job.Defaults
-	if t := a.machine.Type(response.NamespacedKey(s.Template.Type)); t != nil {
+	if t := a.machine.Type(x.NamespacedKey(s.Template.Type)); t != nil {
 		defaults = t.Defaults
 	}
 	t := access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, defaults)
-	return concealTarget(response, response.Require(required, t), required, t, "schedule "+name)
+	return concealTarget(x, x.Require(required, t), required, t, "schedule "+name)
 }
 
 // checkHistoryFilter allows a narrowed role to read the history of the jobs or schedules that it covers.
 // Covering a schedule does not reveal the types and queues that its earlier definitions used.
-func (a *API) checkHistoryFilter(response *rest.Response, r *http.Request, q *rest.Query, required access.Permission) error {
-	schedules := q.List("schedule")
-	group, _ := q.String("group_by")
-	if len(schedules) == 0 || len(q.List("queue"))+len(q.List("type")) > 0 || group != "" && group != "schedule" {
-		return checkJobFilter(response, r, q, required)
+func (a *API) checkHistoryFilter(x *rest.Exchange, required access.Permission) error {
+	schedules := x.Query.List("schedule")
+	group, _ := x.Query.String("group_by")
+	if len(schedules) == 0 || len(x.Query.List("queue"))+len(x.Query.List("type")) > 0 || group != "" && group != "schedule" {
+		return checkJobFilter(x, required)
 	}
 	for _, name := range schedules {
-		if err := a.checkScheduleNamed(response, r, name, required); err != nil {
+		if err := a.checkScheduleNamed(x, name, required); err != nil {
 			return err
 		}
 	}
@@ -274,20 +264,20 @@ const maxFilterCombinations = 100
 
 // checkJobFilter allows a narrowed role to list jobs if the filter selects only jobs that the role
 // covers.
-func checkJobFilter(response *rest.Response, _ *http.Request, q *rest.Query, required access.Permission) error {
+func checkJobFilter(x *rest.Exchange, required access.Permission) error {
 	orAny := func(names []string) []string {
 		if len(names) == 0 {
 			return []string{""}
 		}
 		return names
 	}
-	queues, types := orAny(q.List("queue")), orAny(q.List("type"))
+	queues, types := orAny(x.Query.List("queue")), orAny(x.Query.List("type"))
 	if len(queues)*len(types) > maxFilterCombinations {
 		return rest.BadRequest("invalid_value", "the filter has more than %d combinations of queue and type, which is the limit for a narrowed role", maxFilterCombinations)
 	}
 	for _, queue := range queues {
 		for _, jobType := range types {
-			if err := response.Principal.Check(required, access.Target{Namespace: response.Namespace, Queue: queue, Type: jobType}); err != nil {
+			if err := x.Principal.Check(required, access.Target{Namespace: x.Namespace, Queue: queue, Type: jobType}); err != nil {
 				return err.WithHint("your role is narrowed, so filter the list by the queues and job types that it covers; if it lists both, filter by both")
 			}
 		}
@@ -295,9 +285,9 @@ func checkJobFilter(response *rest.Response, _ *http.Request, q *rest.Query, req
 	return nil
 }
 
-func checkRunFilter(response *rest.Response, _ *http.Request, q *rest.Query, required access.Permission) error {
-	workflow, _ := q.String("workflow")
-	if err := response.Principal.Check(required, access.Target{Namespace: response.Namespace, Workflow: workflow}); err != nil {
+func checkRunFilter(x *rest.Exchange, required access.Permission) error {
+	workflow, _ := x.Query.String("workflow")
+	if err := x.Principal.Check(required, access.Target{Namespace: x.Namespace, Workflow: workflow}); err != nil {
 		return err.WithHint("your role is narrowed, so filter the list by a workflow that it covers")
 	}
 	return nil

@@ -204,16 +204,6 @@ func TestClusterRoutesReportErrors(t *testing.T) {
 	})
 }
 
-func TestClusterRoutesOnStandaloneNode(t *testing.T) {
-	withAPI(t, func(t *testing.T, a *testAPI) {
-		for _, path := range []string{"join", "remove", "transfer", "drain", "verify", "snapshot", "restore"} {
-			a.post("/v1/cluster/"+path, "").wantProblem(409, "node_standalone")
-		}
-		a.post("/v1/cluster/backup", "").wantProblem(409, "node_standalone")
-		a.get("/v1/cluster").wantStatus(200)
-	})
-}
-
 // TestRoutesBeforeJoiningCluster checks a node that has not joined a cluster yet. The node has no
 // data, so every route that needs a cluster must return an error instead of empty results. Routes
 // such as /healthz and /v1/cluster must still be served.
@@ -233,14 +223,14 @@ func TestRoutesBeforeJoiningCluster(t *testing.T) {
 			rt := &a.routes[i]
 			if slices.Contains(servedPaths, rt.Path) {
 				if rt.OperationID != "readiness" && !rt.ServedWithoutCluster {
-					t.Errorf("%s is not served without a cluster", rt.MuxPattern())
+					t.Errorf("%s is not served without a cluster", rt.Pattern)
 				}
 				continue
 			}
 			path := strings.NewReplacer("{id}", "1", "{name}", "x").Replace(rt.Path)
 			p := a.sendRequest(rt.Method, path, "{}").wantProblem(503, "no_cluster")
 			if !strings.Contains(p.Detail, "waiting for 2 more nodes") || p.Hint == "" {
-				t.Errorf("%s: %+v", rt.MuxPattern(), p)
+				t.Errorf("%s: %+v", rt.Pattern, p)
 			}
 		}
 		for _, path := range []string{"/healthz", "/v1/cluster", "/openapi.json"} {

@@ -42,37 +42,37 @@ import (
 func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	b, m := a.backend, cfg.Machine
 
-	jobs := &jobapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, Scheduler: cfg.Scheduler, DiskLow: cfg.DiskLow}
-	submissions := &submitapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, Scheduler: cfg.Scheduler, JobHandler: jobs}
-	output := &outputapi.Handler{Backend: b, Machine: m, Hub: cfg.Hub}
-	batches := &batchapi.Handler{Backend: b, Machine: m, JobHandler: jobs, SubmitHandler: submissions}
-	operations := &operationapi.Handler{Backend: b, Machine: m, Node: cfg.Node, Admitter: cfg.Admitter}
+	jobs := &jobapi.Handler{Backend: b, Admitter: cfg.Admitter, Scheduler: cfg.Scheduler, DiskLow: cfg.DiskLow}
+	submissions := &submitapi.Handler{Backend: b, Admitter: cfg.Admitter, Scheduler: cfg.Scheduler, JobHandler: jobs}
+	output := &outputapi.Handler{Backend: b, Hub: cfg.Hub}
+	batches := &batchapi.Handler{Backend: b, JobHandler: jobs, SubmitHandler: submissions}
+	operations := &operationapi.Handler{Backend: b, Node: cfg.Node, Admitter: cfg.Admitter}
 
-	queues := &queueapi.Handler{Backend: b, Machine: m, Scheduler: cfg.Scheduler}
-	limits := &limitapi.Handler{Backend: b, Machine: m, Scheduler: cfg.Scheduler}
-	types := &typeapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter}
+	queues := &queueapi.Handler{Backend: b, Scheduler: cfg.Scheduler}
+	limits := &limitapi.Handler{Backend: b, Scheduler: cfg.Scheduler}
+	types := &typeapi.Handler{Backend: b, Admitter: cfg.Admitter}
 
 	runs := &runapi.Handler{
-		Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, SubmitHandler: submissions,
+		Backend: b, Definitions: cfg.WorkflowDefinitions, SubmitHandler: submissions,
 		SecretKeys: cfg.SecretKeys, DiskLow: cfg.DiskLow,
 	}
-	workflows := &workflowapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, Definitions: cfg.WorkflowDefinitions, RunHandler: runs, MatchingAgentIDs: a.MatchingAgentIDs}
+	workflows := &workflowapi.Handler{Backend: b, Admitter: cfg.Admitter, Definitions: cfg.WorkflowDefinitions, RunHandler: runs, MatchingAgentIDs: a.MatchingAgentIDs}
 	schedules := &scheduleapi.Handler{
-		Backend: b, Machine: m, Admitter: cfg.Admitter, Definitions: cfg.WorkflowDefinitions, SubmitHandler: submissions, RunHandler: runs,
+		Backend: b, Admitter: cfg.Admitter, Definitions: cfg.WorkflowDefinitions, SubmitHandler: submissions, RunHandler: runs,
 	}
 
-	a.agentHandler = &agentapi.Handler{Backend: b, Machine: m, Scheduler: cfg.Scheduler, WebSocketHandler: cfg.Hub}
-	a.callHandler = &callapi.Handler{Backend: b, Machine: m, Admitter: cfg.Admitter, AgentHandler: a.agentHandler, Hub: cfg.Hub, Caller: cfg.Caller}
-	rollouts := &rolloutapi.Handler{Backend: b, Machine: m, Definitions: cfg.WorkflowDefinitions, RunHandler: runs, AgentHandler: a.agentHandler}
+	a.agentHandler = &agentapi.Handler{Backend: b, Scheduler: cfg.Scheduler, WebSocketHandler: cfg.Hub}
+	a.callHandler = &callapi.Handler{Backend: b, Admitter: cfg.Admitter, AgentHandler: a.agentHandler, Hub: cfg.Hub, Caller: cfg.Caller}
+	rollouts := &rolloutapi.Handler{Backend: b, Definitions: cfg.WorkflowDefinitions, RunHandler: runs, AgentHandler: a.agentHandler}
 
-	enrollment := &identityapi.EnrollmentHandler{Backend: b, Machine: m, ClusterCAs: cfg.ClusterCAs}
-	history := &historyapi.Handler{Backend: b, Machine: m, Node: cfg.Node}
-	events := &eventapi.Handler{Backend: b, Machine: m, Node: cfg.Node}
+	enrollment := &identityapi.EnrollmentHandler{Backend: b, ClusterCAs: cfg.ClusterCAs}
+	history := &historyapi.Handler{Backend: b, Node: cfg.Node}
+	events := &eventapi.Handler{Backend: b, Node: cfg.Node}
 	overview := &overviewapi.Handler{Backend: b, Scheduler: cfg.Scheduler}
-	namespaces := &namespaceapi.Handler{Backend: b, Machine: m}
-	secrets := &secretapi.Handler{Backend: b, Machine: m, Keys: cfg.SecretKeys}
-	channels := &channelapi.Handler{Backend: b, Machine: m, Keys: cfg.SecretKeys, Send: cfg.SendNotification}
-	settings := &settingsapi.Handler{Backend: b, Machine: m}
+	namespaces := &namespaceapi.Handler{Backend: b}
+	secrets := &secretapi.Handler{Backend: b, Keys: cfg.SecretKeys}
+	channels := &channelapi.Handler{Backend: b, Keys: cfg.SecretKeys, Send: cfg.SendNotification}
+	settings := &settingsapi.Handler{Backend: b}
 	cluster := &clusterapi.Handler{
 		Machine: m, Node: cfg.Node, Cluster: cfg.Cluster, Version: cfg.Version, Log: cfg.Log,
 		BootstrapStatus: cfg.BootstrapStatus, TempDir: cfg.TempDir, DiskReserveBytes: cfg.DiskReserveBytes,
@@ -83,9 +83,8 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 		ServeDocs: a.registerDocs(),
 	}
 
-	identities := &identityapi.Handler{Backend: b, Machine: m}
+	identities := &identityapi.Handler{Backend: b}
 	apply := applyapi.New(b, a.restServer.MemoryBudget.InFlight.Limit(memory.Input), a.applyTarget(cfg, a), func() *applyapi.Target { return a.newSandbox(*cfg) }, a.openAPIDocument)
-	a.runHandler, a.batchHandler = runs, batches
 
 	// These resources combine the routes of several handlers.
 	jobResource := jobs.Resource()
@@ -100,8 +99,8 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 		queues.Resource(), limits.Resource(), types.Resource(), statsResource,
 		schedules.Resource(), operations.DeadLetterResource(), operations.Resource(),
 		a.agentHandler.Resource(), a.agentHandler.TwinResource(), a.callHandler.Resource(), events.Resource(),
-		artifactapi.New(b, m).Resource(), secrets.Resource(), channels.Resource(), (&alertapi.Handler{Backend: b, Machine: m, ChannelError: cfg.ChannelError}).Resource(),
-		identities.Resource(), (&auditapi.Handler{Backend: b, Machine: m}).Resource(),
+		artifactapi.New(b).Resource(), secrets.Resource(), channels.Resource(), (&alertapi.Handler{Backend: b, ChannelError: cfg.ChannelError}).Resource(),
+		identities.Resource(), (&auditapi.Handler{Backend: b}).Resource(),
 		(&healthapi.Handler{Machine: m, Check: cfg.CheckHealth}).Resource(),
 		namespaces.Resource(), settings.Resource(), clusterResource, a.nodeHandler.Resource(),
 		enrollment.Resource(), apply.Resource(),

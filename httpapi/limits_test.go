@@ -31,7 +31,7 @@ func TestLimits(t *testing.T) {
 		if len(list.Limits) != 2 || list.Limits[0].Usage.RunningUnits != 1 || list.Limits[1].Key != "named" || list.Limits[1].Declared {
 			t.Errorf("%+v", list)
 		}
-		a.sendRequest("DELETE", "/v1/limits/k", "", "If-Match", `"1"`).wantProblem(http.StatusPreconditionFailed, "revision_conflict")
+		a.sendRequest("DELETE", "/v1/limits/k", "", "If-Match", `"1"`).wantProblem(http.StatusPreconditionFailed, "precondition_failed")
 		a.sendRequest("DELETE", "/v1/limits/k", "").wantStatus(http.StatusNoContent)
 		a.sendRequest("DELETE", "/v1/limits/k", "").wantProblem(http.StatusNotFound, "limit_not_found")
 		a.put("/v1/limits/system", `{"weight":1}`).wantProblem(http.StatusBadRequest, "invalid_name")

@@ -44,12 +44,12 @@ func newMetrics(reg prometheus.Registerer, streams func() float64) *metrics {
 }
 
 // observeRequest records a finished request.
-func (m *metrics) observeRequest(route string, r *rest.Response, took time.Duration) {
+func (m *metrics) observeRequest(route string, x *rest.Exchange, took time.Duration) {
 	if route == "" || route == "/" {
 		route = "none"
 	}
-	m.requestsTotal.WithLabelValues(route, statusLabel(r.Status)).Inc()
-	if !r.IsLongRunning {
+	m.requestsTotal.WithLabelValues(route, statusLabel(x.Status)).Inc()
+	if !x.IsLongRunning {
 		m.requestDurations.WithLabelValues(route).Observe(took.Seconds())
 	}
 }

@@ -1,9 +1,7 @@
 package httpapi
 
 import (
-	"context"
 	"net/http"
-	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
@@ -12,14 +10,6 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
-
-// namespaceParams returns the parameters that select the namespace of a request.
-func namespaceParams() []rest.Param {
-	return []rest.Param{
-		{Name: "namespace", Kind: "string", DefaultValue: job.DefaultNamespace, Doc: "The namespace that the request applies to. Resources in other namespaces are not accessible."},
-		{Name: job.NamespaceHeader, In: "header", Kind: "string", Doc: "An alternative to the namespace query parameter. If you set both, they must match."},
-	}
-}
 
 // requestNamespace returns the namespace that a request names, or "" for the default one.
 func requestNamespace(r *http.Request, q *rest.Query) (string, error) {
@@ -60,33 +50,17 @@ func (a *API) eventStreamNamespace(p access.Principal, r *http.Request) string {
 }
 
 // checkNamespaceExists returns an error if the request's namespace does not exist.
-func (a *API) checkNamespaceExists(ctx context.Context, r *rest.Response) error {
-	name := r.Namespace
+func (a *API) checkNamespaceExists(x *rest.Exchange) error {
+	name := x.Namespace
 	if name == "" || a.machine.HasNamespace(name) {
 		return nil
 	}
 	// The namespace may have just been created through another node, so catch up and check again.
-	if err := a.backend.CatchUpOnce(ctx, r); err != nil {
+	if err := a.backend.CatchUpOnce(x); err != nil {
 		return err
 	}
 	if !a.machine.HasNamespace(name) {
 		return fsm.ErrNoNamespace(name)
 	}
 	return nil
-}
-
-// addNamespaceParams sets Route.Namespaced on the routes of r that operate within a namespace. For
-// each such route, it documents the namespace parameters. It also documents a 404 response, because
-// the requested namespace may not exist.
-func addNamespaceParams(r *rest.Resource) {
-	for i := range r.Routes {
-		rt := &r.Routes[i]
-		if r.Clusterwide && !rt.Namespaced {
-			continue
-		}
-		rt.Namespaced, rt.Params = true, slices.Concat(rt.Params, namespaceParams())
-		if !slices.Contains(rt.ErrorStatuses, http.StatusNotFound) {
-			rt.ErrorStatuses = append([]int{http.StatusNotFound}, rt.ErrorStatuses...)
-		}
-	}
 }

@@ -16,7 +16,7 @@ func TestEveryRouteIsNamespaced(t *testing.T) {
 			kind, _, _ := strings.Cut(strings.TrimPrefix(rt.Path, "/v1/"), "/")
 			if !rt.Namespaced {
 				if slices.Contains([]string{"jobs", "queues", "schedules", "dead-letters", "agents"}, kind) {
-					t.Errorf("%s is not namespaced", rt.MuxPattern())
+					t.Errorf("%s is not namespaced", rt.Pattern)
 				}
 				continue
 			}

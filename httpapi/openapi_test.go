@@ -81,7 +81,7 @@ func TestOpenAPIListsEveryRoute(t *testing.T) {
 			}
 		}
 		for i := range a.routes {
-			if p := a.routes[i].MuxPattern(); !slices.Contains(listed, p) {
+			if p := a.routes[i].Pattern; !slices.Contains(listed, p) {
 				t.Errorf("%s is not documented", p)
 			}
 		}

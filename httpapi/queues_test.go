@@ -82,7 +82,7 @@ func TestPauseQueueRemovedConcurrently(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		a := newTestAPI(t, func(c *Config) { c.Node = queueRemovingNode{c.Node.(*fakeNode)} })
 		p := a.post("/v1/queues/mail/pause", "").wantProblem(404, "queue_not_found")
-		if !strings.Contains(p.Detail, "was paused, but has since been deleted") {
+		if !strings.Contains(p.Hint, "the request took effect") {
 			t.Errorf("%+v", p)
 		}
 	})

@@ -275,9 +275,9 @@ func TestEveryPostHonorsOrRejectsIdempotencyKey(t *testing.T) {
 				continue
 			}
 			r := a.post(rest.FillPathParams(rt.Path, "/1/1/1/1/1/1/1"), `{}`, "Idempotency-Key", "k")
-			rejected := strings.Contains(string(r.body), "is not supported by "+rt.MuxPattern())
+			rejected := strings.Contains(string(r.body), "is not supported by "+rt.Pattern)
 			if rejected == slices.Contains(honoring, rt.OperationID) {
-				t.Errorf("%s: rejected = %t; the response is %s", rt.MuxPattern(), rejected, r.body)
+				t.Errorf("%s: rejected = %t; the response is %s", rt.Pattern, rejected, r.body)
 			}
 		}
 	})

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -41,7 +42,7 @@ func (a *API) Patterns() map[string]string {
 		operations[pattern] = ""
 	}
 	for i := range a.routes {
-		operations[a.routes[i].MuxPattern()] = a.routes[i].OperationID
+		operations[a.routes[i].Pattern] = a.routes[i].OperationID
 	}
 	return operations
 }
@@ -49,47 +50,46 @@ func (a *API) Patterns() map[string]string {
 // ServeHTTP implements http.Handler.
 func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	start := time.Now()
-	response := a.restServer.NewResponse(rw)
-	response.Audit.Request = r
-	response.Traceparent = traceparent.Sanitize(r.Header.Get(traceparent.Header))
-	defer response.Memory.Release()
-	defer a.auditRequest(response, r)
+	x := a.restServer.NewExchange(rw, r)
+	x.Traceparent = traceparent.Sanitize(r.Header.Get(traceparent.Header))
+	defer x.Memory.Release()
+	defer a.auditRequest(x)
 	a.metrics.requestsInFlight.Inc()
 	defer a.metrics.requestsInFlight.Dec()
 	defer func() {
 		if v := recover(); v != nil {
-			a.handlePanic(response, r, v)
+			a.handlePanic(x, v)
 		}
 		took := time.Since(start)
-		a.metrics.observeRequest(r.Pattern, response, took)
+		a.metrics.observeRequest(r.Pattern, x, took)
 		if ctx := r.Context(); a.log.Enabled(ctx, slog.LevelDebug) {
-			a.log.DebugContext(ctx, "request served", rest.MethodAttr(r.Method), rest.URLPathAttr(r.URL.Path), statusAttr(response.Status), obs.Elapsed(took), tokenNameAttr(response.Principal), traceparent.LogAttr(response.Traceparent))
+			a.log.DebugContext(ctx, "request served", rest.MethodAttr(r.Method), rest.URLPathAttr(r.URL.Path), statusAttr(x.Status), obs.Elapsed(took), tokenNameAttr(x.Principal), traceparent.LogAttr(x.Traceparent))
 		}
 	}()
-	response.Header().Set("X-Content-Type-Options", "nosniff")
-	a.identify(response, r)
+	x.Header().Set("X-Content-Type-Options", "nosniff")
+	a.identify(x)
 	if r.ProtoMajor > 1 {
 		a.http2Requests.Add(1)
 		defer a.http2Requests.Add(-1)
 	}
 	switch {
-	case r.ProtoMajor > 1 && a.hasTooManyHTTP2Requests(response):
+	case r.ProtoMajor > 1 && a.hasTooManyHTTP2Requests(x):
 		// Send no body, because a client can use flow control to stall it.
-		response.Header().Set("Retry-After", "1")
-		response.WriteHeader(http.StatusTooManyRequests)
-	case response.AuthError != nil:
-		a.serveAnonymous(response, r, a.mux)
-	case !connlimit.MarkAuthenticated(r, !response.Principal.HasStoredIdentity()):
-		a.serveOverConnLimit(response, r)
+		x.Header().Set("Retry-After", "1")
+		x.WriteHeader(http.StatusTooManyRequests)
+	case x.AuthError != nil:
+		a.serveAnonymous(x, a.mux)
+	case !connlimit.MarkAuthenticated(r, !x.Principal.HasStoredIdentity()):
+		a.serveOverConnLimit(x)
 	default:
-		a.mux.ServeHTTP(response, r)
+		a.mux.ServeHTTP(x, r)
 	}
 }
 
 // hasTooManyHTTP2Requests applies MemoryBudget.MaxRequests. Unauthenticated requests leave a quarter of it.
-func (a *API) hasTooManyHTTP2Requests(response *rest.Response) bool {
+func (a *API) hasTooManyHTTP2Requests(x *rest.Exchange) bool {
 	limit := a.restServer.MemoryBudget.MaxRequests
-	if response.AuthError != nil {
+	if x.AuthError != nil {
 		limit -= limit / 4
 	}
 	return limit > 0 && a.http2Requests.Load() > limit
@@ -97,101 +97,63 @@ func (a *API) hasTooManyHTTP2Requests(response *rest.Response) bool {
 
 // handlePanic responds with status 500 after a handler has panicked. If the panic value is
 // http.ErrAbortHandler, handlePanic panics again so that the HTTP server aborts the response.
-func (a *API) handlePanic(response *rest.Response, r *http.Request, v any) {
+func (a *API) handlePanic(x *rest.Exchange, v any) {
 	if v == http.ErrAbortHandler { //nolint:errorlint // this panic value is never wrapped
 		panic(v)
 	}
-	response.WriteError(r, fmt.Errorf("panic: %v\n%s", v, debug.Stack()))
-	if response.IsLongRunning || response.Status != http.StatusInternalServerError {
+	x.WriteError(fmt.Errorf("panic: %v\n%s", v, debug.Stack()))
+	if x.IsLongRunning || x.Status != http.StatusInternalServerError {
 		// The response has already started, so abort the connection to signal that it is
 		// incomplete.
 		panic(http.ErrAbortHandler)
 	}
 }
 
-// registerRoutes adds routes to the mux. It wraps each handler in these steps:
-//   - Authenticate the request, and check that the route is available on this node.
-//   - Parse the query, and reject an Idempotency-Key header that the route would ignore.
-//   - If the route is a read, catch up with the leader.
-//   - Resolve the namespace, if the route has one, and check the route's permission.
-//   - If the route returns a list, reserve memory for the response.
+// registerRoutes adds routes to the mux.
 func (a *API) registerRoutes(routes []rest.Route) {
 	for i := range routes {
 		rt := &routes[i]
-		names := rt.QueryParamNames()
-		reserves, checkTarget := rt.ReservesListMemory(), a.targetCheckFor(rt)
-		a.mux.HandleFunc(rt.MuxPattern(), func(rw http.ResponseWriter, r *http.Request) {
-			response := unwrapResponseWriter(rw)
-			response.Audit.Route = rt
-			if err := a.authenticate(response, r, rt); err != nil {
-				response.WriteError(r, err)
-				return
-			}
-			if err := a.nodeHandler.CheckRouteAvailable(rt); err != nil {
-				response.WriteError(r, err)
-				return
-			}
-			if rt.Method == http.MethodGet {
-				response.IfNoneMatch = r.Header["If-None-Match"]
-			}
-			q, err := rest.ParseQuery(r.URL.RawQuery, names)
+		names, reserves, checkTarget := rt.QueryParamNames(), rt.ReservesListMemory(), a.targetCheckFor(rt)
+		a.handle(rt.Pattern, func(x *rest.Exchange) error {
+			x.Route = rt
+			err := a.admit(x, names)
 			if err == nil {
-				err = rt.CheckIdempotencyKey(r)
+				err = a.authorize(x, checkTarget)
 			}
 			if err == nil && rt.IsRead() {
-				err = a.beginRead(response, r, q, rt)
-			}
-			if err == nil {
-				err = a.authorize(response, r, q, rt, checkTarget)
-			}
-			if err == nil && token.AppearsIn(r.URL.Path) {
-				err = rest.BadRequest("invalid_name", "the URL contains a token instead of a name or ID; to revoke it, use `orrery token revoke` or `orrery agents join-token revoke`")
-			}
-			if err == nil && !rt.Namespaced && (rt.Tag == "events" || rt.Tag == "audit") {
-				response.StreamNamespace = a.eventStreamNamespace(response.Principal, r)
+				err = a.backend.AwaitMinIndex(x)
 			}
 			if err == nil && reserves {
-				err = response.ReserveEncodingMemory(r, rest.MaxPageBytes)
+				err = x.ReserveEncodingMemory(rest.MaxPageBytes)
 			}
 			if err == nil {
-				err = rt.Handle(response, r, q)
+				err = rt.Serve(x)
 			}
-			if err != nil {
-				response.WriteError(r, backend.DistrustIfStale(response, err))
-			}
+			return x.NameMissingResource(err)
 		})
 	}
 }
 
-// beginRead catches up with the leader, and authenticates the client again if that changed its token or roles.
-func (a *API) beginRead(response *rest.Response, r *http.Request, q *rest.Query, rt *rest.Route) error {
-	if err := a.backend.BeginRead(r.Context(), response, q); err != nil || response.CheckNotRevoked() == nil {
-		return err
-	}
-	a.authenticator.Identify(response, r)
-	return a.authenticate(response, r, rt)
-}
-
 // unmatchedRouteError returns the error for a request that matches no route: 405 if the path exists
 // with another method, and 404 otherwise.
-func (a *API) unmatchedRouteError(response *rest.Response, r *http.Request) error {
+func (a *API) unmatchedRouteError(x *rest.Exchange) error {
 	// Authorize first so that the error does not reveal which routes exist to an unauthorized
 	// client.
-	if err := a.authenticator.Authorize(response, r, access.Authenticated); err != nil {
+	if err := a.authenticator.Authorize(x, access.Authenticated); err != nil {
 		return err
 	}
 	var allow []string
 	for _, m := range []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete} {
-		c := *r
+		c := *x.Request
 		c.Method = m
 		if _, pattern := a.mux.Handler(&c); pattern != "" && pattern != "/" {
 			allow = append(allow, m)
 		}
 	}
 	if len(allow) > 0 {
-		return rest.MethodNotAllowed(r.Method, r.URL.Path, strings.Join(allow, ", "))
+		return rest.MethodNotAllowed(x.Request.Method, x.Request.URL.Path, strings.Join(allow, ", "))
 	}
-	return rest.RouteNotFound(textutil.Excerpt(r.Method), r.URL.Path, a.suggestRoute(r.URL.Path))
+	return rest.RouteNotFound(textutil.Excerpt(x.Request.Method), x.Request.URL.Path, a.suggestRoute(x.Request.URL.Path))
 }
 
 // suggestRoute returns the route that is closest to a mistyped path, or "" if none is close.
@@ -217,12 +179,6 @@ func (a *API) suggestRoute(path string) string {
 	return ""
 }
 
-// unwrapResponseWriter returns the writer that ServeHTTP passed to the mux.
-func unwrapResponseWriter(rw http.ResponseWriter) *rest.Response {
-	r, _ := rw.(*rest.Response)
-	return r
-}
-
 // tokenNameAttr returns the log attribute with the name of the request's token. The token itself is never
 // logged.
 func tokenNameAttr(principal access.Principal) slog.Attr {
@@ -233,3 +189,57 @@ func tokenNameAttr(principal access.Principal) slog.Attr {
 }
 
 func statusAttr(s int) slog.Attr { return slog.Int("status", s) }
+
+// handle registers a function that serves a request or returns its error.
+func (a *API) handle(pattern string, serve func(*rest.Exchange) error) {
+	a.mux.HandleFunc(pattern, func(rw http.ResponseWriter, _ *http.Request) {
+		x, _ := rw.(*rest.Exchange) // ServeHTTP passed it to the mux
+		if err := serve(x); err != nil {
+			x.WriteError(backend.DistrustIfStale(x, err))
+		}
+	})
+}
+
+// handlePublic registers a page that needs no token and is not an operation of the API.
+func (a *API) handlePublic(pattern, auditAction string, serve func(*rest.Exchange) error) {
+	a.handle(pattern, func(x *rest.Exchange) error {
+		x.Audit.Action = auditAction
+		if err := a.authenticator.Authorize(x, access.Public); err != nil {
+			return err
+		}
+		return serve(x)
+	})
+}
+
+// admit authenticates a request, checks that this node can serve it and parses its query. For a read, it
+// then catches up with the leader, and authenticates the client again if that changed its token or roles.
+func (a *API) admit(x *rest.Exchange, queryNames []string) (err error) {
+	rt := x.Route
+	if err := cmp.Or(a.authenticate(x, rt), a.nodeHandler.CheckRouteAvailable(rt)); err != nil {
+		return err
+	}
+	if raw := x.Request.URL.RawQuery; raw != "" {
+		if x.Query, err = rest.ParseQuery(raw, queryNames); err != nil {
+			return err
+		}
+	}
+	if err := rt.CheckIdempotencyKey(x.Request); err != nil || !rt.IsRead() {
+		return err
+	}
+	if rt.Tag == "events" || rt.Tag == "audit" {
+		x.StreamNamespace = a.eventStreamNamespace(x.Principal, x.Request)
+	}
+	if err := a.backend.BeginRead(x); err != nil || x.CheckNotRevoked() == nil {
+		return err
+	}
+	a.authenticator.Identify(x)
+	return a.authenticate(x, rt)
+}
+
+// parsePath is like x.ParsePath, but also rejects a token, which an error message could repeat.
+func parsePath(x *rest.Exchange) error {
+	if token.AppearsIn(x.Request.URL.Path) {
+		return rest.BadRequest("invalid_name", "the URL contains a token instead of a name or ID; to revoke it, use `orrery token revoke` or `orrery agents join-token revoke`")
+	}
+	return x.ParsePath()
+}

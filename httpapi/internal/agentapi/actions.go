@@ -32,44 +32,32 @@ func (agentPatchSchema) Schema(huma.Registry) *huma.Schema {
 	}
 }
 
-// An agentActionDecoder decodes the request body of an agent action, such as cordon or drain. It
-// returns a function that takes a list of agent keys and builds the command that applies the action
-// to those agents.
-type agentActionDecoder func(w *rest.Response, r *http.Request) (func(ids []string) command.Command, error)
+// An agentActionDecoder decodes the request body of an agent action, such as cordon or drain.
+type agentActionDecoder func(*rest.Exchange) (agentCommand, error)
 
 // agentActionRoutes returns two routes for each action, one for a single agent and one for all
 // agents that match a selector. It also returns the route that deletes an agent.
 func (h *Handler) agentActionRoutes() []rest.Route {
 	var all []rest.Route
 	add := func(r rest.Route, verb, singleSummary, bulkSummary string, read agentActionDecoder) {
-		r.Tag, r.Permission = "agents", access.Operate
-		r.ErrorStatuses = []int{http.StatusNotFound}
-		if r.Method == "" {
-			r.Method = http.MethodPost
-		}
-		baseDoc, curl, id := r.Description, r.CurlExample, r.OperationID
-		r.Path, r.Summary, r.Params = "/v1/agents/{id}"+verb, singleSummary, []rest.Param{rest.RequestIDParam()}
-		r.SuccessResponses = []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The updated agent.", JSONBodyType: reflect.TypeFor[api.Agent]()}}
-		r.CurlExample, r.Handle = `$ORRERY/v1/agents/laptop`+verb+curl, h.singleAgentActionHandler(read)
-		if curl == "" {
-			r.CurlExample = `-X POST ` + r.CurlExample
-		}
+		method := cmp.Or(r.Method, http.MethodPost)
+		curl := cmp.Or(r.CurlExample, " -X POST")
+		r.Pattern, r.Permission, r.Summary, r.Returns = method+" /v1/agents/{id}"+verb, access.Operate, singleSummary, "The updated agent."
+		r.CurlExample, r.Handler = `$ORRERY/v1/agents/laptop`+verb+curl, h.singleAgentActionHandler(read)
 		all = append(all, r)
-		r.ErrorStatuses = []int{http.StatusNotFound, http.StatusConflict}
-		r.OperationID, r.Path, r.Summary = id+"s", "/v1/agents"+verb, bulkSummary
+
+		r.OperationID += "s"
+		r.Pattern, r.Summary, r.Returns = method+" /v1/agents"+verb, bulkSummary, "The matching agents and the number that changed."
 		r.Description = "Applies to every agent that matches the selector. Use id=* to match all agents. " +
 			"Returns 404 if the selector names an ID that is not registered, and 409 or 503 if it cannot be determined whether an agent matches. " +
-			"Agents are updated in batches of up to 1,000, and each batch is atomic. " + baseDoc
-		r.Params = []rest.Param{SelectorParam, {Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Return the matching agents without changing them."}, rest.RequestIDParam()}
-		r.SuccessResponses = []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The matching agents and the number that changed.", JSONBodyType: reflect.TypeFor[api.AgentActionResult]()}}
-		r.CurlExample, r.Handle = `"$ORRERY/v1/agents`+verb+`?selector=env=prod"`+curl, h.bulkAgentActionHandler(read, maxAgentsPerCommand)
-		if curl == "" {
-			r.CurlExample = `-X POST ` + r.CurlExample
-		}
+			"Agents are updated in batches of up to 1,000, and each batch is atomic. " + r.Description
+		r.Params = []rest.Param{SelectorParam, {Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Return the matching agents without changing them."}}
+		r.ErrorStatuses = []int{http.StatusConflict}
+		r.CurlExample, r.Handler = `"$ORRERY/v1/agents`+verb+`?selector=env=prod"`+curl, h.bulkAgentActionHandler(read, maxAgentsPerCommand)
 		all = append(all, r)
 	}
 	add(rest.Route{
-		Method: http.MethodPatch, OperationID: "patchAgent", RequestBodyType: reflect.TypeFor[agentPatchSchema](), RequestMediaTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
+		Method: http.MethodPatch, OperationID: "patchAgent", RequestBodyType: reflect.TypeFor[agentPatchSchema](),
 		Description: "Server labels override the labels that an agent reports, and persist while the agent is offline. " +
 			"They can be changed only through the API.",
 		CurlExample: ` -X PATCH --json '{"server_labels":{"env":"prod"}}'`,
@@ -80,11 +68,11 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 			"Its running jobs continue, and it still receives calls. " +
 			"Cordoning an agent again replaces the reason and the expiration time.",
 		CurlExample: ` --json '{"reason":"new disk","for":"2h"}'`,
-	}, "/cordon", "Cordon an agent", "Cordon multiple agents", h.cordonDecoder(true))
+	}, "/cordon", "Cordon an agent", "Cordon multiple agents", h.decodeCordon)
 	add(rest.Route{
 		OperationID: "uncordonAgent",
 		Description: "An uncordoned agent receives jobs again. Uncordoning also cancels a pending shutdown or restart.",
-	}, "/uncordon", "Uncordon an agent", "Uncordon multiple agents", h.cordonDecoder(false))
+	}, "/uncordon", "Uncordon an agent", "Uncordon multiple agents", decodeUncordon)
 	for _, to := range []job.StopAction{job.StopShutdown, job.StopRestart, job.StopDrain} {
 		verb := map[job.StopAction]string{job.StopShutdown: "Shut down", job.StopRestart: "Restart", job.StopDrain: "Drain"}[to]
 		doc := "The agent starts no new jobs and stops when its current jobs have finished. " +
@@ -99,30 +87,29 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 		}, "/"+to.String(), verb+" an agent", verb+" multiple agents", h.stopRequestDecoder(to))
 	}
 	return append(all, rest.Route{
-		Method: http.MethodDelete, Path: "/v1/agents/{id}", OperationID: "deleteAgent", Tag: "agents", Permission: access.Operate,
+		Pattern: "DELETE /v1/agents/{id}", OperationID: "deleteAgent", Permission: access.Operate,
 		Summary: "Delete an offline agent",
 		Description: "Deletes the agent, including its server labels and cordon. Returns 409 if the agent is connected. " +
 			"An offline agent is deleted automatically unless an operator has configured it. The agent_retention setting controls how long the agent is kept.",
-		Params:           []rest.Param{rest.RequestIDParam()},
-		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The agent was deleted."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
-		CurlExample: `-X DELETE $ORRERY/v1/agents/laptop`,
-		Handle:      rest.WithPathParam(PathAgentID, h.deleteAgent),
+		Returns:       "The agent was deleted.",
+		ErrorStatuses: []int{http.StatusConflict},
+		CurlExample:   `-X DELETE $ORRERY/v1/agents/laptop`,
+		Handler:       rest.Do(h.deleteAgent),
 	})
 }
 
 // decodeLabelPatch decodes a JSON merge patch of an agent's server labels, which are the labels
 // that operators set.
-func (h *Handler) decodeLabelPatch(response *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
-	b, err := response.ReadJSONBody(r, rest.MaxSmallBodyBytes, rest.MediaMergePatch, rest.MediaJSON)
+func (h *Handler) decodeLabelPatch(x *rest.Exchange) (agentCommand, error) {
+	body, err := x.ReadJSON()
 	if err != nil {
 		return nil, err
 	}
-	defer rest.PutBuffer(b)
 	var d rest.Decoder
 	var c command.LabelAgents
 	set := make(map[string]string)
 	names := []string{"server_labels"}
-	d.ForEachFieldIndex(rest.FieldPath{}, b.Bytes(), names, func(_ int, value []byte) {
+	d.ForEachFieldIndex(rest.FieldPath{}, body, names, func(_ int, value []byte) {
 		at := rest.FieldAt("", names[0])
 		if len(value) == 0 || value[0] != '{' {
 			d.AddWrongTypeError(at, "an object", value)
@@ -138,30 +125,19 @@ func (h *Handler) decodeLabelPatch(response *rest.Response, r *http.Request) (fu
 		}
 	})
 	c.Set = job.LabelsOf(set)
-	for _, e := range model.ValidateLabels("/server_labels", c.Set) {
-		d.AddError("invalid_value", e)
-	}
+	d.AddInvalid(rest.FieldPath{}, model.ValidateLabels("/server_labels", c.Set))
 	slices.Sort(c.RemoveKeys)
 	return func(ids []string) command.Command {
-		x := c
-		x.IDs = ids
-		return &x
+		v := c
+		v.IDs = ids
+		return &v
 	}, d.Err()
 }
 
-func (h *Handler) cordonDecoder(on bool) agentActionDecoder {
-	return func(response *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
-		p, err := h.Backend.ReadPauseRequest(response, r, on)
-		return func(ids []string) command.Command {
-			return &command.CordonAgents{IDs: ids, Cordoned: on, Reason: p.Reason, Until: p.Until}
-		}, err
-	}
-}
-
 func (h *Handler) stopRequestDecoder(to job.StopAction) agentActionDecoder {
-	return func(response *rest.Response, r *http.Request) (func(ids []string) command.Command, error) {
+	return func(x *rest.Exchange) (agentCommand, error) {
 		c := command.RequestAgentAction{Action: to}
-		err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{
+		err := x.DecodeBody(rest.Fields{
 			rest.ReasonField(&c.Reason),
 			rest.BoolField("now", &c.Immediate),
 			rest.FuncField("timeout", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
@@ -169,38 +145,29 @@ func (h *Handler) stopRequestDecoder(to job.StopAction) agentActionDecoder {
 			}),
 		})
 		return func(ids []string) command.Command {
-			x := c
-			x.IDs = ids
-			return &x
+			v := c
+			v.IDs = ids
+			return &v
 		}, err
 	}
 }
 
 // singleAgentActionHandler returns a handler that applies an action to the agent in the URL path.
-func (h *Handler) singleAgentActionHandler(read agentActionDecoder) rest.HandlerFunc {
-	return func(response *rest.Response, r *http.Request, _ *rest.Query) error {
-		id, err := PathAgentID(r)
+func (h *Handler) singleAgentActionHandler(read agentActionDecoder) rest.Handler {
+	return rest.Out(func(x *rest.Exchange) (*api.Agent, error) {
+		newCommand, err := read(x)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		newCommand, err := read(response, r)
-		if err != nil {
-			return err
+		if err := h.CatchUpOnce(x); err != nil {
+			return nil, err
 		}
-		if err := h.Backend.CatchUpOnce(r.Context(), response); err != nil {
-			return err
+		_, missing := h.Machine.Agent(x.Key())
+		if err := h.Commit(x, newCommand([]string{string(x.Key())}), missing); err != nil {
+			return nil, err
 		}
-		key := response.NamespacedKey(id)
-		_, err = h.Machine.Agent(key)
-		if _, err := h.Backend.ProposeChecked(response, r, 0, newCommand([]string{string(key)}), WrapAgentNotFound(id, err)); err != nil {
-			return err
-		}
-		agent, err := h.Machine.Agent(key)
-		if err != nil {
-			return WrapAgentNotFound(id, err)
-		}
-		return response.WriteJSON(http.StatusOK, h.agentView(agent))
-	}
+		return h.getAgent(x)
+	})
 }
 
 // maxAgentsPerCommand is the maximum number of agents that one command changes.
@@ -213,67 +180,9 @@ const maxAgentCommandBytes = 1 << 20
 // bulkAgentActionHandler returns a handler that applies an action to all agents that match the
 // selector. The handler splits the agents into groups of at most perCommand and proposes one
 // command for each group.
-func (h *Handler) bulkAgentActionHandler(read agentActionDecoder, perCommand int) rest.HandlerFunc {
-	return func(response *rest.Response, r *http.Request, q *rest.Query) error {
-		s, dryRun := ParseSelector(q), q.Boolean("dry_run", false)
-		if s == nil && q.Err() == nil {
-			q.AddErrorf("missing_parameter", "selector", "is required; use id=* to match all agents")
-		}
-		if err := q.Err(); err != nil {
-			return err
-		}
-		newCommand, err := read(response, r)
-		if err != nil {
-			return err
-		}
-		if err := h.Backend.CatchUpOnce(r.Context(), response); err != nil {
-			return err
-		}
-		targets, err := h.SelectTargets(r.Context(), response.Namespace, s)
-		if err != nil {
-			return err
-		}
-		incomplete := UndecidedError(targets)
-		if len(targets.Unregistered) > 0 {
-			incomplete = UnregisteredError("agent_not_found", targets.Unregistered)
-		}
-		if incomplete != nil {
-			// A resent request that has already finished must still succeed.
-			if _, finished, err := h.Backend.RecordedResult(response, r, 0); err != nil || !finished {
-				return cmp.Or(err, incomplete)
-			}
-		}
-		result := &api.AgentActionResult{Agents: []string{}, DryRun: dryRun}
-		var keys []string
-		for _, a := range targets.Matching {
-			result.Agents = append(result.Agents, a.ID)
-			keys = append(keys, string(a.Key()))
-			if a.Status.Offline() {
-				result.Offline = append(result.Offline, a.ID)
-			}
-		}
-		if dryRun {
-			return response.WriteJSON(http.StatusOK, result)
-		}
-		// Put fewer agents in each command if the change is large. Each agent stores a separate
-		// copy of the change, and the memory limit is checked only between commands. A single large
-		// command could therefore exceed the limit by a wide margin.
-		perCommand := max(1, min(perCommand, maxAgentCommandBytes/newCommand(nil).Msgsize()))
-		result.Changed, err = h.proposeAgentChunks(response, r, slices.Collect(slices.Chunk(keys, perCommand)), newCommand)
-		if e, ok := errors.AsType[*job.Error](err); ok && result.Changed > 0 && e.Kind != job.Unknown {
-			partial := *e
-			partial.Message = fmt.Sprintf("only %d of %d agents were changed: %s", result.Changed, len(keys), e.Message)
-			return &partial
-		} else if err != nil {
-			return err
-		}
-		return response.WriteJSON(http.StatusOK, result)
-	}
+func (h *Handler) bulkAgentActionHandler(read agentActionDecoder, perCommand int) rest.Handler {
+	return rest.Out(func(x *rest.Exchange) (*api.AgentActionResult, error) { return h.changeAgents(x, read, perCommand) })
 }
-
-// errRequestFinished marks a resent request whose earlier try has already finished. It keeps the
-// resent request from changing additional agents that now match the selector.
-var errRequestFinished = errors.New("an earlier try of the request has finished")
 
 // proposeAgentChunks proposes one command for each chunk of agent keys, and returns the number of
 // agents that changed.
@@ -283,17 +192,13 @@ var errRequestFinished = errors.New("an earlier try of the request has finished"
 // The part number therefore includes a checksum of the chunk's keys.
 //
 // The last chunk is always part 0. A stored result for part 0 shows that the request has finished.
-func (h *Handler) proposeAgentChunks(response *rest.Response, r *http.Request, chunks [][]string, newCommand func(ids []string) command.Command) (changed int64, _ error) {
-	_, finished, err := h.Backend.RecordedResult(response, r, 0)
+func (h *Handler) proposeAgentChunks(x *rest.Exchange, chunks [][]string, newCommand agentCommand) (changed int64, _ error) {
+	_, finished, err := h.RecordedResult(x, 0)
 	if err != nil {
 		return 0, err
 	}
-	var rejection error
-	if finished {
-		rejection = errRequestFinished
-		if len(chunks) == 0 {
-			chunks = [][]string{nil}
-		}
+	if finished && len(chunks) == 0 {
+		chunks = [][]string{nil}
 	}
 	for i, chunk := range chunks {
 		var part uint32
@@ -303,8 +208,13 @@ func (h *Handler) proposeAgentChunks(response *rest.Response, r *http.Request, c
 			// the same try cannot get the same number.
 			part = crc32.ChecksumIEEE([]byte(strings.Join(chunk, "\n")))<<16 | uint32(i+1) //nolint:gosec // a small index
 		}
-		res, err := h.Backend.ProposeChecked(response, r, part, newCommand(chunk), rejection)
-		if err != nil && !errors.Is(err, errRequestFinished) {
+		if finished { // do not change additional agents that match the selector by now
+			if _, recorded, err := h.RecordedResult(x, part); err == nil && !recorded {
+				continue
+			}
+		}
+		res, err := h.ProposeChecked(x, part, newCommand(chunk), nil)
+		if err != nil {
 			return changed, err
 		}
 		changed += int64(res.AffectedCount)
@@ -312,20 +222,90 @@ func (h *Handler) proposeAgentChunks(response *rest.Response, r *http.Request, c
 	return changed, nil
 }
 
-func (h *Handler) deleteAgent(response *rest.Response, r *http.Request, _ *rest.Query, id string) error {
-	if err := response.RequireEmptyBody(r); err != nil {
-		return err
-	}
-	res, err := h.Backend.ProposeCommand(response, r, &command.PruneAgents{IDs: []string{string(response.NamespacedKey(id))}})
+func (h *Handler) deleteAgent(x *rest.Exchange) error {
+	res, err := h.Propose(x, &command.PruneAgents{IDs: []string{string(x.Key())}})
 	if err != nil {
 		return err
 	}
 	if res.AffectedCount == 0 {
-		if _, err := h.Machine.Agent(response.NamespacedKey(id)); err != nil {
-			return WrapAgentNotFound(id, err)
+		if _, err := h.Machine.Agent(x.Key()); err != nil {
+			return err
 		}
-		return job.Errorf(job.Conflict, "agent_connected", "cannot delete agent %s because it is connected", id).WithHint("shut it down first with POST /v1/agents/%s/shutdown", id)
+		return job.Errorf(job.Conflict, "agent_connected", "cannot delete agent %s because it is connected", x.Name).WithHint("shut it down first with POST /v1/agents/%s/shutdown", x.Name)
 	}
-	response.WriteHeader(http.StatusNoContent)
 	return nil
+}
+
+func (h *Handler) changeAgents(x *rest.Exchange, read agentActionDecoder, perCommand int) (*api.AgentActionResult, error) {
+	s, dryRun := ParseSelector(x.Query), x.Query.Boolean("dry_run", false)
+	if s == nil && x.Query.Err() == nil {
+		x.Query.AddErrorf("missing_parameter", "selector", "is required; use id=* to match all agents")
+	}
+	if err := x.Query.Err(); err != nil {
+		return nil, err
+	}
+	newCommand, err := read(x)
+	if err != nil {
+		return nil, err
+	}
+	if err := h.CatchUpOnce(x); err != nil {
+		return nil, err
+	}
+	targets, err := h.SelectTargets(x.Context(), x.Namespace, s)
+	if err != nil {
+		return nil, err
+	}
+	incomplete := UndecidedError(targets)
+	if len(targets.Unregistered) > 0 {
+		incomplete = UnregisteredError("agent_not_found", targets.Unregistered)
+	}
+	if incomplete != nil {
+		// A resent request that has already finished must still succeed.
+		if _, finished, err := h.RecordedResult(x, 0); err != nil || !finished {
+			return nil, cmp.Or(err, incomplete)
+		}
+	}
+	result := &api.AgentActionResult{Agents: []string{}, DryRun: dryRun}
+	var keys []string
+	for _, a := range targets.Matching {
+		result.Agents = append(result.Agents, a.ID)
+		keys = append(keys, string(a.Key()))
+		if a.Status.Offline() {
+			result.Offline = append(result.Offline, a.ID)
+		}
+	}
+	if dryRun {
+		return result, nil
+	}
+	// Put fewer agents in each command if the change is large. Each agent stores a separate
+	// copy of the change, and the memory limit is checked only between commands. A single large
+	// command could therefore exceed the limit by a wide margin.
+	perCommand = max(1, min(perCommand, maxAgentCommandBytes/newCommand(nil).Msgsize()))
+	result.Changed, err = h.proposeAgentChunks(x, slices.Collect(slices.Chunk(keys, perCommand)), newCommand)
+	if e, ok := errors.AsType[*job.Error](err); ok && result.Changed > 0 && e.Kind != job.Unknown {
+		partial := *e
+		partial.Message = fmt.Sprintf("only %d of %d agents were changed: %s", result.Changed, len(keys), e.Message)
+		return nil, &partial
+	} else if err != nil {
+		return nil, err
+	}
+	return result, nil
+}
+
+// agentCommand returns the command that applies an action to the agents with the given keys.
+type agentCommand func(ids []string) command.Command
+
+func (h *Handler) decodeCordon(x *rest.Exchange) (agentCommand, error) {
+	body, err := x.ReadJSON()
+	if err != nil {
+		return nil, err
+	}
+	p, err := h.DecodePause(x, body)
+	return func(ids []string) command.Command {
+		return &command.CordonAgents{IDs: ids, Cordoned: true, Reason: p.Reason, Until: p.Until}
+	}, err
+}
+
+func decodeUncordon(*rest.Exchange) (agentCommand, error) {
+	return func(ids []string) command.Command { return &command.CordonAgents{IDs: ids} }, nil
 }

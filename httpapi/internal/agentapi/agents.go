@@ -10,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
@@ -27,8 +26,7 @@ type Scheduler interface {
 
 // Handler serves the routes for agents and their twins.
 type Handler struct {
-	Backend          *backend.Backend
-	Machine          *fsm.Machine
+	*backend.Backend
 	Scheduler        Scheduler
 	WebSocketHandler Hub
 }
@@ -44,45 +42,45 @@ func (h *Handler) Resource() rest.Resource {
 func (h *Handler) agentRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Method: http.MethodGet, Path: "/v1/agents", OperationID: "listAgents", Tag: "agents", Permission: access.View,
+			Pattern: "GET /v1/agents", OperationID: "listAgents", Permission: access.View,
 			Summary: "List agents",
-			Params: append(backend.ConsistencyParams(), SelectorParam,
-				rest.Param{Name: "limit", Kind: "integer", Doc: "The maximum number of agents to return, from 1 to 500. By default, all agents are returned."},
-				rest.Param{Name: "cursor", Kind: "string", Doc: "The next_cursor value from the previous page."}),
+			Params: []rest.Param{
+				SelectorParam,
+				{Name: "limit", Kind: "integer", Doc: "The maximum number of agents to return, from 1 to 500. By default, all agents are returned."},
+				{Name: "cursor", Kind: "string", Doc: "The next_cursor value from the previous page."},
+			},
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Connected and offline agents, with their current load.", JSONBodyType: reflect.TypeFor[api.AgentList]()}},
 			CurlExample:      `"$ORRERY/v1/agents?selector=env=prod"`,
-			Handle:           h.listAgents,
+			Handler:          rest.Raw(h.listAgents),
 		},
 		h.agentGroupsRoute(),
 		{
-			Method: http.MethodGet, Path: "/v1/agents/{id}", OperationID: "getAgent", Tag: "agents", Permission: access.View,
-			Summary:          "Get an agent",
-			Params:           backend.ConsistencyParams(),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The agent and its current load.", JSONBodyType: reflect.TypeFor[api.Agent]()}}, ErrorStatuses: []int{http.StatusNotFound},
+			Pattern: "GET /v1/agents/{id}", OperationID: "getAgent", Permission: access.View,
+			Summary:     "Get an agent",
+			Returns:     "The agent and its current load.",
 			CurlExample: `$ORRERY/v1/agents/laptop`,
-			Handle:      h.getAgent,
+			Handler:     rest.Out(h.getAgent),
 		},
 		{
-			Method: http.MethodGet, Path: "/v1/agents/{id}/history", OperationID: "getAgentHistory", Tag: "agents", Permission: access.View,
-			Summary:          "Get an agent's history",
-			Params:           backend.ConsistencyParams(),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The agent's recent history: connections, disconnections, moves between nodes, upgrades and operator actions.", JSONBodyType: reflect.TypeFor[api.AgentHistory]()}}, ErrorStatuses: []int{http.StatusNotFound},
+			Pattern: "GET /v1/agents/{id}/history", OperationID: "getAgentHistory", Permission: access.View,
+			Summary:     "Get an agent's history",
+			Returns:     "The agent's recent history: connections, disconnections, moves between nodes, upgrades and operator actions.",
 			CurlExample: `$ORRERY/v1/agents/laptop/history`,
-			Handle:      h.getAgentHistory,
+			Handler:     rest.Out(h.getAgentHistory),
 		},
 		{
-			Method: http.MethodGet, Path: "/v1/agents/connect", OperationID: "connectAgent", Tag: "agents", Permission: access.ConnectAgent, ServedWithoutCluster: true,
+			Pattern: "GET /v1/agents/connect", OperationID: "connectAgent", Permission: access.ConnectAgent, ServedWithoutCluster: true,
 			Summary: "Connect an agent",
 			Description: "Upgrades the connection to a WebSocket with the subprotocol orrery.v1.json or orrery.v1.msgpack. " +
 				"See /docs/reference/agent-protocol for the protocol.",
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusSwitchingProtocols, Doc: "The WebSocket connection is open."}},
-			Handle:           h.connectAgent,
+			Handler:          rest.Raw(h.connectAgent),
 		},
 	}
 }
 
 func (h *Handler) agentView(agent *model.Agent) api.Agent {
-	return h.agentViewWithOutdatedTypes(agent, newestHandlerVersions(h.Backend.AgentsInNamespace(agent.Namespace)))
+	return h.agentViewWithOutdatedTypes(agent, newestHandlerVersions(h.AgentsInNamespace(agent.Namespace)))
 }
 
 // newestHandlerVersions returns, for each job type, the newest handler version that any connected
@@ -126,16 +124,16 @@ func (h *Handler) agentViewWithOutdatedTypes(agent *model.Agent, newest map[stri
 	return info
 }
 
-func (h *Handler) listAgents(response *rest.Response, r *http.Request, q *rest.Query) error {
-	s := ParseSelector(q)
-	limit, scope := int(q.Integer("limit", 0, 1, rest.MaxPageItems)), q.CursorScope("agents")
-	after := q.ParseNameCursor(scope)
-	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
+func (h *Handler) listAgents(x *rest.Exchange) error {
+	s := ParseSelector(x.Query)
+	limit, scope := int(x.Query.Integer("limit", 0, 1, rest.MaxPageItems)), x.Query.CursorScope("agents")
+	after := x.Query.ParseNameCursor(scope)
+	if _, err := x.Negotiate(rest.MediaJSON); err != nil || x.Query.Err() != nil {
 		return err
 	}
-	list, all := api.AgentList{Agents: []api.Agent{}}, h.Backend.AgentsInNamespace(response.Namespace)
+	list, all := api.AgentList{Agents: []api.Agent{}}, h.AgentsInNamespace(x.Namespace)
 	newest := newestHandlerVersions(all)
-	selected, err := h.filterAgents(r.Context(), s, all)
+	selected, err := h.filterAgents(x.Context(), s, all)
 	if err != nil {
 		return err
 	}
@@ -145,30 +143,30 @@ func (h *Handler) listAgents(response *rest.Response, r *http.Request, q *rest.Q
 		selected = selected[:limit]
 	}
 	if more {
-		list.NextCursor = response.LinkNextNamePage(r, selected[limit-1].ID, scope)
+		list.NextCursor = x.LinkNextNamePage(selected[limit-1].ID, scope)
 	}
 	size := 0
 	for _, agent := range selected {
 		size += agent.Msgsize()
 	}
 	if size > rest.MaxPageBytes/2 {
-		h.streamAgentList(response, selected, newest, list.NextCursor)
+		h.streamAgentList(x, selected, newest, list.NextCursor)
 		return nil
 	}
 	for _, agent := range selected {
 		list.Agents = append(list.Agents, h.agentViewWithOutdatedTypes(agent, newest))
 	}
-	return response.WriteJSON(http.StatusOK, &list)
+	return x.WriteJSON(http.StatusOK, &list)
 }
 
 // streamAgentList encodes and writes an AgentList one agent at a time, so that it never holds the
 // whole response in memory. The response can be very large: the list is not paginated by default,
 // and an agent's JSON can be several times the size of its stored record.
-func (h *Handler) streamAgentList(r *rest.Response, agents []*model.Agent, newest map[string]string, nextCursor string) {
-	r.Memory.Shrink(rest.MaxPageBytes)
-	r.Header().Set("Content-Type", rest.MediaJSON)
-	r.WriteHeader(http.StatusOK)
-	rc := http.NewResponseController(r.ResponseWriter)
+func (h *Handler) streamAgentList(x *rest.Exchange, agents []*model.Agent, newest map[string]string, nextCursor string) {
+	x.Memory.Shrink(rest.MaxPageBytes)
+	x.Header().Set("Content-Type", rest.MediaJSON)
+	x.WriteHeader(http.StatusOK)
+	rc := http.NewResponseController(x.ResponseWriter)
 	_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
 	defer func() { _ = rc.SetWriteDeadline(time.Time{}) }()
 	b := rest.GetBuffer()
@@ -180,7 +178,7 @@ func (h *Handler) streamAgentList(r *rest.Response, agents []*model.Agent, newes
 		}
 		err := rest.AppendJSONLine(b, h.agentViewWithOutdatedTypes(agent, newest))
 		if err == nil && b.Len() > rest.SocketBufferBytes {
-			_, err = b.WriteTo(r)
+			_, err = b.WriteTo(x)
 		}
 		if err != nil {
 			panic(http.ErrAbortHandler) // abort so that the client does not accept a truncated list
@@ -191,44 +189,23 @@ func (h *Handler) streamAgentList(r *rest.Response, agents []*model.Agent, newes
 		b.WriteString(`,"next_cursor":` + strconv.Quote(nextCursor))
 	}
 	b.WriteString("}\n")
-	_, _ = b.WriteTo(r)
+	_, _ = b.WriteTo(x)
 }
 
-// readAgent returns the agent in the URL path, read at the requested consistency level.
-func (h *Handler) readAgent(response *rest.Response, r *http.Request, q *rest.Query) (*model.Agent, error) {
-	id, err := PathAgentID(r)
+func (h *Handler) getAgent(x *rest.Exchange) (*api.Agent, error) {
+	agent, err := h.Machine.Agent(x.Key())
 	if err != nil {
 		return nil, err
 	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
+	return new(h.agentView(agent)), nil
+}
+
+func (h *Handler) getAgentHistory(x *rest.Exchange) (*api.AgentHistory, error) {
+	agent, err := h.Machine.Agent(x.Key())
+	if err != nil {
 		return nil, err
 	}
-	agent, err := h.Machine.Agent(response.NamespacedKey(id))
-	if err != nil {
-		return nil, WrapAgentNotFound(id, err)
-	}
-	return agent, nil
-}
-
-func (h *Handler) getAgent(response *rest.Response, r *http.Request, q *rest.Query) error {
-	agent, err := h.readAgent(response, r, q)
-	if err != nil {
-		return err
-	}
-	return response.WriteJSON(http.StatusOK, h.agentView(agent))
-}
-
-func (h *Handler) getAgentHistory(response *rest.Response, r *http.Request, q *rest.Query) error {
-	agent, err := h.readAgent(response, r, q)
-	if err != nil {
-		return err
-	}
-	return response.WriteJSON(http.StatusOK, &api.AgentHistory{Changes: append([]job.AgentChange{}, agent.History...)})
-}
-
-// WrapAgentNotFound adds the agent's ID to job.ErrAgentNotFound. It returns other errors unchanged.
-func WrapAgentNotFound(id string, err error) error {
-	return rest.ReplaceNotFoundMessage(err, job.ErrAgentNotFound, "agent %q not found", id)
+	return &api.AgentHistory{Changes: append([]job.AgentChange{}, agent.History...)}, nil
 }
 
 // Hub accepts WebSocket connections from agents.
@@ -237,23 +214,20 @@ type Hub interface {
 }
 
 // connectAgent passes the request to WebSocketHandler and blocks until the agent disconnects.
-func (h *Handler) connectAgent(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	response.IsLongRunning = true
-	r.Header.Set(job.NamespaceHeader, response.Namespace)
-	principal, namespace := response.Principal, response.Namespace
+func (h *Handler) connectAgent(x *rest.Exchange) error {
+	x.IsLongRunning = true
+	x.Request.Header.Set(job.NamespaceHeader, x.Namespace)
+	principal, namespace := x.Principal, x.Namespace
 	accept := h.WebSocketHandler.Handler(agentconn.Authorization{
 		Identity: principal.AgentOwner(),
 		AdmitHello: func(hello *wire.Hello) *job.Error {
 			err := h.admitHello(principal, namespace, hello)
 			if err != nil {
-				h.Backend.RecordDenial(r.Context(), response.NewAuditEntry(), err.Code)
+				h.RecordDenial(x.Context(), x.NewAuditEntry(), err.Code)
 			}
 			return err
 		},
 	})
-	accept(response, r)
+	accept(x, x.Request)
 	return nil
 }
-
-// PathAgentID returns the agent ID in the URL path.
-func PathAgentID(r *http.Request) (string, error) { return rest.ParsePathName(r, "id", "an agent") }

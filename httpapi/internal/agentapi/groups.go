@@ -3,13 +3,10 @@ package agentapi
 import (
 	"cmp"
 	"maps"
-	"net/http"
-	"reflect"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
@@ -24,27 +21,26 @@ const (
 
 func (h *Handler) agentGroupsRoute() rest.Route {
 	return rest.Route{
-		Method: http.MethodGet, Path: "/v1/agent-groups", OperationID: "groupAgents", Tag: "agents", Permission: access.View,
+		Pattern: "GET /v1/agent-groups", OperationID: "groupAgents", Permission: access.View,
 		Summary: "Summarize agents by group or label",
-		Params: append(backend.ConsistencyParams(), SelectorParam,
-			rest.Param{Name: "by", Kind: "string", DefaultValue: "group", Doc: "The attribute to group by: group, node, version, status or a label key."},
-			rest.Param{Name: "gauge", Kind: "string", Doc: "The gauge to report as each agent's value. By default, the value is the agent's slot utilization (assigned jobs divided by slots)."}),
-		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The 50 largest groups, sorted by name.", JSONBodyType: reflect.TypeFor[api.AgentGroups]()}},
-		CurlExample:      `"$ORRERY/v1/agent-groups?by=region&gauge=cpu"`,
-		Handle:           h.groupAgents,
+		Params: []rest.Param{
+			SelectorParam,
+			{Name: "by", Kind: "string", DefaultValue: "group", Doc: "The attribute to group by: group, node, version, status or a label key."},
+			{Name: "gauge", Kind: "string", Doc: "The gauge to report as each agent's value. By default, the value is the agent's slot utilization (assigned jobs divided by slots)."},
+		},
+		Returns:     "The 50 largest groups, sorted by name.",
+		CurlExample: `"$ORRERY/v1/agent-groups?by=region&gauge=cpu"`,
+		Handler:     rest.Out(h.groupAgents),
 	}
 }
 
-func (h *Handler) groupAgents(response *rest.Response, r *http.Request, q *rest.Query) error {
-	s, by, gauge := ParseSelector(q), q.NonEmptyString("by", job.MaxNameBytes), q.NonEmptyString("gauge", job.MaxNameBytes)
-	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
-		return err
-	}
-	agents, err := h.filterAgents(r.Context(), s, h.Backend.AgentsInNamespace(response.Namespace))
+func (h *Handler) groupAgents(x *rest.Exchange) (*api.AgentGroups, error) {
+	s, by, gauge := ParseSelector(x.Query), x.Query.NonEmptyString("by", job.MaxNameBytes), x.Query.NonEmptyString("gauge", job.MaxNameBytes)
+	agents, err := h.filterAgents(x.Context(), s, h.AgentsInNamespace(x.Namespace))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return response.WriteJSON(http.StatusOK, h.buildAgentGroups(agents, cmp.Or(by, "group"), gauge))
+	return h.buildAgentGroups(agents, cmp.Or(by, "group"), gauge), nil
 }
 
 // buildAgentGroups groups agents by the given attribute or label. The agents must be sorted by ID.

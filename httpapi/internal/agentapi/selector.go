@@ -61,7 +61,7 @@ func (h *Handler) filterAgents(ctx context.Context, s *selector.Selector, agents
 // SelectTargets evaluates s for an operation that acts on agents. The gauges of an offline agent
 // count as unknown.
 func (h *Handler) SelectTargets(ctx context.Context, namespace string, s *selector.Selector) (selector.Targets, error) {
-	agents := h.Backend.AgentsInNamespace(namespace)
+	agents := h.AgentsInNamespace(namespace)
 	if s == nil {
 		return selector.Targets{Matching: agents}, nil
 	}

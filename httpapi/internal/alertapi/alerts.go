@@ -3,7 +3,6 @@ package alertapi
 import (
 	"cmp"
 	"net/http"
-	"reflect"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
@@ -19,143 +18,118 @@ import (
 
 // Handler serves the routes for alerts.
 type Handler struct {
-	Backend *backend.Backend
-	Machine *fsm.Machine
+	*backend.Backend
 	// ChannelError returns why the leader cannot use an alert's channel. It may be nil.
 	ChannelError func(*model.Alert) (problem string, known bool)
 }
 
 // Resource returns the routes and documentation for a namespace's alerts.
 func (h *Handler) Resource() rest.Resource {
-	alert := reflect.TypeFor[api.Alert]()
 	return rest.Resource{
 		Tag: "alerts",
 		Doc: "Send a message to a channel when a health condition or an event occurs, and another one when the problem is resolved.",
 		Routes: []rest.Route{
 			{
-				Method: http.MethodGet, Path: "/v1/alerts", OperationID: "listAlerts", Tag: "alerts", Permission: access.View,
-				Summary:          "List alerts",
-				Params:           backend.ConsistencyParams(),
-				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The alerts.", JSONBodyType: reflect.TypeFor[api.AlertList]()}},
-				CurlExample:      `$ORRERY/v1/alerts`,
-				Handle:           h.listAlerts,
+				Pattern: "GET /v1/alerts", OperationID: "listAlerts", Permission: access.View,
+				Summary:     "List alerts",
+				Returns:     "The alerts.",
+				CurlExample: `$ORRERY/v1/alerts`,
+				Handler:     rest.Out(h.listAlerts),
 			},
 			{
-				Method: http.MethodPut, Path: "/v1/alerts/{name}", OperationID: "putAlert", Tag: "alerts", Permission: access.Operate,
-				Summary:         "Create or replace an alert",
-				Description:     "Omitted fields are reset to their defaults. The alert keeps its undelivered message and the problems that it still selects.",
-				Params:          []rest.Param{rest.RequestIDParam()},
-				RequestBodyType: reflect.TypeFor[job.AlertSpec](),
-				SuccessResponses: []rest.ResponseSpec{
-					{Status: http.StatusCreated, Doc: "The alert was created.", JSONBodyType: alert},
-					{Status: http.StatusOK, Doc: "The alert was replaced.", JSONBodyType: alert},
-				},
+				Pattern: "PUT /v1/alerts/{name}", OperationID: "putAlert", Permission: access.Operate,
+				Summary:       "Create or replace an alert",
+				Description:   "Omitted fields are reset to their defaults. The alert keeps its undelivered message and the problems that it still selects.",
+				MaxBodyBytes:  maxBodyBytes,
+				Returns:       "The alert was replaced.",
+				Created:       "The alert was created.",
 				ErrorStatuses: []int{http.StatusConflict},
 				CurlExample:   `-X PUT $ORRERY/v1/alerts/failures --json '{"channel":"ops","events":["job.failed","run.failed"]}'`,
-				Handle:        rest.WithPathParam(pathAlert, h.putAlert),
+				Handler:       rest.InOut(h.putAlert),
 			},
 			{
-				Method: http.MethodGet, Path: "/v1/alerts/{name}", OperationID: "getAlert", Tag: "alerts", Permission: access.View,
-				Summary:          "Get an alert",
-				Params:           backend.ConsistencyParams(),
-				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The alert.", JSONBodyType: alert}},
-				ErrorStatuses:    []int{http.StatusNotFound},
-				CurlExample:      `$ORRERY/v1/alerts/failures`,
-				Handle:           rest.WithPathParam(pathAlert, h.getAlert),
+				Pattern: "GET /v1/alerts/{name}", OperationID: "getAlert", Permission: access.View,
+				Summary:     "Get an alert",
+				Returns:     "The alert.",
+				CurlExample: `$ORRERY/v1/alerts/failures`,
+				Handler:     rest.Out(h.getAlert),
 			},
 			{
-				Method: http.MethodGet, Path: "/v1/alerts/{name}/deliveries", OperationID: "listAlertDeliveries", Tag: "alerts", Permission: access.View,
-				Summary:          "List an alert's latest deliveries",
-				Params:           backend.ConsistencyParams(),
-				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The deliveries.", JSONBodyType: reflect.TypeFor[api.AlertDeliveryList]()}},
-				ErrorStatuses:    []int{http.StatusNotFound},
-				CurlExample:      `$ORRERY/v1/alerts/failures/deliveries`,
-				Handle:           rest.WithPathParam(pathAlert, h.listDeliveries),
+				Pattern: "GET /v1/alerts/{name}/deliveries", OperationID: "listAlertDeliveries", Permission: access.View,
+				Summary:     "List an alert's latest deliveries",
+				Returns:     "The deliveries.",
+				CurlExample: `$ORRERY/v1/alerts/failures/deliveries`,
+				Handler:     rest.Out(h.listDeliveries),
 			},
 			{
-				Method: http.MethodDelete, Path: "/v1/alerts/{name}", OperationID: "deleteAlert", Tag: "alerts", Permission: access.Operate,
-				Summary:          "Delete an alert",
-				Description:      "An undelivered message is discarded, and no recovery message is sent.",
-				Params:           []rest.Param{rest.RequestIDParam()},
-				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The alert was deleted."}},
-				ErrorStatuses:    []int{http.StatusNotFound},
-				CurlExample:      `-X DELETE $ORRERY/v1/alerts/failures`,
-				Handle:           rest.WithPathParam(pathAlert, h.deleteAlert),
+				Pattern: "DELETE /v1/alerts/{name}", OperationID: "deleteAlert", Permission: access.Operate,
+				Summary:     "Delete an alert",
+				Description: "An undelivered message is discarded, and no recovery message is sent.",
+				Returns:     "The alert was deleted.",
+				CurlExample: `-X DELETE $ORRERY/v1/alerts/failures`,
+				Handler:     rest.Do(h.deleteAlert),
 			},
 		},
 	}
 }
 
-func pathAlert(r *http.Request) (string, error) { return rest.ParsePathName(r, "name", "an alert") }
-
-func (h *Handler) listAlerts(response *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
-		return err
-	}
+func (h *Handler) listAlerts(x *rest.Exchange) (*api.AlertList, error) {
 	list := &api.AlertList{Alerts: []*api.Alert{}}
 	for _, row := range h.Machine.Alerts() {
-		if row.Namespace == response.Namespace {
-			list.Alerts = append(list.Alerts, h.publicAlert(response.Principal, row))
+		if row.Namespace == x.Namespace {
+			list.Alerts = append(list.Alerts, h.publicAlert(x.Principal, row))
 		}
 	}
-	return response.WriteJSON(http.StatusOK, list)
+	return list, nil
 }
 
-func (h *Handler) readAlert(response *rest.Response, r *http.Request, q *rest.Query, name string) (*model.Alert, error) {
-	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
-		return nil, err
-	}
-	if row := h.Machine.Alert(response.NamespacedKey(name)); row != nil {
+func (h *Handler) readAlert(x *rest.Exchange) (*model.Alert, error) {
+	if row := h.Machine.Alert(x.Key()); row != nil {
 		return row, nil
 	}
-	return nil, fsm.ErrNoAlert(name)
+	return nil, fsm.ErrNoAlert(x.Name)
 }
 
-func (h *Handler) getAlert(response *rest.Response, r *http.Request, q *rest.Query, name string) error {
-	row, err := h.readAlert(response, r, q, name)
+func (h *Handler) getAlert(x *rest.Exchange) (*api.Alert, error) {
+	row, err := h.readAlert(x)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return response.WriteJSON(http.StatusOK, h.publicAlert(response.Principal, row))
+	return h.publicAlert(x.Principal, row), nil
 }
 
-func (h *Handler) listDeliveries(response *rest.Response, r *http.Request, q *rest.Query, name string) error {
-	row, err := h.readAlert(response, r, q, name)
+func (h *Handler) listDeliveries(x *rest.Exchange) (*api.AlertDeliveryList, error) {
+	row, err := h.readAlert(x)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	list := &api.AlertDeliveryList{Deliveries: []*job.AlertDelivery{}}
 	for i := range row.State.Deliveries {
-		list.Deliveries = append(list.Deliveries, publicDelivery(response.Principal, &row.State.Deliveries[i]))
+		list.Deliveries = append(list.Deliveries, publicDelivery(x.Principal, &row.State.Deliveries[i]))
 	}
-	return response.WriteJSON(http.StatusOK, list)
+	return list, nil
 }
 
-func (h *Handler) putAlert(response *rest.Response, r *http.Request, _ *rest.Query, name string) error {
-	spec, err := decodeSpec(response, r)
+func (h *Handler) putAlert(x *rest.Exchange, body rest.Body[job.AlertSpec]) (*api.Alert, error) {
+	spec, err := decodeSpec(body.RawJSON)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := h.Backend.CatchUpOnce(r.Context(), response); err != nil {
-		return err
+	if err := h.CatchUpOnce(x); err != nil {
+		return nil, err
 	}
-	by := response.Principal
+	by := x.Principal
 	spec.RunAs = cmp.Or(spec.RunAs, by.Name)
-	row := &model.Alert{Namespace: response.Namespace, Name: name, AlertSpec: *spec, UpdatedBy: by.Name, AuthorViewsCluster: by.Can(access.View, access.Cluster())}
+	row := &model.Alert{Namespace: x.Namespace, Name: x.Name, AlertSpec: *spec, UpdatedBy: by.Name, AuthorViewsCluster: by.Can(access.View, access.Cluster())}
 	rejection := cmp.Or(h.checkMatchesSchedule(row), h.checkWorkflowIsScheduled(row))
 	if err := cmp.Or(h.checkMayChange(by, row.Key()), by.CheckRunAs(h.Machine, row.Namespace, row.RunAs), access.CheckAlert(h.Machine, row), h.checkKindsVisible(row), h.checkKeepsClusterConditions(row)); err != nil {
 		rejection = err
 	}
-	result, err := h.Backend.ProposeChecked(response, r, 0, &command.SetAlert{Name: name, Spec: *spec}, rejection)
-	if err != nil {
-		return err
-	}
-	status := http.StatusCreated
-	if result.Existing {
-		status = http.StatusOK
+	if err := h.Commit(x, &command.SetAlert{Name: x.Name, Spec: *spec}, rejection); err != nil {
+		return nil, err
 	}
 	row.UpdatedAt = h.Machine.Now() // row is the response if the alert has already been deleted
-	return response.WriteJSON(status, h.publicAlert(by, cmp.Or(h.Machine.Alert(row.Key()), row)))
+	return h.publicAlert(by, cmp.Or(h.Machine.Alert(row.Key()), row)), nil
 }
 
 // checkKindsVisible rejects an alert that names a condition or an event that it could never report.
@@ -222,19 +196,19 @@ func (h *Handler) checkMatchesSchedule(row *model.Alert) error {
 	return nil
 }
 
-func (h *Handler) deleteAlert(response *rest.Response, r *http.Request, _ *rest.Query, name string) error {
-	if err := h.Backend.CatchUpOnce(r.Context(), response); err != nil {
+func (h *Handler) deleteAlert(x *rest.Exchange) error {
+	if err := h.CatchUpOnce(x); err != nil {
 		return err
 	}
-	if err := h.checkMayChange(response.Principal, response.NamespacedKey(name)); err != nil {
+	if err := h.checkMayChange(x.Principal, x.Key()); err != nil {
 		return err
 	}
-	if old := h.Machine.Alert(response.NamespacedKey(name)); old != nil && selectsClusterConditions(old) && old.AuthorViewsCluster {
-		if err := response.Principal.Check(access.View, access.Cluster()); err != nil {
+	if old := h.Machine.Alert(x.Key()); old != nil && selectsClusterConditions(old) && old.AuthorViewsCluster {
+		if err := x.Principal.Check(access.View, access.Cluster()); err != nil {
 			return err
 		}
 	}
-	return h.Backend.ProposeAndWriteNoContent(response, r, &command.DeleteAlert{Name: name})
+	return h.Commit(x, &command.DeleteAlert{Name: x.Name}, nil)
 }
 
 // publicAlert returns the alert with the problems that the client may view.

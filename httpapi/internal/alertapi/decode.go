@@ -3,7 +3,6 @@ package alertapi
 import (
 	"cmp"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -18,7 +17,7 @@ import (
 const maxBodyBytes = 16 << 10
 
 // decodeSpec reads and validates a definition, and applies the defaults.
-func decodeSpec(response *rest.Response, r *http.Request) (*model.AlertSpec, error) {
+func decodeSpec(body rest.RawJSON) (*model.AlertSpec, error) {
 	s := new(model.AlertSpec)
 	name := func(field string, to *string) rest.Field { return rest.ValueField(field, to, (*rest.Decoder).Name) }
 	duration := func(field string, to *job.Duration) rest.Field {
@@ -28,7 +27,7 @@ func decodeSpec(response *rest.Response, r *http.Request) (*model.AlertSpec, err
 			}
 		})
 	}
-	err := response.DecodeBody(r, maxBodyBytes, false, rest.Fields{
+	err := body.Decode(rest.Fields{
 		name("channel", &s.Channel), name("schedule", &s.Schedule), name("queue", &s.Queue), name("type", &s.Type), name("workflow", &s.Workflow),
 		rest.StringsField("conditions", &s.Conditions, len(health.Kinds())), rest.StringField("min_severity", &s.MinSeverity),
 		rest.StringsField("events", &s.Events, job.MaxAlertEventTypes), rest.StringsField("custom_events", &s.CustomEvents, job.MaxAlertEventTypes),

@@ -5,31 +5,28 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
+
+	"go.yaml.in/yaml/v3"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
-	"go.yaml.in/yaml/v3"
 )
 
-func (h *Handler) export(response *rest.Response, r *http.Request, q *rest.Query) error {
-	all := q.Boolean("all", false)
+func (h *Handler) export(x *rest.Exchange) (*api.ResourceExport, error) {
+	all := x.Query.Boolean("all", false)
 	if all {
-		if err := response.Require(access.Admin, access.Cluster()); err != nil {
-			return err
+		if err := x.Require(access.Admin, access.Cluster()); err != nil {
+			return nil, err
 		}
 	}
-	if err := h.backend.PrepareJSONRead(response, r, q); err != nil {
-		return err
-	}
-	response.Memory.Release() // the tenant's running apply may need the memory before it can finish
+	x.Memory.Release() // the tenant's running apply may need the memory before it can finish
 	files, size := map[string][]string{}, 0
-	err := h.limiter.run(r.Context(), response, func(ctx context.Context, t *task) error {
+	err := h.limiter.run(x.Context(), x, func(ctx context.Context, t *task) error {
 		if err := t.takeTurn(ctx); err != nil {
 			return err
 		}
@@ -37,14 +34,14 @@ func (h *Handler) export(response *rest.Response, r *http.Request, q *rest.Query
 		if err := t.reserve(len(refs) * rowOverheadBytes); err != nil {
 			return err
 		}
-		for _, x := range refs {
-			if !all && (!x.kind.isNamespaced() || x.namespace != response.Namespace) {
+		for _, v := range refs {
+			if !all && (!v.kind.isNamespaced() || v.namespace != x.Namespace) {
 				continue
 			}
 			if err := t.takeTurn(ctx); err != nil {
 				return err
 			}
-			file, text, err := exportResource(ctx, h.cluster.Machine, x)
+			file, text, err := exportResource(ctx, h.cluster.Machine, v)
 			if err != nil {
 				return err
 			}
@@ -60,16 +57,16 @@ func (h *Handler) export(response *rest.Response, r *http.Request, q *rest.Query
 			}
 		}
 		t.endTurn()
-		return response.ReserveEncodingMemory(r, size)
+		return x.ReserveEncodingMemory(size)
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	out := api.ResourceExport{Files: []api.ResourceFile{}}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		out.Files = append(out.Files, api.ResourceFile{Path: name, Content: strings.Join(files[name], "---\n")})
 	}
-	return response.WriteJSON(http.StatusOK, &out)
+	return &out, nil
 }
 
 // exportResource returns a resource's document and the path of its file. Both are empty if the resource

@@ -48,10 +48,10 @@ type Target struct {
 	// Definitions parses the workflows in Machine.
 	Definitions *runs.DefinitionCache
 	// Send authorizes and serves a request as the caller, and returns the response body.
-	Send func(ctx context.Context, caller *rest.Response, r Request) ([]byte, error)
+	Send func(ctx context.Context, caller *rest.Exchange, r Request) ([]byte, error)
 	// Propose commits a command as the caller, without checking permissions. It is audited in scope,
 	// which is a namespace or the cluster.
-	Propose func(ctx context.Context, caller *rest.Response, scope access.Target, c command.Command) error
+	Propose func(ctx context.Context, caller *rest.Exchange, scope access.Target, c command.Command) error
 }
 
 // Handler serves the routes for resource files.
@@ -79,43 +79,42 @@ func (h *Handler) Resource() rest.Resource {
 		Tag: "apply", Doc: "Configure the cluster from resource files, and export its configuration.",
 		Routes: []rest.Route{
 			{
-				Method: http.MethodPost, Path: "/v1/apply", OperationID: "applyResources", Tag: "apply", Permission: access.Operate,
+				Pattern: "POST /v1/apply", OperationID: "applyResources", Permission: access.Operate,
 				Summary: "Apply resource files",
 				Description: "Validates every file, and then creates, updates and optionally deletes resources. You need the permission to change each resource. " +
 					"If a file is invalid, nothing changes: the error has the code invalid_resources, and each pointer is a file and a line. " +
 					"After any other error, some changes may have been made, and it is safe to repeat the request.",
-				RequestBodyType:  reflect.TypeFor[api.ApplyRequest](),
-				SuccessResponses: ok("The changes.", reflect.TypeFor[api.ApplyResult]()),
-				ErrorStatuses:    []int{http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-				CurlExample:      `$ORRERY/v1/apply --json '{"dry_run":true,"files":[{"path":"limits.yaml","content":"{kind: limit, name: smtp, concurrency: 5}"}]}'`,
-				Handle:           h.apply,
+				MaxBodyBytes:  maxBytes,
+				NoRequestID:   true,
+				Returns:       "The changes.",
+				ErrorStatuses: []int{http.StatusConflict},
+				CurlExample:   `$ORRERY/v1/apply --json '{"dry_run":true,"files":[{"path":"limits.yaml","content":"{kind: limit, name: smtp, concurrency: 5}"}]}'`,
+				Handler:       rest.InOut(h.apply),
 			},
 			{
-				Method: http.MethodGet, Path: "/v1/export", OperationID: "exportResources", Tag: "apply", Permission: access.View,
-				Summary:     "Export resources as files",
-				Description: "Secrets and tokens are never exported.",
-				Params: append([]rest.Param{
-					{Name: "all", Kind: "boolean", Doc: "Export every namespace, the identities and the settings. Requires the admin role for the cluster."},
-				}, backend.ConsistencyParams()...),
-				SuccessResponses: ok("The files.", reflect.TypeFor[api.ResourceExport]()),
-				ErrorStatuses:    []int{http.StatusRequestEntityTooLarge},
-				CurlExample:      `$ORRERY/v1/export`,
-				Handle:           h.export,
+				Pattern: "GET /v1/export", OperationID: "exportResources", Permission: access.View,
+				Summary:       "Export resources as files",
+				Description:   "Secrets and tokens are never exported.",
+				Params:        []rest.Param{{Name: "all", Kind: "boolean", Doc: "Export every namespace, the identities and the settings. Requires the admin role for the cluster."}},
+				Returns:       "The files.",
+				ErrorStatuses: []int{http.StatusRequestEntityTooLarge},
+				CurlExample:   `$ORRERY/v1/export`,
+				Handler:       rest.Out(h.export),
 			},
 			{
-				Method: http.MethodGet, Path: "/v1/schemas/resources.json", OperationID: "getResourceSchema", Tag: "apply", Permission: access.View,
+				Pattern: "GET /v1/schemas/resources.json", OperationID: "getResourceSchema", Permission: access.View,
 				Summary:          "Get the JSON Schema for resource files",
 				SuccessResponses: ok("The schema, which editors can use for validation and completion.", reflect.TypeFor[api.JSONObject]()),
 				CurlExample:      `$ORRERY/v1/schemas/resources.json`,
-				Handle:           h.getSchema,
+				Handler:          rest.Raw(h.getSchema),
 			},
 		},
 	}
 }
 
-func readRequest(response *rest.Response, r *http.Request) (*api.ApplyRequest, error) {
+func readRequest(x *rest.Exchange, body rest.RawJSON) (*api.ApplyRequest, error) {
 	in := new(api.ApplyRequest)
-	err := response.DecodeBody(r, maxBytes, false, rest.Fields{
+	err := body.Decode(rest.Fields{
 		rest.ArrayField("files", "files", maxFiles, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
 			var f api.ResourceFile
 			d.Object(p, raw, rest.Fields{rest.StringField("path", &f.Path), rest.StringField("content", &f.Content)})
@@ -128,20 +127,20 @@ func readRequest(response *rest.Response, r *http.Request) (*api.ApplyRequest, e
 	case err != nil:
 		return nil, err
 	case in.Set != "":
-		return in, response.Require(access.Operate, access.Target{Namespace: response.Namespace})
+		return in, x.Require(access.Operate, access.Target{Namespace: x.Namespace})
 	case in.Prune || in.TakeOver:
 		return nil, rest.InvalidField("missing_field", "/set", "is required with prune and take_over")
 	}
 	return in, nil
 }
 
-func (h *Handler) apply(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	in, err := readRequest(response, r)
+func (h *Handler) apply(x *rest.Exchange, body rest.Body[api.ApplyRequest]) (*api.ApplyResult, error) {
+	in, err := readRequest(x, body.RawJSON)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var result *api.ApplyResult
-	err = h.limiter.run(r.Context(), response, func(ctx context.Context, t *task) error {
+	err = h.limiter.run(x.Context(), x, func(ctx context.Context, t *task) error {
 		p, err := h.newPlan(ctx, t, in)
 		if err != nil {
 			return err
@@ -155,14 +154,14 @@ func (h *Handler) apply(response *rest.Response, r *http.Request, _ *rest.Query)
 			}
 		}
 		t.endTurn()
-		return response.ReserveEncodingMemory(r, p.resultBytes)
+		return x.ReserveEncodingMemory(p.resultBytes)
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	applied, _ := h.cluster.Machine.AppliedPosition()
-	response.RaiseIndexHeader(applied)
-	return response.WriteJSON(http.StatusOK, result)
+	x.RaiseIndexHeader(applied)
+	return result, nil
 }
 
 // newPlan returns an empty plan with a current sandbox.

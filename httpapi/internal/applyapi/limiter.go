@@ -30,7 +30,7 @@ func newLimiter(maxReservedBytes int64) *limiter {
 }
 
 // run waits until the caller has no running request, and calls f. The task starts without the turn.
-func (l *limiter) run(ctx context.Context, caller *rest.Response, f func(context.Context, *task) error) error {
+func (l *limiter) run(ctx context.Context, caller *rest.Exchange, f func(context.Context, *task) error) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	done := make(chan struct{})
@@ -56,7 +56,7 @@ func (l *limiter) run(ctx context.Context, caller *rest.Response, f func(context
 // task tracks the turn and the memory of one running request.
 type task struct {
 	limiter       *limiter
-	caller        *rest.Response
+	caller        *rest.Exchange
 	turnStart     time.Time // zero without the turn
 	reservedBytes int64
 }

@@ -17,7 +17,7 @@ func TestTenantsTakeTurns(t *testing.T) {
 		l := newLimiter(0)
 		var computing atomic.Int32
 		request := func(tenant string, resources int, cost time.Duration) error {
-			caller := new(rest.Response)
+			caller := new(rest.Exchange)
 			caller.Principal.Name = tenant
 			return l.run(t.Context(), caller, func(ctx context.Context, task *task) error {
 				for range resources {

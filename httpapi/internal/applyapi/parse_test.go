@@ -33,7 +33,7 @@ func FuzzParseFiles(f *testing.F) {
 }
 
 func parseText(t *testing.T, text string) ([]*document, error) {
-	caller := new(rest.Response)
+	caller := new(rest.Exchange)
 	p := &plan{request: &api.ApplyRequest{Files: []api.ResourceFile{{Path: "f", Content: text}}}, caller: caller, task: &task{limiter: newLimiter(8 << 20), caller: caller}}
 	documents, err := p.parseFiles(t.Context())
 	if err == nil {

@@ -24,7 +24,7 @@ import (
 // plan is the list of changes for one request.
 type plan struct {
 	request          *api.ApplyRequest
-	caller           *rest.Response
+	caller           *rest.Exchange
 	cluster, sandbox *Target
 	task             *task
 

@@ -16,15 +16,12 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-func (h *Handler) getSchema(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
-		return err
-	}
+func (h *Handler) getSchema(x *rest.Exchange) error {
 	schema, err := h.schema()
 	if err != nil {
 		return err
 	}
-	return response.WriteJSON(http.StatusOK, api.JSONObject(schema))
+	return x.WriteJSON(http.StatusOK, api.JSONObject(schema))
 }
 
 type object = map[string]any

@@ -13,37 +13,34 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func (h *Handler) download(response *rest.Response, r *http.Request, q *rest.Query, digest string) error {
-	if err := h.backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
-		return err
-	}
-	a, err := h.find(r.Context(), response, digest)
+func (h *Handler) download(x *rest.Exchange) error {
+	a, err := h.Machine.Query().Artifact(x.Context(), x.Namespace, x.Name)
 	if err != nil {
 		return err
 	}
-	response.Memory.Release()
-	if !response.Memory.Grow(memory.Low, transferMemoryBytes) {
+	x.Memory.Release()
+	if !x.Memory.Grow(memory.Low, transferMemoryBytes) {
 		return rest.ErrTooManyStreams
 	}
-	ctx, stop, err := response.RegisterLongRequest(r.Context())
+	ctx, stop, err := x.RegisterLongRequest(x.Context())
 	if err != nil {
 		return err
 	}
 	defer stop()
-	rc := http.NewResponseController(response.ResponseWriter)
+	rc := http.NewResponseController(x.ResponseWriter)
 	_ = rc.SetReadDeadline(time.Time{}) // a download may take longer than the server's read timeout
 	defer func() { _ = rc.SetWriteDeadline(time.Time{}) }()
 	defer context.AfterFunc(ctx, func() { _ = rc.SetWriteDeadline(time.Now()) })()
 
-	response.Header().Set("Content-Type", rest.MediaBinary)
-	response.Header().Set("ETag", `"`+digest+`"`)
-	if strings.Contains(r.Header.Get("Range"), ",") {
-		r.Header.Del("Range") // each of many small ranges could load a whole chunk
+	x.Header().Set("Content-Type", rest.MediaBinary)
+	x.Header().Set("ETag", `"`+x.Name+`"`)
+	if strings.Contains(x.Request.Header.Get("Range"), ",") {
+		x.Request.Header.Del("Range") // each of many small ranges could load a whole chunk
 	}
 	// If a chunk cannot be read, the response ends before its Content-Length. The client therefore
 	// detects the failure.
-	content := &chunkReader{ctx: ctx, reader: h.machine.Query(), artifact: a, controller: rc}
-	return response.ServeContent(r, io.NewSectionReader(content, 0, a.Size), "artifact "+digest, a.Size)
+	content := &chunkReader{ctx: ctx, reader: h.Machine.Query(), artifact: a, controller: rc}
+	return x.ServeContent(io.NewSectionReader(content, 0, a.Size), "artifact "+x.Name, a.Size)
 }
 
 // chunkReader reads an artifact and holds one chunk in memory. It extends the response's write

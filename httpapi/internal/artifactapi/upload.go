@@ -40,51 +40,52 @@ const (
 	abortTimeout = 10 * time.Second
 )
 
-func (h *Handler) upload(response *rest.Response, r *http.Request, q *rest.Query, digest string) error {
-	start, err := h.parseUpload(r, q, digest)
+func (h *Handler) upload(x *rest.Exchange) (*api.Artifact, error) {
+	start, err := h.parseUpload(x.Request, x.Query, x.Name)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if !response.Memory.Grow(memory.Low, transferMemoryBytes) {
-		return rest.ErrTooManyStreams
+	if !x.Memory.Grow(memory.Low, transferMemoryBytes) {
+		return nil, rest.ErrTooManyStreams
 	}
-	ctx, stop, err := response.RegisterLongRequest(r.Context())
+	ctx, stop, err := x.RegisterLongRequest(x.Context())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer stop()
-	rc := http.NewResponseController(response.ResponseWriter)
+	rc := http.NewResponseController(x.ResponseWriter)
 	stopInterrupt := context.AfterFunc(ctx, func() { _ = rc.SetReadDeadline(time.Now()) })
 	defer stopInterrupt()
 
-	result, err := h.propose(ctx, response, start)
+	result, err := h.propose(ctx, x, start)
 	switch {
 	case err != nil && job.KindOf(err) != job.Unknown:
-		return err
+		return nil, err
 	case result.Existing:
-		if r.Header.Get("Expect") == "" { // the client may not read the response until it has sent the body
+		if x.Request.Header.Get("Expect") == "" { // the client may not read the response until it has sent the body
 			for err == nil && ctx.Err() == nil {
 				_ = rc.SetReadDeadline(time.Now().Add(chunkTimeout))
-				_, err = io.CopyN(io.Discard, r.Body, model.ArtifactChunkBytes)
+				_, err = io.CopyN(io.Discard, x.Request.Body, model.ArtifactChunkBytes)
 			}
 		}
-		return h.writeArtifact(response, r, http.StatusOK, digest)
+		return h.get(x)
 	case err == nil:
-		err = h.storeContent(ctx, response, r, start)
+		err = h.storeContent(ctx, x, start)
 	}
 	if err != nil {
 		abortCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 		defer cancel()
-		_, _ = h.propose(abortCtx, response, &command.DeleteArtifact{Name: start.Upload})
-		response.Committed = false // the committed chunks have no lasting effect
-		return err
+		_, _ = h.propose(abortCtx, x, &command.DeleteArtifact{Name: start.Upload})
+		x.Committed = false // the committed chunks have no lasting effect
+		return nil, err
 	}
-	return h.writeArtifact(response, r, http.StatusCreated, digest)
+	x.Created = true
+	return h.get(x)
 }
 
 // parseUpload validates an upload request and returns the command that starts the upload.
 func (h *Handler) parseUpload(r *http.Request, q *rest.Query, digest string) (*command.StartUpload, error) {
-	settings := h.machine.Settings().EffectiveSettings()
+	settings := h.Machine.Settings().EffectiveSettings()
 	c := &command.StartUpload{
 		Upload: rand.Text(), Digest: digest, Name: q.NonEmptyString("name", maxNameBytes), Size: r.ContentLength,
 		Retention: settings.ArtifactRetention, QuotaBytes: settings.ArtifactQuotaBytes,
@@ -115,8 +116,8 @@ func (h *Handler) parseUpload(r *http.Request, q *rest.Query, digest string) (*c
 
 // storeContent commits the request body chunk by chunk. It commits the last chunk, which publishes
 // the artifact, only if the content matches the digest.
-func (h *Handler) storeContent(ctx context.Context, response *rest.Response, r *http.Request, start *command.StartUpload) error {
-	rc := http.NewResponseController(response.ResponseWriter)
+func (h *Handler) storeContent(ctx context.Context, x *rest.Exchange, start *command.StartUpload) error {
+	rc := http.NewResponseController(x.ResponseWriter)
 	sum := sha256.New()
 	for offset := int64(0); ; offset += model.ArtifactChunkBytes {
 		data := make([]byte, min(model.ArtifactChunkBytes, start.Size-offset)) // the command keeps this buffer
@@ -124,7 +125,7 @@ func (h *Handler) storeContent(ctx context.Context, response *rest.Response, r *
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if n, err := io.ReadFull(r.Body, data); err != nil {
+		if n, err := io.ReadFull(x.Request.Body, data); err != nil {
 			if cause, ok := errors.AsType[*job.Error](context.Cause(ctx)); ok {
 				return cause
 			}
@@ -133,13 +134,13 @@ func (h *Handler) storeContent(ctx context.Context, response *rest.Response, r *
 		sum.Write(data)
 		last := offset+int64(len(data)) == start.Size
 		if last {
-			response.BodyFullyRead = true
+			x.BodyFullyRead = true
 			_ = rc.SetReadDeadline(time.Time{})
 			if got := api.FormatDigest(sum.Sum(nil)); got != start.Digest {
 				return rest.BadRequest("checksum_mismatch", "the uploaded content has the digest %s, not %s; nothing was stored", got, start.Digest)
 			}
 		}
-		if err := h.commitChunk(ctx, response, &command.AppendUpload{Upload: start.Upload, Digest: start.Digest, Offset: offset, Data: data}); err != nil || last {
+		if err := h.commitChunk(ctx, x, &command.AppendUpload{Upload: start.Upload, Digest: start.Digest, Offset: offset, Data: data}); err != nil || last {
 			return err
 		}
 	}
@@ -148,7 +149,7 @@ func (h *Handler) storeContent(ctx context.Context, response *rest.Response, r *
 // commitChunk commits a chunk and then pauses in proportion to the time that the commit took. Most
 // other writes therefore do not wait for a chunk, and uploads slow down when the cluster is busy.
 // A short chunk is the last of its upload and needs no pause.
-func (h *Handler) commitChunk(ctx context.Context, response *rest.Response, c *command.AppendUpload) error {
+func (h *Handler) commitChunk(ctx context.Context, x *rest.Exchange, c *command.AppendUpload) error {
 	select {
 	case h.chunkSlot <- struct{}{}:
 		defer func() { <-h.chunkSlot }()
@@ -156,7 +157,7 @@ func (h *Handler) commitChunk(ctx context.Context, response *rest.Response, c *c
 		return context.Cause(ctx)
 	}
 	start := time.Now()
-	_, err := h.propose(ctx, response, c)
+	_, err := h.propose(ctx, x, c)
 	if err == nil && len(c.Data) == model.ArtifactChunkBytes {
 		ctxutil.Sleep(ctx, min(chunkPauseFactor*time.Since(start), maxChunkPause))
 	}
@@ -165,10 +166,10 @@ func (h *Handler) commitChunk(ctx context.Context, response *rest.Response, c *c
 
 // propose commits a command that is safe to repeat. It retries after an unknown outcome, so that an
 // upload continues after a leader change. It also retries if a chunk meets an overloaded cluster.
-func (h *Handler) propose(ctx context.Context, response *rest.Response, c command.Command) (command.Result, error) {
+func (h *Handler) propose(ctx context.Context, x *rest.Exchange, c command.Command) (command.Result, error) {
 	var unknown error // an unknown outcome stays unknown if a later try fails
 	for start := time.Now(); ; {
-		result, err := h.backend.ProposeItemAndAwaitApply(ctx, response, command.Item{Command: c})
+		result, err := h.ProposeItem(ctx, x, command.Item{Command: c})
 		if err == nil || result.Err != nil && result.Index != 0 {
 			return result, err
 		}
@@ -177,7 +178,7 @@ func (h *Handler) propose(ctx context.Context, response *rest.Response, c comman
 			unknown = err
 		}
 		overloaded := kind == job.Overloaded && c.Kind() == command.KindAppendUpload && !errors.Is(err, command.ErrDiskFull)
-		retry := kind == job.Unknown || overloaded || errors.Is(err, job.ErrNotLeader) && response.Committed
+		retry := kind == job.Unknown || overloaded || errors.Is(err, job.ErrNotLeader) && x.Committed
 		if !retry || time.Since(start) > backend.ProposeTimeout || !ctxutil.Sleep(ctx, retryDelay) {
 			if unknown != nil {
 				err = unknown

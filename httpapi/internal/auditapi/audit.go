@@ -8,7 +8,6 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -19,8 +18,7 @@ import (
 
 // Handler serves /v1/audit.
 type Handler struct {
-	Backend *backend.Backend
-	Machine *fsm.Machine
+	*backend.Backend
 }
 
 // exportChunkEntries is the number of entries that an export holds in memory.
@@ -37,11 +35,11 @@ func (h *Handler) Resource() rest.Resource {
 		Tag: "audit", Clusterwide: true,
 		Doc: "Find out who changed something, ran a command or was denied access.",
 		Routes: []rest.Route{{
-			Method: http.MethodGet, Path: "/v1/audit", OperationID: "listAuditEntries", Tag: "audit", Permission: access.Authenticated,
+			Pattern: "GET /v1/audit", OperationID: "listAuditEntries", Permission: access.Authenticated,
 			Summary: "List or export audit entries",
 			Description: "Returns the newest entries first. You need the admin permission in the namespace that you name, or in all namespaces (*) " +
 				"if you name none. To export all matching entries, send Accept: application/x-ndjson.",
-			Params: slices.Concat([]rest.Param{
+			Params: []rest.Param{
 				{Name: "namespace", Kind: "string", Doc: "Return only this namespace's entries. If omitted, entries for all namespaces and for cluster-wide actions are returned."},
 				{Name: job.NamespaceHeader, In: "header", Kind: "string", Doc: "The default for the namespace query parameter. To override it with all namespaces, use namespace=*."},
 				{Name: "identity", Kind: "string", Doc: "Only entries that have this name in identity or requested_by."},
@@ -51,92 +49,93 @@ func (h *Handler) Resource() rest.Resource {
 				{Name: "target", Kind: "string", Doc: "Only entries whose target starts with this path.", Example: "/v1/queues/"},
 				{Name: "since", Kind: "moment", Doc: "Only entries at or after this time."},
 				{Name: "until", Kind: "moment", Doc: "Only entries before this time."},
-			}, rest.PageParams(), backend.ConsistencyParams()),
+			},
+			Paged: true,
 			SuccessResponses: []rest.ResponseSpec{{
 				Status: http.StatusOK, Doc: "A page of entries.", JSONBodyType: reflect.TypeFor[api.AuditList](),
 				DocsByMediaType: map[string]string{rest.MediaNDJSON: "All matching entries, one per line. The limit parameter does not apply."},
 			}},
 			CurlExample: `"$ORRERY/v1/audit?result=denied&since=24h"`,
-			Handle:      h.listEntries,
+			Handler:     rest.Raw(h.listEntries),
 		}},
 	}
 }
 
 // parseFilter returns the request's filter, if the client may read the entries that it selects.
-func (h *Handler) parseFilter(response *rest.Response, r *http.Request, q *rest.Query) (*query.AuditFilter, error) {
+func (h *Handler) parseFilter(x *rest.Exchange) (*query.AuditFilter, error) {
 	now := h.Machine.Now()
 	text := func(name string, allowed ...string) string {
-		value := q.NonEmptyString(name, job.MaxAuditTextBytes)
+		value := x.Query.NonEmptyString(name, job.MaxAuditTextBytes)
 		if value != "" && len(allowed) > 0 && !slices.Contains(allowed, value) {
-			q.AddErrorf("invalid_value", name, "is %q; use one of %s", textutil.Excerpt(value), strings.Join(allowed, ", "))
+			x.Query.AddErrorf("invalid_value", name, "is %q; use one of %s", textutil.Excerpt(value), strings.Join(allowed, ", "))
 		}
 		return value
 	}
 	f := &query.AuditFilter{
 		Namespace: text("namespace"), Identity: text("identity"), Action: text("action"), TargetPrefix: text("target"),
 		Result: text("result", results...), Category: text("category", categories...),
-		Since: max(q.Timestamp("since", now), now.Add(-job.AuditRetention)), Until: q.Timestamp("until", now),
+		Since: max(x.Query.Timestamp("since", now), now.Add(-job.AuditRetention)), Until: x.Query.Timestamp("until", now),
 	}
 	if f.Namespace == "" {
-		f.Namespace = r.Header.Get(job.NamespaceHeader)
+		f.Namespace = x.Request.Header.Get(job.NamespaceHeader)
 	}
 	if f.Namespace == "" || f.Namespace == access.AllNamespaces {
 		f.Namespace = ""
-		return f, response.Require(access.Admin, access.Cluster())
+		return f, x.Require(access.Admin, access.Cluster())
 	}
 	if problem := model.ValidateNamespace(f.Namespace); problem != "" {
 		return nil, rest.BadRequest("invalid_name", "%q is not a valid namespace name: it %s", textutil.Excerpt(f.Namespace), problem)
 	}
-	if !response.Principal.Can(access.Admin, access.Cluster()) {
+	if !x.Principal.Can(access.Admin, access.Cluster()) {
 		createdAt, _ := h.Machine.NamespaceCreatedAt(f.Namespace)
 		f.Since = max(f.Since, createdAt) // hide a deleted namespace that had the same name
 	}
-	return f, response.Require(access.Admin, access.Target{Namespace: f.Namespace})
+	return f, x.Require(access.Admin, access.Target{Namespace: f.Namespace})
 }
 
-func (h *Handler) listEntries(response *rest.Response, r *http.Request, q *rest.Query) error {
-	f, err := h.parseFilter(response, r, q)
+func (h *Handler) listEntries(x *rest.Exchange) error {
+	f, err := h.parseFilter(x)
 	if err != nil {
 		return err
 	}
-	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaNDJSON)
+	format, err := x.Negotiate(rest.MediaJSON, rest.MediaNDJSON)
 	if err != nil {
 		return err
 	}
-	page := q.ParsePage("audit/" + f.Namespace)
-	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
+	page := x.Query.ParsePage("audit/" + f.Namespace)
+	if err := x.Query.Err(); err != nil {
 		return err
 	}
-	if err := h.Machine.Flush(r.Context()); err != nil {
+	if err := h.Machine.Flush(x.Context()); err != nil {
 		return err
 	}
 	if format == rest.MediaNDJSON {
-		return h.export(response, r, f, page.AfterID)
+		return h.export(x, f, page.AfterID)
 	}
-	rows, err := h.Machine.Query().AuditEntries(r.Context(), f, page.AfterID, page.Limit+1)
+	rows, err := h.Machine.Query().AuditEntries(x.Context(), f, page.AfterID, page.Limit+1)
 	if err != nil {
 		return err
 	}
 	list := api.AuditList{Entries: []*job.AuditEntry{}}
 	if len(rows) > page.Limit {
 		rows = rows[:page.Limit]
-		list.NextCursor = response.LinkNextPage(r, rows[len(rows)-1].ID, page.CursorScope)
+		list.NextCursor = x.LinkNextPage(rows[len(rows)-1].ID, page.CursorScope)
 	}
 	for _, e := range rows {
 		list.Entries = append(list.Entries, e.Public())
 	}
-	return response.WriteJSON(http.StatusOK, &list)
+	return x.WriteJSON(http.StatusOK, &list)
 }
 
 // export streams all matching entries. It aborts the response if it cannot finish, so that a partial
 // export does not look complete.
-func (h *Handler) export(response *rest.Response, r *http.Request, f *query.AuditFilter, before job.ID) error {
-	ctx, stop, err := response.RegisterLongRequest(r.Context())
+func (h *Handler) export(x *rest.Exchange, f *query.AuditFilter, before job.ID) error {
+	ctx, stop, err := x.RegisterLongRequest(x.Context())
 	if err != nil {
 		return err
 	}
 	defer stop()
-	s := rest.NewStream(response, r, rest.MediaNDJSON)
+	s := rest.NewStream(x, rest.MediaNDJSON)
 	if s == nil {
 		return nil
 	}

@@ -57,25 +57,25 @@ var ErrUnknownToken = job.Errorf(job.Unauthorized, "invalid_token", "the token w
 
 // Identify authenticates a request. It sets response.Principal and response.TokenGrant if the
 // request has valid credentials, and response.AuthError otherwise.
-func (a *Authenticator) Identify(response *rest.Response, r *http.Request) {
+func (a *Authenticator) Identify(x *rest.Exchange) {
 	if a.tokens == nil {
-		if response.AuthError = a.checkHostAndOrigin(r); response.AuthError != nil {
+		if x.AuthError = a.checkHostAndOrigin(x.Request); x.AuthError != nil {
 			return
 		}
 	}
-	response.Principal, response.TokenGrant, response.AuthError = a.lookupToken(a.requestToken(r))
+	x.Principal, x.TokenGrant, x.AuthError = a.lookupToken(a.requestToken(x.Request))
 }
 
 // Authorize returns an error unless the client may send the request and has the required permission
 // for all of the request's namespace. Call it after Identify.
-func (a *Authenticator) Authorize(response *rest.Response, r *http.Request, required access.Permission) error {
-	if err := a.checkHostAndOrigin(r); err != nil || required == access.Public {
+func (a *Authenticator) Authorize(x *rest.Exchange, required access.Permission) error {
+	if err := a.checkHostAndOrigin(x.Request); err != nil || required == access.Public {
 		return err
 	}
-	if response.AuthError != nil {
-		return response.AuthError
+	if x.AuthError != nil {
+		return x.AuthError
 	}
-	return response.Require(required, access.Target{Namespace: response.Namespace})
+	return x.Require(required, access.Target{Namespace: x.Namespace})
 }
 
 func (a *Authenticator) checkHostAndOrigin(r *http.Request) error {

@@ -66,65 +66,65 @@ type Session struct {
 }
 
 // WriteSession responds with the client's Session.
-func (h *SessionHandler) WriteSession(r *rest.Response, _ *http.Request) error {
+func (h *SessionHandler) WriteSession(x *rest.Exchange) error {
 	s := Session{
-		SignedIn: !r.Principal.IsAnonymous(), TokenName: r.Principal.Name, NodeVersion: h.NodeVersion,
+		SignedIn: !x.Principal.IsAnonymous(), TokenName: x.Principal.Name, NodeVersion: h.NodeVersion,
 		Permissions: []string{}, Roles: []*job.RoleBinding{},
 	}
 	for _, p := range access.Permissions() {
-		if r.Principal.CanInAnyNamespace(p) {
+		if x.Principal.CanInAnyNamespace(p) {
 			s.Permissions = append(s.Permissions, p.String())
 		}
 	}
-	for i := range r.Principal.Bindings {
-		s.Roles = append(s.Roles, r.Principal.Bindings[i].Public())
+	for i := range x.Principal.Bindings {
+		s.Roles = append(s.Roles, x.Principal.Bindings[i].Public())
 	}
-	if r.Principal.HasStoredIdentity() {
-		if identity := h.Auth.issued.store.Identity(r.Principal.Name); identity != nil {
+	if x.Principal.HasStoredIdentity() {
+		if identity := h.Auth.issued.store.Identity(x.Principal.Name); identity != nil {
 			s.Groups = identity.Groups
 		}
 	}
 	if h.SSO != nil {
 		s.SSO, s.SSOURL = true, h.SSO.BaseURL()+SSOStartPath
 	}
-	r.Header().Set("Cache-Control", "no-store")
-	return r.WriteJSON(http.StatusOK, &s)
+	x.Header().Set("Cache-Control", "no-store")
+	return x.WriteJSON(http.StatusOK, &s)
 }
 
 // SignIn exchanges the token in the request body for a session, and stores the session in a cookie.
-func (h *SessionHandler) SignIn(response *rest.Response, r *http.Request) error {
+func (h *SessionHandler) SignIn(x *rest.Exchange) error {
 	var secret string
-	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{rest.StringField("token", &secret)})
+	err := x.DecodeBody(rest.Fields{rest.StringField("token", &secret)})
 	if err != nil {
 		return err
 	}
 	if h.Auth.tokens == nil {
-		return h.WriteSession(response, r) // the node has no tokens, so a local client already has every permission
+		return h.WriteSession(x) // the node has no tokens, so a local client already has every permission
 	}
 	secret = strings.TrimSpace(secret)
 	principal, grant, err := h.Auth.lookupToken(secret)
-	if err == ErrUnknownToken && h.Backend.CatchUpWithLeader(r.Context()) == nil { //nolint:errorlint // errors.Is would match every error with the same code
+	if err == ErrUnknownToken && h.Backend.CatchUpWithLeader(x.Context()) == nil { //nolint:errorlint // errors.Is would match every error with the same code
 		principal, grant, err = h.Auth.lookupToken(secret)
 	}
 	if err != nil {
 		return err
 	}
-	response.Principal = principal
-	session, err := h.createSessionFrom(r.Context(), response, secret, grant)
+	x.Principal = principal
+	session, err := h.createSessionFrom(x, secret, grant)
 	if err != nil {
 		return err
 	}
-	h.revokeReplacedSession(r.Context(), response, sessionFromCookie(r))
-	http.SetCookie(response, newCookie(sessionCookieName(r), session, 0))
-	return h.WriteSession(response, r)
+	h.revokeReplacedSession(x, sessionFromCookie(x.Request))
+	http.SetCookie(x, newCookie(sessionCookieName(x.Request), session, 0))
+	return h.WriteSession(x)
 }
 
 // createSessionFrom returns a new session that ends no later than the given token does.
-func (h *SessionHandler) createSessionFrom(ctx context.Context, response *rest.Response, secret string, grant *token.Grant) (string, error) {
-	session, c := newSession(response.Principal.Name)
+func (h *SessionHandler) createSessionFrom(x *rest.Exchange, secret string, grant *token.Grant) (string, error) {
+	session, c := newSession(x.Principal.Name)
 	if h.Auth.tokens.Find(secret) == grant {
 		c.Token.FileProof = grant.Proof(session)
-		if h.propose(ctx, response, c) != nil {
+		if h.propose(x.Context(), x, c) != nil {
 			return h.Auth.local.create(grant), nil //nolint:nilerr // an operator needs the dashboard most when the cluster is unavailable
 		}
 		return session, nil
@@ -134,7 +134,7 @@ func (h *SessionHandler) createSessionFrom(ctx context.Context, response *rest.R
 			WithHint("use a token from `orrery token create` or from the node's token file")
 	}
 	c.Token.Parent = grant.ID
-	return session, h.propose(ctx, response, c)
+	return session, h.propose(x.Context(), x, c)
 }
 
 // newSession returns a session's secret and the command that stores it.
@@ -145,7 +145,7 @@ func newSession(identity string) (string, *command.CreateToken) {
 	return secret, c
 }
 
-func (h *SessionHandler) propose(ctx context.Context, response *rest.Response, c command.Command) error {
+func (h *SessionHandler) propose(ctx context.Context, x *rest.Exchange, c command.Command) error {
 	if h.CheckWritable != nil {
 		if err := h.CheckWritable(); err != nil {
 			return err
@@ -153,7 +153,7 @@ func (h *SessionHandler) propose(ctx context.Context, response *rest.Response, c
 	}
 	ctx, cancel := context.WithTimeout(ctx, sessionWriteTimeout)
 	defer cancel()
-	_, err := h.Backend.ProposeItemAndAwaitApply(ctx, response, command.Item{Command: c})
+	_, err := h.Backend.ProposeItem(ctx, x, command.Item{Command: c})
 	if err != nil && ctx.Err() != nil {
 		return errSessionNotStored
 	}
@@ -161,28 +161,29 @@ func (h *SessionHandler) propose(ctx context.Context, response *rest.Response, c
 }
 
 // SignOut deletes the cookie and revokes its session on every node.
-func (h *SessionHandler) SignOut(response *rest.Response, r *http.Request) error {
-	deleteSessionCookies(response)
-	if err := h.revokeSession(r.Context(), response, sessionFromCookie(r)); err != nil {
+func (h *SessionHandler) SignOut(x *rest.Exchange) error {
+	deleteSessionCookies(x)
+	if err := h.revokeSession(x.Context(), x, sessionFromCookie(x.Request)); err != nil {
 		return errSessionNotRevoked
 	}
-	response.WriteHeader(http.StatusNoContent)
+	x.WriteHeader(http.StatusNoContent)
 	return nil
 }
 
 // revokeReplacedSession revokes the session whose cookie a sign-in overwrites, because the user can no
 // longer sign out of it.
-func (h *SessionHandler) revokeReplacedSession(ctx context.Context, response *rest.Response, secret string) {
+func (h *SessionHandler) revokeReplacedSession(x *rest.Exchange, secret string) {
+	ctx := x.Context()
 	ctx, cancel := context.WithTimeout(ctx, sessionWriteTimeout)
 	defer cancel()
-	principal := response.Principal
-	_ = h.revokeSession(ctx, response, secret) // signing in must work without a quorum
-	response.Principal = principal
+	principal := x.Principal
+	_ = h.revokeSession(ctx, x, secret) // signing in must work without a quorum
+	x.Principal = principal
 }
 
 // revokeSession revokes a session even if it is not valid on this node, because it may still be valid
 // on a node that has a different token file.
-func (h *SessionHandler) revokeSession(ctx context.Context, response *rest.Response, secret string) error {
+func (h *SessionHandler) revokeSession(ctx context.Context, x *rest.Exchange, secret string) error {
 	if secret == "" {
 		return nil
 	}
@@ -199,8 +200,8 @@ func (h *SessionHandler) revokeSession(ctx context.Context, response *rest.Respo
 			return nil
 		}
 	}
-	response.Principal = access.Resolve(h.Auth.issued.store, row.Identity)
-	if err := h.propose(ctx, response, &command.RevokeToken{ID: row.ID}); !errors.Is(err, fsm.ErrNoToken(row.ID)) {
+	x.Principal = access.Resolve(h.Auth.issued.store, row.Identity)
+	if err := h.propose(ctx, x, &command.RevokeToken{ID: row.ID}); !errors.Is(err, fsm.ErrNoToken(row.ID)) {
 		return err
 	}
 	return nil

@@ -2,7 +2,6 @@ package auth
 
 import (
 	"cmp"
-	"context"
 	"crypto/subtle"
 	"errors"
 	"fmt"
@@ -45,18 +44,18 @@ var errNoSSO = job.Errorf(job.NotFound, "sso_not_configured", "single sign-on is
 	WithHint("sign in with a token, or start the node with --oidc-issuer")
 
 // HandlerFunc serves a request, or returns the error to respond with.
-type HandlerFunc = func(response *rest.Response, r *http.Request) error
+type HandlerFunc = func(response *rest.Exchange) error
 
 // SSORoutes returns the handlers for single sign-on by their http.ServeMux patterns.
 func (h *SessionHandler) SSORoutes() map[string]HandlerFunc {
 	configured := func(serve HandlerFunc) HandlerFunc {
-		return func(response *rest.Response, r *http.Request) error {
+		return func(x *rest.Exchange) error {
 			if h.SSO == nil {
 				return errNoSSO
 			}
-			response.Header().Set("Cache-Control", "no-store")
-			response.Header().Set("Referrer-Policy", "no-referrer")
-			return serve(response, r)
+			x.Header().Set("Cache-Control", "no-store")
+			x.Header().Set("Referrer-Policy", "no-referrer")
+			return serve(x)
 		}
 	}
 	return map[string]HandlerFunc{
@@ -73,21 +72,21 @@ const errorPage = `<!doctype html><html lang="en"><meta name="color-scheme" cont
 
 // withErrorPage shows the errors of a handler as HTML, because a person reads them.
 func (h *SessionHandler) withErrorPage(serve HandlerFunc) HandlerFunc {
-	return func(response *rest.Response, r *http.Request) error {
-		err := serve(response, r)
+	return func(x *rest.Exchange) error {
+		err := serve(x)
 		e, ok := errors.AsType[*job.Error](err)
 		if !ok {
 			return err
 		}
-		response.Audit.ErrorCode = e.Code
+		x.Audit.ErrorCode = e.Code
 		status := http.StatusServiceUnavailable
 		if e.Kind == job.Unauthorized || e.Kind == job.Forbidden {
 			status = http.StatusForbidden
 		}
-		response.Header().Set("Content-Type", "text/html; charset=utf-8")
-		response.Header().Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
-		response.WriteHeader(status)
-		_, _ = fmt.Fprintf(response, errorPage, html.EscapeString(e.Message), html.EscapeString(cmp.Or(e.Hint, "try again")), html.EscapeString(h.SSO.BaseURL()))
+		x.Header().Set("Content-Type", "text/html; charset=utf-8")
+		x.Header().Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
+		x.WriteHeader(status)
+		_, _ = fmt.Fprintf(x, errorPage, html.EscapeString(e.Message), html.EscapeString(cmp.Or(e.Hint, "try again")), html.EscapeString(h.SSO.BaseURL()))
 		return nil
 	}
 }
@@ -98,56 +97,56 @@ func setFlowCookie(w http.ResponseWriter, value string, maxAge int) {
 	http.SetCookie(w, c)
 }
 
-func (h *SessionHandler) startInBrowser(response *rest.Response, r *http.Request) error {
+func (h *SessionHandler) startInBrowser(x *rest.Exchange) error {
 	flow := sso.NewFlow()
-	to, err := h.SSO.AuthorizationURL(r.Context(), flow, flow.State())
+	to, err := h.SSO.AuthorizationURL(x.Context(), flow, flow.State())
 	if err != nil {
 		return err
 	}
 	// The browser omits the session cookie when another site redirects it to the callback, so the flow
 	// cookie carries the session that this sign-in replaces.
-	setFlowCookie(response, string(flow)+"."+sessionFromCookie(r), flowCookieSeconds)
-	http.Redirect(response, r, to, http.StatusSeeOther)
+	setFlowCookie(x, string(flow)+"."+sessionFromCookie(x.Request), flowCookieSeconds)
+	http.Redirect(x, x.Request, to, http.StatusSeeOther)
 	return nil
 }
 
-func (h *SessionHandler) callback(response *rest.Response, r *http.Request) error {
-	query := r.URL.Query()
+func (h *SessionHandler) callback(x *rest.Exchange) error {
+	query := x.Request.URL.Query()
 	state := query.Get("state")
 	if _, suffix, ok := strings.Cut(state, "."); ok {
 		if port, err := strconv.ParseUint(suffix, 10, 16); err == nil && port >= minCLIPort {
 			forwarded := url.Values{"state": {state}, "code": {query.Get("code")}, "error": {query.Get("error")}}
-			http.Redirect(response, r, fmt.Sprintf("http://127.0.0.1:%d%s?%s", port, sso.CallbackPath, forwarded.Encode()), http.StatusSeeOther)
+			http.Redirect(x, x.Request, fmt.Sprintf("http://127.0.0.1:%d%s?%s", port, sso.CallbackPath, forwarded.Encode()), http.StatusSeeOther)
 			return nil
 		}
 	}
 	var flow, replaced string
-	if cookie, err := r.Cookie(flowCookieName); err == nil {
+	if cookie, err := x.Request.Cookie(flowCookieName); err == nil {
 		flow, replaced, _ = strings.Cut(cookie.Value, ".")
 	}
 	if flow == "" || subtle.ConstantTimeCompare([]byte(sso.Flow(flow).State()), []byte(state)) != 1 {
 		return sso.Rejected("this sign-in has expired, or did not start in this browser").WithHint("sign in again")
 	}
-	setFlowCookie(response, "", -1)
+	setFlowCookie(x, "", -1)
 	if code := query.Get("error"); code != "" {
 		return sso.Rejected("the identity provider returned the error %q", textutil.Excerpt(code)).WithHint("sign in again, or ask the provider's administrator for access")
 	}
-	session, err := h.createSSOSession(r.Context(), response, sso.Flow(flow), query.Get("code"))
+	session, err := h.createSSOSession(x, sso.Flow(flow), query.Get("code"))
 	if err != nil {
 		return err
 	}
-	h.revokeReplacedSession(r.Context(), response, cmp.Or(sessionFromCookie(r), replaced))
-	http.SetCookie(response, newCookie(SecureCookieName, session, 0)) // the redirect URL uses HTTPS or loopback
-	http.Redirect(response, r, h.SSO.BaseURL()+"/", http.StatusSeeOther)
+	h.revokeReplacedSession(x, cmp.Or(sessionFromCookie(x.Request), replaced))
+	http.SetCookie(x, newCookie(SecureCookieName, session, 0)) // the redirect URL uses HTTPS or loopback
+	http.Redirect(x, x.Request, h.SSO.BaseURL()+"/", http.StatusSeeOther)
 	return nil
 }
 
 // minCLIPort keeps the callback from forwarding a code to a system service.
 const minCLIPort = 1024
 
-func (h *SessionHandler) startInCLI(response *rest.Response, r *http.Request) error {
+func (h *SessionHandler) startInCLI(x *rest.Exchange) error {
 	var text string
-	if err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{rest.StringField("port", &text)}); err != nil {
+	if err := x.DecodeBody(rest.Fields{rest.StringField("port", &text)}); err != nil {
 		return err
 	}
 	if port, err := strconv.ParseUint(text, 10, 16); err != nil || port < minCLIPort {
@@ -155,19 +154,19 @@ func (h *SessionHandler) startInCLI(response *rest.Response, r *http.Request) er
 	}
 	flow := sso.NewFlow()
 	state := flow.State() + "." + text
-	to, err := h.SSO.AuthorizationURL(r.Context(), flow, state)
+	to, err := h.SSO.AuthorizationURL(x.Context(), flow, state)
 	if err != nil {
 		return err
 	}
-	return response.WriteJSON(http.StatusOK, map[string]string{"url": to, "state": state, "secret": string(flow)})
+	return x.WriteJSON(http.StatusOK, map[string]string{"url": to, "state": state, "secret": string(flow)})
 }
 
-func (h *SessionHandler) finishInCLI(response *rest.Response, r *http.Request) error {
+func (h *SessionHandler) finishInCLI(x *rest.Exchange) error {
 	var code, flow string
-	if err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{rest.StringField("code", &code), rest.StringField("secret", &flow)}); err != nil {
+	if err := x.DecodeBody(rest.Fields{rest.StringField("code", &code), rest.StringField("secret", &flow)}); err != nil {
 		return err
 	}
-	session, err := h.createSSOSession(r.Context(), response, sso.Flow(flow), code)
+	session, err := h.createSSOSession(x, sso.Flow(flow), code)
 	if err != nil {
 		return err
 	}
@@ -175,40 +174,40 @@ func (h *SessionHandler) finishInCLI(response *rest.Response, r *http.Request) e
 	if row == nil {
 		return ErrUnknownToken
 	}
-	return response.WriteJSON(http.StatusCreated, &api.CreatedToken{Token: *row.Public(), Secret: session})
+	return x.WriteJSON(http.StatusCreated, &api.CreatedToken{Token: *row.Public(), Secret: session})
 }
 
 // createSSOSession redeems an authorization code, records the user's groups and returns a new session.
-func (h *SessionHandler) createSSOSession(ctx context.Context, response *rest.Response, flow sso.Flow, code string) (string, error) {
-	user, err := h.SSO.Exchange(ctx, flow, code)
+func (h *SessionHandler) createSSOSession(x *rest.Exchange, flow sso.Flow, code string) (string, error) {
+	user, err := h.SSO.Exchange(x.Context(), flow, code)
 	if err != nil {
 		return "", err
 	}
-	if h.Backend.CatchUpWithLeader(ctx) != nil {
+	if h.Backend.CatchUpWithLeader(x.Context()) != nil {
 		return "", errSessionNotStored
 	}
-	response.Principal = access.Principal{Name: user.Identity}
+	x.Principal = access.Principal{Name: user.Identity}
 	hasRoles := func(name string) bool {
 		identity := h.Auth.issued.store.Identity(name)
 		return identity != nil && len(identity.Roles) > 0
 	}
 	withRoles := slices.DeleteFunc(slices.Clone(user.Groups), func(g string) bool { return !hasRoles(access.GroupPrefix + g) })
 	if len(withRoles) == 0 && !hasRoles(user.Identity) {
-		return "", h.rejectUserWithoutRoles(ctx, response, user)
+		return "", h.rejectUserWithoutRoles(x, user)
 	}
 	session, c := newSession(user.Identity)
 	if c.Groups = user.Groups; len(c.Groups) > maxGroups {
 		c.Groups = withRoles[:min(len(withRoles), maxGroups)]
 	}
-	return session, h.propose(ctx, response, c)
+	return session, h.propose(x.Context(), x, c)
 }
 
 // rejectUserWithoutRoles returns the error for a user who has no roles. If the user has signed in
 // before, it also deletes their identity. Otherwise, their existing sessions would keep the roles of
 // their former groups.
-func (h *SessionHandler) rejectUserWithoutRoles(ctx context.Context, response *rest.Response, user sso.User) error {
+func (h *SessionHandler) rejectUserWithoutRoles(x *rest.Exchange, user sso.User) error {
 	if h.Auth.issued.store.Identity(user.Identity) != nil {
-		err := h.propose(ctx, response, &command.DeleteIdentity{Name: user.Identity})
+		err := h.propose(x.Context(), x, &command.DeleteIdentity{Name: user.Identity})
 		if err != nil && !errors.Is(err, fsm.ErrNoIdentity(user.Identity)) {
 			return err
 		}

@@ -28,15 +28,15 @@ const (
 )
 
 // attachAudit sets an item's audit entry, so that the entry is committed atomically with the command.
-func attachAudit(r *rest.Response, item *command.Item) {
+func attachAudit(x *rest.Exchange, item *command.Item) {
 	switch {
-	case r.IsAudited():
-		item.Audit, r.Audit.Recorded = r.NewAuditEntry(), true
-		if r.Audit.Route == nil {
+	case x.IsAudited():
+		item.Audit, x.Audit.Recorded = x.NewAuditEntry(), true
+		if x.Route == nil {
 			describeSessionCommand(item)
 		}
 	case submitsAuditedJob(item.Command):
-		e := r.NewAuditEntry()
+		e := x.NewAuditEntry()
 		item.Audit = &model.AuditEntry{Identity: e.Identity, TokenID: e.TokenID, Address: e.Address}
 	}
 }

@@ -16,29 +16,29 @@ const (
 	staleStreamLifetime = 10 * time.Second
 )
 
-// FollowChanges is like Response.RegisterLongRequest, for a request that waits for future changes. The
+// FollowChanges is like Exchange.RegisterLongRequest, for a request that waits for future changes. The
 // context also ends if this node stops receiving changes, so that the client can move to another node.
-func (b *Backend) FollowChanges(ctx context.Context, r *rest.Response) (_ context.Context, stop func(), _ error) {
-	ctx, unregister, err := r.RegisterLongRequest(ctx)
+func (b *Backend) FollowChanges(ctx context.Context, x *rest.Exchange) (_ context.Context, stop func(), _ error) {
+	ctx, unregister, err := x.RegisterLongRequest(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	if r.Stale {
+	if x.Stale {
 		timer := time.AfterFunc(staleStreamLifetime, cancel)
 		return ctx, func() { timer.Stop(); unregister() }, nil
 	}
-	b.staleness.add(r, cancel)
-	return ctx, func() { b.staleness.remove(r); unregister() }, nil
+	b.staleness.add(x, cancel)
+	return ctx, func() { b.staleness.remove(x); unregister() }, nil
 }
 
 // AwaitOutcome is like FollowChanges, for a stream that ends with a job's outcome. A stale node rejects
 // the stream, because the job may have been retried.
-func (b *Backend) AwaitOutcome(ctx context.Context, r *rest.Response) (_ context.Context, stop func(), _ error) {
-	if r.Stale {
+func (b *Backend) AwaitOutcome(ctx context.Context, x *rest.Exchange) (_ context.Context, stop func(), _ error) {
+	if x.Stale {
 		return nil, nil, errStale
 	}
-	return b.FollowChanges(ctx, r)
+	return b.FollowChanges(ctx, x)
 }
 
 // stalenessMonitor cancels requests when the node cannot catch up with a leader. All requests share one
@@ -47,25 +47,25 @@ type stalenessMonitor struct {
 	tryCatchUp func(context.Context) bool
 
 	mu       sync.Mutex
-	requests map[*rest.Response]context.CancelFunc
+	requests map[*rest.Exchange]context.CancelFunc
 	stop     context.CancelFunc
 }
 
-func (m *stalenessMonitor) add(r *rest.Response, cancel context.CancelFunc) {
+func (m *stalenessMonitor) add(x *rest.Exchange, cancel context.CancelFunc) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.requests) == 0 {
 		ctx, stop := context.WithCancel(context.Background())
-		m.requests, m.stop = map[*rest.Response]context.CancelFunc{}, stop
+		m.requests, m.stop = map[*rest.Exchange]context.CancelFunc{}, stop
 		go m.run(ctx)
 	}
-	m.requests[r] = cancel
+	m.requests[x] = cancel
 }
 
-func (m *stalenessMonitor) remove(r *rest.Response) {
+func (m *stalenessMonitor) remove(x *rest.Exchange) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if delete(m.requests, r); len(m.requests) == 0 {
+	if delete(m.requests, x); len(m.requests) == 0 {
 		m.stop()
 	}
 }

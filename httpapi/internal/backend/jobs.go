@@ -1,7 +1,6 @@
 package backend
 
 import (
-	"context"
 	"errors"
 	"time"
 
@@ -11,33 +10,13 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// FindJobWithCatchUp returns a job in the request's namespace. If this node does not have the job,
-// FindJobWithCatchUp catches up with the leader and looks again. The second lookup finds a job that
-// was just submitted through another node.
-func (b *Backend) FindJobWithCatchUp(ctx context.Context, r *rest.Response, id job.ID) (*model.Job, error) {
-	j, err := b.findJobLocally(ctx, r, id)
-	if !errors.Is(err, job.ErrJobNotFound) {
-		return j, err
-	}
-	if err := b.CatchUpOnce(ctx, r); err != nil {
-		return nil, err
-	}
-	return b.findJobLocally(ctx, r, id)
-}
-
-// findJobLocally returns a job in the request's namespace from this node's state, which may be
-// stale.
-func (b *Backend) findJobLocally(ctx context.Context, r *rest.Response, id job.ID) (*model.Job, error) {
-	j, err := b.machine.Job(ctx, id)
-	if err == nil && j.Namespace != r.Namespace {
+// FindJob returns a job in the request's namespace.
+func (b *Backend) FindJob(x *rest.Exchange, id job.ID) (*model.Job, error) {
+	j, err := Find(b, x, id, b.Machine.Job)
+	if err == nil && j.Namespace != x.Namespace {
 		return nil, job.ErrJobNotFound
 	}
 	return j, err
-}
-
-// WrapJobNotFound adds the job's ID to job.ErrJobNotFound. It returns other errors unchanged.
-func WrapJobNotFound(id job.ID, err error) error {
-	return rest.ReplaceNotFoundMessage(err, job.ErrJobNotFound, "job %d not found", id)
 }
 
 // WrapReplayedJobDeleted improves the "job not found" error for a retried request. A retry gets the
@@ -53,35 +32,23 @@ func WrapReplayedJobDeleted(res *command.Result, err error) error {
 	return err
 }
 
-// WriteJob responds with a job. It makes sure that the Orrery-Index header is at least the log
-// index of the job's last change. If the client passes that index as min_index in a later read, the
-// read cannot return an older version of the job.
-func (b *Backend) WriteJob(ctx context.Context, r *rest.Response, status int, j *model.Job) error {
-	j, err := b.ReserveJobResponseMemory(ctx, r, j)
-	if err != nil {
-		return err
-	}
-	r.RaiseIndexHeader(JobLastChangeIndex(j))
-	return r.WriteJSON(status, j)
-}
-
 // ReserveJobResponseMemory reserves the memory for a response that contains j, and returns the job
 // to send.
 //
 // If ReserveJobResponseMemory has to wait for memory, it drops its reference to j during the wait
 // and reads the job again afterward. The returned job may therefore be newer than j.
-func (b *Backend) ReserveJobResponseMemory(ctx context.Context, r *rest.Response, j *model.Job) (*model.Job, error) {
+func (b *Backend) ReserveJobResponseMemory(x *rest.Exchange, j *model.Job) (*model.Job, error) {
 	for {
 		n := rest.EstimateJobJSONSize(j)
-		if r.TryReserveEncodingMemory(n) {
+		if x.TryReserveEncodingMemory(n) {
 			return j, nil
 		}
 		id := j.ID
-		if err := r.ReserveEncodingMemory(r.Audit.Request, n); err != nil {
+		if err := x.ReserveEncodingMemory(n); err != nil {
 			return nil, err
 		}
 		var err error
-		if j, err = b.machine.Job(ctx, id); err != nil {
+		if j, err = b.Machine.Job(x.Context(), id); err != nil {
 			return nil, err
 		}
 	}
@@ -97,12 +64,22 @@ func JobLastChangeIndex(j *model.Job) uint64 {
 
 // AwaitJobFinished waits for a job to finish and returns the job. If d elapses first or the API
 // closes, it returns the job in its current state.
-func (b *Backend) AwaitJobFinished(ctx context.Context, r *rest.Response, id job.ID, d time.Duration) (*model.Job, error) {
-	return b.AwaitJob(ctx, r, id, d, true, func(j *model.Job) (bool, error) { return j.State.Terminal(), nil })
+func (b *Backend) AwaitJobFinished(x *rest.Exchange, id job.ID, d time.Duration) (*model.Job, error) {
+	return b.AwaitJob(x, id, d, true, func(j *model.Job) (bool, error) { return j.State.Terminal(), nil })
 }
 
 // AwaitJob waits until isDone returns true for the job with the given ID, and returns the job. See
 // AwaitRow for details.
-func (b *Backend) AwaitJob(ctx context.Context, r *rest.Response, id job.ID, d time.Duration, terminalOnly bool, isDone func(*model.Job) (bool, error)) (*model.Job, error) {
-	return AwaitRow(ctx, b, r, id, d, terminalOnly, b.machine.Job, isDone)
+func (b *Backend) AwaitJob(x *rest.Exchange, id job.ID, d time.Duration, terminalOnly bool, isDone func(*model.Job) (bool, error)) (*model.Job, error) {
+	return AwaitRow(x.Context(), b, x, id, d, terminalOnly, b.Machine.Job, isDone)
+}
+
+// JobResponse prepares a response that contains j, and returns the job to send. It raises the Orrery-Index
+// header to the job's last change, so that a later read with that min_index cannot return an older version.
+func (b *Backend) JobResponse(x *rest.Exchange, j *model.Job) (*model.Job, error) {
+	j, err := b.ReserveJobResponseMemory(x, j)
+	if err == nil {
+		x.RaiseIndexHeader(JobLastChangeIndex(j))
+	}
+	return j, err
 }

@@ -3,7 +3,6 @@ package backend
 import (
 	"context"
 	"errors"
-	"net/http"
 	"slices"
 	"time"
 
@@ -13,17 +12,6 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
-
-// ConsistencyParams returns the documentation of the query parameters that BeginRead and
-// EnsureReadConsistency use.
-func ConsistencyParams() []rest.Param {
-	return []rest.Param{
-		{Name: "consistency", Kind: "string", Enum: []string{"stale", "linearizable"}, Doc: "By default, the response includes every write that any node acknowledged before the request, or else has the Orrery-Stale header. " +
-			"With linearizable, the request fails instead of returning stale data. With stale, the node does not contact the leader."},
-		{Name: "min_index", Kind: "integer", Doc: "Wait until the node has applied this log index, usually the Orrery-Index header of an earlier response. " +
-			"Returns 503 (node_lagging) if the node does not catch up within 5 seconds."},
-	}
-}
 
 const (
 	// catchUpTimeout limits how long a request that needs current data waits for this node to catch up.
@@ -37,25 +25,25 @@ var errStale = job.Errorf(job.Unavailable, job.ErrNotLeader.Code, "this node can
 
 // BeginRead waits until this node has applied every committed write. If that is not possible, it marks
 // the response as stale, or rejects a request that needs current data. The router calls it for every read.
-func (b *Backend) BeginRead(ctx context.Context, r *rest.Response, q *rest.Query) error {
-	switch consistency, _ := q.String("consistency"); consistency {
+func (b *Backend) BeginRead(x *rest.Exchange) error {
+	switch consistency, _ := x.Query.String("consistency"); consistency {
 	case "":
 	case "linearizable":
-		return b.CatchUpOnce(ctx, r)
+		return b.CatchUpOnce(x)
 	case "stale":
-		r.Header().Set(rest.StaleHeader, "true")
+		x.Header().Set(rest.StaleHeader, "true")
 		return nil
 	default:
-		q.AddErrorf("invalid_value", "consistency", "is %q; it must be stale or linearizable", textutil.Excerpt(consistency))
-		return q.Err()
+		x.Query.AddErrorf("invalid_value", "consistency", "is %q; it must be stale or linearizable", textutil.Excerpt(consistency))
+		return x.Query.Err()
 	}
-	if b.tryCatchUp(ctx) {
-		r.CaughtUpWithLeader = true
+	if b.tryCatchUp(x.Context()) {
+		x.CaughtUpWithLeader = true
 		return nil
 	}
-	r.Stale = true
-	r.Header().Set(rest.StaleHeader, "true")
-	if _, waits := q.Values["wait"]; waits {
+	x.Stale = true
+	x.Header().Set(rest.StaleHeader, "true")
+	if _, waits := x.Query.Values["wait"]; waits {
 		return errStale
 	}
 	return nil
@@ -76,47 +64,20 @@ func (b *Backend) tryCatchUp(ctx context.Context) bool {
 
 // DistrustIfStale makes a stale node's "not found" or "forbidden" error retryable, because the node may
 // have missed the write that created the resource or granted the role.
-func DistrustIfStale(r *rest.Response, err error) error {
-	if kind := job.KindOf(err); r.Stale && (kind == job.NotFound || kind == job.Forbidden) {
+func DistrustIfStale(x *rest.Exchange, err error) error {
+	if kind := job.KindOf(err); x.Stale && (kind == job.NotFound || kind == job.Forbidden) {
 		return errStale
 	}
 	return err
 }
 
-// EnsureReadConsistency waits until this node has applied the request's "min_index", and then sets the
-// Orrery-Index header. If q has collected validation errors, it returns them without waiting.
-func (b *Backend) EnsureReadConsistency(ctx context.Context, r *rest.Response, q *rest.Query) error {
-	minIndex := uint64(q.Integer("min_index", 0, 0, 1<<62)) //nolint:gosec // not negative
-	if err := q.Err(); err != nil {
+// FlushForRead flushes recent changes to the database, for a list that is not read from memory. It first
+// reports any invalid parameter that the handler has parsed.
+func (b *Backend) FlushForRead(x *rest.Exchange) error {
+	if err := x.Query.Err(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
-	defer cancel()
-	err := b.machine.WaitApplied(ctx, minIndex)
-	applied, _ := b.machine.AppliedPosition()
-	if errors.Is(err, context.DeadlineExceeded) {
-		return job.Errorf(job.Unavailable, "node_lagging", "this node has applied log index %d and has not reached min_index %d", applied, minIndex).
-			WithHint("retry, or use another node")
-	}
-	r.SetIndexHeader(applied)
-	return err
-}
-
-// PrepareJSONRead checks that the client accepts JSON and then calls EnsureReadConsistency.
-func (b *Backend) PrepareJSONRead(response *rest.Response, r *http.Request, q *rest.Query) error {
-	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
-		return err
-	}
-	return b.EnsureReadConsistency(r.Context(), response, q)
-}
-
-// PrepareJSONReadWithFlush is like PrepareJSONRead, but is for lists that are read from the
-// database rather than from memory. It also flushes recent changes to the database.
-func (b *Backend) PrepareJSONReadWithFlush(response *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := b.PrepareJSONRead(response, r, q); err != nil {
-		return err
-	}
-	return b.machine.Flush(r.Context())
+	return b.Machine.Flush(x.Context())
 }
 
 // CatchUpWithLeader waits until this node has applied every write that any node has acknowledged.
@@ -129,5 +90,36 @@ func (b *Backend) CatchUpWithLeader(ctx context.Context) error {
 
 // AgentsInNamespace returns the agents of a namespace, sorted by ID.
 func (b *Backend) AgentsInNamespace(namespace string) []*model.Agent {
-	return slices.DeleteFunc(b.machine.Agents(), func(a *model.Agent) bool { return a.Namespace != namespace })
+	return slices.DeleteFunc(b.Machine.Agents(), func(a *model.Agent) bool { return a.Namespace != namespace })
+}
+
+// AwaitMinIndex waits until this node has applied the request's "min_index", and then sets the
+// Orrery-Index header. The router calls it for every authorized read.
+func (b *Backend) AwaitMinIndex(x *rest.Exchange) error {
+	minIndex := MinIndex(x)
+	if x.Route.PollsByIndex && x.Query.WaitDuration() > 0 {
+		minIndex = 0
+	}
+	if err := x.Query.Err(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(x.Context(), catchUpTimeout)
+	defer cancel()
+	err := b.Machine.WaitApplied(ctx, minIndex)
+	applied, _ := b.Machine.AppliedPosition()
+	if errors.Is(err, context.DeadlineExceeded) {
+		return job.Errorf(job.Unavailable, "node_lagging", "this node has applied log index %d and has not reached min_index %d", applied, minIndex).
+			WithHint("retry, or use another node")
+	}
+	x.SetIndexHeader(applied)
+	return err
+}
+
+// MinIndex returns the request's "min_index" parameter.
+func MinIndex(x *rest.Exchange) uint64 { return uint64(x.Query.Integer("min_index", 0, 0, 1<<62)) }
+
+// ReportAppliedIndex raises the Orrery-Index header so that it covers everything that was read so far.
+func (b *Backend) ReportAppliedIndex(x *rest.Exchange) {
+	applied, _ := b.Machine.AppliedPosition()
+	x.RaiseIndexHeader(applied)
 }

@@ -2,7 +2,6 @@ package backend
 
 import (
 	"context"
-	"net/http"
 
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -10,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// ProposeChecked is like ProposeCommand, for a handler that first checks the request against the
+// ProposeChecked is like Propose, for a handler that first checks the request against the
 // current state. If the checks fail, pass their error as the rejection argument. Do not return that
 // error to the client directly, because the request may be a retry whose first try succeeded. For
 // example, the first try may have created a resource that the checks now report as a duplicate.
@@ -18,23 +17,23 @@ import (
 // If rejection is nil, ProposeChecked proposes c as the given part of the request. Otherwise it
 // ignores c and returns the result that an earlier try recorded for that part. If there is no such
 // result, it returns rejection and a zero Result.
-func (b *Backend) ProposeChecked(response *rest.Response, r *http.Request, part uint32, c command.Command, rejection error) (command.Result, error) {
+func (b *Backend) ProposeChecked(x *rest.Exchange, part uint32, c command.Command, rejection error) (command.Result, error) {
 	if rejection == nil {
-		item, err := response.NewCommandItem(r, c)
+		item, err := x.NewCommandItem(c)
 		if err != nil {
 			return command.Result{}, err
 		}
 		item.RequestPart = part
-		return b.ProposeItemAndAwaitApply(r.Context(), response, item)
+		return b.ProposeItem(x.Context(), x, item)
 	}
-	res, found, err := b.RecordedResult(response, r, part)
+	res, found, err := b.RecordedResult(x, part)
 	switch {
 	case err != nil:
 		return res, err
 	case !found:
 		return res, rejection
 	}
-	return b.awaitResult(r.Context(), response, &res)
+	return b.awaitResult(x.Context(), x, &res)
 }
 
 // RecordedResult looks up the stored result of an earlier try of this request, by request ID and
@@ -45,35 +44,35 @@ func (b *Backend) ProposeChecked(response *rest.Response, r *http.Request, part 
 //   - The ID belongs to a different request.
 //   - This node cannot catch up with the leader. An earlier try may then have taken effect, so the
 //     handler must return this error instead of rejecting the request.
-func (b *Backend) RecordedResult(response *rest.Response, r *http.Request, part uint32) (_ command.Result, found bool, _ error) {
-	if r.ContentLength != 0 && !response.BodyFullyRead {
+func (b *Backend) RecordedResult(x *rest.Exchange, part uint32) (_ command.Result, found bool, _ error) {
+	if x.Request.ContentLength != 0 && !x.BodyFullyRead {
 		return command.Result{}, false, nil
 	}
-	request, err := response.RequestIDAndDigest(r)
+	request, err := x.RequestIDAndDigest()
 	if err != nil {
 		return command.Result{}, false, err
 	}
-	return b.recordedResult(r.Context(), response, request, part)
+	return b.recordedResult(x.Context(), x, request, part)
 }
 
-func (b *Backend) recordedResult(ctx context.Context, r *rest.Response, request *command.IdempotentRequest, part uint32) (command.Result, bool, error) {
+func (b *Backend) recordedResult(ctx context.Context, x *rest.Exchange, request *command.IdempotentRequest, part uint32) (command.Result, bool, error) {
 	if request == nil {
 		return command.Result{}, false, nil
 	}
-	if err := b.CatchUpOnce(ctx, r); err != nil {
+	if err := b.CatchUpOnce(x); err != nil {
 		return command.Result{}, false, err
 	}
-	res, found, err := b.machine.RecordedRequestResult(request, part)
-	r.Committed = r.Committed || found && res.Err == nil
+	res, found, err := b.Machine.RecordedRequestResult(request, part)
+	x.Committed = x.Committed || found && res.Err == nil
 	return res, found, err
 }
 
 // replayItems returns the results that were recorded when the items were first applied. If any item
 // has no recorded result, it returns the error that the caller passed in.
-func (b *Backend) replayItems(ctx context.Context, r *rest.Response, items []command.Item, rejection error) ([]command.Result, error) {
+func (b *Backend) replayItems(ctx context.Context, x *rest.Exchange, items []command.Item, rejection error) ([]command.Result, error) {
 	results := make([]command.Result, len(items))
 	for i := range items {
-		res, found, err := b.recordedResult(ctx, r, items[i].Request, items[i].RequestPart)
+		res, found, err := b.recordedResult(ctx, x, items[i].Request, items[i].RequestPart)
 		if err != nil {
 			return nil, err
 		}
@@ -90,30 +89,30 @@ func (b *Backend) replayItems(ctx context.Context, r *rest.Response, items []com
 //
 // A submission that was valid the first time can fail validation when the client retries it. If the
 // job already exists, callers propose the submission anyway, so that the client receives that job.
-func (b *Backend) JobAlreadySubmitted(response *rest.Response, r *http.Request, key string) bool {
-	return key != "" && b.hasIdempotencyKey(r.Context(), response, response.NamespacedKey(key))
+func (b *Backend) JobAlreadySubmitted(x *rest.Exchange, key string) bool {
+	return key != "" && b.hasIdempotencyKey(x, x.NamespacedKey(key))
 }
 
 // RunAlreadyStarted reports whether a workflow run with the given idempotency key exists. Callers
 // use it in the same way as JobAlreadySubmitted.
-func (b *Backend) RunAlreadyStarted(response *rest.Response, r *http.Request, key string) bool {
-	return key != "" && b.hasIdempotencyKey(r.Context(), response, record.RunIdempotencyKey(response.Namespace, key))
+func (b *Backend) RunAlreadyStarted(x *rest.Exchange, key string) bool {
+	return key != "" && b.hasIdempotencyKey(x, record.RunIdempotencyKey(x.Namespace, key))
 }
 
-func (b *Backend) hasIdempotencyKey(ctx context.Context, r *rest.Response, key model.Key) bool {
-	if b.CatchUpOnce(ctx, r) != nil {
+func (b *Backend) hasIdempotencyKey(x *rest.Exchange, key model.Key) bool {
+	if b.CatchUpOnce(x) != nil {
 		return false
 	}
-	found, err := b.machine.HasIdempotencyKey(ctx, key)
+	found, err := b.Machine.HasIdempotencyKey(x.Context(), key)
 	return found && err == nil
 }
 
 // CatchUpOnce calls CatchUpWithLeader, unless this request has already caught up or is a stale read.
-func (b *Backend) CatchUpOnce(ctx context.Context, r *rest.Response) error {
-	if r.CaughtUpWithLeader || r.Stale {
+func (b *Backend) CatchUpOnce(x *rest.Exchange) error {
+	if x.CaughtUpWithLeader || x.Stale {
 		return nil
 	}
-	err := b.CatchUpWithLeader(ctx)
-	r.CaughtUpWithLeader = err == nil
+	err := b.CatchUpWithLeader(x.Context())
+	x.CaughtUpWithLeader = err == nil
 	return err
 }

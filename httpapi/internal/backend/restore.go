@@ -15,7 +15,7 @@ import (
 // Some stream positions, such as attempt numbers, can repeat after a restore. Streams append the
 // suffix to these positions, so that a position from before the restore can be recognized.
 func (b *Backend) RestoreIndexSuffix() string {
-	if base := b.machine.Settings().RestoreIndex; base != 0 {
+	if base := b.Machine.Settings().RestoreIndex; base != 0 {
 		return "-" + strconv.FormatUint(base, 10)
 	}
 	return ""
@@ -40,6 +40,6 @@ func (b *Backend) CutRestoreIndexSuffix(id string) (string, error) {
 // s.EventIDSuffix to the current RestoreIndexSuffix.
 func (b *Backend) AbortStreamOnRestore(s *rest.Stream) {
 	s.EventIDSuffix = b.RestoreIndexSuffix()
-	base := b.machine.Settings().RestoreIndex
-	s.ClusterRestored = func() bool { return b.machine.Settings().RestoreIndex != base }
+	base := b.Machine.Settings().RestoreIndex
+	s.ClusterRestored = func() bool { return b.Machine.Settings().RestoreIndex != base }
 }

@@ -167,11 +167,11 @@ func (ws *watcherSet) close() {
 //
 // AwaitRow rereads the row after each event for that ID. If terminalOnly is set, it ignores events
 // until the row finishes or is deleted.
-func AwaitRow[T any](ctx context.Context, b *Backend, r *rest.Response, id job.ID, d time.Duration, terminalOnly bool, read func(context.Context, job.ID) (*T, error), isDone func(*T) (bool, error)) (*T, error) {
+func AwaitRow[T any](ctx context.Context, b *Backend, x *rest.Exchange, id job.ID, d time.Duration, terminalOnly bool, read func(context.Context, job.ID) (*T, error), isDone func(*T) (bool, error)) (*T, error) {
 	watch := b.watchers.addWatcher(id, terminalOnly)
 	defer watch.Close()
-	waiting, stop, err := b.FollowChanges(ctx, r)
-	if err != nil && r.Committed {
+	waiting, stop, err := b.FollowChanges(ctx, x)
+	if err != nil && x.Committed {
 		return read(ctx, id)
 	}
 	if err != nil {
@@ -185,7 +185,7 @@ func AwaitRow[T any](ctx context.Context, b *Backend, r *rest.Response, id job.I
 		// and many requests can be waiting at the same time.
 		row, err := read(ctx, id)
 		if err == nil {
-			err = r.CheckNotRevoked()
+			err = x.CheckNotRevoked()
 		}
 		if err != nil {
 			return nil, err

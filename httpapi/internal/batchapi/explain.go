@@ -3,7 +3,6 @@ package batchapi
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
@@ -14,18 +13,18 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func (h *Handler) explainBatch(response *rest.Response, r *http.Request, q *rest.Query) error {
-	b, err := h.batchFromRequest(response, r, q)
+func (h *Handler) explainBatch(x *rest.Exchange) (*api.BatchExplanation, error) {
+	b, err := h.FindBatch(x, x.ID)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	e := &batchExplainer{Batch: b.ID, State: b.State, Reasons: []string{}, Suggestions: []string{}}
 	if b.State.Ended() {
 		e.explainFinishedBatch(b)
-	} else if err := h.explainUnfinishedBatch(r.Context(), response.Principal, e, b); err != nil {
-		return err
+	} else if err := h.explainUnfinishedBatch(x.Context(), x.Principal, e, b); err != nil {
+		return nil, err
 	}
-	return response.WriteJSON(http.StatusOK, e)
+	return (*api.BatchExplanation)(e), nil
 }
 
 // batchExplainer builds the explanation of a batch.

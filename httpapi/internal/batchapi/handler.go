@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -14,8 +13,7 @@ import (
 
 // Handler serves /v1/batches.
 type Handler struct {
-	Backend       *backend.Backend
-	Machine       *fsm.Machine
+	*backend.Backend
 	JobHandler    *jobapi.Handler
 	SubmitHandler *submitapi.Handler
 }

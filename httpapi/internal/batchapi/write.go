@@ -2,7 +2,6 @@ package batchapi
 
 import (
 	"cmp"
-	"context"
 	"net/http"
 	"reflect"
 	"strconv"
@@ -10,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
@@ -30,60 +30,64 @@ func callerAttemptParams() []rest.Param {
 }
 
 func (h *Handler) batchWriteRoutes() []rest.Route {
-	errorStatuses := []int{http.StatusNotFound, http.StatusConflict}
-	submitErrorStatuses := []int{http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout}
 	return []rest.Route{
 		{
-			Method: http.MethodPost, Path: "/v1/batches", OperationID: "createBatch", Tag: "batches", Permission: access.Submit,
+			Pattern: "POST /v1/batches", OperationID: "createBatch", Permission: access.Submit,
 			Summary: "Create a batch",
 			Description: "Include up to 10,000 jobs and 4 MiB (8 MiB with type defaults applied). You can add more jobs while the batch is open. " +
 				"A batch that is not open and has no jobs finishes immediately. Each callback job is created at most once, even if nodes fail or jobs are retried.",
-			Params:           append(callerAttemptParams(), rest.RequestIDParam()),
-			RequestBodyType:  reflect.TypeFor[api.BatchDefinition](),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusCreated, Doc: "The batch and its jobs were created. The Location header has the batch's URL.", JSONBodyType: reflect.TypeFor[api.CreatedBatch]()}}, ErrorStatuses: submitErrorStatuses,
-			CurlExample: `$ORRERY/v1/batches --json '{"jobs":[{"type":"echo","payload":1},{"type":"echo","payload":2}],"on_success":{"type":"echo","payload":"done"}}'`,
-			Handle:      h.createBatch,
+			Params:       callerAttemptParams(),
+			MaxBodyBytes: rest.MaxAtomicBodyBytes,
+			Status:       http.StatusCreated, Returns: "The batch and its jobs were created. The Location header has the batch's URL.",
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   `$ORRERY/v1/batches --json '{"jobs":[{"type":"echo","payload":1},{"type":"echo","payload":2}],"on_success":{"type":"echo","payload":"done"}}'`,
+			Handler:       rest.InOut(h.createBatch),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/batches/{id}/jobs", OperationID: "addToBatch", Tag: "batches", Permission: access.Submit,
+			Pattern: "POST /v1/batches/{id}/jobs", OperationID: "addToBatch", Permission: access.Submit,
 			Summary: "Add jobs to a batch",
 			Description: "The batch must be open, or the request must come from one of its running jobs (see from_job). " +
 				"The request body and response are the same as for POST /v1/jobs/batch.",
 			Params: append([]rest.Param{
 				{Name: "atomic", Kind: "boolean", DefaultValue: false, Doc: "If true, either all jobs are created or none are."},
 				{Name: "Prefer", In: "header", Kind: "string", Doc: "Send return=representation to include the jobs in the response.", Example: "return=representation"},
-			}, append(callerAttemptParams(), rest.RequestIDParam())...),
-			RequestBodyType: reflect.TypeFor[[]api.Submission](), RequestMediaTypes: []string{rest.MediaJSON, rest.MediaNDJSON},
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The result for each job.", JSONBodyType: reflect.TypeFor[api.BatchResult]()}}, ErrorStatuses: submitErrorStatuses,
-			CurlExample: `$ORRERY/v1/batches/42/jobs --json '[{"type":"echo","payload":3}]'`,
-			Handle:      rest.WithPathParam(pathBatchID, h.addJobsToBatch),
+			}, callerAttemptParams()...),
+			RequestBodyType:   reflect.TypeFor[[]api.Submission](),
+			RequestMediaTypes: []string{rest.MediaJSON, rest.MediaNDJSON},
+			SuccessResponses:  []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The result for each job.", JSONBodyType: reflect.TypeFor[api.BatchResult]()}},
+			ErrorStatuses:     []int{http.StatusConflict},
+			CurlExample:       `$ORRERY/v1/batches/42/jobs --json '[{"type":"echo","payload":3}]'`,
+			Handler:           rest.Raw(h.addJobsToBatch),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/batches/{id}/close", OperationID: "closeBatch", Tag: "batches", Permission: access.Submit,
-			Summary:     "Close a batch",
-			Description: "A closed batch finishes when its last job does. It accepts new jobs only from running jobs that belong to the batch.",
-			Params:      []rest.Param{rest.RequestIDParam()}, SuccessResponses: batchResponseSpecs(), ErrorStatuses: errorStatuses,
-			CurlExample: `-X POST $ORRERY/v1/batches/42/close`,
-			Handle:      h.closeBatch,
+			Pattern: "POST /v1/batches/{id}/close", OperationID: "closeBatch", Permission: access.Submit,
+			Summary:       "Close a batch",
+			Description:   "A closed batch finishes when its last job does. It accepts new jobs only from running jobs that belong to the batch.",
+			Returns:       "The batch.",
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   `-X POST $ORRERY/v1/batches/42/close`,
+			Handler:       rest.Out(h.closeBatch),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/batches/{id}/cancel", OperationID: "cancelBatch", Tag: "batches", Permission: access.Submit,
+			Pattern: "POST /v1/batches/{id}/cancel", OperationID: "cancelBatch", Permission: access.Submit,
 			Summary: "Cancel a batch",
 			Description: "Cancels the batch's unfinished jobs and nested batches in the background. When the last job has finished, " +
 				"the batch becomes cancelled, and its on_failure and on_complete jobs are created.",
-			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true, SuccessResponses: batchResponseSpecs(), ErrorStatuses: errorStatuses,
-			CurlExample: `$ORRERY/v1/batches/42/cancel --json '{"reason":"wrong file"}'`,
-			Handle:      rest.WithPathParam(pathBatchID, h.cancelBatch),
+			BodyOptional:  true,
+			Returns:       "The batch.",
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   `$ORRERY/v1/batches/42/cancel --json '{"reason":"wrong file"}'`,
+			Handler:       rest.InOut(h.cancelBatch),
 		},
 		{
-			Method: http.MethodDelete, Path: "/v1/batches/{id}", OperationID: "deleteBatch", Tag: "batches", Permission: access.Operate,
+			Pattern: "DELETE /v1/batches/{id}", OperationID: "deleteBatch", Permission: access.Operate,
 			Summary: "Delete a finished batch",
 			Description: "The batch's jobs are not deleted and follow their own retention. " +
 				"Finished batches are also deleted automatically. Each terminal job state has a retention period. If a batch's jobs finished in different states, the longest of those periods applies to the batch.",
-			Params:           []rest.Param{rest.RequestIDParam()},
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The batch was deleted."}}, ErrorStatuses: errorStatuses,
-			CurlExample: `-X DELETE $ORRERY/v1/batches/42`,
-			Handle:      h.deleteBatch,
+			Returns:       "The batch was deleted.",
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   `-X DELETE $ORRERY/v1/batches/42`,
+			Handler:       rest.Do(h.deleteBatch),
 		},
 	}
 }
@@ -101,43 +105,35 @@ func parseCallerAttempt(q *rest.Query) *command.AttemptRef {
 	return nil
 }
 
-func (h *Handler) createBatch(response *rest.Response, r *http.Request, q *rest.Query) error {
-	from := parseCallerAttempt(q)
-	if err := q.Err(); err != nil {
-		return err
+func (h *Handler) createBatch(x *rest.Exchange, body rest.Body[api.BatchDefinition]) (*api.CreatedBatch, error) {
+	from := parseCallerAttempt(x.Query)
+	if err := x.Query.Err(); err != nil {
+		return nil, err
 	}
-	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
-		return err
-	}
-	b, err := response.ReadJSONBody(r, rest.MaxAtomicBodyBytes, rest.MediaJSON)
-	if err != nil {
-		return err
-	}
-	defer rest.PutBuffer(b)
-	response.Traceparent = h.Backend.Tracer.StartGroup(response.Traceparent, "batch", response.Namespace)
-	c, err := h.decodeBatch(r.Context(), response, b.Bytes(), h.Machine.Now())
+	x.Traceparent = h.Tracer.StartGroup(x.Traceparent, "batch", x.Namespace)
+	c, err := h.decodeBatch(x, body.RawJSON, h.Machine.Now())
 	if err == nil {
 		c.CallerAttempt = from
 	}
-	res, err := h.Backend.ProposeChecked(response, r, 0, c, err)
+	res, err := h.ProposeChecked(x, 0, c, err)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	row, err := h.FindBatch(r.Context(), response, res.Job)
+	row, err := h.FindBatch(x, res.Job)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	response.Header().Set("Location", response.NamespacedURL("/v1/batches/"+res.Job.String()))
+	x.Locate("/v1/batches/"+res.Job.String(), false)
 	resp := &api.CreatedBatch{Batch: *batchView(row), JobIDs: res.Jobs}
 	if resp.JobIDs == nil {
 		resp.JobIDs = []job.ID{}
 	}
-	return response.WriteJSON(http.StatusCreated, resp)
+	return resp, nil
 }
 
 // decodeBatch decodes and validates a request to create a batch. The result shares no memory with
 // raw.
-func (h *Handler) decodeBatch(ctx context.Context, r *rest.Response, raw []byte, now job.Time) (*command.CreateBatch, error) {
+func (h *Handler) decodeBatch(x *rest.Exchange, raw []byte, now job.Time) (*command.CreateBatch, error) {
 	var d rest.Decoder
 	c := &command.CreateBatch{}
 	var inner error
@@ -156,13 +152,13 @@ func (h *Handler) decodeBatch(ctx context.Context, r *rest.Response, raw []byte,
 		case "open":
 			c.KeepOpen = d.Boolean(p, value)
 		case "jobs":
-			c.Jobs, err = h.decodeBatchJobs(ctx, r, &d, p, value, now)
+			c.Jobs, err = h.decodeBatchJobs(x, &d, p, value, now)
 		case "on_success":
-			s.OnSuccess, err = h.decodeCallbackTemplate(r, p, value)
+			s.OnSuccess, err = h.decodeCallbackTemplate(x, p, value)
 		case "on_failure":
-			s.OnFailure, err = h.decodeCallbackTemplate(r, p, value)
+			s.OnFailure, err = h.decodeCallbackTemplate(x, p, value)
 		case "on_complete":
-			s.OnComplete, err = h.decodeCallbackTemplate(r, p, value)
+			s.OnComplete, err = h.decodeCallbackTemplate(x, p, value)
 		}
 		if err = rest.MergeFieldErrors(&d, err); err != nil && inner == nil {
 			inner = err
@@ -172,9 +168,7 @@ func (h *Handler) decodeBatch(ctx context.Context, r *rest.Response, raw []byte,
 		return nil, inner
 	}
 	if len(d.FieldErrors) == 0 {
-		for _, f := range model.ValidateBatchSpec(&c.Spec) {
-			d.AddError("invalid_value", f)
-		}
+		d.AddInvalid(rest.FieldPath{}, model.ValidateBatchSpec(&c.Spec))
 	}
 	if err := d.Err(); err != nil {
 		return nil, err
@@ -190,7 +184,7 @@ func (h *Handler) decodeBatch(ctx context.Context, r *rest.Response, raw []byte,
 	// toward the related_jobs limit.
 	states := map[job.ID]job.State{}
 	for _, s := range submits {
-		if h.SubmitHandler.ResolveDependencies(ctx, r, rest.FieldPath{}, s, states) != nil {
+		if h.SubmitHandler.ResolveDependencies(x, rest.FieldPath{}, s, states) != nil {
 			break
 		}
 	}
@@ -199,24 +193,24 @@ func (h *Handler) decodeBatch(ctx context.Context, r *rest.Response, raw []byte,
 
 // decodeCallbackTemplate decodes the job template of a batch callback and runs the admission checks
 // on it.
-func (h *Handler) decodeCallbackTemplate(r *rest.Response, p rest.FieldPath, raw []byte) (*model.Template, error) {
+func (h *Handler) decodeCallbackTemplate(x *rest.Exchange, p rest.FieldPath, raw []byte) (*model.Template, error) {
 	t, err := submission.DecodeTemplate(p, raw)
 	model.NormalizeSpec(&t.Spec)
 	if err == nil {
-		err = h.SubmitHandler.AdmitTemplate(r.Principal, r.Namespace, &t, nil, p)
-		t.Traceparent = h.SubmitHandler.SampleJob(r, &t.Spec)
+		err = h.SubmitHandler.AdmitTemplate(x.Principal, x.Namespace, &t, nil, p)
+		t.Traceparent = h.SubmitHandler.SampleJob(x, &t.Spec)
 	}
 	return &t, err
 }
 
 // decodeBatchJobs decodes the jobs of a new batch and runs the admission checks on them.
-func (h *Handler) decodeBatchJobs(ctx context.Context, r *rest.Response, d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) (jobs []command.Submit, err error) {
-	budget := h.SubmitHandler.NewExpansionBudget(ctx, r, "jobs", rest.MaxAtomicBodyBytes)
+func (h *Handler) decodeBatchJobs(x *rest.Exchange, d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) (jobs []command.Submit, err error) {
+	budget := h.SubmitHandler.NewExpansionBudget(x, "jobs", rest.MaxAtomicBodyBytes)
 	var stopErr error
 	d.ForEachElement(p, raw, "jobs", job.MaxBatchJobs, func(p rest.FieldPath, raw []byte) {
 		// Check for cancellation before each job. Admitting a job can be slow, because it may
 		// evaluate a schema and expressions.
-		if stopErr = cmp.Or(stopErr, ctx.Err()); stopErr != nil {
+		if stopErr = cmp.Or(stopErr, x.Context().Err()); stopErr != nil {
 			return
 		}
 		var c *command.Submit
@@ -225,7 +219,7 @@ func (h *Handler) decodeBatchJobs(ctx context.Context, r *rest.Response, d *rest
 			itemErr = rest.InvalidField("invalid_value", rest.FieldAt(p.String(), "batch").String(), "is not allowed here, because the job belongs to the batch being created")
 		}
 		if itemErr == nil {
-			c, itemErr = h.SubmitHandler.AdmitSubmission(r, s, p, now)
+			c, itemErr = h.SubmitHandler.AdmitSubmission(x, s, p, now)
 		}
 		if stopErr = budget.ChargeJob(c, itemErr); stopErr != nil {
 			return
@@ -241,49 +235,34 @@ func (h *Handler) decodeBatchJobs(ctx context.Context, r *rest.Response, d *rest
 	return jobs, cmp.Or(stopErr, err)
 }
 
-func (h *Handler) addJobsToBatch(response *rest.Response, r *http.Request, q *rest.Query, id job.ID) error {
-	return h.SubmitHandler.SubmitBulk(response, r, q, submitapi.BatchTarget{BatchID: id, CallerAttempt: parseCallerAttempt(q)})
+func (h *Handler) addJobsToBatch(x *rest.Exchange) error {
+	return h.SubmitHandler.SubmitBulk(x, submitapi.BatchTarget{BatchID: x.ID, CallerAttempt: parseCallerAttempt(x.Query)})
 }
 
-func (h *Handler) closeBatch(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	id, err := pathBatchID(r)
-	if err == nil {
-		err = response.RequireEmptyBody(r)
-	}
-	if err != nil {
-		return err
-	}
-	return h.proposeAndWriteBatch(response, r, id, &command.CloseBatch{Batch: id})
+func (h *Handler) closeBatch(x *rest.Exchange) (*api.Batch, error) {
+	return backend.Change(h.Backend, x, &command.CloseBatch{Batch: x.ID}, h.getBatch)
 }
 
-func (h *Handler) cancelBatch(response *rest.Response, r *http.Request, _ *rest.Query, id job.ID) error {
-	reason, err := response.ReadReasonBody(r)
+func (h *Handler) cancelBatch(x *rest.Exchange, body rest.Body[api.ReasonRequest]) (*api.Batch, error) {
+	reason, err := body.Reason()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return h.proposeAndWriteBatch(response, r, id, &command.CancelBatch{Batch: id, Reason: reason})
+	return backend.Change(h.Backend, x, &command.CancelBatch{Batch: x.ID, Reason: reason}, h.getBatch)
 }
 
-func (h *Handler) deleteBatch(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	id, err := pathBatchID(r)
-	if err == nil {
-		err = response.RequireEmptyBody(r)
-	}
-	if err != nil {
-		return err
-	}
-	res, err := h.Backend.ProposeCommand(response, r, &command.DeleteBatches{Batches: []job.ID{id}})
+func (h *Handler) deleteBatch(x *rest.Exchange) error {
+	res, err := h.Propose(x, &command.DeleteBatches{Batches: []job.ID{x.ID}})
 	if err != nil {
 		return err
 	}
 	if res.AffectedCount == 0 {
-		b, err := h.FindBatch(r.Context(), response, id)
+		b, err := h.FindBatch(x, x.ID)
 		if err != nil {
 			return err
 		}
-		return job.Errorf(job.Conflict, "batch_not_ended", "cannot delete batch %d because it is %s (unfinished jobs: %s)", id, b.State, strconv.FormatInt(b.Unfinished(), 10)).
+		return job.Errorf(job.Conflict, "batch_not_ended", "cannot delete batch %d because it is %s (unfinished jobs: %s)", x.ID, b.State, strconv.FormatInt(b.Unfinished(), 10)).
 			WithHint("wait for the batch to finish, or cancel it first")
 	}
-	response.WriteHeader(http.StatusNoContent)
 	return nil
 }

@@ -22,7 +22,7 @@ const maxAuditedAgents = 10
 // recorded once a minute, so that they do not wait for the Raft log.
 func (h *Handler) auditCall(ctx context.Context, c *activeCall) {
 	if len(c.targetAgents) > 0 {
-		h.Backend.RecordRemoteCommand(ctx, c.auditEntry(), !access.IsAuditedType(c.callMessage.Type))
+		h.RecordRemoteCommand(ctx, c.auditEntry(), !access.IsAuditedType(c.callMessage.Type))
 	}
 }
 
@@ -49,7 +49,7 @@ func (h *Handler) auditCallOutcome(ctx context.Context, c *activeCall, end *api.
 		e.Result = job.AuditOK
 	}
 	e.Detail = rest.AuditText(e.Detail)
-	h.Backend.RecordAudit(ctx, e)
+	h.RecordAudit(ctx, e)
 }
 
 // auditEntry describes a call that has at least one target agent.

@@ -11,7 +11,6 @@ import (
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -47,8 +46,7 @@ type Hub interface {
 
 // Handler serves direct calls and messages to agents.
 type Handler struct {
-	Backend      *backend.Backend
-	Machine      *fsm.Machine
+	*backend.Backend
 	Admitter     *admission.Admitter
 	AgentHandler *agentapi.Handler
 	Hub          Hub
@@ -94,28 +92,29 @@ func (h *Handler) Resource() rest.Resource {
 		{Name: "sentinel", Kind: "string", Doc: "End the call when an agent sends or returns this JSON value. The maximum size is 1 KiB.", Example: "true"},
 		{Name: "traceparent", In: "header", Kind: "string", Doc: "The W3C trace context to pass to the handler."},
 	}
-	errorStatuses := []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusGatewayTimeout}
 	return rest.Resource{
 		Tag: "calls", Doc: "Call handlers on agents and receive their replies directly. Unlike a job, a call is not stored, " +
 			"does not need a leader and does not occupy a slot. It ends when the HTTP request ends.",
 		Routes: append(h.messageRoutes(), []rest.Route{
 			{
-				Method: http.MethodPost, Path: "/v1/agents/{id}/call/{type}", OperationID: "callAgent", Tag: "calls", Permission: access.Submit,
+				Pattern: "POST /v1/agents/{id}/call/{type}", OperationID: "callAgent", Permission: access.Submit,
 				Summary: "Call an agent",
 				Description: "Runs the agent's handler for the job type and returns its result unchanged. " +
 					"The request body is the payload, as JSON or raw bytes of up to 1 MiB. " +
 					"If the job type has a schema, the payload must match it. " +
 					"Returns 502 if the handler fails and 504 if the call times out.",
-				Params: commonParams, RequestBodyType: reflect.TypeFor[job.JSON](), RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON}, BodyOptional: true,
+				Params:          commonParams,
+				RequestBodyType: reflect.TypeFor[job.JSON](),
+				NoRequestID:     true, RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON}, BodyOptional: true,
 				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The handler's result.", DocsByMediaType: mergeMaps(streams, text{
 					rest.MediaJSON: "The JSON value that the handler returned.", rest.MediaBinary: "The raw bytes that the handler returned.",
 				})}},
-				ErrorStatuses: errorStatuses,
+				ErrorStatuses: []int{http.StatusTooManyRequests, http.StatusBadGateway, http.StatusGatewayTimeout},
 				CurlExample:   `$ORRERY/v1/agents/laptop/call/echo --json '{"hello":"world"}'`,
-				Handle:        rest.WithPathParam(agentapi.PathAgentID, h.callAgent),
+				Handler:       rest.Raw(h.callAgent),
 			},
 			{
-				Method: http.MethodPost, Path: "/v1/call/{type}", OperationID: "callAgents", Tag: "calls", Permission: access.Submit,
+				Pattern: "POST /v1/call/{type}", OperationID: "callAgents", Permission: access.Submit,
 				Summary: "Call one or more agents",
 				Description: "Calls agents that handle the job type and match the selector. " +
 					"The response lists the replies and the status of every target agent. Its HTTP status is 200 even if agents failed or were unreachable. " +
@@ -127,11 +126,12 @@ func (h *Handler) Resource() rest.Resource {
 						"least_loaded, round_robin, pack, lowest GAUGE, highest GAUGE, spread LABEL or sticky KEY. By default, agents are chosen at random. Not allowed with target=all."},
 					{Name: "max_replies", Kind: "integer", Doc: "End the call after this many agents have replied."},
 				}, commonParams...),
-				RequestBodyType: reflect.TypeFor[job.JSON](), RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON}, BodyOptional: true,
+				RequestBodyType: reflect.TypeFor[job.JSON](),
+				NoRequestID:     true, RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON}, BodyOptional: true,
 				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The agents' replies.", JSONBodyType: reflect.TypeFor[api.CallResult](), DocsByMediaType: streams}},
-				ErrorStatuses:    errorStatuses,
+				ErrorStatuses:    []int{http.StatusTooManyRequests, http.StatusBadGateway, http.StatusGatewayTimeout},
 				CurlExample:      `"$ORRERY/v1/call/echo?target=all&selector=env=prod" --json '{"hello":"world"}'`,
-				Handle:           h.callAgents,
+				Handler:          rest.Raw(h.callAgents),
 			},
 		}...),
 	}
@@ -173,50 +173,51 @@ type activeCall struct {
 
 // readCallRequest parses and validates the query parameters and the payload. It is used by both
 // callAgent and callAgents.
-func (h *Handler) readCallRequest(response *rest.Response, r *http.Request, q *rest.Query) (*activeCall, error) {
-	typ, err := rest.ParsePathName(r, "type", "a job type")
-	if err != nil {
-		return nil, err
+func (h *Handler) readCallRequest(x *rest.Exchange) (*activeCall, error) {
+	typ := x.Request.PathValue("type")
+	if problem := job.ValidateName(typ); problem != "" {
+		return nil, rest.InvalidName(typ, "a job type", problem)
 	}
-	c := &activeCall{callMessage: wire.Call{Type: typ, FireAndForget: parseFireAndForget(q), Traceparent: h.Backend.Tracer.Sample(response.Traceparent, typ)}}
-	c.audit = response.NewAuditEntry()
-	input := q.Boolean("input", false)
+	c := &activeCall{callMessage: wire.Call{Type: typ, FireAndForget: parseFireAndForget(x.Query), Traceparent: h.Tracer.Sample(x.Traceparent, typ)}}
+	c.audit = x.NewAuditEntry()
+	input := x.Query.Boolean("input", false)
 	defaultTimeout := defaultCallTimeout
 	if input {
 		defaultTimeout = defaultInputCallTimeout
 	}
-	c.timeout = parseCallDuration(q, "timeout", defaultTimeout)
-	c.stallTimeout = parseCallDuration(q, "idle_timeout", 0)
-	c.stopSentinel = parseSentinel(q)
-	c.offline = parseOfflinePolicy(q)
+	c.timeout = parseCallDuration(x.Query, "timeout", defaultTimeout)
+	c.stallTimeout = parseCallDuration(x.Query, "idle_timeout", 0)
+	c.stopSentinel = parseSentinel(x.Query)
+	c.offline = parseOfflinePolicy(x.Query)
 	if h.Caller == nil {
 		return nil, job.Errorf(job.Unavailable, "calls_unavailable", "this node cannot make calls to agents")
 	}
 	c.callMessage.TimeoutMillis = c.timeout.Milliseconds()
+	var err error
 	if input {
 		if c.callMessage.FireAndForget {
-			q.AddErrorf("invalid_value", "mode", "cannot be fire_and_forget when input is true")
+			x.Query.AddErrorf("invalid_value", "mode", "cannot be fire_and_forget when input is true")
 		}
-		err = c.prepareInput(r)
+		err = c.prepareInput(x.Request)
 	} else {
-		err = h.readCallPayload(response, r, &c.callMessage)
+		err = h.readCallPayload(x, &c.callMessage)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return c, h.admitCall(response.Principal, response.Namespace, &c.callMessage)
+	return c, h.admitCall(x.Principal, x.Namespace, &c.callMessage)
 }
 
 // readCallPayload reads the request body, if there is one, into the payload of c.
-func (h *Handler) readCallPayload(response *rest.Response, r *http.Request, c *wire.Call) error {
-	if r.ContentLength == 0 {
+func (h *Handler) readCallPayload(x *rest.Exchange, c *wire.Call) error {
+	if x.Request.ContentLength == 0 {
 		return nil
 	}
-	media, err := rest.CheckContentType(r, rest.MediaJSON, rest.MediaBinary)
+	media, err := rest.CheckContentType(x.Request, rest.MediaJSON, rest.MediaBinary)
 	if err != nil {
 		return err
 	}
-	b, err := response.ReadBody(r, job.MaxPayloadBytes)
+	b, err := x.ReadBody(job.MaxPayloadBytes)
 	if err != nil {
 		return err
 	}
@@ -226,60 +227,60 @@ func (h *Handler) readCallPayload(response *rest.Response, r *http.Request, c *w
 		c.PayloadBytes = body
 		return nil
 	}
-	if e := rest.CheckJSON("the body", body); e != nil {
-		return e
+	if err := rest.CheckJSON("the body", body); err != nil {
+		return err
 	}
 	c.Payload = jsonscan.Trim(body)
 	return nil
 }
 
-func (h *Handler) callAgent(response *rest.Response, r *http.Request, q *rest.Query, id string) error {
-	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText)
+func (h *Handler) callAgent(x *rest.Exchange) error {
+	format, err := x.Negotiate(rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText)
 	if err != nil {
 		return err
 	}
-	c, err := h.readCallRequest(response, r, q)
+	c, err := h.readCallRequest(x)
 	if err == nil {
-		err = q.Err()
+		err = x.Query.Err()
 	}
 	if err != nil {
 		return err
 	}
-	agent, err := h.Machine.Agent(response.NamespacedKey(id))
+	agent, err := h.Machine.Agent(x.Key())
 	if err != nil {
-		return agentapi.WrapAgentNotFound(id, err)
+		return err
 	}
 	c.targetAgents = []*model.Agent{agent}
 	if format == rest.MediaJSON || format == rest.MediaBinary {
 		if c.offline == offlineSkip {
 			c.offline = offlineFail // this response format cannot report a skipped agent
 		}
-		return h.callAndWriteRawReply(response, r, c)
+		return h.callAndWriteRawReply(x, c)
 	}
-	return h.callAndStreamReplies(response, r, c, format)
+	return h.callAndStreamReplies(x, c, format)
 }
 
-func (h *Handler) callAgents(response *rest.Response, r *http.Request, q *rest.Query) error {
-	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText)
+func (h *Handler) callAgents(x *rest.Exchange) error {
+	format, err := x.Negotiate(rest.MediaJSON, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText)
 	if err != nil {
 		return err
 	}
-	c, err := h.readCallRequest(response, r, q)
+	c, err := h.readCallRequest(x)
 	if err != nil {
 		return err
 	}
-	c.stopAfterReplyCount = int(q.Integer("max_replies", 0, 1, 1<<20))
-	err = h.chooseTargetsFromQuery(r.Context(), response.Namespace, c, q)
-	if !response.Principal.CanViewAgents(response.Namespace) {
+	c.stopAfterReplyCount = int(x.Query.Integer("max_replies", 0, 1, 1<<20))
+	err = h.chooseTargetsFromQuery(x.Context(), x.Namespace, c, x.Query)
+	if !x.Principal.CanViewAgents(x.Namespace) {
 		c.skippedTargets, err = nil, concealAgents(err, c.callMessage.Type)
 	}
 	if err != nil {
 		return err
 	}
 	if format != rest.MediaJSON {
-		return h.callAndStreamReplies(response, r, c, format)
+		return h.callAndStreamReplies(x, c, format)
 	}
-	return h.callAndCollectReplies(response, r, c)
+	return h.callAndCollectReplies(x, c)
 }
 
 // admitCall authorizes a call and validates its payload. The rules are the same as for a job's payload,

@@ -49,8 +49,8 @@ func (c *activeCall) prepareInput(r *http.Request) error {
 	if len(payload) == 0 {
 		return nil
 	}
-	if e := rest.CheckJSON("the "+PayloadHeader+" header", payload); e != nil {
-		return e
+	if err := rest.CheckJSON("the "+PayloadHeader+" header", payload); err != nil {
+		return err
 	}
 	c.callMessage.Payload = jsonscan.Trim(payload)
 	return nil
@@ -62,19 +62,19 @@ func (c *activeCall) prepareInput(r *http.Request) error {
 //
 // The returned function stops the
 // goroutine, waits for it to exit and releases the reserved memory.
-func (c *activeCall) startStreamingInput(ctx context.Context, response *rest.Response, r *http.Request) (_ context.Context, stop func()) {
+func (c *activeCall) startStreamingInput(ctx context.Context, x *rest.Exchange) (_ context.Context, stop func()) {
 	if c.streamedInput == nil {
 		return ctx, func() {}
 	}
-	rc := http.NewResponseController(response.ResponseWriter)
+	rc := http.NewResponseController(x.ResponseWriter)
 	_ = rc.EnableFullDuplex()           // ignore the error, because HTTP/2 is full duplex without this call
 	_ = rc.SetReadDeadline(time.Time{}) // the body is a stream that may outlast BodyTimeout
-	if r.ProtoMajor == 1 {
-		response.Header().Set("Connection", "close") // otherwise unread input could be parsed as the next request on this connection
+	if x.Request.ProtoMajor == 1 {
+		x.Header().Set("Connection", "close") // otherwise unread input could be parsed as the next request on this connection
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	done := make(chan struct{})
-	buffered := response.NewCharge()
+	buffered := x.NewCharge()
 	go func() {
 		defer close(done)
 		if c.streamedInput.WaitForReader(ctx) != nil {
@@ -84,7 +84,7 @@ func (c *activeCall) startStreamingInput(ctx context.Context, response *rest.Res
 		if c.inputIsNDJSON {
 			copyTo = copyJSONLines
 		}
-		if err := copyTo(ctx, c.streamedInput, r.Body, &buffered); err != nil {
+		if err := copyTo(ctx, c.streamedInput, x.Request.Body, &buffered); err != nil {
 			cancel(err)
 			return
 		}
@@ -146,8 +146,8 @@ func copyJSONLines(ctx context.Context, in *agentconn.CallInput, body io.Reader,
 			return errTruncatedInput
 		}
 		if value := jsonscan.Trim(line); len(value) > 0 {
-			if e := rest.CheckJSON("an input line", value); e != nil {
-				return e
+			if err := rest.CheckJSON("an input line", value); err != nil {
+				return err
 			}
 			if err := in.Put(ctx, wire.Chunk{Data: value}); err != nil {
 				return err

@@ -20,7 +20,7 @@ func TestLongInputValuesAreCharged(t *testing.T) {
 	start := func() (context.Context, func(), error) {
 		c := &activeCall{streamedInput: agentconn.NewCallInput(), inputIsNDJSON: true}
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader(`"`+strings.Repeat("x", size)+`"`))
-		ctx, stop := c.startStreamingInput(t.Context(), rest.NewServer(rest.MemoryBudget{InFlight: pool}, nil).NewResponse(httptest.NewRecorder()), r)
+		ctx, stop := c.startStreamingInput(t.Context(), rest.NewServer(rest.MemoryBudget{InFlight: pool}, nil).NewExchange(httptest.NewRecorder(), r))
 		_, err := c.streamedInput.NewReader().Next(ctx)
 		return ctx, stop, err
 	}

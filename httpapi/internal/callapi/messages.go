@@ -9,7 +9,6 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
@@ -21,20 +20,21 @@ import (
 func (h *Handler) messageRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Method: http.MethodPost, Path: "/v1/agents/{id}/messages", OperationID: "sendMessage", Tag: "calls", Permission: access.Operate,
+			Pattern: "POST /v1/agents/{id}/messages", OperationID: "sendMessage", Permission: access.Operate,
 			Summary: "Send a message to an agent",
 			Description: "Sends a one-way message, as JSON or raw bytes of up to 1 MiB. Messages are not stored, and the agent does not reply. " +
 				"A 202 response means that the message was queued on the agent's connection. " +
 				"The request fails if the agent is not connected or does not accept messages.",
 			Params:          []rest.Param{{Name: "topic", Kind: "string", Doc: "A name that identifies the kind of message."}},
-			RequestBodyType: reflect.TypeFor[job.JSON](), RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary},
+			RequestBodyType: reflect.TypeFor[job.JSON](),
+			NoRequestID:     true, RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary},
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusAccepted, Doc: "The message was queued on the agent's connection."}},
-			ErrorStatuses:    []int{http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests},
+			ErrorStatuses:    []int{http.StatusConflict, http.StatusTooManyRequests},
 			CurlExample:      `"$ORRERY/v1/agents/laptop/messages?topic=reload" --json '{"config":7}'`,
-			Handle:           rest.WithPathParam(agentapi.PathAgentID, h.sendMessage),
+			Handler:          rest.Raw(h.sendMessage),
 		},
 		{
-			Method: http.MethodGet, Path: "/v1/agents/{id}/messages", OperationID: "listenToAgent", Tag: "calls", Permission: access.View,
+			Pattern: "GET /v1/agents/{id}/messages", OperationID: "listenToAgent", Permission: access.View,
 			Summary: "Stream an agent's messages",
 			Description: "Streams the messages that the agent sends from now on. The stream continues if the agent reconnects to another node. " +
 				"Messages are lost if no client is listening or if the agent is moving between nodes.",
@@ -43,29 +43,28 @@ func (h *Handler) messageRoutes() []rest.Route {
 				rest.MediaSSE:    "Server-sent events of the type message.",
 				rest.MediaText:   "One message per line.",
 			}}},
-			ErrorStatuses: []int{http.StatusNotFound},
-			CurlExample:   `-N "$ORRERY/v1/agents/laptop/messages"`,
-			Handle:        rest.WithPathParam(agentapi.PathAgentID, h.streamAgentMessages),
+			CurlExample: `-N "$ORRERY/v1/agents/laptop/messages"`,
+			Handler:     rest.Raw(h.streamAgentMessages),
 		},
 	}
 }
 
-func (h *Handler) sendMessage(response *rest.Response, r *http.Request, q *rest.Query, id string) error {
+func (h *Handler) sendMessage(x *rest.Exchange) error {
 	p := &wire.AgentMessage{}
-	if topic, ok := q.String("topic"); ok {
+	if topic, ok := x.Query.String("topic"); ok {
 		if detail := job.ValidateName(topic); detail != "" {
-			q.AddErrorf("invalid_value", "topic", "%s", detail)
+			x.Query.AddErrorf("invalid_value", "topic", "%s", detail)
 		}
 		p.Topic = topic
 	}
-	if err := q.Err(); err != nil {
+	if err := x.Query.Err(); err != nil {
 		return err
 	}
-	media, err := rest.CheckContentType(r, rest.MediaJSON, rest.MediaBinary)
+	media, err := rest.CheckContentType(x.Request, rest.MediaJSON, rest.MediaBinary)
 	if err != nil {
 		return err
 	}
-	b, err := response.ReadBody(r, job.MaxPayloadBytes)
+	b, err := x.ReadBody(job.MaxPayloadBytes)
 	if err != nil {
 		return err
 	}
@@ -73,42 +72,42 @@ func (h *Handler) sendMessage(response *rest.Response, r *http.Request, q *rest.
 	if body := bytes.Clone(b.Bytes()); media == rest.MediaBinary {
 		p.Bytes = body
 	} else {
-		if e := rest.CheckJSON("the body", body); e != nil {
-			return e
+		if err := rest.CheckJSON("the body", body); err != nil {
+			return err
 		}
 		p.Data = jsonscan.Trim(body)
 	}
-	agent, err := h.Machine.Agent(response.NamespacedKey(id))
+	agent, err := h.Machine.Agent(x.Key())
 	if err != nil {
-		return agentapi.WrapAgentNotFound(id, err)
+		return err
 	}
-	entry := response.NewAuditEntry()
+	entry := x.NewAuditEntry()
 	if p.Topic != "" {
 		entry.Detail = "topic " + p.Topic
 	}
-	h.Backend.RecordRemoteCommand(r.Context(), entry, true)
-	ctx, cancel := context.WithTimeout(r.Context(), backend.ProposeTimeout)
+	h.RecordRemoteCommand(x.Context(), entry, true)
+	ctx, cancel := context.WithTimeout(x.Context(), backend.ProposeTimeout)
 	defer cancel()
 	if err := h.Hub.SendUserMessage(ctx, agent, p); err != nil {
 		return err
 	}
-	response.WriteHeader(http.StatusAccepted)
+	x.WriteHeader(http.StatusAccepted)
 	return nil
 }
 
-func (h *Handler) streamAgentMessages(response *rest.Response, r *http.Request, q *rest.Query, id string) error {
-	format, err := rest.NegotiateMediaType(r, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText)
+func (h *Handler) streamAgentMessages(x *rest.Exchange) error {
+	format, err := x.Negotiate(rest.MediaNDJSON, rest.MediaSSE, rest.MediaText)
 	if err == nil {
-		err = q.Err()
+		err = x.Query.Err()
 	}
 	if err != nil {
 		return err
 	}
-	key := response.NamespacedKey(id)
+	key := x.Key()
 	if _, err := h.Machine.Agent(key); err != nil {
-		return agentapi.WrapAgentNotFound(id, err)
+		return err
 	}
-	ctx, stop, err := h.Backend.FollowChanges(r.Context(), response)
+	ctx, stop, err := h.FollowChanges(x.Context(), x)
 	if err != nil {
 		return err
 	}
@@ -123,7 +122,7 @@ func (h *Handler) streamAgentMessages(response *rest.Response, r *http.Request, 
 		stop()
 		<-done
 	}()
-	s := rest.NewStream(response, r, format)
+	s := rest.NewStream(x, format)
 	if s == nil {
 		return nil
 	}

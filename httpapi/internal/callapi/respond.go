@@ -15,16 +15,16 @@ import (
 // callAndWriteRawReply calls a single agent and uses the agent's result as the response body, with
 // no wrapper object. If the agent sends data chunks before the result, each chunk is written as it
 // arrives. Each JSON chunk is written on a separate line.
-func (h *Handler) callAndWriteRawReply(response *rest.Response, r *http.Request, c *activeCall) error {
-	ctx, end, stop, err := response.RegisterCall(r)
+func (h *Handler) callAndWriteRawReply(x *rest.Exchange, c *activeCall) error {
+	ctx, end, stop, err := x.RegisterCall()
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, stopInput := c.startStreamingInput(ctx, response, r)
+	ctx, stopInput := c.startStreamingInput(ctx, x)
 	defer stopInput()
 	var last *api.CallReply
-	rc := http.NewResponseController(response.ResponseWriter)
+	rc := http.NewResponseController(x.ResponseWriter)
 	limited := false // true if a write deadline is set and must be cleared on return
 	defer func() {
 		if limited {
@@ -32,8 +32,8 @@ func (h *Handler) callAndWriteRawReply(response *rest.Response, r *http.Request,
 		}
 	}()
 	write := func(text job.JSON, raw []byte, more bool) error {
-		if response.Status == 0 {
-			switch header := response.Header(); {
+		if x.Status == 0 {
+			switch header := x.Header(); {
 			case more && len(text) > 0:
 				header.Set("Content-Type", rest.MediaNDJSON)
 			case len(raw) > 0:
@@ -41,7 +41,7 @@ func (h *Handler) callAndWriteRawReply(response *rest.Response, r *http.Request,
 			default:
 				header.Set("Content-Type", rest.MediaJSON)
 			}
-			response.IsLongRunning = more
+			x.IsLongRunning = more
 		}
 		if len(text) > 0 {
 			raw = append(slices.Clip([]byte(text)), '\n')
@@ -50,7 +50,7 @@ func (h *Handler) callAndWriteRawReply(response *rest.Response, r *http.Request,
 			_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
 			limited = true
 		}
-		if _, err := response.Write(raw); err != nil {
+		if _, err := x.Write(raw); err != nil {
 			return errors.Join(rest.ErrClientWriteFailed, err)
 		}
 		if more {
@@ -75,24 +75,24 @@ func (h *Handler) callAndWriteRawReply(response *rest.Response, r *http.Request,
 		err = errorFromCallReply(last, callEnd)
 	}
 	switch {
-	case err != nil && response.Status != 0:
+	case err != nil && x.Status != 0:
 		panic(http.ErrAbortHandler) // the response has started, so aborting is the only way to signal an error
 	case err != nil:
 		return err
-	case response.Status != 0 && len(last.Result)+len(last.ResultBytes) == 0:
+	case x.Status != 0 && len(last.Result)+len(last.ResultBytes) == 0:
 		return nil
 	}
 	return write(last.Result, last.ResultBytes, false)
 }
 
 // callAndCollectReplies waits for the call to end and writes all replies as one api.CallResult.
-func (h *Handler) callAndCollectReplies(response *rest.Response, r *http.Request, c *activeCall) error {
-	ctx, end, stop, err := response.RegisterCall(r)
+func (h *Handler) callAndCollectReplies(x *rest.Exchange, c *activeCall) error {
+	ctx, end, stop, err := x.RegisterCall()
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, stopInput := c.startStreamingInput(ctx, response, r)
+	ctx, stopInput := c.startStreamingInput(ctx, x)
 	defer stopInput()
 	res, size := api.CallResult{Replies: []api.CallReply{}}, 0
 	collect := withSentBytes(maxCollectedReplyBytes, func(p *api.CallPart) error {
@@ -110,27 +110,27 @@ func (h *Handler) callAndCollectReplies(response *rest.Response, r *http.Request
 		}
 		// If memory is short, report too_large instead of status 429. A 429 would make the
 		// client retry the call, and the handlers would run a second time.
-		if !response.Memory.Grow(memory.Unread, rest.EncodingCopies*int64(size)) {
+		if !x.Memory.Grow(memory.Unread, rest.EncodingCopies*int64(size)) {
 			return job.Errorf(job.TooLarge, "too_large", "the handlers ran, but this node does not have enough memory to collect %d bytes of replies", size).WithHint("stream them with Accept: %s", rest.MediaNDJSON)
 		}
 		return collect(p)
 	}); err != nil {
 		return err
 	}
-	return response.WriteJSON(http.StatusOK, &res)
+	return x.WriteJSON(http.StatusOK, &res)
 }
 
 // callAndStreamReplies streams each chunk and reply to the client as it arrives, followed by an end
 // event.
-func (h *Handler) callAndStreamReplies(response *rest.Response, r *http.Request, c *activeCall, format string) error {
-	ctx, end, stop, err := response.RegisterCall(r)
+func (h *Handler) callAndStreamReplies(x *rest.Exchange, c *activeCall, format string) error {
+	ctx, end, stop, err := x.RegisterCall()
 	if err != nil {
 		return err
 	}
 	defer stop()
-	ctx, stopInput := c.startStreamingInput(ctx, response, r)
+	ctx, stopInput := c.startStreamingInput(ctx, x)
 	defer stopInput()
-	s := rest.NewStream(response, r, format)
+	s := rest.NewStream(x, format)
 	if s == nil {
 		return nil
 	}

@@ -101,7 +101,7 @@ func (h *Handler) callCandidates(ctx context.Context, namespace, typ string, s *
 	case len(missing) > 0:
 		return found, agentapi.UnregisteredError("no_agent", missing)
 	case len(unavailable) == 0:
-		return found, h.AgentHandler.NoAgentForCallError(ctx, typ, s, h.Backend.AgentsInNamespace(namespace))
+		return found, h.AgentHandler.NoAgentForCallError(ctx, typ, s, h.AgentsInNamespace(namespace))
 	}
 	slices.Sort(unavailable)
 	return found, job.Errorf(job.NotFound, "no_agent", "every matching agent that handles job type %q is offline or draining: %s", typ, textutil.ListNames(unavailable)).

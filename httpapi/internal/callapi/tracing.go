@@ -9,7 +9,7 @@ import (
 // traceCall starts a call's span and makes it the parent of the handlers' spans. The returned
 // function ends the span, given the results of executeCall.
 func (h *Handler) traceCall(c *activeCall) func(*api.CallEnd, error) {
-	m, tracer := &c.callMessage, h.Backend.Tracer
+	m, tracer := &c.callMessage, h.Tracer
 	if tracer == nil || len(c.targetAgents) == 0 {
 		return func(*api.CallEnd, error) {}
 	}

@@ -2,7 +2,6 @@ package channelapi
 
 import (
 	"crypto/rand"
-	"net/http"
 	"strings"
 	"sync"
 
@@ -20,37 +19,34 @@ const (
 	maxTestsPerNamespace = 2
 )
 
-func (h *Handler) testChannel(response *rest.Response, r *http.Request, _ *rest.Query, name string) error {
-	if err := response.RequireEmptyBody(r); err != nil {
-		return err
+func (h *Handler) testChannel(x *rest.Exchange) (*api.ChannelTest, error) {
+	if err := h.CatchUpOnce(x); err != nil {
+		return nil, err
 	}
-	if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
-		return err
-	}
-	c, unusable := runs.ResolveChannel(h.Machine, response.Namespace, name)
+	c, unusable := runs.ResolveChannel(h.Machine, x.Namespace, x.Name)
 	if unusable != nil {
-		return unusable
+		return nil, unusable
 	}
 	if !h.tests.acquire(c.Namespace) {
-		return job.Errorf(job.Overloaded, "overloaded", "too many test messages are in flight; try again in a few seconds")
+		return nil, job.Errorf(job.Overloaded, "overloaded", "too many test messages are in flight; try again in a few seconds")
 	}
 	defer h.tests.release(c.Namespace)
-	entry := response.NewAuditEntry()
+	entry := x.NewAuditEntry()
 	entry.Category, entry.Result, entry.Detail = job.AuditExecution, job.AuditStarted, strings.Join(c.SecretNames(), " ")
-	h.Backend.RecordAudit(r.Context(), entry)
+	h.RecordAudit(x.Context(), entry)
 	n := &workflow.NotifyRequest{Timeout: testTimeout, Message: &workflow.ChannelMessage{
-		ID: "msg_" + rand.Text(), Channel: c, Title: "Test message from Orrery", Text: "The channel " + name + " works.", Data: job.JSON(`{"test":true}`),
+		ID: "msg_" + rand.Text(), Channel: c, Title: "Test message from Orrery", Text: "The channel " + x.Name + " works.", Data: job.JSON(`{"test":true}`),
 	}}
 	var result api.ChannelTest
 	var err error
 	if n.SecretValues, err = h.Keys.Values(h.Machine, c.Namespace, c.SecretNames()...); err != nil {
 		result.Error = err.Error()
-	} else if _, failed := h.Send(r.Context(), n); failed != nil {
+	} else if _, failed := h.Send(x.Context(), n); failed != nil {
 		result.Error = workflow.TruncateError(failed).Message
 	} else {
 		result.Delivered = true
 	}
-	return response.WriteJSON(http.StatusOK, &result)
+	return &result, nil
 }
 
 // testLimiter counts the test messages in flight.

@@ -55,7 +55,7 @@ func (h *Handler) backupRoutes() []rest.Route {
 	digest := rest.Param{Name: "Repr-Digest", In: "header", Kind: "string", Doc: "The SHA-256 digest of the file (RFC 9530). The upload is rejected if it does not match.", Example: "sha-256=:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=:"}
 	return []rest.Route{
 		{
-			Method: http.MethodPost, Path: "/v1/cluster/backup", OperationID: "createBackup", Tag: "cluster", Permission: access.Admin,
+			Pattern: "POST /v1/cluster/backup", OperationID: "createBackup", Permission: access.Admin,
 			Summary: "Create a backup",
 			Description: "Returns a copy of the database that includes every write acknowledged before the request. " +
 				"The cluster keeps running during the backup. " +
@@ -65,13 +65,14 @@ func (h *Handler) backupRoutes() []rest.Route {
 				"The header `Orrery-Diverged: true` means that the node has detected a data mismatch between nodes, so the backup may contain incorrect data. " +
 				"Returns 409 if the node is already creating a backup and 507 if it lacks disk space. " +
 				"The node closes the connection if the download rate stays below 1 MiB/s.",
+			NoRequestID:      true,
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The backup file.", DocsByMediaType: map[string]string{rest.MediaBinary: "An SQLite database."}}},
-			ErrorStatuses:    []int{http.StatusConflict, http.StatusServiceUnavailable, http.StatusInsufficientStorage},
+			ErrorStatuses:    []int{http.StatusConflict, http.StatusInsufficientStorage},
 			CurlExample:      `-X POST -fOJ $ORRERY/v1/cluster/backup`,
-			Handle:           h.requireCluster(h.downloadBackup),
+			Handler:          rest.Raw(h.downloadBackup),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/cluster/restore", OperationID: "restoreBackup", Tag: "cluster", Permission: access.Admin,
+			Pattern: "POST /v1/cluster/restore", OperationID: "restoreBackup", Permission: access.Admin,
 			Summary: "Restore a backup",
 			Description: "Validates the file, and then replaces the state of every node with its contents. " +
 				"All changes made since the backup was created are lost, so back up the current state first.",
@@ -84,19 +85,20 @@ func (h *Handler) backupRoutes() []rest.Route {
 					"Defaults to false, which rejects such a backup with 409 `backup_unrelated`."},
 				digest,
 			},
-			RequestBodyType: reflect.TypeFor[backupFileSchema](), RequestMediaTypes: []string{rest.MediaBinary},
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The backup was restored.", JSONBodyType: reflect.TypeFor[api.ClusterInfo]()}},
-			ErrorStatuses:    []int{http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusServiceUnavailable, http.StatusInsufficientStorage},
-			CurlExample:      `-H 'Content-Type: application/octet-stream' -T backup.db -X POST "$ORRERY/v1/cluster/restore?confirm=true"`,
-			Handle:           h.requireCluster(h.restoreBackup),
+			RequestBodyType: reflect.TypeFor[backupFileSchema](),
+			NoRequestID:     true, RequestMediaTypes: []string{rest.MediaBinary},
+			Returns:       "The backup was restored.",
+			ErrorStatuses: []int{http.StatusConflict, http.StatusUnprocessableEntity, http.StatusInsufficientStorage},
+			CurlExample:   `-H 'Content-Type: application/octet-stream' -T backup.db -X POST "$ORRERY/v1/cluster/restore?confirm=true"`,
+			Handler:       rest.Out(h.restoreBackup),
 		},
 	}
 }
 
 // downloadBackup sends a copy of the database. If the transfer fails partway, it aborts the
 // connection so that the client cannot mistake a partial file for a complete backup.
-func (h *Handler) downloadBackup(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	if _, err := rest.NegotiateMediaType(r, rest.MediaBinary); err != nil {
+func (h *Handler) downloadBackup(x *rest.Exchange) error {
+	if _, err := x.Negotiate(rest.MediaBinary); err != nil {
 		return err
 	}
 	if !h.backupMu.TryLock() {
@@ -108,10 +110,10 @@ func (h *Handler) downloadBackup(response *rest.Response, r *http.Request, _ *re
 	if err := h.checkDiskSpace(h.Machine.Stats().DatabaseBytes, backupSpaceHint); err != nil {
 		return err
 	}
-	response.IsLongRunning = true
+	x.IsLongRunning = true
 	start := time.Now()
 	applied, _ := h.Machine.AppliedPosition()
-	ctx, stop := disk.CancelWhenLow(r.Context(), h.tempDirOrDefault(), h.DiskReserveBytes)
+	ctx, stop := disk.CancelWhenLow(x.Context(), h.tempDirOrDefault(), h.DiskReserveBytes)
 	defer stop()
 	file, anomalies, err := h.Cluster.Backup(ctx)
 	if err != nil {
@@ -131,8 +133,8 @@ func (h *Handler) downloadBackup(response *rest.Response, r *http.Request, _ *re
 	if err != nil {
 		return wrapBackupErrorIfDiskFull(ctx, fmt.Errorf("read the backup: %w", err))
 	}
-	response.SetIndexHeader(applied)
-	header := response.Header()
+	x.SetIndexHeader(applied)
+	header := x.Header()
 	header.Set("Content-Type", rest.MediaBinary)
 	header.Set("Content-Length", strconv.FormatInt(size, 10))
 	header.Set("Content-Disposition", `attachment; filename="orrery-`+start.UTC().Format("20060102T150405Z")+`.db.zst"`)
@@ -145,8 +147,8 @@ func (h *Handler) downloadBackup(response *rest.Response, r *http.Request, _ *re
 	// Close the connection after this response. The write deadlines that are set below stay on the
 	// connection, and could make a later request fail.
 	header.Set("Connection", "close")
-	response.WriteHeader(http.StatusOK)
-	rc := http.NewResponseController(response.ResponseWriter)
+	x.WriteHeader(http.StatusOK)
+	rc := http.NewResponseController(x.ResponseWriter)
 	// Interrupt any blocked write when ctx is cancelled. Low disk space cancels ctx, and the
 	// database copy must then be deleted promptly. A slow client could otherwise delay the deletion
 	// by keeping this handler blocked.
@@ -165,7 +167,7 @@ func (h *Handler) downloadBackup(response *rest.Response, r *http.Request, _ *re
 	for remaining := size; remaining > 0; {
 		n, err := io.ReadFull(file, chunk[:min(remaining, transferChunkBytes)])
 		if err != nil {
-			h.Log.ErrorContext(r.Context(), "backup download aborted", obs.Err(err))
+			h.Log.ErrorContext(x.Context(), "backup download aborted", obs.Err(err))
 			panic(http.ErrAbortHandler)
 		}
 		if int64(n) == remaining {
@@ -173,7 +175,7 @@ func (h *Handler) downloadBackup(response *rest.Response, r *http.Request, _ *re
 		}
 		_ = rc.SetWriteDeadline(TransferChunkDeadline(transferStart, size-remaining))
 		if err = ctx.Err(); err == nil {
-			_, err = response.Write(chunk[:n])
+			_, err = x.Write(chunk[:n])
 		}
 		if err != nil {
 			if spaceErr, ok := errors.AsType[*disk.CopySpaceError](context.Cause(ctx)); ok {
@@ -184,7 +186,7 @@ func (h *Handler) downloadBackup(response *rest.Response, r *http.Request, _ *re
 		}
 		remaining -= int64(n)
 	}
-	h.Log.InfoContext(r.Context(), "backup sent", obs.Bytes(size), obs.Elapsed(time.Since(start)))
+	h.Log.InfoContext(x.Context(), "backup sent", obs.Bytes(size), obs.Elapsed(time.Since(start)))
 	return nil
 }
 
@@ -204,46 +206,46 @@ func formatDigestHeader(sum hash.Hash) string {
 }
 
 // restoreBackup receives a backup file and replaces the cluster's state with it.
-func (h *Handler) restoreBackup(response *rest.Response, r *http.Request, q *rest.Query) error {
-	confirmed := q.Boolean("confirm", false)
+func (h *Handler) restoreBackup(x *rest.Exchange) (*api.ClusterInfo, error) {
+	confirmed := x.Query.Boolean("confirm", false)
 	opts := cluster.RestoreOptions{
-		PauseSchedules: q.Boolean("pause_schedules", false), AllowDiverged: q.Boolean("allow_diverged", false),
-		AllowIDReuse: q.Boolean("allow_id_reuse", false), MayMoveFile: true,
+		PauseSchedules: x.Query.Boolean("pause_schedules", false), AllowDiverged: x.Query.Boolean("allow_diverged", false),
+		AllowIDReuse: x.Query.Boolean("allow_id_reuse", false), MayMoveFile: true,
 	}
-	if err := q.Err(); err != nil {
-		return err
+	if err := x.Query.Err(); err != nil {
+		return nil, err
 	}
 	if !confirmed {
-		return &rest.HTTPError{Cause: job.Errorf(job.Invalid, "not_confirmed", "a restore replaces all data in the cluster and must be confirmed").
+		return nil, &rest.HTTPError{Cause: job.Errorf(job.Invalid, "not_confirmed", "a restore replaces all data in the cluster and must be confirmed").
 			WithHint("back up the current state first, then repeat the request with ?confirm=true")}
 	}
-	if r.Header.Get("Content-Type") != "" { // the header is optional, because curl -T does not send it
-		if _, err := rest.CheckContentType(r, rest.MediaBinary, "application/vnd.sqlite3", "application/zstd"); err != nil {
-			return err
+	if x.Request.Header.Get("Content-Type") != "" { // the header is optional, because curl -T does not send it
+		if _, err := rest.CheckContentType(x.Request, rest.MediaBinary, "application/vnd.sqlite3", "application/zstd"); err != nil {
+			return nil, err
 		}
 	}
-	want, err := parseDigestHeader(r)
+	want, err := parseDigestHeader(x.Request)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if !h.restoreMu.TryLock() {
-		return job.Errorf(job.Conflict, "restore_in_progress", "this node is already restoring a backup").WithHint("wait for it to finish")
+		return nil, job.Errorf(job.Conflict, "restore_in_progress", "this node is already restoring a backup").WithHint("wait for it to finish")
 	}
 	defer h.restoreMu.Unlock()
-	response.IsLongRunning = true
-	file, err := h.receiveRestoreFile(response, r, want)
+	x.IsLongRunning = true
+	file, err := h.receiveRestoreFile(x, want)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer os.Remove(file)
 	// Once the upload is complete, the restore continues even if the client disconnects.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), restoreTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(x.Context()), restoreTimeout)
 	defer cancel()
 	if err := backupfile.Decompress(ctx, file, func(n int64) error { return h.checkDiskSpace(n, restoreSpaceHint) }); err != nil {
-		return err
+		return nil, err
 	}
-	if err := response.CheckNotRevoked(); err != nil {
-		return err
+	if err := x.CheckNotRevoked(); err != nil {
+		return nil, err
 	}
 	anomalies, err := h.Cluster.Restore(ctx, file, opts)
 	if err != nil {
@@ -251,13 +253,13 @@ func (h *Handler) restoreBackup(response *rest.Response, r *http.Request, q *res
 			e := *job.ErrOutcomeUnknown
 			e.Message = "leadership changed during the restore; the cluster is either fully restored or unchanged"
 			e.Hint = "check the cluster's data; it is safe to restore the same file again"
-			return &e
+			return nil, &e
 		}
-		return err
+		return nil, err
 	}
-	info := h.clusterInfoAndSetIndex(response, r)
+	info := h.clusterInfoAndSetIndex(x)
 	info.Anomalies = anomalies
-	return response.WriteJSON(http.StatusOK, info)
+	return info, nil
 }
 
 // parseDigestHeader returns the SHA-256 digest from the Repr-Digest or Content-Digest header, or
@@ -282,11 +284,11 @@ func parseDigestHeader(r *http.Request) ([]byte, error) {
 // receiveRestoreFile writes the request body to a temporary file and returns the file's path. It
 // checks the file against the given SHA-256 digest, unless the digest is nil. The caller must
 // remove the file.
-func (h *Handler) receiveRestoreFile(response *rest.Response, r *http.Request, want []byte) (_ string, err error) {
-	if r.ContentLength > maxRestoreBytes {
-		return "", rest.TooLarge("", fmt.Sprintf("the body is %s; the limit is %s", textutil.FormatBytes(r.ContentLength), textutil.FormatBytes(maxRestoreBytes)))
+func (h *Handler) receiveRestoreFile(x *rest.Exchange, want []byte) (_ string, err error) {
+	if x.Request.ContentLength > maxRestoreBytes {
+		return "", rest.TooLarge("", fmt.Sprintf("the body is %s; the limit is %s", textutil.FormatBytes(x.Request.ContentLength), textutil.FormatBytes(maxRestoreBytes)))
 	}
-	if err := h.checkDiskSpace(r.ContentLength, restoreSpaceHint); err != nil {
+	if err := h.checkDiskSpace(x.Request.ContentLength, restoreSpaceHint); err != nil {
 		return "", err
 	}
 	file, err := os.CreateTemp(h.TempDir, "restore-*.db")
@@ -300,7 +302,7 @@ func (h *Handler) receiveRestoreFile(response *rest.Response, r *http.Request, w
 		}
 	}()
 	sum := sha256.New()
-	size, err := h.copyRestoreBody(response, r, io.MultiWriter(file, sum))
+	size, err := h.copyRestoreBody(x, io.MultiWriter(file, sum))
 	switch {
 	case errors.Is(err, syscall.ENOSPC):
 		return "", newDiskFullError(restoreSpaceHint, "this node ran out of disk space after receiving %s of the backup", textutil.FormatBytes(size))
@@ -316,16 +318,16 @@ func (h *Handler) receiveRestoreFile(response *rest.Response, r *http.Request, w
 
 // copyRestoreBody copies the request body to the writer. It fails if the client is too slow, the
 // body is too large or disk space runs low.
-func (h *Handler) copyRestoreBody(response *rest.Response, r *http.Request, to io.Writer) (size int64, err error) {
-	rc := http.NewResponseController(response.ResponseWriter)
+func (h *Handler) copyRestoreBody(x *rest.Exchange, to io.Writer) (size int64, err error) {
+	rc := http.NewResponseController(x.ResponseWriter)
 	chunk := make([]byte, transferChunkBytes)
 	start := time.Now()
 	for {
 		_ = rc.SetReadDeadline(TransferChunkDeadline(start, size))
-		n, err := r.Body.Read(chunk)
+		n, err := x.Request.Body.Read(chunk)
 		size += int64(n)
 		if n > 0 {
-			if err := h.checkDiskSpace(max(r.ContentLength-size, 0)+int64(n), restoreSpaceHint); err != nil {
+			if err := h.checkDiskSpace(max(x.Request.ContentLength-size, 0)+int64(n), restoreSpaceHint); err != nil {
 				return size, err
 			}
 			if _, err := to.Write(chunk[:n]); err != nil {

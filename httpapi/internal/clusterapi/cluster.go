@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"reflect"
 	"strconv"
 	"sync"
 	"time"
@@ -25,7 +24,6 @@ import (
 type Handler struct {
 	Machine *fsm.Machine
 	Node    backend.Node
-	// Cluster may be nil, in which case cluster operations fail with ErrStandalone.
 	Cluster Cluster
 	Version string
 	Log     *slog.Logger
@@ -109,116 +107,94 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) clusterRoutes() []rest.Route {
-	info := func(doc string) []rest.ResponseSpec {
-		return []rest.ResponseSpec{{Status: http.StatusOK, Doc: doc, JSONBodyType: reflect.TypeFor[api.ClusterInfo]()}}
-	}
 	return append([]rest.Route{
 		{
-			Method: http.MethodGet, Path: "/v1/cluster", OperationID: "getCluster", Tag: "cluster", Permission: access.View, ServedWithoutCluster: true,
-			Summary:          "Get cluster status",
-			Description:      "Returns this node's view of the cluster. This endpoint works even when there is no leader.",
-			SuccessResponses: info("The status of this node and the cluster's members."),
-			CurlExample:      `$ORRERY/v1/cluster`,
-			Handle: func(response *rest.Response, r *http.Request, _ *rest.Query) error {
-				if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
-					return err
-				}
-				return h.writeClusterInfo(response, r)
-			},
+			Pattern: "GET /v1/cluster", OperationID: "getCluster", Permission: access.View, ServedWithoutCluster: true,
+			Summary:     "Get cluster status",
+			Description: "Returns this node's view of the cluster. This endpoint works even when there is no leader.",
+			Returns:     "The status of this node and the cluster's members.",
+			CurlExample: `$ORRERY/v1/cluster`,
+			Handler:     rest.Out(h.getCluster),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/cluster/join", OperationID: "joinCluster", Tag: "cluster", Permission: access.Admin, ServedWithoutCluster: true,
+			Pattern: "POST /v1/cluster/join", OperationID: "joinCluster", Permission: access.Admin, ServedWithoutCluster: true,
 			Summary: "Join another node",
 			Description: "Connects this node to the node at the given address. The two nodes then discover each other's peers. " +
 				"A node that has never belonged to a cluster joins the other node's cluster. " +
 				"It receives a snapshot of the database and becomes a voter after it has caught up. Existing clusters are never merged.",
-			RequestBodyType:  reflect.TypeFor[api.JoinRequest](),
-			SuccessResponses: info("The other node was contacted."), ErrorStatuses: []int{http.StatusConflict, http.StatusServiceUnavailable},
-			CurlExample: `$ORRERY/v1/cluster/join --json '{"address":"10.0.0.2:7701"}'`,
-			Handle:      h.requireCluster(h.joinNodeByAddress),
+			NoRequestID:   true,
+			Returns:       "The other node was contacted.",
+			ErrorStatuses: []int{http.StatusConflict, http.StatusServiceUnavailable},
+			CurlExample:   `$ORRERY/v1/cluster/join --json '{"address":"10.0.0.2:7701"}'`,
+			Handler:       rest.InOut(h.joinNodeByAddress),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/cluster/remove", OperationID: "removeMember", Tag: "cluster", Permission: access.Admin,
+			Pattern: "POST /v1/cluster/remove", OperationID: "removeMember", Permission: access.Admin,
 			Summary: "Remove a node",
 			Description: "The node stops permanently and can rejoin only as a new node. To add it again to a healthy cluster, " +
 				"move its data directory aside and start it with --join. Its agents reconnect to other nodes and continue their jobs.",
-			RequestBodyType:  reflect.TypeFor[api.RemoveRequest](),
-			SuccessResponses: info("The node was removed from the cluster."), ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
-			CurlExample: `$ORRERY/v1/cluster/remove --json '{"id":"n-k3xq7w2abc"}'`,
-			Handle:      h.requireCluster(h.removeMember),
+			NoRequestID:   true,
+			Returns:       "The node was removed from the cluster.",
+			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+			CurlExample:   `$ORRERY/v1/cluster/remove --json '{"id":"n-k3xq7w2abc"}'`,
+			Handler:       rest.InOut(h.removeMember),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/cluster/transfer", OperationID: "transferLeadership", Tag: "cluster", Permission: access.Admin,
-			Summary:         "Transfer leadership",
-			RequestBodyType: reflect.TypeFor[api.TransferRequest](), BodyOptional: true,
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Leadership was transferred to another node.", JSONBodyType: reflect.TypeFor[api.TransferResult]()}},
-			ErrorStatuses:    []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
-			CurlExample:      `-X POST $ORRERY/v1/cluster/transfer`,
-			Handle:           h.requireCluster(h.transferLeadership),
+			Pattern: "POST /v1/cluster/transfer", OperationID: "transferLeadership", Permission: access.Admin,
+			Summary:     "Transfer leadership",
+			NoRequestID: true, BodyOptional: true,
+			Returns:       "Leadership was transferred to another node.",
+			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+			CurlExample:   `-X POST $ORRERY/v1/cluster/transfer`,
+			Handler:       rest.InOut(h.transferLeadership),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/cluster/drain", OperationID: "drainNode", Tag: "cluster", Permission: access.Admin,
+			Pattern: "POST /v1/cluster/drain", OperationID: "drainNode", Permission: access.Admin,
 			Summary: "Drain a node",
 			Description: "The node's agents reconnect to other nodes and keep running their jobs. " +
 				"The node rejects new agents and fails its readiness check (/readyz) until you end the drain by repeating this request with the enabled field set to false. " +
 				"It remains a member and keeps its vote.",
-			RequestBodyType:  reflect.TypeFor[api.DrainRequest](),
-			SuccessResponses: info("The node accepted the request."), ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable},
-			CurlExample: `$ORRERY/v1/cluster/drain --json '{"id":"n-k3xq7w2abc","enabled":true}'`,
-			Handle:      h.requireCluster(h.setNodeDraining),
+			NoRequestID:   true,
+			Returns:       "The node accepted the request.",
+			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+			CurlExample:   `$ORRERY/v1/cluster/drain --json '{"id":"n-k3xq7w2abc","enabled":true}'`,
+			Handler:       rest.InOut(h.setNodeDraining),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/cluster/verify", OperationID: "verifyCluster", Tag: "cluster", Permission: access.Admin,
+			Pattern: "POST /v1/cluster/verify", OperationID: "verifyCluster", Permission: access.Admin,
 			Summary: "Verify that all nodes have the same data",
 			Description: "Every node hashes its data at the same log index, while the cluster keeps running. " +
 				"This can take several minutes for a large database. " +
 				"A node that differs from a majority of the voters stops and resynchronizes.",
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The result of the comparison. The status is 200 even if nodes differ, so check the equal field.", JSONBodyType: reflect.TypeFor[api.Verification]()}}, ErrorStatuses: []int{http.StatusServiceUnavailable},
+			NoRequestID: true,
+			Returns:     "The result of the comparison. The status is 200 even if nodes differ, so check the equal field.",
 			CurlExample: `-X POST $ORRERY/v1/cluster/verify`,
-			Handle:      h.requireCluster(h.verifyCluster),
+			Handler:     rest.Out(h.verifyCluster),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/cluster/snapshot", OperationID: "takeSnapshot", Tag: "cluster", Permission: access.Admin,
+			Pattern: "POST /v1/cluster/snapshot", OperationID: "takeSnapshot", Permission: access.Admin,
 			Summary: "Take a snapshot",
 			Description: "Syncs this node's database to disk and compacts its Raft log. Nodes do this automatically. " +
 				"Use this endpoint to shorten the log before you stop a node for a long time.",
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The snapshot was taken.", JSONBodyType: reflect.TypeFor[api.SnapshotResult]()}},
-			CurlExample:      `-X POST $ORRERY/v1/cluster/snapshot`,
-			Handle:           h.requireCluster(h.takeSnapshot),
+			NoRequestID: true,
+			Returns:     "The snapshot was taken.",
+			CurlExample: `-X POST $ORRERY/v1/cluster/snapshot`,
+			Handler:     rest.Out(h.takeSnapshot),
 		},
 	}, h.backupRoutes()...)
 }
 
-// requireCluster returns a handler that fails with ErrStandalone if h.Cluster is nil, and otherwise
-// calls next.
-func (h *Handler) requireCluster(next rest.HandlerFunc) rest.HandlerFunc {
-	return func(response *rest.Response, r *http.Request, q *rest.Query) error {
-		if h.Cluster == nil {
-			return ErrStandalone
-		}
-		return next(response, r, q)
-	}
-}
-
-func (h *Handler) writeClusterInfo(response *rest.Response, r *http.Request) error {
-	return response.WriteJSON(http.StatusOK, h.clusterInfoAndSetIndex(response, r))
-}
-
 // clusterInfoAndSetIndex returns this node's view of the cluster. It also sets the Orrery-Index
 // header to the node's applied index.
-func (h *Handler) clusterInfoAndSetIndex(response *rest.Response, r *http.Request) *api.ClusterInfo {
-	var members []api.Member
-	var err error
-	if h.Cluster != nil {
-		ctx, cancel := context.WithTimeout(r.Context(), listMembersTimeout)
-		defer cancel()
-		members, err = h.Cluster.Members(ctx)
-	}
+func (h *Handler) clusterInfoAndSetIndex(x *rest.Exchange) *api.ClusterInfo {
+	ctx, cancel := context.WithTimeout(x.Context(), listMembersTimeout)
+	defer cancel()
+	members, err := h.Cluster.Members(ctx)
 	// Read this node's status only after calling Members. Members contacts the leader and may
 	// discover that the leader is down. The status should reflect that discovery.
 	info := newClusterInfo(h.Version, h.Node.Status())
 	if err != nil {
-		info.MembersError = response.ToProblem(r.Context(), err).Detail
+		info.MembersError = x.ToProblem(x.Context(), err).Detail
 	} else {
 		info.Members = members
 	}
@@ -229,26 +205,26 @@ func (h *Handler) clusterInfoAndSetIndex(response *rest.Response, r *http.Reques
 	if info.ClusterID == "" && !info.AwaitingSnapshot && h.BootstrapStatus != nil {
 		info.WaitingReason = h.BootstrapStatus()
 	}
-	response.SetIndexHeader(info.Applied)
+	x.SetIndexHeader(info.Applied)
 	return info
 }
 
-func (h *Handler) joinNodeByAddress(response *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) joinNodeByAddress(x *rest.Exchange, body rest.Body[api.JoinRequest]) (*api.ClusterInfo, error) {
 	addr := ""
-	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{rest.StringField("address", &addr)})
+	err := body.Decode(rest.Fields{rest.StringField("address", &addr)})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	host, port, err := net.SplitHostPort(addr)
 	if n, portErr := strconv.ParseUint(port, 10, 16); err != nil || host == "" || portErr != nil || n == 0 {
-		return rest.InvalidField("invalid_value", "/address", fmt.Sprintf("must be the address of a node's cluster port, such as 10.0.0.2:7701; got %.100q", addr))
+		return nil, rest.InvalidField("invalid_value", "/address", fmt.Sprintf("must be the address of a node's cluster port, such as 10.0.0.2:7701; got %.100q", addr))
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), joinTimeout)
+	ctx, cancel := context.WithTimeout(x.Context(), joinTimeout)
 	defer cancel()
 	if err := h.Cluster.Join(ctx, addr); err != nil {
-		return err
+		return nil, err
 	}
-	return h.writeClusterInfo(response, r)
+	return h.getCluster(x)
 }
 
 func decodeNodeID(d *rest.Decoder, p rest.FieldPath, raw []byte) string {
@@ -263,82 +239,80 @@ func errMissingNodeID() error {
 	return rest.InvalidField("missing_field", "/id", "is required; use a node ID from GET /v1/cluster")
 }
 
-func (h *Handler) removeMember(response *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) removeMember(x *rest.Exchange, body rest.Body[api.RemoveRequest]) (*api.ClusterInfo, error) {
 	var req api.RemoveRequest
-	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{rest.ValueField("id", &req.ID, decodeNodeID), rest.BoolField("force", &req.Force)})
+	err := body.Decode(rest.Fields{rest.ValueField("id", &req.ID, decodeNodeID), rest.BoolField("force", &req.Force)})
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case req.ID == "":
-		return errMissingNodeID()
+		return nil, errMissingNodeID()
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), membershipChangeTimeout)
+	ctx, cancel := context.WithTimeout(x.Context(), membershipChangeTimeout)
 	defer cancel()
 	if err := h.Cluster.Remove(ctx, req.ID, req.Force); err != nil {
-		return err
+		return nil, err
 	}
-	return h.writeClusterInfo(response, r)
+	return h.getCluster(x)
 }
 
-func (h *Handler) transferLeadership(response *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) transferLeadership(x *rest.Exchange, body rest.Body[api.TransferRequest]) (*api.TransferResult, error) {
 	to := ""
-	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{rest.ValueField("to", &to, decodeNodeID)})
+	err := body.Decode(rest.Fields{rest.ValueField("to", &to, decodeNodeID)})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), membershipChangeTimeout)
+	ctx, cancel := context.WithTimeout(x.Context(), membershipChangeTimeout)
 	defer cancel()
 	leader, err := h.Cluster.TransferLeadership(ctx, to)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	applied, _ := h.Machine.AppliedPosition()
-	response.SetIndexHeader(applied)
-	return response.WriteJSON(http.StatusOK, &api.TransferResult{Leader: leader})
+	x.SetIndexHeader(applied)
+	return &api.TransferResult{Leader: leader}, nil
 }
 
-func (h *Handler) setNodeDraining(response *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) setNodeDraining(x *rest.Exchange, body rest.Body[api.DrainRequest]) (*api.ClusterInfo, error) {
 	id, enabled := "", true
-	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{rest.ValueField("id", &id, decodeNodeID), rest.BoolField("enabled", &enabled)})
+	err := body.Decode(rest.Fields{rest.ValueField("id", &id, decodeNodeID), rest.BoolField("enabled", &enabled)})
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case id == "":
-		return errMissingNodeID()
+		return nil, errMissingNodeID()
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), membershipChangeTimeout)
+	ctx, cancel := context.WithTimeout(x.Context(), membershipChangeTimeout)
 	defer cancel()
 	if err := h.Cluster.Drain(ctx, id, enabled); err != nil {
-		return err
+		return nil, err
 	}
-	return h.writeClusterInfo(response, r)
+	return h.getCluster(x)
 }
 
-func (h *Handler) verifyCluster(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	if err := response.RequireEmptyBody(r); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), verifyTimeout)
+func (h *Handler) verifyCluster(x *rest.Exchange) (*api.Verification, error) {
+	ctx, cancel := context.WithTimeout(x.Context(), verifyTimeout)
 	defer cancel()
-	response.IsLongRunning = true // exclude this slow request from API latency metrics
+	x.IsLongRunning = true // exclude this slow request from API latency metrics
 	v, err := h.Cluster.Verify(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	response.SetIndexHeader(v.Index)
-	return response.WriteJSON(http.StatusOK, &v)
+	x.SetIndexHeader(v.Index)
+	return &v, nil
 }
 
-func (h *Handler) takeSnapshot(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	if err := response.RequireEmptyBody(r); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), snapshotTimeout)
+func (h *Handler) takeSnapshot(x *rest.Exchange) (*api.SnapshotResult, error) {
+	ctx, cancel := context.WithTimeout(x.Context(), snapshotTimeout)
 	defer cancel()
 	index, err := h.Cluster.Snapshot(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	response.SetIndexHeader(index)
-	return response.WriteJSON(http.StatusOK, &api.SnapshotResult{Index: index})
+	x.SetIndexHeader(index)
+	return &api.SnapshotResult{Index: index}, nil
+}
+
+func (h *Handler) getCluster(x *rest.Exchange) (*api.ClusterInfo, error) {
+	return h.clusterInfoAndSetIndex(x), nil
 }

@@ -35,44 +35,43 @@ var mediaTypes = map[string]string{
 }
 
 // Serve responds to a GET or HEAD request for /docs or a path below it.
-func (s *Site) Serve(w *rest.Response, r *http.Request) error {
-	escaped := r.URL.EscapedPath()
+func (s *Site) Serve(x *rest.Exchange) error {
+	escaped := x.Request.URL.EscapedPath()
 	if len(escaped) > maxPathBytes {
-		return rest.RouteNotFound(r.Method, r.URL.Path, "/docs")
+		return rest.RouteNotFound(x.Request.Method, x.Request.URL.Path, "/docs")
 	}
 	root := strings.Repeat("../", strings.Count(escaped, "/")-1)
-	name := strings.Trim(strings.TrimPrefix(r.URL.Path, "/docs"), "/")
-	w.IfNoneMatch = r.Header["If-None-Match"]
-	w.Header().Set("Content-Security-Policy", pageCSP)
-	w.Header().Set("Referrer-Policy", "no-referrer")
-	w.Header().Set("Cache-Control", "no-cache")
+	name := strings.Trim(strings.TrimPrefix(x.Request.URL.Path, "/docs"), "/")
+	x.Header().Set("Content-Security-Policy", pageCSP)
+	x.Header().Set("Referrer-Policy", "no-referrer")
+	x.Header().Set("Cache-Control", "no-cache")
 
 	file := s.pageFile(pagePath(name))
 	switch {
 	case file != "" && escaped == "/"+pageURL(pagePath(file)):
-		return s.writeStatic(w, mediaHTML, file)
+		return s.writeStatic(x, mediaHTML, file)
 	case file != "":
 		// Set the header directly. http.Redirect would make the location absolute, which would drop
 		// a proxy's path prefix.
-		w.Header().Set("Location", root+pageURL(pagePath(file)))
-		w.WriteHeader(http.StatusFound)
+		x.Header().Set("Location", root+pageURL(pagePath(file)))
+		x.WriteHeader(http.StatusFound)
 		return nil
 	case s.fileNames[name] || name == "style.css":
-		w.Header().Set("Content-Security-Policy", fileCSP)
-		return s.writeStatic(w, cmp.Or(mediaTypes[path.Ext(name)], "text/plain; charset=utf-8"), name)
+		x.Header().Set("Content-Security-Policy", fileCSP)
+		return s.writeStatic(x, cmp.Or(mediaTypes[path.Ext(name)], "text/plain; charset=utf-8"), name)
 	case name == "search":
-		query := textutil.TruncateRunes(strings.ToValidUTF8(r.URL.Query().Get("q"), ""), maxQueryRunes)
+		query := textutil.TruncateRunes(strings.ToValidUTF8(x.Request.URL.Query().Get("q"), ""), maxQueryRunes)
 		results, err := s.search(query)
 		if err != nil {
 			return err
 		}
-		return writeBudgetedBody(w, http.StatusOK, s.layoutSearch(root, query, results))
+		return writeBudgetedBody(x, http.StatusOK, s.layoutSearch(root, query, results))
 	}
 	results, err := s.suggest(name)
 	if err != nil {
 		return err
 	}
-	return writeBudgetedBody(w, http.StatusNotFound, s.layoutNotFound(root, results))
+	return writeBudgetedBody(x, http.StatusNotFound, s.layoutNotFound(root, results))
 }
 
 func (s *Site) search(query string) ([]searchResult, error) {
@@ -108,23 +107,23 @@ func (s *Site) suggest(name string) ([]searchResult, error) {
 	return results, nil
 }
 
-func (s *Site) writeStatic(w *rest.Response, mediaType, file string) error {
+func (s *Site) writeStatic(x *rest.Exchange, mediaType, file string) error {
 	body, err := s.responseBody(file)
-	if err == nil && !w.Write304IfETagMatches(body) {
-		w.Header().Set("Content-Type", mediaType)
-		_, _ = w.Write(body)
+	if err == nil && !x.Write304IfETagMatches(body) {
+		x.Header().Set("Content-Type", mediaType)
+		_, _ = x.Write(body)
 	}
 	return err
 }
 
-func writeBudgetedBody(w *rest.Response, status int, body []byte) error {
+func writeBudgetedBody(x *rest.Exchange, status int, body []byte) error {
 	// Charge the response body. The body stays in memory until
 	// the client has read it, and the client may be slow.
-	if !w.TryReserveBodyMemory(int64(len(body))) {
+	if !x.TryReserveBodyMemory(int64(len(body))) {
 		return errTooManySearches
 	}
-	w.Header().Set("Content-Type", mediaHTML)
-	w.WriteHeader(status)
-	_, _ = w.Write(body)
+	x.Header().Set("Content-Type", mediaHTML)
+	x.WriteHeader(status)
+	_, _ = x.Write(body)
 	return nil
 }

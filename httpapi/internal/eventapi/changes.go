@@ -39,7 +39,7 @@ const (
 
 func (h *Handler) changesRoute() rest.Route {
 	return rest.Route{
-		Method: http.MethodGet, Path: "/v1/changes", OperationID: "followChanges", Tag: "events", Permission: access.Authenticated,
+		Pattern: "GET /v1/changes", OperationID: "followChanges", Permission: access.Authenticated,
 		Summary: "Stream change summaries",
 		Description: "Use this stream to keep a user interface up to date. It sends at most one message per interval. Each message lists the changed " +
 			"resources and counts the events. The first message is sent immediately and has no changes. Even if nothing changes, a message arrives " +
@@ -56,43 +56,43 @@ func (h *Handler) changesRoute() rest.Route {
 			DocsByMediaType: map[string]string{rest.MediaSSE: "One server-sent event named changes for each message.", rest.MediaNDJSON: "One message per line."},
 		}},
 		CurlExample: `-N -H 'Accept: text/event-stream' "$ORRERY/v1/changes?interval=2s"`,
-		Handle:      h.followChanges,
+		Handler:     rest.Raw(h.followChanges),
 	}
 }
 
-func (h *Handler) followChanges(response *rest.Response, r *http.Request, q *rest.Query) error {
-	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
+func (h *Handler) followChanges(x *rest.Exchange) error {
+	format, err := x.Negotiate(rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
 	if err != nil {
 		return err
 	}
 	var namespaces []string
-	if name, _ := q.String("namespace"); name != "" {
+	if name, _ := x.Query.String("namespace"); name != "" {
 		namespaces = []string{name}
 	}
-	if namespaces, err = namespacesOrHeader(r, namespaces); err != nil {
+	if namespaces, err = namespacesOrHeader(x.Request, namespaces); err != nil {
 		return err
 	}
-	visible, err := h.visibilityFor(response.Principal, namespaces)
+	visible, err := h.visibilityFor(x.Principal, namespaces)
 	if err != nil {
 		return err
 	}
 	interval := time.Second
-	if text, ok := q.String("interval"); ok {
+	if text, ok := x.Query.String("interval"); ok {
 		d, err := job.ParseDuration(text)
 		if interval = d.Duration(); err != nil || interval < 100*time.Millisecond || interval > time.Minute {
-			q.AddErrorf("invalid_value", "interval", "is %q; it must be a duration from 100ms to 1m", textutil.Excerpt(text))
+			x.Query.AddErrorf("invalid_value", "interval", "is %q; it must be a duration from 100ms to 1m", textutil.Excerpt(text))
 		}
 	}
-	if err := q.Err(); err != nil {
+	if err := x.Query.Err(); err != nil {
 		return err
 	}
 	// Subscribe before the response starts. The client can then rely on being told about every
 	// change that happens after it sees the response.
 	aggregator := &changeAggregator{namespaces: namespaces, visible: visible, sub: h.Machine.Feed().SubscribeWithoutRows(h.Machine.Feed().LastEvent())}
 	if format == rest.MediaJSON {
-		return response.WriteJSON(http.StatusOK, h.takeChangesMessage(aggregator))
+		return x.WriteJSON(http.StatusOK, h.takeChangesMessage(aggregator))
 	}
-	ctx, stop, err := h.Backend.FollowChanges(r.Context(), response)
+	ctx, stop, err := h.FollowChanges(x.Context(), x)
 	if err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (h *Handler) followChanges(response *rest.Response, r *http.Request, q *res
 	if err := h.Machine.WaitFlushed(ctx); err != nil {
 		return err
 	}
-	s := rest.NewStream(response, r, format)
+	s := rest.NewStream(x, format)
 	if s == nil {
 		return nil
 	}

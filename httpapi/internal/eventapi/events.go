@@ -6,13 +6,12 @@ import (
 	"math"
 	"net/http"
 	"reflect"
-	"slices"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -22,9 +21,8 @@ import (
 
 // Handler serves /v1/events and /v1/changes.
 type Handler struct {
-	Backend *backend.Backend
-	Machine *fsm.Machine
-	Node    backend.Node
+	*backend.Backend
+	Node backend.Node
 }
 
 // Resource returns the routes and documentation for the event feed.
@@ -41,12 +39,12 @@ func (h *Handler) Resource() rest.Resource {
 
 func (h *Handler) eventRoutes() []rest.Route {
 	return []rest.Route{{
-		Method: http.MethodGet, Path: "/v1/events", OperationID: "listEvents", Tag: "events", Permission: access.Authenticated,
+		Pattern: "GET /v1/events", OperationID: "listEvents", Permission: access.Authenticated,
 		Summary: "List or stream events",
 		Description: "Events have the same order and IDs on every node, so you can resume on any node. To get a stream, send " +
 			"Accept: text/event-stream or application/x-ndjson. Without the `after` parameter, a request with follow enabled starts at the next new event, " +
 			"and any other request starts at the oldest retained event. The response has only the events that your roles allow you to view.",
-		Params: slices.Concat([]rest.Param{
+		Params: []rest.Param{
 			{Name: "after", Kind: "string", Doc: "Start after the event with this ID. Use the keyword oldest to start at the oldest retained event, or latest to start at the next new event.", Example: "1234.0"},
 			{Name: "types", Kind: "list", Doc: "Only events of these built-in or custom types. A trailing * matches by prefix, as in job.*.", Example: "job.completed,job.failed"},
 			{Name: "kind", Kind: "list", Doc: "Only events about resources of these kinds.", Enum: job.EventKinds()},
@@ -60,14 +58,14 @@ func (h *Handler) eventRoutes() []rest.Route {
 			{Name: "limit", Kind: "integer", Doc: "The maximum number of events, from 1 to 5000. Defaults to 100 for JSON and to no limit for a stream. Cannot be combined with follow."},
 			{Name: "follow", Kind: "boolean", Doc: "Keep the stream open and send new events. Defaults to true for text/event-stream and to false otherwise."},
 			{Name: "Last-Event-ID", In: "header", Kind: "string", Doc: "Resume after this event ID. EventSource clients send it when they reconnect. Takes precedence over the after parameter."},
-		}, backend.ConsistencyParams()),
+		},
 		SuccessResponses: []rest.ResponseSpec{{
 			Status: http.StatusOK, Doc: "The events.", JSONBodyType: reflect.TypeFor[api.EventList](),
 			DocsByMediaType: map[string]string{rest.MediaSSE: "One server-sent event for each feed event. The id field holds the event's ID, the event field holds its type, and the data field holds the event as JSON.", rest.MediaNDJSON: "One event per line. Empty lines are keep-alives."},
 		}},
 		ErrorStatuses: []int{http.StatusNotFound},
 		CurlExample:   `-N -H 'Accept: text/event-stream' "$ORRERY/v1/events?types=job.*"`,
-		Handle:        h.listOrFollowEvents,
+		Handler:       rest.Raw(h.listOrFollowEvents),
 	}}
 }
 
@@ -104,47 +102,44 @@ func (h *Handler) parseStartEventID(r *http.Request, q *rest.Query, follow bool)
 // of its custom events add up to this many bytes.
 const maxDataBytesPerPage = 1 << 20
 
-func (h *Handler) listOrFollowEvents(response *rest.Response, r *http.Request, q *rest.Query) error {
-	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
+func (h *Handler) listOrFollowEvents(x *rest.Exchange) error {
+	format, err := x.Negotiate(rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
 	if err != nil {
 		return err
 	}
-	follow := q.Boolean("follow", format == rest.MediaSSE)
+	follow := x.Query.Boolean("follow", format == rest.MediaSSE)
 	if follow && format == rest.MediaJSON {
-		q.AddErrorf("invalid_value", "follow", "requires Accept: %s or %s", rest.MediaSSE, rest.MediaNDJSON)
+		x.Query.AddErrorf("invalid_value", "follow", "requires Accept: %s or %s", rest.MediaSSE, rest.MediaNDJSON)
 	}
-	filter := parseEventFilter(q)
-	if filter.namespaces, err = namespacesOrHeader(r, filter.namespaces); err != nil {
+	filter := parseEventFilter(x.Query)
+	if filter.namespaces, err = namespacesOrHeader(x.Request, filter.namespaces); err != nil {
 		return err
 	}
-	if filter.visible, err = h.visibilityFor(response.Principal, filter.namespaces); err != nil {
+	if filter.visible, err = h.visibilityFor(x.Principal, filter.namespaces); err != nil {
 		return err
 	}
-	limit := int(q.Integer("limit", 100, 1, 5000))
-	_, limited := q.Values["limit"]
+	limit := int(x.Query.Integer("limit", 100, 1, 5000))
+	_, limited := x.Query.Values["limit"]
 	if follow && limited {
-		q.AddErrorf("invalid_value", "limit", "cannot be combined with follow")
+		x.Query.AddErrorf("invalid_value", "limit", "cannot be combined with follow")
 	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
-		return err
-	}
-	after, err := h.parseStartEventID(r, q, follow)
+	after, err := h.parseStartEventID(x.Request, x.Query, follow)
 	if err != nil {
 		return err
 	}
-	if err := q.Err(); err != nil {
+	if err := x.Query.Err(); err != nil {
 		return err
 	}
-	if err := h.rejectFutureEventID(r.Context(), response, after); err != nil {
+	if err := h.rejectFutureEventID(x, after); err != nil {
 		return err
 	}
 	if follow {
-		return h.followEvents(response, r, format, after, filter)
+		return h.followEvents(x, format, after, filter)
 	}
 	if format == rest.MediaJSON {
 		list := api.EventList{Events: []job.Event{}}
 		dataBytes := 0
-		list.NextAfter, err = h.forEachStoredEvent(r.Context(), after, filter, func(e *model.Event) (bool, error) {
+		list.NextAfter, err = h.forEachStoredEvent(x.Context(), after, filter, func(e *model.Event) (bool, error) {
 			list.Events, dataBytes = append(list.Events, *e.Public()), dataBytes+len(e.Data)
 			list.More = len(list.Events) == limit || dataBytes >= maxDataBytesPerPage
 			return !list.More, nil
@@ -152,23 +147,23 @@ func (h *Handler) listOrFollowEvents(response *rest.Response, r *http.Request, q
 		if err != nil {
 			return err
 		}
-		return response.WriteJSON(http.StatusOK, &list)
+		return x.WriteJSON(http.StatusOK, &list)
 	}
 	if !limited {
 		limit = math.MaxInt
 	}
-	return h.streamStoredEvents(response, r, format, after, filter, limit)
+	return h.streamStoredEvents(x, format, after, filter, limit)
 }
 
 // rejectFutureEventID returns an error if the event ID is beyond the end of the Raft log, even
 // after this node has caught up with the leader. Such an ID can only have come from another
 // cluster. If the ID were accepted, the consumer would silently miss every event until the log
 // reached that ID.
-func (h *Handler) rejectFutureEventID(ctx context.Context, r *rest.Response, after job.EventID) error {
+func (h *Handler) rejectFutureEventID(x *rest.Exchange, after job.EventID) error {
 	if applied, _ := h.Machine.AppliedPosition(); after.Index <= applied {
 		return nil
 	}
-	if err := h.Backend.CatchUpOnce(ctx, r); err != nil { // the request may have consistency=stale
+	if err := h.CatchUpOnce(x); err != nil { // the request may have consistency=stale
 		return err
 	}
 	if applied, _ := h.Machine.AppliedPosition(); after.Index > applied {
@@ -180,8 +175,8 @@ func (h *Handler) rejectFutureEventID(ctx context.Context, r *rest.Response, aft
 
 // streamStoredEvents streams existing events, up to the given limit, and does not wait for new
 // ones.
-func (h *Handler) streamStoredEvents(response *rest.Response, r *http.Request, format string, after job.EventID, filter eventFilter, limit int) error {
-	ctx, stop, err := response.RegisterLongRequest(r.Context())
+func (h *Handler) streamStoredEvents(x *rest.Exchange, format string, after job.EventID, filter eventFilter, limit int) error {
+	ctx, stop, err := x.RegisterLongRequest(x.Context())
 	if err != nil {
 		return err
 	}
@@ -191,7 +186,7 @@ func (h *Handler) streamStoredEvents(response *rest.Response, r *http.Request, f
 	var s *rest.Stream
 	next, err := h.forEachStoredEvent(ctx, after, filter, func(e *model.Event) (bool, error) {
 		if s == nil {
-			if s = rest.NewStream(response, r, format); s == nil {
+			if s = rest.NewStream(x, format); s == nil {
 				return false, errHeadRequest
 			}
 		}
@@ -207,7 +202,7 @@ func (h *Handler) streamStoredEvents(response *rest.Response, r *http.Request, f
 		s.EndWithError(ctx, err)
 		return nil
 	case s == nil:
-		if s = rest.NewStream(response, r, format); s == nil {
+		if s = rest.NewStream(x, format); s == nil {
 			return nil
 		}
 	}
@@ -224,14 +219,14 @@ func (h *Handler) streamStoredEvents(response *rest.Response, r *http.Request, f
 var errHeadRequest = errors.New("HEAD request has no response body")
 
 // followEvents streams events until the client disconnects, the node becomes stale or the API closes.
-func (h *Handler) followEvents(response *rest.Response, r *http.Request, format string, after job.EventID, filter eventFilter) error {
-	ctx, stop, err := h.Backend.FollowChanges(r.Context(), response)
+func (h *Handler) followEvents(x *rest.Exchange, format string, after job.EventID, filter eventFilter) error {
+	ctx, stop, err := h.FollowChanges(x.Context(), x)
 	if err != nil {
 		return err
 	}
 	defer stop()
 	sub := h.Machine.Feed().SubscribeWithoutRows(after)
-	s := rest.NewStream(response, r, format)
+	s := rest.NewStream(x, format)
 	if s == nil {
 		return nil
 	}

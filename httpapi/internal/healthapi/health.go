@@ -3,7 +3,6 @@ package healthapi
 import (
 	"context"
 	"net/http"
-	"reflect"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
@@ -28,37 +27,34 @@ func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Clusterwide: true, Tag: "health", Doc: "The problems that need an operator's attention.",
 		Routes: []rest.Route{{
-			Method: http.MethodGet, Path: "/v1/health", OperationID: "getHealth", Tag: "health", Permission: access.Authenticated, ServedWithoutCluster: true,
+			Pattern: "GET /v1/health", OperationID: "getHealth", Permission: access.Authenticated, ServedWithoutCluster: true,
 			Summary: "Get the health report",
 			Description: "Returns the conditions that your roles allow you to view. The report can be a few seconds old. " +
 				"This endpoint works without a leader, and returns 200 even if there are problems.",
-			Params:           []rest.Param{{Name: "namespace", Kind: "string", Doc: "Omit the conditions of other namespaces. By default, the report covers every namespace that you can view."}},
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The report.", JSONBodyType: reflect.TypeFor[api.HealthReport]()}},
-			ErrorStatuses:    []int{http.StatusNotFound},
-			CurlExample:      `$ORRERY/v1/health`,
-			Handle:           h.getHealth,
+			Params:        []rest.Param{{Name: "namespace", Kind: "string", Doc: "Omit the conditions of other namespaces. By default, the report covers every namespace that you can view."}},
+			Returns:       "The report.",
+			ErrorStatuses: []int{http.StatusNotFound},
+			CurlExample:   `$ORRERY/v1/health`,
+			Handler:       rest.Out(h.getHealth),
 		}},
 	}
 }
 
-func (h *Handler) getHealth(response *rest.Response, r *http.Request, q *rest.Query) error {
-	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
-		return err
-	}
-	p := response.Principal
-	only, _ := q.String("namespace")
+func (h *Handler) getHealth(x *rest.Exchange) (*api.HealthReport, error) {
+	p := x.Principal
+	only, _ := x.Query.String("namespace")
 	if !p.CanInAnyNamespace(access.View) || only != "" && !p.CanInPartOf(access.View, only) {
-		return p.Denied(access.View, access.Target{Namespace: textutil.Excerpt(only)})
+		return nil, p.Denied(access.View, access.Target{Namespace: textutil.Excerpt(only)})
 	}
 	report := api.HealthReport{CheckedAt: h.Machine.Now(), Unchecked: health.Kinds()}
 	if h.Check != nil {
-		report = h.Check(r.Context())
+		report = h.Check(x.Context())
 	}
 	// A node that cannot check namespaces may also be missing the newest ones.
 	if storedName(only) != "" && report.Checked(api.ConditionAgentsOffline, only) && !h.Machine.HasNamespace(only) {
-		return fsm.ErrNoNamespace(textutil.Excerpt(only))
+		return nil, fsm.ErrNoNamespace(textutil.Excerpt(only))
 	}
-	return response.WriteJSON(http.StatusOK, h.filter(&report, p, only))
+	return h.filter(&report, p, only), nil
 }
 
 // filter returns the part of a report that p may view. Unless only is "", it omits all other namespaces.

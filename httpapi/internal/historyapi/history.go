@@ -2,13 +2,10 @@ package historyapi
 
 import (
 	"cmp"
-	"net/http"
-	"reflect"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
@@ -25,19 +22,18 @@ const (
 
 // Handler serves /v1/history.
 type Handler struct {
-	Backend *backend.Backend
-	Machine *fsm.Machine
-	Node    backend.Node
+	*backend.Backend
+	Node backend.Node
 }
 
 // Route returns the route for GET /v1/history, which is part of the stats resource.
 func (h *Handler) Route() rest.Route {
 	return rest.Route{
-		Method: http.MethodGet, Path: "/v1/history", OperationID: "getHistory", Tag: "stats", Permission: access.View,
+		Pattern: "GET /v1/history", OperationID: "getHistory", Permission: access.View,
 		Summary: "Get job counts and durations over time",
 		Description: "Returns counts, and percentiles of wait and run time, for up to 64 days. " +
 			"The history is the same on every node, and includes jobs that have since been deleted.",
-		Params: append([]rest.Param{
+		Params: []rest.Param{
 			{Name: "since", Kind: "moment", Doc: "The start of the range: an RFC 3339 timestamp, or a duration before now such as 7d. The default is one hour before the end. The range is widened to whole steps."},
 			{Name: "until", Kind: "moment", Doc: "The end of the range. The default is now."},
 			{Name: "step", Kind: "duration", Doc: "The minimum width of a point. It is rounded up to a multiple of the resolution that is stored for the range."},
@@ -48,27 +44,27 @@ func (h *Handler) Route() rest.Route {
 			{Name: "limit", Kind: "integer", DefaultValue: defaultSeries, Doc: "The maximum number of named series, up to 500. Fewer are returned if they would have more than 20,000 points in total."},
 			{Name: "compare", Kind: "boolean", Doc: "Also return each series' totals for the preceding range of the same length."},
 			{Name: "points", Kind: "boolean", DefaultValue: true, Doc: "Set to false to return only totals."},
-		}, backend.ConsistencyParams()...),
-		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The history.", JSONBodyType: reflect.TypeFor[api.History]()}},
-		CurlExample:      `"$ORRERY/v1/history?since=7d&group_by=type&compare=true"`,
-		Handle:           h.getHistory,
+		},
+		Returns:     "The history.",
+		CurlExample: `"$ORRERY/v1/history?since=7d&group_by=type&compare=true"`,
+		Handler:     rest.Out(h.getHistory),
 	}
 }
 
-func (h *Handler) getHistory(response *rest.Response, r *http.Request, q *rest.Query) error {
-	hq := parseQuery(q, h.Machine.Now())
-	hq.Namespace = response.Namespace
-	if err := h.Backend.PrepareJSONReadWithFlush(response, r, q); err != nil {
-		return err
+func (h *Handler) getHistory(x *rest.Exchange) (*api.History, error) {
+	hq := parseQuery(x.Query, h.Machine.Now())
+	hq.Namespace = x.Namespace
+	if err := h.FlushForRead(x); err != nil {
+		return nil, err
 	}
 	if status := h.Node.Status(); status.Leader != "" {
 		hq.LeaderTerm = status.Term
 	}
-	found, err := h.Machine.Query().History(r.Context(), hq)
+	found, err := h.Machine.Query().History(x.Context(), hq)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return response.WriteJSON(http.StatusOK, toResponse(found, hq.GroupBy != ""))
+	return toResponse(found, hq.GroupBy != ""), nil
 }
 
 func parseQuery(q *rest.Query, now job.Time) *query.HistoryQuery {

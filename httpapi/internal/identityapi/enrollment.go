@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"net"
 	"net/http"
-	"reflect"
 	"slices"
 	"time"
 
@@ -31,8 +30,7 @@ const (
 
 // EnrollmentHandler serves /v1/join-tokens, /v1/enrollments and /v1/ca.
 type EnrollmentHandler struct {
-	Backend *backend.Backend
-	Machine *fsm.Machine
+	*backend.Backend
 	// ClusterCAs returns the DER certificates of the CAs that issue the nodes' HTTPS certificates,
 	// starting with the CA in use. It is nil unless the cluster issues the certificates itself.
 	ClusterCAs func() [][]byte
@@ -50,40 +48,34 @@ func (h *EnrollmentHandler) Resource() rest.Resource {
 func (h *EnrollmentHandler) enrollmentRoutes() []rest.Route {
 	change := func(method, path, id, summary, description string, c func(agent string) command.Command) rest.Route {
 		return rest.Route{
-			Method: method, Path: "/v1/enrollments/{id}" + path, OperationID: id, Tag: "enrollment", Permission: access.Admin, Namespaced: true,
+			Pattern: method + " /v1/enrollments/{id}" + path, OperationID: id, Permission: access.Admin, Namespaced: true,
 			Summary: summary, Description: description,
-			Params:           []rest.Param{rest.RequestIDParam()},
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The enrollment was changed."}},
-			ErrorStatuses:    []int{http.StatusNotFound, http.StatusConflict},
-			CurlExample:      "-X " + method + " $ORRERY/v1/enrollments/web-1" + path,
-			Handle: func(response *rest.Response, r *http.Request, _ *rest.Query) error {
-				agent, err := rest.ParsePathName(r, "id", "an agent")
-				if err != nil {
-					return err
-				}
-				return h.Backend.ProposeAndWriteNoContent(response, r, c(agent))
-			},
+			Returns:       "The enrollment was changed.",
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   "-X " + method + " $ORRERY/v1/enrollments/web-1" + path,
+			Handler:       rest.Do(func(x *rest.Exchange) error { return h.Commit(x, c(x.Name), nil) }),
 		}
 	}
 	return []rest.Route{
 		{
-			Method: http.MethodPost, Path: "/v1/enrollments", OperationID: "enrollAgent", Tag: "enrollment", Permission: access.Public,
+			Pattern: "POST /v1/enrollments", OperationID: "enrollAgent", Permission: access.Public,
 			Summary: "Enroll an agent",
 			Description: "The join token in the body authenticates the request and selects the namespace. Repeat the request until the state is approved, " +
 				"and then use the key as a bearer token. A request with the same ID and key does not use the join token again, and works after the join token has expired.",
-			RequestBodyType:  reflect.TypeFor[api.EnrollRequest](),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The enrollment, which is pending or approved.", JSONBodyType: reflect.TypeFor[job.Enrollment]()}},
-			ErrorStatuses:    []int{http.StatusUnauthorized, http.StatusForbidden},
-			CurlExample:      `$ORRERY/v1/enrollments --json '{"join_token":"orr_join_example.default","agent":"web-1","key_hash":"9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08"}'`,
-			Handle:           h.enroll,
+			MaxBodyBytes:  maxEnrollBodyBytes,
+			NoRequestID:   true,
+			Returns:       "The enrollment, which is pending or approved.",
+			ErrorStatuses: []int{http.StatusUnauthorized},
+			CurlExample:   `$ORRERY/v1/enrollments --json '{"join_token":"orr_join_example.default","agent":"web-1","key_hash":"9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08"}'`,
+			Handler:       rest.InOut(h.enroll),
 		},
 		{
-			Method: http.MethodGet, Path: "/v1/enrollments", OperationID: "listEnrollments", Tag: "enrollment", Permission: access.Admin, Namespaced: true,
-			Summary:          "List enrollments",
-			Params:           slices.Concat(rest.PageParams(), backend.ConsistencyParams()),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "A page of enrollments.", JSONBodyType: reflect.TypeFor[api.EnrollmentList]()}},
-			CurlExample:      `$ORRERY/v1/enrollments`,
-			Handle:           h.listEnrollments,
+			Pattern: "GET /v1/enrollments", OperationID: "listEnrollments", Permission: access.Admin, Namespaced: true,
+			Summary:     "List enrollments",
+			Paged:       true,
+			Returns:     "A page of enrollments.",
+			CurlExample: `$ORRERY/v1/enrollments`,
+			Handler:     rest.Out(h.listEnrollments),
 		},
 		change(http.MethodPost, "/approve", "approveEnrollment", "Approve an agent", "Creates the agent's identity, so that its key starts to work.",
 			func(agent string) command.Command { return &command.ApproveEnrollment{Agent: agent} }),
@@ -96,10 +88,10 @@ func (h *EnrollmentHandler) enrollmentRoutes() []rest.Route {
 }
 
 // decodeEnrollment returns the command for a request, and the namespace that its join token names.
-func decodeEnrollment(response *rest.Response, r *http.Request) (_ *command.EnrollAgent, namespace string, err error) {
+func decodeEnrollment(x *rest.Exchange, body rest.RawJSON) (_ *command.EnrollAgent, namespace string, err error) {
 	c := &command.EnrollAgent{}
 	var secret, keyHash string
-	err = response.DecodeBody(r, maxEnrollBodyBytes, false, rest.Fields{
+	err = body.Decode(rest.Fields{
 		rest.StringField("join_token", &secret), rest.StringField("agent", &c.Agent), rest.StringField("key_hash", &keyHash), rest.BoolField("ephemeral", &c.Ephemeral),
 	})
 	if err != nil {
@@ -119,53 +111,49 @@ func decodeEnrollment(response *rest.Response, r *http.Request) (_ *command.Enro
 		return nil, "", rest.InvalidField("invalid_value", "/key_hash", "must be a SHA-256 hash in hexadecimal")
 	}
 	_, c.JoinTokenHash = token.Hash(secret)
-	host, _, _ := net.SplitHostPort(r.RemoteAddr)
-	c.Address = cmp.Or(host, r.RemoteAddr)
+	host, _, _ := net.SplitHostPort(x.Request.RemoteAddr)
+	c.Address = cmp.Or(host, x.Request.RemoteAddr)
 	if join.Namespace != job.DefaultNamespace {
 		namespace = join.Namespace
 	}
 	return c, namespace, nil
 }
 
-func (h *EnrollmentHandler) enroll(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	c, namespace, err := decodeEnrollment(response, r)
+func (h *EnrollmentHandler) enroll(x *rest.Exchange, body rest.Body[api.EnrollRequest]) (*job.Enrollment, error) {
+	c, namespace, err := decodeEnrollment(x, body.RawJSON)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	// Check before proposing, so that an anonymous client cannot write to the log.
 	row, rejection := h.Machine.CheckEnrollment(namespace, c, h.Machine.Now())
 	if rejection != nil {
-		ctx, cancel := context.WithTimeout(r.Context(), enrollCatchUpTimeout)
+		ctx, cancel := context.WithTimeout(x.Context(), enrollCatchUpTimeout)
 		defer cancel()
-		if h.Backend.CatchUpWithLeader(ctx) != nil {
-			return job.Errorf(job.Unavailable, "token_unverifiable", "this node cannot reach the leader to check the join token").WithHint("try again, or use another node")
+		if h.CatchUpWithLeader(ctx) != nil {
+			return nil, job.Errorf(job.Unavailable, "token_unverifiable", "this node cannot reach the leader to check the join token").WithHint("try again, or use another node")
 		}
 		if row, rejection = h.Machine.CheckEnrollment(namespace, c, h.Machine.Now()); rejection != nil {
 			if rejection.Code != fsm.CodeInvalidJoinToken { // the client has a join token or key of this namespace
-				response.Namespace, response.Audit.EnrollingAgent = namespace, c.Agent
+				x.Namespace, x.Audit.EnrollingAgent = namespace, c.Agent
 			}
-			return rejection
+			return nil, rejection
 		}
 	}
 	if row == nil {
-		response.Namespace, response.Principal = namespace, access.Principal{Name: access.AgentIdentity(namespace, c.Agent)}
-		if _, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), response, command.Item{Command: c}); err != nil {
-			return err
+		x.Namespace, x.Principal = namespace, access.Principal{Name: access.AgentIdentity(namespace, c.Agent)}
+		if _, err := h.ProposeItem(x.Context(), x, command.Item{Command: c}); err != nil {
+			return nil, err
 		}
 		if row = h.Machine.Enrollment(model.KeyOf(namespace, c.Agent)); row == nil {
-			return fsm.ErrNoEnrollment(c.Agent)
+			return nil, fsm.ErrNoEnrollment(c.Agent)
 		}
 	}
-	return response.WriteJSON(http.StatusOK, row.Public())
+	return row.Public(), nil
 }
 
-func (h *EnrollmentHandler) listEnrollments(response *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
-		return err
-	}
-	rows, cursor := page(response, r, q, "enrollments", h.Machine.Enrollments(response.Namespace), func(e *model.Enrollment) string { return e.Agent })
-	if err := q.Err(); err != nil {
-		return err
-	}
-	return response.WriteJSON(http.StatusOK, &api.EnrollmentList{Enrollments: append([]*job.Enrollment{}, model.ToPublicSlice(rows)...), NextCursor: cursor})
+func (h *EnrollmentHandler) listEnrollments(x *rest.Exchange) (*api.EnrollmentList, error) {
+	page, next := rest.List(x, "enrollments", h.Machine.Enrollments(x.Namespace), func(row *model.Enrollment) (string, bool) {
+		return row.Agent, true
+	}, (*model.Enrollment).Public)
+	return &api.EnrollmentList{Enrollments: page, NextCursor: next}, nil
 }

@@ -2,12 +2,10 @@ package jobapi
 
 import (
 	"net/http"
-	"reflect"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/access"
@@ -18,7 +16,7 @@ import (
 func (h *Handler) jobEditRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Method: http.MethodPatch, Path: "/v1/jobs/{id}", OperationID: "patchJob", Tag: "jobs", Permission: access.Submit,
+			Pattern: "PATCH /v1/jobs/{id}", OperationID: "patchJob", Permission: access.Submit,
 			Summary: "Update a waiting job",
 			Description: "Changes the priority, queue, start time or payload of a job. Omitted fields are unchanged, and changes take effect immediately. " +
 				"You cannot update a job that has been dispatched or has finished (409, wrong_state). " +
@@ -27,21 +25,21 @@ func (h *Handler) jobEditRoutes() []rest.Route {
 				"To change the payload or queue of a job in the dead-letter queue, redrive it. A job that moves to another queue keeps its age, so it does not go to the back of the new queue. " +
 				"A new payload must match the schema of the job's type (400, invalid_payload). " +
 				"An update is rejected if it would change a value used to detect duplicates of the job, or a key that was computed from an expression (400, key_changed).",
-			Params:          []rest.Param{jobIfMatchParam(), rest.RequestIDParam()},
-			RequestBodyType: reflect.TypeFor[api.JobPatch](), RequestMediaTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The updated job.", JSONBodyType: reflect.TypeFor[job.Job]()}},
-			ErrorStatuses:    []int{http.StatusBadRequest, http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-			CurlExample:      `-X PATCH $ORRERY/v1/jobs/42 --json '{"priority":9,"run_at":null}'`,
-			Handle:           h.patchJob,
+			MaxBodyBytes:  rest.MaxSubmissionBodyBytes,
+			Revision:      h.revision,
+			Returns:       "The updated job.",
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   `-X PATCH $ORRERY/v1/jobs/42 --json '{"priority":9,"run_at":null}'`,
+			Handler:       rest.InOut(h.patchJob),
 		},
 		{
-			Method: http.MethodDelete, Path: "/v1/jobs/{id}", OperationID: "deleteJob", Tag: "jobs", Permission: access.Operate,
-			Summary:          "Delete a finished job",
-			Description:      "Also deletes the job's attempts, log and idempotency key.",
-			Params:           []rest.Param{rest.RequestIDParam()},
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The job was deleted."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
-			CurlExample: `-X DELETE $ORRERY/v1/jobs/42`,
-			Handle:      rest.WithPathParam(rest.PathJobID, h.deleteJob),
+			Pattern: "DELETE /v1/jobs/{id}", OperationID: "deleteJob", Permission: access.Operate,
+			Summary:       "Delete a finished job",
+			Description:   "Also deletes the job's attempts, log and idempotency key.",
+			Returns:       "The job was deleted.",
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   `-X DELETE $ORRERY/v1/jobs/42`,
+			Handler:       rest.Do(h.deleteJob),
 		},
 	}
 }
@@ -86,62 +84,48 @@ func DecodeJobPatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.JobCha
 			d.AddErrorf("invalid_value", rest.FieldAt(p.String(), name), "cannot be null; specify a value or omit the field")
 		}
 	}
-	for _, e := range model.ValidateJobEdit(&c) {
-		d.AddError("invalid_value", job.FieldError{Pointer: p.String() + e.Pointer, Detail: e.Detail})
-	}
+	d.AddInvalid(p, model.ValidateJobEdit(&c))
 	return c
 }
 
 // runImmediatelyTime is a timestamp that is in the past on every node, regardless of clock skew.
 const runImmediatelyTime job.Time = 1
 
-func (h *Handler) patchJob(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	b, err := response.ReadJSONBody(r, rest.MaxSubmissionBodyBytes, rest.MediaMergePatch, rest.MediaJSON)
-	if err != nil {
-		return err
-	}
-	defer rest.PutBuffer(b)
+func (h *Handler) patchJob(x *rest.Exchange, body rest.Body[api.JobPatch]) (*model.Job, error) {
 	var d rest.Decoder
-	c := DecodeJobPatch(&d, rest.FieldPath{}, b.Bytes())
+	c := DecodeJobPatch(&d, rest.FieldPath{}, body.RawJSON)
 	if err := d.Err(); err != nil {
-		return err
-	}
-	id, err := rest.PathJobID(r)
-	if err != nil {
-		return err
+		return nil, err
 	}
 	// Validate the edit against the job's type before proposing it. A job's type never changes, so
 	// the check is still valid when the command is applied.
-	j, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id)
+	j, err := h.FindJob(x, x.ID)
 	if err == nil {
 		err = submission.AdmitEdit(h.Admitter.NewEditAdmitter(&c), j)
 	}
-	return h.proposeJobAction(response, r, err, func(id job.ID, rev uint64) command.Command {
-		return &command.EditJob{Job: id, ExpectedRev: rev, Change: c}
-	})
+	if err := h.Commit(x, &command.EditJob{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev, Change: c}, err); err != nil {
+		return nil, err
+	}
+	return h.getJob(x)
 }
 
-func (h *Handler) deleteJob(response *rest.Response, r *http.Request, _ *rest.Query, id job.ID) error {
-	if err := response.RequireEmptyBody(r); err != nil {
+func (h *Handler) deleteJob(x *rest.Exchange) error {
+	// Check the job's namespace here, because the Delete command ignores namespaces.
+	_, err := h.FindJob(x, x.ID)
+	res, err := h.ProposeChecked(x, 0, &command.Delete{Jobs: []job.ID{x.ID}}, err)
+	if err != nil {
 		return err
 	}
-	// Check the job's namespace here, because the Delete command ignores namespaces.
-	_, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id)
-	res, err := h.Backend.ProposeChecked(response, r, 0, &command.Delete{Jobs: []job.ID{id}}, err)
-	if err != nil {
-		return backend.WrapJobNotFound(id, err)
-	}
 	if res.AffectedCount == 0 {
-		j, err := h.Machine.Job(r.Context(), id)
+		j, err := h.Machine.Job(x.Context(), x.ID)
 		if err != nil {
-			return backend.WrapJobNotFound(id, err)
+			return err
 		}
 		if j.State.Terminal() {
-			return job.Errorf(job.Conflict, "job_has_dependents", "cannot delete job %d because dependent jobs are waiting for it to be retried", id).
+			return job.Errorf(job.Conflict, "job_has_dependents", "cannot delete job %d because dependent jobs are waiting for it to be retried", x.ID).
 				WithHint("retry the job, or cancel its dependents; GET /v1/jobs?state=scheduled lists waiting jobs")
 		}
-		return model.WrongStateError(id, j.State, model.ActDelete).WithHint("cancel the job first with POST /v1/jobs/%d/cancel", id)
+		return model.WrongStateError(x.ID, j.State, model.ActDelete).WithHint("cancel the job first with POST /v1/jobs/%d/cancel", x.ID)
 	}
-	response.WriteHeader(http.StatusNoContent)
 	return nil
 }

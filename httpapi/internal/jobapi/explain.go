@@ -4,15 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"net/url"
-	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
@@ -21,28 +18,24 @@ import (
 
 func (h *Handler) explainRoutes() []rest.Route {
 	return []rest.Route{{
-		Method: http.MethodGet, Path: "/v1/jobs/{id}/explain", OperationID: "explainJob", Tag: "jobs", Permission: access.View,
+		Pattern: "GET /v1/jobs/{id}/explain", OperationID: "explainJob", Permission: access.View,
 		Summary: "Explain why a job is not running",
 		Description: "If the job is ready to run, the leader reports anything that blocks the job's queue and explains why each eligible agent has not received the job. " +
 			"You can send the request to any node.",
-		Params:           backend.ConsistencyParams(),
-		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The explanation, with reasons and suggestions.", JSONBodyType: reflect.TypeFor[api.Explanation]()}}, ErrorStatuses: []int{http.StatusNotFound},
+		Returns:     "The explanation, with reasons and suggestions.",
 		CurlExample: `$ORRERY/v1/jobs/42/explain`,
-		Handle:      rest.WithPathParam(rest.PathJobID, h.explainJob),
+		Handler:     rest.Out(h.explainJob),
 	}}
 }
 
-func (h *Handler) explainJob(response *rest.Response, r *http.Request, q *rest.Query, id job.ID) error {
-	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
-		return err
-	}
-	j, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id)
+func (h *Handler) explainJob(x *rest.Exchange) (*api.Explanation, error) {
+	j, err := h.FindJob(x, x.ID)
 	if err != nil {
-		return backend.WrapJobNotFound(id, err)
+		return nil, err
 	}
-	e := &Explainer{Job: id, State: j.State, Reasons: []string{}, Suggestions: []string{}}
-	h.ExplainJobState(r.Context(), response.Principal, e, j, h.Machine.Now())
-	return response.WriteJSON(http.StatusOK, e)
+	e := &Explainer{Job: x.ID, State: j.State, Reasons: []string{}, Suggestions: []string{}}
+	h.ExplainJobState(x.Context(), x.Principal, e, j, h.Machine.Now())
+	return (*api.Explanation)(e), nil
 }
 
 // Explainer collects the reasons for a job's state and the suggested next steps.

@@ -14,7 +14,7 @@ import (
 const payloadPreviewBytes = 120
 
 // preview summarizes a job for a list that omits large fields.
-func (h *Handler) preview(response *rest.Response, j *model.Job, handled func() map[string]bool) api.JobPreview {
+func (h *Handler) preview(x *rest.Exchange, j *model.Job, handled func() map[string]bool) api.JobPreview {
 	start := j.Payload[:min(len(j.Payload), payloadPreviewBytes+1)]
 	p := api.JobPreview{Payload: textutil.Truncate(string(start), payloadPreviewBytes)}
 	if len(j.PayloadBytes) > 0 {
@@ -25,7 +25,7 @@ func (h *Handler) preview(response *rest.Response, j *model.Job, handled func() 
 	case j.State == job.Scheduled:
 		p.Waiting = scheduledReason(j)
 	case j.State == job.Pending:
-		p.Waiting = h.pendingReason(response, j, handled)
+		p.Waiting = h.pendingReason(x, j, handled)
 	}
 	return p
 }
@@ -52,11 +52,11 @@ func scheduledReason(j *model.Job) string {
 }
 
 // pendingReason uses only this node's state, so that listing jobs puts no load on the scheduler.
-func (h *Handler) pendingReason(response *rest.Response, j *model.Job, handled func() map[string]bool) string {
-	if q, err := h.Machine.Queue(response.NamespacedKey(j.Queue)); err == nil && q.Paused {
+func (h *Handler) pendingReason(x *rest.Exchange, j *model.Job, handled func() map[string]bool) string {
+	if q, err := h.Machine.Queue(x.NamespacedKey(j.Queue)); err == nil && q.Paused {
 		return "the queue is paused"
 	}
-	if t := h.Machine.Type(response.NamespacedKey(j.Type)); t != nil && t.Paused {
+	if t := h.Machine.Type(x.NamespacedKey(j.Type)); t != nil && t.Paused {
 		return "the job type is paused"
 	}
 	if !handled()[j.Type] {

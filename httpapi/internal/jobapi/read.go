@@ -1,7 +1,6 @@
 package jobapi
 
 import (
-	"net/http"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -11,73 +10,54 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func (h *Handler) getJob(response *rest.Response, r *http.Request, q *rest.Query, id job.ID) error {
-	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
-		return err
-	}
-	wait := q.WaitDuration()
-	minIndex := uint64(q.Integer("min_index", 0, 0, 1<<62)) //nolint:gosec // not negative
-	if err := q.Err(); err != nil {
-		return err
-	}
-	if wait > 0 && minIndex > 0 {
-		// In a long poll, min_index means "wait until the job has a change at this log index or
-		// later". Remove the parameter, because EnsureReadConsistency would take it to mean "wait
-		// until this node has applied this log index".
-		delete(q.Values, "min_index")
-	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
-		return err
-	}
-	j, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id)
-	switch {
-	case err != nil:
-	case wait > 0 && minIndex > 0:
-		j, err = h.Backend.AwaitJob(r.Context(), response, id, wait, false, func(j *model.Job) (bool, error) {
-			return backend.JobLastChangeIndex(j) >= minIndex || j.State.Terminal(), nil
+func (h *Handler) getJob(x *rest.Exchange) (*model.Job, error) {
+	wait, minIndex := x.Query.WaitDuration(), backend.MinIndex(x)
+	j, err := h.FindJob(x, x.ID)
+	if err == nil && wait > 0 && !j.State.Terminal() {
+		// In a long poll, min_index waits for a change of the job, not for the node.
+		j, err = h.AwaitJob(x, x.ID, wait, minIndex == 0, func(j *model.Job) (bool, error) {
+			return j.State.Terminal() || minIndex > 0 && backend.JobLastChangeIndex(j) >= minIndex, nil
 		})
-	case wait > 0 && !j.State.Terminal():
-		j, err = h.Backend.AwaitJobFinished(r.Context(), response, id, wait)
+	}
+	if err == nil {
+		j, err = h.JobResponse(x, j)
 	}
 	if err != nil {
-		return backend.WrapJobNotFound(id, err)
-	}
-	if j, err = h.Backend.ReserveJobResponseMemory(r.Context(), response, j); err != nil {
-		return backend.WrapJobNotFound(id, err)
+		return nil, err
 	}
 	if wait > 0 {
-		response.SetIndexHeader(backend.JobLastChangeIndex(j))
+		x.SetIndexHeader(backend.JobLastChangeIndex(j))
 	}
-	response.SetETagRevision(j.Rev)
-	return h.Backend.WriteJob(r.Context(), response, http.StatusOK, j)
+	x.SetETagRevision(j.Rev)
+	return j, nil
 }
 
-func (h *Handler) listJobs(response *rest.Response, r *http.Request, q *rest.Query) error {
-	f := ParseFilter(q, h.Machine.Now())
-	f.Namespace = response.Namespace
-	brief := q.Boolean("brief", false)
-	p := q.ParsePage("jobs")
-	if err := h.Backend.PrepareJSONReadWithFlush(response, r, q); err != nil {
-		return err
+func (h *Handler) listJobs(x *rest.Exchange) (*api.JobList, error) {
+	f := ParseFilter(x.Query, h.Machine.Now())
+	f.Namespace = x.Namespace
+	brief := x.Query.Boolean("brief", false)
+	p := x.Query.ParsePage("jobs")
+	if err := h.FlushForRead(x); err != nil {
+		return nil, err
 	}
 	start := time.Now()
-	found, err := h.Machine.Query().ListJobs(r.Context(), f, p.AfterID, p.Limit, rest.MaxUnindexedScanTime)
+	found, err := h.Machine.Query().ListJobs(x.Context(), f, p.AfterID, p.Limit, rest.MaxUnindexedScanTime)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	rest.SetSearchTiming(response, start)
+	rest.SetSearchTiming(x, start)
 	list := api.JobList{Jobs: append([]*job.Job{}, model.ToPublicSlice(found.Jobs)...), Scanned: found.ScannedJobCount}
 	if brief {
-		handled := h.handledTypes(response.Namespace)
+		handled := h.handledTypes(x.Namespace)
 		for i, j := range list.Jobs {
 			list.Jobs[i] = withoutLargeFields(j)
-			list.Previews = append(list.Previews, h.preview(response, found.Jobs[i], handled))
+			list.Previews = append(list.Previews, h.preview(x, found.Jobs[i], handled))
 		}
 	}
 	if found.NextAfterID != 0 {
-		list.NextCursor = response.LinkNextPage(r, found.NextAfterID, p.CursorScope)
+		list.NextCursor = x.LinkNextPage(found.NextAfterID, p.CursorScope)
 	}
-	return response.WriteJSON(http.StatusOK, &list)
+	return &list, nil
 }
 
 // withoutLargeFields returns a copy of j without the fields that are omitted when a request sets

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -17,7 +16,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // Scheduler is the part of the scheduler that this package uses.
@@ -30,8 +28,7 @@ type Scheduler interface {
 
 // Handler serves /v1/limits.
 type Handler struct {
-	Backend   *backend.Backend
-	Machine   *fsm.Machine
+	*backend.Backend
 	Scheduler Scheduler
 }
 
@@ -43,90 +40,81 @@ func (h *Handler) Resource() rest.Resource {
 	}
 }
 
-func limitIfMatchParam() rest.Param {
-	return rest.Param{Name: "If-Match", In: "header", Kind: "string", Doc: "Apply the request only if the limit has this revision, taken from the ETag of an earlier response. Otherwise the response is 412.", Example: `"1234"`}
-}
-
 func (h *Handler) limitRoutes() []rest.Route {
-	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The limit. The ETag starts with its revision.", JSONBodyType: reflect.TypeFor[api.Limit]()}}
 	return []rest.Route{
 		{
-			Method: http.MethodGet, Path: "/v1/limits", OperationID: "listLimits", Tag: "limits", Permission: access.View,
+			Pattern: "GET /v1/limits", OperationID: "listLimits", Permission: access.View,
 			Summary:     "List limits",
 			Description: "Returns every key that has a declared limit or is paused. Also returns the undeclared keys that have the most waiting jobs.",
-			Params: append([]rest.Param{
+			Params: []rest.Param{
 				{Name: "prefix", Kind: "string", Doc: "Only keys that start with this prefix.", Example: "tenant:"},
 				{Name: "max_keys", Kind: "integer", DefaultValue: 100, Doc: "The maximum number of undeclared keys to return, from 0 to 1000."},
-			}, backend.ConsistencyParams()...),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The limits, sorted by key.", JSONBodyType: reflect.TypeFor[api.LimitList]()}},
-			CurlExample:      `"$ORRERY/v1/limits?prefix=tenant:"`,
-			Handle:           h.listLimits,
+			},
+			Returns:     "The limits, sorted by key.",
+			CurlExample: `"$ORRERY/v1/limits?prefix=tenant:"`,
+			Handler:     rest.Out(h.listLimits),
 		},
 		{
-			Method: http.MethodGet, Path: "/v1/limits/{key}", OperationID: "getLimit", Tag: "limits", Permission: access.View,
-			Summary:          "Get a limit and its usage",
-			Params:           append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
-			SuccessResponses: append(slices.Clone(okResponses), rest.NotModifiedResponse()), ErrorStatuses: []int{http.StatusNotFound},
+			Pattern: "GET /v1/limits/{key}", OperationID: "getLimit", Permission: access.View,
+			Summary:     "Get a limit and its usage",
+			Cacheable:   true,
+			Returns:     "The limit. The ETag starts with its revision.",
 			CurlExample: `$ORRERY/v1/limits/tenant:acme`,
-			Handle:      rest.WithPathParam(pathLimitKey, h.getLimit),
+			Handler:     rest.Out(h.getLimit),
 		},
 		{
-			Method: http.MethodPut, Path: "/v1/limits/{key}", OperationID: "putLimit", Tag: "limits", Permission: access.Operate,
+			Pattern: "PUT /v1/limits/{key}", OperationID: "putLimit", Permission: access.Operate,
 			Summary: "Create or replace a limit",
 			Description: "A declared limit overrides the limits set on jobs. It takes effect immediately, including for jobs that are already waiting. " +
 				"A key that ends with * is a pattern, which applies the limit separately to each key with that prefix.",
-			Params:           []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
-			RequestBodyType:  reflect.TypeFor[api.LimitRequest](),
-			SuccessResponses: append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "The limit was created.", JSONBodyType: reflect.TypeFor[api.Limit]()}}, okResponses...),
-			ErrorStatuses:    []int{http.StatusPreconditionFailed, http.StatusUnprocessableEntity, http.StatusUnsupportedMediaType},
-			CurlExample:      `-X PUT $ORRERY/v1/limits/tenant:acme --json '{"concurrency":10,"rate":{"n":100,"per":"1m"}}'`,
-			Handle:           rest.WithPathParam(pathLimitKey, h.putLimit),
+			Revision:    h.revision,
+			Returns:     "The limit. The ETag starts with its revision.",
+			Created:     "The limit was created.",
+			CurlExample: `-X PUT $ORRERY/v1/limits/tenant:acme --json '{"concurrency":10,"rate":{"n":100,"per":"1m"}}'`,
+			Handler:     rest.InOut(h.putLimit),
 		},
 		{
-			Method: http.MethodPatch, Path: "/v1/limits/{key}", OperationID: "patchLimit", Tag: "limits", Permission: access.Operate,
+			Pattern: "PATCH /v1/limits/{key}", OperationID: "patchLimit", Permission: access.Operate,
 			Summary: "Update a limit",
 			Description: "Omitted fields are unchanged. Set a field to null to remove it, so that the value set on the jobs applies again. " +
 				"If no limit is declared for the key, the request creates one.",
-			Params:          []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
-			RequestBodyType: reflect.TypeFor[limitPatchSchema](), RequestMediaTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
-			SuccessResponses: append([]rest.ResponseSpec{{Status: http.StatusCreated, Doc: "The limit was created.", JSONBodyType: reflect.TypeFor[api.Limit]()}}, okResponses...),
-			ErrorStatuses:    []int{http.StatusConflict, http.StatusPreconditionFailed, http.StatusUnprocessableEntity, http.StatusUnsupportedMediaType},
-			CurlExample:      `-X PATCH $ORRERY/v1/limits/tenant:acme --json '{"weight":3}'`,
-			Handle:           h.patchLimit,
+			Revision:      h.revision,
+			Returns:       "The limit. The ETag starts with its revision.",
+			Created:       "The limit was created.",
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   `-X PATCH $ORRERY/v1/limits/tenant:acme --json '{"weight":3}'`,
+			Handler:       rest.InOut(h.patchLimit),
 		},
 		{
-			Method: http.MethodDelete, Path: "/v1/limits/{key}", OperationID: "deleteLimit", Tag: "limits", Permission: access.Operate,
-			Summary:          "Delete a limit",
-			Description:      "The limits set on individual jobs apply again. A pause remains in effect.",
-			Params:           []rest.Param{limitIfMatchParam(), rest.RequestIDParam()},
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The limit was deleted."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusPreconditionFailed},
+			Pattern: "DELETE /v1/limits/{key}", OperationID: "deleteLimit", Permission: access.Operate,
+			Summary:     "Delete a limit",
+			Description: "The limits set on individual jobs apply again. A pause remains in effect.",
+			Revision:    h.revision,
+			Returns:     "The limit was deleted.",
 			CurlExample: `-X DELETE $ORRERY/v1/limits/tenant:acme`,
-			Handle:      rest.WithPathParam(pathLimitKey, h.deleteLimit),
+			Handler:     rest.Do(h.deleteLimit),
 		},
 	}
 }
 
-func (h *Handler) listLimits(response *rest.Response, r *http.Request, q *rest.Query) error {
-	prefix, _ := q.String("prefix")
-	maxKeys := int(q.Integer("max_keys", 100, 0, 1000))
-	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
-		return err
-	}
+func (h *Handler) listLimits(x *rest.Exchange) (*api.LimitList, error) {
+	prefix, _ := x.Query.String("prefix")
+	maxKeys := int(x.Query.Integer("max_keys", 100, 0, 1000))
 	list := api.LimitList{Limits: []api.Limit{}}
-	uses, all, err := h.Scheduler.KeyUsage(r.Context(), response.Namespace, prefix, maxKeys)
+	uses, all, err := h.Scheduler.KeyUsage(x.Context(), x.Namespace, prefix, maxKeys)
 	if err != nil && !errors.Is(err, job.ErrNotLeader) {
-		return err // if there is no leader (ErrNotLeader), continue and list the limits without their usage
+		return nil, err // if there is no leader (ErrNotLeader), continue and list the limits without their usage
 	}
 	list.OmittedKeyCount = all - len(uses)
 	var declared []*model.Limit
 	size := 0
 	for _, l := range h.Machine.Limits() {
-		if l.Namespace == response.Namespace && strings.HasPrefix(l.Key, prefix) {
+		if l.Namespace == x.Namespace && strings.HasPrefix(l.Key, prefix) {
 			declared, size = append(declared, l), size+l.Msgsize()+rest.EstimateJSONStringSize(l.Description)-len(l.Description)
 		}
 	}
-	if err := response.ReserveEncodingMemory(r, size); err != nil {
-		return err
+	if err := x.ReserveEncodingMemory(size); err != nil {
+		return nil, err
 	}
 	for _, l := range declared {
 		view := api.Limit{Limit: *l.Public(), Declared: l.Declared()}
@@ -137,92 +125,47 @@ func (h *Handler) listLimits(response *rest.Response, r *http.Request, q *rest.Q
 		list.Limits = append(list.Limits, view)
 	}
 	for _, u := range uses {
-		list.Limits = append(list.Limits, api.Limit{Limit: job.Limit{Namespace: response.Namespace, Key: u.Key}, Usage: &u})
+		list.Limits = append(list.Limits, api.Limit{Limit: job.Limit{Namespace: x.Namespace, Key: u.Key}, Usage: &u})
 	}
 	slices.SortFunc(list.Limits, func(a, b api.Limit) int { return strings.Compare(a.Key, b.Key) })
-	return response.WriteJSON(http.StatusOK, &list)
+	return &list, nil
 }
 
-// pathLimitKey returns the key or key pattern in the URL path.
-func pathLimitKey(r *http.Request) (string, error) {
-	key := r.PathValue("key")
-	if key == "system" {
-		return "", rest.BadRequest("invalid_name", "the key \"system\" is reserved, because /v1/limits/system lists the fixed system limits; use another key")
-	}
-	if fieldErrs := model.ValidateLimit(&model.Limit{Key: key}); len(fieldErrs) > 0 {
-		return "", rest.BadRequest("invalid_name", "%q is not a valid limit key: it %s", textutil.Excerpt(key), fieldErrs[0].Detail)
-	}
-	return key, nil
-}
-
-func (h *Handler) getLimit(response *rest.Response, r *http.Request, q *rest.Query, key string) error {
-	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
-		return err
-	}
-	return h.writeLimit(r.Context(), response, http.StatusOK, key)
-}
-
-func (h *Handler) writeLimit(ctx context.Context, r *rest.Response, status int, key string) error {
-	view, err := h.limitView(ctx, r, key)
+func (h *Handler) getLimit(x *rest.Exchange) (*api.Limit, error) {
+	view, err := h.limitView(x)
 	if err != nil {
-		return err
-	}
-	if !view.Declared && view.Paused == nil && view.Usage == nil {
-		return fsm.ErrNoLimit(key)
-	}
-	r.SetETagRevision(view.Rev)
-	return r.WriteJSON(status, view)
-}
-
-// limitView returns the declared limit and the current usage of a key. An unknown key is not an
-// error: its view simply has no limit and no usage.
-func (h *Handler) limitView(ctx context.Context, r *rest.Response, key string) (*api.Limit, error) {
-	view := &api.Limit{Limit: job.Limit{Namespace: r.Namespace, Key: key}}
-	if l, ok := h.Machine.Limit(model.KeyOf(r.Namespace, key)); ok {
-		view.Limit, view.Declared = *l.Public(), l.Declared()
-	}
-	uses, _, err := h.Scheduler.KeyUsage(ctx, r.Namespace, key, 1000)
-	if err != nil && !errors.Is(err, job.ErrNotLeader) {
 		return nil, err
 	}
-	if i := slices.IndexFunc(uses, func(u api.KeyUsage) bool { return u.Key == key }); i >= 0 {
-		view.Usage = &uses[i]
+	if !view.Declared && view.Paused == nil && view.Usage == nil {
+		return nil, fsm.ErrNoLimit(x.Name)
 	}
 	return view, nil
 }
 
-// parseLimitIfMatch returns the revision in the If-Match header, or zero if any revision is
-// acceptable.
-func parseLimitIfMatch(r *http.Request) (uint64, error) {
-	match := r.Header.Values("If-Match")
-	if len(match) == 0 || len(match) == 1 && strings.TrimSpace(match[0]) == "*" {
-		return 0, nil
+// limitView returns the declared limit and the current usage of a key. An unknown key is not an
+// error: its view simply has no limit and no usage.
+func (h *Handler) limitView(x *rest.Exchange) (*api.Limit, error) {
+	view := &api.Limit{Limit: job.Limit{Namespace: x.Namespace, Key: x.Name}}
+	if l, ok := h.Machine.Limit(x.Key()); ok {
+		view.Limit, view.Declared = *l.Public(), l.Declared()
 	}
-	rev, ok := rest.ParseETag(strings.TrimSpace(match[0]))
-	if !ok || len(match) > 1 || rev == 0 {
-		return 0, rest.InvalidHeader("If-Match", `must be * or a single ETag, such as "1234" (including the quotes)`)
+	uses, _, err := h.Scheduler.KeyUsage(x.Context(), x.Namespace, x.Name, 1000)
+	if err != nil && !errors.Is(err, job.ErrNotLeader) {
+		return nil, err
 	}
-	return rev, nil
+	if i := slices.IndexFunc(uses, func(u api.KeyUsage) bool { return u.Key == x.Name }); i >= 0 {
+		view.Usage = &uses[i]
+	}
+	x.SetETagRevision(view.Rev)
+	return view, nil
 }
 
-func (h *Handler) putLimit(response *rest.Response, r *http.Request, _ *rest.Query, key string) error {
-	rev, err := parseLimitIfMatch(r)
+func (h *Handler) putLimit(x *rest.Exchange, body rest.Body[api.LimitRequest]) (*api.Limit, error) {
+	c, err := decodeLimit(x.Name, x.Precondition.ExpectedRev, body.RawJSON)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	c := &command.SetLimit{Limit: model.Limit{Key: key}, ExpectedRev: rev}
-	err = response.DecodeBody(r, rest.MaxSmallBodyBytes, false, limitFields(&c.Limit))
-	if err != nil {
-		return err
-	}
-	if err := validateLimit(&c.Limit); err != nil {
-		return err
-	}
-	res, err := h.Backend.ProposeCommand(response, r, c)
-	if err != nil {
-		return preconditionError(err, c.ExpectedRev)
-	}
-	return h.writeSavedLimit(r.Context(), response, key, &res)
+	return backend.Change(h.Backend, x, c, h.getLimit)
 }
 
 // limitFields returns the rest.Fields that decode a request body into l.
@@ -238,44 +181,26 @@ func limitFields(l *model.Limit) rest.Fields {
 	}
 }
 
-func validateLimit(l *model.Limit) error {
-	if fieldErrs := model.ValidateLimit(l); len(fieldErrs) > 0 {
-		return rest.InvalidFields("invalid_value", fieldErrs)
-	}
-	return nil
+func (h *Handler) deleteLimit(x *rest.Exchange) error {
+	return h.Commit(x, &command.DeleteLimit{Key: x.Name, ExpectedRev: x.Precondition.ExpectedRev}, nil)
 }
 
-// writeSavedLimit responds with the limit that a SetLimit command has created or replaced.
-func (h *Handler) writeSavedLimit(ctx context.Context, r *rest.Response, key string, res *command.Result) error {
-	status := http.StatusCreated
-	if res.Existing {
-		status = http.StatusOK
+// revision implements rest.Route.Revision.
+func (h *Handler) revision(x *rest.Exchange) uint64 {
+	if row, ok := h.Machine.Limit(x.Key()); ok {
+		return row.Rev
 	}
-	return h.writeLimit(ctx, r, status, key)
+	return 0
 }
 
-func (h *Handler) deleteLimit(response *rest.Response, r *http.Request, _ *rest.Query, key string) error {
-	if err := response.RequireEmptyBody(r); err != nil {
-		return err
+// decodeLimit returns the command that saves a definition.
+func decodeLimit(key string, expectedRev uint64, body rest.RawJSON) (command.Command, error) {
+	c := &command.SetLimit{Limit: model.Limit{Key: key}, ExpectedRev: expectedRev}
+	if err := body.Decode(limitFields(&c.Limit)); err != nil {
+		return nil, err
 	}
-	rev, err := parseLimitIfMatch(r)
-	if err != nil {
-		return err
+	if errs := model.ValidateLimit(&c.Limit); len(errs) > 0 {
+		return nil, rest.InvalidFields("invalid_value", errs)
 	}
-	c := &command.DeleteLimit{Key: key, ExpectedRev: rev}
-	if _, err := h.Backend.ProposeCommand(response, r, c); err != nil {
-		return preconditionError(err, c.ExpectedRev)
-	}
-	response.WriteHeader(http.StatusNoContent)
-	return nil
-}
-
-// preconditionError converts a revision conflict to a 412 error if rev, the revision from the
-// If-Match header, is not zero. It returns other errors unchanged.
-func preconditionError(err error, rev uint64) error {
-	if rev != 0 && rest.IsRevisionConflict(err) {
-		e, _ := errors.AsType[*job.Error](err)
-		return &rest.HTTPError{Cause: e, StatusOverride: http.StatusPreconditionFailed}
-	}
-	return err
+	return c, nil
 }

@@ -1,16 +1,16 @@
 package nodeapi
 
 import (
-	"net/http"
 	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
-	dto "github.com/prometheus/client_model/go"
 )
 
 // maxConcurrentScrapes limits the number of concurrent requests for /metrics, because each request
@@ -30,14 +30,14 @@ var namespacedLabels = map[string]string{
 // overflowLabel is the label value of a series that sums up queues of all namespaces.
 const overflowLabel = "_other"
 
-func (h *Handler) newMetricsHandler() rest.HandlerFunc {
+func (h *Handler) newMetricsHandler() func(*rest.Exchange) error {
 	everything := promhttp.HandlerFor(h.MetricsGatherer, promhttp.HandlerOpts{MaxRequestsInFlight: maxConcurrentScrapes})
 	filteredScrapes := make(chan struct{}, maxConcurrentScrapes)
-	return func(response *rest.Response, r *http.Request, _ *rest.Query) error {
-		p := response.Principal
+	return func(x *rest.Exchange) error {
+		p := x.Principal
 		switch {
 		case p.Can(access.Metrics, access.Cluster()):
-			everything.ServeHTTP(response, r)
+			everything.ServeHTTP(x, x.Request)
 			return nil
 		case !p.CanInAnyNamespace(access.Metrics):
 			return p.Denied(access.Metrics, access.Target{})
@@ -53,7 +53,7 @@ func (h *Handler) newMetricsHandler() rest.HandlerFunc {
 			return err
 		}
 		visible := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return visibleSeries(families, p), nil })
-		promhttp.HandlerFor(visible, promhttp.HandlerOpts{}).ServeHTTP(response, r)
+		promhttp.HandlerFor(visible, promhttp.HandlerOpts{}).ServeHTTP(x, x.Request)
 		return nil
 	}
 }

@@ -38,7 +38,7 @@ type Handler struct {
 	// CheckWritable returns an error while the node must reject writes. It may be nil.
 	CheckWritable func() error
 	// ServeDocs serves the index page of the documentation.
-	ServeDocs rest.HandlerFunc
+	ServeDocs func(*rest.Exchange) error
 }
 
 // Resource returns the routes and documentation for the node itself.
@@ -53,55 +53,56 @@ func (h *Handler) Resource() rest.Resource {
 func (h *Handler) nodeRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Method: http.MethodGet, Path: "/healthz", OperationID: "health", Tag: "node", Permission: access.Public, ServedWithoutCluster: true,
-			Summary:          "Check liveness",
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The process is running.", JSONBodyType: reflect.TypeFor[api.Health]()}},
-			CurlExample:      `$ORRERY/healthz`,
-			Handle: func(response *rest.Response, _ *http.Request, _ *rest.Query) error {
-				return response.WriteJSON(http.StatusOK, &api.Health{Status: "ok", Version: h.Version})
-			},
+			Pattern: "GET /healthz", OperationID: "health", Permission: access.Public, ServedWithoutCluster: true,
+			Summary:     "Check liveness",
+			Returns:     "The process is running.",
+			CurlExample: `$ORRERY/healthz`,
+			Handler: rest.Out(func(*rest.Exchange) (*api.Health, error) {
+				return &api.Health{Status: "ok", Version: h.Version}, nil
+			}),
 		},
 		{
-			Method: http.MethodGet, Path: "/readyz", OperationID: "readiness", Tag: "node", Permission: access.Public, ServedWithoutCluster: true,
+			Pattern: "GET /readyz", OperationID: "readiness", Permission: access.Public, ServedWithoutCluster: true,
 			Summary: "Check readiness",
 			Description: "A node is ready when it is a voter, its leader has a quorum, and it can catch up with the leader within 2 seconds. " +
 				"It is not ready while it is draining or its write path is stuck. During a rolling replacement, a new node becomes ready only when it is " +
 				"safe to replace the next node. Use this route for load balancers and rolling restarts. " +
 				"A node that is not ready still serves requests where possible.",
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The node is ready.", JSONBodyType: reflect.TypeFor[api.Health]()}}, ErrorStatuses: []int{http.StatusServiceUnavailable},
-			CurlExample: `$ORRERY/readyz`,
-			Handle:      h.serveReadiness,
+			Returns:       "The node is ready.",
+			ErrorStatuses: []int{http.StatusServiceUnavailable},
+			CurlExample:   `$ORRERY/readyz`,
+			Handler:       rest.Out(h.serveReadiness),
 		},
 		{
-			Method: http.MethodGet, Path: "/metrics", OperationID: "metrics", Tag: "node", Permission: access.Authenticated, ServedWithoutCluster: true,
+			Pattern: "GET /metrics", OperationID: "metrics", Permission: access.Authenticated, ServedWithoutCluster: true,
 			Summary:          "Get Prometheus metrics",
 			Description:      "With the metrics permission in all namespaces (*), you get every metric. With it in some namespaces, you get only the series of their queues, schedules and health conditions.",
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The node's metrics.", DocsByMediaType: map[string]string{rest.MediaText: "The Prometheus text exposition format."}}},
 			CurlExample:      `$ORRERY/metrics`,
-			Handle:           h.newMetricsHandler(),
+			Handler:          rest.Raw(h.newMetricsHandler()),
 		},
 		{
-			Method: http.MethodGet, Path: "/openapi.json", OperationID: "openapi", Tag: "node", Permission: access.Public, ServedWithoutCluster: true,
+			Pattern: "GET /openapi.json", OperationID: "openapi", Permission: access.Public, ServedWithoutCluster: true,
 			Summary:          "Get the OpenAPI document",
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "OpenAPI 3.1.", JSONBodyType: reflect.TypeFor[map[string]any]()}, rest.NotModifiedResponse()},
 			CurlExample:      `$ORRERY/openapi.json`,
-			Handle: func(response *rest.Response, _ *http.Request, _ *rest.Query) error {
+			Handler: rest.Raw(func(x *rest.Exchange) error {
 				b, err := h.OpenAPIDocument()
 				if err != nil {
 					return err
 				}
-				if !response.Write304IfETagMatches(b) {
-					response.Header().Set("Content-Type", rest.MediaJSON)
-					_, _ = response.Write(b)
+				if !x.Write304IfETagMatches(b) {
+					x.Header().Set("Content-Type", rest.MediaJSON)
+					_, _ = x.Write(b)
 				}
 				return nil
-			},
+			}),
 		},
 		{
-			Method: http.MethodGet, Path: "/docs", OperationID: "docs", Tag: "node", Permission: access.Public, ServedWithoutCluster: true,
+			Pattern: "GET /docs", OperationID: "docs", Permission: access.Public, ServedWithoutCluster: true,
 			Summary:          "View the documentation",
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "An HTML page that loads no external resources.", DocsByMediaType: map[string]string{"text/html": "The page."}}, rest.NotModifiedResponse()},
-			Handle:           h.ServeDocs,
+			Handler:          rest.Raw(h.ServeDocs),
 		},
 	}
 }
@@ -113,38 +114,38 @@ const readinessCatchUpTimeout = 2 * time.Second
 // serveReadiness reports whether this node should receive traffic. To be ready, the node must have
 // caught up with a leader that has a quorum. The node must also accept writes, and must not be
 // joining, draining or shutting down.
-func (h *Handler) serveReadiness(response *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) serveReadiness(x *rest.Exchange) (*api.Health, error) {
 	if h.Server.Closed() {
-		return job.ErrClosed
+		return nil, job.ErrClosed
 	}
 	st := h.Node.Status()
 	switch {
 	case st.StallCause != "":
-		return job.Errorf(job.Unavailable, "write_path_stuck", "the write path of this node is stuck: %s", st.StallCause).
+		return nil, job.Errorf(job.Unavailable, "write_path_stuck", "the write path of this node is stuck: %s", st.StallCause).
 			WithHint("use another node, and restart this node if it does not recover; to find the cause, see the goroutine stack traces in its log")
 	case st.SnapshotProgress != nil, st.Leader == "" && st.AwaitingLostDatabase, st.Leader == "" && st.ClusterID == "":
-		return h.noDatabaseError(&st)
+		return nil, h.noDatabaseError(&st)
 	case st.Leader == "":
-		return job.ErrNotLeader
+		return nil, job.ErrNotLeader
 	case st.JoinPendingReason != "":
-		return job.Errorf(job.Unavailable, "node_joining", "this node has not finished joining the cluster: %s", st.JoinPendingReason).
+		return nil, job.Errorf(job.Unavailable, "node_joining", "this node has not finished joining the cluster: %s", st.JoinPendingReason).
 			WithHint("do not stop another node yet; `orrery cluster status` shows the progress")
 	case h.Draining():
-		return job.Errorf(job.Unavailable, "draining", "this node is being drained").WithHint("use another node, or stop the drain with `orrery cluster drain %s --off`", st.ID)
+		return nil, job.Errorf(job.Unavailable, "draining", "this node is being drained").WithHint("use another node, or stop the drain with `orrery cluster drain %s --off`", st.ID)
 	}
 	if err := h.checkWritable(); err != nil {
-		return err
+		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readinessCatchUpTimeout)
+	ctx, cancel := context.WithTimeout(x.Context(), readinessCatchUpTimeout)
 	defer cancel()
 	if _, err := h.Node.ReadIndex(ctx); err != nil {
-		if errors.Is(err, context.DeadlineExceeded) && r.Context().Err() == nil {
-			return job.Errorf(job.Unavailable, "node_lagging", "this node could not catch up with the leader within %s; its applied log index is %d", readinessCatchUpTimeout, st.AppliedIndex).
+		if errors.Is(err, context.DeadlineExceeded) && x.Context().Err() == nil {
+			return nil, job.Errorf(job.Unavailable, "node_lagging", "this node could not catch up with the leader within %s; its applied log index is %d", readinessCatchUpTimeout, st.AppliedIndex).
 				WithHint("use another node until this node has caught up")
 		}
-		return err
+		return nil, err
 	}
-	return response.WriteJSON(http.StatusOK, &api.Health{Status: "ready", Version: h.Version})
+	return &api.Health{Status: "ready", Version: h.Version}, nil
 }
 
 // CheckRouteAvailable returns an error if this node cannot currently serve rt.

@@ -126,10 +126,6 @@ func buildOperation(reg huma.Registry, rt *rest.Route, requests map[string]bool)
 		op.Parameters = append(op.Parameters, buildParameter(&p))
 	}
 	if rt.RequestBodyType != nil {
-		media := rt.RequestMediaTypes
-		if len(media) == 0 {
-			media = []string{rest.MediaJSON}
-		}
 		before := schemaNameSet(reg.Map())
 		s := reg.Schema(rt.RequestBodyType, true, rt.OperationID+"Request")
 		for name := range reg.Map() {
@@ -138,7 +134,7 @@ func buildOperation(reg huma.Registry, rt *rest.Route, requests map[string]bool)
 			}
 		}
 		op.RequestBody = &huma.RequestBody{Required: !rt.BodyOptional, Content: map[string]*huma.MediaType{}}
-		for _, m := range media {
+		for _, m := range rt.RequestMediaTypes {
 			one := s
 			if m == rest.MediaNDJSON && s.Items != nil {
 				one = s.Items // each line of the body is one job
@@ -146,7 +142,7 @@ func buildOperation(reg huma.Registry, rt *rest.Route, requests map[string]bool)
 			op.RequestBody.Content[m] = &huma.MediaType{Schema: one}
 		}
 	}
-	repeatable := slices.ContainsFunc(rt.Params, func(p rest.Param) bool { return p.Name == rest.RequestIDHeader })
+	repeatable := rt.HasParam(rest.RequestIDHeader)
 	for _, resp := range rt.SuccessResponses {
 		r := &huma.Response{Description: resp.Doc}
 		if rt.Tag != "node" {
@@ -191,20 +187,20 @@ func buildOperation(reg huma.Registry, rt *rest.Route, requests map[string]bool)
 // statuses that follow from the route's other properties, such as its permission and parameters.
 func allErrorStatuses(rt *rest.Route) []int {
 	all := append([]int{http.StatusBadRequest, http.StatusForbidden}, rt.ErrorStatuses...)
-	if rt.Permission != access.Public {
-		all = append(all, http.StatusUnauthorized)
+	add := func(applies bool, statuses ...int) {
+		if applies {
+			all = append(all, statuses...)
+		}
 	}
-	if !rt.ServedWithoutCluster {
-		all = append(all, http.StatusServiceUnavailable)
-	}
-	if slices.ContainsFunc(rt.Params, func(p rest.Param) bool { return p.Name == rest.RequestIDHeader }) {
-		all = append(all, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout)
-	}
-	if slices.ContainsFunc(rt.SuccessResponses, func(s rest.ResponseSpec) bool { return s.JSONBodyType != nil }) && rt.Method == http.MethodGet && rt.Permission != access.Public {
-		all = append(all, http.StatusNotAcceptable)
-	}
-	slices.Sort(all)
-	return slices.Compact(all)
+	needsToken := rt.Permission != access.Public
+	add(needsToken, http.StatusUnauthorized)
+	add(rt.Namespaced || len(rt.PathParamNames()) > 0, http.StatusNotFound)
+	add(needsToken && rt.SuccessResponses[0].JSONBodyType != nil, http.StatusNotAcceptable)
+	add(rt.HasParam("If-Match"), http.StatusPreconditionFailed)
+	add(rt.RequestBodyType != nil, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType)
+	add(rt.HasParam(rest.RequestIDHeader), http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout)
+	add(!rt.ServedWithoutCluster, http.StatusServiceUnavailable)
+	return all
 }
 
 // errorStatusDescription returns the OpenAPI description of an error status.

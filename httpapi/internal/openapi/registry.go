@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // newSchemaRegistry returns a schema registry with type aliases. The aliases cover the types in
@@ -29,6 +30,7 @@ func newSchemaRegistry(resources []rest.Resource) huma.Registry {
 	for from, to := range map[reflect.Type]reflect.Type{
 		reflect.TypeFor[api.ScheduleTemplate](): template,
 
+		reflect.TypeFor[model.Job]():    reflect.TypeFor[job.Job](), // has the same JSON encoding
 		reflect.TypeFor[job.JSON]():     reflect.TypeFor[rest.AnyJSONSchema](),
 		reflect.TypeFor[job.Time]():     reflect.TypeFor[rest.TimestampSchema](),
 		reflect.TypeFor[job.Duration](): reflect.TypeFor[rest.DurationSchema](),

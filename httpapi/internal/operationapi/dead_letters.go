@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
@@ -25,36 +24,44 @@ func (h *Handler) DeadLetterResource() rest.Resource {
 }
 
 func (h *Handler) deadLetterRoutes() []rest.Route {
-	dryRunParams := []rest.Param{{Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Count the matching jobs without changing them."}, rest.RequestIDParam()}
+	dryRunParams := []rest.Param{{Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Count the matching jobs without changing them."}}
 	responses := []rest.ResponseSpec{
 		{Status: http.StatusOK, Doc: "The number of jobs that matched and the number that changed.", JSONBodyType: reflect.TypeFor[api.DeadLetterResult]()},
 		{Status: http.StatusAccepted, Doc: "The filter matches more than 2,000 jobs, so a bulk operation was started to process them in the background.", JSONBodyType: reflect.TypeFor[api.DeadLetterResult]()},
 	}
 	return []rest.Route{
 		{
-			Method: http.MethodGet, Path: "/v1/dead-letters", OperationID: "listDeadLetters", Tag: "dead-letters", Permission: access.View,
-			Summary:          "List dead letters",
-			Description:      "Dead letters are jobs that failed or timed out and have no attempts left.",
-			Params:           slices.Concat(jobapi.FilterParams(), rest.PageParams(), backend.ConsistencyParams()),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Up to 200 groups of jobs with similar errors, and a page of individual jobs.", JSONBodyType: reflect.TypeFor[api.DeadLetters]()}},
-			CurlExample:      `"$ORRERY/v1/dead-letters?queue=default"`,
-			Handle:           h.listDeadLetters,
+			Pattern: "GET /v1/dead-letters", OperationID: "listDeadLetters", Permission: access.View,
+			Summary:     "List dead letters",
+			Description: "Dead letters are jobs that failed or timed out and have no attempts left.",
+			Params:      jobapi.FilterParams(),
+			Paged:       true,
+			Returns:     "Up to 200 groups of jobs with similar errors, and a page of individual jobs.",
+			CurlExample: `"$ORRERY/v1/dead-letters?queue=default"`,
+			Handler:     rest.Out(h.listDeadLetters),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/dead-letters/redrive", OperationID: "redriveDeadLetters", Tag: "dead-letters", Permission: access.Operate,
+			Pattern: "POST /v1/dead-letters/redrive", OperationID: "redriveDeadLetters", Permission: access.Operate,
 			Summary: "Redrive dead letters",
 			Description: "Returns the jobs to the pending state with a full set of attempts. You can also replace their payload and queue. " +
 				"You cannot replace the payload of a job that has saved durable steps or a checkpoint (409, job_has_progress).",
-			Params: dryRunParams, RequestBodyType: reflect.TypeFor[api.RedriveRequest](), SuccessResponses: responses, ErrorStatuses: []int{http.StatusConflict},
-			CurlExample: `"$ORRERY/v1/dead-letters/redrive?dry_run=true" --json '{"filter":{"type":"email.send"}}'`,
-			Handle:      h.redriveDeadLetters,
+			Params:           dryRunParams,
+			MaxBodyBytes:     rest.MaxSubmissionBodyBytes,
+			RequestBodyType:  reflect.TypeFor[api.RedriveRequest](),
+			SuccessResponses: responses,
+			ErrorStatuses:    []int{http.StatusConflict},
+			CurlExample:      `"$ORRERY/v1/dead-letters/redrive?dry_run=true" --json '{"filter":{"type":"email.send"}}'`,
+			Handler:          rest.Raw(h.redriveDeadLetters),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/dead-letters/purge", OperationID: "purgeDeadLetters", Tag: "dead-letters", Permission: access.Operate,
-			Summary: "Permanently delete dead letters",
-			Params:  dryRunParams, RequestBodyType: reflect.TypeFor[api.PurgeRequest](), SuccessResponses: responses,
-			CurlExample: `$ORRERY/v1/dead-letters/purge --json '{"ids":[42]}'`,
-			Handle:      h.purgeDeadLetters,
+			Pattern: "POST /v1/dead-letters/purge", OperationID: "purgeDeadLetters", Permission: access.Operate,
+			Summary:          "Permanently delete dead letters",
+			Params:           dryRunParams,
+			MaxBodyBytes:     rest.MaxSubmissionBodyBytes,
+			RequestBodyType:  reflect.TypeFor[api.PurgeRequest](),
+			SuccessResponses: responses,
+			CurlExample:      `$ORRERY/v1/dead-letters/purge --json '{"ids":[42]}'`,
+			Handler:          rest.Raw(h.purgeDeadLetters),
 		},
 	}
 }
@@ -73,20 +80,20 @@ func restrictToDeadLetters(f *model.JobFilter) bool {
 	return true
 }
 
-func (h *Handler) listDeadLetters(response *rest.Response, r *http.Request, q *rest.Query) error {
-	f := jobapi.ParseFilter(q, h.Machine.Now())
-	f.Namespace = response.Namespace
-	p := q.ParsePage("dead-letters")
+func (h *Handler) listDeadLetters(x *rest.Exchange) (*api.DeadLetters, error) {
+	f := jobapi.ParseFilter(x.Query, h.Machine.Now())
+	f.Namespace = x.Namespace
+	p := x.Query.ParsePage("dead-letters")
 	if !restrictToDeadLetters(&f) {
-		q.AddErrorf("invalid_value", "state", "must be failed or timed_out, which are the only dead-letter states")
+		x.Query.AddErrorf("invalid_value", "state", "must be failed or timed_out, which are the only dead-letter states")
 	}
-	if err := h.Backend.PrepareJSONReadWithFlush(response, r, q); err != nil {
-		return err
+	if err := h.FlushForRead(x); err != nil {
+		return nil, err
 	}
 	start := time.Now()
-	groups, err := h.Machine.Query().DeadLetterGroups(r.Context(), f, rest.MaxUnindexedScanTime)
+	groups, err := h.Machine.Query().DeadLetterGroups(x.Context(), f, rest.MaxUnindexedScanTime)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	list := api.DeadLetters{Total: groups.Total, TotalIsLowerBound: groups.TotalIsLowerBound, Groups: []api.DeadLetterGroup{}, Scanned: groups.ScannedJobCount}
 	shown := groups.Groups[:min(len(groups.Groups), maxDeadLetterGroups)]
@@ -101,16 +108,16 @@ func (h *Handler) listDeadLetters(response *rest.Response, r *http.Request, q *r
 			Trend: trend[:],
 		})
 	}
-	found, err := h.Machine.Query().ListJobs(r.Context(), f, p.AfterID, p.Limit, rest.MaxUnindexedScanTime)
+	found, err := h.Machine.Query().ListJobs(x.Context(), f, p.AfterID, p.Limit, rest.MaxUnindexedScanTime)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	rest.SetSearchTiming(response, start)
+	rest.SetSearchTiming(x, start)
 	list.Jobs, list.Scanned = append([]*job.Job{}, model.ToPublicSlice(found.Jobs)...), max(list.Scanned, found.ScannedJobCount)
 	if found.NextAfterID != 0 {
-		list.NextCursor = response.LinkNextPage(r, found.NextAfterID, p.CursorScope)
+		list.NextCursor = x.LinkNextPage(found.NextAfterID, p.CursorScope)
 	}
-	return response.WriteJSON(http.StatusOK, &list)
+	return &list, nil
 }
 
 // maxDeadLetterGroups is the maximum number of error groups in a response.

@@ -1,17 +1,15 @@
 package operationapi
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"reflect"
-	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
@@ -23,8 +21,7 @@ import (
 
 // Handler serves /v1/operations and /v1/dead-letters.
 type Handler struct {
-	Backend  *backend.Backend
-	Machine  *fsm.Machine
+	*backend.Backend
 	Node     backend.Node
 	Admitter *admission.Admitter
 }
@@ -38,51 +35,48 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) operationRoutes() []rest.Route {
-	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The operation.", JSONBodyType: reflect.TypeFor[api.Operation]()}}
 	return []rest.Route{
 		{
-			Method: http.MethodGet, Path: "/v1/operations", OperationID: "listOperations", Tag: "operations", Permission: access.View,
+			Pattern: "GET /v1/operations", OperationID: "listOperations", Permission: access.View,
 			Summary: "List bulk operations",
 			Description: "Returns operations newest first. Each namespace retains up to 1,000 finished operations for up to one week. " +
 				"The list omits `set.payload`.",
-			Params:           backend.ConsistencyParams(),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All operations in the namespace.", JSONBodyType: reflect.TypeFor[api.OperationList]()}},
-			CurlExample:      `$ORRERY/v1/operations`,
-			Handle:           h.listOperations,
+			Returns:     "All operations in the namespace.",
+			CurlExample: `$ORRERY/v1/operations`,
+			Handler:     rest.Out(h.listOperations),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/operations", OperationID: "startOperation", Tag: "operations", Permission: access.Operate,
+			Pattern: "POST /v1/operations", OperationID: "startOperation", Permission: access.Operate,
 			Summary: "Start a bulk operation",
 			Description: "Applies an action to every job that matches a filter. The request returns immediately, and the leader " +
 				"runs the operation in the background, resuming it after a failover. The operation covers only jobs that already exist. " +
 				"It changes each job at most once, and only if the job still matches when the operation reaches it. " +
 				"If the schema of a job's type rejects the new payload, the job is left unchanged and counted as failed.",
-			Params:          []rest.Param{{Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Count the matching jobs without starting the operation."}, rest.RequestIDParam()},
+			Params:          []rest.Param{{Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Count the matching jobs without starting the operation."}},
 			RequestBodyType: reflect.TypeFor[api.OperationRequest](),
 			SuccessResponses: []rest.ResponseSpec{
 				{Status: http.StatusAccepted, Doc: "The operation was started. The Location header contains its URL.", JSONBodyType: reflect.TypeFor[api.Operation]()},
 				{Status: http.StatusOK, Doc: "The number of matching jobs, if dry_run is true.", JSONBodyType: reflect.TypeFor[api.OperationPreview]()},
 			},
-			ErrorStatuses: []int{http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests},
-			CurlExample:   `"$ORRERY/v1/operations?dry_run=true" --json '{"action":"cancel","filter":{"type":"echo","state":"pending"}}'`,
-			Handle:        h.startOperation,
+			CurlExample: `"$ORRERY/v1/operations?dry_run=true" --json '{"action":"cancel","filter":{"type":"echo","state":"pending"}}'`,
+			Handler:     rest.Raw(h.startOperation),
 		},
 		{
-			Method: http.MethodGet, Path: "/v1/operations/{id}", OperationID: "getOperation", Tag: "operations", Permission: access.View,
-			Summary:          "Get a bulk operation",
-			Params:           slices.Concat([]rest.Param{{Name: "wait", Kind: "duration", Doc: "Wait up to this long for the operation to finish before responding. The maximum is 10m.", Example: "30s"}}, backend.ConsistencyParams()),
-			SuccessResponses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
+			Pattern: "GET /v1/operations/{id}", OperationID: "getOperation", Permission: access.View,
+			Summary:     "Get a bulk operation",
+			Params:      []rest.Param{{Name: "wait", Kind: "duration", Doc: "Wait up to this long for the operation to finish before responding. The maximum is 10m.", Example: "30s"}},
+			Returns:     "The operation.",
 			CurlExample: `"$ORRERY/v1/operations/42?wait=30s"`,
-			Handle:      rest.WithPathParam(pathOperationID, h.getOperation),
+			Handler:     rest.Out(h.getOperation),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/operations/{id}/cancel", OperationID: "cancelOperation", Tag: "operations", Permission: access.Operate,
-			Summary:          "Cancel a bulk operation",
-			Description:      "Changes that the operation has already made are not rolled back.",
-			Params:           []rest.Param{rest.RequestIDParam()},
-			SuccessResponses: okResponses, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
-			CurlExample: `-X POST $ORRERY/v1/operations/42/cancel`,
-			Handle:      rest.WithPathParam(pathOperationID, h.cancelOperation),
+			Pattern: "POST /v1/operations/{id}/cancel", OperationID: "cancelOperation", Permission: access.Operate,
+			Summary:       "Cancel a bulk operation",
+			Description:   "Changes that the operation has already made are not rolled back.",
+			Returns:       "The operation.",
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   `-X POST $ORRERY/v1/operations/42/cancel`,
+			Handler:       rest.Out(h.cancelOperation),
 		},
 	}
 }
@@ -101,48 +95,42 @@ func operationView(o *model.Operation) api.Operation {
 	return x
 }
 
-func (h *Handler) listOperations(response *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
-		return err
-	}
+func (h *Handler) listOperations(x *rest.Exchange) (*api.OperationList, error) {
 	list, size := api.OperationList{Operations: []api.Operation{}}, 0
 	for _, o := range h.Machine.Operations() {
-		if o.Namespace == response.Namespace {
+		if o.Namespace == x.Namespace {
 			shown := *o
 			shown.Set.Payload, shown.Set.PayloadBytes = nil, nil
 			list.Operations, size = append(list.Operations, operationView(&shown)), size+shown.Msgsize()
 		}
 	}
-	if err := response.ReserveEncodingMemory(r, size); err != nil {
-		return err
+	if err := x.ReserveEncodingMemory(size); err != nil {
+		return nil, err
 	}
-	return response.WriteJSON(http.StatusOK, &list)
+	return &list, nil
 }
 
-func (h *Handler) getOperation(response *rest.Response, r *http.Request, q *rest.Query, id job.ID) error {
-	wait := q.WaitDuration()
-	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
-		return err
-	}
-	o, err := h.Machine.Operation(model.BulkOperationKey(response.Namespace, id))
+func (h *Handler) getOperation(x *rest.Exchange) (*api.Operation, error) {
+	wait := x.Query.WaitDuration()
+	o, err := h.Machine.Operation(model.BulkOperationKey(x.Namespace, x.ID))
 	if err == nil && wait > 0 {
-		o, err = h.awaitOperationFinished(r.Context(), response, o, wait)
+		o, err = h.awaitOperationFinished(x, o, wait)
 	}
 	if err != nil {
-		return wrapOperationNotFound(id, err)
+		return nil, err
 	}
-	if err := response.ReserveEncodingMemory(r, o.Msgsize()); err != nil {
-		return err
+	if err := x.ReserveEncodingMemory(o.Msgsize()); err != nil {
+		return nil, err
 	}
-	return response.WriteJSON(http.StatusOK, operationView(o))
+	return new(operationView(o)), nil
 }
 
 // awaitOperationFinished waits for the operation o to finish, and returns the updated operation. If
 // the duration d passes or the node shuts down first, it returns the operation's current state
 // without an error.
-func (h *Handler) awaitOperationFinished(ctx context.Context, r *rest.Response, o *model.Operation, d time.Duration) (*model.Operation, error) {
+func (h *Handler) awaitOperationFinished(x *rest.Exchange, o *model.Operation, d time.Duration) (*model.Operation, error) {
 	ended := h.Machine.Feed().SubscribeTypes(h.Machine.Feed().LastEvent(), job.OperationEnded)
-	waiting, stop, err := h.Backend.FollowChanges(ctx, r)
+	waiting, stop, err := h.FollowChanges(x.Context(), x)
 	if err != nil {
 		return nil, err
 	}
@@ -154,37 +142,21 @@ func (h *Handler) awaitOperationFinished(ctx context.Context, r *rest.Response, 
 			return o, err
 		}
 		if _, err := ended.Next(waiting); err != nil {
-			if ctx.Err() != nil {
-				return nil, ctx.Err()
+			if x.Context().Err() != nil {
+				return nil, x.Context().Err()
 			}
 			return h.Machine.Operation(o.Key()) // read the operation again, because a restore may have changed or deleted it
 		}
 	}
 }
 
-// pathOperationID parses the operation ID in the path.
-func pathOperationID(r *http.Request) (job.ID, error) {
-	return rest.ParsePathID(r, "an operation ID")
-}
-
-// wrapOperationNotFound adds the operation's ID and a hint to job.ErrOperationNotFound. It returns
-// other errors unchanged.
-func wrapOperationNotFound(id job.ID, err error) error {
-	if errors.Is(err, job.ErrOperationNotFound) {
-		e := *job.ErrOperationNotFound
-		e.Message = fmt.Sprintf("operation %d not found", id)
-		return e.WithHint("operations are deleted a week after they finish; list the remaining operations with GET /v1/operations")
-	}
-	return err
-}
-
-func (h *Handler) startOperation(response *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) startOperation(x *rest.Exchange) error {
 	c := &command.StartOperation{}
-	f, dryRun, err := h.readOperationRequest(response, r, q, c)
+	f, dryRun, err := h.readOperationRequest(x, c)
 	if err != nil {
 		return err
 	}
-	return h.countAndStartOperation(response, r, c, f, dryRun)
+	return h.countAndStartOperation(x, c, f, dryRun)
 }
 
 // countJobsTimeout limits the time spent counting the jobs that match an operation's filter.
@@ -192,14 +164,14 @@ const countJobsTimeout = 2 * time.Second
 
 // countAndStartOperation counts the jobs that match f and starts the operation. For a dry run, it
 // only responds with the count.
-func (h *Handler) countAndStartOperation(response *rest.Response, r *http.Request, c *command.StartOperation, f *model.JobFilter, dryRun bool) error {
-	if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
+func (h *Handler) countAndStartOperation(x *rest.Exchange, c *command.StartOperation, f *model.JobFilter, dryRun bool) error {
+	if err := h.CatchUpOnce(x); err != nil {
 		return err
 	}
-	if err := h.Machine.Flush(r.Context()); err != nil {
+	if err := h.Machine.Flush(x.Context()); err != nil {
 		return err
 	}
-	n, all, err := h.Machine.Query().CountJobsWithin(r.Context(), *f, countJobsTimeout)
+	n, all, err := h.Machine.Query().CountJobsWithin(x.Context(), *f, countJobsTimeout)
 	if err != nil {
 		return err
 	}
@@ -208,42 +180,46 @@ func (h *Handler) countAndStartOperation(response *rest.Response, r *http.Reques
 		return rest.TooLarge("/filter", fmt.Sprintf("is %d bytes long; the limit is %d", len(c.Filter), job.MaxFilterBytes))
 	}
 	if dryRun {
-		return response.WriteJSON(http.StatusOK, &api.OperationPreview{DryRun: true, Action: c.Action, Filter: c.Filter, Matched: n, MatchedIsLowerBound: !all})
+		return x.WriteJSON(http.StatusOK, &api.OperationPreview{DryRun: true, Action: c.Action, Filter: c.Filter, Matched: n, MatchedIsLowerBound: !all})
 	}
-	o, err := h.proposeOperation(response, r, c)
+	o, err := h.proposeOperation(x, c)
 	if err != nil {
 		return err
 	}
-	response.Header().Set("Location", response.NamespacedURL("/v1/operations/"+o.ID.String()))
-	return response.WriteJSON(http.StatusAccepted, operationView(o))
+	x.Locate("/v1/operations/"+o.ID.String(), false)
+	return x.WriteJSON(http.StatusAccepted, operationView(o))
 }
 
 // proposeOperation proposes a command that starts or cancels an operation, and returns that
 // operation.
-func (h *Handler) proposeOperation(response *rest.Response, r *http.Request, c command.Command) (*model.Operation, error) {
-	res, err := h.Backend.ProposeCommand(response, r, c)
+func (h *Handler) proposeOperation(x *rest.Exchange, c command.Command) (*model.Operation, error) {
+	res, err := h.Propose(x, c)
 	if err != nil {
 		return nil, err
 	}
-	o, err := h.Machine.Operation(model.BulkOperationKey(response.Namespace, res.Job))
-	return o, wrapOperationNotFound(res.Job, err)
+	o, err := h.Machine.Operation(model.BulkOperationKey(x.Namespace, res.Job))
+	return o, err
 }
 
 // readOperationRequest decodes the body of POST /v1/operations into c and returns the filter.
-func (h *Handler) readOperationRequest(response *rest.Response, r *http.Request, q *rest.Query, c *command.StartOperation) (f *model.JobFilter, dryRun bool, err error) {
-	dryRun = q.Boolean("dry_run", false)
-	if err := q.Err(); err != nil {
+func (h *Handler) readOperationRequest(x *rest.Exchange, c *command.StartOperation) (f *model.JobFilter, dryRun bool, err error) {
+	dryRun = x.Query.Boolean("dry_run", false)
+	if err := x.Query.Err(); err != nil {
 		return nil, false, err
 	}
 	now := h.Machine.Now()
 	// A request that cancels or deletes jobs may free memory, so it is allowed even when the node
 	// is out of memory. The action is not known until the body is decoded. Therefore, accept any
 	// small body here, and reject the other actions below.
-	limit, full := int64(rest.MaxSubmissionBodyBytes), response.MemoryExhausted()
-	if full && r.ContentLength <= rest.MaxSmallBodyBytes {
+	limit, full := int64(rest.MaxSubmissionBodyBytes), x.MemoryExhausted()
+	if full && x.Request.ContentLength <= rest.MaxSmallBodyBytes {
 		limit = rest.MaxSmallBodyBytes
 	}
-	err = response.DecodeBody(r, limit, false, rest.Fields{
+	body, _, err := x.ReadBytes(limit, rest.MediaJSON)
+	if err := cmp.Or(err, rest.CheckJSON("the body", body)); err != nil {
+		return nil, false, err
+	}
+	err = rest.RawJSON(body).Decode(rest.Fields{
 		rest.TextField("action", &c.Action),
 		rest.FuncField("filter", func(d *rest.Decoder, p rest.FieldPath, value []byte) { f = new(jobapi.DecodeFilter(d, p, value, now)) }),
 		rest.ValueField("set", &c.JobChange, jobapi.DecodeJobPatch),
@@ -257,7 +233,7 @@ func (h *Handler) readOperationRequest(response *rest.Response, r *http.Request,
 	if full && c.Action != job.BulkCancel && c.Action != job.BulkDelete {
 		return nil, false, rest.ErrNoMemory
 	}
-	return f, dryRun, validateAndRestrictOperation(c, f, response.Namespace)
+	return f, dryRun, validateAndRestrictOperation(c, f, x.Namespace)
 }
 
 // dryRunField returns the rest.Field that decodes dry_run in the request body. If the query string
@@ -293,16 +269,6 @@ func validateAndRestrictOperation(c *command.StartOperation, f *model.JobFilter,
 	return nil
 }
 
-func (h *Handler) cancelOperation(response *rest.Response, r *http.Request, _ *rest.Query, id job.ID) error {
-	if err := response.RequireEmptyBody(r); err != nil {
-		return err
-	}
-	o, err := h.proposeOperation(response, r, &command.StopOperation{Operation: id})
-	if err != nil {
-		return wrapOperationNotFound(id, err)
-	}
-	if err := response.ReserveEncodingMemory(r, o.Msgsize()); err != nil {
-		return err
-	}
-	return response.WriteJSON(http.StatusOK, operationView(o))
+func (h *Handler) cancelOperation(x *rest.Exchange) (*api.Operation, error) {
+	return backend.Change(h.Backend, x, &command.StopOperation{Operation: x.ID}, h.getOperation)
 }

@@ -52,9 +52,9 @@ const MaxDeadLetterIDsPerRequest = 10_000
 
 // readDeadLetterRequest decodes a redrive or purge request. If allowEdits is set, the body may
 // contain a new payload and queue.
-func (h *Handler) readDeadLetterRequest(response *rest.Response, r *http.Request, q *rest.Query, allowEdits bool) (*deadLetterRequest, error) {
-	request := &deadLetterRequest{dryRun: q.Boolean("dry_run", false)}
-	if err := q.Err(); err != nil {
+func (h *Handler) readDeadLetterRequest(x *rest.Exchange, allowEdits bool) (*deadLetterRequest, error) {
+	request := &deadLetterRequest{dryRun: x.Query.Boolean("dry_run", false)}
+	if err := x.Query.Err(); err != nil {
 		return nil, err
 	}
 	now := h.Machine.Now()
@@ -81,8 +81,8 @@ func (h *Handler) readDeadLetterRequest(response *rest.Response, r *http.Request
 			}
 		}), rest.ValueField("queue", &request.newQueue, (*rest.Decoder).Name))
 	}
-	err := response.DecodeBody(r, rest.MaxSubmissionBodyBytes, false, append(fields, dryRunField(&request.dryRun)))
-	request.filter.Namespace = response.Namespace
+	err := x.DecodeBody(append(fields, dryRunField(&request.dryRun)))
+	request.filter.Namespace = x.Namespace
 	switch {
 	case err != nil:
 		return nil, err
@@ -96,31 +96,31 @@ func (h *Handler) readDeadLetterRequest(response *rest.Response, r *http.Request
 	return request, nil
 }
 
-func (h *Handler) redriveDeadLetters(response *rest.Response, r *http.Request, q *rest.Query) error {
-	request, err := h.readDeadLetterRequest(response, r, q, true)
+func (h *Handler) redriveDeadLetters(x *rest.Exchange) error {
+	request, err := h.readDeadLetterRequest(x, true)
 	if err != nil {
 		return err
 	}
-	if started, err := h.startOperationIfLarge(response, r, request, job.BulkRedrive); started || err != nil {
+	if started, err := h.startOperationIfLarge(x, request, job.BulkRedrive); started || err != nil {
 		return err
 	}
 	if c := (&job.JobChange{Payload: request.newPayload, Queue: request.newQueue}); model.MayChangeKeys(c) {
 		request.editAdmitter = h.Admitter.NewEditAdmitter(c)
 	}
-	return h.updateDeadLetters(response, r, request, func(ids []job.ID) command.Command {
+	return h.updateDeadLetters(x, request, func(ids []job.ID) command.Command {
 		return &command.Redrive{Jobs: ids, NewPayload: request.newPayload, NewQueue: request.newQueue}
 	})
 }
 
-func (h *Handler) purgeDeadLetters(response *rest.Response, r *http.Request, q *rest.Query) error {
-	request, err := h.readDeadLetterRequest(response, r, q, false)
+func (h *Handler) purgeDeadLetters(x *rest.Exchange) error {
+	request, err := h.readDeadLetterRequest(x, false)
 	if err != nil {
 		return err
 	}
-	if started, err := h.startOperationIfLarge(response, r, request, job.BulkDelete); started || err != nil {
+	if started, err := h.startOperationIfLarge(x, request, job.BulkDelete); started || err != nil {
 		return err
 	}
-	return h.updateDeadLetters(response, r, request, func(ids []job.ID) command.Command {
+	return h.updateDeadLetters(x, request, func(ids []job.ID) command.Command {
 		return &command.Delete{Jobs: ids, OnlyDeadLetters: true}
 	})
 }
@@ -156,13 +156,13 @@ var errConcurrentRetry = errors.New("another node is processing the same request
 // If the request has a request ID, a retry resumes where the earlier request stopped. To make this
 // possible, the result of each chunk is recorded under the request ID and a part number. A final,
 // empty chunk records that the request is complete.
-func (h *Handler) updateDeadLetters(response *rest.Response, r *http.Request, request *deadLetterRequest, newCommand func([]job.ID) command.Command) error {
-	q, err := response.RequestIDAndDigest(r)
+func (h *Handler) updateDeadLetters(x *rest.Exchange, request *deadLetterRequest, newCommand func([]job.ID) command.Command) error {
+	q, err := x.RequestIDAndDigest()
 	if err != nil {
 		return err
 	}
 	// Catch up with the leader first, so that the jobs are selected from up-to-date data.
-	timeoutCtx, cancel := context.WithTimeout(r.Context(), backend.ProposeTimeout)
+	timeoutCtx, cancel := context.WithTimeout(x.Context(), backend.ProposeTimeout)
 	defer cancel()
 	if _, err := h.Node.ReadIndex(timeoutCtx); err != nil {
 		return err
@@ -172,9 +172,9 @@ func (h *Handler) updateDeadLetters(response *rest.Response, r *http.Request, re
 		u.response = api.DeadLetterResult{DryRun: request.dryRun, IDs: []job.ID{}}
 		done, err := h.loadRecordedChunkResults(u)
 		if done {
-			response.SetReplayedHeader()
+			x.SetReplayedHeader()
 		} else if err == nil {
-			err = h.processRemainingChunks(r.Context(), response, u)
+			err = h.processRemainingChunks(x, u)
 		}
 		if errors.Is(err, errConcurrentRetry) {
 			continue
@@ -185,7 +185,7 @@ func (h *Handler) updateDeadLetters(response *rest.Response, r *http.Request, re
 		if err != nil {
 			return err
 		}
-		return response.WriteJSON(http.StatusOK, &u.response)
+		return x.WriteJSON(http.StatusOK, &u.response)
 	}
 }
 
@@ -220,9 +220,9 @@ func (u *deadLetterUpdate) recordCompletedChunk(ids []job.ID, changed int) {
 
 // processRemainingChunks applies the request to the selected jobs whose IDs are greater than
 // u.lastProcessedJobID.
-func (h *Handler) processRemainingChunks(ctx context.Context, r *rest.Response, u *deadLetterUpdate) error {
+func (h *Handler) processRemainingChunks(x *rest.Exchange, u *deadLetterUpdate) error {
 	record := func(ids []job.ID) (command.Result, error) {
-		res, err := h.Backend.ProposeItemAndAwaitApply(ctx, r, command.Item{Request: u.dedupKey, RequestPart: u.nextRequestPart, Command: u.newCommand(ids)})
+		res, err := h.ProposeItem(x.Context(), x, command.Item{Request: u.dedupKey, RequestPart: u.nextRequestPart, Command: u.newCommand(ids)})
 		if err == nil && res.Replayed {
 			err = errConcurrentRetry
 		}
@@ -251,11 +251,11 @@ func (h *Handler) processRemainingChunks(ctx context.Context, r *rest.Response, 
 	if u.request.editAdmitter != nil {
 		// Make a first pass that only validates the edit against every selected job. If the edit is
 		// invalid for any job, the request is then rejected before it has changed anything.
-		if err := each(ctx, u.request, u.lastProcessedJobID, func([]job.ID) error { return nil }); err != nil {
+		if err := each(x.Context(), u.request, u.lastProcessedJobID, func([]job.ID) error { return nil }); err != nil {
 			return err
 		}
 	}
-	err := each(ctx, u.request, u.lastProcessedJobID, change)
+	err := each(x.Context(), u.request, u.lastProcessedJobID, change)
 	if err == nil && u.dedupKey != nil && !u.request.dryRun {
 		_, err = record(nil)
 	}
@@ -345,21 +345,21 @@ const MaxInlineDeadLetters = 2000
 //
 // If a client retries a request that started an operation, the response describes the existing
 // operation.
-func (h *Handler) startOperationIfLarge(response *rest.Response, r *http.Request, request *deadLetterRequest, action job.BulkAction) (done bool, err error) {
+func (h *Handler) startOperationIfLarge(x *rest.Exchange, request *deadLetterRequest, action job.BulkAction) (done bool, err error) {
 	if !request.hasFilter || request.dryRun {
 		return false, nil
 	}
-	q, err := response.RequestIDAndDigest(r)
+	q, err := x.RequestIDAndDigest()
 	if err != nil {
 		return false, err
 	}
-	if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
+	if err := h.CatchUpOnce(x); err != nil {
 		return false, err
 	}
-	if err := h.Machine.Flush(r.Context()); err != nil {
+	if err := h.Machine.Flush(x.Context()); err != nil {
 		return false, err
 	}
-	n, all, err := h.Machine.Query().CountJobsWithin(r.Context(), request.filter, countJobsTimeout)
+	n, all, err := h.Machine.Query().CountJobsWithin(x.Context(), request.filter, countJobsTimeout)
 	if err != nil {
 		return false, err
 	}
@@ -378,12 +378,12 @@ func (h *Handler) startOperationIfLarge(response *rest.Response, r *http.Request
 	if all && n <= MaxInlineDeadLetters {
 		return false, nil
 	}
-	o, err := h.proposeOperation(response, r, &command.StartOperation{
+	o, err := h.proposeOperation(x, &command.StartOperation{
 		Action: action, Filter: request.filter.String(), JobChange: job.JobChange{Payload: request.newPayload, Queue: request.newQueue}, MatchedJobCount: n, TotalIsLowerBound: !all,
 	})
 	if err != nil {
 		return false, err
 	}
-	response.Header().Set("Location", response.NamespacedURL("/v1/operations/"+o.ID.String()))
-	return true, response.WriteJSON(http.StatusAccepted, &api.DeadLetterResult{Matched: o.Total, IDs: []job.ID{}, Operation: new(operationView(o))})
+	x.Locate("/v1/operations/"+o.ID.String(), false)
+	return true, x.WriteJSON(http.StatusAccepted, &api.DeadLetterResult{Matched: o.Total, IDs: []job.ID{}, Operation: new(operationView(o))})
 }

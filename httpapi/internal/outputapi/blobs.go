@@ -32,65 +32,53 @@ func (h *Handler) blobRoutes() []rest.Route {
 	var all []rest.Route
 	for _, route := range jobBlobRoutes {
 		all = append(all, rest.Route{
-			Method: http.MethodGet, Path: "/v1/jobs/{id}/" + route.pathSegment, OperationID: route.operationID, Tag: "jobs", Permission: access.View,
+			Pattern: "GET /v1/jobs/{id}/" + route.pathSegment, OperationID: route.operationID, Permission: access.View,
 			Summary:     "Get a job's " + route.pathSegment,
 			Description: "Returns " + route.doc + ", either as the original JSON or as raw bytes without base64 encoding. Send a Range header to get part of it.",
-			Params: append([]rest.Param{
-				{Name: "Range", In: "header", Kind: "string", Doc: "The byte range to return.", Example: "bytes=0-1023"},
-				rest.IfNoneMatchParam(),
-			}, backend.ConsistencyParams()...),
+			Params:      []rest.Param{{Name: "Range", In: "header", Kind: "string", Doc: "The byte range to return.", Example: "bytes=0-1023"}},
+			Cacheable:   true,
 			SuccessResponses: []rest.ResponseSpec{
 				{Status: http.StatusOK, Doc: "The complete content.", DocsByMediaType: map[string]string{rest.MediaJSON: "JSON.", rest.MediaBinary: "Raw bytes."}},
 				{Status: http.StatusPartialContent, Doc: "The requested range.", DocsByMediaType: map[string]string{rest.MediaJSON: "A fragment of the JSON.", rest.MediaBinary: "Raw bytes."}},
-				rest.NotModifiedResponse(),
 			},
-			ErrorStatuses: []int{http.StatusNotFound, http.StatusRequestedRangeNotSatisfiable},
+			ErrorStatuses: []int{http.StatusRequestedRangeNotSatisfiable},
 			CurlExample:   fmt.Sprintf("-r 0-1023 $ORRERY/v1/jobs/42/%s", route.pathSegment),
-			Handle: func(response *rest.Response, r *http.Request, q *rest.Query) error {
-				return h.getBlob(response, r, q, &route)
-			},
+			Handler:       rest.Raw(func(x *rest.Exchange) error { return h.getBlob(x, &route) }),
 		})
 	}
 	return all
 }
 
-func (h *Handler) getBlob(response *rest.Response, r *http.Request, q *rest.Query, route *jobBlobRoute) error {
-	id, err := rest.PathJobID(r)
-	if err != nil {
-		return err
-	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
-		return err
-	}
-	j, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id)
+func (h *Handler) getBlob(x *rest.Exchange, route *jobBlobRoute) error {
+	j, err := h.FindJob(x, x.ID)
 	if err == nil {
-		j, err = h.Backend.ReserveJobResponseMemory(r.Context(), response, j)
+		j, err = h.ReserveJobResponseMemory(x, j)
 	}
 	if err != nil {
-		return backend.WrapJobNotFound(id, err)
+		return err
 	}
 	if j.Trimmed {
-		return errJobTrimmed(id, route.pathSegment)
+		return errJobTrimmed(x.ID, route.pathSegment)
 	}
 	text, raw := route.contentOf(j)
 	media, data := rest.MediaBinary, raw
 	if len(text) > 0 {
 		media, data = rest.MediaJSON, text
 	}
-	if _, err := rest.NegotiateMediaType(r, media); err != nil {
+	if _, err := x.Negotiate(media); err != nil {
 		return err
 	}
 	if len(data) == 0 {
-		return job.Errorf(job.NotFound, "no_"+route.pathSegment, "job %d has no %s", id, route.pathSegment).WithHint("the job's state is %s", j.State)
+		return job.Errorf(job.NotFound, "no_"+route.pathSegment, "job %d has no %s", x.ID, route.pathSegment).WithHint("the job's state is %s", j.State)
 	}
-	response.RaiseIndexHeader(backend.JobLastChangeIndex(j))
-	header := response.Header()
+	x.RaiseIndexHeader(backend.JobLastChangeIndex(j))
+	header := x.Header()
 	header.Set("Content-Type", media)
 	header.Set("ETag", fmt.Sprintf(`"%08x"`, crc32.Checksum(data, rest.ETagCRCTable)))
-	rc := http.NewResponseController(response.ResponseWriter)
+	rc := http.NewResponseController(x.ResponseWriter)
 	_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
 	defer func() { _ = rc.SetWriteDeadline(time.Time{}) }()
-	return response.ServeContent(r, bytes.NewReader(data), fmt.Sprintf("the %s of job %d", route.pathSegment, id), int64(len(data)))
+	return x.ServeContent(bytes.NewReader(data), fmt.Sprintf("the %s of job %d", route.pathSegment, x.ID), int64(len(data)))
 }
 
 func errJobTrimmed(id job.ID, part string) error {

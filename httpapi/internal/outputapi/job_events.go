@@ -7,72 +7,68 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // getJobEvents responds with the events of a job. If the "follow" parameter is set, it streams new
 // events until the job finishes.
-func (h *Handler) getJobEvents(response *rest.Response, r *http.Request, q *rest.Query, id job.ID) error {
-	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
+func (h *Handler) getJobEvents(x *rest.Exchange) error {
+	format, err := x.Negotiate(rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
 	if err != nil {
 		return err
 	}
-	follow := q.Boolean("follow", format == rest.MediaSSE)
+	follow := x.Query.Boolean("follow", format == rest.MediaSSE)
 	if follow && format == rest.MediaJSON {
-		q.AddErrorf("invalid_value", "follow", "requires Accept: %s or %s", rest.MediaSSE, rest.MediaNDJSON)
+		x.Query.AddErrorf("invalid_value", "follow", "requires Accept: %s or %s", rest.MediaSSE, rest.MediaNDJSON)
 	}
-	if err := q.Err(); err != nil {
+	if err := x.Query.Err(); err != nil {
 		return err
 	}
 	var last job.EventID
-	if text := r.Header.Get("Last-Event-ID"); text != "" {
+	if text := x.Request.Header.Get("Last-Event-ID"); text != "" {
 		if last, err = job.ParseEventID(text); err != nil {
 			return rest.InvalidHeader("Last-Event-ID", err.Error())
 		}
 	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
+	if _, err := h.FindJob(x, x.ID); err != nil {
 		return err
-	}
-	if _, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id); err != nil {
-		return backend.WrapJobNotFound(id, err)
 	}
 	if last != (job.EventID{}) {
 		if err := h.Machine.Feed().CheckCursorAfterRestore(last); err != nil {
 			return err
 		}
 	}
-	events, err := h.Machine.JobEvents(r.Context(), id)
+	events, err := h.Machine.JobEvents(x.Context(), x.ID)
 	if err != nil {
-		return backend.WrapJobNotFound(id, err)
+		return err
 	}
 	if format == rest.MediaJSON {
-		return response.WriteJSON(http.StatusOK, &api.JobEvents{Events: append([]job.Event{}, model.ToPublicEvents(events)...)})
+		return x.WriteJSON(http.StatusOK, &api.JobEvents{Events: append([]job.Event{}, model.ToPublicEvents(events)...)})
 	}
-	register := h.Backend.FollowChanges
+	register := h.FollowChanges
 	if follow {
-		register = h.Backend.AwaitOutcome
+		register = h.AwaitOutcome
 	}
-	ctx, stop, err := register(r.Context(), response)
+	ctx, stop, err := register(x.Context(), x)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	s := rest.NewStream(response, r, format)
+	s := rest.NewStream(x, format)
 	if s == nil {
 		return nil
 	}
-	h.Backend.AbortStreamOnRestore(s)
+	h.AbortStreamOnRestore(s)
 	s.WriteReconnectDelay()
-	if err := h.streamJobEvents(ctx, s, id, last, follow); err != nil {
+	if err := h.streamJobEvents(ctx, s, x.ID, last, follow); err != nil {
 		s.EndWithError(ctx, err)
 	}
 	return nil
 }
 
 func (h *Handler) streamJobEvents(ctx context.Context, s *rest.Stream, id job.ID, last job.EventID, follow bool) error {
-	watch := h.Backend.NewWatcher(id, false)
+	watch := h.NewWatcher(id, false)
 	defer watch.Close()
 	keepAlive := rest.NewKeepAliveTicker()
 	defer keepAlive.Stop()

@@ -40,16 +40,16 @@ const (
 
 func (h *Handler) jobStreamRoute() rest.Route {
 	return rest.Route{
-		Method: http.MethodGet, Path: "/v1/jobs/{id}/stream", OperationID: "streamJob", Tag: "jobs", Permission: access.View,
+		Pattern: "GET /v1/jobs/{id}/stream", OperationID: "streamJob", Permission: access.View,
 		Summary: "Stream a job's state, log and output",
 		Description: "Streams state changes, log lines, progress and output until the job finishes. Each output chunk follows the lines " +
 			"that were logged before it. Logs are stored, but output is not. The node that the agent is connected to buffers the last 1 MiB of output, and discards it one minute after " +
 			"the attempt finishes. A slow client slows down the handler's output. A client that stops reading blocks the output for up to 10 seconds.",
-		Params: append([]rest.Param{
+		Params: []rest.Param{
 			{Name: "attempt", Kind: "integer", Doc: "The attempt to start with. Defaults to the latest attempt."},
 			{Name: "drop_if_slow", Kind: "boolean", Doc: "If true, drop output that you read too slowly instead of blocking the handler."},
 			{Name: "Last-Event-ID", In: "header", Kind: "string", Doc: "Resume the stream after the part with this ID. You can resume on any node. Output that is no longer available is reported as missing."},
-		}, backend.ConsistencyParams()...),
+		},
 		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The stream.", DocsByMediaType: map[string]string{
 			rest.MediaNDJSON: "One JobPart per line.",
 			rest.MediaSSE:    "Events named state, line, progress, data and missing, followed by a final end event. The data of each is a JobPart.",
@@ -57,47 +57,46 @@ func (h *Handler) jobStreamRoute() rest.Route {
 			rest.MediaBinary: "The handler's output, without state changes, log lines or progress. The response covers a single attempt, and skips unsuccessful attempts that have no output. Binary output is sent unchanged, and JSON values are written one per line. " +
 				"The response is aborted if any output is missing or the attempt does not complete.",
 		}}},
-		ErrorStatuses: []int{http.StatusNotFound},
-		CurlExample:   `-N "$ORRERY/v1/jobs/42/stream"`,
-		Handle:        rest.WithPathParam(rest.PathJobID, h.streamJob),
+		CurlExample: `-N "$ORRERY/v1/jobs/42/stream"`,
+		Handler:     rest.Raw(h.streamJob),
 	}
 }
 
-func (h *Handler) streamJob(response *rest.Response, r *http.Request, q *rest.Query, id job.ID) error {
-	format, err := rest.NegotiateMediaType(r, rest.MediaNDJSON, rest.MediaSSE, rest.MediaText, rest.MediaBinary)
+func (h *Handler) streamJob(x *rest.Exchange) error {
+	format, err := x.Negotiate(rest.MediaNDJSON, rest.MediaSSE, rest.MediaText, rest.MediaBinary)
 	if err != nil {
 		return err
 	}
-	s := &jobStream{h: h, dropOutputWhenSlow: q.Boolean("drop_if_slow", false)}
-	s.logTailer = logTailer{h: h, jobID: id, currentAttempt: int(q.Integer("attempt", 0, 1, 1<<30)), sink: s}
-	if text := r.Header.Get("Last-Event-ID"); text != "" {
+	s := &jobStream{h: h, dropOutputWhenSlow: x.Query.Boolean("drop_if_slow", false)}
+	s.logTailer = logTailer{h: h, jobID: x.ID, currentAttempt: int(x.Query.Integer("attempt", 0, 1, 1<<30)), sink: s}
+	if text := x.Request.Header.Get("Last-Event-ID"); text != "" {
 		if err := s.resumeFromLastEventID(text); err != nil {
 			return err
 		}
 	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
+	if err := x.Query.Err(); err != nil {
 		return err
 	}
-	j, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id)
+	j, err := h.FindJob(x, x.ID)
 	if err != nil {
-		return backend.WrapJobNotFound(id, err)
+		return err
 	}
 	if s.logTailer.currentAttempt > j.LatestAttemptNumber() {
-		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; the number of attempts so far is %d", id, s.logTailer.currentAttempt, j.LatestAttemptNumber())
+		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; the number of attempts so far is %d", x.ID, s.logTailer.currentAttempt, j.LatestAttemptNumber())
 	}
-	ctx, stop, err := h.Backend.AwaitOutcome(r.Context(), response)
+	ctx, stop, err := h.AwaitOutcome(x.Context(), x)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	s.liveLogSubscriber = h.Hub.SubscribeLog(id)
+	s.liveLogSubscriber = h.Hub.SubscribeLog(x.ID)
 	defer s.liveLogSubscriber.Close()
-	s.jobWatcher = h.Backend.NewWatcher(id, false)
+	s.jobWatcher = h.NewWatcher(x.ID, false)
 	defer s.jobWatcher.Close()
-	if s.stream = rest.NewStream(response, r, format); s.stream == nil {
+	if s.stream = rest.NewStream(x, format); s.stream == nil {
 		return nil
 	}
-	h.Backend.AbortStreamOnRestore(s.stream)
+	h.AbortStreamOnRestore(s.stream)
 	s.stream.WriteReconnectDelay()
 	err = s.run(ctx)
 	if format == rest.MediaBinary && (err != nil || ctx.Err() != nil) {
@@ -140,7 +139,7 @@ func (s *jobStream) lastEventID() string {
 }
 
 func (s *jobStream) resumeFromLastEventID(text string) error {
-	text, err := s.h.Backend.CutRestoreIndexSuffix(text)
+	text, err := s.h.CutRestoreIndexSuffix(text)
 	if err != nil {
 		return err
 	}

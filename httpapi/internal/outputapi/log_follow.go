@@ -3,7 +3,6 @@ package outputapi
 import (
 	"context"
 	"errors"
-	"net/http"
 	"slices"
 	"time"
 
@@ -52,8 +51,8 @@ type logSink interface {
 }
 
 // followLog streams log lines until the job finishes.
-func (h *Handler) followLog(response *rest.Response, r *http.Request, format string, req logRequest) error {
-	ctx, stop, err := h.Backend.AwaitOutcome(r.Context(), response)
+func (h *Handler) followLog(x *rest.Exchange, format string, req logRequest) error {
+	ctx, stop, err := h.AwaitOutcome(x.Context(), x)
 	if err != nil {
 		return err
 	}
@@ -62,13 +61,13 @@ func (h *Handler) followLog(response *rest.Response, r *http.Request, format str
 	// logged between the two steps could be missed.
 	live := h.Hub.SubscribeLog(req.jobID)
 	defer live.Close()
-	watch := h.Backend.NewWatcher(req.jobID, false)
+	watch := h.NewWatcher(req.jobID, false)
 	defer watch.Close()
-	s := rest.NewStream(response, r, format)
+	s := rest.NewStream(x, format)
 	if s == nil {
 		return nil
 	}
-	h.Backend.AbortStreamOnRestore(s)
+	h.AbortStreamOnRestore(s)
 	s.WriteReconnectDelay()
 	t := &logTailer{h: h, sink: httpLogSink{s}, jobID: req.jobID, currentAttempt: req.attempt, lastSentSeq: req.afterSeq, initialTailLineCount: req.tailLineCount}
 	if req.singleAttempt {

@@ -5,14 +5,12 @@ import (
 	"math"
 	"net/http"
 	"reflect"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -34,9 +32,8 @@ type Hub interface {
 
 // Handler serves the logs, events, live output and stored results of jobs.
 type Handler struct {
-	Backend *backend.Backend
-	Machine *fsm.Machine
-	Hub     Hub
+	*backend.Backend
+	Hub Hub
 }
 
 func (h *Handler) logRoutes() []rest.Route {
@@ -45,18 +42,19 @@ func (h *Handler) logRoutes() []rest.Route {
 	return []rest.Route{
 		h.jobStreamRoute(),
 		{
-			Method: http.MethodGet, Path: "/v1/jobs/{id}/logs", OperationID: "getJobLogs", Tag: "jobs", Permission: access.View,
+			Pattern: "GET /v1/jobs/{id}/logs", OperationID: "getJobLogs", Permission: access.View,
 			Summary: "Get or stream a job's log",
 			Description: "Log lines are streamed live and stored up to a limit for each attempt. " +
 				"With follow=true, the stream continues through later attempts until the job finishes. Set the attempt parameter to follow a single attempt.",
-			Params: slices.Concat([]rest.Param{
+			Params: []rest.Param{
 				{Name: "attempt", Kind: "integer", Doc: "The attempt number. Defaults to the latest attempt."},
 				{Name: "tail", Kind: "integer", Doc: "Start this many lines before the end, from 1 to 10000."},
 				{Name: "after", Kind: "integer", Doc: "Start after the line with this sequence number."},
 				{Name: "before", Kind: "integer", Doc: "Stop before the line with this sequence number. Combine it with the tail parameter to page backward."},
 				{Name: "limit", Kind: "integer", DefaultValue: 1000, Doc: "The maximum number of lines, 1 to 10000. A JSON page also ends after about 1 MiB of text. To get the next page, pass the response's next_after value as the after parameter."},
-				follow, resume,
-			}, backend.ConsistencyParams()),
+				follow,
+				resume,
+			},
 			SuccessResponses: []rest.ResponseSpec{{
 				Status: http.StatusOK, Doc: "The log lines.", JSONBodyType: reflect.TypeFor[api.JobLog](),
 				DocsByMediaType: map[string]string{
@@ -65,14 +63,16 @@ func (h *Handler) logRoutes() []rest.Route {
 					rest.MediaText:   "The time, level and text of each log line. A line that starts with … marks a gap. A line that ends with … continues on the next line.",
 				},
 			}},
-			ErrorStatuses: []int{http.StatusNotFound},
-			CurlExample:   `-N -H 'Accept: text/plain' "$ORRERY/v1/jobs/42/logs?follow=true"`,
-			Handle:        rest.WithPathParam(rest.PathJobID, h.getLogs),
+			CurlExample: `-N -H 'Accept: text/plain' "$ORRERY/v1/jobs/42/logs?follow=true"`,
+			Handler:     rest.Raw(h.getLogs),
 		},
 		{
-			Method: http.MethodGet, Path: "/v1/jobs/{id}/events", OperationID: "getJobEvents", Tag: "jobs", Permission: access.View,
+			Pattern: "GET /v1/jobs/{id}/events", OperationID: "getJobEvents", Permission: access.View,
 			Summary: "List or stream a job's events",
-			Params:  slices.Concat([]rest.Param{follow, resume}, backend.ConsistencyParams()),
+			Params: []rest.Param{
+				follow,
+				resume,
+			},
 			SuccessResponses: []rest.ResponseSpec{{
 				Status: http.StatusOK, Doc: "The events.", JSONBodyType: reflect.TypeFor[api.JobEvents](),
 				DocsByMediaType: map[string]string{
@@ -80,9 +80,8 @@ func (h *Handler) logRoutes() []rest.Route {
 					rest.MediaNDJSON: "One event per line.",
 				},
 			}},
-			ErrorStatuses: []int{http.StatusNotFound},
-			CurlExample:   `$ORRERY/v1/jobs/42/events`,
-			Handle:        rest.WithPathParam(rest.PathJobID, h.getJobEvents),
+			CurlExample: `$ORRERY/v1/jobs/42/events`,
+			Handler:     rest.Raw(h.getJobEvents),
 		},
 	}
 }
@@ -109,32 +108,32 @@ type logRequest struct {
 	singleAttempt bool
 }
 
-func (h *Handler) getLogs(response *rest.Response, r *http.Request, q *rest.Query, id job.ID) error {
-	format, err := rest.NegotiateMediaType(r, rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON, rest.MediaText)
+func (h *Handler) getLogs(x *rest.Exchange) error {
+	format, err := x.Negotiate(rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON, rest.MediaText)
 	if err != nil {
 		return err
 	}
 	req := logRequest{
-		jobID:         id,
-		attempt:       int(q.Integer("attempt", 0, 1, math.MaxInt32)),
-		afterSeq:      q.Integer("after", 0, 0, math.MaxInt64),
-		beforeSeq:     q.Integer("before", 0, 1, math.MaxInt64),
-		tailLineCount: int(q.Integer("tail", 0, 1, maxLogLinesPerResponse)),
-		maxLines:      int(q.Integer("limit", 1000, 1, maxLogLinesPerResponse)),
+		jobID:         x.ID,
+		attempt:       int(x.Query.Integer("attempt", 0, 1, math.MaxInt32)),
+		afterSeq:      x.Query.Integer("after", 0, 0, math.MaxInt64),
+		beforeSeq:     x.Query.Integer("before", 0, 1, math.MaxInt64),
+		tailLineCount: int(x.Query.Integer("tail", 0, 1, maxLogLinesPerResponse)),
+		maxLines:      int(x.Query.Integer("limit", 1000, 1, maxLogLinesPerResponse)),
 	}
 	req.singleAttempt = req.attempt != 0
-	follow := q.Boolean("follow", format == rest.MediaSSE)
+	follow := x.Query.Boolean("follow", format == rest.MediaSSE)
 	if follow && format == rest.MediaJSON {
-		q.AddErrorf("invalid_value", "follow", "requires Accept: %s, %s or %s", rest.MediaSSE, rest.MediaNDJSON, rest.MediaText)
+		x.Query.AddErrorf("invalid_value", "follow", "requires Accept: %s, %s or %s", rest.MediaSSE, rest.MediaNDJSON, rest.MediaText)
 	}
-	if _, ok := q.Values["limit"]; ok && follow {
-		q.AddErrorf("invalid_value", "limit", "cannot be combined with follow")
+	if _, ok := x.Query.Values["limit"]; ok && follow {
+		x.Query.AddErrorf("invalid_value", "limit", "cannot be combined with follow")
 	}
 	if req.beforeSeq > 0 && follow {
-		q.AddErrorf("invalid_value", "before", "cannot be combined with follow")
+		x.Query.AddErrorf("invalid_value", "before", "cannot be combined with follow")
 	}
-	if text := r.Header.Get("Last-Event-ID"); text != "" {
-		text, err := h.Backend.CutRestoreIndexSuffix(text)
+	if text := x.Request.Header.Get("Last-Event-ID"); text != "" {
+		text, err := h.CutRestoreIndexSuffix(text)
 		if err != nil {
 			return err
 		}
@@ -147,38 +146,35 @@ func (h *Handler) getLogs(response *rest.Response, r *http.Request, q *rest.Quer
 		}
 		req.attempt, req.afterSeq, req.tailLineCount = attempt, after, 0
 	}
-	if err := q.Err(); err != nil {
+	if err := x.Query.Err(); err != nil {
 		return err
 	}
-	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
-		return err
-	}
-	j, err := h.Backend.FindJobWithCatchUp(r.Context(), response, id)
+	j, err := h.FindJob(x, x.ID)
 	if err != nil {
-		return backend.WrapJobNotFound(id, err)
+		return err
 	}
 	if j.Trimmed && !follow { // a client that follows the log still needs the job's final state
-		return errJobTrimmed(id, "log")
+		return errJobTrimmed(x.ID, "log")
 	}
 	if req.attempt > j.LatestAttemptNumber() {
-		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; the number of attempts so far is %d", id, req.attempt, j.LatestAttemptNumber())
+		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; the number of attempts so far is %d", x.ID, req.attempt, j.LatestAttemptNumber())
 	}
 	if follow {
-		return h.followLog(response, r, format, req)
+		return h.followLog(x, format, req)
 	}
 	if format != rest.MediaJSON {
-		return h.streamStoredLog(response, r, format, minimalJobCopy(j), req)
+		return h.streamStoredLog(x, format, minimalJobCopy(j), req)
 	}
-	page, err := h.readLogPage(r.Context(), j, req, rest.MaxPageBytes)
+	page, err := h.readLogPage(x.Context(), j, req, rest.MaxPageBytes)
 	if err != nil {
 		return err
 	}
-	return response.WriteJSON(http.StatusOK, page)
+	return x.WriteJSON(http.StatusOK, page)
 }
 
 // streamStoredLog sends up to req.maxLines stored lines, reading one small page at a time.
-func (h *Handler) streamStoredLog(response *rest.Response, r *http.Request, format string, j *model.Job, req logRequest) error {
-	ctx, stop, err := response.RegisterLongRequest(r.Context())
+func (h *Handler) streamStoredLog(x *rest.Exchange, format string, j *model.Job, req logRequest) error {
+	ctx, stop, err := x.RegisterLongRequest(x.Context())
 	if err != nil {
 		return err
 	}
@@ -187,11 +183,11 @@ func (h *Handler) streamStoredLog(response *rest.Response, r *http.Request, form
 	if err != nil {
 		return err
 	}
-	s := rest.NewStream(response, r, format)
+	s := rest.NewStream(x, format)
 	if s == nil {
 		return nil
 	}
-	h.Backend.AbortStreamOnRestore(s)
+	h.AbortStreamOnRestore(s)
 	for {
 		for _, l := range page.Lines {
 			if err := (httpLogSink{s}).sendLine(l); err != nil {

@@ -1,9 +1,6 @@
 package overviewapi
 
 import (
-	"net/http"
-	"reflect"
-
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
@@ -20,30 +17,26 @@ type Scheduler interface {
 
 // Handler serves /v1/overview.
 type Handler struct {
-	Backend   *backend.Backend
+	*backend.Backend
 	Scheduler Scheduler
 }
 
 // Route returns the route for GET /v1/overview, which is part of the stats resource.
 func (h *Handler) Route() rest.Route {
 	return rest.Route{
-		Method: http.MethodGet, Path: "/v1/overview", OperationID: "getOverview", Tag: "stats", Permission: access.View,
+		Pattern: "GET /v1/overview", OperationID: "getOverview", Permission: access.View,
 		Summary: "Get an overview of a namespace",
 		Description: "Returns the number of agents in each state. " +
 			"The cost of this request does not depend on the number of jobs.",
-		Params:           backend.ConsistencyParams(),
-		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The overview.", JSONBodyType: reflect.TypeFor[api.Overview]()}},
-		CurlExample:      `$ORRERY/v1/overview`,
-		Handle:           h.getOverview,
+		Returns:     "The overview.",
+		CurlExample: `$ORRERY/v1/overview`,
+		Handler:     rest.Out(h.getOverview),
 	}
 }
 
-func (h *Handler) getOverview(response *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
-		return err
-	}
-	o := api.Overview{Agents: h.agentTotals(h.Backend.AgentsInNamespace(response.Namespace))}
-	return response.WriteJSON(http.StatusOK, &o)
+func (h *Handler) getOverview(x *rest.Exchange) (*api.Overview, error) {
+	o := api.Overview{Agents: h.agentTotals(h.AgentsInNamespace(x.Namespace))}
+	return &o, nil
 }
 
 func (h *Handler) agentTotals(agents []*model.Agent) (t api.AgentTotals) {

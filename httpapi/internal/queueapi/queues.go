@@ -2,15 +2,10 @@ package queueapi
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net/http"
-	"reflect"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
@@ -28,8 +23,7 @@ type Scheduler interface {
 
 // Handler serves /v1/queues and /v1/stats.
 type Handler struct {
-	Backend   *backend.Backend
-	Machine   *fsm.Machine
+	*backend.Backend
 	Scheduler Scheduler
 }
 
@@ -45,53 +39,48 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) queueRoutes() []rest.Route {
-	okResponses := []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The queue.", JSONBodyType: reflect.TypeFor[api.Queue]()}}
 	return []rest.Route{
 		{
-			Method: http.MethodGet, Path: "/v1/queues", OperationID: "listQueues", Tag: "queues", Permission: access.View,
-			Summary:          "List queues",
-			Params:           backend.ConsistencyParams(),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All queues with their job counts, sorted by name.", JSONBodyType: reflect.TypeFor[api.QueueList]()}},
-			CurlExample:      `$ORRERY/v1/queues`,
-			Handle:           h.listQueues,
+			Pattern: "GET /v1/queues", OperationID: "listQueues", Permission: access.View,
+			Summary:     "List queues",
+			Returns:     "All queues with their job counts, sorted by name.",
+			CurlExample: `$ORRERY/v1/queues`,
+			Handler:     rest.Out(h.listQueues),
 		},
 		{
-			Method: http.MethodGet, Path: "/v1/queues/{name}", OperationID: "getQueue", Tag: "queues", Permission: access.View,
-			Summary:          "Get a queue",
-			Params:           backend.ConsistencyParams(),
-			SuccessResponses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
+			Pattern: "GET /v1/queues/{name}", OperationID: "getQueue", Permission: access.View,
+			Summary:     "Get a queue",
+			Returns:     "The queue.",
 			CurlExample: `$ORRERY/v1/queues/default`,
-			Handle:      rest.WithPathParam(pathQueueName, h.getQueue),
+			Handler:     rest.Out(h.getQueue),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/queues/{name}/pause", OperationID: "pauseQueue", Tag: "queues", Permission: access.Operate,
+			Pattern: "POST /v1/queues/{name}/pause", OperationID: "pauseQueue", Permission: access.Operate,
 			Summary: "Pause a queue",
 			Description: "Stops dispatching the queue's jobs until you resume it or the pause expires. Running jobs continue. " +
 				"You can pause a queue that does not exist yet. If the queue is already paused, the request replaces the reason and expiry.",
-			Params:          []rest.Param{rest.RequestIDParam()},
-			RequestBodyType: reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
-			SuccessResponses: okResponses,
-			CurlExample:      `$ORRERY/v1/queues/default/pause --json '{"reason":"maintenance","for":"2h"}'`,
-			Handle:           h.queuePauseHandler(true),
+			BodyOptional: true,
+			Returns:      "The queue.",
+			CurlExample:  `$ORRERY/v1/queues/default/pause --json '{"reason":"maintenance","for":"2h"}'`,
+			Handler:      backend.Pause(h.Backend, h.setQueuePaused),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/queues/{name}/resume", OperationID: "resumeQueue", Tag: "queues", Permission: access.Operate,
-			Summary:          "Resume a queue",
-			Params:           []rest.Param{rest.RequestIDParam()},
-			SuccessResponses: okResponses, ErrorStatuses: []int{http.StatusNotFound},
+			Pattern: "POST /v1/queues/{name}/resume", OperationID: "resumeQueue", Permission: access.Operate,
+			Summary:     "Resume a queue",
+			Returns:     "The queue.",
 			CurlExample: `-X POST $ORRERY/v1/queues/default/resume`,
-			Handle:      h.queuePauseHandler(false),
+			Handler:     backend.Resume(h.setQueuePaused),
 		},
 		{
-			Method: http.MethodDelete, Path: "/v1/queues/{name}", OperationID: "deleteQueue", Tag: "queues", Permission: access.Operate,
+			Pattern: "DELETE /v1/queues/{name}", OperationID: "deleteQueue", Permission: access.Operate,
 			Summary: "Delete an empty queue",
 			Description: "A queue is empty when all of its jobs have finished and none is in the dead-letter queue. Completed, cancelled and expired " +
 				"jobs remain until their retention ends. Deleting a queue removes it from lists and metrics and clears its pause. " +
 				"The queue is created again when a client or a schedule submits a job to it.",
-			Params:           []rest.Param{rest.RequestIDParam()},
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The queue was deleted."}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
-			CurlExample: `-X DELETE $ORRERY/v1/queues/default`,
-			Handle:      rest.WithPathParam(pathQueueName, h.deleteQueue),
+			Returns:       "The queue was deleted.",
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   `-X DELETE $ORRERY/v1/queues/default`,
+			Handler:       rest.Do(h.deleteQueue),
 		},
 	}
 }
@@ -114,12 +103,9 @@ func (h *Handler) queueDetailView(ctx context.Context, info *record.QueueInfo) (
 	return q, finder.firstErr
 }
 
-func (h *Handler) listQueues(response *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
-		return err
-	}
+func (h *Handler) listQueues(x *rest.Exchange) (*api.QueueList, error) {
 	activityByQueue, now := map[string]*api.QueueActivity{}, h.Machine.Now()
-	types := h.Machine.JobCountsByQueueAndType(response.Namespace)
+	types := h.Machine.JobCountsByQueueAndType(x.Namespace)
 	for i := range types {
 		c := &types[i]
 		if activityByQueue[c.Queue] == nil {
@@ -130,109 +116,54 @@ func (h *Handler) listQueues(response *rest.Response, r *http.Request, q *rest.Q
 	list := api.QueueList{Queues: []api.Queue{}}
 	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	for _, info := range h.Machine.Queues() {
-		if info.Namespace != response.Namespace {
+		if info.Namespace != x.Namespace {
 			continue
 		}
 		one := queueView(&info)
 		if a := activityByQueue[info.Name]; a != nil {
 			one.QueueActivity = *a
 		}
-		one.OldestWaitingAt = finder.oldestReadyTimeInQueue(r.Context(), &info)
+		one.OldestWaitingAt = finder.oldestReadyTimeInQueue(x.Context(), &info)
 		list.Queues = append(list.Queues, one)
 	}
 	if finder.firstErr != nil {
-		return finder.firstErr
+		return nil, finder.firstErr
 	}
-	return response.WriteJSON(http.StatusOK, &list)
+	return &list, nil
 }
 
-func (h *Handler) getQueue(response *rest.Response, r *http.Request, q *rest.Query, name string) error {
-	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
-		return err
-	}
-	info, err := h.Machine.Queue(response.NamespacedKey(name))
-	if errors.Is(err, job.ErrQueueNotFound) {
-		return errQueueNotFound("queue %q not found", name)
-	}
+func (h *Handler) getQueue(x *rest.Exchange) (*api.Queue, error) {
+	info, err := h.Machine.Queue(x.Key())
 	if err != nil {
-		return err
+		return nil, err
 	}
-	view, err := h.queueDetailView(r.Context(), &info)
-	if err != nil {
-		return err
-	}
-	return response.WriteJSON(http.StatusOK, &view)
+	view, err := h.queueDetailView(x.Context(), &info)
+	return &view, err
 }
 
-func (h *Handler) queuePauseHandler(paused bool) rest.HandlerFunc {
-	return func(response *rest.Response, r *http.Request, _ *rest.Query) error {
-		name, err := pathQueueName(r)
-		if err != nil {
-			return err
-		}
-		p, err := h.Backend.ReadPauseRequest(response, r, paused)
-		if err != nil {
-			return err
-		}
-		if _, err := h.Backend.ProposeCommand(response, r, &command.PauseQueue{Queue: name, Paused: paused, Reason: p.Reason, Until: p.Until}); err != nil {
-			return err
-		}
-		info, err := h.Machine.Queue(response.NamespacedKey(name))
-		if errors.Is(err, job.ErrQueueNotFound) {
-			done := "resumed"
-			if paused {
-				done = "paused"
-			}
-			return errQueueNotFound("queue %q was %s, but has since been deleted", name, done)
-		}
-		if err != nil {
-			return err
-		}
-		view, err := h.queueDetailView(r.Context(), &info)
-		if err != nil {
-			return err
-		}
-		return response.WriteJSON(http.StatusOK, &view)
-	}
-}
-
-func (h *Handler) deleteQueue(response *rest.Response, r *http.Request, _ *rest.Query, name string) error {
-	return h.Backend.ProposeAndWriteNoContent(response, r, &command.DeleteQueue{Queue: name})
-}
-
-// errQueueNotFound returns a copy of job.ErrQueueNotFound with a formatted message.
-func errQueueNotFound(format string, args ...any) error {
-	e := *job.ErrQueueNotFound
-	e.Message = fmt.Sprintf(format, args...)
-	return &e
+func (h *Handler) deleteQueue(x *rest.Exchange) error {
+	return h.Commit(x, &command.DeleteQueue{Queue: x.Name}, nil)
 }
 
 func (h *Handler) queueRetentionRoutes() []rest.Route {
 	return []rest.Route{{
-		Method: http.MethodPut, Path: "/v1/queues/{name}/retention", OperationID: "setQueueRetention", Tag: "queues", Permission: access.Operate,
-		Summary:          "Set a queue's retention policy",
-		Description:      rest.RetentionDoc,
-		Params:           []rest.Param{rest.RequestIDParam()},
-		RequestBodyType:  reflect.TypeFor[rest.RetentionSchema](),
-		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The updated queue.", JSONBodyType: reflect.TypeFor[api.Queue]()}}, ErrorStatuses: []int{http.StatusNotFound},
+		Pattern: "PUT /v1/queues/{name}/retention", OperationID: "setQueueRetention", Permission: access.Operate,
+		Summary:     "Set a queue's retention policy",
+		Description: rest.RetentionDoc,
+		Returns:     "The updated queue.",
 		CurlExample: `-X PUT $ORRERY/v1/queues/default/retention --json '{"completed":"1h","failed":"90d"}'`,
-		Handle:      rest.WithPathParam(pathQueueName, h.setQueueRetention),
+		Handler:     rest.InOut(h.setQueueRetention),
 	}}
 }
 
-func (h *Handler) setQueueRetention(response *rest.Response, r *http.Request, _ *rest.Query, name string) error {
-	retention, err := response.ReadRetention(r)
+func (h *Handler) setQueueRetention(x *rest.Exchange, body rest.Body[rest.RetentionSchema]) (*api.Queue, error) {
+	retention, err := body.Retention()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if _, err := h.Backend.ProposeCommand(response, r, &command.SetRetention{Queue: name, Retention: retention}); err != nil {
-		return err
-	}
-	info, err := h.Machine.Queue(response.NamespacedKey(name))
-	if err != nil {
-		return errQueueNotFound("queue %q was updated, but has since been deleted", name)
-	}
-	return response.WriteJSON(http.StatusOK, queueView(&info))
+	return backend.Change(h.Backend, x, &command.SetRetention{Queue: x.Name, Retention: retention}, h.getQueue)
 }
 
-func pathQueueName(r *http.Request) (string, error) { return rest.ParsePathName(r, "name", "a queue") }
+func (h *Handler) setQueuePaused(x *rest.Exchange, p backend.PauseRequest) (*api.Queue, error) {
+	return backend.Change(h.Backend, x, &command.PauseQueue{Queue: x.Name, Paused: p.Paused, Reason: p.Reason, Until: p.Until}, h.getQueue)
+}

@@ -4,14 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net/http"
-	"reflect"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
@@ -31,14 +28,13 @@ func (h *Handler) StatsResource() rest.Resource {
 	return rest.Resource{
 		Tag: "stats", Doc: "Get job counts, wait times and throughput.",
 		Routes: []rest.Route{{
-			Method: http.MethodGet, Path: "/v1/stats", OperationID: "getStats", Tag: "stats", Permission: access.View,
+			Pattern: "GET /v1/stats", OperationID: "getStats", Permission: access.View,
 			Summary: "Get job statistics",
 			Description: "Returns totals for the namespace and for each job type. " +
 				"The statistics come from counters, so the cost of the request does not depend on the number of jobs.",
-			Params:           backend.ConsistencyParams(),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Job counts by state, and the number of jobs that completed or failed in the last minute.", JSONBodyType: reflect.TypeFor[api.Stats]()}},
-			CurlExample:      `$ORRERY/v1/stats`,
-			Handle:           h.getStats,
+			Returns:     "Job counts by state, and the number of jobs that completed or failed in the last minute.",
+			CurlExample: `$ORRERY/v1/stats`,
+			Handler:     rest.Out(h.getStats),
 		}},
 	}
 }
@@ -54,15 +50,12 @@ func stateCountsToMap(counts *[10]int64) map[job.State]int64 {
 	return named
 }
 
-func (h *Handler) getStats(response *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
-		return err
-	}
+func (h *Handler) getStats(x *rest.Exchange) (*api.Stats, error) {
 	var counts [10]int64
 	var s api.Stats
 	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	for _, info := range h.Machine.QueuesIncludingRemoved() {
-		if info.Namespace != response.Namespace {
+		if info.Namespace != x.Namespace {
 			continue
 		}
 		if !info.Removed {
@@ -72,10 +65,10 @@ func (h *Handler) getStats(response *rest.Response, r *http.Request, q *rest.Que
 			counts[state] += n
 			s.Uncounted += n
 		}
-		s.OldestWaitingAt = earliestNonZeroTime(s.OldestWaitingAt, finder.oldestReadyTimeInQueue(r.Context(), &info))
+		s.OldestWaitingAt = earliestNonZeroTime(s.OldestWaitingAt, finder.oldestReadyTimeInQueue(x.Context(), &info))
 	}
 	s.Counts = stateCountsToMap(&counts)
-	types := h.Machine.JobCountsByQueueAndType(response.Namespace)
+	types := h.Machine.JobCountsByQueueAndType(x.Namespace)
 	for i := range types {
 		for _, n := range types[i].CountsByState {
 			s.Uncounted -= n
@@ -85,11 +78,11 @@ func (h *Handler) getStats(response *rest.Response, r *http.Request, q *rest.Que
 	// read later, so they may include newer jobs and make the difference negative. Report zero in
 	// that case.
 	s.Uncounted = max(0, s.Uncounted)
-	s.Types, s.OmittedTypeCount, s.QueueActivity = h.typeStats(r.Context(), types, finder, s.QueueActivity)
+	s.Types, s.OmittedTypeCount, s.QueueActivity = h.typeStats(x.Context(), types, finder, s.QueueActivity)
 	if finder.firstErr != nil {
-		return finder.firstErr
+		return nil, finder.firstErr
 	}
-	return response.WriteJSON(http.StatusOK, &s)
+	return &s, nil
 }
 
 // typeStats adds up the counters of each job type across queues. It returns three values:

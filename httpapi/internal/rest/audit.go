@@ -3,7 +3,6 @@ package rest
 import (
 	"cmp"
 	"net"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -14,12 +13,8 @@ import (
 	"github.com/orrery-io/orrery/internal/token"
 )
 
-// AuditState is the part of a Response that the audit log uses.
+// AuditState is the part of a Exchange that the audit log uses.
 type AuditState struct {
-	// Request is the request that is being served.
-	Request *http.Request
-	// Route is nil if the request is not for a route of the API, such as a dashboard sign-in.
-	Route *Route
 	// Action names the action of a request that has no Route. It defaults to the request's pattern.
 	Action string
 	// Subject, if set, is the subject of the request's entries.
@@ -43,27 +38,27 @@ var unauditedOperations = []string{
 }
 
 // IsAudited reports whether the request's commands belong in the audit log. That is the default.
-func (re *Response) IsAudited() bool {
-	rt := re.Audit.Route
+func (x *Exchange) IsAudited() bool {
+	rt := x.Route
 	return rt == nil || rt.Permission != access.View && !slices.Contains(unauditedOperations, rt.OperationID)
 }
 
 // NewAuditEntry returns an entry without a result that describes the request and its client. Unlike
 // other methods, it may be called concurrently.
-func (re *Response) NewAuditEntry() *model.AuditEntry {
-	e := &model.AuditEntry{Category: job.AuditAdmin, Identity: re.Principal.Name, Subject: re.Audit.Subject}
-	if re.TokenGrant != nil && re.Principal.HasStoredIdentity() {
-		e.TokenID = re.TokenGrant.ID
+func (x *Exchange) NewAuditEntry() *model.AuditEntry {
+	e := &model.AuditEntry{Category: job.AuditAdmin, Identity: x.Principal.Name, Subject: x.Audit.Subject}
+	if x.TokenGrant != nil && x.Principal.HasStoredIdentity() {
+		e.TokenID = x.TokenGrant.ID
 	}
-	if r := re.Audit.Request; r != nil {
-		e.Action, e.Target = cmp.Or(re.Audit.Action, r.Pattern), AuditText(r.URL.Path)
+	if r := x.Request; r != nil {
+		e.Action, e.Target = cmp.Or(x.Audit.Action, r.Pattern), AuditText(r.URL.Path)
 		e.Address, _, _ = net.SplitHostPort(r.RemoteAddr)
 	}
-	if rt := re.Audit.Route; rt != nil {
+	if rt := x.Route; rt != nil {
 		e.Action = rt.OperationID
 		// An enrollment has a namespace and an identity only once its join token has been accepted.
 		if rt.Namespaced || rt.OperationID == "enrollAgent" && e.Identity != "" {
-			e.Namespace = cmp.Or(re.Namespace, job.DefaultNamespace)
+			e.Namespace = cmp.Or(x.Namespace, job.DefaultNamespace)
 		}
 		if rt.Namespaced && rt.Permission != access.Admin {
 			e.Category = job.AuditChange

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"time"
 
@@ -33,19 +32,19 @@ const BodyTimeout = time.Minute
 
 // ReadBody reads a request body and charges it to the memory budget. The limit is the maximum size
 // of the body in bytes. The caller must pass the buffer to PutBuffer when it is done.
-func (re *Response) ReadBody(r *http.Request, limit int64) (*bytes.Buffer, error) {
-	if r.ContentLength > limit {
-		return nil, TooLarge("", fmt.Sprintf("the body is %d bytes; the limit is %d", r.ContentLength, limit))
+func (x *Exchange) ReadBody(limit int64) (*bytes.Buffer, error) {
+	if x.Request.ContentLength > limit {
+		return nil, TooLarge("", fmt.Sprintf("the body is %d bytes; the limit is %d", x.Request.ContentLength, limit))
 	}
-	if limit > MaxSmallBodyBytes && re.MemoryExhausted() {
+	if limit > MaxSmallBodyBytes && x.MemoryExhausted() {
 		return nil, ErrNoMemory
 	}
-	b, err := re.readWithReservation(GetBuffer(), io.LimitReader(r.Body, limit+1), r.ContentLength, limit)
+	b, err := x.readWithReservation(GetBuffer(), io.LimitReader(x.Request.Body, limit+1), x.Request.ContentLength, limit)
 	switch n := int64(b.Len()); {
 	case errors.Is(err, ErrNoMemory):
 	case err != nil && errors.Is(err, os.ErrDeadlineExceeded):
 		timeout := BodyTimeout
-		if re.AuthError != nil {
+		if x.AuthError != nil {
 			timeout = AnonymousBodyTimeout
 		}
 		err = BadRequest("body_timeout", "the request body was not received within %s", timeout)
@@ -54,72 +53,84 @@ func (re *Response) ReadBody(r *http.Request, limit int64) (*bytes.Buffer, error
 	case n > limit:
 		err = TooLarge("", fmt.Sprintf("the body exceeds the limit of %d bytes", limit))
 	default:
-		err = re.CheckNotRevoked()
+		err = x.CheckNotRevoked()
 	}
 	if err != nil {
 		PutBuffer(b)
 		return nil, err
 	}
-	re.BodyFullyRead = true
-	re.storeRequestBodyDigest(r, b.Bytes())
+	x.BodyFullyRead = true
+	x.storeRequestBodyDigest(b.Bytes())
 	return b, nil
-}
-
-// DecodeBody decodes a request body that is a JSON object into the given fields, and rejects any
-// other field. The limit is the maximum size of the body in bytes. If optional is true, a missing
-// body is treated as {}.
-func (re *Response) DecodeBody(r *http.Request, limit int64, optional bool, fields Fields) error {
-	if optional && r.ContentLength == 0 {
-		return nil
-	}
-	if _, err := CheckContentType(r, MediaJSON); err != nil {
-		if optional && r.Header.Get("Content-Type") == "" && r.ContentLength < 0 {
-			// The body is chunked, so it has to be read to find out whether it is empty.
-			if b, err := re.ReadBody(r, 0); err == nil {
-				PutBuffer(b)
-				return nil
-			}
-		}
-		return err
-	}
-	b, err := re.ReadBody(r, limit)
-	if err != nil {
-		return err
-	}
-	defer PutBuffer(b)
-	if optional && len(jsonscan.Trim(b.Bytes())) == 0 {
-		return nil
-	}
-	if e := CheckJSON("the body", b.Bytes()); e != nil {
-		return e
-	}
-	var d Decoder
-	d.Object(FieldPath{}, b.Bytes(), fields)
-	return d.Err()
-}
-
-// ReadJSONBody reads a request body and checks that it is valid JSON. The body must have one of the
-// given media types and must not exceed the limit, in bytes. The caller must pass the buffer to
-// PutBuffer when it is done.
-func (re *Response) ReadJSONBody(r *http.Request, limit int64, mediaTypes ...string) (*bytes.Buffer, error) {
-	if _, err := CheckContentType(r, mediaTypes...); err != nil {
-		return nil, err
-	}
-	b, err := re.ReadBody(r, limit)
-	if err != nil {
-		return nil, err
-	}
-	if e := CheckJSON("the body", b.Bytes()); e != nil {
-		PutBuffer(b)
-		return nil, e
-	}
-	return b, nil
-}
-
-// RequireEmptyBody accepts a missing body or an empty JSON object, and rejects anything else.
-func (re *Response) RequireEmptyBody(r *http.Request) error {
-	return re.DecodeBody(r, MaxSmallBodyBytes, true, nil)
 }
 
 // AnonymousBodyTimeout replaces BodyTimeout for requests without valid credentials.
 const AnonymousBodyTimeout = 10 * time.Second
+
+// RawJSON is a request body that CheckJSON has accepted, without surrounding white space. It is empty if
+// an optional body was omitted.
+type RawJSON []byte
+
+// Body is a JSON request body whose schema is that of T.
+type Body[T any] struct{ RawJSON }
+
+// Decode decodes a JSON object into the given fields, and rejects any other field.
+func (b RawJSON) Decode(fields Fields) error {
+	var d Decoder
+	if len(b) > 0 {
+		d.Object(FieldPath{}, b, fields)
+	}
+	return d.Err()
+}
+
+// ReadBytes reads a body that has one of the given media types, and returns the body and its type.
+func (x *Exchange) ReadBytes(limit int64, mediaTypes ...string) (body []byte, media string, err error) {
+	if media, err = CheckContentType(x.Request, mediaTypes...); err != nil {
+		return nil, "", err
+	}
+	b, err := x.ReadBody(limit)
+	if err != nil {
+		return nil, "", err
+	}
+	if b.Cap() > maxLargeBufferBytes {
+		return b.Bytes(), media, nil
+	} // no pool would keep the buffer
+	defer PutBuffer(b)
+	return bytes.Clone(b.Bytes()), media, nil
+}
+
+// ReadJSON reads the JSON body that the route describes. A request without a route needs a small body.
+func (x *Exchange) ReadJSON() (RawJSON, error) {
+	limit, mediaTypes, optional := int64(MaxSmallBodyBytes), []string{MediaJSON}, false
+	if rt := x.Route; rt != nil {
+		limit, mediaTypes, optional = rt.MaxBodyBytes, rt.RequestMediaTypes, rt.BodyOptional || rt.RequestBodyType == nil
+	}
+	if optional && x.hasNoBody() {
+		return RawJSON{}, nil
+	}
+	body, _, err := x.ReadBytes(limit, mediaTypes...)
+	trimmed := jsonscan.Trim(body)
+	if err != nil || optional && len(trimmed) == 0 {
+		return nil, err
+	}
+	return trimmed, CheckJSON("the body", body)
+}
+
+// hasNoBody reports whether the body is known to be empty. To find out, it reads a chunked body that has
+// no Content-Type.
+func (x *Exchange) hasNoBody() bool {
+	if r := x.Request; r.ContentLength >= 0 || r.Header.Get("Content-Type") != "" {
+		return r.ContentLength == 0
+	}
+	_, err := x.ReadBody(0)
+	return err == nil
+}
+
+// DecodeBody calls ReadJSON and decodes the result.
+func (x *Exchange) DecodeBody(fields Fields) error {
+	body, err := x.ReadJSON()
+	if err != nil {
+		return err
+	}
+	return body.Decode(fields)
+}

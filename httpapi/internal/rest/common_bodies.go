@@ -1,43 +1,16 @@
 package rest
 
 import (
-	"bytes"
-	"net/http"
-
 	"github.com/danielgtaylor/huma/v2"
+
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // MaxReasonBytes is the maximum length of the reason text that a client gives for an action.
 const MaxReasonBytes = 500
 
-// ReadReasonBody decodes an optional body of the form {"reason": "..."}.
-func (re *Response) ReadReasonBody(r *http.Request) (reason string, err error) {
-	err = re.DecodeBody(r, MaxSmallBodyBytes, true, Fields{ReasonField(&reason)})
-	return reason, err
-}
-
-// ReadSignalPayload returns the request body as the payload of a signal. If there is no body, it
-// returns JSON null.
-func (re *Response) ReadSignalPayload(r *http.Request) (job.JSON, error) {
-	if r.ContentLength == 0 {
-		return job.JSON("null"), nil
-	}
-	b, err := re.ReadJSONBody(r, job.MaxStepsSize, MediaJSON)
-	if err != nil {
-		return nil, err
-	}
-	defer PutBuffer(b)
-	payload := job.JSON(bytes.Clone(jsonscan.Trim(b.Bytes())))
-	if payload.Depth() > job.MaxJSONDepth {
-		return nil, BadRequest("too_deep", "the body is nested more than %d levels deep", job.MaxJSONDepth)
-	}
-	return payload, nil
-}
-
-// SignalPayloadSchema documents the body that ReadSignalPayload reads.
+// SignalPayloadSchema documents the body that SignalPayload decodes.
 type SignalPayloadSchema struct{}
 
 // Schema implements huma.SchemaProvider.
@@ -52,21 +25,6 @@ const RetentionDoc = "The policy applies to jobs that do not set their own reten
 
 // TerminalStates lists the states for which a retention period can be set.
 var TerminalStates = []job.State{job.Completed, job.Failed, job.TimedOut, job.Cancelled, job.Expired}
-
-// ReadRetention decodes and validates a request body that contains a retention policy.
-func (re *Response) ReadRetention(r *http.Request) (*job.Retention, error) {
-	b, err := re.ReadJSONBody(r, MaxSmallBodyBytes, MediaJSON)
-	if err != nil {
-		return nil, err
-	}
-	defer PutBuffer(b)
-	var d Decoder
-	retention := DecodeRetention(&d, FieldPath{}, jsonscan.Trim(b.Bytes()))
-	for _, f := range model.ValidateRetention(retention, "") {
-		d.AddError("invalid_value", f)
-	}
-	return retention, d.Err()
-}
 
 // DecodeRetention decodes a retention policy: one duration, or an object with a duration for each
 // terminal state.
@@ -110,4 +68,29 @@ func readOnlyFieldHint(name string) string {
 		return " because the URL path sets it"
 	}
 	return ""
+}
+
+// Reason decodes a body of the form {"reason": "..."}.
+func (b RawJSON) Reason() (reason string, err error) {
+	err = b.Decode(Fields{ReasonField(&reason)})
+	return reason, err
+}
+
+// SignalPayload returns the body as the payload of a signal. If there is no body, it returns JSON null.
+func (b RawJSON) SignalPayload() (job.JSON, error) {
+	if len(b) == 0 {
+		return job.JSON("null"), nil
+	}
+	if job.JSON(b).Depth() > job.MaxJSONDepth {
+		return nil, BadRequest("too_deep", "the body is nested more than %d levels deep", job.MaxJSONDepth)
+	}
+	return job.JSON(b), nil
+}
+
+// Retention decodes and validates a retention policy.
+func (b RawJSON) Retention() (*job.Retention, error) {
+	var d Decoder
+	retention := DecodeRetention(&d, FieldPath{}, b)
+	d.AddInvalid(FieldPath{}, model.ValidateRetention(retention, ""))
+	return retention, d.Err()
 }

@@ -366,3 +366,10 @@ func (d *Decoder) Labels(p FieldPath, raw []byte) job.Labels {
 	}
 	return job.LabelsOf(m)
 }
+
+// AddInvalid records the errors that a validation function has found in the value at p.
+func (d *Decoder) AddInvalid(p FieldPath, errs []job.FieldError) {
+	for _, e := range PrefixFieldErrorPointers(p, errs) {
+		d.AddError("invalid_value", e)
+	}
+}

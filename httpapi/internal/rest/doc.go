@@ -1,6 +1,6 @@
 // Package rest is the HTTP toolkit that all handlers of the API share.
 //
-// A handler receives a Response, which also holds the request's state, and a Query. It returns an
+// A handler receives a Exchange, which also holds the request's state, and a Query. It returns an
 // error instead of writing one; only this package maps errors to statuses. Request bodies are
 // decoded strictly: unknown fields, duplicate fields and invalid UTF-8 are rejected, and each error
 // has a JSON pointer.

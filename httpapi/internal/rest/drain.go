@@ -23,13 +23,13 @@ const (
 
 // drainBody discards the rest of the request body. The caller must first write the response and set
 // a read deadline.
-func (re *Response) drainBody(r *http.Request) {
-	re.Memory.Release()
-	_ = http.NewResponseController(re.ResponseWriter).Flush()
-	_, _ = io.CopyN(io.Discard, r.Body, maxDrainBytes)
+func (x *Exchange) drainBody() {
+	x.Memory.Release()
+	_ = http.NewResponseController(x.ResponseWriter).Flush()
+	_, _ = io.CopyN(io.Discard, x.Request.Body, maxDrainBytes)
 }
 
 // hasUnreadBody reports whether the client may still be sending a body that has not been read.
-func (re *Response) hasUnreadBody(r *http.Request) bool {
-	return !re.BodyFullyRead && r.Body != nil && r.Body != http.NoBody && r.Header.Get("Expect") == ""
+func (x *Exchange) hasUnreadBody() bool {
+	return !x.BodyFullyRead && x.Request.Body != nil && x.Request.Body != http.NoBody && x.Request.Header.Get("Expect") == ""
 }

@@ -85,7 +85,7 @@ func defaultHintForCode(code string) string {
 	case job.ErrBatchNotFound.Code:
 		return "the batch may be in another namespace, and finished batches are deleted after their retention period; list batches with GET /v1/batches"
 	case job.ErrOperationNotFound.Code:
-		return "list operations with GET /v1/operations"
+		return "operations are deleted a week after they finish; list the remaining operations with GET /v1/operations"
 	case "events_trimmed":
 		return "resume with after=oldest, and fetch the jobs directly to recover the state that you missed"
 	}
@@ -219,7 +219,7 @@ func setTypeAndTitle(p *api.Problem) {
 // logAndHideInternalError logs err together with a random reference code. The returned problem
 // contains the reference code but not the text of err. An operator can use the code to find the
 // details in the log.
-func (re *Response) logAndHideInternalError(ctx context.Context, err error, attrs ...any) *api.Problem {
+func (x *Exchange) logAndHideInternalError(ctx context.Context, err error, attrs ...any) *api.Problem {
 	p := &api.Problem{
 		Status:    http.StatusInternalServerError,
 		Code:      "internal",
@@ -227,17 +227,17 @@ func (re *Response) logAndHideInternalError(ctx context.Context, err error, attr
 	}
 	p.Detail = "internal error; for details, search the node's log for reference " + p.Reference
 	setTypeAndTitle(p)
-	re.server.log.ErrorContext(ctx, "request failed", append([]any{referenceAttr(p.Reference), obs.Err(err), traceparent.LogAttr(re.Traceparent)}, attrs...)...)
+	x.server.log.ErrorContext(ctx, "request failed", append([]any{referenceAttr(p.Reference), obs.Err(err), traceparent.LogAttr(x.Traceparent)}, attrs...)...)
 	return p
 }
 
 // ToProblem converts any error to a response body. If err is an internal error, ToProblem logs it
 // and leaves its text out of the response.
-func (re *Response) ToProblem(ctx context.Context, err error) *api.Problem {
+func (x *Exchange) ToProblem(ctx context.Context, err error) *api.Problem {
 	if p, ok := ProblemFromError(err); ok {
 		return p
 	}
-	return re.logAndHideInternalError(ctx, err)
+	return x.logAndHideInternalError(ctx, err)
 }
 
 // retryAfterSeconds is the value of the Retry-After header in 429 and 503 responses.
@@ -245,39 +245,39 @@ const retryAfterSeconds = "1"
 
 // WriteError responds with err as application/problem+json (RFC 9457). If the response has already
 // started, WriteError only logs the error.
-func (re *Response) WriteError(r *http.Request, err error) {
-	if r.Context().Err() != nil && errors.Is(err, context.Canceled) {
+func (x *Exchange) WriteError(err error) {
+	if x.Context().Err() != nil && errors.Is(err, context.Canceled) {
 		// The client has disconnected, so there is no need to write a response.
-		re.Status = StatusClientGone
+		x.Status = StatusClientGone
 		return
 	}
-	if re.Status != 0 {
+	if x.Status != 0 {
 		// The status has already been sent, so the error can only be logged.
-		re.server.log.DebugContext(r.Context(), "response aborted", obs.Err(err), traceparent.LogAttr(re.Traceparent))
+		x.server.log.DebugContext(x.Context(), "response aborted", obs.Err(err), traceparent.LogAttr(x.Traceparent))
 		return
 	}
-	if revoked := re.CheckNotRevoked(); revoked != nil && errors.Is(err, context.Canceled) && r.Method == http.MethodGet {
+	if revoked := x.CheckNotRevoked(); revoked != nil && errors.Is(err, context.Canceled) && x.Request.Method == http.MethodGet {
 		err = revoked
 	}
-	if re.Committed {
-		err = errorAfterCommit(r.Method, err)
+	if x.Committed {
+		err = errorAfterCommit(x.Request.Method, err)
 	}
 	p, ok := ProblemFromError(err)
 	if !ok {
-		p = re.logAndHideInternalError(r.Context(), err, MethodAttr(r.Method), URLPathAttr(r.URL.Path))
+		p = x.logAndHideInternalError(x.Context(), err, MethodAttr(x.Request.Method), URLPathAttr(x.Request.URL.Path))
 	}
-	re.Audit.ErrorCode = p.Code
+	x.Audit.ErrorCode = p.Code
 	if p.Code == access.CodeDenied {
-		re.Audit.Denial = p.Detail
+		x.Audit.Denial = p.Detail
 	}
-	h := re.Header()
+	h := x.Header()
 	switch p.Status {
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
 		h.Set("Retry-After", retryAfterSeconds)
 	case http.StatusUnauthorized:
 		h.Set("WWW-Authenticate", `Bearer realm="orrery"`)
 	}
-	for _, name := range []string{"Content-Encoding", "Cache-Control", "ETag", "Last-Modified"} {
+	for _, name := range []string{"Content-Encoding", "Cache-Control", "ETag", "Last-Modified", "Link", "Location", "Preference-Applied"} {
 		h.Del(name)
 	}
 	if e, isHTTPError := errors.AsType[*HTTPError](err); isHTTPError {
@@ -296,14 +296,14 @@ func (re *Response) WriteError(r *http.Request, err error) {
 	}
 	body = append(body, '\n')
 	h.Set("Content-Length", strconv.Itoa(len(body)))
-	unread := re.hasUnreadBody(r)
+	unread := x.hasUnreadBody()
 	if unread { // set the deadline first: net/http may read the rest of the request body before it sends the response
-		_ = http.NewResponseController(re.ResponseWriter).SetReadDeadline(time.Now().Add(BodyDrainTimeout))
+		_ = http.NewResponseController(x.ResponseWriter).SetReadDeadline(time.Now().Add(BodyDrainTimeout))
 	}
-	re.WriteHeader(p.Status)
-	_, _ = re.Write(body)
+	x.WriteHeader(p.Status)
+	_, _ = x.Write(body)
 	if unread {
-		re.drainBody(r)
+		x.drainBody()
 	}
 }
 
@@ -373,16 +373,4 @@ func referenceAttr(ref string) slog.Attr { return slog.String("reference", ref) 
 // InvalidField returns a 400 error for the single field at a JSON pointer.
 func InvalidField(code, pointer, detail string) *HTTPError {
 	return InvalidFields(code, []job.FieldError{{Pointer: pointer, Detail: detail}})
-}
-
-// ReplaceNotFoundMessage gives a "not found" error a more specific message. If err matches
-// notFound, the result is a copy of notFound with the formatted message. Otherwise the result is
-// err.
-func ReplaceNotFoundMessage(err error, notFound *job.Error, format string, args ...any) error {
-	if !errors.Is(err, notFound) {
-		return err
-	}
-	e := *notFound
-	e.Message = fmt.Sprintf(format, args...)
-	return &e
 }

@@ -1,12 +1,15 @@
 package rest
 
 import (
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
@@ -18,17 +21,20 @@ var ETagCRCTable = crc32.MakeTable(crc32.Castagnoli)
 //
 // The checksum is needed because a body can change while its revision stays the same. If-None-Match
 // is compared with the whole ETag, but If-Match is compared with only the revision.
-func (re *Response) SetETagRevision(rev uint64) { re.etagRevision, re.hasETagRevision = rev, true }
+func (x *Exchange) SetETagRevision(rev uint64) { x.etagRevision, x.hasETagRevision = rev, true }
 
 // Write304IfETagMatches sets the ETag header for the given body. If the ETag matches the
 // If-None-Match header, it responds with 304 and reports true.
-func (re *Response) Write304IfETagMatches(body []byte) bool {
-	tag := fmt.Sprintf(`"%d-%08x"`, re.etagRevision, crc32.Checksum(body, ETagCRCTable))
-	re.Header().Set("ETag", tag)
-	for _, line := range re.IfNoneMatch {
+func (x *Exchange) Write304IfETagMatches(body []byte) bool {
+	tag := fmt.Sprintf(`"%d-%08x"`, x.etagRevision, crc32.Checksum(body, ETagCRCTable))
+	x.Header().Set("ETag", tag)
+	if x.Request.Method != http.MethodGet && x.Request.Method != http.MethodHead {
+		return false
+	}
+	for _, line := range x.Request.Header["If-None-Match"] {
 		for one := range strings.SplitSeq(line, ",") {
 			if one = strings.TrimPrefix(strings.TrimSpace(one), "W/"); one == tag || one == "*" {
-				re.WriteHeader(http.StatusNotModified)
+				x.WriteHeader(http.StatusNotModified)
 				return true
 			}
 		}
@@ -46,37 +52,75 @@ func ParseETag(tag string) (uint64, bool) {
 	return rev, quoted && closed && err == nil && (!long || sum != "") && text == strconv.FormatUint(rev, 10)
 }
 
-// IfNoneMatchParam documents the If-None-Match header of a GET route.
-func IfNoneMatchParam() Param {
-	return Param{Name: "If-None-Match", In: "header", Kind: "string", Doc: "The ETag of a previous response. If the resource has not changed, the response is 304 with no body.", Example: `"7-1d2c3b4a"`}
-}
-
 // NotModifiedResponse documents the 304 response of a GET route.
 func NotModifiedResponse() ResponseSpec {
 	return ResponseSpec{Status: http.StatusNotModified, Doc: "The resource still matches the ETag in If-None-Match."}
 }
 
-// ReadPrecondition parses the If-Match and If-None-Match headers of a write (RFC 9110, section 13.1).
-func ReadPrecondition(r *http.Request) (command.Precondition, error) {
-	var c command.Precondition
-	match, none := r.Header.Values("If-Match"), r.Header.Values("If-None-Match")
-	switch {
-	case len(match) > 0 && len(none) > 0:
-		return c, InvalidHeader("If-None-Match", "cannot be combined with If-Match")
-	case len(none) > 0:
-		if c.MustNotExist = len(none) == 1 && strings.TrimSpace(none[0]) == "*"; !c.MustNotExist {
-			return c, InvalidHeader("If-None-Match", "must be *, which applies the request only if the resource does not exist")
+var ifNoneMatchParam = Param{Name: "If-None-Match", In: "header", Kind: "string", Doc: "The ETag of a previous response. If the resource has not changed, the response is 304 with no body.", Example: `"7-1d2c3b4a"`}
+
+// IfMatchParam documents the If-Match header of a conditional write.
+var IfMatchParam = Param{Name: "If-Match", In: "header", Kind: "string", Example: `"1234"`,
+	Doc: "Apply the request only if the resource has this revision or version, taken from the ETag of an earlier response. * matches any revision. " +
+		"Otherwise the response is 412, and its ETag has the current revision."}
+
+// CreateOnlyParam lets a conditional write accept "If-None-Match: *".
+var CreateOnlyParam = Param{Name: "If-None-Match", In: "header", Kind: "string", Doc: "Set to * to create the resource only if it does not exist. Returns 412 if it exists.", Enum: []string{"*"}}
+
+var errInvalidIfMatch = InvalidHeader("If-Match", `must be * or a single ETag, such as "1234" (including the quotes)`)
+
+// ParsePrecondition parses the If-Match and If-None-Match headers of a write (RFC 9110, section 13.1). It
+// reports whether they name a revision, which may be zero.
+func (x *Exchange) ParsePrecondition() (c command.Precondition, hasRevision bool, err error) {
+	match, none := x.Request.Header["If-Match"], x.Request.Header["If-None-Match"]
+	c.MustExist, c.MustNotExist = len(match) > 0, len(none) > 0
+	switch tag := strings.Join(slices.Concat(match, none), ","); {
+	case c.MustNotExist && !x.Route.HasParam("If-None-Match"):
+		err = InvalidHeader("If-None-Match", "is not supported by this endpoint")
+	case c.MustNotExist && c.MustExist:
+		err = InvalidHeader("If-None-Match", "cannot be combined with If-Match")
+	case tag == "*":
+	case c.MustNotExist:
+		err = InvalidHeader("If-None-Match", "must be *, which applies the request only if the resource does not exist")
+	case c.MustExist:
+		if c.ExpectedRev, hasRevision = ParseETag(tag); !hasRevision || len(match) > 1 {
+			err = errInvalidIfMatch
 		}
-	case len(match) > 0:
-		text := strings.TrimSpace(match[0])
-		if c.MustExist = len(match) == 1 && text == "*"; c.MustExist {
-			return c, nil
-		}
-		rev, ok := ParseETag(text)
-		if !ok || rev == 0 || len(match) > 1 {
-			return c, InvalidHeader("If-Match", `must be * or a single ETag, such as "1234" (including the quotes)`)
-		}
-		c.ExpectedRev, c.MustExist = rev, true
 	}
-	return c, nil
+	return c, hasRevision, err
+}
+
+func (x *Exchange) readPrecondition() error {
+	c, hasRevision, err := x.ParsePrecondition()
+	if x.Precondition = c; hasRevision && c.ExpectedRev == 0 {
+		return errInvalidIfMatch
+	}
+	return err
+}
+
+// preconditionError converts err to a 412 if it shows that x.Precondition does not hold. A missing
+// resource remains a 404, unless the route could have created it.
+func (x *Exchange) preconditionError(err error) error {
+	e, ok := errors.AsType[*job.Error](err)
+	if !ok || x.Committed || x.Precondition == (command.Precondition{}) {
+		return err
+	}
+	rev := x.Route.Revision(x)
+	switch conflict := IsRevisionConflict(e); {
+	case conflict && x.Precondition.MustNotExist:
+		e = job.Errorf(job.Conflict, e.Code, "%s already exists", x.Request.URL.Path).WithHint("omit If-None-Match to replace it")
+	case conflict:
+	case e.Kind == job.NotFound && !x.Precondition.Holds(rev) && x.Route.HasParam("If-None-Match"):
+		e = x.describeNotFound(e).WithHint("omit If-Match to create it")
+	default:
+		return err
+	}
+	return PreconditionFailed(e, rev)
+}
+
+// PreconditionFailed returns a 412 error with the text of cause and the resource's current revision.
+func PreconditionFailed(cause *job.Error, rev uint64) error {
+	e := *cause
+	e.Kind, e.Code = job.Conflict, "precondition_failed"
+	return &HTTPError{Cause: &e, StatusOverride: http.StatusPreconditionFailed, CurrentRevision: rev}
 }

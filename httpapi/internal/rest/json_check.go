@@ -11,10 +11,7 @@ import (
 
 // CheckJSON returns an error unless b is one JSON value in valid UTF-8. The subject argument is the
 // phrase that the error message uses for the input, for example "the body".
-//
-// Check the result for nil before you assign it to a variable of type error. A nil *HTTPError would
-// become a non-nil error.
-func CheckJSON(subject string, b []byte) *HTTPError {
+func CheckJSON(subject string, b []byte) error {
 	if job.JSON(b).Valid() {
 		return nil
 	}

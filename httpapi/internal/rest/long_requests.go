@@ -15,8 +15,8 @@ var errCallRevoked = job.Errorf(job.Unknown, job.ErrOutcomeUnknown.Code, "the ca
 
 // CheckNotRevoked returns an error if the client's token was revoked, or its roles changed, after
 // the request was authenticated. Call it after any wait whose length the client controls.
-func (re *Response) CheckNotRevoked() error {
-	switch g := re.TokenGrant; {
+func (x *Exchange) CheckNotRevoked() error {
+	switch g := x.TokenGrant; {
 	case g == nil:
 	case g.RevocationCtx.Err() != nil:
 		return context.Cause(g.RevocationCtx)
@@ -29,9 +29,9 @@ func (re *Response) CheckNotRevoked() error {
 // checkMaySendData calls CheckNotRevoked before a read's response is sent. A node that catches up
 // during the request can apply a revocation and later data together. The response to a write is always
 // sent, because the client needs its outcome.
-func (re *Response) checkMaySendData(status int) error {
-	if rt := re.Audit.Route; rt != nil && status < http.StatusBadRequest && (rt.Method == http.MethodGet || rt.Permission == access.View) {
-		return re.CheckNotRevoked()
+func (x *Exchange) checkMaySendData(status int) error {
+	if rt := x.Route; rt != nil && status < http.StatusBadRequest && (rt.Method == http.MethodGet || rt.Permission == access.View) {
+		return x.CheckNotRevoked()
 	}
 	return nil
 }
@@ -39,25 +39,25 @@ func (re *Response) checkMaySendData(status int) error {
 // RegisterLongRequest admits a request that waits or streams. The returned
 // context is cancelled when ctx is done, the Server closes or the client's token is revoked. The
 // caller must call stop.
-func (re *Response) RegisterLongRequest(ctx context.Context) (_ context.Context, stop func(), err error) {
-	ctx, _, stop, err = re.register(ctx, re.CheckNotRevoked)
+func (x *Exchange) RegisterLongRequest(ctx context.Context) (_ context.Context, stop func(), err error) {
+	ctx, _, stop, err = x.register(ctx, x.CheckNotRevoked)
 	return ctx, stop, err
 }
 
 // RegisterCall is like RegisterLongRequest, for a call to agents. Use end(cause) to cancel the
 // context early.
-func (re *Response) RegisterCall(r *http.Request) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
-	return re.register(r.Context(), func() error { return errCallRevoked })
+func (x *Exchange) RegisterCall() (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
+	return x.register(x.Context(), func() error { return errCallRevoked })
 }
 
-func (re *Response) register(ctx context.Context, revokedCause func() error) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
-	if err := re.CheckNotRevoked(); err != nil {
+func (x *Exchange) register(ctx context.Context, revokedCause func() error) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
+	if err := cmp.Or(x.Query.Err(), x.CheckNotRevoked()); err != nil {
 		return nil, nil, nil, err
 	}
-	if re.MemoryExhausted() {
+	if x.MemoryExhausted() {
 		return nil, nil, nil, ErrTooManyStreams
 	}
-	s, namespace := re.server, cmp.Or(re.Namespace, re.StreamNamespace)
+	s, namespace := x.server, cmp.Or(x.Namespace, x.StreamNamespace)
 	var quota int64
 	if s.Quotas != nil {
 		quota = s.Quotas(namespace).Streams
@@ -69,8 +69,8 @@ func (re *Response) register(ctx context.Context, revokedCause func() error) (_ 
 		return nil, nil, nil, err
 	}
 	stopRevokeWatch := func() bool { return true }
-	if re.TokenGrant != nil {
-		stopRevokeWatch = context.AfterFunc(re.TokenGrant.RevocationCtx, func() { end(revokedCause()) })
+	if x.TokenGrant != nil {
+		stopRevokeWatch = context.AfterFunc(x.TokenGrant.RevocationCtx, func() { end(revokedCause()) })
 	}
 	return ctx, end, func() {
 		stopRevokeWatch()
@@ -139,9 +139,9 @@ func (l *longRequestRegistry) count() int {
 
 // OpenStreams returns the number of streams, calls and waiting requests that the request's namespace
 // has on this node.
-func (re *Response) OpenStreams() int64 {
-	l := &re.server.longRequests
+func (x *Exchange) OpenStreams() int64 {
+	l := &x.server.longRequests
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.byNamespace[re.Namespace]
+	return l.byNamespace[x.Namespace]
 }

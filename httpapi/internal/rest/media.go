@@ -52,10 +52,10 @@ func CheckContentType(r *http.Request, want ...string) (string, error) {
 	return "", errUnsupportedMediaType(got, want)
 }
 
-// NegotiateMediaType returns the media type in offers that best matches the Accept header, or a 406
+// Negotiate returns the media type in offers that best matches the Accept header, or a 406
 // error if none is acceptable. The first offer is the default.
-func NegotiateMediaType(r *http.Request, offers ...string) (string, error) {
-	lines := r.Header["Accept"]
+func (x *Exchange) Negotiate(offers ...string) (string, error) {
+	lines := x.Request.Header["Accept"]
 	if len(lines) == 0 {
 		return offers[0], nil
 	}

@@ -40,38 +40,38 @@ var (
 )
 
 // MemoryExhausted reports whether the node is too low on memory to accept new work.
-func (re *Response) MemoryExhausted() bool {
-	return re.server.MemoryBudget.NodeMemoryExhausted != nil && re.server.MemoryBudget.NodeMemoryExhausted()
+func (x *Exchange) MemoryExhausted() bool {
+	return x.server.MemoryBudget.NodeMemoryExhausted != nil && x.server.MemoryBudget.NodeMemoryExhausted()
 }
 
-// NewCharge returns a charge for memory that Response.Memory does not cover. The caller must release it.
-func (re *Response) NewCharge() memory.Charge { return re.server.MemoryBudget.InFlight.NewCharge() }
+// NewCharge returns a charge for memory that Exchange.Memory does not cover. The caller must release it.
+func (x *Exchange) NewCharge() memory.Charge { return x.server.MemoryBudget.InFlight.NewCharge() }
 
 // TryReserveBodyMemory raises the request's charge to n bytes of input and reports whether it succeeded.
-func (re *Response) TryReserveBodyMemory(n int64) bool {
-	if re.AuthError != nil {
-		return re.Memory.Grow(memory.Low, n)
+func (x *Exchange) TryReserveBodyMemory(n int64) bool {
+	if x.AuthError != nil {
+		return x.Memory.Grow(memory.Low, n)
 	}
-	return re.Memory.Grow(memory.Input, n)
+	return x.Memory.Grow(memory.Input, n)
 }
 
 // TryReserveEncodingMemory raises the request's charge enough to encode a response of about size
 // bytes, and reports whether it succeeded.
-func (re *Response) TryReserveEncodingMemory(size int) bool {
-	return re.Memory.Grow(memory.Output, EncodingCopies*int64(size))
+func (x *Exchange) TryReserveEncodingMemory(size int) bool {
+	return x.Memory.Grow(memory.Output, EncodingCopies*int64(size))
 }
 
 // ReserveEncodingMemory is like TryReserveEncodingMemory, but waits. A GET or HEAD request fails with
 // ErrNoMemory after responseMemoryTimeout. Any other request waits until its context is done,
 // because it has already taken effect and the client needs the result.
-func (re *Response) ReserveEncodingMemory(r *http.Request, size int) error {
-	ctx := r.Context()
-	if r.Method == http.MethodGet || r.Method == http.MethodHead {
+func (x *Exchange) ReserveEncodingMemory(size int) error {
+	ctx := x.Context()
+	if x.Request.Method == http.MethodGet || x.Request.Method == http.MethodHead {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, responseMemoryTimeout, ErrNoMemory)
 		defer cancel()
 	}
-	return re.Memory.Wait(ctx, EncodingCopies*int64(size))
+	return x.Memory.Wait(ctx, EncodingCopies*int64(size))
 }
 
 // readWithReservation reads src into b and returns the buffer that holds the data. If b is too
@@ -79,14 +79,14 @@ func (re *Response) ReserveEncodingMemory(r *http.Request, size int) error {
 //
 // Memory is reserved as the data arrives, not up front. Otherwise a client could tie up memory by
 // announcing a large body and then sending very little.
-func (re *Response) readWithReservation(b *bytes.Buffer, src io.Reader, contentLength, limit int64) (*bytes.Buffer, error) {
+func (x *Exchange) readWithReservation(b *bytes.Buffer, src io.Reader, contentLength, limit int64) (*bytes.Buffer, error) {
 	if contentLength > 0 {
 		limit = min(limit, contentLength)
 	}
 	for {
 		if b.Available() == 0 {
 			want := max(min(int64(4*b.Cap()), limit+bytes.MinRead), int64(b.Len()+bytes.MinRead))
-			if !re.TryReserveBodyMemory(want) {
+			if !x.TryReserveBodyMemory(want) {
 				return b, ErrNoMemory
 			}
 			larger := getBufferFor(int(want))
@@ -98,7 +98,7 @@ func (re *Response) readWithReservation(b *bytes.Buffer, src io.Reader, contentL
 		n, err := src.Read(buf[:cap(buf)])
 		_, _ = b.Write(buf[:n])
 		switch {
-		case !re.TryReserveBodyMemory(2 * int64(b.Len())): // the raw and the decoded body
+		case !x.TryReserveBodyMemory(2 * int64(b.Len())): // the raw and the decoded body
 			return b, ErrNoMemory
 		case errors.Is(err, io.EOF):
 			return b, nil

@@ -21,7 +21,7 @@ import (
 func TestBodyMemoryIsReservedIncrementally(t *testing.T) {
 	t.Parallel()
 	pool := memory.NewSemaphore(8 << 20) // the final capacity depends on which buffers are pooled
-	r := Response{Memory: pool.NewCharge()}
+	r := Exchange{Memory: pool.NewCharge()}
 	src := io.MultiReader(strings.NewReader(strings.Repeat("x", 1000)), iotest.ErrReader(errors.New("broken")))
 	b, err := r.readWithReservation(bytes.NewBuffer(make([]byte, 0, 2048)), src, 1<<20, 1<<20)
 	if err == nil || b.Len() != 1000 || b.Cap() > 4096 || pool.Used() != 0 {
@@ -59,15 +59,15 @@ func TestWaitForResponseMemoryTimesOutUnlessCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 1 << 20
 		p := memory.NewSemaphore(size)
-		other, r := p.NewCharge(), Response{Memory: p.NewCharge()}
+		other, r := p.NewCharge(), Exchange{Memory: p.NewCharge()}
 		other.Grow(memory.Output, size)
-		request := &http.Request{Method: http.MethodGet}
-		if err := r.ReserveEncodingMemory(request, size); !errors.Is(err, ErrNoMemory) {
+		r.Request = &http.Request{Method: http.MethodGet}
+		if err := r.ReserveEncodingMemory(size); !errors.Is(err, ErrNoMemory) {
 			t.Errorf("got error %v, want ErrNoMemory", err)
 		}
-		request.Method = http.MethodPost
+		r.Request.Method = http.MethodPost
 		time.AfterFunc(2*responseMemoryTimeout, other.Release)
-		if err := r.ReserveEncodingMemory(request, size); err != nil {
+		if err := r.ReserveEncodingMemory(size); err != nil {
 			t.Errorf("after a commit: got error %v, want the request to wait", err)
 		}
 	})
@@ -78,7 +78,7 @@ func TestBodyReservationDoesNotDependOnThePooledBuffer(t *testing.T) {
 	const size = 1_000_000
 	for _, capacity := range []int{2048, 40_000, 140_000, maxPooledBufferBytes} {
 		pool := memory.NewSemaphore(10 * size)
-		r := Response{Memory: pool.NewCharge()}
+		r := Exchange{Memory: pool.NewCharge()}
 		_, err := r.readWithReservation(bytes.NewBuffer(make([]byte, 0, capacity)), bytes.NewReader(make([]byte, size)), size, 2*size)
 		if err != nil || pool.Used() < 2*size {
 			t.Errorf("initial capacity %d: got error %v and %d bytes reserved, want at least %d", capacity, err, pool.Used(), 2*size)

@@ -2,7 +2,6 @@ package rest
 
 import (
 	"fmt"
-	"net/http"
 	"net/url"
 	"time"
 
@@ -20,8 +19,8 @@ const MaxPageBytes = 1 << 20
 // index applies.
 const MaxUnindexedScanTime = 500 * time.Millisecond
 
-// PageParams documents the limit and cursor parameters.
-func PageParams() []Param {
+// pageParams documents the limit and cursor parameters.
+func pageParams() []Param {
 	return []Param{
 		{Name: "limit", Kind: "integer", DefaultValue: 50, Doc: "The maximum number of items to return, from 1 to 500. A page can have fewer items even if it is not the last page."},
 		{Name: "cursor", Kind: "string", Doc: "The next_cursor value from the previous page. Keep the filter parameters the same."},
@@ -82,31 +81,59 @@ func (q *Query) addInvalidCursorError() {
 // LinkNextPage sets the Link header to the URL of the next page, and returns the cursor for that
 // page. The next page starts after the item with the given ID, so pass the ID of the current page's
 // last item.
-func (re *Response) LinkNextPage(r *http.Request, last job.ID, scope string) string {
+func (x *Exchange) LinkNextPage(last job.ID, scope string) string {
 	cursor := encodeIDCursor(last, scope)
-	re.setNextLink(r, cursor)
+	x.setNextLink(cursor)
 	return cursor
 }
 
 // LinkNextNamePage is like LinkNextPage, but for a list sorted by name.
-func (re *Response) LinkNextNamePage(r *http.Request, last, scope string) string {
+func (x *Exchange) LinkNextNamePage(last, scope string) string {
 	cursor := EncodeNameCursor(last, scope)
-	re.setNextLink(r, cursor)
+	x.setNextLink(cursor)
 	return cursor
 }
 
 // setNextLink sets the Link header to the page that starts at cursor.
-func (re *Response) setNextLink(r *http.Request, cursor string) {
-	v := r.URL.Query()
+func (x *Exchange) setNextLink(cursor string) {
+	v := x.Request.URL.Query()
 	v.Set("cursor", cursor)
-	if re.Namespace != "" {
-		v.Set("namespace", re.Namespace)
+	if x.Namespace != "" {
+		v.Set("namespace", x.Namespace)
 	}
-	re.Header().Set("Link", "<"+r.URL.EscapedPath()+"?"+v.Encode()+`>; rel="next"`)
+	x.Header().Set("Link", "<"+x.Request.URL.EscapedPath()+"?"+v.Encode()+`>; rel="next"`)
 }
 
 // SetSearchTiming reports the duration of a search in the Server-Timing header, so that polling
 // clients can repeat expensive searches less often.
-func SetSearchTiming(r *Response, start time.Time) {
-	r.Header().Set("Server-Timing", fmt.Sprintf("search;dur=%.1f", time.Since(start).Seconds()*1000))
+func SetSearchTiming(x *Exchange, start time.Time) {
+	x.Header().Set("Server-Timing", fmt.Sprintf("search;dur=%.1f", time.Since(start).Seconds()*1000))
+}
+
+// List returns the requested page of a list of named resources, and the cursor of the next page. The rows
+// must be sorted by name. The function name also reports whether a row belongs in the list.
+func List[Row interface{ Msgsize() int }, View any](x *Exchange, list string, rows []Row, name func(Row) (string, bool), view func(Row) View) (page []View, next string) {
+	scope := x.Query.CursorScope(list)
+	limit, last := int(x.Query.Integer("limit", 50, 1, MaxPageItems)), x.Query.ParseNameCursor(scope)
+	page, size := []View{}, 0
+	for _, row := range rows {
+		n, listed := name(row)
+		if !listed || n <= last {
+			continue
+		}
+		if len(page) == limit || size >= MaxPageBytes {
+			return page, x.LinkNextNamePage(last, scope)
+		}
+		page, last, size = append(page, view(row)), n, size+row.Msgsize()
+	}
+	return page, ""
+}
+
+// Views converts each row. The result is never nil, so that it is encoded as an array.
+func Views[Row, View any](rows []Row, view func(Row) View) []View {
+	views := make([]View, len(rows))
+	for i, row := range rows {
+		views[i] = view(row)
+	}
+	return views
 }

@@ -1,46 +1,138 @@
 package rest
 
 import (
-	"net/http"
+	"errors"
+	"fmt"
 	"strconv"
+	"strings"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-// ParsePathID parses the "id" path parameter. Pass a description such as "a job ID", which appears in
-// the error message: "abc" is not a job ID.
-func ParsePathID(r *http.Request, description string) (job.ID, error) {
-	text := r.PathValue("id")
-	id, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || id <= 0 || text[0] == '+' {
-		return 0, BadRequest("invalid_id", "%q is not %s; IDs are positive integers such as 42", textutil.Excerpt(text), description)
-	}
-	return job.ID(id), nil
+// collection describes the path parameter that follows a segment such as "jobs".
+type collection struct {
+	noun string // with its article
+	// checkName returns the problem with a name. It is nil if the resources have numeric IDs.
+	checkName func(string) string
+	// notFound, if set, is an error of the lower layers whose message does not name the resource.
+	notFound *job.Error
 }
 
-// PathJobID parses the job ID in the path.
-func PathJobID(r *http.Request) (job.ID, error) { return ParsePathID(r, "a job ID") }
-
-// ParsePathName returns the value of a path parameter, or an error if the value is not a valid name.
-// Pass a description such as "a queue", which appears in the error message: "a b" is not a valid
-// name for a queue.
-func ParsePathName(r *http.Request, param, description string) (string, error) {
-	name := r.PathValue(param)
-	if detail := job.ValidateName(name); detail != "" {
-		return "", BadRequest("invalid_name", "%q is not a valid name for %s: it %s", textutil.Excerpt(name), description, detail)
-	}
-	return name, nil
+var collections = map[string]collection{
+	"agents":      {"an agent", job.ValidateName, job.ErrAgentNotFound},
+	"alerts":      {"an alert", job.ValidateName, nil},
+	"artifacts":   {"an artifact", checkDigest, nil},
+	"batches":     {"a batch", nil, job.ErrBatchNotFound},
+	"channels":    {"a channel", job.ValidateChannelName, nil},
+	"enrollments": {"an agent", job.ValidateName, nil},
+	"hooks":       {"a webhook", job.ValidateName, nil},
+	"identities":  {"an identity", checkIdentityName, nil},
+	"jobs":        {"a job", nil, job.ErrJobNotFound},
+	"join-tokens": {"a join token", job.ValidateName, nil},
+	"limits":      {"a limit key", checkLimitKey, nil},
+	"namespaces":  {"a namespace", model.ValidateNamespace, nil},
+	"operations":  {"an operation", nil, job.ErrOperationNotFound},
+	"queues":      {"a queue", job.ValidateName, job.ErrQueueNotFound},
+	"runs":        {"a run", nil, nil},
+	"schedules":   {"a schedule", job.ValidateName, job.ErrScheduleNotFound},
+	"secrets":     {"a secret", job.ValidateSecretName, nil},
+	"signals":     {"a signal", job.ValidateName, nil},
+	"tokens":      {"a token", job.ValidateName, nil},
+	"types":       {"a job type", job.ValidateName, nil},
+	"workflows":   {"a workflow", job.ValidateName, nil},
 }
 
-// WithPathParam returns a handler that parses a path parameter and passes its value to handle. If
-// the parameter is invalid, the handler returns that error without calling handle.
-func WithPathParam[T any](parse func(*http.Request) (T, error), handle func(*Response, *http.Request, *Query, T) error) HandlerFunc {
-	return func(w *Response, r *http.Request, q *Query) error {
-		v, err := parse(r)
-		if err != nil {
-			return err
+func checkDigest(digest string) string {
+	if !api.IsDigest(digest) {
+		return "use sha256: followed by 64 lowercase hexadecimal digits"
+	}
+	return ""
+}
+
+// checkIdentityName accepts the reserved names of single sign-on and enrollment.
+func checkIdentityName(name string) string {
+	if len(name) > access.MaxNameBytes {
+		return fmt.Sprintf("can be at most %d bytes long", access.MaxNameBytes)
+	}
+	return ""
+}
+
+func checkLimitKey(key string) string {
+	if key == "system" {
+		return "is reserved, because /v1/limits/system lists the fixed system limits; use another key"
+	}
+	if errs := model.ValidateLimit(&model.Limit{Key: key}); len(errs) > 0 {
+		return errs[0].Detail
+	}
+	return ""
+}
+
+type pathParam struct {
+	name, segment string
+	collection
+}
+
+func pathParamsOf(path string) (params []pathParam) {
+	segments := strings.Split(path, "/")
+	for i, next := range segments[1:] {
+		if c, ok := collections[segments[i]]; ok && strings.HasPrefix(next, "{") {
+			params = append(params, pathParam{strings.Trim(next, "{}"), segments[i], c})
 		}
-		return handle(w, r, q, v)
 	}
+	return params
+}
+
+// ParsePath validates the path parameters that identify a resource, and sets x.ID and x.Name.
+func (x *Exchange) ParsePath() error {
+	for _, p := range x.Route.pathParams {
+		text := x.Request.PathValue(p.name)
+		if p.checkName == nil {
+			id, err := strconv.ParseUint(text, 10, 63)
+			if x.ID = job.ID(id); err != nil || id == 0 {
+				return BadRequest("invalid_id", "%q is not %s ID; IDs are positive integers such as 42", textutil.Excerpt(text), p.noun)
+			}
+			continue
+		}
+		switch problem := p.checkName(text); {
+		case problem == "":
+			x.Name = text
+		case p.segment == "artifacts":
+			return BadRequest("invalid_digest", "%q is not a digest; %s", textutil.Excerpt(text), problem)
+		case p.segment == "secrets", p.segment == "channels": // the text may be a misplaced credential
+			return BadRequest("invalid_name", "%s's name %s", p.noun, problem)
+		default:
+			return InvalidName(text, p.noun, problem)
+		}
+	}
+	return nil
+}
+
+// InvalidName returns the error for an invalid name of a resource such as "a queue".
+func InvalidName(name, noun, problem string) error {
+	return BadRequest("invalid_name", "%q is not a valid name for %s: it %s", textutil.Excerpt(name), noun, problem)
+}
+
+// NameMissingResource adds the ID or name in the path to an error such as job.ErrJobNotFound.
+func (x *Exchange) NameMissingResource(err error) error {
+	if e, ok := errors.AsType[*job.Error](err); ok && e.Kind == job.NotFound {
+		return x.describeNotFound(e)
+	}
+	return err
+}
+
+func (x *Exchange) describeNotFound(e *job.Error) *job.Error {
+	for _, p := range x.Route.pathParams {
+		if p.notFound != nil && e.Code == p.notFound.Code {
+			_, noun, _ := strings.Cut(p.noun, " ")
+			e = new(*e)
+			if e.Message = fmt.Sprintf("%s %q not found", noun, x.Name); p.checkName == nil {
+				e.Message = fmt.Sprintf("%s %d not found", noun, x.ID)
+			}
+		}
+	}
+	return e
 }

@@ -31,21 +31,6 @@ func (q *Query) WaitDuration() time.Duration {
 	return min(d.Duration(), MaxWait)
 }
 
-// RequestedWait returns how long a request wants to wait for a result. The "wait" query parameter
-// overrides the Prefer header. The fromHeader result reports whether the duration came from the
-// header.
-func RequestedWait(r *http.Request, q *Query) (wait time.Duration, fromHeader bool) {
-	if d := q.WaitDuration(); d > 0 {
-		return d, false
-	}
-	return parsePreferWait(r)
-}
-
-// SetWaitPreferenceApplied reports in the Preference-Applied header that "Prefer: wait" was honored.
-func (re *Response) SetWaitPreferenceApplied(wait time.Duration) {
-	re.Header().Set("Preference-Applied", "wait="+strconv.Itoa(int(wait/time.Second)))
-}
-
 // parsePreferWait parses "Prefer: wait=30". It ignores invalid values, as RFC 7240 requires.
 func parsePreferWait(r *http.Request) (time.Duration, bool) {
 	for name, value := range preferHeaderPairs(r) {
@@ -74,11 +59,11 @@ func WantsRepresentation(r *http.Request) bool {
 
 // ApplyOmitPayload reports whether the request has "Prefer: omit-payload". If so, it adds that
 // preference to the Preference-Applied header.
-func (re *Response) ApplyOmitPayload(r *http.Request) bool {
+func (x *Exchange) ApplyOmitPayload() bool {
 	const preference = "omit-payload"
-	for name := range preferHeaderPairs(r) {
+	for name := range preferHeaderPairs(x.Request) {
 		if strings.EqualFold(name, preference) {
-			re.Header().Add("Preference-Applied", preference)
+			x.Header().Add("Preference-Applied", preference)
 			return true
 		}
 	}
@@ -97,4 +82,17 @@ func preferHeaderPairs(r *http.Request) iter.Seq2[string, string] {
 			}
 		}
 	}
+}
+
+// RequestedWait returns how long a request wants to wait for a result. The "wait" query parameter
+// overrides the Prefer header, whose use is reported in the Preference-Applied header.
+func (x *Exchange) RequestedWait() time.Duration {
+	if wait := x.Query.WaitDuration(); wait > 0 {
+		return wait
+	}
+	wait, ok := parsePreferWait(x.Request)
+	if ok {
+		x.Header().Set("Preference-Applied", "wait="+strconv.Itoa(int(wait/time.Second)))
+	}
+	return wait
 }

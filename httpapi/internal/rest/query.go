@@ -24,9 +24,6 @@ type Query struct {
 // ParseQuery parses a query string. It rejects any parameter that is not in the list of known
 // names.
 func ParseQuery(raw string, known []string) (*Query, error) {
-	if raw == "" {
-		return &Query{}, nil
-	}
 	values, err := url.ParseQuery(raw)
 	if err != nil {
 		return nil, BadRequest("invalid_query", "the query string is malformed: %s", textutil.Excerpt(err.Error()))

@@ -22,8 +22,8 @@ const (
 // MaxRequestIDBytes limits the length of a request ID.
 const MaxRequestIDBytes = 100
 
-// RequestIDParam documents the request ID header.
-func RequestIDParam() Param {
+// requestIDParam documents the request ID header.
+func requestIDParam() Param {
 	return Param{
 		Name: RequestIDHeader, In: "header", Kind: "string",
 		Doc: "A unique ID of up to 100 characters that makes the request safe to retry. If you repeat the request with the same ID on any node within " + command.RequestTTL.String() + " after the cluster recorded the ID, the request is not applied again, and you get the original result with Orrery-Replayed: true. " +
@@ -45,39 +45,39 @@ func requestID(r *http.Request) (string, error) {
 // returns nil if the request has no ID. The caller must read the body first.
 //
 // The digest ignores white space, the order of fields and the "wait" parameter.
-func (re *Response) RequestIDAndDigest(r *http.Request) (*command.IdempotentRequest, error) {
-	id, err := requestID(r)
+func (x *Exchange) RequestIDAndDigest() (*command.IdempotentRequest, error) {
+	id, err := requestID(x.Request)
 	if id == "" || err != nil {
 		return nil, err
 	}
 	query := ""
-	if r.URL.RawQuery != "" {
-		q, _ := url.ParseQuery(r.URL.RawQuery) // rest.ParseQuery has already rejected a malformed query
+	if x.Request.URL.RawQuery != "" {
+		q, _ := url.ParseQuery(x.Request.URL.RawQuery) // rest.ParseQuery has already rejected a malformed query
 		q.Del("wait")
 		q.Del("namespace") // request IDs are stored per namespace, so the digest can omit the namespace
 		query = q.Encode() // Encode sorts by key
 	}
-	parts := [][]byte{[]byte(r.Method), []byte(r.URL.Path), []byte(query), re.requestBodyDigest[:]}
+	parts := [][]byte{[]byte(x.Request.Method), []byte(x.Request.URL.Path), []byte(query), x.requestBodyDigest[:]}
 	for _, name := range [...]string{"Idempotency-Key", "If-Match", "If-None-Match"} {
-		if values := r.Header[name]; len(values) > 0 {
+		if values := x.Request.Header[name]; len(values) > 0 {
 			parts = append(parts, []byte(name), []byte(strings.Join(values, ",")))
 		}
 	}
-	if re.Principal.HasStoredIdentity() { // keep one identity from reading another's result by repeating its request
-		parts = append(parts, []byte("identity"), []byte(re.Principal.Name))
+	if x.Principal.HasStoredIdentity() { // keep one identity from reading another's result by repeating its request
+		parts = append(parts, []byte("identity"), []byte(x.Principal.Name))
 	}
-	return command.NewIdempotentRequest(string(re.NamespacedKey(id)), parts...), nil
+	return command.NewIdempotentRequest(string(x.NamespacedKey(id)), parts...), nil
 }
 
 // storeRequestBodyDigest stores the digest of the body for RequestIDAndDigest.
-func (re *Response) storeRequestBodyDigest(r *http.Request, body []byte) {
-	if r.Header.Get(RequestIDHeader) == "" {
+func (x *Exchange) storeRequestBodyDigest(body []byte) {
+	if x.Request.Header.Get(RequestIDHeader) == "" {
 		return
 	}
 	b := getBufferFor(len(body) + len(body)/4)
 	defer PutBuffer(b)
 	text := b.AvailableBuffer()
-	if media := r.Header.Get("Content-Type"); strings.Contains(media, "ndjson") || strings.Contains(media, "jsonl") {
+	if media := x.Request.Header.Get("Content-Type"); strings.Contains(media, "ndjson") || strings.Contains(media, "jsonl") {
 		for line := range bytes.Lines(body) {
 			if line = jsonscan.Trim(line); len(line) > 0 {
 				text = append(jsonscan.AppendCanonical(text, line), '\n')
@@ -86,19 +86,19 @@ func (re *Response) storeRequestBodyDigest(r *http.Request, body []byte) {
 	} else {
 		text = jsonscan.AppendCanonical(text, body)
 	}
-	re.requestBodyDigest = sha256.Sum256(text)
+	x.requestBodyDigest = sha256.Sum256(text)
 }
 
 // ReplaceBodyDigest sets the digest that stands for the body in RequestIDAndDigest. The cluster stores
 // the request's digest, so a body that holds a secret needs a keyed one.
-func (re *Response) ReplaceBodyDigest(digest [sha256.Size]byte) { re.requestBodyDigest = digest }
+func (x *Exchange) ReplaceBodyDigest(digest [sha256.Size]byte) { x.requestBodyDigest = digest }
 
 // SetReplayedHeader marks the response as the stored result of an earlier request with the same ID.
-func (re *Response) SetReplayedHeader() { re.Header().Set(ReplayedRequestHeader, "true") }
+func (x *Exchange) SetReplayedHeader() { x.Header().Set(ReplayedRequestHeader, "true") }
 
 // NewCommandItem returns a command.Item that holds c and the request's ID and digest.
-func (re *Response) NewCommandItem(r *http.Request, c command.Command) (command.Item, error) {
-	q, err := re.RequestIDAndDigest(r)
+func (x *Exchange) NewCommandItem(c command.Command) (command.Item, error) {
+	q, err := x.RequestIDAndDigest()
 	return command.Item{Request: q, Command: c}, err
 }
 

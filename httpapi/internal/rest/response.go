@@ -12,6 +12,8 @@ import (
 
 	"github.com/go-json-experiment/json/v1"
 
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/memory"
@@ -19,10 +21,22 @@ import (
 	"github.com/orrery-io/orrery/internal/token"
 )
 
-// Response is the http.ResponseWriter of one request. It also holds the request's state: its client,
-// namespace and memory reservation. Only the request's goroutine may use it.
-type Response struct {
+// Exchange is one request and its response. It is the http.ResponseWriter, and it holds the request's
+// state, such as its client, namespace and memory reservation. Only the request's goroutine may use it.
+type Exchange struct {
 	http.ResponseWriter
+	Request *http.Request
+	// Route is nil if the request is not for a route of the API, such as a dashboard sign-in.
+	Route *Route
+	Query *Query
+	// ID and Name identify the resource in the URL path; see ParsePath.
+	ID   job.ID
+	Name string
+	// Precondition holds the If-Match and If-None-Match headers if the route has a Revision.
+	Precondition command.Precondition
+	// Created makes a typed handler's response a 201.
+	Created bool
+
 	// Memory is the charge for the request's body, and later for its response.
 	Memory memory.Charge
 	server *Server
@@ -54,8 +68,6 @@ type Response struct {
 	// hasETagRevision is set.
 	etagRevision    uint64
 	hasETagRevision bool
-	// IfNoneMatch is the If-None-Match header of a GET request.
-	IfNoneMatch []string
 	// BodyFullyRead is set when the request body has been read completely.
 	BodyFullyRead bool
 	// CaughtUpWithLeader is set once this node has applied every write that was acknowledged before
@@ -79,42 +91,42 @@ const StaleHeader = "Orrery-Stale"
 const StatusClientGone = 499
 
 // Require returns an error that names the permission unless the client has it for the target.
-func (re *Response) Require(required access.Permission, t access.Target) error {
-	if err := re.Principal.Check(required, t); err != nil {
+func (x *Exchange) Require(required access.Permission, t access.Target) error {
+	if err := x.Principal.Check(required, t); err != nil {
 		return err
 	}
 	return nil
 }
 
 // WriteHeader implements http.ResponseWriter.
-func (re *Response) WriteHeader(status int) {
-	if re.Status == 0 {
-		re.Status = status
+func (x *Exchange) WriteHeader(status int) {
+	if x.Status == 0 {
+		x.Status = status
 	}
-	re.ResponseWriter.WriteHeader(status)
+	x.ResponseWriter.WriteHeader(status)
 }
 
 // Write implements http.ResponseWriter.
-func (re *Response) Write(b []byte) (int, error) {
-	if re.Status == 0 {
-		re.Status = http.StatusOK
+func (x *Exchange) Write(b []byte) (int, error) {
+	if x.Status == 0 {
+		x.Status = http.StatusOK
 	}
-	if err := re.checkMaySendData(re.Status); err != nil {
+	if err := x.checkMaySendData(x.Status); err != nil {
 		return 0, err
 	}
-	return re.ResponseWriter.Write(b)
+	return x.ResponseWriter.Write(b)
 }
 
 // Unwrap returns the underlying writer, for http.ResponseController and WebSocket upgrades.
-func (re *Response) Unwrap() http.ResponseWriter { return re.ResponseWriter }
+func (x *Exchange) Unwrap() http.ResponseWriter { return x.ResponseWriter }
 
 // Hijack implements http.Hijacker for agent connections. The returned connection is closed if the
 // client's token is revoked.
-func (re *Response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	conn, rw, err := http.NewResponseController(re.ResponseWriter).Hijack()
-	if err == nil && re.TokenGrant != nil {
-		c := &revocableConn{Conn: conn, tokenCtx: re.TokenGrant.RevocationCtx}
-		c.stopRevocationWatch = context.AfterFunc(re.TokenGrant.RevocationCtx, func() { _ = c.Conn.Close() })
+func (x *Exchange) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	conn, rw, err := http.NewResponseController(x.ResponseWriter).Hijack()
+	if err == nil && x.TokenGrant != nil {
+		c := &revocableConn{Conn: conn, tokenCtx: x.TokenGrant.RevocationCtx}
+		c.stopRevocationWatch = context.AfterFunc(x.TokenGrant.RevocationCtx, func() { _ = c.Conn.Close() })
 		conn = c
 	}
 	return conn, rw, err
@@ -139,51 +151,51 @@ func (c *revocableConn) Close() error {
 
 // SetIndexHeader sets the Orrery-Index header to i. The header promises that the response reflects
 // all log entries up to that index.
-func (re *Response) SetIndexHeader(i uint64) {
-	re.indexHeaderValue = i
-	re.Header().Set("Orrery-Index", strconv.FormatUint(i, 10))
+func (x *Exchange) SetIndexHeader(i uint64) {
+	x.indexHeaderValue = i
+	x.Header().Set("Orrery-Index", strconv.FormatUint(i, 10))
 }
 
 // RaiseIndexHeader calls SetIndexHeader if i is higher than the index that is already set.
-func (re *Response) RaiseIndexHeader(i uint64) {
-	if i > re.indexHeaderValue {
-		re.SetIndexHeader(i)
+func (x *Exchange) RaiseIndexHeader(i uint64) {
+	if i > x.indexHeaderValue {
+		x.SetIndexHeader(i)
 	}
 }
 
 // WriteJSON responds with v as JSON.
-func (re *Response) WriteJSON(status int, v any) error {
+func (x *Exchange) WriteJSON(status int, v any) error {
 	b := GetBuffer()
 	defer PutBuffer(b)
 	if err := AppendJSONLine(b, v); err != nil {
 		return err
 	}
-	re.WriteBody(status, MediaJSON, b)
+	x.WriteBody(status, MediaJSON, b)
 	return nil
 }
 
 // WriteBody responds with the contents of b. If the response's ETag matches the request's
 // If-None-Match header, WriteBody responds with 304 Not Modified instead.
-func (re *Response) WriteBody(status int, media string, b *bytes.Buffer) {
-	if err := re.checkMaySendData(status); err != nil {
-		re.WriteError(re.Audit.Request, err)
+func (x *Exchange) WriteBody(status int, media string, b *bytes.Buffer) {
+	if err := x.checkMaySendData(status); err != nil {
+		x.WriteError(err)
 		return
 	}
-	re.Memory.Shrink(int64(b.Cap()))
-	h := re.Header()
-	if re.hasETagRevision && re.Write304IfETagMatches(b.Bytes()) {
+	x.Memory.Shrink(int64(b.Cap()))
+	h := x.Header()
+	if x.hasETagRevision && x.Write304IfETagMatches(b.Bytes()) {
 		return
 	}
 	h.Set("Content-Type", media)
 	h.Set("Content-Length", strconv.Itoa(b.Len()))
-	re.WriteHeader(status)
+	x.WriteHeader(status)
 	if b.Len() <= SocketBufferBytes {
-		_, _ = re.ResponseWriter.Write(b.Bytes())
+		_, _ = x.ResponseWriter.Write(b.Bytes())
 		return
 	}
-	rc := http.NewResponseController(re.ResponseWriter)
+	rc := http.NewResponseController(x.ResponseWriter)
 	_ = rc.SetWriteDeadline(time.Now().Add(ResponseTimeout))
-	_, _ = re.ResponseWriter.Write(b.Bytes())
+	_, _ = x.ResponseWriter.Write(b.Bytes())
 	_ = rc.SetWriteDeadline(time.Time{})
 }
 
@@ -211,12 +223,27 @@ func AppendJSONLine(b *bytes.Buffer, v any) error {
 
 // NamespacedURL adds the request's namespace to path as a query parameter. For the default
 // namespace, it returns path unchanged.
-func (re *Response) NamespacedURL(path string) string {
-	if re.Namespace == "" {
+func (x *Exchange) NamespacedURL(path string) string {
+	if x.Namespace == "" {
 		return path
 	}
-	return path + "?namespace=" + re.Namespace
+	return path + "?namespace=" + x.Namespace
 }
 
 // NamespacedKey returns the key of the named resource in the request's namespace.
-func (re *Response) NamespacedKey(name string) model.Key { return model.KeyOf(re.Namespace, name) }
+func (x *Exchange) NamespacedKey(name string) model.Key { return model.KeyOf(x.Namespace, name) }
+
+// Context returns the request's context.
+func (x *Exchange) Context() context.Context { return x.Request.Context() }
+
+// Key returns the key of the resource that the URL path names.
+func (x *Exchange) Key() model.Key { return x.NamespacedKey(x.Name) }
+
+// Locate reports the path of the resource that the request has created, or has found to exist already.
+func (x *Exchange) Locate(path string, existing bool) {
+	header := "Content-Location"
+	if x.Created = !existing; x.Created {
+		header = "Location"
+	}
+	x.Header().Set(header, x.NamespacedURL(path))
+}

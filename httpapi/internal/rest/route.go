@@ -1,19 +1,23 @@
 package rest
 
 import (
+	"cmp"
 	"net/http"
 	"reflect"
 	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/access"
 )
 
 // Route describes one endpoint. The router, the check for unknown parameters and the OpenAPI document
 // are all derived from it.
 type Route struct {
-	Method, Path string
-	// These fields are the operation's ID, summary, description and tag in the OpenAPI document.
+	// Pattern is the method and the path, as for http.ServeMux. Complete splits it into Method and Path.
+	Pattern, Method, Path string
+	// These fields are the operation's ID, summary, description and tag in the OpenAPI document. The tag
+	// defaults to the Resource's.
 	OperationID, Summary, Description, Tag string
 	// Permission is the permission that a client needs in order to use the route. The zero value
 	// denies everyone.
@@ -26,20 +30,40 @@ type Route struct {
 	Namespaced bool
 	// Params lists the query and header parameters. Other query parameters are rejected, and so is
 	// an unlisted Idempotency-Key header in a POST request.
+	// Complete adds the parameters that many routes share.
 	Params []Param
-	// RequestBodyType is the type of the request body, or nil. RequestMediaTypes lists its media types and defaults to
-	// application/json.
-	RequestBodyType   reflect.Type
+	// Paged adds the limit and cursor parameters, and Cacheable adds If-None-Match.
+	Paged, Cacheable bool
+	// NoRequestID marks a write that the cluster does not deduplicate by its request ID.
+	NoRequestID bool
+	// PollsByIndex marks a read whose handler interprets min_index if the request also has wait.
+	PollsByIndex bool
+	// Revision makes a write conditional. It returns the current revision of the resource in the path, or
+	// zero if there is none. The handler must copy Exchange.Precondition into its command.
+	Revision func(*Exchange) uint64
+
+	// RequestBodyType documents a body that the handler reads itself. For other handlers, Complete sets it.
+	RequestBodyType reflect.Type
+	// RequestMediaTypes defaults to JSON, and for PATCH also to a merge patch.
 	RequestMediaTypes []string
-	BodyOptional      bool
-	// SuccessResponses lists the successful responses. ErrorStatuses lists the route's error
-	// statuses, except for the common statuses that any route can return.
+	// MaxBodyBytes defaults to MaxSmallBodyBytes.
+	MaxBodyBytes int64
+	BodyOptional bool
+
+	// Returns describes the response of a typed handler. Its Status defaults to 200, or 204 without a body.
+	// Created describes a 201 that the handler can select instead.
+	Returns, Created string
+	Status           int
+	// SuccessResponses describes the responses of a Raw handler. For other handlers, Complete sets it.
 	SuccessResponses []ResponseSpec
-	ErrorStatuses    []int
+	// ErrorStatuses lists the statuses that do not follow from the other fields.
+	ErrorStatuses []int
 	// CurlExample holds the arguments of an example curl command. In the arguments, $ORRERY stands
 	// for the node's address.
 	CurlExample string
-	Handle      HandlerFunc
+	Handler     Handler
+
+	pathParams []pathParam
 }
 
 // Resource is a group of routes with their documentation. It corresponds to an OpenAPI tag.
@@ -52,9 +76,6 @@ type Resource struct {
 	// SchemaAliases maps types with a custom JSON encoding to the types that document them.
 	SchemaAliases map[reflect.Type]reflect.Type
 }
-
-// HandlerFunc serves a request. If it returns an error, the router passes the error to WriteError.
-type HandlerFunc func(w *Response, r *http.Request, q *Query) error
 
 // Param describes a request parameter. If the In field is empty, the parameter is a query
 // parameter.
@@ -76,9 +97,6 @@ type ResponseSpec struct {
 	JSONBodyType    reflect.Type
 	DocsByMediaType map[string]string
 }
-
-// MuxPattern returns the route's http.ServeMux pattern.
-func (rt *Route) MuxPattern() string { return rt.Method + " " + rt.Path }
 
 // IsRead reports whether the route reads the replicated state without changing it. That includes dry
 // runs, but not the routes that describe the node itself.
@@ -105,17 +123,18 @@ func (rt *Route) QueryParamNames() []string {
 // duplicates.
 func (rt *Route) CheckIdempotencyKey(r *http.Request) error {
 	const header = "Idempotency-Key"
-	if rt.Method != http.MethodPost || r.Header.Get(header) == "" || rt.hasParam(header) {
+	if rt.Method != http.MethodPost || r.Header.Get(header) == "" || rt.HasParam(header) {
 		return nil
 	}
 	fix := "remove the header"
-	if rt.hasParam(RequestIDHeader) {
+	if rt.HasParam(RequestIDHeader) {
 		fix = "to make the request safe to repeat, send the key in the " + RequestIDHeader + " header instead"
 	}
-	return InvalidHeader(header, "is not supported by "+rt.MuxPattern()+"; "+fix)
+	return InvalidHeader(header, "is not supported by "+rt.Pattern+"; "+fix)
 }
 
-func (rt *Route) hasParam(name string) bool {
+// HasParam reports whether the route has the named query or header parameter.
+func (rt *Route) HasParam(name string) bool {
 	return slices.ContainsFunc(rt.Params, func(p Param) bool { return p.Name == name })
 }
 
@@ -162,4 +181,69 @@ func FillPathParams(route, requestPath string) string {
 		}
 	}
 	return strings.Join(parts, "/")
+}
+
+// consistencyParams documents the parameters with which every read selects how current its data must be.
+func consistencyParams() []Param {
+	return []Param{
+		{Name: "consistency", Kind: "string", Enum: []string{"stale", "linearizable"}, Doc: "By default, the response includes every write that any node acknowledged before the request, or else has the Orrery-Stale header. " +
+			"With linearizable, the request fails instead of returning stale data. With stale, the node does not contact the leader."},
+		{Name: "min_index", Kind: "integer", Doc: "Wait until the node has applied this log index, usually the Orrery-Index header of an earlier response. " +
+			"Returns 503 (node_lagging) if the node does not catch up within 5 seconds."},
+	}
+}
+
+// namespaceParams returns the parameters that select the namespace of a request.
+func namespaceParams() []Param {
+	return []Param{
+		{Name: "namespace", Kind: "string", DefaultValue: job.DefaultNamespace, Doc: "The namespace that the request applies to. Resources in other namespaces are not accessible."},
+		{Name: job.NamespaceHeader, In: "header", Kind: "string", Doc: "An alternative to the namespace query parameter. If you set both, they must match."},
+	}
+}
+
+// Complete fills in the defaults and the derived fields of the resource's routes.
+func (r *Resource) Complete() {
+	for i := range r.Routes {
+		rt := &r.Routes[i]
+		rt.Method, rt.Path, _ = strings.Cut(rt.Pattern, " ")
+		rt.Tag = cmp.Or(rt.Tag, r.Tag)
+		rt.Namespaced = rt.Namespaced || !r.Clusterwide
+		rt.pathParams = pathParamsOf(rt.Path)
+		rt.addSharedParams()
+		rt.describeBodies()
+	}
+}
+
+func (rt *Route) addSharedParams() {
+	add := func(applies bool, params ...Param) {
+		if applies {
+			rt.Params = slices.Concat(rt.Params, params)
+		}
+	}
+	add(rt.Paged, pageParams()...)
+	add(rt.IsRead(), consistencyParams()...)
+	add(rt.Cacheable, ifNoneMatchParam)
+	add(rt.Revision != nil, IfMatchParam)
+	add(rt.Method != http.MethodGet && !rt.IsRead() && !rt.NoRequestID, requestIDParam())
+	add(rt.Namespaced, namespaceParams()...)
+}
+
+func (rt *Route) describeBodies() {
+	rt.RequestBodyType = cmp.Or(rt.RequestBodyType, rt.Handler.in)
+	rt.MaxBodyBytes = cmp.Or(rt.MaxBodyBytes, MaxSmallBodyBytes)
+	switch {
+	case rt.Method == http.MethodPatch:
+		rt.RequestMediaTypes = []string{MediaMergePatch, MediaJSON}
+	case rt.RequestMediaTypes == nil:
+		rt.RequestMediaTypes = []string{MediaJSON}
+	}
+	if rt.Status = cmp.Or(rt.Status, rt.Handler.status); rt.Status != 0 {
+		rt.SuccessResponses = []ResponseSpec{{Status: rt.Status, Doc: rt.Returns, JSONBodyType: rt.Handler.out}}
+	}
+	if rt.Created != "" {
+		rt.SuccessResponses = append(rt.SuccessResponses, ResponseSpec{Status: http.StatusCreated, Doc: rt.Created, JSONBodyType: rt.Handler.out})
+	}
+	if rt.Cacheable {
+		rt.SuccessResponses = append(rt.SuccessResponses, NotModifiedResponse())
+	}
 }

@@ -35,7 +35,7 @@ var ErrClientWriteFailed = errors.New("write to client failed")
 // Stream writes a response as server-sent events, NDJSON or lines of text. It buffers the output
 // until Flush is called or the buffer is full. Only the request's goroutine may use a Stream.
 type Stream struct {
-	w         *Response
+	w         *Exchange
 	rc        *http.ResponseController
 	MediaType string
 	Buf       bytes.Buffer
@@ -56,11 +56,11 @@ var errClusterRestored = job.Errorf(job.NotFound, "events_trimmed", "the cluster
 
 // NewStream sends the headers of a streamed response. The format argument is the response's media
 // type. NewStream returns nil for a HEAD request.
-func NewStream(response *Response, r *http.Request, format string) *Stream {
-	s := &Stream{w: response, rc: http.NewResponseController(response.ResponseWriter), MediaType: format}
+func NewStream(x *Exchange, format string) *Stream {
+	s := &Stream{w: x, rc: http.NewResponseController(x.ResponseWriter), MediaType: format}
 	s.enc = json.NewEncoder(&s.Buf)
 	s.enc.SetEscapeHTML(false)
-	h := response.Header()
+	h := x.Header()
 	h.Set("Content-Type", format)
 	if format == MediaText {
 		h.Set("Content-Type", MediaText+"; charset=utf-8")
@@ -69,15 +69,15 @@ func NewStream(response *Response, r *http.Request, format string) *Stream {
 	h.Set("X-Accel-Buffering", "no")
 	// Do not reuse an HTTP/1 connection after a stream. The stream's write deadline would remain
 	// set on the connection and could break a later response.
-	if r.ProtoMajor == 1 {
+	if x.Request.ProtoMajor == 1 {
 		h.Set("Connection", "close")
 	}
-	response.IsLongRunning = true
-	response.WriteHeader(http.StatusOK)
-	if r.Method == http.MethodGet { // otherwise, the body stays in memory
-		response.Memory.Release()
+	x.IsLongRunning = true
+	x.WriteHeader(http.StatusOK)
+	if x.Request.Method == http.MethodGet { // otherwise, the body stays in memory
+		x.Memory.Release()
 	}
-	if r.Method == http.MethodHead {
+	if x.Request.Method == http.MethodHead {
 		return nil
 	}
 	_ = s.rc.Flush()

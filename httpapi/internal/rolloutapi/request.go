@@ -3,7 +3,6 @@ package rolloutapi
 import (
 	"cmp"
 	"encoding/json"
-	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -109,12 +108,12 @@ func nameField(name string, to *string) rest.Field {
 }
 
 // readRequest decodes and validates the body and the idempotency key of an HTTP request.
-func readRequest(response *rest.Response, r *http.Request) (*request, error) {
+func readRequest(x *rest.Exchange, body rest.RawJSON) (*request, error) {
 	req := &request{Agents: agentOptions{Target: "100%", Offline: "fail", UnreachableAfter: 5 * job.Minute, Tolerate: "0", TolerateUnreachable: "0"}}
-	if err := response.DecodeBody(r, job.MaxPayloadBytes, false, req.fields()); err != nil {
+	if err := body.Decode(req.fields()); err != nil {
 		return nil, err
 	}
-	if key := r.Header.Get("Idempotency-Key"); key != "" {
+	if key := x.Request.Header.Get("Idempotency-Key"); key != "" {
 		if req.idempotencyKey != "" && req.idempotencyKey != key {
 			return nil, rest.InvalidHeader("Idempotency-Key", "differs from idempotency_key in the body; send only one of them")
 		}
@@ -190,8 +189,6 @@ func (req *request) validate() error {
 	if req.selector, err = selector.Parse(req.Agents.Match); err != nil {
 		d.AddErrorf("invalid_selector", rest.FieldAt("", "match"), "%v", err)
 	}
-	for _, f := range model.ValidateTags(req.tags) {
-		d.AddError("invalid_value", f)
-	}
+	d.AddInvalid(rest.FieldPath{}, model.ValidateTags(req.tags))
 	return d.Err()
 }

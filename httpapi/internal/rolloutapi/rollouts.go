@@ -3,18 +3,14 @@ package rolloutapi
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
-	"reflect"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
@@ -30,8 +26,7 @@ import (
 
 // Handler serves the routes that start and plan rollouts.
 type Handler struct {
-	Backend      *backend.Backend
-	Machine      *fsm.Machine
+	*backend.Backend
 	Definitions  *runs.DefinitionCache
 	RunHandler   *runapi.Handler
 	AgentHandler *agentapi.Handler
@@ -40,64 +35,56 @@ type Handler struct {
 // Resource returns the routes and documentation for rollouts.
 func (h *Handler) Resource() rest.Resource {
 	const example = ` --json '{"match":"env=prod","batch":["1","25%"],"command":["systemctl","restart","app"]}'`
-	errorStatuses := []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType}
 	return rest.Resource{
 		Tag: "rollouts", Doc: "Run a command or a workflow on many agents, batch by batch. A rollout is a run with the tag `rollout`, so use the routes for runs to list, inspect and control it.",
 		Routes: []rest.Route{
 			{
-				Method: http.MethodPost, Path: "/v1/rollouts", OperationID: "startRollout", Tag: "rollouts", Permission: access.Operate,
+				Pattern: "POST /v1/rollouts", OperationID: "startRollout", Permission: access.Operate,
 				Summary: "Start a rollout",
 				Description: "Starts a run of a generated workflow, which is not listed or exported. The run has the permissions of its creator. " +
 					"Returns 404 if no registered agent matches, or if a workflow in the request does not exist.",
-				Params: []rest.Param{
-					{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "A request that repeats this key with the same body returns the original run, for as long as that run is retained.", Example: "release-17"},
-					rest.RequestIDParam(),
-				},
-				RequestBodyType: reflect.TypeFor[api.RolloutRequest](),
-				SuccessResponses: []rest.ResponseSpec{
-					{Status: http.StatusCreated, Doc: "The run was created. The Location header contains its URL.", JSONBodyType: reflect.TypeFor[api.Run]()},
-					{Status: http.StatusOK, Doc: "The existing run with the same idempotency key.", JSONBodyType: reflect.TypeFor[api.Run]()},
-				},
-				ErrorStatuses: append([]int{http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout}, errorStatuses...),
-				CurlExample:   `$ORRERY/v1/rollouts` + example,
-				Handle:        h.startRollout,
+				Params:       []rest.Param{{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "A request that repeats this key with the same body returns the original run, for as long as that run is retained.", Example: "release-17"}},
+				MaxBodyBytes: job.MaxPayloadBytes,
+				Returns:      "The existing run with the same idempotency key.",
+				Created:      "The run was created. The Location header contains its URL.",
+				CurlExample:  `$ORRERY/v1/rollouts` + example,
+				Handler:      rest.InOut(h.startRollout),
 			},
 			{
-				Method: http.MethodPost, Path: "/v1/rollouts/plan", OperationID: "planRollout", Tag: "rollouts", Permission: access.View,
-				Summary:          "Plan a rollout",
-				Description:      "Validates a request to start a rollout, and returns the batches that the rollout would have if it started now. Nothing is saved or started.",
-				Params:           []rest.Param{{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "Validated as in a request to start a rollout. The key is not stored."}},
-				RequestBodyType:  reflect.TypeFor[api.RolloutRequest](),
-				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The targets and their batches.", JSONBodyType: reflect.TypeFor[api.RolloutPlan]()}},
-				ErrorStatuses:    errorStatuses,
-				CurlExample:      `$ORRERY/v1/rollouts/plan` + example,
-				Handle:           h.planRollout,
+				Pattern: "POST /v1/rollouts/plan", OperationID: "planRollout", Permission: access.View,
+				Summary:      "Plan a rollout",
+				Description:  "Validates a request to start a rollout, and returns the batches that the rollout would have if it started now. Nothing is saved or started.",
+				Params:       []rest.Param{{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "Validated as in a request to start a rollout. The key is not stored."}},
+				MaxBodyBytes: job.MaxPayloadBytes,
+				Returns:      "The targets and their batches.",
+				CurlExample:  `$ORRERY/v1/rollouts/plan` + example,
+				Handler:      rest.InOut(h.planRollout),
 			},
 		},
 	}
 }
 
-func (h *Handler) planRollout(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	req, err := readRequest(response, r)
+func (h *Handler) planRollout(x *rest.Exchange, body rest.Body[api.RolloutRequest]) (*api.RolloutPlan, error) {
+	req, err := readRequest(x, body.RawJSON)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	targets, err := h.plan(r.Context(), response, req)
+	targets, err := h.plan(x, req)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return response.WriteJSON(http.StatusOK, &api.RolloutPlan{Targets: targets})
+	return &api.RolloutPlan{Targets: targets}, nil
 }
 
 // plan checks a request against the cluster's workflows and agents, and returns its targets.
-func (h *Handler) plan(ctx context.Context, response *rest.Response, req *request) ([]api.RolloutTarget, error) {
-	if err := h.Backend.CatchUpOnce(ctx, response); err != nil {
+func (h *Handler) plan(x *rest.Exchange, req *request) ([]api.RolloutTarget, error) {
+	if err := h.CatchUpOnce(x); err != nil {
 		return nil, err
 	}
-	if err := h.checkWorkflows(ctx, response, req); err != nil {
+	if err := h.checkWorkflows(x, req); err != nil {
 		return nil, err
 	}
-	selected, err := h.AgentHandler.SelectTargets(ctx, response.Namespace, req.selector)
+	selected, err := h.AgentHandler.SelectTargets(x.Context(), x.Namespace, req.selector)
 	if err := cmp.Or(err, agentapi.UndecidedError(selected)); err != nil {
 		return nil, err
 	}
@@ -116,7 +103,7 @@ func (h *Handler) plan(ctx context.Context, response *rest.Response, req *reques
 	if req.approval && isOneBatch(targets) {
 		return nil, rest.InvalidField("invalid_value", "/approval", needsBatches)
 	}
-	return targets, cmp.Or(checkSpread(req.Agents.Spread, selected.Matching), h.checkCanRunCommands(response, req, selected.Matching, targets))
+	return targets, cmp.Or(checkSpread(req.Agents.Spread, selected.Matching), h.checkCanRunCommands(x, req, selected.Matching, targets))
 }
 
 // isOneBatch reports whether a plan has a first batch, and no target that could start later.
@@ -139,12 +126,12 @@ func checkSpread(label string, agents []*model.Agent) error {
 
 // checkCanRunCommands rejects a request if a connected target cannot receive its commands. The
 // rollout would otherwise wait for that target forever.
-func (h *Handler) checkCanRunCommands(response *rest.Response, req *request, agents []*model.Agent, targets []api.RolloutTarget) error {
+func (h *Handler) checkCanRunCommands(x *rest.Exchange, req *request, agents []*model.Agent, targets []api.RolloutTarget) error {
 	if req.Command == nil && req.HealthCommand == nil {
 		return nil
 	}
 	queue := req.Queue
-	if t := h.Machine.Type(response.NamespacedKey("exec")); t != nil && t.Defaults != nil {
+	if t := h.Machine.Type(x.NamespacedKey("exec")); t != nil && t.Defaults != nil {
 		queue = cmp.Or(queue, t.Defaults.Queue)
 	}
 	queue = cmp.Or(queue, job.DefaultQueue)
@@ -177,16 +164,16 @@ func (h *Handler) checkCanRunCommands(response *rest.Response, req *request, age
 
 // checkWorkflows checks that the workflows that the request names exist and accept their input.
 // Otherwise, a mistake in the health workflow would be found only after the first batch.
-func (h *Handler) checkWorkflows(ctx context.Context, response *rest.Response, req *request) error {
+func (h *Handler) checkWorkflows(x *rest.Exchange, req *request) error {
 	if req.Workflow != "" {
-		spec, err := h.Definitions.NewRunSpecWithin(ctx, response.Namespace, req.Workflow, 0, req.Input, response.AdmissionWorkBudget)
+		spec, err := h.Definitions.NewRunSpecWithin(x.Context(), x.Namespace, req.Workflow, 0, req.Input, x.AdmissionWorkBudget)
 		if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
 			return rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt("", "input"), inputErr.Fields))
 		}
 		if err != nil {
 			return err
 		}
-		d, err := h.Definitions.Get(ctx, response.NamespacedKey(req.Workflow), spec.Version)
+		d, err := h.Definitions.Get(x.Context(), x.NamespacedKey(req.Workflow), spec.Version)
 		if err != nil {
 			return err
 		}
@@ -201,27 +188,27 @@ func (h *Handler) checkWorkflows(ctx context.Context, response *rest.Response, r
 	if req.healthWorkflow == "" {
 		return nil
 	}
-	_, err := h.Definitions.NewRunSpecWithin(ctx, response.Namespace, req.healthWorkflow, 0, job.JSON(`{"batch":1,"agents":["agent-1"]}`), response.AdmissionWorkBudget)
+	_, err := h.Definitions.NewRunSpecWithin(x.Context(), x.Namespace, req.healthWorkflow, 0, job.JSON(`{"batch":1,"agents":["agent-1"]}`), x.AdmissionWorkBudget)
 	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
 		return rest.InvalidField("invalid_input", "/health_workflow", "must accept an input with the fields batch (an integer) and agents (a list of strings), but "+inputErr.Error())
 	}
 	return err
 }
 
-func (h *Handler) startRollout(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	req, err := readRequest(response, r)
+func (h *Handler) startRollout(x *rest.Exchange, body rest.Body[api.RolloutRequest]) (*api.Run, error) {
+	req, err := readRequest(x, body.RawJSON)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	name, source, err := req.definition()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	input, err := json.Marshal(req)
 	if err != nil {
-		return fmt.Errorf("encode the rollout's input: %w", err)
+		return nil, fmt.Errorf("encode the rollout's input: %w", err)
 	}
-	response.Audit.Subject = rest.AuditText("rollout of " + cmp.Or(req.Workflow, "a command") + " on agents " + req.Agents.Match)
+	x.Audit.Subject = rest.AuditText("rollout of " + cmp.Or(req.Workflow, "a command") + " on agents " + req.Agents.Match)
 	start := &command.StartRun{IdempotencyKey: req.idempotencyKey}
 	if start.IdempotencyKey != "" {
 		hash := sha256.Sum256(append([]byte(name+"\n"), jsonscan.Canonical(input)...))
@@ -229,29 +216,25 @@ func (h *Handler) startRollout(response *rest.Response, r *http.Request, _ *rest
 	}
 	// A repeated request needs no checks. Its command has no spec, so it cannot start a new run.
 	var rejection error
-	if !h.Backend.RunAlreadyStarted(response, r, start.IdempotencyKey) {
-		rejection = h.prepareRun(r.Context(), response, req, start, name, source, input)
+	if !h.RunAlreadyStarted(x, start.IdempotencyKey) {
+		rejection = h.prepareRun(x, req, start, name, source, input)
 	}
-	res, err := h.Backend.ProposeChecked(response, r, 0, start, rejection)
+	res, err := h.ProposeChecked(x, 0, start, rejection)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	run, err := h.Machine.WorkflowRun(r.Context(), res.Job)
-	if err != nil {
-		return err
-	}
-	return h.RunHandler.WriteStartedRun(response, r, run, res.Existing)
+	return h.RunHandler.StartedRun(x, &res, 0)
 }
 
 // prepareRun checks the request, saves its workflow and sets start.Spec.
-func (h *Handler) prepareRun(ctx context.Context, response *rest.Response, req *request, start *command.StartRun, name string, source, input []byte) error {
-	if _, err := h.plan(ctx, response, req); err != nil {
+func (h *Handler) prepareRun(x *rest.Exchange, req *request, start *command.StartRun, name string, source, input []byte) error {
+	if _, err := h.plan(x, req); err != nil {
 		return err
 	}
-	if err := h.saveWorkflow(ctx, response, name, source); err != nil {
+	if err := h.saveWorkflow(x, name, source); err != nil {
 		return err
 	}
-	spec, err := h.Definitions.NewRolloutSpec(ctx, response.Principal, response.Namespace, name, input, response.AdmissionWorkBudget)
+	spec, err := h.Definitions.NewRolloutSpec(x.Context(), x.Principal, x.Namespace, name, input, x.AdmissionWorkBudget)
 	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
 		return rest.InvalidFields("invalid_value", inputErr.Fields)
 	}
@@ -264,18 +247,18 @@ func (h *Handler) prepareRun(ctx context.Context, response *rest.Response, req *
 }
 
 // saveWorkflow makes source the latest version of the named workflow, unless it already is.
-func (h *Handler) saveWorkflow(ctx context.Context, response *rest.Response, name string, source []byte) error {
-	if row := h.Machine.Workflow(response.NamespacedKey(name)); row != nil {
-		v, err := h.Machine.WorkflowVersion(ctx, row.Key(), row.Version)
+func (h *Handler) saveWorkflow(x *rest.Exchange, name string, source []byte) error {
+	if row := h.Machine.Workflow(x.NamespacedKey(name)); row != nil {
+		v, err := h.Machine.WorkflowVersion(x.Context(), row.Key(), row.Version)
 		if err != nil || v != nil && bytes.Equal(v.Source, source) {
 			return err
 		}
 	}
-	if d, problems := h.Definitions.Parse(ctx, source); d == nil {
+	if d, problems := h.Definitions.Parse(x.Context(), source); d == nil {
 		return fmt.Errorf("parse the generated workflow %s: %s: %s", name, problems[0].Path, problems[0].Message)
 	}
 	set := &command.SetWorkflow{Name: name, Description: description, Source: source}
-	_, err := h.Backend.ProposeItemAndAwaitApply(ctx, response, command.Item{Command: set})
-	response.Committed = false // the request takes effect only when its run starts
+	_, err := h.ProposeItem(x.Context(), x, command.Item{Command: set})
+	x.Committed = false // the request takes effect only when its run starts
 	return err
 }

@@ -3,7 +3,6 @@ package runapi
 import (
 	"context"
 	"net/http"
-	"reflect"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -25,19 +24,18 @@ const runMessageProcessingTimeout = 2 * time.Second
 const loopIterationDoc = "Returns 409 (run_is_iteration) if the run is an iteration of a loop."
 
 func (h *Handler) runControlRoutes() []rest.Route {
-	errorStatuses := []int{http.StatusNotFound, http.StatusConflict, http.StatusUnsupportedMediaType}
 	newRoute := func(kind model.RunMessageKind, permission access.Permission, path, id, summary, doc, curl string) rest.Route {
 		return rest.Route{
-			Method: http.MethodPost, Path: "/v1/runs/{id}/" + path, OperationID: id, Tag: "runs", Permission: permission,
-			Summary: summary, Description: doc, Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
-			SuccessResponses: runResponseSpecs(), ErrorStatuses: errorStatuses, CurlExample: curl,
-			Handle: func(response *rest.Response, r *http.Request, _ *rest.Query) error {
-				reason, err := response.ReadReasonBody(r)
+			Pattern: "POST /v1/runs/{id}/" + path, OperationID: id, Permission: permission,
+			Summary: summary, Description: doc, BodyOptional: true,
+			Returns: "The run.", ErrorStatuses: []int{http.StatusConflict}, CurlExample: curl,
+			Handler: rest.InOut(func(x *rest.Exchange, body rest.Body[api.ReasonRequest]) (*api.Run, error) {
+				reason, err := body.Reason()
 				if err != nil {
-					return err
+					return nil, err
 				}
-				return h.sendRunMessage(response, r, &model.RunMessage{Kind: kind, Text: reason})
-			},
+				return h.sendRunMessage(x, &model.RunMessage{Kind: kind, Text: reason})
+			}),
 		}
 	}
 	return []rest.Route{
@@ -51,31 +49,33 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			"Cancelling a run ends its pause. A run that has already failed still ends as failed. Cancelling a paused run, or one that a step started, needs the operate permission.",
 			`$ORRERY/v1/runs/42/cancel --json '{"reason":"wrong version"}'`),
 		{
-			Method: http.MethodPost, Path: "/v1/runs/{id}/rollback", OperationID: "rollBackRun", Tag: "runs", Permission: access.Operate,
+			Pattern: "POST /v1/runs/{id}/rollback", OperationID: "rollBackRun", Permission: access.Operate,
 			Summary: "Roll back a run",
 			Description: "Cancels the run if it is unfinished, and then compensates its completed steps, even if the run has completed. " +
 				"The workflow must have an agents step or `on_failure: compensate`. An agents step restores its batches one at a time, newest first. " +
 				"If an earlier rollback is incomplete, the request repeats the compensations that failed. " +
 				"Returns 409 (nothing_to_roll_back) if the run has no compensation left to run, and 409 (run_is_child) if it has a parent.",
-			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.RollbackRequest](), BodyOptional: true,
-			SuccessResponses: runResponseSpecs(), ErrorStatuses: errorStatuses,
-			CurlExample: `-X POST $ORRERY/v1/runs/42/rollback`,
-			Handle:      h.rollBackRun,
+			BodyOptional:  true,
+			Returns:       "The run.",
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   `-X POST $ORRERY/v1/runs/42/rollback`,
+			Handler:       rest.InOut(h.rollBackRun),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/runs/{id}/terminate", OperationID: "terminateRun", Tag: "runs", Permission: access.Operate,
+			Pattern: "POST /v1/runs/{id}/terminate", OperationID: "terminateRun", Permission: access.Operate,
 			Summary: "Terminate a run",
 			Description: "Ends the run and its child runs immediately as cancelled, and requests cancellation of their jobs. " +
 				"The remaining compensations and finally steps do not run, and the run cannot be retried. " +
 				"Children that were started with `wait: false` continue. If the run finishes before the request is processed, it keeps its result. " +
 				"Returns 409 (run_is_child) if the run has an unfinished parent. Terminate the top-level run instead.",
-			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
-			SuccessResponses: runResponseSpecs(), ErrorStatuses: errorStatuses,
-			CurlExample: `$ORRERY/v1/runs/42/terminate --json '{"reason":"cleanup is stuck"}'`,
-			Handle:      h.terminateRun,
+			BodyOptional:  true,
+			Returns:       "The run.",
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   `$ORRERY/v1/runs/42/terminate --json '{"reason":"cleanup is stuck"}'`,
+			Handler:       rest.InOut(h.terminateRun),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/runs/{id}/retry", OperationID: "retryRun", Tag: "runs", Permission: access.Operate,
+			Pattern: "POST /v1/runs/{id}/retry", OperationID: "retryRun", Permission: access.Operate,
 			Summary: "Retry a run",
 			Description: "Resumes the run from the point of failure. Completed steps and loop items keep their results and do not run again, " +
 				"unless you set the `from` field to restart at or before a completed step. If the run has been rolled back, a retry repeats only the compensations that failed. " +
@@ -88,21 +88,24 @@ func (h *Handler) runControlRoutes() []rest.Route {
 				"Returns 409 (compensated) if no compensation is left to repeat. Returns 409 (needs_compensation) if restarting at `from` would discard results that a rollback could need. " +
 				"Returns 409 (child_workflow_deleted) if a rollback could need the workflow of a child run, and that workflow was deleted. " +
 				"Returns 409 (needs_approval) if the retry would repeat approved work without repeating its approval. " + loopIterationDoc,
-			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.RetryRunRequest](), BodyOptional: true,
-			SuccessResponses: runResponseSpecs(), ErrorStatuses: errorStatuses,
-			CurlExample: `-X POST $ORRERY/v1/runs/42/retry`,
-			Handle:      h.retryRun,
+			BodyOptional:  true,
+			Returns:       "The run.",
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   `-X POST $ORRERY/v1/runs/42/retry`,
+			Handler:       rest.InOut(h.retryRun),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/runs/{id}/signals/{name}", OperationID: "signalRun", Tag: "runs", Permission: access.Submit,
+			Pattern: "POST /v1/runs/{id}/signals/{name}", OperationID: "signalRun", Permission: access.Submit,
 			Summary: "Send a signal to a run",
 			Description: "Delivers the request body to the step that has waited longest for a signal with this name, including steps inside loops. " +
 				"If no step is waiting yet, the run stores the signal until one does. A child workflow is a separate run and has its own signals. " +
 				"You need the operate permission, unless you started the run and have submit for the whole namespace. " + loopIterationDoc,
-			Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[rest.SignalPayloadSchema](), BodyOptional: true,
-			SuccessResponses: runResponseSpecs(), ErrorStatuses: errorStatuses,
-			CurlExample: `-X POST $ORRERY/v1/runs/42/signals/ready --json '{"by":"ann"}'`,
-			Handle:      h.signalRun,
+			MaxBodyBytes:  job.MaxStepsSize,
+			BodyOptional:  true,
+			Returns:       "The run.",
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   `-X POST $ORRERY/v1/runs/42/signals/ready --json '{"by":"ann"}'`,
+			Handler:       rest.InOut(h.signalRun),
 		},
 		h.approvalRoute("approve", true, "Approve a step"),
 		h.approvalRoute("reject", false, "Reject a step"),
@@ -111,88 +114,79 @@ func (h *Handler) runControlRoutes() []rest.Route {
 
 func (h *Handler) approvalRoute(verb string, approve bool, summary string) rest.Route {
 	return rest.Route{
-		Method: http.MethodPost, Path: "/v1/runs/{id}/steps/{step}/" + verb, OperationID: verb + "Step", Tag: "runs", Permission: access.Approve,
+		Pattern: "POST /v1/runs/{id}/steps/{step}/" + verb, OperationID: verb + "Step", Permission: access.Approve,
 		Description: "Returns 403 if the step's `by` or `roles` field excludes you (not_an_approver), or if you approve a run that you started or caused and the step does not set `allow_self` (self_approval). " +
 			"Set `request` to the request that you reviewed. Returns 409 (no_pending_approval) if that request is no longer waiting. " +
 			"Without `request`, returns 409 (ambiguous_approval) if the step may have made more than one request.",
-		Summary: summary, Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[api.VoteRequest](), BodyOptional: true,
-		SuccessResponses: runResponseSpecs(), ErrorStatuses: []int{http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+		Summary: summary, BodyOptional: true,
+		Returns: "The run.", ErrorStatuses: []int{http.StatusConflict},
 		CurlExample: `$ORRERY/v1/runs/42/steps/verify/` + verb + ` --json '{"reason":"looks good"}'`,
-		Handle: func(response *rest.Response, r *http.Request, _ *rest.Query) error {
-			m := &model.RunMessage{Kind: model.RunVote, Step: r.PathValue("step"), Approve: approve, By: response.Principal.Name}
-			err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{rest.StringField("request", &m.Name), rest.StringField("reason", &m.Text), rest.RawJSONField("form", &m.Payload)})
+		Handler: rest.InOut(func(x *rest.Exchange, body rest.Body[api.VoteRequest]) (*api.Run, error) {
+			m := &model.RunMessage{Kind: model.RunVote, Step: x.Request.PathValue("step"), Approve: approve, By: x.Principal.Name}
+			err := body.Decode(rest.Fields{rest.StringField("request", &m.Name), rest.StringField("reason", &m.Text), rest.RawJSONField("form", &m.Payload)})
 			if err != nil {
-				return err
+				return nil, err
 			}
 			if m.Payload.Depth() > job.MaxJSONDepth {
-				return rest.BadRequest("too_deep", "the form is nested more than %d levels deep", job.MaxJSONDepth)
+				return nil, rest.BadRequest("too_deep", "the form is nested more than %d levels deep", job.MaxJSONDepth)
 			}
-			return h.sendRunMessage(response, r, m)
-		},
+			return h.sendRunMessage(x, m)
+		}),
 	}
 }
 
-func (h *Handler) rollBackRun(response *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) rollBackRun(x *rest.Exchange, body rest.Body[api.RollbackRequest]) (*api.Run, error) {
 	m := &model.RunMessage{Kind: model.RunCompensate}
-	if err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{rest.ReasonField(&m.Text), rest.BoolField("force", &m.Force)}); err != nil {
-		return err
+	if err := body.Decode(rest.Fields{rest.ReasonField(&m.Text), rest.BoolField("force", &m.Force)}); err != nil {
+		return nil, err
 	}
-	return h.sendRunMessage(response, r, m)
+	return h.sendRunMessage(x, m)
 }
 
-func (h *Handler) terminateRun(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	reason, err := response.ReadReasonBody(r)
+func (h *Handler) terminateRun(x *rest.Exchange, body rest.Body[api.ReasonRequest]) (*api.Run, error) {
+	reason, err := body.Reason()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return h.sendRunMessage(response, r, &model.RunMessage{Kind: model.RunCancel, Terminate: true, Text: reason})
+	return h.sendRunMessage(x, &model.RunMessage{Kind: model.RunCancel, Terminate: true, Text: reason})
 }
 
-func (h *Handler) retryRun(response *rest.Response, r *http.Request, _ *rest.Query) error {
+func (h *Handler) retryRun(x *rest.Exchange, body rest.Body[api.RetryRunRequest]) (*api.Run, error) {
 	m := &model.RunMessage{Kind: model.RunRetry}
-	if err := response.DecodeBody(r, rest.MaxSmallBodyBytes, true, rest.Fields{rest.StringField("from", &m.Step)}); err != nil {
-		return err
+	if err := body.Decode(rest.Fields{rest.StringField("from", &m.Step)}); err != nil {
+		return nil, err
 	}
-	return h.sendRunMessage(response, r, m)
+	return h.sendRunMessage(x, m)
 }
 
-func (h *Handler) signalRun(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	name, err := rest.ParsePathName(r, "name", "a signal")
+func (h *Handler) signalRun(x *rest.Exchange, body rest.Body[rest.SignalPayloadSchema]) (*api.Run, error) {
+	payload, err := body.SignalPayload()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	payload, err := response.ReadSignalPayload(r)
-	if err != nil {
-		return err
-	}
-	return h.sendRunMessage(response, r, &model.RunMessage{Kind: model.RunSignal, Name: name, Payload: payload})
+	return h.sendRunMessage(x, &model.RunMessage{Kind: model.RunSignal, Name: x.Name, Payload: payload})
 }
 
 // sendRunMessage sends the message m to the workflow run whose ID is in the URL path. It validates
 // the message against the run's current state and proposes it to the cluster. It then waits briefly
 // for the leader to process the message, and responds with the updated run.
-func (h *Handler) sendRunMessage(response *rest.Response, r *http.Request, m *model.RunMessage) error {
-	id, err := pathRunID(r)
+func (h *Handler) sendRunMessage(x *rest.Exchange, m *model.RunMessage) (*api.Run, error) {
+	target, err := h.routeRunMessage(x, x.ID, m)
+	res, err := h.ProposeChecked(x, 0, &command.SendRunMessage{Run: target, Message: *m}, err)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	target, err := h.routeRunMessage(r.Context(), response, id, m)
-	res, err := h.Backend.ProposeChecked(response, r, 0, &command.SendRunMessage{Run: target, Message: *m}, err)
-	if err != nil {
-		return err
-	}
-	if res.Job != id { // a loop iteration received the message
-		if _, err := h.awaitEmptyInbox(r.Context(), response, res.Job); err != nil && job.KindOf(err) != job.NotFound {
-			return err
+	if res.Job != x.ID { // a loop iteration received the message
+		if _, err := h.awaitEmptyInbox(x, res.Job); err != nil && job.KindOf(err) != job.NotFound {
+			return nil, err
 		}
 	}
-	run, err := h.awaitEmptyInbox(r.Context(), response, id)
+	run, err := h.awaitEmptyInbox(x, x.ID)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	applied, _ := h.Machine.AppliedPosition()
-	response.RaiseIndexHeader(applied)
-	return h.WriteRun(response, r, http.StatusOK, run, false)
+	h.ReportAppliedIndex(x)
+	return h.runResponse(x, run, false)
 }
 
 // routeRunMessage validates m against the state of the given run, and returns the ID of the run
@@ -200,20 +194,20 @@ func (h *Handler) sendRunMessage(response *rest.Response, r *http.Request, m *mo
 //
 // Validation can fail just because this node is lagging. Before routeRunMessage rejects a message,
 // it therefore catches up with the leader and validates the message again.
-func (h *Handler) routeRunMessage(ctx context.Context, r *rest.Response, id job.ID, m *model.RunMessage) (job.ID, error) {
+func (h *Handler) routeRunMessage(x *rest.Exchange, id job.ID, m *model.RunMessage) (job.ID, error) {
 	for {
-		run, err := h.FindRun(ctx, r, id)
+		run, err := h.FindRun(x, id)
 		if err != nil {
 			return 0, err
 		}
-		target, err := h.Definitions.RouteMessage(ctx, run, m)
+		target, err := h.Definitions.RouteMessage(x.Context(), run, m)
 		if err == nil {
-			err = h.Definitions.AuthorizeMessage(ctx, r.Principal, run, m)
+			err = h.Definitions.AuthorizeMessage(x.Context(), x.Principal, run, m)
 		}
-		if err == nil || r.CaughtUpWithLeader {
+		if err == nil || x.CaughtUpWithLeader {
 			return target, err
 		}
-		if err := h.Backend.CatchUpOnce(ctx, r); err != nil {
+		if err := h.CatchUpOnce(x); err != nil {
 			return 0, err
 		}
 	}
@@ -222,9 +216,9 @@ func (h *Handler) routeRunMessage(ctx context.Context, r *rest.Response, id job.
 // awaitEmptyInbox waits briefly for the leader to process the messages in a workflow run's inbox.
 // If the concurrency policy may drop a queued retry, it also waits for that decision. It then
 // returns the run.
-func (h *Handler) awaitEmptyInbox(ctx context.Context, r *rest.Response, id job.ID) (*model.Run, error) {
-	return backend.AwaitRow(ctx, h.Backend, r, id, runMessageProcessingTimeout, false, h.Machine.WorkflowRun, func(run *model.Run) (bool, error) {
-		return len(run.Inbox) == 0 && (run.QueuedRetry == nil || !h.dropsWhenFull(ctx, run)), nil
+func (h *Handler) awaitEmptyInbox(x *rest.Exchange, id job.ID) (*model.Run, error) {
+	return backend.AwaitRow(x.Context(), h.Backend, x, id, runMessageProcessingTimeout, false, h.Machine.WorkflowRun, func(run *model.Run) (bool, error) {
+		return len(run.Inbox) == 0 && (run.QueuedRetry == nil || !h.dropsWhenFull(x.Context(), run)), nil
 	})
 }
 

@@ -3,7 +3,6 @@ package runapi
 import (
 	"slices"
 
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
@@ -13,8 +12,7 @@ import (
 
 // Handler serves the routes that start, read and control workflow runs.
 type Handler struct {
-	Backend       *backend.Backend
-	Machine       *fsm.Machine
+	*backend.Backend
 	Definitions   *runs.DefinitionCache
 	SubmitHandler *submitapi.Handler
 	// SecretKeys decrypts the secrets of webhooks. It may be nil.

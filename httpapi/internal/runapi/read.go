@@ -1,16 +1,12 @@
 package runapi
 
 import (
-	"context"
-	"net/http"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -46,92 +42,86 @@ func displayedRun(r *model.Run) *model.Run {
 func (h *Handler) runReadRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Method: http.MethodGet, Path: "/v1/runs", OperationID: "listRuns", Tag: "runs", Permission: access.View,
+			Pattern: "GET /v1/runs", OperationID: "listRuns", Permission: access.View,
 			Summary:     "List runs",
 			Description: "Returns runs newest first. Child runs are listed only if you set the parent parameter.",
-			Params: slices.Concat([]rest.Param{
+			Params: []rest.Param{
 				{Name: "workflow", Kind: "string", Doc: "Return only runs of this workflow."},
 				{Name: "state", Kind: "list", Doc: "Return only runs in one of these states.", Enum: rest.EnumNames[job.RunState]()},
 				{Name: "tag", Kind: "list", Doc: "Return only runs that have all of these tags."},
 				{Name: "parent", Kind: "integer", Doc: "Return only the child runs of the run with this ID."},
-			}, rest.PageParams(), backend.ConsistencyParams()),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "A page of runs, without step outputs. The Link header with rel=next points to the next page.", JSONBodyType: reflect.TypeFor[api.RunList]()}},
-			CurlExample:      `"$ORRERY/v1/runs?workflow=deploy-app&state=running,failed"`,
-			Handle:           h.listRuns,
+			},
+			Paged:       true,
+			Returns:     "A page of runs, without step outputs. The Link header with rel=next points to the next page.",
+			CurlExample: `"$ORRERY/v1/runs?workflow=deploy-app&state=running,failed"`,
+			Handler:     rest.Out(h.listRuns),
 		},
 		{
-			Method: http.MethodGet, Path: "/v1/runs/{id}", OperationID: "getRun", Tag: "runs", Permission: access.View,
+			Pattern: "GET /v1/runs/{id}", OperationID: "getRun", Permission: access.View,
 			Summary: "Get a run",
-			Params: slices.Concat([]rest.Param{
+			Params: []rest.Param{
 				{Name: "wait", Kind: "duration", Doc: "Wait up to this long for the run to finish, and then return its current state. The maximum is 10m.", Example: "30s"},
 				{Name: "graph", Kind: "boolean", DefaultValue: false, Doc: "Include the graph of all steps in the workflow definition, even those that have not started, and the list of steps that are waiting for an approval or a signal."},
-			}, backend.ConsistencyParams()),
-			SuccessResponses: runResponseSpecs(), ErrorStatuses: []int{http.StatusNotFound},
+			},
+			Returns:     "The run.",
 			CurlExample: `"$ORRERY/v1/runs/42?wait=30s"`,
-			Handle:      h.getRun,
+			Handler:     rest.Out(h.getRun),
 		},
 		{
-			Method: http.MethodGet, Path: "/v1/runs/{id}/steps/{step}/items", OperationID: "listRunItems", Tag: "runs", Permission: access.View,
+			Pattern: "GET /v1/runs/{id}/steps/{step}/items", OperationID: "listRunItems", Permission: access.View,
 			Summary:     "List the items of a loop step",
 			Description: "Lists the items that have started. The list is empty for a step without foreach or agents.",
-			Params: slices.Concat([]rest.Param{
+			Params: []rest.Param{
 				{Name: "state", Kind: "list", Doc: "Return only items in one of these states.", Enum: rest.EnumNames[job.RunStepState]()},
 				{Name: "after", Kind: "integer", Doc: "Return only items whose number is greater than this value. Use the next_after value from the previous page."},
 				{Name: "limit", Kind: "integer", Doc: "The maximum number of items to return, from 1 to 1,000. Defaults to 50."},
-			}, backend.ConsistencyParams()),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "A page of items, sorted by item number.", JSONBodyType: reflect.TypeFor[api.RunItems]()}}, ErrorStatuses: []int{http.StatusNotFound},
+			},
+			Returns:     "A page of items, sorted by item number.",
 			CurlExample: `"$ORRERY/v1/runs/42/steps/install/items?state=failed"`,
-			Handle:      h.listRunItems,
+			Handler:     rest.Out(h.listRunItems),
 		},
 		{
-			Method: http.MethodGet, Path: "/v1/runs/{id}/targets", OperationID: "listRunTargets", Tag: "runs", Permission: access.View,
+			Pattern: "GET /v1/runs/{id}/targets", OperationID: "listRunTargets", Permission: access.View,
 			Summary:     "List the targets of a rollout",
 			Description: "Lists every agent that a step with an agents field has selected, with its state and batch. Returns 404 (step_not_found) if the run has no such step.",
-			Params: slices.Concat([]rest.Param{
-				{Name: "step", Kind: "string", Doc: "The ID of the step. Defaults to the last agents step that has selected its targets, or else the first."},
-			}, backend.ConsistencyParams()),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The step's targets.", JSONBodyType: reflect.TypeFor[api.RolloutTargets]()}}, ErrorStatuses: []int{http.StatusNotFound},
+			Params:      []rest.Param{{Name: "step", Kind: "string", Doc: "The ID of the step. Defaults to the last agents step that has selected its targets, or else the first."}},
+			Returns:     "The step's targets.",
 			CurlExample: `$ORRERY/v1/runs/42/targets`,
-			Handle:      h.listRunTargets,
+			Handler:     rest.Out(h.listRunTargets),
 		},
 		{
-			Method: http.MethodGet, Path: "/v1/runs/{id}/explain", OperationID: "explainRun", Tag: "runs", Permission: access.View,
-			Summary:          "Explain why a run has not finished",
-			Params:           backend.ConsistencyParams(),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The run's state and human-readable reasons for it.", JSONBodyType: reflect.TypeFor[api.RunExplanation]()}}, ErrorStatuses: []int{http.StatusNotFound},
+			Pattern: "GET /v1/runs/{id}/explain", OperationID: "explainRun", Permission: access.View,
+			Summary:     "Explain why a run has not finished",
+			Returns:     "The run's state and human-readable reasons for it.",
 			CurlExample: `$ORRERY/v1/runs/42/explain`,
-			Handle:      h.explainRun,
+			Handler:     rest.Out(h.explainRun),
 		},
 	}
 }
 
-func runResponseSpecs() []rest.ResponseSpec {
-	return []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The run.", JSONBodyType: reflect.TypeFor[api.Run]()}}
-}
-
-func (h *Handler) listRuns(response *rest.Response, r *http.Request, q *rest.Query) error {
+func (h *Handler) listRuns(x *rest.Exchange) (*api.RunList, error) {
 	f := query.RunFilter{
-		Namespace: response.Namespace, Workflow: q.NonEmptyString("workflow", job.MaxNameBytes), Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"),
+		Namespace: x.Namespace, Workflow: x.Query.NonEmptyString("workflow", job.MaxNameBytes), Parent: job.ID(x.Query.Integer("parent", 0, 1, 1<<62)), Tags: x.Query.List("tag"),
 	}
-	f.States = rest.ParseEnumListParam[job.RunState](q, "state")
-	p := q.ParsePage("runs")
-	if err := h.Backend.PrepareJSONReadWithFlush(response, r, q); err != nil {
-		return err
+	f.States = rest.ParseEnumListParam[job.RunState](x.Query, "state")
+	p := x.Query.ParsePage("runs")
+	if err := h.FlushForRead(x); err != nil {
+		return nil, err
 	}
-	rows, next, err := h.Machine.Query().Runs(r.Context(), f, p.AfterID, p.Limit)
+	rows, next, err := h.Machine.Query().Runs(x.Context(), f, p.AfterID, p.Limit)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	list := api.RunList{Runs: make([]*api.Run, len(rows))}
 	for i, row := range rows {
 		brief := *row
 		brief.Steps = StepsWithoutOutputs(row.Steps)
-		list.Runs[i] = visibleRun(response.Principal, &brief)
+		list.Runs[i] = visibleRun(x.Principal, &brief)
 	}
 	if next != 0 {
-		list.NextCursor = response.LinkNextPage(r, next, p.CursorScope)
+		list.NextCursor = x.LinkNextPage(next, p.CursorScope)
 	}
-	return response.WriteJSON(http.StatusOK, &list)
+	return &list, nil
 }
 
 // StepsWithoutOutputs returns a copy of steps for use in list responses. The copy omits each step's
@@ -147,92 +137,59 @@ func StepsWithoutOutputs(steps []model.RunStep) []model.RunStep {
 	return short
 }
 
-// pathRunID parses the run ID in the path.
-func pathRunID(r *http.Request) (job.ID, error) { return rest.ParsePathID(r, "a run ID") }
-
-// FindRun returns a workflow run in the request's namespace. If the run is missing, this node may
-// be lagging, so FindRun catches up with the leader and looks once more.
-func (h *Handler) FindRun(ctx context.Context, r *rest.Response, id job.ID) (*model.Run, error) {
-	for caughtUp := false; ; caughtUp = true {
-		run, err := h.Machine.WorkflowRun(ctx, id)
-		if err == nil && run.Namespace != r.Namespace {
-			err = fsm.ErrNoRun(id)
-		}
-		if job.KindOf(err) != job.NotFound || caughtUp {
-			return run, err
-		}
-		if err := h.Backend.CatchUpOnce(ctx, r); err != nil {
-			return nil, err
-		}
-	}
-}
-
-// runFromRequest returns the run in the URL path, read at the requested consistency level.
-func (h *Handler) runFromRequest(response *rest.Response, r *http.Request, q *rest.Query) (*model.Run, error) {
-	id, err := pathRunID(r)
-	if err != nil {
-		return nil, err
-	}
-	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
-		return nil, err
-	}
-	return h.FindRun(r.Context(), response, id)
-}
-
-func (h *Handler) getRun(response *rest.Response, r *http.Request, q *rest.Query) error {
-	wait, graph := q.WaitDuration(), q.Boolean("graph", false)
-	run, err := h.runFromRequest(response, r, q)
+func (h *Handler) getRun(x *rest.Exchange) (*api.Run, error) {
+	wait, graph := x.Query.WaitDuration(), x.Query.Boolean("graph", false)
+	run, err := h.FindRun(x, x.ID)
 	if err == nil && wait > 0 {
-		run, err = h.AwaitRunFinished(r.Context(), response, run.ID, wait)
+		run, err = h.AwaitRunFinished(x, run.ID, wait)
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return h.WriteRun(response, r, http.StatusOK, run, graph)
+	return h.runResponse(x, run, graph)
 }
 
 // AwaitRunFinished waits for a workflow run to finish and returns the run. If the run has not
 // finished within the given duration, AwaitRunFinished returns the run in its current state.
-func (h *Handler) AwaitRunFinished(ctx context.Context, response *rest.Response, id job.ID, wait time.Duration) (*model.Run, error) {
-	run, err := backend.AwaitRow(ctx, h.Backend, response, id, wait, true, h.Machine.WorkflowRun, func(r *model.Run) (bool, error) { return r.State.Ended() && len(r.Inbox) == 0, nil })
+func (h *Handler) AwaitRunFinished(x *rest.Exchange, id job.ID, wait time.Duration) (*model.Run, error) {
+	run, err := backend.AwaitRow(x.Context(), h.Backend, x, id, wait, true, h.Machine.WorkflowRun, func(r *model.Run) (bool, error) { return r.State.Ended() && len(r.Inbox) == 0, nil })
 	applied, _ := h.Machine.AppliedPosition()
-	response.SetIndexHeader(applied)
+	x.SetIndexHeader(applied)
 	return run, err
 }
 
-// WriteRun responds with a workflow run. If the graph argument is true, the response also includes
+// runResponse returns the view of a run. If the graph argument is true, the response also includes
 // the graph of all steps in the workflow's definition.
-func (h *Handler) WriteRun(response *rest.Response, r *http.Request, status int, run *model.Run, graph bool) error {
+func (h *Handler) runResponse(x *rest.Exchange, run *model.Run, graph bool) (*api.Run, error) {
 	shown := *run
 	shown.Steps = h.withJobStepSummaries(run.Steps)
-	if size := shown.Msgsize(); !response.TryReserveEncodingMemory(size) {
+	if size := shown.Msgsize(); !x.TryReserveEncodingMemory(size) {
 		// Drop the reference to the workflow run while waiting for memory, and read the run again
 		// afterward. Any number of requests can be waiting here. If each request kept a large run
 		// in memory, memory use would be unbounded.
 		id := run.ID
-		if err := response.ReserveEncodingMemory(r, size); err != nil {
-			return err
+		if err := x.ReserveEncodingMemory(size); err != nil {
+			return nil, err
 		}
-		reloaded, err := h.Machine.WorkflowRun(r.Context(), id)
+		reloaded, err := h.Machine.WorkflowRun(x.Context(), id)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		applied, _ := h.Machine.AppliedPosition()
-		response.RaiseIndexHeader(applied)
-		return h.WriteRun(response, r, status, reloaded, graph)
+		h.ReportAppliedIndex(x)
+		return h.runResponse(x, reloaded, graph)
 	}
-	x := visibleRun(response.Principal, &shown)
+	v := visibleRun(x.Principal, &shown)
 	if graph {
-		if d, err := h.Definitions.ForRun(r.Context(), run); err == nil {
-			x.Graph, x.Unavailable = d.Graph(), h.unavailableActions(r.Context(), d, run)
+		if d, err := h.Definitions.ForRun(x.Context(), run); err == nil {
+			v.Graph, v.Unavailable = d.Graph(), h.unavailableActions(x.Context(), d, run)
 			// Ignore a not-found error. The run may be deleted while WaitingSteps is reading it,
 			// and a deleted run has no waiting steps.
-			if x.Waiting, err = h.Definitions.WaitingSteps(r.Context(), d, run); err != nil && job.KindOf(err) != job.NotFound {
-				return err
+			if v.Waiting, err = h.Definitions.WaitingSteps(x.Context(), d, run); err != nil && job.KindOf(err) != job.NotFound {
+				return nil, err
 			}
 		}
 	}
-	return response.WriteJSON(status, x)
+	return v, nil
 }
 
 // withJobStepSummaries returns a copy of a workflow run's steps, with summaries added to the
@@ -250,22 +207,22 @@ func (h *Handler) withJobStepSummaries(steps []model.RunStep) []model.RunStep {
 	return all
 }
 
-func (h *Handler) listRunItems(response *rest.Response, r *http.Request, q *rest.Query) error {
-	step := r.PathValue("step")
-	states, after, limit := rest.ParseEnumListParam[job.RunStepState](q, "state"), q.Integer("after", 0, 0, 1<<62), int(q.Integer("limit", 50, 1, 1000))
-	run, err := h.runFromRequest(response, r, q)
+func (h *Handler) listRunItems(x *rest.Exchange) (*api.RunItems, error) {
+	step := x.Request.PathValue("step")
+	states, after, limit := rest.ParseEnumListParam[job.RunStepState](x.Query, "state"), x.Query.Integer("after", 0, 0, 1<<62), int(x.Query.Integer("limit", 50, 1, 1000))
+	run, err := h.FindRun(x, x.ID)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if run.Step(step) == nil {
-		return errStepNotStarted(run, step)
+		return nil, errStepNotStarted(run, step)
 	}
-	if err := h.Machine.Flush(r.Context()); err != nil {
-		return err
+	if err := h.Machine.Flush(x.Context()); err != nil {
+		return nil, err
 	}
-	items, more, err := h.Machine.Query().RunItems(r.Context(), run.ID, step, states, after, limit)
+	items, more, err := h.Machine.Query().RunItems(x.Context(), run.ID, step, states, after, limit)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if i := slices.IndexFunc(items, func(it *model.RunItem) bool { return !isLoopItem(run.Step(step), it) }); i >= 0 {
 		items, more = items[:i], false
@@ -274,7 +231,7 @@ func (h *Handler) listRunItems(response *rest.Response, r *http.Request, q *rest
 	if more {
 		list.NextAfter = items[len(items)-1].Item
 	}
-	return response.WriteJSON(http.StatusOK, &list)
+	return &list, nil
 }
 
 // isLoopItem reports whether a stored item row belongs to the current execution of a loop step. It
@@ -289,27 +246,27 @@ func errStepNotStarted(run *model.Run, step string) error {
 		WithHint("list all steps of the workflow with GET /v1/runs/%d?graph=true", run.ID)
 }
 
-func (h *Handler) listRunTargets(response *rest.Response, r *http.Request, q *rest.Query) error {
-	step, _ := q.String("step")
-	run, err := h.runFromRequest(response, r, q)
+func (h *Handler) listRunTargets(x *rest.Exchange) (*api.RolloutTargets, error) {
+	step, _ := x.Query.String("step")
+	run, err := h.FindRun(x, x.ID)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	targets, err := h.Definitions.RolloutTargets(r.Context(), run, step)
+	targets, err := h.Definitions.RolloutTargets(x.Context(), run, step)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return response.WriteJSON(http.StatusOK, targets)
+	return targets, nil
 }
 
-func (h *Handler) explainRun(response *rest.Response, r *http.Request, q *rest.Query) error {
-	run, err := h.runFromRequest(response, r, q)
+func (h *Handler) explainRun(x *rest.Exchange) (*api.RunExplanation, error) {
+	run, err := h.FindRun(x, x.ID)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	reasons, err := h.Definitions.ExplainRun(r.Context(), run)
+	reasons, err := h.Definitions.ExplainRun(x.Context(), run)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	run = displayedRun(run)
 	switch {
@@ -321,5 +278,5 @@ func (h *Handler) explainRun(response *rest.Response, r *http.Request, q *rest.Q
 		reasons = slices.Insert(reasons, 0, "Disk space is low, so the run may be paused and may not have processed its latest signals and results. "+
 			"Cancel and delete runs, delete artifacts and finished jobs, or add disk space; `orrery cluster status` shows which nodes are low on space.")
 	}
-	return response.WriteJSON(http.StatusOK, &api.RunExplanation{State: run.State, Reasons: reasons})
+	return &api.RunExplanation{State: run.State, Reasons: reasons}, nil
 }

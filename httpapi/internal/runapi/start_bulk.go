@@ -2,9 +2,6 @@ package runapi
 
 import (
 	"cmp"
-	"context"
-	"net/http"
-	"reflect"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -20,81 +17,73 @@ const (
 
 func (h *Handler) bulkStartRoute() rest.Route {
 	return rest.Route{
-		Method: http.MethodPost, Path: "/v1/workflows/{name}/runs/batch", OperationID: "startRuns", Tag: "runs", Permission: access.Submit,
+		Pattern: "POST /v1/workflows/{name}/runs/batch", OperationID: "startRuns", Permission: access.Submit,
 		Summary: "Start multiple runs",
 		Description: "Starts up to 1,000 runs independently, so a rejected run does not affect the others. " +
 			"The whole request is rejected with 413 if the runs exceed 8 MiB with input defaults applied, " +
 			"or if validating them exceeds the work limit of a request.",
-		Params: []rest.Param{rest.RequestIDParam()}, RequestBodyType: reflect.TypeFor[[]api.RunRequest](),
-		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The result for each run, in request order.", JSONBodyType: reflect.TypeFor[api.StartRunsResult]()}},
-		ErrorStatuses:    []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusTooManyRequests, http.StatusGatewayTimeout},
-		CurlExample:      `$ORRERY/v1/workflows/deploy-app/runs/batch --json '[{"input":{"version":"1.4.2"}},{"input":{"version":"1.4.3"}}]'`,
-		Handle:           h.startRuns,
+		MaxBodyBytes: maxBulkStartBodyBytes,
+		Returns:      "The result for each run, in request order.",
+		CurlExample:  `$ORRERY/v1/workflows/deploy-app/runs/batch --json '[{"input":{"version":"1.4.2"}},{"input":{"version":"1.4.3"}}]'`,
+		Handler:      rest.InOut(h.startRuns),
 	}
 }
 
-func (h *Handler) startRuns(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	name, err := h.PathWorkflowName(response, r)
-	if err != nil {
-		return err
+func (h *Handler) startRuns(x *rest.Exchange, body rest.Body[[]api.RunRequest]) (*api.StartRunsResult, error) {
+	if err := h.awaitWorkflow(x); err != nil {
+		return nil, err
 	}
-	b, err := response.ReadJSONBody(r, maxBulkStartBodyBytes, rest.MediaJSON)
+	request, err := x.RequestIDAndDigest()
 	if err != nil {
-		return err
-	}
-	defer rest.PutBuffer(b)
-	request, err := response.RequestIDAndDigest(r)
-	if err != nil {
-		return err
+		return nil, err
 	}
 	var d rest.Decoder
 	resp := api.StartRunsResult{Runs: []api.StartRunResult{}}
 	var items []command.Item
 	resultByIndex := map[int]command.Result{}
-	budget := h.SubmitHandler.NewExpansionBudget(r.Context(), response, "runs", maxBulkStartBodyBytes)
+	budget := h.SubmitHandler.NewExpansionBudget(x, "runs", maxBulkStartBodyBytes)
 	var stopErr error
-	d.ForEachElement(rest.FieldPath{}, b.Bytes(), "runs", MaxRunsPerRequest, func(p rest.FieldPath, raw []byte) {
-		if stopErr = cmp.Or(stopErr, r.Context().Err()); stopErr != nil {
+	d.ForEachElement(rest.FieldPath{}, body.RawJSON, "runs", MaxRunsPerRequest, func(p rest.FieldPath, raw []byte) {
+		if stopErr = cmp.Or(stopErr, x.Context().Err()); stopErr != nil {
 			return
 		}
 		index := len(resp.Runs)
 		resp.Runs = append(resp.Runs, api.StartRunResult{})
-		c, err := h.decodeStartRun(r.Context(), response, name, p, raw)
+		c, err := h.decodeStartRun(x, x.Name, p, raw)
 		if stopErr = budget.ChargeRun(c, err); stopErr != nil {
 			return
 		}
 		part := rest.ItemPartNumber(index)
-		if err == nil || h.isRepeatedStart(response, r, c) {
+		if err == nil || h.isRepeatedStart(x, c) {
 			items = append(items, command.Item{Request: request, RequestPart: part, Command: c})
 			return
 		}
-		res, found, lookupErr := h.Backend.RecordedResult(response, r, part)
+		res, found, lookupErr := h.RecordedResult(x, part)
 		if stopErr = lookupErr; found {
 			resultByIndex[index] = res
 		} else {
-			resp.Runs[index].Problem = response.ToProblem(r.Context(), err)
+			resp.Runs[index].Problem = x.ToProblem(x.Context(), err)
 		}
 	})
 	if err := cmp.Or(stopErr, d.Err()); err != nil {
-		return err
+		return nil, err
 	}
-	results, err := h.Backend.ProposeItems(r.Context(), response, items...)
+	results, err := h.ProposeItems(x.Context(), x, items...)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for i := range results {
 		resultByIndex[int(items[i].RequestPart)] = results[i]
 	}
-	if err := addStartResults(r.Context(), response, &resp, resultByIndex); err != nil {
-		return err
+	if err := addStartResults(x, &resp, resultByIndex); err != nil {
+		return nil, err
 	}
-	applied, _ := h.Machine.AppliedPosition()
-	response.RaiseIndexHeader(applied)
-	return response.WriteJSON(http.StatusOK, &resp)
+	h.ReportAppliedIndex(x)
+	return &resp, nil
 }
 
 // addStartResults copies the results of the StartRun commands to their positions in resp.
-func addStartResults(ctx context.Context, r *rest.Response, resp *api.StartRunsResult, resultByIndex map[int]command.Result) error {
+func addStartResults(x *rest.Exchange, resp *api.StartRunsResult, resultByIndex map[int]command.Result) error {
 	allReplayed := len(resultByIndex) > 0
 	for index, res := range resultByIndex {
 		allReplayed = allReplayed && res.Replayed
@@ -104,11 +93,11 @@ func addStartResults(ctx context.Context, r *rest.Response, resp *api.StartRunsR
 		case rest.IsRequestIDError(err):
 			return err
 		default:
-			resp.Runs[index].Problem = r.ToProblem(ctx, err)
+			resp.Runs[index].Problem = x.ToProblem(x.Context(), err)
 		}
 	}
 	if allReplayed {
-		r.SetReplayedHeader()
+		x.SetReplayedHeader()
 	}
 	return nil
 }

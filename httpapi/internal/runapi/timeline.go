@@ -4,14 +4,11 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"net/http"
-	"reflect"
 	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
@@ -19,19 +16,19 @@ import (
 
 func (h *Handler) timelineRoutes() []rest.Route {
 	return []rest.Route{{
-		Method: http.MethodGet, Path: "/v1/runs/{id}/timeline", OperationID: "getRunTimeline", Tag: "stats", Permission: access.View,
+		Pattern: "GET /v1/runs/{id}/timeline", OperationID: "getRunTimeline", Permission: access.View, Tag: "stats",
 		Summary: "Get the wait and run times of a run's steps",
 		Description: "Returns a span for each step that has started. With the step parameter, returns a span for each item, repetition or attempt of that step instead. " +
 			"One request reads at most about 20,000 items, jobs and child runs, or 64 MiB.",
-		Params: slices.Concat([]rest.Param{
+		Params: []rest.Param{
 			{Name: "step", Kind: "string", Doc: "List the executions of the step with this ID. The order, after and limit parameters apply only to this list."},
 			{Name: "order", Kind: "string", Enum: []string{orderNumber, orderRunTime, orderDuration}, Doc: "Sort by ascending number (the default), by descending run time, or by descending duration including waits."},
 			{Name: "after", Kind: "integer", Doc: "Examine only the executions whose number is greater than this value."},
 			{Name: "limit", Kind: "integer", Doc: "The maximum number of spans to return, from 1 to 1,000. Defaults to 50."},
-		}, backend.ConsistencyParams()),
-		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The spans.", JSONBodyType: reflect.TypeFor[api.RunTimeline]()}}, ErrorStatuses: []int{http.StatusNotFound},
+		},
+		Returns:     "The spans.",
 		CurlExample: `"$ORRERY/v1/runs/42/timeline?step=install&order=run_time&limit=5"`,
-		Handle:      h.getRunTimeline,
+		Handler:     rest.Out(h.getRunTimeline),
 	}}
 }
 
@@ -45,40 +42,40 @@ const (
 // timelinePageSize is the number of rows that one query reads.
 const timelinePageSize = 200
 
-func (h *Handler) getRunTimeline(response *rest.Response, r *http.Request, q *rest.Query) error {
-	step, _ := q.String("step")
-	order, _ := q.String("order")
-	top := &topSpans{order: cmp.Or(order, orderNumber), after: q.Integer("after", 0, 0, 1<<62), limit: int(q.Integer("limit", 50, 1, 1000))}
+func (h *Handler) getRunTimeline(x *rest.Exchange) (*api.RunTimeline, error) {
+	step, _ := x.Query.String("step")
+	order, _ := x.Query.String("order")
+	top := &topSpans{order: cmp.Or(order, orderNumber), after: x.Query.Integer("after", 0, 0, 1<<62), limit: int(x.Query.Integer("limit", 50, 1, 1000))}
 	if !slices.Contains([]string{orderNumber, orderRunTime, orderDuration}, top.order) {
-		q.AddErrorf("invalid_value", "order", "must be number, run_time or duration, not %.64q", order)
+		x.Query.AddErrorf("invalid_value", "order", "must be number, run_time or duration, not %.64q", order)
 	}
-	run, err := h.runFromRequest(response, r, q)
+	run, err := h.FindRun(x, x.ID)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if step != "" && run.Step(step) == nil {
-		return errStepNotStarted(run, step)
+		return nil, errStepNotStarted(run, step)
 	}
-	if err := h.Machine.Flush(r.Context()); err != nil {
-		return err
+	if err := h.Machine.Flush(x.Context()); err != nil {
+		return nil, err
 	}
 	start := time.Now()
 	top.now = h.Machine.Now()
 	t := &timelineReader{h: h, now: top.now, graphs: map[definitionKey]map[string]api.WorkflowStep{}, mayView: func(child *model.Run) bool {
-		return response.Principal.Can(access.View, access.Target{Namespace: child.Namespace, Workflow: child.Workflow})
+		return x.Principal.Can(access.View, access.Target{Namespace: child.Namespace, Workflow: child.Workflow})
 	}}
 	var timeline api.RunTimeline
 	if step == "" {
-		timeline = t.steps(r.Context(), run)
+		timeline = t.steps(x.Context(), run)
 	} else {
-		timeline = t.executions(r.Context(), run, run.Step(step), top)
+		timeline = t.executions(x.Context(), run, run.Step(step), top)
 	}
 	if t.err != nil {
-		return t.err
+		return nil, t.err
 	}
 	timeline.Partial = t.exhausted()
-	rest.SetSearchTiming(response, start)
-	return response.WriteJSON(http.StatusOK, &timeline)
+	rest.SetSearchTiming(x, start)
+	return &timeline, nil
 }
 
 // steps returns the timeline of a whole run.

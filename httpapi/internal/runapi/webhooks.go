@@ -26,7 +26,7 @@ const mediaForm = "application/x-www-form-urlencoded"
 
 func (h *Handler) webhookRoute() rest.Route {
 	return rest.Route{
-		Method: http.MethodPost, Path: "/v1/hooks/{name}", OperationID: "receiveWebhook", Tag: "runs", Permission: access.Public,
+		Pattern: "POST /v1/hooks/{name}", OperationID: "receiveWebhook", Permission: access.Public,
 		Summary: "Start a run from a webhook",
 		Description: "Starts the workflow that has a trigger for this webhook, and passes it the request body. " +
 			"If the webhook has a secret, sign the request with the scheme that the trigger specifies: github, stripe, standard or svix. Otherwise, send a token that may start the workflow. " +
@@ -43,84 +43,81 @@ func (h *Handler) webhookRoute() rest.Route {
 			{Name: "webhook-signature", In: "header", Kind: "string", Doc: "The prefix `v1,` followed by the base64-encoded HMAC-SHA256 of `id.timestamp.body`."},
 		},
 		RequestBodyType: reflect.TypeFor[job.JSON](),
+		NoRequestID:     true,
 		SuccessResponses: []rest.ResponseSpec{
 			{Status: http.StatusAccepted, Doc: "The run was created, or it already exists because the delivery is a duplicate.", JSONBodyType: reflect.TypeFor[api.WebhookResult]()},
 			{Status: http.StatusOK, Doc: "No run was started, because the trigger's condition is false or the delivery is a GitHub ping.", JSONBodyType: reflect.TypeFor[api.WebhookResult]()},
 		},
-		ErrorStatuses: []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
+		ErrorStatuses: []int{http.StatusUnauthorized},
 		CurlExample:   `$ORRERY/v1/hooks/github --json '{"ref":"refs/heads/main"}'`,
-		Handle:        h.receiveWebhook,
+		Handler:       rest.Raw(h.receiveWebhook),
 	}
 }
 
-func (h *Handler) receiveWebhook(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	name, err := rest.ParsePathName(r, "name", "a webhook")
-	if err != nil {
-		return err
-	}
-	owner, trigger := h.findWebhookTrigger(r.Context(), response.Namespace, name)
+func (h *Handler) receiveWebhook(x *rest.Exchange) error {
+	owner, trigger := h.findWebhookTrigger(x.Context(), x.Namespace, x.Name)
 	// For an unknown webhook, owner is "", so the target is the whole namespace.
-	permitted := response.Principal.Can(access.Submit, access.Target{Namespace: response.Namespace, Workflow: owner})
+	permitted := x.Principal.Can(access.Submit, access.Target{Namespace: x.Namespace, Workflow: owner})
 	signed := trigger != nil && trigger.Webhook.SecretName != ""
 	if !permitted && !signed {
-		b, err := response.ReadBody(r, rest.MaxSubmissionBodyBytes) // as for a signed webhook, because a client can tell whether its body was read
+		b, err := x.ReadBody(rest.MaxSubmissionBodyBytes) // as for a signed webhook, because a client can tell whether its body was read
 		if err == nil {
 			rest.PutBuffer(b)
 		}
-		return concealWebhookError(response, err)
+		return concealWebhookError(x, err)
 	}
 	if trigger == nil {
-		return job.Errorf(job.NotFound, "webhook_not_found", "webhook %q not found; no workflow has a trigger with that name", name)
+		return job.Errorf(job.NotFound, "webhook_not_found", "webhook %q not found; no workflow has a trigger with that name", x.Name)
 	}
-	body, delivery, err := h.readDelivery(response, r, trigger.Webhook, permitted)
+	body, delivery, err := h.readDelivery(x, trigger.Webhook, permitted)
 	if err != nil {
 		return err
 	}
-	if s := trigger.Webhook.Scheme; (s == "" || s == webhook.GitHub) && webhook.IsGitHubPing(r.Header, body) {
-		return response.WriteJSON(http.StatusOK, &api.WebhookResult{Skipped: api.WebhookPing})
+	if s := trigger.Webhook.Scheme; (s == "" || s == webhook.GitHub) && webhook.IsGitHubPing(x.Request.Header, body) {
+		return x.WriteJSON(http.StatusOK, &api.WebhookResult{Skipped: api.WebhookPing})
 	}
 	c := new(command.StartRun)
 	if delivery.DedupKey != "" {
-		c.IdempotencyKey = "webhook/" + name + "/" + delivery.DedupKey
+		c.IdempotencyKey = "webhook/" + x.Name + "/" + delivery.DedupKey
 	}
-	spec, err := h.webhookRunSpec(r.Context(), response.Namespace, owner, trigger, workflow.TriggerData{Payload: body, Headers: webhook.HeadersJSON(r.Header)})
+	spec, err := h.webhookRunSpec(x.Context(), x.Namespace, owner, trigger, workflow.TriggerData{Payload: body, Headers: webhook.HeadersJSON(x.Request.Header)})
 	switch {
 	case err != nil:
 		// The sender may be repeating a delivery that already started a run, and the workflow may
 		// have changed since then. In that case, ignore the error and return the existing run. See
 		// isRepeatedStart.
-		if !h.Backend.RunAlreadyStarted(response, r, c.IdempotencyKey) {
+		if !h.RunAlreadyStarted(x, c.IdempotencyKey) {
 			return err
 		}
 	case spec == nil:
-		return response.WriteJSON(http.StatusOK, &api.WebhookResult{Skipped: api.WebhookFiltered})
+		return x.WriteJSON(http.StatusOK, &api.WebhookResult{Skipped: api.WebhookFiltered})
 	default:
 		c.Spec = *spec
-		c.Spec.Cause = model.RunCause{Kind: "webhook", Name: name, ID: textutil.Excerpt(delivery.ID)}
+		c.Spec.Cause = model.RunCause{Kind: "webhook", Name: x.Name, ID: textutil.Excerpt(delivery.ID)}
 		if signed {
-			if err := h.Definitions.AuthorizeWebhook(response.Namespace, spec, trigger); err != nil {
+			if err := h.Definitions.AuthorizeWebhook(x.Namespace, spec, trigger); err != nil {
 				return err
 			}
 			c.CreatedBy = spec.RunAs
 		}
 	}
-	res, err := h.Backend.ProposeItemAndAwaitApply(r.Context(), response, command.Item{Command: c})
+	res, err := h.ProposeItem(x.Context(), x, command.Item{Command: c})
 	if err != nil {
 		return err
 	}
-	return response.WriteJSON(http.StatusAccepted, &api.WebhookResult{Run: res.Job, Existing: res.Existing})
+	return x.WriteJSON(http.StatusAccepted, &api.WebhookResult{Run: res.Job, Existing: res.Existing})
 }
 
 // concealWebhookError returns the error for a client that has neither the permission to start a
 // webhook's workflow nor a valid signature. The error does not depend on whether the webhook or its
 // namespace exists. cause may be nil.
-func concealWebhookError(response *rest.Response, cause error) error {
+func concealWebhookError(x *rest.Exchange, cause error) error {
 	const hint = "check the webhook's name, namespace and signature; to get the exact reason, repeat the request with a token that may start the workflow"
 	switch {
 	case errors.Is(cause, rest.ErrNoMemory): // the sender should retry
 		return cause
-	case response.AuthError == nil:
-		return response.Principal.Denied(access.Submit, access.Target{Namespace: response.Namespace}).WithHint(hint)
+	case x.AuthError == nil:
+		return x.Principal.Denied(access.Submit, access.Target{Namespace: x.Namespace}).WithHint(hint)
 	}
 	return job.Errorf(job.Unauthorized, "webhook_rejected", "the request has no valid signature or token for this webhook, or the webhook does not exist").WithHint(hint)
 }
@@ -142,16 +139,16 @@ func (h *Handler) webhookRunSpec(ctx context.Context, namespace, owner string, t
 
 // readDelivery reads a webhook request and checks its signature. It returns the JSON payload. Unless
 // the client is permitted to start the workflow, it conceals every error until the signature is verified.
-func (h *Handler) readDelivery(response *rest.Response, r *http.Request, hook *workflow.WebhookTrigger, permitted bool) (payload job.JSON, delivery webhook.Delivery, err error) {
+func (h *Handler) readDelivery(x *rest.Exchange, hook *workflow.WebhookTrigger, permitted bool) (payload job.JSON, delivery webhook.Delivery, err error) {
 	var body []byte
-	b, err := response.ReadBody(r, rest.MaxSubmissionBodyBytes)
+	b, err := x.ReadBody(rest.MaxSubmissionBodyBytes)
 	if err == nil {
 		defer rest.PutBuffer(b)
 		body = b.Bytes()
-		delivery, err = h.identifyDelivery(response.Namespace, hook, r.Header, body)
+		delivery, err = h.identifyDelivery(x.Namespace, hook, x.Request.Header, body)
 	}
 	if err != nil && !permitted {
-		err = concealWebhookError(response, err)
+		err = concealWebhookError(x, err)
 	}
 	if err != nil {
 		return nil, delivery, err
@@ -160,7 +157,7 @@ func (h *Handler) readDelivery(response *rest.Response, r *http.Request, hook *w
 	if hook.Scheme == webhook.GitHub { // GitHub can send form data; other schemes reject it, because any web page could post a form to an unsigned webhook
 		accepted = append(accepted, mediaForm)
 	}
-	media, err := rest.CheckContentType(r, accepted...)
+	media, err := rest.CheckContentType(x.Request, accepted...)
 	if err != nil {
 		return nil, delivery, err
 	}
@@ -169,8 +166,8 @@ func (h *Handler) readDelivery(response *rest.Response, r *http.Request, hook *w
 			return nil, delivery, rest.BadRequest("invalid_webhook", "%s", err)
 		}
 	}
-	if e := rest.CheckJSON("the body", body); e != nil {
-		return nil, delivery, e
+	if err := rest.CheckJSON("the body", body); err != nil {
+		return nil, delivery, err
 	}
 	return bytes.Clone(jsonscan.Trim(body)), delivery, nil
 }

@@ -15,20 +15,19 @@ import (
 )
 
 func (h *Handler) scheduleActionRoutes() []rest.Route {
-	errorStatuses := []int{http.StatusNotFound, http.StatusPreconditionFailed}
 	return []rest.Route{
 		{
-			Method: http.MethodPost, Path: "/v1/schedules/preview", OperationID: "previewSchedule", Tag: "schedules", Permission: access.View,
-			Summary:          "Preview a schedule",
-			Description:      "Validates a schedule definition and returns its next ticks without saving it. The validation is the same as for PUT /v1/schedules/{name}.",
-			RequestBodyType:  reflect.TypeFor[api.SchedulePreviewRequest](),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "A plain-English summary of the schedule, any warnings, and the next planned times.", JSONBodyType: reflect.TypeFor[api.SchedulePreview]()}},
-			ErrorStatuses:    []int{http.StatusBadRequest, http.StatusUnprocessableEntity},
-			CurlExample:      `$ORRERY/v1/schedules/preview --json '{"expressions":"0 0 31 * *","n":3,"template":{"type":"report"}}'`,
-			Handle:           h.previewSchedule,
+			Pattern: "POST /v1/schedules/preview", OperationID: "previewSchedule", Permission: access.View,
+			Summary:       "Preview a schedule",
+			Description:   "Validates a schedule definition and returns its next ticks without saving it. The validation is the same as for PUT /v1/schedules/{name}.",
+			MaxBodyBytes:  rest.MaxSubmissionBodyBytes,
+			Returns:       "A plain-English summary of the schedule, any warnings, and the next planned times.",
+			ErrorStatuses: []int{http.StatusUnprocessableEntity},
+			CurlExample:   `$ORRERY/v1/schedules/preview --json '{"expressions":"0 0 31 * *","n":3,"template":{"type":"report"}}'`,
+			Handler:       rest.InOut(h.previewSchedule),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/schedules/{name}/run", OperationID: "runSchedule", Tag: "schedules", Permission: access.Operate,
+			Pattern: "POST /v1/schedules/{name}/run", OperationID: "runSchedule", Permission: access.Operate,
 			Summary: "Run a schedule now",
 			Description: "Creates a job or run immediately, in addition to the planned ticks. " +
 				"This ignores the schedule's times and overlap policy, and works even while the schedule is paused. " +
@@ -36,49 +35,48 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 			Params: []rest.Param{
 				{Name: "wait", Kind: "duration", Doc: "Wait up to this long for the job or run to finish before responding. The maximum is 10m.", Example: "30s"},
 				{Name: "Prefer", In: "header", Kind: "string", Doc: "An alternative to the wait parameter, in seconds. For example, wait=30 waits up to 30 seconds.", Example: "wait=30"},
-				rest.RequestIDParam(),
 			},
-			RequestBodyType: reflect.TypeFor[api.ReasonRequest](), BodyOptional: true,
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusCreated, Doc: "The new job, or the new run if the schedule starts a workflow. The Location header contains its URL.", JSONBodyType: reflect.TypeFor[jobOrRunSchema]()}},
-			ErrorStatuses:    []int{http.StatusNotFound, http.StatusConflict},
-			CurlExample:      `-X POST $ORRERY/v1/schedules/nightly/run`,
-			Handle:           rest.WithPathParam(pathScheduleName, h.runSchedule),
+			BodyOptional: true,
+			Status:       http.StatusCreated, Returns: "The new job, or the new run if the schedule starts a workflow. The Location header contains its URL.",
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   `-X POST $ORRERY/v1/schedules/nightly/run`,
+			Handler:       rest.InOut(h.runSchedule),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/schedules/{name}/pause", OperationID: "pauseSchedule", Tag: "schedules", Permission: access.Operate,
+			Pattern: "POST /v1/schedules/{name}/pause", OperationID: "pauseSchedule", Permission: access.Operate,
 			Summary: "Pause a schedule",
 			Description: "A paused schedule does not fire until you resume it or the pause expires. " +
 				"Ticks that are due during the pause never fire, even after the schedule resumes, but the tick history counts them. " +
 				"Pausing a schedule again replaces the reason and the expiration time.",
-			Params:          []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
-			RequestBodyType: reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
-			SuccessResponses: scheduleResponseSpecs("The updated schedule."), ErrorStatuses: errorStatuses,
+			Revision: h.revision, BodyOptional: true,
+			Returns:     "The updated schedule.",
 			CurlExample: `$ORRERY/v1/schedules/nightly/pause --json '{"reason":"migration","for":"2h"}'`,
-			Handle:      h.Backend.PauseHandler(true, h.setSchedulePaused),
+			Handler:     backend.Pause(h.Backend, h.setSchedulePaused),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/schedules/{name}/resume", OperationID: "resumeSchedule", Tag: "schedules", Permission: access.Operate,
-			Summary:          "Resume a schedule",
-			Params:           []rest.Param{scheduleIfMatchParam(), rest.RequestIDParam()},
-			SuccessResponses: scheduleResponseSpecs("The updated schedule."), ErrorStatuses: errorStatuses,
+			Pattern: "POST /v1/schedules/{name}/resume", OperationID: "resumeSchedule", Permission: access.Operate,
+			Summary:     "Resume a schedule",
+			Revision:    h.revision,
+			Returns:     "The updated schedule.",
 			CurlExample: `-X POST $ORRERY/v1/schedules/nightly/resume`,
-			Handle:      h.Backend.PauseHandler(false, h.setSchedulePaused),
+			Handler:     backend.Resume(h.setSchedulePaused),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/schedules/{name}/backfill", OperationID: "backfillSchedule", Tag: "schedules", Permission: access.Operate,
+			Pattern: "POST /v1/schedules/{name}/backfill", OperationID: "backfillSchedule", Permission: access.Operate,
 			Summary: "Backfill a schedule",
 			Description: fmt.Sprintf("Atomically creates one job or run for each planned time in a past time range, up to %d, "+
 				"including times that have already fired. The overlap policy is ignored. "+
 				"Returns 422 range_too_expensive if finding the planned times takes too long.", job.MaxBackfillJobs),
-			Params:           []rest.Param{rest.RequestIDParam()},
-			RequestBodyType:  reflect.TypeFor[api.BackfillRequest](),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The number of planned times in the range and the IDs of the jobs or runs that were created.", JSONBodyType: reflect.TypeFor[api.BackfillResult]()}},
-			ErrorStatuses:    []int{http.StatusNotFound, http.StatusConflict, http.StatusUnprocessableEntity},
-			CurlExample:      `$ORRERY/v1/schedules/nightly/backfill --json '{"from":"2026-01-01T00:00:00Z","to":"2026-01-08T00:00:00Z","dry_run":true}'`,
-			Handle:           rest.WithPathParam(pathScheduleName, h.backfillSchedule),
+			Returns:       "The number of planned times in the range and the IDs of the jobs or runs that were created.",
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   `$ORRERY/v1/schedules/nightly/backfill --json '{"from":"2026-01-01T00:00:00Z","to":"2026-01-08T00:00:00Z","dry_run":true}'`,
+			Handler:       rest.InOut(h.backfillSchedule),
 		},
 	}
 }
+
+// jobOrRun is a *model.Job or an *api.Run.
+type jobOrRun any
 
 // jobOrRunSchema documents a response that is either a job or a run.
 type jobOrRunSchema struct{}
@@ -88,55 +86,39 @@ func (jobOrRunSchema) Schema(r huma.Registry) *huma.Schema {
 	return &huma.Schema{OneOf: []*huma.Schema{r.Schema(reflect.TypeFor[job.Job](), true, ""), r.Schema(reflect.TypeFor[api.Run](), true, "")}}
 }
 
-func (h *Handler) runSchedule(response *rest.Response, r *http.Request, q *rest.Query, name string) error {
-	wait, prefer := rest.RequestedWait(r, q)
-	if err := q.Err(); err != nil {
-		return err
+func (h *Handler) runSchedule(x *rest.Exchange, body rest.Body[api.ReasonRequest]) (jobOrRun, error) {
+	wait := x.RequestedWait()
+	if err := x.Query.Err(); err != nil {
+		return nil, err
 	}
-	reason, err := response.ReadReasonBody(r)
+	reason, err := body.Reason()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	// Catch up with the leader before reading the schedule. The command includes the schedule's
 	// revision, and fails if that revision is out of date.
-	if err := h.Backend.CatchUpOnce(r.Context(), response); err != nil {
-		return err
+	if err := h.CatchUpOnce(x); err != nil {
+		return nil, err
 	}
 	var c *command.TriggerSchedule
-	row, err := h.Machine.Schedule(response.NamespacedKey(name))
+	row, err := h.Machine.Schedule(x.Key())
 	if err == nil {
-		c, err = h.newRunScheduleCommand(r.Context(), response, row, reason)
+		c, err = h.newRunScheduleCommand(x, row, reason)
 	}
-	res, err := h.Backend.ProposeChecked(response, r, 0, c, err)
+	res, err := h.ProposeChecked(x, 0, c, err)
 	if err != nil {
-		return wrapScheduleNotFound(name, err)
-	}
-	if prefer {
-		response.SetWaitPreferenceApplied(wait)
+		return nil, err
 	}
 	// res.Job can be the ID of a workflow run or of a job, so check whether such a run exists. The
 	// schedule's current definition is not a reliable guide. This request may be a retry, and the
 	// schedule may have been edited since the original request.
-	if _, err := h.Machine.WorkflowRun(r.Context(), res.Job); err == nil {
-		return h.writeStartedRun(response, r, res.Job, wait)
+	if _, err := h.Machine.WorkflowRun(x.Context(), res.Job); err == nil {
+		return h.RunHandler.StartedRun(x, &res, wait)
 	}
-	j, err := h.Machine.Job(r.Context(), res.Job)
-	if err == nil && wait > 0 {
-		j, err = h.Backend.AwaitJobFinished(r.Context(), response, res.Job, wait)
-	}
-	if err != nil {
-		return backend.WrapReplayedJobDeleted(&res, err)
-	}
-	response.Header().Set("Location", response.NamespacedURL("/v1/jobs/"+res.Job.String()))
-	return h.Backend.WriteJob(r.Context(), response, http.StatusCreated, j)
+	return h.SubmitHandler.SubmittedJob(x, &res, wait)
 }
 
-func (h *Handler) setSchedulePaused(response *rest.Response, r *http.Request, p backend.PauseRequest) error {
-	name, err := h.proposeScheduleChange(response, r, func(name string, rev uint64) command.Command {
-		return &command.PauseSchedule{Name: name, ExpectedRev: rev, Paused: p.Paused, Reason: p.Reason, Until: p.Until}
-	})
-	if err != nil {
-		return err
-	}
-	return h.writeSchedule(response, r, http.StatusOK, name)
+func (h *Handler) setSchedulePaused(x *rest.Exchange, p backend.PauseRequest) (*api.Schedule, error) {
+	c := &command.PauseSchedule{Name: x.Name, ExpectedRev: x.Precondition.ExpectedRev, Paused: p.Paused, Reason: p.Reason, Until: p.Until}
+	return backend.Change(h.Backend, x, c, h.getSchedule)
 }

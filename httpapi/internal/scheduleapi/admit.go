@@ -3,9 +3,7 @@ package scheduleapi
 import (
 	"context"
 	"errors"
-	"net/http"
 	"strconv"
-	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -31,23 +29,23 @@ func (h *Handler) admitScheduleTarget(ctx context.Context, namespace string, s *
 }
 
 // requireOnTarget checks the client's permission for the job or workflow that s starts.
-func (h *Handler) requireOnTarget(r *rest.Response, required access.Permission, s *model.ScheduleSpec) error {
-	t := access.ScheduleTarget(r.Namespace, s, h.jobTypeDefaults(r.Namespace, s.Template.Type))
-	err := r.Require(required, t)
-	if usesDefault := t.Queue != access.ScheduleTarget(r.Namespace, s, nil).Queue; err != nil && usesDefault {
+func (h *Handler) requireOnTarget(x *rest.Exchange, required access.Permission, s *model.ScheduleSpec) error {
+	t := access.ScheduleTarget(x.Namespace, s, h.jobTypeDefaults(x.Namespace, s.Template.Type))
+	err := x.Require(required, t)
+	if usesDefault := t.Queue != access.ScheduleTarget(x.Namespace, s, nil).Queue; err != nil && usesDefault {
 		t.Queue = "" // the client may not be allowed to see the type's defaults
-		return r.Principal.DeniedFor(required, "the default queue of "+t.String())
+		return x.Principal.DeniedFor(required, "the default queue of "+t.String())
 	}
 	return err
 }
 
 // authorizeStart checks that the client may operate the schedule s, and could start its job or run
 // directly.
-func (h *Handler) authorizeStart(r *rest.Response, s *model.ScheduleSpec) error {
-	if err := h.requireOnTarget(r, access.Operate, s); err != nil {
+func (h *Handler) authorizeStart(x *rest.Exchange, s *model.ScheduleSpec) error {
+	if err := h.requireOnTarget(x, access.Operate, s); err != nil {
 		return err
 	}
-	if denied := h.Admitter.CheckSchedule(r.Principal, r.Namespace, s); denied != nil {
+	if denied := h.Admitter.CheckSchedule(x.Principal, x.Namespace, s); denied != nil {
 		return denied
 	}
 	return nil
@@ -55,17 +53,17 @@ func (h *Handler) authorizeStart(r *rest.Response, s *model.ScheduleSpec) error 
 
 // authorizeRunAs checks that the client may name the identity in s.RunAs, and that the identity may
 // start the schedule's job or run.
-func (h *Handler) authorizeRunAs(ctx context.Context, r *rest.Response, s *model.ScheduleSpec) error {
+func (h *Handler) authorizeRunAs(x *rest.Exchange, s *model.ScheduleSpec) error {
 	if s.RunAs == "" {
 		return nil
 	}
-	if err := h.Backend.CatchUpOnce(ctx, r); err != nil { // the identity may be new
+	if err := h.CatchUpOnce(x); err != nil { // the identity may be new
 		return err
 	}
-	if denied := r.Principal.CheckRunAs(h.Machine, r.Namespace, s.RunAs); denied != nil {
+	if denied := x.Principal.CheckRunAs(h.Machine, x.Namespace, s.RunAs); denied != nil {
 		return denied
 	}
-	if denied := h.Admitter.CheckSchedule(access.Resolve(h.Machine, s.RunAs), r.Namespace, s); denied != nil {
+	if denied := h.Admitter.CheckSchedule(access.Resolve(h.Machine, s.RunAs), x.Namespace, s); denied != nil {
 		return denied
 	}
 	return nil
@@ -74,12 +72,12 @@ func (h *Handler) authorizeRunAs(ctx context.Context, r *rest.Response, s *model
 // newRunScheduleCommand returns the command that triggers a stored schedule manually. It first
 // checks that the job or workflow run that the schedule would create is still valid. The state
 // machine checks the permissions of the schedule's identity.
-func (h *Handler) newRunScheduleCommand(ctx context.Context, r *rest.Response, row *model.Schedule, reason string) (*command.TriggerSchedule, error) {
+func (h *Handler) newRunScheduleCommand(x *rest.Exchange, row *model.Schedule, reason string) (*command.TriggerSchedule, error) {
 	spec := row.ScheduleSpec
-	if err := h.authorizeStart(r, &spec); err != nil {
+	if err := h.authorizeStart(x, &spec); err != nil {
 		return nil, err
 	}
-	run, err := h.admitScheduleTarget(ctx, r.Namespace, &spec, row)
+	run, err := h.admitScheduleTarget(x.Context(), x.Namespace, &spec, row)
 	if err != nil {
 		return nil, err
 	}
@@ -100,18 +98,4 @@ func (h *Handler) runSpecForSchedule(ctx context.Context, namespace string, s *m
 		return nil, rest.InvalidField("invalid_value", "/workflow", strconv.Quote(s.Workflow)+" does not exist")
 	}
 	return spec, err
-}
-
-// writeStartedRun responds with a workflow run that was started manually. If wait is positive, it
-// first waits up to that long for the run to finish.
-func (h *Handler) writeStartedRun(response *rest.Response, r *http.Request, id job.ID, wait time.Duration) error {
-	run, err := h.Machine.WorkflowRun(r.Context(), id)
-	if err == nil && wait > 0 {
-		run, err = h.RunHandler.AwaitRunFinished(r.Context(), response, id, wait)
-	}
-	if err != nil {
-		return err
-	}
-	response.Header().Set("Location", response.NamespacedURL("/v1/runs/"+id.String()))
-	return h.RunHandler.WriteRun(response, r, http.StatusCreated, run, false)
 }

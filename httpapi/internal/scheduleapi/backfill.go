@@ -1,6 +1,7 @@
 package scheduleapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/cron"
 	"github.com/orrery-io/orrery/internal/due"
@@ -25,39 +27,41 @@ const (
 	backfillSearchTimeout = 2 * time.Second
 )
 
-func (h *Handler) backfillSchedule(response *rest.Response, r *http.Request, _ *rest.Query, name string) error {
-	b, err := h.readBackfillRequest(response, r)
+func (h *Handler) backfillSchedule(x *rest.Exchange, body rest.Body[api.BackfillRequest]) (*api.BackfillResult, error) {
+	b, err := h.readBackfillRequest(body.RawJSON)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	// Catch up so that the ticks are computed from the latest committed definition.
-	if err := h.Backend.CatchUpOnce(r.Context(), response); err != nil {
-		return err
+	if err := h.CatchUpOnce(x); err != nil {
+		return nil, err
 	}
-	if done, err := h.replayRecordedBackfill(response, r, b); done || err != nil {
-		return err
+	if res, found, err := h.RecordedResult(x, 0); err != nil {
+		return nil, err
+	} else if found {
+		return h.recordedBackfill(x, &res)
 	}
-	row, err := h.Machine.Schedule(response.NamespacedKey(name))
+	row, err := h.Machine.Schedule(x.Key())
 	if err != nil {
-		return wrapScheduleNotFound(name, err)
+		return nil, err
 	}
 	rule, err := compileCronRule(row)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	c, err := h.newRunScheduleCommand(r.Context(), response, row, b.reason)
+	c, err := h.newRunScheduleCommand(x, row, b.reason)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	size := row.Template.Msgsize()
 	if c.RunSpec != nil {
 		size = c.RunSpec.Msgsize()
-	} else if defaults := h.jobTypeDefaults(response.Namespace, row.Template.Type); defaults != nil {
+	} else if defaults := h.jobTypeDefaults(x.Namespace, row.Template.Type); defaults != nil {
 		size += defaults.Msgsize()
 	}
-	times, err := ticksBetween(r.Context(), rule, b.from, b.to, min(job.MaxBackfillJobs, max(1, maxBackfillCreatedBytes/size)), backfillSearchTimeout)
+	times, err := ticksBetween(x.Context(), rule, b.from, b.to, min(job.MaxBackfillJobs, max(1, maxBackfillCreatedBytes/size)), backfillSearchTimeout)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	resp := api.BackfillResult{Count: len(times), Jobs: []job.ID{}, Workflow: row.Workflow, DryRun: b.dryRun}
 	if len(times) > 0 {
@@ -65,47 +69,13 @@ func (h *Handler) backfillSchedule(response *rest.Response, r *http.Request, _ *
 	}
 	if !b.dryRun && len(times) > 0 {
 		c.BackfillTimes = times
-		res, err := h.Backend.ProposeCommand(response, r, c)
+		res, err := h.Propose(x, c)
 		if err != nil {
-			return wrapScheduleNotFound(name, err)
+			return nil, err
 		}
 		resp.Jobs = res.Jobs
 	}
-	return response.WriteJSON(http.StatusOK, &resp)
-}
-
-// replayRecordedBackfill handles a retry of a backfill request. If a result is stored under the
-// same request ID, it responds with that result and returns true.
-//
-// The stored result is used because computing the ticks again could give a different answer. By
-// default the range ends at the current time, so the range may contain more ticks by now.
-func (h *Handler) replayRecordedBackfill(response *rest.Response, r *http.Request, b *backfillRequest) (bool, error) {
-	if b.dryRun {
-		return false, nil
-	}
-	res, found, err := h.Backend.RecordedResult(response, r, 0)
-	if err == nil {
-		err = res.Error()
-	}
-	if err != nil || !found {
-		return false, err
-	}
-	response.SetReplayedHeader()
-	resp := api.BackfillResult{Count: len(res.Jobs), Jobs: res.Jobs}
-	for _, id := range res.Jobs {
-		tick, workflow, err := h.backfilledTick(r.Context(), id)
-		if job.KindOf(err) == job.NotFound {
-			continue // the job or run has been deleted
-		}
-		if err != nil {
-			return false, err
-		}
-		if resp.First == 0 {
-			resp.First = tick
-		}
-		resp.Last, resp.Workflow = tick, workflow
-	}
-	return true, response.WriteJSON(http.StatusOK, &resp)
+	return &resp, nil
 }
 
 // backfilledTick returns the planned time of the tick that created a job or run. For a run, it also
@@ -131,10 +101,10 @@ type backfillRequest struct {
 	dryRun   bool
 }
 
-func (h *Handler) readBackfillRequest(response *rest.Response, r *http.Request) (*backfillRequest, error) {
+func (h *Handler) readBackfillRequest(body rest.RawJSON) (*backfillRequest, error) {
 	now := h.Machine.Now()
 	b := &backfillRequest{to: now}
-	err := response.DecodeBody(r, rest.MaxSmallBodyBytes, false, rest.Fields{
+	err := body.Decode(rest.Fields{
 		rest.TimeField("from", &b.from),
 		rest.FuncField("to", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			if b.to = d.Timestamp(p, value); b.to > now {
@@ -200,4 +170,22 @@ func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, maxTi
 			WithHint("split the range: set \"to\" to %q to cover %d planned times, then start the next backfill from that time", firstExcess, maxTicks),
 		StatusOverride: http.StatusUnprocessableEntity,
 	}
+}
+
+// recordedBackfill returns the result of an earlier try of the request. Computing the ticks again could
+// give a different result, because the range ends at the current time by default.
+func (h *Handler) recordedBackfill(x *rest.Exchange, res *command.Result) (*api.BackfillResult, error) {
+	x.SetReplayedHeader()
+	resp := &api.BackfillResult{Count: len(res.Jobs), Jobs: res.Jobs}
+	for _, id := range res.Jobs {
+		tick, workflow, err := h.backfilledTick(x.Context(), id)
+		if job.KindOf(err) == job.NotFound {
+			continue // the job or run has been deleted
+		}
+		if err != nil {
+			return nil, err
+		}
+		resp.First, resp.Last, resp.Workflow = cmp.Or(resp.First, tick), tick, workflow
+	}
+	return resp, res.Error()
 }

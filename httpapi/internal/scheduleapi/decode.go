@@ -1,7 +1,6 @@
 package scheduleapi
 
 import (
-	"net/http"
 	"slices"
 	"strings"
 
@@ -74,9 +73,7 @@ func decodeScheduleWithExtraFields(raw []byte, extra rest.Fields) (*model.Schedu
 		return nil, err
 	}
 	if len(d.FieldErrors) == 0 {
-		for _, f := range model.ValidateScheduleSpec(s) {
-			d.AddError("invalid_value", f)
-		}
+		d.AddInvalid(rest.FieldPath{}, model.ValidateScheduleSpec(s))
 	}
 	checkScheduleTimes(&d, s)
 	return s, d.Err()
@@ -116,13 +113,4 @@ func decodeCatchUp(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.CatchUp
 	}
 	d.Object(p, raw, catchUpFields(&c))
 	return c
-}
-
-func (h *Handler) readScheduleSpec(response *rest.Response, r *http.Request) (*model.ScheduleSpec, error) {
-	b, err := response.ReadJSONBody(r, rest.MaxSubmissionBodyBytes, rest.MediaJSON)
-	if err != nil {
-		return nil, err
-	}
-	defer rest.PutBuffer(b)
-	return DecodeSchedule(b.Bytes())
 }

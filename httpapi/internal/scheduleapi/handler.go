@@ -1,7 +1,6 @@
 package scheduleapi
 
 import (
-	"net/http"
 	"reflect"
 	"slices"
 
@@ -9,7 +8,6 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/runapi"
@@ -20,8 +18,7 @@ import (
 
 // Handler serves /v1/schedules.
 type Handler struct {
-	Backend       *backend.Backend
-	Machine       *fsm.Machine
+	*backend.Backend
 	Admitter      *admission.Admitter
 	Definitions   *runs.DefinitionCache
 	SubmitHandler *submitapi.Handler
@@ -35,23 +32,13 @@ func (h *Handler) Resource() rest.Resource {
 		Routes: h.scheduleRoutes(),
 		SchemaAliases: map[reflect.Type]reflect.Type{
 			reflect.TypeFor[api.Expressions](): reflect.TypeFor[expressionsSchema](),
+			reflect.TypeFor[jobOrRun]():        reflect.TypeFor[jobOrRunSchema](),
 		},
 	}
 }
 
 func (h *Handler) scheduleRoutes() []rest.Route {
 	return slices.Concat(h.scheduleReadRoutes(), h.scheduleWriteRoutes(), h.scheduleActionRoutes())
-}
-
-// scheduleIfMatchParam documents the If-Match header, which makes a change conditional on the
-// schedule's revision.
-func scheduleIfMatchParam() rest.Param {
-	return rest.Param{Name: "If-Match", In: "header", Kind: "string", Doc: "Apply the change only if the schedule has this revision, taken from the ETag of an earlier response. " +
-		"Use * to match any revision. A mismatch returns 412 with the current revision in the ETag header.", Example: `"1234"`}
-}
-
-func scheduleResponseSpecs(doc string) []rest.ResponseSpec {
-	return []rest.ResponseSpec{{Status: http.StatusOK, Doc: doc, JSONBodyType: reflect.TypeFor[api.Schedule]()}}
 }
 
 // expressionsSchema describes the expressions field in the OpenAPI document. The field accepts a
@@ -62,8 +49,4 @@ type expressionsSchema struct{}
 func (expressionsSchema) Schema(huma.Registry) *huma.Schema {
 	one := &huma.Schema{Type: huma.TypeString, MaxLength: new(job.MaxExpressionBytes), Examples: []any{"0 3 * * *"}}
 	return &huma.Schema{OneOf: []*huma.Schema{one, {Type: huma.TypeArray, Items: one, MinItems: new(1), MaxItems: new(job.MaxExpressions)}}}
-}
-
-func pathScheduleName(r *http.Request) (string, error) {
-	return rest.ParsePathName(r, "name", "a schedule")
 }

@@ -3,11 +3,12 @@ package scheduleapi
 import (
 	"bytes"
 	"encoding/json"
-	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
@@ -40,44 +41,27 @@ func replaceParam() rest.Param {
 	}
 }
 
-func (h *Handler) patchSchedule(response *rest.Response, r *http.Request, q *rest.Query) error {
-	replace := q.List("replace")
+func (h *Handler) patchSchedule(x *rest.Exchange, body rest.Body[schedulePatchSchema]) (*api.Schedule, error) {
+	replace := x.Query.List("replace")
 	for _, path := range replace {
 		if !slices.Contains(replaceableFields(), path) {
-			q.AddErrorf("invalid_value", "replace", "has the value %.100q; use one of %s", path, strings.Join(replaceableFields(), ", "))
+			x.Query.AddErrorf("invalid_value", "replace", "has the value %.100q; use one of %s", path, strings.Join(replaceableFields(), ", "))
 		}
 	}
-	if err := q.Err(); err != nil {
-		return err
+	if err := x.Query.Err(); err != nil {
+		return nil, err
 	}
-	if _, err := rest.CheckContentType(r, rest.MediaMergePatch, rest.MediaJSON); err != nil {
-		return err
-	}
-	b, err := response.ReadBody(r, rest.MaxSubmissionBodyBytes)
-	if err != nil {
-		return err
-	}
-	defer rest.PutBuffer(b)
-	patch := b.Bytes()
-	if e := rest.CheckJSON("the body", patch); e != nil {
-		return e
-	}
+	patch := body.RawJSON
 	if err := rejectUnknownPatchFields(patch); err != nil {
-		return err
+		return nil, err
 	}
-	name := r.PathValue("name")
-	return h.setSchedule(response, r, func(old *model.Schedule) (*model.ScheduleSpec, error) {
+	return h.setSchedule(x, func(old *model.Schedule) (*model.ScheduleSpec, error) {
 		if old == nil {
-			if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
-				return nil, err
-			}
-			if old, err = h.Machine.Schedule(response.NamespacedKey(name)); err != nil {
-				return nil, wrapScheduleNotFound(name, err)
-			}
+			return nil, job.ErrScheduleNotFound
 		}
 		// Reserve extra memory if the stored schedule is large. Even a small patch makes several
 		// copies of the whole schedule.
-		if size := old.Msgsize(); !response.TryReserveBodyMemory(int64(2*len(patch) + 6*size)) {
+		if size := old.Msgsize(); !x.TryReserveBodyMemory(int64(2*len(patch) + 6*size)) {
 			return nil, rest.ErrNoMemory
 		}
 		return applySchedulePatch(&old.ScheduleSpec, patch, replace)

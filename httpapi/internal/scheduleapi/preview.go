@@ -1,8 +1,6 @@
 package scheduleapi
 
 import (
-	"net/http"
-
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -10,47 +8,42 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func (h *Handler) previewSchedule(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	b, err := response.ReadJSONBody(r, rest.MaxSubmissionBodyBytes, rest.MediaJSON)
+func (h *Handler) previewSchedule(x *rest.Exchange, body rest.Body[api.SchedulePreviewRequest]) (*api.SchedulePreview, error) {
+	p, err := decodePreviewRequest(body.RawJSON)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer rest.PutBuffer(b)
-	p, err := decodePreviewRequest(b.Bytes())
-	if err != nil {
-		return err
+	if err := h.requireOnTarget(x, access.View, p.spec); err != nil {
+		return nil, err
 	}
-	if err := h.requireOnTarget(response, access.View, p.spec); err != nil {
-		return err
+	if err := h.authorizeRunAs(x, p.spec); err != nil {
+		return nil, err
 	}
-	if err := h.authorizeRunAs(r.Context(), response, p.spec); err != nil {
-		return err
-	}
-	if _, err := h.admitScheduleTarget(r.Context(), response.Namespace, p.spec, nil); err != nil {
-		return err
+	if _, err := h.admitScheduleTarget(x.Context(), x.Namespace, p.spec, nil); err != nil {
+		return nil, err
 	}
 	now := h.Machine.Now()
 	anchor := now - now%job.Time(job.Second)
-	if row, err := h.Machine.Schedule(response.NamespacedKey(p.scheduleName)); err == nil {
+	if row, err := h.Machine.Schedule(x.NamespacedKey(p.scheduleName)); err == nil {
 		anchor = row.IntervalAnchor // as in a PUT request, "@every" intervals keep counting from the existing schedule's start time
 	}
-	preview := &model.Schedule{Namespace: response.Namespace, Name: p.scheduleName, IntervalAnchor: anchor, UpdatedBy: response.Principal.Name, ScheduleSpec: *p.spec}
+	preview := &model.Schedule{Namespace: x.Namespace, Name: p.scheduleName, IntervalAnchor: anchor, UpdatedBy: x.Principal.Name, ScheduleSpec: *p.spec}
 	rule, err := compileCronRule(preview)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	after := now
 	if p.from != 0 {
 		after = p.from - 1 // include a tick that falls exactly at p.from
 	}
-	resp := api.SchedulePreview{Summary: rule.Describe(), ExpandedExpressions: rule.Expressions(), Warnings: h.scheduleWarnings(response.Principal, rule, preview, now)}
+	resp := api.SchedulePreview{Summary: rule.Describe(), ExpandedExpressions: rule.Expressions(), Warnings: h.scheduleWarnings(x.Principal, rule, preview, now)}
 	if resp.Warnings == nil {
 		resp.Warnings = []string{}
 	}
 	if resp.Next, err = nextTicks(rule, preview.Key(), p.spec, after.Time(), p.tickCount, nextTicksSearchTimeout); err != nil {
-		return err
+		return nil, err
 	}
-	return response.WriteJSON(http.StatusOK, &resp)
+	return &resp, nil
 }
 
 type previewRequest struct {

@@ -2,78 +2,80 @@ package scheduleapi
 
 import (
 	"net/http"
-	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 func (h *Handler) scheduleReadRoutes() []rest.Route {
-	notFound := []int{http.StatusNotFound}
 	return []rest.Route{
 		{
-			Method: http.MethodGet, Path: "/v1/schedules", OperationID: "listSchedules", Tag: "schedules", Permission: access.View,
+			Pattern: "GET /v1/schedules", OperationID: "listSchedules", Permission: access.View,
 			Summary: "List schedules",
 			Description: "Returns schedules sorted by name. A schedule must match all of the filter parameters that you set. " +
 				"Separate multiple values of one parameter with commas.",
-			Params: slices.Concat([]rest.Param{
+			Params: []rest.Param{
 				{Name: "state", Kind: "list", Doc: "Return only schedules in one of these states.", Enum: scheduleStates(), Example: "active,paused"},
 				{Name: "prefix", Kind: "string", Doc: "Return only schedules whose name starts with this prefix."},
 				{Name: "text", Kind: "string", Doc: "Return only schedules whose name, description, job type or workflow contains this string, ignoring case."},
 				{Name: "type", Kind: "list", Doc: "Return only schedules that create jobs of one of these types."},
 				{Name: "queue", Kind: "list", Doc: "Return only schedules that create jobs in one of these queues."},
 				{Name: "tag", Kind: "list", Doc: "Return only schedules whose jobs have all of these tags."},
-			}, rest.PageParams(), backend.ConsistencyParams()),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "A page of schedules. The Link header with rel=next points to the next page.", JSONBodyType: reflect.TypeFor[api.ScheduleList]()}},
-			CurlExample:      `"$ORRERY/v1/schedules?state=paused"`,
-			Handle:           h.listSchedules,
+			},
+			Paged:       true,
+			Returns:     "A page of schedules. The Link header with rel=next points to the next page.",
+			CurlExample: `"$ORRERY/v1/schedules?state=paused"`,
+			Handler:     rest.Out(h.listSchedules),
 		},
 		{
-			Method: http.MethodGet, Path: "/v1/schedules/{name}", OperationID: "getSchedule", Tag: "schedules", Permission: access.View,
-			Summary:          "Get a schedule",
-			Params:           append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
-			SuccessResponses: append(scheduleResponseSpecs("The schedule. The ETag starts with its revision."), rest.NotModifiedResponse()), ErrorStatuses: notFound,
+			Pattern: "GET /v1/schedules/{name}", OperationID: "getSchedule", Permission: access.View,
+			Summary:     "Get a schedule",
+			Cacheable:   true,
+			Returns:     "The schedule. The ETag starts with its revision.",
 			CurlExample: `$ORRERY/v1/schedules/nightly`,
-			Handle:      rest.WithPathParam(pathScheduleName, h.getSchedule),
+			Handler:     rest.Out(h.getSchedule),
 		},
 		{
-			Method: http.MethodGet, Path: "/v1/schedules/{name}/next", OperationID: "getNextTicks", Tag: "schedules", Permission: access.View,
+			Pattern: "GET /v1/schedules/{name}/next", OperationID: "getNextTicks", Permission: access.View,
 			Summary: "List a schedule's upcoming ticks",
-			Params: slices.Concat([]rest.Param{
+			Params: []rest.Param{
 				{Name: "n", Kind: "integer", DefaultValue: 10, Doc: "The maximum number of planned times to return, from 1 to 1,000."},
 				{Name: "from", Kind: "moment", Doc: "Start at this time instead of now. Use an RFC 3339 timestamp, or a duration from now such as 24h.", Example: "2027-03-27T00:00:00Z"},
-			}, backend.ConsistencyParams()),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The upcoming planned times.", JSONBodyType: reflect.TypeFor[api.NextTicks]()}}, ErrorStatuses: []int{http.StatusNotFound, http.StatusUnprocessableEntity},
-			CurlExample: `"$ORRERY/v1/schedules/nightly/next?n=3"`,
-			Handle:      rest.WithPathParam(pathScheduleName, h.getNextTicks),
+			},
+			Returns:       "The upcoming planned times.",
+			ErrorStatuses: []int{http.StatusUnprocessableEntity},
+			CurlExample:   `"$ORRERY/v1/schedules/nightly/next?n=3"`,
+			Handler:       rest.Out(h.getNextTicks),
 		},
 		{
-			Method: http.MethodGet, Path: "/v1/schedules/{name}/ticks", OperationID: "listTicks", Tag: "schedules", Permission: access.View,
+			Pattern: "GET /v1/schedules/{name}/ticks", OperationID: "listTicks", Permission: access.View,
 			Summary: "List a schedule's tick history",
 			Description: "Returns past ticks, newest first, with the outcome of each tick and the reason for that outcome. The 200 most recent entries are retained. " +
 				"Consecutive ticks with the same outcome are combined into one entry.",
-			Params:           slices.Concat(rest.PageParams(), backend.ConsistencyParams()),
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "A page of entries. The Link header with rel=next points to the next page.", JSONBodyType: reflect.TypeFor[api.TickList]()}}, ErrorStatuses: notFound,
+			Paged:       true,
+			Returns:     "A page of entries. The Link header with rel=next points to the next page.",
 			CurlExample: `"$ORRERY/v1/schedules/nightly/ticks?limit=10"`,
-			Handle:      rest.WithPathParam(pathScheduleName, h.listTicks),
+			Handler:     rest.Out(h.listTicks),
 		},
 	}
 }
 
-func (h *Handler) getSchedule(response *rest.Response, r *http.Request, q *rest.Query, name string) error {
-	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
-		return err
+func (h *Handler) getSchedule(x *rest.Exchange) (*api.Schedule, error) {
+	row, err := h.Machine.Schedule(x.Key())
+	if err != nil {
+		return nil, err
 	}
-	if _, err := h.findSchedule(response, name); err != nil {
-		return err
+	h.ReportAppliedIndex(x)
+	if err := x.ReserveEncodingMemory(row.Msgsize()); err != nil {
+		return nil, err
 	}
-	return h.writeSchedule(response, r, http.StatusOK, name)
+	x.SetETagRevision(row.Rev)
+	return h.scheduleView(x.Principal, row, h.Machine.Now(), true), nil
 }
 
 // scheduleFilter selects schedules. The zero value matches all schedules.
@@ -115,48 +117,42 @@ func (f *scheduleFilter) matches(s *model.Schedule) bool {
 // omits empty fields.
 var emptyScheduleSize = new(model.Schedule).Msgsize()
 
-func (h *Handler) listSchedules(response *rest.Response, r *http.Request, q *rest.Query) error {
-	f := parseScheduleFilter(q)
-	limit, scope := int(q.Integer("limit", 50, 1, rest.MaxPageItems)), q.CursorScope("schedules")
-	after := q.ParseNameCursor(scope)
-	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
-		return err
-	}
+func (h *Handler) listSchedules(x *rest.Exchange) (*api.ScheduleList, error) {
+	f := parseScheduleFilter(x.Query)
+	limit, scope := int(x.Query.Integer("limit", 50, 1, rest.MaxPageItems)), x.Query.CursorScope("schedules")
+	after := x.Query.ParseNameCursor(scope)
 	list := api.ScheduleList{Schedules: []*api.Schedule{}}
 	now, size := h.Machine.Now(), 0
-	for row := range h.Machine.SchedulesFrom(response.NamespacedKey(after)) {
-		if row.Namespace != response.Namespace {
+	for row := range h.Machine.SchedulesFrom(x.NamespacedKey(after)) {
+		if row.Namespace != x.Namespace {
 			break
 		}
 		if row.Name == after || !f.matches(row) {
 			continue
 		}
 		if n := len(list.Schedules); n == limit || size >= rest.MaxPageBytes {
-			list.NextCursor = response.LinkNextNamePage(r, list.Schedules[n-1].Name, scope)
+			list.NextCursor = x.LinkNextNamePage(list.Schedules[n-1].Name, scope)
 			break
 		}
-		list.Schedules = append(list.Schedules, h.scheduleView(response.Principal, row, now, false))
+		list.Schedules = append(list.Schedules, h.scheduleView(x.Principal, row, now, false))
 		size += 1024 + h.withTypeDefaults(row).Msgsize() - emptyScheduleSize
 	}
-	return response.WriteJSON(http.StatusOK, &list)
+	return &list, nil
 }
 
 // maxNextTicks is the maximum number of planned times in a response.
 const maxNextTicks = 1000
 
-func (h *Handler) getNextTicks(response *rest.Response, r *http.Request, q *rest.Query, name string) error {
+func (h *Handler) getNextTicks(x *rest.Exchange) (*api.NextTicks, error) {
 	now := h.Machine.Now()
-	n, from := int(q.Integer("n", 10, 1, maxNextTicks)), parseFutureTimestamp(q, "from", now)
-	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
-		return err
-	}
-	row, err := h.findSchedule(response, name)
+	n, from := int(x.Query.Integer("n", 10, 1, maxNextTicks)), parseFutureTimestamp(x.Query, "from", now)
+	row, err := h.Machine.Schedule(x.Key())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	rule, err := compileCronRule(row)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	after := max(now, row.TickCursor)
 	if from != 0 {
@@ -167,9 +163,9 @@ func (h *Handler) getNextTicks(response *rest.Response, r *http.Request, q *rest
 		after = max(after, row.PausedUntil)
 	}
 	if list.Next, err = nextTicks(rule, row.Key(), &row.ScheduleSpec, after.Time(), n, nextTicksSearchTimeout); err != nil {
-		return err
+		return nil, err
 	}
-	return response.WriteJSON(http.StatusOK, &list)
+	return &list, nil
 }
 
 // parseFutureTimestamp parses a query parameter that is either an RFC 3339 timestamp or a duration.
@@ -183,22 +179,22 @@ func parseFutureTimestamp(q *rest.Query, name string, now job.Time) job.Time {
 	return q.Timestamp(name, now)
 }
 
-func (h *Handler) listTicks(response *rest.Response, r *http.Request, q *rest.Query, name string) error {
-	p := q.ParsePage("ticks/" + name + h.Backend.RestoreIndexSuffix()) // the suffix invalidates cursors from before a restore, because a restore can reuse tick sequence numbers
-	if err := h.Backend.PrepareJSONReadWithFlush(response, r, q); err != nil {
-		return err
+func (h *Handler) listTicks(x *rest.Exchange) (*api.TickList, error) {
+	p := x.Query.ParsePage("ticks/" + x.Name + h.RestoreIndexSuffix()) // the suffix invalidates cursors from before a restore, because a restore can reuse tick sequence numbers
+	if err := h.FlushForRead(x); err != nil {
+		return nil, err
 	}
-	if _, err := h.findSchedule(response, name); err != nil {
-		return err
+	if _, err := h.Machine.Schedule(x.Key()); err != nil {
+		return nil, err
 	}
-	ticks, err := h.Machine.Query().Ticks(r.Context(), response.NamespacedKey(name), int64(p.AfterID), p.Limit+1)
+	ticks, err := h.Machine.Query().Ticks(x.Context(), x.Key(), int64(p.AfterID), p.Limit+1)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	list := api.TickList{Ticks: []*api.Tick{}}
 	for i, t := range ticks {
 		if i == p.Limit {
-			list.NextCursor = response.LinkNextPage(r, job.ID(ticks[i-1].Seq), p.CursorScope)
+			list.NextCursor = x.LinkNextPage(job.ID(ticks[i-1].Seq), p.CursorScope)
 			break
 		}
 		entry := api.Tick{Tick: *t.Public()}
@@ -207,16 +203,5 @@ func (h *Handler) listTicks(response *rest.Response, r *http.Request, q *rest.Qu
 		}
 		list.Ticks = append(list.Ticks, &entry)
 	}
-	return response.WriteJSON(http.StatusOK, &list)
-}
-
-func (h *Handler) findSchedule(r *rest.Response, name string) (*model.Schedule, error) {
-	row, err := h.Machine.Schedule(r.NamespacedKey(name))
-	return row, wrapScheduleNotFound(name, err)
-}
-
-// wrapScheduleNotFound adds the schedule's name to job.ErrScheduleNotFound. It returns other errors
-// unchanged.
-func wrapScheduleNotFound(name string, err error) error {
-	return rest.ReplaceNotFoundMessage(err, job.ErrScheduleNotFound, "schedule %q not found", name)
+	return &list, nil
 }

@@ -2,7 +2,6 @@ package scheduleapi
 
 import (
 	"context"
-	"net/http"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
@@ -78,23 +77,6 @@ func (h *Handler) jobTypeDefaults(namespace, typ string) *job.Defaults {
 		return row.Defaults
 	}
 	return nil
-}
-
-// writeSchedule responds with the current state of a schedule.
-func (h *Handler) writeSchedule(response *rest.Response, r *http.Request, status int, name string) error {
-	row, err := h.Machine.Schedule(response.NamespacedKey(name))
-	if err != nil {
-		return wrapScheduleNotFound(name, err)
-	}
-	// Read the applied index only after reading the schedule, so that the index in the response
-	// header includes the schedule's last change.
-	applied, _ := h.Machine.AppliedPosition()
-	response.RaiseIndexHeader(applied)
-	if err := response.ReserveEncodingMemory(r, row.Msgsize()); err != nil {
-		return err
-	}
-	response.SetETagRevision(row.Rev)
-	return response.WriteJSON(status, h.scheduleView(response.Principal, row, h.Machine.Now(), true))
 }
 
 // maxRecheckedPayloadBytes is the largest payload of a built-in handler that each read validates again.

@@ -3,12 +3,10 @@ package secretapi
 import (
 	"cmp"
 	"net/http"
-	"reflect"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -25,8 +23,7 @@ const rotationBatchSize = 32
 
 // Handler serves the routes for secrets.
 type Handler struct {
-	Backend *backend.Backend
-	Machine *fsm.Machine
+	*backend.Backend
 	// Keys is nil if the node has no key file.
 	Keys *secret.Keyring
 }
@@ -38,31 +35,29 @@ func (h *Handler) Resource() rest.Resource {
 		Doc: "Store credentials for jobs, webhooks and notify steps. Values are encrypted, and no endpoint returns them.",
 		Routes: []rest.Route{
 			{
-				Method: http.MethodGet, Path: "/v1/secrets", OperationID: "listSecrets", Tag: "secrets", Permission: access.View,
-				Summary:          "List secrets",
-				Params:           backend.ConsistencyParams(),
-				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The secrets, without their values.", JSONBodyType: reflect.TypeFor[api.SecretList]()}},
-				CurlExample:      `$ORRERY/v1/secrets`,
-				Handle:           h.listSecrets,
+				Pattern: "GET /v1/secrets", OperationID: "listSecrets", Permission: access.View,
+				Summary:     "List secrets",
+				Returns:     "The secrets, without their values.",
+				CurlExample: `$ORRERY/v1/secrets`,
+				Handler:     rest.Out(h.listSecrets),
 			},
 			{
-				Method: http.MethodPut, Path: "/v1/secrets/{name}", OperationID: "putSecret", Tag: "secrets", Permission: access.Admin,
-				Summary:          "Create a secret or replace its value",
-				Description:      "Attempts that start later receive the new value. The node must have a secrets key file.",
-				Params:           []rest.Param{rest.RequestIDParam()},
-				RequestBodyType:  reflect.TypeFor[api.SecretRequest](),
-				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The value was stored."}}, ErrorStatuses: []int{http.StatusConflict},
-				CurlExample: `-X PUT $ORRERY/v1/secrets/DB_PASSWORD --json '{"value":"correct horse"}'`,
-				Handle:      rest.WithPathParam(pathSecret, h.putSecret),
+				Pattern: "PUT /v1/secrets/{name}", OperationID: "putSecret", Permission: access.Admin,
+				Summary:       "Create a secret or replace its value",
+				Description:   "Attempts that start later receive the new value. The node must have a secrets key file.",
+				MaxBodyBytes:  maxBodyBytes,
+				Returns:       "The value was stored.",
+				ErrorStatuses: []int{http.StatusConflict},
+				CurlExample:   `-X PUT $ORRERY/v1/secrets/DB_PASSWORD --json '{"value":"correct horse"}'`,
+				Handler:       rest.In(h.putSecret),
 			},
 			{
-				Method: http.MethodDelete, Path: "/v1/secrets/{name}", OperationID: "deleteSecret", Tag: "secrets", Permission: access.Admin,
-				Summary:          "Delete a secret",
-				Description:      "Later attempts of the jobs that request the secret fail.",
-				Params:           []rest.Param{rest.RequestIDParam()},
-				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusNoContent, Doc: "The secret was deleted."}}, ErrorStatuses: []int{http.StatusNotFound},
+				Pattern: "DELETE /v1/secrets/{name}", OperationID: "deleteSecret", Permission: access.Admin,
+				Summary:     "Delete a secret",
+				Description: "Later attempts of the jobs that request the secret fail.",
+				Returns:     "The secret was deleted.",
 				CurlExample: `-X DELETE $ORRERY/v1/secrets/DB_PASSWORD`,
-				Handle:      rest.WithPathParam(pathSecret, h.deleteSecret),
+				Handler:     rest.Do(h.deleteSecret),
 			},
 		},
 	}
@@ -71,35 +66,25 @@ func (h *Handler) Resource() rest.Resource {
 // RotationRoute returns the route for key rotation, which belongs to the cluster resource.
 func (h *Handler) RotationRoute() rest.Route {
 	return rest.Route{
-		Method: http.MethodPost, Path: "/v1/cluster/rotate-secrets", OperationID: "rotateSecrets", Tag: "cluster", Permission: access.Admin,
-		Summary:          "Re-encrypt all secrets",
-		Description:      "Encrypts the secrets of all namespaces with the first key in this node's key file. Every node must already have that key. The request is safe to repeat.",
-		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The outcome.", JSONBodyType: reflect.TypeFor[api.SecretRotation]()}},
-		ErrorStatuses:    []int{http.StatusConflict},
-		CurlExample:      `-X POST $ORRERY/v1/cluster/rotate-secrets`,
-		Handle:           h.rotateSecrets,
+		Pattern: "POST /v1/cluster/rotate-secrets", OperationID: "rotateSecrets", Permission: access.Admin,
+		Summary:       "Re-encrypt all secrets",
+		Description:   "Encrypts the secrets of all namespaces with the first key in this node's key file. Every node must already have that key. The request is safe to repeat.",
+		NoRequestID:   true,
+		Returns:       "The outcome.",
+		ErrorStatuses: []int{http.StatusConflict},
+		CurlExample:   `-X POST $ORRERY/v1/cluster/rotate-secrets`,
+		Handler:       rest.Out(h.rotateSecrets),
 	}
 }
 
-func pathSecret(r *http.Request) (string, error) {
-	name := r.PathValue("name")
-	if problem := job.ValidateSecretName(name); problem != "" {
-		return "", rest.BadRequest("invalid_name", "a secret's name %s", problem)
-	}
-	return name, nil
+func (h *Handler) listSecrets(x *rest.Exchange) (*api.SecretList, error) {
+	rows := slices.DeleteFunc(h.Machine.Secrets(), func(s *model.Secret) bool { return s.Namespace != x.Namespace })
+	return &api.SecretList{Secrets: append([]*job.Secret{}, model.ToPublicSlice(rows)...)}, nil
 }
 
-func (h *Handler) listSecrets(response *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
-		return err
-	}
-	rows := slices.DeleteFunc(h.Machine.Secrets(), func(s *model.Secret) bool { return s.Namespace != response.Namespace })
-	return response.WriteJSON(http.StatusOK, &api.SecretList{Secrets: append([]*job.Secret{}, model.ToPublicSlice(rows)...)})
-}
-
-func (h *Handler) putSecret(response *rest.Response, r *http.Request, _ *rest.Query, name string) error {
+func (h *Handler) putSecret(x *rest.Exchange, body rest.Body[api.SecretRequest]) error {
 	var value string
-	err := response.DecodeBody(r, maxBodyBytes, false, rest.Fields{rest.FuncField("value", func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
+	err := body.Decode(rest.Fields{rest.FuncField("value", func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
 		if raw[0] == '"' { // the decoder's error for another type would quote the value
 			value = d.String(p, raw)
 		}
@@ -114,34 +99,27 @@ func (h *Handler) putSecret(response *rest.Response, r *http.Request, _ *rest.Qu
 	if err != nil {
 		return err
 	}
-	response.ReplaceBodyDigest(e.Digest(value))
-	c := &command.SetSecret{Name: name, KeyID: e.KeyID(), Ciphertext: e.Encrypt(response.NamespacedKey(name), value)}
-	if old := h.Machine.Secret(response.NamespacedKey(name)); old != nil && old.KeyID == c.KeyID {
+	x.ReplaceBodyDigest(e.Digest(value))
+	c := &command.SetSecret{Name: x.Name, KeyID: e.KeyID(), Ciphertext: e.Encrypt(x.Key(), value)}
+	if old := h.Machine.Secret(x.Key()); old != nil && old.KeyID == c.KeyID {
 		if stored, err := h.Keys.Decrypt(old); err == nil && stored == value {
 			c.Ciphertext = old.Ciphertext // lets the state machine see that nothing has changed
 		}
 	}
-	if _, err := h.Backend.ProposeCommand(response, r, c); err != nil {
-		return err
-	}
-	response.WriteHeader(http.StatusNoContent)
-	return nil
+	return h.Commit(x, c, nil)
 }
 
-func (h *Handler) deleteSecret(response *rest.Response, r *http.Request, _ *rest.Query, name string) error {
-	return h.Backend.ProposeAndWriteNoContent(response, r, &command.DeleteSecret{Name: name})
+func (h *Handler) deleteSecret(x *rest.Exchange) error {
+	return h.Commit(x, &command.DeleteSecret{Name: x.Name}, nil)
 }
 
-func (h *Handler) rotateSecrets(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	if err := response.RequireEmptyBody(r); err != nil {
-		return err
-	}
+func (h *Handler) rotateSecrets(x *rest.Exchange) (*api.SecretRotation, error) {
 	e, err := h.Keys.Encrypter()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
-		return err
+	if err := h.CatchUpOnce(x); err != nil {
+		return nil, err
 	}
 	outdated := func() []*model.Secret {
 		return slices.DeleteFunc(h.Machine.Secrets(), func(s *model.Secret) bool { return s.KeyID == e.KeyID() })
@@ -152,18 +130,18 @@ func (h *Handler) rotateSecrets(response *rest.Response, r *http.Request, _ *res
 		if len(items) == 0 {
 			continue
 		}
-		if _, err := h.Backend.ProposeItems(r.Context(), response, items...); err != nil {
-			return err
+		if _, err := h.ProposeItems(x.Context(), x, items...); err != nil {
+			return nil, err
 		}
 		result.Reencrypted += len(items)
 	}
-	if err := h.Backend.CatchUpWithLeader(r.Context()); err != nil {
-		return err
+	if err := h.CatchUpWithLeader(x.Context()); err != nil {
+		return nil, err
 	}
 	for _, s := range outdated() {
 		result.Remaining = append(result.Remaining, cmp.Or(s.Namespace, job.DefaultNamespace)+"/"+s.Name)
 	}
-	return response.WriteJSON(http.StatusOK, result)
+	return result, nil
 }
 
 // reencrypt returns a command for each of the secrets that this node can decrypt.

@@ -1,16 +1,14 @@
 package settingsapi
 
 import (
-	"net/http"
-	"reflect"
+	"cmp"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -21,8 +19,7 @@ import (
 
 // Handler serves /v1/settings and /v1/limits/system.
 type Handler struct {
-	Backend *backend.Backend
-	Machine *fsm.Machine
+	*backend.Backend
 }
 
 // settingsPatchSchema describes the body of PATCH /v1/settings in the OpenAPI document.
@@ -53,49 +50,32 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) settingsRoutes() []rest.Route {
-	okResponses := func(doc string) []rest.ResponseSpec {
-		return []rest.ResponseSpec{{Status: http.StatusOK, Doc: doc, JSONBodyType: reflect.TypeFor[api.Settings]()}}
-	}
 	return []rest.Route{
 		{
-			Method: http.MethodGet, Path: "/v1/settings", OperationID: "getSettings", Tag: "settings", Permission: access.View,
-			Summary:          "Get cluster settings",
-			Params:           append(backend.ConsistencyParams(), rest.IfNoneMatchParam()),
-			SuccessResponses: append(okResponses("All settings with their values, defaults and descriptions. The ETag starts with the revision."), rest.NotModifiedResponse()),
-			CurlExample:      `$ORRERY/v1/settings`,
-			Handle:           h.getSettings,
+			Pattern: "GET /v1/settings", OperationID: "getSettings", Permission: access.View,
+			Summary:     "Get cluster settings",
+			Cacheable:   true,
+			Returns:     "All settings with their values, defaults and descriptions. The ETag starts with the revision.",
+			CurlExample: `$ORRERY/v1/settings`,
+			Handler:     rest.Out(h.getSettings),
 		},
 		{
-			Method: http.MethodPatch, Path: "/v1/settings", OperationID: "patchSettings", Tag: "settings", Permission: access.Admin,
+			Pattern: "PATCH /v1/settings", OperationID: "patchSettings", Permission: access.Admin,
 			Summary: "Update cluster settings",
 			Description: "The body is a JSON merge patch (RFC 7396) that maps setting names to values. " +
 				"Null resets a setting to its default. Changes take effect immediately on all nodes.",
-			Params: []rest.Param{
-				{Name: "If-Match", In: "header", Kind: "string", Doc: "Apply the change only if the settings have this revision, taken from the ETag of an earlier response. " +
-					"Use * to match any revision. A mismatch returns 412 with the current revision in the ETag header.", Example: `"1234"`},
-				rest.RequestIDParam(),
-			},
-			RequestBodyType: reflect.TypeFor[settingsPatchSchema](), RequestMediaTypes: []string{rest.MediaMergePatch, rest.MediaJSON},
-			SuccessResponses: okResponses("The updated settings."),
-			ErrorStatuses:    []int{http.StatusBadRequest, http.StatusPreconditionFailed, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-			CurlExample:      `-X PATCH $ORRERY/v1/settings --json '{"retention_completed":"7d"}'`,
-			Handle:           h.patchSettings,
+			Params:      []rest.Param{rest.IfMatchParam},
+			Returns:     "The updated settings.",
+			CurlExample: `-X PATCH $ORRERY/v1/settings --json '{"retention_completed":"7d"}'`,
+			Handler:     rest.InOut(h.patchSettings),
 		},
 	}
 }
 
-func (h *Handler) getSettings(response *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.PrepareJSONRead(response, r, q); err != nil {
-		return err
-	}
-	return h.writeSettings(response)
-}
-
-func (h *Handler) writeSettings(r *rest.Response) error {
+func (h *Handler) getSettings(x *rest.Exchange) (*api.Settings, error) {
 	row := h.Machine.Settings()
-	applied, _ := h.Machine.AppliedPosition()
-	r.RaiseIndexHeader(applied)
-	r.SetETagRevision(row.Rev)
+	h.ReportAppliedIndex(x)
+	x.SetETagRevision(row.Rev)
 	s := &api.Settings{Revision: row.Rev, UpdatedAt: row.UpdatedAt, UpdatedBy: row.UpdatedBy}
 	for _, setting := range model.AllSettings() {
 		v, set := row.Value(setting.Name)
@@ -107,57 +87,24 @@ func (h *Handler) writeSettings(r *rest.Response) error {
 			Unit: setting.Unit.String(), Range: setting.DescribeRange(), Description: setting.Description,
 		})
 	}
-	return r.WriteJSON(http.StatusOK, s)
+	return s, nil
 }
 
-func (h *Handler) patchSettings(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	if _, err := rest.CheckContentType(r, rest.MediaMergePatch, rest.MediaJSON); err != nil {
-		return err
+// patchSettings handles If-Match itself, because only the settings exist at revision zero.
+func (h *Handler) patchSettings(x *rest.Exchange, body rest.Body[settingsPatchSchema]) (*api.Settings, error) {
+	precondition, hasRevision, err := x.ParsePrecondition()
+	c := &command.SetSettings{CheckRev: hasRevision, ExpectedRev: precondition.ExpectedRev}
+	if err := cmp.Or(err, decodeSettingsPatch(c, body.RawJSON)); err != nil {
+		return nil, err
 	}
-	c, err := newSetSettingsCommand(r)
-	if err != nil {
-		return err
-	}
-	b, err := response.ReadBody(r, rest.MaxSmallBodyBytes)
-	if err != nil {
-		return err
-	}
-	defer rest.PutBuffer(b)
-	if f := rest.CheckJSON("the body", b.Bytes()); f != nil {
-		return f
-	}
-	if err := decodeSettingsPatch(c, b.Bytes()); err != nil {
-		return err
-	}
-	_, err = h.Backend.ProposeCommand(response, r, c)
-	if rest.IsRevisionConflict(err) && c.CheckRev {
-		e := job.Errorf(job.Conflict, "precondition_failed", "the settings have been modified: their revision is no longer %d", c.ExpectedRev).
-			WithHint("fetch the settings again and reapply your change")
-		return &rest.HTTPError{Cause: e, StatusOverride: http.StatusPreconditionFailed, CurrentRevision: h.Machine.Settings().Rev}
+	res, err := h.Propose(x, c)
+	if rest.IsRevisionConflict(err) {
+		err = rest.PreconditionFailed(res.Err, h.Machine.Settings().Rev)
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return h.writeSettings(response)
-}
-
-// newSetSettingsCommand returns a command that has the request's If-Match condition but no changes
-// yet.
-func newSetSettingsCommand(r *http.Request) (*command.SetSettings, error) {
-	c := new(command.SetSettings)
-	if len(r.Header.Values("If-None-Match")) > 0 {
-		return nil, rest.InvalidHeader("If-None-Match", "is not supported by this endpoint")
-	}
-	match := r.Header.Values("If-Match")
-	if len(match) == 0 || len(match) == 1 && strings.TrimSpace(match[0]) == "*" {
-		return c, nil
-	}
-	rev, ok := rest.ParseETag(strings.TrimSpace(match[0]))
-	if !ok || len(match) > 1 {
-		return nil, rest.InvalidHeader("If-Match", `must be * or a single ETag, such as "1234" (including the quotes)`)
-	}
-	c.CheckRev, c.ExpectedRev = true, rev
-	return c, nil
+	return h.getSettings(x)
 }
 
 // decodeSettingsPatch decodes a JSON merge patch into c.

@@ -1,8 +1,6 @@
 package settingsapi
 
 import (
-	"net/http"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -36,18 +34,15 @@ func httpRequestLimits() []job.SystemLimit {
 
 func (h *Handler) systemLimitRoutes() []rest.Route {
 	return []rest.Route{{
-		Method: http.MethodGet, Path: "/v1/limits/system", OperationID: "getSystemLimits", Tag: "settings", Permission: access.Authenticated,
-		Summary:          "List system limits",
-		Description:      "Returns the fixed limits on the work that one request can cause. For configurable values, see GET /v1/settings.",
-		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "All system limits, sorted by name.", JSONBodyType: reflect.TypeFor[api.SystemLimits]()}},
-		CurlExample:      `$ORRERY/v1/limits/system`,
-		Handle: func(response *rest.Response, r *http.Request, _ *rest.Query) error {
-			if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
-				return err
-			}
+		Pattern: "GET /v1/limits/system", OperationID: "getSystemLimits", Permission: access.Authenticated,
+		Summary:     "List system limits",
+		Description: "Returns the fixed limits on the work that one request can cause. For configurable values, see GET /v1/settings.",
+		Returns:     "All system limits, sorted by name.",
+		CurlExample: `$ORRERY/v1/limits/system`,
+		Handler: rest.Out(func(*rest.Exchange) (*api.SystemLimits, error) {
 			all := slices.Concat(model.SystemLimits(), agentconn.SystemLimits(), fsm.SystemLimits(), httpRequestLimits())
 			slices.SortFunc(all, func(a, b job.SystemLimit) int { return strings.Compare(a.Name, b.Name) })
-			return response.WriteJSON(http.StatusOK, &api.SystemLimits{Limits: all})
-		},
+			return &api.SystemLimits{Limits: all}, nil
+		}),
 	}}
 }

@@ -11,8 +11,8 @@ import (
 // DecodeRequest decodes a request body and applies the Idempotency-Key header. The
 // result shares no memory with body.
 func DecodeRequest(r *http.Request, body []byte) (*Submission, error) {
-	if e := rest.CheckJSON("the body", body); e != nil {
-		return nil, e
+	if err := rest.CheckJSON("the body", body); err != nil {
+		return nil, err
 	}
 	s, err := Decode(rest.FieldPath{}, body)
 	if err != nil {

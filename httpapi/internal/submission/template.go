@@ -19,8 +19,8 @@ func DecodeTemplate(p rest.FieldPath, raw []byte) (model.Template, error) {
 
 // DecodeStepTemplate decodes and validates the job template of a workflow step.
 func DecodeStepTemplate(raw []byte) (*model.Template, []job.FieldError) {
-	if e := rest.CheckJSON("the step", raw); e != nil {
-		return nil, fieldErrorsOf(e)
+	if err := rest.CheckJSON("the step", raw); err != nil {
+		return nil, fieldErrorsOf(err)
 	}
 	t, err := DecodeTemplate(rest.FieldPath{}, raw)
 	if err != nil {

@@ -2,7 +2,6 @@ package submitapi
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -46,8 +45,8 @@ func (b *bulkSubmission) rejectItem(index int, p *api.Problem) {
 
 // submitBulkWithoutBatch serves POST /v1/jobs/batch. Despite its path, this route submits many jobs
 // without creating a batch resource for them.
-func (h *Handler) submitBulkWithoutBatch(response *rest.Response, r *http.Request, q *rest.Query) error {
-	return h.SubmitBulk(response, r, q, BatchTarget{})
+func (h *Handler) submitBulkWithoutBatch(x *rest.Exchange) error {
+	return h.SubmitBulk(x, BatchTarget{})
 }
 
 func maxBulkBodyBytes(atomic bool) int64 {
@@ -59,44 +58,44 @@ func maxBulkBodyBytes(atomic bool) int64 {
 
 // SubmitBulk submits the jobs in the request body, optionally into a batch, and responds with the
 // result for each.
-func (h *Handler) SubmitBulk(response *rest.Response, r *http.Request, q *rest.Query, to BatchTarget) error {
-	atomic := q.Boolean("atomic", false)
-	if err := q.Err(); err != nil {
+func (h *Handler) SubmitBulk(x *rest.Exchange, to BatchTarget) error {
+	atomic := x.Query.Boolean("atomic", false)
+	if err := x.Query.Err(); err != nil {
 		return err
 	}
-	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
+	if _, err := x.Negotiate(rest.MediaJSON); err != nil {
 		return err
 	}
-	media, err := rest.CheckContentType(r, rest.MediaJSON, rest.MediaNDJSON)
+	media, err := rest.CheckContentType(x.Request, rest.MediaJSON, rest.MediaNDJSON)
 	if err != nil {
 		return err
 	}
-	body, err := response.ReadBody(r, maxBulkBodyBytes(atomic))
+	body, err := x.ReadBody(maxBulkBodyBytes(atomic))
 	if err != nil {
 		return err
 	}
-	b, err := h.decodeBulk(response, r, bulkBody{body.Bytes(), media == rest.MediaNDJSON, atomic}, to)
+	b, err := h.decodeBulk(x, bulkBody{body.Bytes(), media == rest.MediaNDJSON, atomic}, to)
 	rest.PutBuffer(body)
 	var result *api.BatchResult
 	switch {
 	case atomic:
-		result, err = h.proposeAtomic(response, r, b, err)
+		result, err = h.proposeAtomic(x, b, err)
 	case err == nil:
-		result, err = &b.response, h.proposeEach(response, r, b)
+		result, err = &b.response, h.proposeEach(x, b)
 	}
 	if err != nil {
 		return err
 	}
-	if rest.WantsRepresentation(r) {
-		jobs := h.readSubmittedJobs(r.Context(), response, result.Items, !atomic && response.ApplyOmitPayload(r))
-		if allItemsCreated(result) && !slices.Contains(jobs, nil) && strings.HasPrefix(r.Header.Get("Accept"), model.RowsMediaType+",") {
-			return h.writeBinaryJobRows(response, jobs)
+	if rest.WantsRepresentation(x.Request) {
+		jobs := h.readSubmittedJobs(x, result.Items, !atomic && x.ApplyOmitPayload())
+		if allItemsCreated(result) && !slices.Contains(jobs, nil) && strings.HasPrefix(x.Request.Header.Get("Accept"), model.RowsMediaType+",") {
+			return h.writeBinaryJobRows(x, jobs)
 		}
 		for i, j := range jobs {
 			result.Items[i].Job = j.Public()
 		}
 	}
-	return response.WriteJSON(http.StatusOK, result)
+	return x.WriteJSON(http.StatusOK, result)
 }
 
 // allItemsCreated reports whether every submission created a new job.
@@ -105,7 +104,7 @@ func allItemsCreated(b *api.BatchResult) bool {
 }
 
 // writeBinaryJobRows responds with jobs encoded as model.RowsMediaType.
-func (h *Handler) writeBinaryJobRows(r *rest.Response, jobs []*model.Job) error {
+func (h *Handler) writeBinaryJobRows(x *rest.Exchange, jobs []*model.Job) error {
 	b := rest.GetBuffer()
 	defer rest.PutBuffer(b)
 	rows, err := model.AppendJobRows(b.AvailableBuffer(), jobs)
@@ -113,7 +112,7 @@ func (h *Handler) writeBinaryJobRows(r *rest.Response, jobs []*model.Job) error 
 		return err
 	}
 	b.Write(rows)
-	r.WriteBody(http.StatusOK, model.RowsMediaType, b)
+	x.WriteBody(http.StatusOK, model.RowsMediaType, b)
 	return nil
 }
 
@@ -125,7 +124,7 @@ type bulkBody struct {
 }
 
 // decodeBulk decodes and admits the jobs of a bulk request. The result shares no memory with body.
-func (h *Handler) decodeBulk(response *rest.Response, r *http.Request, body bulkBody, to BatchTarget) (*bulkSubmission, error) {
+func (h *Handler) decodeBulk(x *rest.Exchange, body bulkBody, to BatchTarget) (*bulkSubmission, error) {
 	raw, err := body.splitItems()
 	if err != nil {
 		return nil, err
@@ -139,11 +138,11 @@ func (h *Handler) decodeBulk(response *rest.Response, r *http.Request, body bulk
 	now := h.Machine.Now()
 	var fieldErrs []job.FieldError
 	var first error
-	expansion := h.NewExpansionBudget(r.Context(), response, "jobs", maxBulkBodyBytes(body.atomic))
+	expansion := h.NewExpansionBudget(x, "jobs", maxBulkBodyBytes(body.atomic))
 	for i := range raw {
 		// Check for cancellation before each job. Admitting a job can be slow, because it may
 		// evaluate a schema and expressions.
-		if err := r.Context().Err(); err != nil {
+		if err := x.Context().Err(); err != nil {
 			return nil, err
 		}
 		p := rest.FieldAt("", strconv.Itoa(i))
@@ -152,7 +151,7 @@ func (h *Handler) decodeBulk(response *rest.Response, r *http.Request, body bulk
 			// relative to the job: "/payload" instead of "/3/payload".
 			p = rest.FieldPath{}
 		}
-		submit, err := h.decodeBulkItem(response, r, b, p, raw[i], now)
+		submit, err := h.decodeBulkItem(x, b, p, raw[i], now)
 		if err := expansion.ChargeJob(submit, err); err != nil {
 			return nil, err
 		}
@@ -165,7 +164,7 @@ func (h *Handler) decodeBulk(response *rest.Response, r *http.Request, body bulk
 			}
 			fieldErrs = append(fieldErrs, fieldErrorsOf(err, p)...)
 		default:
-			if err := h.replayOrRejectItem(response, r, b, i, err); err != nil {
+			if err := h.replayOrRejectItem(x, b, i, err); err != nil {
 				return nil, err
 			}
 		}
@@ -182,12 +181,12 @@ func (h *Handler) decodeBulk(response *rest.Response, r *http.Request, body bulk
 // replayOrRejectItem handles an item of a non-atomic bulk request that is about to be rejected. If
 // the request is a retry and an earlier try recorded a result for the item, that result is
 // replayed. Otherwise, the item is rejected.
-func (h *Handler) replayOrRejectItem(response *rest.Response, r *http.Request, b *bulkSubmission, index int, rejection error) error {
-	res, found, err := h.Backend.RecordedResult(response, r, rest.ItemPartNumber(index))
+func (h *Handler) replayOrRejectItem(x *rest.Exchange, b *bulkSubmission, index int, rejection error) error {
+	res, found, err := h.RecordedResult(x, rest.ItemPartNumber(index))
 	if found {
 		b.recordedResults, b.responseIndexByRecorded = append(b.recordedResults, res), append(b.responseIndexByRecorded, index)
 	} else if err == nil {
-		b.rejectItem(index, response.ToProblem(r.Context(), rejection))
+		b.rejectItem(index, x.ToProblem(x.Context(), rejection))
 	}
 	return err
 }
@@ -198,36 +197,36 @@ func (h *Handler) replayOrRejectItem(response *rest.Response, r *http.Request, b
 //   - The job does not fit in the response.
 //
 // The client has to fetch a missing job with a separate request.
-func (h *Handler) readSubmittedJobs(ctx context.Context, r *rest.Response, items []api.BatchItem, omitPayloads bool) []*model.Job {
-	r.Memory.Release()
+func (h *Handler) readSubmittedJobs(x *rest.Exchange, items []api.BatchItem, omitPayloads bool) []*model.Job {
+	x.Memory.Release()
 	jobs, size := make([]*model.Job, len(items)), 0
 	for i := range items {
 		item := &items[i]
 		if item.ID == 0 {
 			continue
 		}
-		j, err := h.Machine.Job(ctx, item.ID)
+		j, err := h.Machine.Job(x.Context(), item.ID)
 		if err != nil {
 			continue // leave the job out of the response; the client can fetch it separately
 		}
 		if omitPayloads && !item.Existing {
 			j = withoutPayload(j)
 		}
-		if size += rest.EstimateJobJSONSize(j); size > rest.MaxPageBytes || !r.TryReserveEncodingMemory(size) {
+		if size += rest.EstimateJobJSONSize(j); size > rest.MaxPageBytes || !x.TryReserveEncodingMemory(size) {
 			return jobs
 		}
 		jobs[i] = j
-		r.RaiseIndexHeader(backend.JobLastChangeIndex(j))
+		x.RaiseIndexHeader(backend.JobLastChangeIndex(j))
 	}
-	r.Header().Add("Preference-Applied", "return=representation")
+	x.Header().Add("Preference-Applied", "return=representation")
 	return jobs
 }
 
 // decodeBulkItem decodes and admits the job at p.
-func (h *Handler) decodeBulkItem(response *rest.Response, r *http.Request, b *bulkSubmission, p rest.FieldPath, raw []byte, now job.Time) (*command.Submit, error) {
+func (h *Handler) decodeBulkItem(x *rest.Exchange, b *bulkSubmission, p rest.FieldPath, raw []byte, now job.Time) (*command.Submit, error) {
 	if b.itemsNeedJSONCheck {
-		if e := rest.CheckJSON("the job", raw); e != nil {
-			return nil, e
+		if err := rest.CheckJSON("the job", raw); err != nil {
+			return nil, err
 		}
 	}
 	s, to := &b.scratchSubmission, &b.batchTarget
@@ -238,15 +237,15 @@ func (h *Handler) decodeBulkItem(response *rest.Response, r *http.Request, b *bu
 	if err != nil {
 		return nil, err
 	}
-	c, err := h.AdmitSubmission(response, s, p, now)
+	c, err := h.AdmitSubmission(x, s, p, now)
 	if err == nil && !b.atomic {
 		err = rejectDependsOnItems(p, c)
 	}
 	if err == nil {
-		err = h.ResolveDependencies(r.Context(), response, p, c, b.dependencyStates)
+		err = h.ResolveDependencies(x, p, c, b.dependencyStates)
 	}
 	if err != nil {
-		if c, err = h.admitResubmission(response, r, s, err); err != nil {
+		if c, err = h.admitResubmission(x, s, err); err != nil {
 			return nil, err
 		}
 	}
@@ -268,8 +267,8 @@ func (b bulkBody) splitItems() (items [][]byte, _ error) {
 		}
 		return items, nil
 	}
-	if e := rest.CheckJSON("the body", body); e != nil {
-		return nil, e
+	if err := rest.CheckJSON("the body", body); err != nil {
+		return nil, err
 	}
 	body = jsonscan.Trim(body)
 	if body[0] != '[' {
@@ -316,7 +315,7 @@ func atomicBulkError(first error, fieldErrs []job.FieldError) error {
 
 // proposeAtomic proposes all jobs in one command, so that either all or none are created. The
 // caller passes in the two results of decodeBulk: the decoded request and its error, if any.
-func (h *Handler) proposeAtomic(response *rest.Response, r *http.Request, b *bulkSubmission, rejection error) (*api.BatchResult, error) {
+func (h *Handler) proposeAtomic(x *rest.Exchange, b *bulkSubmission, rejection error) (*api.BatchResult, error) {
 	all := &command.SubmitAll{}
 	if rejection == nil {
 		all.Jobs = make([]command.Submit, len(b.admittedSubmits))
@@ -324,7 +323,7 @@ func (h *Handler) proposeAtomic(response *rest.Response, r *http.Request, b *bul
 			all.Jobs[i] = *s
 		}
 	}
-	res, err := h.Backend.ProposeChecked(response, r, 0, all, rejection)
+	res, err := h.ProposeChecked(x, 0, all, rejection)
 	if err != nil {
 		return nil, err
 	}
@@ -348,8 +347,8 @@ func acceptedItem(index int, id job.ID, existing bool, outcome job.DedupOutcome)
 
 // proposeEach proposes one command for each job, so that jobs are accepted or rejected
 // independently.
-func (h *Handler) proposeEach(response *rest.Response, r *http.Request, b *bulkSubmission) error {
-	request, err := response.RequestIDAndDigest(r)
+func (h *Handler) proposeEach(x *rest.Exchange, b *bulkSubmission) error {
+	request, err := x.RequestIDAndDigest()
 	if err != nil {
 		return err
 	}
@@ -359,16 +358,16 @@ func (h *Handler) proposeEach(response *rest.Response, r *http.Request, b *bulkS
 	}
 	var results []command.Result
 	if len(items) > 0 {
-		if results, err = h.Backend.ProposeItems(r.Context(), response, items...); err != nil {
+		if results, err = h.ProposeItems(x.Context(), x, items...); err != nil {
 			return err
 		}
 	}
 	b.responseIndexBySubmit = append(b.responseIndexBySubmit, b.responseIndexByRecorded...)
-	return h.addResults(r.Context(), response, b, append(results, b.recordedResults...))
+	return h.addResults(x, b, append(results, b.recordedResults...))
 }
 
 // addResults adds each result to the response, at the position given by b.responseIndexBySubmit.
-func (h *Handler) addResults(ctx context.Context, r *rest.Response, b *bulkSubmission, results []command.Result) error {
+func (h *Handler) addResults(x *rest.Exchange, b *bulkSubmission, results []command.Result) error {
 	var last uint64
 	allReplayed := len(results) > 0
 	for i, res := range results {
@@ -378,7 +377,7 @@ func (h *Handler) addResults(ctx context.Context, r *rest.Response, b *bulkSubmi
 			if rest.IsRequestIDError(err) || b.response.Accepted == 0 && b.batchTarget.isRequestLevelError(err) {
 				return err
 			}
-			b.rejectItem(index, r.ToProblem(ctx, err))
+			b.rejectItem(index, x.ToProblem(x.Context(), err))
 			continue
 		}
 		b.response.Items[index] = acceptedItem(index, res.Job, res.Existing, res.DedupOutcome)
@@ -386,12 +385,12 @@ func (h *Handler) addResults(ctx context.Context, r *rest.Response, b *bulkSubmi
 		last = max(last, res.Index)
 	}
 	if allReplayed {
-		r.SetReplayedHeader()
+		x.SetReplayedHeader()
 	}
 	if last > 0 {
-		r.SetIndexHeader(last)
+		x.SetIndexHeader(last)
 	}
-	return h.Machine.WaitApplied(ctx, last)
+	return h.Machine.WaitApplied(x.Context(), last)
 }
 
 // CheckDependencyCount returns an error if the submissions of one request have too many

@@ -14,54 +14,51 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func (h *Handler) explainSubmission(response *rest.Response, r *http.Request, q *rest.Query) error {
-	if err := h.Backend.EnsureReadConsistency(r.Context(), response, q); err != nil {
-		return err
-	}
-	b, err := h.readSubmissionBody(response, r)
+func (h *Handler) explainSubmission(x *rest.Exchange) (*api.SubmissionDryRun, error) {
+	b, err := h.readSubmissionBody(x)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer rest.PutBuffer(b)
 	now := h.Machine.Now()
-	run, err := h.dryRunSubmission(r, response, b.Bytes(), now)
+	run, err := h.dryRunSubmission(x, b.Bytes(), now)
 	if err != nil {
 		p, ok := rest.ProblemFromError(err)
 		if !ok || p.Status >= http.StatusInternalServerError {
-			return err
+			return nil, err
 		}
 		run = &api.SubmissionDryRun{Outcome: "reject", Reasons: []string{p.Detail}, Suggestions: []string{}, Job: p.Job, Problem: p}
 		if p.Hint != "" {
 			run.Suggestions = append(run.Suggestions, p.Hint)
 		}
 	}
-	return response.WriteJSON(http.StatusOK, run)
+	return run, nil
 }
 
 // dryRunSubmission predicts the outcome of a submission. If the submission would be rejected,
 // dryRunSubmission returns the rejection as its error.
-func (h *Handler) dryRunSubmission(r *http.Request, response *rest.Response, body []byte, now job.Time) (*api.SubmissionDryRun, error) {
-	s, err := submission.DecodeRequest(r, body)
+func (h *Handler) dryRunSubmission(x *rest.Exchange, body []byte, now job.Time) (*api.SubmissionDryRun, error) {
+	s, err := submission.DecodeRequest(x.Request, body)
 	if err != nil {
 		return nil, err
 	}
-	c, err := h.admitSingleSubmission(r.Context(), response, s, now)
+	c, err := h.admitSingleSubmission(x, s, now)
 	if err == nil {
-		err = h.Backend.CheckCommandSupported(r.Context(), c)
+		err = h.CheckCommandSupported(x.Context(), c)
 	}
 	if err == nil {
-		err = h.Backend.CheckRelatedJobsSize(command.Item{Namespace: response.Namespace, Command: c})
+		err = h.CheckRelatedJobsSize(command.Item{Namespace: x.Namespace, Command: c})
 	}
 	if err != nil {
 		return nil, err
 	}
-	result, err := h.Machine.DryRunSubmit(r.Context(), response.Namespace, c, now)
+	result, err := h.Machine.DryRunSubmit(x.Context(), x.Namespace, c, now)
 	if err != nil {
 		return nil, err
 	}
 	run := &api.SubmissionDryRun{Outcome: "deduplicate", Reasons: []string{}, Suggestions: []string{}, Job: result.ExistingJob}
 	if result.Job != nil {
-		h.explainPredictedJob(r.Context(), response.Principal, run, result.Job, now)
+		h.explainPredictedJob(x.Context(), x.Principal, run, result.Job, now)
 		return run, nil
 	}
 	if result.DedupOutcome != 0 {

@@ -1,7 +1,6 @@
 package submitapi
 
 import (
-	"context"
 	"errors"
 	"fmt"
 
@@ -26,7 +25,7 @@ var emptySubmitSize = new(command.Submit).Msgsize()
 // the stored defaults, and each item is validated against stored schemas.
 type BulkRequestBudget struct {
 	handler  *Handler
-	response *rest.Response
+	response *rest.Exchange
 	itemNoun string // "jobs" or "runs"
 	maxBytes int64
 
@@ -54,9 +53,9 @@ type selectorKey struct{ queue, jobType, selectorText string }
 // NewExpansionBudget returns the budget that limits the expanded size of one bulk request. It also
 // stores a separate work budget in r.AdmissionWorkBudget. The work budget rejects further work once
 // ctx is cancelled.
-func (h *Handler) NewExpansionBudget(ctx context.Context, r *rest.Response, noun string, bodyLimit int64) *BulkRequestBudget {
-	r.AdmissionWorkBudget = budget.New(ctx, admission.MaxRequestCost)
-	return &BulkRequestBudget{handler: h, response: r, itemNoun: noun, maxBytes: maxBodyExpansionFactor * bodyLimit}
+func (h *Handler) NewExpansionBudget(x *rest.Exchange, noun string, bodyLimit int64) *BulkRequestBudget {
+	x.AdmissionWorkBudget = budget.New(x.Context(), admission.MaxRequestCost)
+	return &BulkRequestBudget{handler: h, response: x, itemNoun: noun, maxBytes: maxBodyExpansionFactor * bodyLimit}
 }
 
 // ChargeJob charges one job to the budget. c is the job's Submit command and may be nil. The

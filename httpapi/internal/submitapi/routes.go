@@ -6,8 +6,6 @@ import (
 	"reflect"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -26,8 +24,7 @@ type Scheduler interface {
 // Handler serves job submissions. Other handlers that create jobs also use it to run the admission
 // checks.
 type Handler struct {
-	Backend    *backend.Backend
-	Machine    *fsm.Machine
+	*backend.Backend
 	Admitter   *admission.Admitter
 	Scheduler  Scheduler
 	JobHandler *jobapi.Handler
@@ -35,44 +32,41 @@ type Handler struct {
 
 func (h *Handler) submitRoutes() []rest.Route {
 	key := rest.Param{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "An alternative to the idempotency_key field. If you set both, they must be equal."}
-	request := rest.RequestIDParam()
 	return []rest.Route{
 		{
-			Method: http.MethodPost, Path: "/v1/jobs", OperationID: "submitJob", Tag: "jobs", Permission: access.Submit,
+			Pattern: "POST /v1/jobs", OperationID: "submitJob", Permission: access.Submit,
 			Summary: "Submit a job",
 			Description: "The job is stored durably before the response is sent. To wait for the result, send Prefer: wait=30 or set wait=30s. " +
 				"The response is then sent when the job finishes. If the wait times out, the response has the job's current state.",
 			Params: []rest.Param{
 				{Name: "wait", Kind: "duration", Doc: "How long to wait for the job to finish, up to 10m. By default, the request does not wait.", Example: "30s"},
 				{Name: "Prefer", In: "header", Kind: "string", Doc: "Send wait=N to wait up to N seconds for the job to finish. The wait parameter takes precedence. Send omit-payload to leave the payload field out of a newly created job, unless the job uses collect.", Example: "wait=30"},
-				key, request,
+				key,
 				{Name: "traceparent", In: "header", Kind: "string", Doc: "The W3C trace context, which is stored with the job and passed to the handler."},
 			},
 			RequestBodyType: reflect.TypeFor[api.Submission](),
-			SuccessResponses: append([]rest.ResponseSpec{
-				{Status: http.StatusCreated, Doc: "The job was created. The Location header has its URL.", JSONBodyType: reflect.TypeFor[job.Job]()},
-			}, deduplicatedResponseSpecs()...),
-			ErrorStatuses: []int{http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout},
-			CurlExample:   `$ORRERY/v1/jobs -H 'Prefer: wait=30' --json '{"type":"echo","payload":{"hello":"world"}}'`,
-			Handle:        h.submitJob,
+			Returns:         "The submission matched an existing job, whose URL is in the Content-Location header. The Orrery-Deduplication header has one of these values: `returned` (for a unique job), `replaced`, `debounced` or `collected`. If that header is absent, the idempotency key was already used with the same body.",
+			Created:         "The job was created. The Location header has its URL.",
+			ErrorStatuses:   []int{http.StatusConflict},
+			CurlExample:     `$ORRERY/v1/jobs -H 'Prefer: wait=30' --json '{"type":"echo","payload":{"hello":"world"}}'`,
+			Handler:         rest.Out(h.submitJob),
 		},
 		{
-			Method: http.MethodPost, Path: "/v1/jobs/batch", OperationID: "submitBatch", Tag: "jobs", Permission: access.Submit,
+			Pattern: "POST /v1/jobs/batch", OperationID: "submitBatch", Permission: access.Submit,
 			Summary:     "Submit jobs in bulk",
 			Description: "Send up to 10,000 jobs and 16 MiB, as an array or as NDJSON. Each job is accepted or rejected independently, and the response lists the results in request order. With atomic=true the limit is 4 MiB, and one rejected job rejects them all. Job type defaults may increase the total size to at most twice the size limit. The whole request is rejected with 413 if its schemas, key expressions and selectors are too expensive to evaluate.",
 			Params: []rest.Param{
 				{Name: "atomic", Kind: "boolean", DefaultValue: false, Doc: "If true, either all jobs are created or none are."},
 				{Name: "Prefer", In: "header", Kind: "string", Doc: "Send return=representation to include the jobs in the response. In a non-atomic request, add omit-payload to leave the payload field out of newly created jobs that do not use collect.", Example: "return=representation"},
-				request,
 			},
-			RequestBodyType: reflect.TypeFor[[]api.Submission](), RequestMediaTypes: []string{rest.MediaJSON, rest.MediaNDJSON},
+			RequestBodyType:   reflect.TypeFor[[]api.Submission](),
+			RequestMediaTypes: []string{rest.MediaJSON, rest.MediaNDJSON},
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The result for each job.", JSONBodyType: reflect.TypeFor[api.BatchResult](), DocsByMediaType: map[string]string{
 				model.RowsMediaType: "The jobs in the binary format that the Go client uses. Returned only if the Accept header lists this media type before JSON, " +
 					"the Prefer header is return=representation, and every submission created a new job.",
 			}}},
-			ErrorStatuses: []int{http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout},
-			CurlExample:   `$ORRERY/v1/jobs/batch --json '[{"type":"echo","payload":1},{"type":"echo","payload":2}]'`,
-			Handle:        h.submitBulkWithoutBatch,
+			CurlExample: `$ORRERY/v1/jobs/batch --json '[{"type":"echo","payload":1},{"type":"echo","payload":2}]'`,
+			Handler:     rest.Raw(h.submitBulkWithoutBatch),
 		},
 	}
 }
@@ -81,29 +75,17 @@ func (h *Handler) submitRoutes() []rest.Route {
 // existing job.
 const DedupOutcomeHeader = "Orrery-Deduplication"
 
-// deduplicatedResponseSpecs documents the response to a submission that matched an existing job.
-func deduplicatedResponseSpecs() []rest.ResponseSpec {
-	return []rest.ResponseSpec{{
-		Status: http.StatusOK, JSONBodyType: reflect.TypeFor[job.Job](),
-		Doc: "The submission matched an existing job, whose URL is in the Content-Location header. The " + DedupOutcomeHeader + " header has one of these values: `returned` (for a unique job), `replaced`, `debounced` or `collected`. " +
-			"If that header is absent, the idempotency key was already used with the same body.",
-	}}
-}
-
 func (h *Handler) dryRunRoutes() []rest.Route {
 	return []rest.Route{{
-		Method: http.MethodPost, Path: "/v1/explain", OperationID: "explainSubmission", Tag: "jobs", Permission: access.View,
+		Pattern: "POST /v1/explain", OperationID: "explainSubmission", Permission: access.View,
 		Summary: "Dry-run a job submission",
 		Description: "Takes the same body as POST /v1/jobs and predicts the outcome from the leader's current state, without storing anything. " +
 			"You can send the request to any node. If the submission would be rejected, the response is still 200, and the problem field has the errors.",
-		Params: append([]rest.Param{
-			{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "An alternative to the idempotency_key field. If you set both, they must be equal."},
-		}, backend.ConsistencyParams()...),
-		RequestBodyType:  reflect.TypeFor[api.Submission](),
-		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The predicted outcome, with reasons and suggestions.", JSONBodyType: reflect.TypeFor[api.SubmissionDryRun]()}},
-		ErrorStatuses:    []int{http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-		CurlExample:      `$ORRERY/v1/explain --json '{"type":"echo","payload":{"hello":"world"}}'`,
-		Handle:           h.explainSubmission,
+		Params:          []rest.Param{{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "An alternative to the idempotency_key field. If you set both, they must be equal."}},
+		RequestBodyType: reflect.TypeFor[api.Submission](),
+		Returns:         "The predicted outcome, with reasons and suggestions.",
+		CurlExample:     `$ORRERY/v1/explain --json '{"type":"echo","payload":{"hello":"world"}}'`,
+		Handler:         rest.Out(h.explainSubmission),
 	}}
 }
 

@@ -3,10 +3,8 @@ package submitapi
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"strconv"
 	"time"
 
@@ -22,62 +20,25 @@ import (
 
 // submitJob serves POST /v1/jobs, which is the API's hot path. It decodes and admits the job,
 // proposes the command and writes the response.
-func (h *Handler) submitJob(response *rest.Response, r *http.Request, q *rest.Query) error {
-	wait, prefer := rest.RequestedWait(r, q)
-	if err := q.Err(); err != nil {
-		return err
+func (h *Handler) submitJob(x *rest.Exchange) (*model.Job, error) {
+	wait := x.RequestedWait()
+	if err := x.Query.Err(); err != nil {
+		return nil, err
 	}
-	s, err := h.readSubmission(response, r)
+	s, err := h.readSubmission(x)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	submit, err := h.admitSingleSubmission(r.Context(), response, s, h.Machine.Now())
+	submit, err := h.admitSingleSubmission(x, s, h.Machine.Now())
 	if err != nil {
-		submit, err = h.admitResubmission(response, r, s, err)
+		submit, err = h.admitResubmission(x, s, err)
 	}
-	res, err := h.Backend.ProposeChecked(response, r, 0, submit, err)
+	res, err := h.ProposeChecked(x, 0, submit, err)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	response.Memory.Release()
-	return h.writeSubmittedJob(response, r, &res, wait, prefer)
-}
-
-// writeSubmittedJob responds with the job that a submission created. If the submission was
-// deduplicated, the response contains the existing job instead.
-//
-// If wait is positive, writeSubmittedJob first waits up to that long for the job to finish. Set
-// prefer if the wait duration came from the Prefer header.
-func (h *Handler) writeSubmittedJob(response *rest.Response, r *http.Request, res *command.Result, wait time.Duration, prefer bool) error {
-	var j *model.Job
-	var err error
-	if wait > 0 {
-		j, err = h.Backend.AwaitJobFinished(r.Context(), response, res.Job, wait)
-	} else {
-		j, err = h.Machine.Job(r.Context(), res.Job)
-	}
-	if err != nil {
-		return backend.WrapReplayedJobDeleted(res, err)
-	}
-	header := response.Header()
-	if prefer {
-		response.SetWaitPreferenceApplied(wait)
-	}
-	location := response.NamespacedURL("/v1/jobs/" + res.Job.String())
-	code := http.StatusCreated
-	if res.Existing {
-		code = http.StatusOK
-		header.Set("Content-Location", location)
-		if res.DedupOutcome != 0 {
-			header.Set(DedupOutcomeHeader, res.DedupOutcome.String())
-		}
-	} else {
-		header.Set("Location", location)
-		if response.ApplyOmitPayload(r) {
-			j = withoutPayload(j)
-		}
-	}
-	return h.Backend.WriteJob(r.Context(), response, code, j)
+	x.Memory.Release()
+	return h.SubmittedJob(x, &res, wait)
 }
 
 // withoutPayload omits the JSON payload from a newly created job, because the submitter already has
@@ -92,36 +53,33 @@ func withoutPayload(j *model.Job) *model.Job {
 }
 
 // readSubmission decodes the body and headers of POST /v1/jobs.
-func (h *Handler) readSubmission(response *rest.Response, r *http.Request) (*submission.Submission, error) {
-	b, err := h.readSubmissionBody(response, r)
+func (h *Handler) readSubmission(x *rest.Exchange) (*submission.Submission, error) {
+	b, err := h.readSubmissionBody(x)
 	if err != nil {
 		return nil, err
 	}
 	defer rest.PutBuffer(b)
-	return submission.DecodeRequest(r, b.Bytes())
+	return submission.DecodeRequest(x.Request, b.Bytes())
 }
 
 // readSubmissionBody reads the body of a submission. The caller must pass the returned buffer to
 // rest.PutBuffer when it is done.
-func (h *Handler) readSubmissionBody(response *rest.Response, r *http.Request) (*bytes.Buffer, error) {
-	if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
+func (h *Handler) readSubmissionBody(x *rest.Exchange) (*bytes.Buffer, error) {
+	if _, err := rest.CheckContentType(x.Request, rest.MediaJSON); err != nil {
 		return nil, err
 	}
-	if _, err := rest.CheckContentType(r, rest.MediaJSON); err != nil {
-		return nil, err
-	}
-	return response.ReadBody(r, rest.MaxSubmissionBodyBytes)
+	return x.ReadBody(rest.MaxSubmissionBodyBytes)
 }
 
 // admitSingleSubmission validates a submission that is not part of a bulk request, applies its
 // defaults and returns its command.
-func (h *Handler) admitSingleSubmission(ctx context.Context, r *rest.Response, s *submission.Submission, now job.Time) (*command.Submit, error) {
-	c, err := h.AdmitSubmission(r, s, rest.FieldPath{}, now)
+func (h *Handler) admitSingleSubmission(x *rest.Exchange, s *submission.Submission, now job.Time) (*command.Submit, error) {
+	c, err := h.AdmitSubmission(x, s, rest.FieldPath{}, now)
 	if err == nil {
 		err = rejectDependsOnItems(rest.FieldPath{}, c)
 	}
 	if err == nil {
-		err = h.ResolveDependencies(ctx, r, rest.FieldPath{}, c, nil)
+		err = h.ResolveDependencies(x, rest.FieldPath{}, c, nil)
 	}
 	if err != nil {
 		return nil, err
@@ -131,30 +89,30 @@ func (h *Handler) admitSingleSubmission(ctx context.Context, r *rest.Response, s
 
 // AdmitSubmission applies defaults to a submission, validates it and returns its command. The path
 // p locates the submission in the request body.
-func (h *Handler) AdmitSubmission(r *rest.Response, s *submission.Submission, p rest.FieldPath, now job.Time) (*command.Submit, error) {
-	c, rejection := h.admitWith(h.Admitter, r, s, now)
+func (h *Handler) AdmitSubmission(x *rest.Exchange, s *submission.Submission, p rest.FieldPath, now job.Time) (*command.Submit, error) {
+	c, rejection := h.admitWith(h.Admitter, x, s, now)
 	return c, submission.RejectionError(p, rejection)
 }
 
 // admitResubmission reconsiders a rejected submission, which may have been accepted before its deadline
 // passed or a dependency was deleted. If a job with its idempotency key exists, admitResubmission returns a
 // command that finds that job. Otherwise, it returns the rejection.
-func (h *Handler) admitResubmission(response *rest.Response, r *http.Request, s *submission.Submission, rejection error) (*command.Submit, error) {
-	if h.Backend.JobAlreadySubmitted(response, r, s.Spec.IdempotencyKey) {
-		if c, invalid := h.admitWith(h.Admitter.ForResubmission(), response, s, h.Machine.Now()); invalid == nil {
+func (h *Handler) admitResubmission(x *rest.Exchange, s *submission.Submission, rejection error) (*command.Submit, error) {
+	if h.JobAlreadySubmitted(x, s.Spec.IdempotencyKey) {
+		if c, invalid := h.admitWith(h.Admitter.ForResubmission(), x, s, h.Machine.Now()); invalid == nil {
 			return c, nil
 		}
 	}
 	return nil, rejection
 }
 
-func (h *Handler) admitWith(a *admission.Admitter, r *rest.Response, s *submission.Submission, now job.Time) (*command.Submit, *admission.Rejection) {
+func (h *Handler) admitWith(a *admission.Admitter, x *rest.Exchange, s *submission.Submission, now job.Time) (*command.Submit, *admission.Rejection) {
 	t := s.Template()
-	c, rejection := a.WithBudget(r.AdmissionWorkBudget).AdmitJob(r.Principal, r.Namespace, &t, now)
+	c, rejection := a.WithBudget(x.AdmissionWorkBudget).AdmitJob(x.Principal, x.Namespace, &t, now)
 	if rejection != nil {
 		return nil, rejection
 	}
-	c.Spec.Traceparent = h.SampleJob(r, &c.Spec)
+	c.Spec.Traceparent = h.SampleJob(x, &c.Spec)
 	if s.Spec.IdempotencyKey != "" {
 		c.BodyHash = s.IdempotencyHash()
 	}
@@ -162,8 +120,8 @@ func (h *Handler) admitWith(a *admission.Admitter, r *rest.Response, s *submissi
 }
 
 // SampleJob returns the traceparent to store with a job that the request creates.
-func (h *Handler) SampleJob(r *rest.Response, s *model.Spec) string {
-	return h.Backend.Tracer.Sample(cmp.Or(s.Traceparent, r.Traceparent), s.Type)
+func (h *Handler) SampleJob(x *rest.Exchange, s *model.Spec) string {
+	return h.Tracer.Sample(cmp.Or(s.Traceparent, x.Traceparent), s.Type)
 }
 
 // ResolveDependencies checks that the jobs that c depends on exist, and adds the completed ones to
@@ -171,7 +129,7 @@ func (h *Handler) SampleJob(r *rest.Response, s *model.Spec) string {
 //
 // The states argument is an optional cache of job states. Pass the same map for every item of a
 // bulk request, so that each dependency is read only once.
-func (h *Handler) ResolveDependencies(ctx context.Context, r *rest.Response, p rest.FieldPath, c *command.Submit, states map[job.ID]job.State) error {
+func (h *Handler) ResolveDependencies(x *rest.Exchange, p rest.FieldPath, c *command.Submit, states map[job.ID]job.State) error {
 	if c.Spec.DependsOn == nil {
 		return nil
 	}
@@ -179,8 +137,8 @@ func (h *Handler) ResolveDependencies(ctx context.Context, r *rest.Response, p r
 	for i, id := range c.Spec.DependsOn.Jobs {
 		state, ok := states[id]
 		if !ok {
-			j, err := h.Backend.FindJobWithCatchUp(ctx, r, id)
-			if errors.Is(err, job.ErrJobNotFound) || err == nil && !r.Principal.Can(access.View, access.JobTarget(j.Namespace, j.Spec)) {
+			j, err := h.FindJob(x, id)
+			if errors.Is(err, job.ErrJobNotFound) || err == nil && !x.Principal.Can(access.View, access.JobTarget(j.Namespace, j.Spec)) {
 				pointer := p.String() + "/depends_on/jobs/" + strconv.Itoa(i)
 				fieldErrs = append(fieldErrs, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf("refers to job %d, which does not exist", id)})
 				continue
@@ -209,4 +167,24 @@ func rejectDependsOnItems(p rest.FieldPath, c *command.Submit) error {
 		return nil
 	}
 	return rest.InvalidField("invalid_value", p.String()+"/depends_on/items", "is allowed only in an atomic bulk request; use depends_on.jobs with the IDs of existing jobs")
+}
+
+// SubmittedJob returns the job that a command has created or found, after waiting up to wait for it to finish.
+func (h *Handler) SubmittedJob(x *rest.Exchange, res *command.Result, wait time.Duration) (j *model.Job, err error) {
+	if wait > 0 {
+		j, err = h.AwaitJobFinished(x, res.Job, wait)
+	} else {
+		j, err = h.Machine.Job(x.Context(), res.Job)
+	}
+	if err != nil {
+		return nil, backend.WrapReplayedJobDeleted(res, err)
+	}
+	x.Locate("/v1/jobs/"+res.Job.String(), res.Existing)
+	switch {
+	case res.Existing && res.DedupOutcome != 0:
+		x.Header().Set(DedupOutcomeHeader, res.DedupOutcome.String())
+	case !res.Existing && x.ApplyOmitPayload():
+		j = withoutPayload(j)
+	}
+	return h.JobResponse(x, j)
 }

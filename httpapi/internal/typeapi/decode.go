@@ -1,8 +1,6 @@
 package typeapi
 
 import (
-	"net/http"
-
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -43,23 +41,6 @@ func readOnlyTypeFields() []string {
 	}
 }
 
-// readTypeSpec reads and validates the job type definition in the request body.
-func (h *Handler) readTypeSpec(response *rest.Response, r *http.Request) (*job.TypeSpec, error) {
-	b, err := response.ReadJSONBody(r, 4*job.MaxSchemaBytes, rest.MediaJSON)
-	if err != nil {
-		return nil, err
-	}
-	defer rest.PutBuffer(b)
-	s, err := decodeTypeSpec(b.Bytes())
-	if err != nil {
-		return nil, err
-	}
-	if fieldErrs := h.Admitter.CheckDefaults(s.Defaults); len(fieldErrs) > 0 {
-		return nil, rest.InvalidFields("invalid_value", rest.PrefixFieldErrorPointers(rest.FieldPath{ParentPointer: "/defaults"}, fieldErrs))
-	}
-	return s, nil
-}
-
 // decodeTypeSpec decodes and validates a job type definition. The caller must have checked raw with
 // rest.CheckJSON. The result shares no memory with raw.
 func decodeTypeSpec(raw []byte) (*job.TypeSpec, error) {
@@ -67,9 +48,7 @@ func decodeTypeSpec(raw []byte) (*job.TypeSpec, error) {
 	s := new(job.TypeSpec)
 	d.Object(rest.FieldPath{}, raw, append(jobTypeFields(s), rest.ReadOnlyFields(readOnlyTypeFields()...)...))
 	if len(d.FieldErrors) == 0 {
-		for _, f := range model.ValidateTypeSpec(s) {
-			d.AddError("invalid_value", f)
-		}
+		d.AddInvalid(rest.FieldPath{}, model.ValidateTypeSpec(s))
 	}
 	if len(d.FieldErrors) == 0 && len(s.Schema) > 0 {
 		_, fieldErrs := schema.New(s.Schema)

@@ -4,38 +4,37 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
-	"reflect"
+
+	"github.com/rogpeppe/go-internal/diff"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/rogpeppe/go-internal/diff"
 )
 
 func (h *Handler) workflowDiffRoute() rest.Route {
 	return rest.Route{
-		Method: http.MethodGet, Path: "/v1/workflows/{name}/diff", OperationID: "diffWorkflow", Tag: "workflows", Permission: access.View,
+		Pattern: "GET /v1/workflows/{name}/diff", OperationID: "diffWorkflow", Permission: access.View,
 		Summary: "Compare two versions of a workflow",
-		Params: append([]rest.Param{
+		Params: []rest.Param{
 			{Name: "from", Kind: "integer", Doc: "The older version. Defaults to the version that precedes `to`."},
 			{Name: "to", Kind: "integer", Doc: "The newer version. Defaults to the latest version."},
-		}, backend.ConsistencyParams()...),
-		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "A unified diff of the two definitions.", JSONBodyType: reflect.TypeFor[api.WorkflowDiff]()}}, ErrorStatuses: []int{http.StatusNotFound},
+		},
+		Returns:     "A unified diff of the two definitions.",
 		CurlExample: `"$ORRERY/v1/workflows/deploy-app/diff?from=1&to=3"`,
-		Handle:      h.diffWorkflow,
+		Handler:     rest.Out(h.diffWorkflow),
 	}
 }
 
-func (h *Handler) diffWorkflow(response *rest.Response, r *http.Request, q *rest.Query) error {
-	from, to := int(q.Integer("from", 0, 1, job.HighestWorkflowVersion)), int(q.Integer("to", 0, 1, job.HighestWorkflowVersion))
-	row, err := h.workflowFromRequest(response, r, q)
+func (h *Handler) diffWorkflow(x *rest.Exchange) (*api.WorkflowDiff, error) {
+	from, to := int(x.Query.Integer("from", 0, 1, job.HighestWorkflowVersion)), int(x.Query.Integer("to", 0, 1, job.HighestWorkflowVersion))
+	row, err := h.workflowFromRequest(x)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if to == 0 {
 		to = row.Version
@@ -43,11 +42,11 @@ func (h *Handler) diffWorkflow(response *rest.Response, r *http.Request, q *rest
 	if from == 0 {
 		from = cmp.Or(row.VersionBefore(to), to)
 	}
-	text, err := h.diffVersions(r, row, from, to)
+	text, err := h.diffVersions(x.Request, row, from, to)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return response.WriteJSON(http.StatusOK, &api.WorkflowDiff{From: from, To: to, Diff: text})
+	return &api.WorkflowDiff{From: from, To: to, Diff: text}, nil
 }
 
 // diffVersions returns the unified diff between two versions of a workflow.

@@ -1,10 +1,6 @@
 package workflowapi
 
 import (
-	"context"
-	"net/http"
-	"reflect"
-
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -16,68 +12,61 @@ import (
 func (h *Handler) workflowPlanRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Method: http.MethodPost, Path: "/v1/workflows/{name}/plan", OperationID: "planRun", Tag: "workflows", Permission: access.View,
+			Pattern: "POST /v1/workflows/{name}/plan", OperationID: "planRun", Permission: access.View,
 			Summary: "Plan a run",
 			Description: "Returns the steps that a run would execute with the given input, without starting a run. " +
 				"The plan assumes that every step succeeds. A step that depends on the output of other steps has the action `maybe`, because the plan cannot predict whether it will run.",
-			Params:          []rest.Param{{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "Validated as in a request to start a run. The key is not stored."}},
-			RequestBodyType: reflect.TypeFor[api.RunRequest](), BodyOptional: true,
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The planned steps and the input with defaults applied.", JSONBodyType: reflect.TypeFor[api.WorkflowPlan]()}},
-			ErrorStatuses:    []int{http.StatusNotFound, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType},
-			CurlExample:      `$ORRERY/v1/workflows/deploy-app/plan --json '{"input":{"version":"1.4.2"}}'`,
-			Handle:           h.planRun,
+			Params:       []rest.Param{{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "Validated as in a request to start a run. The key is not stored."}},
+			MaxBodyBytes: rest.MaxSubmissionBodyBytes,
+			BodyOptional: true,
+			Returns:      "The planned steps and the input with defaults applied.",
+			CurlExample:  `$ORRERY/v1/workflows/deploy-app/plan --json '{"input":{"version":"1.4.2"}}'`,
+			Handler:      rest.InOut(h.planRun),
 		},
 		{
-			Method: http.MethodGet, Path: "/v1/schemas/workflow.json", OperationID: "getWorkflowSchema", Tag: "workflows", Permission: access.View,
-			Summary:          "Get the JSON Schema for workflow definitions",
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The schema, which editors can use for validation and completion.", JSONBodyType: reflect.TypeFor[api.JSONObject]()}},
-			CurlExample:      `$ORRERY/v1/schemas/workflow.json`,
-			Handle: func(response *rest.Response, r *http.Request, _ *rest.Query) error {
-				if _, err := rest.NegotiateMediaType(r, rest.MediaJSON); err != nil {
-					return err
-				}
-				return response.WriteJSON(http.StatusOK, api.JSONObject(workflow.Schema()))
-			},
+			Pattern: "GET /v1/schemas/workflow.json", OperationID: "getWorkflowSchema", Permission: access.View,
+			Summary:     "Get the JSON Schema for workflow definitions",
+			Returns:     "The schema, which editors can use for validation and completion.",
+			CurlExample: `$ORRERY/v1/schemas/workflow.json`,
+			Handler: rest.Out(func(*rest.Exchange) (api.JSONObject, error) {
+				return api.JSONObject(workflow.Schema()), nil
+			}),
 		},
 	}
 }
 
-func (h *Handler) planRun(response *rest.Response, r *http.Request, _ *rest.Query) error {
-	name, err := h.RunHandler.PathWorkflowName(response, r)
+func (h *Handler) planRun(x *rest.Exchange, body rest.Body[api.RunRequest]) (*api.WorkflowPlan, error) {
+	c, err := h.RunHandler.DecodeStartRequest(x, body.RawJSON)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	c, err := h.RunHandler.ReadStartRunRequest(response, r, name)
+	d, err := h.Definitions.Get(x.Context(), x.Key(), c.Spec.Version)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	d, err := h.Definitions.Get(r.Context(), response.NamespacedKey(name), c.Spec.Version)
-	if err != nil {
-		return err
-	}
-	return response.WriteJSON(http.StatusOK, &api.WorkflowPlan{Version: c.Spec.Version, Input: api.JSONObject(c.Spec.Input), Steps: h.plannedSteps(r.Context(), response, d, c.Spec.Input)})
+	return &api.WorkflowPlan{Version: c.Spec.Version, Input: api.JSONObject(c.Spec.Input), Steps: h.plannedSteps(x, d, c.Spec.Input)}, nil
 }
 
 // planForInput validates rawInput and returns the steps that the workflow definition d would
 // execute for that input.
-func (h *Handler) planForInput(ctx context.Context, response *rest.Response, d *workflow.Definition, rawInput []byte) ([]api.PlannedStep, error) {
-	if e := rest.CheckJSON("the input", rawInput); e != nil {
-		return nil, e
+func (h *Handler) planForInput(x *rest.Exchange, d *workflow.Definition, rawInput []byte) ([]api.PlannedStep, error) {
+	if err := rest.CheckJSON("the input", rawInput); err != nil {
+		return nil, err
 	}
 	input, fieldErrs := d.ValidateInput(job.JSON(rawInput))
 	if len(fieldErrs) > 0 {
 		return nil, rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt("", "input"), fieldErrs))
 	}
-	return h.plannedSteps(ctx, response, d, input), nil
+	return h.plannedSteps(x, d, input), nil
 }
 
 // plannedSteps plans a run. The plan lists target agents only if the client may view all agents.
-func (h *Handler) plannedSteps(ctx context.Context, response *rest.Response, d *workflow.Definition, input job.JSON) []api.PlannedStep {
+func (h *Handler) plannedSteps(x *rest.Exchange, d *workflow.Definition, input job.JSON) []api.PlannedStep {
 	var agents workflow.AgentDirectory
-	if response.Principal.CanViewAgents(response.Namespace) {
-		agents = agentDirectory{h, response.Namespace}
+	if x.Principal.CanViewAgents(x.Namespace) {
+		agents = agentDirectory{h, x.Namespace}
 	}
-	return append([]api.PlannedStep{}, d.Plan(ctx, input, agents)...) // never nil, so that it encodes as []
+	return append([]api.PlannedStep{}, d.Plan(x.Context(), input, agents)...) // never nil, so that it encodes as []
 }
 
 // agentDirectory implements workflow.AgentDirectory.
