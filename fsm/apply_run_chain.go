@@ -167,23 +167,6 @@ func (a *runChainer) admitRunToChain(c *command.StartRun) (link *model.RunChain,
 	return link, nil
 }
 
-// ChainIsFull reports whether a chain limit would currently reject a run with the given spec, if an
-// event of the run "origin" triggered it. It returns false if a run cannot be read.
-func (m *Machine) ChainIsFull(ctx context.Context, origin job.ID, spec *model.RunSpec) bool {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	findRun := func(id job.ID) (*model.Run, error) { return m.liveStore.Tables.Runs.Get(ctx, id) }
-	r, err := findRun(origin)
-	if err != nil || r == nil {
-		return false
-	}
-	chain, err := newRunChainLimiter(r, findRun)
-	if err != nil {
-		return false
-	}
-	_, limit := chain.admit(spec, 0) // the time matters only for a run that a step starts
-	return limit != nil
-}
 
 // newChildRuns creates the child runs that the parent's transition starts, but does not store them.
 // It also returns the chain's limiter with updated totals, and the step results to deliver to the

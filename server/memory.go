@@ -50,13 +50,9 @@ func withFSMMemoryLimits(b *memory.Budget, cfg fsm.Config) fsm.Config {
 	return cfg
 }
 
-// triggerMemoryLimit returns the memory limit for the parsed definitions of workflows with event
-// triggers.
-func triggerMemoryLimit(b *memory.Budget) int { return memoryShareBytes(b, 32, 4, 128) }
 
 // withRunsMemoryLimits sets the memory limits of the workflow run service.
 func withRunsMemoryLimits(b *memory.Budget, cfg runs.Config) runs.Config {
-	cfg.MaxTriggerBytes = triggerMemoryLimit(b)
 	cfg.ConditionCacheBytes = memoryShareBytes(b, 64, 2, 32)
 	cfg.LoopListCacheBytes = memoryShareBytes(b, 64, 2, 64)
 	cfg.MaxCalls = memoryShareBytes(b, 16, 8, 1024) / runs.BytesPerCall

@@ -198,14 +198,11 @@ func (rd *Reader) queryRunSummaries(ctx context.Context, query string, args ...a
 
 // runSummary returns a small copy of a workflow run, with only its identifying fields, its state
 // and a reduced inbox. In that inbox, each message has only its Kind set, and RunStepEnded messages
-// are left out. QueuedRetry is empty if it is set.
+// are left out.
 func runSummary(r *model.Run) *model.Run {
 	s := &model.Run{
-		ID: r.ID, Namespace: r.Namespace, RunStatus: model.RunStatus{State: r.State, CompensationRequested: r.CompensationRequested},
+		ID: r.ID, Namespace: r.Namespace, RunStatus: model.RunStatus{State: r.State, Phase: r.Phase, CompensationRequested: r.CompensationRequested},
 		RunSpec: model.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: r.LoopStep, Parent: r.Parent, Agent: r.Agent, ConcurrencyKey: r.ConcurrencyKey},
-	}
-	if r.QueuedRetry != nil {
-		s.QueuedRetry = new(model.QueuedRetry)
 	}
 	for i := range r.Inbox {
 		if kind := r.Inbox[i].Kind; kind != model.RunStepEnded {

@@ -23,28 +23,17 @@ const (
 // whole workflow uses.
 func (d *Definition) EstimatedHeapBytes() int { return d.estimatedHeapBytes }
 
-// HeapBytesIfEventTriggered returns EstimatedHeapBytes if the workflow has an event trigger, and
-// zero otherwise.
-func (d *Definition) HeapBytesIfEventTriggered() int {
-	for i := range d.Triggers {
-		if d.Triggers[i].Event != nil {
-			return d.estimatedHeapBytes
-		}
-	}
-	return 0
-}
 
 // EventConditionCache caches the run data that waiting steps need in order to evaluate their
 // conditions against events. It also tracks the size of that data. The iterations of a loop share
 // one copy of their parent run's row and decoded values.
 //
-// Nothing is evicted. To free the memory, drop the cache and every EventCondition that it returned.
+// Nothing is evicted. To free the memory, drop the cache and every EventFilter that it returned.
 // The zero value is ready for use. The cache is not safe for concurrent use.
 type EventConditionCache struct {
 	countedDefinitions map[*Definition]struct{}
 	views              map[runViewKey]*runView
 	retainedBytes      int
-	decodeCost         int
 }
 
 type runViewKey struct {
@@ -53,25 +42,19 @@ type runViewKey struct {
 	transitionCount uint64
 }
 
-// EventCondition is the event filter of one waiting step.
-type EventCondition struct {
-	event EventFilter
-}
 
 // RetainedBytes estimates the heap bytes that c and its conditions retain.
 func (c *EventConditionCache) RetainedBytes() int { return c.retainedBytes }
 
-// DecodeCost returns the total work of decoding the values that c has cached.
-func (c *EventConditionCache) DecodeCost() int { return c.decodeCost }
 
-// ConditionForStep returns the event condition of a step, or nil if the step does not wait for an
+// ConditionForStep returns the event condition of a step that waits for an
 // event. d must be the definition of the whole workflow, not of a loop body. ConditionForStep calls
 // load only if the condition refers to the run's data. If load fails, ConditionForStep returns that
 // error.
-func (c *EventConditionCache) ConditionForStep(d *Definition, stepID string, load func() (*model.Run, Env, error)) (*EventCondition, error) {
+func (c *EventConditionCache) ConditionForStep(d *Definition, stepID string, load func() (*model.Run, Env, error)) (*EventFilter, error) {
 	s := d.stepsByID[stepID]
 	if s == nil || !s.waitsForEvent() {
-		return nil, nil //nolint:nilnil // documented above
+		return nil, job.Errorf(job.NotFound, "step_not_found", "step %s does not wait for an event", stepID)
 	}
 	if c.views == nil {
 		c.countedDefinitions, c.views = make(map[*Definition]struct{}), make(map[runViewKey]*runView)
@@ -79,18 +62,18 @@ func (c *EventConditionCache) ConditionForStep(d *Definition, stepID string, loa
 	if _, ok := c.countedDefinitions[d]; !ok {
 		c.countedDefinitions[d], c.retainedBytes = struct{}{}, c.retainedBytes+d.estimatedHeapBytes
 	}
-	x := &EventCondition{event: *s.handler.(*waitStep).event} //nolint:forcetypeassert // checked by waitsForEvent
-	x.event.waitingStep = s
+	x := new(*s.handler.(*waitStep).event) //nolint:forcetypeassert // checked by waitsForEvent
+	x.waitingStep = s
 	c.retainedBytes += conditionOverheadBytes
-	if x.event.condition == nil || !x.event.condition.readsRun() {
-		x.event.waitingRun = c.sharedView(s.definition, new(model.Run), nil)
+	if x.condition == nil || !x.condition.readsRun() {
+		x.waitingRun = c.sharedView(s.definition, new(model.Run), nil)
 		return x, nil
 	}
 	r, w, err := load()
 	if err != nil {
 		return nil, err
 	}
-	x.event.waitingRun = c.sharedView(s.definition, r, w)
+	x.waitingRun = c.sharedView(s.definition, r, w)
 	return x, nil
 }
 
@@ -107,17 +90,12 @@ func (c *EventConditionCache) sharedView(d *Definition, r *model.Run, w Env) *ru
 	return v
 }
 
-// Matches reports whether an event satisfies the condition. See EventFilter.Matches.
-func (c *EventCondition) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunError) {
-	return c.event.Matches(event, b)
-}
 
 // addCachedBytes records that a runView has cached more data. It does nothing if c is nil, which is
 // the case for a runView that lasts only one transition.
 func (c *EventConditionCache) addCachedBytes(bytes, decodeSteps int) {
 	if c != nil {
 		c.retainedBytes += bytes + decodeSteps*decodedBytesPerCostUnit
-		c.decodeCost += decodeSteps
 	}
 }
 

@@ -121,7 +121,7 @@ steps: [{log: "${{ input.ref }}"}]`), workflow.ParseOptions{})
 		if !json.Valid([]byte(body)) {
 			return // the API would reject this body before it gets here
 		}
-		mapped, failed := d.Triggers[0].BuildRunInput(workflow.TriggerData{Payload: job.JSON(strings.TrimSpace(body))}, nil)
+		mapped, failed := d.Triggers[0].BuildRunInput(workflow.TriggerData{Payload: job.JSON(strings.TrimSpace(body))})
 		if failed != nil {
 			return
 		}

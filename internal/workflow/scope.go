@@ -167,9 +167,7 @@ type evalScope struct {
 	triggerPayload job.JSON
 	// webhookHeaders is the value of the "headers" variable.
 	webhookHeaders job.JSON
-	// triggerBudget is used instead of runView.transitionBudget in two cases:
-	//   - A trigger is being evaluated. There is no workflow run yet, and therefore no runView.
-	//   - The event condition of a "wait" step is being evaluated.
+	// triggerBudget is used instead of runView.transitionBudget for an event filter.
 	triggerBudget *budget.Budget
 	// expressionBudget is the budget of the condition or template being evaluated; see withBudget.
 	expressionBudget *budget.Budget

@@ -192,8 +192,8 @@ type RenderedAction struct {
 // Unlike a call, this action does not end the step. After a failover, the new leader can continue
 // the action.
 type AgentTargets struct {
-	// AgentIDsJSON is a JSON array with the ID of each item's agent.
-	AgentIDsJSON job.JSON
+	// AgentIDs holds the ID of each item's agent.
+	AgentIDs []string
 	// UnreachableAfter is how long an agent may be disconnected before its job is cancelled.
 	UnreachableAfter job.Duration
 }

@@ -96,13 +96,12 @@ func (e *EventFilter) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunE
 }
 
 // BuildRunInput computes the input of a run from the event or webhook request that triggered it.
-// The caller must validate the result with Definition.ValidateInput. The work is charged to the
-// budget b, which may be nil.
-func (t *Trigger) BuildRunInput(cause TriggerData, b *budget.Budget) (job.JSON, *job.RunError) {
+// The caller must validate the result with Definition.ValidateInput.
+func (t *Trigger) BuildRunInput(cause TriggerData) (job.JSON, *job.RunError) {
 	if t.inputTemplate == nil {
 		return nil, nil
 	}
-	raw, evalErr := t.inputTemplate.render(&evalScope{triggerPayload: cause.Payload, webhookHeaders: cause.Headers, triggerBudget: b})
+	raw, evalErr := t.inputTemplate.render(&evalScope{triggerPayload: cause.Payload, webhookHeaders: cause.Headers})
 	if evalErr != nil {
 		return nil, &job.RunError{Kind: expressionErrorKind, Message: "cannot compute the input for trigger " + t.Name + ": " + evalErr.message}
 	}

@@ -89,22 +89,14 @@ func (t *leaderTerm) renderAction(ctx context.Context, a *leaderAction) (rendere
 	return rendered, e.firstErr
 }
 
-// renderedBytes estimates the memory that an action's data needs while the action is in flight.
+// renderedBytes returns the size of an action's payload.
 func renderedBytes(a *workflow.RenderedAction) (n int) {
 	switch {
 	case a.Call != nil:
-		n = len(a.Call.Type) + len(a.Call.Payload) + len(a.Call.AgentSelector)
-	case a.Notify != nil && a.Notify.Message != nil:
-		m := a.Notify.Message
-		n = 2 * (len(m.Title) + len(m.Text) + len(m.Data)) // the sender encodes a copy
-	case a.Notify != nil:
-		n = len(a.Notify.Body) + len(a.Notify.URL)
-		for _, l := range a.Notify.Headers {
-			n += len(l.Key) + len(l.Value)
-		}
-	case a.AgentTargets != nil:
-		n = 4 * len(a.AgentTargets.AgentIDsJSON) // the watch also decodes the IDs, and keeps a timestamp for each
-	}
+		n = len(a.Call.Payload)
+case a.Notify != nil: // a message to a channel is small
+n = len(a.Notify.Body)
+}
 	return n
 }
 

@@ -120,7 +120,6 @@ func (e *runEnv) Authorize(r *model.Run, effect workflow.Effect) *job.Error {
 	return e.term.checkInputAuthors(r, check)
 }
 
-var _ workflow.AuthorizingEnv = (*runEnv)(nil)
 
 const (
 	stepDeniedMessage    = "the workflow's identity may not run this step"
@@ -162,11 +161,13 @@ func (t *leaderTerm) checkInputAuthors(r *model.Run, check func(access.Principal
 // checkComputedJob returns an error unless p may choose the type and queue of a step's job. That choice
 // determines which agent receives the job's secrets, so p must also be allowed to use those.
 func (t *leaderTerm) checkComputedJob(p access.Principal, namespace string, s *model.Spec) *job.Error {
-	err := p.CheckJob(namespace, s)
-	if typ := t.Machine.Type(model.KeyOf(namespace, s.Type)); err == nil && typ != nil && typ.Defaults != nil && cmp.Or(typ.Defaults.Queue, s.Queue) != s.Queue {
+if err := p.CheckJob(namespace, s); err != nil {
+return err
+}
+if typ := t.Machine.Type(model.KeyOf(namespace, s.Type)); typ != nil && typ.Defaults != nil && cmp.Or(typ.Defaults.Queue, s.Queue) != s.Queue {
 		return p.Check(access.Operate, access.JobTarget(namespace, s)) // the job overrides its type's default queue
 	}
-	return err
+	return nil
 }
 
 // inheritInputAuthors copies the parent's input authors to the child and adds the parent's identity,
@@ -222,7 +223,7 @@ func (d *DefinitionCache) checkVoter(by access.Principal, r *model.Run, def *wor
 	if len(a.Roles) > 0 && !slices.ContainsFunc(a.Roles, func(role string) bool { return by.HasRoleOrGroup(d.machine, role, target) }) {
 		return job.Errorf(job.Forbidden, "not_an_approver", "%s has none of the roles or groups that may vote on this step: %.500q", by.Name, a.Roles)
 	}
-	if m.Approve && !a.AllowSelf && (by.Name == r.CreatedBy || slices.Contains(r.Initiators, by.Name)) {
+	if causedRun := by.Name == r.CreatedBy || slices.Contains(r.Initiators, by.Name); causedRun && m.Approve && !a.AllowSelf {
 		return job.Errorf(job.Forbidden, "self_approval", "%s started or caused this run, and so cannot approve it", by.Name).
 			WithHint("ask another approver, or add `allow_self: true` to the approval step")
 	}

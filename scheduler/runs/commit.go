@@ -71,7 +71,7 @@ func (t *leaderTerm) watchRun(ctx context.Context, r *model.Run, wakeAt job.Time
 		t.wakeups.schedule(wakeAt, t.wallNow(), r.Namespace, r.ID)
 	}
 	if isReopenedAndPending(r) {
-		t.concurrencyRechecks.add(concurrencyKeyOf(r), true)
+		t.concurrencyRechecks.add(true, concurrencyKeyOf(r))
 	}
 	var want []workflow.LeaderAction
 	if r.NeedsLeader {

@@ -32,7 +32,7 @@ type runConcurrencyKey struct {
 type concurrencyRecheckQueue struct {
 	mu          sync.Mutex
 	pendingKeys map[runConcurrencyKey]struct{}
-	recheckAll  bool // recheck the keys of all waiting runs
+	recheckAll atomic.Bool // recheck the keys of all waiting runs
 	// needsFlush is set if the state must be flushed before the recheck, because a waiting run may
 	// not be in the database yet.
 	needsFlush bool
@@ -47,48 +47,30 @@ func concurrencyKeyOf(r *model.Run) runConcurrencyKey {
 	return runConcurrencyKey{r.ConcurrencyScope(), r.ConcurrencyKey}
 }
 
-func (q *concurrencyRecheckQueue) add(k runConcurrencyKey, needsFlush bool) {
+func (q *concurrencyRecheckQueue) add(needsFlush bool, keys ...runConcurrencyKey) {
 	q.mu.Lock()
-	q.pendingKeys[k] = struct{}{}
+	defer q.mu.Unlock()
+	for _, k := range keys {
+		q.pendingKeys[k] = struct{}{}
+	}
 	q.needsFlush = q.needsFlush || needsFlush
-	q.mu.Unlock()
-	q.wake()
+	chanutil.Notify(q.wakeup)
 }
 
 // requestRecheckAll schedules a recheck of every key that has waiting runs.
 func (q *concurrencyRecheckQueue) requestRecheckAll() {
-	q.mu.Lock()
-	q.recheckAll = true
-	q.mu.Unlock()
-	q.wake()
-}
-
-func (q *concurrencyRecheckQueue) wake() {
+	q.recheckAll.Store(true)
 	chanutil.Notify(q.wakeup)
 }
 
-// takeRecheckAll returns and clears the recheckAll flag.
-func (q *concurrencyRecheckQueue) takeRecheckAll() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	all := q.recheckAll
-	q.recheckAll = false
-	return all
-}
 
-func (q *concurrencyRecheckQueue) take() (list []runConcurrencyKey, needsFlush bool) {
+
+func (q *concurrencyRecheckQueue) take() (keys []runConcurrencyKey, needsFlush bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	needsFlush, q.needsFlush = q.needsFlush, false
-	list = make([]runConcurrencyKey, 0, len(q.pendingKeys))
-	for x := range q.pendingKeys {
-		list = append(list, x)
-	}
+	keys, needsFlush, q.needsFlush = slices.Collect(maps.Keys(q.pendingKeys)), q.needsFlush, false
 	clear(q.pendingKeys)
-	slices.SortFunc(list, func(a, b runConcurrencyKey) int {
-		return cmp.Or(a.workflow.Compare(b.workflow), cmp.Compare(a.key, b.key))
-	})
-	return list, needsFlush
+	return keys, needsFlush
 }
 
 // awaitsConcurrencySlot reports whether r is still waiting for a concurrency slot, to start, to be
@@ -97,10 +79,14 @@ func awaitsConcurrencySlot(r *model.Run) bool {
 	return r.State == job.RunPending && !r.HasMessage(model.RunAdmit)
 }
 
+func awaitsFirstStart(r *model.Run) bool {
+return r.State == job.RunPending && !isReopenedAndPending(r) && len(r.Inbox) == 0
+}
+
 // isReopenedAndPending reports whether r had finished, and is now pending because of a retry or a
 // rollback.
 func isReopenedAndPending(r *model.Run) bool {
-	return r.State == job.RunPending && (r.QueuedRetry != nil || r.CompensationRequested)
+	return r.Phase == model.RunPhaseRetryQueued || r.Phase == model.RunPhaseRollbackQueued
 }
 
 // checkKeyNotHeldByAncestor prevents a deadlock when e.run is about to start a child run and wait
@@ -118,7 +104,7 @@ func checkKeyNotHeldByAncestor(e *runEnv, child *model.RunSpec) *job.RunError {
 		if r.HasRolloutLock() && child.LoopStep != "" {
 			return &job.RunError{Kind: "run", Message: fmt.Sprintf("locks cannot be nested, and run %d already holds the lock %s; remove the inner lock", r.ID, r.ConcurrencyKey)}
 		}
-		if r.LoopStep == "" && child.LoopStep == "" && r.Workflow == child.Workflow && r.ConcurrencyKey == child.ConcurrencyKey {
+		if sameKey := r.Workflow == child.Workflow && r.ConcurrencyKey == child.ConcurrencyKey; sameKey && r.LoopStep == "" && child.LoopStep == "" {
 			return &job.RunError{Kind: "run", Message: fmt.Sprintf(
 				`the child run of workflow %s could deadlock, because its ancestor, run %d, holds the same concurrency key %q; give the child a different key, or use "wait: false"`,
 				child.Workflow, r.ID, child.ConcurrencyKey)}
@@ -152,73 +138,64 @@ func (t *leaderTerm) recheckConcurrencyKey(ctx context.Context, id job.ID) {
 	case err != nil:
 		t.concurrencyRechecks.requestRecheckAll()
 	case r.ConcurrencyKey != "":
-		t.concurrencyRechecks.add(concurrencyKeyOf(r), awaitsConcurrencySlot(r))
+		t.concurrencyRechecks.add(awaitsConcurrencySlot(r), concurrencyKeyOf(r))
 	}
 }
 
 // admitWaitingRunsLoop admits workflow runs that are waiting on a concurrency key, as slots for
 // that key become free.
 func (t *leaderTerm) admitWaitingRunsLoop(ctx context.Context, _ uint64) error {
-	t.concurrencyRechecks.requestRecheckAll()
+	q := t.concurrencyRechecks
+	q.requestRecheckAll()
 	var retry <-chan time.Time
 	heldByJobs := map[runConcurrencyKey]bool{} // polled, because the end of a job causes no recheck
 	for {
 		select {
 		case <-retry:
 			retry = nil
-			for key := range heldByJobs {
-				t.concurrencyRechecks.add(key, false)
-			}
+			q.add(false, slices.Collect(maps.Keys(heldByJobs))...)
 			clear(heldByJobs)
 		case <-ctx.Done():
 			return nil
-		case <-t.concurrencyRechecks.wakeup:
+		case <-q.wakeup:
 		}
-		if t.concurrencyRechecks.takeRecheckAll() {
+		if q.recheckAll.Swap(false) {
 			waiting, err := t.Machine.Query().RunsAwaitingConcurrencyKey(ctx)
 			if err != nil {
 				return err
 			}
 			for _, r := range waiting {
-				t.concurrencyRechecks.add(concurrencyKeyOf(r), false)
+				q.add(false, concurrencyKeyOf(r))
 			}
 		}
-		held, err := t.admitRunsForQueuedKeys(ctx)
-		maps.Copy(heldByJobs, held)
-		if len(held) > 0 && retry == nil {
+		keys, needsFlush := q.take()
+		held, err := t.admitRunsForKeys(ctx, keys, needsFlush)
+		if maps.Copy(heldByJobs, held); len(held) > 0 && retry == nil {
 			retry = time.After(time.Second)
 		}
 		if err != nil && ctx.Err() == nil {
 			t.log.ErrorContext(ctx, "failed to admit runs waiting for a concurrency key", obs.Err(err))
+			q.add(true, keys...)
 			ctxutil.Sleep(ctx, time.Second)
 		}
 	}
 }
 
-// admitRunsForQueuedKeys rechecks the queued keys, and queues those again whose check fails. See
-// withoutHeldLocks for heldByJob.
-func (t *leaderTerm) admitRunsForQueuedKeys(ctx context.Context) (heldByJob map[runConcurrencyKey]bool, err error) {
-	keys, needsFlush := t.concurrencyRechecks.take()
-	if needsFlush {
-		err = t.Machine.Flush(ctx)
-	}
-	var free []runConcurrencyKey
-	if err == nil {
-		free, heldByJob, err = t.withoutHeldLocks(ctx, keys)
-	}
-	if err != nil {
-		for _, key := range keys {
-			t.concurrencyRechecks.add(key, true)
-		}
-		return nil, err
-	}
-	for _, key := range free {
-		if keyErr := t.admitRunsForKey(ctx, key); keyErr != nil { // continue with the other keys after an error
-			err = keyErr
-			t.concurrencyRechecks.add(key, true)
-		}
-	}
-	return heldByJob, err
+// admitRunsForKeys rechecks the given keys. See withoutHeldLocks for heldByJob.
+func (t *leaderTerm) admitRunsForKeys(ctx context.Context, keys []runConcurrencyKey, needsFlush bool) (heldByJob map[runConcurrencyKey]bool, err error) {
+if needsFlush {
+if err := t.Machine.Flush(ctx); err != nil {
+return nil, err
+}
+}
+free, heldByJob, err := t.withoutHeldLocks(ctx, keys)
+if err != nil {
+return nil, err
+}
+for _, key := range free {
+err = cmp.Or(t.admitRunsForKey(ctx, key), err) // continue with the other keys after an error
+}
+return heldByJob, err
 }
 
 // These constants limit how many workflow runs openRunsForKey reads for one concurrency key. The
@@ -244,7 +221,7 @@ func (t *leaderTerm) openRunsForKey(ctx context.Context, k runConcurrencyKey) ([
 		d, err := t.Definitions.Get(ctx, k.workflow, w.Version)
 		if err == nil && d.Concurrency != nil && d.Concurrency.WhenFull == job.QueueWhenFull {
 			head, err := read(waitingRunsPageSize + d.Concurrency.Limit)
-			if n := len(head); err != nil || n > d.Concurrency.Limit && head[n-1].State == job.RunPending && !isReopenedAndPending(head[n-1]) && len(head[n-1].Inbox) == 0 {
+			if n := len(head); err != nil || n > d.Concurrency.Limit && awaitsFirstStart(head[n-1]) {
 				return head, err
 			}
 		}

@@ -16,50 +16,36 @@ const cachedBytesPerCostUnit = 64
 // definitions, rows and decoded values. It is guarded by eventWaitRegistry.matchSemaphore.
 type conditionCache struct {
 	conditions workflow.EventConditionCache
-	byWait     map[*eventWait]*workflow.EventCondition
+	byWait     map[*eventWait]*workflow.EventFilter
 	// readErrorCollector receives the read errors of all cached conditions. Each condition has its
 	// own runEnv, which forwards its errors here.
 	readErrorCollector runEnv
 }
 
 func newConditionCache() *conditionCache {
-	return &conditionCache{byWait: make(map[*eventWait]*workflow.EventCondition)}
+	return &conditionCache{byWait: make(map[*eventWait]*workflow.EventFilter)}
 }
 
-// evaluateCondition evaluates the condition of the wait w against the event e. If err is not nil,
+// evaluateCondition evaluates the condition of the wait w against an event. If err is not nil,
 // the workflow run could not be read, and the caller must repeat the evaluation.
-func (t *leaderTerm) evaluateCondition(ctx context.Context, m *eventMatcher, w *eventWait, e *model.Event, text job.JSON) (matches bool, failed *job.RunError, err error) {
+func (t *leaderTerm) evaluateCondition(ctx context.Context, m *eventMatcher, w *eventWait, event job.JSON) (matches bool, failed *job.RunError, err error) {
 	c := t.eventWaits.conditionCache
-	defer func() {
-		if c.conditions.RetainedBytes() > t.ConditionCacheBytes || c.readErrorCollector.firstErr != nil {
-			t.eventWaits.conditionCache = newConditionCache()
-		}
-	}()
-	size, decoded := c.conditions.RetainedBytes(), c.conditions.DecodeCost()
-	condition := c.byWait[w]
-	if condition == nil {
-		if condition, err = t.loadCondition(ctx, c, w); condition == nil {
+	size := c.conditions.RetainedBytes()
+	if c.byWait[w] == nil {
+		if c.byWait[w], err = t.loadCondition(ctx, c, w); err != nil {
 			return false, nil, ignoreNotFound(err)
 		}
-		c.byWait[w] = condition
 	}
-	b := m.workBudget.newBudget(m.workflow, e)
-	matches, failed = condition.Matches(text, b)
-	// Do not charge the workflow's budget for decoding values. Decoding happens only on a cache
-	// miss, and another workflow may have caused the miss by filling the shared cache. The
-	// matcher's time slice is still charged for the work, on the next line.
-	m.workBudget.refundedCost += c.conditions.DecodeCost() - decoded
-	m.sliceCostUsed += eventCompareCost + b.Used() + min((c.conditions.RetainedBytes()-size)/cachedBytesPerCostUnit, matchCostPerSlice)
-	switch {
-	case c.readErrorCollector.firstErr != nil:
-		return false, nil, ignoreNotFound(c.readErrorCollector.firstErr)
-	case b.Err() != nil:
-		return false, &job.RunError{Kind: "expression", Message: waitWorkLimitMessage}, nil //nolint:nilerr // only the step fails
+	b := budget.Unlimited()
+	matches, failed = c.byWait[w].Matches(event, b)
+	m.sliceCostUsed += eventCompareCost + b.Used() + (c.conditions.RetainedBytes()-size)/cachedBytesPerCostUnit
+	if err = c.readErrorCollector.firstErr; err != nil || c.conditions.RetainedBytes() > t.ConditionCacheBytes {
+		t.eventWaits.conditionCache = newConditionCache()
 	}
-	return matches, failed, nil
+	return matches && err == nil, failed, ignoreNotFound(err)
 }
 
-func (t *leaderTerm) loadCondition(ctx context.Context, c *conditionCache, w *eventWait) (*workflow.EventCondition, error) {
+func (t *leaderTerm) loadCondition(ctx context.Context, c *conditionCache, w *eventWait) (*workflow.EventFilter, error) {
 	d, err := t.Definitions.Get(ctx, w.matcher.workflow, w.run.Version)
 	if err != nil {
 		return nil, err

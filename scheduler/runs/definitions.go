@@ -136,7 +136,10 @@ func (d *DefinitionCache) getCacheEntry(ctx context.Context, name model.Key, ver
 // matchesSource reports whether d was parsed from the source in the given row. It returns false if
 // d is nil or the row is nil.
 func (d *cachedDefinition) matchesSource(row *model.WorkflowVersion) bool {
-	return d != nil && row != nil && d.runAs == row.RunAs && bytes.Equal(d.source, row.Source)
+	if d == nil || row == nil {
+return false
+}
+return d.runAs == row.RunAs && bytes.Equal(d.source, row.Source)
 }
 
 // peekCached returns the parsed form of a version if it is in memory, and nil otherwise.

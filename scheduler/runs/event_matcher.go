@@ -31,7 +31,6 @@ const (
 type eventMatcher struct {
 	workflow          model.Key
 	namespace         string
-	namespaceMatchers *namespaceMatchers
 
 	// These fields are guarded by eventWaitRegistry.mu.
 	waitsByEventType map[job.EventType]map[*eventWait]struct{}
@@ -54,14 +53,13 @@ type eventMatcher struct {
 	completedReadRounds  int
 	// hasReachedFeedEnd is set when the matcher first catches up with the end of the feed.
 	hasReachedFeedEnd bool
-	workBudget        triggerBudget
 	sliceCostUsed     int // budget steps used since acquireMatchSlot
 	// pendingMessages holds run messages that have not been proposed yet.
 	pendingMessages     []command.Item
 	pendingPayloadBytes int // total size of the events in pendingMessages
 }
 
-// expiredWait is a wait and the deadline of an expired timer that can stop it.
+// expiredWait is a wait and the deadline of an expired timer of its run.
 type expiredWait struct {
 	wait     *eventWait
 	deadline job.Time
@@ -71,12 +69,7 @@ type expiredWait struct {
 func (t *leaderTerm) runMatchers(ctx context.Context, _ uint64) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for w := t.eventWaits; ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-w.runnableWakeup:
-		}
+for w := t.eventWaits; await(ctx, w.runnableWakeup); {
 		w.mu.Lock()
 		for _, m := range w.runnableMatchers {
 			wg.Go(func() { t.runMatcher(ctx, m) })
@@ -84,6 +77,7 @@ func (t *leaderTerm) runMatchers(ctx context.Context, _ uint64) error {
 		w.runnableMatchers = nil
 		w.mu.Unlock()
 	}
+return nil
 }
 
 // runMatcher runs a matcher until it has processed the whole feed.
@@ -236,7 +230,7 @@ func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *model.E
 			}
 			text, _ = json.Marshal(e) //nolint:errchkjson // nothing in an event can fail
 		}
-		matches, failed, err := t.evaluateCondition(ctx, m, w, e, text)
+		matches, failed, err := t.evaluateCondition(ctx, m, w, text)
 		if err != nil {
 			return nil, err
 		}
@@ -269,7 +263,8 @@ func (t *leaderTerm) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher,
 			// The wait has missed nothing if it started after the gap, or if the matcher checked it
 			// against the events before they were trimmed. Some steps also search for events that
 			// precede the step's start. Losing those events does not fail the step.
-			processed := w.startLogIndex >= first.Index || !w.lastComparedEvent.Less(first) || w.joinedAtReadRound < m.completedReadRounds && !m.furthestFeedPosition.Less(first)
+			readPastGap := w.joinedAtReadRound < m.completedReadRounds && !m.furthestFeedPosition.Less(first)
+processed := w.startLogIndex >= first.Index || !w.lastComparedEvent.Less(first) || readPastGap
 			missed = missed || !processed
 			if !processed && (!w.fromEarlierLeader || m.hasReachedFeedEnd) {
 				t.resolveWait(m, w, nil, nil, &job.RunError{Kind: "unknown", Message: "the step fell behind the event feed and may have missed its event; " +
@@ -299,11 +294,8 @@ func (t *leaderTerm) resolveWait(m *eventMatcher, w *eventWait, e *model.Event, 
 	m.pendingMessages = append(m.pendingMessages, messageTo(w.run.Namespace, w.run.ID, model.RunMessage{Kind: model.RunEvent, Step: w.stepID, AttemptID: w.stepAttempt, Payload: text, Error: failed}))
 }
 
-// acquireMatchSlot blocks until m may run. It acquires the namespace's semaphore, and then the
-// semaphore that all namespaces share. Both are channels, which serve their waiters in FIFO order.
-// Workflows therefore take turns within a namespace, and namespaces take turns with each other.
+// acquireMatchSlot blocks until m may run. A channel serves its waiters in order, so workflows take turns.
 func (t *leaderTerm) acquireMatchSlot(m *eventMatcher) {
-	m.namespaceMatchers.matchSemaphore <- struct{}{}
 	t.eventWaits.matchSemaphore <- struct{}{}
 	m.sliceCostUsed = 0
 }
@@ -311,7 +303,6 @@ func (t *leaderTerm) acquireMatchSlot(m *eventMatcher) {
 // releaseMatchSlotAndPropose lets the next matcher run, and then proposes m's pending messages.
 func (t *leaderTerm) releaseMatchSlotAndPropose(ctx context.Context, m *eventMatcher) {
 	<-t.eventWaits.matchSemaphore
-	<-m.namespaceMatchers.matchSemaphore
 	// One event can wake many steps. Propose the messages in chunks, so that they do not delay
 	// other writes to the log.
 	for part := range slices.Chunk(m.pendingMessages, maxRunsPerBatch) {

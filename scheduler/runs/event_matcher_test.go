@@ -70,31 +70,6 @@ func TestWaitDeadlineUsesEventTime(t *testing.T) {
 	}
 }
 
-func TestCostlyWaitsFailAlone(t *testing.T) {
-	// Evaluating the condition costs about 200,000 budget steps, and the result is always false.
-	condition := `"${{ range(1000).exists(i, '` + strings.Repeat("a", 2000) + `'.size() == i) }}"`
-	runTestOnce(t, "{workflow: w, steps: [{wait: {event: {type: queue.paused, if: "+condition+"}}}]}", false, func(h *harness) {
-		h.setWorkflow("cheap", "steps: [{wait: {event: {type: queue.paused}}}]")
-		var costly []job.ID
-		for range 40 {
-			costly = append(costly, h.startRun("{}"))
-		}
-		cheap := h.startRunOfWorkflow("cheap")
-		synctest.Wait()
-		h.MustApply(&command.PauseQueue{Queue: "q", Paused: true})
-		h.wantWaitOutcome(cheap, job.RunCompleted, "")
-		failed := 0
-		for _, id := range costly {
-			if h.getRun(id).State != job.RunRunning {
-				failed++
-				h.wantWaitOutcome(id, job.RunFailed, "exceed their work limit")
-			}
-		}
-		if failed == 0 || failed == len(costly) {
-			h.t.Errorf("%d of %d costly waits failed, want only those that exceed the workflow's budget", failed, len(costly))
-		}
-	})
-}
 
 func TestWaitConditionErrors(t *testing.T) {
 	for condition, want := range map[string]job.RunState{
@@ -111,8 +86,7 @@ func TestWaitConditionErrors(t *testing.T) {
 }
 
 func TestManyCheapWaitsNeitherFailNorDelayOthers(t *testing.T) {
-	// One evaluation of the condition costs about 2,000 budget steps. The test has 50 waits and 100
-	// events, and those 5,000 evaluations together exceed the workflow's initial budget.
+	// One evaluation of the condition costs about 2,000 budget steps.
 	const waits, events = 50, 100
 	condition := `"${{ !range(10).exists(i, '` + strings.Repeat("a", 2000) + `'.size() == i) && event.subject.name == 'last' }}"`
 	runTestOnce(t, "{workflow: w, steps: [{wait: {event: {type: queue.paused, if: "+condition+"}}}]}", false, func(h *harness) {

@@ -35,7 +35,6 @@ type eventWaitRegistry struct {
 	mu                  sync.Mutex
 	waitsByRun          map[job.ID][]*eventWait
 	matchersByWorkflow  map[model.Key]*eventMatcher
-	matchersByNamespace map[string]*namespaceMatchers
 	// runnableMatchers holds the matchers that are waiting for a goroutine.
 	runnableMatchers []*eventMatcher
 	// feedPosition is how far waitFeedLoop has read the event feed. A matcher that is idle has
@@ -43,16 +42,6 @@ type eventWaitRegistry struct {
 	feedPosition job.EventID
 }
 
-// namespaceMatchers groups the event matchers of one namespace, so that namespaces share matching
-// time fairly.
-//
-// A matcher first acquires its namespace's matchSemaphore, and then waits for the global semaphore
-// in eventWaitRegistry. Each namespace thus has at most one matcher competing for the global
-// semaphore, no matter how many workflows it has.
-type namespaceMatchers struct {
-	matchSemaphore chan struct{}
-	matchers       map[*eventMatcher]struct{}
-}
 
 // waitingRun identifies the workflow run that an eventWait belongs to.
 type waitingRun struct {
@@ -101,7 +90,7 @@ func newWaitRegistry(m *fsm.Machine) *eventWaitRegistry {
 	applied, _ := m.AppliedPosition()
 	return &eventWaitRegistry{
 		matchSemaphore: make(chan struct{}, 1), runnableWakeup: make(chan struct{}, 1), feedPosition: m.Feed().LastEvent(), termStartIndex: applied, conditionCache: newConditionCache(),
-		waitsByRun: make(map[job.ID][]*eventWait), matchersByWorkflow: make(map[model.Key]*eventMatcher), matchersByNamespace: make(map[string]*namespaceMatchers),
+		waitsByRun: make(map[job.ID][]*eventWait), matchersByWorkflow: make(map[model.Key]*eventMatcher),
 	}
 }
 
@@ -124,7 +113,8 @@ func (w *eventWaitRegistry) setRunWaits(r *model.Run, want []workflow.LeaderActi
 			if st.EventCursor != nil {
 				wait.lastComparedEvent = job.EventID(*st.EventCursor)
 			}
-			w.add(wait, want[i].Event.Types)
+			wait.eventTypes = eventTypesOf(want[i].Event)
+w.add(wait)
 		}
 		next = append(next, wait)
 	}
@@ -150,19 +140,12 @@ func (w *eventWaitRegistry) find(run job.ID, st *model.RunStep) *eventWait {
 
 // add registers an event wait with the workflow's matcher, creating the matcher if needed. The
 // caller holds w.mu.
-func (w *eventWaitRegistry) add(wait *eventWait, types []string) {
-	for _, name := range types {
-		wait.eventTypes = append(wait.eventTypes, job.EventType(strings.Clone(name))) // clone the name, because it may be a substring that keeps the definition's whole source in memory
-	}
+func (w *eventWaitRegistry) add(wait *eventWait) {
 	key := model.KeyOf(wait.run.Namespace, wait.run.Workflow)
 	m := w.matchersByWorkflow[key]
 	if m == nil {
-		name := cmp.Or(wait.run.Namespace, job.DefaultNamespace)
-		if w.matchersByNamespace[name] == nil {
-			w.matchersByNamespace[name] = &namespaceMatchers{matchSemaphore: make(chan struct{}, 1), matchers: make(map[*eventMatcher]struct{})}
-		}
-		m = &eventMatcher{workflow: key, namespace: name, namespaceMatchers: w.matchersByNamespace[name], waitsByEventType: make(map[job.EventType]map[*eventWait]struct{})}
-		w.matchersByWorkflow[key], m.namespaceMatchers.matchers[m] = m, struct{}{}
+		m = &eventMatcher{workflow: key, namespace: cmp.Or(wait.run.Namespace, job.DefaultNamespace), waitsByEventType: make(map[job.EventType]map[*eventWait]struct{})}
+		w.matchersByWorkflow[key] = m
 	}
 	wait.matcher, m.newWaits = m, append(m.newWaits, wait)
 	w.wakeMatcher(m)
@@ -189,9 +172,6 @@ func (w *eventWaitRegistry) removeMatcherIfIdle(m *eventMatcher) {
 		return
 	}
 	delete(w.matchersByWorkflow, m.workflow)
-	if delete(m.namespaceMatchers.matchers, m); len(m.namespaceMatchers.matchers) == 0 {
-		delete(w.matchersByNamespace, m.namespace)
-	}
 	if len(w.matchersByWorkflow) == 0 {
 		w.conditionCache = newConditionCache() // no need to acquire matchSemaphore, because no matcher remains to use the cache
 	}
@@ -284,24 +264,17 @@ func (t *leaderTerm) waitFeedLoop(ctx context.Context, _ uint64) error {
 	}
 }
 
-// wakeForEvents wakes each matcher that has a step waiting for the type of one of the events. It
-// considers only the matchers in that event's namespace. The caller holds w.mu.
+// wakeForEvents wakes each matcher that has a step waiting for the type of one of the events. The caller holds w.mu.
 func (w *eventWaitRegistry) wakeForEvents(events []model.Event) {
-	type topic struct {
-		namespace *namespaceMatchers
-		typ       job.EventType
-	}
-	topics := make(map[topic]struct{})
+	var types []job.EventType
 	for i := range events {
-		if namespace := w.matchersByNamespace[events[i].Subject.Namespace]; namespace != nil {
-			topics[topic{namespace, events[i].Type}] = struct{}{}
+		if !slices.Contains(types, events[i].Type) {
+			types = append(types, events[i].Type)
 		}
 	}
-	for t := range topics {
-		for m := range t.namespace.matchers {
-			if m.waitsByEventType[t.typ] != nil {
-				w.wakeMatcher(m)
-			}
+	for _, m := range w.matchersByWorkflow {
+		if slices.ContainsFunc(types, func(typ job.EventType) bool { return m.waitsByEventType[typ] != nil }) {
+			w.wakeMatcher(m)
 		}
 	}
 }

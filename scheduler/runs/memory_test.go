@@ -136,26 +136,6 @@ func TestDefinitionCacheCountsBytes(t *testing.T) {
 	})
 }
 
-func TestTriggersWorkOnLeaderWithLessMemory(t *testing.T) {
-	runTestInBothModes(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{job: one}]}", func(h *harness) {
-		h.setWorkflow("x", pauseTriggerYAML+"steps: [{job: one}]")
-		d, err := h.definitions.Get(h.t.Context(), "w", 1)
-		if err != nil {
-			h.t.Fatal(err)
-		}
-		h.stopTerm()
-		h.definitions = NewDefinitionCache(h.Machine, workflow.ParseOptions{ParseSubmission: fakeParseSubmission}, 1)
-		h.configure = func(c *Config) { c.MaxTriggerBytes = d.EstimatedHeapBytes() }
-		h.startTerm()
-		synctest.Wait()
-		runtime.GC()
-		if held, loaded := h.definitions.cache.Get(workflowVersionKey{"w", 1}), h.definitions.cache.Get(workflowVersionKey{"x", 1}); held == nil || loaded != nil {
-			h.t.Errorf("first definition cached = %v, second = %v; want true, false", held != nil, loaded != nil)
-		}
-		h.MustApply(&command.PauseQueue{Queue: "q", Paused: true})
-		h.executeJobsAndWant("[one  one ]")
-	})
-}
 
 func TestStepPayloadsInFlightAreLimited(t *testing.T) {
 	large := `{"n":1,"text":"` + strings.Repeat("a", BytesPerCall) + `"}`
@@ -228,17 +208,17 @@ func TestListCacheIsLimitedAndReleased(t *testing.T) {
 		}
 		h.executePendingJobs()
 		synctest.Wait()
-		lists := &h.service.activeTerm.Load().loopListCache
-		if lists.usedBytes == 0 || lists.usedBytes > limit {
-			h.t.Errorf("%d bytes are cached, want 1 to %d", lists.usedBytes, limit)
+		lists := h.service.activeTerm.Load().loopLists
+		if lists.Bytes() == 0 || lists.Bytes() > limit {
+			h.t.Errorf("%d bytes are cached, want 1 to %d", lists.Bytes(), limit)
 		}
 		for _, id := range ids {
 			h.MustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunCancel}})
 		}
 		h.executeAllJobs()
 		synctest.Wait()
-		if lists.usedBytes != 0 {
-			h.t.Errorf("finished runs use %d bytes, want 0", lists.usedBytes)
+		if lists.Bytes() != 0 {
+			h.t.Errorf("finished runs use %d bytes, want 0", lists.Bytes())
 		}
 	})
 }

@@ -103,11 +103,11 @@ func (t *leaderTerm) releaseDescendants(ancestor job.ID) {
 // holdForStopRequest reports whether r must wait until an ancestor has processed a stop request. If
 // so, r is enqueued again at that time. A run that has received its own stop request never waits.
 func (t *leaderTerm) holdForStopRequest(ctx context.Context, r *model.Run) bool {
-	if t.trackStopRequest(r) || r.Parent == nil || t.stops.isEmpty() {
+	if t.trackStopRequest(r) || t.stops.isEmpty() {
 		return false
 	}
-	for l := t.lineageOf(ctx, r.Parent.Run); l != nil; l = t.lineageOf(ctx, l.parent) {
-		if t.stops.waitForAncestor(r, l.id) {
+	for inner := r; inner != nil && inner.Parent != nil; inner = t.parentOf(ctx, inner) {
+		if t.stops.waitForAncestor(r, inner.Parent.Run) {
 			return true
 		}
 	}

@@ -50,12 +50,11 @@ type Config struct {
 	// DiskLevel returns the disk space level of the cluster. If it is nil, the level is always
 	// disk.OK.
 	DiskLevel func() disk.SpaceLevel
-	// These fields limit the sizes of three caches. Each limit defaults to 32 MiB.
+	// These fields limit the sizes of two caches. Each limit defaults to 32 MiB.
 	//
-	//   - MaxTriggerBytes is for the parsed definitions of workflows with event triggers.
 	//   - ConditionCacheBytes is for the conditions of waiting steps.
 	//   - LoopListCacheBytes is for the item lists of loops.
-	MaxTriggerBytes, ConditionCacheBytes, LoopListCacheBytes int
+	ConditionCacheBytes, LoopListCacheBytes int
 	// MaxCalls and MaxNotifyRequests are the numbers of slots for call steps and notify steps. A step holds its
 	// slots until its result is committed; see BytesPerCall. Further steps wait. Each defaults to 16,384.
 	MaxCalls, MaxNotifyRequests int
@@ -85,7 +84,6 @@ type Service struct {
 func New(cfg Config) *Service {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	cfg.Admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
-	cfg.MaxTriggerBytes = cmp.Or(cfg.MaxTriggerBytes, defaultCacheBytes)
 	cfg.ConditionCacheBytes = cmp.Or(cfg.ConditionCacheBytes, defaultCacheBytes)
 	cfg.LoopListCacheBytes = cmp.Or(cfg.LoopListCacheBytes, defaultCacheBytes)
 	cfg.MaxCalls = cmp.Or(cfg.MaxCalls, defaultActionSlots)
@@ -106,9 +104,9 @@ type leaderTerm struct {
 	concurrencyRechecks *concurrencyRecheckQueue
 	actions             *leaderActionSet
 	eventWaits          *eventWaitRegistry
-	loopListCache       loopListCache
-	lineages            lineageCache
 	stops               pendingStops
+// loopLists holds the item lists of a run's loops between transitions.
+loopLists memory.Cache[job.ID, workflow.LoopCache]
 	// parkedRuns maps each queuedRun that waits for disk space to the disk.SpaceLevel at which it was parked.
 	parkedRuns sync.Map
 	// targetWatches has a *targetWatch key for each rollout that is running and not paused.
@@ -126,6 +124,7 @@ const numShards = 4
 // Lead runs the service for one leadership term, until ctx is done.
 func (s *Service) Lead(ctx context.Context, number uint64) error {
 	t := &leaderTerm{Service: s, log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrencyRechecks: newConcurrencyRecheckQueue(), actions: newActionSet(&s.Config), eventWaits: newWaitRegistry(s.Machine)}
+t.loopLists = memory.NewCache[job.ID, workflow.LoopCache](s.LoopListCacheBytes)
 	// Subscribe to the feed before reading any rows, so that no change is missed in between.
 	sub := s.Machine.Feed().SubscribeTypes(s.Machine.Feed().LastEvent(), job.RunSubmitted, job.RunNotified, job.RunEnded)
 	for i := range t.shards {
@@ -175,7 +174,7 @@ func (t *leaderTerm) followFeed(ctx context.Context, sub *feed.Subscription) err
 			if events[i].Type != job.RunEnded {
 				t.enqueue(events[i].Subject.Namespace, events[i].Subject.ID)
 			} else {
-				t.loopListCache.take(events[i].Subject.ID) // removes the finished run's loop item lists from the cache
+				t.loopLists.Delete(events[i].Subject.ID)
 			}
 			if events[i].Type != job.RunNotified {
 				t.recheckConcurrencyKey(ctx, events[i].Subject.ID)

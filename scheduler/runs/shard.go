@@ -12,6 +12,9 @@ import (
 
 // A shard is a goroutine with a runQueue. It plans and commits the transitions of a fixed subset of the runs.
 
+// minCachedListBytes is the size below which reading a run's loop lists again is cheaper than caching them.
+const minCachedListBytes = 4 << 10
+
 // shardLoop serves a shard's queue until ctx is done.
 func (t *leaderTerm) shardLoop(ctx context.Context, q *runQueue) error {
 	for ctx.Err() == nil {
@@ -62,10 +65,10 @@ func (t *leaderTerm) visit(ctx context.Context, run queuedRun) *transition {
 		return nil
 	}
 	e := t.newEnv(ctx, r)
-	e.loopCache = t.loopListCache.take(r.ID)
+	e.loopCache = cmp.Or(t.loopLists.Get(r.ID), new(workflow.LoopCache))
 	x := t.plan(e)
-	if !cmp.Or(x.runAfter, r).State.Ended() {
-		t.loopListCache.put(r.ID, e.loopCache, t.LoopListCacheBytes)
+	if size := e.loopCache.Size(); size >= minCachedListBytes && !r.State.Ended() {
+		t.loopLists.Put(r.ID, e.loopCache, size)
 	}
 	switch x.outcome {
 	case ready:

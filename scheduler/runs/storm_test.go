@@ -13,29 +13,6 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func TestTriggersStopProposingForFullChain(t *testing.T) {
-	// Each run emits two events immediately, so the chain reaches its recursion limit. A minute
-	// later, each run emits five more.
-	source := "{workflow: w, triggers: [{event: {type: a.ping}}], steps: [{emit: {type: a.ping}}, {emit: {type: a.ping}}, {delay: 1m}" + strings.Repeat(", {emit: {type: a.ping}}", 5) + "]}"
-	runTestOnce(t, source, false, func(h *harness) {
-		h.startRun("{}")
-		time.Sleep(time.Second)
-		var starts atomic.Int64
-		h.SetRejectHook(func(items []command.Item) error {
-			for _, it := range items {
-				if it.Command.Kind() == command.KindStartRun {
-					starts.Add(1)
-				}
-			}
-			return nil
-		})
-		time.Sleep(2 * time.Minute)
-		if n := starts.Load(); n != 0 {
-			h.t.Errorf("%d starts were proposed for a full chain, want 0", n)
-		}
-		h.wantChainStoppedAtLimit(1+job.MaxChainRecursion, "recursive runs")
-	})
-}
 
 func TestTriggersResumeWhenChainHasRoom(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{emit: {type: a.ping}}, {delay: 1m}, {emit: {type: a.ping}}]}", false, func(h *harness) {

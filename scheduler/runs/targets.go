@@ -38,12 +38,7 @@ type targetWatch struct {
 // longer than unreachable_after, it cancels the target's pending jobs, which no other agent may run. If
 // the agent of a waiting target connects, it notifies the run.
 func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction, targets *workflow.AgentTargets) {
-	w := &targetWatch{action: a, unreachableAfter: targets.UnreachableAfter}
-	if err := json.Unmarshal(targets.AgentIDsJSON, &w.agents); err != nil {
-		t.log.ErrorContext(ctx, "failed to decode the target agents of a step", obs.RunID(a.run), obs.Err(err))
-		return
-	}
-	w.offlineSince = make([]time.Time, len(w.agents))
+w := &targetWatch{action: a, agents: targets.AgentIDs, unreachableAfter: targets.UnreachableAfter, offlineSince: make([]time.Time, len(targets.AgentIDs))}
 	t.targetWatches.Store(w, nil)
 	defer t.targetWatches.Delete(w)
 	for ctxutil.Sleep(ctx, targetAgentCheckInterval) {

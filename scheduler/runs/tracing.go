@@ -21,19 +21,12 @@ func (t *leaderTerm) stepJobTraceparent(r *model.Run, step string, spec *model.S
 
 // triggeredRunTraceparent returns the traceparent of a run that an event starts. The run continues the
 // trace of the job or run that caused the event, if there is one.
-func (t *leaderTerm) triggeredRunTraceparent(ctx context.Context, e *model.Event, workflowName string) string {
+func (t *leaderTerm) triggeredRunTraceparent(ctx context.Context, e *model.Event, origin *model.Run, workflowName string) string {
 	parent := ""
-	switch {
-	case e.Row != nil:
-		parent = t.Tracer.JobTraceparent(e.Row)
-	case e.Job != 0:
-		if j, err := t.Machine.Job(ctx, e.Job); err == nil {
-			parent = t.Tracer.JobTraceparent(j)
-		}
-	case e.Run != 0 || e.Subject.Kind == job.KindRun:
-		if r, err := t.Machine.WorkflowRun(ctx, cmp.Or(e.Run, e.Subject.ID)); err == nil {
-			parent = t.Tracer.RunTraceparent(r)
-		}
+	if j := t.jobOf(ctx, e); j != nil {
+		parent = t.Tracer.JobTraceparent(j)
+	} else if origin != nil {
+		parent = t.Tracer.RunTraceparent(origin)
 	}
 	return t.Tracer.Sample(traceparent.Sanitize(parent), workflowName)
 }

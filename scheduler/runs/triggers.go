@@ -45,19 +45,13 @@ const (
 	minTriggeredRunRetention = 10 * job.Minute
 )
 
-// eventTrigger is a workflow trigger that starts runs for feed events.
+// eventTrigger is a workflow trigger that starts runs for feed events. It does not keep the definition in memory.
 type eventTrigger struct {
 	workflow        model.Key
-	namespace       string
 	startLogIndex   uint64
 	workflowVersion int
-	runAs           string // the identity of workflowVersion
 	name            string
 	eventTypes      []job.EventType
-	// definition is the parsed workflow definition. If keeping it in memory would exceed
-	// Config.MaxTriggerBytes, the field is nil and the definition is loaded for each event. This
-	// can happen if the leader has less memory than the node that accepted the workflow.
-	definition *cachedDefinition
 }
 
 // triggerChangeEvents are the event types that can change the set of triggers.
@@ -69,7 +63,6 @@ var triggerChangeEvents = []job.EventType{job.WorkflowSet, job.WorkflowDeleted}
 func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, from uint64, types []job.EventType) {
 	types = slices.Clone(triggerChangeEvents)
 	from, _ = t.Machine.AppliedPosition()
-	heldBytes := 0
 	for _, w := range t.Machine.Workflows() {
 		if !w.HasTriggers {
 			continue
@@ -89,25 +82,12 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 			t.proposeIdempotent(ctx, command.Item{Command: &command.AdvanceTriggerCursor{Errors: []command.TriggerError{triggerErr}}})
 			continue
 		}
-		var held *cachedDefinition
-		if n := heldBytes + d.HeapBytesIfEventTriggered(); n <= t.MaxTriggerBytes {
-			held, heldBytes = d, n
-		}
-		for i := range d.Triggers {
-			of := &d.Triggers[i]
-			if of.Event == nil {
-				continue
-			}
-			trigger := eventTrigger{
-				workflow: w.Key(), namespace: cmp.Or(w.Namespace, job.DefaultNamespace), startLogIndex: w.TriggerCursor,
-				workflowVersion: version, runAs: d.runAs, name: strings.Clone(of.Name), definition: held,
-			}
-			for _, name := range of.Event.Types {
-				trigger.eventTypes = append(trigger.eventTypes, job.EventType(strings.Clone(name)))
-			}
-			types = append(types, trigger.eventTypes...)
-			list = append(list, trigger)
-		}
+for _, of := range d.Triggers {
+if of.Event != nil {
+trigger := eventTrigger{workflow: w.Key(), startLogIndex: w.TriggerCursor, workflowVersion: version, name: strings.Clone(of.Name), eventTypes: eventTypesOf(of.Event)}
+list, types = append(list, trigger), append(types, trigger.eventTypes...)
+}
+}
 	}
 	return list, from, types
 }
@@ -142,12 +122,13 @@ func (t *leaderTerm) triggerLoop(ctx context.Context, _ uint64) error {
 func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 	list, from, types := t.loadTriggers(ctx)
 	sub := t.Machine.Feed().SubscribeIncludingTrimmed(job.EventID{Index: from, N: 1<<32 - 1}, types...)
-	out := &triggerBatch{term: t, limitedChains: make(map[workflowInChain]*chainLimitRejection)}
+	out := &triggerBatch{term: t, chainErrors: make(map[model.Key]string)}
 	byNamespace := make(map[string][]eventTrigger)
 	for _, trigger := range list {
-		byNamespace[trigger.namespace] = append(byNamespace[trigger.namespace], trigger)
+namespace, _ := trigger.workflow.Split()
+namespace = cmp.Or(namespace, job.DefaultNamespace)
+byNamespace[namespace] = append(byNamespace[namespace], trigger)
 	}
-	var work triggerBudget
 	for recorded := time.Now(); ; {
 		// Wake up periodically to commit the feed position, even if no event matches. The feed is
 		// never trimmed past the committed position, so without these commits the feed would keep
@@ -177,9 +158,10 @@ func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 			if !changed && slices.Contains(triggerChangeEvents, e.Type) {
 				through, changed = e.ID.Index, true
 			}
-			t.fireTriggers(ctx, byNamespace[e.Subject.Namespace], e, &work, out)
+			t.fireTriggers(ctx, byNamespace[e.Subject.Namespace], e, out)
 		}
-		if out.cursorNeedsSave || (changed || time.Since(recorded) >= triggerCursorSaveInterval) && t.Machine.MinTriggerCursor() < through {
+		saveIsDue := changed || time.Since(recorded) >= triggerCursorSaveInterval
+if out.cursorNeedsSave || saveIsDue && t.Machine.MinTriggerCursor() < through {
 			if !out.flush(ctx, through) {
 				return nil
 			}
@@ -208,24 +190,14 @@ func (t *leaderTerm) proposeIdempotent(ctx context.Context, items ...command.Ite
 // originRunOf returns the run that an event is about. For an event about a job, it returns the run
 // that the job belongs to. For a custom event, it returns the run that emitted the event. It
 // returns nil if there is no such run.
-func (t *leaderTerm) originRunOf(ctx context.Context, e *model.Event) *runLineage {
-	var of *job.StepRef
-	switch {
-	case e.Subject.Kind == job.KindRun:
-		of = &job.StepRef{Run: e.Subject.ID}
-	case e.Run != 0:
-		of = &job.StepRef{Run: e.Run}
-	case e.Row != nil:
-		of = e.Row.RunStep
-	case e.Job != 0:
-		if j, err := t.Machine.Job(ctx, e.Job); err == nil {
-			of = j.RunStep
-		}
+func (t *leaderTerm) originRunOf(ctx context.Context, e *model.Event) *model.Run {
+	if e.Subject.Kind == job.KindRun {
+		return t.findRun(ctx, e.Subject.ID)
 	}
-	if of == nil {
-		return nil
+	if j := t.jobOf(ctx, e); e.Run == 0 && j != nil && j.RunStep != nil {
+		return t.findRun(ctx, j.RunStep.Run)
 	}
-	return t.lineageOf(ctx, of.Run)
+	return t.findRun(ctx, e.Run)
 }
 
 // causedByWorkflow reports whether the named workflow caused an event. Such an event must not
@@ -238,15 +210,15 @@ func (t *leaderTerm) originRunOf(ctx context.Context, e *model.Event) *runLineag
 //
 // Custom events are exempt. A workflow cannot avoid the events above, but it emits a custom event
 // on purpose. If that creates a cycle, the limits of the run's chain stop it.
-func (t *leaderTerm) causedByWorkflow(ctx context.Context, e *model.Event, origin *runLineage, name string) bool {
+func (t *leaderTerm) causedByWorkflow(ctx context.Context, e *model.Event, origin *model.Run, name string) bool {
 	if e.Type.IsCustom() {
 		return false
 	}
 	if e.Subject.Name == name && (e.Subject.Kind == job.KindRun || e.Type == job.WorkflowTriggerFailed) {
 		return true
 	}
-	for r := origin; r != nil; r = t.lineageOf(ctx, r.parent) {
-		if r.workflow == name {
+	for r := origin; r != nil; r = t.parentOf(ctx, r) {
+		if r.Workflow == name {
 			return true
 		}
 	}
@@ -260,58 +232,35 @@ func (t *leaderTerm) isItemRunEvent(ctx context.Context, e *model.Event) bool {
 	if e.Subject.Kind != job.KindRun {
 		return false
 	}
-	r := t.lineageOf(ctx, e.Subject.ID)
-	return r != nil && r.isIteration
+	r := t.findRun(ctx, e.Subject.ID)
+	return r != nil && r.LoopStep != ""
 }
 
 // fireTriggers evaluates a list of triggers for one event. The triggers must belong to the event's
 // namespace. It adds the resulting workflow runs and errors to the given triggerBatch.
-func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *model.Event, work *triggerBudget, out *triggerBatch) {
-	var text job.JSON
-	var origin *runLineage
-	originKnown := false
+func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *model.Event, out *triggerBatch) {
+	listens := func(of eventTrigger) bool { return e.ID.Index > of.startLogIndex && slices.Contains(of.eventTypes, e.Type) }
+	if !slices.ContainsFunc(list, listens) || t.isItemRunEvent(ctx, e) {
+		return
+	}
+	origin := t.originRunOf(ctx, e)
+	text, _ := json.Marshal(e) //nolint:errchkjson // nothing in an event can fail
 	for _, trigger := range list {
-		_, name := trigger.workflow.Split()
-		if e.ID.Index <= trigger.startLogIndex || !slices.Contains(trigger.eventTypes, e.Type) {
+		namespace, name := trigger.workflow.Split()
+		if !listens(trigger) || t.causedByWorkflow(ctx, e, origin, name) {
 			continue
 		}
-		if !originKnown {
-			if t.isItemRunEvent(ctx, e) {
-				return
-			}
-			origin, originKnown = t.originRunOf(ctx, e), true
-		}
-		if t.causedByWorkflow(ctx, e, origin, name) {
-			continue
-		}
-		f := triggerFiring{workflow: trigger.workflow, triggerName: trigger.name, eventID: e.ID, causedByTriggerError: e.Type == job.WorkflowTriggerFailed}
+		c := &command.StartRun{IdempotencyKey: "trigger/" + name + "/" + trigger.name + "/" + e.ID.String(), Initiator: e.Initiator, AfterTriggerError: e.Type == job.WorkflowTriggerFailed}
 		if origin != nil {
-			f.originRunID, f.chainRoot, f.causedByTriggerError = origin.id, origin.chainRoot, origin.afterTriggerError
+			c.TriggeringRunID, c.AfterTriggerError = origin.ID, origin.Chain != nil && origin.Chain.AfterTriggerError
 		}
-		if out.chainIsFull(ctx, f) {
-			t.metrics.chainLimitRejections.Inc()
-			continue
-		}
-		if text == nil {
-			text, _ = json.Marshal(e) //nolint:errchkjson // nothing in an event can fail
-		}
-		b := work.forEvent(trigger.workflow, e)
-		if b.Err() != nil {
-			continue // an earlier trigger of this workflow already reported the work limit
-		}
-		switch spec, err := t.triggerRunSpec(ctx, &trigger, text, b); {
-		case b.Err() != nil:
-			out.addFiringError(f, errTriggerWorkLimit)
-		case err != nil:
-			out.addFiringError(f, err)
-		case spec != nil:
-			work.refundInputCost(spec)
-			spec.Cause = model.RunCause{Kind: "event", Name: trigger.name, ID: e.ID.String()}
-			spec.Traceparent = t.triggeredRunTraceparent(ctx, e, name)
-			out.addStart(f, &command.StartRun{
-				Spec: *spec, IdempotencyKey: "trigger/" + name + "/" + trigger.name + "/" + e.ID.String(), TriggeringRunID: f.originRunID, AfterTriggerError: f.causedByTriggerError,
-				CreatedBy: trigger.runAs, Initiator: e.Initiator,
-			})
+		matches, err := t.matchTrigger(ctx, &trigger, text, c)
+		c.Spec.Workflow, c.Spec.Cause = name, model.RunCause{Kind: "event", Name: trigger.name, ID: e.ID.String()}
+		if err != nil {
+			out.addStartError(namespace, c, err)
+		} else if matches {
+			c.Spec.Traceparent = t.triggeredRunTraceparent(ctx, e, origin, name)
+			out.addStart(namespace, c)
 		}
 		if out.sizeBytes > maxBatchBytes && !out.flush(ctx, 0) {
 			return
@@ -319,43 +268,14 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *m
 	}
 }
 
-// triggerRunSpec returns the spec of the run that the given trigger starts for an event, or nil if
-// the event does not match.
-func (t *leaderTerm) triggerRunSpec(ctx context.Context, trigger *eventTrigger, event job.JSON, b *budget.Budget) (*model.RunSpec, error) {
-	d := trigger.definition
-	if d == nil {
-		var err error
-		if d, err = t.Definitions.getCacheEntry(ctx, trigger.workflow, trigger.workflowVersion); err != nil {
-			return nil, err
-		}
-	}
-	i := slices.IndexFunc(d.Triggers, func(of workflow.Trigger) bool { return of.Name == trigger.name && of.Event != nil })
-	if i < 0 {
-		return nil, nil //nolint:nilnil // the workflow was deleted and created again without the trigger
-	}
-	of := &d.Triggers[i]
-	namespace, name := trigger.workflow.Split()
-	if err := checkTrigger(access.Resolve(t.Machine, trigger.runAs), namespace, name, of); err != nil {
-		return nil, explainDenial(err, triggerDeniedMessage)
-	}
-	fits, failed := of.Event.Matches(event, b)
-	if failed != nil {
-		return nil, errors.New(failed.Message)
-	}
-	if !fits {
-		return nil, nil //nolint:nilnil // the event does not match
-	}
-	return t.Definitions.TriggeredRunSpec(ctx, namespace, name, of, workflow.TriggerData{Payload: event}, b)
-}
 
-// TriggeredRunSpec returns the spec of the run that a trigger starts. The work is charged to b,
-// which may be nil.
-func (d *DefinitionCache) TriggeredRunSpec(ctx context.Context, namespace, name string, of *workflow.Trigger, cause workflow.TriggerData, b *budget.Budget) (*model.RunSpec, error) {
-	input, failed := of.BuildRunInput(cause, b)
+// TriggeredRunSpec returns the spec of the run that a trigger starts.
+func (d *DefinitionCache) TriggeredRunSpec(ctx context.Context, namespace, name string, of *workflow.Trigger, cause workflow.TriggerData) (*model.RunSpec, error) {
+	input, failed := of.BuildRunInput(cause)
 	if failed != nil {
 		return nil, errors.New(failed.Message)
 	}
-	spec, err := d.NewRunSpecWithin(ctx, namespace, name, 0, input, b)
+	spec, err := d.NewRunSpec(ctx, namespace, name, 0, input)
 	if err != nil {
 		return nil, err
 	}
@@ -373,4 +293,63 @@ func isTransientRejection(r command.Result) bool {
 		return false
 	}
 	return r.Err.Kind == job.Overloaded || r.Err.Kind == job.Unavailable
+}
+
+// eventTypesOf copies the types of a filter, which may be substrings that keep a definition's source in memory.
+func eventTypesOf(filter *workflow.EventFilter) (types []job.EventType) {
+	for _, name := range filter.Types {
+		types = append(types, job.EventType(strings.Clone(name)))
+	}
+	return types
+}
+
+// findRun returns a run, or nil if the ID is zero or the run cannot be read.
+func (t *leaderTerm) findRun(ctx context.Context, id job.ID) (r *model.Run) {
+	if id != 0 {
+		r, _ = t.Machine.WorkflowRun(ctx, id)
+	}
+	return r
+}
+
+// parentOf returns the parent of r, or nil if it has none or the parent cannot be read.
+func (t *leaderTerm) parentOf(ctx context.Context, r *model.Run) *model.Run {
+	if r.Parent == nil {
+		return nil
+	}
+	return t.findRun(ctx, r.Parent.Run)
+}
+
+// jobOf returns the job that an event is about, or nil.
+func (t *leaderTerm) jobOf(ctx context.Context, e *model.Event) (j *model.Job) {
+	if j = e.Row; j == nil && e.Job != 0 {
+		j, _ = t.Machine.Job(ctx, e.Job)
+	}
+	return j
+}
+
+// matchTrigger reports whether a trigger starts a run for an event. If so, it sets the spec and the creator in c.
+func (t *leaderTerm) matchTrigger(ctx context.Context, trigger *eventTrigger, event job.JSON, c *command.StartRun) (bool, error) {
+	d, err := t.Definitions.getCacheEntry(ctx, trigger.workflow, trigger.workflowVersion)
+	if err != nil {
+		return false, ignoreNotFound(err)
+	}
+	i := slices.IndexFunc(d.Triggers, func(of workflow.Trigger) bool { return of.Name == trigger.name && of.Event != nil })
+	if i < 0 {
+		return false, nil // the workflow was deleted and created again without the trigger
+	}
+	of := &d.Triggers[i]
+	namespace, name := trigger.workflow.Split()
+	if err := checkTrigger(access.Resolve(t.Machine, d.runAs), namespace, name, of); err != nil {
+		return false, explainDenial(err, triggerDeniedMessage)
+	}
+	if matches, failed := of.Event.Matches(event, nil); failed != nil {
+		return false, errors.New(failed.Message)
+	} else if !matches {
+		return false, nil
+	}
+	spec, err := t.Definitions.TriggeredRunSpec(ctx, namespace, name, of, workflow.TriggerData{Payload: event})
+	if err == nil {
+		c.Spec, c.CreatedBy = *spec, d.runAs
+	}
+	return err == nil, err
 }

@@ -61,14 +61,11 @@ func (w *wakeupHeap) Pop() any {
 // time. The second condition matters if the clock has jumped forward since the last load.
 func (q *wakeupQueue) schedule(when, now job.Time, namespace string, id job.ID) {
 	q.mu.Lock()
-	first := false
+	defer q.mu.Unlock()
 	if when < max(q.loadedThrough, now.Add(wakeupLookahead)) {
-		heap.Push(&q.heap, query.DueRun{ID: id, Namespace: namespace, WakeAt: when})
-		first = q.heap[0].ID == id
-	}
-	q.mu.Unlock()
-	if first {
-		chanutil.Notify(q.headChanged)
+		if heap.Push(&q.heap, query.DueRun{ID: id, Namespace: namespace, WakeAt: when}); q.heap[0].ID == id {
+			chanutil.Notify(q.headChanged)
+		}
 	}
 }
 
@@ -88,22 +85,19 @@ func (q *wakeupQueue) popDue(now job.Time) (due query.DueRun, wait time.Duration
 
 // wakeupLoop enqueues each run when its wake-up time arrives.
 func (t *leaderTerm) wakeupLoop(ctx context.Context, _ uint64) error {
-	for {
+	for ctx.Err() == nil {
 		due, wait := t.wakeups.popDue(t.wallNow())
 		if due.ID != 0 {
 			t.enqueue(due.Namespace, due.ID)
 			continue
 		}
-		timer := time.NewTimer(wait)
 		select {
 		case <-ctx.Done():
-			timer.Stop()
-			return nil
 		case <-t.wakeups.headChanged:
-			timer.Stop()
-		case <-timer.C:
+		case <-time.After(wait):
 		}
 	}
+	return nil
 }
 
 // loadWakeupsLoop periodically loads the runs that are due to wake up soon. Its first pass also
@@ -126,12 +120,12 @@ func (t *leaderTerm) loadWakeupsLoop(ctx context.Context, _ uint64) error {
 	}
 }
 
-// loadWakeups reads upcoming wake-ups from the database. It enqueues the workflow runs that are
-// already due, and schedules a wake-up for the others. Reading starts at the given cursor, which
+// loadWakeups reads upcoming wake-ups from the database. It schedules them, including
+// those that are overdue. Reading starts at the given cursor, which
 // loadWakeups advances, and ends at the horizon time.
 func (t *leaderTerm) loadWakeups(ctx context.Context, after *query.DueRun, horizon job.Time) error {
 	t.wakeups.mu.Lock()
-	t.wakeups.loadedThrough = horizon // from here on, afterCommit schedules each new wake-up that is due before the horizon
+	t.wakeups.loadedThrough = horizon // from here on, watchRun schedules each new wake-up that is due before the horizon
 	t.wakeups.mu.Unlock()
 	if err := t.Machine.Flush(ctx); err != nil {
 		return err
@@ -143,11 +137,7 @@ func (t *leaderTerm) loadWakeups(ctx context.Context, after *query.DueRun, horiz
 		}
 		now := t.wallNow()
 		for _, r := range list {
-			if r.WakeAt <= now {
-				t.enqueue(r.Namespace, r.ID)
-			} else {
-				t.wakeups.schedule(r.WakeAt, now, r.Namespace, r.ID)
-			}
+t.wakeups.schedule(r.WakeAt, now, r.Namespace, r.ID)
 			*after = r
 		}
 		if len(list) < wakeupPageSize {

@@ -16,38 +16,6 @@ const costlySchema = `{type: string, pattern: "^b|a{1000}"}`
 
 var costlyValue = strings.Repeat("b", 100)
 
-func TestCostlyTriggersLoseOnlyTheirOwnEvents(t *testing.T) {
-	runTestOnce(t, "{workflow: w, "+pauseTriggerYAML+"steps: [{log: x}]}", false, func(h *harness) {
-		// Evaluating the condition costs about 15,000 budget steps, and the result is always false.
-		condition := `"${{ range(70).exists(i, '` + strings.Repeat("a", 2000) + `'.size() == i) }}"`
-		h.setWorkflow("costly", "triggers: ["+strings.Repeat("{event: {type: queue.paused, if: "+condition+"}}, ", 19)+"{event: {type: queue.paused}}], steps: [{log: x}]")
-		runs := map[string]*atomic.Int64{"w": {}, "costly": {}}
-		h.SetRejectHook(func(items []command.Item) error {
-			for _, item := range items {
-				if c, ok := item.Command.(*command.StartRun); ok {
-					runs[c.Spec.Workflow].Add(1)
-				}
-			}
-			return nil
-		})
-		pause := func(times int) {
-			for range times {
-				h.MustApply(&command.PauseQueue{Queue: "q", Paused: true}, &command.PauseQueue{Queue: "q"})
-			}
-			synctest.Wait()
-		}
-		const events = 30
-		pause(events)
-		started, triggerErr := runs["costly"].Load(), h.Machine.Workflow("costly").TriggerError
-		if runs["w"].Load() != events || started == 0 || started == events || !strings.Contains(triggerErr, "triggers exceed their work limit") {
-			h.t.Errorf("the cheap workflow started %d runs and the costly one %d for %d events (trigger error: %s); want only the costly workflow to skip some", runs["w"].Load(), started, events, triggerErr)
-		}
-		time.Sleep(triggerReservePeriod.Duration())
-		if pause(1); runs["costly"].Load() != started+1 {
-			h.t.Error("the work reserve was not refilled after triggerReservePeriod")
-		}
-	})
-}
 
 // trackMaxTransitionMeasure measures every transition with the given function, and returns a
 // function that reports the largest result.

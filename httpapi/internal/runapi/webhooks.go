@@ -130,7 +130,7 @@ func (h *Handler) webhookRunSpec(ctx context.Context, namespace, owner string, t
 	} else if !accepted {
 		return nil, nil //nolint:nilnil // the delivery starts no run
 	}
-	spec, err := h.Definitions.TriggeredRunSpec(ctx, namespace, owner, trigger, data, nil)
+	spec, err := h.Definitions.TriggeredRunSpec(ctx, namespace, owner, trigger, data)
 	if err != nil {
 		return nil, rest.BadRequest("invalid_webhook", "cannot start workflow %s with this request body: %s", owner, err)
 	}
