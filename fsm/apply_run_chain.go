@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"context"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -166,7 +165,6 @@ func (a *runChainer) admitRunToChain(c *command.StartRun) (link *model.RunChain,
 	a.saveChainTotals(chain)
 	return link, nil
 }
-
 
 // newChildRuns creates the child runs that the parent's transition starts, but does not store them.
 // It also returns the chain's limiter with updated totals, and the step results to deliver to the

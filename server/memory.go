@@ -50,7 +50,6 @@ func withFSMMemoryLimits(b *memory.Budget, cfg fsm.Config) fsm.Config {
 	return cfg
 }
 
-
 // withRunsMemoryLimits sets the memory limits of the workflow run service.
 func withRunsMemoryLimits(b *memory.Budget, cfg runs.Config) runs.Config {
 	cfg.ConditionCacheBytes = memoryShareBytes(b, 64, 2, 32)

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 
@@ -26,41 +27,37 @@ func (v *runView) engineActions() (actions []LeaderAction) {
 	if !v.def.hasEngineActions || v.status.State.Ended() {
 		return nil
 	}
-	// On return, release the view's caches and budget. An Event action points to the view for as
-	// long as its step waits, so the caches and budget would otherwise stay in memory.
-	defer func() {
-		*v = runView{def: v.def, run: v.run, env: v.env, status: v.status, stepStates: v.stepStates, pending: v.pending}
-	}()
 	for _, s := range v.def.steps {
-		st := v.stepState(s)
-		if st == nil || st.State.Ended() || st.InHandler() {
-			continue
-		}
-		action := LeaderAction{Step: s.id, Attempt: st.AttemptID, Unsent: st.Unsent}
-		if st.Loop != nil && s.runsPerAgent() && !v.isPaused() {
-			action.Kind = WatchAction
-		}
-		switch a := s.handler.(type) {
-		case *callStep:
-			if st.State == job.StepRunning {
-				action.Kind, action.Stopping = CallAction, st.Stopping != 0
+		if kind := v.actionKind(s); kind != 0 {
+			st := v.stepState(s)
+			action := LeaderAction{Step: s.id, Attempt: st.AttemptID, Kind: kind, Unsent: st.Unsent, Stopping: s.runsOnLeader() && st.Stopping != 0}
+			if w, ok := s.handler.(*waitStep); ok {
+				action.Event = &EventFilter{Types: w.event.Types, condition: w.event.condition, waitingStep: s, waitingRun: v}
 			}
-		case *notifyStep:
-			if st.State == job.StepRunning {
-				action.Kind, action.Stopping = NotifyAction, st.Stopping != 0
-			}
-		case *waitStep:
-			// An iteration starts no steps while it synchronizes its signals. An event must not decide
-			// a race in the meantime, because it could not do so outside a loop.
-			if a.event != nil && (v.status.SignalSync == 0 || !s.isInRace()) {
-				action.Kind, action.Event = EventAction, &EventFilter{Types: a.event.Types, condition: a.event.condition, waitingStep: s, waitingRun: v}
-			}
-		}
-		if action.Kind != 0 {
 			actions = append(actions, action)
 		}
 	}
 	return actions
+}
+
+// actionKind returns the kind of action that s needs now, or zero.
+func (v *runView) actionKind(s *step) LeaderActionKind {
+	switch {
+	case s.waitsForEvent() && v.isWaiting(s):
+		// An iteration starts no steps while it synchronizes its signals. An event must not decide
+		// a race in the meantime, because it could not do so outside a loop.
+		if v.status.SignalSync == 0 || !s.isInRace() {
+			return EventAction
+		}
+	case !v.isWorking(s):
+	case s.kind == "call":
+		return CallAction
+	case s.kind == "notify":
+		return NotifyAction
+	case s.runsPerAgent() && v.loopOf(s) != nil && !v.isPaused():
+		return WatchAction
+	}
+	return 0
 }
 
 // RenderAction returns the data of the Action that has the given Step and Attempt. It returns nil
@@ -71,34 +68,20 @@ func (v *runView) engineActions() (actions []LeaderAction) {
 // exceptions are run.state and run.error, which are always current.
 func (d *Definition) RenderAction(r *model.Run, w Env, stepID string, attempt int) *RenderedAction {
 	v, s := newRunView(d, r, w), d.ownStep(stepID)
-	if s == nil || r.State.Ended() {
+	if !v.isWorking(s) || v.stepState(s).AttemptID != attempt {
 		return nil
 	}
 	st := v.stepState(s)
-	if st == nil || st.AttemptID != attempt || st.State.Ended() || st.InHandler() {
-		return nil
-	}
-	// Allow maxActionCost for evaluating the templates, and the same amount again for reading the
-	// rows that they refer to.
-	v.transitionBudget = budget.WithLimit(2 * maxActionCost)
-	if st.Loop != nil && s.runsPerAgent() {
-		return &RenderedAction{AgentTargets: v.watchedTargets(s)}
-	}
+	v.transitionBudget = budget.WithLimit(maxTransitionCost)
 	var rendered RenderedAction
 	var evalErr *evalError
 	switch a := s.handler.(type) {
 	case *callStep:
-		if st.State != job.StepRunning { // the attempt has ended, and the step waits for the next one
-			return nil
-		}
 		rendered.Call, evalErr = a.buildCall(v.attemptScope(s, st.StartedAt))
 	case *notifyStep:
-		if st.State != job.StepRunning {
-			return nil
-		}
 		rendered.Notify, evalErr = a.buildRequest(v.attemptScope(s, st.StartedAt))
-	default:
-		return nil
+	default: // a rollout or its compensation
+		rendered.AgentTargets = &AgentTargets{AgentIDs: v.targetList(cmp.Or(s.compensatedStep, s)), UnreachableAfter: st.Loop.Rollout.UnreachableAfter}
 	}
 	if evalErr != nil {
 		rendered.Error = evalErr.runError(s, "")
@@ -138,20 +121,8 @@ func (d *Definition) Graph() []api.WorkflowStep {
 				n.Signal = a.signalText
 			}
 			nodes = append(nodes, n)
-			for i := range s.branches {
-				list(&s.branches[i], s)
-			}
-			if body := s.loopBody(); body != nil {
-				list(&body.mainSteps[0], s)
-			}
-			for i := range s.gate() {
-				list(&s.gate()[i], s)
-			}
-			for i := range s.catches {
-				list(&s.catches[i], s)
-			}
-			for i := range s.finallySteps {
-				list(&s.finallySteps[i], s)
+			for _, nested := range s.nestedLists() {
+				list(&nested, s)
 			}
 		}
 	}
@@ -180,10 +151,7 @@ func (s *step) title() string {
 		}
 		return a.signalText
 	case *callStep:
-		if raw, ok := a.handlerType.constantValue(); ok {
-			text, _ := decodeJSONString(raw)
-			return text
-		}
+		return a.handlerType.constantText()
 	}
 	return ""
 }

@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -13,9 +14,6 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/schema"
 )
-
-// maxFormBytes is the maximum size of the form data that an approver submits with one vote.
-const maxFormBytes = maxInlineOutputBytes
 
 // handleVote records a vote on an approval step. It ends the step on a rejection, or once the step
 // has enough approvals.
@@ -30,9 +28,9 @@ func (ev *evaluator) handleVote(m *model.RunMessage) {
 	}
 	form := m.Payload
 	if a.formSchema != nil && m.Approve {
-		form = a.formSchema.applyDefaults(a.formOrEmptyObject(m))
+		form = a.formWithDefaults(m.Payload)
 	}
-	if !ev.hasSpaceForForm(form) { // RouteVote checked each vote alone, so concurrent votes can still exceed the size limit together
+	if !ev.fitsInRow(form) { // RouteVote checked each vote alone, so concurrent votes can still exceed the size limit together
 		ev.failWait(s, job.StepFailed, "output_too_large", formTooLargeMessage)
 		return
 	}
@@ -48,7 +46,7 @@ func (ev *evaluator) handleVote(m *model.RunMessage) {
 // grant completes the approval step s.
 func (a *approvalStep) grant(ev *evaluator, s *step) {
 	ev.markApproved(s)
-	ev.completeWait(s, a.outputJSON(ev.stepState(s).Votes))
+	ev.completeStep(s, a.outputJSON(ev.stepState(s).Votes))
 }
 
 func (ev *evaluator) markApproved(s *step) {
@@ -91,10 +89,6 @@ func (v *runView) mayHaveAskedBefore(within job.ID) bool {
 
 const formTooLargeMessage = "the form is larger than 256 KiB, or storing it would make the run exceed its size limit of 4 MiB"
 
-func (v *runView) hasSpaceForForm(form job.JSON) bool {
-	return len(form) <= alwaysInlineOutputBytes || len(form) <= maxFormBytes && v.runSizeBytes()+len(form) <= job.MaxRunSize
-}
-
 // outputJSON returns the output of the step. The output has the names of all approvers, the most
 // recent reason, and the most recently submitted form data. Without votes, the form has its defaults.
 func (a *approvalStep) outputJSON(votes []job.Vote) job.JSON {
@@ -105,45 +99,41 @@ func (a *approvalStep) outputJSON(votes []job.Vote) job.JSON {
 	}
 	out.By = []string{}
 	if a.formSchema != nil {
-		out.Form = a.formSchema.applyDefaults(job.JSON("{}"))
+		out.Form = a.formWithDefaults(nil)
 	}
 	for i := range votes {
 		out.By = append(out.By, votes[i].By)
-		out.Reason = firstNonEmpty(votes[i].Reason, out.Reason)
+		out.Reason = cmp.Or(votes[i].Reason, out.Reason)
 		if votes[i].Form != nil {
 			out.Form = votes[i].Form
 		}
 	}
-	raw, err := json.Marshal(out)
-	if err != nil {
-		return job.JSON("null")
+	raw, _ := json.Marshal(out) //nolint:errchkjson // the form is valid JSON
+	return orNull(raw)
+}
+
+func (a *approvalStep) formWithDefaults(form job.JSON) job.JSON {
+	if len(form) == 0 {
+		form = job.JSON("{}")
 	}
-	return raw
+	return a.formSchema.applyDefaults(form)
 }
 
 // checkVote returns an error if the voter is not an approver, has already voted or has sent an
 // invalid form.
 func (a *approvalStep) checkVote(st *model.RunStep, m *model.RunMessage, validate func(*schema.Schema, []byte) []schema.FieldError) *job.Error {
 	if len(a.By) > 0 && !slices.Contains(a.By, m.By) {
-		return job.Errorf(job.Forbidden, "not_an_approver", "%s is not an approver for this step", firstNonEmpty(m.By, "an anonymous user"))
+		return job.Errorf(job.Forbidden, "not_an_approver", "%s is not an approver for this step", cmp.Or(m.By, "an anonymous user"))
 	}
 	if slices.ContainsFunc(st.Votes, func(v job.Vote) bool { return v.By == m.By }) {
-		return job.Errorf(job.Conflict, "already_voted", "%s has already voted on this step", firstNonEmpty(m.By, "an anonymous user"))
+		return job.Errorf(job.Conflict, "already_voted", "%s has already voted on this step", cmp.Or(m.By, "an anonymous user"))
 	}
 	if a.formSchema != nil && m.Approve {
-		if fieldErrs := validate(a.formSchema.schema, a.formSchema.applyDefaults(a.formOrEmptyObject(m))); len(fieldErrs) > 0 {
+		if fieldErrs := validate(a.formSchema.schema, a.formWithDefaults(m.Payload)); len(fieldErrs) > 0 {
 			return job.Errorf(job.Invalid, "invalid_form", "%s%s", formatJSONPointer(fieldErrs[0].Pointer, "the form "), fieldErrs[0].Detail)
 		}
 	}
 	return nil
-}
-
-// formOrEmptyObject returns the form of a vote, or {} if the vote has no form.
-func (*approvalStep) formOrEmptyObject(m *model.RunMessage) job.JSON {
-	if len(m.Payload) == 0 {
-		return job.JSON("{}")
-	}
-	return m.Payload
 }
 
 // maxListedIterations limits the number of iterations in the error for an ambiguous vote.
@@ -178,7 +168,7 @@ func (d *Definition) RouteVote(r *model.Run, w Env, m *model.RunMessage) (job.ID
 	case m.Name == "" && waiting[0].mayHaveAskedBefore(r.ID):
 		return 0, job.Errorf(job.Conflict, "ambiguous_approval", "step %s may have asked for approval before, so the vote must name its request", s.id).
 			WithHint("review the run again, and then approve %s, or reject it with the same flags", waiting[0].describeRequest(s))
-	case !waiting[0].hasSpaceForForm(m.Payload):
+	case !waiting[0].fitsInRow(m.Payload):
 		return 0, job.Errorf(job.TooLarge, "run_too_large", formTooLargeMessage).
 			WithHint("send a smaller form; store large data elsewhere and pass a reference")
 	}

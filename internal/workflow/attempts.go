@@ -29,6 +29,11 @@ func wasStopped(state job.RunStepState, e *job.RunError) bool {
 	return state == job.StepCancelled && e != nil && e.Kind == stoppedErrorKind
 }
 
+// canBeHandled reports whether "retry" and "catch" apply to an unsuccessful attempt.
+func canBeHandled(state job.RunStepState, e *job.RunError) bool {
+	return !wasStopped(state, e) && !isFailedRollback(e)
+}
+
 func (s *step) timeoutMessage() string {
 	return fmt.Sprintf("step %s exceeded its timeout of %s", s.id, s.timeout)
 }
@@ -71,7 +76,7 @@ func (ev *evaluator) startAttempt(s *step) {
 	// A retry of a call or request continues the same execution. A retry that starts a child run is
 	// a new execution.
 	isNewExecution := st.ConsecutiveFailures == 0 || s.startsRuns()
-	if s.recordsExecutions() && (st.LastExecution == 0 || isNewExecution && st.Flags.Has(compensationFlags)) {
+	if needsRow := st.LastExecution == 0 || isNewExecution && st.Flags.Has(compensationFlags); needsRow && s.recordsExecutions() {
 		st.LastExecution++
 	}
 	evalErr := ev.checkStorage()
@@ -112,11 +117,7 @@ func (v *runView) attemptScope(s *step, now job.Time) *evalScope {
 // duplicate messages and results from earlier attempts.
 func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 	s := ev.def.ownStep(m.Step)
-	if s == nil {
-		return
-	}
-	st := ev.stepState(s)
-	if st == nil || st.State != job.StepRunning || st.InHandler() {
+	if !ev.isWorking(s) {
 		return
 	}
 	if m.Flags.Has(model.ContainsApproval) {
@@ -126,7 +127,8 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 		ev.handleItemEnded(s, m)
 		return
 	}
-	if st.Job != m.Job || st.Run != m.Run || m.AttemptID != 0 && m.AttemptID != st.AttemptID || st.Loop != nil {
+	st := ev.stepState(s)
+	if isCurrent := st.Job == m.Job && st.Run == m.Run && isForAttempt(m, st); !isCurrent || st.Loop != nil {
 		return
 	}
 	if s == ev.def.recoveryStep {
@@ -288,7 +290,7 @@ func applyOwnTimeout(s *step, st *model.RunStep, state job.RunStepState, e *job.
 // asFailure converts e to the form that error patterns are matched against. It truncates the
 // message to the length that a step stores, so that "retry" and "catch" match the same text.
 func asFailure(e *job.RunError) *job.Failure {
-	return &job.Failure{Kind: e.Kind, Message: truncateErrorTo(e, maxStepMessageBytes).Message, ExitCode: &e.ExitCode, HTTPStatus: e.HTTPStatus}
+	return &job.Failure{Kind: e.Kind, Message: TruncateError(e).Message, ExitCode: &e.ExitCode, HTTPStatus: e.HTTPStatus}
 }
 
 // retryOrFail schedules another attempt of a step if its retry policy allows one. Otherwise it
@@ -299,7 +301,7 @@ func (ev *evaluator) retryOrFail(s *step, state job.RunStepState, e *job.RunErro
 	if !wasStopped(state, e) {
 		st.ConsecutiveFailures++
 	}
-	if wasStopped(state, e) || isFailedRollback(e) || st.ConsecutiveFailures >= s.maxAttempts || !s.retryPolicy.Allows(asFailure(e)) {
+	if !canBeHandled(state, e) || st.ConsecutiveFailures >= s.maxAttempts || !s.retryPolicy.Allows(asFailure(e)) {
 		ev.failStep(s, state, e)
 		return
 	}
@@ -313,8 +315,8 @@ func (ev *evaluator) retryOrFail(s *step, state job.RunStepState, e *job.RunErro
 func (ev *evaluator) failStep(s *step, state job.RunStepState, e *job.RunError) {
 	st := ev.mutableStep(s)
 	state, e = applyOwnTimeout(s, st, state, e)
-	if st.Catch == 0 && !wasStopped(state, e) && !isFailedRollback(e) {
-		e = truncateErrorTo(e, maxStepMessageBytes)
+	if st.Catch == 0 && canBeHandled(state, e) {
+		e = TruncateError(e)
 		number, evalErr := ev.findCatch(s, e)
 		if number > 0 {
 			st.State, st.Catch, st.CaughtError, st.Error = job.StepRunning, number, e, nil
@@ -336,9 +338,6 @@ func (ev *evaluator) findCatch(s *step, e *job.RunError) (int, *evalError) {
 		handler := &s.catches[i]
 		if len(handler.errorPatterns) > 0 && !asFailure(e).Matches(handler.errorPatterns...) {
 			continue
-		}
-		if handler.condition == nil {
-			return i + 1, nil
 		}
 		sc := ev.scopeFor(s)
 		sc.caughtError = e
@@ -375,7 +374,7 @@ func (ev *evaluator) endStep(s *step, state job.RunStepState, e *job.RunError) {
 	if s.kind != "approval" { // for an approval, keep Reason, which holds the message shown to the approvers
 		st.Reason = ""
 	}
-	st.Error, st.Stopping, st.StopSent, st.Until = truncateErrorTo(e, maxStepMessageBytes), 0, 0, 0
+	st.Error, st.Stopping, st.StopSent, st.Until = TruncateError(e), 0, 0, 0
 	if s.finallySteps != nil && st.StartCount > 0 && state != job.StepSkipped {
 		st.State, st.Outcome = job.StepRunning, state
 		return

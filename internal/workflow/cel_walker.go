@@ -129,7 +129,8 @@ func (w *celWalker) walkSelectChain(e ast.Expr, test string) {
 		w.walk(x)
 		return
 	}
-	if slices.Contains(w.boundNames, x.AsIdent()) || x == e && slices.Contains(celTypeNames, x.AsIdent()) && strings.Contains(w.expr.text, "type(") {
+	isTypeName := x == e && slices.Contains(celTypeNames, x.AsIdent()) && strings.Contains(w.expr.text, "type(")
+	if isTypeName || slices.Contains(w.boundNames, x.AsIdent()) {
 		return
 	}
 	names = append(names, x.AsIdent())

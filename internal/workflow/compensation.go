@@ -21,7 +21,7 @@ const compensationFlags = model.NeedsCompensation | model.HasUncompensatedWork
 // from m, the message that reports the execution's result.
 func (ev *evaluator) executionFlags(s *step, m *model.RunMessage) model.ResultFlags {
 	flags := m.Flags & (model.SucceededEarly | model.RollbackIncomplete)
-	if m.Run != 0 && m.State != job.StepCompleted && !m.Flags.Has(model.RolledBack) && !isTermination(m.Error) {
+	if isFinal := m.State == job.StepCompleted || m.Flags.Has(model.RolledBack) || isTermination(m.Error); m.Run != 0 && !isFinal {
 		flags |= model.Resumable
 	}
 	started := m.Job != 0 || m.Run != 0 || m.AttemptID != 0
@@ -29,9 +29,10 @@ func (ev *evaluator) executionFlags(s *step, m *model.RunMessage) model.ResultFl
 	if m.Flags.Has(model.JobNeverStarted) && ev.status.Retries == 0 && ev.stepState(s).StartCount == 1 {
 		started = false
 	}
+	counts := m.State == job.StepCompleted || s.compensateAlways && started
 	switch u := s.compensation; {
 	case u == nil:
-	case u.handler != nil && (m.State == job.StepCompleted || s.compensateAlways && started):
+	case u.handler != nil && counts:
 		flags |= model.NeedsCompensation
 	default:
 		flags |= m.Flags & model.HasUncompensatedWork
@@ -44,7 +45,8 @@ func (ev *evaluator) executionFlags(s *step, m *model.RunMessage) model.ResultFl
 // repeating or by retrying a child run. Loops are excluded, because a loop already has a row for
 // each item.
 func (s *step) recordsExecutions() bool {
-	return s.compensation != nil && s.loop == nil && (s.repeat != nil || s.maxAttempts > 1 && s.startsRuns())
+	repeats := s.repeat != nil || s.maxAttempts > 1 && s.startsRuns()
+	return repeats && s.compensation != nil && s.loop == nil
 }
 
 // recordExecution records the result of an attempt of a step that is not a loop.
@@ -98,11 +100,11 @@ func (ev *evaluator) recordedExecution(s *step, n int64) *model.RunItem {
 //   - RolledBack, if all compensations have completed.
 //   - Zero, if there is nothing to compensate.
 func (v *runView) rollbackFlags() (flags model.ResultFlags) {
-	for _, s := range v.def.steps {
-		if st := v.stepState(s); st == nil || st.CompensationCount == 0 {
+	for s, st := range v.startedSteps {
+		if st.CompensationCount == 0 {
 			continue
 		}
-		if u := v.stepState(s.compensation); u == nil || u.State != job.StepCompleted {
+		if v.stateOf(s.compensation) != job.StepCompleted {
 			return model.HasUncompensatedWork
 		}
 		flags = model.RolledBack
@@ -177,10 +179,10 @@ func (ev *evaluator) advanceRollback() {
 		if ev.stepState(u) == nil && ev.mayStart() {
 			ev.startCompensation(s)
 		}
-		if st := ev.stepState(u); st != nil && st.Loop != nil {
+		if ev.loopOf(u) != nil {
 			ev.advanceCompensationLoop(s)
 		}
-		if st := ev.stepState(u); st == nil || !st.State.Ended() {
+		if !ev.stateOf(u).Ended() {
 			return
 		}
 	}
@@ -190,12 +192,11 @@ func (ev *evaluator) advanceRollback() {
 // nextStepToCompensate returns the step whose compensation is in progress or comes next, or nil.
 func (ev *evaluator) nextStepToCompensate() (next *step) {
 	ev.transitionBudget.Spend(len(ev.def.steps) / 10)
-	for _, s := range ev.def.steps {
-		st := ev.stepState(s)
-		if st == nil || st.CompensationCount == 0 || next != nil && st.CompensationOrder < ev.stepState(next).CompensationOrder {
+	for s, st := range ev.startedSteps {
+		if st.CompensationCount == 0 || next != nil && st.CompensationOrder < ev.stepState(next).CompensationOrder {
 			continue
 		}
-		if u := ev.stepState(s.compensation); u == nil || !u.State.Ended() {
+		if !ev.stateOf(s.compensation).Ended() {
 			next = s
 		}
 	}
@@ -239,13 +240,14 @@ func (ev *evaluator) compensateItems(s *step) bool {
 	if s.loop != nil {
 		limit, items = ev.loopLimit(s), ev.loopItems(s)
 	}
-	l := ev.stepState(u).Loop
-	for l.Running < limit && l.UnstartedCount() > 0 && l.NextItem > 0 && ev.mayStart() {
+	l := ev.loopOf(u)
+	startedAll := func() bool { return l.UnstartedCount() <= 0 || l.NextItem == 0 }
+	for l.Running < limit && !startedAll() && ev.mayStart() {
 		l = ev.mutableStep(u).Loop
 		l.NextItem--
 		ev.compensateItem(s, ev.itemScope(s, items, l.NextItem+1))
 	}
-	return l.UnstartedCount() <= 0 || l.NextItem == 0
+	return startedAll()
 }
 
 // advanceCompensationLoop advances the compensation of a step that has several items or executions.
@@ -254,7 +256,7 @@ func (ev *evaluator) advanceCompensationLoop(s *step) {
 	if s.runsPerAgent() {
 		start = ev.compensateBatches
 	}
-	if !start(s) || ev.stepState(u).Loop.Running > 0 {
+	if !start(s) || ev.loopOf(u).Running > 0 {
 		return
 	}
 	st := ev.mutableStep(u)
@@ -334,7 +336,8 @@ func (ev *evaluator) reportIncompleteRollback() {
 		}
 		return
 	}
-	if original != nil && !isFailedRollback(original) && !status.CompensationRequested && !strings.Contains(e.Message, originalErrorText) {
+	causedRollback := original != nil && !isFailedRollback(original) && !status.CompensationRequested
+	if causedRollback && !strings.Contains(e.Message, originalErrorText) {
 		e.Message += originalErrorText + cmp.Or(original.Step, "the workflow") + ": " + original.Message
 	}
 	status.OutcomeBeforeRollback, status.ErrorBeforeRollback = status.Outcome, original
@@ -352,8 +355,8 @@ const (
 func (v *runView) incompleteRollbackError() *job.RunError {
 	var uncompensated []string
 	var cause *job.RunError
-	for _, u := range v.def.steps {
-		if st := v.stepState(u); u.compensatedStep != nil && st != nil && st.State.Unsuccessful() {
+	for u, st := range v.startedSteps {
+		if u.compensatedStep != nil && st.State.Unsuccessful() {
 			uncompensated, cause = append(uncompensated, u.compensatedStep.id), st.Error
 		}
 	}
@@ -372,8 +375,8 @@ func (v *runView) incompleteRollbackError() *job.RunError {
 
 // hasStartedRollback reports whether the run has started to compensate any step.
 func (v *runView) hasStartedRollback() bool {
-	for _, u := range v.def.steps {
-		if u.compensatedStep != nil && v.stepState(u) != nil {
+	for u := range v.startedSteps {
+		if u.compensatedStep != nil {
 			return true
 		}
 	}
@@ -395,9 +398,9 @@ func (ev *evaluator) reopenForRollback() {
 
 // reopenFailedCompensations prepares the unsuccessful compensations to run again.
 func (ev *evaluator) reopenFailedCompensations() {
-	for _, u := range ev.def.steps {
-		switch st := ev.stepState(u); {
-		case u.compensatedStep == nil || st == nil || !st.State.Unsuccessful():
+	for u, st := range ev.startedSteps {
+		switch {
+		case u.compensatedStep == nil || !st.State.Unsuccessful():
 		case st.IncompleteRollbacks > 0: // the compensation is a workflow, and its own rollback must complete first
 		case st.Loop == nil:
 			ev.clearStep(u)

@@ -1,10 +1,7 @@
 package workflow
 
 import (
-	"slices"
-
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -22,7 +19,6 @@ const (
 // EstimatedHeapBytes returns an estimate of the heap memory, in bytes, that the definition of a
 // whole workflow uses.
 func (d *Definition) EstimatedHeapBytes() int { return d.estimatedHeapBytes }
-
 
 // EventConditionCache caches the run data that waiting steps need in order to evaluate their
 // conditions against events. It also tracks the size of that data. The iterations of a loop share
@@ -42,10 +38,8 @@ type runViewKey struct {
 	transitionCount uint64
 }
 
-
 // RetainedBytes estimates the heap bytes that c and its conditions retain.
 func (c *EventConditionCache) RetainedBytes() int { return c.retainedBytes }
-
 
 // ConditionForStep returns the event condition of a step that waits for an
 // event. d must be the definition of the whole workflow, not of a loop body. ConditionForStep calls
@@ -65,7 +59,7 @@ func (c *EventConditionCache) ConditionForStep(d *Definition, stepID string, loa
 	x := new(*s.handler.(*waitStep).event) //nolint:forcetypeassert // checked by waitsForEvent
 	x.waitingStep = s
 	c.retainedBytes += conditionOverheadBytes
-	if x.condition == nil || !x.condition.readsRun() {
+	if x.condition == nil || x.condition.readsOnly(triggerPayloadRoot) {
 		x.waitingRun = c.sharedView(s.definition, new(model.Run), nil)
 		return x, nil
 	}
@@ -90,19 +84,10 @@ func (c *EventConditionCache) sharedView(d *Definition, r *model.Run, w Env) *ru
 	return v
 }
 
-
 // addCachedBytes records that a runView has cached more data. It does nothing if c is nil, which is
 // the case for a runView that lasts only one transition.
 func (c *EventConditionCache) addCachedBytes(bytes, decodeSteps int) {
 	if c != nil {
 		c.retainedBytes += bytes + decodeSteps*decodedBytesPerCostUnit
 	}
-}
-
-// readsRun reports whether an expression references any variable other than the event.
-func (e *expression) readsRun() bool {
-	if e.pathRoot != nil {
-		return e.pathRoot.root != triggerPayloadRoot
-	}
-	return e.program.usesRecordedValues || slices.ContainsFunc(e.program.referencedVariables, func(n namedVariable) bool { return n.variable.root != triggerPayloadRoot })
 }

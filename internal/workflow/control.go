@@ -118,8 +118,8 @@ func (ev *evaluator) resume() {
 	if status.StopLevel == 0 && status.Outcome != job.RunCancelled { // keep Reason if it describes a cancellation
 		status.Reason = ""
 	}
-	for _, s := range ev.def.steps {
-		if st := ev.stepState(s); st != nil && st.Until > 0 && s.kind != "until" { // a fixed timestamp does not move
+	for s, st := range ev.startedSteps {
+		if st.Until > 0 && s.kind != "until" { // a fixed timestamp does not move
 			ev.mutableStep(s).Until = st.Until.Add(length)
 		}
 	}
@@ -132,8 +132,8 @@ func (ev *evaluator) forwardPause() {
 		return
 	}
 	hasChildren := slices.ContainsFunc(ev.def.steps, func(s *step) bool {
-		st := ev.stepState(s)
-		return st != nil && st.State == job.StepRunning && (s.startsRuns() || s.compensatedStep != nil || s == ev.def.recoveryStep)
+		mayHaveChildren := s.startsRuns() || s.compensatedStep != nil || s == ev.def.recoveryStep
+		return mayHaveChildren && ev.isWorking(s)
 	})
 	switch {
 	case !hasChildren:

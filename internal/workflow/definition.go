@@ -55,9 +55,6 @@ type Definition struct {
 	isRollout bool
 	// hasEngineActions is set if any step can produce an Action.
 	hasEngineActions bool
-	// actionTemplateCount counts the templates in "call" and "notify" steps. Templates without
-	// expressions are not counted.
-	actionTemplateCount int
 	// estimatedHeapBytes estimates the heap bytes of the whole workflow. It is zero for a loop
 	// body.
 	estimatedHeapBytes int

@@ -20,11 +20,7 @@ func (p *parser) resolveNeeds(b *branch, s *step, byID map[string]*step, n *yaml
 		return
 	}
 	s.hasNeedsField = true
-	named := []*yaml.Node{v}
-	if v.Kind == yaml.SequenceNode {
-		named = v.Content
-	}
-	for _, x := range named {
+	for _, x := range listOrSingle(v) {
 		p.spendOrAbort(1 + len(s.needs)/100)
 		id := x.Value
 		need := byID[id]
@@ -81,44 +77,6 @@ func (s *step) enclosingStep() *step {
 	return s.definition.enclosingLoopStep
 }
 
-// checkCycles reports the first dependency cycle among the steps of a list.
-func (p *parser) checkCycles(b *branch, n *yaml.Node) {
-	if b.sequential {
-		return
-	}
-	const open, done = 1, 2
-	marks := make([]int, len(b.steps))
-	var path []*step
-	var visit func(s *step) bool
-	visit = func(s *step) bool {
-		switch marks[s.listIndex] {
-		case done:
-			return false
-		case open:
-			var names []string
-			for _, x := range path[slices.Index(path, s):] {
-				names = append(names, x.id)
-			}
-			p.errorf(n.Content[min(s.listIndex, len(n.Content)-1)], "", "the steps have a dependency cycle: %s needs %s", strings.Join(names, " needs "), s.id)
-			return true
-		}
-		marks[s.listIndex] = open
-		path = append(path, s)
-		if slices.ContainsFunc(s.needs, visit) {
-			return true
-		}
-		path = path[:len(path)-1]
-		marks[s.listIndex] = done
-		return false
-	}
-	if slices.ContainsFunc(b.steps, visit) {
-		// Remove the dependencies, so that later checks do not follow the cycle.
-		for _, s := range b.steps {
-			s.needs = nil
-		}
-	}
-}
-
 // checkUnreachable reports the steps that can never run because they depend on an unconditional
 // "fail" or "succeed" step.
 func (p *parser) checkUnreachable(b *branch, n *yaml.Node) {
@@ -128,7 +86,8 @@ func (p *parser) checkUnreachable(b *branch, n *yaml.Node) {
 			case need.condition != nil:
 			case need.kind == "succeed":
 				p.errorf(n.Content[s.listIndex], "", "step %q can never run, because it depends on %q, which always ends the run", s.id, need.id)
-			case need.kind == "fail" && !need.continueOnError && len(need.catches) == 0 && (!s.inFinally || s.hasNeedsField):
+			case need.continueOnError || len(need.catches) > 0:
+			case need.kind == "fail" && s.skipsAfterFailure():
 				p.errorf(n.Content[s.listIndex], "", "step %q can never run, because it depends on %q, which always fails", s.id, need.id)
 			}
 		}
@@ -244,25 +203,29 @@ func (d *Definition) isWithin(outer *Definition) bool {
 	return d == outer
 }
 
-// sortByNeeds sets b.stepsInNeedsOrder. The list must not have a dependency cycle.
-func (b *branch) sortByNeeds() {
-	if b.sequential {
-		b.stepsInNeedsOrder = b.steps
-		return
-	}
-	done := make([]bool, len(b.steps))
-	var put func(s *step)
-	put = func(s *step) {
-		if done[s.listIndex] {
-			return
+// sortByNeeds sets b.stepsInNeedsOrder, or reports the first dependency cycle among the steps.
+func (p *parser) sortByNeeds(b *branch, n *yaml.Node) {
+	const open, done = 1, 2
+	marks := make([]int, len(b.steps))
+	var path []string
+	var findsCycle func(s *step) bool
+	findsCycle = func(s *step) bool {
+		switch marks[s.listIndex] {
+		case done:
+			return false
+		case open:
+			p.errorf(n.Content[s.listIndex], "", "the steps have a dependency cycle: %s needs %s", strings.Join(path[slices.Index(path, s.id):], " needs "), s.id)
+			return true
 		}
-		done[s.listIndex] = true
-		for _, need := range s.needs {
-			put(need)
-		}
-		b.stepsInNeedsOrder = append(b.stepsInNeedsOrder, s)
+		marks[s.listIndex], path = open, append(path, s.id)
+		found := slices.ContainsFunc(s.needs, findsCycle)
+		marks[s.listIndex], path, b.stepsInNeedsOrder = done, path[:len(path)-1], append(b.stepsInNeedsOrder, s)
+		return found
 	}
-	for _, s := range b.steps {
-		put(s)
+	if slices.ContainsFunc(b.steps, findsCycle) {
+		// Remove the dependencies, so that later checks do not follow the cycle.
+		for _, s := range b.steps {
+			s.needs = nil
+		}
 	}
 }

@@ -18,14 +18,15 @@
 //
 //   - parse.go, parse_step.go, dependencies.go and source.go parse and validate definitions.
 //   - race_waits.go rejects races whose result would depend on how deeply a wait is nested.
+//   - shell_expressions.go rejects expressions in scripts.
 //   - step_*.go parse and start each kind of step.
 //   - expression.go, template.go, variable.go and scope.go compile and evaluate expressions.
-//   - advance.go computes a transition, and evaluator.go holds its state.
+//   - advance.go computes a transition, and evaluator.go holds its state. model.RunPhase defines a run's lifecycle.
 //   - lists.go walks the tree of steps. attempts.go starts, retries, catches and ends one step.
 //   - finally.go runs the finally steps of a step.
 //   - loop.go, compensation.go and retry.go handle loops, rollbacks and retries of runs.
 //   - rollout.go runs a step on many agents in batches. rollout_options.go chooses the agents, and
-//     rollout_targets.go reports their status.
+//     rollout_targets.go reports their status. rollout_reopen.go rolls back and retries targets.
 //   - outputs.go and items.go store and read data that does not fit into the run's row.
 //   - signals.go, signal_queue.go, approvals.go and events.go deliver what waiting steps wait for.
 //   - control.go handles pauses and cancellations. timers.go orders timeouts and delays among the messages.

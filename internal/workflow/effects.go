@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -25,6 +24,7 @@ const (
 // Effect is an action of a step that reads or changes something outside the step's run.
 type Effect struct {
 	Kind EffectKind
+	// Step is the ID of the step. Only Definition.Effects sets it.
 	Step string
 	// Name is the handler type of a call, or the name of a child workflow or a channel.
 	Name string
@@ -38,23 +38,12 @@ type Effect struct {
 	Secrets []string
 }
 
-// AuthorizingEnv is an Env that checks permissions. Any other Env allows every effect.
-type AuthorizingEnv interface {
-	// Authorize returns an error unless the run may cause the effect. The engine calls it when a
-	// step starts, and fails the step without a retry if there is an error. The engine does not call
-	// it for jobs, which are authorized when they are admitted.
-	Authorize(r *model.Run, e Effect) *job.Error
-}
-
-// authorize checks an effect of the step s.
-func (ev *evaluator) authorize(s *step, e Effect) *evalError {
-	if env, ok := ev.env.(AuthorizingEnv); ok {
-		e.Step = s.id
-		if err := env.Authorize(ev.run, e); err != nil {
-			return &evalError{kind: err.Code, message: err.Message}
-		}
+// authorize checks an effect of a step that is starting.
+func (ev *evaluator) authorize(e Effect) *evalError {
+	if ev.cluster == nil {
+		return nil
 	}
-	return nil
+	return asEvalError(ev.cluster.Authorize(ev.run, e))
 }
 
 // Effects returns the effects of all steps, including nested steps and compensations, sorted by step
@@ -82,16 +71,14 @@ func (s *step) constantEffect() Effect {
 			return Effect{Kind: SubmitsJob, Job: a.staticTemplate}
 		}
 	case *callStep:
-		if raw, ok := a.handlerType.constantValue(); ok {
-			name, _ := decodeJSONString(raw)
+		if name := a.handlerType.constantText(); name != "" {
 			return Effect{Kind: CallsAgent, Name: name}
 		}
 	case *workflowStep:
 		return Effect{Kind: StartsWorkflow, Name: a.workflow, Version: a.version}
 	case *notifyStep:
 		if a.message != nil {
-			if raw, ok := a.message.channel.constantValue(); ok {
-				name, _ := decodeJSONString(raw)
+			if name := a.message.channel.constantText(); name != "" {
 				return Effect{Kind: SendsRequest, Name: name}
 			}
 		}

@@ -70,6 +70,7 @@ func (ev *evaluator) finishTransition() *Transition {
 			t.ChangedSteps = append(t.ChangedSteps, model.RunStep{ID: s.id}) // a row with only an ID clears the step
 		}
 	}
+	ev.transitionBudget, ev.largeWork = nil, nil // event filters outlive the transition
 	t.Actions = ev.engineActions()
 	t.Status.NeedsLeader = len(t.Actions) > 0
 	return t

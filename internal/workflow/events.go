@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -18,18 +19,6 @@ import (
 // Where branches or loop items join, the run continues with the latest of their cursors. Later
 // steps therefore do not receive the same events again.
 
-// AsyncEventEnv is an Env in which events reach waiting steps asynchronously.
-type AsyncEventEnv interface {
-	Env
-	// MayTimeOut reports whether a timer may fire although the step st waits for an event. It is
-	// called after the timer's deadline has passed. It returns true only if it is certain that no
-	// event matched up to the deadline.
-	MayTimeOut(st *model.RunStep, deadline job.Time) bool
-	// RunWithDefinition is like Run, but also returns the definition that the run executes. It
-	// returns nil if the run or its definition no longer exists.
-	RunWithDefinition(id job.ID) (*Definition, *model.Run, Env)
-}
-
 func (s *step) waitsForEvent() bool {
 	a, ok := s.handler.(*waitStep)
 	return ok && a.event != nil
@@ -40,7 +29,7 @@ func (s *step) waitsForEvent() bool {
 func (ev *evaluator) recordStartCursor() {
 	status := ev.status
 	isActive := status.State != job.RunPending && !status.State.Ended()
-	if isActive && status.EventCursor == nil && ev.def.waitsForEvents && !ev.def.isLoopBody() {
+	if needsCursor := ev.def.waitsForEvents && !ev.def.isLoopBody(); needsCursor && isActive && status.EventCursor == nil {
 		status.EventCursor = new(model.EventCursor(ev.env.LastEvent()))
 	}
 }
@@ -142,7 +131,7 @@ func (ev *evaluator) handleEvent(m *model.RunMessage) {
 		ev.skipEventsBeforeWait(s)
 		ev.failWait(s, job.StepFailed, m.Error.Kind, m.Error.Message)
 	default:
-		ev.completeWait(s, m.Payload)
+		ev.completeStep(s, m.Payload)
 		if id, err := job.ParseEventID(stringField(m.Payload, "id")); err == nil {
 			ev.mutableStep(s).EventCursor = new(model.EventCursor(id))
 		}
@@ -152,12 +141,7 @@ func (ev *evaluator) handleEvent(m *model.RunMessage) {
 // isStoppedByRun reports whether the run has a stop request that applies to s. The request takes
 // effect only after the whole inbox has been handled, but a later event must not overtake it.
 func (ev *evaluator) isStoppedByRun(s *step) bool {
-	for ; s != nil; s = s.parentGroup {
-		if s.stage() == finallyStage {
-			return false
-		}
-	}
-	return ev.status.Phase == model.RunPhaseStopping && ev.status.StopLevel > 0
+	return !s.isInStepFinally() && ev.status.Phase == model.RunPhaseStopping && ev.status.StopLevel > 0
 }
 
 // eventTime returns the time that orders the event in m against the run's timers. That
@@ -180,7 +164,7 @@ func (v *runView) eventTime(m *model.RunMessage) (at job.Time) {
 
 // stringField returns a field of a JSON object, or "" if the field is missing or not a string.
 func stringField(object job.JSON, name string) string {
-	raw, _ := jsonField(object, name)
+	raw, _ := jsonscan.Field(object, name)
 	text, _ := decodeJSONString(raw)
 	return text
 }

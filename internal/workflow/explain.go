@@ -33,8 +33,9 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []string) {
 			addLine("The run is waiting for another rollout to release the lock %s.", r.ConcurrencyKey)
 			break
 		}
-		addLine("The run is waiting for other runs with the concurrency key %q to finish. The workflow's concurrency limit is %d.", r.ConcurrencyKey, max(d.concurrencyLimit(), 1))
-		if d.Concurrency != nil && d.Concurrency.WhenFull == job.CancelOldest {
+		concurrency := cmp.Or(d.Concurrency, &Concurrency{Limit: 1})
+		addLine("The run is waiting for other runs with the concurrency key %q to finish. The workflow's concurrency limit is %d.", r.ConcurrencyKey, concurrency.Limit)
+		if concurrency.WhenFull == job.CancelOldest {
 			addLine("The cancel_oldest policy waits for cancelled runs to stop. It does not cancel runs of a workflow version that has a different policy.")
 		}
 		if r.PausedAt != 0 {
@@ -110,11 +111,14 @@ func (v *runView) explainOpenSteps(prefix string, lines *[]string, open *int) bo
 	for i := range v.run.Steps {
 		st := &v.run.Steps[i]
 		s := v.def.ownStep(st.ID)
-		if s != nil && s.hasFailed(st) && s.parentGroup != nil && v.stepState(s.parentGroup).State == job.StepRunning && !v.stepState(s.parentGroup).InHandler() && *open < maxExplainedSteps {
+		if s == nil {
+			continue
+		}
+		if s.hasFailed(st) && v.isWorking(s.parentGroup) && *open < maxExplainedSteps {
 			*open++
 			*lines = append(*lines, fmt.Sprintf("%sStep %q failed, so the enclosing step %q is waiting for its other steps to finish.", prefix, s.id, s.parentGroup.id))
 		}
-		if s == nil || st.State.Ended() || st.Outcome == 0 && (len(s.branches) > 0 || st.Catch > 0) {
+		if runsNestedSteps := len(s.branches) > 0 || st.Catch > 0; st.State.Ended() || st.Outcome == 0 && runsNestedSteps {
 			continue
 		}
 		if *open++; *open > maxExplainedSteps {
@@ -136,13 +140,6 @@ func (v *runView) explainOpenSteps(prefix string, lines *[]string, open *int) bo
 		}
 	}
 	return true
-}
-
-func (d *Definition) concurrencyLimit() int {
-	if d.Concurrency == nil {
-		return 1
-	}
-	return d.Concurrency.Limit
 }
 
 func describeOutcome(outcome job.RunState) string {

@@ -12,10 +12,12 @@ import (
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
+	"go.yaml.in/yaml/v3"
+
 	"github.com/orrery-io/orrery/api/job"
 	expr "github.com/orrery-io/orrery/internal/expression"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/textutil"
-	"go.yaml.in/yaml/v3"
 )
 
 // expression is the code between ${{ and }}. Most expressions are simple paths, such as
@@ -249,13 +251,12 @@ func (p *parser) typeCheck(env *expr.Env, e *pendingExpression) {
 // checkResultType reports a problem if an expression's type differs from the type that its field
 // requires.
 func (p *parser) checkResultType(e *pendingExpression) {
-	if e.wantType == nil || e.resultType == nil || e.resultType.Kind() == types.DynKind || e.resultType.Kind() == e.wantType.Kind() {
-		return
+	switch want, got := e.wantType, e.resultType; {
+	case want == nil, got == nil, got.Kind() == types.DynKind:
+	case got.Kind() == want.Kind(), isNumberType(want) && isNumberType(got):
+	default:
+		p.errorAt(e, 0, 0, "%q must be %s, but the expression returns %s", e.fieldLabel, describeCELType(want), describeCELType(got))
 	}
-	if isNumberType(e.wantType) && isNumberType(e.resultType) {
-		return
-	}
-	p.errorAt(e, 0, 0, "%q must be %s, but the expression returns %s", e.fieldLabel, describeCELType(e.wantType), describeCELType(e.resultType))
 }
 
 func isNumberType(t *cel.Type) bool { return t.Kind() == types.IntKind || t.Kind() == types.DoubleKind }
@@ -373,19 +374,18 @@ func (e *expression) followPath(sc *evalScope, raw job.JSON) (job.JSON, *evalErr
 			return nil, e.overBudgetError(sc)
 		}
 		if s.index >= 0 {
-			a, ok := indexJSONArray(raw)
-			if !ok {
+			if jsonscan.Kind(raw) != '[' {
 				return nil, evalErrorf("%s: %s must be a list, but is %s", e.shortText(), e.pathPrefix(i), jsonTypeName(raw))
 			}
-			if s.index >= len(a.elementOffsets) {
-				return nil, evalErrorf("%s: index out of range for a list of length %d", e.shortText(), len(a.elementOffsets))
+			a := indexJSONArray(raw)
+			if raw = a.elementAt(int64(s.index)); raw == nil {
+				return nil, evalErrorf("%s: index out of range for a list of length %d", e.shortText(), a.length())
 			}
-			raw = a.elementAt(s.index)
 			continue
 		}
-		next, ok := jsonField(raw, s.name)
+		next, ok := jsonscan.Field(raw, s.name)
 		if !ok {
-			if jsonKind(raw) != '{' {
+			if jsonscan.Kind(raw) != '{' {
 				return nil, evalErrorf("%s: %s must be an object, but is %s", e.shortText(), e.pathPrefix(i), jsonTypeName(raw))
 			}
 			var names []string
@@ -480,8 +480,11 @@ func missingFieldHint(field, hint string) string {
 	return hint
 }
 
-// evalBool evaluates a condition. A result that is not a boolean is an error.
+// evalBool evaluates a condition. A result that is not a boolean is an error. A nil condition is true.
 func (e *expression) evalBool(sc *evalScope) (bool, *evalError) {
+	if e == nil {
+		return true, nil
+	}
 	if sc.runView == nil { // there is no workflow run when a trigger's condition is evaluated
 		sc = sc.withBudget(maxTriggerCost)
 	} else {
@@ -508,4 +511,20 @@ func (e *expression) evalBool(sc *evalScope) (bool, *evalError) {
 		return false, nil
 	}
 	return false, evalErrorf("%s must be a boolean, but is %s", e.shortText(), jsonTypeName(raw))
+}
+
+// readsOnly reports whether the result of e depends on nothing but the given variable.
+func (e *expression) readsOnly(root variableRoot) bool {
+	if e.pathRoot != nil {
+		return e.pathRoot.root == root
+	}
+	return !e.program.usesRecordedValues && !slices.ContainsFunc(e.program.referencedVariables, func(n namedVariable) bool { return n.variable.root != root })
+}
+
+// asEvalError converts a rejection, which may be nil, to the error of a step.
+func asEvalError(err *job.Error) *evalError {
+	if err == nil {
+		return nil
+	}
+	return &evalError{kind: err.Code, message: err.Message}
 }

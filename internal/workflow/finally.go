@@ -39,7 +39,7 @@ func (ev *evaluator) advanceStepFinally(s *step) {
 	}
 	st := ev.mutableStep(s)
 	st.State, st.FinishedAt, st.EndOrder = st.Outcome, ev.now, list.lastEndOrder
-	if list.failure != nil && st.State == job.StepCompleted || list.hasFailedRollback() && !isFailedRollback(st.Error) {
+	if overrides := st.State == job.StepCompleted || list.hasFailedRollback() && !isFailedRollback(st.Error); overrides && list.failure != nil {
 		st.State, st.Error = job.StepFailed, list.failure.Error
 		ev.decodedValues = nil // clear the cache, because expressions may not read the output of a step that has now failed
 	}
@@ -64,8 +64,16 @@ func (ev *evaluator) reopenStepFinally(s *step) (onlyFinally bool) {
 // and of the steps in the run's own "finally" lists. It is not true of the other steps of a loop
 // body, even if the loop is in a "finally" list.
 func (s *step) isCleanup() bool {
-	for at := s; at != nil; at = at.parentGroup {
-		if at.compensatedStep != nil || at.inRunFinally && !s.definition.isLoopBody() || at.containingList.stage == finallyStage {
+	if s.compensatedStep != nil {
+		return true
+	}
+	return s.inRunFinally && !s.definition.isLoopBody() || s.isInStepFinally()
+}
+
+// isInStepFinally reports whether s is in the "finally" list of a step of its own run or iteration.
+func (s *step) isInStepFinally() bool {
+	for ; s != nil; s = s.parentGroup {
+		if s.stage() == finallyStage {
 			return true
 		}
 	}

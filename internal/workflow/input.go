@@ -3,15 +3,18 @@ package workflow
 import (
 	"bytes"
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 
 	"cel.dev/cel-go/cel"
+	"go.yaml.in/yaml/v3"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/schema"
 	"github.com/orrery-io/orrery/internal/textutil"
-	"go.yaml.in/yaml/v3"
 )
 
 // compiledSchema is the compiled schema of a workflow's input, a step's output or an approval form.
@@ -19,32 +22,29 @@ type compiledSchema struct {
 	schemaJSON job.JSON
 	schema     *schema.Schema
 	typ        *cel.Type
-	// jsonObjectKeys, fieldTypes and fieldDefaults are parallel slices. The entry in fieldDefaults is
-	// nil for a field without a default.
-	fieldNames    []string
-	fieldTypes    []*cel.Type
-	fieldDefaults []job.JSON
-	// fieldIndexByName maps each field name to its index in jsonObjectKeys, fieldTypes and
-	// fieldDefaults.
-	fieldIndexByName map[string]int
+	// fieldNames lists the keys of fields in the order of the schema.
+	fieldNames []string
+	fields     map[string]*schemaField
 	// rejectsUnknownFields is set if expressions may refer only to the declared fields.
 	rejectsUnknownFields bool
 }
 
-func (in *compiledSchema) hasField(name string) bool {
-	if in == nil {
-		return false
-	}
-	_, ok := in.fieldIndexByName[name]
-	return ok
+type schemaField struct {
+	typ          *cel.Type
+	defaultValue job.JSON // nil if there is none
 }
+
+// forbids reports whether expressions must not refer to the named field. in may be nil.
+func (in *compiledSchema) forbids(name string) bool {
+	return in != nil && in.rejectsUnknownFields && !in.hasField(name)
+}
+
+func (in *compiledSchema) hasField(name string) bool { return in != nil && in.fields[name] != nil }
 
 // fieldType returns the declared type of a field, or cel.DynType if the field is not declared.
 func (in *compiledSchema) fieldType(name string) *cel.Type {
-	if in != nil {
-		if i, ok := in.fieldIndexByName[name]; ok {
-			return in.fieldTypes[i]
-		}
+	if in.hasField(name) {
+		return in.fields[name].typ
 	}
 	return cel.DynType
 }
@@ -60,13 +60,13 @@ func (p *parser) readInputSchema(n *yaml.Node, path string, isOutput bool) *comp
 		p.errorf(n, path, "%s must be an object that maps each field name to its schema, such as version: {type: string}", path)
 		return nil
 	}
-	in := &compiledSchema{fieldIndexByName: make(map[string]int)}
-	whole := false
-	for _, word := range []string{"type", "properties", "$schema", "$ref", "additionalProperties"} {
-		if v := mappingValue(n, word); v != nil && (v.Kind == yaml.ScalarNode || word == "properties" && v.Kind == yaml.MappingNode && mappingValue(v, "type") == nil) {
-			whole = true
+	whole := slices.ContainsFunc([]string{"type", "properties", "$schema", "$ref", "additionalProperties"}, func(word string) bool {
+		v := mappingValue(n, word)
+		if v != nil && v.Kind == yaml.MappingNode {
+			return word == "properties" && mappingValue(v, "type") == nil
 		}
-	}
+		return v != nil && v.Kind == yaml.ScalarNode
+	})
 	text, ok := p.readJSON(n, path)
 	if !ok {
 		return nil
@@ -88,20 +88,15 @@ func (p *parser) readInputSchema(n *yaml.Node, path string, isOutput bool) *comp
 	if len(fieldErrs) > 0 {
 		return nil
 	}
-	in.schemaJSON, in.schema, in.typ = text, s, celTypeOfSchema(text)
-	properties, _ := jsonField(text, "properties")
-	var schemas []job.JSON
-	eachJSONField(properties, func(name []byte, value job.JSON) {
-		in.fieldIndexByName[unescapeJSONString(name)], schemas = len(in.fieldNames), append(schemas, value)
+	other, _ := jsonscan.Field(text, "additionalProperties")
+	in := &compiledSchema{schemaJSON: text, schema: s, typ: celTypeOfSchema(text), fields: make(map[string]*schemaField), rejectsUnknownFields: string(other) == "false" || !whole}
+	properties, _ := jsonscan.Field(text, "properties")
+	for name, own := range jsonscan.Fields(properties) {
 		p.stepAndFieldNameCount++
-		def, _ := jsonField(value, "default")
-		in.fieldNames, in.fieldTypes, in.fieldDefaults = append(in.fieldNames, unescapeJSONString(name)), append(in.fieldTypes, celTypeOfSchema(value)), append(in.fieldDefaults, def)
-	})
-	other, present := jsonField(text, "additionalProperties")
-	in.rejectsUnknownFields = present && string(other) == "false" || isOutput && !whole
-	for i, def := range in.fieldDefaults {
-		if def != nil {
-			p.checkInputFieldDefault(n, path, in.fieldNames[i], schemas[i], def)
+		def, hasDefault := jsonscan.Field(own, "default")
+		in.fieldNames, in.fields[name] = append(in.fieldNames, name), &schemaField{celTypeOfSchema(own), def}
+		if hasDefault {
+			p.checkInputFieldDefault(n, path, name, own, def)
 		}
 	}
 	return in
@@ -156,10 +151,9 @@ func (p *parser) checkInputFieldDefault(n *yaml.Node, path, name string, own, de
 
 // expandShortInput converts the short form to a complete JSON Schema.
 func (p *parser) expandShortInput(n *yaml.Node, path string, open bool) job.JSON {
-	out := []byte(`{"type":"object","properties":{`)
+	properties := job.JSON("{}")
 	var required []string
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		key, v := n.Content[i], n.Content[i+1]
+	for key, v := range mappingFields(n) {
 		if v.Kind != yaml.MappingNode {
 			p.errorf(v, joinPath(path, key.Value), "field %s needs a schema, such as %[1]s: {type: string}", key.Value)
 			continue
@@ -174,31 +168,24 @@ func (p *parser) expandShortInput(n *yaml.Node, path string, open bool) job.JSON
 		if isRequired {
 			required = append(required, key.Value)
 		}
-		text, ok := p.readJSON(&own, joinPath(path, key.Value))
-		if !ok {
-			continue
+		if text, ok := p.readJSON(&own, joinPath(path, key.Value)); ok {
+			properties = appendField(properties, key.Value, text)
 		}
-		if len(out) > 0 && out[len(out)-1] != '{' {
-			out = append(out, ',')
-		}
-		out = append(append(appendQuoted(out, key.Value), ':'), text...)
 	}
-	out = append(out, '}')
+	out := appendField([]byte(`{"type":"object"}`), "properties", properties)
 	if !open {
-		out = append(out, `,"additionalProperties":false`...)
+		out = appendField(out, "additionalProperties", job.JSON("false"))
 	}
 	if len(required) > 0 {
 		list, _ := json.Marshal(required) // encoding strings cannot fail
-		out = append(append(out, `,"required":`...), list...)
+		out = appendField(out, "required", list)
 	}
-	return append(out, '}')
+	return out
 }
 
 // celTypeOfSchema returns the CEL type that corresponds to a schema's type keyword.
 func celTypeOfSchema(s job.JSON) *cel.Type {
-	raw, _ := jsonField(s, "type")
-	word, _ := decodeJSONString(raw)
-	switch word {
+	switch stringField(s, "type") {
 	case "string":
 		return cel.StringType
 	case "integer":
@@ -208,10 +195,10 @@ func celTypeOfSchema(s job.JSON) *cel.Type {
 	case "boolean":
 		return cel.BoolType
 	case "array":
-		if _, ok := jsonField(s, "prefixItems"); ok { // with "prefixItems", the "items" keyword does not describe every element, so the element type is unknown
+		if _, ok := jsonscan.Field(s, "prefixItems"); ok { // with "prefixItems", the "items" keyword does not describe every element, so the element type is unknown
 			return cel.ListType(cel.DynType)
 		}
-		items, _ := jsonField(s, "items")
+		items, _ := jsonscan.Field(s, "items")
 		return cel.ListType(celTypeOfSchema(items))
 	case "object":
 		return cel.MapType(cel.StringType, cel.DynType)
@@ -242,7 +229,7 @@ func (d *Definition) ValidateInputWithin(input job.JSON, b *budget.Budget) (job.
 	if in == nil {
 		return input, nil
 	}
-	if len(input) == 0 || jsonKind(input) == 'n' {
+	if jsonscan.Kind(input) == 'n' {
 		input = job.JSON("{}")
 	}
 	filled := in.applyDefaults(input)
@@ -262,30 +249,23 @@ func (d *Definition) ValidateInputWithin(input job.JSON, b *budget.Budget) (job.
 
 // applyDefaults returns input with default values added for its missing fields.
 func (in *compiledSchema) applyDefaults(input job.JSON) job.JSON {
-	if jsonKind(input) != '{' {
+	if jsonscan.Kind(input) != '{' {
 		return input
 	}
-	present := make([]bool, len(in.fieldNames))
-	eachJSONField(input, func(name []byte, _ job.JSON) {
-		if i, ok := in.fieldIndexByName[unescapeJSONString(name)]; ok {
-			present[i] = true
-		}
-	})
-	var more []byte
-	for i, def := range in.fieldDefaults {
-		if def != nil && !present[i] {
-			more = append(append(append(appendQuoted(more, in.fieldNames[i]), ':'), def...), ',')
+	given := maps.Collect(jsonscan.Fields(input))
+	var defaults []byte
+	for _, name := range in.fieldNames {
+		if value := in.fields[name].defaultValue; value != nil && given[name] == nil {
+			defaults = appendField(defaults, name, value)
 		}
 	}
-	if more == nil {
+	switch {
+	case defaults == nil:
 		return input
+	case len(given) == 0:
+		return defaults
 	}
-	i := skipSeparators(input, 0)
-	rest := skipSeparators(input, i+1)
-	if rest < len(input) && input[rest] == '}' {
-		more = more[:len(more)-1]
-	}
-	return slices.Concat(input[:i+1], more, input[rest:])
+	return slices.Concat(defaults[:len(defaults)-1], []byte(","), jsonscan.Trim(jsonscan.Trim(input)[1:]))
 }
 
 // InputSchema returns the JSON Schema of the input, or nil if the workflow declares none.

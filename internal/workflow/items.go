@@ -46,7 +46,7 @@ func (p *pendingItems) get(step string, number int64) *model.RunItem {
 // putItem adds a row to the transition.
 func (ev *evaluator) putItem(step string, number int64, it model.RunItem) {
 	it.StepRef = job.StepRef{Run: ev.run.ID, Step: step, Item: number}
-	it.Error = truncateErrorTo(it.Error, maxStepMessageBytes)
+	it.Error = TruncateError(it.Error)
 	ev.startBytesLeft -= model.RunErrorSize(it.Error)
 	if number == 0 { // charge the output only for item 0; the inbox size already bounds the outputs of other items
 		ev.startBytesLeft -= len(it.Output)
@@ -98,29 +98,23 @@ const maxSingleItemReads = 64
 // For an item that has no row, f receives nil.
 func (v *runView) eachItem(step string, last int64, f func(*model.RunItem) bool) {
 	next, more := int64(1), true
-	visit := func(stored *model.RunItem) {
-		if it := v.pending.get(step, next); it != nil {
-			stored = it
-		}
-		next, more = next+1, f(stored)
-	}
-	if last <= maxSingleItemReads {
-		for more && next <= last {
-			visit(v.item(step, next))
-		}
-		return
-	}
-	v.env.EachItem(step, 0, func(it *model.RunItem) bool {
-		for more && next < min(it.Item, last+1) {
-			visit(nil)
-		}
-		if more && next <= last {
-			visit(it)
+	// visitThrough visits the items up to n. Only item n has a stored row.
+	visitThrough := func(n int64, stored *model.RunItem) bool {
+		for ; more && next <= min(n, last); next++ {
+			row := v.pending.get(step, next)
+			if row == nil && next == n {
+				row = stored
+			}
+			more = f(row)
 		}
 		return more && next <= last
-	})
+	}
+	if last > maxSingleItemReads {
+		v.env.EachItem(step, 0, func(it *model.RunItem) bool { return visitThrough(it.Item, it) })
+		visitThrough(last, nil)
+	}
 	for more && next <= last {
-		visit(nil)
+		visitThrough(next, v.item(step, next))
 	}
 }
 
@@ -134,7 +128,7 @@ func (v *runView) eachIteration(s *step, f func(*runView) bool) bool {
 		return more
 	}
 	switch st := v.stepState(s); {
-	case st == nil || st.State != job.StepRunning || st.InHandler():
+	case !v.isWorking(s):
 	case st.Run != 0:
 		visit(st.Run)
 	case st.Loop != nil && st.Loop.Running > 0:

@@ -3,8 +3,10 @@ package workflow
 import (
 	"slices"
 
-	"github.com/orrery-io/orrery/api/job"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
 // A step may write max_attempts inside the "retry" object, but a job submission has it at the top
@@ -46,10 +48,8 @@ func asErrorPatternList(n *yaml.Node) *yaml.Node {
 // normalizeJobOptions applies appendJobOption to each field of n, which may be nil.
 func normalizeJobOptions(n *yaml.Node) *yaml.Node {
 	out := &yaml.Node{Kind: yaml.MappingNode}
-	if n != nil && n.Kind == yaml.MappingNode {
-		for pair := range slices.Chunk(n.Content, 2) {
-			out.Content = appendJobOption(out.Content, pair[0], pair[1])
-		}
+	for key, value := range mappingFields(n) {
+		out.Content = appendJobOption(out.Content, key, value)
 	}
 	return out
 }
@@ -85,53 +85,31 @@ func (j *jobStep) renderSubmission(sc *evalScope) (job.JSON, *evalError) {
 	if evalErr != nil || j.retryDefaults == nil && !slices.Contains(j.computedOptions, "retry") {
 		return raw, evalErr
 	}
-	var fields []byte
-	var own []string
-	eachJobOption(raw, func(name []byte, value job.JSON) {
-		fields, own = appendJSONField(fields, name, value), append(own, string(name))
-	})
-	if j.retryDefaults != nil {
-		defaults, evalErr := j.retryDefaults.render(sc)
-		if evalErr != nil {
-			return nil, evalErr
+	defaults, evalErr := j.retryDefaults.render(sc)
+	raw = hoistMaxAttempts(raw)
+	for name, value := range jsonscan.Fields(hoistMaxAttempts(defaults)) {
+		if _, own := jsonscan.Field(raw, name); !own {
+			raw = appendField(raw, name, value)
 		}
-		eachJobOption(defaults, func(name []byte, value job.JSON) {
-			if !slices.Contains(own, string(name)) {
-				fields = appendJSONField(fields, name, value)
-			}
-		})
 	}
-	return append(fields, '}'), nil
+	return raw, evalErr
 }
 
-// eachJobOption is like eachJSONField, but moves max_attempts out of the "retry" object.
-func eachJobOption(options job.JSON, f func(name []byte, value job.JSON)) {
-	eachJSONField(options, func(name []byte, value job.JSON) {
-		if string(name) != "retry" || !slices.Contains(jsonObjectKeys(value), "max_attempts") {
-			f(name, value)
-			return
-		}
-		var rest []byte
-		eachJSONField(value, func(name []byte, value job.JSON) {
-			if string(name) == "max_attempts" {
-				f(name, value)
-			} else {
-				rest = appendJSONField(rest, name, value)
+// hoistMaxAttempts returns a copy of a job's options, with max_attempts moved out of the "retry" object.
+func hoistMaxAttempts(options job.JSON) (out job.JSON) {
+	for name, value := range jsonscan.Fields(options) {
+		if attempts, ok := jsonscan.Field(value, "max_attempts"); ok && name == "retry" {
+			var rest []byte
+			for key, v := range jsonscan.Fields(value) {
+				if key != "max_attempts" {
+					rest = appendField(rest, key, v)
+				}
 			}
-		})
-		if rest != nil {
-			f(name, append(rest, '}'))
+			out, value = appendField(out, "max_attempts", attempts), rest
 		}
-	})
-}
-
-// appendJSONField appends a field to a JSON object that has no closing brace yet. An empty object
-// is nil. The name must already be escaped.
-func appendJSONField(object, name []byte, value job.JSON) []byte {
-	separator := byte(',')
-	if object == nil {
-		separator = '{'
+		if value != nil {
+			out = appendField(out, name, value)
+		}
 	}
-	object = append(append(object, separator, '"'), name...)
-	return append(append(object, '"', ':'), value...)
+	return out
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/schema"
 	"github.com/orrery-io/orrery/internal/selector"
 )
@@ -36,9 +37,6 @@ const (
 	maxTransitionCost = yieldAfterCost + combineItemCost*maxCombinedItems + 2*maxLargeExpressionCost
 	// maxPlanCost limits the work of computing one plan.
 	maxPlanCost = 3_000_000
-	// maxActionCost limits the total work of evaluating the templates in a definition's "call" and
-	// "notify" steps. Each template gets an equal share of the limit.
-	maxActionCost = 3_000_000
 )
 
 // largeValueBytes is the size above which an output or item counts as large.
@@ -61,30 +59,12 @@ const (
 	copiedBytesPerCostUnit  = 10
 )
 
-// InlineEnv is an Env with smaller work budgets. It is for a caller that must not be delayed by
-// expensive expressions or schemas, such as the proposer.
-type InlineEnv interface {
-	Env
-	// InlineBudget returns the work budget that Advance uses for all expressions and schemas. If
-	// it returns nil, the usual limits apply. If the budget runs out, the caller must discard the
-	// transition. Advance also exhausts the budget instead of waiting for another validation.
-	InlineBudget() *budget.Budget
-}
-
 // validate checks an output or a form against its schema.
 func (ev *evaluator) validate(s *schema.Schema, value []byte) []schema.FieldError {
-	b := inlineBudget(ev.env)
-	if b == nil {
+	if ev.inlineBudget == nil {
 		return s.CheckWithin(value, ev.transitionBudget)
 	}
-	return s.CheckOrExhaustIfBusy(value, b)
-}
-
-func inlineBudget(w Env) *budget.Budget {
-	if inline, ok := w.(InlineEnv); ok {
-		return inline.InlineBudget()
-	}
-	return nil
+	return s.CheckOrExhaustIfBusy(value, ev.inlineBudget)
 }
 
 // withBudget returns a copy of the scope with a new budget for one condition or template.
@@ -174,15 +154,15 @@ func estimateSelectorCost(text string) int {
 // job's selector and key expressions.
 func estimateSubmissionCost(raw job.JSON) int {
 	cost := 50 + len(raw)/copiedBytesPerCostUnit
-	eachJSONField(raw, func(name []byte, value job.JSON) {
+	for name, value := range jsonscan.Fields(raw) {
 		switch {
-		case string(name) == "payload":
-		case string(name) == "requires":
+		case name == "payload":
+		case name == "requires":
 			text, _ := decodeJSONString(value)
 			cost += estimateSelectorCost(text)
-		case strings.HasSuffix(string(name), "key_from"), bytes.Contains(value, []byte(`"key_from"`)):
+		case strings.HasSuffix(name, "key_from"), bytes.Contains(value, []byte(`"key_from"`)):
 			cost += 200 + compileCostPerByte*len(value)
 		}
-	})
+	}
 	return cost
 }

@@ -47,7 +47,8 @@ func (r stopRequest) escalateAfter(s *step, st *model.RunStep) stopRequest {
 // s. A step that was stopped does not count. Nor does a step that has continueOnError set, unless a
 // child's rollback failed.
 func (s *step) hasFailed(st *model.RunStep) bool {
-	return st.State.Unsuccessful() && !wasStopped(st.State, st.Error) && (!s.continueOnError || isFailedRollback(st.Error))
+	ignored := wasStopped(st.State, st.Error) || s.continueOnError && !isFailedRollback(st.Error)
+	return st.State.Unsuccessful() && !ignored
 }
 
 // failureDrains reports whether the failure e of s drains the list that contains s. Draining
@@ -142,13 +143,16 @@ func (ev *evaluator) advanceStep(s *step, stop stopRequest) {
 	if ev.stepState(s) == nil && stop.level == 0 {
 		ev.startIfReady(s)
 	}
-	if st := ev.stepState(s); st != nil && !st.State.Ended() && !st.InHandler() {
+	if ev.stepState(s) == nil {
+		return
+	}
+	if st := ev.stepState(s); !st.State.Ended() && !st.InHandler() {
 		ev.advanceAttempt(s, ev.noteStop(s, stop))
 	}
-	if st := ev.stepState(s); st != nil && !st.State.Ended() && st.Catch > 0 && st.Outcome == 0 {
+	if st := ev.stepState(s); !st.State.Ended() && st.Catch > 0 && st.Outcome == 0 {
 		ev.advanceGroup(s, s.catches[st.Catch-1:st.Catch], ev.noteStop(s, stop))
 	}
-	if st := ev.stepState(s); st != nil && !st.State.Ended() && st.Outcome != 0 {
+	if st := ev.stepState(s); !st.State.Ended() && st.Outcome != 0 {
 		ev.advanceStepFinally(s)
 	}
 }
@@ -173,13 +177,13 @@ func (ev *evaluator) noteStop(s *step, stop stopRequest) stopRequest {
 // finished.
 func (ev *evaluator) startIfReady(s *step) {
 	for _, need := range s.needs {
-		if st := ev.stepState(need); st == nil || !st.State.Ended() {
+		if !ev.stateOf(need).Ended() {
 			return
 		}
 	}
 	for _, need := range s.needs {
 		st := ev.stepState(need)
-		if blocked := need.hasFailed(st) || st.State == job.StepSkipped && st.Error != nil; blocked && (!s.inFinally || s.hasNeedsField) {
+		if blocked := need.hasFailed(st) || st.State == job.StepSkipped && st.Error != nil; blocked && s.skipsAfterFailure() {
 			outcome := describeState(st.State)
 			ev.mutableStep(s).EventCursor = ev.eventCursorBefore(s)
 			ev.skipStep(s, "the step depends on "+need.id+", which "+outcome, &job.RunError{Step: st.Error.Step, Kind: "needs", Message: "step \"" + need.id + "\" " + outcome})
@@ -190,18 +194,14 @@ func (ev *evaluator) startIfReady(s *step) {
 		return
 	}
 	ev.mutableStep(s).EventCursor = ev.eventCursorBefore(s)
-	if s.condition != nil {
-		result, evalErr := s.condition.evalBool(ev.scopeFor(s))
-		if evalErr != nil {
-			ev.failStep(s, job.StepFailed, evalErr.runError(s, "if: "))
-			return
-		}
-		if !result {
-			ev.skipStep(s, "the step's condition is false: "+s.condition.shortText(), nil)
-			return
-		}
+	switch holds, evalErr := s.condition.evalBool(ev.scopeFor(s)); {
+	case evalErr != nil:
+		ev.failStep(s, job.StepFailed, evalErr.runError(s, "if: "))
+	case holds:
+		ev.startAttempt(s)
+	default:
+		ev.skipStep(s, "the step's condition is false: "+s.condition.shortText(), nil)
 	}
-	ev.startAttempt(s)
 }
 
 func describeState(state job.RunStepState) string {
@@ -294,7 +294,8 @@ func (ev *evaluator) findWinner(s *step, stop stopRequest) (winner int, open boo
 	for i := range s.branches {
 		status := ev.advanceLists(s.branches[i:i+1], stop)
 		open = open || status.open
-		finished := !status.open && (!status.stopped || status.failure != nil || status.exit != nil)
+		hasResult := !status.stopped || status.failure != nil || status.exit != nil
+		finished := !status.open && hasResult
 		if finished && (winner == 0 || status.lastEndOrder < winnerOrder) {
 			winner, winnerOrder = i+1, status.lastEndOrder
 		}

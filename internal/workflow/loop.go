@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -23,7 +24,7 @@ type cachedList struct {
 // to keep the cache. A small cache is cheap to rebuild, so it is not worth keeping.
 func (lc *LoopCache) Size() (n int) {
 	for _, a := range lc.itemListsByStep {
-		n += len(a.raw) + 4*len(a.elementOffsets)
+		n += cap(a.data) + 4*len(a.ends)
 	}
 	return n
 }
@@ -32,7 +33,7 @@ func (lc *LoopCache) Size() (n int) {
 func (ev *evaluator) startLoop(s *step, st *model.RunStep) *evalError {
 	l := &model.LoopProgress{NextItem: 1}
 	if source, view := ev.sourceLoop(s); source != nil {
-		l.Total, st.Loop = view.stepState(source).Loop.Total, l
+		l.Total, st.Loop = view.loopOf(source).Total, l
 		return nil
 	}
 	if _, fixed := s.loop.items.constantValue(); !fixed {
@@ -40,13 +41,13 @@ func (ev *evaluator) startLoop(s *step, st *model.RunStep) *evalError {
 		if evalErr != nil {
 			return evalErr
 		}
-		if jsonKind(raw) != '[' {
+		if jsonscan.Kind(raw) != '[' {
 			return evalErrorf("foreach requires a list, but got %s", jsonTypeName(raw))
 		}
 		ev.putItem(s.id, model.ItemListRunItemNumber, model.RunItem{Output: raw})
 	}
 	st.Loop = l
-	l.Total = int64(len(ev.loopItems(s).elementOffsets))
+	l.Total = ev.loopItems(s).length()
 	return nil
 }
 
@@ -65,12 +66,12 @@ func (ev *evaluator) sourceLoop(s *step) (*step, *runView) {
 		return nil, nil
 	}
 	e := s.loop.items.parts[0].expr
-	if e == nil || e.pathRoot == nil || e.pathRoot.stepField != "outputs" || len(e.pathSegments) > 0 {
+	if isVariable := e != nil && e.pathRoot != nil && len(e.pathSegments) == 0; !isVariable || e.pathRoot.stepField != "outputs" {
 		return nil, nil
 	}
 	sc := evalScope{runView: ev.runView, expressionBudget: ev.transitionBudget}
 	source, view := e.pathRoot.step, sc.viewFor(e.pathRoot)
-	if view == nil || view.stepState(source) == nil || view.stepState(source).Loop == nil {
+	if view == nil || view.loopOf(source) == nil {
 		return nil, nil
 	}
 	return source, view
@@ -88,39 +89,36 @@ func (ev *evaluator) loopItems(s *step) *jsonArray {
 	if cached := c.itemListsByStep[s.id]; cached.jsonArray != nil && cached.attemptID == st.AttemptID {
 		return cached.jsonArray
 	}
-	var raw job.JSON
-	if s.loop.items != nil {
-		raw, _ = s.loop.items.constantValue()
-	}
+	raw, _ := s.loop.items.constantValue()
 	if raw == nil {
 		if row := ev.item(s.id, model.ItemListRunItemNumber); row != nil {
 			raw = row.Output
 			ev.transitionBudget.Spend(len(raw) / scannedBytesPerCostUnit)
 		}
 	}
-	a, ok := indexJSONArray(raw)
+	a := indexJSONArray(raw)
 	// Cache the list only if the stored run already has this attempt of the step. Otherwise, the
 	// attempt belongs to an uncommitted transition, which may be discarded. The next transition
 	// could then use the same attempt ID for a different list.
-	if stored := ev.run.Step(s.id); ok && stored != nil && stored.AttemptID == st.AttemptID {
+	if stored := ev.run.Step(s.id); raw != nil && stored != nil && stored.AttemptID == st.AttemptID {
 		if c.itemListsByStep == nil {
 			c.itemListsByStep = make(map[string]cachedList)
 		}
-		c.itemListsByStep[s.id] = cachedList{&a, st.AttemptID}
+		c.itemListsByStep[s.id] = cachedList{a, st.AttemptID}
 	}
-	return &a
+	return a
 }
 
 // itemScope returns the scope for item n of a loop step.
 func (ev *evaluator) itemScope(s *step, items *jsonArray, n int64) *evalScope {
 	sc := &evalScope{runView: ev.runView, step: s, now: ev.now, inOwnLoop: true, itemNumber: n, loopIndex: n - 1}
 	if source, view := ev.sourceLoop(s); source != nil {
-		if n < view.stepState(source).Loop.NextItem {
+		if n < view.loopOf(source).NextItem {
 			sc.loopItem, sc.loopItemErr = itemOutput(source, view.scanItem(source.id, n))
 		}
 		sc.loopItem = orNull(sc.loopItem)
-	} else if n <= int64(len(items.elementOffsets)) {
-		sc.loopItem = items.elementAt(int(n - 1))
+	} else {
+		sc.loopItem = items.elementAt(n - 1)
 	}
 	return sc
 }
@@ -136,13 +134,14 @@ func (s *step) loopHasFailed(st *model.RunStep) bool {
 //   - An item ran a "succeed" step.
 //   - Too many items have failed, and the loop is not in a "finally" list.
 func (s *step) wantsMoreItems(st *model.RunStep) bool {
-	return st.Loop.UnstartedCount() > 0 && !st.Flags.Has(model.SucceededEarly) && (s.inFinally || !s.loopHasFailed(st))
+	endedEarly := st.Flags.Has(model.SucceededEarly) || !s.inFinally && s.loopHasFailed(st)
+	return st.Loop.UnstartedCount() > 0 && !endedEarly
 }
 
 // advanceLoop starts items up to the step's concurrency limit. It ends the step once no items are
 // running and no more can start.
 func (ev *evaluator) advanceLoop(s *step, stop stopRequest) {
-	if st := ev.stepState(s); stop.level == 0 && s.wantsMoreItems(st) && st.Loop.Running < ev.loopLimit(s) && ev.mayStart() {
+	if stop.level == 0 && ev.mayStartItem(s) {
 		ev.startItems(s)
 	}
 	st := ev.stepState(s)
@@ -172,18 +171,26 @@ func (ev *evaluator) advanceLoop(s *step, stop stopRequest) {
 	}
 }
 
+func (ev *evaluator) mayStartItem(s *step) bool {
+	return s.wantsMoreItems(ev.stepState(s)) && ev.loopOf(s).Running < ev.loopLimit(s) && ev.mayStart()
+}
+
 // startItems starts as many items as the limits of the step and of the transition allow.
 func (ev *evaluator) startItems(s *step) {
-	st, items := ev.mutableStep(s), ev.loopItems(s)
-	l, limit := st.Loop, ev.loopLimit(s)
-	for l.Running < limit && s.wantsMoreItems(st) && ev.mayStart() {
-		if hasItemsToRetry := l.UnstartedCount() > l.Total-l.NextItem+1; hasItemsToRetry && l.RetryFromItem < l.NextItem {
+	l, items := ev.mutableStep(s).Loop, ev.loopItems(s)
+	for ev.mayStartItem(s) {
+		if hasItemsToRetry(l) {
 			ev.retryNextItem(s, items)
 			continue
 		}
 		l.NextItem++
 		ev.startItem(s, ev.itemScope(s, items, l.NextItem-1))
 	}
+}
+
+// hasItemsToRetry reports whether an item before NextItem must start again.
+func hasItemsToRetry(l *model.LoopProgress) bool {
+	return l.UnstartedCount() > l.Total-l.NextItem+1 && l.RetryFromItem < l.NextItem
 }
 
 // retryNextItem handles one item of a loop that is being retried: the item at RetryFromItem. If
@@ -222,7 +229,8 @@ func (ev *evaluator) startItem(s *step, sc *evalScope) {
 
 // handleItemEnded handles the result of an item's job or child run.
 func (ev *evaluator) handleItemEnded(s *step, m *model.RunMessage) {
-	if it := ev.item(s.id, m.Item); ev.stepState(s).Loop == nil || it == nil || it.State != job.StepRunning || it.Job != m.Job || it.Child != m.Run {
+	it := ev.item(s.id, m.Item)
+	if isRunning := ev.loopOf(s) != nil && it != nil && it.State == job.StepRunning; !isRunning || it.Job != m.Job || it.Child != m.Run {
 		return // duplicate or stale message
 	}
 	st, result := ev.mutableStep(s), ev.resultOf(s, m)
@@ -264,7 +272,7 @@ func (ev *evaluator) countItem(s *step, n int64, result model.RunItem) {
 	default:
 		st.Loop.Failed++
 		if st.Error == nil || isFailedRollback(result.Error) && !isFailedRollback(st.Error) {
-			st.Error = truncateErrorTo(result.Error, maxStepMessageBytes)
+			st.Error = TruncateError(result.Error)
 		}
 	}
 }

@@ -39,14 +39,13 @@ type messageTemplate struct{ channel, title, text, data *template }
 func (p *parser) readMessage(v *yaml.Node, at exprContext, path string) *messageTemplate {
 	t := new(messageTemplate)
 	fields := map[string]**template{"channel": &t.channel, "title": &t.title, "text": &t.text, "data": &t.data}
-	p.forEachField(v, path, "notify with a channel", []string{"channel", "title", "text", "data"}, func(name string, v *yaml.Node, path string) bool {
+	p.forEachField(v, path, "notify with a channel", []string{"channel", "title", "text", "data"}, func(name string, v *yaml.Node, path string) {
 		if field := fields[name]; field != nil {
 			*field = p.readTemplate(v, at, path)
 		}
 		if problem := job.ValidateChannelName(v.Value); name == "channel" && problem != "" && !hasExpression(v) {
 			p.errorf(v, path, "the name of a channel %s", problem)
 		}
-		return true
 	})
 	if t.channel == nil || t.title == nil {
 		p.errorf(v, path, `a message to a channel requires the fields "channel" and "title"`)
@@ -67,15 +66,11 @@ func (t *messageTemplate) render(sc *evalScope) (m *ChannelMessage, evalErr *eva
 	if m.Title, evalErr = t.title.renderText(sc); evalErr != nil {
 		return nil, evalErr
 	}
-	if t.text != nil {
-		if m.Text, evalErr = t.text.renderText(sc); evalErr != nil {
-			return nil, evalErr
-		}
+	if m.Text, evalErr = t.text.renderText(sc); evalErr != nil {
+		return nil, evalErr
 	}
-	if t.data != nil {
-		if m.Data, evalErr = t.data.render(sc); evalErr != nil {
-			return nil, evalErr
-		}
+	if m.Data, evalErr = t.data.render(sc); evalErr != nil {
+		return nil, evalErr
 	}
 	if len(m.Data) > MaxMessageDataBytes {
 		return nil, evalErrorf("the message's data has %d bytes, but the limit is %d KiB", len(m.Data), MaxMessageDataBytes>>10)

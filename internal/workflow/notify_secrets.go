@@ -33,8 +33,8 @@ func (p *parser) readSecretHeaders(n *yaml.Node, path string) job.Labels {
 		return nil
 	}
 	headers := make(map[string]string)
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		headers[n.Content[i].Value] = p.readSecretName(n.Content[i+1], path)
+	for key, value := range mappingFields(n) {
+		headers[key.Value] = p.readSecretName(value, path)
 	}
 	return job.LabelsOf(headers)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -58,7 +59,7 @@ func (ev *evaluator) setOutput(s *step, output job.JSON, omitted bool) {
 		output = nil
 	}
 	st.Output = nil
-	st.OutputOmitted = omitted || len(output) > maxInlineOutputBytes || len(output) > alwaysInlineOutputBytes && ev.runSizeBytes()+len(output) > job.MaxRunSize
+	st.OutputOmitted = omitted || !ev.fitsInRow(output)
 	if st.OutputOmitted {
 		ev.putItem(s.outputRowStep(), 0, model.RunItem{State: job.StepCompleted, Output: output, OutputOmitted: omitted})
 	} else {
@@ -68,6 +69,11 @@ func (ev *evaluator) setOutput(s *step, output job.JSON, omitted bool) {
 	if hasSmallFieldsRow(st) {
 		ev.putItem(s.outputRowStep(), 1, model.RunItem{State: job.StepCompleted, Output: smallFieldsOf(output, ev.transitionBudget)})
 	}
+}
+
+// fitsInRow reports whether an output or a form may be stored in the run's own row.
+func (v *runView) fitsInRow(value job.JSON) bool {
+	return len(value) <= alwaysInlineOutputBytes || len(value) <= maxInlineOutputBytes && v.runSizeBytes()+len(value) <= job.MaxRunSize
 }
 
 // hasSmallFieldsRow reports whether the step has an extra row that holds a copy of its output's
@@ -81,17 +87,17 @@ func hasSmallFieldsRow(st *model.RunStep) bool {
 // smallFieldsOf copies the small fields of a large JSON object into a new object. It returns nil if
 // the output is not a large object, or if the budget is exhausted.
 func smallFieldsOf(output job.JSON, b *budget.Budget) job.JSON {
-	if len(output) <= largeValueBytes || jsonKind(output) != '{' || !b.Spend(len(output)/copiedBytesPerCostUnit) {
+	if len(output) <= largeValueBytes || jsonscan.Kind(output) != '{' || !b.Spend(len(output)/copiedBytesPerCostUnit) {
 		return nil
 	}
 	fields, size := make(map[string]job.JSON), 0
-	eachJSONField(output, func(escaped []byte, value job.JSON) {
-		name, n := unescapeJSONString(escaped), len(escaped)+len(value)+len(`"":,`)
+	for name, value := range jsonscan.Fields(output) {
+		n := len(name) + len(value) + len(`"":,`)
 		delete(fields, name) // if a name appears twice, drop the earlier value, even if the later value is too large to copy
 		if n <= maxSmallFieldBytes && size+n <= maxSmallFieldsBytes {
 			fields[name], size = value, size+n
 		}
-	})
+	}
 	var object []byte
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		object = appendField(object, name, fields[name])
@@ -99,10 +105,9 @@ func smallFieldsOf(output job.JSON, b *budget.Budget) job.JSON {
 	return object
 }
 
-// appendField adds a field to a JSON object and returns the result. The object must have at least
-// one field, or be nil to start a new object.
+// appendField adds a field to a JSON object and returns the result. The object must be compact, or nil.
 func appendField(object []byte, name string, value job.JSON) []byte {
-	if object == nil {
+	if len(object) <= len("{}") {
 		object = []byte{'{'}
 	} else {
 		object[len(object)-1] = ','
@@ -123,7 +128,10 @@ func (sc *evalScope) selectSmallFields(v *variable, names ...string) (object job
 		return nil
 	}
 	st := at.stepState(v.step)
-	if st == nil || visibleState(st) != job.StepCompleted || st.Catch > 0 || !hasSmallFieldsRow(st) {
+	if st == nil || visibleState(st) != job.StepCompleted {
+		return nil
+	}
+	if st.Catch > 0 || !hasSmallFieldsRow(st) {
 		return nil
 	}
 	row := at.item(v.step.outputRowStep(), 1)
@@ -132,7 +140,7 @@ func (sc *evalScope) selectSmallFields(v *variable, names ...string) (object job
 	}
 	for _, name := range names {
 		sc.expressionBudget.Spend(combineItemCost + len(row.Output)/scannedBytesPerCostUnit)
-		value, ok := jsonField(row.Output, name)
+		value, ok := jsonscan.Field(row.Output, name)
 		if !ok {
 			return nil
 		}
@@ -229,7 +237,7 @@ func (v *runView) branchOutputs(s *step, branches []branch) (job.JSON, *evalErro
 
 // itemOutputs returns the outputs of a loop's items as a list.
 func (v *runView) itemOutputs(s *step) (job.JSON, *evalError) {
-	l := v.stepState(s).Loop
+	l := v.loopOf(s)
 	switch {
 	case v.cachedOutputsStep == s:
 		return v.cachedOutputs, nil

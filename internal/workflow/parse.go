@@ -120,7 +120,8 @@ func (d *Definition) computeDerivedFields() {
 		case *loopBodyStep:
 			d.waitsForEvents = d.waitsForEvents || a.body.waitsForEvents
 		}
-		if s.compensation == nil && !s.inFinally && !s.inGate && s.startsRuns() && (s.loopBody() == nil || s.loopBody().hasCompensation) {
+		childMayCompensate := s.startsRuns() && (s.loopBody() == nil || s.loopBody().hasCompensation)
+		if childMayCompensate && s.compensation == nil && !s.isNeverRolledBack() {
 			s.compensation = newCompensationStep(s, s.kind)
 		}
 		if u := s.compensation; u != nil {
@@ -151,7 +152,7 @@ func (p *parser) readDefinition(n *yaml.Node) {
 	p.jobDefaults = mappingValue(n, "defaults")
 	d := p.rootDef
 	afterAllSteps, beforeStart := exprContext{afterAllSteps: true}, exprContext{beforeStart: true}
-	p.forEachField(n, "", "a workflow", topLevelFields, func(name string, v *yaml.Node, path string) bool {
+	p.forEachField(n, "", "a workflow", topLevelFields, func(name string, v *yaml.Node, path string) {
 		switch name {
 		case "workflow":
 			d.Name = p.readString(v, path)
@@ -189,7 +190,6 @@ func (p *parser) readDefinition(n *yaml.Node) {
 			p.inFinally, p.inRunFinally = false, false
 			p.linkStepsAndNeeds(&d.finallySteps[0], nil, 0, v)
 		}
-		return true
 	})
 	if d.Name == "" && mappingValue(n, "workflow") == nil {
 		p.errorf(n, "workflow", "the workflow has no name; add workflow: NAME")
@@ -260,7 +260,7 @@ func (s *source) readBool(n *yaml.Node, path string) bool {
 
 func (s *source) readInt(n *yaml.Node, path string, maxValue int) int {
 	v, err := strconv.Atoi(n.Value)
-	if n.Kind != yaml.ScalarNode || err != nil || v < 1 || v > maxValue {
+	if err != nil || v < 1 || v > maxValue {
 		s.errorf(n, path, "%s must be an integer from 1 to %d", path, maxValue)
 		return 1
 	}
@@ -298,7 +298,7 @@ func (p *parser) readJSON(n *yaml.Node, path string) (job.JSON, bool) {
 
 func (p *parser) readConcurrency(n *yaml.Node, path string, at exprContext) {
 	c := &Concurrency{Limit: 1}
-	p.forEachField(n, path, "concurrency", []string{"key", "limit", "when_full"}, func(name string, v *yaml.Node, path string) bool {
+	p.forEachField(n, path, "concurrency", []string{"key", "limit", "when_full"}, func(name string, v *yaml.Node, path string) {
 		switch name {
 		case "key":
 			p.rootDef.concurrencyKeyTemplate = p.readTemplate(v, at, path)
@@ -310,7 +310,6 @@ func (p *parser) readConcurrency(n *yaml.Node, path string, at exprContext) {
 		case "when_full":
 			c.WhenFull = []job.WhenFull{job.QueueWhenFull, job.DropWhenFull, job.CancelOldest, job.KeepNewest}[p.readEnum(v, path, "when_full", "queue", "drop", "cancel_oldest", "keep_newest")]
 		}
-		return true
 	})
 	p.rootDef.Concurrency = c
 }
@@ -338,7 +337,7 @@ func (d *Definition) ConcurrencyKey(input job.JSON, b *budget.Budget) (string, *
 		evalErr = evalErrorf("the key is %d bytes long; the limit is %d", len(text), job.MaxKeyBytes)
 	}
 	if evalErr != nil {
-		return "", &job.RunError{Kind: expressionErrorKind, Message: "cannot compute the concurrency key: " + evalErr.message}
+		return "", evalErr.runError(nil, "cannot compute the concurrency key: ")
 	}
 	return text, nil
 }

@@ -16,20 +16,19 @@ func (p *parser) readCatch(s *step, n *yaml.Node, path string) {
 	}
 	s.catches = make([]branch, len(n.Content))
 	for i, x := range n.Content {
-		number, at, handler := strconv.Itoa(i+1), path+"["+strconv.Itoa(i)+"]", &s.catches[i]
+		number, at, handler := strconv.Itoa(i+1), indexPath(path, i), &s.catches[i]
 		steps := mappingValue(x, "steps")
 		if steps != nil {
 			*handler = p.readStepList(steps, joinPath(at, "steps"), s.id+"_catch"+number)
 		}
 		handler.name, handler.stage = "catch "+number, catchStage
-		p.forEachField(x, at, "a catch handler", []string{"on", "if", "steps"}, func(name string, v *yaml.Node, path string) bool {
+		p.forEachField(x, at, "a catch handler", []string{"on", "if", "steps"}, func(name string, v *yaml.Node, path string) {
 			switch name {
 			case "on":
 				handler.errorPatterns = p.readErrorPatterns(v, path)
 			case "if":
 				handler.condition = p.readRequiredExpression(v, exprContext{step: s, inCatch: true}, path, "if", cel.BoolType)
 			}
-			return true
 		})
 		switch {
 		case x.Kind != yaml.MappingNode:
@@ -44,10 +43,7 @@ func (p *parser) readCatch(s *step, n *yaml.Node, path string) {
 
 // readErrorPatterns parses an error pattern or a list of them. See job.Failure.Matches.
 func (p *parser) readErrorPatterns(n *yaml.Node, path string) (patterns []string) {
-	nodes := []*yaml.Node{n}
-	if n.Kind == yaml.SequenceNode {
-		nodes = n.Content
-	}
+	nodes := listOrSingle(n)
 	if len(nodes) == 0 || len(nodes) > job.MaxErrorPatterns {
 		p.errorf(n, path, "%s must list 1 to %d errors", path, job.MaxErrorPatterns)
 		return nil

@@ -75,8 +75,7 @@ func (p *parser) kindOfStep(n *yaml.Node, path string) *stepKind {
 	switch len(found) {
 	case 0:
 		names := StepKeywords()
-		for i := 0; i+1 < len(n.Content); i += 2 {
-			key := n.Content[i]
+		for key := range mappingFields(n) {
 			if slices.Contains(commonStepFields, key.Value) {
 				continue
 			}
@@ -115,7 +114,7 @@ func (p *parser) readStepList(n *yaml.Node, path, at string) branch {
 		if at != "" {
 			own = at + "_" + own
 		}
-		if s := p.readStep(x, path+"["+strconv.Itoa(i)+"]", own); s != nil {
+		if s := p.readStep(x, indexPath(path, i), own); s != nil {
 			s.listIndex = len(b.steps)
 			b.steps = append(b.steps, s)
 			if mappingValue(x, "needs") != nil {
@@ -146,8 +145,7 @@ func (p *parser) linkStepsAndNeeds(b *branch, within *step, number int, nodes *y
 			p.resolveNeeds(b, s, byID, nodes.Content[i])
 		}
 	}
-	p.checkCycles(b, nodes)
-	b.sortByNeeds()
+	p.sortByNeeds(b, nodes)
 	p.checkUnreachable(b, nodes)
 }
 
@@ -190,29 +188,11 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 	p.stepAndFieldNameCount++
 	p.allSteps = append(p.allSteps, s)
 	p.currentDef.steps = append(p.currentDef.steps, s)
-	at := exprContext{step: s}
 	known := slices.Concat([]string{k.keyword}, k.extraFields, commonStepFields)
 	if k.keyword != "job" { // readSubmission validates the other fields of a job step
-		p.forEachField(n, path, "this "+k.keyword+" step", known, func(string, *yaml.Node, string) bool { return true })
+		p.forEachField(n, path, "this "+k.keyword+" step", known, func(string, *yaml.Node, string) {})
 	}
-	if v := mappingValue(n, "name"); v != nil {
-		s.displayName = p.readString(v, joinPath(path, "name"))
-	}
-	if v := mappingValue(n, "on_error"); v != nil {
-		s.continueOnError = p.readEnum(v, joinPath(path, "on_error"), "on_error", "fail", "continue") == 1
-	}
-	if v := mappingValue(n, "if"); v != nil {
-		s.condition = p.readRequiredExpression(v, at, joinPath(path, "if"), "if", cel.BoolType)
-	}
-	if v := mappingValue(n, "timeout"); v != nil && k.keyword != "job" {
-		s.timeout = p.readDuration(v, joinPath(path, "timeout"))
-	}
-	if v := mappingValue(n, "retry"); v != nil && k.keyword != "job" {
-		p.readRetry(s, v, joinPath(path, "retry"))
-	}
-	if v := mappingValue(n, "returns"); v != nil {
-		s.outputSchema = p.readInputSchema(v, joinPath(path, "returns"), true)
-	}
+	p.readStepOptions(s, n, path)
 	p.readLoop(s, n, path)
 	if v := mappingValue(n, "repeat"); v != nil {
 		s.repeat = p.readRepeat(s, v, joinPath(path, "repeat"))
@@ -239,6 +219,27 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 		p.readStepFinally(s, v, joinPath(path, "finally"))
 	}
 	return s
+}
+
+// readStepOptions parses the fields of a step that do not depend on each other.
+func (p *parser) readStepOptions(s *step, n *yaml.Node, path string) {
+	for key, v := range mappingFields(n) {
+		switch name, path := key.Value, joinPath(path, key.Value); {
+		case name == "name":
+			s.displayName = p.readString(v, path)
+		case name == "on_error":
+			s.continueOnError = p.readEnum(v, path, name, "fail", "continue") == 1
+		case name == "if":
+			s.condition = p.readRequiredExpression(v, exprContext{step: s}, path, name, cel.BoolType)
+		case name == "returns":
+			s.outputSchema = p.readInputSchema(v, path, true)
+		case s.kind == "job": // a job has its own timeout and retry policy
+		case name == "timeout":
+			s.timeout = p.readDuration(v, path)
+		case name == "retry":
+			p.readRetry(s, v, path)
+		}
+	}
 }
 
 // readUnpinned parses the "pin" field of a step. The default is inherited from the enclosing group.
@@ -273,7 +274,7 @@ func (p *parser) readID(n *yaml.Node, path, defaultID string) string {
 
 func (p *parser) readRetry(s *step, n *yaml.Node, path string) {
 	s.maxAttempts = job.DefaultMaxAttempts
-	p.forEachField(n, path, "retry", []string{"max_attempts", "backoff", "initial", "max", "multiplier", "delays", "on", "except"}, func(name string, v *yaml.Node, path string) bool {
+	p.forEachField(n, path, "retry", []string{"max_attempts", "backoff", "initial", "max", "multiplier", "delays", "on", "except"}, func(name string, v *yaml.Node, path string) {
 		switch name {
 		case "max_attempts":
 			s.maxAttempts = p.readInt(v, path, job.MaxAttempts)
@@ -294,12 +295,11 @@ func (p *parser) readRetry(s *step, n *yaml.Node, path string) {
 				s.retryPolicy.Delays = append(s.retryPolicy.Delays, p.readDuration(x, path))
 			}
 		}
-		return true
 	})
 }
 
 func (p *parser) readMultiplier(n *yaml.Node, path string) float64 {
-	if v, err := strconv.ParseFloat(n.Value, 64); n.Kind == yaml.ScalarNode && err == nil && v >= 1 && v <= 100 {
+	if v, err := strconv.ParseFloat(n.Value, 64); err == nil && v >= 1 && v <= 100 {
 		return v
 	}
 	p.errorf(n, path, "%s must be a number from 1 to 100", path)
@@ -309,7 +309,7 @@ func (p *parser) readMultiplier(n *yaml.Node, path string) float64 {
 func (p *parser) readRepeat(s *step, n *yaml.Node, path string) *repeatSpec {
 	r := &repeatSpec{maxTimes: 1000, delay: job.Second}
 	at := exprContext{step: s, inOwnLoop: true, hasOutput: true}
-	p.forEachField(n, path, "repeat", []string{"until", "initial", "delay", "max"}, func(name string, v *yaml.Node, path string) bool {
+	p.forEachField(n, path, "repeat", []string{"until", "initial", "delay", "max"}, func(name string, v *yaml.Node, path string) {
 		switch name {
 		case "until":
 			r.untilCondition = p.readRequiredExpression(v, at, path, "until", cel.BoolType)
@@ -322,7 +322,6 @@ func (p *parser) readRepeat(s *step, n *yaml.Node, path string) *repeatSpec {
 		case "max":
 			r.maxTimes = p.readMaxRepetitions(v, path)
 		}
-		return true
 	})
 	if r.maxTimes == 0 {
 		p.deferredChecks = append(p.deferredChecks, func() { p.checkUnlimitedRepeat(s, n, path) })

@@ -18,6 +18,8 @@ const (
 	verdictMaybe = "maybe"
 )
 
+func mayRun(verdict string) bool { return verdict == verdictRun || verdict == verdictMaybe }
+
 // Plan predicts which steps a run with the given input would execute if every step succeeds. The
 // input must already be validated. The result is incomplete if ctx is cancelled. If agents is nil, the
 // plan lists no targets.
@@ -43,9 +45,9 @@ type planner struct {
 
 // planTargets adds the targets of s to its plan, unless they are only known at run time.
 func (p *planner) planTargets(s *step, planned *api.PlannedStep) {
-	if p.agents == nil || p.rolloutCount == maxPlannedRollouts || !s.loop.agentSelector.readsOnlyInput() ||
-		s.loop.requires != nil && !s.loop.requires.readsOnlyInput() ||
-		slices.ContainsFunc(s.loop.options, func(o optionTemplate) bool { return !o.value.readsOnlyInput() }) {
+	isKnown := s.loop.agentSelector.readsOnlyInput() && s.loop.requires.readsOnlyInput() &&
+		!slices.ContainsFunc(s.loop.options, func(o optionTemplate) bool { return !o.value.readsOnlyInput() })
+	if !isKnown || p.agents == nil || p.rolloutCount == maxPlannedRollouts {
 		return
 	}
 	for outer := s.enclosingStep(); outer != nil; outer = outer.enclosingStep() {
@@ -67,7 +69,7 @@ func (p *planner) planTargets(s *step, planned *api.PlannedStep) {
 func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 	for _, s := range b.steps {
 		step := api.PlannedStep{ID: s.id, Action: verdict, Reason: inheritedReason}
-		if verdict == verdictRun || verdict == verdictMaybe {
+		if mayRun(verdict) {
 			if ownVerdict, reason := p.planCondition(s.condition); ownVerdict != verdictRun {
 				step.Action, step.Reason = ownVerdict, reason
 			}
@@ -76,14 +78,14 @@ func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 		if step.Action == verdictFail && verdict != verdictFail {
 			cleanup.Action, cleanup.Reason = verdictSkip, "the condition of "+s.id+" cannot be evaluated"
 		}
-		if s.loop != nil && s.loop.items != nil && step.Action == verdictRun && s.loop.items.readsOnlyInput() {
+		if s.loop != nil && step.Action == verdictRun && s.loop.items.readsOnlyInput() {
 			if raw, evalErr := s.loop.items.renderLarge(p.scope); evalErr != nil {
 				step.Action, step.Reason = p.verdictForError(evalErr)
-			} else if a, ok := indexJSONArray(raw); ok {
-				step.Items = int64(len(a.elementOffsets))
+			} else {
+				step.Items = indexJSONArray(raw).length()
 			}
 		}
-		if s.runsPerAgent() && (step.Action == verdictRun || step.Action == verdictMaybe) {
+		if s.runsPerAgent() && mayRun(step.Action) {
 			p.planTargets(s, &step)
 		}
 		step.Reason = sanitizeAndTruncate(step.Reason, 512) // keep the plan small; a reason can quote the input and is copied to nested steps
@@ -111,10 +113,10 @@ func (p *planner) planChildren(s *step, x api.PlannedStep) {
 		p.planBranch(&s.gate()[i], x.Action, x.Reason)
 	}
 	a, ok := s.handler.(*groupStep)
-	undecided := x.Action == verdictRun || x.Action == verdictMaybe // becomes false once the plan knows which switch branch is selected
+	undecided := mayRun(x.Action) // becomes false once the plan knows which switch branch is selected
 	for i := range s.branches {
 		verdict, branchReason := x.Action, x.Reason
-		if ok && a.isSwitch && (x.Action == verdictRun || x.Action == verdictMaybe) {
+		if ok && a.isSwitch && mayRun(x.Action) {
 			ownVerdict, reason := p.planCondition(s.branches[i].condition)
 			switch {
 			case !undecided:
@@ -138,7 +140,7 @@ func (p *planner) planCondition(e *expression) (verdict, reason string) {
 	if e == nil {
 		return verdictRun, ""
 	}
-	if !e.readsOnlyInput() {
+	if !e.readsOnly(inputRoot) {
 		return verdictMaybe, "the step's condition is only known at run time: " + e.shortText()
 	}
 	result, evalErr := e.evalBool(p.scope)
@@ -163,24 +165,6 @@ func (p *planner) verdictForError(evalErr *evalError) (verdict, reason string) {
 	return verdictFail, evalErr.message
 }
 
-// readsOnlyInput reports whether an expression references no variable other than input.
-func (e *expression) readsOnlyInput() bool {
-	if e.pathRoot != nil {
-		return e.pathRoot.root == inputRoot
-	}
-	for _, v := range e.program.referencedVariables {
-		if v.variable.root != inputRoot {
-			return false
-		}
-	}
-	return !e.program.usesRecordedValues
-}
-
 func (t *template) readsOnlyInput() bool {
-	for _, p := range t.parts {
-		if p.expr != nil && !p.expr.readsOnlyInput() {
-			return false
-		}
-	}
-	return true
+	return t == nil || !slices.ContainsFunc(t.parts, func(p templatePart) bool { return p.expr != nil && !p.expr.readsOnly(inputRoot) })
 }

@@ -1,27 +1,18 @@
 package workflow
 
 import (
+	"cmp"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// QuotaEnv is an Env that applies the namespace's quotas to loops and steps.
-type QuotaEnv interface {
-	Env
-	// PendingJobsQuota returns the quota of the run's namespace, or zero if it is not set.
-	PendingJobsQuota() int64
-	// CheckStorage returns an error if the run's namespace has no room for the output of any step.
-	CheckStorage() *job.Error
-}
-
 // checkStorage returns an error if no further step or loop item may start.
 func (ev *evaluator) checkStorage() *evalError {
-	if env, ok := ev.env.(QuotaEnv); ok {
-		if err := env.CheckStorage(); err != nil {
-			return &evalError{kind: err.Code, message: err.Message}
-		}
+	if ev.cluster == nil {
+		return nil
 	}
-	return nil
+	return asEvalError(ev.cluster.CheckStorage())
 }
 
 // checkOutputStorage is like checkStorage, for an output that the engine computed or copied. Any number
@@ -43,10 +34,10 @@ func (ev *evaluator) startHandler(s *step, sc *evalScope, st *model.RunStep) *ev
 }
 
 func (ev *evaluator) pendingJobsQuota() int64 {
-	if env, ok := ev.env.(QuotaEnv); ok {
-		return env.PendingJobsQuota()
+	if ev.cluster == nil {
+		return 0
 	}
-	return 0
+	return ev.cluster.PendingJobsQuota()
 }
 
 // loopLimit returns how many items of a foreach loop may run concurrently. The copies of a nested
@@ -61,14 +52,11 @@ func (ev *evaluator) loopLimit(s *step) int64 {
 
 // childFanout returns the model.RunSpec.Fanout of a run that s starts.
 func (ev *evaluator) childFanout(s *step) int64 {
-	st := ev.stepState(s)
-	if s.compensatedStep != nil {
-		s = s.compensatedStep
-	}
-	if s.loop == nil || st == nil || st.Loop == nil || ev.pendingJobsQuota() == 0 {
+	l := ev.loopOf(s)
+	if s = cmp.Or(s.compensatedStep, s); s.loop == nil || l == nil || ev.pendingJobsQuota() == 0 {
 		return ev.run.Fanout
 	}
-	width := st.Loop.Total
+	width := l.Total
 	if !s.runsPerAgent() {
 		width = min(width, ev.loopLimit(s))
 	}

@@ -59,7 +59,7 @@ func findWaits(lists []branch, kind string) (waits []*step) {
 			if s.waitKind() == kind {
 				waits = append(waits, s)
 			}
-			waits = append(waits, findWaits(slices.Concat(s.workLists(), s.gate(), s.catches, s.finallySteps), kind)...)
+			waits = append(waits, findWaits(s.nestedLists(), kind)...)
 		}
 	}
 	return waits

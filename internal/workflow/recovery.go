@@ -65,8 +65,8 @@ func (ev *evaluator) clearIncompleteRollback(s *step, n int64, also model.Result
 // IncompleteRollbackOrder below the given one, or nil.
 func (v *runView) latestIncompleteRollback(below int) (latest *step) {
 	order := 0
-	for _, s := range v.def.steps {
-		if st := v.stepState(s); st != nil && st.IncompleteRollbacks > 0 && order < st.IncompleteRollbackOrder && st.IncompleteRollbackOrder < below {
+	for s, st := range v.startedSteps {
+		if st.IncompleteRollbacks > 0 && order < st.IncompleteRollbackOrder && st.IncompleteRollbackOrder < below {
 			latest, order = s, st.IncompleteRollbackOrder
 		}
 	}
@@ -148,7 +148,7 @@ func (ev *evaluator) handleChildRecovered(m *model.RunMessage) {
 	case m.Flags.Has(model.RollbackIncomplete):
 		e := errorFromMessage(s, m)
 		e.Item = cmp.Or(e.Item, n)
-		ev.mutableStep(s).Error = truncateErrorTo(e, maxStepMessageBytes)
+		ev.mutableStep(s).Error = TruncateError(e)
 	case m.Flags.Has(model.RolledBack): // a later retry must start a new child
 		ev.clearIncompleteRollback(s, n, model.Resumable)
 	default:

@@ -25,7 +25,8 @@ func (d *Definition) CheckRetry(r *model.Run, m *model.RunMessage) *job.Error {
 // compensations or the workflow's finally steps.
 func (d *Definition) RetryMayRollBack(r *model.Run, m *model.RunMessage) bool {
 	ev := newEvaluator(d, r, nil, r.FinishedAt, 0)
-	if !ev.mayRollBack() || ev.rollbackFlags() != model.HasUncompensatedWork || ev.hasStartedRollback() || r.Flags.Has(model.RollbackIncomplete) {
+	repeatsRollback := ev.hasStartedRollback() || r.Flags.Has(model.RollbackIncomplete)
+	if repeatsRollback || !ev.mayRollBack() || ev.rollbackFlags() != model.HasUncompensatedWork {
 		return false
 	}
 	// A failed main step would have started the rollback. An error that names a step therefore
@@ -188,19 +189,10 @@ func (ev *evaluator) reopenStep(s *step) {
 	}
 }
 
-// DeletionEnv is an Env in which workflows can be deleted.
-type DeletionEnv interface {
-	Env
-	// IsOfDeletedWorkflow reports whether the workflow of the given run was deleted. A new workflow
-	// with the same name makes no difference.
-	IsOfDeletedWorkflow(run job.ID) bool
-}
-
 // isOfDeletedWorkflow reports whether a child run has lost its definition. A retry cannot resume
 // such a child, and starts a new one instead.
 func (ev *evaluator) isOfDeletedWorkflow(child job.ID) bool {
-	env, ok := ev.env.(DeletionEnv)
-	return ok && env.IsOfDeletedWorkflow(child)
+	return ev.cluster != nil && ev.cluster.IsOfDeletedWorkflow(child)
 }
 
 // markReopened moves a finished step back to the running state, and restarts its timeout.
@@ -319,7 +311,7 @@ func (ev *evaluator) clearDependents(s *step) {
 
 // CheckRetriedChildren returns an error if the retry m, which CheckRetry has accepted, would repeat
 // approved work in the iterations or child runs of r.
-func (d *Definition) CheckRetriedChildren(r *model.Run, env AsyncEventEnv, m *model.RunMessage) *job.Error {
+func (d *Definition) CheckRetriedChildren(r *model.Run, env ClusterEnv, m *model.RunMessage) *job.Error {
 	if !r.Flags.Has(model.ContainsApproval) {
 		return nil
 	}
@@ -332,14 +324,14 @@ func (d *Definition) checkResumedRun(r *model.Run, env Env, m *model.RunMessage,
 	if resumes := ev.reopenForRetry(m) == nil && ev.status.State == job.RunRunning; !resumes {
 		return nil
 	}
-	children, _ := env.(AsyncEventEnv)
+	children, _ := env.(ClusterEnv)
 	return ev.checkApprovalsNotReused(children, before)
 }
 
 // checkApprovalsNotReused returns an error if a retry has discarded completed work, but has kept an
 // approval that preceded the work. Finally steps are exempt, because they clean up after every try.
 // before is the approved step that precedes the whole run, if any. Child runs are checked unless env is nil.
-func (ev *evaluator) checkApprovalsNotReused(env AsyncEventEnv, before *step) *job.Error {
+func (ev *evaluator) checkApprovalsNotReused(env ClusterEnv, before *step) *job.Error {
 	if before == nil && !ev.status.Flags.Has(model.ContainsApproval) {
 		return nil
 	}
@@ -367,7 +359,7 @@ func (ev *evaluator) checkApprovalsNotReused(env AsyncEventEnv, before *step) *j
 
 // childrenReuseApproval reports whether a step that a retry has kept would repeat approved work in
 // one of its runs. A run that cannot be resumed, for example after its rollback, starts over.
-func childrenReuseApproval(env AsyncEventEnv, st *model.RunStep, approval *step) (reused bool) {
+func childrenReuseApproval(env ClusterEnv, st *model.RunStep, approval *step) (reused bool) {
 	if st.State.Ended() || st.InHandler() {
 		return false
 	}

@@ -18,6 +18,18 @@ import (
 //   - A target whose agent is offline fails, is skipped or is set aside until the agent connects.
 //   - Exceeding a budget never interrupts a running target, which would leave a machine half changed.
 //
+// startRollout records the targets and batch sizes once. Each transition then calls advanceRollout, which repeats
+// this cycle (model.RolloutPhase has the table):
+//
+//  1. startTargets starts due targets while the batch has room. Offline targets are set aside and use no room.
+//  2. endTarget counts each result. A finished target does not free its place, unless it did no work.
+//  3. When the batch is full and none of its targets is running, the next due target starts the gate
+//     (takePlaceInBatch). No gate follows the last batch.
+//  4. Once the gate has passed (advanceGate), that target begins the next batch (model.Rollout.BeginBatch).
+//
+// The cycle ends when no target is left or the gate fails. It also ends when a budget is exceeded: the step then waits
+// for its running targets, and fails or pauses the run.
+//
 // A target is due if it has no row yet, or if it did not succeed in an earlier round. Each retry
 // begins a new round.
 
@@ -26,7 +38,7 @@ const maxNamedAgents = 10
 
 // startRollout evaluates the options of s, and records them with its targets.
 func (ev *evaluator) startRollout(s *step, st *model.RunStep) *evalError {
-	if evalErr := ev.authorize(s, Effect{Kind: SelectsAgents}); evalErr != nil {
+	if evalErr := ev.authorize(Effect{Kind: SelectsAgents}); evalErr != nil {
 		return evalErr
 	}
 	targets, r, evalErr := chooseTargets(ev.scopeFor(s), s, ev.env)
@@ -51,10 +63,8 @@ func (ev *evaluator) startRollout(s *step, st *model.RunStep) *evalError {
 func (s *step) runsPerAgent() bool { return s.loop != nil && s.loop.perAgent }
 
 // targetID returns the agent of item n in a list of targets, or "" if the list could not be read.
-func targetID(targets *jsonArray, n int64) (id string) {
-	if n <= int64(len(targets.elementOffsets)) {
-		id, _ = decodeJSONString(targets.elementAt(int(n - 1)))
-	}
+func targetID(targets *jsonArray, n int64) string {
+	id, _ := decodeJSONString(targets.elementAt(n - 1))
 	return id
 }
 
@@ -95,7 +105,7 @@ func (s *step) mayStartTargets(st *model.RunStep) bool {
 // to do.
 func (ev *evaluator) advanceRollout(s *step, stop stopRequest) {
 	for again := true; again; {
-		if ev.stepState(s).Loop.Rollout.Phase == model.RolloutInGate && !ev.advanceGate(s, stop) {
+		if ev.loopOf(s).Rollout.Phase == model.RolloutInGate && !ev.advanceGate(s, stop) {
 			return
 		}
 		again = stop.level == 0 && ev.startTargets(s)
@@ -225,8 +235,9 @@ func (ev *evaluator) startTargets(s *step) (startedGate bool) {
 	l, r := st.Loop, st.Loop.Rollout
 	var members []int64 // the current batch, read when the first target starts
 	for l.UnstartedCount() > 0 && ev.mayStart() {
+		// Targets that are due again come first. earlier is the row of such a target.
 		cursor, earlier := &l.NextItem, (*model.RunItem)(nil)
-		if l.UnstartedCount() > l.Total-l.NextItem+1 && l.RetryFromItem < l.NextItem {
+		if hasItemsToRetry(l) {
 			cursor, earlier = &l.RetryFromItem, ev.scanItem(s.id, l.RetryFromItem)
 			if earlier == nil || !isDue(earlier, r) {
 				*cursor++
@@ -234,52 +245,55 @@ func (ev *evaluator) startTargets(s *step) (startedGate bool) {
 			}
 		}
 		n, id := *cursor, targetID(targets, *cursor)
-		if a := ev.env.Agent(id); !canStartOn(r, a) {
+		if a := ev.env.Agent(id); !canStartOn(r, a) { // an offline target takes no place in a batch
 			*cursor++
 			ev.setAsideTarget(s, n, id, a, earlier)
 			continue
 		}
-		if !s.mayStartTargets(st) {
+		batch := r.Batch
+		if !s.mayStartTargets(st) || !ev.takePlaceInBatch(s, earlier != nil && hasRun(earlier)) {
 			break
 		}
-		due := model.OnBatchDue
-		if earlier != nil && hasRun(earlier) {
-			due = model.OnRerunDue
-		} else if r.Phase == model.RolloutInRerun {
-			r.BatchRoom = 0
-		}
-		if r.BatchRoom == 0 {
-			if l.Running > 0 || ev.startGate(s, due) {
-				break
-			}
-			ev.putBatch(s, r.Batch, members)
-			r.BeginBatch()
-			members = []int64{}
+		if r.Batch != batch {
+			ev.putBatch(s, batch, members)
+			members = nil
 		} else if members == nil {
-			members = ev.batchMembers(s, r.Batch)
+			members = ev.batchMembers(s, batch)
 		}
-		*cursor++
 		if earlier != nil {
 			members = slices.DeleteFunc(members, func(member int64) bool { return member == n })
 		}
-		r.BatchRoom, members = r.BatchRoom-1, append(members, n)
-		r.AdvancePhase(model.OnTargetStarted)
+		members = append(members, n)
+		*cursor++
 		ev.restartItem(s, targets, n, earlier)
 	}
 	ev.putBatch(s, r.Batch, members)
 	return r.Phase == model.RolloutInGate
 }
 
-// startGate starts the gate of s if it must pass before the batch that is due. It reports whether it did.
-func (ev *evaluator) startGate(s *step, due model.RolloutEvent) bool {
-	r := ev.mutableStep(s).Loop.Rollout
-	if r.AdvancePhase(due); s.gate() == nil {
+// takePlaceInBatch finds a place for the next target, in the current batch or in a new one. It returns false if the
+// target must wait for the current batch to end, or for the gate, which it then starts.
+func (ev *evaluator) takePlaceInBatch(s *step, hasRunBefore bool) bool {
+	l := ev.mutableStep(s).Loop
+	r, due := l.Rollout, model.OnBatchDue
+	if hasRunBefore {
+		due = model.OnRerunDue
+	} else if r.Phase == model.RolloutInRerun {
+		r.BatchRoom = 0
+	}
+	if r.BatchRoom == 0 {
+		if l.Running > 0 {
+			return false
+		}
+		if r.AdvancePhase(due); r.Phase == model.RolloutInGate && s.gate() != nil {
+			ev.clearLists(s.gate()) // advanceGate runs the steps afresh
+			return false
+		}
 		r.AdvancePhase(model.OnGatePassed)
+		r.BeginBatch()
 	}
-	if r.Phase != model.RolloutInGate {
-		return false
-	}
-	ev.clearLists(s.gate())
+	r.BatchRoom--
+	r.AdvancePhase(model.OnTargetStarted)
 	return true
 }
 
@@ -324,7 +338,7 @@ func offlineError(id string, a *model.Agent) *job.RunError {
 
 // setAsideTarget records that target n is offline. earlier is its row from an earlier try, or nil.
 func (ev *evaluator) setAsideTarget(s *step, n int64, id string, a *model.Agent, earlier *model.RunItem) {
-	r := ev.stepState(s).Loop.Rollout
+	r := ev.loopOf(s).Rollout
 	row := *cmp.Or(earlier, new(model.RunItem)) // keep what a rollback or a retry needs
 	ev.startsLeft--
 	isRemoved := a == nil && r.Round > 1 // removing an agent is how an operator lets a retry continue without it
@@ -430,14 +444,11 @@ func (ev *evaluator) countFailedTarget(s *step, n int64, id string, result model
 // handleTargetOnline makes a waiting target due.
 func (ev *evaluator) handleTargetOnline(m *model.RunMessage) {
 	s := ev.def.ownStep(m.Step)
-	if s == nil {
-		return
-	}
-	if st := ev.stepState(s); st == nil || st.State != job.StepRunning || st.InHandler() || st.AttemptID != m.AttemptID || m.Item >= st.Loop.NextItem {
+	if !ev.isWorking(s) || ev.stepState(s).AttemptID != m.AttemptID || m.Item >= ev.loopOf(s).NextItem {
 		return
 	}
 	stored := ev.scanItem(s.id, m.Item)
-	if stored == nil || stored.State != job.StepWaiting || stored.Round != ev.stepState(s).Loop.Rollout.Round {
+	if stored == nil || stored.State != job.StepWaiting || stored.Round != ev.loopOf(s).Rollout.Round {
 		return
 	}
 	l, row := ev.mutableStep(s).Loop, *stored
@@ -456,17 +467,20 @@ func (ev *evaluator) noteLostAgent() {
 	if e == nil || e.Kind != model.AgentUnreachableErrorKind || e.Agent != "" {
 		return
 	}
-	if slices.ContainsFunc(ev.def.steps, func(s *step) bool {
-		st := ev.stepState(s)
-		if st == nil || st.StartCount == 0 || s.inFinally || s.kind != "job" && !s.runsOnLeader() && !s.startsRuns() {
-			return false
+	for s, st := range ev.startedSteps {
+		if s.startsWork() && !s.inFinally && mayHaveReachedAgent(st) {
+			ev.status.Error = new(*e)
+			ev.status.Error.Kind = model.AgentLostErrorKind
 		}
-		cause := cmp.Or(st.CaughtError, st.Error)
-		return st.Repetitions > 0 || st.Loop != nil && st.Loop.Completed > 0 || cause == nil || cause.Kind != e.Kind && cause.Kind != stoppedErrorKind
-	}) {
-		ev.status.Error = new(*e)
-		ev.status.Error.Kind = model.AgentLostErrorKind
 	}
+}
+
+func mayHaveReachedAgent(st *model.RunStep) bool {
+	if st.Repetitions > 0 || st.Loop != nil && st.Loop.Completed > 0 {
+		return true
+	}
+	kind := cmp.Or(st.CaughtError, st.Error, new(job.RunError)).Kind
+	return st.StartCount > 0 && kind != model.AgentUnreachableErrorKind && kind != stoppedErrorKind
 }
 
 // batchRowStep returns the Step key of the rows that list the item numbers of each batch.
@@ -490,95 +504,4 @@ func decodeBatch(row *model.RunItem) (members []int64) {
 		_ = json.Unmarshal(row.Output, &members) // putBatch wrote it
 	}
 	return members
-}
-
-// compensateBatches starts the compensations of the targets of s, newest batch first and one batch
-// at a time. It reports whether it has started all of them.
-//
-// In the compensation's state, Rollout.Batch is the current batch and NextItem counts its visited members.
-func (ev *evaluator) compensateBatches(s *step) bool {
-	u := s.compensation
-	var members []int64
-	var targets *jsonArray
-	for l := ev.stepState(u).Loop; l.UnstartedCount() > 0 && l.Rollout.Batch > 0; {
-		if l.NextItem == 0 && l.Running > 0 || !ev.mayStart() {
-			return false
-		}
-		if l = ev.mutableStep(u).Loop; targets == nil {
-			targets = ev.loopItems(s)
-		}
-		if members == nil {
-			members = ev.batchMembers(s, l.Rollout.Batch)
-		}
-		if l.NextItem++; l.NextItem <= int64(len(members)) {
-			// A retried target is in several batches, and only the newest one counts.
-			n := members[int64(len(members))-l.NextItem]
-			if earlier := ev.scanItem(u.id, n); earlier == nil || earlier.Round < l.Rollout.Round {
-				ev.compensateItem(s, ev.itemScope(s, targets, n))
-			}
-		}
-		if l.NextItem >= int64(len(members)) {
-			l.Rollout.Batch, l.NextItem, members = l.Rollout.Batch-1, 0, nil
-		}
-	}
-	return true
-}
-
-// reopenRollout begins a new round, in which the targets that did not succeed start again.
-func (ev *evaluator) reopenRollout(s *step, l *model.LoopProgress) {
-	r := l.Rollout
-	l.Unreachable, l.Skipped, l.Waiting = 0, 0, 0
-	r.Round, r.SizesUsed, r.BatchRoom = r.Round+1, 0, 0
-	r.ExcusedFailed, r.ExcusedUnreachable, r.NamedAgents = 0, 0, nil
-	r.AdvancePhase(model.OnRetried)
-	if s.compensatedStep != nil {
-		r.Batch, l.NextItem = ev.stepState(s.compensatedStep).Loop.Rollout.Batch, 0
-	} else if r.Phase == model.RolloutInGate {
-		ev.reopenLists(s.gate())
-	}
-}
-
-// reopenCompletedRollout prepares a completed run to retry the targets that did not succeed in one
-// rollout. That is the step with the given ID or, if the ID is "", the first with such targets. The
-// steps that follow the rollout keep their results.
-func (ev *evaluator) reopenCompletedRollout(id string) *job.Error {
-	for _, s := range ev.def.steps {
-		st := ev.stepState(s)
-		if st == nil || st.Loop == nil || !s.runsPerAgent() || s.inFinally || s.inGate || id != "" && id != s.id {
-			continue
-		}
-		if st.State == job.StepCompleted && st.Catch == 0 && !succeededEarly(st) && st.Loop.Completed < st.Loop.Total {
-			if later := ev.laterChange(s); later != nil {
-				return job.Errorf(job.Conflict, "wrong_state", "step %s of run %d cannot be retried, because its work would happen after that of the later step %s", s.id, ev.run.ID, later.id).
-					WithHint("start a new run for the agents that did not succeed; if the last step is an agents step, you can also retry it alone with `orrery run retry %d --from STEP`", ev.run.ID)
-			}
-			for ; s != nil; s = s.parentGroup {
-				ev.markInterrupted(s)
-			}
-			ev.status.Output, ev.status.OutputOmitted = nil, false
-			return nil
-		}
-	}
-	return job.Errorf(job.Conflict, "wrong_state", "run %d has completed and cannot be retried", ev.run.ID).
-		WithHint("a completed run can be retried only if an agents step has targets that did not succeed; start a new run instead")
-}
-
-// laterChange returns a step that ended after the rollout s and has work to compensate, is a rollout or
-// has child runs, which may contain one. It returns nil if there is none. Repeating s after such a step
-// would change machines, and later roll them back, in the wrong order.
-func (ev *evaluator) laterChange(s *step) *step {
-	var groups []*step
-	for group := s.parentGroup; group != nil; group = group.parentGroup {
-		groups = append(groups, group)
-	}
-	for _, other := range ev.def.steps {
-		st := ev.stepState(other)
-		if st == nil || other.inFinally || st.EndOrder <= ev.stepState(s).EndOrder || slices.Contains(groups, other) {
-			continue
-		}
-		if st.CompensationCount > 0 || st.StartCount > 0 && (other.runsPerAgent() || other.startsRuns()) {
-			return other
-		}
-	}
-	return nil
 }

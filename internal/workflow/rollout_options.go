@@ -7,11 +7,13 @@ import (
 	"strconv"
 	"strings"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/yamldoc"
-	"go.yaml.in/yaml/v3"
 )
 
 // The values of the "offline" option.
@@ -99,15 +101,14 @@ func parseAgentCount(value job.JSON, mayBeZero bool) (countOrPercent, string) {
 }
 
 func parseBatchSizes(value job.JSON) (sizes []countOrPercent, problem string) {
-	if jsonKind(value) != '[' {
+	if jsonscan.Kind(value) != '[' {
 		value = slices.Concat([]byte("["), value, []byte("]"))
 	}
-	list, _ := indexJSONArray(value)
-	if n := len(list.elementOffsets); n == 0 || n > maxBatchSizes {
+	if n := indexJSONArray(value).length(); n == 0 || n > maxBatchSizes {
 		return nil, fmt.Sprintf("must be a size or a list of 1 to %d sizes, such as [1, 10%%, 50%%]", maxBatchSizes)
 	}
-	for i := range list.elementOffsets {
-		size, problem := parseAgentCount(list.elementAt(i), false)
+	for _, element := range jsonscan.Elements(value) {
+		size, problem := parseAgentCount(element, false)
 		if problem != "" {
 			return nil, problem
 		}
@@ -163,7 +164,7 @@ func (p *parser) readAgents(s *step, n, agents *yaml.Node, path string) {
 	l.agentSelector = &template{parts: []templatePart{{literalJSON: []byte(`""`)}}}
 	constants := defaultRolloutOptions()
 	var computed []string
-	p.forEachField(agents, path, "agents", append([]string{"match", "between"}, rolloutOptionNames...), func(name string, v *yaml.Node, path string) bool {
+	p.forEachField(agents, path, "agents", append([]string{"match", "between"}, rolloutOptionNames...), func(name string, v *yaml.Node, path string) {
 		switch {
 		case name == "match":
 			l.agentSelector = p.readSelector(v, at, path)
@@ -180,7 +181,6 @@ func (p *parser) readAgents(s *step, n, agents *yaml.Node, path string) {
 				p.errorf(v, path, "%s %s", path, problem)
 			}
 		}
-		return true
 	})
 	if problem := cmp.Or(constants.checkForStep(s), constants.checkEffect(l.gate != nil, computed)); problem != "" {
 		p.errorf(agents, path, "%s", problem)
@@ -255,7 +255,10 @@ func (o *rolloutOptions) plan(agents []*model.Agent) ([]*model.Agent, *model.Rol
 // agent that is expected to reconnect counts, unless the rollout can set it aside until it does. A cordoned
 // agent receives no jobs, so it counts as offline.
 func canStartOn(r *model.Rollout, a *model.Agent) bool {
-	return a != nil && a.Cordoned == nil && (a.Status == job.AgentReady || a.Available() && r.Offline != waitOffline)
+	if a == nil || a.Cordoned != nil {
+		return false
+	}
+	return a.Status == job.AgentReady || a.Available() && r.Offline != waitOffline
 }
 
 // spreadAcross orders agents so that each value of a label has about the same share of every
@@ -291,7 +294,7 @@ func spreadAcross(label string, agents []*model.Agent) []*model.Agent {
 func PlanRollout(options job.JSON, agents []*model.Agent, unregistered ...string) ([]api.RolloutTarget, error) {
 	o := defaultRolloutOptions()
 	for _, name := range rolloutOptionNames {
-		if value, ok := jsonField(options, name); ok {
+		if value, ok := jsonscan.Field(options, name); ok {
 			if problem := o.set(name, value); problem != "" {
 				return nil, job.Errorf(job.Invalid, "invalid_rollout", "%s %s", name, problem)
 			}

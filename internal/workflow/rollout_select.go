@@ -134,7 +134,7 @@ func matchAgents(sc *evalScope, directory AgentDirectory, t *template, field str
 		return agentMatch{}, evalErrorf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxSelectorBytes)
 	}
 	ids, undecided := directory.MatchingAgentIDs(text)
-	if len(ids) == 0 && inlineBudget(sc.env) == nil { // for an InlineEnv, skip parsing the selector: the caller discards this transition anyway
+	if len(ids) == 0 && sc.inlineBudget == nil { // with an inline budget, skip parsing the selector: the caller discards this transition anyway
 		if _, err := selector.Parse(text); err != nil {
 			return agentMatch{}, evalErrorf("the selector %q %v", text, err)
 		}

@@ -1,7 +1,6 @@
 package workflow
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -38,7 +37,8 @@ func (d *Definition) Targets(r *model.Run, w Env, stepID string) (*api.RolloutTa
 		if !x.runsPerAgent() || x.compensatedStep != nil {
 			continue
 		}
-		if x.id == stepID || stepID == "" && !x.inGate && (s == nil || !x.inFinally && v.stepState(x) != nil && v.stepState(x).Loop != nil) {
+		isLatest := s == nil || !x.inFinally && v.loopOf(x) != nil
+		if isDefault := stepID == "" && !x.inGate && isLatest; isDefault || x.id == stepID {
 			s = x
 		}
 	}
@@ -94,12 +94,11 @@ func addRollbackResults(w Env, u *step, targets []api.RolloutTarget) {
 }
 
 // targetList returns the agent IDs that s, a rollout that has started, has recorded.
-func (v *runView) targetList(s *step) *jsonArray {
-	var list jsonArray
+func (v *runView) targetList(s *step) (ids []string) {
 	if row := v.scanItem(s.id, model.ItemListRunItemNumber); row != nil {
-		list, _ = indexJSONArray(row.Output)
+		_ = json.Unmarshal(row.Output, &ids) // startRollout wrote it
 	}
-	return &list
+	return ids
 }
 
 // eachTarget calls f for each target of s, until f returns false. The row is nil if the target has
@@ -107,9 +106,9 @@ func (v *runView) targetList(s *step) *jsonArray {
 func (v *runView) eachTarget(s *step, f func(api.RolloutTarget, *model.RunItem) bool) {
 	st, ids, n := v.stepState(s), v.targetList(s), int64(0)
 	ended := st.State.Ended() || st.InHandler()
-	v.eachItem(s.id, int64(len(ids.elementOffsets)), func(row *model.RunItem) bool {
+	v.eachItem(s.id, int64(len(ids)), func(row *model.RunItem) bool {
 		n++
-		t := api.RolloutTarget{Agent: targetID(ids, n), State: api.TargetPending}
+		t := api.RolloutTarget{Agent: ids[n-1], State: api.TargetPending}
 		switch {
 		case n < st.Loop.NextItem && row != nil:
 			if t.Job, t.Run = row.Job, row.Child; ended || !isDue(row, st.Loop.Rollout) {
@@ -145,7 +144,7 @@ func targetState(row *model.RunItem, ended bool) api.TargetState {
 // targetResults returns the value of steps.ID.agents, an object that maps each agent ID to the
 // target's state, output and error.
 func (v *runView) targetResults(s *step) (job.JSON, *evalError) {
-	l := v.stepState(s).Loop
+	l := v.loopOf(s)
 	if l == nil {
 		return job.JSON("{}"), nil
 	}
@@ -187,22 +186,25 @@ func (sc *evalScope) agentJSON() (job.JSON, *evalError) {
 func (sc *evalScope) batchJSON() (job.JSON, *evalError) {
 	s := enclosingGateOwner(sc.step)
 	v := sc.viewOf(s.definition)
-	if v == nil || v.stepState(s) == nil || v.stepState(s).Loop == nil {
+	if v == nil || v.loopOf(s) == nil {
 		return nil, errNoEnclosingRun
 	}
-	r, targets, ids := v.stepState(s).Loop.Rollout, v.targetList(s), []string{}
+	r, targets, ids := v.loopOf(s).Rollout, v.targetList(s), []string{}
+	if int64(len(targets)) != v.loopOf(s).Total { // a read failed
+		return nil, errNoEnclosingRun
+	}
 	listed := map[int64]bool{}
 	// No gate runs between a failed batch and its retry, so add the successes of such batches.
 	for batch := r.Batch; batch > r.GatedBatch; batch-- {
 		for _, n := range v.batchMembers(s, batch) {
 			if !listed[n] && (batch == r.Batch || v.hasTargetSucceeded(s, n)) {
-				listed[n], ids = true, append(ids, targetID(targets, n))
+				listed[n], ids = true, append(ids, targets[n-1])
 			}
 		}
 	}
 	raw, _ := json.Marshal(map[string]any{"number": r.Batch, "agents": ids, "canary": !r.CanaryPassed()}) //nolint:errchkjson // as above
 	sc.raiseLimitIfLarge(len(raw))
-	sc.expressionBudget.Spend(len(targets.raw) / scannedBytesPerCostUnit)
+	sc.expressionBudget.Spend(len(targets))
 	return raw, nil
 }
 
@@ -213,7 +215,7 @@ func (v *runView) hasTargetSucceeded(s *step, n int64) bool {
 
 // describeRollout returns the sentences that explain an unfinished rollout or its compensation.
 func (v *runView) describeRollout(s *step) string {
-	l := v.stepState(s).Loop
+	l := v.loopOf(s)
 	text := fmt.Sprintf("%d of %d agents completed, %d failed and %d running", l.Completed, l.Total, l.Failed, l.Running)
 	if s.compensatedStep == nil {
 		text += fmt.Sprintf("; %d unreachable, %d skipped and %d waiting to connect", l.Unreachable, l.Skipped, l.Waiting)
@@ -222,9 +224,4 @@ func (v *runView) describeRollout(s *step) string {
 		text += fmt.Sprintf(". The steps after batch %d are running", l.Rollout.Batch)
 	}
 	return text + fmt.Sprintf(". To list the agents, use `orrery rollout watch %d`.", v.run.ID) + v.describeFirstRunningItem(s)
-}
-
-// watchedTargets returns the data of the WatchAction of s, a rollout or its compensation.
-func (v *runView) watchedTargets(s *step) *AgentTargets {
-	return &AgentTargets{AgentIDsJSON: v.targetList(cmp.Or(s.compensatedStep, s)).raw, UnreachableAfter: v.stepState(s).Loop.Rollout.UnreachableAfter}
 }

@@ -4,23 +4,29 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
 	"cel.dev/cel-go/cel"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/budget"
 	expr "github.com/orrery-io/orrery/internal/expression"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // runView is the current state of a run, including the changes of a transition in progress.
 // Expressions read their variables from it.
 type runView struct {
-	def    *Definition
-	run    *model.Run
-	env    Env
-	status *model.RunStatus
+	def *Definition
+	run *model.Run
+	env Env
+	// cluster is env if that is a ClusterEnv, and inlineBudget is its InlineBudget. Both may be nil.
+	cluster      ClusterEnv
+	inlineBudget *budget.Budget
+	status       *model.RunStatus
 	// stepStates holds the state of each step, indexed by indexInDefinition. The entry for a step
 	// that has not started is nil.
 	stepStates []*model.RunStep
@@ -35,7 +41,7 @@ type runView struct {
 	// also used as an estimate of the memory that the entries occupy.
 	decodedValuesCost int
 	// If the run's input is large, inputFields indexes its fields by name.
-	inputFields map[string]job.JSON
+	inputFields map[string][]byte
 	// cachedOutputs is the most recent result of itemOutputs, and cachedOutputsStep is the step
 	// that it belongs to.
 	cachedOutputs     job.JSON
@@ -60,7 +66,11 @@ type decodedValue struct {
 
 // newRunView returns a view of a run's stored state.
 func newRunView(d *Definition, r *model.Run, w Env) *runView {
-	v := &runView{def: d, run: r, env: w, status: &r.RunStatus, stepStates: make([]*model.RunStep, len(d.steps)), transitionBudget: inlineBudget(w)}
+	v := &runView{def: d, run: r, env: w, status: &r.RunStatus, stepStates: make([]*model.RunStep, len(d.steps))}
+	if v.cluster, _ = w.(ClusterEnv); v.cluster != nil {
+		v.inlineBudget = v.cluster.InlineBudget()
+		v.transitionBudget = v.inlineBudget
+	}
 	v.transitionBudget.Spend(len(d.steps))
 	next := 0 // steps usually start in the order of the definition, which saves the map lookup
 	for i := range r.Steps {
@@ -79,6 +89,36 @@ func newRunView(d *Definition, r *model.Run, w Env) *runView {
 
 // stepState returns the state of a step of the run, or nil if the step has not started.
 func (v *runView) stepState(s *step) *model.RunStep { return v.stepStates[s.indexInDefinition] }
+
+// isWorking reports whether s, which may be nil, is running its own work, as opposed to a handler.
+func (v *runView) isWorking(s *step) bool {
+	return s != nil && v.stateOf(s) == job.StepRunning && !v.stepState(s).InHandler()
+}
+
+// stateOf returns the State of a step, or zero if the step has not started.
+func (v *runView) stateOf(s *step) job.RunStepState {
+	if st := v.stepState(s); st != nil {
+		return st.State
+	}
+	return 0
+}
+
+// loopOf returns the progress of a loop or rollout, or nil if s has not started one.
+func (v *runView) loopOf(s *step) *model.LoopProgress {
+	if st := v.stepState(s); st != nil {
+		return st.Loop
+	}
+	return nil
+}
+
+// startedSteps iterates over the steps that have a state, in the order of the definition.
+func (v *runView) startedSteps(yield func(*step, *model.RunStep) bool) {
+	for i, s := range v.def.steps {
+		if st := v.stepStates[i]; st != nil && !yield(s, st) {
+			return
+		}
+	}
+}
 
 // parentView returns the view of the parent run, if v belongs to a child run that executes a loop
 // body. For any other run, it returns nil. It also returns nil if the parent run no longer exists.
@@ -231,7 +271,7 @@ func (sc *evalScope) variableJSON(v *variable) (job.JSON, *evalError) {
 		if evalErr != nil || v.fieldName == "" {
 			return raw, evalErr
 		}
-		part, ok := jsonField(raw, v.fieldName)
+		part, ok := jsonscan.Field(raw, v.fieldName)
 		if !ok {
 			hint := missingFieldHint(v.fieldName, "; check for it with has(steps."+v.step.id+".output."+v.fieldName+") first")
 			return nil, evalErrorf("the output of step %q has no field %s%s", v.step.id, v.fieldName, hint)
@@ -344,14 +384,13 @@ func (v *runView) inputField(name string) (job.JSON, bool) {
 	const large = 2048
 	in := v.run.Input
 	if len(in) < large {
-		return jsonField(in, name)
+		return jsonscan.Field(in, name)
 	}
 	if v.inputFields == nil {
 		if !v.transitionBudget.Spend(len(in) / copiedBytesPerCostUnit) {
-			return jsonField(in, name)
+			return jsonscan.Field(in, name)
 		}
-		v.inputFields = make(map[string]job.JSON)
-		eachJSONField(in, func(name []byte, value job.JSON) { v.inputFields[unescapeJSONString(name)] = value })
+		v.inputFields = maps.Collect(jsonscan.Fields(in))
 		v.conditionCache.addCachedBytes(len(in)+inputFieldOverheadBytes*len(v.inputFields), 0)
 	}
 	raw, ok := v.inputFields[name]
@@ -399,7 +438,7 @@ func (sc *evalScope) timestampValue(v *variable) (any, *evalError) {
 // memory is not cached.
 func (sc *evalScope) decodeVariable(v *variable) (any, *evalError) {
 	var at *runView
-	if v.root == inputRoot || v.root == stepRoot && (v.stepField == "output" || v.stepField == "outputs" || v.stepField == "agents") {
+	if v.root == inputRoot || slices.Contains([]string{"output", "outputs", "agents"}, v.stepField) {
 		at = sc.viewFor(v)
 	}
 	if at != nil && at.decodedValues[v].cost > 0 {
@@ -437,11 +476,7 @@ func (sc *evalScope) runField(field string) job.JSON {
 	case "workflow":
 		return appendQuoted(nil, top.run.Workflow)
 	case "state":
-		state := top.status.Outcome
-		if state == 0 {
-			state = top.status.State
-		}
-		return appendQuoted(nil, state.String())
+		return appendQuoted(nil, cmp.Or(top.status.Outcome, top.status.State).String())
 	case "started_at":
 		return appendQuoted(nil, top.status.StartedAt.String())
 	case "schedule":

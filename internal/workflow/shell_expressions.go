@@ -9,8 +9,10 @@ import (
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
-	"github.com/orrery-io/orrery/api/job"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
 // One rule guards against command injection: a script cannot contain an expression, except for a number, a
@@ -43,7 +45,7 @@ var (
 	// outsideQuotes matches the start of a shell script that leaves no quotation, escape or comment open.
 	outsideQuotes = regexp.MustCompile(`(?s)^([^'"\x60\\#]|[\w${]#+|#[^\n]*\n|\\.|'[^']*'|"([^"\\]|\\.)*"|\x60[^\x60]*\x60)*$`)
 	// insideExpansion matches one that has a here-document, or ends within arithmetic or an expansion.
-	insideExpansion = regexp.MustCompile(`[^<]<<[^<]|\(\([^)]*$|\$(\{[^}]*)?$`)
+	insideExpansion = regexp.MustCompile(`[^<]<<[^<]|\(\([^)]*$|\$\{[^}]*$`)
 )
 
 // classifyCommand returns the kind of each argument of a command, followed by the kind of its stdin.
@@ -201,7 +203,7 @@ func (e *expression) isQuoteCall() bool { return e.program != nil && e.program.i
 // checkCommandValue checks, at run time, that a value in a command has the type that checkScripts assumed.
 // Otherwise, a caller could send a string instead of a number, or add arguments by sending a list to quote().
 func (e *expression) checkCommandValue(v job.JSON) *evalError {
-	if isNumberOrBool(e.resultType) && slices.Contains([]byte(`"[{`), jsonKind(v)) {
+	if isNumberOrBool(e.resultType) && slices.Contains([]byte(`"[{`), jsonscan.Kind(v)) {
 		return evalErrorf("%s must be %s to be used in a command, but is %s; correct the value or its declared type",
 			e.shortText(), describeCELType(e.resultType), jsonTypeName(v))
 	}

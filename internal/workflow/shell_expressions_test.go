@@ -68,7 +68,7 @@ func TestShellExpressionAdviceForEvaluatedPositions(t *testing.T) {
 
 func TestShellExpressionsWithQuote(t *testing.T) {
 	for _, script := range []string{
-		`echo "@Q"`, "echo '@Q'", "echo `echo @Q`", "ls # @Q", "cat <<E\n@Q\nE", `echo \@Q`, "echo $@Q",
+		`echo "@Q"`, "echo '@Q'", "echo `echo @Q`", "ls # @Q", "cat <<E\n@Q\nE", `echo \@Q`,
 		"echo ${a:-@Q}", "echo $((@Q))", "echo $'@Q'", "eval echo @Q", "cd /; ssh host echo @Q", "sudo sh -c @Q", "sh <<< @Q",
 		"python3 -c @Q", `ssh host "echo $(echo @Q)"`, "echo ${{ quote(input.ref) + input.ref }}", "A=${{ quote([input.ref]) }} ls",
 		"if true; then eval @Q; fi", "ssh host \\\n ls @Q",

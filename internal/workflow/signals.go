@@ -46,6 +46,8 @@ type signalState struct {
 	syncRequests []model.RunMessage
 }
 
+func (s *signalState) waitsChanged() bool { return s.waitStarted || s.waitAbandoned }
+
 // awaitSignal starts the wait of step s for the named signal.
 func (ev *evaluator) awaitSignal(s *step, name string) {
 	if ev.def.isLoopBody() {
@@ -70,17 +72,14 @@ func (ev *evaluator) abandonSignal(s *step) {
 // signalsUnsettled reports whether the run must not start steps or finish yet, because a wait may
 // be about to receive a signal, or an unused signal may have to be returned.
 func (ev *evaluator) signalsUnsettled() bool {
-	return ev.signals.waitStarted || ev.signals.waitAbandoned || ev.status.SignalSync != 0 || ev.signals.replyArrived
+	return ev.signals.waitsChanged() || ev.status.SignalSync != 0 || ev.signals.replyArrived
 }
 
 // joinsStartedWaits reports whether s is a signal wait that may start together with the waits that
 // have just started. That lets the oldest stored signal decide a race between them.
 func (ev *evaluator) joinsStartedWaits(s *step) bool {
-	if w, ok := s.handler.(*waitStep); !ok || w.event != nil || !ev.signals.waitStarted || !ev.hasStartCapacity() {
+	if s.waitKind() != "signal" || !ev.signals.waitStarted || !ev.hasStartCapacity() {
 		return false
-	}
-	if s.condition == nil {
-		return true
 	}
 	holds, evalErr := s.condition.evalBool(ev.scopeFor(s)) // skipping or failing s could end the race
 	return holds && evalErr == nil
@@ -139,7 +138,7 @@ func (ev *evaluator) deliverSignal() bool {
 		ev.status.Signals = slices.Concat(ev.status.Signals[:i], ev.status.Signals[i+1:])
 		if !passed {
 			ev.signals.mayBeBusy = ev.signals.mayBeBusy || hasSeveralSignalWaits(ev.run)
-			ev.completeWait(own, signal.Payload)
+			ev.completeStep(own, orNull(signal.Payload))
 			return true
 		}
 	}
@@ -149,8 +148,8 @@ func (ev *evaluator) deliverSignal() bool {
 // longestWaiter returns the step that has waited longest for the named signal, or nil. It ignores
 // the steps in the run's loop iterations.
 func (v *runView) longestWaiter(name string) (first *step) {
-	for _, s := range v.def.steps {
-		if v.isWaiting(s) && v.stepState(s).Signal == name && (first == nil || v.stepState(s).AttemptID < v.stepState(first).AttemptID) {
+	for s, st := range v.startedSteps {
+		if waits := st.State == job.StepWaiting && st.Signal == name; waits && (first == nil || st.AttemptID < v.stepState(first).AttemptID) {
 			first = s
 		}
 	}
@@ -225,7 +224,7 @@ func (ev *evaluator) finishSignalExchange() {
 		return
 	}
 	ev.returnUnusedSignals()
-	if ev.signals.waitStarted || ev.signals.waitAbandoned || ev.signals.mayBeBusy {
+	if ev.signals.waitsChanged() || ev.signals.mayBeBusy {
 		ev.status.SignalSync = ev.nextSequence()
 		ev.sendToOwner(model.RunMessage{Kind: model.RunSignalSync, AttemptID: ev.status.SignalSync})
 	}

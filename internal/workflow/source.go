@@ -150,17 +150,16 @@ func (s *source) lineAndColumnOf(n *yaml.Node, part string, at int) (line, colum
 	return line, utf8.RuneCount(s.raw[s.lineOffsets[line-1]:at]) + 1
 }
 
-// forEachField calls the "set" function for each field of the mapping n whose name is in the
-// "known" list. It reports a problem for any other field, and if the function returns false.
-func (s *source) forEachField(n *yaml.Node, path, subject string, known []string, set func(name string, v *yaml.Node, path string) bool) {
+// forEachField calls read for each field of the mapping n whose name is in the "known" list. It reports a
+// problem for any other field.
+func (s *source) forEachField(n *yaml.Node, path, subject string, known []string, read func(name string, v *yaml.Node, path string)) {
 	if n.Kind != yaml.MappingNode {
 		s.errorf(n, path, "%s must be an object, not %s", subject, nodeTypeName(n))
-		return
 	}
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		key, v := n.Content[i], n.Content[i+1]
-		at := joinPath(path, key.Value)
-		if !slices.Contains(known, key.Value) || !set(key.Value, v, at) {
+	for key, v := range mappingFields(n) {
+		if at := joinPath(path, key.Value); slices.Contains(known, key.Value) {
+			read(key.Value, v, at)
+		} else {
 			s.reportUnknownField(key, at, subject, known)
 		}
 	}
@@ -232,3 +231,13 @@ func mappingFields(n *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
 		}
 	}
 }
+
+// listOrSingle returns the elements of a list. Any other value counts as a list of one.
+func listOrSingle(n *yaml.Node) []*yaml.Node {
+	if n.Kind == yaml.SequenceNode {
+		return n.Content
+	}
+	return []*yaml.Node{n}
+}
+
+func indexPath(path string, i int) string { return path + "[" + strconv.Itoa(i) + "]" }

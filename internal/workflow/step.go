@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"math"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
@@ -81,6 +82,11 @@ func (s *step) loopBody() *Definition {
 	return nil
 }
 
+// nestedLists returns the lists of steps directly inside s.
+func (s *step) nestedLists() []branch {
+	return slices.Concat(s.workLists(), s.gate(), s.catches, s.finallySteps)
+}
+
 // startsRuns reports whether the step waits for child runs.
 func (s *step) startsRuns() bool {
 	a, ok := s.handler.(*workflowStep)
@@ -98,8 +104,17 @@ func (s *step) isWaitStep() bool {
 // alwaysHasOutput reports whether the step has an output even if it returns no result. The output
 // is null in that case.
 func (s *step) alwaysHasOutput() bool {
-	return s.kind == "job" || s.kind == "wait" || s.runsOnLeader() || s.kind == "workflow" && s.startsRuns()
+	return s.kind == "wait" || s.startsWork() && s.loopBody() == nil
 }
+
+// startsWork reports whether s waits for a job, a request or a child run.
+func (s *step) startsWork() bool { return s.kind == "job" || s.runsOnLeader() || s.startsRuns() }
+
+// isNeverRolledBack reports whether s is in a list whose steps are not compensated.
+func (s *step) isNeverRolledBack() bool { return s.inFinally || s.inGate }
+
+// skipsAfterFailure reports whether s is skipped if a step that it needs has failed.
+func (s *step) skipsAfterFailure() bool { return !s.inFinally || s.hasNeedsField }
 
 // branch is a list of steps.
 type branch struct {

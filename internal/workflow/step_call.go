@@ -1,13 +1,15 @@
 package workflow
 
 import (
+	"cmp"
 	"strings"
+
+	"go.yaml.in/yaml/v3"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/yamldoc"
-	"go.yaml.in/yaml/v3"
 )
 
 // defaultCallTimeout applies to call and notify steps that have no timeout field.
@@ -29,13 +31,13 @@ type callStep struct {
 
 // The start method only checks that the call can be built and is allowed; it does not call the
 // agent. Later, the leader gets the call from RenderAction and sends it to the agent.
-func (s *callStep) start(ev *evaluator, of *step, sc *evalScope, _ *model.RunStep) *evalError {
+func (s *callStep) start(ev *evaluator, _ *step, sc *evalScope, _ *model.RunStep) *evalError {
 	c, evalErr := s.buildCall(sc)
 	if evalErr != nil {
 		return evalErr
 	}
 	_, isConstant := s.handlerType.constantValue()
-	return ev.authorize(of, Effect{Kind: CallsAgent, Name: c.Type, Computed: !isConstant})
+	return ev.authorize(Effect{Kind: CallsAgent, Name: c.Type, Computed: !isConstant})
 }
 
 func (s *callStep) buildCall(sc *evalScope) (*Call, *evalError) {
@@ -44,10 +46,8 @@ func (s *callStep) buildCall(sc *evalScope) (*Call, *evalError) {
 	if c.Type, evalErr = s.handlerType.renderName(sc, "the handler type"); evalErr != nil {
 		return nil, evalErr
 	}
-	if s.payload != nil {
-		if c.Payload, evalErr = s.payload.render(sc); evalErr != nil {
-			return nil, evalErr
-		}
+	if c.Payload, evalErr = s.payload.render(sc); evalErr != nil {
+		return nil, evalErr
 	}
 	if s.agentSelector != nil {
 		if c.AgentSelector, evalErr = renderSelector(s.agentSelector, sc, "agents"); evalErr != nil {
@@ -62,10 +62,7 @@ func (s *callStep) buildCall(sc *evalScope) (*Call, *evalError) {
 
 func (p *parser) readCall(s *step, n, v *yaml.Node, path string) stepHandler {
 	at := exprContext{step: s, inOwnLoop: true}
-	a := &callStep{handlerType: p.readTemplate(v, at, joinPath(path, "call")), timeout: s.timeout}
-	if a.timeout == 0 {
-		a.timeout = defaultCallTimeout
-	}
+	a := &callStep{handlerType: p.readTemplate(v, at, joinPath(path, "call")), timeout: cmp.Or(s.timeout, defaultCallTimeout)}
 	s.timeout = 0 // the timeout applies to each call, not to the whole step
 	p.checkBuiltinPayload(n, v, path)
 	inPayload := at
@@ -97,11 +94,11 @@ type headerTemplate struct {
 	value *template
 }
 
-func (s *notifyStep) start(ev *evaluator, of *step, sc *evalScope, _ *model.RunStep) *evalError {
+func (s *notifyStep) start(ev *evaluator, _ *step, sc *evalScope, _ *model.RunStep) *evalError {
 	if _, evalErr := s.buildRequest(sc); evalErr != nil {
 		return evalErr
 	}
-	return ev.authorize(of, Effect{Kind: SendsRequest})
+	return ev.authorize(Effect{Kind: SendsRequest})
 }
 
 func (s *notifyStep) buildRequest(sc *evalScope) (*NotifyRequest, *evalError) {
@@ -122,10 +119,8 @@ func (s *notifyStep) buildRequest(sc *evalScope) (*NotifyRequest, *evalError) {
 	if !strings.HasPrefix(r.URL, "http://") && !strings.HasPrefix(r.URL, "https://") {
 		return nil, evalErrorf("the URL %.100q must start with https:// or http://", r.URL)
 	}
-	if s.body != nil {
-		if r.Body, evalErr = s.body.render(sc); evalErr != nil {
-			return nil, evalErr
-		}
+	if r.Body, evalErr = s.body.render(sc); evalErr != nil {
+		return nil, evalErr
 	}
 	headers := make(map[string]string, len(s.headers))
 	size := len(r.URL)
@@ -145,10 +140,7 @@ func (s *notifyStep) buildRequest(sc *evalScope) (*NotifyRequest, *evalError) {
 func (p *parser) readNotify(s *step, _, v *yaml.Node, path string) stepHandler {
 	path = joinPath(path, "notify")
 	at := exprContext{step: s}
-	a := &notifyStep{method: "POST", timeout: s.timeout}
-	if a.timeout == 0 {
-		a.timeout = defaultCallTimeout
-	}
+	a := &notifyStep{method: "POST", timeout: cmp.Or(s.timeout, defaultCallTimeout)}
 	s.timeout = 0 // the timeout applies to each request, not to the whole step
 	if v.Kind == yaml.ScalarNode {
 		a.url = p.readTemplate(v, at, path)
@@ -158,7 +150,7 @@ func (p *parser) readNotify(s *step, _, v *yaml.Node, path string) stepHandler {
 		a.message = p.readMessage(v, at, path)
 		return a
 	}
-	p.forEachField(v, path, "notify", []string{"url", "method", "headers", "body", "secret_headers", "signing_secret"}, func(name string, v *yaml.Node, path string) bool {
+	p.forEachField(v, path, "notify", []string{"url", "method", "headers", "body", "secret_headers", "signing_secret"}, func(name string, v *yaml.Node, path string) {
 		switch name {
 		case "url":
 			a.url = p.readTemplate(v, at, path)
@@ -176,7 +168,6 @@ func (p *parser) readNotify(s *step, _, v *yaml.Node, path string) stepHandler {
 		case "body":
 			a.body = p.readTemplate(v, at, path)
 		}
-		return true
 	})
 	if a.url == nil {
 		p.errorf(v, path, `notify requires a "url" or "channel" field`)

@@ -11,22 +11,18 @@ import (
 type emitStep struct{ eventType, subject, data *template }
 
 func (a *emitStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep) (evalErr *evalError) {
-	if evalErr = ev.authorize(s, Effect{Kind: EmitsEvent}); evalErr != nil {
+	if evalErr = ev.authorize(Effect{Kind: EmitsEvent}); evalErr != nil {
 		return evalErr
 	}
 	var e model.CustomEvent
 	if e.Type, evalErr = a.eventType.renderText(sc); evalErr != nil {
 		return evalErr
 	}
-	if a.subject != nil {
-		if e.Subject, evalErr = a.subject.renderName(sc, "the event's subject"); evalErr != nil {
-			return evalErr
-		}
+	if e.Subject, evalErr = a.subject.renderName(sc, "the event's subject"); evalErr != nil {
+		return evalErr
 	}
-	if a.data != nil {
-		if e.Data, evalErr = a.data.render(sc); evalErr != nil {
-			return evalErr
-		}
+	if e.Data, evalErr = a.data.render(sc); evalErr != nil {
+		return evalErr
 	}
 	if string(e.Data) == "null" {
 		e.Data = nil
@@ -47,7 +43,7 @@ func describeEventError(e job.FieldError) string {
 func (p *parser) readEmit(s *step, _, v *yaml.Node, path string) stepHandler {
 	path = joinPath(path, "emit")
 	a := new(emitStep)
-	p.forEachField(v, path, "emit", []string{"type", "subject", "data"}, func(name string, v *yaml.Node, path string) bool {
+	p.forEachField(v, path, "emit", []string{"type", "subject", "data"}, func(name string, v *yaml.Node, path string) {
 		t := p.readTemplate(v, exprContext{step: s}, path)
 		switch name {
 		case "type":
@@ -58,7 +54,6 @@ func (p *parser) readEmit(s *step, _, v *yaml.Node, path string) stepHandler {
 			a.data = t
 		}
 		p.checkConstantEventField(name, t, v, path)
-		return true
 	})
 	if a.eventType == nil && v.Kind == yaml.MappingNode {
 		p.errorf(v, path, "emit requires a type, such as type: order.paid")

@@ -1,11 +1,13 @@
 package workflow
 
 import (
+	"cmp"
 	"strconv"
 
 	"cel.dev/cel-go/cel"
-	"github.com/orrery-io/orrery/internal/model"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // groupStep is a step with nested steps. It runs either all of its branches in parallel or one
@@ -21,17 +23,12 @@ func (g *groupStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunSt
 		return nil
 	}
 	for i := range s.branches {
-		if s.branches[i].condition != nil {
-			result, evalErr := s.branches[i].condition.evalBool(sc)
-			if evalErr != nil {
-				return evalErr
-			}
-			if !result {
-				continue
-			}
+		if holds, evalErr := s.branches[i].condition.evalBool(sc); evalErr != nil {
+			return evalErr
+		} else if holds {
+			st.Branch = i + 1
+			return nil
 		}
-		st.Branch = i + 1
-		return nil
 	}
 	ev.skipStep(s, "no branch condition is true", nil)
 	return nil
@@ -77,15 +74,15 @@ func (p *parser) readParallel(s *step, n, v *yaml.Node, path string) stepHandler
 	}
 	var lists []branch
 	var nodes []*yaml.Node
-	for i := 0; i+1 < len(v.Content); i += 2 {
-		name := v.Content[i].Value
+	for key, steps := range mappingFields(v) {
+		name := key.Value
 		at := joinPath(path, name)
 		if !idPattern.MatchString(name) {
-			p.errorf(v.Content[i], at, "a branch name must have 1 to 64 letters, digits or underscores, and cannot start with a digit")
+			p.errorf(key, at, "a branch name must have 1 to 64 letters, digits or underscores, and cannot start with a digit")
 		}
-		b := p.readStepList(v.Content[i+1], at, s.id+"_"+name)
+		b := p.readStepList(steps, at, s.id+"_"+name)
 		b.name = name
-		lists, nodes = append(lists, b), append(nodes, v.Content[i+1])
+		lists, nodes = append(lists, b), append(nodes, steps)
 	}
 	p.attachBranches(s, lists, nodes)
 	if s.isRace {
@@ -103,19 +100,18 @@ func (p *parser) readSwitch(s *step, _, v *yaml.Node, path string) stepHandler {
 	var lists []branch
 	var nodes []*yaml.Node
 	for i, x := range v.Content {
-		at := path + "[" + strconv.Itoa(i) + "]"
+		at := indexPath(path, i)
 		own := s.id + "_" + strconv.Itoa(i+1)
 		var b branch
 		var cond *expression
 		steps := mappingValue(x, "steps")
 		other := mappingValue(x, "else")
-		p.forEachField(x, at, "a switch branch", []string{"if", "steps", "else"}, func(name string, v *yaml.Node, path string) bool {
+		p.forEachField(x, at, "a switch branch", []string{"if", "steps", "else"}, func(name string, v *yaml.Node, path string) {
 			if name == "if" {
 				cond = p.readRequiredExpression(v, exprContext{step: s}, path, "if", cel.BoolType)
 			} else {
 				b = p.readStepList(v, path, own)
 			}
-			return true
 		})
 		switch {
 		case x.Kind != yaml.MappingNode:
@@ -127,10 +123,7 @@ func (p *parser) readSwitch(s *step, _, v *yaml.Node, path string) stepHandler {
 			p.errorf(x, at, `a switch branch requires both "if" and "steps"`)
 		}
 		b.condition = cond
-		if other != nil {
-			steps = other
-		}
-		lists, nodes = append(lists, b), append(nodes, steps)
+		lists, nodes = append(lists, b), append(nodes, cmp.Or(other, steps))
 	}
 	p.attachBranches(s, lists, nodes)
 	return &groupStep{isSwitch: true}

@@ -9,11 +9,13 @@ import (
 	"strconv"
 	"strings"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/internal/yamldoc"
-	"go.yaml.in/yaml/v3"
 )
 
 // jobStep is a step that submits a job.
@@ -45,7 +47,7 @@ func (j *jobStep) start(e *evaluator, s *step, sc *evalScope, st *model.RunStep)
 			return evalErr
 		}
 		e.transitionBudget.Spend(estimateSubmissionCost(raw))
-		if inlineBudget(e.env).Err() != nil {
+		if e.inlineBudget.Err() != nil {
 			return evalErrorf("the job exceeds the work limit for validation; make the job's payload and other fields smaller")
 		}
 		var fieldErrs []job.FieldError
@@ -88,39 +90,31 @@ var dataFields = []string{"payload_bytes", "tags", "metadata", "correlation_id",
 
 // checkComputedOptions returns an error if a computed option of a valid submission is empty or null.
 // The option would select its default, so a missing input could change the queue or remove a limit.
-func (j *jobStep) checkComputedOptions(submission job.JSON) (evalErr *evalError) {
-	eachJSONField(submission, func(name []byte, value job.JSON) {
-		if evalErr != nil || !slices.Contains(j.computedOptions, string(name)) {
-			return
+func (j *jobStep) checkComputedOptions(submission job.JSON) *evalError {
+	for name, value := range jsonscan.Fields(submission) {
+		if !slices.Contains(j.computedOptions, name) {
+			continue
 		}
-		if field := findEmptyOption(string(name), value); field == "requires" {
-			evalErr = emptySelectorError(field)
+		if field := findEmptyOption(name, value); field == "requires" {
+			return emptySelectorError(field)
 		} else if field != "" {
-			evalErr = emptyValueError(field)
+			return emptyValueError(field)
 		}
-	})
-	return evalErr
+	}
+	return nil
 }
 
 // findEmptyOption returns the path of the first empty value in a job option, or "". An empty list
 // counts only in retry.on, where it would match every error.
 func findEmptyOption(path string, value job.JSON) (found string) {
-	switch jsonKind(value) {
-	case '{':
-		eachJSONField(value, func(name []byte, v job.JSON) { found = cmp.Or(found, findEmptyOption(path+"."+string(name), v)) })
-	case '[':
-		list, _ := indexJSONArray(value)
-		if len(list.elementOffsets) == 0 && path == "retry.on" {
-			return path
-		}
-		for i := range list.elementOffsets {
-			found = cmp.Or(found, findEmptyOption(path, list.elementAt(i)))
-		}
-	case '"':
-		if text, _ := decodeJSONString(value); strings.TrimSpace(text) == "" {
-			return path
-		}
-	case 'n':
+	for name, v := range jsonscan.Fields(value) {
+		found = cmp.Or(found, findEmptyOption(path+"."+name, v))
+	}
+	for _, v := range jsonscan.Elements(value) {
+		found = cmp.Or(found, findEmptyOption(path, v))
+	}
+	switch text, isString := decodeJSONString(value); {
+	case jsonscan.Kind(value) == 'n', isString && strings.TrimSpace(text) == "", path == "retry.on" && !isString && indexJSONArray(value).length() == 0:
 		return path
 	}
 	return found
@@ -151,22 +145,17 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []s
 		p.errorf(placement, joinPath(path, "placement"), `placement cannot be combined with "agents", because each job runs on one specific agent; remove placement`)
 	}
 	suggestible := slices.Concat(stepFieldNames, []string{"max_attempts", "delay"})
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		key := n.Content[i]
-		if !slices.Contains(stepFieldNames, key.Value) {
-			if key.Value == "payload" || key.Value == "type" {
-				p.errorf(key, joinPath(path, key.Value), "a job step has no %q field; use %q instead", key.Value, map[string]string{"payload": "with", "type": "job"}[key.Value])
-				continue
-			}
-			if key.Value == "depends_on" {
-				p.errorf(key, joinPath(path, key.Value), "depends_on is not allowed in a step; use the needs field to list the step's dependencies")
-				continue
-			}
-			if field := fieldForSynonym(key.Value, suggestible); field != "" {
-				p.errorf(key, joinPath(path, key.Value), "%s is not a known field; did you mean %q?", key.Value, field)
-				continue
-			}
-			fields = appendJobOption(fields, key, n.Content[i+1])
+	for key, value := range mappingFields(n) {
+		switch name, at := key.Value, joinPath(path, key.Value); {
+		case slices.Contains(stepFieldNames, name):
+		case name == "payload" || name == "type":
+			p.errorf(key, at, "a job step has no %q field; use %q instead", name, map[string]string{"payload": "with", "type": "job"}[name])
+		case name == "depends_on":
+			p.errorf(key, at, "depends_on is not allowed in a step; use the needs field to list the step's dependencies")
+		case fieldForSynonym(name, suggestible) != "":
+			p.errorf(key, at, "%s is not a known field; did you mean %q?", name, fieldForSynonym(name, suggestible))
+		default:
+			fields = appendJobOption(fields, key, value)
 		}
 	}
 	inherited, retryDefaults := p.inheritedOptions(n)
@@ -219,21 +208,22 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []s
 func (p *parser) parseStaticSubmission(n *yaml.Node, path string, s *jobStep) {
 	fixed := *n
 	fixed.Content = nil
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		if name := n.Content[i].Value; (name == "type" || name == "queue") && hasExpression(n.Content[i+1]) {
+	for key, value := range mappingFields(n) {
+		name := key.Value
+		if (name == "type" || name == "queue") && hasExpression(value) {
 			s.computesTypeOrQueue = true
 		}
 		switch {
-		case !hasExpression(n.Content[i+1]):
-			fixed.Content = append(fixed.Content, n.Content[i], n.Content[i+1])
-		case n.Content[i].Value == "secrets":
-			p.errorf(n.Content[i+1], joinPath(path, "secrets"), "secrets cannot contain an expression, because a run's input must not choose a secret; list the names literally")
-		case n.Content[i].Value == "type":
-			fixed.Content = append(fixed.Content, n.Content[i], &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: "computed"})
-		case n.Content[i].Value == "retry" && isComputedRetry(n.Content[i+1]):
+		case !hasExpression(value):
+			fixed.Content = append(fixed.Content, key, value)
+		case name == "secrets":
+			p.errorf(value, joinPath(path, "secrets"), "secrets cannot contain an expression, because a run's input must not choose a secret; list the names literally")
+		case name == "type":
+			fixed.Content = append(fixed.Content, key, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: "computed"})
+		case name == "retry" && isComputedRetry(value):
 			s.computedOptions = append(s.computedOptions, "retry", "max_attempts")
-		case !slices.Contains(dataFields, n.Content[i].Value):
-			s.computedOptions = append(s.computedOptions, n.Content[i].Value)
+		case !slices.Contains(dataFields, name):
+			s.computedOptions = append(s.computedOptions, name)
 		}
 	}
 	raw, ok := p.readJSON(&fixed, path)
@@ -278,9 +268,9 @@ func (p *parser) checkJobDefaults(n *yaml.Node, path string) {
 // deepest node that exists along the pointer's path.
 func nodeAtPointer(n *yaml.Node, pointer string) *yaml.Node {
 	for name := range strings.SplitSeq(strings.TrimPrefix(pointer, "/"), "/") {
-		name = strings.NewReplacer("~1", "/", "~0", "~").Replace(name)
+		name = pointerUnescaper.Replace(name)
 		next := mappingValue(n, name)
-		if i, err := strconv.Atoi(name); err == nil && n.Kind == yaml.SequenceNode && i >= 0 && i < len(n.Content) {
+		if i, err := strconv.ParseUint(name, 10, 31); err == nil && n.Kind == yaml.SequenceNode && int(i) < len(n.Content) {
 			next = n.Content[i]
 		}
 		if next == nil || next.Line == 0 {

@@ -80,16 +80,15 @@ func (p *parser) readFail(s *step, _, v *yaml.Node, path string) stepHandler {
 		f.message = p.readTemplate(v, at, path)
 		return f
 	}
-	p.forEachField(v, path, "fail", []string{"kind", "message"}, func(name string, v *yaml.Node, path string) bool {
+	p.forEachField(v, path, "fail", []string{"kind", "message"}, func(name string, v *yaml.Node, path string) {
 		if name == "message" {
 			f.message = p.readTemplate(v, at, path)
-			return true
+			return
 		}
 		f.kind = p.readTemplate(v, at, path)
 		if problem := job.ValidateErrorPattern(v.Value); problem != "" && !hasExpression(v) {
 			p.errorf(v, path, "the error kind %s", problem)
 		}
-		return true
 	})
 	return f
 }
@@ -133,15 +132,8 @@ func (p *parser) readCompensation(s *step, n *yaml.Node, path string) {
 	case "job":
 		u.handler = p.readSubmission(n, mappingValue(n, "job"), path, []string{"job", "with", "always", "pin"}, at, u.runsPerAgent() && !u.unpinned)
 	case "workflow":
-		p.forEachField(n, path, "compensate", []string{"workflow", "with", "version", "always", "pin"}, func(string, *yaml.Node, string) bool { return true })
-		a := &workflowStep{workflow: p.readString(mappingValue(n, "workflow"), joinPath(path, "workflow"))}
-		if with := mappingValue(n, "with"); with != nil {
-			a.input = p.readTemplate(with, at, joinPath(path, "with"))
-		}
-		if v := mappingValue(n, "version"); v != nil {
-			a.version = p.readInt(v, joinPath(path, "version"), job.HighestWorkflowVersion)
-		}
-		u.handler = a
+		p.forEachField(n, path, "compensate", []string{"workflow", "with", "version", "always", "pin"}, func(string, *yaml.Node, string) {})
+		u.handler = p.readChildWorkflow(n, mappingValue(n, "workflow"), at, path)
 	default:
 		p.errorf(n, path, "compensate must be a job or workflow step, not %q", k.keyword)
 		return

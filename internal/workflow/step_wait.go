@@ -49,13 +49,7 @@ func (*delayStep) expire(ev *evaluator, s *step) {
 }
 
 func (v *runView) isWaiting(s *step) bool {
-	st := v.stepState(s)
-	return st != nil && st.State == job.StepWaiting
-}
-
-// completeWait completes a wait or approval step.
-func (ev *evaluator) completeWait(s *step, output job.JSON) {
-	ev.completeStep(s, orNull(output))
+	return v.stateOf(s) == job.StepWaiting
 }
 
 // failWait fails a wait or approval step.
@@ -96,7 +90,7 @@ type waitStep struct {
 
 func (w *waitStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep) *evalError {
 	if w.event != nil {
-		if evalErr := ev.authorize(s, Effect{Kind: ReadsEvents}); evalErr != nil {
+		if evalErr := ev.authorize(Effect{Kind: ReadsEvents}); evalErr != nil {
 			return evalErr
 		}
 	}
@@ -127,7 +121,7 @@ func (w *waitStep) expire(ev *evaluator, s *step) {
 		ev.failWait(s, job.StepTimedOut, timeoutErrorKind, fmt.Sprintf("no signal or event arrived within %s", w.timeout))
 		return
 	}
-	ev.completeWait(s, nil)
+	ev.completeStep(s, jsonNull)
 	ev.mutableStep(s).Reason = "no signal or event arrived before the timeout"
 }
 
@@ -146,7 +140,7 @@ func (p *parser) readWait(s *step, _, v *yaml.Node, path string) stepHandler {
 		}
 		readSignal(v, path)
 	} else {
-		p.forEachField(v, path, "wait", []string{"signal", "event", "timeout", "on_timeout"}, func(name string, v *yaml.Node, path string) bool {
+		p.forEachField(v, path, "wait", []string{"signal", "event", "timeout", "on_timeout"}, func(name string, v *yaml.Node, path string) {
 			switch name {
 			case "signal":
 				readSignal(v, path)
@@ -157,7 +151,6 @@ func (p *parser) readWait(s *step, _, v *yaml.Node, path string) stepHandler {
 			case "on_timeout":
 				a.continueOnTimeout = p.readEnum(v, path, "on_timeout", "fail", "continue") == 1
 			}
-			return true
 		})
 	}
 	if (a.signal == nil) == (a.event == nil) {
@@ -221,10 +214,7 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 		return a
 	}
 	names := func(field string, v *yaml.Node, path string) (all []string) {
-		entries := v.Content
-		if v.Kind == yaml.ScalarNode {
-			entries = []*yaml.Node{v}
-		}
+		entries := listOrSingle(v)
 		if len(entries) == 0 && !p.options.AlreadyStored {
 			p.errorf(v, path, "%q lists no approvers; add one, or remove the field if you do not need this restriction", field)
 		}
@@ -238,7 +228,7 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 		}
 		return all
 	}
-	p.forEachField(v, path, "approval", []string{"by", "roles", "allow_self", "count", "form", "message", "timeout", "on_timeout"}, func(name string, v *yaml.Node, path string) bool {
+	p.forEachField(v, path, "approval", []string{"by", "roles", "allow_self", "count", "form", "message", "timeout", "on_timeout"}, func(name string, v *yaml.Node, path string) {
 		switch name {
 		case "by":
 			a.By = names(name, v, path)
@@ -260,7 +250,6 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 			words := []string{"fail", "approve", "reject"}
 			a.onTimeout = words[p.readEnum(v, path, "on_timeout", words...)]
 		}
-		return true
 	})
 	if len(a.By) > 0 && a.Count > len(a.By) {
 		p.errorf(v, path, `the step requires %d approvals, but "by" lists only %d; lower "count" or add approvers`, a.Count, len(a.By))

@@ -19,31 +19,34 @@ func (w *workflowStep) start(e *evaluator, s *step, sc *evalScope, _ *model.RunS
 	if e.run.Depth >= job.MaxRunDepth && !w.detached {
 		return evalErrorf("child runs are nested more than %d levels deep; check whether a workflow starts itself", job.MaxRunDepth)
 	}
-	if evalErr := e.authorize(s, Effect{Kind: StartsWorkflow, Name: w.workflow}); evalErr != nil {
+	if evalErr := e.authorize(Effect{Kind: StartsWorkflow, Name: w.workflow}); evalErr != nil {
 		return evalErr
 	}
-	var in job.JSON
-	if w.input != nil {
-		var evalErr *evalError
-		if in, evalErr = w.input.render(sc); evalErr != nil {
-			return evalErr
-		}
+	in, evalErr := w.input.render(sc)
+	if evalErr != nil {
+		return evalErr
 	}
 	e.startChild(s, sc, ChildRun{Workflow: w.workflow, Version: w.version, Input: in, Detached: w.detached, Agent: sc.pinnedAgent(s)})
 	return nil
 }
 
-func (p *parser) readWorkflow(s *step, n, v *yaml.Node, path string) stepHandler {
+// readChildWorkflow parses the fields that a workflow step shares with a compensation.
+func (p *parser) readChildWorkflow(n, v *yaml.Node, at exprContext, path string) *workflowStep {
 	a := &workflowStep{workflow: p.readString(v, joinPath(path, "workflow"))}
 	if problem := job.ValidateName(a.workflow); problem != "" {
 		p.errorf(v, joinPath(path, "workflow"), "the workflow name %s", problem)
 	}
 	if with := mappingValue(n, "with"); with != nil {
-		a.input = p.readTemplate(with, exprContext{step: s, inOwnLoop: true}, joinPath(path, "with"))
+		a.input = p.readTemplate(with, at, joinPath(path, "with"))
 	}
 	if w := mappingValue(n, "version"); w != nil {
 		a.version = p.readInt(w, joinPath(path, "version"), job.HighestWorkflowVersion)
 	}
+	return a
+}
+
+func (p *parser) readWorkflow(s *step, n, v *yaml.Node, path string) stepHandler {
+	a := p.readChildWorkflow(n, v, exprContext{step: s, inOwnLoop: true}, path)
 	if w := mappingValue(n, "wait"); w != nil {
 		a.detached = !p.readBool(w, joinPath(path, "wait"))
 	}

@@ -3,23 +3,20 @@ package workflow
 import (
 	"bytes"
 	"slices"
-	"strconv"
 	"strings"
 
 	"cel.dev/cel-go/cel"
-	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/yamldoc"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/yamldoc"
 )
 
 // template is a JSON value that may contain expressions. Its constant parts are encoded once, at
 // parse time.
 type template struct {
 	parts []templatePart
-	// actionBudgetOwner is the workflow that contains this template. It is set only if the template
-	// contains expressions and belongs to a "call" or "notify" step. The work limit maxActionCost
-	// is divided equally among all such templates in the workflow.
-	actionBudgetOwner *Definition
 }
 
 // templatePart is a piece of literal JSON, optionally followed by an expression.
@@ -46,7 +43,7 @@ func (t *template) constantValue() (job.JSON, bool) {
 }
 
 // render evaluates the template's expressions and returns the resulting JSON, which is limited to
-// the size of a job's payload.
+// the size of a job's payload. A nil template has no value.
 func (t *template) render(sc *evalScope) (job.JSON, *evalError) {
 	return t.renderUpTo(sc, job.MaxPayloadBytes)
 }
@@ -61,11 +58,8 @@ func (t *template) renderUpTo(sc *evalScope, maxBytes int) (job.JSON, *evalError
 	if raw, ok := t.constantValue(); ok {
 		return raw, nil
 	}
-	if t.actionBudgetOwner == nil {
-		sc = sc.withBudget(maxExpressionCost)
-	} else {
-		sc = sc.withBudget(min(maxExpressionCost, maxActionCost/t.actionBudgetOwner.actionTemplateCount))
-		sc.mayRaiseLimit = false
+	if sc = sc.withBudget(maxExpressionCost); sc.step != nil && sc.step.runsOnLeader() {
+		sc.mayRaiseLimit = false // RenderAction must be able to repeat the evaluation
 	}
 	var out []byte
 	for _, p := range t.parts {
@@ -99,7 +93,7 @@ func (t *template) renderUpTo(sc *evalScope, maxBytes int) (job.JSON, *evalError
 // stringContents formats the expression's result v for insertion into a JSON string. The returned
 // bytes are escaped and have no surrounding quotes.
 func (p *templatePart) stringContents(v job.JSON) (job.JSON, *evalError) {
-	switch jsonKind(v) {
+	switch jsonscan.Kind(v) {
 	case '"': // the contents of a JSON string are already escaped
 		v = bytes.TrimSpace(v)
 	case 'n':
@@ -147,12 +141,7 @@ func (p *parser) readTemplate(n *yaml.Node, at exprContext, path string) *templa
 	b := templateBuilder{parser: p, context: at}
 	b.appendValue(n, path)
 	b.flush()
-	t := &template{parts: b.parts}
-	if _, static := t.constantValue(); !static && at.step != nil && (at.step.kind == "call" || at.step.kind == "notify") {
-		t.actionBudgetOwner = p.rootDef
-		p.rootDef.actionTemplateCount++
-	}
-	return t
+	return &template{parts: b.parts}
 }
 
 // templateBuilder builds a template from a YAML value.
@@ -199,7 +188,7 @@ func (b *templateBuilder) appendValue(n *yaml.Node, path string) {
 			if i > 0 {
 				b.pendingJSON = append(b.pendingJSON, ',')
 			}
-			b.appendValue(x, path+"["+strconv.Itoa(i)+"]")
+			b.appendValue(x, indexPath(path, i))
 		}
 		b.pendingJSON = append(b.pendingJSON, ']')
 	default:
@@ -338,4 +327,11 @@ func (p *parser) readRequiredExpression(n *yaml.Node, at exprContext, path, in s
 	// The value has no ${{ }}, so treat all of it as an expression. The delimiters are optional
 	// because this field is always an expression.
 	return p.readExpression(n, textPiece{text: n.Value, isExpression: true}, at, path, want, in)
+}
+
+// constantText returns the template's value if it is a constant string, and otherwise "".
+func (t *template) constantText() string {
+	raw, _ := t.constantValue()
+	text, _ := decodeJSONString(raw)
+	return text
 }

@@ -71,13 +71,12 @@ func (ev *evaluator) messagesBefore(deadline job.Time) (n int, mayFire bool) {
 
 // hasAllEventsUpTo reports whether no waiting step can still receive an event from before the deadline.
 func (ev *evaluator) hasAllEventsUpTo(deadline job.Time) bool {
-	env, isAsync := ev.env.(AsyncEventEnv)
-	if !isAsync {
+	if ev.cluster == nil {
 		return true
 	}
 	all := true
 	for _, s := range ev.def.steps {
-		if s.waitsForEvent() && ev.isWaiting(s) && !env.MayTimeOut(ev.stepState(s), deadline) {
+		if s.waitsForEvent() && ev.isWaiting(s) && !ev.cluster.MayTimeOut(ev.stepState(s), deadline) {
 			all = false // continue, so that all waits are checked concurrently
 		}
 	}

@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -26,6 +27,31 @@ type Env interface {
 	// return an empty cache or nil at any time.
 	LoopCache() *LoopCache
 	AgentDirectory
+}
+
+// ClusterEnv is the Env of a real cluster. Any other Env allows every effect, has no quotas and delivers events
+// without delay.
+type ClusterEnv interface {
+	Env
+	// InlineBudget returns nil, or a small work budget for a caller that must not be delayed. Advance uses it for all
+	// expressions and schemas, and exhausts it instead of waiting. The caller must then discard the transition.
+	InlineBudget() *budget.Budget
+	// Authorize returns an error unless the run may cause the effect. The step then fails without a retry. Jobs are
+	// authorized when they are admitted instead.
+	Authorize(r *model.Run, e Effect) *job.Error
+	// PendingJobsQuota returns the quota of the run's namespace, or zero if it is not set.
+	PendingJobsQuota() int64
+	// CheckStorage returns an error if the run's namespace has no room for the output of any step.
+	CheckStorage() *job.Error
+	// MayTimeOut reports whether it is certain that no event up to the deadline, which has passed, matches the
+	// waiting step st.
+	MayTimeOut(st *model.RunStep, deadline job.Time) bool
+	// RunWithDefinition is like Run, but also returns the definition that the run executes. It
+	// returns nil if the run or its definition no longer exists.
+	RunWithDefinition(id job.ID) (*Definition, *model.Run, Env)
+	// IsOfDeletedWorkflow reports whether the workflow of the given run was deleted. A new workflow
+	// with the same name makes no difference.
+	IsOfDeletedWorkflow(run job.ID) bool
 }
 
 // AgentDirectory looks up the agents of one namespace.

@@ -48,12 +48,9 @@ type TriggerData struct {
 
 // Accepts reports whether a request satisfies the webhook's condition.
 func (w *WebhookTrigger) Accepts(request TriggerData) (bool, *job.RunError) {
-	if w.condition == nil {
-		return true, nil
-	}
 	result, evalErr := w.condition.evalBool(&evalScope{triggerPayload: request.Payload, webhookHeaders: request.Headers})
 	if evalErr != nil {
-		return false, &job.RunError{Kind: expressionErrorKind, Message: evalErr.message}
+		return false, evalErr.runError(nil, "")
 	}
 	return result, nil
 }
@@ -77,12 +74,8 @@ type EventFilter struct {
 // error only if a work limit is exceeded. Any other error, such as a missing field, means that the
 // event does not match the step.
 func (e *EventFilter) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunError) {
-	raw, _ := jsonField(event, "type")
-	if typ, _ := decodeJSONString(raw); len(e.Types) > 0 && !slices.Contains(e.Types, typ) {
+	if len(e.Types) > 0 && !slices.Contains(e.Types, stringField(event, "type")) {
 		return false, nil
-	}
-	if e.condition == nil {
-		return true, nil
 	}
 	sc := &evalScope{runView: e.waitingRun, step: e.waitingStep, triggerPayload: event, triggerBudget: b}
 	if e.waitingRun != nil && e.waitingRun.stepState(e.waitingStep) != nil {
@@ -90,7 +83,7 @@ func (e *EventFilter) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunE
 	}
 	result, evalErr := e.condition.evalBool(sc)
 	if evalErr != nil && (e.waitingRun == nil || evalErr.overBudget) {
-		return false, &job.RunError{Kind: expressionErrorKind, Message: evalErr.message}
+		return false, evalErr.runError(nil, "")
 	}
 	return result, nil
 }
@@ -98,12 +91,9 @@ func (e *EventFilter) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunE
 // BuildRunInput computes the input of a run from the event or webhook request that triggered it.
 // The caller must validate the result with Definition.ValidateInput.
 func (t *Trigger) BuildRunInput(cause TriggerData) (job.JSON, *job.RunError) {
-	if t.inputTemplate == nil {
-		return nil, nil
-	}
 	raw, evalErr := t.inputTemplate.render(&evalScope{triggerPayload: cause.Payload, webhookHeaders: cause.Headers})
 	if evalErr != nil {
-		return nil, &job.RunError{Kind: expressionErrorKind, Message: "cannot compute the input for trigger " + t.Name + ": " + evalErr.message}
+		return nil, evalErr.runError(nil, "cannot compute the input for trigger "+t.Name+": ")
 	}
 	return raw, nil
 }
@@ -119,13 +109,13 @@ func (p *parser) readTriggers(n *yaml.Node, path string) {
 	}
 	names := make(map[string]bool)
 	for i, x := range n.Content {
-		at := path + "[" + strconv.Itoa(i) + "]"
+		at := indexPath(path, i)
 		t := Trigger{Name: "trigger_" + strconv.Itoa(i+1)}
 		cause := "event"
 		if mappingValue(x, "webhook") != nil {
 			cause = "body"
 		}
-		p.forEachField(x, at, "a trigger", []string{"name", "event", "webhook", "input"}, func(name string, v *yaml.Node, path string) bool {
+		p.forEachField(x, at, "a trigger", []string{"name", "event", "webhook", "input"}, func(name string, v *yaml.Node, path string) {
 			switch name {
 			case "name":
 				t.Name = p.readString(v, path)
@@ -137,13 +127,12 @@ func (p *parser) readTriggers(n *yaml.Node, path string) {
 			case "input":
 				t.inputTemplate = p.readTemplate(v, exprContext{triggerVariable: cause}, path)
 			}
-			return true
 		})
 		if (t.Event == nil) == (t.Webhook == nil) {
 			p.errorf(x, at, `a trigger requires exactly one of "event" and "webhook"`)
 		}
 		if problem := job.ValidateName(t.Name); problem != "" || names[t.Name] {
-			p.errorf(x, at, "the trigger name %s", firstNonEmpty(problem, "is already used by another trigger"))
+			p.errorf(x, at, "the trigger name %s", cmp.Or(problem, "is already used by another trigger"))
 		}
 		names[t.Name] = true
 		p.rootDef.Triggers = append(p.rootDef.Triggers, t)
@@ -176,24 +165,19 @@ const maxEventTypes = 100
 func (p *parser) readEvent(n *yaml.Node, at exprContext, path string) *EventFilter {
 	at.triggerVariable = "event"
 	e := new(EventFilter)
-	p.forEachField(n, path, "event", []string{"type", "if"}, func(name string, v *yaml.Node, path string) bool {
+	p.forEachField(n, path, "event", []string{"type", "if"}, func(name string, v *yaml.Node, path string) {
 		if name == "if" {
 			e.condition = p.readRequiredExpression(v, at, path, "if", cel.BoolType)
-			return true
+			return
 		}
-		types := []*yaml.Node{v}
-		if v.Kind == yaml.SequenceNode {
-			types = v.Content
-		}
-		for _, x := range types {
+		for _, x := range listOrSingle(v) {
 			typ := p.readString(x, path)
 			if _, err := job.ParseEventType(typ); err != nil && !p.options.AlreadyStored {
 				hint := textutil.DidYouMean(typ, job.EventTypes())
-				p.errorf(x, path, "unknown event type %q%s", typ, firstNonEmpty(hint, "; it is not a built-in type, and as a custom type it "+job.ValidateCustomEventType(typ)))
+				p.errorf(x, path, "unknown event type %q%s", typ, cmp.Or(hint, "; it is not a built-in type, and as a custom type it "+job.ValidateCustomEventType(typ)))
 			}
 			e.Types = append(e.Types, typ)
 		}
-		return true
 	})
 	if len(e.Types) > maxEventTypes && !p.options.AlreadyStored {
 		p.errorf(n, path, "event lists %d types, and the limit is %d; use fewer types, and distinguish events by their subject or data", len(e.Types), maxEventTypes)
@@ -206,7 +190,7 @@ func (p *parser) readEvent(n *yaml.Node, at exprContext, path string) *EventFilt
 
 func (p *parser) readWebhook(n *yaml.Node, path string) *WebhookTrigger {
 	w := new(WebhookTrigger)
-	p.forEachField(n, path, "webhook", []string{"name", "secret", "signature", "if"}, func(name string, v *yaml.Node, path string) bool {
+	p.forEachField(n, path, "webhook", []string{"name", "secret", "signature", "if"}, func(name string, v *yaml.Node, path string) {
 		switch name {
 		case "name":
 			w.Name = p.readString(v, path)
@@ -223,7 +207,6 @@ func (p *parser) readWebhook(n *yaml.Node, path string) *WebhookTrigger {
 		case "if":
 			w.condition = p.readRequiredExpression(v, exprContext{triggerVariable: "body"}, path, "if", cel.BoolType)
 		}
-		return true
 	})
 	if w.SecretName != "" {
 		w.Scheme = cmp.Or(w.Scheme, webhook.GitHub)

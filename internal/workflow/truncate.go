@@ -16,20 +16,18 @@ func truncateStepMessage(text string) string { return sanitizeAndTruncate(text, 
 // needsLongEscape reports whether r is a control character that JSON encodes as a six-byte \u
 // escape. Such characters are kept out of step messages. Otherwise, a run's API response could be
 // six times as large as the run's size limit.
-func needsLongEscape(r rune) bool { return r < ' ' && r != '\n' && r != '\t' && r != '\r' }
+func needsLongEscape(r rune) bool { return r < ' ' && !strings.ContainsRune("\n\t\r", r) }
 
 // sanitizeAndTruncate shortens text to the given number of bytes plus an ellipsis, and replaces
 // control characters with spaces. It is idempotent.
 func sanitizeAndTruncate(text string, limit int) string {
 	const ellipsis = "…"
-	if strings.ContainsFunc(text, needsLongEscape) {
-		text = strings.Map(func(r rune) rune {
-			if needsLongEscape(r) {
-				return ' '
-			}
-			return r
-		}, text)
-	}
+	text = strings.Map(func(r rune) rune {
+		if needsLongEscape(r) {
+			return ' '
+		}
+		return r
+	}, text)
 	if len(text) <= limit+len(ellipsis) {
 		return text
 	}

@@ -1,10 +1,12 @@
 package workflow
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"cel.dev/cel-go/cel"
+
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
@@ -156,7 +158,10 @@ func (p *parser) resolveVariable(at exprContext, names []string, test string) (v
 
 // definesVariable reports whether the loop of s provides the variable "item", "index" or "previous".
 func (s *step) definesVariable(root variableRoot) bool {
-	return s.loop != nil && root != previousRoot || s.repeat != nil && root != itemRoot
+	if s.loop != nil {
+		return root != previousRoot
+	}
+	return s.repeat != nil && root != itemRoot
 }
 
 // enclosingBodyFor returns the innermost loop body whose loop provides the given variable. It
@@ -218,7 +223,7 @@ func (p *parser) resolveInput(names []string, test string) (*variable, int, stri
 	if len(names) > 1 {
 		field = names[1]
 	}
-	if field != "" && p.input != nil && p.input.rejectsUnknownFields && !p.input.hasField(field) {
+	if field != "" && p.input.forbids(field) {
 		if len(p.input.fieldNames) == 0 {
 			return nil, 0, "the workflow declares no input fields; add " + field + ` under "input"`
 		}
@@ -266,7 +271,7 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 	case field == "agents" && !s.runsPerAgent():
 		return nil, 0, "the step has no agents field; use steps." + id + ".output or steps." + id + ".outputs"
 	case !slices.Contains(stepFields, field):
-		return nil, 0, "unknown step field \"" + field + "\"" + firstNonEmpty(textutil.DidYouMean(field, stepFields), "; valid fields: "+strings.Join(stepFields, ", ")+"; for a field of the step's output, use steps."+id+".output."+field)
+		return nil, 0, "unknown step field \"" + field + "\"" + cmp.Or(textutil.DidYouMean(field, stepFields), "; valid fields: "+strings.Join(stepFields, ", ")+"; for a field of the step's output, use steps."+id+".output."+field)
 	case loop && field == "output":
 		return nil, 0, "the step runs once per item, so it has no single output; use steps." + id + ".outputs for the list of outputs"
 	case !loop && (field == "outputs" || field == "items"):
@@ -277,15 +282,15 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 	v := variable{root: stepRoot, step: s, stepField: field, typ: stepOrRunFieldType(field)}
 	// If the step has catch handlers, don't use its "returns" schema as the output type. A
 	// handler's output replaces the step's output and does not have to match the schema.
-	if s.outputSchema == nil || len(s.catches) > 0 || field != "output" && field != "outputs" {
+	if s.outputSchema == nil || len(s.catches) > 0 || !strings.HasPrefix(field, "output") {
 		return p.internVariable("steps."+id+"."+field, v), 3, ""
 	}
 	v.typ = s.outputSchema.typ
 	if field == "outputs" {
 		v.typ = cel.ListType(v.typ)
 	} else if len(names) > 3 {
-		if s.outputSchema.rejectsUnknownFields && !s.outputSchema.hasField(names[3]) {
-			return nil, 0, "the step's \"returns\" schema has no field \"" + names[3] + "\"" + firstNonEmpty(textutil.DidYouMean(names[3], s.outputSchema.fieldNames), "; declared fields: "+strings.Join(s.outputSchema.fieldNames, ", "))
+		if s.outputSchema.forbids(names[3]) {
+			return nil, 0, "the step's \"returns\" schema has no field \"" + names[3] + "\"" + cmp.Or(textutil.DidYouMean(names[3], s.outputSchema.fieldNames), "; declared fields: "+strings.Join(s.outputSchema.fieldNames, ", "))
 		}
 		v.fieldName, v.typ = names[3], s.outputSchema.fieldType(names[3])
 		return p.internVariable("steps."+id+".output."+v.fieldName, v), 4, ""
@@ -302,16 +307,10 @@ func (p *parser) resolveRun(at exprContext, names []string) (*variable, int, str
 	case at.beforeStart:
 		return nil, 0, "only input is available here, because this value is computed before the run starts"
 	case !slices.Contains(runFields, field):
-		return nil, 0, "unknown run field \"" + field + "\"" + firstNonEmpty(textutil.DidYouMean(field, runFields), "; valid fields: "+strings.Join(runFields, ", "))
-	case !at.afterAllSteps && (at.step == nil || !at.step.inRunFinally) && (field == "state" || field == "error"):
+		return nil, 0, "unknown run field \"" + field + "\"" + cmp.Or(textutil.DidYouMean(field, runFields), "; valid fields: "+strings.Join(runFields, ", "))
+	case at.afterAllSteps, at.step != nil && at.step.inRunFinally:
+	case field == "state" || field == "error":
 		return nil, 0, "run." + field + " is only available in the workflow's finally steps and output"
 	}
 	return p.internVariable("run."+field, variable{root: runRoot, fieldName: field, typ: stepOrRunFieldType(field)}), 2, ""
-}
-
-func firstNonEmpty(a, b string) string {
-	if a != "" {
-		return a
-	}
-	return b
 }

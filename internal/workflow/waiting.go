@@ -70,8 +70,7 @@ func (ws *waitingStepSearch) add(v *runView, s *step) {
 
 // waitsForUser reports whether s is an approval or a wait for a signal.
 func (s *step) waitsForUser() bool {
-	w, isWait := s.handler.(*waitStep)
-	return s.kind == "approval" || isWait && w.event == nil
+	return s.kind == "approval" || s.waitKind() == "signal"
 }
 
 // waitsForUser reports whether d has an approval or a wait for a signal, at any depth.

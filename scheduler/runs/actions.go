@@ -94,9 +94,9 @@ func renderedBytes(a *workflow.RenderedAction) (n int) {
 	switch {
 	case a.Call != nil:
 		n = len(a.Call.Payload)
-case a.Notify != nil: // a message to a channel is small
-n = len(a.Notify.Body)
-}
+	case a.Notify != nil: // a message to a channel is small
+		n = len(a.Notify.Body)
+	}
 	return n
 }
 

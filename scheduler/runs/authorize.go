@@ -111,7 +111,7 @@ func (d *DefinitionCache) AuthorizeWebhook(namespace string, spec *model.RunSpec
 	return explainDenial(checkTrigger(access.Resolve(d.machine, spec.RunAs), namespace, spec.Workflow, of), triggerDeniedMessage)
 }
 
-// Authorize implements workflow.AuthorizingEnv.
+// Authorize implements workflow.ClusterEnv.
 func (e *runEnv) Authorize(r *model.Run, effect workflow.Effect) *job.Error {
 	check := func(p access.Principal) *job.Error { return checkEffect(p, r.Namespace, effect) }
 	if err := check(access.Resolve(e.term.Machine, r.RunAs)); err != nil || !effect.Computed {
@@ -119,7 +119,6 @@ func (e *runEnv) Authorize(r *model.Run, effect workflow.Effect) *job.Error {
 	}
 	return e.term.checkInputAuthors(r, check)
 }
-
 
 const (
 	stepDeniedMessage    = "the workflow's identity may not run this step"
@@ -161,10 +160,10 @@ func (t *leaderTerm) checkInputAuthors(r *model.Run, check func(access.Principal
 // checkComputedJob returns an error unless p may choose the type and queue of a step's job. That choice
 // determines which agent receives the job's secrets, so p must also be allowed to use those.
 func (t *leaderTerm) checkComputedJob(p access.Principal, namespace string, s *model.Spec) *job.Error {
-if err := p.CheckJob(namespace, s); err != nil {
-return err
-}
-if typ := t.Machine.Type(model.KeyOf(namespace, s.Type)); typ != nil && typ.Defaults != nil && cmp.Or(typ.Defaults.Queue, s.Queue) != s.Queue {
+	if err := p.CheckJob(namespace, s); err != nil {
+		return err
+	}
+	if typ := t.Machine.Type(model.KeyOf(namespace, s.Type)); typ != nil && typ.Defaults != nil && cmp.Or(typ.Defaults.Queue, s.Queue) != s.Queue {
 		return p.Check(access.Operate, access.JobTarget(namespace, s)) // the job overrides its type's default queue
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -32,7 +33,7 @@ type runConcurrencyKey struct {
 type concurrencyRecheckQueue struct {
 	mu          sync.Mutex
 	pendingKeys map[runConcurrencyKey]struct{}
-	recheckAll atomic.Bool // recheck the keys of all waiting runs
+	recheckAll  atomic.Bool // recheck the keys of all waiting runs
 	// needsFlush is set if the state must be flushed before the recheck, because a waiting run may
 	// not be in the database yet.
 	needsFlush bool
@@ -63,8 +64,6 @@ func (q *concurrencyRecheckQueue) requestRecheckAll() {
 	chanutil.Notify(q.wakeup)
 }
 
-
-
 func (q *concurrencyRecheckQueue) take() (keys []runConcurrencyKey, needsFlush bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -80,7 +79,7 @@ func awaitsConcurrencySlot(r *model.Run) bool {
 }
 
 func awaitsFirstStart(r *model.Run) bool {
-return r.State == job.RunPending && !isReopenedAndPending(r) && len(r.Inbox) == 0
+	return r.State == job.RunPending && !isReopenedAndPending(r) && len(r.Inbox) == 0
 }
 
 // isReopenedAndPending reports whether r had finished, and is now pending because of a retry or a
@@ -183,19 +182,19 @@ func (t *leaderTerm) admitWaitingRunsLoop(ctx context.Context, _ uint64) error {
 
 // admitRunsForKeys rechecks the given keys. See withoutHeldLocks for heldByJob.
 func (t *leaderTerm) admitRunsForKeys(ctx context.Context, keys []runConcurrencyKey, needsFlush bool) (heldByJob map[runConcurrencyKey]bool, err error) {
-if needsFlush {
-if err := t.Machine.Flush(ctx); err != nil {
-return nil, err
-}
-}
-free, heldByJob, err := t.withoutHeldLocks(ctx, keys)
-if err != nil {
-return nil, err
-}
-for _, key := range free {
-err = cmp.Or(t.admitRunsForKey(ctx, key), err) // continue with the other keys after an error
-}
-return heldByJob, err
+	if needsFlush {
+		if err := t.Machine.Flush(ctx); err != nil {
+			return nil, err
+		}
+	}
+	free, heldByJob, err := t.withoutHeldLocks(ctx, keys)
+	if err != nil {
+		return nil, err
+	}
+	for _, key := range free {
+		err = cmp.Or(t.admitRunsForKey(ctx, key), err) // continue with the other keys after an error
+	}
+	return heldByJob, err
 }
 
 // These constants limit how many workflow runs openRunsForKey reads for one concurrency key. The

@@ -137,9 +137,9 @@ func (d *DefinitionCache) getCacheEntry(ctx context.Context, name model.Key, ver
 // d is nil or the row is nil.
 func (d *cachedDefinition) matchesSource(row *model.WorkflowVersion) bool {
 	if d == nil || row == nil {
-return false
-}
-return d.runAs == row.RunAs && bytes.Equal(d.source, row.Source)
+		return false
+	}
+	return d.runAs == row.RunAs && bytes.Equal(d.source, row.Source)
 }
 
 // peekCached returns the parsed form of a version if it is in memory, and nil otherwise.

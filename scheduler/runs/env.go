@@ -36,6 +36,8 @@ type runEnv struct {
 	forwardErrorsTo *runEnv
 }
 
+var _ workflow.ClusterEnv = (*runEnv)(nil)
+
 func (t *leaderTerm) newEnv(ctx context.Context, r *model.Run) *runEnv {
 	return &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), diskLevel: t.DiskLevel()}
 }
@@ -61,12 +63,12 @@ func (e *runEnv) mayBlock() bool {
 	return !e.isInline()
 }
 
-// MayTimeOut implements workflow.AsyncEventEnv.
+// MayTimeOut implements workflow.ClusterEnv.
 func (e *runEnv) MayTimeOut(st *model.RunStep, deadline job.Time) bool {
 	return e.mayBlock() && e.term.eventWaits.mayTimeOut(e.run.ID, st, deadline)
 }
 
-// RunWithDefinition implements workflow.AsyncEventEnv.
+// RunWithDefinition implements workflow.ClusterEnv.
 func (e *runEnv) RunWithDefinition(id job.ID) (*workflow.Definition, *model.Run, workflow.Env) {
 	r, d, err := e.term.loadRun(e.ctx, id)
 	if err == nil {
@@ -78,7 +80,7 @@ func (e *runEnv) RunWithDefinition(id job.ID) (*workflow.Definition, *model.Run,
 	return nil, nil, nil
 }
 
-// IsOfDeletedWorkflow implements workflow.DeletionEnv.
+// IsOfDeletedWorkflow implements workflow.ClusterEnv.
 func (e *runEnv) IsOfDeletedWorkflow(id job.ID) bool {
 	r, _ := e.Run(id)
 	if r == nil {
@@ -88,13 +90,13 @@ func (e *runEnv) IsOfDeletedWorkflow(id job.ID) bool {
 	return w == nil || !w.OwnsRun(r)
 }
 
-// PendingJobsQuota implements workflow.QuotaEnv.
+// PendingJobsQuota implements workflow.ClusterEnv.
 func (e *runEnv) PendingJobsQuota() int64 {
 	limits := e.term.Machine.Quotas(e.run.Namespace)
 	return limits.PendingJobs
 }
 
-// CheckStorage implements workflow.QuotaEnv.
+// CheckStorage implements workflow.ClusterEnv.
 func (e *runEnv) CheckStorage() *job.Error {
 	return e.term.Machine.CheckStorageCeiling(e.run.Namespace)
 }
@@ -102,7 +104,7 @@ func (e *runEnv) CheckStorage() *job.Error {
 // Now implements workflow.Env.
 func (e *runEnv) Now() job.Time { return e.now }
 
-// InlineBudget implements workflow.InlineEnv.
+// InlineBudget implements workflow.ClusterEnv.
 func (e *runEnv) InlineBudget() *budget.Budget { return e.inlineBudget }
 
 // LoopCache implements workflow.Env.

@@ -29,8 +29,8 @@ const (
 // eventMatcher compares events with the waiting steps of one workflow. Its goroutine exists only
 // while there is work to do.
 type eventMatcher struct {
-	workflow          model.Key
-	namespace         string
+	workflow  model.Key
+	namespace string
 
 	// These fields are guarded by eventWaitRegistry.mu.
 	waitsByEventType map[job.EventType]map[*eventWait]struct{}
@@ -69,7 +69,7 @@ type expiredWait struct {
 func (t *leaderTerm) runMatchers(ctx context.Context, _ uint64) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-for w := t.eventWaits; await(ctx, w.runnableWakeup); {
+	for w := t.eventWaits; await(ctx, w.runnableWakeup); {
 		w.mu.Lock()
 		for _, m := range w.runnableMatchers {
 			wg.Go(func() { t.runMatcher(ctx, m) })
@@ -77,7 +77,7 @@ for w := t.eventWaits; await(ctx, w.runnableWakeup); {
 		w.runnableMatchers = nil
 		w.mu.Unlock()
 	}
-return nil
+	return nil
 }
 
 // runMatcher runs a matcher until it has processed the whole feed.
@@ -264,7 +264,7 @@ func (t *leaderTerm) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher,
 			// against the events before they were trimmed. Some steps also search for events that
 			// precede the step's start. Losing those events does not fail the step.
 			readPastGap := w.joinedAtReadRound < m.completedReadRounds && !m.furthestFeedPosition.Less(first)
-processed := w.startLogIndex >= first.Index || !w.lastComparedEvent.Less(first) || readPastGap
+			processed := w.startLogIndex >= first.Index || !w.lastComparedEvent.Less(first) || readPastGap
 			missed = missed || !processed
 			if !processed && (!w.fromEarlierLeader || m.hasReachedFeedEnd) {
 				t.resolveWait(m, w, nil, nil, &job.RunError{Kind: "unknown", Message: "the step fell behind the event feed and may have missed its event; " +

@@ -70,7 +70,6 @@ func TestWaitDeadlineUsesEventTime(t *testing.T) {
 	}
 }
 
-
 func TestWaitConditionErrors(t *testing.T) {
 	for condition, want := range map[string]job.RunState{
 		"event.missing == 1": job.RunRunning,

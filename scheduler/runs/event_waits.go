@@ -5,7 +5,6 @@ import (
 	"context"
 	"math"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -32,16 +31,15 @@ type eventWaitRegistry struct {
 	// conditionCache is guarded by matchSemaphore.
 	conditionCache *conditionCache
 
-	mu                  sync.Mutex
-	waitsByRun          map[job.ID][]*eventWait
-	matchersByWorkflow  map[model.Key]*eventMatcher
+	mu                 sync.Mutex
+	waitsByRun         map[job.ID][]*eventWait
+	matchersByWorkflow map[model.Key]*eventMatcher
 	// runnableMatchers holds the matchers that are waiting for a goroutine.
 	runnableMatchers []*eventMatcher
 	// feedPosition is how far waitFeedLoop has read the event feed. A matcher that is idle has
 	// processed all of its events up to and including this position.
 	feedPosition job.EventID
 }
-
 
 // waitingRun identifies the workflow run that an eventWait belongs to.
 type waitingRun struct {
@@ -114,7 +112,7 @@ func (w *eventWaitRegistry) setRunWaits(r *model.Run, want []workflow.LeaderActi
 				wait.lastComparedEvent = job.EventID(*st.EventCursor)
 			}
 			wait.eventTypes = eventTypesOf(want[i].Event)
-w.add(wait)
+			w.add(wait)
 		}
 		next = append(next, wait)
 	}

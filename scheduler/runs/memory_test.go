@@ -136,7 +136,6 @@ func TestDefinitionCacheCountsBytes(t *testing.T) {
 	})
 }
 
-
 func TestStepPayloadsInFlightAreLimited(t *testing.T) {
 	large := `{"n":1,"text":"` + strings.Repeat("a", BytesPerCall) + `"}`
 	runTestInBothModes(t, requestLoop(requestSteps["call"]), func(h *harness) {

@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 // These constants set the work budget of one call to Service.PrepareEntry: about 1 ms, plus 20 µs per
@@ -135,8 +134,3 @@ func (t *leaderTerm) planInline(r *model.Run, b *budget.Budget) *transition {
 	}
 	return x
 }
-
-var (
-	_ workflow.InlineEnv     = (*runEnv)(nil)
-	_ workflow.AsyncEventEnv = (*runEnv)(nil)
-)

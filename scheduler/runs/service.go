@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/secret"
@@ -105,8 +106,8 @@ type leaderTerm struct {
 	actions             *leaderActionSet
 	eventWaits          *eventWaitRegistry
 	stops               pendingStops
-// loopLists holds the item lists of a run's loops between transitions.
-loopLists memory.Cache[job.ID, workflow.LoopCache]
+	// loopLists holds the item lists of a run's loops between transitions.
+	loopLists memory.Cache[job.ID, workflow.LoopCache]
 	// parkedRuns maps each queuedRun that waits for disk space to the disk.SpaceLevel at which it was parked.
 	parkedRuns sync.Map
 	// targetWatches has a *targetWatch key for each rollout that is running and not paused.
@@ -124,7 +125,7 @@ const numShards = 4
 // Lead runs the service for one leadership term, until ctx is done.
 func (s *Service) Lead(ctx context.Context, number uint64) error {
 	t := &leaderTerm{Service: s, log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrencyRechecks: newConcurrencyRecheckQueue(), actions: newActionSet(&s.Config), eventWaits: newWaitRegistry(s.Machine)}
-t.loopLists = memory.NewCache[job.ID, workflow.LoopCache](s.LoopListCacheBytes)
+	t.loopLists = memory.NewCache[job.ID, workflow.LoopCache](s.LoopListCacheBytes)
 	// Subscribe to the feed before reading any rows, so that no change is missed in between.
 	sub := s.Machine.Feed().SubscribeTypes(s.Machine.Feed().LastEvent(), job.RunSubmitted, job.RunNotified, job.RunEnded)
 	for i := range t.shards {

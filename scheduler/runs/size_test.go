@@ -10,8 +10,10 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 func TestLargeTransitionWaitsForDiskSpace(t *testing.T) {

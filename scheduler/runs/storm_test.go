@@ -3,7 +3,6 @@ package runs
 import (
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
 )
-
 
 func TestTriggersResumeWhenChainHasRoom(t *testing.T) {
 	runTestOnce(t, "{workflow: w, steps: [{emit: {type: a.ping}}, {delay: 1m}, {emit: {type: a.ping}}]}", false, func(h *harness) {

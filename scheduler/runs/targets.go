@@ -2,7 +2,6 @@ package runs
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -38,7 +37,7 @@ type targetWatch struct {
 // longer than unreachable_after, it cancels the target's pending jobs, which no other agent may run. If
 // the agent of a waiting target connects, it notifies the run.
 func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction, targets *workflow.AgentTargets) {
-w := &targetWatch{action: a, agents: targets.AgentIDs, unreachableAfter: targets.UnreachableAfter, offlineSince: make([]time.Time, len(targets.AgentIDs))}
+	w := &targetWatch{action: a, agents: targets.AgentIDs, unreachableAfter: targets.UnreachableAfter, offlineSince: make([]time.Time, len(targets.AgentIDs))}
 	t.targetWatches.Store(w, nil)
 	defer t.targetWatches.Delete(w)
 	for ctxutil.Sleep(ctx, targetAgentCheckInterval) {

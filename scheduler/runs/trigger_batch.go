@@ -20,10 +20,9 @@ type triggerBatch struct {
 	// cursorNeedsSave is set when a run or an error is added to the batch. It means that the
 	// position in the event feed must be committed again.
 	cursorNeedsSave bool
-// chainErrors holds the latest chain limit error of each workflow. It outlives a flush.
-chainErrors map[model.Key]string
+	// chainErrors holds the latest chain limit error of each workflow. It outlives a flush.
+	chainErrors map[model.Key]string
 }
-
 
 func (b *triggerBatch) addStart(namespace string, c *command.StartRun) {
 	b.startRunItems = append(b.startRunItems, command.Item{Namespace: namespace, Command: c})
@@ -32,8 +31,8 @@ func (b *triggerBatch) addStart(namespace string, c *command.StartRun) {
 
 // addStartError reports that the run c could not be started.
 func (b *triggerBatch) addStartError(namespace string, c *command.StartRun, err error) {
-text := fmt.Sprintf("trigger %s, event %s: %.1000s", c.Spec.Cause.Name, c.Spec.Cause.ID, err)
-b.addError(command.TriggerError{Workflow: model.KeyOf(namespace, c.Spec.Workflow), Text: text, SuppressEvent: c.AfterTriggerError})
+	text := fmt.Sprintf("trigger %s, event %s: %.1000s", c.Spec.Cause.Name, c.Spec.Cause.ID, err)
+	b.addError(command.TriggerError{Workflow: model.KeyOf(namespace, c.Spec.Workflow), Text: text, SuppressEvent: c.AfterTriggerError})
 }
 
 // handleRejectedStart reports that the state machine refused to start a triggered run. A workflow
@@ -42,13 +41,13 @@ b.addError(command.TriggerError{Workflow: model.KeyOf(namespace, c.Spec.Workflow
 func (b *triggerBatch) handleRejectedStart(ctx context.Context, namespace string, c *command.StartRun, err *job.Error) {
 	if err.Code == job.CodeChainLimit {
 		b.term.reportChainLimit(ctx, err.Message)
-key := model.KeyOf(namespace, c.Spec.Workflow)
-if b.chainErrors[key] == err.Message {
-return
-}
-b.chainErrors[key] = err.Message
-}
-b.addStartError(namespace, c, err)
+		key := model.KeyOf(namespace, c.Spec.Workflow)
+		if b.chainErrors[key] == err.Message {
+			return
+		}
+		b.chainErrors[key] = err.Message
+	}
+	b.addStartError(namespace, c, err)
 }
 
 func (b *triggerBatch) addError(x command.TriggerError) {

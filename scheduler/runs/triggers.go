@@ -15,7 +15,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/access"
-	"github.com/orrery-io/orrery/internal/budget"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
@@ -82,12 +81,12 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 			t.proposeIdempotent(ctx, command.Item{Command: &command.AdvanceTriggerCursor{Errors: []command.TriggerError{triggerErr}}})
 			continue
 		}
-for _, of := range d.Triggers {
-if of.Event != nil {
-trigger := eventTrigger{workflow: w.Key(), startLogIndex: w.TriggerCursor, workflowVersion: version, name: strings.Clone(of.Name), eventTypes: eventTypesOf(of.Event)}
-list, types = append(list, trigger), append(types, trigger.eventTypes...)
-}
-}
+		for _, of := range d.Triggers {
+			if of.Event != nil {
+				trigger := eventTrigger{workflow: w.Key(), startLogIndex: w.TriggerCursor, workflowVersion: version, name: strings.Clone(of.Name), eventTypes: eventTypesOf(of.Event)}
+				list, types = append(list, trigger), append(types, trigger.eventTypes...)
+			}
+		}
 	}
 	return list, from, types
 }
@@ -125,9 +124,9 @@ func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 	out := &triggerBatch{term: t, chainErrors: make(map[model.Key]string)}
 	byNamespace := make(map[string][]eventTrigger)
 	for _, trigger := range list {
-namespace, _ := trigger.workflow.Split()
-namespace = cmp.Or(namespace, job.DefaultNamespace)
-byNamespace[namespace] = append(byNamespace[namespace], trigger)
+		namespace, _ := trigger.workflow.Split()
+		namespace = cmp.Or(namespace, job.DefaultNamespace)
+		byNamespace[namespace] = append(byNamespace[namespace], trigger)
 	}
 	for recorded := time.Now(); ; {
 		// Wake up periodically to commit the feed position, even if no event matches. The feed is
@@ -161,7 +160,7 @@ byNamespace[namespace] = append(byNamespace[namespace], trigger)
 			t.fireTriggers(ctx, byNamespace[e.Subject.Namespace], e, out)
 		}
 		saveIsDue := changed || time.Since(recorded) >= triggerCursorSaveInterval
-if out.cursorNeedsSave || saveIsDue && t.Machine.MinTriggerCursor() < through {
+		if out.cursorNeedsSave || saveIsDue && t.Machine.MinTriggerCursor() < through {
 			if !out.flush(ctx, through) {
 				return nil
 			}
@@ -239,7 +238,9 @@ func (t *leaderTerm) isItemRunEvent(ctx context.Context, e *model.Event) bool {
 // fireTriggers evaluates a list of triggers for one event. The triggers must belong to the event's
 // namespace. It adds the resulting workflow runs and errors to the given triggerBatch.
 func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *model.Event, out *triggerBatch) {
-	listens := func(of eventTrigger) bool { return e.ID.Index > of.startLogIndex && slices.Contains(of.eventTypes, e.Type) }
+	listens := func(of eventTrigger) bool {
+		return e.ID.Index > of.startLogIndex && slices.Contains(of.eventTypes, e.Type)
+	}
 	if !slices.ContainsFunc(list, listens) || t.isItemRunEvent(ctx, e) {
 		return
 	}
@@ -267,7 +268,6 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *m
 		}
 	}
 }
-
 
 // TriggeredRunSpec returns the spec of the run that a trigger starts.
 func (d *DefinitionCache) TriggeredRunSpec(ctx context.Context, namespace, name string, of *workflow.Trigger, cause workflow.TriggerData) (*model.RunSpec, error) {

@@ -137,7 +137,7 @@ func (t *leaderTerm) loadWakeups(ctx context.Context, after *query.DueRun, horiz
 		}
 		now := t.wallNow()
 		for _, r := range list {
-t.wakeups.schedule(r.WakeAt, now, r.Namespace, r.ID)
+			t.wakeups.schedule(r.WakeAt, now, r.Namespace, r.ID)
 			*after = r
 		}
 		if len(list) < wakeupPageSize {

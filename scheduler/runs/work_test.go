@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -15,7 +14,6 @@ import (
 const costlySchema = `{type: string, pattern: "^b|a{1000}"}`
 
 var costlyValue = strings.Repeat("b", 100)
-
 
 // trackMaxTransitionMeasure measures every transition with the given function, and returns a
 // function that reports the largest result.

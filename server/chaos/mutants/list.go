@@ -306,7 +306,7 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 	{
 		name: "finally-rest", removedSafeguard: "a failed finally step skips the remaining cleanup",
 		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
-		sourceEdits: []sourceEdit{{"internal/workflow/lists.go", "blocked && (!s.inFinally || s.hasNeedsField) {", "blocked && (MUTATED || !s.inFinally || s.hasNeedsField) {"}},
+		sourceEdits: []sourceEdit{{"internal/workflow/lists.go", "blocked && s.skipsAfterFailure() {", "blocked && (MUTATED || s.skipsAfterFailure()) {"}},
 	},
 	{
 		name: "terminate-child", removedSafeguard: "the child of a terminated run executes its cleanup",

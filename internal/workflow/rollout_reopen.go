@@ -1,0 +1,99 @@
+package workflow
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// compensateBatches starts the compensations of the targets of s, newest batch first and one batch
+// at a time. It reports whether it has started all of them.
+//
+// In the compensation's state, Rollout.Batch is the current batch and NextItem counts its visited members.
+func (ev *evaluator) compensateBatches(s *step) bool {
+	u := s.compensation
+	var members []int64
+	var targets *jsonArray
+	for l := ev.loopOf(u); l.UnstartedCount() > 0 && l.Rollout.Batch > 0; {
+		if l.NextItem == 0 && l.Running > 0 || !ev.mayStart() {
+			return false
+		}
+		if l = ev.mutableStep(u).Loop; targets == nil {
+			targets = ev.loopItems(s)
+		}
+		if members == nil {
+			members = ev.batchMembers(s, l.Rollout.Batch)
+		}
+		if l.NextItem++; l.NextItem <= int64(len(members)) {
+			// A retried target is in several batches, and only the newest one counts.
+			n := members[int64(len(members))-l.NextItem]
+			if earlier := ev.scanItem(u.id, n); earlier == nil || earlier.Round < l.Rollout.Round {
+				ev.compensateItem(s, ev.itemScope(s, targets, n))
+			}
+		}
+		if l.NextItem >= int64(len(members)) {
+			l.Rollout.Batch, l.NextItem, members = l.Rollout.Batch-1, 0, nil
+		}
+	}
+	return true
+}
+
+// reopenRollout begins a new round, in which the targets that did not succeed start again.
+func (ev *evaluator) reopenRollout(s *step, l *model.LoopProgress) {
+	r := l.Rollout
+	l.Unreachable, l.Skipped, l.Waiting = 0, 0, 0
+	r.Round, r.SizesUsed, r.BatchRoom = r.Round+1, 0, 0
+	r.ExcusedFailed, r.ExcusedUnreachable, r.NamedAgents = 0, 0, nil
+	r.AdvancePhase(model.OnRetried)
+	if s.compensatedStep != nil {
+		r.Batch, l.NextItem = ev.loopOf(s.compensatedStep).Rollout.Batch, 0
+	} else if r.Phase == model.RolloutInGate {
+		ev.reopenLists(s.gate())
+	}
+}
+
+// reopenCompletedRollout prepares a completed run to retry the targets that did not succeed in one
+// rollout. That is the step with the given ID or, if the ID is "", the first with such targets. The
+// steps that follow the rollout keep their results.
+func (ev *evaluator) reopenCompletedRollout(id string) *job.Error {
+	for s, st := range ev.startedSteps {
+		if !s.runsPerAgent() || s.isNeverRolledBack() || cmp.Or(id, s.id) != s.id {
+			continue
+		}
+		ranToItsEnd := st.State == job.StepCompleted && st.Catch == 0 && !succeededEarly(st)
+		if ranToItsEnd && st.Loop.Completed < st.Loop.Total {
+			if later := ev.laterChange(s); later != nil {
+				return job.Errorf(job.Conflict, "wrong_state", "step %s of run %d cannot be retried, because its work would happen after that of the later step %s", s.id, ev.run.ID, later.id).
+					WithHint("start a new run for the agents that did not succeed; if the last step is an agents step, you can also retry it alone with `orrery run retry %d --from STEP`", ev.run.ID)
+			}
+			for ; s != nil; s = s.parentGroup {
+				ev.markInterrupted(s)
+			}
+			ev.status.Output, ev.status.OutputOmitted = nil, false
+			return nil
+		}
+	}
+	return job.Errorf(job.Conflict, "wrong_state", "run %d has completed and cannot be retried", ev.run.ID).
+		WithHint("a completed run can be retried only if an agents step has targets that did not succeed; start a new run instead")
+}
+
+// laterChange returns a step that ended after the rollout s and has work to compensate, is a rollout or
+// has child runs, which may contain one. It returns nil if there is none. Repeating s after such a step
+// would change machines, and later roll them back, in the wrong order.
+func (ev *evaluator) laterChange(s *step) *step {
+	var groups []*step
+	for group := s.parentGroup; group != nil; group = group.parentGroup {
+		groups = append(groups, group)
+	}
+	for other, st := range ev.startedSteps {
+		if other.inFinally || st.EndOrder <= ev.stepState(s).EndOrder || slices.Contains(groups, other) {
+			continue
+		}
+		if mayBeRollout := other.runsPerAgent() || other.startsRuns(); st.CompensationCount > 0 || st.StartCount > 0 && mayBeRollout {
+			return other
+		}
+	}
+	return nil
+}
