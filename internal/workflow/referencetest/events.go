@@ -55,7 +55,8 @@ func (at execContext) waitForEvent(s *Step, x *execution) result {
 	}
 	due := at.timeout(s.Timeout)
 	at.deferTurn()
-	at.await(func() bool { return due() || at.scope.stopped() || w.match() > 0 && !race.holdsBack(w) })
+	hasEvent := func() bool { return w.match() > 0 && !race.holdsBack(w) }
+	at.await(func() bool { return due() || at.scope.stopped() || hasEvent() })
 	defer at.endSlowStep()
 	// A loop's iteration receives a cancellation as a message, which an event can overtake.
 	mayOvertake := at.frame.parent != nil && race == nil && w.match() > 0
@@ -96,7 +97,9 @@ func (r *raceEvents) holdsBack(w *eventWait) bool {
 		}
 		other := r.waits[i]
 		n := other.match()
-		return other.at.scope.stopped() || n > 0 && n < w.match() && (!other.late || other.startedAt < w.at.now)
+		hasOlderEvent := n > 0 && n < w.match()
+		startedInTime := !other.late || other.startedAt < w.at.now
+		return other.at.scope.stopped() || hasOlderEvent && startedInTime
 	})
 }
 

@@ -142,7 +142,8 @@ func (g *generator) workflow(prefix string, at stepContext) *Workflow {
 		g.compensation(first, at)
 		w.Steps = append([]*Step{first}, w.Steps...)
 	}
-	if (!at.inChild || rollsBack) && w.OnFailure == "compensate" && g.chance(40) {
+	mayFail := !at.inChild || rollsBack
+	if mayFail && w.OnFailure == "compensate" && g.chance(40) {
 		// Add a step that fails after all other steps, so that the rollback has as much as possible
 		// to compensate.
 		last := &Step{ID: g.name(g.stepPrefix), Kind: "fail", ErrorKind: "late"}
@@ -229,7 +230,7 @@ func (g *generator) value(label string, at stepContext, more ...*Expr) *Expr {
 		switch n := g.IntN(5); {
 		case n == 0:
 			elements = append(elements, errorKindOf(s))
-		case n == 1 || slices.Contains([]string{"delay", "until", "emit", "log", "fail", "succeed"}, s.Kind) || s.Foreach != nil && s.Catch != nil:
+		case n == 1, slices.Contains([]string{"delay", "until", "emit", "log", "fail", "succeed"}, s.Kind) || s.Foreach != nil && s.Catch != nil:
 			elements = append(elements, stateOf(s))
 		default:
 			elements = append(elements, outputOrNull(s))
@@ -271,7 +272,8 @@ func (g *generator) commands(w *Workflow) (all []Command) {
 			add(0, "retry", retry.Name, retry.Value)
 		}
 		for _, s := range steps {
-			for i := 0; i < 4 && (s.Kind == "wait" || s.Kind == "approval" || s.Kind == "race" && isSignalRace(s)) && g.chance(80); i++ {
+			takesCommands := slices.Contains([]string{"wait", "approval"}, s.Kind) || s.Kind == "race" && isSignalRace(s)
+			for i := 0; i < 4 && takesCommands && g.chance(80); i++ {
 				switch s.Kind {
 				case "race":
 					// Most of these signals are stored before the race starts.

@@ -36,7 +36,8 @@ func (g *generator) eventWait(s *Step, at stepContext) {
 		s.Subject = g.subject(at)
 	}
 	// A finally step cannot be cancelled, and an untimed program receives no events from outside.
-	if at.inFinally || at.inChild || g.untimed || g.chance(70) {
+	needsTimeout := at.inFinally || at.inChild || g.untimed
+	if needsTimeout || g.chance(70) {
 		s.Timeout, s.OnTimeout = g.duration(20), pick(g, "fail", "continue", "continue")
 	}
 }

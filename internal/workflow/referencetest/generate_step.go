@@ -17,8 +17,9 @@ var (
 
 // step generates the fields of s. The ID must already be set.
 func (g *generator) step(w *Workflow, s *Step, at stepContext) {
-	deepHandler := at.deepen && at.depth < NestingDepth && g.chance(12)
-	deepFinally := at.deepen && !deepHandler && at.depth < NestingDepth && g.chance(10)
+	mayDeepen := at.deepen && at.depth < NestingDepth
+	deepHandler := mayDeepen && g.chance(12)
+	deepFinally := mayDeepen && !deepHandler && g.chance(10)
 	at.deepen = at.deepen && !deepHandler && !deepFinally
 	s.Kind = g.kind(at)
 	if s.Continue = g.chance(12); g.chance(12) || s.Kind == "fail" || s.Kind == "succeed" {
@@ -27,7 +28,8 @@ func (g *generator) step(w *Workflow, s *Step, at stepContext) {
 	inner := g.loop(s, at)
 	inner.depth++
 	g.body(w, s, inner)
-	if s.Repeat != nil && s.Repeat.Max > 0 && s.Lists != nil && g.chance(30) {
+	isLimitedLoop := s.Repeat != nil && s.Repeat.Max > 0 && s.Lists != nil
+	if isLimitedLoop && g.chance(30) {
 		s.Repeat.Until = equal(stateOf(pick(g, readableSteps(s.Lists[0]...)...)), completed)
 	}
 	if slices.Contains([]string{"job", "call", "notify", "workflow"}, s.Kind) && !at.inFinally && g.chance(map[bool]int{true: 25, false: 50}[s.Child != nil]) {
@@ -56,8 +58,9 @@ func (g *generator) kind(at stepContext) string {
 			}
 		}
 		switch {
-		case kind == "succeed" && (at.inFinally || g.untimed && at.concurrent || g.chance(40)):
-		case g.untimed && (kind == "race" || kind == "call" || kind == "notify" || kind == "emit" && at.concurrent):
+		case g.untimed && slices.Contains([]string{"race", "call", "notify"}, kind):
+		case g.untimed && at.concurrent && slices.Contains([]string{"succeed", "emit"}, kind):
+		case kind == "succeed" && (at.inFinally || g.chance(40)):
 		default:
 			return kind
 		}
@@ -153,7 +156,8 @@ func (g *generator) body(w *Workflow, s *Step, at stepContext) {
 	case "steps", "switch", "parallel", "race":
 		g.nestedLists(w, s, at)
 	}
-	if (s.Lists != nil || s.Child != nil) && !g.untimed && g.chance(15) {
+	hasNestedSteps := s.Lists != nil || s.Child != nil
+	if hasNestedSteps && !g.untimed && g.chance(15) {
 		s.Timeout = g.duration(20)
 	}
 }
@@ -163,7 +167,8 @@ func (g *generator) wait(s *Step, at stepContext) {
 	//   - in a child run, because child runs receive no commands
 	//   - in a finally step, because such a step cannot be cancelled
 	//   - in an approval step of an untimed program, because such a program sends no votes
-	needsTimeout := at.inChild || at.inFinally || g.untimed && s.Kind == "approval"
+	getsNoVotes := g.untimed && s.Kind == "approval"
+	needsTimeout := at.inChild || at.inFinally || getsNoVotes
 	if needsTimeout || !g.untimed && g.chance(60) {
 		s.Timeout, s.OnTimeout = g.duration(30), pick(g, "fail", "continue", "continue")
 		if s.Kind == "approval" {
@@ -204,10 +209,11 @@ func (g *generator) nestedLists(w *Workflow, s *Step, at stepContext) {
 	if isInvalidRace(s) {
 		s.Kind = "parallel"
 	}
-	if s.Kind == "steps" && !g.untimed && !at.inChild && at.depth < NestingDepth && g.chance(15) {
+	mayAddRace := s.Kind == "steps" && !g.untimed && at.depth < NestingDepth
+	if mayAddRace && !at.inChild && g.chance(15) {
 		s.Lists[0] = append(s.Lists[0], g.signalRace(at)...)
 	}
-	if s.Kind == "steps" && !g.untimed && g.eventPrefix != "" && at.depth < NestingDepth && g.chance(20) {
+	if mayAddRace && g.eventPrefix != "" && g.chance(20) {
 		s.Lists[0] = append(s.Lists[0], g.eventRace(w, at)...)
 	}
 	if g.untimed && s.Kind == "parallel" {

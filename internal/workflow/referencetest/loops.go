@@ -105,7 +105,8 @@ func (at execContext) runWithRetries(s *Step, rec *stepRecord) result {
 		x := rec.current()
 		at.cursor = at.maxExecutionFeedPosition(rec.executions[:len(rec.executions)-1])
 		r := at.runWithTimeout(s, func(at execContext) result { return at.execute(s, rec, x) })
-		if !r.failed() || x.invalidOutput != nil || isFailedRollback(r.err) || !s.Retry.allows(n, r.err) {
+		isFinal := !r.failed() || x.invalidOutput != nil || isFailedRollback(r.err)
+		if isFinal || !s.Retry.allows(n, r.err) {
 			return r
 		}
 		if !at.sleep(s.Retry.Delay) || !at.mayStart() {
@@ -116,7 +117,10 @@ func (at execContext) runWithRetries(s *Step, rec *stepRecord) result {
 }
 
 func (r *Retry) allows(attempts int, err *Error) bool {
-	return r != nil && attempts < r.Attempts && (r.On == nil || err.matches(r.On)) && !err.matches(r.Except)
+	if r == nil || attempts >= r.Attempts {
+		return false
+	}
+	return (r.On == nil || err.matches(r.On)) && !err.matches(r.Except)
 }
 
 // current returns the execution to run or resume, which is normally the latest execution. If the

@@ -5,7 +5,11 @@ import "slices"
 // ownCompensation reports whether a rollback runs the "compensate" field of step s for the
 // execution x.
 func (x *execution) ownCompensation(s *Step) bool {
-	return s.Compensate != nil && (x.state == completed || x.invalidOutput != nil || s.Compensate.Always && x.started)
+	if s.Compensate == nil {
+		return false
+	}
+	didComplete := x.state == completed || x.invalidOutput != nil
+	return didComplete || s.Compensate.Always && x.started
 }
 
 // nestedFrame returns the frame that holds the steps inside x, or nil. These are the steps of its child
@@ -121,7 +125,8 @@ func hasIncompleteChild(frames ...*frame) bool { return stepsWithIncompleteChild
 func recoverChildren(beforeRollback bool, frames ...*frame) {
 	for _, r := range stepsWithIncompleteChild(frames...) {
 		for _, x := range slices.Backward(r.executions) {
-			if !x.incomplete || beforeRollback && !r.inFinally && !x.ownCompensation(r.step) && x.nestedFrame().compensable() {
+			reachedByRollback := beforeRollback && !r.inFinally && !x.ownCompensation(r.step)
+			if !x.incomplete || reachedByRollback && x.nestedFrame().compensable() {
 				continue
 			}
 			x.at.awaitResume()

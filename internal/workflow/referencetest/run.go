@@ -53,7 +53,7 @@ func firstError(earlier, next *Error) *Error {
 func (r result) stopped() bool { return r.err == stoppedResult.err }
 
 func (r result) failed() bool {
-	return r.state != completed && r.state != skipped && r.err != nil && !r.stopped()
+	return !slices.Contains([]string{completed, skipped}, r.state) && r.err != nil && !r.stopped()
 }
 
 // interpreter executes one program.

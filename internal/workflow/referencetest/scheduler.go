@@ -1,6 +1,7 @@
 package referencetest
 
 import (
+	"cmp"
 	"iter"
 	"math"
 	"math/rand/v2"
@@ -189,7 +190,7 @@ func (s *scheduler) pick() (best *task) {
 		if best != nil && !slices.Contains(s.ties, s.now) {
 			s.ties = append(s.ties, s.now)
 		}
-		if best == nil || t.priority > best.priority || t.priority == best.priority && t.turn < best.turn {
+		if best == nil || cmp.Or(cmp.Compare(best.priority, t.priority), t.turn-best.turn) < 0 {
 			best = t
 		}
 	}

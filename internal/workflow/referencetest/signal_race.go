@@ -43,7 +43,10 @@ func isSignalRace(s *Step) bool {
 
 // isPlainWait reports whether a list has nothing to do but wait for one signal.
 func isPlainWait(list []*Step) bool {
-	return len(list) == 1 && list[0].Kind == "wait" && list[0].If == nil && list[0].Finally == nil
+	if len(list) != 1 {
+		return false
+	}
+	return list[0].Kind == "wait" && list[0].If == nil && list[0].Finally == nil
 }
 
 // raceSignals are the names for which a generated signal race waits.

@@ -56,7 +56,7 @@ func (at execContext) withChildScope() execContext {
 // "continue".
 func (at execContext) fail(err *Error) {
 	at.scope.err = firstError(at.scope.err, err)
-	if at.onFailure == "stop" || at.onFailure == "compensate" || at.onFailure == "continue" && isFailedRollback(err) {
+	if slices.Contains([]string{"stop", "compensate"}, at.onFailure) || at.onFailure == "continue" && isFailedRollback(err) {
 		at.scope.stop = max(at.scope.stop, drain)
 	}
 }
@@ -193,7 +193,8 @@ func (at execContext) runSteps(steps []*Step) result {
 		}
 		ready := func() bool {
 			waiting := slices.ContainsFunc(needs, func(id string) bool { return !finished[id] })
-			return !waiting && (!at.paused || at.scope.stopped() || blocked() || rec.final)
+			startsNothing := at.scope.stopped() || blocked() || rec.final
+			return !waiting && (!at.paused || startsNothing)
 		}
 		tasks = append(tasks, at.spawnWhen(ready, func() {
 			defer func() { finished[s.ID] = true }()
@@ -205,9 +206,10 @@ func (at execContext) runSteps(steps []*Step) result {
 			if !rec.final {
 				at.frame.discard(allSteps(s.Finally))
 			}
+			startsOver := func() bool { return !rec.resumes() && rec.handler == nil && rec.beforeFinally.state != completed }
 			switch {
 			case rec.final:
-			case at.scope.stopped() && !rec.resumes() && rec.handler == nil && rec.beforeFinally.state != completed:
+			case at.scope.stopped() && startsOver():
 				rec.result, rec.cursor = result{}, at.cursor
 			case blocked():
 				rec.result, rec.cursor = failure(skipped, "needs", s), at.cursor
@@ -249,9 +251,9 @@ func (at execContext) listResult(steps []*Step) result {
 // already completed is not repeated; only its finally steps run.
 func (at execContext) stepAndFinally(s *Step, rec *stepRecord) result {
 	r := rec.beforeFinally
-	switch {
+	switch startsRuns := s.copiesNestedSteps() || s.Child != nil; {
 	case r.state == completed:
-	case at.scope.stopped() && rec.handler == nil && (s.copiesNestedSteps() || s.Child != nil):
+	case at.scope.stopped() && rec.handler == nil && startsRuns:
 		r = stoppedResult // The scope is already stopping, so the iterations or child runs are not resumed.
 	default:
 		r = at.runStep(s, rec)
@@ -389,7 +391,8 @@ func (at execContext) runByKind(s *Step, rec *stepRecord, x *execution) result {
 		t := &timer{left: s.Delay, isUntil: true, isInRace: at.current.raceDepth > 0, frame: at.frame}
 		due := at.startTimer(t)
 		// Outside a race, an overdue timer competes with nothing. It fires in any order when the pause ends.
-		at.await(func() bool { return !at.paused && (due() || t.overdue && !t.isInRace) || at.scope.stopped() })
+		mayFire := func() bool { return due() || t.overdue && !t.isInRace }
+		at.await(func() bool { return !at.paused && mayFire() || at.scope.stopped() })
 		if at.paused || !due() && at.scope.stopped() {
 			return stoppedResult
 		}
