@@ -89,6 +89,9 @@ func findScript(argv []string, i int) (kind textKind, from, to int) {
 	default:
 		return plainData, from, from
 	}
+	if i == 0 && !isOption(from) && !slices.Contains([]string{"su", "cmd", "powershell"}, name) { // as in "php artisan"
+		return kind, from, from + 1
+	}
 	for to = from; to < len(argv); to++ {
 		if !isOption(to) && (scriptOptions[kind].MatchString(argv[to-1]) || scriptFileName.MatchString(argv[to])) {
 			break
@@ -147,7 +150,11 @@ func (p *parser) queueShellCheck(n *yaml.Node, path string) (isCommand bool) {
 	}
 	queue(mappingValue(with, "stdin"), "stdin", kinds[len(words)])
 	for name, content := range mappingFields(mappingValue(with, "files")) {
-		queue(content, "files."+name.Value, classifyFile(name.Value, content.Value))
+		kind := classifyFile(name.Value, content.Value)
+		if i := slices.Index(words, name.Value); i >= 0 {
+			kind = max(kind, kinds[i])
+		}
+		queue(content, "files."+name.Value, kind)
 	}
 	return true
 }

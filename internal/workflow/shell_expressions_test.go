@@ -47,7 +47,7 @@ func TestShellExpressionsInArgv(t *testing.T) {
 		"docker,run,--entrypoint,sh,img,-c,echo @X", "docker,compose,run,node,node,-e,@X", "kubectl,exec,deploy/php,--,sh,-c,@X",
 	)
 	checkShellCommands(t, false,
-		"echo,hello @X", `sh,-c,echo "$1",sh,@X`, `/bin/bash,-c,echo "$1",sh,@X`, "sh,run.sh,-c,@X", "python3,-c,pass,@X", "python3,app.py,-c,@X",
+		"echo,hello @X", "php,artisan,@X", "bash,/opt/deploy,@X", `sh,-c,echo "$1",sh,@X`, `/bin/bash,-c,echo "$1",sh,@X`, "sh,run.sh,-c,@X", "python3,-c,pass,@X", "python3,app.py,-c,@X",
 		"python3,-m,app,-c,@X", "ssh,-i,key,@X,uptime", "pwsh,-File,a.ps1,@X", "sudo,cp,@X,b", "kubectl,get,node,@X",
 		"env,A=@X,bash,-c,true", "docker,exec,php,php,artisan,@X", "sudo,apt,install,python3,@X",
 		"sh,-c,exit ${{ input.n }} ${{ run.id }} ${{ input.ref == 'a' }}",
@@ -102,6 +102,8 @@ func TestShellExpressionsInSteps(t *testing.T) {
 		`{call: exec, allow_shell_expressions: true, ` + with + `}`:                            false,
 		`{job: exec, allow_shell_expressions: false, ` + with + `}`:                            true,
 		`{set: {a: &s "@X"}}, {job: exec, with: {<<: {argv: [sh, -c, *s]}}}`:                   true,
+		`{job: exec, with: {argv: [sh, run], files: {run: "echo @X"}}}`:                        true,
+		`{job: exec, with: {argv: [make], files: {a.py: "@Q"}}}`:                               true,
 		`{job: exec, with: {argv: [bash], stdin: "@X"}}`:                                       true,
 		`{job: exec, with: {argv: [ssh, host, bash -s], stdin: "@X"}}`:                         true,
 		`{job: exec, with: {argv: [su, bob], stdin: "@X"}}`:                                    true,
