@@ -45,7 +45,7 @@ var (
 	// outsideQuotes matches the start of a shell script that leaves no quotation, escape or comment open.
 	outsideQuotes = regexp.MustCompile(`(?s)^([^'"\x60\\#]|[\w${]#+|#[^\n]*\n|\\.|'[^']*'|"([^"\\]|\\.)*"|\x60[^\x60]*\x60)*$`)
 	// insideExpansion matches one that has a here-document, or ends within arithmetic or an expansion.
-	insideExpansion = regexp.MustCompile(`[^<]<<[^<]|\(\([^)]*$|\$\{[^}]*$`)
+	insideExpansion = regexp.MustCompile(`<<|\(\([^)]*$|\$\{[^}]*$`)
 )
 
 // classifyCommand returns the kind of each argument of a command, followed by the kind of its stdin.

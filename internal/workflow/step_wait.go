@@ -214,12 +214,12 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 		return a
 	}
 	names := func(field string, v *yaml.Node, path string) (all []string) {
-		entries := listOrSingle(v)
-		if len(entries) == 0 && !p.options.AlreadyStored {
+		if v.Kind != yaml.ScalarNode && len(v.Content) == 0 && !p.options.AlreadyStored {
 			p.errorf(v, path, "%q lists no approvers; add one, or remove the field if you do not need this restriction", field)
+			return nil
 		}
 		seen := make(map[string]bool)
-		for _, x := range entries {
+		for _, x := range listOrSingle(v) {
 			name := p.readString(x, path)
 			if (name == "" || seen[name]) && !p.options.AlreadyStored {
 				p.errorf(x, path, "%q contains the empty or repeated name %q; remove it", field, name)

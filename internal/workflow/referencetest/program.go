@@ -192,8 +192,7 @@ type Error struct {
 // matches reports whether e matches one of the patterns.
 func (e *Error) matches(patterns []string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool {
-		return p == e.Kind || p == fmt.Sprint("exit:", e.ExitCode) ||
-			p == fmt.Sprint("http:", e.HTTPStatus) || p == fmt.Sprint("http:", e.HTTPStatus/100, "xx")
+		return slices.Contains([]string{e.Kind, fmt.Sprint("exit:", e.ExitCode), fmt.Sprint("http:", e.HTTPStatus), fmt.Sprint("http:", e.HTTPStatus/100, "xx")}, p)
 	})
 }
 
