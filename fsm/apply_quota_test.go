@@ -142,7 +142,7 @@ func TestClusterWideCountLimits(t *testing.T) {
 			}
 			h.mustApply(tt.add("last"))
 			h.mustReject(tt.add("more"), tt.code)
-			wantCode(t, h.applyInNamespace("other", tt.add("more")).Error(), tt.code)
+			wantCode(t, h.applyItems(command.Item{Namespace: "other", Command: tt.add("more")})[0].Error(), tt.code)
 		})
 	}
 }

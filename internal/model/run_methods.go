@@ -90,7 +90,9 @@ func DescribeStep(id string) string {
 // a rollback may still need r or a retry may resume it.
 func (r *Run) IsSuperseded(parent *Run) bool {
 	st := parent.Step(r.Parent.Step)
-	if st == nil || st.Run == r.ID || r.Parent.Item > 0 || !r.State.Ended() || len(r.Inbox) > 0 || st.ID == RecoveryStepID {
+	stepMovedOn := st != nil && st.Run != r.ID && st.ID != RecoveryStepID
+	isIdle := r.State.Ended() && len(r.Inbox) == 0
+	if !stepMovedOn || !isIdle || r.Parent.Item > 0 {
 		return false
 	}
 	return st.CompensationCount == 0 || !r.Flags.Has(HasUncompensatedWork)

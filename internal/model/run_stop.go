@@ -51,5 +51,8 @@ func FindBlockingRun(r *Run, stepID string, includePauses bool, load func(job.ID
 // isCancelling reports whether a step that had started work is cancelling that work, or has already
 // ended without waiting for it.
 func isCancelling(st *RunStep) bool {
-	return st == nil || st.State.Ended() || st.InHandler() || st.Stopping != 0 || st.StopSent == StopCancel
+	if st == nil || st.State.Ended() {
+		return true
+	}
+	return st.InHandler() || st.Stopping != 0 || st.StopSent == StopCancel
 }

@@ -48,7 +48,7 @@ var admissionTestByEntryPoint = map[string]string{
 	"fsm.runSmokeTest":        "submits a fixed job to a throwaway copy of a backup",
 	"fsm.applyOperationToJob": "applies the change that operations.proposeStep admitted",
 	"fsm.insertJob":           "creates the job of an admitted Submit",
-	"fsm.newJobFromTemplate":  "creates a job from an admitted template",
+	"fsm.newFromTemplate":     "creates a job from an admitted template",
 	"fsm.newScheduledJob":     "uses the template admitted with the tick or the last edit",
 	"fsm.createCallback":      "uses the template admitted with the batch",
 }
@@ -117,7 +117,7 @@ func isEntryPoint(fn *ast.FuncDecl, carriers map[string]bool) (found bool) {
 			case *ast.Ident:
 				found = found || f.Name == "new" && isCarrier(n.Args[0])
 			case *ast.SelectorExpr:
-				found = found || f.Sel.Name == "newJob" || f.Sel.Name == "newJobFromTemplate"
+				found = found || f.Sel.Name == "newJob" || f.Sel.Name == "newFromTemplate"
 			}
 		}
 		return !found
